@@ -71,7 +71,7 @@ struct backup {
     uint64_t due_ns;      /* when the rate allows the bytes so far */
 };
 
-/* The commands, for the main thread. Their result is in the counts. */
+/* Run one command, on the main thread. The result is in `counts`. */
 void backup_create(struct backup *backup);
 void backup_restore(struct backup *backup);
 void backup_verify(struct backup *backup);
@@ -99,12 +99,12 @@ int backup_stop(struct backup *backup, const char *format, ...)
  *  @return 0 or -ECANCELED. */
 int backup_check(struct backup *backup, const struct fs *repo, int rc);
 
-/** The same for a call that fails for want of memory or of room for a spool. */
+/** As backup_check(), for a failed allocation or spool write or read. */
 int backup_check_local(struct backup *backup, int rc);
 
 bool backup_is_stopped(const struct backup *backup);
 
-/** Wait until the rate allows these bytes to or from the repository. */
+/** Rate limit: sleep until this many more bytes may be transferred. */
 void backup_pace(struct backup *backup, uint64_t bytes);
 
 /** True if `path` is `directory`, or lies below it. */

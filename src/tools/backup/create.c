@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Makes a run: names it, has the trees scanned, and tells the cluster.
+ * Makes one backup (a "run"): names it, copies the trees, and records its time.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -20,9 +20,9 @@ static int stop_in_cluster(struct backup *backup)
     return backup_stop(backup, "%s", capstan_session_error(backup->session));
 }
 
-/* Identify the cluster. Its id is not enough: a rebuilt cluster has it too, and
- * issues the same inode numbers again. So the time at which the root was made
- * counts as well, and is stored, since touch(1) can change it. */
+/* Get the cluster's identity: a hash of its id and the root's creation time, as
+ * a rebuilt cluster has the same id and inode numbers. It is stored on first
+ * use, since touch(1) can change that time. */
 static int identify(struct backup *backup, uint64_t *identity_out)
 {
     struct capstan_session *session = backup->session;

@@ -77,7 +77,7 @@ char *field_take(char **line_p, size_t *length_out)
     return field;
 }
 
-/* Numbers bypass stdio, which would take most of an unchanged backup's time. */
+/* Write a number and a tab; stdio would dominate an unchanged backup's time. */
 static inline char *put_number(char *to, uint64_t value, unsigned base)
 {
     char digits[24], *end = digits + sizeof(digits), *first = end;
@@ -134,7 +134,7 @@ bool entry_decode(char *line, struct entry *entry)
            entry->stat.type <= CAPSTAN_BLOCK;
 }
 
-/* Parse the line that follows an entry in memory; free both if it is none. */
+/* Decode the line stored behind `entry` into it; if invalid, free it: NULL. */
 static struct entry *adopt(struct entry *entry, size_t length)
 {
     char *line = (char *)(entry + 1);

@@ -43,7 +43,7 @@ struct entry {
     ((struct entry){                                                           \
         .text = "", .repository = "", .key = "", .version = "", .xattrs = ""})
 
-/** Write bytes as a field, and a tab. Each takes up to three.
+/** Write bytes with %xx escapes (up to three for each byte), and a tab.
  *  @return the end, where a NUL is. */
 char *field_put(char *to, const void *bytes, size_t length);
 
@@ -52,7 +52,8 @@ char *field_put(char *to, const void *bytes, size_t length);
  *  @return NULL: no field is left. */
 char *field_take(char **line_p, size_t *length_out);
 
-/** @param line  ENTRY_LINE_MAX bytes. @return its length, with the newline. */
+/** Format an entry as a manifest line, in ENTRY_LINE_MAX bytes.
+ *  @return its length, with the newline. */
 size_t entry_encode(const struct entry *entry, char *line);
 
 /** Parse a line without its newline. The entry borrows it, changed.
@@ -78,14 +79,14 @@ struct spool {
 /** The directory of spools: $TMPDIR, or /var/tmp. */
 const char *spool_directory(void);
 
-/** @return 0 or -errno; then `fd` is -1. */
+/** Create an unlinked temporary file. @return 0, or -errno with `fd` -1. */
 int spool_open(struct spool *spool);
 void spool_close(struct spool *spool);
 
-/** @return 0 or -errno. */
+/** Append text to the spool's file. @return 0 or -errno. */
 int spool_append(struct spool *spool, const char *text, size_t length);
 
-/** @return the entry, to be freed; NULL if it cannot be read. */
+/** Read the entry at a SPOOL_POSITION(). @return it, to be freed, or NULL. */
 struct entry *spool_entry(const struct spool *spool, uint64_t position);
 
 #endif

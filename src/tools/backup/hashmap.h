@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A hash table from numbers to numbers, with at most 43 bytes for each.
+ * A hash table from uint64_t to uint64_t, using at most 43 bytes an entry.
  *
  * Threads  any may read while none writes.
  * Failure  a call that fails leaves the table as it was.
@@ -22,7 +22,9 @@ struct hashmap {
 /** @return the key's value; 0 if it has none. */
 uint64_t hashmap_get(const struct hashmap *map, uint64_t key);
 
-/** @param key  not 0. @return 0 or -ENOMEM. */
+/** Insert or replace.
+ *  @param key  not 0.
+ *  @return 0 or -ENOMEM. */
 int hashmap_put(struct hashmap *map, uint64_t key, uint64_t value);
 
 /** Free the table; it is empty afterwards. */

@@ -48,7 +48,8 @@ static int learn(void *ctx, const struct entry *entry, uint64_t position)
     return rc;
 }
 
-/* A run that is damaged, or has just been removed, only costs more copies. */
+/* Index an earlier run's entries. A damaged or removed run is only a warning:
+ * its files are copied again. */
 static int load_run(struct backup_manifest *manifest, struct run *run)
 {
     struct backup *backup = manifest->backup;
@@ -80,7 +81,7 @@ static struct run *find_base(const struct runs *runs, const char *name)
     return base;
 }
 
-/* Load the base, and the unfinished runs of the series that came after it. */
+/* Load find_base()'s run, and the later unfinished runs of this series. */
 static int load(struct backup_manifest *manifest)
 {
     struct backup *backup = manifest->backup;
@@ -146,8 +147,8 @@ static uint64_t look_up(struct backup_manifest *manifest,
     return position;
 }
 
-/* The files of a pack that is more than half unused are copied again, so that
- * pruning can remove it. */
+/* Get an inode's last entry; clear `object` if missing or a pack over half
+ * unused, whose files are copied again so that pruning can remove it. */
 struct entry *manifest_by_ino(struct backup_manifest *manifest, uint64_t ino)
 {
     uint64_t position = look_up(manifest, &manifest->by_ino, ino);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The manifest of the run that is being made, and the entries that earlier runs
- * have recorded. Parts are written as the run goes on, so the next run can
- * adopt what a killed one has copied.
+ * Writes the manifest of the current backup run, and looks up the entries of
+ * earlier runs. Parts are written as the run goes on, so the next run can adopt
+ * what a killed one has copied.
  *
  * Units    bytes.
  * Threads  any, between manifest_begin() and manifest_end().
@@ -33,10 +33,10 @@ struct backup_manifest {
     bool has_news; /* the part names new objects */
 };
 
-/** Announce backup->run in the repository, and load the earlier runs. */
+/** Write the marker of backup->run, and load the entries of earlier runs. */
 int manifest_begin(struct backup_manifest *manifest);
 
-/** Write the rest and the head, unless the command was stopped, and free. */
+/** Write the last part and the head, unless the command was stopped; free. */
 void manifest_end(struct backup_manifest *manifest);
 
 /** Get the last entry of an inode. Its `object` is 0 if the bytes have to be
@@ -47,12 +47,12 @@ struct entry *manifest_by_ino(struct backup_manifest *manifest, uint64_t ino);
 struct entry *manifest_by_path(struct backup_manifest *manifest,
                                const char *path);
 
-/** Note whether this run has an entry for a path, or will have one.
- *  @return whether it had. */
+/** Set or clear the flag that this run has, or will have, an entry for a path.
+ *  @return the flag's previous value. */
 bool manifest_claim(struct backup_manifest *manifest, const char *path,
                     bool is_claimed);
 
-/** Record an entry, whose object must be durable.
+/** Append an entry to the manifest. Its object must be durable.
  *  @param is_copied  this run has written the object. */
 void manifest_record(struct backup_manifest *manifest,
                      const struct entry *entry, bool is_copied);

@@ -34,7 +34,8 @@ static int remove_file(struct backup *backup, const struct run *run,
     return remove_key(backup, key);
 }
 
-/* After a kill in between, the rest is a finished run or a killed one. */
+/* Delete a run's marker, head and parts, but not its objects. In this order, a
+ * kill leaves either a finished run or a killed one. */
 static int remove_run(struct backup *backup, const struct run *run)
 {
     struct fs *repo = backup->repo;
@@ -160,8 +161,8 @@ static int mark_object(void *objects, const struct entry *entry,
                       : 0;
 }
 
-/* Mark the objects of all runs. A killed run is kept for the next one of its
- * series. @return 1 if a run is under way. */
+/* Mark the objects that any run names. Remove a killed run, unless the next one
+ * of its series can still use it. @return 1 if a run is under way. */
 static int mark(struct backup *backup, struct runs *runs,
                 struct hashmap *objects)
 {

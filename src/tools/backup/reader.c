@@ -34,8 +34,8 @@ static bool is_last_of_series(const struct runs *runs, const struct run *run)
     return run->is_finished;
 }
 
-/* Among the last runs of all series, take the newest that has all paths, unless
- * another cluster has them too. Failing that, there must be only one series. */
+/* Choose the newest run that has all paths, among the last run of each series;
+ * fail if another cluster has them too. If none has, take the only series. */
 static struct run *choose_default(struct backup *backup, struct runs *runs)
 {
     struct run *newest = NULL, *covering = NULL;
@@ -265,7 +265,7 @@ static int read_range(struct reader *reader, uint64_t offset, size_t length)
     return rc == 0 && io.length < length ? damaged(reader) : rc;
 }
 
-/* Report a file that cannot be read; stop if no object can be. */
+/* Report an unreadable file; stop the command on S3's -EIO or -EACCES. */
 static int fail(struct reader *reader, const struct entry *entry, int rc)
 {
     if (backup_is_stopped(reader->backup) ||
@@ -282,7 +282,7 @@ bool reader_is_small(const struct entry *entry)
            entry->offset <= BATCH_BYTES - entry->stat.size;
 }
 
-/* Read the part of an object that has these files, as far as it exists. */
+/* Read into `chunk` the first file's object, over all its small files here. */
 static int read_span(struct reader *reader, struct entry *const *entries,
                      size_t count, uint64_t *start_out, uint64_t *end_out)
 {

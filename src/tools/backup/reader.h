@@ -40,8 +40,8 @@ struct selection {
  *  series is meant, and set backup->run. @return NULL on failure. */
 struct run *selection_choose(struct backup *backup, struct runs *runs);
 
-/** Read a run, and select entries. @param selection  ended in any case.
- *  @return 0, or a code whose text is in backup->repo. */
+/** Load the run's entries that the path operands select. Call selection_fini()
+ *  in any case. @return 0, or a code whose text is in backup->repo. */
 int selection_load(struct selection *selection, struct backup *backup,
                    struct run *run);
 void selection_fini(struct selection *selection);
@@ -49,7 +49,7 @@ void selection_fini(struct selection *selection);
 /** Stop the command if an operand has matched nothing. */
 int selection_check(const struct selection *selection);
 
-/** @return the entry, to be freed; NULL on failure. */
+/** Read an item's entry from the spool. @return it, to be freed, or NULL. */
 struct entry *selection_entry(const struct selection *selection,
                               const struct item *item);
 
@@ -66,7 +66,7 @@ struct reader {
     char *chunk, *bytes; /* BATCH_BYTES each */
 };
 
-/** @param reader  zeroed; ended in any case. */
+/** Give a zeroed reader a handle and buffers; reader_fini() in any case. */
 int reader_init(struct reader *reader, struct backup *backup);
 void reader_fini(struct reader *reader);
 
@@ -79,7 +79,7 @@ bool reader_is_small(const struct entry *entry);
 void reader_get_small(struct reader *reader, struct entry *const *entries,
                       struct capstan_batch_file *files, size_t count);
 
-/** Pass a file's bytes on, without its holes, and then compare their sum.
+/** Stream a file's bytes, without holes, to take(); then check their CRC.
  *  @param take  may be NULL.
  *  @return 0, -ECANCELED (reported), or the value of take(). */
 int reader_stream(struct reader *reader, const struct entry *entry,

@@ -89,7 +89,8 @@ static int refuse_any(void *ctx, const struct fs_entry *entry)
     return -ENOTEMPTY;
 }
 
-/* Only the last directory is made, so that a mistyped path mostly fails. */
+/* Create the repository in an empty or missing place. Its parent directory must
+ * exist, so that a mistyped path mostly fails. */
 static int create(struct backup *backup)
 {
     struct fs *repo = backup->repo;
@@ -351,7 +352,7 @@ static int copy_chunk(void *text, uint64_t offset, const void *bytes,
     return 0;
 }
 
-/* Read the lines, if their sum is right. Free *text_out in any case. */
+/* Read a part or head, and check its CRC line. Free *text_out in any case. */
 static int get_text(struct fs *repo, const char *key, char **text_out)
 {
     struct fs_entry entry = {.key = key};

@@ -52,7 +52,7 @@ struct runs {
     size_t count, room;
 };
 
-/** Open a handle. @return NULL on failure. */
+/** Open another handle of the repository. @return NULL on failure. */
 struct fs *repository_open(struct backup *backup);
 
 /** Check that backup->repo is a repository of backups.
@@ -73,10 +73,10 @@ void object_key(uint64_t object, char *key);
 int objects_list(struct backup *backup, bool is_sweeping,
                  struct hashmap *objects);
 
-/** True if the table shows that the entry's bytes are there. */
+/** True if the entry needs no object, or that is listed and long enough. */
 bool objects_have(const struct hashmap *objects, const struct entry *entry);
 
-/** @param runs  zeroed; to be ended in any case. */
+/** List the runs, oldest first, into a zeroed `runs`; runs_fini() always. */
 int runs_list(struct backup *backup, bool is_sweeping, struct runs *runs);
 void runs_fini(struct runs *runs);
 
@@ -92,7 +92,7 @@ int run_put_part(struct fs *repo, const char *run, uint64_t number, char *text,
                  size_t length);
 int run_put_head(struct fs *repo, const char *run, const struct run_head *head);
 
-/** @return 0, -EBADMSG for damage, or as fs_stream(). */
+/** Load run->head. @return 0, -EBADMSG for damage, or as fs_stream(). */
 int run_read_head(struct fs *repo, struct run *run);
 
 /** Called for each entry of a run; borrows it.
@@ -101,7 +101,7 @@ int run_read_head(struct fs *repo, struct run *run);
 typedef int run_entry_fn(void *ctx, const struct entry *entry,
                          uint64_t position);
 
-/** Read a run's head, if it is finished, and all its entries.
+/** Read a run's head, if it is finished, and call take() for each entry.
  *  @param spool  gets the lines; may be NULL.
  *  @return as run_read_head(), or the value of take(). */
 int run_read(struct fs *repo, struct run *run, struct spool *spool,

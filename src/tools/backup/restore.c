@@ -77,8 +77,8 @@ static int enter(struct backup *backup, uint64_t parent, const char *path,
     return rc == 0 && st->type == CAPSTAN_DIRECTORY ? 0 : -1;
 }
 
-/* Find the directory that stands for the root. The root of an empty cluster
- * gets its attributes at once, too: after a kill it is no longer empty. */
+/* Find or make the restore's top: --to, or the root. The root of an empty
+ * cluster gets its attributes at once too: after a kill it is not empty. */
 static int enter_top(struct backup *backup, const struct entry *root,
                      struct capstan_stat *st, bool *is_new_out)
 {
@@ -132,7 +132,7 @@ static void make_directories(struct restore *restore)
     }
 }
 
-/* The deepest come first, since a mode may deny access. */
+/* Set new directories' attributes, deepest first: a mode may deny access. */
 static void finish_directories(const struct selection *selection)
 {
     struct backup *backup = selection->backup;
@@ -174,7 +174,7 @@ static void make_files(struct restore *restore)
         backup_stop(backup, "stopped; the same command continues");
 }
 
-/* Set the limits of the users who have none. */
+/* Restore the users' quotas; only --overwrite replaces existing ones. */
 static void set_quotas(struct backup *backup, const struct run_head *head)
 {
     int rc = 0;

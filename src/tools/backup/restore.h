@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Between restore.c, which makes the directories, and restore_files.c, which
- * fills them.
+ * State and calls shared by the two halves of a restore: restore.c makes the
+ * directories, and restore_files.c fills them.
  *
  * Threads  a pool, from restore_ops(); restore_attributes() any.
  * Failure  as backup.h.

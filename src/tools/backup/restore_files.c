@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Restores all that is no directory. Each file is made under a temporary name,
+ * Restores files, links and special files. Each is made under a temporary name,
  * checked, given its attributes by inode, and then renamed. So a name that
  * exists is whole, and a killed restore continues with those that do not.
  *
@@ -128,7 +128,7 @@ int restore_attributes(struct capstan_session *session,
     return rc;
 }
 
-/* True if the batch's one change gives it all its attributes. */
+/* True if one setattr restores the entry: no xattrs, seal or set-id bits. */
 static bool is_plain(const struct entry *entry)
 {
     return *entry->xattrs == '\0' && !(entry->flags & ENTRY_SEALED) &&
@@ -156,7 +156,7 @@ static int fail(struct restorer *r, size_t i, int rc)
     return ENDED;
 }
 
-/* Decide what becomes of a name that was looked up. */
+/* Return 0 to restore a looked-up name; ENDED if unchanged or in conflict. */
 static int judge(struct restorer *r, size_t i)
 {
     const struct entry *entry = r->entries[i];
@@ -318,7 +318,7 @@ static bool has_hole(const struct capstan_batch_file *file)
     return false;
 }
 
-/* Stage small files together; then the others, and those that have failed. */
+/* Write files under temporary names: small ones batched, the rest singly. */
 static void stage(struct restorer *r)
 {
     for (size_t i = 0; i < r->count; i++) {
@@ -349,7 +349,7 @@ static void stage(struct restorer *r)
     }
 }
 
-/* Rename files together, which is durable; then all else. */
+/* Rename staged names into place: files in a durable batch, the rest singly. */
 static void publish(struct restorer *r)
 {
     for (size_t i = 0; i < r->count; i++) {

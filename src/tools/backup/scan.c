@@ -51,7 +51,7 @@ static void wait_for_uploads(struct scan *scan)
         backup_stop(scan->backup, "stopped; the same command continues");
 }
 
-/* Finish all uploads; then the deferred names find their files' objects. */
+/* Wait for all uploads; then do deferred hard links, reusing the objects. */
 static void settle(struct scan *scan)
 {
     wait_for_uploads(scan);
@@ -93,7 +93,7 @@ static void add_upload(struct scan *scan, struct upload *upload)
     }
 }
 
-/* Queue a directory. If this run has its name already, it gets another. */
+/* Queue a directory for listing; as NAME.moved-INO if its path `is_taken`. */
 static void add_directory(struct scan *scan, const char *path, uint64_t parent,
                           uint64_t ino, bool is_taken)
 {
@@ -120,8 +120,8 @@ static void add_directory(struct scan *scan, const char *path, uint64_t parent,
                        rc != 0 ? rc : hashmap_put(&scan->seen, ino, 1));
 }
 
-/* Add what capstan_dir_read() has returned. The names of a first listing are
- * new for certain, whatever their hashes say. */
+/* Queue a listed name as a directory or an upload, unless this run has it. The
+ * names of a first listing are new for certain, whatever their hashes say. */
 static void add_found(struct scan *scan, const struct directory *parent,
                       const struct capstan_dir *dir,
                       struct capstan_dirent *found)
@@ -182,7 +182,7 @@ static int list(struct scan *scan, const struct directory *directory,
     return rc;
 }
 
-/* Record a directory even if that fails in part: its names need it. */
+/* Add a directory to the manifest, bare on failure: its contents need it. */
 static int record_directory(struct scan *scan, const char *path,
                             uint64_t parent, const struct capstan_stat *st)
 {
@@ -201,7 +201,8 @@ static int record_directory(struct scan *scan, const char *path,
     return rc;
 }
 
-/* List a directory that is new or has changed. @return whether it was. */
+/* List and record a directory, unless it is unchanged since the last pass.
+ * @return false if it is unchanged. */
 static bool visit(struct scan *scan, size_t index)
 {
     struct directory dir = scan->directories[index]; /* the array may move */
@@ -233,8 +234,8 @@ static bool visit(struct scan *scan, size_t index)
     return true;
 }
 
-/* Look a tree up, name by name. With `scan`, record the directories above it,
- * and add it. */
+/* Resolve a tree's path, refusing symbolic links. With `scan`, also record the
+ * directories above it, and queue the tree. */
 static int enter_tree(struct backup *backup, struct scan *scan,
                       const char *tree)
 {
@@ -295,7 +296,7 @@ static bool is_in_trees(const struct scan *scan, uint64_t ino)
     return false;
 }
 
-/* Report the directories of the previous run that have escaped every pass. */
+/* Report the previous run's directories that still exist but no pass saw. */
 static void report_escaped(struct scan *scan)
 {
     const struct hashmap *old = &scan->manifest->directories;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Finds all names of a backup's trees while programs rename them, and has them
- * recorded.
+ * Walks a backup's trees and queues every name for upload, in repeated passes
+ * that catch concurrent renames.
  *
  * Threads  the main thread; it starts the pool of upload.h.
  * Failure  as backup.h.

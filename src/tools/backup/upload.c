@@ -69,7 +69,7 @@ void upload_destroy(struct upload *upload)
     free(upload);
 }
 
-/* True if the known object may have the file's bytes. A new link, owner or mode
+/* True if the last copy has this size and mtime. A new link, owner or mode
  * changes only the ctime, but so does a write that puts the mtime back. */
 static bool may_be_known(const struct upload *upload)
 {
@@ -94,7 +94,7 @@ uint64_t upload_weight(const struct upload *upload)
  * Attributes.
  */
 
-/* Leave out the notes that sync keeps on this inode. */
+/* Encode an inode's xattrs into `text`, without sync's records and marks. */
 static int read_xattrs(struct capstan_session *session, uint64_t ino,
                        char *text)
 {
@@ -190,7 +190,7 @@ static void await_tick(const struct upload *upload)
         usleep((TICK_NS - age_ns) / NS_PER_US);
 }
 
-/* Record an entry. Without an object of its own, a file gets the known one. */
+/* Add the entry to the manifest, and count it; if not copied, reuse `known`. */
 static void record(struct uploader *up, const struct upload *upload)
 {
     const struct entry *known = upload->known;
@@ -210,7 +210,7 @@ static void record(struct uploader *up, const struct upload *upload)
                                                     : BACKUP_UNCHANGED]++;
 }
 
-/* @return 0, -ESTALE if the file has changed, or why that is not known. */
+/* Stat the file again. @return 0, -ESTALE if it has changed, or an error. */
 static int check_version(struct uploader *up, const struct upload *upload)
 {
     struct capstan_stat now;
@@ -230,8 +230,8 @@ static void end_hole(struct uploader *up)
     up->hole_length = 0;
 }
 
-/* Check and pace a chunk. One of zeros is left out of the object, unless it is
- * the last. */
+/* Copier filter: fail if the file has changed, apply the rate limit, and turn a
+ * chunk of zeros into a hole, unless it is the last. */
 static int filter_chunk(void *ctx, struct fs_io *io)
 {
     struct uploader *up = ctx;
@@ -265,7 +265,7 @@ static int sum_chunk(void *ctx, uint64_t offset, const void *bytes,
     return fs_sum_chunk(&up->upload->entry->crc, offset, bytes, length);
 }
 
-/* Give the entry an object of its own, unless the known one has its bytes. */
+/* Copy one file into a new object, unless its CRC equals the known copy's. */
 static int copy_alone(struct uploader *up, struct upload *upload)
 {
     struct copier *copier = &up->copier;
@@ -306,7 +306,7 @@ static int copy_alone(struct uploader *up, struct upload *upload)
     return 0;
 }
 
-/* Take the file that has the name now or, if it was renamed, the same inode.
+/* Refresh an upload's stat for a retry: by name or, if that is gone, by inode.
  * @return -ENOENT: it was removed. */
 static int look_again(struct uploader *up, struct upload *upload)
 {

@@ -24,13 +24,13 @@ struct upload {
     char path[];
 };
 
-/** Make a job, which assumes nothing about seal and attributes.
+/** Allocate the job for one name; its seal and xattrs are still to be read.
  *  @return NULL on failure. */
 struct upload *upload_create(struct backup_manifest *manifest, const char *path,
                              uint64_t parent, const struct capstan_stat *st);
 void upload_destroy(struct upload *upload);
 
-/** The bytes that have to be read, as far as `known` tells. */
+/** The bytes to read: the file's size, or 0 if `known` shows it unchanged. */
 uint64_t upload_weight(const struct upload *upload);
 
 /** Ask for link target, seal, origin and attributes, and set `entry`.

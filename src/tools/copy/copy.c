@@ -91,9 +91,9 @@ static int start_read(struct ring *ring)
     return blame(copier, copier->from, rc);
 }
 
-/* Wait for a read. The version is checked after the last chunk, and after some
- * before it, so that a changing file fails early. With `is_like_cp`, a file
- * that has shrunk just ends: reads beyond its end return nothing. */
+/* Wait for a read, and fail if the source has changed. That is checked after
+ * the last chunk, and after some before it, to fail early. With `is_like_cp`, a
+ * file that has shrunk just ends: reads beyond its end return nothing. */
 static int end_read(struct ring *ring, struct fs_io *slot)
 {
     struct fs *from = ring->copier->from;
@@ -249,8 +249,8 @@ static bool is_same_etag(const char *a, const char *b)
            strncmp(a, b, strcspn(a, "\"")) == 0;
 }
 
-/* Compare by ETag, or by type, size and time: not every file system keeps inode
- * numbers. */
+/* Return -EEXIST if the destination has changed since it was listed: by ETag,
+ * or by type, size and time. Not every file system keeps inode numbers. */
 int copy_check(struct copier *copier, const struct copy *copy)
 {
     const struct fs_entry *was = copy->there;
@@ -297,8 +297,8 @@ static int hold(struct copier *copier, const struct fs_entry *there)
                : fs_fail(copier->to, rc, there->key, "%s", copier->guard.cause);
 }
 
-/* Guard origins, check the destination, and publish. S3 checks the ETag itself,
- * in the same step. */
+/* Fetch the old file's dependents, check that it is unchanged, and give the
+ * copy its name. S3 checks the ETag itself, in the same step. */
 int copy_publish(struct copier *copier, struct copy *copy)
 {
     const struct fs_entry *there = copy->there;

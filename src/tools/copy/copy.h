@@ -82,7 +82,7 @@ int copy_file(struct copier *copier, struct copy *copy);
  *  @return as copy_publish(). */
 int copy_check(struct copier *copier, const struct copy *copy);
 
-/** Remove `there`, if its dependents can be fetched. */
+/** Remove `there`, after fetching the cluster's files imported from it. */
 int copy_remove(struct copier *copier, const struct copy *copy);
 
 /*
@@ -91,7 +91,7 @@ int copy_remove(struct copier *copier, const struct copy *copy);
  * has to read.
  */
 
-/** Read and stage a batch of copies.
+/** Read a batch of small files, and write their copies under temporary names.
  *  @param copies  within the limits of batch.h; borrowed until the end.
  *  @return false: there is no memory, and nothing has begun. */
 bool copy_batch_stage(struct copier *copier, struct copy *const *copies,

@@ -91,7 +91,7 @@ static struct capstan_change change_to(const struct capstan_stat *st,
                                    .mtime_ns = st->mtime_ns};
 }
 
-/* Set a new file's attributes as cp would.
+/* Fill in the layout and attributes that cp would give a new file.
  * @param file  has the stat of the file that it replaces.
  * @return false: it must be copied by itself. */
 static bool describe_like_cp(struct copier *copier, const struct copy *copy,

@@ -116,8 +116,8 @@ static bool is_seen(const char *repository)
     return count > 2; /* with . and .. */
 }
 
-/* Record where a file's origin lies. Links are resolved, since after
- * --copy-links the bytes are where they lead. */
+/* Fill in a dependent's hashes of its origin's path, name and version. Links
+ * are resolved, since after --copy-links the bytes are where they lead. */
 static void locate(struct dependent *file, const struct capstan_origin *origin)
 {
     char named[CAPSTAN_REPOSITORY_MAX + CAPSTAN_KEY_MAX], real[PATH_MAX];

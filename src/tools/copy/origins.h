@@ -64,15 +64,15 @@ struct origin_victim origin_victim_of(const char *path, bool is_in_cluster,
  *  in the cluster be an origin. */
 bool origins_may_be_in_cluster(void);
 
-/** False if it is certain that origins_hold() has nothing to do for any file. */
+/** True if the user has files with an origin, or the listing has failed. */
 bool origins_may_exist(struct origin_guard *guard);
 
-/** False if no repository lies on a mount, so that no file of the cluster is an
- *  origin. Costs a listing for each repository. Call origins_may_exist()
- *  first. */
+/** True if some repository may lie on a FUSE mount; otherwise no file of the
+ *  cluster is an origin. Costs a listing for each repository. Call
+ *  origins_may_exist() first. */
 bool origins_may_be_mounted(struct origin_guard *guard);
 
-/** True if it is certain that origins_hold() would have nothing to do. */
+/** True if it is certain that no file of the cluster depends on the victim. */
 bool origins_are_absent(struct origin_guard *guard,
                         const struct origin_victim *victim);
 
@@ -81,10 +81,10 @@ bool origins_are_absent(struct origin_guard *guard,
 int origins_hold(struct origin_guard *guard,
                  const struct origin_victim *victim);
 
-/** The same for output_overwrite(), with a guard as its `ctx`. */
+/** origins_hold() as the guard of output_overwrite(); `ctx` is the guard. */
 output_guard_fn origins_hold_old;
 
-/** The same for whatever has this name, if anything.
+/** origins_hold() for the regular file at `path`, if there is one.
  *  @param known  its stat, or NULL.
  *  @return 0, or -1 (printed). */
 int origins_hold_path(struct origin_guard *guard, const struct side *side,

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The files among which choose_files() chooses, and the rules of single formats
- * that it applies to them.
+ * Candidate data files of a dataset, and the per-format rules (records, raw,
+ * MDS) by which choose_files() marks them as data.
  *
  * Units    bytes.
  * Threads  one.
@@ -27,7 +27,7 @@ struct candidates {
     size_t count;
 };
 
-/** Read a candidate's first bytes, once.
+/** Read a candidate's first bytes, once, and classify them into `content`.
  *  @return 0 or -1; a missing file is reported later. */
 int candidate_look(const struct place *place, struct candidate *candidate);
 

@@ -97,7 +97,7 @@ static int list_named(const struct place *place, char **names, size_t count,
     return rc;
 }
 
-/* Turn entries into candidates. */
+/* Move entries into `all`, dropping hidden and index files unless named. */
 static int take_entries(struct candidates *all, const struct dataset *dataset,
                         struct place_entries *entries)
 {

@@ -14,9 +14,10 @@
 
 #include "tools/datasets/dataset.h"
 
-/** Set the files of a dataset, and its format unless it has one.
- *  @param names  files, and directories with them; none: those in the
- *  directory. @return 0 or -1. */
+/** Find a dataset's data files, group them into parts, and detect the format
+ *  unless it is set.
+ *  @param names  files and directories; none: all in the dataset's directory.
+ *  @return 0 or -1. */
 int choose_files(struct dataset *dataset, char **names, size_t count);
 
 #endif

@@ -103,7 +103,7 @@ static bool read_shard(struct json *json, const char *manifest,
            strcmp(shard->format, "mds") == 0;
 }
 
-/* Add a listed shard, and compare it with its file. */
+/* Add a shard to the survey; note if its file is missing, zipped or differs. */
 static int take_shard(struct survey *survey, const struct shard *shard)
 {
     struct place_entry entry = {.size = shard->raw.bytes, .has_size = true};

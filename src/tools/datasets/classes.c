@@ -184,7 +184,7 @@ static bool is_target(const struct classes_tree *tree, const char *directory)
     return is_it;
 }
 
-/* Add the directories that have no samples. */
+/* Add the directories without samples as classes; in a selection, if empty. */
 static int add_unused(const struct classes_tree *tree, const struct names *used,
                       struct names *all)
 {

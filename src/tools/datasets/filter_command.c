@@ -118,8 +118,8 @@ static int run_shell(const char *command, const struct filter_file *file,
     return status;
 }
 
-/* Run a command on a file. With `is_map` its output replaces the file's
- * data. */
+/* Run --keep or --map on a file, and return the verdict. With `is_map` the
+ * output replaces the file's data. */
 static enum filter_verdict run(const char *command, struct filter_file *file,
                                bool is_map)
 {

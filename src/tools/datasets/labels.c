@@ -182,7 +182,7 @@ static int read_rows(struct place_file *file, const struct npy *npy,
     return rc;
 }
 
-/* Give a sample new pieces: its own, then its label. */
+/* Append a label to a sample's row, as literal pieces stored in the index. */
 static int append(struct index *part, struct index_row *row,
                   const unsigned char *label, uint32_t length)
 {

@@ -33,7 +33,7 @@ static bool is_text(const struct text *text, size_t from)
            memchr(text->data + from, '\0', text->length - from) == NULL;
 }
 
-/* Read a whole list. @return 0 or a positive errno; EILSEQ: it is not text. */
+/* Read a stream to its end. @return 0 or a positive errno; EILSEQ: no text. */
 static int slurp(FILE *file, struct text *text)
 {
     size_t room = 0, got;

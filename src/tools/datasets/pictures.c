@@ -78,7 +78,8 @@ static bool recurs(const struct use *uses, size_t count, size_t keys)
             (count >= KEYS_MANY && count * KEYS_PART >= keys));
 }
 
-/* Step 1: mark the fields that recur. @param uses  room for all sources. */
+/* Step 1: set `is_field` where the part of a name behind its key recurs under
+ * many keys. @param uses  room for all sources. */
 static void find_fields(struct sources *sources, struct use *uses)
 {
     size_t count = 0, keys = 0, end;
@@ -107,7 +108,7 @@ static void find_fields(struct sources *sources, struct use *uses)
     }
 }
 
-/* True if the files of a key in doubt are one sample. */
+/* True if pictures that share a key are fields of one sample, not one each. */
 static bool is_one_sample(const struct source *files, size_t count)
 {
     size_t dotted = 0, dotted_others = 0, plain_others = 0, plain_fields = 0;

@@ -17,8 +17,8 @@
 #include "tools/datasets/sources.h"
 
 /**
- * Set keys and names, sort by them, leave out files that belong to no whole
- * sample, and strays.
+ * Group the sources into samples: set keys and names, sort by them, and drop
+ * strays and the files of incomplete samples.
  *
  * @return 0, or -1: two files would be the same field of a sample.
  */

@@ -196,7 +196,7 @@ static int scan_npy(struct job *job)
                         dataset_take_row, job->part, &job->at);
 }
 
-/* Warn of tokens that NAME.idx does not put into documents. */
+/* Warn if NAME.idx leaves the last bytes or sequences out of its documents. */
 static void say_loose(const struct job *job, const struct megatron *header)
 {
     bool is_all = job->scanner->tokens > 0;

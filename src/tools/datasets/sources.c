@@ -104,8 +104,8 @@ static bool is_readable(const char *path)
     return faccessat(AT_FDCWD, path, R_OK, AT_EACCESS) == 0;
 }
 
-/* Add a file if it can be a sample, or part of one. A part that cannot be
- * packed is added too, so that its sample is not packed without it.
+/* Add a file to the sources, or count it as left out. One that is too long or
+ * unreadable is added with `is_left`, so that its whole sample is dropped.
  * @return 0 or -1: no memory. */
 static int consider(struct sources *sources, const char *path, size_t root,
                     const struct capstan_stat *info,
@@ -198,7 +198,7 @@ static int stat_name(char *name, struct capstan_stat *info)
     return side_stat(&here, name, true, info);
 }
 
-/* Add a file from a list, all of whose names must be readable files. */
+/* Add one line of a list; count and report it if it is no readable file. */
 static int take_name(void *context, char *name, size_t line)
 {
     struct list *list = context;

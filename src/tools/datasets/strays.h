@@ -28,7 +28,7 @@ struct strays_sample {
     bool is_stray;
 };
 
-/** Set is_stray. @param samples  those of a directory next to each other. */
+/** Set `is_stray` on each sample; a directory's samples must be adjacent. */
 void strays_mark(struct strays_sample *samples, size_t count,
                  enum strays_select select);
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Collects notes and warnings on all files of `capstan index`, and prints them
- * at the end.
+ * Sums up the oddities that `capstan index` finds in data files (skipped tar
+ * members, repeated keys, column-major npy), and prints them at the end.
  *
  * Units    members and samples.
  * Threads  one at a time.
@@ -18,7 +18,7 @@ struct told {
     uint64_t fortran; /* npy files in that order; atomic */
 };
 
-/** Add what was found in a file. @return 0 or -ENOMEM. */
+/** Add one tar file's counts and sample keys. @return 0 or -ENOMEM. */
 int told_add(struct told *told, const struct group_counts *counts,
              const struct group_keys *keys);
 

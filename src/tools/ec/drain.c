@@ -71,7 +71,7 @@ static int count_file(void *ctx, const struct capstan_ec_file *file)
     return 0;
 }
 
-/* Read the map, and count anew. The caller frees tally->slices. */
+/* Reread the map, and count each target's slices. Free tally->slices. */
 static int take_tally(struct shared_map *map, enum capstan_ec_filter filter,
                       struct tally *tally)
 {
@@ -96,7 +96,7 @@ static int take_tally(struct shared_map *map, enum capstan_ec_filter filter,
     return 0;
 }
 
-/* Retire the empty slice targets in a state, by a tally of CAPSTAN_EC_LEAVING. */
+/* Retire targets in `state` without slices in a CAPSTAN_EC_LEAVING tally. */
 static int retire_empty(struct shared_map *map, const struct tally *tally,
                         enum slice_state state)
 {
@@ -149,7 +149,8 @@ static void watch_start(struct watch *watch)
     progress_start_count(&watch->progress, "slices moved");
 }
 
-/* Pause at least as long as the last look took. @return -1: give up. */
+/* Update the progress, and sleep at least as long as the last poll took.
+ * @return -1: interrupted, or no slice has moved for STALL_NS. */
 static int watch_pause(struct watch *watch, const struct tally *tally,
                        uint64_t left)
 {
@@ -220,7 +221,7 @@ int ec_check_leaving(struct shared_map *map)
     return -1;
 }
 
-/* Change the states of the servers' slice targets. */
+/* Move the leaving servers' slice targets from state `from` to `to`. */
 static int change_states(struct shared_map *map, const char *const *leaves,
                          enum slice_state from, enum slice_state to)
 {
@@ -237,7 +238,7 @@ static int change_states(struct shared_map *map, const char *const *leaves,
     return rc;
 }
 
-/* Count the servers' slice targets, and add up their slices. */
+/* Return how many slice targets the leaving servers have; sum their slices. */
 static unsigned count_left(const struct tally *tally, const char *const *leaves,
                            uint64_t *slices_out)
 {
@@ -335,7 +336,7 @@ struct round {
     uint64_t bytes; /* that are ordered to move */
 };
 
-/* Compute each target's surplus. @return the sum of those worth moves. */
+/* Compute each target's bytes above its fair share; sum those worth moving. */
 static double find_surplus(struct round *round,
                            const struct ec_targets *targets)
 {
@@ -425,7 +426,7 @@ static int find_fullest(const struct round *round,
     return most >= bytes / 2 && lacking >= bytes ? index : -1;
 }
 
-/* Order the move of one slice of a whole file, if that helps. */
+/* Move one slice of a healthy file off a crowded host or an overfull target. */
 static int move_slice(void *ctx, const struct capstan_ec_file *file)
 {
     struct round *round = ctx;
@@ -450,7 +451,7 @@ static int move_slice(void *ctx, const struct capstan_ec_file *file)
     return rc == -ESTALE ? 0 : rc;
 }
 
-/* Wait for the moves. Homes give one up after some tries, and keep the cause. */
+/* Wait until no slice moves; fail if a home gave a move up after retries. */
 static int await_moves(struct shared_map *map, uint64_t failed_before)
 {
     struct tally tally = {0};
@@ -471,7 +472,7 @@ static int await_moves(struct shared_map *map, uint64_t failed_before)
     return rc;
 }
 
-/* Order moves, if the surplus has fallen since the last round. */
+/* Request one round of moves, unless the last did not lower the surplus. */
 static int order_moves(struct round *round)
 {
     size_t count = round->tally.map->nslice_targets + 1;

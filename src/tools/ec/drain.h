@@ -13,7 +13,7 @@
 
 #include "tools/ec/targets.h"
 
-/** Check that the slices of the servers marked as leaving have other places. */
+/** Fail if the servers that stay lack disks for the widest coded file. */
 int ec_check_leaving(struct shared_map *map);
 
 /**

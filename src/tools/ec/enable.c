@@ -91,7 +91,7 @@ static bool has_slice_target(const struct ec_targets *targets,
            ec_target_works(targets, disk->slice_target);
 }
 
-/* True if the disk is to get a slice target. Servers may share a disk. */
+/* True if the disk lacks a slice target. Of servers sharing it, one gets it. */
 static bool wants_target(const struct enable *enable,
                          const struct ec_targets *targets,
                          const struct plan_disk *disk)
@@ -441,7 +441,7 @@ static void print_json(const struct enable *enable)
     json_end(&json);
 }
 
-/* True if the directories that a map names could be disks enough. */
+/* True if the map's servers and directories could suffice for this width. */
 static bool may_suffice(const struct cluster *map, unsigned data_slices)
 {
     unsigned pairs = 0;
@@ -452,7 +452,7 @@ static bool may_suffice(const struct cluster *map, unsigned data_slices)
                .data_slices != 0;
 }
 
-/* Give a cluster of `capstan up` the etcd that it lacks, unless it is too small. */
+/* Start etcd for a `capstan up` cluster without one; fail if too small. */
 static int start_etcd(struct enable *enable, const char *file)
 {
     struct cluster *map;

@@ -11,8 +11,9 @@
 
 #include "tools/tool.h"
 
-/** @param data_slices  0: as the hosts and disks allow.
- *  @return the exit status. */
+/** Add slice targets, and set the width.
+ *  @return the exit status.
+ *  @param data_slices  0: as the hosts and disks allow. */
 int ec_enable(const struct tool_place *place, unsigned data_slices,
               bool is_json);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The subcommands of `capstan ec` that take paths.
+ * `capstan ec encode`, `decode` and `status`: erasure coding of given paths.
  *
  * Threads  one; ec_order() starts more.
  * Failure  said on stderr; the calls return the exit status.
@@ -23,7 +23,7 @@ struct ec_request {
     bool is_left; /* do not wait for the workers */
 };
 
-/** Order that the files be coded, or decoded. */
+/** Queue the files for coding or decoding, and wait unless `is_left`. */
 int ec_order(const struct ec_request *request);
 
 /** Print how the files are coded; without paths, how the cluster is. */

@@ -74,8 +74,8 @@ static void add_trouble(struct troubles *troubles, bool is_fault,
     snprintf(trouble->remedy, sizeof(trouble->remedy), "%s", remedy);
 }
 
-/* Return the other target whose directory is in the place of a silent slice
- * target of this host, or 0. */
+/* If a local slice target does not answer and its directory holds another
+ * target's data, return that target's id; else 0. */
 static uint16_t find_intruder(const struct ec_targets *targets, unsigned index)
 {
     const struct cluster_target *target = &targets->map->slice_targets[index];
@@ -107,7 +107,7 @@ static void check_misplaced(const struct ec_targets *targets,
         add_trouble(troubles, true, text, COPIES_PUT_BACK);
 }
 
-/* Report the slice targets whose health is in a range. */
+/* Add one trouble that lists the slice targets with health in [worst, best]. */
 static void check_targets(const struct ec_targets *targets, enum health worst,
                           enum health best, const char *remedy,
                           struct troubles *troubles)

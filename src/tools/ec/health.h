@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What `capstan status` and `capstan safe-to-stop` say of erasure coding.
+ * Gathers, checks and prints the health of erasure coding, for `capstan status`
+ * and `capstan safe-to-stop`.
  *
  * Threads  one.
  * Failure  a silent target is no error; the result shows it.
@@ -29,10 +30,10 @@ void ec_health_ask(struct capstan_session *session,
                    const struct ec_targets *targets,
                    struct ec_health *health_out);
 
-/** Add at most EC_TROUBLES_MAX troubles. */
+/** Add up to EC_TROUBLES_MAX troubles: of files, slice targets and width. */
 void ec_health_check(const struct ec_health *health, struct troubles *troubles);
 
-/** Add only those of the slice targets. */
+/** Add troubles for slice targets that are misplaced, down, full or damaged. */
 void ec_health_check_targets(const struct ec_targets *targets,
                              struct troubles *troubles);
 
@@ -40,7 +41,7 @@ void ec_health_check_targets(const struct ec_targets *targets,
 void ec_health_print(const struct ec_health *health);
 void ec_health_print_targets(const struct ec_health *health);
 
-/** Add all that to an open object. */
+/** Add the width, the totals and the slice targets to an open JSON object. */
 void ec_health_add(struct json *json, const struct ec_health *health);
 
 /**

@@ -137,7 +137,8 @@ static int on_entry(void *ctx, const struct walk_entry *entry)
  * Waiting.
  */
 
-/* Ask for a file's outcome. @return true if a worker is at it. */
+/* Poll a file, and set DONE or FAILED.
+ * @return true if done or being worked on. */
 static bool look_at(struct ordering *all, struct file *file)
 {
     struct capstan_session *session = all->request->session;
@@ -165,7 +166,7 @@ static bool look_at(struct ordering *all, struct file *file)
     return false;
 }
 
-/* Count and free the files that have one of these outcomes, a bit each. */
+/* Dequeue, count and free the files whose outcome is in the bit mask. */
 static void take_out(struct ordering *all, unsigned outcomes)
 {
     for (struct file **at = &all->queued, *file; (file = *at) != NULL;) {
@@ -181,7 +182,8 @@ static void take_out(struct ordering *all, unsigned outcomes)
     }
 }
 
-/* Look at all files in turn, and pause as long as that took. */
+/* Poll the queued files until all have ended, or none progresses for STALL_NS.
+ * Each pause is at least as long as the poll before it. */
 static void await_all(struct ordering *all)
 {
     uint64_t alive_ns = tool_now_ns();

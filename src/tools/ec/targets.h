@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The slice targets (map/slices.h) and the coded files, as commands see them.
+ * Helpers of the erasure-coding commands: query slice targets (map/slices.h),
+ * list coded files, change a target's state, and choose the code's width.
  *
  * Units    bytes.
  * Threads  one.
@@ -36,8 +37,8 @@ int ec_targets_ask(struct capstan_session *session,
                    struct ec_targets *targets_out);
 void ec_targets_fini(struct ec_targets *targets);
 
-/** Return the id of a target that scrub reads: the members come first, then the
- *  slice targets that are active or draining. @return 0 behind the last. */
+/** Return the id of the index-th target to scrub: the members, then the active
+ *  or draining slice targets. @return 0 behind the last. */
 uint16_t ec_scrubbed_target(const struct cluster *map, size_t index);
 
 /** True if a slice target has answered, and its disk works. */
@@ -60,7 +61,7 @@ int ec_list_all(struct capstan_session *session, enum capstan_ec_filter filter,
                 struct capstan_ec_totals *totals_out, capstan_ec_each_fn *each,
                 void *ctx);
 
-/** Have all homes look for missing slices, and order them anew.
+/** Have all homes look for missing slices, and queue their rebuilds.
  *  @return as capstan_ec_audit(). */
 int ec_audit_all(struct capstan_session *session, uint64_t *found_out);
 

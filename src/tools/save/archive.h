@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The backup of one host, which GNU tar writes and reads. Its members are:
+ * Writes and restores the backup of one host, with GNU tar. Its members are:
  *
  *     capstan-map    the map; a comment names each server whose directories
  *                    follow
@@ -20,7 +20,7 @@ struct archive {
     char *contents; /* the first member */
 };
 
-/** Save this host's directories. The file is replaced when all is written. */
+/** Write this host's map, secret and directories to `path`, atomically. */
 int archive_write(const char *path, const struct cluster *map);
 
 /** Read the map, and check that the archive has its end. Call archive_close()

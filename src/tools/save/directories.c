@@ -57,8 +57,8 @@ static bool is_own_name(const char *name)
     return strcmp(own, name) == 0;
 }
 
-/* Decide by the owner that directories record since 0.4: the paths are the same
- * on all hosts. */
+/* True if the server is on this host, judged first by the owner that
+ * directories record since 0.4: the paths are the same on all hosts. */
 bool directories_are_here(const struct cluster *map,
                           const struct cluster_server *server)
 {
@@ -222,7 +222,8 @@ static bool connects(int fd, uint64_t until_ns)
     return is_connected;
 }
 
-/* Try one port of each server. @return a server that runs, or NULL. */
+/* Connect to one port of each server.
+ * @return the first that accepts, or NULL. */
 static const struct cluster_server *
 find_running(const struct cluster_server *servers, unsigned count)
 {

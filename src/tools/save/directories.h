@@ -34,11 +34,11 @@ bool directories_have(const struct cluster *map,
  */
 int directories_check(const struct cluster *map, bool is_forced);
 
-/** Check that no server uses this host's directories. @return 0 or -1. */
+/** Check that no server holds a lock on a local directory. @return 0 or -1. */
 int directories_check_unused(const struct cluster *map);
 
-/** Check that nothing listens where the map has a copy. Hosts that do not
- * answer within two seconds count as stopped. @return 0 or -1. */
+/** Check that no server of the map accepts a connection. Hosts that do not
+ *  answer within two seconds count as stopped. @return 0 or -1. */
 int directories_check_stopped(const struct cluster *map);
 
 #endif

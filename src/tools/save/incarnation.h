@@ -28,7 +28,7 @@ void incarnation_close(struct incarnation *self);
  * a restore which this backup can join. */
 int incarnation_check(struct incarnation *self);
 
-/** Check that a server has not been restored into that incarnation before. */
+/** Fail if this server was restored before and the cluster has run since. */
 int incarnation_check_server(struct incarnation *self, const char *server);
 
 /** Run incarnation_check(), and publish the backup's map unless etcd has one

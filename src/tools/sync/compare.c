@@ -43,8 +43,8 @@ struct comparison {
     char path[PASS_PATH_MAX];
 };
 
-/* Compare sizes and times. For whole seconds the time of the copy counts too,
- * which a file of the cluster keeps as its atime. */
+/* True if size and mtime prove a file unchanged. For whole seconds the time of
+ * the copy counts too, which a file of the cluster keeps as its atime. */
 bool compare_looks_same(const struct pass *pass, const struct item *item)
 {
     const struct sync *sync = pass->sync;
@@ -192,7 +192,7 @@ static int leave_unchanged(struct sync *sync, struct item *item)
     return 0;
 }
 
-/* Skip an item.
+/* Leave an item uncopied, and count it as skipped.
  * @param why  for the message; NULL: an option has asked for it. */
 static int skip(struct worker *worker, struct item *item, const char *why)
 {
@@ -252,7 +252,8 @@ static int has_changed_inside(struct worker *worker,
             inside->mtime_ns != record.inside.mtime_ns);
 }
 
-/* Compare a symbolic link. It has no record, but its copy gets its time. */
+/* Decide whether to copy a symbolic link. It has no record, but its copy gets
+ * its time. */
 static int compare_link(struct worker *worker, struct item *item)
 {
     struct sync *sync = worker->pass->sync;
@@ -349,7 +350,7 @@ static int compare_bytes(struct comparison *c)
     return from_sum == to_sum;
 }
 
-/* Record that both files are equal.
+/* Write a sync record that both files are equal, and count them unchanged.
  * @param is_racy  as it was before the two were compared. */
 static int record_agreement(struct comparison *c, bool is_racy)
 {
@@ -445,7 +446,7 @@ static int settle_conflict(struct comparison *c, const char *what)
     return rc;
 }
 
-/* Decide on two files that differ.
+/* Decide between copy, skip and conflict for two files that differ.
  * @param is_imported  the file was imported under this name, possibly from this
  * place by another path. */
 static int choose(struct comparison *c, bool is_imported)

@@ -109,7 +109,7 @@ static bool lies_in_cluster(const char *top)
     return false;
 }
 
-/* Say whether a path belongs to an archive or to a cluster; NULL: neither. */
+/* Name the archive or cluster data that a path belongs to; NULL: neither. */
 static const char *owner_of(const struct pass *pass, const char *path)
 {
     const char *name = basename(path);
@@ -132,9 +132,10 @@ static bool has_files(const struct inventory *source)
     return false;
 }
 
-/* Check the guards of --delete.
- * @param why  FS_ERROR_MAX bytes; "" if none objects.
- * @return false: the objection is not a failure. */
+/* Find a reason to refuse --delete: the files of an archive or cluster, an
+ * empty source, or --max-delete.
+ * @param why  FS_ERROR_MAX bytes; "" if there is none.
+ * @return false: the reason is not a failure. */
 static bool find_objection(struct pass *pass, char *why)
 {
     const struct sync_options *options = &pass->sync->options;
@@ -241,8 +242,8 @@ static int refuse(struct pass *pass, const struct item *there, const char *what,
     return sync_fail(pass->sync, pass->sync->to);
 }
 
-/* Remove the due items of a range: markers first, so that half a checkpoint
- * never looks whole; then other files, then directories. */
+/* Remove a range's ITEM_DUE items: checkpoint markers first, so that half a
+ * checkpoint never looks whole; then other files, then directories. */
 static int remove_due(struct pass *pass, struct item *first,
                       struct item *behind, bool has_prefixes)
 {

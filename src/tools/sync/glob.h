@@ -15,8 +15,8 @@
 
 #include <stdbool.h>
 
-/** False if a bracket or a brace is not closed, and for rclone's regular
- *  expressions: {{.*}} and \d. */
+/** True if the pattern is well formed: not empty, brackets and braces closed,
+ *  and none of rclone's regular expressions, {{.*}} and \d. */
 bool glob_is_valid(const char *pattern);
 
 /** True if the pattern matches the path.

@@ -357,8 +357,8 @@ static bool is_from(const struct capstan_origin *origin, const char *repository,
            origin_compare(origin, &source) != ORIGIN_OTHER;
 }
 
-/* Allow --delete only for files that this import has made, under their own
- * names. */
+/* Return 1 if --delete may remove the file: this import has made it, under this
+ * name. Else 0, or -1 on failure. */
 static int may_delete(struct sync *sync, const struct item *there)
 {
     struct import *import = (struct import *)sync;
@@ -447,8 +447,8 @@ static void read_aliases(struct import *import, struct capstan_session *session)
         import->attribute[0] = '\0';
 }
 
-/* Store the source's other names on the destination. If this fails, a later
- * --delete reports the files that it leaves. */
+/* Store the source's aliases in an xattr of the destination. If this fails, a
+ * later --delete reports the files that it leaves. */
 static void write_aliases(const struct import *import,
                           struct capstan_session *session)
 {

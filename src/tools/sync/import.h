@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * capstan import: a pass of `capstan sync` that makes absent files instead of
- * copies. It replaces and deletes imported files only: any other may be the only
- * copy.
+ * capstan import: a pass of `capstan sync` that makes absent files (stubs whose
+ * bytes are fetched later) instead of copies. It replaces and deletes imported
+ * files only: any other may be the only copy.
  *
  * Units    bytes.
  * Threads  the caller's, and the pass's workers.

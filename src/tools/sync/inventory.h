@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * All entries of a repository, sorted so that a directory is followed by
- * everything below it.
+ * The in-memory listing of one side of a sync, with each item's state; sorted
+ * so that a directory is followed by everything below it.
  *
  * Units    -
  * Threads  one; a worker may change the item that it was given.
@@ -101,10 +101,10 @@ struct item *inventory_find_kind(const struct inventory *inventory,
 struct item *inventory_behind(const struct inventory *inventory,
                               struct item *item);
 
-/** The parent of a directory, both as item.parent; SIZE_MAX for the top. */
+/** The index (see item.parent) of a directory's parent; SIZE_MAX at the top. */
 size_t inventory_above(const struct inventory *inventory, size_t directory);
 
-/** The directory in which a key would lie, as item.parent; SIZE_MAX: none. */
+/** The index (see item.parent) of a key's directory; SIZE_MAX: not listed. */
 size_t inventory_directory_of(const struct inventory *inventory,
                               const char *key);
 

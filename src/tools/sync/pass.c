@@ -35,8 +35,8 @@ static struct fs *reopen(const struct fs *repo, struct capstan_session *session)
                                                repo->top, repo->is_stopped);
 }
 
-/* Set up a worker. An import replaces only files that it has made, so it guards
- * no origins. */
+/* Build a worker and its copier. An import replaces only files that it has
+ * made, so it guards no origins. */
 static struct worker worker_of(struct pass *pass,
                                struct capstan_session *session, struct fs *from,
                                struct fs *to)
@@ -353,8 +353,8 @@ static void prepare_all(struct pass *pass)
     }
 }
 
-/* Leave rewrites under a marker to the controlling host: only a single process
- * can replace a checkpoint in order. */
+/* With --hosts, skip rewrites below a checkpoint marker. The controlling host
+ * does them: only a single process can replace a checkpoint in order. */
 static void leave_checkpoints(struct pass *pass)
 {
     for (size_t i = 0; i < pass->there.count; i++) {
@@ -373,8 +373,8 @@ static void leave_checkpoints(struct pass *pass)
     }
 }
 
-/* Keep an unreadable entry of the destination. It is a failure only if the
- * source has something below that name. */
+/* Exclude an unreadable entry of the destination, so that it is not deleted. It
+ * is a failure only if the source has something below that name. */
 static void pass_over_there(void *ctx, const struct fs *repo, const char *key)
 {
     struct pass *pass = ctx;

@@ -60,7 +60,7 @@ struct pass {
 void pass_add(struct pass *pass, pass_job_fn *work, void *job);
 void pass_wait(struct pass *pass);
 
-/** Make the path under which records know a key.
+/** Make a key's full path outside the cluster, which names its sync record.
  *  @param path  PASS_PATH_MAX bytes. */
 void pass_outside_path(const struct pass *pass, const char *key, char *path);
 
@@ -71,7 +71,8 @@ int pass_fail_inside(struct worker *worker, const char *key, int code);
 /** True if the listings alone show that a file need not be copied. */
 bool compare_looks_same(const struct pass *pass, const struct item *item);
 
-/** Set `may_be_renamed`, once it is known what is deleted. @return 0 or -1. */
+/** Flag the source's files that may have been renamed over one of equal size
+ *  and time. Call it once it is known what is deleted. @return 0 or -1. */
 int compare_mark_renamed(struct pass *pass);
 
 /** Compare a due file or symbolic link, and set its state. The job is an
@@ -126,10 +127,11 @@ int transfer_check(struct worker *worker, const struct transfer *transfer);
 /** Remove the file that an item is going to replace. @return 0 or -1. */
 int transfer_withdraw(struct worker *worker, struct item *item);
 
-/** Publish and count the item. @return 0 or -1. */
+/** Give a staged item its name, and count it. @return 0 or -1. */
 int transfer_commit(struct worker *worker, struct transfer *transfer);
 
-/** Record, verify and count a published copy. @return 0 or -1. */
+/** After publishing: record an S3 ETag, --verify, and count.
+ *  @return 0 or -1. */
 int transfer_conclude(struct worker *worker, struct transfer *transfer);
 
 /** Report, once, what a transfer overwrites. This is a copier's announce(). */
@@ -148,12 +150,13 @@ int delete_check(struct pass *pass);
  *  that is allowed. @return 0 or -1. */
 int delete_obstacle(struct pass *pass, struct item *there);
 
-/** Check that an import may replace this file with another type of entry.
- *  @param what  says how the source differs.
- *  @return 0 or -1. */
+/** Fail unless an import may replace this file with another type of entry: it
+ *  must have made the file, and --delete must be on.
+ *  @return 0 or -1.
+ *  @param what  says how the source differs. */
 int delete_allows(struct pass *pass, struct item *there, const char *what);
 
-/** Delete what is still due in the destination. @return 0 or -1. */
+/** Delete the destination's items that the source lacks. @return 0 or -1. */
 int delete_rest(struct pass *pass);
 
 /** Delete each marker that has left the source if files beside it are about to

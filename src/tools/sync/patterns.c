@@ -151,7 +151,7 @@ static const char *below(const char *name, const char *top)
                : name;
 }
 
-/* Drop empty names and ".". @param key  may be the start of `name`. */
+/* Copy a path to `key` without empty names and "."; `key` may be its start. */
 static void normalize(const char *name, char *key)
 {
     char *end = key;

@@ -34,10 +34,13 @@ struct patterns {
     void *listed; /* those and the directories above them, for tsearch(3) */
 };
 
-/** Take an option. @param name  without its dashes. @return 0 or -1. */
+/** Add the patterns or names of one option, such as --exclude.
+ *  @param name  without its dashes.
+ *  @return 0 or -1. */
 int patterns_take(struct option_each *each, const char *name, const char *text);
 
-/** Turn the listed names into keys. @param source  as typed. @return 0, -1. */
+/** Make --files-from's names relative to `source`, as typed.
+ *  @return 0 or -1. */
 int patterns_anchor(struct patterns *patterns, const char *source);
 void patterns_fini(struct patterns *patterns);
 

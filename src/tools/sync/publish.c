@@ -306,8 +306,8 @@ static bool is_held(const struct step *step)
     return folder != NULL && publish_is_rewrite(step->item);
 }
 
-/* True unless the step is held back.
- * @param is_waiting  first wait for the older steps. */
+/* True if the step may proceed. If it is held back, its item fails, or with
+ * --watch waits. @param is_waiting  first wait for the older steps. */
 static bool may_go(struct step *step, bool is_waiting)
 {
     struct queue *queue = step->queue;
@@ -356,8 +356,8 @@ static bool is_no_part(struct worker *worker, const struct step *step)
                : is_after_markers(step);
 }
 
-/* Decide what a failed copy holds back. A file that will fail again must not
- * stop the export for ever. */
+/* Set `hold`, the files that a failed copy holds back. A file that will fail
+ * again must not stop the export for ever. */
 static void handle_failure(struct worker *worker, struct step *step, int code)
 {
     if (code == -ESTALE && is_no_part(worker, step))
@@ -366,7 +366,7 @@ static void handle_failure(struct worker *worker, struct step *step, int code)
         step->item->hold = HOLD_ALL;
 }
 
-/* Stage a step's file. @return false: the step is to end. */
+/* Copy a step's file, unpublished. @return false: failed, held or dropped. */
 static bool stage(struct worker *worker, struct step *step,
                   struct transfer *transfer)
 {
@@ -448,8 +448,9 @@ static uint64_t weigh_step(const void *job)
     return item->entry.size;
 }
 
-/* Wait until the first of the steps may go or is held, and mark all that may.
- * @param steps  those that are not NULL; there is one. */
+/* Wait until the first step is publishable or held back; then flag each step as
+ * one or the other, if it is.
+ * @param steps  NULL ones are skipped; one is not. */
 static void find_wave(struct step *const *steps, size_t count, bool *is_due,
                       bool *is_held_out)
 {
@@ -558,7 +559,8 @@ static size_t staging_end(const struct queue *queue, size_t first)
     return behind;
 }
 
-/* Remove the old markers; the youngest first, since it was written last. */
+/* Delete the destination's markers that will be rewritten, youngest first, as
+ * it was written last. Where one has to stay, freeze its directory. */
 static void withdraw_markers(struct queue *queue)
 {
     for (size_t i = 0; i < queue->count; i++) {

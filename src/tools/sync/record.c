@@ -95,7 +95,7 @@ static bool decode(const char *text, struct sync_record *record)
            decode_version(&text, &record->replaced);
 }
 
-/* Make a record from the attribute of a file that has replaced an imported one:
+/* Parse the xattr of a file that has replaced an imported one as a sync record:
  * the import was a copy too. */
 static bool decode_import(char *text, const char *path,
                           struct sync_record *record)

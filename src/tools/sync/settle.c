@@ -111,7 +111,7 @@ static void survey_lost(struct survey *survey, const char *key)
         survey->signs[directory].has_lost_marker = true;
 }
 
-/* Say why a rewritten file waits even in the last pass; NULL: it does not. */
+/* Return why a rewritten file must wait even in the last pass, or NULL. */
 static const char *find_obstacle(const struct survey *survey,
                                  const struct item *item)
 {
@@ -127,8 +127,8 @@ static const char *find_obstacle(const struct survey *survey,
     return NULL;
 }
 
-/* True if the old file was complete before an exported marker, and the new one
- * is younger than that marker. */
+/* True if a rewritten file should wait for its checkpoint's marker: an exported
+ * marker is older than it, but not older than the file that it replaces. */
 static bool awaits_marker(const struct survey *survey, const struct item *item)
 {
     int64_t old_ns = item->history.has_exported

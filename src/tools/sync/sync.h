@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * capstan sync. Both sides are repositories, the cluster too. A pass (pass.h)
- * compares their listings with each other and with what the cluster's files
- * remember of the last sync (record.h). --watch repeats passes (watch.c); --hosts
- * runs parts of one on other hosts (spread.c).
+ * capstan sync: copies changed files between the cluster and a directory or S3.
+ * A pass (pass.h) compares both listings with each other and with the records
+ * of the last sync (record.h). --watch repeats passes (watch.c); --hosts runs
+ * parts of one on other hosts (spread.c).
  *
  * Units    bytes.
  * Threads  the caller's, and workers during a pass.
@@ -144,7 +144,8 @@ enum sync_extent {
     SYNC_ALL
 };
 
-/** Run one pass over the due items, and set their states. @return 0 or -1. */
+/** Sync the ITEM_DUE items up to `extent`, and set their states.
+ *  @return 0 or -1. */
 int sync_pass(struct sync *sync, struct inventory *source,
               enum sync_extent extent);
 

@@ -49,7 +49,7 @@ static void fill_record(struct transfer *transfer)
     }
 }
 
-/* Write the record before the copy is published, so that a killed command
+/* Write the sync record before the copy is published, so that a killed command
  * leaves one that fits. A new file in the cluster also inherits the old one's
  * records. */
 static int record_ahead(struct worker *worker, struct transfer *transfer)
@@ -156,8 +156,8 @@ int transfer_withdraw(struct worker *worker, struct item *item)
     return 0;
 }
 
-/* Record, verify and count a copy. With its ETag in the record, the next sync
- * need not ask for the object. */
+/* After publishing: record an S3 ETag, so that the next sync need not ask for
+ * the object; read the copy back with --verify; count it. */
 int transfer_conclude(struct worker *worker, struct transfer *transfer)
 {
     const struct copy *copy = &transfer->copy;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Applies the actions of `capstan tier` to files, and to all files below
- * directories.
+ * Applies an action of `capstan tier` (archive, release, fetch, pin, unpin,
+ * status) to files, and to all files below directories.
  *
  * Units    bytes, seconds.
  * Threads  the caller's, and workers.

@@ -128,7 +128,7 @@ static void name_own(const struct archive *archive, const char *name, char *key)
              cluster_of(archive), name);
 }
 
-/* Write a text under a free key, and read it back. */
+/* Write a text to `key` unless that exists, and verify the stored bytes. */
 static int put_text(const struct archive *archive, char *key, const char *text,
                     size_t size)
 {

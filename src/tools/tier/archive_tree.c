@@ -44,7 +44,7 @@ static int no_memory(const struct archive_listing *listing)
     return fs_fail(listing->repo, -ENOMEM, "", "%s", strerror(ENOMEM));
 }
 
-/* Own a text, which may be NULL, until the listing is freed.
+/* Take over an allocated text, or NULL; it is freed with the listing.
  * @return the text, or NULL. */
 static char *keep(struct archive_listing *listing, char *text)
 {

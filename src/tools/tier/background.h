@@ -22,8 +22,8 @@
 /* A mover logs this once it is ready. */
 #define BACKGROUND_READY "serves "
 
-/** Start a mover, unless it runs. One that has other options or keys is
- *  replaced.
+/** Start the repository's mover as a daemon, unless it runs. One that has other
+ *  options or keys is replaced.
  *  @param rows  the options to pass on; if none is set, the recorded ones stay.
  *  @param is_reached  this process has reached the repository, so its AWS
  *  variables are all that count; else recorded ones fill in.

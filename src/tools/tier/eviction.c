@@ -100,9 +100,9 @@ static int measure_devices(struct capstan_session *session, struct devices *all)
     return rc;
 }
 
-/* Compute the space. Our bytes are counted first, so that those written
- * meanwhile do not count as both ours and free. Nothing is released for a write
- * that would not fit anyway. */
+/* Recompute `space`, the bytes that files with an origin may use. Our bytes are
+ * counted first, so that those written meanwhile do not count as both ours and
+ * free. Nothing is released for a write that would not fit anyway. */
 static int measure(struct eviction *eviction, struct capstan_session *session)
 {
     uint64_t ours, limit = eviction->options->space;
@@ -251,7 +251,7 @@ static bool thrashes(const struct eviction *eviction, uint64_t ino)
     return false;
 }
 
-/* Release a file if its origin still has it.
+/* Drop a file's bytes from the cluster, if its origin still has them.
  * @return 0, -EBUSY (it is being read), or why it has to stay. */
 static int release(struct eviction *eviction, struct capstan_session *session,
                    struct origin_checker *checker, const struct file *file)
@@ -352,8 +352,9 @@ static int make_room(struct eviction *eviction, struct capstan_session *session,
     return rc;
 }
 
-/* Measure, and survey when that is due. Unless a fetch waits, surveys take a
- * fifth of the time at most, and become rarer the longer nothing has moved. */
+/* Measure the space and, when due, survey and release files. Unless a fetch
+ * waits, surveys take a fifth of the time at most, and become rarer the longer
+ * nothing has moved. */
 int eviction_tend(struct eviction *eviction, struct capstan_session *session)
 {
     uint64_t age_ns = eviction->options->release_after * NS_PER_SEC / 2;

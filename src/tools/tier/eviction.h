@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The mover's policy: which files are released, and when a fetch may begin.
+ * The mover's cache eviction: which files are released (their bytes dropped
+ * from the cluster), and when a fetch has room to begin.
  *
  * The user's files that have an origin could use their current size, plus what
  * can be written until the fullest target is full. Their *space* is nine tenths
@@ -75,7 +76,7 @@ int eviction_enter(struct eviction *eviction,
                    const struct capstan_fetch_info *fetch, uint64_t bytes,
                    bool is_refused, bool (*is_stopped)(void));
 
-/** Add to one of the eviction's numbers; a negative amount wraps. */
+/** Add to a counter of `eviction`, under its lock; a negative amount wraps. */
 void eviction_count(struct eviction *eviction, uint64_t *number,
                     uint64_t amount);
 

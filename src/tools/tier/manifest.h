@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The text of an archive's manifest: what one run of `capstan tier archive` has
- * seen of a tree. manifest_readme describes it, and lies in every archive.
+ * Builds and parses an archive's manifest: the names that one run of `capstan
+ * tier archive` has seen. manifest_readme, in every archive, has the format.
  *
  * Units    bytes, nanoseconds since the epoch.
  * Threads  manifest_add() any; it takes the lock.

@@ -90,7 +90,7 @@ struct fs_options mover_repo_options(const struct mover_options *options,
     return how;
 }
 
-/* Make the copied files present, and give back those that were not begun. */
+/* End a batch's fetches: commit the copied files, requeue those not begun. */
 static void end_batch(struct worker *worker)
 {
     struct eviction *eviction = &worker->mover->eviction;
@@ -336,7 +336,7 @@ static void start_thread(struct mover *mover)
     mover->idle++;
 }
 
-/* Claim the next file.
+/* Claim the next file to fetch, and start another thread if none is idle.
  * @param is_prefetch_out  set if it counts among `prefetching`. */
 static int claim(struct worker *worker, bool *is_prefetch_out)
 {

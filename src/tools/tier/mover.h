@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The mover of one user and one repository. Its threads claim wanted files and
- * copy them in (mover.c); the first thread releases files (eviction.c).
+ * The mover: a daemon for one user and one repository. Its threads fetch absent
+ * files on demand (mover.c); the first thread evicts files (eviction.c).
  *
  * Units    bytes, seconds.
  * Threads  each has a session of its own.
@@ -58,7 +58,8 @@ struct fs_options mover_repo_options(const struct mover_options *options,
 /** Check the options. @return OPTIONS_RUN or TOOL_USAGE (printed). */
 int mover_options_check(const struct mover_options *options);
 
-/** Serve until a signal comes. @return 0, or -1 if it could not begin. */
+/** Fetch and evict until a signal comes.
+ *  @return 0, or -1: it could not begin. */
 int mover_run(const struct mover_options *options);
 
 /** Print a line with the time on stderr. */

@@ -142,7 +142,7 @@ static int work(void *ctx, struct capstan_session *session, void *thread_state,
     return rc;
 }
 
-/* Finish a job after its batch, which may have left it undone. */
+/* Free a job after its batch; first do it singly if it was left undone. */
 static int finish(struct copy_jobs *jobs, struct capstan_session *session,
                   void *thread_state, struct copy_job *job)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Copies the files of a tree, several at a time.
+ * Copies the files of a tree in a thread pool; a clone seals and links them.
  *
  * Units    -
  * Threads  copy_jobs_add() by the one that started them.

@@ -96,7 +96,7 @@ static int remove_entry(struct removal *removal,
     return tell(removal, session, path, false, capstan_unlink(session, path));
 }
 
-/* Count down a directory's entries. @return true: that was the last one. */
+/* Decrement a directory's remaining entries. @return true if none is left. */
 static bool is_last(struct removal *removal, struct doomed *dir, bool is_gone)
 {
     bool is_last;
@@ -197,7 +197,8 @@ static void drop(void *ctx, void *job_p)
     free(job);
 }
 
-/* Queue a job, or do it on this thread, as while there is no pool. */
+/* Queue an unlink; do it inline for the first ALONE_MAX entries, an operand, or
+ * an origin with pinned dependents. */
 static void add_job(struct removal *removal, struct job *job)
 {
     uint64_t jobs = removal->opts->jobs > 0 ? removal->opts->jobs : JOBS;

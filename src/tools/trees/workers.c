@@ -82,7 +82,7 @@ static size_t batch_size(const struct pool *pool)
     return n >= BATCH_MIN ? n : pool->count > 0;
 }
 
-/* Wait for jobs. @param jobs  room for a batch. @return 0: no more will come. */
+/* Wait for jobs, and dequeue one or a batch. @return how many; 0: the end. */
 static size_t take(struct pool *pool, void **jobs)
 {
     size_t count;

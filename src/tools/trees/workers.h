@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A thread pool ("pool") for jobs of one kind. Each thread has a session of its
- * own.
+ * A thread pool with a bounded queue, for jobs of one kind; small jobs are
+ * batched. Each thread has a session of its own.
  *
  * Units    -
  * Threads  pool_add() by the one that started the pool.
