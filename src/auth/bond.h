@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The encoding of a bond, which proofs and credentials cover: a little-endian
- * header of fixed size, then the endpoint's name, so that no two bonds have the
- * same bytes. A word at the front says what the bytes are used for.
+ * Encodes a bond, the identity of a connection, for proofs and credentials: a
+ * little-endian header of fixed size, then the endpoint's name, so that no two
+ * bonds have the same bytes. A word at the front says what they are used for.
  *
  * Threads  pure; any.
  * Failure  none.

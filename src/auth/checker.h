@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The checker that all drivers share: a bounded queue of credentials, verified
- * in order by a thread, or inline. A driver supplies the function that verifies
- * one, the verifier.
+ * Checks credentials asynchronously, for all auth drivers: a bounded queue,
+ * verified in order by a thread, or inline. A driver supplies the function that
+ * verifies one, the verifier.
  *
  * Threads  as auth.h says; the verifier runs on the checker's thread, if it has
  *          one, with all signals blocked.

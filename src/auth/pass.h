@@ -47,9 +47,9 @@ struct pass {
 #define PASS_GID_NONE UINT32_MAX
 
 /**
- * Return the last turn in which a file's owner may change the state of its
- * columns. From level 2 on, `gid` of a file's pass has the turn that the home
- * has issued, or 0 while the file is coded.
+ * Return a file pass's turn: the highest sequence number with which the owner
+ * may change the state of the file's columns. From level 2 on, `gid` holds it,
+ * as the home has issued it, or 0 while the file is coded.
  */
 static inline uint32_t pass_turn(const struct pass *pass)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Coded files: where their slices lie, and the record that their home keeps.
- * The encoding is the same on disk and on the wire: doc/disk-format.md.
+ * Slice layout and job record of an erasure-coded file, as its home keeps them.
+ * Their encoding is the same on disk and on the wire: doc/disk-format.md.
  *
  * Data slice i is column i of layout_map(stripe_size, data_count), padded with
  * zeros to ec_slice_length(). The two parity slices follow (base/erasure.h).
@@ -96,7 +96,7 @@ static inline unsigned ec_slice_count(const struct ec_layout *layout)
     return layout->data_count > 0 ? layout->data_count + ERASURE_PARITY : 0;
 }
 
-/** Return the set of a layout's slices that have an object. */
+/** Return the bit mask of a layout's slices that have an object. */
 uint32_t ec_slice_set(const struct ec_layout *layout);
 
 /** Return the index of the slice with this object, or -1. */
@@ -118,13 +118,13 @@ uint64_t ec_slice_length(const struct ec_layout *layout, uint64_t size);
 /** Encode a layout. @return its length in bytes. */
 uint32_t ec_layout_encode(const struct ec_layout *layout,
                           uint8_t at[EC_LAYOUT_MAX]);
-/** @return 0 or -EINVAL. */
+/** Decode and validate a layout. @return 0 or -EINVAL. */
 int ec_layout_decode(const void *at, size_t len, struct ec_layout *layout_out);
 
 /** Encode a record. @return its length in bytes. */
 uint32_t ec_record_encode(const struct ec_record *record,
                           uint8_t at[EC_RECORD_MAX]);
-/** @return 0 or -EINVAL. */
+/** Decode and validate a record. @return 0 or -EINVAL. */
 int ec_record_decode(const void *at, size_t len, struct ec_record *record_out);
 
 #endif

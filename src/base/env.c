@@ -102,8 +102,8 @@ bool env_switch(enum env_var var, bool otherwise)
 }
 
 /*
- * Read the rank from the launcher's variables. The innermost launcher comes
- * first, since a job's script has the variables of the outer one too.
+ * True on rank 0, or without a launcher. The innermost launcher's variable
+ * comes first, since a job's script has those of the outer one too.
  */
 bool env_is_speaker(void)
 {
@@ -121,9 +121,7 @@ bool env_is_speaker(void)
 
 /* --- The check --- */
 
-/*
- * Validate a value. @return a description of the valid ones; NULL if it is one.
- */
+/* Return NULL for a valid value, else a description of the valid ones. */
 static const char *find_fault(size_t i, const char *value, char *room,
                               size_t size)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The environment variables of Capstan: one table of names, kinds and values.
- * An empty variable counts as unset, and so does a value that is not allowed.
+ * Reads and validates the CAPSTAN_* environment variables, by one table. An
+ * empty variable counts as unset, and so does a value that is not allowed.
  *
  * Units    as the variable's name says.
  * Threads  any, while nobody changes the environment.

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Manages the descriptors that a library keeps open in its host program.
+ * Moves a library's descriptors out of its host program's way; reads and raises
+ * the descriptor limit; counts the descriptors of connections.
  *
  * Threads  any.
  * Failure  a descriptor that cannot be moved stays where it is.
@@ -31,7 +32,7 @@ unsigned fd_limit(void);
  */
 void fd_raise_limit(void);
 
-/** Count descriptors that lead to peers, over all endpoints of the process. */
+/** Adjust, or return, the process-wide count of descriptors to peers. */
 void fd_peers_add(int count);
 unsigned fd_peers(void);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A lock of flock(2) or fcntl(2), as mounts and servers see it.
+ * A flock(2) or fcntl(2) lock as a byte range, and the test for conflicts.
  *
  * Units    bytes.
  * Threads  pure; any.

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The level of a cluster says which formats its servers may write. They write
- * what the previous release reads until `capstan upgrade finish` raises it.
+ * Format levels: a cluster's level says which formats its servers may write.
+ * Until `capstan upgrade finish` they write what the previous release reads.
  *
- * Each target keeps its level in its names. It is raised only after every
+ * Each target stores its level with its names. It is raised only after every
  * server has said that it knows the new one, so one target at a level proves
  * that all servers know it.
  */

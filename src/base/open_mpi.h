@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Tells Open MPI from other MPIs at run time. A macro of mpi.h cannot: code that is
- * compiled for MPI-5's standard ABI runs with any of them.
+ * Detects at run time whether the MPI is Open MPI. A macro of mpi.h cannot:
+ * code that is compiled for MPI-5's standard ABI runs with any MPI.
  *
  * Units    none.
  * Threads  any.

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The origin of a sealed file: its location in a repository, and the state that
- * decides whether its bytes may be released. The encoding is the same on disk
- * and on the wire: doc/disk-format.md.
+ * Encodes a sealed file's origin: its location in an external repository, and
+ * the state that decides whether its bytes may be evicted. The encoding is the
+ * same on disk and on the wire: doc/disk-format.md.
  *
  * Units    nanoseconds since the epoch.
  * Threads  pure; any.

@@ -24,7 +24,7 @@ static size_t count_words(const char *const *words)
     return count;
 }
 
-/* True if one of the changes is about this "NAME=VALUE". */
+/* True if `changes` sets or removes the variable of this "NAME=VALUE". */
 static bool is_changed(const char *variable, const char *const *changes)
 {
     for (; changes != NULL && *changes != NULL; changes++) {
@@ -53,7 +53,7 @@ static const char **make_environment(const struct process *process)
     return all;
 }
 
-/* List what the child does before it executes the program.
+/* Add the child's redirections, closes and chdir to the spawn actions.
  * @param kept_fd  stays open until then, also in a detached child.
  * @return 0 or a positive errno. */
 static int add_actions(posix_spawn_file_actions_t *actions,
@@ -108,7 +108,7 @@ static pid_t spawn(const struct process *process, int kept_fd)
     return rc == 0 ? pid : -rc;
 }
 
-/* Wait for a pipe that the child's exec closes. posix_spawn(3) may return
+/* Spawn the child and wait, by a pipe, for its exec. posix_spawn(3) may return
  * earlier, while the child still shares the caller's command line. */
 pid_t process_start(const struct process *process)
 {
@@ -126,7 +126,7 @@ pid_t process_start(const struct process *process)
     return pid;
 }
 
-/* Wait for a child, or pass on the error of its start. */
+/* Wait for a child and return its status; a negative pid is returned as is. */
 static int reap(pid_t pid)
 {
     int status = pid;

@@ -97,7 +97,7 @@ static unsigned count_bits(const void *mask, size_t len)
     return n;
 }
 
-/* Copy an address to the port. @return false: no cluster file could name it. */
+/* Copy an IP address to the port. @return false if none, or IPv6 link-local. */
 static bool take_address(const struct ifaddrs *entry, struct rdma_port *port)
 {
     const struct sockaddr_in6 *in6 = (const void *)entry->ifa_addr;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Releases as numbers: 1.2.3 is 1002003.
+ * This program's release as a number (1.2.3 is 1002003), and numbers as text.
  *
  * Threads  pure; any.
  * Failure  none.

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * One syncfs(2) in place of an fsync(2) of each of many small files.
+ * Syncs many small files by one syncfs(2), and tells when that is safe and
+ * faster than an fsync(2) of each.
  *
  * Threads  any.
  * Failure  a failed sync does not tell which file has failed, and the next one

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * UTF-8 (Unicode 15, table 3-7), and names of any bytes as JSON strings.
+ * Validates and encodes UTF-8 (Unicode 15, table 3-7); escapes names for JSON.
  *
  * Units    bytes.
  * Threads  no state.
@@ -55,8 +55,8 @@ static inline size_t utf8_encode(unsigned long c, char *out)
     return len;
 }
 
-/** Print the inside of a JSON string. A byte XX outside well-formed UTF-8
- *  becomes \udcXX, as in Python's file names (PEP 383), so different names stay
+/** Print text escaped for JSON, without quotes. A byte XX of invalid UTF-8
+ *  becomes \udcXX, as in Python (PEP 383), so different names stay
  *  different. */
 static inline void utf8_print_json(FILE *out, const char *text)
 {

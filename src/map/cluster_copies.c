@@ -90,7 +90,7 @@ static void number_copies(struct cluster_target *first)
     }
 }
 
-/* The copy that lies in this directory of a node, or NULL. */
+/* Return the copy that is stored in this directory of a node, or NULL. */
 static const struct cluster_target *
 find_copy_in(const struct cluster *cluster, const char *node, const char *path)
 {

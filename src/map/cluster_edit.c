@@ -92,8 +92,8 @@ static unsigned find_all(const struct cluster_editor *editor, uint16_t target,
 }
 
 /*
- * Write out the copy numbers that follow from the order of the entries, so that
- * they survive a change of that order.
+ * Write implicit copy numbers into the raw map, so that they survive a change
+ * in the order of its entries. Also copies each server's is_leaving.
  */
 static int write_numbers(const struct cluster_editor *editor,
                          const struct cluster *cluster)
@@ -186,7 +186,7 @@ static char *find_parent(const struct raw_server *server)
     return parent;
 }
 
-/* Clear the references to a removed copy, since its number may be reused. */
+/* Clear each `replaces` that names a removed copy: its number may be reused. */
 static void forget_replaced(const struct cluster_editor *editor,
                             const struct cluster_edit *edit)
 {
@@ -636,8 +636,8 @@ static int add_range(struct raw_cluster *raw, struct members_range range)
 }
 
 /*
- * Add a generation. The second one also adds the first, which a file with only
- * one leaves out.
+ * Append a generation's range of targets. A file with only one generation lists
+ * none, so that one's range is added first.
  */
 static int add_generation(struct cluster_editor *editor,
                           const struct cluster_edit *edit)
@@ -649,7 +649,7 @@ static int add_generation(struct cluster_editor *editor,
     return rc != 0 ? rc : add_range(editor->raw, edit->range);
 }
 
-/* Whole maps. */
+/* --- Whole maps --- */
 
 static int set_auth(struct raw_cluster *raw, const struct cluster_edit *edit)
 {

@@ -38,7 +38,7 @@ static bool parse_range(const struct cluster *cluster, const char *text,
            cluster_target(cluster, range_out->last) != NULL;
 }
 
-/* @return what is wrong with range `nth` of `count`, or NULL. */
+/* Check range `nth` of `count`. @return a text of its fault, or NULL. */
 static const char *check_range(const struct cluster *cluster,
                                const struct members_range *ranges, unsigned nth,
                                unsigned count)
@@ -94,8 +94,8 @@ static const struct cluster_generation *newest(const struct cluster *cluster)
 }
 
 /*
- * Return a directory's generation. An inode counter may have overrun the newest
- * generation; it then counts as that one, and no further one can be added.
+ * Return a directory's generation, from its inode number. A number beyond the
+ * newest generation counts as that one; no further one can be added then.
  */
 static const struct cluster_generation *of_dir(const struct cluster *cluster,
                                                uint64_t dir)

@@ -139,7 +139,7 @@ static int plan(struct grower *grower, const struct cluster_growth *growth,
     return 0;
 }
 
-/* @return why the cluster cannot grow so, or NULL. */
+/* Return why the requested growth is impossible, or NULL if it is possible. */
 static const char *find_obstacle(const struct cluster *cluster,
                                  const struct cluster_growth *growth)
 {

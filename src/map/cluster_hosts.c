@@ -38,7 +38,7 @@ static bool is_loopback(const struct sockaddr *address)
                      IN6_IS_ADDR_LOOPBACK(&v6->sin6_addr);
 }
 
-/* True if the list has an address by which other machines reach this one. */
+/* True if the list has a non-loopback address of this machine. */
 static bool has_own_address(const struct addrinfo *list)
 {
     struct ifaddrs *all;

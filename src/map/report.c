@@ -7,9 +7,7 @@
 
 #include "base/hash.h"
 
-/*
- * Build a server's key from a hash of its name, which itself may be too long.
- */
+/* Build a report's registry key from a hash: the server's name may be long. */
 void report_key(const char *server, char key[REPORT_KEY_MAX])
 {
     snprintf(key, REPORT_KEY_MAX, "servers/%016" PRIx64,

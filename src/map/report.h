@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Disk reports of servers. A server without copies has no port, so reports go
- * through the registry: a command changes the key REPORT_CALL, and each running
- * server answers in a key of its own.
+ * Prints and parses servers' reports of disk usage. A server without copies has
+ * no port, so they go through the registry: a command changes the key
+ * REPORT_CALL, and each running server answers in a key of its own.
  *
  *     call 17 version 5 tidy 1
  *     TARGET COPY DEVICE TOTAL FREE BYTES      a line for each place

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Run marks show from which run of its server a copy's directory dates. They
- * are empty directories, among the objects so that every release deletes them
- * with these:
+ * Reads and writes run marks, which show in which run of its server a copy's
+ * directory was last used. They are empty directories, among the objects so
+ * that every release deletes them with these:
  *
  *     DIRECTORY/objects/run-ID          renamed at each start of the server
  *     DIRECTORY/objects/restored-TIME   from `capstan restore` until the next
@@ -28,7 +28,7 @@ struct run_marks {
 
 void run_marks_read(const char *directory, struct run_marks *marks_out);
 
-/** Replace the marks that were read by this run's, durably.
+/** Durably set the run mark to `run`, and remove the mark of a restore.
  *  @return 0 or -errno. */
 int run_mark_begin(const char *directory, const struct run_marks *marks,
                    uint64_t run);

@@ -64,8 +64,8 @@ static void compare(const struct comparison *how, const char *name,
 }
 
 /*
- * Compare a setting only if the older text has it: a file may leave out what
- * only servers need, or what came later.
+ * Compare a setting unless the older map omits it: a file may leave out
+ * settings that only servers need, or that came later.
  */
 static void compare_given(const struct comparison *how, const char *name,
                           uint64_t old_sum, uint64_t new_sum)

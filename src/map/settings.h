@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Compares the settings of maps: their fields other than the places of copies.
+ * Finds edits of a cluster file that have no effect, by comparing its settings
+ * (all fields but the locations of copies) with those of the map in force.
  *
- * A cluster file may lag behind the map, but one that somebody has edited in
- * vain is a fault. To tell the two apart, the map keeps a comment for each
- * value that a command has replaced:
+ * A file may lag behind the map; only an edit is a fault. To tell them apart,
+ * the map keeps a comment for each value that a command has replaced:
  *
  *     # before version 8, admins had the sum 1f3a5c7e9b2d4f60
  *

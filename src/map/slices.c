@@ -80,7 +80,7 @@ struct placed {
     unsigned skipped; /* the index of one that does not count */
 };
 
-/* Count the slices on a target's host. @return UINT_MAX if it has one itself. */
+/* Count a file's slices on a target's host; UINT_MAX if the target has one. */
 static unsigned count_neighbours(const struct cluster *cluster,
                                  const struct placed *placed,
                                  const struct cluster_target *target)
@@ -116,8 +116,8 @@ static uint64_t weight_of(const struct slices_choice *choice, unsigned index)
 }
 
 /*
- * Draw a target among those with the fewest neighbours, by weighted reservoir
- * sampling. @return its neighbours, or UINT_MAX if there is none.
+ * Draw a target, weighted by free room, from the hosts with the fewest of the
+ * file's slices (reservoir sampling). @return that count; UINT_MAX: no target.
  */
 static unsigned draw(const struct slices_choice *choice,
                      const struct placed *placed, struct rng *rng,

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Slice targets, which hold the slices of erasure-coded files, and the choice
- * among them.
+ * Looks up slice targets, which hold the slices of erasure-coded files, and
+ * chooses the targets for a file's slices.
  *
  * A slice target is an ordinary target with one copy, and each disk has one. It
  * is no member, so it holds neither names nor columns, and comes and goes while
@@ -35,18 +35,18 @@
 const struct cluster_target *slices_target(const struct cluster *cluster,
                                            uint16_t id);
 
-/** True if the map has had this slice target, and has given it up for ever. An
- *  id that is neither in the map nor retired is of a newer map. */
+/** True if this slice target was removed from the map for good. An id that is
+ *  neither in the map nor retired belongs to a newer map. */
 bool slices_is_retired(const struct cluster *cluster, uint16_t id);
 
 /** True if slices must leave this target: it is draining, lost or retired. */
 bool slices_must_leave(const struct cluster *cluster, uint16_t id);
 
-/** Return the set of a layout's slices that must leave their targets. */
+/** Return the bit mask of a layout's slices that must leave their targets. */
 uint32_t slices_leaving(const struct cluster *cluster,
                         const struct ec_layout *layout);
 
-/** Return those of them whose targets are lost or retired. */
+/** Return the bit mask of a layout's slices on lost or retired targets. */
 uint32_t slices_lost(const struct cluster *cluster,
                      const struct ec_layout *layout);
 
@@ -82,7 +82,7 @@ int slices_place_one(const struct slices_choice *choice, const uint16_t *ids,
                      unsigned count, unsigned index, uint16_t *id_out);
 
 /**
- * Choose the width of new files.
+ * Choose the number of data slices, and of slices a host, for new files.
  *
  * @param hosts        that have a slice target.
  * @param pairs        those of them that have two or more.

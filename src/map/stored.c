@@ -57,7 +57,7 @@ static void path_on(const struct cluster *cluster,
              server->name, cluster->id);
 }
 
-/* The owner of a directory. */
+/* --- The owner of a directory --- */
 
 /*
  * Read a directory's identity file. The server validates it later, when it
@@ -171,9 +171,9 @@ static void look_at(struct search *search, const char *path)
 }
 
 /*
- * Look for stored maps in the directories that `map` names. A disk's own file
- * counts only where those do not fit the map, because it is no part of a copy
- * and may outlive a restore of the copies.
+ * Look for stored maps in the copy directories that `map` names; then in the
+ * disks' own files, unless a newer one was found or the server has copies, all
+ * present. Those files may outlive a restore of the copies.
  */
 static void look_by(struct search *search, const struct cluster *map)
 {

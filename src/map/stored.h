@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The map as a server stores it, so that neither an emptied etcd nor an old
- * cluster file takes the server back to places that it has left.
+ * Saves the cluster map on a server's disks, and finds the newest one there, so
+ * that an emptied etcd or old cluster file cannot undo the moves of copies.
  *
  *     DIRECTORY/map          beside each copy, also one that has moved away
  *     DISK/SERVER-ID.map     once commands change the map: for a server whose

@@ -48,8 +48,8 @@ static struct net *side_of(const struct net *net, uint64_t peer)
 }
 
 /*
- * Return the side for an operation. A TCP side stops counting as quiet, since
- * it will have something to report.
+ * Return the peer's endpoint, TCP or RDMA, for a new operation. TCP is then
+ * polled at the full rate again, since it will have something to report.
  */
 static struct net *start_on(struct net *net, uint64_t peer)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A FIFO queue ("line") of operations. The link to the next one is the first
- * word of net_op.driver.
+ * An intrusive FIFO queue ("line") of network operations. The link to the next
+ * one is the first word of net_op.driver.
  *
  * Threads  the endpoint's owner.
  * Failure  none.
@@ -43,7 +43,7 @@ static inline void net_line_put_back(struct net_line *line, struct net_op *op)
     line->first = op;
 }
 
-/** Take the first. @return NULL: there is none. */
+/** Remove and return the first operation; NULL if the queue is empty. */
 static inline struct net_op *net_line_take(struct net_line *line)
 {
     struct net_op *op = line->first;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Helpers shared by the drivers of real networks.
+ * Helpers of the real network drivers: address look-up, random memory keys,
+ * waiting, open errors, and the endpoint that listens on both RDMA and TCP.
  *
  * Units    nanoseconds.
  * Threads  the endpoint's owner.
@@ -18,10 +19,9 @@
 #include <sys/epoll.h>
 
 /**
- * Find the address of this machine by which others reach it, as digits. An
- * endpoint's name carries one address. An endpoint that may listen anywhere
- * takes the address from which the first of the nodes that must reach it is
- * reached, loopback only if there is no other.
+ * Find this machine's source address, as digits, on the route to the first of
+ * config->toward that has one; loopback only if there is no other. An endpoint
+ * that may listen anywhere takes it, since its name carries one address.
  *
  * @return false: config names no nodes, or none has a route.
  */
@@ -51,7 +51,7 @@ bool net_ofi_has_buffer(const struct net *net, const void *buffer);
 int net_ofi_wait_fd(const struct net *net);
 
 /**
- * Prepare to sleep on that descriptor.
+ * Prepare to sleep on the descriptor of net_ofi_wait_fd().
  * @return the longest sleep in microseconds; 0: do not sleep.
  */
 int net_ofi_arm(struct net *net, int for_us);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The fields of FILE_LOCKS. A lock is u64 first byte, u64 last byte, u8 flags.
+ * Wire format of FILE_LOCKS. A lock is u64 first byte, u64 last byte, u8 flags.
  *
  * Units    nanoseconds.
  * Threads  pure; any.

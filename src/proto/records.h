@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The byte fields of RECORD_GET, RECORD_PUT and OVER_QUOTA.
+ * Wire format and well-known numbers of the small records that servers store
+ * for upkeep and quotas: RECORD_GET, RECORD_PUT and OVER_QUOTA.
  *
  * A record is a u64 number (table << 32 | index) and eight u64 values, whose
  * meaning is the clients' (capstan/upkeep.h). A user over quota is a u32 uid

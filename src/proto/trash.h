@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The entries in a page of TRASH_LIST: u64 ino, u64 time of the removal, u64
- * size, u32 user, u32 owner, u8 type, u8 flags, u8 length, and the name.
+ * Encodes and decodes the entries of a TRASH_LIST reply: u64 ino, u64 time of
+ * removal, u64 size, u32 user, u32 owner, u8 type, u8 flags, u8 length, name.
  *
  * Units    bytes, nanoseconds since 1970.
  * Threads  pure; any.
@@ -35,7 +35,7 @@ struct proto_trash_entry {
     const char *text; /* not terminated */
 };
 
-/** Write an entry, for which PROTO_TRASH_ENTRY_MAX bytes are left. */
+/** Encode an entry; `out` must have room for PROTO_TRASH_ENTRY_MAX bytes. */
 static inline void proto_trash_put(struct wire_out *out,
                                    const struct proto_trash_entry *entry)
 {
@@ -50,7 +50,7 @@ static inline void proto_trash_put(struct wire_out *out,
     wire_put_bytes(out, entry->text, entry->len);
 }
 
-/** Take the next entry. Its text points into the page. */
+/** Decode the next entry. Its text points into the page. */
 static inline bool proto_trash_get(struct wire_in *in,
                                    struct proto_trash_entry *entry)
 {

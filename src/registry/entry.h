@@ -13,7 +13,8 @@
 
 #include "registry/registry.h"
 
-/** List the cluster. Failures are silent: the caller offers it again later.
+/** Add the cluster to the key `clusters`, and publish its file. Failures are
+ *  silent: the caller tries again later.
  *  @param file  the text of `entry`, or NULL. */
 void entry_offer(const struct registry_driver *driver,
                  const struct registry_config *config, const char *file);

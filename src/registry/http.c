@@ -95,8 +95,8 @@ static bool is_https(const struct http_request *request)
     return strncmp(request->place, "https://", 8) == 0;
 }
 
-/* Give libcurl the files of the site that exist, even those that it cannot read:
- * it then says so. A site's authority replaces those of the system. */
+/* Give libcurl the site's TLS files that exist, even unreadable ones: it then
+ * says so. A site's CA replaces those of the system. */
 static void set_certificates(CURL *easy)
 {
     static const struct {

@@ -22,7 +22,7 @@ static bool find(void *handle, const char *name, void *function_out)
     return found != NULL;
 }
 
-/* Load libcurl for good. Since 7.57 it sets up TLS whatever the flags say. */
+/* Load libcurl, never to unload. Since 7.57 it always sets up TLS. */
 static void load(void)
 {
     void *handle = dlopen(LIBRARY, RTLD_NOW | RTLD_LOCAL);

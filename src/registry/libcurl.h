@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Loads libcurl on first use, because with some thirty other libraries it takes
- * 10 ms.
+ * Loads libcurl with dlopen(3) and returns a table of its functions. It does so
+ * on first use, because with some thirty other libraries it takes 10 ms.
  *
  * Units    -
  * Threads  any.

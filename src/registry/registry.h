@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The registry: a small store of keys on which all servers of a cluster agree,
- * whatever fails. It holds which copy serves a target, and the cluster map. A
- * key is changed only from the version that the writer has seen, so of several
- * writers one wins.
+ * The registry: a small, consistent key-value store that all servers of a
+ * cluster share. It holds which copy serves a target, and the cluster map. A
+ * write is a compare-and-swap on the key's version, so of several writers one
+ * wins.
  *
  *   etcd.c  etcd, by its JSON interface
  *   sim.c   a simulated one: slow, cut off, restarted

@@ -45,7 +45,7 @@ void registry_world_cut(struct registry_world *world, unsigned member,
 void registry_world_deafen(struct registry_world *world, unsigned member,
                            bool is_deaf);
 
-/** True if no PUT is still on its way, including those that have timed out. */
+/** True if no PUT can still take effect, not even one that has timed out. */
 bool registry_world_is_quiet(const struct registry_world *world);
 
 /** Set a key at once. @return its new version. */

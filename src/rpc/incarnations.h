@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The first incarnations (map/cluster.h) that this process has seen. A client
- * sends them when it joins, and a server that was restored since refuses it.
- * They are kept for the whole process, since all its sessions share its open
- * files.
+ * Remembers the first incarnation (time of the last restore: map/cluster.h)
+ * that this process has seen of each map and target. A client sends them when
+ * it joins, and a server that was restored since refuses it. They are kept for
+ * the whole process, since all its sessions share its open files.
  *
  * Units    seconds since 1970, plus 1; 0: not known.
  * Threads  any.

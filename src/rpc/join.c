@@ -437,8 +437,8 @@ static void authenticate(struct rpc *rpc, const struct proto_header *to,
                    : "the cluster file of the server has 'auth: secret'");
 }
 
-/* True if another copy serves the target, or may. Calls to a particular copy
- * are never sent on. */
+/* True if the caller must be redirected: another copy serves the target, or
+ * may. Calls to a particular copy never are. A newer term sets is_doubted. */
 static bool is_elsewhere(struct rpc *rpc, const struct rpc_session *session,
                          const struct proto_bytes *more)
 {
@@ -482,9 +482,9 @@ static bool is_from_before_restore(const struct rpc *rpc,
 }
 
 /*
- * Serve JOIN. A caller with another list of targets is refused: that list
- * places the names, so it would miss some, and create some that no other client
- * finds.
+ * Serve JOIN: check the caller's list of targets, then authenticate it. With
+ * another list it would miss some names, and create some that no other client
+ * finds. Callers from before a restore are refused too.
  */
 void join_serve(struct rpc *rpc, const struct proto_header *to,
                 struct rpc_session *session, const uint8_t *body)

@@ -230,9 +230,7 @@ static void join(struct rpc_link *link)
         send_opening(link, message, PROTO_OP_join, link->session, &req);
 }
 
-/*
- * Select the target's next copy, if it has copies: that one may serve by now.
- */
+/* Point the link at the target's next copy, if any: it may serve by now. */
 static void turn_to_next(struct rpc_link *link)
 {
     if (link->first == NULL)
@@ -278,8 +276,8 @@ void link_turn(struct rpc_link *link, const struct cluster_target *copy)
 }
 
 /*
- * Record an attempt to connect. One long after the last starts a new period of
- * failure.
+ * Record the time of an attempt to connect. The first in RPC_UNREACHED_NS also
+ * restarts failing_ns.
  */
 static void note_try(struct rpc_link *link)
 {

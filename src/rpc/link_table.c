@@ -80,7 +80,7 @@ struct rpc_link *link_find(const struct rpc *rpc, uint64_t address)
     return slice_link_find(rpc, address);
 }
 
-/* Give each copy a link. One whose copy is gone stays: calls may use it. */
+/* Create or update each copy's link. Those of removed copies stay for calls. */
 static void fix_links(struct rpc_link *link, const struct cluster_target *copy)
 {
     struct rpc_link *fixed;

@@ -38,8 +38,8 @@
  * The server.
  */
 
-/* Copy a map for a client of 0.3 or 0.4, which would refuse 'https://HOST:PORT'
- * for a member of etcd. Blanks take the scheme's place. @return NULL: no need. */
+/* Copy the map's text with "https://" of etcd's members blanked out, since
+ * clients of 0.3 and 0.4 would refuse it. @return NULL if there is none. */
 static char *copy_without_https(const struct cluster *cluster)
 {
     char *text = NULL;
@@ -176,7 +176,7 @@ static void offer(struct rpc *rpc, struct cluster *next)
     }
 }
 
-/* Parse the map's text, which is complete, and offer it. */
+/* Parse the fetched text, and switch to that map if it is usable. */
 static void take(struct rpc *rpc)
 {
     struct rpc_map *map = &rpc->map;
@@ -212,7 +212,7 @@ static bool add_page(struct rpc_map *map, const struct proto_rep_map *page)
     return true;
 }
 
-/* Count the calls of one round: targets times the largest number of copies. */
+/* Count the calls that ask all copies once: targets times the most copies. */
 static unsigned count_places(const struct rpc *rpc)
 {
     unsigned most = 1;

@@ -29,8 +29,8 @@ static void add_source(struct list *list, uint64_t dir, uint64_t removed)
 }
 
 /*
- * Add the needs of a removal. A sticky directory also needs the inode's pass,
- * which shows its owner.
+ * Require the rights to remove a name: write and search on the directory, and
+ * the inode's pass, which shows its owner to a sticky directory.
  */
 static void add_removal(struct list *list, uint64_t dir, uint64_t removed)
 {
@@ -40,9 +40,9 @@ static void add_removal(struct list *list, uint64_t dir, uint64_t removed)
 }
 
 /*
- * Add the needs of a rename. The moved inode's pass stands for the old name. A
- * directory that gets another parent must be writable, for its ".."; in an
- * exchange both inodes may be directories.
+ * Require the rights for a rename. The moved inode's pass stands for the old
+ * name. A directory that gets another parent must be writable, for its ".."; in
+ * an exchange both inodes may be directories.
  */
 static enum needs_kind add_rename(struct list *list,
                                   const struct proto_req_rename *req)
@@ -65,8 +65,8 @@ static enum needs_kind add_rename(struct list *list,
 }
 
 /*
- * Add the needs of HOLD. Untrusted callers hold one inode at a time, because
- * passes for more do not fit a request.
+ * Require a pass for the inode of a HOLD, or trust for several: their passes do
+ * not fit a request. Dropping a hold needs nothing.
  */
 static enum needs_kind add_hold(struct list *list,
                                 const struct proto_req_hold *req)
@@ -82,8 +82,8 @@ static enum needs_kind add_hold(struct list *list,
     return NEEDS_PASSES;
 }
 
-/* Add a directory whose removed names are used, or that gets one back. Its
- * owner needs no right to write, since they could change its mode. */
+/* Require `all`, search, and write or ownership of a directory whose trash is
+ * used, or that gets a name back. An owner could change its mode anyway. */
 static struct need *add_trash(struct list *list, uint64_t dir, unsigned all)
 {
     struct need *need = add(list, dir, all | PASS_EXEC);
@@ -92,7 +92,7 @@ static struct need *add_trash(struct list *list, uint64_t dir, unsigned all)
     return need;
 }
 
-/* Add the needs of taking a name out of the trash: those of removing it. */
+/* Require the rights to take a name out of the trash: those to remove it. */
 static void add_untrash(struct list *list, uint64_t dir, uint64_t ino,
                         bool as_owner)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Replies that outlive their session.
+ * Reply cache for ended sessions, so that a repeated request runs only once.
  *
  * A session may end while its client has not yet confirmed, by its floor, the
  * reply to a request that takes effect once. The client may be alive and repeat

@@ -225,8 +225,8 @@ static uint64_t local_placed(const struct net *net, uint64_t peer)
 }
 
 /*
- * Return the eager limit. Over a lane, one message costs less than a request
- * for the bytes and their copy by the kernel.
+ * Return how many bytes to send inline rather than by RMA. Over a lane, one
+ * message costs less than a request for the bytes and their copy by the kernel.
  */
 static size_t local_eager_max(const struct net *base, uint64_t id)
 {
@@ -238,7 +238,7 @@ static size_t local_eager_max(const struct net *base, uint64_t id)
     return peer->lane != NULL ? net_caps(base)->message_max : 0;
 }
 
-/* Pass an offer to the driver below, unless a local peer copies the bytes. */
+/* Pass net_offer() down, unless the peer is local or has operations queued. */
 static void local_offer(struct net *base, uint64_t id, uint64_t key,
                         uint64_t addr, size_t len)
 {

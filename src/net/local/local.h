@@ -140,7 +140,7 @@ void local_peers_free(struct local_net *net);
 int local_begin(struct local_net *net, uint64_t id, struct net_op *op,
                 const struct local_start *start);
 
-/** Return a peer; now and then, check that it is on this machine and alive. */
+/** Return a peer by id; when due, attach its table, or detach it if it died. */
 struct local_peer *local_peer_look(struct local_net *net, uint64_t id);
 
 /** Retry the waiting operations. @return how many left their queues. */
@@ -191,7 +191,7 @@ struct local_table {
                                                      but for what is in use */
 };
 
-/** Make net->table for net->address and lock it. @return 0 or -errno. */
+/** Create and lock the shared file net->table. @return 0 or -errno. */
 int local_table_create(struct local_net *net);
 
 /** Remove the table, if there is one. */
@@ -236,7 +236,7 @@ void local_lanes_wake(struct local_net *net);
 /** Pick a free entry for a registration. @return its key; 0: none is free. */
 uint64_t local_key(struct local_net *net);
 
-/** Let peers reach this memory by its key. */
+/** Enter memory in the table, so that local peers can access it by its key. */
 void local_publish(struct local_table *table, uint64_t key, const void *memory,
                    size_t len, uint64_t addr, unsigned access);
 
@@ -244,7 +244,7 @@ void local_publish(struct local_table *table, uint64_t key, const void *memory,
 void local_revoke(struct local_table *table, uint64_t key,
                   const struct clock *clock);
 
-/** Do an RMA now. @return 0, -EACCES or -ERR_LINK. */
+/** Copy an RMA's bytes between processes. @return 0, -EACCES or -ERR_LINK. */
 int local_move(struct local_table *table, const struct local_start *start);
 
 #endif

@@ -40,7 +40,7 @@ static void end_later(struct local_net *net, struct net_op *op, int rc)
     net_line_add(&net->ended, op);
 }
 
-/* Operations that the callbacks add wait for the next call. */
+/* Run the callbacks of ended operations; new ones wait for the next call. */
 int local_tell(struct local_net *net)
 {
     struct net_op *op, *next = net->ended.first;
@@ -150,9 +150,9 @@ void local_peers_free(struct local_net *net)
 /* --- Tables of peers --- */
 
 /*
- * Try to attach a peer's table, and back off on failure. That costs more than
- * testing a lock, and a peer on another machine stays there. A server has many
- * peers, and finds a restarted one by inserting it anew.
+ * Try to attach a peer's table, and back off on failure: a try costs more than
+ * testing a lock, and a remote peer stays remote. A server backs off faster:
+ * it has many peers, and finds a restarted one by inserting it anew.
  */
 static void look_for_table(struct local_net *net, struct local_peer *peer)
 {
@@ -176,7 +176,7 @@ static void let_go(struct local_net *net, struct local_peer *peer)
     local_table_detach(peer);
 }
 
-/* Each check costs a system call, so checks are at least CHECK_NS apart. */
+/* Return a peer; check its table (a system call) at most every CHECK_NS. */
 struct local_peer *local_peer_look(struct local_net *net, uint64_t id)
 {
     struct local_peer *peer;

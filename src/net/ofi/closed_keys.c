@@ -64,9 +64,7 @@ static uint64_t in_ns(uint64_t ns)
     return clock_now(clock_real()) + ns;
 }
 
-/*
- * Poll for half a millisecond at most: the passive side of RMA gets no event.
- */
+/* Poll for 0.5 ms at most: the passive side of RMA gets no event. */
 static void poll_once(struct trial *trial)
 {
     net_wait(trial->net, in_ns(NS_PER_MS / 2));

@@ -99,8 +99,8 @@ static bool find_functions(void *handle, struct ofi_lib *lib)
 /* --- Settings: libfabric reads them from the environment. A user's stay. --- */
 
 /*
- * True if the user has not set RXM_SHARED, and every card of this host has
- * shared receive queues. The variable also affects the program's MPI.
+ * True if we should turn on shared receive queues: RXM_SHARED is unset, and
+ * every card of this host has them. It also affects the program's MPI.
  */
 static bool wants_srq(void)
 {

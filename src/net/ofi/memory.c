@@ -68,7 +68,7 @@ int ofi_register(struct ofi_net *net, const void *memory, size_t len,
     return 0;
 }
 
-/* Register the same memory twice: a cache returns the same key both times. */
+/* True if registrations are cached: two of the same memory get the same key. */
 bool ofi_memory_is_cached(struct ofi_net *net)
 {
     struct fid_mr *first, *second;

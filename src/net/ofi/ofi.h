@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Inside of the libfabric driver: one domain with a reliable-datagram endpoint
- * (FI_EP_RDM), its completion queue and its address vector.
+ * Internals of the libfabric driver: one domain with a reliable-datagram
+ * endpoint (FI_EP_RDM), its completion queue and its address vector.
  *
  *   endpoint.c  open, close, the ops table
  *   port.c      libfabric's endpoints, and their renewal
@@ -208,19 +208,19 @@ int ofi_check_closed_keys(const struct net_config *config);
 
 /* --- provider.c --- */
 
-/** Put into net->info the key that servers and clients must share, before the
- *  domain is opened. @return 0, -EINVAL or -ENOTSUP (net_explain()). */
+/** Put the authorization key of psm or cxi into net->info, before the domain is
+ *  opened. @return 0, -EINVAL or -ENOTSUP (net_explain()). */
 int ofi_provider_prepare(struct ofi_net *net, const struct net_config *config);
 
-/** Set the open domain up for clients and servers. @return 0 or -ENOTSUP. */
+/** On cxi, make closed keys invalid at once. @return 0 or -ENOTSUP. */
 int ofi_provider_tune(struct ofi_net *net, const struct net_config *config);
 
-/** Remove that key from net->info, before the info is freed. */
+/** Undo ofi_provider_prepare(), before net->info is freed. */
 void ofi_provider_restore(struct ofi_net *net);
 
 /* --- port.c --- */
 
-/** Open a port. @return 0, or the provider's code: the port is closed then. */
+/** Open endpoint, CQ and AV, all or none. @return 0 or the provider's code. */
 int ofi_port_open(struct ofi_net *net, struct ofi_port *port,
                   struct fi_info *info);
 
@@ -269,7 +269,7 @@ int ofi_register(struct ofi_net *net, const void *memory, size_t len,
  */
 const struct ofi_lib *ofi_lib_get(const struct net_config *config);
 
-/** Prepare this thread for calls that parse text: look-ups and opening. */
+/** Set a private libfabric's locale in this thread, for look-ups and opens. */
 void ofi_lib_enter(const struct ofi_lib *lib);
 
 /* --- signals.c --- */
@@ -281,8 +281,8 @@ struct ofi_signals {
 };
 
 /**
- * Save and restore that state around the loading. In between, no signal reaches
- * this thread.
+ * Save and restore the signal mask and handlers around the loading of
+ * libfabric. In between, no signal reaches this thread.
  */
 void ofi_signals_keep(struct ofi_signals *kept);
 void ofi_signals_restore(const struct ofi_signals *kept);
@@ -333,11 +333,11 @@ int ofi_peer_insert(struct net *net, const void *name, size_t len,
 void ofi_peer_remove(struct net *net, uint64_t id);
 void ofi_peers_free(struct ofi_net *net);
 
-/** Let an operation wait for its peer's link. */
+/** Queue an operation at its peer until the provider can take it. */
 void ofi_peer_wait(struct ofi_net *net, struct ofi_peer *peer,
                    struct net_op *op);
 
-/** Offer waiting operations to the provider again. @return how many went. */
+/** Post queued operations again; fail stalled peers. @return how many went. */
 int ofi_peers_retry(struct ofi_net *net);
 
 /** Fail all operations that wait for the peer's link, which is dead. */
@@ -346,7 +346,7 @@ void ofi_peer_fail(struct ofi_net *net, struct ofi_peer *peer);
 /** As ofi_peer_fail(); over verbs, also never use the connection again. */
 void ofi_peer_break(struct ofi_net *net, struct ofi_peer *peer);
 
-/** True if a call to this name would use a broken or stalled connection. */
+/** True if our connection to this address is broken or stalled. */
 bool ofi_peer_needs_port(struct ofi_net *net, const void *name, size_t len);
 
 /** Detach the peers of a closed port; their operations fail from now on. */
@@ -354,7 +354,7 @@ void ofi_peers_detach(struct ofi_net *net, const struct ofi_port *port);
 
 /* --- neighbor.c --- */
 
-/** Find the interface of the first port. */
+/** Set net->interface to the one that has our IPv4 address, if any. */
 void ofi_neighbors_init(struct ofi_net *net);
 
 /**
@@ -376,7 +376,7 @@ int ofi_write(struct net *net, struct net_op *op, uint64_t peer,
 int ofi_read(struct net *net, struct net_op *op, uint64_t peer, void *memory,
              size_t len, struct net_mr *mr, uint64_t remote_addr, uint64_t key);
 
-/** Give an operation to the provider. @return 0, -EAGAIN or an error. */
+/** Post an operation to the provider. @return 0, -EAGAIN or an error. */
 int ofi_post(struct ofi_net *net, struct ofi_peer *peer, struct net_op *op,
              const struct ofi_start *start);
 
@@ -385,7 +385,7 @@ struct net_op *ofi_slot_end(struct ofi_net *net, struct ofi_slot *slot);
 
 /* --- poll.c --- */
 
-/** Post as many receive buffers as the provider may have. */
+/** Post idle receive buffers, up to posted_max at each open port. */
 void ofi_receives_post(struct ofi_net *net);
 
 /** Reclaim the buffer of a posted receive that will not complete. */

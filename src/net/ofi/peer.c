@@ -101,7 +101,7 @@ static int grow(struct ofi_net *net)
     return 0;
 }
 
-/* True if ofi_resolve() made this name; its mark is then cut off. */
+/* Strip the suffix that ofi_resolve() gives names. @return true if found. */
 static bool take_mark(const struct ofi_net *net, const char *name,
                       size_t *len_inout)
 {
@@ -207,7 +207,7 @@ void ofi_peer_fail(struct ofi_net *net, struct ofi_peer *peer)
         ofi_end_later(net, op, -ERR_LINK);
 }
 
-/* Offer the line until the provider takes no more. @return how many it took. */
+/* Post a peer's queued operations until -EAGAIN. @return how many it took. */
 static int offer(struct ofi_net *net, struct ofi_peer *peer)
 {
     int ntaken = 0, rc;
@@ -275,7 +275,8 @@ void ofi_peer_break(struct ofi_net *net, struct ofi_peer *peer)
 }
 
 /*
- * A stall of LINK_NS counts too: a card may take a minute to fail an operation.
+ * True if the connection to this address is broken, or has stalled for LINK_NS:
+ * a card may take a minute to fail an operation.
  */
 bool ofi_peer_needs_port(struct ofi_net *net, const void *name, size_t len)
 {

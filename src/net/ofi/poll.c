@@ -287,7 +287,8 @@ int net_ofi_wait_fd(const struct net *base)
 }
 
 /*
- * Refuse to sleep if our descriptor is ready: the sleeper sees only its edges.
+ * Return how long the caller may sleep on our descriptor; 0 if work is pending
+ * or the descriptor is ready already, since the sleeper sees only its edges.
  */
 int net_ofi_arm(struct net *base, int for_us)
 {

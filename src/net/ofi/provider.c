@@ -44,8 +44,8 @@ static bool is_provider(const struct net_config *config, const char *name)
 }
 
 /*
- * Point net->info at our key, until ofi_provider_restore(). It is only lent,
- * since a private libfabric has a different free().
+ * Point net->info at our authorization key, until ofi_provider_restore(). It is
+ * only lent, since a private libfabric has a different free().
  */
 static void lend_key(struct ofi_net *net, const void *key, size_t size)
 {
@@ -140,9 +140,8 @@ int ofi_provider_prepare(struct ofi_net *net, const struct net_config *config)
 }
 
 /*
- * Apply the settings for clients and servers from fi_cxi(7), "Memory
- * Registration Modes". The last two concern only keys that the provider
- * chooses.
+ * On cxi, make closed keys invalid at once: fi_cxi(7), "Memory Registration
+ * Modes". The last two settings concern only keys that the provider chooses.
  */
 int ofi_provider_tune(struct ofi_net *net, const struct net_config *config)
 {

@@ -46,7 +46,8 @@ bool tcp_name_is(const struct tcp_name *a, const struct tcp_name *b)
 /* --- Numbers --- */
 
 /*
- * Store a name's number: in the padding of sockaddr_in, or after sockaddr_in6.
+ * Store the authenticating number in a name: in the padding of sockaddr_in, or
+ * after sockaddr_in6. Unix names get none.
  */
 void tcp_name_number(struct tcp_name *name, uint64_t number)
 {
@@ -159,8 +160,8 @@ static in_port_t *port_of(struct tcp_name *name)
 }
 
 /*
- * Use the address of the first non-loopback interface that is up, else
- * loopback.
+ * Set `name` to the IPv4 address of the first non-loopback interface that is
+ * up, else to loopback.
  */
 static void find_any(struct tcp_name *name)
 {

@@ -116,9 +116,7 @@ static bool tcp_sleep(struct net *base, int for_us)
            net->untold != NULL || net->is_deaf;
 }
 
-/*
- * Let a descriptor end sleeps. It is edge-triggered, so it is never read here.
- */
+/* Add a wake-up descriptor to the epoll set; edge-triggered, so never read. */
 static int tcp_watch(struct net *base, int fd)
 {
     struct tcp_net *net = tcp_of(base);

@@ -43,7 +43,7 @@ struct listing_page {
 };
 
 /**
- * Get a page as obj_list() returns it.
+ * List a shard's next inode numbers above page->after, as obj_list() does.
  * @return 0, -errno (of the directory, below dir_fd) or -ENOMEM.
  */
 int listing_get(struct listing *listing, int dir_fd,

@@ -216,9 +216,8 @@ static unsigned threads_unsent(const struct queue *queue)
 }
 
 /*
- * Try a read from the page cache without blocking. A result of 0 counts as a
- * miss: some kernels return it for uncached bytes, not only at the end of the
- * file.
+ * True if a non-blocking read from the page cache has served the job. A result
+ * of 0 is a miss: some kernels return it for uncached bytes, not only at EOF.
  */
 static bool is_read_at_once(struct job *job)
 {

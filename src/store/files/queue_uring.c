@@ -168,7 +168,7 @@ static bool ring_place(struct queue *queue, unsigned place, int fd)
                                           1) == 1;
 }
 
-/* Tasks that io_uring cannot run. */
+/* --- Tasks that io_uring cannot run --- */
 
 static void poll_threads(struct ring *ring)
 {

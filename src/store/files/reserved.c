@@ -14,7 +14,7 @@
 #define EXTENTS 64u /* of one call */
 
 /*
- * False if the file's unwritten extents cannot be from fallocate(2). XFS also
+ * True if the file's unwritten extents may be from fallocate(2). XFS also
  * preallocates by itself behind a growing file, and takes that back.
  */
 static bool may_have_reserved(int fd)
@@ -27,7 +27,7 @@ static bool may_have_reserved(int fd)
             (flags.fsx_xflags & FS_XFLAG_PREALLOC) != 0);
 }
 
-/* Search the extents of one call. @param offset  moved behind them.
+/* Look for a reserved range in one FIEMAP batch, and move *offset past it.
  * @return false: there are no more. */
 static bool search(int fd, uint64_t *offset, struct obj_range *found)
 {

@@ -132,7 +132,7 @@ static void transferred(struct obj_io *io)
     advance(line);
 }
 
-/* Start an operation on the part's own file, or with PACK_PART on its pack. */
+/* Start I/O on the object's checksum file, or with PACK_PART on its pack. */
 static void transfer(struct line *line, struct obj_io io, step_fn *then)
 {
     uint64_t ino = user_of(line)->ino;
@@ -205,8 +205,8 @@ static void write_file(struct line *line)
 }
 
 /*
- * Move a part from its slot to a file. First removes an old file, which a loss
- * of power may have brought back.
+ * Move checksums from their slot to a file of their own. First removes an old
+ * file, which a loss of power may have brought back.
  */
 static void move_out(struct line *line)
 {
@@ -217,7 +217,7 @@ static void move_out(struct line *line)
  * Operations on a slot.
  */
 
-/* Make a WRITE or TRUNCATE in a slot. @return false: there is no room for it. */
+/* Apply a WRITE or TRUNCATE to a slot. @return false if it does not fit. */
 static bool apply(const struct obj_io *io, char slot[SLOT_SIZE])
 {
     return io->verb == OBJ_WRITE
@@ -306,9 +306,9 @@ static void use_damaged_slot(struct line *line)
 }
 
 /*
- * Continue a WRITE or SYNC whose slot is free, after the STAT of the part's
- * file. Without a file, a SYNC syncs the pack, so that a removed part cannot
- * come back.
+ * Route a WRITE or SYNC whose slot is free to the checksum file, if there is
+ * one. Else a WRITE takes the slot if it may and fits, and a SYNC syncs the
+ * pack, so that removed checksums cannot come back.
  */
 static void file_seen(struct line *line)
 {

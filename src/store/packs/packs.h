@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Packs: a store over an engine that keeps the second parts of small objects, their
- * sums, in shared files. So a small object costs one inode.
+ * Packs: a layer over a storage engine that keeps small objects' checksums
+ * (their "second parts") in shared files, so each object costs one inode.
  *
  * A pack has a slot (slot.h) for each of 64 inode numbers in a row. A second part
  * that does not exist yet gets its slot by a write with `may_pack`, and moves to a

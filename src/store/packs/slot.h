@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A slot: the second part of a small object in one sector of a pack. It keeps
- * those bytes of the part's first SLOT_SPAN that a small object uses; all others
- * are zeros. doc/disk-format.md is the authority.
+ * A small object's checksums and their header (its "second part"), packed into
+ * one sector. Holds no file data. Of the part's first SLOT_SPAN bytes it keeps
+ * those in use; the rest are zeros. doc/disk-format.md is the authority.
  *
  * Units    bytes.
  * Threads  pure; any.
@@ -41,25 +41,23 @@ bool slots_are_free(const char *at, size_t len);
  */
 bool slot_is_marked(const char slot[SLOT_SIZE]);
 
-/** Return the length of the part that the slot holds. */
+/** Return the size of the checksum file that the slot stands for. */
 size_t slot_length(const char slot[SLOT_SIZE]);
 
-/** Read from the part in the slot, as pread(2) would from its file. */
+/** Read from a slot as pread(2) would from the checksum file it stands for. */
 size_t slot_read(const char slot[SLOT_SIZE], uint64_t offset, void *memory,
                  size_t length);
 
 /**
- * Change the part, as pwrite(2) and ftruncate(2); a free slot is in use
- * afterwards.
+ * Change a slot as pwrite(2) and ftruncate(2) would the checksum file that it
+ * stands for. A free slot is in use afterwards.
  * @return false, with the slot unchanged, if the result does not fit a slot.
  */
 bool slot_write(char slot[SLOT_SIZE], uint64_t offset, const void *memory,
                 size_t length);
 bool slot_truncate(char slot[SLOT_SIZE], uint64_t length);
 
-/**
- * Map an offset in the part to one in the slot; -1 if a slot omits that byte.
- */
+/** Map an offset in the checksum file to one in the slot; -1 if not stored. */
 int slot_place(uint64_t offset);
 
 #endif

@@ -213,8 +213,8 @@ static void ask_next(struct sum_op *op)
 }
 
 /*
- * Evaluate a copy's block that was not used for a repair: it may need one
- * itself, or show that our checksum is wrong.
+ * Record whether another copy's block, which was not used to repair ours, needs
+ * a repair itself or suggests that our checksum is wrong.
  */
 static void compare(struct sum_op *op, int rc, uint32_t there)
 {

@@ -67,9 +67,7 @@ static bool must_wait(struct sum_op *op)
     return op->blocker != op;
 }
 
-/*
- * Move every blocker that points to a departing operation on to the next one.
- */
+/* Before `op` leaves the list, advance each `blocker` that points to it. */
 static void pass_over(struct sum_op *op)
 {
     struct sum_op *later;
@@ -91,7 +89,7 @@ static void read_header(struct sum_op *op, sum_step_fn *then)
     store_submit(op->store, io);
 }
 
-/* End a STAT of an object that has lost bytes. */
+/* End a STAT of an object that lost bytes with its former size, or ERR_LOST. */
 static void tell_former_size(struct sum_op *op, uint64_t size)
 {
     if (size == SUMS_SIZE_LOST)
@@ -150,8 +148,8 @@ static bool is_zero(const char *at, size_t len)
 }
 
 /*
- * Check the header for INSPECT. A missing one is no damage: the object is new,
- * or was never clean.
+ * End an INSPECT: fail it if the checksums' header is damaged or shows lost
+ * bytes. A missing one is no damage: the object is new, or was never clean.
  */
 static void inspect_done(struct sum_op *op)
 {
@@ -226,7 +224,7 @@ static void sync_start(struct sum_op *op)
     store_submit(op->store, op_transfer(op, OBJ_SYNC, 0));
 }
 
-/* The bytes that an operation reads or changes. */
+/* Compute the byte range that an operation reads or changes. */
 static void range_of(const struct sum_op *op, uint64_t *from, uint64_t *to)
 {
     *from = op->user->offset;

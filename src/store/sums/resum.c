@@ -20,8 +20,8 @@
 #define REGION_UNITS ((1ull << SUMS_REGION_SHIFT) / SUMS_UNIT_DATA)
 
 /*
- * End the recomputation. Throughout, op->index is the unit, op->at the region,
- * and op->end its end.
+ * End a region's recomputation; on success it is no longer stale. Throughout,
+ * op->index is the unit, op->at the region, and op->end its end.
  */
 
 static void resum_end(struct sum_op *op)

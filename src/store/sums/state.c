@@ -75,7 +75,7 @@ bool header_shows_loss(const void *at, size_t len, uint64_t ino, uint64_t size,
     return true;
 }
 
-/* True for a READ, and for the STAT with which a request for one begins. */
+/* True for a READ, and for the STAT that begins a read request. */
 static bool is_for_reading(const struct obj_io *io)
 {
     return io->verb == OBJ_READ ||
@@ -227,8 +227,9 @@ static void sync_bytes(struct sum_op *op)
 }
 
 /*
- * Continue a seal after its STAT. An empty object that is sealed already
- * reports no time, since that may stem from the first try.
+ * Continue a seal after its STAT: report size and mtime, check the size, and
+ * sync the data. An empty object that is sealed already reports no mtime, since
+ * that may stem from the first try.
  */
 static void time_known(struct sum_op *op)
 {
