@@ -118,7 +118,7 @@ static void list_servers(struct look *look)
     look->check->digest = digest;
 }
 
-/* List each node once, though it may have several servers. */
+/* Write the servers' distinct nodes into check->nodes, with commas. */
 static void list_nodes(struct look *look)
 {
     char **nodes = &look->check->nodes;
@@ -247,8 +247,8 @@ static void check_clock(const struct look *look, const struct health_target *at)
         add_clock(look->check, at, there_ns - after_ns, "ahead of");
 }
 
-/* Check that a server's release works with ours: all from 0.3 up to the next
- * one do. */
+/* Add a fault unless a server's release is compatible: from 0.3 up to the minor
+ * release after ours. */
 static void check_version(const struct look *look,
                           const struct health_target *at)
 {
@@ -285,7 +285,7 @@ static void check_targets(const struct look *look)
     }
 }
 
-/* True if a server has left its pid file, which `capstan down` removes. */
+/* True if any server's pid file exists; `capstan down` removes them. */
 static bool has_died(const struct look *look)
 {
     char root[PATH_MAX], path[PATH_MAX];

@@ -47,7 +47,7 @@ void check_here(struct check *check, uint32_t timeout_ms);
 
 void check_fini(struct check *check);
 
-/** Check this shell's settings for their effect on an MPI job: job.c. */
+/** Add faults if this shell hides Capstan from MPI jobs, or hides an mpirun. */
 void check_job(struct check *check);
 
 /* The steps of check_here(): etcd.c, map.c, names.c, rdma.c, targets.c */

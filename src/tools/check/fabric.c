@@ -98,7 +98,8 @@ static int find_hosts(struct run *run)
     return rc;
 }
 
-/* The node whose route gives a host's server its address. */
+/* Return a destination for a host's test server, which listens at its own
+ * source address on the route there. */
 static const char *toward(const struct run *run, unsigned index)
 {
     static struct rdma_port ports[RDMA_PORTS_MAX];

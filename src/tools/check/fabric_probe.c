@@ -40,7 +40,7 @@ struct client {
     char text[NET_WHY_MAX + 64];
 };
 
-/* Set the text, unless an earlier step has. @return rc. */
+/* Set the test's result text, unless it is set already. @return rc. */
 __attribute__((format(printf, 3, 4))) static int
 say(struct client *client, int rc, const char *format, ...)
 {
@@ -122,7 +122,7 @@ static int call(struct client *client, enum fabric_verb verb, uint32_t length,
                          : 0;
 }
 
-/* Have the server write, and look at the bytes as soon as its reply has come. */
+/* Have the server fill our memory by RMA; verify it as soon as it replies. */
 static int get(struct client *client, uint32_t length, uint8_t byte)
 {
     int rc = call(client, FABRIC_WRITE, length, byte);

@@ -51,8 +51,8 @@ static int find_caller(struct server *server,
     return rc;
 }
 
-/* Answer one request. Like a target, it replies to a write without waiting for
- * it, if the provider promises to keep that order. */
+/* Do a request's RMA, and reply. Like a target, it replies to a write without
+ * waiting for it, if the provider promises to keep that order. */
 static void answer(struct server *server, struct fabric_message *request)
 {
     struct fabric_link *link = &server->link;

@@ -30,9 +30,9 @@ static void check_engines(struct check *check)
               engines.source, engines.list);
 }
 
-/* Check that a system directory with Capstan and an MPI, first on PATH, hides
- * no other mpirun. Modules and environments normally go first, so the output of
- * an earlier `capstan env` has most likely moved it there. */
+/* Add a fault if Capstan's directory is a system one, is first on PATH, and has
+ * an mpirun that hides another. Modules and environments normally go first, so
+ * the output of an earlier `capstan env` has most likely moved it there. */
 static void check_path(struct check *check)
 {
     const char *list = getenv("PATH"), *rest;

@@ -48,8 +48,8 @@ static const char *look_up(const char *node, char digits[NI_MAXHOST])
     return rc == 0 ? digits : node;
 }
 
-/* Check RDMA for a server of this host. Its memlock limit is checked only with
- * `capstan up`, whose servers inherit this process's. */
+/* Check RDMA for a server of this host. The memlock limit for its targets is
+ * checked only with `capstan up`, whose servers inherit ours. */
 static bool check_server(struct check *check,
                          const struct capstan_session *session,
                          const struct check_server *server,

@@ -34,7 +34,7 @@ static const struct {
     [CREATE] = {backup_create, "copied", SHOWS_COPIES},
 };
 
-/* Copy a path of the cluster without empty names and ".".
+/* Return a cluster path without repeated slashes and "."; ".." is refused.
  * @return it, to be freed; NULL on failure (printed). */
 static char *normalize(const char *typed)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * capstan balance: move whole targets until disks are filled evenly and servers
- * have as many primaries (tools/copies/balance.h), and show how they are then.
+ * have equally many primaries (tools/copies/balance.h), and print the result.
  */
 #include <limits.h>
 #include <stdio.h>

@@ -167,8 +167,8 @@ static int add_server(const struct join *join)
     return rc;
 }
 
-/* Start the server by systemd, or else print its command line: the unit serves
- * only the system's file, under the host's name. */
+/* Start the server by systemd if possible, else print its command line: the
+ * unit serves only the system's file, under the host's name. */
 static int start_server(const struct join *join)
 {
     const struct process systemctl = {

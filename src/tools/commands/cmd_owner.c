@@ -52,8 +52,8 @@ static int change_one(struct owner *owner, const char *path, unsigned flags)
     return -1;
 }
 
-/* Change an entry that is not a directory. Links are not followed, and have no
- * mode. */
+/* Apply chmod or chown to an entry that is not a directory. Links are not
+ * followed, and chmod skips them. */
 static int found(void *ctx, const struct walk_entry *entry)
 {
     struct owner *owner = ctx;

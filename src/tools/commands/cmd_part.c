@@ -268,8 +268,8 @@ static int start_etcd(struct part *part)
     return deploy_etcd_wait(part->root, member, auth, part->deadline_ns);
 }
 
-/* Recreate missing target directories: the host may have lost its disk. If the
- * map in etcd has other ports, `up` chooses new ones.
+/* Recreate missing directories of targets with copies: the host may have lost
+ * its disk. Return 1 if the map in etcd has other ports: `up` chooses anew.
  * @return as deploy_wait_ready(). */
 static int replace_targets(const struct part *part)
 {
@@ -325,7 +325,8 @@ static void purge(const struct part *part)
         deploy_remove_part(part->root, first);
 }
 
-/* Wait until the last server has ended; if the job ends first, stop them. */
+/* Keep the Slurm step alive until all children have ended. If the job ends
+ * first, stop them, and purge a scratch cluster. */
 static void stay(const struct part *part)
 {
     if (chdir("/") != 0) /* the caller's directory may be on a mount */

@@ -195,9 +195,9 @@ static int find_backup(struct restore *restore, const char *path)
                      "is of another cluster than %s: move it away first", path);
 }
 
-/* Refuse directories without a stored map if they show that a target has had
- * several copies. Release 0.3 kept its map in etcd alone, and only in that case
- * may commands have changed it. */
+/* Refuse a restore without a stored map, if a directory shows that its target
+ * had several copies. Release 0.3 kept its map in etcd alone, and only with
+ * copies may commands have changed it. */
 static int check_has_map(const struct restore *restore)
 {
     const struct cluster *map = restore->backup;

@@ -62,7 +62,8 @@ static int ask_copies(struct question *question)
     return rc;
 }
 
-/* True if a member's host has servers, and all of them stop. */
+/* True if an etcd member's host stops: a server there does, and none with
+ * copies stays. */
 static bool stops_with_host(const struct question *question,
                             const struct cluster *map, const char *place)
 {
@@ -296,8 +297,8 @@ static void drop_lone_targets(struct question *question)
     question->count = kept;
 }
 
-/* Decide whether a server can restart. Only its process ends, so the members of
- * etcd on its host go on. */
+/* Collect the reasons against restarting a server. Only its process ends, so
+ * the members of etcd on its host go on. */
 static int assess_restart(struct question *question)
 {
     int rc = ask_copies(question);

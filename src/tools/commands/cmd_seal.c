@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * capstan seal: a walk hands the files to threads, since each seal waits for
- * the devices.
+ * capstan seal: makes files' contents immutable. A walk hands them to threads,
+ * since each seal waits for the devices.
  */
 #include <errno.h>
 #include <limits.h>

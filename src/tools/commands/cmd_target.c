@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * capstan target: the copies of a target, which of them serves it, and where
- * they lie.
+ * capstan target: shows a target's copies, changes its primary, and moves
+ * copies.
  *
  *     show ID               how each copy is
  *     handover ID [SERVER]  another copy serves it from now on; nothing is lost
@@ -205,8 +205,8 @@ static int promote_only(struct capstan_session *session,
     return TOOL_OK;
 }
 
-/* Force a primary that the target's witnesses refuse, as after all its copies
- * came back empty.
+/* Force a primary to serve although the target's witnesses refuse it, as after
+ * all its copies came back empty.
  * @return -1 if it is not refused. */
 static int promote_refused(struct capstan_session *session, uint16_t id,
                            const struct capstan_copy *leader)

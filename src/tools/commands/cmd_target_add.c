@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * capstan target add: more targets for a cluster that is stopped.
+ * capstan target add: adds targets to a stopped cluster.
  *
- * The map that counts changes, in etcd and in this host's cluster file. Stores
- * take the new list of targets when they start.
- * For a cluster of `capstan up` that command does the work, and starts it
- * (tools/deploy/up_targets.c).
+ * It changes the map in etcd and in this host's cluster file. Stores take the
+ * new list of targets when they start. For a cluster of `capstan up` that
+ * command does the work, and starts it (tools/deploy/up_targets.c).
  */
 #include <stdlib.h>
 #include <string.h>

@@ -149,7 +149,7 @@ static void say_nothing_found(const struct capstan_trash_options *options,
                is_off ? "; the trash is off" : hint);
 }
 
-/* True if the walk has failed because the path itself is nowhere. */
+/* True if the walk has failed with -ENOENT for `path` itself. */
 static bool is_nowhere(const struct capstan_session *session, int rc,
                        const char *path)
 {

@@ -297,7 +297,7 @@ static int restart_all(const struct upgrade *upgrade, const struct restart *how,
     return TOOL_OK;
 }
 
-/* Check that every host has a suitable program, and only then restart. */
+/* Check the program of every server that is due, and only then restart them. */
 static int check_and_restart(const struct upgrade *upgrade,
                              const struct capstan_releases *releases,
                              char **names)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * capstan upkeep: show and set what a cluster does by itself, pause it and
- * resume it. `run SERVER PID` and `code SERVER PID` are for servers:
+ * capstan upkeep: show, configure, pause and resume a cluster's background
+ * jobs. `run SERVER PID` and `code SERVER PID` are for servers:
  * tools/upkeep/upkeep.h.
  */
 #include "tools/options.h"
@@ -88,8 +88,8 @@ static void show(const struct upkeep_state *state, uint64_t trash, bool is_json)
     upkeep_print(state, state->values[UPKEEP_REPAIR_HELD][0] != REPAIR_FREE);
 }
 
-/* Run the keeper for a server. It dies with the server, however that ends, and
- * drops the server's raised priority. */
+/* Run the keeper or the coder for a server. It dies with the server, however
+ * that ends, and drops the server's raised priority. */
 static int run(const struct tool_place *place, const char *server,
                const char *pid, bool is_coder)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * `capstan safe-to-stop --handover` for other commands.
+ * The check and handover of `capstan safe-to-stop`, for other commands.
  *
  * Threads  one.
  * Failure  said on stderr.
@@ -11,8 +11,8 @@
 #include <capstan/session.h>
 
 /**
- * Hand a server's targets over to other servers before it restarts. Targets
- * without other copies are left out: their clients will wait.
+ * Check that a server can restart safely; if so, hand its targets over to other
+ * servers. Targets without other copies are left out: their clients will wait.
  *
  * @return 0; 1: it is not safe now, for the reason in `why`; -1.
  */

@@ -206,7 +206,7 @@ static int hand_over(struct balance *balance, const struct capstan_copies *all,
     return 0;
 }
 
-/* Wait until all copies are in sync, at most SYNC_NS. */
+/* Wait until all copies are in sync, at most SYNC_NS; record their roles. */
 static int wait_for_roles(struct balance *balance, struct capstan_copies *list)
 {
     struct plan *plan = &balance->plan;

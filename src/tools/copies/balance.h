@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Spread the copies over the servers, and add and remove servers.
+ * Spreads copies and primaries evenly over servers; adds and removes servers.
  *
  * The work is done in rounds: finish the replacements recorded in the map;
  * survey the servers; have them delete the copies that were moved away; plan;
@@ -44,8 +44,8 @@ struct balance {
 
 int balance_run(struct balance *balance);
 
-/** Balance, and then remove the servers `leaves` from the map. Those that are
- *  not in the map count as removed. */
+/** Move all copies off the servers `leaves`, and remove these from the map.
+ *  Those that are not in the map count as removed. */
 int balance_remove(struct balance *balance);
 
 /** Put a server into the map, or give one that is there another disk. */

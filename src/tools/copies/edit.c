@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The session does not follow the map here, for it cannot follow a change of
- * `auth` or `provider`. It only asks the servers if etcd has no map yet.
+ * Validates an edited map and publishes it in etcd. The session does not follow
+ * the map here, for it cannot follow a change of `auth` or `provider`. It only
+ * asks the servers if etcd has no map yet.
  *
  * Possible failure modes are: the text is no map, is of an older version, or
  * moves a copy; the secret cannot be read; a server runs whose directory is to
@@ -129,7 +130,7 @@ static bool has_moved(const struct cluster *edited,
     return false;
 }
 
-/* True if the edit changes no more of the slice targets than their places. */
+/* True if the edit keeps every slice target's id, state and server. */
 static bool keeps_slice_targets(const struct edit *edit)
 {
     const struct cluster *now = edit->map.cluster, *edited = edit->edited;
@@ -172,8 +173,8 @@ static bool keeps_servers(const struct edit *edit)
     return true;
 }
 
-/* True unless a directory of a running server changes: it would leave its data
- * behind, and begin in an empty directory. */
+/* False if the edit changes a directory of a running server, which would leave
+ * its data behind, and begin in an empty directory. */
 static bool may_move_directories(struct edit *edit)
 {
     const struct cluster *now = edit->map.cluster;
@@ -198,7 +199,7 @@ static bool may_move_directories(struct edit *edit)
     return may;
 }
 
-/* True if running servers can follow the edit, and hosts keep their files. */
+/* True if the edit needs neither a restart nor new cluster files on hosts. */
 static bool is_followed(const struct edit *edit, char why[CLUSTER_TEXT_MAX])
 {
     return cluster_may_follow(edit->map.cluster, edit->edited, why) &&
@@ -257,7 +258,7 @@ static int write_next(const struct edit *edit, struct cluster **next_out)
     return rc;
 }
 
-/* Check that the next map's secret is readable, and the one that has locked
+/* Check that the next map's secret is readable, and is the one that has locked
  * etcd.
  * @param password  set if the next map has a secret. */
 static int check_secret(const struct edit *edit, const struct cluster *next,

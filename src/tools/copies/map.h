@@ -34,7 +34,7 @@ struct shared_map {
     bool is_quiet;    /* no message for a silent etcd or an ignored file */
 };
 
-/** Open the etcd of a session's cluster.
+/** Open a client of the session's etcd. The map is not read yet.
  *  @param session  borrowed.
  *  @return 0 or -1. */
 int shared_map_open(struct shared_map *map, struct capstan_session *session);
@@ -49,7 +49,7 @@ struct cluster *shared_map_of_session(const struct capstan_session *session);
 /** Read the current map, and have the session use it. @return 0 or -1. */
 int shared_map_read(struct shared_map *map);
 
-/** Change the map that was read last, and have the session use it.
+/** Apply edits to the map last read; store it in etcd and in the session.
  *  @return 0; 1: read again, since another command was faster or the copy to be
  *  removed is the primary; -1. */
 int shared_map_change(struct shared_map *map, const struct cluster_edit *edits,
@@ -59,17 +59,19 @@ int shared_map_change(struct shared_map *map, const struct cluster_edit *edits,
  *  file. Prints an error otherwise. */
 bool shared_map_is_known(const struct shared_map *map);
 
-/** Set or clear a server's mark as leaving, with which it takes no copies.
+/** Set or clear a server's "leaving" mark, which keeps new copies off it.
  *  @return 0 or -1. */
 int shared_map_mark(struct shared_map *map, const char *server,
                     bool is_leaving);
 
-/** Read the map in etcd as it is. @param name  as for cluster_parse().
+/** Parse etcd's map; the session keeps its own.
+ *  @param name  as for cluster_parse().
  *  @param cluster_out  NULL: there is none. @return 0 or -1. */
 int shared_map_get(struct shared_map *map, const char *name,
                    struct cluster **cluster_out);
 
-/** Replace the map that was read last. @return as shared_map_change(). */
+/** Store `text` in etcd, unless the map has changed since it was read.
+ *  @return as shared_map_change(). */
 int shared_map_put(struct shared_map *map, const char *text);
 
 /** Call registry_do(), retry for a while if etcd is silent, and print failures

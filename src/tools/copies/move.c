@@ -64,7 +64,7 @@ static void __attribute__((format(printf, 2, 3))) fail(struct move *move,
     move->state = MOVE_FAILED;
 }
 
-/* Let a move wait, for this reason.
+/* Mark a move as waiting, and record the reason. Does not block.
  * @param is_silent  it waits for a peer that does not answer, and fails after
  * SILENT_NS. */
 static void __attribute__((format(printf, 3, 4)))
@@ -87,7 +87,7 @@ wait_for(struct move *move, bool is_silent, const char *format, ...)
                                 "away that cannot start");
 }
 
-/* Change the map.
+/* Apply edits to the map in etcd; on an error the move fails.
  * @return true if it took effect; else a later turn decides anew. */
 static bool edit(struct moves *moves, struct move *move,
                  const struct cluster_edit *edits, size_t count)
@@ -213,7 +213,7 @@ static bool is_filled(struct move *move, const struct copy_status *status,
     return false;
 }
 
-/* Check the copies by a whole scrub, for a server of release 0.4. */
+/* Verify the copies by a whole scrub: the fallback for a 0.4 server. */
 static int scrub(const struct moves *moves, const struct move *move,
                  const struct copy_status *status,
                  struct capstan_verify *check_out)
@@ -278,8 +278,9 @@ static bool may_take_part(const struct capstan_copy *copy)
             strcmp(copy->error, CAPSTAN_COPY_FULL) != 0);
 }
 
-/* True once a check has shown that the remaining copies have all intact data of
- * `old`. Otherwise the move waits, or has failed. */
+/* Start or poll the verification of the copies. True once it shows that the
+ * remaining ones have all intact data of `old`. Otherwise the move waits, or
+ * has failed. */
 static bool is_checked(const struct moves *moves, struct move *move,
                        const struct copy_status *status,
                        const struct capstan_copy *old)
@@ -372,8 +373,8 @@ static bool discards(const struct moves *moves, const struct move *move,
                                              : move->discards;
 }
 
-/* Remove the old copy from the map. If `to` is set, the same edit adds a new
- * copy there. */
+/* Remove the old copy from the map, after any verification and handover that it
+ * needs. If `to` is set, the same edit adds a new copy there. */
 static void let_go(struct moves *moves, struct move *move,
                    const struct copy_status *status,
                    const struct capstan_copy *old, const char *to)
@@ -553,8 +554,8 @@ static void give_up(struct moves *moves, struct move *move,
     move->state = MOVE_ENDED;
 }
 
-/* Set the fill's rate limit, since the command that began it may have had
- * another one.
+/* Write this command's rate limit for the fill into the map: the command that
+ * began it may have had another one.
  * @return false: nothing was to be changed. */
 static bool change_rate(struct moves *moves, struct move *move,
                         const struct capstan_copy *next)

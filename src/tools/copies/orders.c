@@ -41,8 +41,8 @@ static int begin(struct moves *moves, const char *operand,
     return TOOL_OK;
 }
 
-/* Find the copy by the name of its server, else by its number. A server without
- * a copy is no error: the command was carried out before. */
+/* Set the move's `from` copy by server name, else by number. A server without a
+ * copy is no error: the command was carried out before. */
 static int find_copy(struct moves *moves, const char *name)
 {
     struct capstan_session *session = moves->map->session;
@@ -131,7 +131,8 @@ static int drain(struct moves *moves, const char *operand,
     return TOOL_OK;
 }
 
-/* Cancel the moves of one target, or of all. */
+/* List the moves to cancel: of one target, or of all, which also clears the
+ * servers' "leaving" marks. */
 static int cancel(struct moves *moves, const char *operand,
                   const struct order *order)
 {

@@ -239,8 +239,7 @@ void plan_take_trash(struct plan *plan, uint64_t bytes)
  * One copy.
  */
 
-/* A disk's level with `more` times the target added; 0 gives the present
- * one. */
+/* A disk's filled fraction, with `more` times the target's size added. */
 static double level(const struct plan_disk *disk,
                     const struct plan_target *target, double more)
 {
@@ -382,8 +381,8 @@ static bool is_worth(const struct plan *plan, const struct plan_target *target,
             meets(plan, target, copy, copy->disk->server, true));
 }
 
-/* Plan the best move between two disks, if there is one. A copy that moves
- * anyway costs nothing more. */
+/* Plan the best move of one copy between two disks; false if there is none.
+ * Copies that are to move anyway are preferred: they cost nothing more. */
 static bool shift(struct plan *plan, const struct plan_disk *from,
                   struct plan_disk *to)
 {

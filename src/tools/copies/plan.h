@@ -64,11 +64,11 @@ struct plan {
     unsigned ndisks;
 };
 
-/** @return 0 or -ENOMEM. End it with plan_fini() either way. */
+/** Make an empty model. @return 0 or -ENOMEM; call plan_fini() either way. */
 int plan_init(struct plan *plan, const struct cluster *cluster);
 void plan_fini(struct plan *plan);
 
-/** Add a line of a server's report. The lines of its copies must come first. */
+/** Add a disk or copy from a server's report. Its copies must come first. */
 void plan_take(struct plan *plan, unsigned server,
                const struct report_place *place);
 
@@ -83,7 +83,7 @@ void plan_settle(struct plan *plan);
  *  taken to be the same share of every copy. Call it after plan_settle(). */
 void plan_take_trash(struct plan *plan, uint64_t bytes);
 
-/** The size of a target of the map. */
+/** The size of a target: that of its largest reported copy. */
 uint64_t plan_bytes(const struct plan *plan, uint16_t target);
 
 /**

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Asks all servers for their reports (map/report.h), and fills a plan with
- * them.
+ * Asks all servers through etcd for reports of their disks and copies
+ * (map/report.h), and fills a plan with them.
  *
  * Units    nanoseconds.
  * Threads  one.
@@ -16,7 +16,7 @@
 #define SURVEY_NS (5 * NS_PER_SEC) /* a server that runs answers within 2 s */
 
 /**
- * Survey the servers of the map that was read last.
+ * Fill `plan` with new reports from the servers of the map that was read last.
  *
  * @param leaves   servers that are leaving, and a NULL; or NULL. They have
  *                 SURVEY_NS to answer, and the others wait_ns.

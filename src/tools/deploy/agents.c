@@ -184,8 +184,8 @@ void agent_end(struct agent *agent)
     agent->pid = 0;
 }
 
-/* Print the agent's output but for our greeting, each line with the host's
- * name; set whether the script has begun.
+/* Print the end of the agent's output as errors of its host. The greeting is
+ * left out, and sets *has_begun_out.
  * @return the number of lines printed. */
 static unsigned print_said(const struct agent *agent, bool *has_begun_out)
 {

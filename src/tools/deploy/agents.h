@@ -32,13 +32,13 @@ struct agent {
     bool is_reached; /* its script has begun, and was not cut short */
 };
 
-/** Make an agent; its caller writes the rest of the script to agent->script.
+/** Set up an agent; the caller writes the rest of the script to agent->script.
  *  @return 0 or -1. */
 int agent_init(struct agent *agent, const char *host);
 
 void agent_fini(struct agent *agent);
 
-/** Terminate an agent if it still runs after its verdict. */
+/** Kill the agent's process group, if it still runs, and wait for its end. */
 void agent_end(struct agent *agent);
 
 typedef void agent_line_fn(void *ctx, const char *host, const char *line);
@@ -47,7 +47,7 @@ typedef void agent_line_fn(void *ctx, const char *host, const char *line);
 void agent_tell_lines(const struct agent *agent, agent_line_fn *tell,
                       void *ctx);
 
-/** Print text as one word of a POSIX shell. */
+/** Print text quoted as one word of a POSIX shell. */
 void agent_quote(FILE *script, const char *text);
 
 /**

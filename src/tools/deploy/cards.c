@@ -16,8 +16,8 @@
 
 /* --- One host --- */
 
-/* Load libfabric in a child, since its libraries take over signals that `up`
- * needs. */
+/* Test that libfabric loads. A child does it, since its libraries take over
+ * signals that `up` needs. */
 bool cards_check_library(struct rdma_fault *fault_out)
 {
     const char *name = env_text(ENV_FABRIC);

@@ -43,8 +43,8 @@ void cards_print(const struct cards *cards, FILE *out);
 void cards_parse(struct cards *cards, const char *line);
 
 /**
- * Give each host an address: on the fastest network that all are on, else the
- * one that its name leads to, if those are cards' addresses everywhere.
+ * Choose each host's RDMA address: on the fastest IP network that all share,
+ * else the address of its name, if that is a card's on every host.
  *
  * @param hosts  with count 0: this machine, whose address goes to `shape`.
  * @param cards  one for each host.
@@ -53,7 +53,7 @@ void cards_parse(struct cards *cards, const char *line);
 bool cards_choose(struct deploy_shape *shape, struct hosts *hosts,
                   const struct cards *cards, char *why);
 
-/** Forget the addresses. */
+/** Clear the RDMA addresses of all hosts, so that the cluster uses TCP. */
 void cards_drop(struct deploy_shape *shape, struct hosts *hosts);
 
 /** The address of a host's card; "": the cluster has no RDMA. */

@@ -57,8 +57,8 @@ struct cluster *deploy_map_load(const char *root)
     return map;
 }
 
-/* The N of server sN; 0 if it was put into the map by hand, so that `up` does
- * not start it. */
+/* Return N for server sN; 0 if it was put into the map by hand, so that `up`
+ * does not start it. */
 static unsigned number_of(const struct cluster *map,
                           const struct cluster_server *server)
 {
@@ -129,7 +129,7 @@ static int read_record(const char *root, struct deploy_shape *shape)
     return 0;
 }
 
-/* Update that shape from the current map. */
+/* Update a shape with the map's current servers, copies, auth and etcd. */
 static void read_changes(const struct cluster *map, struct deploy_shape *shape)
 {
     unsigned entries = 0;
@@ -279,7 +279,7 @@ int deploy_map_keep(const char *root, uint64_t version, const char *text)
     return is_current ? 0 : save(root, text);
 }
 
-/* The root as the hosts spell it. */
+/* Return the root's path on the servers' hosts, where symlinks may differ. */
 static const char *root_there(const char *root,
                               const struct deploy_shape *shape)
 {

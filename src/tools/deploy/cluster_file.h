@@ -19,7 +19,7 @@
 /** True if `up` has written this file. */
 bool deploy_is_cluster_file(const char *path);
 
-/** Find the root of a cluster file that `up` wrote.
+/** Find the root directory that holds a cluster file that `up` wrote.
  *  @param root  PATH_MAX bytes.
  *  @return false for any other file, and for a copy under another name. */
 bool deploy_root_of_file(const char *file, char *root);
@@ -35,30 +35,30 @@ int deploy_shape_read(const char *root, struct deploy_shape *shape_out);
  *  is enough to stop and delete the cluster. */
 int deploy_shape_salvage(const char *root, struct deploy_shape *shape_out);
 
-/** Read where the members of etcd are. An unreadable file names none. */
+/** Read etcd's addresses from the cluster file; none if it is unreadable. */
 void deploy_etcd_read(const char *root, struct deploy_etcd *etcd_out);
 
-/** Take the addresses of RDMA cards from the file. */
+/** Read the RDMA addresses from the cluster file into `hosts` or `shape`. */
 void cards_read(const char *root, struct deploy_shape *shape,
                 struct hosts *hosts);
 
 /** True if the file has other addresses for the hosts than these. */
 bool hosts_have_moved(const char *root, const struct hosts *hosts);
 
-/** Write the first map, with ports that are free now. @return 0 or -1. */
+/** Write the cluster file from the shape, with free ports. @return 0 or -1. */
 int deploy_shape_write(const char *root, const struct deploy_shape *shape);
 
-/** Give the map ports that are free now, and the hosts' addresses.
+/** Rewrite the cluster file with free ports and the hosts' current addresses.
  *  @param is_next  raise the version, so that this map replaces the old one.
  *  @return 0 or -1. */
 int deploy_map_renumber(const char *root, const struct deploy_shape *shape,
                         bool is_next);
 
-/** Change the authentication. @return 0 or -1. */
+/** Set the authentication in the cluster file. @return 0 or -1. */
 int deploy_auth_change(const char *root, const struct deploy_shape *shape,
                        enum auth_kind auth);
 
-/** Name one member of etcd in a map that has none. @return 0 or -1. */
+/** Add one etcd address to a cluster file that has none. @return 0 or -1. */
 int deploy_map_add_etcd(const char *root, const char *place);
 
 /** Write this map into the cluster file, unless the file is newer.

@@ -15,7 +15,7 @@
 
 #include "tools/deploy/deploy.h"
 
-/** How many copies of others' targets each server has. */
+/** The number of secondary copies on each server. */
 unsigned deploy_copies_each(const struct deploy_shape *shape);
 
 /** Check that there are enough hosts or servers for shape->copies.
@@ -26,7 +26,7 @@ int deploy_copies_check(const struct deploy_shape *shape);
 unsigned deploy_copy_target(const struct deploy_shape *shape, unsigned server,
                             unsigned n);
 
-/** The id of the target in a server's directory `n`, in the first map. */
+/** The id of the target in directory tN of a server, in the first map. */
 unsigned deploy_target_id(const struct deploy_shape *shape, unsigned server,
                           unsigned n);
 

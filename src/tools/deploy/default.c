@@ -44,7 +44,7 @@ static bool read_ours(const char *link, char *root)
     return true;
 }
 
-/* True if a file of the user's own leads to this cluster anyway. */
+/* True if `link` resolves to this root's cluster file. */
 static bool leads_here(const char *link, const char *root)
 {
     char file[PATH_MAX], resolved[PATH_MAX];
@@ -53,7 +53,7 @@ static bool leads_here(const char *link, const char *root)
     return realpath(link, resolved) != NULL && strcmp(resolved, file) == 0;
 }
 
-/* Replace the link atomically, so that there is always one to read. */
+/* Point the link at the root's cluster file, atomically: it is never absent. */
 static int replace(const char *link, const char *root)
 {
     char text[PATH_MAX], next[PATH_MAX];

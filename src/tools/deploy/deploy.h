@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A cluster as `up` makes it: everything under one root. What belongs to
- * several hosts is in hosts.h.
+ * Manages the root directory of a cluster that `capstan up` makes: its files,
+ * locks and server processes. For several hosts, see hosts.h.
  *
  *     ROOT/lock            held while up or down is at work
  *     ROOT/cluster.yaml    the map, with the record of the shape: cluster_file.h
@@ -88,7 +88,7 @@ int deploy_root_spell(const char *option, char *root);
 /** True if this is the default root of this process's Slurm job. */
 bool deploy_is_of_job(const char *root);
 
-/** Make the root and its parents. Resolves it again. @return 0 or -1. */
+/** Make the root and its parents; resolve `root` in place. @return 0 or -1. */
 int deploy_root_make(char *root);
 
 /** Make a directory and its parents. @return 0 or -1. */
@@ -110,7 +110,7 @@ int deploy_lock_part(const char *root, unsigned first, uint64_t wait_sec);
 /** True if an `up` or `down` holds the lock of the whole root. */
 bool deploy_is_locked(const char *root);
 
-/** Make the secret unless there is one. @return 0 or -1. */
+/** Create ROOT/secret unless it exists. @return 0 or -1. */
 int deploy_secret_make(const char *root);
 
 /** Make the directories of these servers' targets. @return 0 or -1. */
@@ -142,7 +142,7 @@ pid_t deploy_start(const char *root, unsigned server, const char *program);
  *  @return 0; 1: its address is in use; -1. */
 int deploy_check_child(const char *root, const char *name, pid_t *pid);
 
-/** Wait until such a server says that it is ready. @return likewise. */
+/** Wait until such a server logs that it is ready. @return likewise. */
 int deploy_wait_ready(const char *root, unsigned server, pid_t *pid,
                       uint64_t deadline_ns);
 
@@ -151,9 +151,9 @@ int deploy_wait_ready(const char *root, unsigned server, pid_t *pid,
 int deploy_stop(const char *root, const bool *servers, unsigned count,
                 uint64_t wait_sec);
 
-/** Find, start or stop one process, or show its log, by its name: sN, etcdN or
- *  mover-N. As deploy_pid(), deploy_start() and deploy_stop(). It runs detached,
- *  and writes to its log. */
+/** Find, start or stop a process, or show its log, by its name: sN, etcdN or
+ *  mover-N. As deploy_pid(), deploy_start() and deploy_stop(). It runs
+ *  detached, and writes to ROOT/NAME.log. */
 pid_t deploy_process(const char *root, const char *name);
 pid_t deploy_process_start(const char *root, const char *name,
                            struct process process);
@@ -172,8 +172,8 @@ void deploy_default_set(const char *root);
 void deploy_default_drop(const char *root);
 
 /**
- * Find one of our own programs: what an environment variable names, beside this
- * program (build tree or installed), sbindir, PATH.
+ * Find one of our own programs. Tried in order: the environment `variable`,
+ * beside this program (build tree or installed), sbindir, PATH.
  *
  * @param directory  the program's own below src, for a build tree.
  * @param path       PATH_MAX bytes.

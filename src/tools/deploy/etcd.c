@@ -309,7 +309,7 @@ static int set_auth(const char *root, const char *place, enum auth_kind auth,
                : rc;
 }
 
-/* Keep a link to the secret that has locked etcd. The root's may be replaced:
+/* Hard-link the secret that has locked etcd as `old`. ROOT/secret may change:
  * `up` makes another if there is none, or hosts get a new file. */
 static void keep_secret(const char *root, const char *old)
 {
@@ -350,7 +350,7 @@ static int replace_member(const char *root, const char *name, unsigned member,
                : -1;
 }
 
-/* True if a member has a write-ahead log, by which etcd judges too. */
+/* True if a member has a write-ahead log, which is etcd's own test for data. */
 static bool has_log(const char *root, const char *name, unsigned port)
 {
     char path[PATH_MAX];
@@ -404,7 +404,7 @@ int deploy_etcd_rejoin(const char *root, unsigned member, enum auth_kind auth,
     return 0;
 }
 
-/* Handle the exit of a member.
+/* Diagnose a member's exit from its log; replace it if the others reject it.
  * @return 0: it is replaced, or may be later; 1: its port is taken; -1. */
 static int take_end(const char *root, const char *name, unsigned member,
                     const struct deploy_etcd *etcd, enum auth_kind auth,

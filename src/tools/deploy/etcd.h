@@ -45,7 +45,7 @@ unsigned deploy_etcd_members(const struct deploy_shape *shape);
 /** The index in shape->hosts of the host of the n-th member, from 0. */
 unsigned deploy_etcd_host(const struct deploy_shape *shape, unsigned n);
 
-/** The index of this member, from 0; etcd->members if there is no such one. */
+/** The index in etcd->hosts of a member; etcd->members if it is not there. */
 unsigned deploy_etcd_index(const struct deploy_etcd *etcd, unsigned member);
 
 /** Choose the members' addresses and ports. @param old  the previous ones. */
@@ -66,7 +66,7 @@ bool deploy_etcd_runs(const char *root, unsigned member);
 /** True if one of several members is stopped and has lost its data. */
 bool deploy_etcd_is_lost(const char *root, unsigned member);
 
-/** Start such a member as a new one, once the others serve and have taken it in.
+/** Re-add a member that has lost its data to the running etcd, and start it.
  *  @return 0 or -1. */
 int deploy_etcd_rejoin(const char *root, unsigned member, enum auth_kind auth,
                        uint64_t deadline_ns);

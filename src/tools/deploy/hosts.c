@@ -63,8 +63,7 @@ bool hosts_has_servers(const struct hosts *hosts, unsigned index,
     return false;
 }
 
-/* Add or remove the name. When the list is full, the oldest names are
- * dropped. */
+/* Add or remove a name in hosts->removed. A full list drops its oldest. */
 void hosts_set_removed(struct hosts *hosts, const char *name, bool is_removed)
 {
     char word[HOSTS_NAME_MAX + 2], before[sizeof(hosts->removed)], *at;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A cluster on several hosts, as `up --hosts` makes it.
+ * Keeps the host list of `up --hosts`, and starts, stops and checks the servers
+ * on all those hosts.
  *
  * Each host has the same root with its own servers: s1 .. sEACH are the first
  * host's, and so on; the numbers of a host that has left stay unused. One
@@ -74,7 +75,7 @@ static inline unsigned hosts_index(const struct hosts *hosts, unsigned number)
     return HOSTS_NONE;
 }
 
-/** The same for the host of a server. */
+/** The index of the host of server sN, or HOSTS_NONE. */
 static inline unsigned hosts_of_server(const struct hosts *hosts,
                                        unsigned server)
 {
@@ -94,10 +95,10 @@ unsigned hosts_find(const struct hosts *hosts, const char *name);
 bool hosts_has_servers(const struct hosts *hosts, unsigned index,
                        const struct deploy_shape *shape);
 
-/** Record that a host has lost its servers, or gets some again. */
+/** Set or clear the record that a host's servers were removed. */
 void hosts_set_removed(struct hosts *hosts, const char *name, bool is_removed);
 
-/** True if this machine is recorded as a host that has lost its servers. */
+/** True if this machine is on the list of hosts whose servers were removed. */
 bool hosts_is_removed_here(const struct hosts *hosts);
 
 /** Append hosts from a list of names separated by commas, spaces or newlines.
@@ -108,17 +109,17 @@ int hosts_parse(const char *names, struct hosts *hosts);
  *  @return 0; 1: no job, or a job of one host; -1. */
 int hosts_of_job(struct hosts *hosts);
 
-/** Read a root's record. @return 0, 1 (a cluster of one machine) or -1. */
+/** Read ROOT/hosts. @return 0, 1 (a cluster of one machine) or -1. */
 int hosts_read(const char *root, struct hosts *hosts_out);
 
 int hosts_write(const char *root, const struct hosts *hosts);
 
-/** Find each host's address for the others. @return 0 or -1. */
+/** Resolve each host to an address that the others reach. @return 0 or -1. */
 int hosts_find_addresses(struct hosts *hosts);
 
 void hosts_destroy(struct hosts *hosts);
 
-/** The command for agents_run(). */
+/** The remote shell command for agents_run(): --agent, else srun or ssh. */
 const char *hosts_agent(const struct hosts *hosts);
 
 /** Begin the line of a script that runs `capstan COMMAND` on its host. */
@@ -154,7 +155,7 @@ struct hosts_task {
         deadline_ns; /* stop: hosts may take until then, if that is longer */
 };
 
-/** Start the servers that do not run.
+/** Start the stopped servers on all hosts, by running `capstan part` there.
  *  @return 0; 1: an address is in use, and nothing else is wrong; -1: the
  *          answers tell which hosts are up all the same. */
 int hosts_start(const struct hosts_task *task);
@@ -175,7 +176,8 @@ typedef void hosts_line_fn(void *ctx, const char *host, const char *line);
 int hosts_check(const struct hosts *hosts, const char *file, uint64_t wait_sec,
                 hosts_line_fn *tell, void *ctx);
 
-/** Stop servers. Goes on when interrupted. @param stopped_out  how many ran.
+/** Stop the hosts' servers, even if interrupted.
+ *  @param stopped_out  how many ran.
  *  @return 0; 1: a host has refused, for it has a newer record of the hosts;
  *          -1: one was not reached or failed. */
 int hosts_stop(const struct hosts_task *task, unsigned *stopped_out);

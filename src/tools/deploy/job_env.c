@@ -109,7 +109,7 @@ static bool take_file(const char *directory, const char *name,
     return is_set;
 }
 
-/* Find the directory of the site's files: beside the MPI's bin, or Debian's. */
+/* Find Open MPI's etc directory: $OPAL_SYSCONFDIR, PREFIX/etc or Debian's. */
 static void find_site(const struct which_mpi *mpi, char *directory)
 {
     const char *named = getenv("OPAL_SYSCONFDIR");
@@ -128,8 +128,8 @@ static void find_site(const struct which_mpi *mpi, char *directory)
         tool_path(directory, "/etc/openmpi/");
 }
 
-/* Read the parameter from the user's and the site's file, or from the files
- * that a variable names in their place. */
+/* Read the parameter `io` from the user's and the site's file, or from the
+ * files that a variable names in their place. */
 static bool take_files(const char *site, struct job_engines *engines)
 {
     const char *list = getenv("OMPI_MCA_mca_base_param_files");

@@ -23,7 +23,7 @@ const char *job_env_find(const char *list, const char *program,
 /** True if both paths lead to the same file. */
 bool job_env_is_same(const char *a, const char *b);
 
-/** The name of a launcher or interpreter that lies in a directory, or NULL. */
+/** The first of mpirun, mpiexec, python3 and sh in a directory, or NULL. */
 const char *job_env_shared_program(const char *directory);
 
 /* Open MPI's parameter `io`. */
@@ -33,7 +33,7 @@ struct job_engines {
     const char *remedy;    /* "": adding Capstan to the list mends it */
 };
 
-/** True if that parameter leaves Capstan's component out.
+/** True if Open MPI's parameter `io` excludes Capstan's component.
  *  @param mpi  NULL: not known. */
 bool job_env_shuts_out(const struct which_mpi *mpi,
                        struct job_engines *engines_out);

@@ -33,8 +33,8 @@ void missing_say(const struct hosts *hosts, const struct hosts_answer *answers,
 bool missing_has_server(const char *server, const struct hosts *hosts,
                         const struct hosts_answer *answers);
 
-/** True if the target's copies wait for one that is missing or empty. Prints
- *  that, and the remedy.
+/** True if the target cannot be served because its copies wait for one that is
+ *  empty or on a missing host. Prints that, and the remedy.
  *  @param hosts  none: the cluster is on this machine alone. */
 bool missing_has_newest(struct capstan_session *session, uint16_t target,
                         const struct hosts *hosts,

@@ -47,7 +47,7 @@ const char *hosts_agent(const struct hosts *hosts)
     return own_cluster_job() != NULL ? SRUN : SSH;
 }
 
-/* Call this program on the other host: at the same path, else by its PATH. */
+/* Write script lines that exec capstan: at our own path, else from PATH. */
 void hosts_write_program(FILE *script, const char *command)
 {
     char own[PATH_MAX], path[PATH_MAX];

@@ -20,7 +20,7 @@
  *  map. */
 int copies_pull_map(const char *root);
 
-/** Write the session's map into this cluster file, if `up` made the file. */
+/** Save the session's map to a cluster file of `up`, unless `up` is running. */
 void copies_keep_file(struct capstan_session *session, const char *file);
 
 /** True if the map in etcd names other members of etcd than the cluster file

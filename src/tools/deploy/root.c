@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The root of a cluster of `capstan up`: where it is, its locks, its secret and the
- * directories of its targets.
+ * Finds, makes and locks the root directory of a cluster of `capstan up`, and
+ * makes its secret and its targets' directories.
  */
 #include "tools/deploy/deploy.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * One run of `capstan up`. commands/cmd_up.c lists its steps.
+ * The state and steps of one run of `capstan up`; commands/cmd_up.c calls them.
  *
  * Units    nanoseconds of tool_now_ns().
  * Threads  one.
@@ -63,7 +63,7 @@ int up_shrink(struct up *up);
 
 /* --- up_prepare.c --- */
 
-/** Read the cluster file again. */
+/** Reload up->shape and the RDMA addresses from the cluster file. */
 int up_read_shape(struct up *up);
 
 /** Check that etcd is installed wherever the shape has a member. */
@@ -74,7 +74,7 @@ int up_find_etcd(struct up *up, const struct deploy_shape *shape);
  *  with copies. */
 int up_prepare(struct up *up, const struct up_options *options);
 
-/** Make the directories of copies; the targets fill them. */
+/** Make the empty copy directories, if the cluster is on this machine alone. */
 int up_make_copies(const struct up *up);
 
 /* --- up_network.c --- */
@@ -113,7 +113,7 @@ int up_pull_map(struct up *up);
  *  they are. */
 int up_renumber(struct up *up);
 
-/** Make a task for all hosts, with the time that is left. */
+/** Return a hosts_task for all hosts, with the time left until the deadline. */
 struct hosts_task up_task(struct up *up);
 
 /* --- up_targets.c --- */
@@ -132,8 +132,8 @@ int up_plan_targets(const struct cluster *cluster,
 /** Wait until every target has answered, or one cannot. */
 enum up_outcome up_wait(struct up *up);
 
-/** Count the running servers. On several hosts all count, since none is known
- *  to be down.
+/** Count this machine's running servers. With several hosts, return the number
+ *  of all servers, since none is known to be down.
  *  @param alive  set for each server of this machine. */
 unsigned up_count_alive(const struct up *up, bool *alive);
 

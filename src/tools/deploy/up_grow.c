@@ -27,7 +27,7 @@ static void renew_deadline(struct up *up)
     up->deadline_ns = tool_now_ns() + up->wait_ns;
 }
 
-/* Append the named hosts that the cluster has no server on. */
+/* List in `new` the hosts of `server add`, or of --hosts if without servers. */
 static int find_new_hosts(const struct up *up, const struct up_options *options,
                           struct hosts *new)
 {
@@ -89,8 +89,8 @@ static int check_hosts(struct up *up)
     return -1;
 }
 
-/* Add an etcd of one member. That is enough, since without copies the loss of
- * any host stops programs anyway. */
+/* Add an etcd of one member, if one is needed. That is enough, since without
+ * copies the loss of any host stops programs anyway. */
 int up_add_etcd(struct up *up, const struct up_options *options)
 {
     struct hosts new = {0};
@@ -121,7 +121,7 @@ int up_add_etcd(struct up *up, const struct up_options *options)
  * More servers.
  */
 
-/* Ask hosts for their RDMA cards, which also shows that they answer. */
+/* Check that the hosts answer; if the cluster has RDMA, choose their cards. */
 static int ask_cards(struct up *up, struct hosts *asked)
 {
     struct hosts_task task = up_task(up);

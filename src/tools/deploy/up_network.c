@@ -59,8 +59,8 @@ static int demand_cards(struct up *up)
     return tool_fail("RDMA", "%s", why);
 }
 
-/* Check --rdma against the provider. The option adds RDMA to TCP; with verbs,
- * `on` finds the cards' addresses again. */
+/* Refuse an --rdma that contradicts the provider. The option adds RDMA to TCP;
+ * with verbs, `on` finds the cards' addresses again. */
 static int check_rdma_option(const struct up *up,
                              const struct up_options *options)
 {

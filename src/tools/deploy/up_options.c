@@ -13,7 +13,7 @@
 #define TARGETS_EACH 4   /* at least, where a cluster may grow */
 #define TARGETS_LEAST 12 /* of all: even on 2, 3, 4 and 6 servers */
 
-/* True if a provider's name is one word, as its line in the file needs it. */
+/* True if a provider's name is one printable word that fits the file. */
 static bool is_provider(const char *provider)
 {
     size_t len = strlen(provider);
@@ -98,7 +98,8 @@ static int compare_hosts(const struct up_options *options, const char *root,
     return 0;
 }
 
-/* List the hosts of --hosts, or of the Slurm job.
+/* List --hosts; else Slurm's hosts, unless the cluster exists or a server count
+ * is given.
  * @return 0, with no hosts for this machine alone, or -1. */
 static int ask_hosts(const struct up_options *options, bool is_there,
                      struct hosts *hosts)

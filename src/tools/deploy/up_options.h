@@ -38,8 +38,8 @@ struct up_options {
 int up_options_check(const struct up_options *options);
 
 /**
- * Find out on which hosts the cluster is, or will be: those that it has, that
- * --hosts names, or of the Slurm job. An old cluster gets more in up_grow().
+ * List the cluster's hosts: those on record, or for a new cluster those of
+ * --hosts or the Slurm job. An existing cluster gets more in up_grow().
  *
  * @param there      the cluster below the root; NULL: there is none.
  * @param hosts_out  all zero, and stays so for a cluster of this machine.
@@ -56,8 +56,7 @@ int up_options_etcd(const struct up_options *options,
 int up_options_shape(const struct up_options *options,
                      const struct hosts *hosts, struct deploy_shape *shape_out);
 
-/** Compare an existing cluster with the options. @return 0, or -1: it differs.
- */
+/** Refuse options that contradict an existing cluster. @return 0 or -1. */
 int up_options_compare(const struct up_options *options, const char *root,
                        const struct deploy_shape *shape);
 

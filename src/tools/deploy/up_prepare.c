@@ -25,7 +25,7 @@ int up_read_shape(struct up *up)
     return rc == 0 ? 0 : -1;
 }
 
-/* Check for etcd's program, before anything is changed. */
+/* Check that etcd is installed. Called before anything is changed. */
 int up_find_etcd(struct up *up, const struct deploy_shape *shape)
 {
     char path[PATH_MAX];
@@ -37,8 +37,8 @@ int up_find_etcd(struct up *up, const struct deploy_shape *shape)
     return hosts_find_etcd(shape, up_task(up).wait_sec);
 }
 
-/* Check for etcd's program, for this many copies. Hosts that have members
- * already report it when they start them. */
+/* Check that etcd is installed, if this many copies need it. Skipped for hosts
+ * that already have members: they report it when they start them. */
 static int find_etcd(struct up *up, unsigned copies)
 {
     struct deploy_shape shape = up->shape;
@@ -69,8 +69,8 @@ static int change_auth(struct up *up, enum auth_kind auth)
     return 0;
 }
 
-/* Apply --auth, and make a missing secret. Running servers have read theirs, so
- * another one would lock everybody out. */
+/* Apply --auth, and make a missing secret, unless running servers have read an
+ * earlier one: a new one would lock everybody out. */
 static int check_auth(struct up *up, const struct up_options *options)
 {
     enum auth_kind auth = up->shape.auth;

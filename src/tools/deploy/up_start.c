@@ -37,8 +37,8 @@ struct hosts_task up_task(struct up *up)
                                .wait_sec = left_ns / 1000000000u + 1};
 }
 
-/* Stop the servers that this run has started on the hosts. A cluster that it
- * has made is deleted, since another try may be on other hosts. */
+/* Stop the servers that this run has started on the hosts. Delete the cluster
+ * if this run made it, since another try may be on other hosts. */
 static void stop_hosts(struct up *up)
 {
     struct hosts_task task = up_task(up);
@@ -211,7 +211,7 @@ int up_renumber(struct up *up)
     return deploy_map_renumber(up->root, &up->shape, true);
 }
 
-/* True if, after a failure, some servers run whose copies may be enough. */
+/* True if a partly started cluster should stay up: its copies may be enough. */
 static bool is_of_use(const struct up *up)
 {
     bool alive[DEPLOY_SERVERS_MAX];

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A stopped cluster of `capstan up` gets more targets: etcd tells the map, the
- * hosts make the directories, and the cluster file names them.
+ * Adds targets to a stopped cluster of `capstan up`: reads the map from etcd,
+ * makes the directories on the hosts, and writes the cluster file.
  *
  * Possible failure modes are: etcd or a host does not answer, or no disk is fit.
  * The cluster then has its old targets.

@@ -40,8 +40,8 @@ bool up_has_left(struct up *up, unsigned server)
            up_read_shape(up) == 0 && !deploy_has(&up->shape, server);
 }
 
-/* Check that no server of this machine has ended. Prints why it has, unless its
- * port was in use, which allows a retry. */
+/* Check that no server of this machine has exited. Prints the cause of an exit,
+ * unless it is a port in use, which allows a retry. */
 static enum up_outcome check_servers(struct up *up)
 {
     char name[16];

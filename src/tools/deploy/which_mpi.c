@@ -103,9 +103,9 @@ static void name_of(const char *library, char *name_out, size_t size)
     snprintf(name_out, size, "%s%s", stem, version);
 }
 
-/* Find the library for the standard ABI. MPICH 5 and Open MPI 6 have it as a
- * second one, with a wrapper mpicc_abi, which may be a symbolic link to
- * mpicc. */
+/* Find libmpi_abi, the library for the standard ABI; make it the MPI's library
+ * if it is wanted or the only one. MPICH 5 and Open MPI 6 have it as a second
+ * one, with a wrapper mpicc_abi, which may be a symbolic link to mpicc. */
 static void find_abi(const char *prefix, const char *wanted,
                      struct which_mpi *mpi)
 {

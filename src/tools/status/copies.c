@@ -241,7 +241,7 @@ bool copies_say_lost(const struct capstan_copies *all, const char *root,
     return true;
 }
 
-/* True if nothing listens at any copy, as before the servers are started. */
+/* True if a target has several copies and all refuse connections. */
 static bool is_stopped(const struct capstan_copies *all)
 {
     for (size_t i = 0; i < all->count; i++)
@@ -403,7 +403,7 @@ static void extend(char *text, size_t room, const char *more)
     snprintf(text + len, room - len, "%s", more);
 }
 
-/* Append the servers that are away. A copy that refuses this user is not. */
+/* Append the servers of absent copies to the text. -EACCES is no absence. */
 static void say_away(const struct capstan_copies *list, size_t count,
                      struct redundancy *out)
 {

@@ -29,17 +29,17 @@
     "stop the servers whose disks are swapped, put each disk back, and start " \
     "them; delete nothing"
 
-/** True if misplaced_find() has found another copy's directory in its place. */
+/** True if misplaced_find() has found a wrong disk at this copy's directory. */
 bool copies_is_misplaced(const struct capstan_copy *copy);
 
 /** The first misplaced copy of a target, or NULL. Allows NULL. */
 const struct capstan_copy *copies_misplaced(const struct capstan_copies *all);
 
-/** True if the target's witnesses say that its directory is not the one that it
- *  had. */
+/** True if the answer is a refusal by the target's witnesses: its directory is
+ *  a wrong or outdated one. */
 bool copies_is_refused(const struct capstan_answer *answer);
 
-/** True if they refuse it because it was restored from an earlier time. */
+/** True if the witnesses refuse a target as restored from an earlier time. */
 bool copies_is_earlier(const struct capstan_answer *answer);
 
 /** Describe a copy's state: "in sync", "waits for the copy on server s2". */
@@ -53,8 +53,8 @@ void copies_say(const struct capstan_copy *copies, size_t count, size_t index,
 bool copies_say_lost(const struct capstan_copies *all, const char *root,
                      char text[COPIES_TEXT_MAX], char remedy[COPIES_TEXT_MAX]);
 
-/** Explain that no copy can take over, since the target's primary cannot reach
- *  etcd.
+/** If the target's primary cannot reach etcd, explain that no copy can take
+ *  over, with the remedy.
  *  @return false: it can. */
 bool copies_say_unguarded(const struct capstan_copies *all, const char *root,
                           char text[COPIES_TEXT_MAX],

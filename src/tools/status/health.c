@@ -93,8 +93,8 @@ static bool is_nearly_full(const struct capstan_answer *answer)
            (double)total * NEARLY_FULL_PERCENT / 100;
 }
 
-/* The counter `name`, else `older`: a server of 0.3 counts only what it has
- * found since its start. */
+/* Return the counter `name`, or `older` if it is absent: a server of 0.3 counts
+ * only what it has found since its start. */
 static uint64_t value_or(const struct capstan_answer *answer, const char *name,
                          const char *older)
 {
@@ -391,7 +391,7 @@ static bool may_need_promote(const struct health_target *target)
             strstr(remedy, "promote") != NULL);
 }
 
-/* True if both targets are down for the same cause. */
+/* True if both targets are down, on one server, and can share one report. */
 static bool is_alike(const struct health_target *a,
                      const struct health_target *b)
 {
@@ -527,8 +527,8 @@ static void check_links(const struct health_target *targets, size_t count,
                  "switches");
 }
 
-/* Warn of a stalled or unfinished move. Nothing else does, since a replacement
- * is not a copy that the target lacks. */
+/* Warn of a stalled or unfinished move. No other check does, since an unfilled
+ * replacement does not make its target degraded. */
 void health_check_move(const struct capstan_copies *all, unsigned number,
                        struct troubles *troubles)
 {

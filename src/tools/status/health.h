@@ -57,7 +57,7 @@ struct health_target {
     const struct capstan_copies *copies; /* or NULL */
 };
 
-/** Make room for all troubles of so many targets. @return 0 or -ENOMEM. */
+/** Allocate an empty list for so many targets. @return 0 or -ENOMEM. */
 int troubles_init(struct troubles *troubles, size_t ntargets);
 
 /** Append a trouble, whose texts the caller writes. */
@@ -78,7 +78,7 @@ const char *health_word(enum health health);
 void health_check(const struct health_target *targets, size_t count,
                   const char *root, struct troubles *troubles_out);
 
-/** Add a warning unless this copy, which replaces another, is being filled. */
+/** Warn if the move to copy `number` is stalled, or copied but not finished. */
 void health_check_move(const struct capstan_copies *all, unsigned number,
                        struct troubles *troubles);
 

@@ -11,8 +11,8 @@
 
 #include "tools/status/health.h"
 
-/** Compare the file with the map of a server that has answered. Servers get
- *  five seconds to take up a newer one.
+/** Describe the settings of the file that the servers' map overrides. If the
+ *  file is newer, the servers get five seconds to take it up.
  *  @return true if *trouble_out is set. */
 bool ignored_file_find(struct capstan_session *session, const char *file,
                        const struct capstan_answer *answers, size_t count,

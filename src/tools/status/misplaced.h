@@ -13,8 +13,8 @@
 #include <capstan/cluster.h>
 #include <capstan/copies.h>
 
-/** Look at the directories of this host's silent copies. The `error` of a misplaced
- *  one then says whose it is: see copies_is_misplaced().
+/** Check who owns the directories of this host's silent copies. If another copy
+ *  does, write that into the copy's `error`: see copies_is_misplaced().
  *  @param answers, list  from copies_ask(). */
 void misplaced_find(const struct capstan_session *session,
                     const struct capstan_answer *answers,

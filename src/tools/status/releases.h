@@ -22,7 +22,7 @@
 void releases_print(const struct capstan_releases *releases, const char *root,
                     bool is_full);
 
-/** Add the member "releases" to the open object. */
+/** Add the member "releases" to the open JSON object. */
 void releases_add_json(struct json *json,
                        const struct capstan_releases *releases);
 

@@ -40,8 +40,8 @@ void safety_member_host(const char *place, char *host, size_t size);
 
 bool safety_stops(const struct safety_stop *stop, const char *server);
 
-/** True if a server with copies keeps running on this node, so that the host
- *  must stay up. */
+/** True if this node has a server with copies that is not in `stop`, so that
+ *  the host must stay up. */
 bool safety_keeps_node(const struct safety_stop *stop,
                        const struct capstan_copies *list, size_t count,
                        const char *node);

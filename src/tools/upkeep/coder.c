@@ -42,7 +42,7 @@ static void read_rate(struct coder *coder, struct capstan_session *session)
     capstan_session_set_timeout(session, TIMEOUT_MS);
 }
 
-/* Print a failure, unless the last one had the same cause, of whatever file. */
+/* Print a failure, unless the last had the same cause, for any file. */
 static void complain(struct coder *coder, const char *text)
 {
     const char *cause = strchr(text, ':');

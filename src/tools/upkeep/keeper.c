@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The keeper: once a second it reads the state and does what is due.
+ * The upkeep loop: once a second it reads the state and runs the due jobs:
+ * repair of copies and slices, quota scans, levels, trash setting, scrub.
  *
  * Scrub takes one step on each target a turn, of one second's bytes, and stores
  * where it is. So it keeps its rate, and goes on after a restart.
@@ -125,8 +126,8 @@ static int scrub_step(struct keeper *keeper, struct capstan_record *record)
     return capstan_records_put(keeper->session, record, 1);
 }
 
-/* Take one scrub step on each unfinished target. A record of an earlier scrub
- * counts as none. */
+/* Take one scrub step on each unfinished target, and store the totals once all
+ * are done. A record of an earlier scrub counts as none. */
 static int scrub_targets(struct keeper *keeper,
                          const struct capstan_record *old, size_t nold,
                          uint64_t began)
@@ -213,8 +214,8 @@ static int keep_copies(struct keeper *keeper)
     return upkeep_put(keeper->session, UPKEEP_REPAIR_HELD, (uint64_t)hold);
 }
 
-/* Return when a job is due again, so that it takes a tenth of the time at most.
- * It has begun at start_ns. */
+/* Return when a job that began at start_ns is due again: in `seconds`, or
+ * later, so that it takes a tenth of the time at most. */
 static uint64_t next_due(uint64_t start_ns, uint64_t seconds)
 {
     uint64_t now = tool_now_ns();

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Gives up lost slice targets.
+ * Detects dead slice targets of erasure coding, and marks them as lost.
  *
  * One that has not worked for the set time is marked as lost in the map, and the
  * workers rebuild its slices elsewhere. If its server still answers, its disk is
@@ -43,8 +43,8 @@ bool slices_is_away(const struct slice_absences *absences, uint16_t id)
            absences->since_ns[id - SLICES_FIRST_ID] != 0;
 }
 
-/* Look for missing slices if a slice target has started since the last look. Its
- * directory may be of an earlier time, which the target cannot know. */
+/* Audit for missing slices if a slice target has started since the last audit.
+ * Its directory may be of an earlier time, which the target cannot know. */
 static int audit_after_starts(struct capstan_session *session,
                               const struct ec_targets *targets,
                               uint64_t asked_ns, uint64_t *audited_ns)
@@ -96,7 +96,7 @@ int slices_count_files(struct capstan_session *session, uint64_t *audited_ns)
         1);
 }
 
-/* Return for how many seconds a slice target has not worked. */
+/* Update a slice target's absence timer; return its seconds, 0 if it works. */
 static uint64_t seconds_away(const struct look *look, uint16_t id)
 {
     uint64_t *since_ns = &look->absences->since_ns[id - SLICES_FIRST_ID];
@@ -144,7 +144,7 @@ static bool is_superseded(const struct ec_targets *targets,
     return false;
 }
 
-/* Return the state that a slice target is to have. */
+/* Return a slice target's next state: lost if long away, active if back. */
 static enum slice_state judge(struct look *look,
                               const struct cluster_target *target)
 {

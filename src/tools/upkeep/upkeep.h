@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Upkeep: what a cluster does by itself. It makes lost copies anew (repair.c),
- * scrubs, and scans for quotas.
+ * A cluster's background jobs: replace lost copies (repair.c) and slice targets
+ * (slices.c), scrub, scan for quotas, and erasure coding (coder.c).
  *
- * One process does all three, `capstan upkeep run` (keeper.c). The server that
- * serves the first target starts it (server/process/keeper.h), so it moves with
- * that target. Settings and progress are records there (capstan/upkeep.h).
- * Every step is safe if a second keeper does it too, as after a failover.
+ * One process does all but the coding, `capstan upkeep run` (keeper.c). The
+ * server that serves the first target starts it (server/process/keeper.h), so
+ * it moves with that target. Settings and progress are records there
+ * (capstan/upkeep.h). Every step is safe if a second keeper does it too, as
+ * after a failover.
  *
  * Units    seconds, bytes; times count from 1970.
  * Threads  one.
@@ -97,7 +98,8 @@ struct absences {
     size_t count;
 };
 
-/** Look at all copies once, and take the next step for those that are lost.
+/** Poll all copies once; begin or continue to replace those that have been away
+ *  for `after` seconds.
  *  @return an enum repair_hold, or -1 (printed). */
 int repair_look(struct capstan_session *session, struct absences *absences,
                 uint64_t after);
@@ -121,10 +123,10 @@ bool slices_is_away(const struct slice_absences *absences, uint16_t id);
  *                     target has started since, that is done first. NULL: it is not. */
 int slices_count_files(struct capstan_session *session, uint64_t *audited_ns);
 
-/** Do the jobs while `server` serves the first target, until a signal comes. */
+/** Run upkeep until killed; idle unless `server` serves the first target. */
 int keeper_run(const struct tool_place *place, const char *server);
 
-/** Do the jobs of erasure coding for the homes that `server` serves, likewise. */
+/** Run erasure coding workers for the homes on `server`, until killed. */
 int coder_run(const struct tool_place *place, const char *server);
 
 #endif
