@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Reads or writes many small files at once on one side of a copy. The calls are
- * those of capstan/batch.h, for this machine as well as for a cluster.
+ * Reads or writes many small files at once, locally or in a cluster (a "side"
+ * of a copy). The calls are those of capstan/batch.h, extended to local files.
  *
  *     batch_begin(), batch_add() ...
  *     batch_read()      or      batch_lookup(), batch_stage(), batch_publish()
@@ -49,7 +49,7 @@ void batch_end(struct batch *batch);
 /** Remove one staged file, before it is copied in another way. */
 void batch_discard(struct batch *batch, size_t index);
 
-/** True if the file has failed for good: `timeout` says why. */
+/** True if the file timed out, which is final; batch->timeout has the cause. */
 bool batch_has_timed_out(const struct batch *batch, size_t index);
 
 /** True if a local file was renamed, but the sync of its name has failed. */

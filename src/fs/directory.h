@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A directory of this machine or of the cluster, as a repository.
+ * The fs.h driver for a directory tree, local or in the cluster.
  *
  * Units, threads and failure as fs/fs.h.
  */

@@ -167,8 +167,8 @@ int file_wait(struct fs_io *io)
     return rc;
 }
 
-/* In a cluster, choose a temporary name on the same target as the final name,
- * so that the rename involves no other target. */
+/* Make a temporary name beside `path`. In a cluster, choose one on the same
+ * target as the final name, so that the rename involves no other target. */
 int file_name_temporary(const struct side *side, const char *path, uint64_t dir,
                         char *temporary)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Files on one side of a copy: on this machine or in a cluster. All commands
- * that copy read and write through these calls.
+ * Opens, reads and safely replaces files, locally or in a cluster (a "side" of
+ * a copy). All commands that copy read and write through these calls.
  *
  * A file is written from its start, beside its name, and then renamed:
  *
@@ -113,7 +113,8 @@ int output_overwrite(struct output *out, const struct side *side,
 
 int output_set_time(struct output *out, int64_t mtime_ns);
 
-/** Finish writing. In a cluster the file becomes durable in any case. */
+/** Close a file; fsync first if is_durable, and always in a cluster. One from
+ *  output_create_new() may stay open until output_publish(). */
 int output_finish(struct output *out, bool is_durable);
 
 enum output_flags {

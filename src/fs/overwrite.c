@@ -39,7 +39,7 @@ struct old_file {
     bool is_sealed;
 };
 
-/* Open the file itself for writing, and truncate it. */
+/* Open the destination in place, creating or truncating it. */
 static int open_in_place(struct output *out, const struct side *side,
                          const char *path, const struct capstan_layout *layout)
 {
@@ -125,7 +125,7 @@ static int check_writable(struct old_file *old)
     return old->is_sealed ? 0 : rc;
 }
 
-/* This user's bytes in a table of quotas; 0: none, or not known. */
+/* Return this user's byte limit or usage, by `table`; 0: none, or unknown. */
 static uint64_t own_bytes(struct capstan_session *session, uint32_t table)
 {
     struct capstan_record *records = NULL;

@@ -36,7 +36,8 @@ static struct append_hold *find(struct appends *appends, uint64_t ino)
 }
 
 /*
- * Get the file's hold, or a new one without a lock, and mark it busy; or NULL.
+ * Wait for the file's hold and mark it busy. If there is none, take a free
+ * slot, still unlocked, if `may_continue`; else return NULL.
  */
 static struct append_hold *begin_part(struct appends *appends, uint64_t ino,
                                       bool may_continue)

@@ -48,7 +48,7 @@ void appends_init(struct appends *appends);
 int append_write(struct appends *appends, struct capstan_file *file,
                  const void *data, size_t size, struct append_hold **hold_out);
 
-/** Keep the lock until the write is over. A NULL hold is allowed. */
+/** Block until the split write is over, then unlock. `hold` may be NULL. */
 void append_hold(struct appends *appends, struct append_hold *hold);
 
 /** Release the append lock at close or fsync: no part of a write follows. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The attributes of directories, cached for --cache seconds.
+ * Caches the attributes of directories for --cache seconds.
  *
  * The mount keeps them, not the kernel, so that it can drop them all at once:
  * an entry is valid only while the mount's count of changes stands still. A

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * libfuse lets us do its reads and writes. INIT is the first request and its
- * answer the first write; all others pass through unseen.
+ * Hooks libfuse's reads and writes to add a flag to the answer to INIT, which
+ * is the first request; all others pass through unseen.
  *
  * Possible failure modes are: a kernel that does not offer the flag. Then files
  * are read through the page cache, which is emptied when a file is opened and

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Shared mappings of files that bypass the page cache.
+ * Asks the kernel to allow shared mmap(2) of files opened with FUSE direct_io.
  *
  * Linux 6.6 allows them if the answer to INIT asks for it, by a flag that
  * libfuse 3.14 does not know. Without them the mount uses the page cache.

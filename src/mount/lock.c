@@ -53,9 +53,9 @@ static void hand_over(void *ctx)
     leases_submit(fs_of(request->req)->leases, request);
 }
 
-/* Hand a request to the thread of leases. Buffered writes go first, and changed
- * pages of mappings, which the kernel writes when it drops them: the next holder
- * must find them. An exclusive lock is also given up by asking for a shared one. */
+/* Hand a lock request to the thread of leases, after draining buffered writes.
+ * An unlock or shared lock may give up an exclusive one, so it first has the
+ * kernel drop, and so write, dirty mapped pages: the next holder needs them. */
 static void submit(const struct lock_request *filled,
                    const struct fuse_file_info *info)
 {

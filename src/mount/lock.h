@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The lock handling that operations on open files need.
+ * Checks an open file's flock and fcntl locks, and releases them at close.
  *
  * Threads  any of the crew's.
  * Failure  as each call says.

@@ -41,7 +41,7 @@ const struct held_lock *lock_table_find(const struct lock_table *table,
 }
 
 /*
- * Subtract the owner's overlapping locks from the range's length. They never
+ * True if the owner's locks cover the range, at least as strongly. They never
  * overlap each other, so their lengths add up. Offsets are below 2^63.
  */
 bool lock_table_covers(const struct lock_table *table,

@@ -411,7 +411,7 @@ static void serve(struct locked_files *all, struct locked_file *file,
         ask(all, file, request);
 }
 
-/* Answer the requests that need not wait for the call that is under way. */
+/* While the home is silent, answer releases and interrupted requests. */
 static void serve_without_home(struct locked_file *file)
 {
     struct lock_request *request = file->current, *next;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The files on which a mount's programs hold or want locks.
+ * Serves a mount's fcntl and flock requests, and renews its locks as leases.
  *
  * The mount settles conflicts among its own programs (lock_table.h), and the
  * file's home those between mounts. The home always has at least the locks of

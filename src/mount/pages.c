@@ -447,7 +447,7 @@ static void *drop_thread(void *job)
     return NULL;
 }
 
-/* Counts a drop. @return false: the kernel keeps nothing that can change. */
+/* Count a pending drop. @return false: the kernel keeps nothing mutable. */
 static bool begin_drop(struct fuse_fs *fs, uint64_t ino)
 {
     struct pages_node *node = lock_node(fs->pages, ino);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Reads on a mount.
+ * Serves FUSE READ requests, directly or through a shared read queue.
  *
  * A thread of the crew serves a lone read, or a large one, over its own
  * session. Small reads that come while another is under way go to the read

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Write-behind, for --close-to-open.
+ * Buffers a mount's writes and sends them later, with --close-to-open.
  *
  * A write is copied to its file's buffer and answered. The thread that fills a
  * buffer, or writes elsewhere in the file, then sends it over its own session

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A thread with a session of its own, which keeps the reads of other threads
- * under way together. Reads that arrive together reach each server as one
- * message. A read of an absent file waits for its fetch, and delays no other.
+ * Runs other threads' reads asynchronously, in one thread with its own session.
+ * Reads that arrive together reach each server as one message. A read of an
+ * absent file waits for its fetch, and delays no other.
  *
  * Units    bytes.
  * Threads  any, but the callbacks run in the queue's thread and must not block.

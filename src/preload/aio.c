@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Linux's AIO, which libaio calls through syscall(2).
+ * Emulates Linux's AIO, which libaio calls through syscall(2), for our files.
  *
  * The happy path: io_submit(2) hands a read of our file to the read queue, and
  * does any other request at once. For each one that ends, an empty write to
@@ -69,8 +69,8 @@ static long kernel_submit(aio_context_t context, long count,
  */
 
 /*
- * Post the ended requests of one context from `first` on, as many as one system
- * call takes. The lock is held.
+ * Submit the stand-in writes of one context's ended requests from `first` on,
+ * up to POST_MAX, so that the kernel reports their events. The lock is held.
  * @return the ended request to go on with.
  */
 static struct aio_request *post_run(struct aio_request *first)
@@ -191,7 +191,8 @@ static int check(const struct iocb *iocb, const struct px_open *open)
     return iocb->aio_offset < 0 ? -EINVAL : 0;
 }
 
-/* Check that a context is valid, and make its events pass through us. */
+/* Validate a context, and clear its ring's magic number, so that the program
+ * must get its events through our io_getevents(2). */
 static int prepare(aio_context_t context)
 {
     long rc = kernel_submit(context, 0, NULL);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The working directory, and the canonical names of directories.
+ * Wraps chdir, fchdir and getcwd for a working directory in the cluster.
  *
  * A working directory below the prefix is kept here, by its inode number, since
  * the kernel knows no such directory. Relative paths go on working when it is

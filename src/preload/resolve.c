@@ -259,7 +259,7 @@ static long name_start(const struct px_way *way, char *name)
     return px_true_name(way->dir, name);
 }
 
-/* Resolve the part of a path that lies in the cluster. */
+/* Resolve a path's part in the cluster to its canonical name, trace->name. */
 static long trace_way(struct px_way *way, struct trace *trace)
 {
     size_t len = strlen(px_prefix());

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The happy path: a round starts a window of files, waits for most of
- * them, and fills the window again. So requests leave in bursts, and each has
- * the whole timeout from its own start.
+ * Runs a batch's rounds: starts a window of files, waits for most of them, and
+ * fills the window again. So requests leave in bursts, and each has the whole
+ * timeout from its own start.
  *
  * Possible failure modes are: a target does not answer (its other files fail at
  * once, and those of other targets go on); a target has lost power between a

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The rounds of a batch (capstan/batch.h). In a round each file that has not
- * failed makes at most one call or transfer, and many are under way at once.
+ * Runs a batch call (capstan/batch.h) on many files in pipelined rounds. In a
+ * round each file that has not failed makes at most one RPC or transfer.
  *
  * Units    nanoseconds.
  * Threads  the session's owner.

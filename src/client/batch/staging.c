@@ -89,7 +89,7 @@ static int end_predecessor(struct batch *batch, struct batch_slot *slot, int rc)
     return old->origin.len > 0 ? inherit(batch, slot) : 0;
 }
 
-/* Keep `is_due` if the list has a name that is handed on. */
+/* Keep `is_due` unless the only xattr listed is the one that we set anyway. */
 static int take_names(void *ctx, const union proto_rep *rep)
 {
     const struct proto_bytes *list = &rep->xattr_get.value;

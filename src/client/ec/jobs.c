@@ -74,7 +74,7 @@ static uint32_t differing(const struct ec_layout *layout, const uint32_t *crcs,
     return set;
 }
 
-/* Order that slices be rebuilt. The session keeps its text. */
+/* Report slices as lost, to be rebuilt. Preserves the session's error text. */
 static void report(struct ec_claim *claim, const struct ec_layout *layout,
                    uint32_t set)
 {
@@ -121,9 +121,9 @@ static int mark_drafts(struct ec_claim *claim, const struct ec_layout *draft,
 }
 
 /*
- * Have the home place the drafts, and make their objects. The renewal proves
- * that these were made before any orphan of theirs, so that no write of a
- * stalled worker can bring back an object that was destroyed.
+ * Record the drafts' targets at the home, create their objects, and renew the
+ * claim. The renewal proves that these were made before any orphan of theirs,
+ * so that no write of a stalled worker can bring back a destroyed object.
  */
 static int begin_drafts(struct ec_claim *claim, struct ec_layout *draft)
 {
@@ -252,7 +252,7 @@ static bool place_one(struct ec_claim *claim, uint16_t *ids, unsigned index)
     return rc == 0;
 }
 
-/* Place as many as possible, the lost ones first. @return those. */
+/* Choose targets for lost slices, then moving ones. @return those placed. */
 static uint32_t place_some(struct ec_claim *claim, struct ec_layout *draft_out)
 {
     const struct ec_record *record = &claim->record;
@@ -295,7 +295,7 @@ static int replace(struct ec_claim *claim)
     return rc != 0 ? rc : end_drafts(claim, &draft, transfer.crcs);
 }
 
-/* Columns that cannot be emptied must not hold up a rebuild. */
+/* Empty leftover columns, then replace slices even if the emptying failed. */
 static int release_and_replace(struct ec_claim *claim)
 {
     int released = claim->record.has_leftover ? release(claim) : 0;

@@ -53,7 +53,8 @@ static int order(struct capstan_session *session, uint64_t number,
                      &call, verb);
 }
 
-/* A seal cannot be undone, so it waits until the order would be taken. */
+/* Order a file coded. Seal it only if the home would then take the order, since
+ * a seal cannot be undone. */
 int capstan_ec_encode(struct capstan_session *session, uint64_t ino)
 {
     struct cli_call call = {.opcode = PROTO_OP_ec_order,
@@ -94,7 +95,7 @@ static enum capstan_ec_state state_of(const struct ec_record *record)
                                           : CAPSTAN_EC_PLAIN;
 }
 
-/* Complete a file whose first four fields are set. */
+/* Decode a record into `file`, whose first four fields are already set. */
 static int take_record(const struct cluster *cluster,
                        const struct proto_bytes *bytes,
                        struct capstan_ec_file *file)
@@ -151,7 +152,8 @@ static int take_stat(void *ctx, const union proto_rep *rep)
                        &stat->file);
 }
 
-/* A listing gives an ordinary user no rights yet: GETATTR brings them. */
+/* Fetch a file's coding state. On -EACCES retry after a GETATTR, which brings
+ * an ordinary user the rights that a listing does not. */
 int capstan_ec_stat(struct capstan_session *session, uint64_t number,
                     struct capstan_ec_file *file_out)
 {
@@ -193,7 +195,8 @@ static void see_slice(const struct cli_call *call, uint64_t length,
         slice->state = CAPSTAN_SLICE_AWAY;
 }
 
-/* @param silent  targets that are not asked; those that time out are added. */
+/* Ask each slice's target for its state, and mark slices lost or away. Skips
+ * the targets in `silent`, and adds those that do not answer. */
 static int probe(struct capstan_session *session, struct capstan_ec_file *file,
                  struct targets *silent)
 {
@@ -337,7 +340,8 @@ struct audit {
     struct targets silent;
 };
 
-/* -ESTALE means that the slice was replaced since the file was listed. */
+/* Probe a file's slices, and order newly lost ones rebuilt. -ESTALE means that
+ * the slice was replaced since the file was listed. */
 static int audit_file(void *ctx, const struct capstan_ec_file *listed)
 {
     struct capstan_ec_file file = *listed;

@@ -115,7 +115,8 @@ static int open_slice(struct stream *stream, const struct ec_slice *slice,
                : cli_open_found(stream->session, "slice", &inode, file_out);
 }
 
-/* A slice on a retired target cannot be opened, and counts as dead. */
+/* Open the columns and slices that the transfer reads and writes. A slice on a
+ * retired target cannot be opened, and counts as dead. */
 static int open_files(struct stream *stream)
 {
     const struct ec_transfer *transfer = stream->transfer;
@@ -163,7 +164,7 @@ static int await_all(struct stream *stream, struct chunk *chunk)
     return rc;
 }
 
-/* End what is still under way, and close. The session keeps its text. */
+/* Stop pending requests and close all files. Preserves the error text. */
 static void close_files(struct stream *stream)
 {
     char text[CAPSTAN_ERROR_TEXT_MAX];
@@ -354,8 +355,8 @@ static int finish_slices(struct stream *stream, struct chunk *chunk)
                         (transfer->dead | transfer->damaged) & ~known);
 }
 
-/* Decode two data slices of a chunk without them, and compare. They change from
- * chunk to chunk. */
+/* Self-test: decode two data slices of a chunk from the others, and compare.
+ * The pair changes from chunk to chunk. */
 static int test_decoding(struct stream *stream, const struct chunk *chunk)
 {
     uint8_t *spare = stream->claim->worker->buffers +
@@ -464,7 +465,7 @@ static int start_write(struct stream *stream, struct chunk *chunk)
     return rc;
 }
 
-/* Rest after a chunk: a part of the time that it took, or as the rate needs. */
+/* Pause after a chunk: for a part of its time, or as the rate limit needs. */
 static void rest(struct stream *stream, const struct chunk *chunk)
 {
     const struct ec_transfer *transfer = stream->transfer;
@@ -512,7 +513,8 @@ static int step(struct stream *stream, struct chunk *chunk, struct chunk *other)
     return rc != 0 ? rc : ec_claim_check(stream->claim);
 }
 
-/* Columns are synced here: no one is sealed unless all have lost nothing. */
+/* Transfer all chunks, then sync the columns if they were written: none may be
+ * sealed unless all have lost nothing. */
 static int run(struct stream *stream)
 {
     struct chunk *chunks = stream->chunks;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The happy path: the worker asks homes whether a job is due. It claims one,
- * runs it, and ends the claim. It asks all homes that have a copy on its server,
- * and a few others in turn, so that idle servers help those with many jobs.
+ * The erasure-coding worker's loop: asks homes whether a job is due, claims
+ * one, runs it, and ends the claim. It asks all homes that have a copy on its
+ * server, and a few others in turn, so that idle servers help busy ones.
  *
  * No question to a home or a slice target is waited for long, so one that is
  * down delays no other one's jobs.
@@ -113,7 +113,8 @@ static void await_survey(struct capstan_ec_worker *worker, uint64_t began_ns)
     }
 }
 
-/* A busy worker renews the survey in the background, and waits for none. */
+/* Ask the slice targets for their free space. Waits only if the last survey is
+ * missing or stale, so a busy worker renews it in the background. */
 int ec_survey(struct capstan_ec_worker *worker)
 {
     struct capstan_session *session = worker->session;
@@ -171,8 +172,8 @@ static bool may_help(const struct capstan_ec_worker *worker)
     return clock_now(worker->session->clock) >= worker->helps_from_ns;
 }
 
-/* Ask each home that this server may serve. With `others`, also ask the next so
- * many, and all that had a job. A question that is under way is not repeated. */
+/* Send EC_LOOK to each home with a copy on this server. With `others`, also to
+ * the next so many, and all that had a job. Pending calls are not repeated. */
 static void start_looks(struct capstan_ec_worker *worker, unsigned priorities,
                         unsigned others)
 {
@@ -281,7 +282,8 @@ int ec_claim_step(struct ec_claim *claim, enum proto_ec_step what,
     return 0;
 }
 
-/* The looks tell the other homes that a worker lives, and drive their scans. */
+/* Poll the session; when due, renew the claim and send EC_LOOKs, which tell the
+ * other homes that a worker lives and drive their scans. */
 void ec_claim_turn(struct ec_claim *claim, uint64_t until_ns)
 {
     struct capstan_session *session = claim->session;
@@ -303,7 +305,8 @@ int ec_claim_check(struct ec_claim *claim)
     return cli_call_fail(claim->session, &claim->renewal, "the file's home");
 }
 
-/* Give the home the session's text, and add the file to that. @return rc. */
+/* Report the job's failure to the home, and prefix the error text with the
+ * inode. @return -ESTALE if the claim was lost, else the job's code or -EIO. */
 static int fail(struct ec_claim *claim, int rc)
 {
     struct capstan_session *session = claim->session;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * FILE_LOCKS and KEEP_OPEN as calls that are started and tested. The caller keeps
- * the state of its locks, and renews them.
+ * Asynchronous calls for a mount's leases: file locks (FILE_LOCKS) and open
+ * files (KEEP_OPEN). The caller keeps the state of its locks, and renews them.
  */
 #include "client/paths/lookup.h"
 

@@ -137,8 +137,10 @@ static int write_copy(struct unseal *u)
     return rc;
 }
 
-/* Wait for the lock, or see that it is still held.
- * @return -EAGAIN: the name means another file by now. */
+/*
+ * Wait until the lock is held, then check that the name is still the file's.
+ * @return -EAGAIN: the name means another file by now.
+ */
 static int check_turn(struct unseal *u, struct capstan_lock *lock)
 {
     struct capstan_stat now;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Implements capstan_unseal() and CAPSTAN_OPEN_UNSEAL.
+ * Replaces a sealed file by a writable copy (also for CAPSTAN_OPEN_UNSEAL).
  *
  * Units    -
  * Threads  as the session.

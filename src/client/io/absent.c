@@ -58,9 +58,9 @@ static bool end(struct cli_want *want, int rc, const char *text)
 }
 
 /*
- * End the wait for a file that its home has, or fail if a column has lost it. A
- * release raises the turn before any column learns of it, so a column that
- * lacks the file between two answers with the same turn has lost it.
+ * End the wait for a file that its home reports present; fail if a column has
+ * lost it. A release raises the turn before any column learns of it, so a
+ * column that lacks the file between two answers of the same turn has lost it.
  */
 static bool end_present(struct cli_want *want, const struct inode *inode)
 {

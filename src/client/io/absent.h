@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Waits for an absent file by polling its home with WANT. Each pause is an
- * eighth of the time waited so far.
+ * Waits until an absent file is fetched back from its repository, by polling
+ * its home with WANT. Each pause is an eighth of the time waited so far.
  *
  * Units    nanoseconds.
  * Threads  the session's owner.

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What an open file knows of its slices: their record, from the file's home,
- * and which of them have failed.
+ * An open erasure-coded file's cache of its slice layout, fetched from the
+ * file's home, and of which slices have failed.
  *
  * An object number means one byte string for ever, so an old record can miss
  * bytes but never confuses them. The record is renewed in the background while

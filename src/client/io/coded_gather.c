@@ -64,7 +64,7 @@ static bool is_candidate(const struct capstan_gather *gather, size_t number)
            (piece->length <= GATHER_PIECE_MAX || gather->attempt != NULL);
 }
 
-/* Count what a piece needs. @return the slices to decode, or NOT_TAKEN. */
+/* Count a piece's chunks and sources. @return slices to avoid, or NOT_TAKEN. */
 static uint32_t admit(struct capstan_gather *gather, size_t number)
 {
     const struct capstan_piece *piece = &gather->pieces[number];
@@ -160,7 +160,8 @@ static void add_decoding(struct capstan_gather *gather,
     }
 }
 
-/* A piece that is decoded is not summed: its sources need their own checks. */
+/* Add a piece's chunks, and a decoding for each range on an avoided slice. A
+ * decoded piece is not summed: its sources need their own checks. */
 static void add_piece(struct capstan_gather *gather, size_t number)
 {
     const struct capstan_piece *piece = &gather->pieces[number];
@@ -217,7 +218,8 @@ int coded_gather_plan(struct capstan_gather *gather)
     return 0;
 }
 
-/* A refusal does not name the object, so it counts only if there is just one. */
+/* Record a failed message against its slice or target. A refusal does not name
+ * the object, so it counts only if the message has just one. */
 void coded_gather_note(const struct gather_message *message)
 {
     const struct gather_chunk *first = message->chunks;

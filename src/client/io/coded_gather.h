@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Pieces of coded files in a gather (client/io/gather.h).
+ * Reads pieces of erasure-coded files within a gather (client/io/gather.h).
  *
  * Such a piece is cut into chunks on the data slices. A chunk on an avoided
  * slice is replaced by the same range of k others, its *sources*, which travel

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The happy path: the file's home tells the record, once for an open file. The
- * request then runs as any other (IO_RUN), with the data slices for columns.
+ * Reads a coded file. The happy path: its home sends the record, once per open
+ * file; the request then runs as any other (IO_RUN), on the data slices.
  *
  * A read that needs an avoided slice, that reaches beyond the end of the file,
  * or of which a part has failed, is made by gathers, one batch after the other.
@@ -86,7 +86,7 @@ static enum io_state ask_home(struct capstan_request *request)
     return IO_CODED;
 }
 
-/* Read the file as one that has copies, or that is at its origin. */
+/* Leave the coded path: replan the request by the file's ordinary layout. */
 static enum io_state leave(struct capstan_request *request)
 {
     const struct layout *layout = &request->file->inode.layout;
@@ -124,7 +124,7 @@ static enum io_state send_parts(struct capstan_request *request)
                : fail_memory(request);
 }
 
-/* Take the next blocks of the runs, none longer than a row of the slices. */
+/* Fill the batch with the runs' next blocks, none longer than a slice row. */
 static void fill_batch(struct capstan_request *request)
 {
     struct coded_read *read = request->coded;
@@ -171,7 +171,8 @@ static bool halve(struct coded_read *read)
     return true;
 }
 
-/* Decide how to go on after a gather that has brought nothing. */
+/* After a gather that brought nothing: halve a piece, ask the home for a new
+ * record, pause, or fail the read. */
 static enum io_state take_failure(struct capstan_request *request, uint64_t now)
 {
     struct coded_read *read = request->coded;
@@ -211,7 +212,7 @@ static enum io_state take_failure(struct capstan_request *request, uint64_t now)
     return IO_DONE;
 }
 
-/* Keep the pieces that the ended gather has not brought. */
+/* End a finished gather, and keep the pieces that it did not read. */
 static enum io_state take_gather(struct capstan_request *request, uint64_t now)
 {
     struct coded_read *read = request->coded;

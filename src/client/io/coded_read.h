@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A read of a coded file: the state IO_CODED of a request (client/io/io.h).
+ * Reads an erasure-coded file from its slices, decoding those that fail: the
+ * state IO_CODED of a request (client/io/io.h).
  *
  * Units    bytes, nanoseconds.
  * Threads  the session's owner.

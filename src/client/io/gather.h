@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The inside of a gather (capstan/gather.h).
+ * Internals of a gather (capstan/gather.h): a batched read from many files.
  *
  *   gather_plan.c     cuts pieces at stripes into chunks, sorts the chunks by
  *                     target, and groups them into messages

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The slice targets that have not answered a session. Readers avoid such a
- * target, and so wait for it once only. It is probed in the background for as
+ * A session's list of slice targets that have not answered. Readers avoid such
+ * a target, and so wait for it once only. It is probed in the background for as
  * long as readers ask about it, and any answer clears it.
  *
  * Units    nanoseconds.
@@ -21,11 +21,11 @@
 uint64_t silent_deadline(const struct capstan_session *session,
                          uint64_t waited_ns);
 
-/** Remember a target. Probes read a byte of the object that it did not send. */
+/** List a target as silent. Probes will read one byte of `object` from it. */
 void silent_add(struct capstan_session *session, uint16_t target,
                 uint64_t object);
 
-/** True if a target is remembered. Starts its probe if that is due. */
+/** True if a target is still silent. Starts its probe if that is due. */
 bool silent_has(struct capstan_session *session, uint16_t target);
 
 /** Free the list, after the session's calls have ended. */

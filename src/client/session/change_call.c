@@ -41,8 +41,10 @@ static uint16_t named_target(const struct capstan_session *session,
     return cluster_target(session->cluster, id) != NULL ? id : 0;
 }
 
-/* Take the last ping's answer and start the next.
- * @return for how long the target has answered. */
+/*
+ * Record the last ping's answer, and send the next ping.
+ * @return for how long the target has answered.
+ */
 static uint64_t send_probe(struct capstan_session *session, struct probe *probe,
                            uint16_t id, uint64_t deadline_ns)
 {

@@ -181,7 +181,7 @@ static void put(struct entry *entry, enum slot slot, const uint8_t *bytes)
     entry->has[slot] = true;
 }
 
-/* True if an answer was overtaken by one that has brought a later turn. */
+/* True if `pass` is out of date: the cached one is for a later turn. */
 static bool is_overtaken(const struct entry *entry, const struct pass *pass)
 {
     struct pass last;

@@ -278,7 +278,7 @@ struct answers {
     bool has_work;
 };
 
-/* Summarize the targets' answers; ask again where the request was another. */
+/* Summarize the FETCH_WAIT answers; resend calls that had other arguments. */
 static struct answers answers_of(struct capstan_fetch *fetch,
                                  uint64_t ahead_bytes)
 {

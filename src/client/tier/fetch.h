@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The steps of a fetch, which fetch.c takes for one file and batch/fetching.c
- * for many at once.
+ * The mover's steps of a fetch, which refills an absent file from its
+ * repository. fetch.c takes them for one file, batch/fetching.c for many.
  *
  * Units    bytes, nanoseconds.
  * Threads  the session's owner.

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Seal, import, release and their like.
+ * An owner's tiering calls on a file: seal, import, pin, release and want; and
+ * fsck's check and repair of sealed files.
  *
  * The happy path of a seal: the home marks the inode as sealing, which fixes its
  * layout; each column becomes durable and refuses writes, and tells its size and
@@ -225,7 +226,8 @@ static int look_at_columns(struct capstan_session *session, struct look *look)
                     &look->columns);
 }
 
-/* Add the columns' read statistics, and store news in the file's record. */
+/* Add the columns' read statistics to look->stat. Store the time of use at the
+ * home after a first read, or if it has advanced by USED_STEP_NS. */
 static int take_reads(struct capstan_session *session, struct look *look)
 {
     struct capstan_tier_stat *stat = &look->stat;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The implementation of capstan/tier.h: seal.c (an owner's operations on a
- * file), fetch.h (a mover's) and lists.c (queries to all targets).
+ * Internals of tiering (capstan/tier.h), shared by seal.c (an owner's calls on
+ * a file), fetch.h (a mover's) and lists.c (queries to all targets).
  *
  * Threads  the session's owner.
  * Failure  as public; the text is set.
@@ -49,7 +49,7 @@ int cli_tier_check(struct capstan_session *session, uint64_t ino,
 /** Repair a problem of the kinds UNSEALED and LEFTOVER. */
 int cli_tier_repair(struct capstan_session *session, uint64_t ino);
 
-/** Renew leases that are due, as struct cli_part. */
+/** Renew the fetches' leases that are due; a pump of struct cli_part. */
 int cli_fetches_pump(struct capstan_session *session);
 uint64_t cli_fetches_next_timer(const struct capstan_session *session);
 /** Free the fetches without telling the servers,

@@ -77,8 +77,8 @@ int trash_list(struct trash_walk *walk, struct trash_place *place,
                         0);
 }
 
-/* Check that names may come back to a directory, and renew its pass. Its owner
- * could change its mode. */
+/* Check the right to restore names into a directory, and renew its pass. Its
+ * owner needs no write permission, since the owner could change the mode. */
 static int may_fill(struct capstan_session *session, uint64_t dir)
 {
     struct inode inode;
@@ -154,8 +154,8 @@ static void run_calls(struct trash_walk *walk, unsigned count)
     cli_calls_wait(walk->session, walk->calls, count, deadline, NULL);
 }
 
-/* Report the end of a name's call. Below the operand, a name that a rename has
- * replaced is expected to exist. */
+/* Report the result of a name's restore or purge. Below the operand, -EEXIST
+ * for a name that a rename replaced is expected, and is not reported. */
 static int end_call(struct trash_walk *walk, struct trash_place *place,
                     const struct trash_name *name, const struct cli_call *call)
 {

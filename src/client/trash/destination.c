@@ -94,7 +94,8 @@ static bool leads_to_option(const struct trash_walk *walk,
            (place->parent == NULL || *place->rest != '\0');
 }
 
-/* True if the names of `old` may go into the directory that has its name. */
+/* True if `old` may be restored into `now`, which has its name: same owner and
+ * no wider access, or the caller's own directory under the option `to`. */
 static bool may_merge(const struct trash_walk *walk, const struct inode *old,
                       const struct inode *now)
 {
@@ -109,8 +110,8 @@ static bool may_merge(const struct trash_walk *walk, const struct inode *old,
            (now->mode & (S_IRWXG | S_IRWXO) & ~granted) == 0;
 }
 
-/* Take the directory that has the place's name. One that was made from it has
- * its atime. @return 0, -ENOENT, -EEXIST, or the lookup's code. */
+/* Use the existing directory of this name as `dest`. One remade from the
+ * removed one has its atime. @return 0, -ENOENT, -EEXIST, or the lookup's. */
 static int adopt(struct trash_walk *walk, struct trash_place *place)
 {
     const struct inode *old = &place->dir.inode;
@@ -134,8 +135,8 @@ int trash_find_dest(struct trash_walk *walk, struct trash_place *place)
     return trash_is_refusal(rc) ? 0 : rc;
 }
 
-/* Prepare the copy of a directory that exists. Servers give it to an ordinary
- * user, who must be able to fill it. */
+/* Prepare the MKDIR that copies a directory that was never removed. An ordinary
+ * user will own the copy, and must be able to fill it. */
 static void copy_init(const struct capstan_session *session,
                       const struct trash_place *place, struct cli_call *call)
 {

@@ -166,8 +166,8 @@ static int read_targets(struct capstan_session *session,
     return rc;
 }
 
-/* Complete a note from its home's answer. One whose name has come back stays
- * marked as away. */
+/* Fill in a note's flags, size and owner from its home's TRASH_STAT reply. A
+ * name that was already restored keeps PROTO_TRASH_AWAY, and is dropped. */
 static int take_stat(struct capstan_session *session,
                      const struct cli_call *call)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Reads what the trash has of one directory, which may itself be removed.
+ * Lists the trash records ("notes") of one directory, removed or not.
  *
  * Units    bytes, nanoseconds.
  * Threads  the session's owner.

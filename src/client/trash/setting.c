@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The trash's setting. Every target stores it with a serial number, and keeps
- * the higher one. The first target gets it first, so its setting is the
- * cluster's.
+ * Gets and sets whether the trash is on, and how long it keeps files. Every
+ * target stores the setting with a serial number, and keeps the higher one. The
+ * first target gets it first, so its setting is the cluster's.
  *
  * Possible failure modes are: a target that does not answer (the others get the
  * setting, and upkeep gives it to that one later).

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Walks a tree as it is and as it was, and chooses the names to act on.
+ * Walks a tree's live and removed directories, and picks the names to act on.
  *
  * The happy path: the walk begins at the root. Until it reaches the operand it
  * follows one name in each directory, and from there on all. A name may stand
@@ -20,7 +20,8 @@
 
 static int visit(struct trash_walk *walk, struct trash_place *place);
 
-/* The rule of capstan/trash.h. Servers enforce it for ordinary users. */
+/* True if the user may see a directory's trash: read and search permission, and
+ * write permission or ownership. Servers enforce it for ordinary users. */
 static bool may_see(const struct cred *cred, const struct inode *dir)
 {
     return cred_may(cred, dir, CRED_READ | CRED_EXEC) == 0 &&
@@ -34,7 +35,7 @@ static bool is_hidden(const struct cred *cred, const struct inode *dir,
            note->owner != cred->uid;
 }
 
-/* What is left of the way after the next name. */
+/* Skip the first name of a NUL-separated path. */
 static const char *rest_after(const char *rest)
 {
     return *rest != '\0' ? rest + strlen(rest) + 1 : rest;
@@ -49,7 +50,7 @@ static bool is_wanted(const struct trash_walk *walk,
            (place->is_selected || note->ino == walk->options->ino);
 }
 
-/* Act on a removed directory before its names. */
+/* Recreate or list a removed directory, before its names are visited. */
 static int begin_dir(struct trash_walk *walk, struct trash_place *place,
                      bool is_chosen)
 {
@@ -107,7 +108,7 @@ static int enter(struct trash_walk *walk, struct trash_place *parent,
     return rc;
 }
 
-/* Enter the directory that has the next name of the way now. */
+/* Look up the operand's next name, and enter it if it is a live directory. */
 static int follow_name(struct trash_walk *walk, struct trash_place *place)
 {
     bool is_operand = *rest_after(place->rest) == '\0';
@@ -164,8 +165,8 @@ static int act(struct trash_walk *walk, struct trash_place *place,
                                         : trash_queue(walk, place, name);
 }
 
-/* Act on all versions, or to restore a name on its newest one. On the way to
- * the operand, versions are tried until one leads there. */
+/* List, purge or restore a directory's removed names; restore only the newest
+ * version. Above the operand, versions are tried until one leads there. */
 static int visit_notes(struct trash_walk *walk, struct trash_place *place,
                        const struct cli_notes *notes)
 {

@@ -57,7 +57,7 @@ struct trash_walk {
     char shown[2][PATH_LEN_MAX + TRASH_PATH_MAX];
 };
 
-/** True if a code concerns one name alone. */
+/** True if an error concerns one name only, so that the walk can go on. */
 bool trash_is_refusal(int rc);
 
 /** Give a name and its result to the callback. @return 0 or -ECANCELED. */
@@ -68,8 +68,8 @@ int trash_report(struct trash_walk *walk, struct trash_place *place,
 int trash_list(struct trash_walk *walk, struct trash_place *place,
                const struct trash_name *name);
 
-/** Restore or purge a name, at the latest in trash_flush(), which must come
- *  before the walk goes to another directory. */
+/** Queue a name's restore or purge. trash_flush() sends the queue, and must
+ *  come before the walk goes to another directory. */
 int trash_queue(struct trash_walk *walk, struct trash_place *place,
                 const struct trash_name *name);
 int trash_flush(struct trash_walk *walk, struct trash_place *place);
@@ -83,7 +83,7 @@ int trash_call_init(struct trash_walk *walk, struct trash_place *place,
 /** Look up the directory of the option `to`. */
 int trash_resolve_to(struct trash_walk *walk, const char *names);
 
-/** Set `dest` if a fitting directory is there already. */
+/** Set `dest` if a directory to restore into exists already; create none. */
 int trash_find_dest(struct trash_walk *walk, struct trash_place *place);
 
 /** Set `dest`, making directories as needed, or else `is_barred`. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The quota scan. No home knows a growing file's size and no column knows its
- * owner, so the two are joined here.
+ * Sums each user's bytes and files, and tells the targets who is over quota. No
+ * home knows a growing file's size, and no column its owner: both join here.
  *
  * The happy path: all targets list their inodes, kept as runs of consecutive
  * numbers with one owner; then their objects, whose bytes go to the owner of

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Records at the first target, page by page: proto/records.h.
+ * Gets and puts the first target's quota and upkeep records (proto/records.h).
  */
 #include "client/session/call.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Releases and the cluster's level.
+ * Queries which releases run, and raises the cluster's level after an upgrade.
  *
  * The happy path: RELEASE goes to every copy of every target. If all of them
  * know the level, RAISE_LEVEL goes to the first target and then to the others.

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Endpoint, region and credentials, found as AWS's tools find them: variables,
+ * Finds the S3 endpoint, region and credentials as AWS's tools do: variables,
  * then the profile in the credentials file and in the config file. No metadata
  * service is asked.
  *

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The text is parsed in place. A line that is indented deeper than the setting
+ * An INI parser that works in place. A line indented deeper than the setting
  * before it continues that setting's value, and is moved up to it. Comments are
  * whole lines. A section or setting that comes twice is an error.
  */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * AWS's config and credentials files, read as botocore reads them: by the rules
- * of Python's configparser, with one level of nested settings. A byte order
- * mark, which botocore refuses, is skipped.
+ * Parses AWS's config and credentials files as botocore does: by the rules of
+ * Python's configparser, with one level of nested settings. A byte order mark,
+ * which botocore refuses, is skipped.
  *
  * Units    bytes.
  * Threads  any; a parsed file is not changed.

@@ -63,7 +63,7 @@ struct s3_connection {
     char error[S3_TEXT_MAX];
 };
 
-/** Set origin and base from the config. @return 0 or -EINVAL. */
+/** Set the bucket's URL (origin, base) by the config. @return 0 or -EINVAL. */
 int s3_connection_aim(struct s3_connection *connection, const char *bucket);
 void s3_connection_fini(struct s3_connection *connection);
 

@@ -378,8 +378,8 @@ static int s3_finish(struct fs *repo, struct fs_output *out)
                : 0;
 }
 
-/* Handle a conditional write that has failed. It counts as done if the existing
- * object is ours, from an attempt whose reply was lost. */
+/* Return -EEXIST for a refused conditional write; or 0 if the existing object
+ * is ours (same size and mtime), from an attempt whose reply was lost. */
 static int condition_failed(struct s3 *s3, struct fs_output *out)
 {
     struct fs_entry now = {.key = out->key};
