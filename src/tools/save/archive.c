@@ -366,15 +366,21 @@ static int sync_one(const struct archive *archive,
 int archive_unpack(const struct archive *archive, const struct cluster *present)
 {
     FILE *list = open_scratch();
-    int rc = list != NULL ? 0 : -1;
+    int rc = 0;
 
-    if (rc == 0 && present != NULL && present->id == archive->map->id)
+    if (list == NULL)
+        return -1;
+    visit_all(archive, archive->map, list_saved, list);
+    if (fflush(list) != 0 || ferror(list)) {
+        tool_error("memory", "%m; nothing was changed");
+        fclose(list);
+        return -1;
+    }
+    if (present != NULL && present->id == archive->map->id)
         rc = visit_all(archive, present, empty, NULL);
     if (rc == 0)
         rc = visit_all(archive, archive->map, empty, NULL);
-    if (rc == 0)
-        visit_all(archive, archive->map, list_saved, list);
-    if (rc == 0 && fflush(list) == 0 && ftell(list) > 0)
+    if (rc == 0 && ftell(list) > 0)
         rc = run_tar(
             (const char *[]){"-xPf", archive->path, "--null", "-T", "-", NULL},
             fileno(list), -1);
@@ -382,7 +388,6 @@ int archive_unpack(const struct archive *archive, const struct cluster *present)
         rc = visit_all(archive, archive->map, sync_one, NULL);
     if (rc != 0) /* so that nothing serves a part of it */
         visit_all(archive, archive->map, empty, NULL);
-    if (list != NULL)
-        fclose(list);
+    fclose(list);
     return rc;
 }
