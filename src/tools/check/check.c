@@ -43,6 +43,18 @@ struct look {
     size_t nservers;
 };
 
+/* True if a list with commas has this host, or if no host is named. */
+static bool has_host(const char *list, const char *host)
+{
+    size_t length = strlen(host);
+
+    for (const char *at = list; length > 0 && (at = strstr(at, host)); at++)
+        if ((at == list || at[-1] == ' ') &&
+            (at[length] == ',' || at[length] == '\0'))
+            return true;
+    return length == 0;
+}
+
 void check_add(struct check *check, const char *remedy, const char *format, ...)
 {
     const char *host = check->host != NULL ? check->host : "";
@@ -57,7 +69,7 @@ void check_add(struct check *check, const char *remedy, const char *format, ...)
         i++;
     if (i < check->count) {
         used = strlen(check->faults[i].hosts);
-        if (strstr(check->faults[i].hosts, host) == NULL)
+        if (!has_host(check->faults[i].hosts, host))
             snprintf(check->faults[i].hosts + used, CHECK_HOSTS_MAX - used,
                      ", %s", host);
         return;
