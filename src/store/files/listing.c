@@ -138,8 +138,12 @@ static int read_shard(struct listing_shard *kept, int dir_fd)
     snprintf(name, sizeof(name), "%02x", kept->shard & 0xff);
     fd = openat(dir_fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     dir = fd < 0 ? NULL : fdopendir(fd);
-    if (dir == NULL)
-        return -errno;
+    if (dir == NULL) {
+        rc = -errno;
+        if (fd >= 0)
+            close(fd);
+        return rc;
+    }
     rc = read_entries(kept, dir);
     closedir(dir);
     for (unsigned i = 0; rc == 0 && i < FILE_PARTS; i++)
