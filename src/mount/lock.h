@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Checks an open file's flock and fcntl locks, and releases them at close.
+ * Serves FUSE's flock and fcntl requests through the lease thread, detects lost
+ * locks, and releases a file's locks at close.
  *
  * Threads  any of the crew's.
  * Failure  as each call says.

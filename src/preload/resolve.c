@@ -238,7 +238,8 @@ long px_true_name(uint64_t ino, char *name)
     return rc;
 }
 
-/* Get the name of the directory, or file, at which a relative path begins. */
+/* Copy the path of the working directory, or of way->dirfd, to `name`.
+ * @return 0 or -errno. */
 static long name_start(const struct px_way *way, char *name)
 {
     struct px_open *open;

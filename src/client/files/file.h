@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Internal calls on open files, other than reads and writes.
+ * Opens files whose inodes are known, and resizes and abandons open files.
+ * file.c also has the public close, size, truncate, allocate and sync.
  *
  * Units    bytes.
  * Threads  the session's owner.

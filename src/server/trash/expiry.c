@@ -109,8 +109,8 @@ static void reap_batch(struct trash *trash, const struct trash_batch *batch)
         reap(trash, &batch->items[i], &batch->dropped[i]);
 }
 
-/* Record the result of one of an operation's items. Damage fails that item
- * alone; a lack of memory may leave it half written. */
+/* Set *has_failed if an item has failed. A lack of memory also breaks the whole
+ * operation, since the item may be half written. */
 static void note_result(struct names_op *op, int rc, bool *has_failed)
 {
     *has_failed |= rc != 0;

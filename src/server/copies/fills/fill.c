@@ -173,7 +173,8 @@ static bool has_more_bytes(const struct fill_item *item)
            (item->nsteps == 0 || item->npieces > 1);
 }
 
-/* Find an item that is ready for another step, or NULL. */
+/* Return an item that is ready for a step; else start the next listed file in
+ * an idle slot. NULL: neither. */
 static struct fill_item *find_work(struct fill *fill)
 {
     struct fill_item *idle = NULL;
