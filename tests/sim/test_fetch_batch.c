@@ -54,7 +54,7 @@ static void import(unsigned index, size_t size)
     struct file *file = &files[index];
     struct capstan_origin origin = {.repository = "sim", .has_crc = true};
     const struct capstan_import what = {0644, size, 0, &origin};
-    struct capstan_stat st;
+    struct capstan_stat st = {0};
 
     file->size = size;
     for (size_t i = 0; i < size; i++)

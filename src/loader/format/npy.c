@@ -87,12 +87,15 @@ static long take_escape(const char **at, const char *end)
 static void print_character(FILE *json, unsigned long code)
 {
     char bytes[4];
+    size_t length;
 
     if (code < 0x20 || code == '"' || code == '\\' ||
-        (code >= 0xd800 && code <= 0xdfff))
+        (code >= 0xd800 && code <= 0xdfff)) {
         fprintf(json, "\\u%04lx", code);
-    else
-        fwrite(bytes, 1, utf8_encode(code, bytes), json);
+        return;
+    }
+    length = utf8_encode(code, bytes);
+    fwrite(bytes, 1, length, json);
 }
 
 /* Print a literal from take_string() as a JSON string. */
