@@ -363,15 +363,15 @@ int capstan_import_at(struct capstan_session *session, uint64_t dir,
                       const char *name, const struct capstan_import *import,
                       struct capstan_stat *stat_out)
 {
-    struct import args = {name,
-                          {.mode = cli_mode(import->mode, CLI_MODE_FILE),
-                           .uid = session->cred.uid,
-                           .size = import->size,
-                           .mtime_ns = (uint64_t)import->mtime_ns},
-                          stat_out};
+    struct import args = {.what = name,
+                          .req = {.mode = cli_mode(import->mode, CLI_MODE_FILE),
+                                  .uid = session->cred.uid,
+                                  .size = import->size,
+                                  .mtime_ns = (uint64_t)import->mtime_ns}};
     uint8_t bytes[ORIGIN_MAX];
     int rc = cli_enter(session);
 
+    args.stat_out = stat_out;
     if (rc == 0 && import->size > INT64_MAX)
         rc = cli_fail(session, -EFBIG, "import %s", name);
     if (rc == 0)
