@@ -71,6 +71,7 @@ enum proto_copy_part {
     PROTO_COPY_BYTES,   /* themselves, at most PROTO_INLINE_MAX */
     PROTO_COPY_SUMS,    /* u32: their CRC32C */
     PROTO_COPY_DIGESTS, /* two u64: base/digest.h, the low one first */
+    PROTO_COPY_NEXT_DATA, /* one u64 for the whole range: obj_next_data() */
 };
 
 /* How the sums of the fragments of a request travel. */

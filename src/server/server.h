@@ -93,6 +93,7 @@ struct srv_target {
     struct net_mr *mr; /* of the pool */
     struct rpc *rpc;
     struct obj_store *objects;
+    struct obj_store *unchecked; /* the local store below sums and copies */
     struct copy_record record;     /* this and below: of a target with copies */
     struct obj_store *copied; /* the forwarding store below the sums */
     struct copies *copies;    /* the others, if this one serves */

@@ -129,6 +129,7 @@ static int open_checked(struct srv_target *target,
     int rc;
 
     rc = packs_open(target->config.objects, config, &below);
+    target->unchecked = rc == 0 ? below : NULL;
     if (rc == 0 && target->record.file != NULL) {
         rc = forward_create(below, target, &target->copied);
         if (rc != 0)

@@ -135,6 +135,15 @@ struct obj_io {
     void *driver[6];       /* the store's */
 };
 
+/** Where data follows a finished READ with finds_data: UINT64_MAX if the object
+ *  has ended, 0 if that is not known. */
+static inline uint64_t obj_next_data(const struct obj_io *io)
+{
+    if (io->result < 0)
+        return 0;
+    return (size_t)io->result < io->length ? UINT64_MAX : io->data_out;
+}
+
 /* What a store with sums counts since it was opened, and of now. */
 struct obj_stats {
     uint64_t mismatches;     /* blocks that did not fit their sum, and stay so */

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # Two servers are removed at once: neither gets the other's copies. The moves keep storage
-# that fallocate has reserved, and give holes none. Moved copies take ports that nobody has
-# tried, so the test has its own network.
+# that fallocate has reserved, and give holes neither storage nor time. Moved copies take
+# ports that nobody has tried, so the test has its own network.
 if [ -z "$IS_UNSHARED" ]; then
     [ "$(id -u)" = 0 ] || as_root=--map-root-user
     unshare $as_root --mount --net true ||
@@ -25,7 +25,7 @@ head -c $((8 << 20)) /dev/urandom >"$work/data"
 gives 0 "" put "$work/data" /data
 mount_up "$work/mnt"
 fallocate -l 32M "$work/mnt/reserved" || skip "the file system reserves no storage"
-truncate -s 1G "$work/mnt/holes" || fail truncate
+truncate -s 4T "$work/mnt/holes" || fail truncate
 least=80
 if [ "$(stat -f -c %T "$root")" != tmpfs ]; then # which does not tell where they are
     fallocate -o 512M -l 16M "$work/mnt/holes" || fail "a range in a sparse file"

@@ -97,9 +97,8 @@ void mend_extent(struct mender *mender, uint64_t ino, uint64_t offset,
 static void sums_repaired(struct obj_io *io);
 static void sums_compared(struct compare *compare);
 
-static void next_sums(struct mender *mender)
+static void compare_sums_at(struct mender *mender, uint64_t at)
 {
-    uint64_t at = mender->compare.offset + mender->compare.length;
     uint64_t left = mender->end > at ? mender->end - at : 0;
 
     if (at == SUMS_HEADER_SIZE)
@@ -113,6 +112,33 @@ static void next_sums(struct mender *mender)
               sums_compared);
     else
         mender->done(mender);
+}
+
+static void holes_found(struct holes *holes)
+{
+    compare_sums_at(
+        (struct mender *)((char *)holes - offsetof(struct mender, holes)),
+        holes->to / SUMS_BLOCK * SUMS_BLOCK);
+}
+
+/* Go on behind what was compared; if that ended in zeros, behind the hole. */
+static void next_sums(struct mender *mender)
+{
+    const struct compare *compare = &mender->compare;
+    uint64_t at = compare->offset + compare->length;
+
+    if (at >= mender->end || mender->target->is_closing ||
+        compare->length != COMPARE_BLOCKS * SUMS_BLOCK ||
+        compare->sums[COMPARE_BLOCKS - 1] != SUMS_ZERO_CRC) {
+        compare_sums_at(mender, at);
+        return;
+    }
+    mender->holes = (struct holes){.target = mender->target,
+                                   .ino = compare->ino,
+                                   .part = 1,
+                                   .from = at,
+                                   .done = holes_found};
+    holes_find(&mender->holes);
 }
 
 static void repair_sums(struct mender *mender)

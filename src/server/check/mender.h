@@ -9,6 +9,7 @@
 #ifndef CAPSTAN_SERVER_MENDER_H
 #define CAPSTAN_SERVER_MENDER_H
 
+#include "server/check/holes.h"
 #include "server/copies/data/compare.h"
 
 /* One repair. The caller keeps it until done() runs. */
@@ -18,6 +19,7 @@ struct mender {
     void (*done)(struct mender *mender);
     struct compare compare; /* below: its own */
     struct obj_io io;
+    struct holes holes;
     uint64_t end; /* of what is kept of sums */
 };
 

@@ -12,6 +12,10 @@
  * mended (mender.h). The objects of all copies are listed (census.h), and their
  * sizes compared first (size_check.h): one that a copy has lost is filled anew.
  *
+ * Behind an extent that ends in zeros, a hole is skipped as far as every copy
+ * has it, both in the bytes and in their sums. Bytes that a copy has lost leave
+ * their sums behind, so they are still read and found.
+ *
  * Offset 0 in an answer says that the object was read to its end. So an answer
  * is given between two objects or behind the first extent of one, never between
  * its stat and its first byte, though the budget may end there. Every call
@@ -30,6 +34,7 @@
 #include "server/check/damage.h"
 #include "server/check/scrub.h"
 #include "server/server.h"
+#include "store/sums/format.h"
 
 #include <endian.h>
 #include <string.h>
@@ -101,9 +106,59 @@ static bool is_enough(const struct scrub *scrub)
            scrub->objects + scrub->bytes > 0;
 }
 
+static struct scrub *of_holes(struct holes *holes)
+{
+    return (struct scrub *)((char *)holes - offsetof(struct scrub, holes));
+}
+
+static void sums_hole_found(struct holes *holes)
+{
+    struct scrub *scrub = of_holes(holes);
+    uint64_t units = (holes->to - SUMS_FIRST) / SUMS_UNIT_SIZE;
+    uint64_t to = units <= scrub->hole_end / SUMS_UNIT_DATA
+                      ? units * SUMS_UNIT_DATA
+                      : scrub->hole_end;
+
+    if (to > scrub->place.offset)
+        scrub->place.offset = to;
+    read_on(scrub);
+}
+
+static void data_hole_found(struct holes *holes)
+{
+    struct scrub *scrub = of_holes(holes);
+
+    if (holes->to - holes->from < BUFFER_SIZE) {
+        read_on(scrub);
+        return;
+    }
+    scrub->hole_end =
+        holes->to < scrub->size ? holes->to / BLOCK * BLOCK : scrub->size;
+    holes->part = 1;
+    holes->from = sums_place(false, scrub->place.offset / SUMS_UNIT_DATA);
+    holes->done = sums_hole_found;
+    holes_find(holes);
+}
+
+/* Go on behind a sound extent. The first unit's sums have no fixed place, so no
+ * hole is looked for in it. */
 static void extent_mended(struct mender *mender)
 {
-    read_on(of_mender(mender));
+    struct scrub *scrub = of_mender(mender);
+
+    if (scrub->place.offset < SUMS_UNIT_DATA ||
+        scrub->place.offset >= scrub->size || scrub->target->is_closing ||
+        scrub->io.length != BUFFER_SIZE ||
+        mender->compare.sums[BUFFER_SIZE / BLOCK - 1] != SUMS_ZERO_CRC) {
+        read_on(scrub);
+        return;
+    }
+    scrub->holes = (struct holes){.target = scrub->target,
+                                  .ino = scrub->place.ino,
+                                  .from = scrub->place.offset,
+                                  .skips = mender->compare.skips,
+                                  .done = data_hole_found};
+    holes_find(&scrub->holes);
 }
 
 static void end_object(struct mender *mender)
@@ -141,12 +196,13 @@ static void read_done(struct obj_io *io)
     }
     scrub->bytes += next - io->offset;
     scrub->place.offset = next;
-    if (!is_good || scrub->target->copied == NULL) {
-        read_on(scrub);
-        return;
-    }
     scrub->mender.done = extent_mended;
-    mend_extent(&scrub->mender, scrub->place.ino, io->offset, io->length);
+    if (!is_good)
+        read_on(scrub);
+    else if (scrub->target->copied == NULL)
+        extent_mended(&scrub->mender);
+    else
+        mend_extent(&scrub->mender, scrub->place.ino, io->offset, io->length);
 }
 
 static void read_on(struct scrub *scrub)

@@ -36,10 +36,12 @@ struct scrub {
     uint64_t left;        /* of the budget; private from here */
     uint64_t size;        /* of the object */
     uint64_t single;      /* up to here blocks are read one by one */
+    uint64_t hole_end;    /* of the bytes, while their sums are looked at */
     struct census census; /* of the shard */
     unsigned at;
     char *buffer;
     struct mender mender;
+    struct holes holes;
 };
 
 /** Prepare a zeroed scrub of all shards. @return 0 or -ENOMEM. */

@@ -101,6 +101,14 @@ static int64_t take_bytes(struct obj_io *io, const struct proto_bytes *data)
     return data->len;
 }
 
+static int64_t take_next_data(struct obj_io *io, const struct proto_bytes *data)
+{
+    struct wire_in in = {data->data, data->data + data->len};
+
+    return wire_get_u64(&in, &io->data_out) ? (int64_t)io->length
+                                            : -ERR_PROTOCOL;
+}
+
 static uint64_t now_of(const struct peer_io *peer_io)
 {
     return clock_now(peer_io->target->clock);
@@ -122,6 +130,8 @@ static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
             now_of(read->peer_io) + PEER_IO_REST_NS;
     if (rc != 0) /* -ENOENT would say that there is no such copy */
         end_read(read, rc == -ENOENT ? -EIO : rc);
+    else if (io->finds_data)
+        end_read(read, take_next_data(io, &rep->copy_read.data));
     else if (io->memory == NULL)
         end_read(read, take_sums(io, &rep->copy_read.data));
     else
@@ -155,7 +165,9 @@ void peer_io_read(void *ctx, unsigned nth, struct obj_io *io)
             peer_has_joined(peer) ? peer->copies->record->state.view.term : 0,
         .confirmed = peer->copies->record->marks->confirmed[peer->self->copy],
         .part = io->part,
-        .what = io->memory == NULL ? PROTO_COPY_SUMS : PROTO_COPY_BYTES,
+        .what = io->finds_data       ? PROTO_COPY_NEXT_DATA
+                : io->memory == NULL ? PROTO_COPY_SUMS
+                                     : PROTO_COPY_BYTES,
         .ino = io->ino,
         .offset = io->offset,
         .length = (uint32_t)io->length,

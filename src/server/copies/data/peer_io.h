@@ -48,7 +48,12 @@ void peer_io_stop(struct peer_io *peer_io);
 int peer_io_poll(struct peer_io *peer_io);
 bool peer_io_is_idle(const struct peer_io *peer_io);
 
-/** Read from the `nth` of the other copies. @param ctx  a struct peer_io. */
+/**
+ * Read from the `nth` of the other copies. With `finds_data`, only `data_out` is
+ * fetched, and the copy must have the feature `holes`.
+ *
+ * @param ctx  a struct peer_io.
+ */
 void peer_io_read(void *ctx, unsigned nth, struct obj_io *io);
 
 /**

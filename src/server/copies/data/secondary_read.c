@@ -69,6 +69,8 @@ static void answer(struct obj_io *io)
     if (what == PROTO_COPY_DIGESTS && io->result == -EIO) {
         put_no_digests(blocks_of(io->length), &out);
         io->result = 0;
+    } else if (what == PROTO_COPY_NEXT_DATA) {
+        wire_put_u64(&out, obj_next_data(io));
     } else if (what != PROTO_COPY_BYTES) {
         memset((char *)io->memory + got, 0, blocks_of(got) * SUMS_BLOCK - got);
         (what == PROTO_COPY_SUMS ? put_sums : put_digests)(io, blocks_of(got),
@@ -87,7 +89,7 @@ static void answer(struct obj_io *io)
 static bool is_sound(const struct proto_req_copy_read *req)
 {
     return req->part <= 1 && req->length > 0 &&
-           req->what <= PROTO_COPY_DIGESTS &&
+           req->what <= PROTO_COPY_NEXT_DATA &&
            req->length <= (req->what == PROTO_COPY_BYTES ? PROTO_INLINE_MAX
                                                          : COPY_BYTES_MAX);
 }
@@ -126,5 +128,6 @@ void secondary_read(struct srv_target *target, struct obj_store *objects,
                                   .length = req->length,
                                   .memory = memory,
                                   .done = answer};
+    reading->io.finds_data = req->what == PROTO_COPY_NEXT_DATA;
     obj_submit(objects, &reading->io);
 }

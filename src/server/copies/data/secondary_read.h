@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Serves COPY_READ at a secondary: reads a range of an object, and returns its
- * bytes, or a checksum or digest of each block. The primary compares the result
- * with its own checksums.
+ * bytes, a checksum or digest of each block, or where the next data begins. The
+ * primary compares the result with its own.
  *
  * Threads  the target's reactor.
  * Failure  the request is answered with the device's code, or "busy" without
