@@ -13,6 +13,8 @@ on h1 0 "up on 2 hosts" "$capstan" up --root "$root" --agent "$hosts agent" --ho
 # shellcheck disable=SC2034
 wrapper=mpicc.mpich
 build_conformance
+${CC:-cc} -D_GNU_SOURCE -shared -fPIC "$top_srcdir/tests/mpi/finalize_preload.c" \
+    -o "$work/finalize.so" -ldl || fail "finalize_preload.c"
 on h1 0 LD_PRELOAD "$capstan" env --root "$root" --mpi mpich
 eval "$(grep '^export' "$work/said")"
 
@@ -21,8 +23,9 @@ cat >"$work/agent" <<END
 exec '$hosts' agent "\$@"
 END
 chmod +x "$work/agent"
-set -- env LD_PRELOAD="$work/yield.so:$LD_PRELOAD" UCX_TLS=self,sm,tcp mpiexec.mpich \
-    -launcher rsh -launcher-exec "$work/agent" -localhost 10.213.8.1 -hosts h1:2,h2:2 -n 4
+set -- env LD_PRELOAD="$work/yield.so:$work/finalize.so:$LD_PRELOAD" UCX_TLS=self,sm,tcp \
+    mpiexec.mpich -launcher rsh -launcher-exec "$work/agent" -localhost 10.213.8.1 \
+    -hosts h1:2,h2:2 -n 4
 on h1 0 h2 "$@" hostname
 on h1 0 "conformance: " "$@" "$work/conformance" --seeds 30 --strict --no-sync \
     --interlaced capstan:/conformance
