@@ -21,11 +21,18 @@ make_pictures 96
 "$capstan" pack images capstan:/images && "$capstan" put model / || fail "no data"
 CAPSTAN_TEST_PYTHON=$conda_prefix/bin/python find_python torch || fail "$python_lacks"
 
+# has_traceback FILE: any but a harmless one of multiprocessing. A worker of a DataLoader that
+# ends early may remove its directory while its queue's thread still makes a socket there.
+has_traceback() {
+    [ "$(grep -Ec 'Traceback|Exception ignored' "$1")" -gt \
+        "$(grep -c "^OSError: .* Directory not empty: '.*/pymp-[^/]*'$" "$1")" ]
+}
+
 quiet() {
     what=$1
     shift
     timeout -k 10 500 "$@" >"$work/out" 2>&1 </dev/null &&
-        ! grep -Eq 'Traceback|Exception ignored' "$work/out" ||
+        ! has_traceback "$work/out" ||
         { cat "$work/out"; fail "$what"; }
     echo "ok: $what"
 }
