@@ -110,6 +110,8 @@ s3_up() {
 
 seaweedfs_up() {
     weed=$conda_prefix/bin/weed
+    # One at a time: its parts meet at sockets with fixed names in /tmp.
+    exec 8<"$weed" && flock 8 || fail "no lock on $weed"
     mkdir "$work/weed"
     cd "$work/weed" || exit
     echo '{"identities": [{"name": "user", "actions": ["Admin", "Read", "Write", "List"],
