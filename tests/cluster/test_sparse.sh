@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # A scrub reads only what a sparse file stores. It still finds bytes that a copy has lost
-# to a hole, and bytes or checksums in a hole of one copy.
+# to a hole, and bytes or checksums in a hole of one copy. Checksums that are computed
+# anew, as after a crash, skip holes too, but none with bytes or old checksums in them.
 . "$top_srcdir/tests/posix/lib.sh"
 need_fuse
 need etcd fallocate
@@ -39,6 +40,31 @@ import os, sys
 print(os.lseek(os.open(sys.argv[1], os.O_RDONLY), 0, os.SEEK_DATA))' "$(echo "$objects" | head -1)")
 }
 
+# reads OFFSET FILE: the sparse file has the bytes of FILE there.
+reads() {
+    timeout 120 cmp -n "$(wc -c <"$2")" "$work/mnt/sparse" "$2" "$1" ||
+        fail "the bytes at $1 are not those of $2"
+}
+
+# Without their header the checksums count as stale. The holes get a byte that has no
+# checksum, and a checksum that has no bytes, as a crash can leave them.
+sums_anew() {
+    byte_at=$((200 << 30)) sum_at=$((300 << 30))
+    gives 0 "" down --root "$root"
+    dd if=/dev/zero of="$objects.sum" bs=512 count=1 conv=notrunc status=none
+    flip "$objects" $byte_at
+    flip "$objects.sum" $((4096 + sum_at / 1024))
+    cluster_up
+    mount_up "$work/mnt"
+    reads "$middle" "$work/data"
+    printf '\4\0' >"$work/expected"
+    reads $byte_at "$work/expected"
+    printf '\0\0' >"$work/expected"
+    reads $sum_at "$work/expected"
+    [ "$(counter sums_resummed)" -lt $((256 * mib)) ] || fail "holes were summed"
+    "$capstan" umount "$work/mnt" || fail umount
+}
+
 head -c $mib /dev/urandom >"$work/data"
 cluster_up --servers 1 --targets 1
 write_files
@@ -46,6 +72,12 @@ scrubs 0 "damaged == 0 and bytes >= 1 << 20"
 find_objects
 fallocate -p -o "$at" -l $mib "$objects" || skip "the file system punches no holes"
 scrubs 1 "damaged == 256"
+gives 0 "" down --root "$root" --purge
+
+cluster_up --servers 1 --targets 1
+write_files
+find_objects
+sums_anew
 gives 0 "" down --root "$root" --purge
 
 cluster_up --servers 2 --targets 1 --copies 2

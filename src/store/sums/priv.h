@@ -229,6 +229,7 @@ struct sums_store {
         char *buffer;                /* one unit of data */
         size_t got;                  /* of it */
         unsigned block;              /* that is compared */
+        uint64_t hole_end;           /* the unit at which a skip must stop */
         uint32_t there[SUMS_UNIT_BLOCKS]; /* CRC32C, in another place */
     } resum;
 };

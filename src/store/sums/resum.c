@@ -9,6 +9,9 @@
  * damaged, or belongs to a write that never ended: it is taken from there. But
  * zeros are never taken: a place that has lost the object shows zeros too.
  *
+ * The last region has no end, so its long holes are skipped. A unit is skipped
+ * only if its bytes and its sums are both holes, which then agree already.
+ *
  * Possible failure modes are the device's: the operation that came for it fails
  * with the code, the region stays stale, and the next one tries again.
  */
@@ -44,14 +47,69 @@ static void resum_end(struct sum_op *op)
 
 static void resum_next(struct sum_op *op);
 
+/* Ask where a part of the object has data again, from `offset` on. */
+static void find_data(struct sum_op *op, uint8_t part, uint64_t offset,
+                      sum_step_fn *then)
+{
+    struct obj_io *io = op_transfer(op, OBJ_READ, part);
+
+    op->step = then;
+    io->offset = offset - 1;
+    io->length = 1;
+    io->memory = op->store->resum.buffer;
+    io->finds_data = true;
+    store_submit(op->store, io);
+}
+
+/* Skip to where the bytes or the sums go on, whichever comes first. */
+static void sums_found(struct sum_op *op)
+{
+    uint64_t offset = obj_next_data(&op->transfers[0].io);
+    uint64_t hole_end = op->store->resum.hole_end;
+
+    op->rc = 0; /* without an answer nothing is skipped */
+    if (offset > sums_place(false, op->index)) {
+        op->index = (offset - SUMS_FIRST) / SUMS_UNIT_SIZE;
+        if (op->index > hole_end)
+            op->index = hole_end;
+    }
+    resum_next(op);
+}
+
+/* If a long hole follows in the bytes, look for sums within it. */
+static void bytes_found(struct sum_op *op)
+{
+    uint64_t end = obj_next_data(&op->transfers[0].io) / SUMS_UNIT_DATA;
+    const struct sum_unit *unit = op->object->units;
+
+    op->rc = 0;
+    if (end < op->index + REGION_UNITS) {
+        resum_next(op);
+        return;
+    }
+    for (; unit != NULL; unit = unit->sibling_next)
+        if (unit->index >= op->index && unit->index < end)
+            end = unit->index; /* the device may not have its sums yet */
+    op->store->resum.hole_end = end;
+    find_data(op, 1, sums_place(false, op->index), sums_found);
+}
+
+/* Keep the unit's new sums, and go on behind it. */
 static void take_sums(struct sum_op *op)
 {
+    bool is_zeros = true;
+
     op->unit->knows_zeros = false; /* the object may have bytes without sums */
-    for (unsigned i = 0; i < SUMS_UNIT_BLOCKS; i++)
+    for (unsigned i = 0; i < SUMS_UNIT_BLOCKS; i++) {
         unit_set(op->unit, i, op->sums[i]);
+        is_zeros &= op->sums[i] == 0;
+    }
     unit_unpin(op);
     op->index++;
-    resum_next(op);
+    if (is_zeros && op->at == SUMS_REGIONS - 1)
+        find_data(op, 0, op->index * SUMS_UNIT_DATA, bytes_found);
+    else
+        resum_next(op);
 }
 
 /* Checksum a block in the buffer, which may be short at the object's end. */
