@@ -166,8 +166,6 @@ PATH(int, statvfs, (const char *path, struct statvfs *space), (path, space),
      AT_FDCWD, path, PX_FOLLOW, px_statvfs(&way, space))
 PATH(int, statfs, (const char *path, struct statfs *space), (path, space),
      AT_FDCWD, path, PX_FOLLOW, px_statfs(&way, space))
-PATH(long, pathconf, (const char *path, int name), (path, name), AT_FDCWD, path,
-     PX_FOLLOW, px_pathconf(&way, name))
 PATH(ssize_t, getxattr,
      (const char *path, const char *name, void *value, size_t room),
      (path, name, value, room), AT_FDCWD, path, PX_FOLLOW,
@@ -227,6 +225,7 @@ HAND(char *, realpath, (const char *path, char *out))
 
 /* --- other forms of calls above: variants.c -----------------------------
  */
+HAND(long, pathconf, (const char *path, int name))
 HAND(long, fpathconf, (int fd, int name))
 HAND(mode_t, umask, (mode_t mask))
 HAND(ssize_t, copy_file_range,

@@ -177,14 +177,6 @@ long px_limit(int name)
     }
 }
 
-long px_pathconf(struct px_way *way, int name)
-{
-    uint64_t ino;
-    long rc = px_resolve(way, &ino);
-
-    return rc != 0 ? rc : px_limit(name);
-}
-
 static int access_in(struct capstan_session *session, const struct px_way *way,
                      unsigned mask)
 {

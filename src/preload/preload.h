@@ -313,7 +313,6 @@ long px_statx(struct px_way *way, struct statx *out);
 long px_resolve(struct px_way *way, uint64_t *ino_out);
 long px_statvfs(struct px_way *way, struct statvfs *out);
 long px_statfs(struct px_way *way, struct statfs *out);
-long px_pathconf(struct px_way *way, int name);
 long px_limit(int name);
 long px_watch(struct px_way *way);
 long px_access(struct px_way *way, int mask, bool is_real);

@@ -88,6 +88,27 @@ PX_EXPORT int utime(const char *path, const struct utimbuf *times)
     return utimensat(AT_FDCWD, path, times != NULL ? out : NULL, 0);
 }
 
+/* Give a path's limit. -1 with errno unchanged means "none", and is no failure. */
+PX_EXPORT long pathconf(const char *path, int name)
+{
+    int saved_errno = errno;
+    struct px_way way;
+    long rc, limit = -1;
+    uint64_t ino;
+
+    px_begin(&way, AT_FDCWD, path, PX_FOLLOW);
+    do {
+        rc = way.is_ours ? px_resolve(&way, &ino) : 0;
+        if (rc == 0) {
+            errno = 0;
+            limit = way.is_ours ? px_limit(name)
+                                : px_real()->pathconf(way.path, name);
+            rc = limit < 0 ? -errno : 0;
+        }
+    } while (px_leads_on(&way, &rc));
+    return px_result(rc, saved_errno) == 0 ? limit : -1;
+}
+
 PX_EXPORT long fpathconf(int fd, int name)
 {
     return px_has(fd) ? px_limit(name) : px_real()->fpathconf(fd, name);

@@ -72,6 +72,14 @@ refused(errno.ENOENT, os.stat, "/capstan/none")
 refused(errno.EXDEV, os.rename, "/capstan/f", "/tmp/f")
 refused(errno.EXDEV, os.link, "/etc/passwd", "/capstan/p")
 
+# a limit that does not exist is no error, here or elsewhere
+for path in "/capstan/f", "/etc":
+    assert os.pathconf(path, "PC_NAME_MAX") == 255
+    assert os.pathconf(path, "PC_SYMLINK_MAX") == -1
+    refused(errno.EINVAL, os.pathconf, path, 9999)
+for path in "/capstan/none", "/etc/none":
+    refused(errno.ENOENT, os.pathconf, path, "PC_NAME_MAX")
+
 # copies of a descriptor share an offset, also with children
 fd = os.open("/capstan/g", os.O_RDWR | os.O_CREAT)
 two = os.dup(fd)
