@@ -164,6 +164,7 @@ int filter_start(const struct filter_options *opts, struct filter **filter_out)
 {
     struct filter *filter;
     size_t count = 0;
+    int rc = 0;
 
     *filter_out = NULL;
     if (filter_origin(opts) == 0)
@@ -186,14 +187,17 @@ int filter_start(const struct filter_options *opts, struct filter **filter_out)
         tool_error(opts->sockets, "no list of descriptors");
         filter->jobs = 0;
     }
-    while (count < filter->jobs &&
-           pthread_create(&filter->threads[count], NULL, work, filter) == 0)
-        count++;
+    while (rc == 0 && count < filter->jobs) {
+        rc = pthread_create(&filter->threads[count], NULL, work, filter);
+        count += rc == 0;
+    }
     filter->jobs = count;
     if (count > 0) {
         *filter_out = filter;
         return 0;
     }
+    if (rc != 0)
+        tool_error("--jobs", "no thread can be started: %s", strerror(rc));
     filter_stop(&filter);
     return -1;
 }
@@ -343,7 +347,7 @@ static bool set_file(struct filter_file *file, const struct tar_file *from)
 }
 
 /* Split a tar sample into its files, and free `bytes`.
- * @return NULL: no memory. */
+ * @return NULL: no memory (printed). */
 static struct filter_sample *split(char *bytes, size_t length)
 {
     struct filter_sample *sample;
@@ -357,6 +361,7 @@ static struct filter_sample *split(char *bytes, size_t length)
     for (size_t i = 0; sample != NULL && i < count; i++) {
         tar_file_next(bytes, length, &at, &file);
         if (!set_file(&sample->files[i], &file)) {
+            tool_error("samples", "%s", strerror(ENOMEM));
             filter_sample_free(sample);
             sample = NULL;
         }
@@ -387,6 +392,7 @@ static struct filter_sample *load_row(struct place_file *data,
     if (asprintf(&sample->files[0].name, "%s:%" PRIu64,
                  index_name(part, part->nfiles - 1), number - file->first) >= 0)
         return sample;
+    tool_error(data->path, "%s", strerror(ENOMEM));
     sample->files[0].name = NULL;
     filter_sample_free(sample);
     return NULL;
