@@ -59,6 +59,11 @@ run 1 "has another copy of it already" "$capstan" target replace 1 --copy s2 --s
 run 1 "has another copy of it already" "$capstan" target drain s2 --server s3
 on 1 s2 s3
 
+# What is not there is not replaced, by its server's name or by a number.
+run 1 "no such copy to replace" "$capstan" target replace 1 --copy s1 --server s4
+run 1 "no such copy to replace" "$capstan" target replace 1 --copy 3 --server s4
+on 1 s2 s3
+
 # One more, and away again.
 run 0 "server s4 gets a copy" "$capstan" target add-copy 1 --server s4
 on 1 s2 s3 s4

@@ -70,6 +70,19 @@ static int find_copy(struct moves *moves, const char *name)
     return tool_fail_usage(name, "neither the number of a copy nor a server");
 }
 
+/* True if the move's old copy exists, or the new one that has replaced it. */
+static bool has_either_copy(const struct moves *moves, const struct move *move)
+{
+    struct capstan_session *session = moves->map->session;
+    struct capstan_copy_place place;
+
+    for (size_t i = 0;
+         capstan_copy_place(session, move->target, i, &place) == 0; i++)
+        if (place.copy == move->from || strcmp(place.server, move->to) == 0)
+            return true;
+    return false;
+}
+
 static int replace(struct moves *moves, const char *operand,
                    const struct order *order)
 {
@@ -77,7 +90,14 @@ static int replace(struct moves *moves, const char *operand,
                  ? tool_fail_usage("--server", "which one gets the new copy?")
                  : begin(moves, operand, order);
 
-    return rc == TOOL_OK ? find_copy(moves, order->copy) : rc;
+    if (rc == TOOL_OK)
+        rc = find_copy(moves, order->copy);
+    if (rc == TOOL_OK && !has_either_copy(moves, &moves->list[0]))
+        return tool_fail_command(order->copy,
+                                 "target %s has no such copy to replace; "
+                                 "`capstan target add-copy` adds one",
+                                 operand);
+    return rc;
 }
 
 static int add_copy(struct moves *moves, const char *operand,
