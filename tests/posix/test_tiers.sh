@@ -79,3 +79,11 @@ python3 -c 'import os, sys; assert os.getxattr(sys.argv[1], "user.x") == b"y"' "
 cap index --record-size 1000 "$mnt/v1/set" >/dev/null
 "$python" "$script" save "$mnt/v1/saved" 2 &&
     "$python" "$script" saved "$mnt/v0/saved" 1 "$mnt/v1/saved" 2 || fail "save on a mount"
+
+# --- an archive that a mount puts inside its source is not archived ----------------
+mkdir -p "$mnt/runs/archive"
+echo kept >"$mnt/runs/a"
+for turn in 1 2; do
+    gives 0 'it is the archive' tier archive --no-mover --to "$mnt/runs/archive" /runs
+    [ "$(grep -rlx kept "$mnt/runs/archive" | wc -l)" = 1 ] || fail "turn $turn: not one object"
+done

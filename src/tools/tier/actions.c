@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/mem.h"
+#include "fs/side.h"
 #include "fs/walk.h"
 #include "tools/show.h"
 #include "tools/tier/archive.h"
@@ -39,8 +40,9 @@ struct run {
     struct manifest manifest;
     /* The names of one file take turns, so that it gets one object. */
     pthread_mutex_t locks[INODE_LOCKS];
-    size_t top_len;          /* of the path that is being walked */
-    char real_top[PATH_MAX]; /* "" or "/a/b" */
+    size_t top_len;                 /* of the path that is being walked */
+    char real_top[PATH_MAX];        /* "" or "/a/b" */
+    struct capstan_stat repository; /* its directory; ino 0: it has none */
 };
 
 enum outcome { FAILED = -1, DONE, UNCHANGED, SKIPPED };
@@ -449,6 +451,14 @@ static int add_job(struct run *run, const struct walk_entry *entry,
     return 0;
 }
 
+/* True if a directory is the repository itself, reached through a mount. A mount
+ * has the cluster's inode numbers, and reading changes no atime. */
+static bool is_repository(const struct run *run, const struct capstan_stat *st)
+{
+    return st->type == CAPSTAN_DIRECTORY && st->ino == run->repository.ino &&
+           st->atime_ns == run->repository.atime_ns;
+}
+
 static int found(void *ctx, const struct walk_entry *entry)
 {
     struct run *run = ctx;
@@ -456,6 +466,12 @@ static int found(void *ctx, const struct walk_entry *entry)
     bool is_temporary = fs_is_temporary(entry->path);
     char real[PATH_MAX] = "";
 
+    if (is_repository(run, entry->stat)) { /* each run would double it */
+        if (!run->task->is_policy)
+            tool_error(entry->path, "warning: left out, for it is the archive");
+        run->task->skipped++;
+        return -1;
+    }
     if (run->is_archiving) {
         const char *below = entry->depth > 0 ? entry->path + run->top_len : "";
 
@@ -542,6 +558,10 @@ int tier_task_run(struct tier_task *task, const char *const *paths,
         pthread_mutex_init(&run.locks[i], NULL);
     if (tool_session_open(&task->place, &run.session) != TOOL_OK)
         return -1;
+    if (task->action == TIER_ARCHIVE && *task->repository == '/' &&
+        side_stat(&(struct side){NULL}, task->repository, true,
+                  &run.repository))
+        run.repository.ino = 0; /* the workers name the cause */
     progress_start(&task->progress, 0);
     task->progress.is_shown &= !is_listing && !task->is_policy;
     rc = pool_start(&ops, is_listing ? 1 : (unsigned)task->jobs, run.session,
