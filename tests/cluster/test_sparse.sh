@@ -61,7 +61,11 @@ sums_anew() {
     reads $byte_at "$work/expected"
     printf '\0\0' >"$work/expected"
     reads $sum_at "$work/expected"
-    [ "$(counter sums_resummed)" -lt $((256 * mib)) ] || fail "holes were summed"
+    reads $((32 * mib)) "$work/expected"
+    truncate -s 1 "$work/mnt/sparse" && truncate -s 1T "$work/mnt/sparse" || fail truncate
+    reads $((1 << 30)) "$work/expected"
+    reads "$middle" "$work/expected"
+    [ "$(counter sums_resummed)" -lt $((48 * mib)) ] || fail "holes were summed"
     "$capstan" umount "$work/mnt" || fail umount
 }
 

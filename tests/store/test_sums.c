@@ -507,6 +507,35 @@ static void test_a_stale_region_may_be_empty(void)
     obj_close(store);
 }
 
+/* After a crash, a cut sums only the region in which it ends. Those behind it
+ * read as zeros when the object has grown again. */
+static void test_a_cut_sums_nothing_that_it_removes(void)
+{
+    enum { REGION = 1 << SUMS_REGION_SHIFT };
+    struct obj_store *store = fixture_open();
+    char out[3];
+
+    for (unsigned i = 0; i < 4; i++)
+        CU_ASSERT_EQUAL(do_io(store, OBJ_WRITE, INO, i * REGION, "abc", 3), 3);
+    clean(store);
+    for (unsigned i = 1; i < 4; i++)
+        CU_ASSERT_EQUAL(do_io(store, OBJ_WRITE, INO, i * REGION, "def", 3), 3);
+    obj_close(store);
+
+    store = fixture_open();
+    CU_ASSERT_EQUAL(do_io(store, OBJ_TRUNCATE, INO, 2, NULL, 0), 0);
+    CU_ASSERT_EQUAL(stats_of(store).bytes_resummed, 0);
+    CU_ASSERT_EQUAL(do_io(store, OBJ_WRITE, INO, 3 * REGION + 2, "g", 1), 1);
+    CU_ASSERT_EQUAL(do_io(store, OBJ_READ, INO, 0, out, 3), 3);
+    CU_ASSERT_EQUAL(memcmp(out, "ab\0", 3), 0);
+    CU_ASSERT_EQUAL(do_io(store, OBJ_READ, INO, REGION, out, 3), 3);
+    CU_ASSERT_EQUAL(memcmp(out, "\0\0\0", 3), 0);
+    CU_ASSERT_EQUAL(do_io(store, OBJ_READ, INO, 3 * REGION, out, 3), 3);
+    CU_ASSERT_EQUAL(memcmp(out, "\0\0g", 3), 0);
+    CU_ASSERT_EQUAL(do_io(store, OBJ_DESTROY, INO, 0, NULL, 0), 0);
+    obj_close(store);
+}
+
 /* A server that knew no sums has left an object. */
 static void test_object_without_sums_gets_them(void)
 {
@@ -733,6 +762,7 @@ static const struct unit_test tests[] = {
     UNIT_TEST(test_only_dirty_regions_are_summed_again),
     UNIT_TEST(test_orderly_end_counts_on_the_same_machine_only),
     UNIT_TEST(test_orderly_end_with_a_sync_outlasts_the_machine),
+    UNIT_TEST(test_a_cut_sums_nothing_that_it_removes),
     UNIT_TEST(test_object_without_sums_gets_them),
     UNIT_TEST(test_a_stale_region_may_be_empty),
     UNIT_TEST(test_a_failed_write_leaves_no_wrong_sums),

@@ -250,7 +250,7 @@ static bool make_ready(struct sum_op *op)
 {
     struct sum_object *object = op->object;
     enum obj_verb verb = op->user->verb;
-    uint64_t from, to;
+    uint64_t from, to, summed_to;
     int stale;
 
     if (is_passive(verb) && (object->is_loaded || !op->user->wants_state) &&
@@ -270,7 +270,9 @@ static bool make_ready(struct sum_op *op)
         !(object->is_slice && op->user->mark == OBJ_END_FETCH))
         return object->task == NULL;
     range_of(op, &from, &to);
-    while ((stale = sums_regions_find(&object->stale, from, to)) >= 0) {
+    /* A cut needs no sums of the regions that it removes; they stay stale. */
+    summed_to = verb == OBJ_TRUNCATE && from < to ? from + 1 : to;
+    while ((stale = sums_regions_find(&object->stale, from, summed_to)) >= 0) {
         if (resum_needless(object, (unsigned)stale))
             continue;
         if (object->task == NULL && !has_active(object))

@@ -9,8 +9,8 @@
  * damaged, or belongs to a write that never ended: it is taken from there. But
  * zeros are never taken: a place that has lost the object shows zeros too.
  *
- * The last region has no end, so its long holes are skipped. A unit is skipped
- * only if its bytes and its sums are both holes, which then agree already.
+ * Long holes are skipped, since a sparse object may have terabytes of them. A unit
+ * is skipped only if its bytes and its sums are both holes, and so agree already.
  *
  * Possible failure modes are the device's: the operation that came for it fails
  * with the code, the region stays stale, and the next one tries again.
@@ -21,6 +21,7 @@
 #include <string.h>
 
 #define REGION_UNITS ((1ull << SUMS_REGION_SHIFT) / SUMS_UNIT_DATA)
+#define HOLE_UNITS_MIN 4u /* a shorter hole is read */
 
 /*
  * End a region's recomputation; on success it is no longer stale. Throughout,
@@ -43,6 +44,19 @@ static void resum_end(struct sum_op *op)
     }
     task_settle(op);
     wake_all(&store->resum.waiting);
+}
+
+/* Return the index of the first unit beyond both the data and the checksums. */
+static uint64_t units_end(const struct sum_object *object)
+{
+    uint64_t end = (object->size + SUMS_UNIT_DATA - 1) / SUMS_UNIT_DATA;
+
+    return end < object->nunits ? object->nunits : end;
+}
+
+static bool has_units_left(const struct sum_op *op)
+{
+    return op->index < units_end(op->object) && op->index < op->end;
 }
 
 static void resum_next(struct sum_op *op);
@@ -83,7 +97,7 @@ static void bytes_found(struct sum_op *op)
     const struct sum_unit *unit = op->object->units;
 
     op->rc = 0;
-    if (end < op->index + REGION_UNITS) {
+    if (end < op->index + HOLE_UNITS_MIN) {
         resum_next(op);
         return;
     }
@@ -106,7 +120,7 @@ static void take_sums(struct sum_op *op)
     }
     unit_unpin(op);
     op->index++;
-    if (is_zeros && op->at == SUMS_REGIONS - 1)
+    if (is_zeros && has_units_left(op))
         find_data(op, 0, op->index * SUMS_UNIT_DATA, bytes_found);
     else
         resum_next(op);
@@ -221,17 +235,9 @@ static void resum_unit(struct sum_op *op)
     store_submit(op->store, io);
 }
 
-/* Return the index of the first unit beyond both the data and the checksums. */
-static uint64_t units_end(const struct sum_object *object)
-{
-    uint64_t end = (object->size + SUMS_UNIT_DATA - 1) / SUMS_UNIT_DATA;
-
-    return end < object->nunits ? object->nunits : end;
-}
-
 static void resum_next(struct sum_op *op)
 {
-    if (op->index < units_end(op->object) && op->index < op->end)
+    if (has_units_left(op))
         resum_unit(op);
     else
         resum_end(op);
