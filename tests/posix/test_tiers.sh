@@ -87,3 +87,4 @@ for turn in 1 2; do
     gives 0 'it is the archive' tier archive --no-mover --to "$mnt/runs/archive" /runs
     [ "$(grep -rlx kept "$mnt/runs/archive" | wc -l)" = 1 ] || fail "turn $turn: not one object"
 done
+gives 1 'is the archive' tier archive --no-mover --to "$mnt/runs" /runs

@@ -459,6 +459,21 @@ static bool is_repository(const struct run *run, const struct capstan_stat *st)
            st->atime_ns == run->repository.atime_ns;
 }
 
+/* Skip the archive, which each run would double. Naming it is an error. */
+static int leave_repository_out(struct tier_task *task,
+                                const struct walk_entry *entry)
+{
+    if (entry->depth == 0) {
+        tool_error(entry->path, "is the archive, and cannot be put into it");
+        task->failed++;
+        return -1;
+    }
+    if (!task->is_policy)
+        tool_error(entry->path, "warning: left out, for it is the archive");
+    task->skipped++;
+    return -1;
+}
+
 static int found(void *ctx, const struct walk_entry *entry)
 {
     struct run *run = ctx;
@@ -466,12 +481,8 @@ static int found(void *ctx, const struct walk_entry *entry)
     bool is_temporary = fs_is_temporary(entry->path);
     char real[PATH_MAX] = "";
 
-    if (is_repository(run, entry->stat)) { /* each run would double it */
-        if (!run->task->is_policy)
-            tool_error(entry->path, "warning: left out, for it is the archive");
-        run->task->skipped++;
-        return -1;
-    }
+    if (is_repository(run, entry->stat))
+        return leave_repository_out(run->task, entry);
     if (run->is_archiving) {
         const char *below = entry->depth > 0 ? entry->path + run->top_len : "";
 
