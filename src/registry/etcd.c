@@ -109,6 +109,7 @@ static int take_refusal(struct attempt *attempt,
                     answer->text);
     case ETCD_UNAVAILABLE:
     case ETCD_LATE:
+        attempt->op->is_unsettled = true;
         return fail(attempt,
                     strstr(answer->text, "no leader") != NULL ? -EHOSTUNREACH
                                                               : -ETIMEDOUT,
@@ -149,6 +150,7 @@ static int ask(struct attempt *attempt, const char *path, char *body,
     }
     rc = http_post(attempt->self->http, &request, &reply);
     free(body);
+    attempt->op->is_unsettled |= rc == -ETIMEDOUT;
     if (rc != 0)
         return fail(attempt, rc, "%s", reply.text);
     rc =
@@ -469,6 +471,7 @@ static void etcd_submit(struct registry *registry, struct registry_op *op)
     struct etcd *self = self_of(registry);
 
     op->driver = NULL;
+    op->is_unsettled = false;
     op->found.value = NULL;
     op->found.len = 0;
     op->found.version = 0;

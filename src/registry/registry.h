@@ -72,6 +72,8 @@ struct registry_op {
     } found; /* with 0 and -ESTALE: what the key has now; after a PUT that took
                 effect the version alone */
     char text[REGISTRY_TEXT_MAX];
+    bool
+        is_unsettled; /* a member runs but could not decide, as in an election */
 
     struct registry_op *next; /* this and below belong to the driver */
     void *driver;

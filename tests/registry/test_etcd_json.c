@@ -24,7 +24,9 @@ static void test_no_leader_is_recognised_in_every_version(void)
     struct registry_op op;
 
     for (size_t i = 0; i < sizeof(bodies) / sizeof(bodies[0]); i++) {
+        op.is_unsettled = false;
         CU_ASSERT_EQUAL(refusal(bodies[i], &op), -EHOSTUNREACH);
+        CU_ASSERT_TRUE(op.is_unsettled);
         CU_ASSERT_STRING_EQUAL(op.text,
                                "etcd node1:2379: etcdserver: no leader");
     }
@@ -32,7 +34,7 @@ static void test_no_leader_is_recognised_in_every_version(void)
 
 static void test_other_refusals_keep_their_text(void)
 {
-    struct registry_op op;
+    struct registry_op op = {.is_unsettled = false};
 
     CU_ASSERT_EQUAL(
         refusal("{\"code\":7,\"message\":\"etcdserver: permission denied\"}",
@@ -40,6 +42,7 @@ static void test_other_refusals_keep_their_text(void)
         -EACCES);
     CU_ASSERT_STRING_EQUAL(op.text,
                            "etcd node1:2379: etcdserver: permission denied");
+    CU_ASSERT_FALSE(op.is_unsettled);
 }
 
 int main(void)

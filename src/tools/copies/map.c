@@ -95,6 +95,14 @@ void shared_map_close(struct shared_map *map)
     *map = (struct shared_map){0};
 }
 
+/* True if a failure may pass. An etcd that does not seem to run is not waited for. */
+static bool may_pass(const struct shared_map *map, const struct registry_op *op,
+                     int rc)
+{
+    return rc == -ETIMEDOUT ||
+           (rc == -EHOSTUNREACH && (map->has_answered || op->is_unsettled));
+}
+
 int shared_map_ask(struct shared_map *map, struct registry_op *op,
                    char **value_out)
 {
@@ -103,8 +111,8 @@ int shared_map_ask(struct shared_map *map, struct registry_op *op,
     const struct registry_op asked = *op;
     int rc = registry_do(map->registry, op, value_out);
 
-    while ((rc == -ETIMEDOUT || (rc == -EHOSTUNREACH && map->has_answered)) &&
-           !map->is_quiet && tool_now_ns() < until_ns && !tool_interrupted()) {
+    while (may_pass(map, op, rc) && !map->is_quiet &&
+           tool_now_ns() < until_ns && !tool_interrupted()) {
         nanosleep(&(struct timespec){0, PAUSE_NS}, NULL);
         *op = asked;
         rc = registry_do(map->registry, op, value_out);
