@@ -117,6 +117,12 @@ double keep_time(struct keep *keep, uint64_t dir,
     return is_kept ? KEEP_SEC : 0;
 }
 
+static void set_name(struct keep_slot *slot, uint64_t parent, const char *name)
+{
+    slot->parent = parent;
+    snprintf(slot->name, sizeof(slot->name), "%s", name);
+}
+
 void keep_named(struct keep *keep, const struct capstan_stat *stat,
                 uint64_t parent, const char *name)
 {
@@ -124,10 +130,8 @@ void keep_named(struct keep *keep, const struct capstan_stat *stat,
 
     keep_see(keep, stat);
     slot = lock_slot(keep, stat->ino);
-    if (slot->ino == stat->ino) {
-        slot->parent = parent;
-        snprintf(slot->name, sizeof(slot->name), "%s", name);
-    }
+    if (slot->ino == stat->ino)
+        set_name(slot, parent, name);
     pthread_mutex_unlock(&keep->lock);
 }
 
@@ -153,12 +157,18 @@ static bool has_name(const struct keep_slot *slot, uint64_t parent,
     return slot->parent == parent && strcmp(slot->name, name) == 0;
 }
 
-void keep_unname(struct keep *keep, uint64_t parent, const char *name)
+void keep_rename(struct keep *keep, uint64_t from_dir, const char *from,
+                 uint64_t to_dir, const char *to, bool is_exchange)
 {
     pthread_mutex_lock(&keep->lock);
-    for (unsigned i = 0; i < KEEP_SLOTS; i++)
-        if (has_name(&keep->slots[i], parent, name))
-            keep->slots[i].parent = 0;
+    for (unsigned i = 0; i < KEEP_SLOTS; i++) {
+        struct keep_slot *slot = &keep->slots[i];
+
+        if (has_name(slot, from_dir, from))
+            set_name(slot, to_dir, to);
+        else if (is_exchange && has_name(slot, to_dir, to))
+            set_name(slot, from_dir, from);
+    }
     pthread_mutex_unlock(&keep->lock);
 }
 

@@ -82,8 +82,10 @@ void keep_named(struct keep *keep, const struct capstan_stat *stat,
 bool keep_name_of(struct keep *keep, uint64_t ino, uint64_t *parent_out,
                   char name_out[KEEP_NAME_ROOM]);
 
-/** What had this name was renamed through this mount. */
-void keep_unname(struct keep *keep, uint64_t parent, const char *name);
+/** Record a rename through this mount. The kernel keeps the entry under its new
+ *  name without a lookup. @param is_exchange  the two names were swapped. */
+void keep_rename(struct keep *keep, uint64_t from_dir, const char *from,
+                 uint64_t to_dir, const char *to, bool is_exchange);
 
 /** What had this name was removed; if a directory, keep_removed() tells of it. */
 void keep_remove(struct keep *keep, uint64_t parent, const char *name);

@@ -228,9 +228,9 @@ static void op_rename(fuse_req_t req, fuse_ino_t from_dir, const char *from,
                            ours);
     if (rc == 0 && flags == 0)
         keep_remove(&fs_of(req)->keep, to_dir, to);
-    keep_unname(&fs_of(req)->keep, from_dir, from);
-    if (flags & RENAME_EXCHANGE)
-        keep_unname(&fs_of(req)->keep, to_dir, to);
+    if (rc == 0)
+        keep_rename(&fs_of(req)->keep, from_dir, from, to_dir, to,
+                    flags & RENAME_EXCHANGE);
     fs_directory_changed(req);
     fs_reply(req, fs_make_result(req, to_dir, rc));
 }

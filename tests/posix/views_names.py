@@ -122,6 +122,25 @@ def remade_directory(world: World) -> None:
         world.play(changer, "mkdir", directory)
 
 
+def remade_after_own_rename(world: World) -> None:
+    """An actor renames a directory, another remakes it, and the first makes a name in it."""
+    base, renamer = world.fresh_name(), world.actor()
+    changer = world.actor(lambda actor: actor.way in ("default", "preload"))
+    for path in "", "/old":
+        changer.do("mkdir", base + path)
+    changer.do("write", base + "/old/file", b"1")
+    renamer.do("stat", base + "/old/file")
+    renamer.do("rename", base + "/old", base + "/new")
+    if world.rng.random() < 0.5:
+        changer.do("remove_tree", base + "/new")
+    else:
+        changer.do("rename", base + "/new", base + "/away")
+    changer.do("mkdir", base + "/new")
+    renamer.do("mkdir", base + "/new/made")
+    expect(f"{renamer.name}: a new name in a remade directory",
+           changer.do("listdir", base + "/new"), ["made"])
+
+
 def repointed_link(world: World) -> None:
     parent, changer = any_directory(world, 1), world.actor()
     if world.rng.random() < 0.7:
@@ -165,4 +184,4 @@ def moved_working_directory(world: World) -> None:
 
 STEPS = [written_file, written_file, removed_file, moved_file, moved_file, moved_file,
          replaced_linked_file, replaced_linked_file, moved_directory, moved_directory,
-         remade_directory, repointed_link, moved_working_directory]
+         remade_directory, remade_after_own_rename, repointed_link, moved_working_directory]
