@@ -2,6 +2,7 @@
 # A scrub reads only what a sparse file stores. It still finds bytes that a copy has lost
 # to a hole, and bytes or checksums in a hole of one copy. Checksums that are computed
 # anew, as after a crash, skip holes too, but none with bytes or old checksums in them.
+# A copy that returns is filled without a read of the holes that it shares with the primary.
 . "$top_srcdir/tests/posix/lib.sh"
 need_fuse
 need etcd fallocate
@@ -69,6 +70,24 @@ sums_anew() {
     "$capstan" umount "$work/mnt" || fail umount
 }
 
+# While a copy is away, the data moves: each copy then has bytes in a hole of the other.
+# A scrub would mend what the fill has left different.
+fills_returning_copy() {
+    kill -9 "$(server_pid s2)"
+    mount_up "$work/mnt"
+    truncate -s 0 "$work/mnt/sparse" || fail truncate
+    for place in 0 $((middle / mib / 2)) $((3 * middle / mib / 2)); do
+        dd if="$work/data" of="$work/mnt/sparse" bs=$mib seek="$place" conv=notrunc status=none ||
+            fail "a write at $place MiB"
+    done
+    truncate -s $((2 * middle + 5)) "$work/mnt/sparse" || fail truncate
+    "$capstan" umount "$work/mnt" || fail umount
+    cluster_up
+    soon "$capstan" status
+    wait_clean
+    scrubs 0 "damaged == 0 and mended == 0 and bytes >= 3 << 20"
+}
+
 head -c $mib /dev/urandom >"$work/data"
 cluster_up --servers 1 --targets 1
 write_files
@@ -102,3 +121,8 @@ for object in $objects; do
     cmp -n 4096 "$object.sum" /dev/zero $((stray / 8)) ||
         fail "a stray checksum stays beside $object"
 done
+gives 0 "" down --root "$root" --purge
+
+cluster_up --servers 2 --targets 1 --copies 2
+write_files
+fills_returning_copy

@@ -5,10 +5,11 @@
  * lane when that has answered. Between steps, changes go on.
  *
  * A copy that was away has most of an object. It is asked for digests of each
- * piece, and gets what differs; its file is never without what it had. An
- * empty file is not asked, and gets no zeros; holes are not even read for it. If
- * the file has storage for all its bytes here, so it gets there. So do reserved
- * ranges, once no server is of 0.3: these would give the file a new time.
+ * piece, and gets what differs; its file is never without what it had. Holes
+ * that both have are skipped, if it has the feature `holes`. An empty file is
+ * not asked, and gets no zeros; holes are not even read for it. If the file has
+ * storage for all its bytes here, so it gets there. So do reserved ranges, once
+ * no server is of 0.3: these would give the file a new time.
  *
  * What differs may be damaged here and good there. So the bytes are read
  * through the checksums first, without the lane: these mend what is damaged,
@@ -284,6 +285,74 @@ static struct difference compare(const struct fill_step *step,
     return found;
 }
 
+/* Ask the copy about a range of the item's file. */
+static void ask(struct fill_step *step, enum proto_copy_part what,
+                uint64_t offset, uint32_t length, rpc_done_fn *done)
+{
+    struct fill *fill = step->fill;
+
+    step->is_sending = true;
+    step->question = (struct proto_req_copy_read){
+        .term = fill->peer->copies->record->state.view.term,
+        .confirmed =
+            fill->target->record.marks->confirmed[fill->peer->self->copy],
+        .part = step->item->part,
+        .what = (uint8_t)what,
+        .ino = step->item->ino,
+        .offset = offset,
+        .length = length};
+    step->call =
+        (struct rpc_call){.req = (const union proto_req *)&step->question,
+                          .done = done,
+                          .ctx = step};
+    peer_call(fill->peer, &step->call, PROTO_OP_copy_read);
+}
+
+/* Move the item's next piece forward to `data`, unless it is there already. */
+static void skip_holes(struct fill_item *item, uint64_t data)
+{
+    if (data <= item->offset)
+        return;
+    item->offset = data < item->size ? data - data % SUMS_BLOCK : item->size;
+    item->has_skipped = true;
+}
+
+/* Skip to the next data of the copy or of the local file, whichever is first. */
+static void next_data_told(struct rpc_call *call, int rc,
+                           const union proto_rep *rep)
+{
+    struct fill_step *step = call->ctx;
+    struct wire_in in;
+    uint64_t there;
+
+    step->is_sending = false;
+    if (!peer_take(step->fill->peer, rc, call->text))
+        return; /* the fill is no more */
+    in = (struct wire_in){rep->copy_read.data.data,
+                          rep->copy_read.data.data + rep->copy_read.data.len};
+    if (wire_get_u64(&in, &there))
+        skip_holes(step->item,
+                   there < step->io.data_out ? there : step->io.data_out);
+    end_step(step);
+}
+
+/* End the step of a piece that the copy has too. If a hole follows it here, first
+ * ask how far that is a hole there. The lane is held, so neither file changes. */
+static void end_same_piece(struct fill_step *step)
+{
+    const struct fill_item *item = step->item;
+    const struct cluster_target *copy = step->fill->peer->self;
+
+    if (!item->is_new && item->offset < item->size &&
+        item->offset < step->io.data_out &&
+        rpc_has_feature(step->fill->target->rpc, copy->id, copy->copy + 1u,
+                        PROTO_FEATURE_holes))
+        ask(step, PROTO_COPY_NEXT_DATA, step->io.offset + step->io.length - 1,
+            1, next_data_told);
+    else
+        end_step(step);
+}
+
 static void check(struct fill_step *step, const struct difference *found);
 
 static void compared(struct rpc_call *call, int rc, const union proto_rep *rep)
@@ -299,38 +368,11 @@ static void compared(struct rpc_call *call, int rc, const union proto_rep *rep)
         step->item->is_new = true;
     step->item->has_skipped |= found.to - found.from < (size_t)step->io.result;
     if (found.to == 0)
-        end_step(step);
+        end_same_piece(step);
     else if (!step->item->is_new && !step->is_checked)
         check(step, &found);
     else
         send_bytes(step, found.from, found.to);
-}
-
-static void ask_for_digests(struct fill_step *step)
-{
-    struct fill *fill = step->fill;
-
-    step->is_sending = true;
-    step->question = (struct proto_req_copy_read){
-        .term = fill->peer->copies->record->state.view.term,
-        .confirmed =
-            fill->target->record.marks->confirmed[fill->peer->self->copy],
-        .part = step->item->part,
-        .what = PROTO_COPY_DIGESTS,
-        .ino = step->item->ino,
-        .offset = step->io.offset,
-        .length = (uint32_t)step->io.result};
-    step->call =
-        (struct rpc_call){.req = (const union proto_req *)&step->question,
-                          .done = compared,
-                          .ctx = step};
-    peer_call(fill->peer, &step->call, PROTO_OP_copy_read);
-}
-
-static void skip_holes(struct fill_item *item, uint64_t data)
-{
-    item->offset = data < item->size ? data - data % SUMS_BLOCK : item->size;
-    item->has_skipped = true;
 }
 
 static void take_bytes(struct fill_step *step)
@@ -338,7 +380,7 @@ static void take_bytes(struct fill_step *step)
     size_t len = (size_t)step->io.result;
     struct fill_item *item = step->item;
 
-    if (item->is_new && item->offset < step->io.data_out)
+    if (item->is_new)
         skip_holes(item, step->io.data_out);
     if (len == 0 || (item->is_new && is_zero(step->buffer, len))) {
         item->has_skipped = true;
@@ -346,7 +388,7 @@ static void take_bytes(struct fill_step *step)
     } else if (item->is_new) {
         send_bytes(step, 0, len);
     } else {
-        ask_for_digests(step);
+        ask(step, PROTO_COPY_DIGESTS, step->io.offset, (uint32_t)len, compared);
     }
 }
 
@@ -500,6 +542,7 @@ static void check(struct fill_step *step, const struct difference *found)
         to = data_of(to) + SUMS_UNIT_DATA;
     }
     step->check_end = to - from < CHECK_MAX ? to : from + CHECK_MAX;
+    step->io.finds_data = false;
     step->io.part = 0;
     step->io.offset = from;
     step->io.length = 0;
@@ -541,7 +584,7 @@ static void take_piece(struct fill_item *item, size_t most, struct obj_io *io)
 {
     uint64_t left = item->size - item->offset;
 
-    io->finds_data = item->is_new;
+    io->finds_data = true;
     io->offset = item->offset;
     io->length = left < most ? left : most;
     item->offset += io->length;
