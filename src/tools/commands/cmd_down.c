@@ -3,9 +3,8 @@
  * capstan down: stop the servers of a local cluster; with --purge delete what
  * `up` and its servers made. The root itself goes too if nothing else is in it.
  *
- * Which servers there are is read from the cluster file. If it is gone or
- * damaged, every number that `up` may give is looked at, so that nothing is
- * left running for want of a file.
+ * On one machine, every number that `up` may give is looked at: the cluster file
+ * may be gone or damaged, and a removed server runs until it sees the map in etcd.
  *
  * On several hosts all that can be reached are stopped. What is known of the
  * others stays, with --purge too, so that it can be repeated.
@@ -110,7 +109,7 @@ static int run(const char *root, bool is_purge, uint64_t wait_sec)
                                 .targets = DEPLOY_TARGETS_MAX};
     bool all[DEPLOY_SERVERS_MAX];
     struct hosts hosts = {0};
-    unsigned running = 0;
+    unsigned running = 0, count;
     int rc = deploy_shape_salvage(root, &shape);
 
     deploy_default_drop(root);
@@ -120,9 +119,10 @@ static int run(const char *root, bool is_purge, uint64_t wait_sec)
         return rc;
     }
     memset(all, true, sizeof(all));
-    for (unsigned i = 1; i <= shape.servers; i++)
+    count = shape.servers > DEPLOY_HERE_MAX ? shape.servers : DEPLOY_HERE_MAX;
+    for (unsigned i = 1; i <= count; i++)
         running += deploy_pid(root, i) != 0;
-    if (deploy_stop(root, all, shape.servers, wait_sec) != 0 ||
+    if (deploy_stop(root, all, count, wait_sec) != 0 ||
         deploy_etcd_stop(root, 1) != 0)
         return TOOL_FAILED;
     printf("%u server%s stopped\n", running, running == 1 ? "" : "s");
