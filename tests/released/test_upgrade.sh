@@ -119,7 +119,8 @@ upgrade 0 "\"level\": $level" --json
 
 upgrade 0 "Servers of release $OLD_RELEASE: s2" servers --program "$old_server" s2
 for target in 1 2 3 4 5 6 7 8 9; do
-    on h4 0 "" "$capstan" target show --root "$root" $target
+    # The copy that has handed the target back to s2 needs a moment to join again.
+    soon "$hosts" run h4 "$capstan" target show --root "$root" $target </dev/null
     if grep -qw s2 "$work/said"; then
         on h4 0 "" "$capstan" target handover --root "$root" $target s2
     fi
