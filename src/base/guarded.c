@@ -135,8 +135,9 @@ static bool install(void)
     pthread_mutex_lock(&install_lock);
     if (!is_installed) {
         sigemptyset(&action.sa_mask);
-        is_installed = sigaction(SIGBUS, NULL, &former) == 0 &&
-                       sigaction(SIGBUS, &action, NULL) == 0;
+        if (sigaction(SIGBUS, NULL, &former) == 0 &&
+            sigaction(SIGBUS, &action, NULL) == 0)
+            __atomic_store_n(&is_installed, true, __ATOMIC_RELEASE);
     }
     pthread_mutex_unlock(&install_lock);
     return is_installed;

@@ -6,7 +6,9 @@
 #include <limits.h>
 #include <numa.h>
 #include <numaif.h>
+#include <pthread.h>
 #include <sched.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <stdint.h>
@@ -71,9 +73,27 @@ int numa_node_of_nic(void)
     return node;
 }
 
+/* libnuma fills its cache of each node's processors without a lock. */
+static void fill_cache(void)
+{
+    struct bitmask *cpus = numa_allocate_cpumask();
+
+    for (int node = 0; node <= numa_max_node(); node++)
+        if (numa_bitmask_isbitset(numa_nodes_ptr, (unsigned)node))
+            numa_node_to_cpus(node, cpus);
+    numa_free_cpumask(cpus);
+}
+
+static bool has_numa(void)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+    return numa_available() >= 0 && pthread_once(&once, fill_cache) == 0;
+}
+
 int numa_pin_thread(int node)
 {
-    if (node < 0 || numa_available() < 0 || node > numa_max_node())
+    if (node < 0 || !has_numa() || node > numa_max_node())
         return -ENOTSUP;
     if (numa_run_on_node(node) != 0)
         return -errno;
@@ -85,7 +105,7 @@ int numa_node_of_thread(void)
 {
     int cpu = sched_getcpu();
 
-    return cpu < 0 || numa_available() < 0 ? -1 : numa_node_of_cpu(cpu);
+    return cpu < 0 || !has_numa() ? -1 : numa_node_of_cpu(cpu);
 }
 
 int numa_node_of_memory(const void *memory)
