@@ -131,6 +131,16 @@ static uint64_t dual_placed(const struct net *net, uint64_t peer)
     return net_placed(side_of(net, peer), id_of(peer));
 }
 
+static uint64_t dual_stalled(struct net *net, uint64_t peer)
+{
+    return net_stalled(side_of(net, peer), id_of(peer));
+}
+
+static void dual_reset(struct net *net, uint64_t peer)
+{
+    net_reset(start_on(net, peer), id_of(peer));
+}
+
 static size_t dual_eager_max(const struct net *net, uint64_t peer)
 {
     return net_eager_max(side_of(net, peer), id_of(peer));
@@ -221,12 +231,22 @@ static int dual_watch(struct net *net, int fd)
 static bool dual_sleep(struct net *base, int for_us)
 {
     struct dual_net *net = dual_of(base);
+    int watched_fd;
 
-    for_us = net_ofi_arm(net->rdma, for_us);
+    for_us = net_arm(net->rdma, for_us, &watched_fd);
     if (for_us > 0)
         net_sleep(net->tcp, for_us);
     net->nskipped = SKIPS_MAX;
     return true;
+}
+
+static int dual_arm(struct net *base, int for_us, int *fd_out)
+{
+    struct dual_net *net = dual_of(base);
+
+    net->nskipped = SKIPS_MAX;
+    for_us = net_arm(net->rdma, for_us, fd_out);
+    return for_us > 0 ? net_arm(net->tcp, for_us, fd_out) : 0;
 }
 
 static int dual_wait(struct net *base, uint64_t until_ns)
@@ -306,12 +326,15 @@ static const struct net_driver driver = {
     .losses = dual_losses,
     .breaks = dual_breaks,
     .placed = dual_placed,
+    .stalled = dual_stalled,
+    .reset = dual_reset,
     .eager_max = dual_eager_max,
     .offer = dual_offer,
     .release = dual_release,
     .poll = dual_poll,
     .watch = dual_watch,
     .sleep = dual_sleep,
+    .arm = dual_arm,
     .wait = dual_wait,
     .caps = dual_caps,
 };

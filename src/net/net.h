@@ -42,6 +42,7 @@
 #define NET_PEER_NONE UINT64_MAX /* no peer */
 #define NET_PEER_TCP (1ull << 62) /* set in the TCP peers of a dual endpoint */
 #define NET_WHY_MAX 448           /* bytes of net_config.why */
+#define NET_OPS_MAX 1024u /* operations under way at one endpoint */
 
 struct net;
 struct net_op;
@@ -152,6 +153,8 @@ struct net_driver {
     uint64_t (*losses)(const struct net *net, uint64_t peer);
     uint64_t (*breaks)(struct net *net, uint64_t peer);
     uint64_t (*placed)(const struct net *net, uint64_t peer);
+    uint64_t (*stalled)(struct net *net, uint64_t peer);
+    void (*reset)(struct net *net, uint64_t peer);
     size_t (*eager_max)(const struct net *net, uint64_t peer);
     void (*offer)(struct net *net, uint64_t peer, uint64_t key, uint64_t addr,
                   size_t len);
@@ -160,6 +163,7 @@ struct net_driver {
     int (*watch)(struct net *net, int fd);
     /* false: nothing has come that a poll would find */
     bool (*sleep)(struct net *net, int for_us);
+    int (*arm)(struct net *net, int for_us, int *fd_out);
     int (*wait)(struct net *net, uint64_t until_ns);
     const struct net_caps *(*caps)(const struct net *net);
 };
@@ -321,12 +325,30 @@ static inline uint64_t net_breaks(struct net *net, uint64_t peer)
 }
 
 /**
- * Count the bytes that a peer's RMA writes have placed in our memory, also of
- * writes that are under way. Constant where the provider does not tell.
+ * Count the bytes that a peer's RMA has moved to or from our memory, also of
+ * operations that are under way. Constant where the provider does not tell.
  */
 static inline uint64_t net_placed(const struct net *net, uint64_t peer)
 {
     return net->driver->placed(net, peer);
+}
+
+/**
+ * Tell how long a peer has left our operations waiting, as a stopped process
+ * does. A slow or congested link is no stall. Some drivers compare with their
+ * last answer, so ask regularly.
+ *
+ * @return nanoseconds; 0 if the peer has not stalled, or cannot be reset.
+ */
+static inline uint64_t net_stalled(struct net *net, uint64_t peer)
+{
+    return net->driver->stalled(net, peer);
+}
+
+/** Break the connection to a stalled peer: its operations end with ERR_LINK. */
+static inline void net_reset(struct net *net, uint64_t peer)
+{
+    net->driver->reset(net, peer);
 }
 
 /**
@@ -382,6 +404,19 @@ static inline int net_watch(struct net *net, int fd)
 static inline void net_sleep(struct net *net, int for_us)
 {
     net->driver->sleep(net, for_us);
+}
+
+/**
+ * Prepare a sleep outside the endpoint, during which another thread may own it;
+ * caps.has_wait_fd only. The descriptor becomes readable when net_poll() has
+ * work, but only until the next poll.
+ *
+ * @param for_us  as for net_sleep().
+ * @return the longest sleep in microseconds; 0: poll again at once.
+ */
+static inline int net_arm(struct net *net, int for_us, int *fd_out)
+{
+    return net->driver->arm(net, for_us, fd_out);
 }
 
 /**

@@ -50,11 +50,24 @@ bool net_ofi_has_buffer(const struct net *net, const void *buffer);
 /** Return the descriptor that signals its events, if caps.has_wait_fd. */
 int net_ofi_wait_fd(const struct net *net);
 
-/**
- * Prepare to sleep on the descriptor of net_ofi_wait_fd().
- * @return the longest sleep in microseconds; 0: do not sleep.
- */
-int net_ofi_arm(struct net *net, int for_us);
+/* A peer that takes nothing for so long has stalled. */
+#define NET_STALL_NS (500 * NS_PER_MS)
+
+/* The last look at a peer's progress, for net_stalled(). */
+struct net_progress {
+    uint64_t count;
+    uint64_t since_ns; /* 0: no operation waited */
+};
+
+/** Return how long operations have waited without a change of `count`. */
+static inline uint64_t net_progress_look(struct net_progress *progress,
+                                         bool is_waiting, uint64_t count,
+                                         uint64_t now_ns)
+{
+    if (!is_waiting || count != progress->count || progress->since_ns == 0)
+        *progress = (struct net_progress){count, is_waiting ? now_ns : 0};
+    return is_waiting ? now_ns - progress->since_ns : 0;
+}
 
 /** Translate an error of getaddrinfo(3) into a negative code. */
 int net_lookup_code(int error);

@@ -138,7 +138,8 @@
     X(coded_files, "files", "coded files at upkeep's last count; first target") \
     X(slice_bytes, "bytes", "what their slices take") \
     X(coded_degraded, "files", "those that lack one or two slices") \
-    X(coded_lost, "files", "those that lack more, and cannot be read")
+    X(coded_lost, "files", "those that lack more, and cannot be read") \
+    X(clients_reset, "times", "connections of stalled clients that were reset")
 
 /* Those that also fall; all others grow, from the server's start on. */
 #define COUNTERS_GAUGES(X)                                                     \

@@ -44,6 +44,7 @@
 #define RPC_SCOUTS_FROM 4u /* places: so few are asked one after the other */
 #define RPC_BUSY_NS (10 * NS_PER_MS)
 #define RPC_BUSY_MAX_NS (500 * NS_PER_MS)
+#define RPC_STOPPED_NS NS_PER_SEC /* a poll that takes so long was stopped */
 #define RPC_DRAIN_POLLS 4 /* of the net, before timers count */
 #define RPC_FULL_TRIES 5 /* of a first contact with a server that has no room */
 
@@ -113,6 +114,7 @@ struct rpc_link {
     uint64_t breaks;     /* the peer's, when HELLO was said last */
     uint64_t placed;     /* net_placed(), at the last look */
     uint64_t placed_ns;  /* when that had last changed */
+    uint64_t advanced_ns; /* when its oldest call was last answered */
     unsigned nslow_looks; /* in a row, at which bytes came for an old call */
     uint8_t name[NET_NAME_MAX]; /* of our endpoint, for this peer */
     size_t name_len;
@@ -175,6 +177,7 @@ struct rpc_session {
     bool is_server;
     char host[PROTO_HOST_MAX + 1]; /* "": it has told none */
     bool is_lost;     /* a reply could not be sent, or it was refused */
+    bool is_reset;    /* by rpc_reset_peer(), and has not said HELLO since */
     bool has_ended;   /* by GOODBYE, or its connection has: not in by_peer */
     bool has_changed; /* it has sent a request that takes effect once */
     uint8_t name[PROTO_NAME_MAX];
@@ -214,6 +217,7 @@ struct rpc {
     struct rpc_message_pool small;
     struct rpc_message_pool large;
     struct rpc_message *unsent; /* refused by the net with -EAGAIN */
+    struct rpc_message *in_net; /* taken by the net, until their end */
     struct rpc_message *held;   /* answers that may not leave yet */
     unsigned nheld;
     struct rpc_message *bundles; /* of all links and sessions */
@@ -228,6 +232,7 @@ struct rpc {
     bool has_queue;        /* some found no descriptor at the last poll */
     uint64_t next_timer_ns;
     uint64_t postponed_ns; /* when a deadline was last moved for a slow link */
+    uint64_t attended_ns;  /* of rpc_calls_attend(); 0: never */
     uint64_t sent, resent;
     struct rpc_session *sessions_by_client;
     struct rpc_session *sessions_by_id;

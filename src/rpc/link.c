@@ -15,8 +15,10 @@
  * (that call alone fails, and names the server; the connection is closed, so
  * that RMA still on its way cannot reach memory that the caller has got back).
  *
- * A server whose bytes keep coming is slow, not silent: a client's resends and
- * deadlines wait meanwhile. The window bounds that for a call which is stuck.
+ * A client's deadlines measure a server's silence. A server that keeps moving
+ * bytes is slow, not silent, so resends and deadlines wait meanwhile; the window
+ * bounds that for a call which is stuck. And a call's time begins anew whenever
+ * the oldest call before it is answered, so a long queue fails no call.
  */
 #include "rpc/internal.h"
 
@@ -365,7 +367,9 @@ static void postpone_while_flowing(struct rpc_link *link, uint64_t now)
         return;
     link->placed = placed;
     link->placed_ns = now;
-    if (oldest == NULL || age_ns < RPC_RESEND_NS / 2) {
+    /* A write that is refused again and again moves its bytes each time. */
+    if (oldest == NULL || age_ns < RPC_RESEND_NS / 2 ||
+        (oldest->opcode == PROTO_OP_write && oldest->nbusy > 0)) {
         link->nslow_looks = 0;
         return;
     }
@@ -383,6 +387,27 @@ static void postpone_while_flowing(struct rpc_link *link, uint64_t now)
         remind(link, oldest);
 }
 
+/* Take the time that a call has queued behind others out of its deadline. */
+static void postpone_queued(const struct rpc_link *link, struct rpc_call *call)
+{
+    uint64_t deadline_ns;
+
+    if (link->advanced_ns == 0 || call->is_prompt ||
+        __builtin_add_overflow(link->advanced_ns, call->patience_ns,
+                               &deadline_ns) ||
+        deadline_ns <= call->deadline_ns)
+        return;
+    call->deadline_ns = deadline_ns;
+    link->rpc->postponed_ns = clock_now(link->rpc->config.clock);
+}
+
+/* True if a client's calls to a connected server wait only for a message. */
+static bool lacks_messages(const struct rpc_link *link)
+{
+    return link->rpc->config.serve == NULL && link->state == LINK_READY &&
+           link->calls != NULL && link->calls->tries == 0;
+}
+
 /* Deadlines and resends; says when to look again. */
 static int link_timers(struct rpc_link *link, uint64_t now)
 {
@@ -392,8 +417,11 @@ static int link_timers(struct rpc_link *link, uint64_t now)
     int moved = 0;
 
     postpone_while_flowing(link, now);
+    if (lacks_messages(link))
+        link->advanced_ns = now;
     for (call = link->calls; call != NULL; call = next) {
         next = call->next;
+        postpone_queued(link, call);
         if (call->deadline_ns <= now) {
             expire(link, call);
             moved++;
@@ -487,6 +515,8 @@ int links_poll(struct rpc *rpc)
     bool has_queue = false;
     int moved = 0;
 
+    if (rpc->attended_ns != 0 && now - rpc->attended_ns > RPC_STOPPED_NS)
+        return 1;
     if (check_timers) {
         moved = take_arrived(rpc);
         rpc->next_timer_ns = UINT64_MAX;
@@ -552,6 +582,9 @@ static void call_answered(struct rpc_link *link,
         link_lost(link);
         return;
     }
+    if (call->next != NULL && call == oldest_call(link) &&
+        link->rpc->config.serve == NULL)
+        link->advanced_ns = clock_now(link->rpc->config.clock);
     call->epoch = header->epoch;
     call->text[0] = '\0';
     if (rc == -ERR_PROTOCOL && is_too_new(link, call)) {
@@ -592,6 +625,7 @@ void rpc_call_start(struct rpc *rpc, struct rpc_call *call)
 {
     struct rpc_link *link =
         link_find(rpc, call->target | (uint64_t)call->place << 16);
+    uint64_t now = clock_now(rpc->config.clock);
 
     if (link == NULL) {
         assert(call->place == 0);
@@ -601,6 +635,7 @@ void rpc_call_start(struct rpc *rpc, struct rpc_call *call)
         link_enlist(link, &rpc->busy);
     call->link = link;
     call->number = link->next_number++;
+    call->patience_ns = call->deadline_ns > now ? call->deadline_ns - now : 0;
     call->resend_ns = 0;
     call->tries = 0;
     call->nbusy = 0;
@@ -613,8 +648,9 @@ void rpc_call_start(struct rpc *rpc, struct rpc_call *call)
     else
         DL_APPEND(link->calls, call);
     link->has_unsent = true;
-    rpc_timer_at(rpc, link->state == LINK_IDLE || link->state == LINK_GONE ? clock_now(rpc->config.clock)
-                                               : call->deadline_ns);
+    rpc_timer_at(rpc, link->state == LINK_IDLE || link->state == LINK_GONE
+                          ? now
+                          : call->deadline_ns);
     if (link->state == LINK_READY && rpc->unsent == NULL &&
         may_leave(link, call) && may_go(call, window_end(link)))
         send_call(link, call, rpc->is_bursting || call->has_more);
@@ -633,8 +669,16 @@ void rpc_calls_extend(struct rpc *rpc, uint64_t ns)
 
     DL_FOREACH(rpc->busy, link)
     DL_FOREACH(link->calls, call)
-    if (call->deadline_ns <= UINT64_MAX - ns)
-        call->deadline_ns += ns;
+    {
+        postpone_queued(link, call);
+        if (call->deadline_ns <= UINT64_MAX - ns)
+            call->deadline_ns += ns;
+    }
+}
+
+void rpc_calls_attend(struct rpc *rpc, uint64_t now)
+{
+    rpc->attended_ns = now;
 }
 
 uint64_t rpc_postponed_ns(const struct rpc *rpc)

@@ -145,15 +145,28 @@ void message_fail(struct rpc_message *message, int rc)
     sent(&message->op, rc);
 }
 
+static void on_sent(struct net_op *op, int rc)
+{
+    struct rpc_message *message = (struct rpc_message *)op;
+
+    DL_DELETE(message->rpc->in_net, message);
+    sent(op, rc);
+}
+
+/* Hand a message that is in no list to the net. */
 static int try_send(struct rpc_message *message)
 {
     struct rpc *rpc = message->rpc;
     struct rpc_message_pool *pool =
         message->is_large ? &rpc->large : &rpc->small;
+    int rc;
 
-    message->op.done = sent;
-    return net_send(rpc->config.net, &message->op, message->peer,
-                    message->bytes, message->len, pool->mr);
+    message->op.done = on_sent;
+    rc = net_send(rpc->config.net, &message->op, message->peer, message->bytes,
+                  message->len, pool->mr);
+    if (rc == 0)
+        DL_APPEND(rpc->in_net, message);
+    return rc;
 }
 
 bool rpc_may_answer(const struct rpc *rpc)
@@ -257,15 +270,16 @@ int message_flush(struct rpc *rpc)
     int rc;
 
     while ((message = rpc->unsent) != NULL) {
+        DL_DELETE(rpc->unsent, message);
         if (must_wait(message)) {
-            DL_DELETE(rpc->unsent, message);
             hold(message);
             continue;
         }
         rc = try_send(message);
-        if (rc == -EAGAIN)
+        if (rc == -EAGAIN) {
+            DL_PREPEND(rpc->unsent, message);
             break;
-        DL_DELETE(rpc->unsent, message);
+        }
         if (rc != 0)
             sent(&message->op, rc);
         moved++;

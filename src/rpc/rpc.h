@@ -65,7 +65,7 @@ struct rpc_call {
     uint16_t opcode;
     uint32_t user;              /* on whose behalf; servers may refuse that */
     const union proto_req *req; /* or a pointer to the one member, cast */
-    uint64_t deadline_ns;
+    uint64_t deadline_ns; /* a client's moves on while its server makes progress */
     rpc_done_fn *done;
     void *ctx;
     /* What the server will read by RMA: it may go with the request. */
@@ -80,6 +80,7 @@ struct rpc_call {
     struct rpc_link *link;
     struct rpc_call *prev, *next;
     uint64_t number;
+    uint64_t patience_ns; /* from its start to its first deadline */
     uint64_t first_ns; /* when it was first sent */
     uint64_t resend_ns;
     uint32_t tries;
@@ -249,7 +250,11 @@ void rpc_call_cancel(struct rpc *rpc, struct rpc_call *call);
 /** Move the deadline of every call: the caller was elsewhere for so long. */
 void rpc_calls_extend(struct rpc *rpc, uint64_t ns);
 
-/** When a deadline was last moved because a server's bytes were still coming. */
+/** Note that the caller has moved the deadlines for its absence until `now`. A
+ *  poll that finds it much later was stopped meanwhile, and ends no call. */
+void rpc_calls_attend(struct rpc *rpc, uint64_t now);
+
+/** When a deadline was last moved because a server was making progress. */
 uint64_t rpc_postponed_ns(const struct rpc *rpc);
 
 /** Calls sent so far, and sent again. */
@@ -301,6 +306,29 @@ void rpc_set_burst(struct rpc *rpc, bool is_bursting);
 
 /** Send the bundles that wait for more. rpc_poll() does not. */
 void rpc_flush(struct rpc *rpc);
+
+/* What a server has only so many of. */
+enum rpc_resource {
+    RPC_REQUESTS,
+    RPC_MESSAGES,       /* on their way out; each is an operation of the net */
+    RPC_LARGE_MESSAGES, /* some of those */
+    RPC_RESOURCES
+};
+
+typedef void rpc_held_fn(void *ctx, uint64_t peer, enum rpc_resource resource);
+
+/** Call fn once for each request and message that a client holds. */
+void rpc_each_held(struct rpc *rpc, rpc_held_fn *fn, void *ctx);
+
+/** Find a client's peer. @return false if it has no session, or is a server. */
+bool rpc_client_peer(struct rpc *rpc, uint64_t client, uint64_t *peer_out);
+
+/** Return how many there are of a resource. */
+unsigned rpc_capacity(const struct rpc *rpc, enum rpc_resource resource);
+
+/** Break a client's connection, and drop its answers until it has joined again.
+ *  It then repeats its requests. */
+void rpc_reset_peer(struct rpc *rpc, uint64_t peer);
 
 /** Requests being served. */
 unsigned rpc_active(const struct rpc *rpc);

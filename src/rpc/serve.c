@@ -414,9 +414,13 @@ void rpc_reply(struct rpc_request *request, int rc, const union proto_rep *rep,
     session->active--;
     session_touch(rpc, session);
     rpc->active--;
+    request->session = NULL;
     DL_PREPEND(rpc->requests_free, request);
-    bundle_send(&session->bundle, message, session->peer,
-                has_more(rpc, session));
+    if (session->is_reset)
+        message_put(message);
+    else
+        bundle_send(&session->bundle, message, session->peer,
+                    has_more(rpc, session));
 }
 
 uint64_t rpc_request_peer(const struct rpc_request *request)

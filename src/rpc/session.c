@@ -349,7 +349,7 @@ static int connect_to(struct rpc *rpc, const struct proto_req_hello *hello,
     memcpy(session->name, hello->name.data, hello->name.len);
     session->name_len = hello->name.len;
     session->is_joined = session->is_known = false;
-    session->is_lost = session->has_ended = false;
+    session->is_lost = session->is_reset = session->has_ended = false;
     *session_inout = session;
     return 0;
 }

@@ -669,7 +669,7 @@ static int poll_timers(struct srv_target *target)
         n += copies_poll(target->copies, now);
     if (target->adopt != NULL)
         return n + adopt_poll(target->adopt, now);
-    n += witness_poll(target->witness, now);
+    n += witness_poll(target->witness, now) + stalls_poll(target, now);
     n += verify_poll(target->verify, now) + loss_poll(target->loss, now);
     n += unreached_poll(target, now);
     n += reaper_poll(target->reaper, now);
@@ -762,6 +762,7 @@ uint64_t srv_target_next_timer(const struct srv_target *target)
     if (target->adopt != NULL)
         return least(next, adopt_next_timer(target->adopt));
     next = least(next, witness_next_timer(target->witness));
+    next = least(next, stalls_next_timer(&target->data->stalls));
     next = least(next, loss_next_timer(target->loss));
     next = least(next, reaper_next_timer(target->reaper));
     next = least(next, target->trash_due_ns);

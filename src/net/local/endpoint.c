@@ -70,8 +70,11 @@ static int look_below(struct local_net *net)
 static int local_poll(struct net *base)
 {
     struct local_net *net = local_of(base);
-    int nhandled = local_lanes_poll(net);
+    int nhandled;
 
+    if (net->is_resting)
+        local_lanes_wake(net);
+    nhandled = local_lanes_poll(net);
     if (net->has_ended_peers)
         nhandled += local_peers_tell(net);
     if (is_below_due(net, nhandled))
@@ -99,6 +102,18 @@ static bool local_sleep(struct net *base, int for_us)
     if (has_more)
         net->nskipped = SKIPS_MAX;
     return has_more;
+}
+
+static int local_arm(struct net *base, int for_us, int *fd_out)
+{
+    struct local_net *net = local_of(base);
+
+    net->nskipped = SKIPS_MAX;
+    if (net->ended.first != NULL || !local_lanes_rest(net))
+        return 0;
+    if (net->waiting != NULL && for_us > RETRY_US)
+        for_us = RETRY_US;
+    return net_arm(net->below, for_us, fd_out);
 }
 
 static int local_watch(struct net *base, int fd)
@@ -371,12 +386,15 @@ static const struct net_driver driver = {
     .losses = local_losses,
     .breaks = local_breaks,
     .placed = local_placed,
+    .stalled = local_stalled,
+    .reset = local_reset,
     .eager_max = local_eager_max,
     .offer = local_offer,
     .release = local_release,
     .poll = local_poll,
     .watch = local_watch,
     .sleep = local_sleep,
+    .arm = local_arm,
     .wait = local_wait,
     .caps = local_caps,
 };

@@ -25,9 +25,9 @@
 
 #include <stdatomic.h>
 
-#define LOCAL_OPS_MAX 1024  /* of an endpoint, that the wrapper has */
-#define LOCAL_KEYS_MAX 4096 /* registrations of one endpoint for peers */
-#define LOCAL_LANES_MAX 256 /* senders on its machine to one endpoint */
+#define LOCAL_OPS_MAX NET_OPS_MAX /* of an endpoint, that the wrapper has */
+#define LOCAL_KEYS_MAX 4096       /* registrations of one endpoint for peers */
+#define LOCAL_LANES_MAX 256       /* senders on its machine to one endpoint */
 #define LOCAL_LANE_BYTES (128u << 10)
 
 enum local_verb { LOCAL_SEND, LOCAL_WRITE, LOCAL_READ };
@@ -142,6 +142,10 @@ int local_begin(struct local_net *net, uint64_t id, struct net_op *op,
 
 /** Return a peer by id; when due, attach its table, or detach it if it died. */
 struct local_peer *local_peer_look(struct local_net *net, uint64_t id);
+
+/** Implement net_stalled() and net_reset(), for a full lane too. */
+uint64_t local_stalled(struct net *net, uint64_t id);
+void local_reset(struct net *net, uint64_t id);
 
 /** Retry the waiting operations. @return how many left their queues. */
 int local_peers_retry(struct local_net *net);

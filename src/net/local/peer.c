@@ -350,3 +350,22 @@ int local_peers_retry(struct local_net *net)
     }
     return ngone;
 }
+
+uint64_t local_stalled(struct net *base, uint64_t id)
+{
+    struct local_net *net = local_of(base);
+    const struct local_peer *peer = net->peers[id];
+    uint64_t full_ns = clock_now(net->clock) + LANE_NS - peer->give_up_ns;
+
+    if (peer->line.first != NULL && full_ns >= NET_STALL_NS)
+        return full_ns;
+    return net_stalled(net->below, id);
+}
+
+void local_reset(struct net *base, uint64_t id)
+{
+    struct local_net *net = local_of(base);
+
+    give_up(net, net->peers[id]);
+    net_reset(net->below, id);
+}

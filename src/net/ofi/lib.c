@@ -157,6 +157,8 @@ void net_prepare_server(const char *provider)
         configure_verbs(setenv);
     else if (strstr(provider, "ofi_rxm") != NULL)
         take_less_memory(setenv);
+    if (strstr(provider, "ofi_rxm") != NULL) /* for net_reset() */
+        setenv("FI_AV_REMOVE_CLEANUP", "1", 1);
     is_configured = rdma_is_verbs(provider);
 }
 

@@ -40,8 +40,8 @@
 #include <rdma/fi_rma.h>
 
 #define OFI_VERSION FI_VERSION(1, 17)
-#define OFI_OPS_MAX 1024 /* operations under way at one endpoint */
-#define OFI_SIGNALS 8    /* that a library of libfabric's takes */
+#define OFI_OPS_MAX NET_OPS_MAX
+#define OFI_SIGNALS 8 /* that a library of libfabric's takes */
 
 struct ofi_announcer;
 struct ofi_net;
@@ -101,6 +101,8 @@ struct ofi_peer {
     uint64_t give_up_ns;
     uint64_t next_try_ns;
     uint64_t nap_ns;
+    uint64_t nended; /* operations that the provider has completed */
+    struct net_progress progress;
     /* Over verbs: */
     uint64_t connection; /* a number that no other has had; new after a break */
     uint64_t moved_ns;   /* when `posted` last began or shrank */
@@ -346,6 +348,10 @@ void ofi_peer_fail(struct ofi_net *net, struct ofi_peer *peer);
 /** As ofi_peer_fail(); over verbs, also never use the connection again. */
 void ofi_peer_break(struct ofi_net *net, struct ofi_peer *peer);
 
+/** Implement net_stalled() and net_reset(). Only ofi_rxm closes a connection. */
+uint64_t ofi_stalled(struct net *net, uint64_t id);
+void ofi_reset(struct net *net, uint64_t id);
+
 /** True if our connection to this address is broken or stalled. */
 bool ofi_peer_needs_port(struct ofi_net *net, const void *name, size_t len);
 
@@ -394,6 +400,7 @@ void ofi_release(struct net *net, void *buffer);
 int ofi_poll(struct net *net);
 int ofi_watch(struct net *net, int fd);
 bool ofi_sleep(struct net *net, int for_us);
+int ofi_arm(struct net *net, int for_us, int *fd_out);
 int ofi_wait(struct net *net, uint64_t until_ns);
 
 /** Translate a provider's positive error number. @return a negative code. */

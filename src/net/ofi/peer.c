@@ -35,6 +35,8 @@
 #define LINK_NS (2 * NS_PER_SEC) /* a link that takes nothing is dead */
 #define NAP_MIN_NS (20 * NS_PER_US)
 #define NAP_MAX_NS (5 * NS_PER_MS)
+/* Only whole operations show progress, and a slow link needs time for one. */
+#define STALL_NS (3 * NS_PER_SEC)
 #define PEERS_MAX (1u << 20)
 
 /* --- Adding and removing --- */
@@ -271,6 +273,29 @@ void ofi_peer_break(struct ofi_net *net, struct ofi_peer *peer)
     peer->is_broken = true;
     peer->connection = ++net->nconnections;
     if (net->is_server && peer->port != NULL && !ofi_interface_is_down(net))
+        disconnect(peer);
+}
+
+uint64_t ofi_stalled(struct net *base, uint64_t id)
+{
+    struct ofi_net *net = ofi_of(base);
+    struct ofi_peer *peer = net->peers[id];
+    uint64_t idle_ns = net_progress_look(&peer->progress, peer->posted != NULL,
+                                         peer->nended, clock_now(net->clock));
+
+    return net->info->ep_attr->protocol == FI_PROTO_RXM && idle_ns >= STALL_NS
+               ? idle_ns
+               : 0;
+}
+
+void ofi_reset(struct net *base, uint64_t id)
+{
+    struct ofi_net *net = ofi_of(base);
+    struct ofi_peer *peer = net->peers[id];
+
+    peer->progress.since_ns = 0;
+    ofi_peer_break(net, peer);
+    if (!net->is_verbs && peer->posted != NULL && peer->port != NULL)
         disconnect(peer);
 }
 

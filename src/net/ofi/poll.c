@@ -140,6 +140,8 @@ static void end_op(struct ofi_net *net, struct ofi_slot *slot, int rc)
     struct ofi_peer *peer = slot->peer;
     struct net_op *op;
 
+    if (peer != NULL)
+        peer->nended++;
     if (net->is_verbs)
         rc = watch_connection(net, slot, rc);
     op = ofi_slot_end(net, slot);
@@ -290,11 +292,12 @@ int net_ofi_wait_fd(const struct net *base)
  * Return how long the caller may sleep on our descriptor; 0 if work is pending
  * or the descriptor is ready already, since the sleeper sees only its edges.
  */
-int net_ofi_arm(struct net *base, int for_us)
+int ofi_arm(struct net *base, int for_us, int *fd_out)
 {
     struct ofi_net *net = ofi_of(base);
     struct epoll_event event;
 
+    *fd_out = net->sleep_fd;
     if (!may_sleep(net) || epoll_wait(net->sleep_fd, &event, 1, 0) > 0)
         return 0;
     return net->waiting != NULL && for_us > RETRY_US ? RETRY_US : for_us;

@@ -30,7 +30,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define OPS_MAX 1024 /* under way at one endpoint */
+#define STALL_NS (500 * NS_PER_MS)
 #define MRS_MAX (1u << 20)
 
 struct net_mr {
@@ -54,6 +54,8 @@ struct sim_ep {
     uint64_t address;
     bool is_crashed;
     bool is_stalled;
+    bool is_backed_up;   /* an RMA write to it hangs, and messages behind that */
+    uint64_t stalled_ns; /* since when */
     unsigned receives;
     unsigned nheld; /* messages handed over and not released */
     unsigned nops;
@@ -156,14 +158,26 @@ void net_sim_crash(struct net_sim_fabric *fabric, struct net *net)
     sim_ep_detach(fabric, ep_of(net));
 }
 
-void net_sim_stall(struct net *net, bool is_stalled)
+void net_sim_stall(struct net *net, bool stalls)
 {
-    ep_of(net)->is_stalled = is_stalled;
+    ep_of(net)->is_stalled = stalls;
+    ep_of(net)->is_backed_up = false;
+    ep_of(net)->stalled_ns = ep_of(net)->fabric->clock->now_ns;
 }
 
-bool sim_ep_is_stalled(const struct sim_ep *ep)
+static bool is_stalled(const struct sim_ep *ep)
 {
     return ep != NULL && ep->is_stalled;
+}
+
+bool sim_ep_holds_up(const struct sim_event *event)
+{
+    if (event->kind == SIM_MESSAGE)
+        return is_stalled(event->to) && event->to->is_backed_up;
+    if (event->kind == SIM_WRITE && is_stalled(event->to))
+        event->to->is_backed_up = true;
+    return event->kind != SIM_DONE &&
+           (is_stalled(event->to) || is_stalled(event->from));
 }
 
 static void sim_close(struct net *net)
@@ -364,7 +378,7 @@ static int check_start(struct sim_ep *ep, uint64_t peer)
     assert(peer < ep->fabric->naddresses);
     if (ep->is_crashed)
         return -ERR_LINK;
-    if (ep->nops == OPS_MAX)
+    if (ep->nops == NET_OPS_MAX)
         return -EAGAIN;
     return grow_lanes(ep);
 }
@@ -627,7 +641,7 @@ static int sim_poll(struct net *net)
         if (!ep->is_crashed)
             n += receive_one(ep);
         nhandled += n;
-    } while (n > 0 && nhandled < OPS_MAX);
+    } while (n > 0 && nhandled < (int)NET_OPS_MAX);
     return nhandled;
 }
 
@@ -653,6 +667,25 @@ static uint64_t sim_placed(const struct net *net, uint64_t peer)
     return 0;
 }
 
+static uint64_t sim_stalled(struct net *net, uint64_t peer)
+{
+    const struct net_sim_fabric *fabric = ep_of(net)->fabric;
+    const struct sim_ep *other = fabric->addresses[peer].ep;
+
+    if (!is_stalled(other) ||
+        fabric->clock->now_ns - other->stalled_ns < STALL_NS)
+        return 0;
+    return fabric->clock->now_ns - other->stalled_ns;
+}
+
+static void sim_reset(struct net *net, uint64_t peer)
+{
+    struct net_sim_fabric *fabric = ep_of(net)->fabric;
+
+    if (fabric->addresses[peer].ep != NULL)
+        sim_queue_cut(&fabric->queue, ep_of(net), fabric->addresses[peer].ep);
+}
+
 /* Nobody sleeps in virtual time. */
 static int sim_watch(struct net *net, int fd)
 {
@@ -666,6 +699,12 @@ static bool sim_sleep(struct net *net, int for_us)
     (void)net;
     (void)for_us;
     return true;
+}
+
+static int sim_arm(struct net *net, int for_us, int *fd_out)
+{
+    *fd_out = -1;
+    return 0;
 }
 
 static int sim_wait(struct net *net, uint64_t until_ns)
@@ -703,12 +742,15 @@ const struct net_driver net_sim = {
     .losses = sim_losses,
     .breaks = sim_breaks,
     .placed = sim_placed,
+    .stalled = sim_stalled,
+    .reset = sim_reset,
     .eager_max = sim_eager_max,
     .offer = sim_offer,
     .release = sim_release,
     .poll = sim_poll,
     .watch = sim_watch,
     .sleep = sim_sleep,
+    .arm = sim_arm,
     .wait = sim_wait,
     .caps = sim_caps,
 };

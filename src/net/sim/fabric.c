@@ -217,6 +217,16 @@ static uint64_t due_by_link(const struct net_sim_fabric *fabric,
                         (const struct net *)event->to);
 }
 
+/* Put off RMA of a stalled endpoint, and the messages behind an RMA write. All
+ * get the same time, and so keep their order. @return true if it was put off. */
+static bool put_off_stalled(struct net_sim_fabric *fabric, struct sim_event *event)
+{
+    if (!sim_ep_holds_up(event))
+        return false;
+    event->due_ns = (fabric->clock->now_ns / SIM_HOP_NS + 1) * SIM_HOP_NS;
+    return sim_queue_push(&fabric->queue, event) == 0;
+}
+
 static void happen(struct net_sim_fabric *fabric, struct sim_event *event)
 {
     uint64_t due_ns = due_by_link(fabric, event);
@@ -232,16 +242,13 @@ static void happen(struct net_sim_fabric *fabric, struct sim_event *event)
         if (sim_queue_push(&fabric->queue, event) == 0)
             return;
     }
+    if (put_off_stalled(fabric, event))
+        return;
     if (event->kind == SIM_MESSAGE) {
         sim_ep_ready(event->to, event);
         return;
     }
     if (event->kind == SIM_WRITE || event->kind == SIM_READ) {
-        if (sim_ep_is_stalled(event->to) || sim_ep_is_stalled(event->from)) {
-            event->due_ns = fabric->clock->now_ns + SIM_HOP_NS;
-            if (sim_queue_push(&fabric->queue, event) == 0)
-                return;
-        }
         toss_link(fabric, event);
         event->rc = sim_ep_rma(event);
     }

@@ -130,8 +130,8 @@ bool sim_ep_has_news(const struct sim_ep *ep);
 /** An endpoint has news, or goes: actors that wait for it have a turn. */
 void sim_wake_actors(struct net_sim_fabric *fabric, const struct sim_ep *ep);
 
-/** Does RMA to and from it hang? NULL: it does not. */
-bool sim_ep_is_stalled(const struct sim_ep *ep);
+/** True if a stalled endpoint keeps an event from happening now. */
+bool sim_ep_holds_up(const struct sim_event *event);
 
 /** Cut an endpoint off: its address is free and its events are gone. */
 void sim_ep_detach(struct net_sim_fabric *fabric, struct sim_ep *ep);

@@ -68,7 +68,7 @@ void net_sim_crash(struct net_sim_fabric *fabric, struct net *net);
  * Let RMA to and from an endpoint hang, as to a process that is stopped or
  * computes; false lets it go on.
  */
-void net_sim_stall(struct net *net, bool is_stalled);
+void net_sim_stall(struct net *net, bool stalls);
 
 /** When what `from` sends may reach `to`: 0, now; NET_SIM_NEVER, it is lost,
  * and an RMA fails; else not before that time, and in order. */

@@ -101,16 +101,28 @@ static int tcp_poll(struct net *base)
     return nended + tell(net);
 }
 
-static bool tcp_sleep(struct net *base, int for_us)
+static int tcp_arm(struct net *base, int for_us, int *fd_out)
 {
     struct tcp_net *net = tcp_of(base);
 
+    *fd_out = net->epoll_fd;
     tcp_flush_due(net);
     if (net->done_head != net->done_tail || net->untold != NULL ||
         (net->held != NULL && net->pool.nfree > 0))
-        return true;
+        return 0;
     if ((net->waiting != NULL || net->is_deaf) && for_us > RETRY_US)
-        for_us = RETRY_US;
+        return RETRY_US;
+    return for_us;
+}
+
+static bool tcp_sleep(struct net *base, int for_us)
+{
+    struct tcp_net *net = tcp_of(base);
+    int fd;
+
+    for_us = tcp_arm(base, for_us, &fd);
+    if (for_us == 0)
+        return true;
     look(net, for_us);
     return net->done_head != net->done_tail || net->waiting != NULL ||
            net->untold != NULL || net->is_deaf;
@@ -414,12 +426,15 @@ const struct net_driver net_tcp = {
     .losses = tcp_losses,
     .breaks = tcp_breaks,
     .placed = tcp_placed,
+    .stalled = tcp_stalled,
+    .reset = tcp_reset,
     .eager_max = tcp_eager_max,
     .offer = tcp_offer_to,
     .release = tcp_release,
     .poll = tcp_poll,
     .watch = tcp_watch,
     .sleep = tcp_sleep,
+    .arm = tcp_arm,
     .wait = tcp_wait,
     .caps = tcp_caps,
 };

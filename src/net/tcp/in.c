@@ -425,6 +425,7 @@ void tcp_take(struct tcp_net *net, struct tcp_link *link)
         got = receive(net, link, &room);
         if (got < 0)
             return;
+        link->ntransfers += got > 0;
         if (got < (ssize_t)room || (got >= LONG && before != net->done_tail))
             break;
     }
@@ -467,6 +468,8 @@ void tcp_take_held(struct tcp_net *net)
 {
     if (net->offered != NULL)
         take_list(net, &net->offered);
+    if (net->held != NULL && net->pool.nfree == 0 && net->is_server)
+        tcp_reclaim_receives(net);
     if (net->held != NULL && net->pool.nfree > 0)
         take_list(net, &net->held);
 }

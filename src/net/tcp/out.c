@@ -156,8 +156,11 @@ static void advance(struct tcp_net *net, struct tcp_link *link, size_t sent)
 {
     size_t left;
 
+    link->ntransfers++;
     while (sent > 0) {
         left = sizeof(struct tcp_head) + payload(link->out.first) - link->sent;
+        if (link->out.first->mr != NULL && link->peer != NULL)
+            link->peer->nplaced += sent < left ? sent : left;
         if (sent < left) {
             link->sent += sent;
             return;

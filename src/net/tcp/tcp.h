@@ -10,6 +10,7 @@
  *   out.c       frames to send
  *   in.c        frames received
  *   offer.c     bytes that are sent before the peer reads them
+ *   stall.c     peers that have stopped reading or sending
  *
  * A connection carries frames, each a head and the bytes that it announces. One
  * system call sends all queued frames, and one receives what has arrived: an
@@ -37,7 +38,7 @@
 
 #define TCP_MAGIC 0x31504354u    /* "TCP1": of every frame */
 #define TCP_SCRATCH_BYTES 16384u /* read at once, beside an RMA's bytes */
-#define TCP_OPS_MAX 1024u        /* operations under way at one endpoint */
+#define TCP_OPS_MAX NET_OPS_MAX
 #define TCP_OFFER_MIN 32768u     /* larger than a message's first read */
 
 enum tcp_kind {
@@ -122,7 +123,7 @@ struct tcp_peer {
     struct tcp_peer *prev_ended, *next_ended; /* until the owner is told */
     uint64_t nlosses;      /* links that may have taken RMA writes with them */
     uint64_t nbreaks;      /* all that were up and broke */
-    uint64_t nplaced;      /* bytes of its RMA writes */
+    uint64_t nplaced;      /* bytes of its RMA */
     size_t untold; /* done_tail behind operations that died with a link */
     struct tcp_line line;         /* operations that wait for a link */
     struct tcp_peer *prev, *next; /* while there are any */
@@ -164,6 +165,9 @@ struct tcp_link {
     struct tcp_offer offer; /* theirs */
     char *rest;             /* held: what was read behind the head */
     size_t rest_len, rest_room;
+
+    uint64_t ntransfers; /* system calls that moved bytes */
+    struct net_progress progress;
 };
 
 /* The owner is to be told: an operation has ended, or a message has come. */
@@ -192,6 +196,7 @@ struct tcp_net {
     bool is_everywhere; /* listens at all addresses */
     bool is_deaf;       /* nobody can be accepted until then: */
     uint64_t deaf_until_ns;
+    uint64_t next_reclaim_ns; /* of tcp_reclaim_receives() */
     char pacing[16]; /* TCP_CONGESTION of the system, if that paces, or "" */
     struct tcp_link *links, *due;
     struct tcp_link *held, *offered; /* is_held: by what waits */
@@ -395,6 +400,16 @@ void tcp_offered_end(struct tcp_net *net, struct tcp_link *link);
 /** Put a read in line for the bytes that are coming, if it fits them. */
 bool tcp_offer_take(struct tcp_link *link, struct tcp_out *read, uint64_t key,
                     uint64_t addr);
+
+/* --- stall.c --- */
+
+/** Implement net_stalled() and net_reset(). */
+uint64_t tcp_stalled(struct net *net, uint64_t id);
+void tcp_reset(struct net *net, uint64_t id);
+
+/** Reset links that have stalled in the middle of a message, to get their receive
+ *  buffers back. */
+void tcp_reclaim_receives(struct tcp_net *net);
 
 /* --- in.c --- */
 

@@ -420,6 +420,7 @@ void slot_put(struct slot *slot)
     data->slots_free = slot;
     data->nslots_free++;
     slot->share->nslots--;
+    slot->share = NULL;
     job->nslots--;
     if (!job->is_over)
         job_want_slot(job);

@@ -12,8 +12,8 @@
  * so do the clients: neither a large request nor a client with many requests
  * keeps a small one waiting. No job holds more than JOB_SLOTS_MAX. A client may
  * hold only as many buffers as are still free, so that those which take their
- * bytes slowly or never (stopped, computing) leave some to the others: n of them
- * leave one in n + 1.
+ * bytes slowly leave some to the others. stalls.h deals with clients that take
+ * none.
  *
  * Units    bytes.
  * Threads  the target's reactor.
@@ -28,6 +28,7 @@
 #include "rpc/rpc.h"
 #include "server/data/leases.h"
 #include "server/data/pieces.h"
+#include "server/data/stalls.h"
 #include "server/data/uses.h"
 #include "server/data/versions.h"
 #include "store/obj.h"
@@ -77,7 +78,7 @@ struct line {
 
 struct slot {
     struct job *job;
-    struct share *share;
+    struct share *share; /* NULL: the slot is free */
     char *memory;
     struct pieces from;     /* where the job's pieces stood at the start */
     struct piece from_piece; /* begun then, if from_has_piece */
@@ -151,6 +152,7 @@ struct job {
 struct data {
     struct pool pool;
     struct leases leases;
+    struct stalls stalls;
     struct uses uses;
     struct versions versions;
     struct slot *slots_all, *slots_free;
