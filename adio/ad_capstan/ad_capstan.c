@@ -346,7 +346,9 @@ static void ad_layout(struct adio_file *file, struct adio_layout *layout_out)
 {
     struct capstan_file_layout layout;
 
+    adc_enter();
     capstan_file_layout(adc_file(file), &layout);
+    adc_leave();
     layout_out->stripe_size = layout.stripe_size;
     layout_out->width = layout.width;
     layout_out->listed_piece = LISTED_PIECE;
@@ -363,7 +365,8 @@ static void ad_layout(struct adio_file *file, struct adio_layout *layout_out)
         .allocate = ad_allocate, .flush = ad_flush, .written = ad_written,     \
         .written_by = ad_written_by, .layout = ad_layout,                      \
         .ireadlist = adc_ireadlist, .iwritelist = adc_iwritelist,              \
-        .plug = adc_plug, .test = adc_test, .idle = adc_idle,                  \
+        .submit = adc_submit, .drain = adc_drain,                              \
+        .test = adc_test, .idle = adc_idle,                                    \
         .lock = adc_lock, .unlock = adc_unlock,                                \
         .pointer_step = adc_pointer_step,                                      \
         .pointer_drop = adc_pointer_drop, .finalize = adc_finalize,            \

@@ -1,31 +1,49 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* Nonblocking reads and writes: passes run lists to the library unchanged. */
+/*
+ * Reads and writes: passes run lists to the library unchanged, as a request if
+ * the caller waits for it, and else as a transfer in the background.
+ */
 #include "adio/ad_capstan/priv.h"
 
 #include "base/mem.h"
 
 #include <errno.h>
+#include <string.h>
 
 struct adio_io {
+    struct capstan_transfer transfer; /* first; `done` is NULL for a request */
     struct capstan_request *request;
-    struct adc_ticket ticket;
+    struct adc_opened *opened;
+    adio_ended_fn *ended;
+    void *ctx;
+    bool is_over; /* atomic; then the next three are set */
+    int rc;
+    uint64_t bytes;
+    char *text; /* of a failure; NULL without memory */
+    struct capstan_run runs[];
 };
 
-/* Convert runs to the library's form. @return an array to free(), or NULL. */
-static struct capstan_run *convert(const struct run *runs, size_t nruns)
+/* Make an io with the runs in the library's form. @return NULL without memory. */
+static struct adio_io *io_create(struct adio_file *file, const struct run *runs,
+                                 size_t nruns, struct adio_error *error)
 {
-    struct capstan_run *out = mem_calloc(nruns > 0 ? nruns : 1, sizeof(*out));
-    size_t i;
+    struct adio_io *io = mem_calloc(1, sizeof(*io) + nruns * sizeof(*io->runs));
 
-    for (i = 0; out != NULL && i < nruns; i++) {
-        out[i].offset = runs[i].offset;
-        out[i].length = runs[i].length;
-        out[i].stride = runs[i].stride;
-        out[i].count = runs[i].count;
-        out[i].memory = (void *)(uintptr_t)runs[i].mem;
-        out[i].mem_stride = runs[i].mem_stride;
+    if (io == NULL) {
+        adio_error_set(error, -ENOMEM, "%s: list of %zu runs", file->path,
+                       nruns);
+        return NULL;
     }
-    return out;
+    for (size_t i = 0; i < nruns; i++)
+        io->runs[i] = (struct capstan_run){
+            .offset = runs[i].offset,
+            .length = runs[i].length,
+            .stride = runs[i].stride,
+            .count = runs[i].count,
+            .memory = (void *)(uintptr_t)runs[i].mem,
+            .mem_stride = runs[i].mem_stride,
+        };
+    return io;
 }
 
 typedef int start_fn(struct capstan_file *file, const struct capstan_run *runs,
@@ -35,22 +53,14 @@ static int start(struct adio_file *file, const struct run *runs, size_t nruns,
                  start_fn *start_list, struct adio_io **io_out,
                  struct adio_error *error)
 {
-    struct adio_io *io = mem_calloc(1, sizeof(*io));
-    struct capstan_run *list = convert(runs, nruns);
-    int rc = -ENOMEM;
+    struct adio_io *io = io_create(file, runs, nruns, error);
+    int rc;
 
-    if (io == NULL || list == NULL) {
-        adio_error_set(error, rc, "%s: list of %zu runs", file->path, nruns);
-    } else {
-        adc_enter();
-        io->ticket = adc_plug_join();
-        rc = start_list(adc_file(file), list, nruns, &io->request);
-        if (rc != 0)
-            adc_plug_leave();
-        adc_leave_with(file, rc, error);
-    }
-    free(list);
-    if (rc == 0)
+    if (io == NULL)
+        return -ENOMEM;
+    adc_enter();
+    rc = start_list(adc_file(file), io->runs, nruns, &io->request);
+    if (adc_leave_with(file, rc, error) == 0)
         *io_out = io;
     else
         free(io);
@@ -69,27 +79,94 @@ int adc_iwritelist(struct adio_file *file, const struct run *runs, size_t nruns,
     return start(file, runs, nruns, capstan_file_writev_start, io_out, error);
 }
 
+static void on_done(struct capstan_transfer *transfer, int rc, uint64_t bytes,
+                    const char *text)
+{
+    struct adio_io *io = (struct adio_io *)transfer;
+    struct adc_opened *opened = io->opened;
+    adio_ended_fn *ended = io->ended;
+    void *ctx = io->ctx;
+
+    io->rc = rc;
+    io->bytes = rc == 0 ? bytes : 0;
+    io->text = rc == 0 ? NULL : strdup(text);
+    __atomic_store_n(&io->is_over, true, __ATOMIC_RELEASE);
+    if (ended != NULL)
+        ended(ctx);
+    /* A close takes the lock, which our caller holds: so the file is still there. */
+    __atomic_sub_fetch(&opened->nsubmitted, 1, __ATOMIC_RELEASE);
+}
+
+int adc_submit(struct adio_file *file, enum coll_verb verb,
+               const struct run *runs, size_t nruns, adio_ended_fn *ended,
+               void *ctx, struct adio_io **io_out, struct adio_error *error)
+{
+    struct adio_io *io = io_create(file, runs, nruns, error);
+
+    if (io == NULL)
+        return -ENOMEM;
+    io->transfer = (struct capstan_transfer){.file = adc_file(file),
+                                             .runs = io->runs,
+                                             .nruns = nruns,
+                                             .is_write = verb == COLL_WRITE,
+                                             .done = on_done};
+    io->opened = file->driver_data;
+    io->ended = ended;
+    io->ctx = ctx;
+    *io_out = io;
+    __atomic_add_fetch(&io->opened->nsubmitted, 1, __ATOMIC_RELAXED);
+    capstan_background_submit(adc_background(), &io->transfer);
+    return 0;
+}
+
+void adc_drain(struct adio_file *file)
+{
+    const struct adc_opened *opened = file->driver_data;
+
+    while (__atomic_load_n(&opened->nsubmitted, __ATOMIC_ACQUIRE) > 0)
+        adc_idle(file);
+}
+
+/* @return true if the transfer is over; then its error is set, if it has one. */
+static bool test_transfer(struct adio_file *file, struct adio_io *io,
+                          struct adio_error *error)
+{
+    if (!__atomic_load_n(&io->is_over, __ATOMIC_ACQUIRE))
+        adc_progress();
+    if (!__atomic_load_n(&io->is_over, __ATOMIC_ACQUIRE))
+        return false;
+    if (io->text != NULL)
+        adc_fail_with(io->text, file->path, io->rc, error);
+    else if (io->rc != 0)
+        adio_error_set(error, io->rc, "capstan:%s", file->path);
+    return true;
+}
+
+/* @return as test_transfer(). */
+static bool test_request(struct adio_file *file, struct adio_io *io,
+                         struct adio_error *error)
+{
+    bool is_done;
+
+    adc_enter();
+    io->rc = capstan_request_test(&io->request, &is_done, &io->bytes);
+    return adc_leave_with(file, io->rc, error) != 0 || is_done;
+}
+
 int adc_test(struct adio_file *file, struct adio_io **io_p, bool *done_out,
              uint64_t *bytes_out, struct adio_error *error)
 {
     struct adio_io *io = *io_p;
-    uint64_t bytes = 0;
-    int rc = 0;
+    int rc;
 
-    *done_out = false;
-    adc_enter();
-    if (!adc_plug_holds(&io->ticket))
-        rc = capstan_request_test(&io->request, done_out, &bytes);
-    if (rc != 0)
-        adc_fail(file, rc, error);
-    if (*done_out || rc != 0)
-        adc_plug_leave();
-    adc_leave();
-    if (!*done_out && rc == 0)
+    *done_out = io->transfer.done != NULL ? test_transfer(file, io, error)
+                                          : test_request(file, io, error);
+    if (!*done_out)
         return 0;
-    *done_out = true;
-    *bytes_out = bytes;
+    rc = io->rc;
+    *bytes_out = io->bytes;
     *io_p = NULL;
+    free(io->text);
     free(io);
     return rc;
 }

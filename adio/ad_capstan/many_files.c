@@ -119,11 +119,13 @@ int adc_igather(struct multifile_piece *pieces, size_t count, bool *is_taken,
     if (rc != 0)
         fail_gather(gather, rc, error);
     adc_leave();
-    if (rc == 0)
-        *gather_out = gather;
-    else
+    if (rc != 0) {
         free(gather);
-    return rc;
+        return rc;
+    }
+    capstan_background_wake(adc_background());
+    *gather_out = gather;
+    return 0;
 }
 
 void adc_test_gather(struct adio_gather **gather_p, struct adio_error *error)

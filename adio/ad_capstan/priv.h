@@ -12,6 +12,7 @@
 
 #include "adio/common/adio.h"
 
+#include <capstan/background.h>
 #include <capstan/file.h>
 
 #define ADC_IDLE_US 100 /* longest wait between two tests of a request */
@@ -20,7 +21,8 @@
 struct adc_opened {
     struct capstan_file *file;
     struct capstan_session *session;
-    char *mount_path; /* of a file that is written past a mount; else NULL */
+    char *mount_path;    /* of a file that is written past a mount; else NULL */
+    unsigned nsubmitted; /* transfers that have not ended; atomic */
 };
 
 static inline struct capstan_file *adc_file(struct adio_file *file)
@@ -40,8 +42,8 @@ void adc_leave(void);
 void adc_finalize(void);
 void adc_progress(void);
 
-/** Unplug all sessions; locked. */
-void adc_unplug_sessions(void);
+/** Return the background of the sessions, which is made on first use. */
+struct capstan_background *adc_background(void);
 
 /** Get this process's session with a cluster, opened on first use; locked. */
 int adc_session_need(const char *path, const char *cluster_file,
@@ -55,35 +57,12 @@ int adc_session_need(const char *path, const char *cluster_file,
  */
 int adc_fail_in(const struct capstan_session *session, const char *path,
                 int code, struct adio_error *error);
+int adc_fail_with(const char *text, const char *path, int code,
+                  struct adio_error *error);
 int adc_fail(struct adio_file *file, int code, struct adio_error *error);
 
 /** Release the lock, after adc_fail() if code is a failure. @return code. */
 int adc_leave_with(struct adio_file *file, int code, struct adio_error *error);
-
-/* --- plug.c --- */
-
-void adc_plug(struct adio_file *file);
-
-/* A transfer's state in the plug, which batches requests (plug.c). */
-struct adc_ticket {
-    uint64_t plug;   /* in which it began, or 0 */
-    uint64_t nended; /* transfers that had ended at its start or last test */
-};
-
-/** Count a transfer that starts, and add it to an announced plug; locked. */
-struct adc_ticket adc_plug_join(void);
-
-/** Count the end of a transfer that called adc_plug_join(); locked. */
-void adc_plug_leave(void);
-
-/**
- * True if a tested transfer must stay plugged, to wait for others. Ends the
- * transfer's plug otherwise; locked.
- */
-bool adc_plug_holds(struct adc_ticket *ticket);
-
-/** Stop and join the thread that ends overdue plugs; not locked. */
-void adc_plug_stop(void);
 
 /* --- lists.c --- */
 
@@ -91,6 +70,10 @@ int adc_ireadlist(struct adio_file *file, const struct run *runs, size_t nruns,
                   struct adio_io **io_out, struct adio_error *error);
 int adc_iwritelist(struct adio_file *file, const struct run *runs, size_t nruns,
                    struct adio_io **io_out, struct adio_error *error);
+int adc_submit(struct adio_file *file, enum coll_verb verb,
+               const struct run *runs, size_t nruns, adio_ended_fn *ended,
+               void *ctx, struct adio_io **io_out, struct adio_error *error);
+void adc_drain(struct adio_file *file);
 int adc_test(struct adio_file *file, struct adio_io **io_p, bool *done_out,
              uint64_t *bytes_out, struct adio_error *error);
 void adc_idle(struct adio_file *file);

@@ -235,10 +235,6 @@ static int posix_iwritelist(struct adio_file *file, const struct run *runs,
     return start_io(file, true, runs, nruns, io_out, error);
 }
 
-static void posix_plug(struct adio_file *file)
-{
-}
-
 static int move_on(struct posix_file *posix, struct adio_io *io, bool *done_out)
 {
     if (posix->is_pipe) {
@@ -358,7 +354,6 @@ const struct adio_driver *ad_posix(void)
         .layout = posix_layout,
         .ireadlist = posix_ireadlist,
         .iwritelist = posix_iwritelist,
-        .plug = posix_plug,
         .test = posix_test,
         .idle = posix_idle,
         .advise = posix_advise,

@@ -7,6 +7,12 @@
  * If not, a strategy is chosen as usual, and what was moved is moved again
  * (unless the choice is direct).
  *
+ * Guesses. Without MPI_THREAD_MULTIPLE, ranks cannot exchange summaries while the
+ * program computes, but their own transfers go on. So a nonblocking access starts
+ * at once if the last one was disjoint, or if it is the first and looks disjoint.
+ * A wrong guess reads shared bytes more than once, so each one doubles the number
+ * of disjoint accesses that must precede the next guess.
+ *
  * Possible failure modes: those of direct.c.
  */
 #include "adio/coll/ahead.h"
@@ -14,6 +20,8 @@
 #include "adio/coll/direct.h"
 
 #include <string.h>
+
+#define UNFIT_MAX 6u
 
 /*
  * True if the access starts at the previous offset, or one stride further. A
@@ -38,11 +46,68 @@ bool coll_ahead_is_expected(const struct coll_op *op)
            op->error.code == 0 && op->file->size > 1;
 }
 
+/* True if the pieces are so large that ranks need not join them. */
+static bool has_large_pieces(const struct coll_op *op,
+                             const struct coll_summary *sum)
+{
+    bool is_remote_read =
+        op->verb == COLL_READ && op->context->nodes.nnodes > 1;
+
+    return sum->blocks == 0 ||
+           sum->bytes / sum->blocks >=
+               (is_remote_read ? sum->remote_piece : sum->listed_piece);
+}
+
+/*
+ * True if there is room before this rank's first block for one of each lower rank.
+ * Ranks that all read the same bytes mostly begin near the file's start.
+ */
+static bool looks_disjoint(const struct coll_op *op)
+{
+    return op->verb == COLL_WRITE || op->mine.n == 0 || op->file->rank == 0 ||
+           op->local.begin / (uint64_t)op->file->rank >=
+               op->mine.runs->length / 2;
+}
+
+bool coll_ahead_is_likely(const struct coll_op *op)
+{
+    const struct coll_history *history = &op->context->history[op->verb];
+    const struct coll_summary *local = &op->local;
+
+    if (!op->is_unattended || op->error.code != 0)
+        return false;
+    if (local->strategy != ADIO_STRATEGY_AUTOMATIC)
+        return local->strategy == ADIO_STRATEGY_DIRECT ||
+               local->strategy == ADIO_STRATEGY_INDEPENDENT;
+    if (local->toggle != ADIO_AUTOMATIC || op->file->size == 1)
+        return local->toggle != ADIO_ENABLE;
+    return !local->is_tangled && has_large_pieces(op, local) &&
+           history->nfit + 1 >= 1u << history->nunfit &&
+           (history->nfit > 0 || looks_disjoint(op));
+}
+
+void coll_ahead_learn(struct coll_op *op)
+{
+    struct coll_history *history = &op->context->history[op->verb];
+    bool is_fit =
+        coll_is_disjoint(&op->all)
+            ? has_large_pieces(op, &op->all)
+            : op->explain.strategy == ADIO_STRATEGY_DIRECT && !op->all.is_ahead;
+
+    if (is_fit && history->nfit < 1u << UNFIT_MAX)
+        history->nfit++;
+    if (!is_fit)
+        history->nfit = 0;
+    if (!is_fit && op->is_unattended && history->nunfit < UNFIT_MAX)
+        history->nunfit++;
+}
+
 enum coll_state coll_ahead_step(struct coll_op *op)
 {
     if (!coll_direct_move(op))
         return COLL_AHEAD;
-    op->local.is_ahead = op->failed.code == 0;
+    op->local.is_moved = op->failed.code == 0;
+    op->local.is_ahead = op->local.is_moved && !op->is_guessed;
     op->failed = (struct adio_error){0};
     if (op->error.code != 0)
         op->local.failing = (uint64_t)op->file->rank;

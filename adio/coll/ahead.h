@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Speculates on repeated accesses: a rank moves its bytes before it has
- * exchanged summaries with the other ranks.
+ * Speculates: a rank moves its bytes before it has exchanged summaries with the
+ * other ranks.
  *
  * Units    bytes.
  * Threads  as coll.h.
@@ -14,6 +14,12 @@
 
 /** True if this access continues the pattern of the previous ones. */
 bool coll_ahead_is_expected(const struct coll_op *op);
+
+/** True if an unattended access is likely to be this rank's alone. */
+bool coll_ahead_is_likely(const struct coll_op *op);
+
+/** Learn from the strategy that was chosen for an operation. */
+void coll_ahead_learn(struct coll_op *op);
 
 /** Advance COLL_AHEAD: move this rank's own bytes, then go to COLL_CLASSIFY. */
 enum coll_state coll_ahead_step(struct coll_op *op);

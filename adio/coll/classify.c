@@ -69,7 +69,8 @@ void coll_classify_start(struct coll_op *op)
     op->shape = coll_summary_describe(sum, &op->mine);
     describe_hints(op->file, op->verb, sum);
     sum->failing = op->error.code != 0 ? (uint64_t)op->file->rank : COLL_NOBODY;
-    if (coll_ahead_is_expected(op))
+    if (coll_ahead_is_expected(op) ||
+        (op->is_guessed = coll_ahead_is_likely(op)))
         op->state = COLL_AHEAD;
 }
 
@@ -266,6 +267,7 @@ enum coll_state coll_classify_step(struct coll_op *op)
     }
     if (op->all.is_ahead) {
         coll_ahead_end(op);
+        coll_ahead_learn(op);
         return COLL_OVER;
     }
     op->context->plan.is_set = false;
@@ -275,11 +277,18 @@ enum coll_state coll_classify_step(struct coll_op *op)
     }
     coll_lay_realm(op, op->all.begin, op->all.end);
     next = choose(op);
+    coll_ahead_learn(op);
+    if (op->all.is_moved) {
+        if (next != COLL_DIRECT)
+            coll_explain(op, ADIO_STRATEGY_DIRECT,
+                         "all ranks began before they could compare");
+        return COLL_OVER;
+    }
     op->is_asked = op->all.is_same && is_same_realm(op);
     if (op->explain.strategy == ADIO_STRATEGY_SHARE ||
         op->explain.strategy == ADIO_STRATEGY_TWO_PHASE)
         op->explain.aggregators = op->realm.owners;
-    if (op->local.is_ahead && op->explain.strategy == ADIO_STRATEGY_DIRECT)
+    if (op->local.is_moved && next == COLL_DIRECT)
         return COLL_AGREE; /* this rank's part is done */
     op->bytes = 0;
     return next;

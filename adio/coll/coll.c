@@ -170,11 +170,15 @@ void coll_start(struct adio_file *file, enum coll_verb verb,
     struct coll_op *op = begin(file);
 
     op->verb = verb;
+    op->is_unattended = file->caller == ADIO_UNATTENDED &&
+                        file->driver->submit != NULL && adio_has_background();
     if (local != NULL && local->code != 0)
         op->error = *local;
     else
         set_up(op, runs, nruns);
     coll_classify_start(op);
+    if (op->state == COLL_AHEAD && file->caller != ADIO_BLOCKING)
+        coll_direct_start(op);
     enqueue(op->context, op);
     *op_out = op;
 }
@@ -221,6 +225,14 @@ bool coll_step(struct coll_op *op)
     }
     context->is_stepping = false;
     return op->state == COLL_OVER;
+}
+
+bool coll_awaits_others(const struct coll_op *op)
+{
+    const struct coll_op *head = op->context->head;
+
+    return head == NULL || head->io != NULL || head->state == COLL_CLASSIFY ||
+           head->state == COLL_AGREE;
 }
 
 static void explain(struct coll_op *op)

@@ -40,6 +40,10 @@ void coll_start(struct adio_file *file, enum coll_verb verb,
 /** Move on without blocking. @return true when it is over. */
 bool coll_step(struct coll_op *op);
 
+/** True if the file's operation waits for late ranks or for storage, and so
+ *  exchanges no data that frequent steps would speed up. */
+bool coll_awaits_others(const struct coll_op *op);
+
 /**
  * End an operation that is over, and free it.
  *

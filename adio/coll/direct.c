@@ -7,33 +7,31 @@
  */
 #include "adio/coll/direct.h"
 
-static bool start(struct coll_op *op)
+void coll_direct_start(struct coll_op *op)
 {
     struct adio_error error = {0};
-    int rc;
 
-    if (op->mine.n == 0)
-        return false;
-    rc = adio_start(op->file, op->verb, op->mine.runs, op->mine.n, &op->io,
-                    &error);
-    if (rc != 0)
+    op->is_started = true;
+    if (op->mine.n > 0 && adio_start(op->file, op->verb, op->mine.runs,
+                                     op->mine.n, &op->io, &error) != 0)
         coll_fail(op, &error);
-    return rc == 0;
 }
 
 bool coll_direct_move(struct coll_op *op)
 {
     struct adio_error error = {0};
-    bool is_done;
-    int rc;
+    bool is_done = true;
+    int rc = 0;
 
-    if (!op->is_entered && !start(op))
-        return true;
-    rc =
-        op->file->driver->test(op->file, &op->io, &is_done, &op->bytes, &error);
+    if (!op->is_started)
+        coll_direct_start(op);
+    if (op->io != NULL)
+        rc = op->file->driver->test(op->file, &op->io, &is_done, &op->bytes,
+                                    &error);
     if (!is_done)
         return false;
     op->io = NULL;
+    op->is_started = false;
     op->explain.bytes_storage += op->bytes;
     if (rc != 0)
         coll_fail(op, &error);

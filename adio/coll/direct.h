@@ -11,6 +11,9 @@
 
 #include "adio/coll/core/op.h"
 
+/** Start this rank's own transfer before the operation has its turn. */
+void coll_direct_start(struct coll_op *op);
+
 /** Advance this rank's own transfer. @return true when it has ended. */
 bool coll_direct_move(struct coll_op *op);
 

@@ -163,6 +163,7 @@ void coll_rest(struct adio_file *file)
     PMPI_Comm_set_errhandler(context->comm, MPI_ERRORS_ARE_FATAL);
     context->windows = (struct coll_windows){0};
     context->plan.is_set = false;
+    memset(context->history, 0, sizeof(context->history));
 }
 
 void coll_forget(struct adio_file *file)

@@ -105,6 +105,9 @@ struct multifile_file {
     char path[];
 };
 
+/** A submitted transfer has ended. Runs in any thread, and calls no MPI. */
+typedef void adio_ended_fn(void *ctx);
+
 /**
  * A storage driver. A call that fails always fills its adio_error. Slots that
  * name a feature are called only if the driver has it.
@@ -154,9 +157,6 @@ struct adio_driver {
     int (*iwritelist)(struct adio_file *file, const struct run *runs,
                       size_t nruns, struct adio_io **io_out,
                       struct adio_error *error);
-    /** More may follow the next ireadlist or iwritelist: it may wait for them
-     *  for a millisecond at most. */
-    void (*plug)(struct adio_file *file);
     /**
      * Move on; when *done_out is true the io is over and freed, *io_p is NULL,
      * *bytes_out is what was really moved, and the return value is its end.
@@ -186,10 +186,17 @@ struct adio_driver {
     void (*pointer_drop)(struct adio_file *file);
 
     /*
-     * The rest, mostly for many files at once, stays NULL in drivers that would
-     * gain nothing.
+     * The rest, for the background and for many files at once, stays NULL in
+     * drivers that would gain nothing.
      */
 
+    /** As ireadlist or iwritelist, but the transfer runs to its end in the
+     *  background. *io_out is set before `ended`, which may be NULL, is called. */
+    int (*submit)(struct adio_file *file, enum coll_verb verb,
+                  const struct run *runs, size_t nruns, adio_ended_fn *ended,
+                  void *ctx, struct adio_io **io_out, struct adio_error *error);
+    /** Wait until the file's submitted transfers have ended. */
+    void (*drain)(struct adio_file *file);
     /** Open files for reading, all or none; sets their driver_data. */
     int (*open_many)(struct multifile_file *const *files, size_t count,
                      size_t *failed_out, struct adio_error *error);
@@ -201,7 +208,7 @@ struct adio_driver {
                    struct adio_gather **gather_out, struct adio_error *error);
     /** Move on; when it is over, *gather_p is NULL, and the error set if any. */
     void (*test_gather)(struct adio_gather **gather_p, struct adio_error *error);
-    /** Move all gathers on, unless another thread is at it. */
+    /** Move all submitted transfers and gathers on, unless another thread is at it. */
     void (*progress)(void);
     /** Have a file fetched if it is absent; does not wait for that. */
     void (*prefetch)(const char *path);
@@ -209,7 +216,7 @@ struct adio_driver {
     void (*finalize)(void);
 };
 
-/** Start a transfer: the driver's ireadlist or iwritelist. */
+/** Start a transfer: in the background, unless the file's caller blocks. */
 int adio_start(struct adio_file *file, enum coll_verb verb,
                const struct run *runs, size_t nruns, struct adio_io **io_out,
                struct adio_error *error);
@@ -226,6 +233,16 @@ const struct adio_driver *ad_capstan(void);
  *  link, that counts and not where it leads. */
 const struct adio_driver *ad_capstan_mounted(const char *path, bool is_name);
 const struct adio_driver *ad_posix(void);
+
+/** True unless CAPSTAN_BACKGROUND has turned the background's thread off. */
+bool adio_has_background(void);
+
+/** Work for that thread. @return after how many microseconds it must run again;
+ *  0 if it need not. */
+typedef uint32_t adio_step_fn(void);
+
+/** Have that thread run a function, which replaces the last one. */
+void adio_step_in_background(adio_step_fn *step);
 
 /* Hints: what is in force; hints.h parses and prints them. */
 enum adio_toggle { ADIO_AUTOMATIC, ADIO_ENABLE, ADIO_DISABLE };
@@ -295,6 +312,13 @@ struct adio_pointer {
     int64_t alone[2]; /* of one rank */
 };
 
+/* What steps the access that a file is working on. */
+enum adio_caller {
+    ADIO_BLOCKING,   /* the program, which waits for it */
+    ADIO_UNATTENDED, /* the program's tests, which may come late */
+    ADIO_THREADED,   /* those, and the background's thread */
+};
+
 struct adio_file {
     const struct adio_driver *driver;
     void *driver_data;
@@ -308,6 +332,7 @@ struct adio_file {
     struct adio_view *view;
     uint64_t position; /* individual pointer, in etypes of the view */
     struct adio_pointer pointer;
+    enum adio_caller caller;
     bool is_atomic;
     bool is_open;  /* the driver has it */
     uint64_t pipe; /* which pipe it is, as rank 0's driver says; 0: it can seek */

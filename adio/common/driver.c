@@ -6,13 +6,23 @@
  */
 #include "adio/common/adio.h"
 
-int adio_start(struct adio_file *file, enum coll_verb verb,
-               const struct run *runs, size_t nruns, struct adio_io **io_out,
-               struct adio_error *error)
+static int start_list(struct adio_file *file, enum coll_verb verb,
+                      const struct run *runs, size_t nruns,
+                      struct adio_io **io_out, struct adio_error *error)
 {
     if (verb == COLL_READ)
         return file->driver->ireadlist(file, runs, nruns, io_out, error);
     return file->driver->iwritelist(file, runs, nruns, io_out, error);
+}
+
+int adio_start(struct adio_file *file, enum coll_verb verb,
+               const struct run *runs, size_t nruns, struct adio_io **io_out,
+               struct adio_error *error)
+{
+    if (file->caller != ADIO_BLOCKING && file->driver->submit != NULL)
+        return file->driver->submit(file, verb, runs, nruns, NULL, NULL, io_out,
+                                    error);
+    return start_list(file, verb, runs, nruns, io_out, error);
 }
 
 int adio_move(struct adio_file *file, enum coll_verb verb,
@@ -21,7 +31,7 @@ int adio_move(struct adio_file *file, enum coll_verb verb,
 {
     struct adio_io *io;
     bool is_done = false;
-    int rc = adio_start(file, verb, runs, nruns, &io, error);
+    int rc = start_list(file, verb, runs, nruns, &io, error);
 
     if (rc != 0)
         return rc;

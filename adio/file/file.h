@@ -26,7 +26,7 @@ int adio_open(const struct adio_driver *driver, MPI_Comm comm,
               struct adio_error *error);
 
 /** Close collectively (and delete when amode says so); *file_p is NULL. What
- *  was written is flushed first (MPI-3.1, 13.2.2). */
+ *  was written is flushed first (MPI-3.1, 13.2.2). @param error  as adio_sync()'s. */
 int adio_close(struct adio_file **file_p, struct adio_error *error);
 
 /**
@@ -37,7 +37,9 @@ int adio_close(struct adio_file **file_p, struct adio_error *error);
 void adio_abandon(struct adio_file **file_p, struct adio_error *error);
 
 /** Flush collectively if any rank wrote. @return the same on all ranks. A flush
- *  that failed is tried again by the next one. */
+ *  that failed is tried again by the next one.
+ *  @param error  in: an earlier failure of this rank, which all are to report; or
+ *                code 0. */
 int adio_sync(struct adio_file *file, struct adio_error *error);
 
 /**

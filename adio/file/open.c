@@ -39,7 +39,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { DIRTY = 1, POINTER_USED = 2 }; /* what ranks tell each other */
+enum { DIRTY = 1, POINTER_USED = 2, FAILED = 4 }; /* what ranks tell each other */
 
 /* What each rank says first; the largest of each word counts. A value differs
  * if its largest is not the complement of the largest complement. */
@@ -373,18 +373,22 @@ static void gather_written(struct adio_file *file)
 int adio_sync(struct adio_file *file, struct adio_error *error)
 {
     int mine = (file->is_dirty ? DIRTY : 0) |
-               (file->pointer.is_used ? POINTER_USED : 0);
+               (file->pointer.is_used ? POINTER_USED : 0) |
+               (error->code != 0 ? FAILED : 0);
+    struct adio_error flushed = {0};
     int any = 0;
 
-    error->code = 0;
     PMPI_Allreduce(&mine, &any, 1, MPI_INT, MPI_BOR, file->comm);
     file->pointer.is_used = (any & POINTER_USED) != 0;
     if ((any & DIRTY) == 0)
-        return 0;
+        return (any & FAILED) != 0 ? adio_agree(file->comm, error) : 0;
     gather_written(file);
     if (file->rank == 0 || !flushes_for_all(file))
-        file->driver->flush(file, error);
-    file->is_dirty = adio_agree(file->comm, error) != 0;
+        file->driver->flush(file, &flushed);
+    file->is_dirty = adio_agree(file->comm, &flushed) != 0;
+    if ((any & FAILED) != 0)
+        return adio_agree(file->comm, error);
+    *error = flushed;
     return error->code;
 }
 

@@ -19,7 +19,8 @@
  * Units    bytes, milliseconds.
  * Threads  a session and all that came from it belong to one thread at a time;
  *          the caller serialises. No thread is started: requests move on inside
- *          calls that wait and inside capstan_session_progress().
+ *          calls that wait and inside capstan_session_progress(). For a thread
+ *          that moves them on, see capstan/background.h.
  * Failure  calls return 0 or a negative code (capstan/error.h) and leave
  *          outputs unmodified; capstan_session_error() says more. No call waits
  *          longer than the session's timeout for any one answer; a transfer of

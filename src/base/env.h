@@ -26,6 +26,7 @@
  *   SITE    not Capstan's: what module files set for an installed package
  */
 #define ENV_TABLE(X)                                                           \
+    X(BACKGROUND, SWITCH, 0, 1)                                                \
     X(BORROW, SWITCH, 0, 1)                                                    \
     X(CHECKSUMS, SWITCH, 0, 1)                                                 \
     X(CLUSTER, TEXT, 0, 0)                                                     \

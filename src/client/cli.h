@@ -16,6 +16,7 @@
 /* The library is built with hidden symbols; what the installed headers declare
  * is what leaves it (together with libcapstan.map). */
 #pragma GCC visibility push(default)
+#include <capstan/background.h>
 #include <capstan/check.h>
 #include <capstan/cluster.h>
 #include <capstan/ec.h>
@@ -51,6 +52,7 @@
 
 struct cli_dirs;
 struct passes;
+struct transfers;
 
 /* What a session is made of; the simulated cluster fills it by hand. */
 struct cli_config {
@@ -93,6 +95,9 @@ struct capstan_session {
     bool no_sums;
     uint64_t timeout_ns;
     uint64_t left_ns; /* when the program was last in here; 0: never */
+    struct cli_postponed {
+        uint64_t from_ns, to_ns;
+    } postponed;      /* the last deadline that was moved: session/call.c */
     bool is_plugged;  /* capstan_session_plug() */
     uint64_t plugs;   /* so far */
     uint64_t turns;   /* of cli_progress() */
@@ -114,6 +119,7 @@ struct capstan_session {
     struct capstan_file *files;       /* open ones */
     struct capstan_request *requests; /* under way, all files */
     struct capstan_gather *gathers;   /* until their end is handed over */
+    struct transfers *transfers;      /* client/background/transfers.h; or NULL */
     struct io_bounce *bounces;        /* free ones: pack.h */
     unsigned nbounces;                /* made */
     bool pins_memory;                 /* as the net's caps say */
@@ -187,6 +193,13 @@ int cli_progress(struct capstan_session *session);
 
 /** The same, but requests that wait in the plug go on waiting. */
 int cli_progress_plugged(struct capstan_session *session);
+
+/**
+ * Prepare a sleep outside the session, after a turn that moved nothing.
+ * @param fd_out  becomes readable when there is work; -1: nothing will tell.
+ * @return the longest sleep in microseconds; 0: turn the session again.
+ */
+unsigned cli_arm(struct capstan_session *session, int *fd_out);
 
 /** Move on; if there was nothing to do, wait for something until until_ns. */
 void cli_turn(struct capstan_session *session, uint64_t until_ns);

@@ -15,6 +15,7 @@
 #include "base/fd.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "client/background/transfers.h"
 #include "client/io/silent.h"
 #include "client/files/file.h"
 #include "client/files/lock.h"
@@ -175,6 +176,7 @@ static void free_mark(volatile uint8_t *mark)
 static const struct cli_part parts[] = {
     {cli_requests_pump, cli_requests_next_timer, cli_requests_extend},
     {cli_gathers_pump, NULL, NULL},
+    {cli_transfers_pump, NULL, NULL},
     {cli_locks_pump, cli_locks_next_timer, NULL},
     {cli_holds_pump, cli_holds_next_timer, NULL},
     {cli_fetches_pump, cli_fetches_next_timer, NULL},
@@ -300,6 +302,7 @@ void capstan_session_close(struct capstan_session **session_p)
     if (session == NULL)
         return;
     *session_p = NULL;
+    cli_transfers_abandon(session);
     cli_readahead_abandon(session);
     cli_gathers_abandon(session);
     cli_requests_abandon(session);

@@ -48,6 +48,8 @@ enum {
     FACE_ROUNDS, /* no failure: a rank wants gpu_stage_rounds() */
 };
 
+struct face_failure; /* file_failure.c */
+
 /* What only a shell can do. `info` is the shell's form of an MPI_Info. */
 struct face_shell {
     struct face_file *(*file)(MPI_File fh);
@@ -59,7 +61,9 @@ struct face_shell {
 
     /** Make a request. @return its state for complete(), NULL without memory. */
     void *(*request)(MPI_File fh, MPI_Request *request_out);
-    void (*complete)(void *state, uint64_t bytes, int code);
+    /** @param failure  NULL, or for face_failure_end() when the request is gone. */
+    void (*complete)(void *state, uint64_t bytes, int code,
+                     struct face_failure *failure);
 
     /** Something is under way: have face_progress() called. Often repeated. */
     void (*wake)(void);
@@ -144,6 +148,9 @@ struct face_file {
     struct face_stage stage;    /* of the current call */
     struct face_split split;
     unsigned npending; /* nonblocking calls under way; atomic */
+    /* Under face_process.lock: */
+    struct face_failure *failures; /* of requests that the program still has */
+    struct adio_error dropped;     /* the first of a request that it has freed */
     struct face_shown {
         struct adio_hints hints;
         struct adio_explain explain;
@@ -203,6 +210,23 @@ void face_codes_forget(void);
  *  -FACE_TYPE (a constructor that is not known here). */
 int face_flatten(MPI_Datatype type, struct flat **flat_out);
 
+/* file_failure.c */
+
+/** Keep the error of a request until the program has seen it. Without memory,
+ *  this returns NULL, and the next sync or close reports the error in any case. */
+struct face_failure *face_failure_create(struct face_file *face,
+                                         const struct adio_error *error);
+
+/** The request is gone. If no wait or test has reported its error, the next sync
+ *  or close does. NULL is allowed. */
+void face_failure_end(struct face_failure *failure, bool is_reported);
+
+/** Take the first error of a freed request; code 0 if there is none. */
+void face_failure_take(struct face_file *face, struct adio_error *error_out);
+
+/** Part the failures from a file that is being closed. */
+void face_failures_detach(struct face_file *face);
+
 /* file_info.c */
 
 /** Take the hints of an info: hints of ours, others are left alone; hints
@@ -230,8 +254,8 @@ void face_meet_progress(void);
 /** @param face_out  NULL on any rank fails the open on all. */
 int face_open(MPI_Comm comm, const char *path, int amode, void *info,
               struct face_file **face_out);
-/** Frees the file, whatever it returns. */
-int face_close(struct face_file *face);
+/** Frees the file, whatever it returns. @param has_mpi  false once MPI has ended. */
+int face_close(struct face_file *face, bool has_mpi);
 int face_sync(MPI_File fh);
 int face_delete(const char *path);
 
@@ -337,8 +361,8 @@ int face_rw_all_request(MPI_File fh, const struct face_rw *rw,
 /** Wait until nothing is under way on a file. Not under its lock. */
 void face_drain(struct face_file *face);
 
-/** Drop what is under way on a file that nobody can wait for any more. */
-void face_forget_pending(const struct face_file *face);
+/** MPI has ended: wait for a file's transfers, and drop their requests. */
+void face_forget_pending(struct face_file *face);
 
 /** Move all that is under way on by a step. From any thread, and from within
  *  MPI. @return how many requests are complete by that. */
@@ -350,8 +374,7 @@ bool face_is_busy(void);
 /* multifile.c */
 extern const struct multifile_ops face_multifile;
 
-/** Move its reads on. */
-void face_multifile_progress(void);
+/** True if one of its reads is under way. */
 bool face_multifile_is_busy(void);
 
 #endif

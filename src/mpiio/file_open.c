@@ -132,6 +132,7 @@ int face_sync(MPI_File fh)
     struct adio_error error = {0};
 
     face_drain(face);
+    face_failure_take(face, &error);
     pthread_mutex_lock(&face->lock);
     if ((face->adio->amode & MPI_MODE_RDONLY) == 0)
         adio_sync(face->adio, &error);
@@ -144,6 +145,7 @@ static int close_together(struct face_file *face)
     struct adio_error error = {0};
     int rank = face->adio->rank;
 
+    face_failure_take(face, &error);
     if (face->adio->hints.is_reporting)
         explain_report(face->adio);
     if (adio_close(&face->adio, &error) != 0 && rank == 0)
@@ -155,21 +157,25 @@ static void close_alone(struct face_file *face)
 {
     struct adio_error error = {0};
 
+    face_failure_take(face, &error);
+    if (error.code != 0)
+        log_error("close in MPI_Finalize: %s", error.text);
     adio_abandon(&face->adio, &error);
     if (error.code != 0)
         log_error("close in MPI_Finalize: %s", error.text);
 }
 
-int face_close(struct face_file *face)
+int face_close(struct face_file *face, bool has_mpi)
 {
-    int is_finalized, code = MPI_SUCCESS;
+    int code = MPI_SUCCESS;
 
-    PMPI_Finalized(&is_finalized);
-    if (is_finalized) {
+    if (!has_mpi) {
         face_forget_pending(face);
+        face_failures_detach(face);
         close_alone(face);
     } else {
         face_drain(face);
+        face_failures_detach(face);
         code = close_together(face);
         face_view_fini(face);
     }

@@ -3,9 +3,14 @@
  * Nonblocking reads and writes, alone and collective.
  *
  * A call prepares its runs, starts the driver's transfer or the engine's
- * operation, and hands back a request that the shell makes. What has been
- * started is in one list, which the shell has walked by face_progress(): each
- * transfer is moved on by one step, and one that is over completes its request.
+ * operation, and hands back a request that the shell makes. The shell has
+ * face_progress() called whenever the program waits or tests, and only that
+ * completes requests. Calls reach it in two ways:
+ *
+ * - A transfer that the driver runs in the background puts itself on the stack of
+ *   ended calls. So a test costs nothing for the transfers that go on.
+ * - Collectives and all others are in a list, and are stepped. Under
+ *   MPI_THREAD_MULTIPLE the background's thread steps them too.
  *
  * Collectives of other calls on the same file wait until the file has nothing
  * pending (face_drain), because another rank may sit in MPI_Wait for what only
@@ -17,8 +22,8 @@
  * A rank of a collective then returns its own error, not everybody's.
  *
  * Locks: the walk holds pending_lock and each file's lock, and takes neither by
- * force: it may itself be called from inside of a step. A file's lock is never
- * held by who waits for pending_lock.
+ * force: it may itself be called from inside of a step. A thread that waits for
+ * pending_lock holds no file's lock.
  *
  * Possible failure modes are: the transfer fails, or never starts: the request
  * is made all the same, and MPI_Wait or MPI_Test return the error. Only without
@@ -27,9 +32,14 @@
  */
 #include "face.h"
 
+#include "adio/common/world.h"
 #include "base/mem.h"
 
 #include <stdlib.h>
+
+#define STEP_US 50u        /* between the thread's steps, while data are exchanged */
+#define STEP_MAX_US 1000u  /* while it waits for other ranks */
+#define UNTESTED_MAX 4096u /* open calls, at which a start completes some */
 
 struct face_pending {
     struct face_pending *next;
@@ -43,15 +53,25 @@ struct face_pending {
     struct adio_error error;
     uint64_t bytes;
     void *request; /* the shell's */
+    bool is_over;  /* the last step has ended it */
+    bool is_exchanging; /* or has left it moving data between ranks */
+    bool is_submitted;
+    unsigned holds; /* of a submitted one: its start and its transfer; atomic */
     struct coll_wait wait;
 };
 
 static pthread_mutex_t pending_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct face_pending *first; /* changed under that lock */
 static struct face_pending **end = &first;
+static struct face_pending *ended; /* a stack; atomic */
+static unsigned nopen;             /* calls whose requests are not complete; atomic */
+
+/* Whether the thread may call MPI. Changed under pending_lock. */
+static enum { THREAD_UNASKED, THREAD_ALLOWED, THREAD_FORBIDDEN } thread_level;
+static _Thread_local bool is_background;
 
 /* One step. Under the file's lock. @return true when it is over. */
-static bool step(struct face_pending *pending)
+static bool advance(struct face_pending *pending)
 {
     struct adio_file *adio = pending->face->adio;
     bool is_over = true;
@@ -71,17 +91,74 @@ static bool step(struct face_pending *pending)
     return is_over;
 }
 
-static void complete(struct face_pending *pending)
+/* Step a listed call, unless its file is in use. @return true when it is over. */
+static bool step(struct face_pending *pending, bool may_doze)
 {
     struct face_file *face = pending->face;
 
-    face_stage_end(face, &pending->stage, &pending->bytes, &pending->error);
+    if (pending->is_over || pthread_mutex_trylock(&face->lock) != 0)
+        return pending->is_over;
+    face->adio->caller = ADIO_UNATTENDED;
+    pending->is_over = advance(pending);
+    pending->is_exchanging =
+        pending->op != NULL && !coll_awaits_others(pending->op);
+    face->adio->caller = ADIO_BLOCKING;
+    if (!pending->is_over && may_doze)
+        coll_wait_in_mpi(pending->op, &pending->wait);
+    pthread_mutex_unlock(&face->lock);
+    return pending->is_over;
+}
+
+static void complete(struct face_pending *pending)
+{
+    struct face_file *face = pending->face;
+    struct adio_error *error = &pending->error;
+
+    face_stage_end(face, &pending->stage, &pending->bytes, error);
     run_list_fini(&pending->list);
-    face_process.shell->complete(pending->request, pending->bytes,
-                                 face_code(&pending->error));
+    face_process.shell->complete(
+        pending->request, pending->bytes, face_code(error),
+        error->code != 0 ? face_failure_create(face, error) : NULL);
     free(pending);
+    __atomic_sub_fetch(&nopen, 1, __ATOMIC_RELAXED);
     __atomic_sub_fetch(&face->npending, 1, __ATOMIC_ACQ_REL);
 }
+
+/* --- Transfers in the background --- */
+
+static void push_ended(struct face_pending *pending)
+{
+    pending->next = __atomic_load_n(&ended, __ATOMIC_RELAXED);
+    while (!__atomic_compare_exchange_n(&ended, &pending->next, pending, true,
+                                        __ATOMIC_RELEASE, __ATOMIC_RELAXED))
+        ;
+}
+
+/* Drop a hold of a submitted call; it has ended after the last. */
+static void let_go(void *ctx)
+{
+    struct face_pending *pending = ctx;
+
+    if (__atomic_sub_fetch(&pending->holds, 1, __ATOMIC_ACQ_REL) == 0)
+        push_ended(pending);
+}
+
+/* Take all ended calls, the oldest first, with their results. */
+static struct face_pending *take_ended(void)
+{
+    struct face_pending *at = __atomic_exchange_n(&ended, NULL, __ATOMIC_ACQUIRE);
+    struct face_pending *oldest = NULL, *next;
+
+    for (; at != NULL; at = next) {
+        next = at->next;
+        at->next = oldest;
+        oldest = at;
+        advance(at);
+    }
+    return oldest;
+}
+
+/* --- Calls that are stepped --- */
 
 static void unlist(struct face_pending **link)
 {
@@ -93,28 +170,23 @@ static void unlist(struct face_pending **link)
 /* Is a collective all that is under way? */
 static bool is_alone(const struct face_pending *pending)
 {
-    return pending->op != NULL && first == pending && pending->next == NULL;
+    return pending->op != NULL && __atomic_load_n(&nopen, __ATOMIC_RELAXED) == 1;
 }
 
-/* @return how many are over. */
+/* Complete the calls that are over. @return how many. */
 static int walk(void)
 {
-    struct face_pending **link = &first, *pending;
+    struct face_pending **link = &first, *pending, *next;
     int nover = 0;
 
-    if (__atomic_load_n(&first, __ATOMIC_RELAXED) == NULL ||
-        pthread_mutex_trylock(&pending_lock) != 0)
+    if (pthread_mutex_trylock(&pending_lock) != 0)
         return 0;
+    for (pending = take_ended(); pending != NULL; pending = next, nover++) {
+        next = pending->next;
+        complete(pending);
+    }
     while ((pending = *link) != NULL) {
-        bool is_over = false;
-
-        if (pthread_mutex_trylock(&pending->face->lock) == 0) {
-            is_over = step(pending);
-            if (!is_over && is_alone(pending))
-                coll_wait_in_mpi(pending->op, &pending->wait);
-            pthread_mutex_unlock(&pending->face->lock);
-        }
-        if (!is_over) {
+        if (!step(pending, is_alone(pending))) {
             link = &pending->next;
             continue;
         }
@@ -128,25 +200,95 @@ static int walk(void)
 
 int face_progress(void)
 {
+    if (is_background) /* called by the MPI, from within a step */
+        return 0;
     face_meet_progress();
-    face_multifile_progress();
+    if (!face_is_busy())
+        return 0;
+    ad_capstan()->progress();
     return walk();
 }
 
 bool face_is_busy(void)
 {
-    return __atomic_load_n(&first, __ATOMIC_RELAXED) != NULL ||
+    return __atomic_load_n(&nopen, __ATOMIC_RELAXED) > 0 ||
            face_multifile_is_busy();
+}
+
+/* Step the listed calls in the background's thread, as adio_step_fn. */
+static uint32_t step_in_background(void)
+{
+    static uint32_t pause_us = STEP_US;
+    bool is_open = false, is_exchanging = false;
+
+    is_background = true;
+    if (pthread_mutex_trylock(&pending_lock) != 0)
+        return pause_us;
+    for (struct face_pending *at = first;
+         at != NULL && thread_level == THREAD_ALLOWED; at = at->next) {
+        if (step(at, false))
+            continue;
+        is_open = true;
+        is_exchanging |= at->is_exchanging;
+    }
+    pthread_mutex_unlock(&pending_lock);
+    pause_us = is_exchanging || !is_open ? STEP_US : pause_us + pause_us / 4;
+    if (pause_us > STEP_MAX_US)
+        pause_us = STEP_MAX_US;
+    return is_open ? pause_us : 0;
+}
+
+/* MPI_Finalize deletes the attributes of MPI_COMM_SELF first (MPI-3.1, 8.7.1). */
+static int on_finalize(MPI_Comm comm, int keyval, void *value, void *state)
+{
+    pthread_mutex_lock(&pending_lock);
+    __atomic_store_n(&thread_level, THREAD_FORBIDDEN, __ATOMIC_RELEASE);
+    pthread_mutex_unlock(&pending_lock);
+    return MPI_SUCCESS;
+}
+
+/* Find out whether the thread may call MPI, and if so have it stop in time. */
+static bool ask_thread_level(void)
+{
+    int level, keyval;
+
+    PMPI_Query_thread(&level);
+    if (level != MPI_THREAD_MULTIPLE || !adio_has_background() ||
+        PMPI_Comm_create_keyval(MPI_COMM_NULL_COPY_FN, on_finalize, &keyval,
+                                NULL) != MPI_SUCCESS)
+        return false;
+    return PMPI_Comm_set_attr(MPI_COMM_SELF, keyval, NULL) == MPI_SUCCESS &&
+           PMPI_Comm_free_keyval(&keyval) == MPI_SUCCESS;
+}
+
+static bool thread_may_step(void)
+{
+    if (__atomic_load_n(&thread_level, __ATOMIC_ACQUIRE) == THREAD_UNASKED &&
+        adio_has_world()) {
+        bool may = ask_thread_level();
+
+        pthread_mutex_lock(&pending_lock);
+        __atomic_store_n(&thread_level, may ? THREAD_ALLOWED : THREAD_FORBIDDEN,
+                         __ATOMIC_RELEASE);
+        pthread_mutex_unlock(&pending_lock);
+    }
+    return __atomic_load_n(&thread_level, __ATOMIC_ACQUIRE) == THREAD_ALLOWED;
 }
 
 static void append(struct face_pending *pending)
 {
+    bool needs_steps =
+        pending->op != NULL || gpu_stage_is_chunked(pending->stage.gpu);
+
     pthread_mutex_lock(&pending_lock);
     *end = pending;
     end = &pending->next;
     pthread_mutex_unlock(&pending_lock);
-    face_process.shell->wake();
+    if (needs_steps && thread_may_step())
+        adio_step_in_background(step_in_background);
 }
+
+/* --- Ends and starts --- */
 
 void face_drain(struct face_file *face)
 {
@@ -154,16 +296,41 @@ void face_drain(struct face_file *face)
         face_process.shell->idle();
 }
 
-void face_forget_pending(const struct face_file *face)
+/* Free a call whose request cannot be completed any more. */
+static void forget(struct face_pending *pending)
 {
-    struct face_pending **link = &first;
+    if (pending->error.code != 0)
+        face_failure_end(face_failure_create(pending->face, &pending->error),
+                         false);
+    run_list_fini(&pending->list);
+    free(pending);
+    __atomic_sub_fetch(&nopen, 1, __ATOMIC_RELAXED);
+}
 
+void face_forget_pending(struct face_file *face)
+{
+    struct face_pending **link = &first, *next;
+
+    if (face->adio->driver->drain != NULL)
+        face->adio->driver->drain(face->adio);
     pthread_mutex_lock(&pending_lock);
-    while (*link != NULL)
-        if ((*link)->face == face)
-            unlist(link);
+    for (struct face_pending *at = take_ended(); at != NULL; at = next) {
+        next = at->next;
+        if (at->face == face)
+            forget(at);
         else
-            link = &(*link)->next;
+            push_ended(at);
+    }
+    while (*link != NULL) {
+        struct face_pending *pending = *link;
+
+        if (pending->face != face) {
+            link = &pending->next;
+            continue;
+        }
+        unlist(link);
+        forget(pending);
+    }
     pthread_mutex_unlock(&pending_lock);
 }
 
@@ -190,7 +357,7 @@ static void start_alone(struct face_pending *pending, struct adio_file *adio)
     struct run_list *list = &pending->list;
 
     if (gpu_stage_is_chunked(pending->stage.gpu))
-        step(pending);
+        advance(pending);
     if (pending->error.code != 0 || list->nruns == 0)
         return;
     if (adio->is_atomic) {
@@ -198,10 +365,15 @@ static void start_alone(struct face_pending *pending, struct adio_file *adio)
                      &pending->error);
         return;
     }
-    if (__atomic_load_n(&first, __ATOMIC_RELAXED) != NULL)
-        adio->driver->plug(adio); /* one that is alone leaves at once */
-    adio_start(adio, pending->verb, list->runs, list->nruns, &pending->io,
-               &pending->error);
+    if (adio->driver->submit == NULL) {
+        adio_start(adio, pending->verb, list->runs, list->nruns, &pending->io,
+                   &pending->error);
+        return;
+    }
+    pending->holds = 2;
+    pending->is_submitted =
+        adio->driver->submit(adio, pending->verb, list->runs, list->nruns, let_go,
+                             pending, &pending->io, &pending->error) == 0;
 }
 
 /* Under the file's lock. */
@@ -239,6 +411,8 @@ static int start(MPI_File fh, const struct face_rw *rw, start_fn *how,
     struct face_pending *pending =
         request_out != NULL ? pending_new(fh, rw, request_out) : NULL;
     struct face_file *face = face_of(fh);
+    enum adio_caller caller =
+        how == start_all && thread_may_step() ? ADIO_THREADED : ADIO_UNATTENDED;
 
     if (pending == NULL)
         return refuse(fh, rw, how == start_all && !face->adio->is_atomic,
@@ -247,11 +421,19 @@ static int start(MPI_File fh, const struct face_rw *rw, start_fn *how,
     /* Rounds that start later would have no common order on all ranks. */
     face_rw_prepare(face, rw, how == start_all ? UINT64_MAX : GPU_CHUNK_BYTES,
                     &pending->list, &pending->stage, &pending->error);
+    face->adio->caller = caller;
     how(pending, face->adio);
+    face->adio->caller = ADIO_BLOCKING;
     face_rw_moved(face, rw, &pending->list, pending->error.code);
     __atomic_add_fetch(&face->npending, 1, __ATOMIC_ACQ_REL);
     pthread_mutex_unlock(&face->lock);
-    append(pending);
+    if (__atomic_add_fetch(&nopen, 1, __ATOMIC_RELAXED) % UNTESTED_MAX == 0)
+        walk(); /* a program that frees its requests may never test */
+    if (pending->is_submitted)
+        let_go(pending);
+    else
+        append(pending);
+    face_process.shell->wake();
     return MPI_SUCCESS;
 }
 

@@ -3,8 +3,8 @@
  * Implements struct multifile_ops. Paths get the drivers that MPI_File_open
  * would give them; local files that it would leave to the MPI get ad_posix.
  *
- * Reads move on whenever a thread is inside MPI, as those of MPI_File do: a rank
- * that waits in a collective must not keep the servers' buffers occupied.
+ * Reads move on in the background, and whenever a thread is inside MPI, as those
+ * of MPI_File do.
  *
  * Possible failure modes are the drivers'.
  */
@@ -19,12 +19,6 @@ static unsigned nreads; /* under way; atomic */
 bool face_multifile_is_busy(void)
 {
     return __atomic_load_n(&nreads, __ATOMIC_RELAXED) > 0;
-}
-
-void face_multifile_progress(void)
-{
-    if (face_multifile_is_busy())
-        ad_capstan()->progress();
 }
 
 static int with_text(int rc, const struct adio_error *error, char *text)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Runs other threads' reads asynchronously, in one thread with its own session.
+ * Gives the reads of a mount or of the preload library to a background
+ * (capstan/background.h) with its own session, for files of any session.
  * Reads that arrive together reach each server as one message. A read of an
  * absent file waits for its fetch, and delays no other.
  *
@@ -14,6 +15,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include <capstan/background.h>
 #include <capstan/inode.h>
 
 struct read_queue;
@@ -34,13 +36,14 @@ struct queued_read {
     void (*waiting)(struct queued_read *read);
     /* The queue's. */
     struct queued_read *prev, *next;
-    struct capstan_request *request;
+    struct capstan_run run;
+    struct capstan_transfer transfer;
 };
 
 /* Callbacks in the queue's thread. Either may be NULL. */
 struct read_queue_hooks {
     void (*thread_started)(void);
-    /** Runs after the `done` of reads that ended together. */
+    /** Runs after the `done` of reads that ended together, and at other times. */
     void (*batch_done)(void);
 };
 
@@ -59,7 +62,7 @@ void read_queue_stop(struct read_queue **queue_p);
 
 /** Make an open file of any session readable through the queue.
  *  @param opened  taken, also on failure.
- *  @return NULL without memory; else ended with read_queue_close(). */
+ *  @return NULL if that fails; else ended with read_queue_close(). */
 struct queued_file *read_queue_open(struct read_queue *queue,
                                     struct capstan_opened *opened);
 

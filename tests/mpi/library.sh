@@ -10,6 +10,7 @@
 #   run RANKS COMMAND...       it succeeds; the output is in $work/out
 #   conform SEEDS RANKS...     the conformance program on the cluster
 #   conform_beside_tools SEEDS  the same with profiling tools before and behind
+#   background_model           the model test of nonblocking calls, at both thread levels
 #   exceptions MPICXX          the bindings for C++ throw theirs
 #   open_without_library       a job in which rank 1 lacks it ends, and says so
 
@@ -98,6 +99,16 @@ conform_beside_tools() {
     beside_tool "$1" "$LD_PRELOAD:$work/standard_tool.so" "$seen"
     beside_tool "$1" "$work/darshan_tool.so:$LD_PRELOAD" "$seen"
     beside_tool "$1" "$LD_PRELOAD:$work/darshan_tool.so" '0 opened'
+}
+
+background_model() {
+    client=${capstan%/*/*}/client/.libs
+    [ -d "$client" ] || client=${capstan%/*/*}/lib
+    build background "$src/test_background.c" -L"$client" -Wl,-rpath,"$client" -lcapstan -ldl
+    for level in single multiple; do
+        seed=$((${seed:-0} + 1))
+        CAPSTAN_NO_SHORTCUT=1 run 2 "$work/background" "capstan:/background$seed-" $level $seed 30
+    done
 }
 
 exceptions() {

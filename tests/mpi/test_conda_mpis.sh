@@ -37,8 +37,10 @@ for prefix in "$openmpi" "$mpich"; do
     build library "$src/test_library.c"
     MPIR_CVAR_DEFAULT_THREAD_LEVEL=MPI_THREAD_MULTIPLE \
         run 3 "$work/library" capstan:/ "$work/local" barrier
+    background_model
     build sessions "$src/test_sessions.c"
     run 2 "$work/sessions" capstan:/sessions
+    run 2 "$work/sessions" capstan:/sessions outlive
     run 1 "$prefix/bin/python" "$src/test_mpi4py.py" capstan:/
     run 4 "$prefix/bin/python" "$src/test_mpi4py.py" capstan:/
     open_without_library

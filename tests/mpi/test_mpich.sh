@@ -66,6 +66,7 @@ MPIR_CVAR_DEFAULT_THREAD_LEVEL=MPI_THREAD_MULTIPLE \
 build requests "$src/test_requests.c" -L"$libs" -Wl,-rpath,"$libs" -lcapstan_mpi
 LD_PRELOAD=$work/yield.so run 2 "$work/requests" capstan:/ 100
 open_without_library
+background_model
 
 if command -v gfortran >/dev/null; then
     mpifort.mpich -o "$work/fortran" "$src/test_fortran.f90" -J "$work" ||

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Sessions of MPI-4, one after the other and without MPI_Init: each writes and
- * reads a file collectively through a view, and gets the text of an error.
+ * reads a file collectively through a view, and gets the text of an error. With
+ * "outlive", one session outlives MPI_Init and MPI_Finalize instead.
  *
- *     test_sessions PATH
+ *     test_sessions PATH [outlive]
  */
 #include <mpi.h>
 #include <stdio.h>
@@ -28,8 +29,9 @@ static void use_file(MPI_Comm comm, const char *path, int round)
 
     MPI_Comm_rank(comm, &rank);
     MPI_Comm_size(comm, &size);
-    code = MPI_File_open(comm, path, MPI_MODE_CREATE | MPI_MODE_RDWR,
-                         MPI_INFO_NULL, &file);
+    code = MPI_File_open(
+        comm, path, MPI_MODE_CREATE | MPI_MODE_RDWR | MPI_MODE_DELETE_ON_CLOSE,
+        MPI_INFO_NULL, &file);
     require(code == MPI_SUCCESS, "open", round);
     MPI_Type_vector(2, 1, 1, MPI_INT, &pair);
     MPI_Type_commit(&pair);
@@ -42,15 +44,18 @@ static void use_file(MPI_Comm comm, const char *path, int round)
     code |= MPI_File_close(&file);
     require(code == MPI_SUCCESS && all[size - 1] == round, "bytes", round);
     MPI_Type_free(&pair);
-    code = MPI_File_open(comm, "capstan:/no/such", MPI_MODE_RDONLY,
-                         MPI_INFO_NULL, &file);
+    code = MPI_File_open(comm, path, MPI_MODE_RDONLY, MPI_INFO_NULL, &file);
+    require(code != MPI_SUCCESS, "the close has not deleted the file", round);
     MPI_Error_string(code, text, &length);
-    require(strstr(text, "/no/such") != NULL, "the text of an error", round);
+    require(strstr(text, strchr(path, '/')) != NULL, "the text of an error",
+            round);
 }
 
 int main(int argc, char **argv)
 {
-    for (int round = 1; round <= 3; round++) {
+    if (argc > 2)
+        MPI_Init(&argc, &argv);
+    for (int round = 1; round <= (argc > 2 ? 1 : 3); round++) {
         MPI_Session session;
         MPI_Group group;
         MPI_Comm comm;
@@ -59,6 +64,8 @@ int main(int argc, char **argv)
         MPI_Group_from_session_pset(session, "mpi://WORLD", &group);
         MPI_Comm_create_from_group(group, "test", MPI_INFO_NULL,
                                    MPI_ERRORS_ARE_FATAL, &comm);
+        if (argc > 2)
+            MPI_Finalize();
         use_file(comm, argv[1], round);
         MPI_Comm_free(&comm);
         MPI_Group_free(&group);

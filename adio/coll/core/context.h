@@ -46,6 +46,12 @@ struct coll_plan {
     char why[128];
 };
 
+/* Whether recent accesses of one verb were fit to be moved by each rank alone. */
+struct coll_history {
+    unsigned nfit;   /* in a row */
+    unsigned nunfit; /* nonblocking ones that were not, in all */
+};
+
 /*
  * The requests that aggregators got in the last two-phase operation. If all
  * ranks repeat theirs, the exchange of requests is skipped.
@@ -87,6 +93,7 @@ struct coll_context {
     double round_trip_s; /* between nodes, on idle links; roughly */
     struct coll_windows windows;
     struct coll_plan plan;
+    struct coll_history history[2]; /* by coll_verb */
     struct coll_asked asked;
     struct coll_ring *ring; /* NULL: ranks of several nodes, or one rank */
     bool is_traced;

@@ -81,6 +81,7 @@ static void combine(const struct coll_summary *left, struct coll_summary *right)
         left->is_ordered && right->is_ordered &&
         (left->asking == 0 || right->asking == 0 || left->end <= right->begin);
     both.is_ahead = left->is_ahead && right->is_ahead;
+    both.is_moved = left->is_moved && right->is_moved;
     both.is_tangled = left->is_tangled || right->is_tangled;
     both.is_same = left->is_same && right->is_same;
     if (right->begin < both.begin)

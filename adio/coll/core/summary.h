@@ -33,6 +33,7 @@ struct coll_summary {
     uint64_t is_alike;   /* every rank asks for the same */
     uint64_t is_ordered; /* rank r ends before rank r + 1 begins */
     uint64_t is_ahead;   /* every rank has moved its own as the last time */
+    uint64_t is_moved;   /* every rank has moved its own, for whatever reason */
     uint64_t is_tangled; /* a rank's own runs interleave or overlap */
     uint64_t is_same;    /* every rank asks for what it asked for last time */
     uint64_t failing;    /* lowest rank with an error, or COLL_NOBODY */

@@ -190,6 +190,14 @@ int cli_gathers_pump(struct capstan_session *session)
     return moved;
 }
 
+bool cli_gathers_are_open(const struct capstan_session *session)
+{
+    const struct capstan_gather *gather;
+
+    DL_SEARCH_SCALAR(session->gathers, gather, is_done, false);
+    return gather != NULL;
+}
+
 static void destroy(struct capstan_gather *gather)
 {
     DL_DELETE(gather->session->gathers, gather);

@@ -125,10 +125,11 @@ unsigned gather_message_compare(const struct gather_message *message);
 void gather_message_end(struct gather_message *message);
 
 /**
- * Start a gather for a read of a coded file. It reads no single pieces, but
- * leaves them marked when it is done.
+ * Start a gather that reads no single pieces, but leaves them marked when it is
+ * done.
  *
- * @param attempt     borrowed, as the pieces, until cli_gather_stop().
+ * @param attempt     of a read of a coded file, or NULL; borrowed, as the pieces,
+ *                    until cli_gather_stop().
  * @param gather_out  set on success only.
  * @return 0 or -ENOMEM.
  */
@@ -141,6 +142,9 @@ void cli_gather_stop(struct capstan_gather **gather_p);
 
 /** Advance every gather. @return how many made progress. */
 int cli_gathers_pump(struct capstan_session *session);
+
+/** True if a gather of the session is not done. */
+bool cli_gathers_are_open(const struct capstan_session *session);
 
 /** Free every gather: the session ends. Comes before cli_requests_abandon(). */
 void cli_gathers_abandon(struct capstan_session *session);

@@ -77,6 +77,8 @@ static void fail_part(struct capstan_request *request,
     uint16_t id = request->file->inode.layout.targets[part->column];
     char target[CLI_TARGET_TEXT_MAX];
 
+    if (request->rc == 0)
+        request->failed_target = id;
     io_request_fail(request, rc, part->call.text, "offset %llu on %s",
                     (unsigned long long)io_part_offset(part),
                     cli_target_text(request->session, id, target));
@@ -90,6 +92,8 @@ static void fail_call(struct capstan_request *request, int rc,
 
     if (rc == -ENOENT)
         rc = -ESTALE;
+    if (call != NULL && request->rc == 0)
+        request->failed_target = call->target;
     if (call == NULL)
         io_request_fail(request, rc, "", "size");
     else
@@ -622,12 +626,9 @@ static bool is_overdue(const struct capstan_request *request, uint64_t now)
 int cli_requests_pump(struct capstan_session *session)
 {
     struct capstan_request *request, *next;
-    uint64_t now;
+    uint64_t now = session->left_ns;
     int moved = 0;
 
-    if (session->requests == NULL)
-        return 0;
-    now = clock_now(session->clock);
     DL_FOREACH_SAFE(session->requests, request, next)
     {
         if (may_stop_waiting(request))

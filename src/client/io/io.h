@@ -90,6 +90,7 @@ struct capstan_request {
     bool is_leased; /* what is read shall stay so for a moment */
     struct window *window; /* IO_AHEAD: it has the bytes, or will */
     int rc;
+    uint16_t failed_target; /* whose call gave rc; 0: none did */
     bool is_all_given; /* the cursor is at its end */
     uint64_t guard_ns; /* everything started so far ends before this */
     uint64_t plug;       /* the session's `plugs` if it began in one; else 0 */
@@ -166,6 +167,9 @@ int cli_read_leased(struct capstan_file *file, const struct capstan_run *run,
  *  finds a later byte without the earlier ones. @return as capstan_file_write. */
 int cli_write_in_order(struct capstan_file *file, uint64_t offset,
                        const void *memory, size_t length);
+
+/** Return the bytes that a request has moved, once it has succeeded. */
+uint64_t io_request_bytes(const struct capstan_request *request);
 
 /** End a request now, as if its time were over. */
 void cli_request_stop(struct capstan_request *request);

@@ -150,6 +150,8 @@ static bool see_inode(struct capstan_session *session, struct cli_size *size)
 
     if (size->getattr.rc != 0)
         return end(size, size->getattr.rc, &size->getattr);
+    if (size->getattr.rpc.deadline_ns > size->deadline_ns) /* it has queued */
+        size->deadline_ns = size->getattr.rpc.deadline_ns;
     if (!size->has_found) {
         size->found.inode = rep->inode;
         size->found.object_size = rep->object_size;
@@ -241,8 +243,13 @@ int cli_size_run(struct capstan_session *session, struct cli_size *size,
 {
     cli_size_start(session, size, deadline_ns);
     while (!cli_size_step(session, size)) {
+        const struct cli_call *call;
+
         cli_turn(session, deadline_ns);
-        if (clock_now(session->clock) <= deadline_ns)
+        call = silent_call(size);
+        if (call != NULL && call->rpc.deadline_ns > deadline_ns)
+            deadline_ns = call->rpc.deadline_ns;
+        if (call == NULL || clock_now(session->clock) <= deadline_ns)
             continue;
         end_late(session, size);
         break;

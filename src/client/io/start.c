@@ -327,17 +327,21 @@ int capstan_file_writev_start(struct capstan_file *file,
     return start(file, runs, nruns, true, request_out);
 }
 
+uint64_t io_request_bytes(const struct capstan_request *request)
+{
+    return request->has_eof
+               ? split_bytes_below(request->runs, request->nruns, request->eof)
+               : request->total;
+}
+
 /* Hand the end over and free the request. */
 static int end(struct capstan_request **request_p, uint64_t *bytes_out)
 {
     struct capstan_request *request = *request_p;
     int rc = request->rc;
-    uint64_t bytes = request->total;
 
-    if (request->has_eof)
-        bytes = split_bytes_below(request->runs, request->nruns, request->eof);
     if (rc == 0)
-        *bytes_out = bytes;
+        *bytes_out = io_request_bytes(request);
     else
         snprintf(request->session->error, sizeof(request->session->error), "%s",
                  request->text);

@@ -8,6 +8,9 @@
  * Possible failure modes are: a call fails (the others are still waited for,
  * so that nothing is under way afterwards); the deadline passes (rpc ends the
  * call with -ETIMEDOUT; should it not, the call is cancelled here).
+ *
+ * rpc moves the deadline of a call that queues behind transfers. The later calls
+ * of the same operation, which share that deadline, inherit the move.
  */
 #include "client/session/call.h"
 
@@ -36,7 +39,9 @@ void cli_call_start(struct capstan_session *session, struct cli_call *call,
     call->rpc.place = call->place;
     call->rpc.opcode = call->opcode;
     call->rpc.req = &call->req;
-    call->rpc.deadline_ns = deadline_ns;
+    call->rpc.deadline_ns = call->deadline_ns = deadline_ns;
+    if (deadline_ns == session->postponed.from_ns)
+        call->rpc.deadline_ns = session->postponed.to_ns;
     call->rpc.done = on_done;
     call->rpc.ctx = call;
     cli_rpc_start(session, &call->rpc);
@@ -62,18 +67,35 @@ static bool all_done(const struct cli_call *calls, unsigned n)
     return true;
 }
 
+/* Return an operation's deadline, moved as far as any of its calls' was. */
+static uint64_t postpone(struct capstan_session *session,
+                         const struct cli_call *calls, unsigned n,
+                         uint64_t deadline_ns)
+{
+    uint64_t latest_ns = deadline_ns;
+
+    for (unsigned i = 0; i < n; i++)
+        if (calls[i].deadline_ns <= deadline_ns &&
+            calls[i].rpc.deadline_ns > latest_ns)
+            latest_ns = calls[i].rpc.deadline_ns;
+    if (latest_ns != deadline_ns)
+        session->postponed = (struct cli_postponed){deadline_ns, latest_ns};
+    return latest_ns;
+}
+
 int cli_calls_wait(struct capstan_session *session, struct cli_call *calls,
                    unsigned n, uint64_t deadline_ns,
                    struct cli_call **failed_out)
 {
+    uint64_t until_ns = deadline_ns;
     unsigned i;
 
     while (!all_done(calls, n)) {
-        cli_turn(session, deadline_ns);
-        if (clock_now(session->clock) <= deadline_ns)
-            continue;
-        cli_progress(session);
-        for (i = 0; i < n; i++)
+        cli_turn(session, until_ns);
+        if (clock_now(session->clock) > until_ns)
+            cli_progress(session);
+        until_ns = postpone(session, calls, n, deadline_ns);
+        for (i = 0; i < n && session->left_ns > until_ns; i++)
             cli_call_stop(session, &calls[i]);
     }
     for (i = 0; i < n; i++) {

@@ -30,6 +30,7 @@ struct cli_call {
     bool is_done;
     int rc;
     union proto_rep rep; /* byte fields are dead; use take */
+    uint64_t deadline_ns; /* as it was started with */
     struct rpc_call rpc;
 };
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A session's progress loop. Requests advance only while the program is in it.
+ * A session's progress loop. Requests advance only while a thread is in it: the
+ * program's, or that of client/background.
  *
  * The happy path: cli_turn() moves the calls, then the parts of the session that
  * wait for them (struct cli_part), and sleeps in the net when nothing moved.
@@ -47,14 +48,18 @@ static void come_back(struct capstan_session *session)
                 part->extend(session, away_ns);
     }
     session->left_ns = now;
+    rpc_calls_attend(session->rpc, now);
 }
 
-/* Wait for the network. That time does not extend deadlines. */
+/* Wait for the network. Only time beyond until_ns, in which the process was
+ * stopped, extends deadlines. */
 static int wait_in_net(struct capstan_session *session, uint64_t until_ns)
 {
     int moved = net_wait(session->net, until_ns);
+    uint64_t now = clock_now(session->clock);
 
-    session->left_ns = clock_now(session->clock);
+    if (now <= until_ns || now - until_ns <= CLI_AWAY_NS)
+        session->left_ns = now;
     session->idle_until_ns = 0;
     return moved;
 }
@@ -112,6 +117,21 @@ void capstan_session_sleep(struct capstan_session *session, uint32_t timeout_us)
                   (int)((until_ns - now + NS_PER_US - 1) / NS_PER_US));
     else
         wait_in_net(session, until_ns);
+}
+
+unsigned cli_arm(struct capstan_session *session, int *fd_out)
+{
+    uint64_t now = clock_now(session->clock);
+    uint64_t until_ns = next_timer(session, now + SLEEP_MAX_US * NS_PER_US);
+
+    *fd_out = -1;
+    if (until_ns <= now)
+        return 0;
+    if (!net_caps(session->net)->has_wait_fd)
+        return POLL_US;
+    return (unsigned)net_arm(
+        session->net, (int)((until_ns - now + NS_PER_US - 1) / NS_PER_US),
+        fd_out);
 }
 
 int capstan_session_progress(struct capstan_session *session)

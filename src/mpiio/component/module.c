@@ -34,11 +34,12 @@ static int open_file(ompi_communicator_t *comm, const char *path, int amode,
 static int close_file(ompi_file_t *fh)
 {
     struct face_file *face = face_of(fh);
-    int code;
+    int is_finalized, code;
 
     if (face == NULL)
         return OMPI_SUCCESS; /* it was never opened */
-    code = face_close(face);
+    PMPI_Finalized(&is_finalized);
+    code = face_close(face, !is_finalized);
     fh->f_io_selected_data = NULL;
     if (code != MPI_SUCCESS)
         ompi_errhandler_invoke(fh->error_handler, fh, fh->errhandler_type, code,

@@ -12,6 +12,15 @@
 
 #include "opal/datatype/opal_datatype_internal.h"
 
+#include <dlfcn.h>
+#include <string.h>
+
+typedef struct {
+    ompi_request_t super;
+    struct face_failure *failure; /* or NULL */
+    bool is_reported;
+} capstan_request_t;
+
 static bool is_registered; /* with the progress engine; atomic */
 
 static struct face_file *file(MPI_File fh)
@@ -80,9 +89,40 @@ static int push_type(struct flat *flat, MPI_Datatype type)
     return push_items(flat, desc->desc, desc->used, 0);
 }
 
+static void construct(capstan_request_t *request)
+{
+    request->failure = NULL;
+    request->is_reported = false;
+}
+
+static void destruct(capstan_request_t *request)
+{
+    face_failure_end(request->failure, request->is_reported);
+}
+
+static OBJ_CLASS_INSTANCE(capstan_request_t, ompi_request_t, construct,
+                          destruct);
+
+/*
+ * True if this code address is in the function by which all waits and tests of
+ * Open MPI raise a request's error, and free that request. Nothing else tells it
+ * from MPI_Request_free. In doubt, the next sync reports the error once more.
+ */
+static bool is_in_error_handling(const void *address)
+{
+    Dl_info info;
+
+    return dladdr(address, &info) != 0 && info.dli_sname != NULL &&
+           strcmp(info.dli_sname, "ompi_errhandler_request_invoke") == 0;
+}
+
 /* Drop the program's reference to a request; ours may last longer. */
 static int release(ompi_request_t **request)
 {
+    if (REQUEST_COMPLETE(*request) &&
+        (*request)->req_status.MPI_ERROR != MPI_SUCCESS)
+        ((capstan_request_t *)*request)->is_reported =
+            is_in_error_handling(__builtin_return_address(0));
     OMPI_REQUEST_FINI(*request);
     OBJ_RELEASE(*request);
     *request = MPI_REQUEST_NULL;
@@ -98,7 +138,7 @@ static int cancel(ompi_request_t *request, int is_complete)
 /* Create a request with two references: the program's and ours. */
 static void *request_new(MPI_File fh, MPI_Request *request_out)
 {
-    ompi_request_t *request = OBJ_NEW(ompi_request_t);
+    ompi_request_t *request = (ompi_request_t *)OBJ_NEW(capstan_request_t);
 
     if (request == NULL)
         return NULL;
@@ -116,12 +156,13 @@ static void *request_new(MPI_File fh, MPI_Request *request_out)
     return request;
 }
 
-static void complete(void *state, uint64_t bytes, int code)
+static void complete(void *state, uint64_t bytes, int code,
+                     struct face_failure *failure)
 {
     ompi_request_t *request = state;
 
-    PMPI_Status_set_elements_x(&request->req_status, MPI_BYTE,
-                               (MPI_Count)bytes);
+    ((capstan_request_t *)request)->failure = failure;
+    request->req_status._ucount = bytes;
     request->req_status.MPI_ERROR = code;
     ompi_request_complete(request, true);
     OBJ_RELEASE(request);

@@ -172,7 +172,7 @@ static int library_File_close(NEXT(File_close), MPI_File *fh)
         return next(fh);
     if (handle->face == NULL)
         return handle_raise(MPI_FILE_NULL, refuse_closed());
-    code = face_close(handle->face);
+    code = face_close(handle->face, true);
     handle->face = NULL;
     *fh = MPI_FILE_NULL;
     code = handle_raise((MPI_File)handle, code);
@@ -226,7 +226,7 @@ static void end_files(void)
 {
     for (size_t i = 0; i < HANDLES_MAX && handles[i].serial != 0; i++)
         if (handles[i].face != NULL) {
-            face_close(handles[i].face);
+            face_close(handles[i].face, false);
             handles[i].face = NULL;
         }
     face_fini();
@@ -234,11 +234,13 @@ static void end_files(void)
 
 static int library_Finalize(NEXT(Finalize))
 {
+    bool is_last = __atomic_load_n(&sessions, __ATOMIC_RELAXED) == 0;
     int code;
 
-    progress_stop();
+    if (is_last)
+        progress_stop();
     code = next();
-    if (__atomic_load_n(&sessions, __ATOMIC_RELAXED) == 0)
+    if (is_last)
         end_files();
     return code;
 }

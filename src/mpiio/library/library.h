@@ -82,21 +82,22 @@ void library_MPII_Errhandler_set_cxx(void (*next)(MPI_Errhandler,
 /** Detect whether this MPI has a progress hook. */
 void progress_init(void);
 
-/** wake: start background progress. idle: run progress once, or yield. */
+/** wake: install the hook. idle: run progress once, or yield. */
 void progress_wake(void);
 void progress_idle(void);
 
 /** True if waiting callers must now call face_progress() themselves. */
 bool progress_needs_polls(void);
 
-/** Remove the hook and stop the thread; call it before MPI ends. */
+/** Remove the hook; call it before MPI ends. */
 void progress_stop(void);
 
 /* requests.c */
 
 /** Start a generalized request, and complete it, for struct face_shell. */
 void *request_create(MPI_File fh, MPI_Request *request_out);
-void request_complete(void *state, uint64_t bytes, int code);
+void request_complete(void *state, uint64_t bytes, int code,
+                      struct face_failure *failure);
 
 int library_Wait(NEXT(Wait), MPI_Request *request, MPI_Status *status);
 int library_Waitall(NEXT(Waitall), int count, MPI_Request *requests,

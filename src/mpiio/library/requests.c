@@ -29,6 +29,9 @@ struct request {
     unsigned serial; /* of the file: it may be closed before the wait */
     uint64_t bytes;
     int code;
+    struct face_failure *failure; /* or NULL */
+    bool is_queried;
+    bool is_reported; /* a wait or test has queried and freed it */
 };
 
 /* A call that completes requests. */
@@ -41,8 +44,9 @@ static _Thread_local struct completion *current;
 
 static int query(void *state, MPI_Status *status)
 {
-    const struct request *request = state;
+    struct request *request = state;
 
+    request->is_queried = true;
     PMPI_Status_set_elements_x(status, MPI_BYTE, (MPI_Count)request->bytes);
     PMPI_Status_set_cancelled(status, 0);
     status->MPI_SOURCE = status->MPI_TAG = MPI_UNDEFINED;
@@ -55,12 +59,21 @@ static int query(void *state, MPI_Status *status)
     return MPI_SUCCESS;
 }
 
-static int put(void *state)
+static void put(struct request *request)
+{
+    if (__atomic_sub_fetch(&request->refs, 1, __ATOMIC_ACQ_REL) > 0)
+        return;
+    face_failure_end(request->failure, request->is_reported);
+    free(request);
+}
+
+/* Drop the MPI's reference. Outside a wait or test, MPI_Request_free does this. */
+static int release(void *state)
 {
     struct request *request = state;
 
-    if (__atomic_sub_fetch(&request->refs, 1, __ATOMIC_ACQ_REL) == 0)
-        free(request);
+    request->is_reported = request->is_queried && current != NULL;
+    put(request);
     return MPI_SUCCESS;
 }
 
@@ -74,7 +87,7 @@ void *request_create(MPI_File fh, MPI_Request *request_out)
 {
     struct request *request = mem_calloc(1, sizeof(*request));
 
-    if (request == NULL || PMPI_Grequest_start(query, put, cancel, request,
+    if (request == NULL || PMPI_Grequest_start(query, release, cancel, request,
                                                &request->mpi) != MPI_SUCCESS) {
         free(request);
         return NULL;
@@ -86,10 +99,12 @@ void *request_create(MPI_File fh, MPI_Request *request_out)
     return request;
 }
 
-void request_complete(void *state, uint64_t bytes, int code)
+void request_complete(void *state, uint64_t bytes, int code,
+                      struct face_failure *failure)
 {
     struct request *request = state;
 
+    request->failure = failure;
     request->bytes = bytes;
     request->code = code;
     PMPI_Grequest_complete(request->mpi);

@@ -1,0 +1,184 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The background's thread, as a program meets it.
+ *
+ *     test_thread capstan:/PREFIX          its life
+ *     test_thread capstan:/PATH COPY       prefetch a file; COPY is a local one
+ *
+ * Its life: blocking calls start no thread. The first nonblocking call starts one,
+ * unless CAPSTAN_BACKGROUND is 0. It takes no signals, never wakes while nothing is
+ * under way, and survives forks. MPI_Finalize ends it, after the freed writes to
+ * PREFIX"left", a file that is never closed.
+ */
+#include "patience.h"
+
+#include <glob.h>
+#include <signal.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+
+#define BYTES (4 << 20)
+#define PIECE 3000
+#define MANY 10000 /* more than run at once, and than can be registered */
+
+struct mpi_test test;
+
+static unsigned char bytes[BYTES];
+
+/* Read a line of the thread's status in /proc. @return false: there is no thread. */
+static bool read_status(const char *format, unsigned long long *value_out)
+{
+    bool is_found = false;
+    char line[256];
+    glob_t found;
+
+    CHECK(glob("/proc/self/task/*/status", 0, NULL, &found) == 0);
+    for (size_t i = 0; i < found.gl_pathc && !is_found; i++) {
+        FILE *status = fopen(found.gl_pathv[i], "re");
+
+        if (status == NULL)
+            continue;
+        is_found = fgets(line, sizeof(line), status) != NULL &&
+                   strcmp(line, "Name:\tcapstan-io\n") == 0;
+        while (is_found && fgets(line, sizeof(line), status) != NULL)
+            sscanf(line, format, value_out);
+        fclose(status);
+    }
+    globfree(&found);
+    return is_found;
+}
+
+static bool has_thread(void)
+{
+    unsigned long long ignored;
+
+    return read_status("Pid: %llu", &ignored);
+}
+
+static void check_that_it_rests(void)
+{
+    unsigned long long before = 0, after = 1, blocked = 0;
+    time_t begun = time(NULL);
+
+    while (!has_thread())
+        be_patient(begun, "there is no thread");
+    while (before != after) {
+        be_patient(begun, "the thread keeps waking");
+        CHECK(read_status("voluntary_ctxt_switches: %llu", &before));
+        usleep(300000); /* longer than any of its timers */
+        CHECK(read_status("voluntary_ctxt_switches: %llu", &after));
+    }
+    CHECK(read_status("SigBlk: %llx", &blocked));
+    CHECK((blocked >> (SIGINT - 1) & 1) && (blocked >> (SIGALRM - 1) & 1) &&
+          (blocked >> (SIGUSR1 - 1) & 1) && (blocked >> (SIGCHLD - 1) & 1));
+}
+
+/* A child gets an error from its parent's file, whatever the thread was doing. */
+static void fork_beside_writes(MPI_File file)
+{
+    for (int i = 0; i < 10; i++) {
+        MPI_Request request;
+        MPI_Offset size;
+        pid_t child;
+        int status;
+
+        OK(MPI_File_iwrite_at(file, 0, bytes, BYTES, MPI_BYTE, &request));
+        usleep(200u * (unsigned)i);
+        child = fork();
+        if (child == 0)
+            _exit(MPI_File_get_size(file, &size) == MPI_SUCCESS);
+        CHECK(waitpid(child, &status, 0) == child && status == 0);
+        OK(MPI_Wait(&request, MPI_STATUS_IGNORE));
+    }
+}
+
+static void read_many(MPI_File file)
+{
+    static MPI_Request requests[MANY];
+    unsigned char *memory = malloc((size_t)MANY * PIECE);
+
+    CHECK(memory != NULL);
+    for (size_t i = 0; i < MANY; i++)
+        OK(MPI_File_iread_at(file, (MPI_Offset)(i * 401), memory + i * PIECE,
+                             PIECE, MPI_BYTE, &requests[i]));
+    OK(MPI_Waitall(MANY, requests, MPI_STATUSES_IGNORE));
+    for (size_t i = 0; i < MANY; i++)
+        CHECK(memcmp(memory + i * PIECE, bytes + i * 401, PIECE) == 0);
+    free(memory);
+}
+
+static void live(bool is_on)
+{
+    MPI_Request request;
+    MPI_File file;
+
+    for (size_t i = 0; i < BYTES; i++)
+        bytes[i] = (unsigned char)(i * 7 + i / 4001);
+    OK(MPI_File_open(MPI_COMM_WORLD, test_path("left"),
+                     MPI_MODE_CREATE | MPI_MODE_RDWR, MPI_INFO_NULL, &file));
+    OK(MPI_File_write_at_all(file, 0, bytes, BYTES, MPI_BYTE,
+                             MPI_STATUS_IGNORE));
+    for (int at = 0; at < 100 * PIECE; at += PIECE) /* these are read ahead */
+        OK(MPI_File_read_at(file, at, bytes + at, PIECE, MPI_BYTE,
+                            MPI_STATUS_IGNORE));
+    CHECK(!has_thread());
+    fork_beside_writes(file);
+    if (is_on) {
+        read_many(file);
+        check_that_it_rests();
+    }
+    CHECK(has_thread() == is_on);
+    OK(MPI_File_iwrite_at(file, BYTES, bytes, BYTES, MPI_BYTE, &request));
+    OK(MPI_Request_free(&request));
+}
+
+/* Read a file, by small calls and one large one, without a test before its end. */
+static void prefetch(const char *copy)
+{
+    enum { SMALL = 40 };
+    MPI_Request requests[SMALL + 1];
+    FILE *local = fopen(copy, "rbe");
+    unsigned char *wanted, *memory;
+    struct stat stat;
+    MPI_File file;
+    size_t size, piece;
+
+    CHECK(local != NULL && fstat(fileno(local), &stat) == 0);
+    size = (size_t)stat.st_size;
+    piece = size / 2 / SMALL < PIECE ? size / 2 / SMALL : PIECE;
+    wanted = malloc(size);
+    memory = calloc(1, size);
+    CHECK(wanted != NULL && memory != NULL &&
+          fread(wanted, size, 1, local) == 1);
+    fclose(local);
+    OK(MPI_File_open(MPI_COMM_WORLD, test.prefix, MPI_MODE_RDONLY,
+                     MPI_INFO_NULL, &file));
+    for (size_t i = 0, at = 0; i <= SMALL; i++, at += piece)
+        OK(MPI_File_iread_at(file, (MPI_Offset)at, memory + at,
+                             (int)(i < SMALL ? piece : size - at), MPI_BYTE,
+                             &requests[i]));
+    await_bytes(memory, wanted, size);
+    OK(MPI_Waitall(SMALL + 1, requests, MPI_STATUSES_IGNORE));
+    CHECK(memcmp(memory, wanted, size) == 0);
+    OK(MPI_File_close(&file));
+    free(wanted);
+    free(memory);
+}
+
+int main(int argc, char **argv)
+{
+    const char *background = getenv("CAPSTAN_BACKGROUND");
+    time_t begun;
+
+    test_start(&argc, &argv);
+    if (argc > 2)
+        prefetch(argv[2]);
+    else
+        live(background == NULL || strcmp(background, "0") != 0);
+    MPI_Finalize();
+    for (begun = time(NULL); has_thread(); usleep(1000))
+        if (time(NULL) - begun > 60)
+            return 1;
+    return 0;
+}
