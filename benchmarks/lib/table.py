@@ -3,6 +3,7 @@
 """Print the rows of a benchmark as one table, or as one JSON document.
 
 usage: table.py demo|ior|datatypes table|json FILE
+       table.py demo summary FILE
 
 FILE holds one JSON object a line. A table has one line a row, columns aligned,
 numbers to the right; a value that a row does not have is a dash.
@@ -28,6 +29,7 @@ def demo_row(row):
         row["storage"],
         row["mode"],
         wanted,
+        str(row["compute_ms"] or "-"),
         f"{row['seconds']:.2f}",
         rate(row["samples_per_s"]),
         rate(row["mib_per_s"]),
@@ -38,9 +40,21 @@ def demo_row(row):
     ]
 
 
-DEMO_HEAD = ["storage", "reads", "a sample goes to", "time s", "samples/s",
-             "MiB/s", "bytes left servers", "bytes reached ranks", "strategy",
-             "rounds"]
+DEMO_HEAD = ["storage", "reads", "a sample goes to", "compute ms", "time s",
+             "samples/s", "MiB/s", "bytes left servers", "bytes reached ranks",
+             "strategy", "rounds"]
+
+
+def demo_summary(rows: list[dict]) -> str:
+    """Say in two sentences what Capstan's rows show."""
+    ours = [row for row in rows if row["storage"] == "capstan"]
+    shared = [row for row in ours if row["mode"] == "collective"][-1]
+    blocking, ahead = (row for row in ours if row["compute_ms"])
+    return (f"In collective reads, each byte that left a server reached "
+            f"{shared['bytes'] / shared['bytes_left']:.1f} ranks.\n"
+            f"With {ahead['compute_ms']} ms of computation in each step, the job took "
+            f"{blocking['seconds']:.2f} s by blocking reads, and {ahead['seconds']:.2f} s "
+            f"by nonblocking ones, which go on meanwhile.")
 
 
 def ior_key(row):
@@ -101,7 +115,7 @@ def print_table(head: list[str], lines: list[list[str]]) -> None:
 def main():
     if len(sys.argv) != 4 or \
             sys.argv[1] not in ("demo", "ior", "datatypes") or \
-            sys.argv[2] not in ("table", "json"):
+            sys.argv[2] not in ("table", "json", "summary"):
         sys.exit(__doc__)
     with open(sys.argv[3], encoding="utf-8") as file:
         rows = [json.loads(line) for line in file if line.strip()]
@@ -109,6 +123,8 @@ def main():
         sys.exit("table.py: no rows")
     if sys.argv[2] == "json":
         print(json.dumps({"benchmark": sys.argv[1], "rows": rows}, indent=1))
+    elif sys.argv[1:3] == ["demo", "summary"]:
+        print(demo_summary(rows))
     elif sys.argv[1] == "demo":
         print_table(DEMO_HEAD, [demo_row(row) for row in rows])
     elif sys.argv[1] == "datatypes":

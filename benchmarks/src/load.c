@@ -7,9 +7,11 @@
  *   2. All shuffle alike from one seed (plan.h): nothing is exchanged.
  *   3. A step: each rank takes its part of the batch, sorts it by shard and
  *      offset, and reads it, either sample by sample (MPI_File_read_at) or
- *      together with the others, one MPI_File_read_all a shard.
+ *      together with the others, one MPI_File_read_all a shard. Or it waits for
+ *      the MPI_File_iread_at calls that it has made a step earlier.
  *   4. Each sample's CRC32C is compared with its source file's, which the
- *      packer wrote into the index.
+ *      packer wrote into the index. Then the rank may sleep, as it would while a
+ *      GPU computes.
  *   5. Rank 0 prints the figures as one line of JSON (load_report.c).
  *
  * The time runs from a barrier before the first step to a barrier behind the
@@ -29,10 +31,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #define BATCH_DEFAULT 256
 #define BATCH_MAX 1000000
 #define EPOCHS_MAX 1000000
+#define COMPUTE_MS_MAX 60000
+
+const char *const load_mode_names[LOAD_MODES] = {"independent", "collective",
+                                                 "nonblocking"};
 
 static int by_place(const void *left, const void *right)
 {
@@ -50,13 +57,18 @@ static void batch_init(struct load_batch *batch, uint64_t room)
     batch->memory = NULL;
     batch->memory_size = 0;
     batch->samples = mem_calloc(room, sizeof(*batch->samples));
-    if (batch->samples == NULL)
+    batch->requests = mem_calloc(room, sizeof(MPI_Request));
+    batch->statuses = mem_calloc(room, sizeof(*batch->statuses));
+    if (batch->samples == NULL || batch->requests == NULL ||
+        batch->statuses == NULL)
         load_die("out of memory for a batch");
 }
 
 static void batch_fini(struct load_batch *batch)
 {
     free(batch->samples);
+    free(batch->requests);
+    free(batch->statuses);
     free(batch->memory);
 }
 
@@ -94,6 +106,43 @@ static void mark_touched(unsigned char *touched, const struct plan *plan,
         touched[data->samples[plan->order[all.first + i]].shard] = 1;
 }
 
+static void train(const struct load_options *options,
+                  const struct load_batch *batch, struct load_result *result)
+{
+    load_verify(batch);
+    result->samples += batch->count;
+    if (options->compute_us > 0)
+        usleep(options->compute_us);
+}
+
+/* Read each batch while the rank trains on the one before. */
+static void prefetch_epoch(const struct load_options *options,
+                           struct load_data *data, const struct plan *plan,
+                           struct load_result *result)
+{
+    struct load_batch batches[2];
+    int rank;
+
+    MPI_Comm_rank(MPI_COMM_WORLD, &rank);
+    batch_init(&batches[0], options->batch);
+    batch_init(&batches[1], options->batch);
+    for (uint64_t step = 0; step <= plan_steps(plan); step++) {
+        struct load_batch *next = &batches[step % 2];
+        struct load_batch *current = &batches[1 - step % 2];
+
+        if (step < plan_steps(plan)) {
+            batch_set(next, plan, plan_rank_step(plan, step, (uint32_t)rank), data);
+            load_read_start(data, next);
+        }
+        if (step > 0) {
+            load_read_wait(current);
+            train(options, current, result);
+        }
+    }
+    batch_fini(&batches[0]);
+    batch_fini(&batches[1]);
+}
+
 static void run_epoch(const struct load_options *options,
                       struct load_data *data, const struct plan *plan,
                       struct load_result *result)
@@ -116,8 +165,7 @@ static void run_epoch(const struct load_options *options,
         } else {
             load_read_independent(data, &batch);
         }
-        load_verify(&batch);
-        result->samples += batch.count;
+        train(options, &batch, result);
     }
     batch_fini(&batch);
     free(touched);
@@ -142,7 +190,10 @@ static void run_epochs(const struct load_options *options,
     result->seconds = MPI_Wtime();
     for (epoch = 0; epoch < options->epochs; epoch++) {
         plan_shuffle(&plan, epoch);
-        run_epoch(options, data, &plan, result);
+        if (options->mode == LOAD_NONBLOCKING)
+            prefetch_epoch(options, data, &plan, result);
+        else
+            run_epoch(options, data, &plan, result);
     }
     MPI_Barrier(MPI_COMM_WORLD);
     result->seconds = MPI_Wtime() - result->seconds;
@@ -154,7 +205,8 @@ static void usage(void)
     fputs("usage: mpirun ... load [options] DATASET\n"
           "Read a packed dataset in shuffled batches and check every sample.\n"
           "DATASET is what MPI_File_open takes, without the /index.\n"
-          "  --mode independent|collective  (default collective)\n"
+          "  --mode independent|collective|nonblocking  (default collective)\n"
+          "  --compute MS  a rank sleeps so long in each step (default 0)\n"
           "  --batch N   samples a step over all ranks (default 256)\n"
           "  --epochs N  (default 1)\n"
           "  --group N   groups of N ranks want the same samples (default 1)\n"
@@ -178,11 +230,10 @@ static uint64_t number(const char *text, uint64_t min, uint64_t max)
 
 static enum load_mode mode_of(const char *text)
 {
-    if (strcmp(text, "independent") == 0)
-        return LOAD_INDEPENDENT;
-    if (strcmp(text, "collective") != 0)
-        load_die("%s is not a mode: independent or collective", text);
-    return LOAD_COLLECTIVE;
+    for (int mode = 0; mode < LOAD_MODES; mode++)
+        if (strcmp(text, load_mode_names[mode]) == 0)
+            return (enum load_mode)mode;
+    load_die("%s is not a mode: independent, collective or nonblocking", text);
 }
 
 static int parse(int argc, char **argv, struct load_options *options)
@@ -190,6 +241,7 @@ static int parse(int argc, char **argv, struct load_options *options)
     static const struct option longs[] = {
         {"mode", required_argument, NULL, 'm'},
         {"batch", required_argument, NULL, 'b'},
+        {"compute", required_argument, NULL, 'c'},
         {"epochs", required_argument, NULL, 'e'},
         {"group", required_argument, NULL, 'g'},
         {"seed", required_argument, NULL, 's'},
@@ -204,6 +256,9 @@ static int parse(int argc, char **argv, struct load_options *options)
             break;
         case 'b':
             options->batch = number(optarg, 1, BATCH_MAX);
+            break;
+        case 'c':
+            options->compute_us = 1000 * (uint32_t)number(optarg, 0, COMPUTE_MS_MAX);
             break;
         case 'e':
             options->epochs = number(optarg, 1, EPOCHS_MAX);

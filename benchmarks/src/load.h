@@ -17,7 +17,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum load_mode { LOAD_INDEPENDENT, LOAD_COLLECTIVE };
+enum load_mode { LOAD_INDEPENDENT, LOAD_COLLECTIVE, LOAD_NONBLOCKING, LOAD_MODES };
+
+extern const char *const load_mode_names[LOAD_MODES];
 
 struct load_options {
     const char *dataset; /* any prefix that MPI_File_open understands */
@@ -26,6 +28,7 @@ struct load_options {
     uint64_t epochs;
     uint64_t seed;
     uint32_t group;
+    uint32_t compute_us; /* of each step */
 };
 
 /* Where a sample lies: a row of the index, and the file that it is of. */
@@ -51,6 +54,8 @@ struct load_batch {
     uint64_t count;
     unsigned char *memory; /* the samples, one behind the other */
     size_t memory_size;
+    MPI_Request *requests; /* by sample */
+    MPI_Status *statuses;
 };
 
 /** What one run of all epochs was, on this rank. */
@@ -76,6 +81,10 @@ void load_data_close(struct load_data *data);
 
 /** Fill the batch's memory, one read call a sample. */
 void load_read_independent(struct load_data *data, struct load_batch *batch);
+
+/** Start to fill the batch's memory, one nonblocking call a sample; and wait. */
+void load_read_start(struct load_data *data, struct load_batch *batch);
+void load_read_wait(struct load_batch *batch);
 
 /** Fill the batch's memory, one collective read a shard of `touched`, which
  *  holds index.shards booleans, alike on all ranks. Collective. */

@@ -165,6 +165,32 @@ void load_read_independent(struct load_data *data, struct load_batch *batch)
     }
 }
 
+void load_read_start(struct load_data *data, struct load_batch *batch)
+{
+    unsigned char *at = batch->memory;
+
+    for (uint64_t i = 0; i < batch->count; i++) {
+        const struct sample *sample = batch->samples[i];
+
+        load_check(MPI_File_iread_at(data->shards[sample->shard],
+                                     (MPI_Offset)sample->offset, at,
+                                     (int)sample->length, MPI_BYTE,
+                                     &batch->requests[i]),
+                   "start to read", "a sample");
+        at += sample->length;
+        data->reads++;
+        data->bytes += sample->length;
+    }
+}
+
+void load_read_wait(struct load_batch *batch)
+{
+    load_check(MPI_Waitall((int)batch->count, batch->requests, batch->statuses),
+               "read", "a batch");
+    for (uint64_t i = 0; i < batch->count; i++)
+        check_count(&batch->statuses[i], batch->samples[i]->length, "a sample");
+}
+
 /* A file type of samples[0 .. count - 1], which lie in one shard by offset. */
 static MPI_Datatype samples_type(const struct sample **samples, int count)
 {

@@ -70,10 +70,10 @@ static void print_line(const struct load_options *options, const uint64_t *sums,
 
     MPI_Comm_size(MPI_COMM_WORLD, &ranks);
     printf("{\"mode\": \"%s\", \"ranks\": %d, \"group\": %u, \"batch\": %llu, "
-           "\"epochs\": %llu, ",
-           options->mode == LOAD_COLLECTIVE ? "collective" : "independent",
-           ranks, options->group, (unsigned long long)options->batch,
-           (unsigned long long)options->epochs);
+           "\"epochs\": %llu, \"compute_ms\": %u, ",
+           load_mode_names[options->mode], ranks, options->group,
+           (unsigned long long)options->batch,
+           (unsigned long long)options->epochs, options->compute_us / 1000);
     printf("\"samples\": %llu, \"bytes\": %llu, \"reads\": %llu, "
            "\"seconds\": %.6f, \"samples_per_s\": %.1f, \"mib_per_s\": %.1f, "
            "\"info\": ",
