@@ -117,8 +117,8 @@ enum capstan_rename_flags {
 };
 
 /**
- * Rename; replaces a file, or an empty directory by a directory. Whoever looks
- * meanwhile finds the old or the new entry, never neither.
+ * Rename; replaces a file, or an empty directory by a directory. Both names
+ * change in one step, for all clients.
  *
  * @return 0, -EEXIST (NOREPLACE), -ENOTEMPTY, -EISDIR, -ENOTDIR, -EINVAL (into
  *         itself; flags), -EBUSY (the root), -EPERM (sticky), -EACCES,

@@ -136,8 +136,8 @@ static int follow(struct names *names, uint64_t ino, enum inode_type type,
     return -EIO;
 }
 
-int names_lookup(struct names *names, const struct name *name,
-                 struct inode *inode_out)
+int names_entry_get(struct names *names, const struct name *name,
+                    struct inode *inode_out)
 {
     unsigned char value[NAMES_ENTRY_LEN];
     enum inode_type type;
@@ -156,6 +156,19 @@ int names_lookup(struct names *names, const struct name *name,
     if (names_entry_decode(value, len, &ino, &type) != 0)
         return names_damaged(names, key.bytes, key.len);
     return follow(names, ino, type, inode_out);
+}
+
+int names_lookup(struct names *names, const struct name *name,
+                 struct inode *inode_out)
+{
+    struct inode inode;
+    int rc = names_entry_get(names, name, &inode);
+
+    if (rc == 0)
+        rc = names_doubt_check(names, name);
+    if (rc == 0)
+        *inode_out = inode;
+    return rc;
 }
 
 /* The inode is good and may have a name in its directory. */

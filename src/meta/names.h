@@ -116,9 +116,14 @@ int names_check(const struct name *name);
 bool names_is_home(const struct names *names, uint64_t ino);
 
 /** Read an entry and its inode. Of an inode that is kept elsewhere only ino and
- *  type are set. @return 0, -ENOENT. */
+ *  type are set. @return 0, -ENOENT, -ERR_BUSY (it is the old name of a rename
+ *  that another target leads, and may have committed). */
 int names_lookup(struct names *names, const struct name *name,
                  struct inode *inode_out);
+
+/** As names_lookup(), but read a name that is locked for such a rename too. */
+int names_entry_get(struct names *names, const struct name *name,
+                    struct inode *inode_out);
 
 /** Read an inode that is kept here. @return 0, -ESTALE (there is none). */
 int names_inode_get(struct names *names, uint64_t ino,
@@ -300,7 +305,8 @@ int names_dir_get(struct names *names, uint64_t dir_ino,
 int names_dir_reset(struct names *names, uint64_t dir_ino);
 
 /** Fan-out target: refuse entries in dir_ino from now on.
- *  @return 0 (also when it was frozen), -ENOTEMPTY. */
+ *  @return 0 (also when it was frozen), -ENOTEMPTY, -ERR_BUSY (an entry may
+ *  have been renamed away, as in names_lookup()). */
 int names_freeze(struct names *names, uint64_t dir_ino);
 /** Fan-out target: the directory lives on. */
 int names_thaw(struct names *names, uint64_t dir_ino);
@@ -372,8 +378,8 @@ int names_unlock(struct names *names, const struct name *name, uint64_t id);
 /** May it be changed? @return 0, -ERR_BUSY. */
 int names_lock_check(struct names *names, const struct name *name);
 
-/** Lock the old name of a rename, which must stand for ino.
- *  @return 0, -ENOENT, and as names_lock(). */
+/** Lock the old name of a rename, which must stand for ino. @return 0, -ENOENT,
+ *  -ERR_FROZEN (it stands for another inode: look again), and as names_lock(). */
 int names_rename_lock(struct names *names, const struct name *from,
                       uint64_t ino, uint64_t id);
 

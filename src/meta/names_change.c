@@ -40,10 +40,10 @@ int names_rename_lock(struct names *names, const struct name *from,
                       uint64_t ino, uint64_t id)
 {
     struct inode inode;
-    int rc = names_lookup(names, from, &inode);
+    int rc = names_entry_get(names, from, &inode);
 
     if (rc == 0 && inode.ino != ino)
-        rc = -ENOENT;
+        rc = -ERR_FROZEN;
     return rc == 0 ? names_lock(names, from, id) : rc;
 }
 
@@ -57,7 +57,7 @@ int names_rename_from(struct names *names, const struct name *from,
 
     if (rc != 0 || other != id)
         return rc;
-    rc = names_lookup(names, from, &old);
+    rc = names_entry_get(names, from, &old);
     if (rc == 0)
         rc = ino != 0 ? move_entry(names, from, ino, type, old.type, now_ns)
                       : names_entry_del(names, from, old.type, now_ns);

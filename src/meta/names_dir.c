@@ -16,6 +16,8 @@
 
 #include "base/err.h"
 
+#include <string.h>
+
 int names_dir_get(struct names *names, uint64_t dir_ino,
                   struct names_dir_state *state_out)
 {
@@ -104,6 +106,35 @@ static int put_frozen(struct names *names, uint64_t dir_ino,
     return names_dir_put(names, dir_ino, &state);
 }
 
+struct first_entry {
+    struct name name; /* empty if the key is damaged */
+    char text[NAME_LEN_MAX];
+};
+
+static bool copy_first(void *ctx, const void *key, size_t key_len,
+                       const void *value, size_t value_len)
+{
+    struct first_entry *first = ctx;
+    struct name name;
+
+    if (names_key_entry_parse(key, key_len, &name, NULL) == 0) {
+        memcpy(first->text, name.text, name.len);
+        first->name = (struct name){name.parent, first->text, name.len};
+    }
+    return false;
+}
+
+/* The error for a directory with entries. One that is in doubt may have left. */
+static int refuse_freeze(struct names *names, const struct names_key *prefix)
+{
+    struct first_entry first = {.name.len = 0};
+    int rc = names_each(names, prefix, copy_first, &first);
+
+    if (rc == 0 && first.name.len > 0)
+        rc = names_doubt_check(names, &first.name);
+    return rc != 0 ? rc : -ENOTEMPTY;
+}
+
 int names_freeze(struct names *names, uint64_t dir_ino)
 {
     struct names_key prefix = names_key_number(NAMES_ENTRY, dir_ino);
@@ -117,7 +148,7 @@ int names_freeze(struct names *names, uint64_t dir_ino)
     rc = kv_has_any(names->kv, prefix.bytes, prefix.len, &has_entry);
     if (rc != 0)
         return rc;
-    return has_entry ? -ENOTEMPTY
+    return has_entry ? refuse_freeze(names, &prefix)
                      : put_frozen(names, dir_ino, NAMES_BEING_REMOVED);
 }
 

@@ -6,6 +6,10 @@
  * Whoever would change the name looks for it first. Almost never is there any:
  * may_lock remembers that, so that the look costs nothing.
  *
+ * A rename takes effect when its leader commits. If the old name lies at another
+ * target, it is in doubt there from its lock until it is settled, so reads of it
+ * wait too. Otherwise a client could find the new name, and then the old one.
+ *
  * Two changes that want each other's names must not both wait: the older one
  * (the lower id) waits, the younger one gives up.
  *
@@ -55,6 +59,15 @@ int names_lock_check(struct names *names, const struct name *name)
     int rc = names_lock_get(names, name, &id);
 
     return rc == 0 && id != 0 ? -ERR_BUSY : rc;
+}
+
+int names_doubt_check(struct names *names, const struct name *name)
+{
+    uint64_t id;
+    int rc = names_lock_get(names, name, &id);
+
+    return rc == 0 && id != 0 && ino_target(id) != names->target ? -ERR_BUSY
+                                                                 : rc;
 }
 
 int names_lock(struct names *names, const struct name *name, uint64_t id)

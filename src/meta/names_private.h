@@ -105,6 +105,10 @@ int names_xattr_forget(struct names *names, uint64_t ino);
 /** Does `special` tell whether it may have some? */
 bool names_xattr_is_marked(const struct inode *inode);
 
+/** Check that no rename which another target leads has locked the name. Only that
+ *  target knows whether the entry still counts. @return 0, -ERR_BUSY. */
+int names_doubt_check(struct names *names, const struct name *name);
+
 /** Write an entry, without any check. The caller calls names_dir_touch(). */
 int names_entry_put(struct names *names, const struct name *name, uint64_t ino,
                     enum inode_type type);

@@ -94,7 +94,10 @@ static int look_at(struct capstan_session *session, uint64_t dir,
 
     session->mount_leased_ns = rc == 0 ? found->leased_ns : 0;
     if (rc != 0)
-        return found->is_dir_gone ? -ESTALE : rc;
+        return found->is_dir_frozen &&
+                       cli_dir_is_gone(session, dir, cli_deadline(session))
+                   ? -ESTALE
+                   : rc;
     if (!(flags & CAPSTAN_LOOKUP_QUICK))
         return cli_stat_full(session, found, cli_deadline(session), name, stat_out);
     cli_stat_quick(stat_out, found);

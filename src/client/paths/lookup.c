@@ -8,8 +8,8 @@
  * and a caller that has judged already cost no question.
  *
  * Possible failure modes are: an inode number whose target is not in the
- * cluster (-ESTALE: no such inode); an entry that stands for an inode which has
- * gone in the same moment (-ENOENT).
+ * cluster (-ESTALE: no such inode); an entry that keeps standing for an inode
+ * which has gone (-ENOENT).
  */
 #include "client/paths/lookup.h"
 
@@ -116,8 +116,12 @@ static int call_lookup(struct capstan_session *session, struct cli_call *call,
     return call->rc;
 }
 
-int cli_lookup(struct capstan_session *session, const struct cli_name *name,
-               uint64_t deadline_ns, const char *what, struct cli_found *found)
+/* @return -ESTALE with *lost_out set if the entry's inode, at another target, has
+ * gone. */
+static int look_once(struct capstan_session *session,
+                     const struct cli_name *name, uint64_t deadline_ns,
+                     const char *what, struct cli_found *found,
+                     uint64_t *lost_out)
 {
     struct take_args args = {session, found};
     struct cli_call call = {
@@ -130,21 +134,38 @@ int cli_lookup(struct capstan_session *session, const struct cli_name *name,
     };
     int rc;
 
-    if (name->len == 0)
-        return cli_getattr(session, name->parent, deadline_ns, what, found);
     if (call_lookup(session, &call, deadline_ns, found) != 0) {
-        found->is_dir_gone = call.rc == -ERR_GONE;
+        found->is_dir_frozen = call.rc == -ERR_GONE;
         rc = cli_call_fail(session, &call, what);
-        return found->is_dir_gone ? -ENOENT : rc;
+        return found->is_dir_frozen ? -ENOENT : rc;
     }
     found->epoch = call.rpc.epoch;
     if (call.rep.lookup.is_away) {
         rc = cli_getattr(session, found->inode.ino, deadline_ns, what, found);
+        if (rc == -ESTALE)
+            *lost_out = found->inode.ino;
         if (rc != 0)
-            return rc == -ESTALE ? -ENOENT : rc;
+            return rc;
     }
     remember(session, name, found);
     return 0;
+}
+
+/* A name whose inode has just gone may have been replaced, and so never have been
+ * missing: it is looked up again. */
+int cli_lookup(struct capstan_session *session, const struct cli_name *name,
+               uint64_t deadline_ns, const char *what, struct cli_found *found)
+{
+    uint64_t lost = 0, lost_before;
+    int rc;
+
+    if (name->len == 0)
+        return cli_getattr(session, name->parent, deadline_ns, what, found);
+    do {
+        lost_before = lost;
+        rc = look_once(session, name, deadline_ns, what, found, &lost);
+    } while (lost != lost_before);
+    return rc == -ESTALE && lost != 0 ? -ENOENT : rc;
 }
 
 /*

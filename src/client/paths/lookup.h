@@ -28,7 +28,7 @@ struct cli_found {
     unsigned may;      /* CRED_*: what the inode must allow */
     unsigned lease_ms; /* wanted on the entry of a directory or link; or 0 */
     uint64_t leased_ns; /* until when that entry stays; 0: no lease */
-    bool is_dir_gone;  /* set with -ENOENT: the directory was removed */
+    bool is_dir_frozen; /* set with -ENOENT: the directory may be removed */
 };
 
 /** Find a name, wherever its inode is kept; remembers leased entries. The text

@@ -328,9 +328,8 @@ int cli_path_parent(struct capstan_session *session, const char *text,
     return 0;
 }
 
-/* A directory that was removed keeps its number: is that why? */
-static bool is_gone(struct capstan_session *session, uint64_t dir,
-                    uint64_t deadline_ns)
+bool cli_dir_is_gone(struct capstan_session *session, uint64_t dir,
+                     uint64_t deadline_ns)
 {
     struct cli_found found = {.want = 0};
 
@@ -356,7 +355,7 @@ int cli_name_act(struct capstan_session *session, const char *verb,
     if (rc != 0)
         return rc;
     while ((rc = act(session, &name, deadline, ctx)) == -ERR_FROZEN) {
-        if (is_gone(session, dir, deadline))
+        if (cli_dir_is_gone(session, dir, deadline))
             return cli_fail(session, -ENOENT, "%s %s: directory", verb, text);
         if (!cli_pause(session, deadline))
             break;

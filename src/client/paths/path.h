@@ -62,6 +62,11 @@ int cli_path_parent(struct capstan_session *session, const char *text,
 int cli_name_act(struct capstan_session *session, const char *verb,
                  uint64_t dir, const char *text, cli_name_fn *act, void *ctx);
 
+/** True if a frozen directory was removed. Only its home knows that: an rmdir
+ *  that has frozen it can still fail. */
+bool cli_dir_is_gone(struct capstan_session *session, uint64_t dir,
+                     uint64_t deadline_ns);
+
 /** Put a verb before the text of a failure. */
 void cli_say_verb(struct capstan_session *session, const char *verb);
 

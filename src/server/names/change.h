@@ -21,6 +21,7 @@ enum change_state {
     CHANGE_KEEP, /* make the intent durable */
     CHANGE_LOCK,
     CHANGE_WALK,
+    CHANGE_SOURCE, /* lock the old name of a rename */
     CHANGE_PREPARE,
     CHANGE_COMMIT,
     CHANGE_SYNC, /* make the commit durable */
@@ -72,6 +73,8 @@ struct change_task {
     bool is_recovered;
     bool keeps_victim; /* for a grace period: replaced.h */
     bool is_over; /* all was done in one transaction */
+    bool is_void; /* a rename that will change nothing */
+    int void_rc;  /* its result, if the old name is as the caller saw it */
     uint16_t unreached; /* a target that it needs and has not reached, or 0 */
     int step_rc;  /* of the state we are in: the first failure */
     int rc;       /* of the whole */
@@ -85,6 +88,7 @@ struct change_task {
 /* The states that ask parts (change_ask.c). Each is left by change_leave(). */
 void change_enter_lock(struct change_task *task);
 void change_enter_walk(struct change_task *task);
+void change_enter_source(struct change_task *task);
 void change_enter_prepare(struct change_task *task);
 void change_enter_settle(struct change_task *task);
 void change_enter_unlock(struct change_task *task);
@@ -105,6 +109,14 @@ static inline int change_check_wanted(const struct change_task *task,
     return ino == (task->wanted == PROTO_INO_NONE ? 0 : task->wanted)
                ? 0
                : -ERR_FROZEN;
+}
+
+/** The rename will change nothing. It ends with `rc` once its old name is known
+ *  to be as the caller saw it, for a missing old name is reported first. */
+static inline void change_make_void(struct change_task *task, int rc)
+{
+    task->is_void = true;
+    task->void_rc = rc;
 }
 
 /** Do it, if it concerns this target alone (is_over), or begin an intent. */

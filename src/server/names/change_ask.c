@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The states of a change in which other parts are asked: LOCK, WALK, PREPARE,
- * SETTLE, UNLOCK, ABORT. What they are for is told in op_change.c.
+ * The states of a change in which other parts are asked: LOCK, WALK, SOURCE,
+ * PREPARE, SETTLE, UNLOCK, ABORT. What they are for is told in op_change.c.
  *
  * The happy path: a state fills one ask for each part that the change
  * concerns; each is run here, as an operation of the executor, or sent to its
@@ -299,13 +299,19 @@ void change_enter_lock(struct change_task *task)
     asks_end(task);
 }
 
+void change_enter_source(struct change_task *task)
+{
+    asks_begin(task);
+    if (task->intent.kind == NAMES_RENAME)
+        ask_lock(task, &task->intent.from, task->intent.ino);
+    asks_end(task);
+}
+
 void change_enter_prepare(struct change_task *task)
 {
     const struct names_intent *intent = &task->intent;
 
     asks_begin(task);
-    if (intent->kind == NAMES_RENAME)
-        ask_lock(task, &intent->from, intent->ino);
     if (intent->kind == NAMES_LINK)
         ask_inode(task, intent->ino, NAMES_ADD, 0);
     if (removes_directory(task))
@@ -402,7 +408,7 @@ static void walk_on(struct change_task *task)
     uint64_t moved = task->is_second_walk ? intent->victim : intent->ino;
 
     if (task->walk == moved) {
-        task->step_rc = -EINVAL;
+        change_make_void(task, -EINVAL);
         change_leave(task);
     } else if (task->walk == INO_ROOT) {
         walk_top(task);

@@ -233,18 +233,19 @@ static int begin_link(struct change_task *task, struct names *names)
  */
 
 /* May what is there be replaced, or change places? */
-static int judge_victim(const struct change_task *task)
+static int judge_victim(const struct change_task *task,
+                        const struct inode *victim)
 {
-    const struct names_intent *intent = &task->intent;
-    bool is_dir = intent->type == INODE_DIR;
+    bool is_dir = task->intent.type == INODE_DIR;
 
     if (task->rename_flags & PROTO_RENAME_NOREPLACE)
         return -EEXIST;
     if (task->rename_flags & PROTO_RENAME_EXCHANGE)
         return 0;
-    if (is_dir && intent->victim_type != INODE_DIR)
-        return -ENOTDIR;
-    return !is_dir && intent->victim_type == INODE_DIR ? -EISDIR : 0;
+    if (is_dir != (victim->type == INODE_DIR))
+        return is_dir ? -ENOTDIR : -EISDIR;
+    /* FREEZE would wait for this rename's own lock on the old name. */
+    return victim->ino == task->intent.from.parent ? -ENOTEMPTY : 0;
 }
 
 static int find_victim(struct change_task *task, struct names *names)
@@ -261,11 +262,16 @@ static int find_victim(struct change_task *task, struct names *names)
         rc = change_check_wanted(task, inode.ino);
     if (rc != 0)
         return rc;
+    rc = judge_victim(task, &inode);
+    if (rc != 0 || inode.ino == intent->ino) { /* two names of a file stay */
+        change_make_void(task, rc);
+        return 0;
+    }
     intent->victim = inode.ino;
     intent->victim_type = inode.type;
     if (task->rename_flags & PROTO_RENAME_EXCHANGE)
         intent->flags |= NAMES_IS_EXCHANGE;
-    return judge_victim(task);
+    return 0;
 }
 
 /* Is all of it here, and none of it a directory that moves or goes? */
@@ -373,11 +379,29 @@ static int recall_for_rename(const struct change_task *task)
     return rc != 0 ? rc : from_rc;
 }
 
+/* Check the old name of a rename that changes nothing: now if it is here, or else
+ * in SOURCE, while an intent keeps the new name as it is. */
+static int begin_void(struct change_task *task, struct names *names)
+{
+    const struct names_intent *intent = &task->intent;
+    struct inode inode;
+    int rc;
+
+    if (change_owner(task->target, &intent->from) != task->target->config.target)
+        return begin_intent(task, names);
+    rc = names_lookup(names, &intent->from, &inode);
+    if (rc == 0)
+        rc = inode.ino == intent->ino ? task->void_rc : -ERR_FROZEN;
+    return rc != 0 ? rc : finish_at_once(task, names, 0);
+}
+
 static int begin_rename(struct change_task *task, struct names *names)
 {
     struct names_intent *intent = &task->intent;
     int rc = find_victim(task, names);
 
+    if (rc == 0 && task->is_void)
+        return begin_void(task, names);
     if (rc == 0)
         rc = names_lock_check(names, &intent->name);
     if (rc == 0)
@@ -386,10 +410,6 @@ static int begin_rename(struct change_task *task, struct names *names)
         return rc;
     task->rep.rename.victim =
         intent->flags & NAMES_IS_EXCHANGE ? 0 : intent->victim;
-    if (intent->victim == intent->ino) { /* names of one file: they stay */
-        task->rep.rename.victim = 0;
-        return finish_at_once(task, names, 0);
-    }
     rc = recall_for_rename(task);
     if (rc == 0 && task->rep.rename.victim != 0)
         rc = choose_trash(task, names);

@@ -28,7 +28,7 @@ static int lock_entry(struct srv_target *target, struct names *names,
 
     if (req->ino == 0)
         return names_lock(names, &name, req->id);
-    rc = names_lookup(names, &name, &inode);
+    rc = names_entry_get(names, &name, &inode);
     if (rc == 0 && inode.ino == req->ino && entry_is_leased(inode.type))
         rc = entry_leases_recall(target->entry_leases, &binding);
     if (rc != 0 && rc != -ENOENT)

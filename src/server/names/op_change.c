@@ -11,15 +11,19 @@
  * 2. LOCK and WALK, only when a directory gets another parent: one such change
  *    at a time in the whole cluster, by a lock at the root's home; then the
  *    parents are walked up, lest a directory come to lie in itself.
- * 3. PREPARE: the old name is locked at its owner; a directory that goes is
- *    frozen, if empty, on the targets that hold its entries; a link is counted
- *    at the inode's home.
+ * 3. SOURCE: the old name is locked at its owner, where reads of it now wait.
+ *    PREPARE: a directory that goes is frozen, if empty, on the targets that
+ *    hold its entries; a link is counted at the inode's home.
  * 4. COMMIT: the name comes or goes, and the intent says so, with the answer;
  *    SYNC makes that durable.
  * 5. SETTLE: the old name goes; inodes learn of their names. UNLOCK.
  * 6. FORGET the intent, and the name is free. The request is answered.
  *
  * Possible failure modes are:
+ *
+ * - A rename is refused for what its new name stands for, or both names stand
+ *   for one inode. The caller saw the old name some time ago, so that verdict
+ *   counts only after SOURCE, when both names are locked. ABORT follows.
  *
  * - Something refuses, or does not answer in CALL_TIMEOUT_NS, before COMMIT:
  *   ABORT undoes every part; then the intent is forgotten. The request is
@@ -92,7 +96,8 @@ static const struct {
     [CHANGE_BEGIN] = {enter_begin, CHANGE_KEEP, CHANGE_END},
     [CHANGE_KEEP] = {enter_sync, CHANGE_LOCK, CHANGE_FORGET},
     [CHANGE_LOCK] = {change_enter_lock, CHANGE_WALK, CHANGE_ABORT},
-    [CHANGE_WALK] = {change_enter_walk, CHANGE_PREPARE, CHANGE_ABORT},
+    [CHANGE_WALK] = {change_enter_walk, CHANGE_SOURCE, CHANGE_ABORT},
+    [CHANGE_SOURCE] = {change_enter_source, CHANGE_PREPARE, CHANGE_ABORT},
     [CHANGE_PREPARE] = {change_enter_prepare, CHANGE_COMMIT, CHANGE_ABORT},
     [CHANGE_COMMIT] = {enter_commit, CHANGE_SYNC, CHANGE_ABORT},
     [CHANGE_SYNC] = {enter_sync, CHANGE_SETTLE, CHANGE_WAIT},
@@ -123,6 +128,8 @@ static enum change_state next_state(const struct change_task *task)
     if ((task->state == CHANGE_KEEP || task->state == CHANGE_WAIT) &&
         change_is_committed(task))
         return CHANGE_SYNC;
+    if (task->state == CHANGE_SOURCE && task->is_void)
+        return CHANGE_ABORT;
     return task->step_rc == 0 ? table[task->state].on_success
                               : table[task->state].on_failure;
 }
@@ -133,6 +140,8 @@ void change_leave(struct change_task *task)
 {
     if (task->target->is_closing)
         return;
+    if (task->state == CHANGE_SOURCE && task->is_void && task->step_rc == 0)
+        task->step_rc = task->void_rc;
     if (task->rc == 0 && !change_is_committed(task))
         task->rc = task->step_rc;
     enter(task, next_state(task));
@@ -166,6 +175,7 @@ static void run_begin(struct names_op *op, struct names *names)
 {
     struct change_task *task = (struct change_task *)op;
 
+    task->is_void = false; /* this may run twice */
     op->rc = reply_recall(names, &task->key, &task->rep);
     task->is_over = op->rc == 0;
     if (op->rc == -ENOENT)

@@ -1,0 +1,164 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Clients of a simulated cluster race on a few names, and each history must be
+ * linearizable (history.h). Seeds differ in the number of targets, and in
+ * whether messages get lost and servers are killed.
+ *
+ *     test_name_races [SEED [COUNT]]
+ */
+#include "sim/audit.h"
+#include "sim/history.h"
+#include "sim/programs.h"
+
+#include <capstan/inode.h>
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+static struct sim_cluster sim;
+static struct history history;
+static uint64_t dirs[HISTORY_CLIENTS][HISTORY_DIRS];
+static unsigned step;
+
+static int look(struct history_call *call, unsigned client)
+{
+    struct capstan_stat stat;
+    int rc =
+        capstan_lookup_at(sim.clients[client], dirs[client][call->name.dir],
+                          history_text(call->name), CAPSTAN_LOOKUP_QUICK, &stat);
+
+    call->ino = rc == 0 ? stat.ino : 0;
+    call->is_dir = rc == 0 && stat.type == CAPSTAN_DIRECTORY;
+    return rc;
+}
+
+static int enter(struct history_call *call, unsigned client)
+{
+    int rc = look(call, client);
+
+    if (call->is_dir)
+        dirs[client][HISTORY_ENTERED] = call->ino;
+    return rc == 0 && !call->is_dir ? -ENOTDIR : rc;
+}
+
+static int create(struct capstan_session *session, uint64_t dir,
+                  const char *name)
+{
+    struct capstan_file *file;
+    int rc = capstan_create_at(session, dir, name,
+                               CAPSTAN_OPEN_READ | CAPSTAN_OPEN_CREATE |
+                                   CAPSTAN_OPEN_EXCL,
+                               NULL, &file, NULL);
+
+    return rc != 0 ? rc : capstan_file_close(&file);
+}
+
+static int make_call(struct history_call *call, unsigned client)
+{
+    struct capstan_session *session = sim.clients[client];
+    uint64_t dir = dirs[client][call->name.dir];
+    uint64_t to_dir = dirs[client][call->to.dir];
+    const char *name = history_text(call->name), *to = history_text(call->to);
+    int rc;
+
+    switch (call->verb) {
+    case HISTORY_CREATE:
+        return create(session, dir, name);
+    case HISTORY_MKDIR:
+        return capstan_mkdir_at(session, dir, name, 0755, NULL);
+    case HISTORY_UNLINK:
+        return capstan_unlink_at(session, dir, name);
+    case HISTORY_RMDIR:
+        return capstan_rmdir_at(session, dir, name);
+    case HISTORY_LOOK:
+        return look(call, client);
+    case HISTORY_ENTER:
+        return enter(call, client);
+    case HISTORY_LINK:
+        rc = look(call, client);
+        return rc != 0 ? rc
+                       : capstan_link_at(session, call->ino, to_dir, to, NULL);
+    default: /* the verbs are in the order of the flags */
+        return capstan_rename_at(session, dir, name, to_dir, to,
+                                 call->verb - HISTORY_RENAME);
+    }
+}
+
+/* The pause lets a call begin at any stage of the others. */
+static int make_call_later(struct history_call *call, unsigned client)
+{
+    sim_run(&sim, rng_below(&sim.rng, 4) == 0
+                      ? rng_below(&sim.rng, 800 * NS_PER_US)
+                      : 0);
+    call->start = atomic_fetch_add(&history.now, 1);
+    return make_call(call, client);
+}
+
+static void run_client(struct capstan_session *session)
+{
+    for (unsigned i = 0; i < HISTORY_CLIENTS; i++)
+        if (sim.clients[i] == session)
+            history_run(&history, i, step, make_call_later);
+}
+
+static void make_dirs(void)
+{
+    for (unsigned i = 0; i < HISTORY_ENTERED; i++) {
+        struct capstan_stat stat;
+
+        if (capstan_mkdir_at(sim.clients[0], CAPSTAN_ROOT, i == 0 ? "0" : "1",
+                             0755, &stat) != 0)
+            abort();
+        for (unsigned client = 0; client < HISTORY_CLIENTS; client++) {
+            dirs[client][i] = stat.ino;
+            dirs[client][HISTORY_ENTERED] = dirs[client][0];
+        }
+    }
+}
+
+static bool run_seed(uint64_t seed)
+{
+    bool is_rough = seed % 4 == 0, is_right;
+    char text[AUDIT_TEXT_MAX];
+
+    sim_init(&sim, &(struct sim_config){.seed = seed,
+                                        .ntargets = 1 + (unsigned)(seed % 5),
+                                        .nclients = HISTORY_CLIENTS,
+                                        .drop_percent = is_rough ? 2 : 0,
+                                        .duplicate_percent = is_rough ? 2 : 0,
+                                        .kill_ms = is_rough ? 3000 : 0,
+                                        .timeout_ms = 600000});
+    make_dirs();
+    history_draw(&history, seed, seed % 3 != 0);
+    for (step = 0; step < HISTORY_STEPS; step++) {
+        for (unsigned i = 0; i < HISTORY_CLIENTS; i++)
+            program_start(&sim, i, run_client);
+        for (unsigned i = 0; i < HISTORY_CLIENTS; i++)
+            program_join(i);
+    }
+    is_right = history_check(&history);
+    sim.config.kill_ms = 0;
+    sim_run(&sim, 30 * NS_PER_SEC);
+    if (!audit_names(&sim, text)) {
+        printf("FAIL: seed %llu: %s\n", (unsigned long long)seed, text);
+        is_right = false;
+    }
+    sim_fini(&sim);
+    return is_right;
+}
+
+int main(int argc, char **argv)
+{
+    uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 10) : 1;
+    uint64_t count = getenv("CAPSTAN_TEST_SHORT") != NULL ? 100 : 1000;
+
+    if (argc > 2)
+        count = strtoull(argv[2], NULL, 10);
+    printf("%llu seeds from %llu\n", (unsigned long long)count,
+           (unsigned long long)first);
+    for (uint64_t seed = first; seed < first + count; seed++)
+        if (!run_seed(seed))
+            return EXIT_FAILURE;
+    return EXIT_SUCCESS;
+}
