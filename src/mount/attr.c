@@ -46,9 +46,10 @@ static int ask_stat(fuse_req_t req, fuse_ino_t ino, struct capstan_stat *stat_ou
     return rc;
 }
 
-static void op_getattr(fuse_req_t req, fuse_ino_t ino,
+static void op_getattr(fuse_req_t req, fuse_ino_t node,
                        struct fuse_file_info *info)
 {
+    uint64_t ino = fs_ino(req, node);
     struct fuse_fs *fs = fs_of(req);
     struct capstan_stat stat;
     struct stat attr;
@@ -129,9 +130,10 @@ static int apply_for_writer(fuse_req_t req, fuse_ino_t ino,
     return apply(req, ino, info, change, stat_out);
 }
 
-static void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr,
+static void op_setattr(fuse_req_t req, fuse_ino_t node, struct stat *attr,
                        int to_set, struct fuse_file_info *info)
 {
+    uint64_t ino = fs_ino(req, node);
     struct capstan_change change;
     struct capstan_stat stat;
     int rc;
@@ -153,8 +155,10 @@ static void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr,
     fs_reply_attr(req, rc, &stat);
 }
 
-static void op_access(fuse_req_t req, fuse_ino_t ino, int mask)
+static void op_access(fuse_req_t req, fuse_ino_t node, int mask)
 {
+    uint64_t ino = fs_ino(req, node);
+
     fs_reply(req,
              capstan_inode_access(fs_enter(req), ino, (unsigned)mask & 07));
 }

@@ -53,9 +53,10 @@ static struct open_dir *opened(const struct fuse_file_info *info)
     return (struct open_dir *)(uintptr_t)info->fh;
 }
 
-static void op_opendir(fuse_req_t req, fuse_ino_t ino,
+static void op_opendir(fuse_req_t req, fuse_ino_t node,
                        struct fuse_file_info *info)
 {
+    uint64_t ino = fs_ino(req, node);
     struct open_dir *dir = mem_calloc(1, sizeof(*dir));
     struct capstan_session *session = fs_enter(req);
     struct capstan_dir *listing;

@@ -169,6 +169,10 @@ static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *info)
     struct capstan_session *session;
     int rc = 0;
 
+    if (fs_ino(req, ino) != ino) { /* an alias: the kernel looks again */
+        fs_reply(req, -ESTALE);
+        return;
+    }
     behind_drain(fs_of(req)->behind, ino);
     session = is_cut ? fs_enter_change(req) : fs_enter_short(req);
     if (is_cut && (flags & CAPSTAN_OPEN_WRITE)) {
@@ -195,9 +199,10 @@ static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *info)
         capstan_xattr_remove(session, ino, OWN_XATTR_WRITING);
 }
 
-static void op_create(fuse_req_t req, fuse_ino_t dir, const char *name,
+static void op_create(fuse_req_t req, fuse_ino_t parent, const char *name,
                       mode_t mode, struct fuse_file_info *info)
 {
+    uint64_t dir = fs_ino(req, parent);
     unsigned flags =
         attr_access(info->flags) | CAPSTAN_OPEN_NOSYNC | CAPSTAN_OPEN_CREATE;
     struct capstan_layout layout = {.mode = fs_mode(mode)};

@@ -50,6 +50,14 @@ static struct capstan_session *fresh_session(fuse_req_t req)
     return self->session;
 }
 
+uint64_t fs_ino(fuse_req_t req, fuse_ino_t node)
+{
+    struct nodes *nodes = fs_of(req)->nodes;
+
+    nodes_end_lookups(nodes, fuse_req_ctx(req)->pid);
+    return nodes_ino(nodes, node);
+}
+
 struct capstan_session *fs_enter_short(fuse_req_t req)
 {
     struct capstan_session *session = fresh_session(req);
@@ -189,21 +197,29 @@ static double leased_time(struct fuse_fs *fs, uint64_t dir,
     return sec < left_sec ? sec : left_sec;
 }
 
-void fs_reply_leased(fuse_req_t req, int rc, uint64_t dir,
+void fs_reply_leased(fuse_req_t req, int rc, const struct node_name *name,
                      const struct capstan_stat *stat, uint64_t lease_ns)
 {
     struct fuse_fs *fs = fs_of(req);
     struct fuse_entry_param entry;
+    uint64_t node;
 
+    if (rc == 0)
+        rc = nodes_get(fs->nodes, fuse_req_ctx(req)->pid, name, stat, &node);
     if (rc != 0) {
         fs_reply(req, rc);
         return;
     }
     fs_entry_set(fs, &entry, stat);
+    entry.ino = node;
     keep_see(&fs->keep, stat);
-    if (needs_lease(stat))
-        entry.entry_timeout = leased_time(fs, dir, stat, lease_ns);
-    fuse_reply_entry(req, &entry);
+    if (node != stat->ino && stat->type != CAPSTAN_DIRECTORY)
+        entry.attr_timeout = 0; /* a file's alias serves one call */
+    else if (needs_lease(stat))
+        entry.entry_timeout =
+            leased_time(fs, nodes_ino(fs->nodes, name->parent), stat, lease_ns);
+    if (fuse_reply_entry(req, &entry) != 0)
+        nodes_put(fs->nodes, node, 1);
 }
 
 void fs_reply_attr(fuse_req_t req, int rc, const struct capstan_stat *stat)

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * What the operations of a mount share. A node of the kernel is an inode number
- * of the cluster: it is never given to another file, and it alone finds the
- * inode, so nothing need be remembered of what the kernel has looked up.
+ * of the cluster, which is never given to another file, or an alias of one
+ * (nodes.h). That of an open file is always its inode number.
  *
  * An operation is one function of a table: it sets the session's identity to
  * the caller's (fs_enter), makes its call and answers. Files are read past the
@@ -32,6 +32,7 @@
 #include "mount/threads.h"
 #include "mount/dir_attrs.h"
 #include "mount/keep.h"
+#include "mount/nodes.h"
 #include "mount/recent.h"
 
 #define FS_LOCK_SLOTS 1024u
@@ -53,6 +54,7 @@ struct fuse_fs {
     struct leases *leases;
     /* Open files that have asked for locks, by a hash of their inode. */
     atomic_uint lock_users[FS_LOCK_SLOTS];
+    struct nodes *nodes;
     struct opens *opens;
     struct reads *reads;
     bool is_close_to_open;
@@ -73,6 +75,9 @@ static inline struct fuse_fs *fs_of(fuse_req_t req)
 {
     return fuse_req_userdata(req);
 }
+
+/** Return the inode of a node, in any request but a lookup. */
+uint64_t fs_ino(fuse_req_t req, fuse_ino_t node);
 
 /** Act for the caller of a request. @return the thread's session. */
 struct capstan_session *fs_enter(fuse_req_t req);
@@ -115,9 +120,9 @@ int fs_make_result(fuse_req_t req, uint64_t dir, int rc);
 /** Answer with 0 or an error of the library. */
 void fs_reply(fuse_req_t req, int rc);
 
-/** Answer with a node, found or made in `dir`. The kernel keeps the entry of a
+/** Answer with the node that a name stands for. The kernel keeps the entry of a
  *  directory or a symbolic link for at most `lease_ns`, the rest of its lease. */
-void fs_reply_leased(fuse_req_t req, int rc, uint64_t dir,
+void fs_reply_leased(fuse_req_t req, int rc, const struct node_name *name,
                      const struct capstan_stat *stat, uint64_t lease_ns);
 void fs_reply_attr(fuse_req_t req, int rc, const struct capstan_stat *stat);
 

@@ -231,14 +231,18 @@ static int serve_all(struct wish *wish, int ready)
     fs.is_lazy = wish->is_lazy;
     fs.has_no_locks = wish->has_no_locks;
     be_frugal();
-    if (opens_create(&fs.opens) != 0)
+    fs.nodes = nodes_create();
+    if (fs.nodes == NULL || opens_create(&fs.opens) != 0) {
+        nodes_destroy(&fs.nodes);
         return fail("mount", strerror(ENOMEM));
+    }
     recent_init(&fs.recent);
     keep_init(&fs.keep);
     dir_attrs_init(&fs.dir_attrs, wish->cache_sec);
     appends_init(&fs.appends);
     rc = serve(wish, &fs, ready);
     opens_destroy(&fs.opens);
+    nodes_destroy(&fs.nodes);
     pages_destroy(&fs.pages);
     recent_fini(&fs.recent);
     return rc;

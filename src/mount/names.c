@@ -81,9 +81,10 @@ static int removed_dir_error(fuse_req_t req, uint64_t dir, const char *name)
                                                                          : -ENOENT;
 }
 
-static void op_lookup(fuse_req_t req, fuse_ino_t dir, const char *name)
+static void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct fuse_fs *fs = fs_of(req);
+    uint64_t dir = nodes_ino(fs->nodes, parent);
     uint64_t changes = atomic_load(&fs->changes);
     uint64_t mark = behind_mark(fs->behind);
     struct capstan_opened *opened = NULL;
@@ -105,61 +106,68 @@ static void op_lookup(fuse_req_t req, fuse_ino_t dir, const char *name)
         else
             opens_named(fs->opens, stat.ino, dir, name);
     }
-    fs_reply_leased(req, rc, dir, &stat,
+    fs_reply_leased(req, rc, &(struct node_name){parent, name}, &stat,
                     capstan_entry_lease_ns(crew_self()->session));
 }
 
-static void reply_made(fuse_req_t req, int rc, uint64_t dir,
+static void reply_made(fuse_req_t req, int rc, const struct node_name *name,
                        const struct capstan_stat *stat)
 {
+    uint64_t dir = nodes_ino(fs_of(req)->nodes, name->parent);
+
     fs_changed(fs_of(req));
-    fs_reply_leased(req, fs_make_result(req, dir, rc), dir, stat, 0);
+    fs_reply_leased(req, fs_make_result(req, dir, rc), name, stat, 0);
 }
 
-static void op_mkdir(fuse_req_t req, fuse_ino_t dir, const char *name,
+static void op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name,
                      mode_t mode)
 {
+    uint64_t dir = fs_ino(req, parent);
     struct capstan_stat stat;
     int rc =
         capstan_mkdir_at(fs_enter_change(req), dir, name, fs_mode(mode), &stat);
 
     if (rc == 0)
         keep_named(&fs_of(req)->keep, &stat, dir, name);
-    reply_made(req, rc, dir, &stat);
+    reply_made(req, rc, &(struct node_name){parent, name}, &stat);
 }
 
-static void op_mknod(fuse_req_t req, fuse_ino_t dir, const char *name,
+static void op_mknod(fuse_req_t req, fuse_ino_t parent, const char *name,
                      mode_t mode, dev_t rdev)
 {
+    uint64_t dir = fs_ino(req, parent);
     struct capstan_stat stat;
     int rc = capstan_mknod_at(fs_enter_change(req), dir, name,
                               attr_type_of(mode), fs_mode(mode), rdev, &stat);
 
-    reply_made(req, rc, dir, &stat);
+    reply_made(req, rc, &(struct node_name){parent, name}, &stat);
 }
 
-static void op_symlink(fuse_req_t req, const char *text, fuse_ino_t dir,
+static void op_symlink(fuse_req_t req, const char *text, fuse_ino_t parent,
                        const char *name)
 {
+    uint64_t dir = fs_ino(req, parent);
     struct capstan_stat stat;
     int rc = capstan_symlink_at(fs_enter_change(req), text, dir, name, &stat);
 
-    reply_made(req, rc, dir, &stat);
+    reply_made(req, rc, &(struct node_name){parent, name}, &stat);
 }
 
-static void op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t dir,
+static void op_link(fuse_req_t req, fuse_ino_t node, fuse_ino_t parent,
                     const char *name)
 {
+    uint64_t ino = fs_ino(req, node), dir = fs_ino(req, parent);
     struct capstan_stat stat;
     int rc;
 
     behind_drain(fs_of(req)->behind, ino);
     rc = capstan_link_at(fs_enter_change(req), ino, dir, name, &stat);
-    reply_made(req, rc, dir, &stat);
+    reply_made(req, rc, &(struct node_name){parent, name}, &stat);
 }
 
-static void op_readlink(fuse_req_t req, fuse_ino_t ino)
+static void op_readlink(fuse_req_t req, fuse_ino_t node)
 {
+    uint64_t ino = fs_ino(req, node);
     char text[4097];
     size_t len = 0;
     int rc = capstan_inode_readlink(fs_enter(req), ino, text, sizeof(text) - 1,
@@ -173,8 +181,9 @@ static void op_readlink(fuse_req_t req, fuse_ino_t ino)
     fuse_reply_readlink(req, text);
 }
 
-static void op_unlink(fuse_req_t req, fuse_ino_t dir, const char *name)
+static void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
+    uint64_t dir = fs_ino(req, parent);
     int rc;
 
     opens_hold(fs_of(req)->opens, fs_enter_checked(req), dir, name);
@@ -183,12 +192,15 @@ static void op_unlink(fuse_req_t req, fuse_ino_t dir, const char *name)
     fs_reply(req, rc);
 }
 
-static void op_rmdir(fuse_req_t req, fuse_ino_t dir, const char *name)
+static void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
+    uint64_t dir = fs_ino(req, parent);
     int rc = capstan_rmdir_at(fs_enter_change(req), dir, name);
 
-    if (rc == 0)
+    if (rc == 0) {
         keep_remove(&fs_of(req)->keep, dir, name);
+        nodes_remove(fs_of(req)->nodes, &(struct node_name){parent, name});
+    }
     fs_directory_changed(req);
     fs_reply(req, rc);
 }
@@ -207,9 +219,10 @@ static void drain_if_directory(fuse_req_t req, uint64_t dir, const char *name)
         behind_drain_all(behind);
 }
 
-static void op_rename(fuse_req_t req, fuse_ino_t from_dir, const char *from,
-                      fuse_ino_t to_dir, const char *to, unsigned int flags)
+static void op_rename(fuse_req_t req, fuse_ino_t from_node, const char *from,
+                      fuse_ino_t to_node, const char *to, unsigned int flags)
 {
+    uint64_t from_dir = fs_ino(req, from_node), to_dir = fs_ino(req, to_node);
     unsigned ours = 0;
     int rc;
 
@@ -228,9 +241,12 @@ static void op_rename(fuse_req_t req, fuse_ino_t from_dir, const char *from,
                            ours);
     if (rc == 0 && flags == 0)
         keep_remove(&fs_of(req)->keep, to_dir, to);
-    if (rc == 0)
+    if (rc == 0) {
         keep_rename(&fs_of(req)->keep, from_dir, from, to_dir, to,
                     flags & RENAME_EXCHANGE);
+        nodes_rename(fs_of(req)->nodes, &(struct node_name){from_node, from},
+                     &(struct node_name){to_node, to}, flags & RENAME_EXCHANGE);
+    }
     fs_directory_changed(req);
     fs_reply(req, fs_make_result(req, to_dir, rc));
 }

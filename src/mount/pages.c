@@ -154,6 +154,7 @@ static void op_forget(fuse_req_t req, fuse_ino_t ino, uint64_t lookups)
     else if (node != NULL) /* or its RELEASE is still being served */
         node->is_kept = false;
     pthread_mutex_unlock(&pages->lock);
+    nodes_put(fs_of(req)->nodes, ino, lookups);
     fuse_reply_none(req);
 }
 

@@ -17,9 +17,10 @@
 #define SECURITY "security." /* which everyone may read */
 #define LABEL SECURITY "selinux"
 
-static void op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name,
+static void op_setxattr(fuse_req_t req, fuse_ino_t node, const char *name,
                         const char *value, size_t len, int flags)
 {
+    uint64_t ino = fs_ino(req, node);
     unsigned ours = 0;
     int rc;
 
@@ -74,9 +75,10 @@ static void reply_refreshed(void *req)
     fs_reply(req, -ENODATA);
 }
 
-static void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name,
+static void op_getxattr(fuse_req_t req, fuse_ino_t node, const char *name,
                         size_t room)
 {
+    uint64_t ino = fs_ino(req, node);
     enum pages_lack lack = pages_lack(fs_of(req), ino);
 
     if (strcmp(name, OWN_XATTR_REFRESH) == 0)
@@ -89,19 +91,19 @@ static void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name,
         answer(req, ino, name, room);
 }
 
-static void op_listxattr(fuse_req_t req, fuse_ino_t ino, size_t room)
+static void op_listxattr(fuse_req_t req, fuse_ino_t node, size_t room)
 {
-    answer(req, ino, NULL, room);
+    answer(req, fs_ino(req, node), NULL, room);
 }
 
 /* The kernel removes capabilities for a writer, and has checked anybody else. */
-static void op_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name)
+static void op_removexattr(fuse_req_t req, fuse_ino_t node, const char *name)
 {
     struct capstan_session *session = fs_enter_change(req);
 
     if (strcmp(name, XATTR_CAPS) == 0)
         fs_enter_checked(req);
-    fs_reply(req, capstan_xattr_remove(session, ino, name));
+    fs_reply(req, capstan_xattr_remove(session, fs_ino(req, node), name));
 }
 
 void fs_xattr_ops(struct fuse_lowlevel_ops *ops)

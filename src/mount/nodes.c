@@ -1,0 +1,295 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Directories and aliases have a record for as long as the kernel refers to them.
+ * A directory's record has the name that the kernel's entry has. Other files need
+ * no record.
+ */
+#include "mount/nodes.h"
+
+#include "base/hash.h"
+#include "base/mem.h"
+
+#include <capstan/inode.h>
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define HASH_NONFATAL_OOM 1
+#include <uthash.h>
+
+#define ALIAS_END (1ull << 48) /* inode numbers have a target in higher bits */
+#define THREAD_SETS 1024u
+#define THREAD_WAYS 4u
+
+struct node {
+    uint64_t id;
+    uint64_t ino;
+    uint64_t references;
+    struct node_key {
+        uint64_t parent; /* 0: the node is never given out again */
+        uint64_t hash;   /* of the name */
+    } key;
+    bool is_named; /* it is in by_name */
+    UT_hash_handle by_id, by_name;
+};
+
+/* The last two names that a thread has found, since its last other request. */
+struct lookups {
+    pid_t thread;
+    uint64_t used; /* the count of lookups at its last one; 0: free */
+    struct node_key last_key;
+    uint64_t last, before; /* nodes */
+};
+
+struct nodes {
+    pthread_mutex_t lock; /* guards all */
+    struct node *by_id, *by_name;
+    uint64_t last_alias;
+    uint64_t nlookups;
+    struct lookups threads[THREAD_SETS][THREAD_WAYS];
+};
+
+struct nodes *nodes_create(void)
+{
+    struct nodes *nodes = mem_calloc(1, sizeof(*nodes));
+
+    if (nodes == NULL)
+        return NULL;
+    pthread_mutex_init(&nodes->lock, NULL);
+    nodes->last_alias = CAPSTAN_ROOT;
+    return nodes;
+}
+
+static struct node_key key_of(const struct node_name *name)
+{
+    return (struct node_key){
+        name->parent, hash_name(name->parent, name->text, strlen(name->text))};
+}
+
+static struct node *find(struct nodes *nodes, uint64_t id)
+{
+    struct node *node;
+
+    HASH_FIND(by_id, nodes->by_id, &id, sizeof(id), node);
+    return node;
+}
+
+static void unname(struct nodes *nodes, struct node *node)
+{
+    if (node->is_named)
+        HASH_DELETE(by_name, nodes->by_name, node);
+    node->is_named = false;
+}
+
+/* Take a name from its node. @return that node, or NULL. */
+static struct node *take_named(struct nodes *nodes, struct node_key key)
+{
+    struct node *node;
+
+    HASH_FIND(by_name, nodes->by_name, &key, sizeof(key), node);
+    if (node != NULL)
+        unname(nodes, node);
+    return node;
+}
+
+/* Without memory the node stays unnamed, and its next lookup gets an alias. */
+static void set_name(struct nodes *nodes, struct node *node, struct node_key key)
+{
+    unname(nodes, node);
+    node->key = key;
+    HASH_ADD(by_name, nodes->by_name, key, sizeof(key), node);
+    node->is_named = node->by_name.tbl != NULL;
+}
+
+static struct node *add(struct nodes *nodes, uint64_t id, uint64_t ino)
+{
+    struct node *node = mem_calloc(1, sizeof(*node));
+
+    if (node == NULL)
+        return NULL;
+    node->id = id;
+    node->ino = ino;
+    HASH_ADD(by_id, nodes->by_id, id, sizeof(id), node);
+    if (node->by_id.tbl != NULL)
+        return node;
+    free(node);
+    return NULL;
+}
+
+static void drop(struct nodes *nodes, struct node *node)
+{
+    unname(nodes, node);
+    HASH_DELETE(by_id, nodes->by_id, node);
+    free(node);
+}
+
+void nodes_destroy(struct nodes **nodes_p)
+{
+    struct nodes *nodes = *nodes_p;
+
+    if (nodes == NULL)
+        return;
+    while (nodes->by_id != NULL)
+        drop(nodes, nodes->by_id);
+    pthread_mutex_destroy(&nodes->lock);
+    free(nodes);
+    *nodes_p = NULL;
+}
+
+/* Return the thread's slot, or else the least recently used one of its set. */
+static struct lookups *slot_of(struct nodes *nodes, pid_t thread)
+{
+    struct lookups *set = nodes->threads[(unsigned)thread % THREAD_SETS];
+    struct lookups *oldest = set;
+
+    for (struct lookups *slot = set; slot < set + THREAD_WAYS; slot++) {
+        if (slot->thread == thread)
+            return slot;
+        if (slot->used < oldest->used)
+            oldest = slot;
+    }
+    return oldest;
+}
+
+/* The kernel asks twice for a name whose node has changed; that counts once. */
+static struct lookups *begin_lookup(struct nodes *nodes, pid_t thread,
+                                    struct node_key key)
+{
+    struct lookups *slot = slot_of(nodes, thread);
+
+    if (slot->thread != thread)
+        *slot = (struct lookups){.thread = thread};
+    if (memcmp(&slot->last_key, &key, sizeof(key)) != 0)
+        slot->before = slot->last;
+    slot->last_key = key;
+    slot->used = ++nodes->nlookups;
+    return slot;
+}
+
+/* Within one parent Linux moves an entry without a lock, so the node stays. */
+static struct node *get_directory(struct nodes *nodes, struct node_key key,
+                                  uint64_t ino, uint64_t avoided)
+{
+    struct node *node = take_named(nodes, key);
+
+    if (node == NULL || node->ino != ino)
+        node = find(nodes, ino);
+    if (node == NULL)
+        node = add(nodes, ino, ino);
+    else if (node->key.parent != key.parent || node->id == avoided)
+        node = add(nodes, ++nodes->last_alias, ino);
+    if (node != NULL)
+        set_name(nodes, node, key);
+    return node;
+}
+
+/* The kernel opens FIFOs and sockets by itself, so they cannot have an alias. */
+static bool may_have_alias(const struct capstan_stat *stat)
+{
+    return stat->type != CAPSTAN_FIFO && stat->type != CAPSTAN_SOCKET;
+}
+
+static int get_locked(struct nodes *nodes, struct lookups *slot,
+                      const struct capstan_stat *stat)
+{
+    struct node *node;
+
+    if (stat->type == CAPSTAN_DIRECTORY) {
+        node = get_directory(nodes, slot->last_key, stat->ino, slot->before);
+    } else {
+        take_named(nodes, slot->last_key);
+        slot->last = stat->ino;
+        if (stat->ino != slot->before || !may_have_alias(stat))
+            return 0;
+        node = add(nodes, ++nodes->last_alias, stat->ino);
+    }
+    if (node == NULL)
+        return -ENOMEM;
+    node->references++;
+    slot->last = node->id;
+    return 0;
+}
+
+int nodes_get(struct nodes *nodes, pid_t thread, const struct node_name *name,
+              const struct capstan_stat *stat, uint64_t *node_out)
+{
+    struct lookups *slot;
+    int rc;
+
+    pthread_mutex_lock(&nodes->lock);
+    slot = begin_lookup(nodes, thread, key_of(name));
+    rc = get_locked(nodes, slot, stat);
+    if (rc == 0)
+        *node_out = slot->last;
+    pthread_mutex_unlock(&nodes->lock);
+    return rc;
+}
+
+void nodes_put(struct nodes *nodes, uint64_t id, uint64_t count)
+{
+    struct node *node;
+
+    pthread_mutex_lock(&nodes->lock);
+    node = find(nodes, id);
+    if (node != NULL && node->references > count)
+        node->references -= count;
+    else if (node != NULL)
+        drop(nodes, node);
+    pthread_mutex_unlock(&nodes->lock);
+}
+
+uint64_t nodes_ino(struct nodes *nodes, uint64_t id)
+{
+    const struct node *node;
+    uint64_t ino;
+
+    if (id >= ALIAS_END)
+        return id;
+    pthread_mutex_lock(&nodes->lock);
+    node = find(nodes, id);
+    ino = node != NULL ? node->ino : id;
+    pthread_mutex_unlock(&nodes->lock);
+    return ino;
+}
+
+void nodes_end_lookups(struct nodes *nodes, pid_t thread)
+{
+    struct lookups *slot;
+
+    pthread_mutex_lock(&nodes->lock);
+    slot = slot_of(nodes, thread);
+    if (slot->thread == thread)
+        *slot = (struct lookups){.used = 0};
+    pthread_mutex_unlock(&nodes->lock);
+}
+
+void nodes_rename(struct nodes *nodes, const struct node_name *from,
+                  const struct node_name *to, bool is_exchange)
+{
+    struct node *moved, *victim = NULL;
+
+    pthread_mutex_lock(&nodes->lock);
+    moved = take_named(nodes, key_of(from));
+    if (moved != NULL || is_exchange)
+        victim = take_named(nodes, key_of(to));
+    if (moved != NULL)
+        set_name(nodes, moved, key_of(to));
+    if (victim != NULL && is_exchange)
+        set_name(nodes, victim, key_of(from));
+    else if (victim != NULL)
+        victim->key.parent = 0;
+    pthread_mutex_unlock(&nodes->lock);
+}
+
+void nodes_remove(struct nodes *nodes, const struct node_name *name)
+{
+    struct node *node;
+
+    pthread_mutex_lock(&nodes->lock);
+    node = take_named(nodes, key_of(name));
+    if (node != NULL)
+        node->key.parent = 0;
+    pthread_mutex_unlock(&nodes->lock);
+}

@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The numbers by which the kernel knows inodes. A node is its inode's number,
+ * except in two cases, where the inode gets an *alias*:
+ *
+ * - The kernel has a directory under one parent, and finds it under another, where
+ *   another client has moved it. Linux would have to move its entry. It gives
+ *   ESTALE instead while any rename between directories is under way on the mount,
+ *   the caller's own included.
+ *
+ * - A thread finds one node under two names, by two lookups in a row. That may be
+ *   rename(2), which Linux would end with success without asking the mount,
+ *   though another client may just have made this very rename.
+ *
+ * The alias of a file cannot be opened, since pages and locks belong to one node.
+ *
+ * Units    none.
+ * Threads  any.
+ * Failure  only nodes_get() can fail.
+ */
+#ifndef CAPSTAN_MOUNT_NODES_H
+#define CAPSTAN_MOUNT_NODES_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#include <capstan/namespace.h>
+
+struct nodes;
+
+/* A name as the kernel gives it. */
+struct node_name {
+    uint64_t parent; /* a node */
+    const char *text;
+};
+
+/** @return NULL without memory. */
+struct nodes *nodes_create(void);
+
+/** Free *nodes_p and set it to NULL. A NULL *nodes_p is allowed. */
+void nodes_destroy(struct nodes **nodes_p);
+
+/**
+ * Choose the node for an inode that a thread has found or made, and count the
+ * kernel's reference to it.
+ *
+ * @return 0 or -ENOMEM.
+ */
+int nodes_get(struct nodes *nodes, pid_t thread, const struct node_name *name,
+              const struct capstan_stat *stat, uint64_t *node_out);
+
+/** Drop references that the kernel has forgotten. */
+void nodes_put(struct nodes *nodes, uint64_t node, uint64_t count);
+
+/** Return a node's inode. */
+uint64_t nodes_ino(struct nodes *nodes, uint64_t node);
+
+/** Note that a thread has made a request other than a lookup. */
+void nodes_end_lookups(struct nodes *nodes, pid_t thread);
+
+/** Follow a rename through this mount, by which the kernel moves its entries. */
+void nodes_rename(struct nodes *nodes, const struct node_name *from,
+                  const struct node_name *to, bool is_exchange);
+
+/** Follow an rmdir through this mount. The kernel takes that node for dead. */
+void nodes_remove(struct nodes *nodes, const struct node_name *name);
+
+#endif
