@@ -15,7 +15,7 @@
  *
  * Threads  a record may be shared by sessions of several threads; else as the
  *          session.
- * Failure  none.
+ * Failure  only capstan_sync_names() can fail.
  */
 #ifndef CAPSTAN_UNSYNCED_H
 #define CAPSTAN_UNSYNCED_H
@@ -51,6 +51,28 @@ void capstan_unsynced_take(struct capstan_file *file,
 /** Take on the changes of others. The file is open for writing. */
 void capstan_unsynced_add(struct capstan_file *file,
                           const uint64_t words[CAPSTAN_UNSYNCED_WORDS]);
+
+#define CAPSTAN_UNSYNCED_TARGETS 65536
+
+/** A record of the targets at which names were changed; all 0 at first. */
+struct capstan_unsynced_names {
+    uint64_t changed_ns[CAPSTAN_UNSYNCED_TARGETS];
+};
+
+/** Record the session's changes of names from now on, except those of batches.
+ *  The record is borrowed for as long as the session is used. */
+void capstan_session_share_names(struct capstan_session *session,
+                                 struct capstan_unsynced_names *record);
+
+/**
+ * Make changes of names durable: those in the session's record, and all that any
+ * client has made in a directory, with the directory's own name and attributes.
+ * Names that a power loss has taken before the call give no error.
+ *
+ * @param dir  the directory's inode number; 0 for the record alone.
+ * @return 0, -ENOMEM, or a target's failure, such as -EIO or -ETIMEDOUT.
+ */
+int capstan_sync_names(struct capstan_session *session, uint64_t dir);
 
 #ifdef __cplusplus
 }

@@ -113,6 +113,7 @@ struct capstan_session {
     char link[SYMLINK_MAX + 1]; /* text of the link looked up last */
     size_t link_len;
     struct cli_dirs *dirs;
+    struct capstan_unsynced_names *unsynced_names; /* borrowed; or NULL */
     uint64_t unleased_until_ns; /* a server gives no leases on entries */
     unsigned mount_lease_ms;    /* that lookups by a directory's number ask for */
     uint64_t mount_leased_ns;   /* the end of the last one's lease, or 0 */

@@ -226,11 +226,10 @@ static void op_readdir(fuse_req_t req, fuse_ino_t ino, size_t room,
         fuse_reply_buf(req, out.buffer, out.len);
 }
 
-/* The servers bring every change of names to the device by themselves. */
 static void op_fsyncdir(fuse_req_t req, fuse_ino_t ino, int is_data_only,
                         struct fuse_file_info *info)
 {
-    fs_reply(req, 0);
+    fs_reply(req, capstan_sync_names(fs_enter_checked(req), opened(info)->ino));
 }
 
 void fs_dir_ops(struct fuse_lowlevel_ops *ops)

@@ -219,7 +219,8 @@ static void op_create(fuse_req_t req, fuse_ino_t parent, const char *name,
         flags |= CAPSTAN_OPEN_TRUNCATE;
     rc = capstan_create_at(fs_enter_change(req), dir, name, flags, &layout,
                            &file, &stat);
-    if (rc == 0 && (rc = fs_settle(req, mark, &stat)) != 0)
+    if (rc == 0 &&
+        (rc = fs_change_result(req, fs_settle(req, mark, &stat))) != 0)
         capstan_file_close(&file);
     if (rc == 0)
         rc = keep(req, file, &stat, PAGES_FRESH, info);
@@ -447,11 +448,16 @@ int fs_file_resize(fuse_req_t req, struct fuse_file_info *info, uint64_t size,
     return rc;
 }
 
+/* Earlier changes of names become durable too, as with a journal. Programs count
+ * on that for the directories above a new file, and git for its objects. */
 static void op_fsync(fuse_req_t req, fuse_ino_t ino, int is_data_only,
                      struct fuse_file_info *info)
 {
+    int rc;
+
     append_end(&fs_of(req)->appends, ino);
-    fs_reply(req, sync_file(req, opened(info)));
+    rc = sync_file(req, opened(info));
+    fs_reply(req, rc != 0 ? rc : capstan_sync_names(fs_enter_checked(req), 0));
 }
 
 static void op_flush(fuse_req_t req, fuse_ino_t ino,

@@ -47,6 +47,7 @@ static struct capstan_session *fresh_session(fuse_req_t req)
     if (self->epoch != epoch)
         capstan_session_forget(self->session);
     self->epoch = epoch;
+    capstan_session_share_names(self->session, &fs_of(req)->unsynced_names);
     return self->session;
 }
 
@@ -116,6 +117,13 @@ int fs_make_result(fuse_req_t req, uint64_t dir, int rc)
     return rc == -ENOENT &&
                    capstan_inode_access(fs_enter_checked(req), dir, 0) == -ESTALE
                ? -ESTALE
+               : rc;
+}
+
+int fs_change_result(fuse_req_t req, int rc)
+{
+    return rc == 0 && fs_of(req)->is_dirsync
+               ? capstan_sync_names(crew_self()->session, 0)
                : rc;
 }
 

@@ -27,6 +27,7 @@
 
 #include <capstan/inode.h>
 #include <capstan/namespace.h>
+#include <capstan/unsynced.h>
 
 #include "mount/append.h"
 #include "mount/threads.h"
@@ -46,6 +47,7 @@ struct reads;
 struct fuse_fs {
     double cache_sec;    /* how long attributes may be cached */
     bool is_lazy;        /* close(2) does not wait for the device */
+    bool is_dirsync;     /* each change of a name waits for the device */
     bool has_no_locks;   /* those of flock(2) and fcntl(2) are refused */
     bool has_pages;      /* reads and writes go through the page cache */
     bool is_mmap_direct; /* the kernel can map files that are read past it */
@@ -66,6 +68,7 @@ struct fuse_fs {
     struct keep keep;
     struct dir_attrs dir_attrs;
     struct appends appends;
+    struct capstan_unsynced_names unsynced_names; /* of all sessions */
     atomic_uint_fast64_t changes; /* operations that changed or locked */
     atomic_uint_fast64_t epoch;   /* and those that other sessions, which
                                      remember directories, must hear of */
@@ -116,6 +119,10 @@ static inline uint32_t fs_mode(mode_t mode)
 /** The result of making a name in `dir`: ESTALE instead of ENOENT if that was
  *  removed, so that the kernel walks the path anew. */
 int fs_make_result(fuse_req_t req, uint64_t dir, int rc);
+
+/** The result of a change of names, once that is as durable as the mount's
+ *  options ask. */
+int fs_change_result(fuse_req_t req, int rc);
 
 /** Answer with 0 or an error of the library. */
 void fs_reply(fuse_req_t req, int rc);

@@ -217,6 +217,25 @@ static void be_frugal(void)
     setenv("FI_OFI_RXM_MSG_TX_SIZE", "16", 0);
 }
 
+/* Linux leaves `dirsync` to the file system, and `sync` includes it. */
+static bool wants_dirsync(const char *list)
+{
+    bool is_dirsync = false, is_sync = false;
+
+    while (list != NULL && *list != '\0') {
+        size_t len = strcspn(list, ",");
+
+        if (len == strlen("dirsync") && strncmp(list, "dirsync", len) == 0)
+            is_dirsync = true;
+        if (len == strlen("sync") && strncmp(list, "sync", len) == 0)
+            is_sync = true;
+        if (len == strlen("async") && strncmp(list, "async", len) == 0)
+            is_sync = false;
+        list += len + (list[len] == ',');
+    }
+    return is_dirsync || is_sync;
+}
+
 static int serve_all(struct wish *wish, int ready)
 {
     static struct fuse_fs fs;
@@ -229,6 +248,7 @@ static int serve_all(struct wish *wish, int ready)
     fs.is_shared = geteuid() == 0;
     fs.has_pages = wish->has_pages || wish->is_close_to_open;
     fs.is_lazy = wish->is_lazy;
+    fs.is_dirsync = wants_dirsync(wish->mount_options);
     fs.has_no_locks = wish->has_no_locks;
     be_frugal();
     fs.nodes = nodes_create();

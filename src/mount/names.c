@@ -116,7 +116,8 @@ static void reply_made(fuse_req_t req, int rc, const struct node_name *name,
     uint64_t dir = nodes_ino(fs_of(req)->nodes, name->parent);
 
     fs_changed(fs_of(req));
-    fs_reply_leased(req, fs_make_result(req, dir, rc), name, stat, 0);
+    rc = fs_change_result(req, fs_make_result(req, dir, rc));
+    fs_reply_leased(req, rc, name, stat, 0);
 }
 
 static void op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name,
@@ -189,7 +190,7 @@ static void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
     opens_hold(fs_of(req)->opens, fs_enter_checked(req), dir, name);
     rc = capstan_unlink_at(fs_enter_change(req), dir, name);
     fs_changed(fs_of(req));
-    fs_reply(req, rc);
+    fs_reply(req, fs_change_result(req, rc));
 }
 
 static void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
@@ -197,6 +198,7 @@ static void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
     uint64_t dir = fs_ino(req, parent);
     int rc = capstan_rmdir_at(fs_enter_change(req), dir, name);
 
+    rc = fs_change_result(req, rc);
     if (rc == 0) {
         keep_remove(&fs_of(req)->keep, dir, name);
         nodes_remove(fs_of(req)->nodes, &(struct node_name){parent, name});
@@ -239,6 +241,7 @@ static void op_rename(fuse_req_t req, fuse_ino_t from_node, const char *from,
         opens_hold(fs_of(req)->opens, fs_enter_checked(req), to_dir, to);
     rc = capstan_rename_at(fs_enter_change(req), from_dir, from, to_dir, to,
                            ours);
+    rc = fs_change_result(req, rc);
     if (rc == 0 && flags == 0)
         keep_remove(&fs_of(req)->keep, to_dir, to);
     if (rc == 0) {

@@ -502,22 +502,22 @@ long px_lseek(int fd, struct px_open *open, off_t offset, int whence)
     return offset >= 0 ? (long)offset : -errno;
 }
 
+/* The process's earlier changes of names become durable too, as on a mount. */
 long px_fsync(struct px_open *open)
 {
     struct capstan_session *session;
     struct capstan_file *file;
     long rc;
 
-    if (open->is_directory)
-        return 0; /* names are durable when they are answered */
     rc = px_enter(&session);
     if (rc != 0)
         return rc;
-    rc = px_file(session, open, &file);
-    if (rc == 0)
+    if (!open->is_directory && (rc = px_file(session, open, &file)) == 0)
         rc = capstan_file_sync(file);
+    if (rc == 0 || rc == -ESTALE) /* a removed file has nothing to keep */
+        rc = capstan_sync_names(session, open->is_directory ? open->ino : 0);
     px_leave();
-    return rc == -ESTALE ? 0 : rc; /* removed: nothing to keep */
+    return rc;
 }
 
 long px_ftruncate(struct px_open *open, off_t size)

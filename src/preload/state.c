@@ -13,6 +13,7 @@
  */
 #include "preload/preload.h"
 
+#include "base/env.h"
 #include "base/err.h"
 #include "base/log.h"
 #include "preload/real.h"
@@ -35,6 +36,9 @@ static struct {
     struct px_way *way; /* what the session is used for; or NULL */
     mode_t mask;
 } state = {.lock = PTHREAD_MUTEX_INITIALIZER};
+
+/* A child inherits its parent's. */
+static struct capstan_unsynced_names unsynced_names;
 
 static __thread bool is_inside __attribute__((tls_model("initial-exec")));
 
@@ -62,6 +66,7 @@ static int open_session(void)
         state.pid = getpid();
         state.first_uid = state.uid = geteuid();
         state.gid = getegid();
+        capstan_session_share_names(state.session, &unsynced_names);
         px_show_passes(state.session);
         px_cwd_show_pass(state.session);
         return capstan_session_set_prefix(state.session, px_prefix());
@@ -233,10 +238,23 @@ static void __attribute__((constructor)) start(void)
     pthread_atfork(before_fork, in_parent, in_child);
 }
 
+/* The next program's fsync cannot know of this one's changes of names. */
+static void sync_names(void)
+{
+    struct capstan_session *session;
+
+    if (env_switch(ENV_LAZY, false) || px_enter(&session) != 0)
+        return;
+    if (capstan_sync_names(session, 0) != 0)
+        log_error("%s", capstan_session_error(session));
+    px_leave();
+}
+
 /* exit(3) closes files, and a close makes what was written durable. */
 static void __attribute__((destructor)) end(void)
 {
     if (state.session == NULL || state.pid != getpid() || is_inside)
         return;
     px_close_files();
+    sync_names();
 }

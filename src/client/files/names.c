@@ -140,6 +140,7 @@ static int make_call(struct capstan_session *session,
         cli_call_fail(session, &call, make->what);
     if (rc != 0)
         return rc;
+    cli_names_changed(session, call.target);
     /* The replies of MKDIR and MAKE are alike. */
     cli_stat_set(make->stat_out, &call.rep.make.inode, 0);
     return 0;
@@ -199,6 +200,7 @@ int cli_link_name(struct capstan_session *session, const struct cli_name *name,
         name->parent, cli_text(name), link->ino, (uint8_t)found.inode.type};
     if (cli_change_call(session, &call, deadline_ns) != 0)
         return cli_call_fail(session, &call, link->what);
+    cli_names_changed(session, call.target);
     forget(session, name);
     if (link->stat_out == NULL)
         return 0;
@@ -237,6 +239,7 @@ static int unlink_call(struct capstan_session *session,
 
     if (cli_call(session, &call, deadline_ns) != 0)
         return cli_call_fail(session, &call, what);
+    cli_names_changed(session, call.target);
     if (may_hold)
         cli_hold_begin(session, call.rep.unlink.ino, deadline_ns);
     return 0;
@@ -254,6 +257,7 @@ static int rmdir_call(struct capstan_session *session,
 
     if (cli_change_call(session, &call, deadline_ns) != 0)
         return cli_call_fail(session, &call, what);
+    cli_names_changed(session, call.target);
     cli_attrs_forget(session->dirs, call.rep.rmdir.ino);
     return 0;
 }
@@ -364,6 +368,7 @@ static int rename_call(struct capstan_session *session,
 
     if (cli_change_call(session, &call, deadline_ns) != 0)
         return cli_call_fail(session, &call, args->what);
+    cli_names_changed(session, call.target);
     if (may_hold && call.rep.rename.victim != 0)
         cli_hold_begin(session, call.rep.rename.victim, deadline_ns);
     cli_hint_put(session->dirs, name->parent, name->text, name->len,

@@ -76,6 +76,9 @@ struct cli_rename {
 };
 cli_name_fn cli_rename_name;
 
+/** Record that a target has changed a name, for capstan_sync_names(). */
+void cli_names_changed(struct capstan_session *session, uint16_t target);
+
 /** What is wrong with arguments? @return 0 or a code; the text is set. */
 int cli_check_link(struct capstan_session *session, const char *text);
 int cli_check_node(struct capstan_session *session, enum capstan_type type);

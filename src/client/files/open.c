@@ -153,6 +153,8 @@ static int create_call(struct capstan_session *session, struct open_args *args,
     if (cli_call(session, &call, deadline_ns) != 0)
         return cli_call_fail(session, &call, args->file->path);
     rep = &call.rep.create;
+    if (rep->is_new)
+        cli_names_changed(session, call.target);
     args->is_new = rep->is_new;
     args->found.inode = rep->inode;
     args->found.epoch = call.rpc.epoch;
