@@ -53,6 +53,14 @@ void capstan_session_lease_entries(struct capstan_session *session,
 /** Return the remaining lease of the last such lookup; 0 if it got none. */
 uint64_t capstan_entry_lease_ns(const struct capstan_session *session);
 
+/**
+ * Let capstan_rmdir_at() and capstan_rename_at() remove or replace only this
+ * inode, until another one is set. If the name stands for anything else, they
+ * fail with -ESTALE. @param ino  0: any.
+ */
+void capstan_session_expect_victim(struct capstan_session *session,
+                                   uint64_t ino);
+
 /* Flags of a lock. */
 #define CAPSTAN_LOCK_SHARED 1u
 #define CAPSTAN_LOCK_FLOCK 2u   /* conflicts only with locks of this flag */

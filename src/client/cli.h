@@ -117,6 +117,7 @@ struct capstan_session {
     uint64_t unleased_until_ns; /* a server gives no leases on entries */
     unsigned mount_lease_ms;    /* that lookups by a directory's number ask for */
     uint64_t mount_leased_ns;   /* the end of the last one's lease, or 0 */
+    uint64_t mount_victim;      /* capstan_session_expect_victim() */
     struct capstan_file *files;       /* open ones */
     struct capstan_request *requests; /* under way, all files */
     struct capstan_gather *gathers;   /* until their end is handed over */

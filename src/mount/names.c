@@ -95,6 +95,8 @@ static void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
         capstan_opened_free(&opened);
     if (rc == -ESTALE)
         rc = removed_dir_error(req, dir, name);
+    if (rc == -ENOENT)
+        nodes_miss(fs->nodes, &(struct node_name){parent, name});
     if (rc == 0 && fs->cache_sec > 0 && fs->is_shared && stat.type != CAPSTAN_FILE)
         fs_know_dir(req, dir);
     if (rc == 0 && dir == CAPSTAN_ROOT && stat.type == CAPSTAN_DIRECTORY)
@@ -193,12 +195,32 @@ static void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
     fs_reply(req, fs_change_result(req, rc));
 }
 
+/* As fs_enter_change(), for a change that may remove a directory of this name. */
+static struct capstan_session *enter_removal(fuse_req_t req, fuse_ino_t parent,
+                                             const char *name)
+{
+    struct capstan_session *session = fs_enter_change(req);
+
+    capstan_session_expect_victim(
+        session, nodes_victim(fs_of(req)->nodes, fuse_req_ctx(req)->pid,
+                              &(struct node_name){parent, name}));
+    return session;
+}
+
+static int leave_removal(fuse_req_t req, int rc)
+{
+    capstan_session_expect_victim(crew_self()->session, 0);
+    if (rc == -ESTALE)
+        nodes_refuse(fs_of(req)->nodes, fuse_req_ctx(req)->pid);
+    return fs_change_result(req, rc);
+}
+
 static void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     uint64_t dir = fs_ino(req, parent);
-    int rc = capstan_rmdir_at(fs_enter_change(req), dir, name);
+    int rc = capstan_rmdir_at(enter_removal(req, parent, name), dir, name);
 
-    rc = fs_change_result(req, rc);
+    rc = leave_removal(req, rc);
     if (rc == 0) {
         keep_remove(&fs_of(req)->keep, dir, name);
         nodes_remove(fs_of(req)->nodes, &(struct node_name){parent, name});
@@ -239,9 +261,10 @@ static void op_rename(fuse_req_t req, fuse_ino_t from_node, const char *from,
     drain_if_directory(req, from_dir, from);
     if (flags == 0)
         opens_hold(fs_of(req)->opens, fs_enter_checked(req), to_dir, to);
-    rc = capstan_rename_at(fs_enter_change(req), from_dir, from, to_dir, to,
-                           ours);
-    rc = fs_change_result(req, rc);
+    rc = capstan_rename_at(flags == 0 ? enter_removal(req, to_node, to)
+                                      : fs_enter_change(req),
+                           from_dir, from, to_dir, to, ours);
+    rc = leave_removal(req, rc);
     if (rc == 0 && flags == 0)
         keep_remove(&fs_of(req)->keep, to_dir, to);
     if (rc == 0) {

@@ -31,7 +31,8 @@ struct node {
         uint64_t parent; /* 0: the node is never given out again */
         uint64_t hash;   /* of the name */
     } key;
-    bool is_named; /* it is in by_name */
+    bool is_named;  /* it is in by_name */
+    bool is_missed; /* the last lookup of that name found nothing */
     UT_hash_handle by_id, by_name;
 };
 
@@ -49,6 +50,7 @@ struct nodes {
     uint64_t last_alias;
     uint64_t nlookups;
     struct lookups threads[THREAD_SETS][THREAD_WAYS];
+    pid_t refused[THREAD_SETS]; /* by nodes_refuse() */
 };
 
 struct nodes *nodes_create(void)
@@ -83,12 +85,19 @@ static void unname(struct nodes *nodes, struct node *node)
     node->is_named = false;
 }
 
-/* Take a name from its node. @return that node, or NULL. */
-static struct node *take_named(struct nodes *nodes, struct node_key key)
+static struct node *find_named(struct nodes *nodes, struct node_key key)
 {
     struct node *node;
 
     HASH_FIND(by_name, nodes->by_name, &key, sizeof(key), node);
+    return node;
+}
+
+/* Take a name from its node. @return that node, or NULL. */
+static struct node *take_named(struct nodes *nodes, struct node_key key)
+{
+    struct node *node = find_named(nodes, key);
+
     if (node != NULL)
         unname(nodes, node);
     return node;
@@ -99,6 +108,7 @@ static void set_name(struct nodes *nodes, struct node *node, struct node_key key
 {
     unname(nodes, node);
     node->key = key;
+    node->is_missed = false;
     HASH_ADD(by_name, nodes->by_name, key, sizeof(key), node);
     node->is_named = node->by_name.tbl != NULL;
 }
@@ -262,6 +272,42 @@ void nodes_end_lookups(struct nodes *nodes, pid_t thread)
     slot = slot_of(nodes, thread);
     if (slot->thread == thread)
         *slot = (struct lookups){.used = 0};
+    pthread_mutex_unlock(&nodes->lock);
+}
+
+uint64_t nodes_victim(struct nodes *nodes, pid_t thread,
+                      const struct node_name *name)
+{
+    pid_t *refused = &nodes->refused[(unsigned)thread % THREAD_SETS];
+    const struct node *node;
+    uint64_t ino = 0;
+
+    pthread_mutex_lock(&nodes->lock);
+    node = find_named(nodes, key_of(name));
+    if (*refused == thread)
+        *refused = 0;
+    else if (node != NULL && !node->is_missed)
+        ino = node->ino;
+    pthread_mutex_unlock(&nodes->lock);
+    return ino;
+}
+
+void nodes_refuse(struct nodes *nodes, pid_t thread)
+{
+    pthread_mutex_lock(&nodes->lock);
+    nodes->refused[(unsigned)thread % THREAD_SETS] = thread;
+    pthread_mutex_unlock(&nodes->lock);
+}
+
+/* The node keeps its name, which a rename of this mount may be about to move. */
+void nodes_miss(struct nodes *nodes, const struct node_name *name)
+{
+    struct node *node;
+
+    pthread_mutex_lock(&nodes->lock);
+    node = find_named(nodes, key_of(name));
+    if (node != NULL)
+        node->is_missed = true;
     pthread_mutex_unlock(&nodes->lock);
 }
 

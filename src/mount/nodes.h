@@ -59,6 +59,22 @@ uint64_t nodes_ino(struct nodes *nodes, uint64_t node);
 /** Note that a thread has made a request other than a lookup. */
 void nodes_end_lookups(struct nodes *nodes, pid_t thread);
 
+/**
+ * Return the directory that the kernel has under a name that is to be removed or
+ * replaced. The kernel will take it for dead, so no other inode should go instead.
+ *
+ * @return 0 if there is none, or if nodes_refuse() has just sent the thread to
+ *         look again: Linux would pass a second ESTALE on to the program.
+ */
+uint64_t nodes_victim(struct nodes *nodes, pid_t thread,
+                      const struct node_name *name);
+
+/** Note that a thread gets ESTALE, because its victim is no longer there. */
+void nodes_refuse(struct nodes *nodes, pid_t thread);
+
+/** Note that a lookup has found no such name. */
+void nodes_miss(struct nodes *nodes, const struct node_name *name);
+
 /** Follow a rename through this mount, by which the kernel moves its entries. */
 void nodes_rename(struct nodes *nodes, const struct node_name *from,
                   const struct node_name *to, bool is_exchange);

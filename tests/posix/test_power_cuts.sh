@@ -32,16 +32,15 @@ power_off() {
 }
 trap 'power_off || :; end' EXIT
 
-# power_cycle WAY RECIPE: start the disk and the way to it anew, and set top and under
+# power_cycle WAY OPTIONS: start the disk and the way to it anew, and set top and under
 power_cycle() {
     power_off || fail "the disk stays busy"
-    options=rw top=$work/mount under='env'
-    [ "$2" != dirsync ] || options=dirsync
+    options=$2 top=$work/mount under='env'
     mount -o "loop,$options" "$work/image" "$disk"
     [ "$1" = ext4 ] || cluster_up --servers 1 --targets 4 >/dev/null
     case $1 in
     ext4) top=$disk ;;
-    mount) mount_up "$top" --lazy -o $options ;;
+    mount) mount_up "$top" --lazy -o "$options" ;;
     preload) top=/capstan under="env LD_PRELOAD=$preload" ;;
     esac
 }
@@ -56,7 +55,7 @@ cut_after() {
     dir=$top/$1.$2.$3
     recipes prepare "$2" "$dir" || fail "prepare"
     recipes cut "$2" "$dir" "$3" "$disk" || fail "the steps"
-    power_cycle "$1" "$2"
+    power_cycle "$1" "$options"
     recipes check "$2" "$dir" "$3" || fail "$1: $2 has lost something after step $3"
 }
 
@@ -66,7 +65,9 @@ recipes list >"$work/recipes"
 for way in ${WAYS:-$ways}; do
     while read -r recipe count <&3; do
         [ "$way.$recipe" != preload.dirsync ] || continue
-        power_cycle "$way" "$recipe"
+        [ "$recipe" = dirsync ] && next="$way dirsync" || next="$way rw"
+        [ "$next" = "${running-}" ] || power_cycle "${next% *}" "${next#* }"
+        running=$next
         for step in $(seq $((${CAPSTAN_TEST_SHORT:-0} ? count : 1)) "$count"); do
             cut_after "$way" "$recipe" "$step"
         done

@@ -46,6 +46,12 @@ void capstan_session_lease_entries(struct capstan_session *session,
         ms < PROTO_ENTRY_LEASE_MS ? ms : PROTO_ENTRY_LEASE_MS;
 }
 
+void capstan_session_expect_victim(struct capstan_session *session,
+                                   uint64_t ino)
+{
+    session->mount_victim = ino;
+}
+
 uint64_t capstan_entry_lease_ns(const struct capstan_session *session)
 {
     uint64_t now = clock_now(session->clock);

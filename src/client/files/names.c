@@ -226,6 +226,32 @@ static int remove_dots(struct capstan_session *session,
     return cli_fail(session, rc, "%s", remove->what);
 }
 
+/* Make an RMDIR or RENAME, whose *only is the inode that may go, or 0. A mount may
+ * have named that inode. The server then only says "look again". */
+static int call_on_victim(struct capstan_session *session,
+                          const struct cli_name *name, struct cli_call *call,
+                          uint64_t *only, uint64_t deadline_ns, const char *what)
+{
+    uint64_t expected = session->mount_victim;
+    struct cli_found found = {.want = 0};
+    int rc;
+
+    if (*only == 0)
+        *only = expected;
+    if (expected != 0 && *only != expected)
+        return cli_fail(session, -ESTALE, "%s", what);
+    if (cli_change_call(session, call, deadline_ns) == 0) {
+        cli_names_changed(session, call->target);
+        return 0;
+    }
+    if (call->rc == -ERR_FROZEN && expected != 0) {
+        rc = cli_lookup(session, name, deadline_ns, what, &found);
+        if (rc == -ENOENT || (rc == 0 && found.inode.ino != expected))
+            return cli_fail(session, -ESTALE, "%s", what);
+    }
+    return cli_call_fail(session, call, what);
+}
+
 static int unlink_call(struct capstan_session *session,
                        const struct cli_name *name, uint64_t only,
                        uint64_t deadline_ns, const char *what)
@@ -254,12 +280,12 @@ static int rmdir_call(struct capstan_session *session,
         .opcode = PROTO_OP_rmdir,
         .req.rmdir = {name->parent, cli_text(name), only},
     };
+    int rc = call_on_victim(session, name, &call, &call.req.rmdir.only,
+                            deadline_ns, what);
 
-    if (cli_change_call(session, &call, deadline_ns) != 0)
-        return cli_call_fail(session, &call, what);
-    cli_names_changed(session, call.target);
-    cli_attrs_forget(session->dirs, call.rep.rmdir.ino);
-    return 0;
+    if (rc == 0)
+        cli_attrs_forget(session->dirs, call.rep.rmdir.ino);
+    return rc;
 }
 
 int cli_remove_name(struct capstan_session *session,
@@ -365,10 +391,11 @@ static int rename_call(struct capstan_session *session,
                        .is_held = may_hold,
                        .victim = victim},
     };
+    int rc = call_on_victim(session, name, &call, &call.req.rename.victim,
+                            deadline_ns, args->what);
 
-    if (cli_change_call(session, &call, deadline_ns) != 0)
-        return cli_call_fail(session, &call, args->what);
-    cli_names_changed(session, call.target);
+    if (rc != 0)
+        return rc;
     if (may_hold && call.rep.rename.victim != 0)
         cli_hold_begin(session, call.rep.rename.victim, deadline_ns);
     cli_hint_put(session->dirs, name->parent, name->text, name->len,
