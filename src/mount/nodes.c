@@ -104,7 +104,8 @@ static struct node *take_named(struct nodes *nodes, struct node_key key)
 }
 
 /* Without memory the node stays unnamed, and its next lookup gets an alias. */
-static void set_name(struct nodes *nodes, struct node *node, struct node_key key)
+static void set_name(struct nodes *nodes, struct node *node,
+                     struct node_key key)
 {
     unname(nodes, node);
     node->key = key;

@@ -93,7 +93,7 @@ static void test_another_file_is_not_renamed(void)
 {
     start_with_file();
     CU_ASSERT_EQUAL(names_rename_lock(fixture.names, &from, file.ino + 1, 3),
-                    -ENOENT);
+                    -ERR_FROZEN);
     CU_ASSERT_EQUAL(names_rename_lock(fixture.names, &to, file.ino, 3),
                     -ENOENT);
     CU_ASSERT_EQUAL(names_lock_check(fixture.names, &from), 0);

@@ -106,8 +106,8 @@ static const char *path_of(const char *top, uint64_t seed, unsigned dir)
 static void run_client(struct shared *shared, unsigned client, const char *top)
 {
     for (unsigned i = 0; i < HISTORY_DIRS; i++)
-        dirs[i] = open(path_of(top, shared->history.seed, i),
-                       O_RDONLY | O_DIRECTORY);
+        dirs[i] =
+            open(path_of(top, shared->history.seed, i), O_RDONLY | O_DIRECTORY);
     for (unsigned step = 0; step < HISTORY_STEPS; step++) {
         pthread_barrier_wait(&shared->barrier);
         history_run(&shared->history, client, step, make_call);

@@ -62,9 +62,9 @@ static void draw_burst(struct rng *rng, const struct history_call *main_call,
     if (role < 2)
         calls[0] = *main_call;
     for (unsigned i = 0; role == 2 && i < HISTORY_BURST; i++)
-        calls[i] = (struct history_call){
-            .verb = HISTORY_LOOK,
-            .name = i == 1 ? main_call->to : main_call->name};
+        calls[i] = (struct history_call){.verb = HISTORY_LOOK,
+                                         .name = i == 1 ? main_call->to
+                                                        : main_call->name};
 }
 
 void history_draw(struct history *history, uint64_t seed, bool has_dirs)
@@ -241,8 +241,8 @@ static bool is_refusal(const struct move *move, uint8_t inode, int rc)
     case EISDIR:
         return replaces && !is_dir(move, inode) && is_dir(move, victim);
     case ENOTEMPTY:
-        return replaces && (has_entries(move->state, victim) ||
-                            victim == move->dir);
+        return replaces &&
+               (has_entries(move->state, victim) || victim == move->dir);
     default:
         return false;
     }

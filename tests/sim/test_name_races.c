@@ -24,9 +24,9 @@ static unsigned step;
 static int look(struct history_call *call, unsigned client)
 {
     struct capstan_stat stat;
-    int rc =
-        capstan_lookup_at(sim.clients[client], dirs[client][call->name.dir],
-                          history_text(call->name), CAPSTAN_LOOKUP_QUICK, &stat);
+    int rc = capstan_lookup_at(
+        sim.clients[client], dirs[client][call->name.dir],
+        history_text(call->name), CAPSTAN_LOOKUP_QUICK, &stat);
 
     call->ino = rc == 0 ? stat.ino : 0;
     call->is_dir = rc == 0 && stat.type == CAPSTAN_DIRECTORY;
