@@ -30,25 +30,28 @@ static int look_again(struct names *names)
     int rc = kv_has_any(names->kv, prefix.bytes, prefix.len, &has_any);
 
     names->nchecks = 0;
-    if (rc == 0)
+    if (rc == 0) {
         names->may_lock = has_any;
+        names->has_looked = true;
+    }
     return rc;
 }
 
 int names_lock_get(struct names *names, const struct name *name,
                    uint64_t *id_out)
 {
-    struct names_key key = names_key_name(NAMES_LOCK, name);
+    struct names_key key;
     int rc;
 
     *id_out = 0;
     if (!names->may_lock)
         return 0;
-    if (++names->nchecks >= LOOK_EVERY) {
+    if (++names->nchecks >= LOOK_EVERY || !names->has_looked) {
         rc = look_again(names);
         if (rc != 0)
             return rc;
     }
+    key = names_key_name(NAMES_LOCK, name);
     rc = names_get_u64(names, &key, id_out);
     return rc == -ENOENT ? 0 : rc;
 }

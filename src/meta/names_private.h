@@ -31,6 +31,7 @@ struct names {
     bool is_counted;    /* they were counted since the start */
     bool has_root;      /* keeps the root directory's inode */
     bool may_lock;      /* there may be locked names */
+    bool has_looked;    /* for locks, since the start */
     unsigned nchecks;   /* of locks, since that was last looked at */
     uint64_t ec_due_ns[EC_PRIORITIES];   /* of the first job; 0: not known */
     uint64_t dropped[NAMES_DROPPED_MAX]; /* see names_take_dropped() */

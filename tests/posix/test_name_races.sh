@@ -40,6 +40,7 @@ under="env LD_PRELOAD=$preload"
 race preloaded $((seeds * 2)) -- /capstan
 
 for mode in default cached; do
+    [ $mode = default ] || [ -z "${CAPSTAN_TEST_SHORT-}" ] || continue
     timeout 600 python3 "$top_srcdir/tests/posix/queues.py" "$work/$mode.1/$mode.queues" \
         "$work/$mode.2/$mode.queues" || fail "queues on $mode mounts"
 done

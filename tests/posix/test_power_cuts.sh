@@ -4,7 +4,8 @@
 # library. The server's disk is an ext4 that is shut down without a flush. The recipes run on that
 # ext4 itself too, to show that they ask for no more than it gives.
 #
-# A short run cuts only after each recipe's last step, and leaves ext4 out. WAYS names the ways.
+# A short run cuts only after each recipe's last step, and leaves out ext4 and two recipes under the
+# preload library. WAYS names the ways.
 # shellcheck disable=SC2154 # the libraries set work, root, preload and capstan
 [ "${1-}" = inside ] || ! unshare --mount true 2>/dev/null ||
     exec unshare --mount sh "$0" inside
@@ -64,7 +65,9 @@ recipes list >"$work/recipes"
 [ -n "${CAPSTAN_TEST_SHORT-}" ] && ways="mount preload" || ways="mount preload ext4"
 for way in ${WAYS:-$ways}; do
     while read -r recipe count <&3; do
-        [ "$way.$recipe" != preload.dirsync ] || continue
+        case $way.$recipe.${CAPSTAN_TEST_SHORT:+short} in
+        preload.dirsync.* | preload.tree.short | preload.replace.short) continue ;;
+        esac
         [ "$recipe" = dirsync ] && next="$way dirsync" || next="$way rw"
         [ "$next" = "${running-}" ] || power_cycle "${next% *}" "${next#* }"
         running=$next
