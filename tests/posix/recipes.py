@@ -62,6 +62,7 @@ class Replace:
         yield
         for name in NAMES:
             os.rename(name + ".tmp", name)
+        os.mkdir("done")  # renames between targets sync by themselves; this does not
         yield
         sync_directory(".")
         yield
@@ -76,6 +77,7 @@ class Replace:
         for name in NAMES:
             found = read(name), read(name + ".tmp")
             assert found in allowed, (name, found)
+        assert taken < 4 or os.path.isdir("done")
 
 
 class Tree:
