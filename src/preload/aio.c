@@ -56,6 +56,7 @@ void px_aio_forget(void)
     pthread_mutex_init(&aio.lock, NULL);
     pthread_cond_init(&aio.has_ended, NULL);
     aio.running = aio.ended = aio.posted = NULL;
+    aio.null_fd = -1;
 }
 
 static long kernel_submit(aio_context_t context, long count,
@@ -201,8 +202,11 @@ static int prepare(aio_context_t context)
         return (int)rc;
     ((volatile unsigned *)context)[RING_MAGIC] = 0;
     pthread_mutex_lock(&aio.lock);
-    if (aio.null_fd < 0)
-        aio.null_fd = px_real()->open("/dev/null", O_WRONLY | O_CLOEXEC);
+    if (aio.null_fd < 0) {
+        px_making_begin();
+        aio.null_fd =
+            px_made(px_real()->open("/dev/null", O_WRONLY | O_CLOEXEC));
+    }
     rc = px_code(aio.null_fd);
     pthread_mutex_unlock(&aio.lock);
     return rc < 0 ? (int)rc : 0;

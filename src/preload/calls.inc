@@ -7,6 +7,8 @@
  *       how the path is walked (enum px_how); what we do sees `way`
  *   FD(result, name, parameters, arguments, what we do)
  *       what we do sees `open`, the file behind `fd`
+ *   MAKE(name, parameters, arguments)
+ *       returns a new descriptor, which is hidden if it is the library's
  *   HAND(result, name, parameters)
  *       wrapped by hand, in the file named at the group; we need the C
  *       library's own as well
@@ -56,7 +58,6 @@ FD(int, fallocate, (int fd, int mode, off_t at, off_t len), (fd, mode, at, len),
 FD(ssize_t, readahead, (int fd, off_t at, size_t len), (fd, at, len), 0)
 FD(int, flock, (int fd, int operation), (fd, operation), -ENOSYS)
 FD(int, lockf, (int fd, int command, off_t len), (fd, command, len), -ENOSYS)
-FD(int, close, (int fd), (fd), px_close(fd, open))
 ALIAS(pread64, pread)
 ALIAS(pwrite64, pwrite)
 ALIAS(preadv64, preadv)
@@ -70,7 +71,6 @@ ALIAS(lockf64, lockf)
 ALIAS(__read, read)
 ALIAS(__write, write)
 ALIAS(__lseek, lseek)
-ALIAS(__close, close)
 
 /* --- attributes of descriptors -------------------------------------------- */
 FD(int, fstat, (int fd, struct stat *attr), (fd, attr), px_fstat(open, attr))
@@ -245,15 +245,33 @@ HAND(long, syscall, (long number, ...))
  */
 HAND(int, open, (const char *path, int flags, ...))
 HAND(int, openat, (int dir, const char *path, int flags, ...))
+HAND(int, close, (int fd))
 HAND(int, dup, (int fd))
 HAND(int, dup2, (int fd, int new_fd))
 HAND(int, dup3, (int fd, int new_fd, int flags))
 HAND(int, fcntl, (int fd, int command, ...))
 HAND(int, ioctl, (int fd, unsigned long request, ...))
-HAND(int, close_range, (unsigned first, unsigned last, int flags))
 HAND(void, closefrom, (int first))
 HAND(void *, mmap,
      (void *address, size_t len, int protection, int flags, int fd, off_t at))
+
+/* --- the library's own descriptors and threads: hidden.c ------------------ */
+MAKE(socket, (int domain, int type, int protocol), (domain, type, protocol))
+MAKE(accept, (int fd, __SOCKADDR_ARG from, socklen_t *len), (fd, from, len))
+MAKE(accept4, (int fd, __SOCKADDR_ARG from, socklen_t *len, int flags),
+     (fd, from, len, flags))
+MAKE(epoll_create, (int size), (size))
+MAKE(epoll_create1, (int flags), (flags))
+MAKE(eventfd, (unsigned count, int flags), (count, flags))
+HAND(int, socketpair, (int domain, int type, int protocol, int fds[2]))
+HAND(int, pipe2, (int fds[2], int flags))
+HAND(int, getifaddrs, (struct ifaddrs * *list))
+HAND(int, getaddrinfo,
+     (const char *node, const char *service, const struct addrinfo *hints,
+      struct addrinfo **list))
+HAND(int, pthread_create,
+     (pthread_t * thread, const pthread_attr_t *attr, void *(*run)(void *),
+      void *argument))
 
 /* --- directory streams: dir.c --------------------------------------
  */

@@ -20,6 +20,7 @@
 #include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/random.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #define TEMPORARY_TRIES 100
@@ -68,9 +69,9 @@ static int open_at(int dir, const char *path, int flags, mode_t mode)
 
     px_begin(&way, dir, path, how_of(dir, path, flags));
     do
-        rc = way.is_ours
-                 ? px_open(&way, flags, mode)
-                 : px_code(px_real()->openat(dir, way.path, flags, mode));
+        rc = way.is_ours ? px_open(&way, flags, mode)
+                         : px_code(PX_MAKE(
+                               px_real()->openat(dir, way.path, flags, mode)));
     while (px_leads_on(&way, &rc));
     if (rc >= 0 && !way.is_ours)
         rc = open_behind((int)rc, flags);
@@ -204,29 +205,45 @@ PX_EXPORT char *mkdtemp(char *pattern)
     return NULL;
 }
 
+/* True if the caller is the program, and the tables are its own. */
+static bool is_program(void)
+{
+    return !px_is_inside() && !px_is_borrowed();
+}
+
 /* Enter the result of dup(2) into the table. @return copy. */
 static int copied(int fd, int copy)
 {
-    if (copy >= 0 && !px_is_inside() && !px_is_borrowed())
-        px_fd_copied(fd, copy);
+    if (copy < 0 || !is_program())
+        return copy;
+    if (copy == STDERR_FILENO)
+        px_set_stderr_closed(false);
+    px_fd_copied(fd, copy);
     return copy;
 }
 
 PX_EXPORT int dup(int fd)
 {
-    return copied(fd, px_real()->dup(fd));
+    return copied(fd, PX_MAKE(px_real()->dup(px_visible(fd))));
 }
 
 PX_EXPORT int dup3(int fd, int new_fd, int flags)
 {
-    return copied(fd, px_real()->dup3(fd, new_fd, flags));
+    int copy;
+
+    if (px_is_inside() || fd == new_fd)
+        return px_real()->dup3(fd, new_fd, flags);
+    px_closing_begin();
+    copy = px_visible(fd) < 0 ? (int)px_result(-EBADF, 0)
+                              : px_real()->dup3(fd, px_visible(new_fd), flags);
+    px_closing_end();
+    return copied(fd, copy);
 }
 
 PX_EXPORT int dup2(int fd, int new_fd)
 {
-    int copy = px_real()->dup2(fd, new_fd);
-
-    return fd != new_fd ? copied(fd, copy) : copy;
+    return fd != new_fd ? dup3(fd, new_fd, 0)
+                        : px_real()->dup2(px_visible(fd), new_fd);
 }
 
 /* The access mode and O_APPEND of a file of ours are in the table. */
@@ -262,12 +279,12 @@ PX_EXPORT int fcntl(int fd, int command, ...)
     va_start(args, command);
     argument = va_arg(args, void *);
     va_end(args);
+    fd = px_visible(fd);
+    if (command == F_DUPFD || command == F_DUPFD_CLOEXEC)
+        return copied(fd, PX_MAKE(px_real()->fcntl(fd, command, argument)));
     if (!px_has(fd))
         return px_real()->fcntl(fd, command, argument);
     switch (command) {
-    case F_DUPFD:
-    case F_DUPFD_CLOEXEC:
-        return copied(fd, px_real()->fcntl(fd, command, argument));
     case F_GETFD:
     case F_SETFD:
         return px_real()->fcntl(fd, command, argument);
@@ -303,18 +320,49 @@ PX_EXPORT int ioctl(int fd, unsigned long request, ...)
     return px_real()->ioctl(fd, request, argument);
 }
 
+/* Stop using the numbers that the program is about to close. */
+static void let_go(unsigned first, unsigned last)
+{
+    if (first <= STDERR_FILENO && last >= STDERR_FILENO && is_program())
+        px_set_stderr_closed(true);
+}
+
+PX_EXPORT int close(int fd)
+{
+    struct px_open *open = px_get(fd);
+    int saved_errno = errno;
+    long rc;
+
+    let_go((unsigned)fd, (unsigned)fd);
+    if (open == NULL)
+        return px_close_visible(fd);
+    rc = px_close(fd, open);
+    px_put(open);
+    return (int)px_result(rc, saved_errno);
+}
+
+__asm__(".globl __close\n.set __close, close\n");
+
 PX_EXPORT int close_range(unsigned first, unsigned last, int flags)
 {
-    if (!(flags & CLOSE_RANGE_CLOEXEC) && !px_is_inside() && !px_is_borrowed())
-        px_fds_closed(first, last);
-    return px_real()->close_range(first, last, flags);
+    if (((unsigned)flags & ~CLOSE_RANGE_UNSHARE) || first > last ||
+        !is_program())
+        return (int)px_real()->syscall(SYS_close_range, first, last, flags);
+    let_go(first, last);
+    px_fds_closed(first, last);
+    return px_close_visible_range(first, last, flags);
 }
 
 PX_EXPORT void closefrom(int first)
 {
-    if (!px_is_inside() && !px_is_borrowed())
-        px_fds_closed((unsigned)(first > 0 ? first : 0), INT_MAX);
-    px_real()->closefrom(first);
+    if (!is_program()) {
+        px_real()->closefrom(first);
+        return;
+    }
+    first = first > 0 ? first : 0;
+    let_go((unsigned)first, INT_MAX);
+    px_fds_closed((unsigned)first, INT_MAX);
+    px_close_visible_from(first);
 }
 
 PX_EXPORT void *mmap(void *address, size_t len, int protection, int flags,

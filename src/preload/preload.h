@@ -234,6 +234,38 @@ void px_fds_closed(unsigned first, unsigned last);
  *  the parent's, and is left alone. */
 bool px_is_borrowed(void);
 
+/* --- hidden.c ----------------------------------------------------- */
+
+/** Make a call that returns a descriptor, and hide that if px_is_inside(). */
+#define PX_MAKE(call)                                                          \
+    (px_is_inside() ? (px_making_begin(), px_made((int)(call))) : (int)(call))
+
+/** Hold back the program's closes. These calls nest. */
+void px_making_begin(void);
+void px_making_end(void);
+
+/** Hide a new descriptor, then px_making_end(). @return its new number. */
+int px_made(int fd);
+
+/** Keep the set of hidden descriptors as it is, for one system call. */
+void px_closing_begin(void);
+void px_closing_end(void);
+
+/** @return fd, or -1 if the calling thread must see it as closed. */
+int px_visible(int fd);
+
+/** While this is true, the library's messages are dropped: descriptor 2 may be
+ *  any file of the program's. */
+void px_set_stderr_closed(bool value);
+
+/** close(2), close_range(2) and closefrom(3) that spare hidden descriptors. */
+int px_close_visible(int fd);
+int px_close_visible_range(unsigned first, unsigned last, int flags);
+void px_close_visible_from(int first);
+
+/** In a child of fork: close the parent's hidden descriptors. */
+void px_hidden_forget(void);
+
 /* --- stdio.c ------------------------------------------------------ */
 
 void px_stdio_init(void);

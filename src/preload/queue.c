@@ -28,20 +28,17 @@ void px_queue_forget(void)
     queue = NULL;
 }
 
-static void on_thread_started(void)
-{
-    px_set_inside(true);
-}
-
 /* Start the queue if necessary, with the lock held. True if there is one. */
 static bool need_queue(void)
 {
     static const struct capstan_options options = CAPSTAN_OPTIONS_INIT;
-    static const struct read_queue_hooks hooks = {on_thread_started,
-                                                  px_aio_post};
+    static const struct read_queue_hooks hooks = {.batch_done = px_aio_post};
 
-    if (queue == NULL && !has_failed && px_is_first_user())
+    if (queue == NULL && !has_failed && px_is_first_user()) {
+        px_making_begin(); /* as for the process's session */
         has_failed = read_queue_start(&options, &hooks, &queue) != 0;
+        px_making_end();
+    }
     return queue != NULL;
 }
 

@@ -22,11 +22,13 @@ static const struct row rows[] = {
 #define PATH(result, name, ...) ROW(name)
 #define FD(result, name, ...) ROW(name)
 #define HAND(result, name, parameters) ROW(name)
+#define MAKE(name, parameters, arguments) ROW(name)
 #define ALIAS(name, of)
 #include "preload/calls.inc"
 #undef PATH
 #undef FD
 #undef HAND
+#undef MAKE
 #undef ALIAS
 };
 

@@ -11,9 +11,12 @@
 
 #include <aio.h>
 #include <dirent.h>
+#include <ifaddrs.h>
+#include <netdb.h>
 #include <spawn.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
@@ -32,11 +35,13 @@ struct px_real {
 #define PATH(result, name, parameters, ...) result(*name) parameters;
 #define FD(result, name, parameters, ...) result(*name) parameters;
 #define HAND(result, name, parameters) result(*name) parameters;
+#define MAKE(name, parameters, arguments) int(*name) parameters;
 #define ALIAS(name, of)
 #include "preload/calls.inc"
 #undef PATH
 #undef FD
 #undef HAND
+#undef MAKE
 #undef ALIAS
 };
 

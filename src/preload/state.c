@@ -60,8 +60,11 @@ bool px_is_first_user(void)
 static int open_session(void)
 {
     const struct capstan_options options = CAPSTAN_OPTIONS_INIT;
-    int rc = capstan_session_open(&options, &state.session);
+    int rc;
 
+    px_making_begin(); /* for the files that the C library opens meanwhile */
+    rc = capstan_session_open(&options, &state.session);
+    px_making_end();
     if (rc == 0) {
         state.pid = getpid();
         state.first_uid = state.uid = geteuid();
@@ -155,13 +158,20 @@ static bool is_refusal(long rc)
     return stats.requests == 0;
 }
 
+static void log_session_error(void)
+{
+    is_inside = true; /* see px_set_stderr_closed() */
+    log_error("%s", capstan_session_error(state.session));
+    is_inside = false;
+}
+
 /* No errno says that the servers will not have us. */
 static void tell_refusal(long rc)
 {
     if (pthread_mutex_trylock(&state.lock) != 0)
         return; /* the next call tells */
     if (!state.has_failed && state.session != NULL && is_refusal(rc)) {
-        log_error("%s", capstan_session_error(state.session));
+        log_session_error();
         state.has_failed = true;
     }
     pthread_mutex_unlock(&state.lock);
@@ -174,7 +184,7 @@ static void tell_sealed(void)
         return;
     if (!state.has_told_sealed && state.session != NULL &&
         strstr(capstan_session_error(state.session), "capstan unseal")) {
-        log_error("%s", capstan_session_error(state.session));
+        log_session_error();
         state.has_told_sealed = true;
     }
     pthread_mutex_unlock(&state.lock);
@@ -203,10 +213,12 @@ void px_set_umask(mode_t mask)
 static void before_fork(void)
 {
     pthread_mutex_lock(&state.lock);
+    px_closing_begin();
 }
 
 static void in_parent(void)
 {
+    px_closing_end();
     pthread_mutex_unlock(&state.lock);
 }
 
@@ -214,6 +226,7 @@ static void in_child(void)
 {
     pthread_mutex_init(&state.lock, NULL);
     is_inside = true;
+    px_hidden_forget();
     px_forget_files();
     px_forget_readers();
     px_queue_forget();

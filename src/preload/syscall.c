@@ -48,6 +48,22 @@ static long dispatch(long number, const long args[ARGS])
                          (unsigned)args[4]);
     case SYS_faccessat2:
         return faccessat(fd, path, (int)args[2], (int)args[3]);
+    case SYS_close:
+        return close(fd);
+    case SYS_dup:
+        return dup(fd);
+#ifdef SYS_dup2
+    case SYS_dup2:
+        return dup2(fd, (int)args[1]);
+#endif
+    case SYS_dup3:
+        return dup3(fd, (int)args[1], (int)flags);
+    case SYS_fcntl:
+        return fcntl(fd, (int)args[1], args[2]);
+    case SYS_pidfd_open:
+    case SYS_pidfd_getfd:
+    case SYS_userfaultfd:
+        return PX_MAKE(px_real()->syscall(number, args[0], args[1], args[2]));
     case SYS_close_range:
         return close_range((unsigned)args[0], (unsigned)args[1], (int)flags);
     case SYS_fallocate:

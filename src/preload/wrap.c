@@ -46,11 +46,18 @@ static long px_remove(struct px_way *way)
         int saved_errno = errno;                                               \
         long rc;                                                               \
                                                                                \
-        if (open == NULL)                                                      \
+        if (open == NULL) {                                                    \
+            fd = px_visible(fd);                                               \
             return px_real()->name arguments;                                  \
+        }                                                                      \
         rc = (ours);                                                           \
         px_put(open);                                                          \
         return (result)px_result(rc, saved_errno);                             \
+    }
+#define MAKE(name, parameters, arguments)                                      \
+    PX_EXPORT int name parameters                                              \
+    {                                                                          \
+        return PX_MAKE(px_real()->name arguments);                             \
     }
 #define HAND(result, name, parameters)
 /* by the assembler, for the headers give 64-bit twins types of their own */
