@@ -11,11 +11,15 @@
  * Programs may read a context's ring themselves, but only if they find its
  * magic number. That is cleared in a context that has requests of ours.
  *
- * Possible failure modes are: the ring is full, for our requests take no room
- * in it until they end (their events follow when the program has taken some).
+ * Our requests take no room in the ring until they end, so we count them, and
+ * accept no more than it holds (EAGAIN).
+ *
+ * Possible failure modes are: the ring is full, for local requests share it
+ * (io_getevents(2) posts our events as it makes room).
  */
 #include "preload/preload.h"
 
+#include "base/clock.h"
 #include "base/mem.h"
 #include "preload/real.h"
 #include "posix/read_queue.h"
@@ -24,11 +28,17 @@
 #include <linux/aio_abi.h>
 #include <pthread.h>
 #include <sys/syscall.h>
+#include <unistd.h>
 #include <utlist.h>
 
-#define POST_MAX 64   /* events of one system call */
-#define RING_MAGIC 4u /* its index among the ring's first words (fs/aio.c) */
+#define POST_MAX 64                  /* events of one system call */
 #define COOKIE 0x9e3779b97f4a7c15ull /* an event's data is its obj xor this */
+
+/* A context is the address of its ring, which begins so (fs/aio.c). */
+struct ring {
+    unsigned id, slots, head, tail, magic;
+    unsigned ours; /* our requests, in a word that only describes the magic */
+};
 
 struct aio_request {
     struct queued_read queued; /* first */
@@ -46,10 +56,12 @@ static struct {
     struct aio_request *running;
     struct aio_request *ended;
     struct aio_request *posted; /* to the kernel */
-    int null_fd;
+    atomic_int null_fd;
+    atomic_uint eventfd_min, eventfd_max; /* of all requests so far */
 } aio = {.lock = PTHREAD_MUTEX_INITIALIZER,
          .has_ended = PTHREAD_COND_INITIALIZER,
-         .null_fd = -1};
+         .null_fd = -1,
+         .eventfd_min = UINT_MAX};
 
 void px_aio_forget(void)
 {
@@ -107,6 +119,21 @@ void px_aio_post(void)
     pthread_mutex_unlock(&aio.lock);
 }
 
+void px_aio_fds_closed(unsigned first, unsigned last)
+{
+    struct aio_request **lists[] = {&aio.running, &aio.ended}, *request;
+
+    if (first > aio.eventfd_max || last < aio.eventfd_min || px_is_inside() ||
+        px_is_borrowed())
+        return;
+    pthread_mutex_lock(&aio.lock);
+    for (size_t i = 0; i < 2; i++)
+        DL_FOREACH (*lists[i], request)
+            if (request->stand_in.aio_resfd - first <= last - first)
+                request->stand_in.aio_flags = 0;
+    pthread_mutex_unlock(&aio.lock);
+}
+
 static void on_done(struct queued_read *queued, long result)
 {
     struct aio_request *request = (struct aio_request *)queued;
@@ -125,7 +152,8 @@ static void request_free(struct aio_request *request)
     free(request);
 }
 
-void px_aio_take(struct io_event *events, long count)
+/* Put the events of our requests in the place of the kernel's stand-ins. */
+static void take(struct io_event *events, long count)
 {
     for (long i = 0; i < count; i++) {
         struct aio_request *request;
@@ -137,11 +165,52 @@ void px_aio_take(struct io_event *events, long count)
                                                              stand_in));
         pthread_mutex_lock(&aio.lock);
         DL_DELETE(aio.posted, request);
+        ((struct ring *)request->context)->ours--;
         pthread_mutex_unlock(&aio.lock);
         events[i] = request->event;
         request_free(request);
     }
     px_aio_post();
+}
+
+/* Reduce a timeout by some time that has passed, down to 0. */
+static void shorten(struct timespec *left, uint64_t by_ns)
+{
+    long ns = left->tv_nsec - (long)(by_ns % NS_PER_SEC);
+
+    left->tv_sec -= (time_t)(by_ns / NS_PER_SEC) + (ns < 0);
+    left->tv_nsec = ns < 0 ? ns + (long)NS_PER_SEC : ns;
+    if (left->tv_sec < 0)
+        *left = (struct timespec){0};
+}
+
+/* The kernel is asked for one event at least, not for all that the program
+ * wants: the rest may be waiting for room in the ring. */
+long px_aio_get_events(long number, const long *args)
+{
+    long least = args[1], most = args[2], count = 0, got;
+    bool is_split = least > 1 && least <= most && aio.null_fd >= 0;
+    struct io_event *events = (struct io_event *)args[3];
+    struct timespec left, *timeout = (struct timespec *)args[4];
+
+    if (is_split && timeout != NULL) {
+        left = *timeout;
+        timeout = &left;
+    }
+    do {
+        uint64_t start_ns = timeout == &left ? clock_now(clock_real()) : 0;
+
+        got = px_code(px_real()->syscall(number, args[0], is_split ? 1 : least,
+                                         most - count, events + count, timeout,
+                                         args[5]));
+        if (got <= 0)
+            break;
+        take(events + count, got);
+        count += got;
+        if (timeout == &left)
+            shorten(&left, clock_now(clock_real()) - start_ns);
+    } while (is_split && count < least);
+    return count > 0 ? count : got;
 }
 
 /*
@@ -185,31 +254,40 @@ static int check(const struct iocb *iocb, const struct px_open *open)
          (open->flags & O_ACCMODE) == (is_read ? O_WRONLY : O_RDONLY)))
         return -EBADF;
     if ((iocb->aio_flags & IOCB_FLAG_RESFD) &&
-        px_real()->fcntl((int)iocb->aio_resfd, F_GETFD) < 0)
+        fcntl((int)iocb->aio_resfd, F_GETFD) < 0)
         return -EBADF;
     if (iocb->aio_rw_flags != 0)
         return -EOPNOTSUPP;
     return iocb->aio_offset < 0 ? -EINVAL : 0;
 }
 
-/* Validate a context, and clear its ring's magic number, so that the program
- * must get its events through our io_getevents(2). */
-static int prepare(aio_context_t context)
+/*
+ * Take a request into its context, which is valid. The lock is held. The ring's
+ * magic number is cleared, so that the program must get its events from us.
+ * @return 0 or -EAGAIN.
+ */
+static int admit(struct aio_request *request)
 {
-    long rc = kernel_submit(context, 0, NULL);
+    struct ring *ring = (struct ring *)request->context;
+    unsigned eventfd = request->stand_in.aio_resfd;
 
-    if (rc != 0)
-        return (int)rc;
-    ((volatile unsigned *)context)[RING_MAGIC] = 0;
-    pthread_mutex_lock(&aio.lock);
     if (aio.null_fd < 0) {
         px_making_begin();
         aio.null_fd =
             px_made(px_real()->open("/dev/null", O_WRONLY | O_CLOEXEC));
     }
-    rc = px_code(aio.null_fd);
-    pthread_mutex_unlock(&aio.lock);
-    return rc < 0 ? (int)rc : 0;
+    if (ring->magic != 0)
+        ring->magic = ring->ours = 0;
+    if (aio.null_fd < 0 || ring->ours >= ring->slots - 1)
+        return -EAGAIN;
+    ring->ours++;
+    request->stand_in.aio_fildes = (uint32_t)aio.null_fd;
+    if (request->stand_in.aio_flags != 0 && eventfd < aio.eventfd_min)
+        aio.eventfd_min = eventfd;
+    if (request->stand_in.aio_flags != 0 && eventfd > aio.eventfd_max)
+        aio.eventfd_max = eventfd;
+    DL_APPEND(aio.running, request);
+    return 0;
 }
 
 /* Submit a request on a file of ours. @param open  taken on success. */
@@ -220,7 +298,7 @@ static int submit_ours(aio_context_t context, const struct iocb *iocb,
     int rc = check(iocb, open);
 
     if (rc == 0)
-        rc = prepare(context);
+        rc = (int)kernel_submit(context, 0, NULL); /* validates it */
     if (rc != 0)
         return rc;
     request = mem_calloc(1, sizeof(*request));
@@ -237,14 +315,17 @@ static int submit_ours(aio_context_t context, const struct iocb *iocb,
         .event = {.data = iocb->aio_data, .obj = (uintptr_t)iocb},
         .stand_in = {.aio_data = (uintptr_t)&request->stand_in ^ COOKIE,
                      .aio_lio_opcode = IOCB_CMD_PWRITE,
-                     .aio_fildes = (uint32_t)aio.null_fd,
                      .aio_flags = iocb->aio_flags & IOCB_FLAG_RESFD,
                      .aio_resfd = iocb->aio_resfd}};
+    pthread_mutex_lock(&aio.lock);
+    rc = admit(request);
+    pthread_mutex_unlock(&aio.lock);
+    if (rc != 0) {
+        free(request);
+        return rc;
+    }
     if (iocb->aio_lio_opcode == IOCB_CMD_PREAD)
         request->queued.file = px_queued_file(open);
-    pthread_mutex_lock(&aio.lock);
-    DL_APPEND(aio.running, request);
-    pthread_mutex_unlock(&aio.lock);
     if (request->queued.file != NULL) {
         read_queue_submit(&request->queued);
     } else {

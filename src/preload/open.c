@@ -233,6 +233,7 @@ PX_EXPORT int dup3(int fd, int new_fd, int flags)
 
     if (px_is_inside() || fd == new_fd)
         return px_real()->dup3(fd, new_fd, flags);
+    px_aio_fds_closed((unsigned)new_fd, (unsigned)new_fd);
     px_closing_begin();
     copy = px_visible(fd) < 0 ? (int)px_result(-EBADF, 0)
                               : px_real()->dup3(fd, px_visible(new_fd), flags);
@@ -323,6 +324,7 @@ PX_EXPORT int ioctl(int fd, unsigned long request, ...)
 /* Stop using the numbers that the program is about to close. */
 static void let_go(unsigned first, unsigned last)
 {
+    px_aio_fds_closed(first, last);
     if (first <= STDERR_FILENO && last >= STDERR_FILENO && is_program())
         px_set_stderr_closed(true);
 }

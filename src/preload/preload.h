@@ -323,8 +323,11 @@ void px_queue_forget(void);
 long px_aio_submit(aio_context_t context, long count, struct iocb **iocbs);
 long px_aio_destroy(aio_context_t context);
 
-/** Put the events of our requests in the place of the kernel's stand-ins. */
-void px_aio_take(struct io_event *events, long count);
+/** io_getevents(2) or io_pgetevents(2), by its number and six arguments. */
+long px_aio_get_events(long number, const long *args);
+
+/** The program closes these numbers: stop signalling eventfds by them. */
+void px_aio_fds_closed(unsigned first, unsigned last);
 
 /** Tell the kernel of the requests that have ended. */
 void px_aio_post(void);

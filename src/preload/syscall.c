@@ -16,18 +16,6 @@
 
 enum { ARGS = 6 };
 
-static long get_events(long number, const long args[ARGS])
-{
-    long count = px_real()->syscall(number, args[0], args[1], args[2], args[3],
-                                    args[4], args[5]);
-    int saved_errno = errno;
-
-    if (count > 0)
-        px_aio_take((struct io_event *)args[3], count);
-    errno = saved_errno;
-    return count;
-}
-
 static long dispatch(long number, const long args[ARGS])
 {
     int fd = (int)args[0];
@@ -76,7 +64,7 @@ static long dispatch(long number, const long args[ARGS])
                          saved_errno);
     case SYS_io_getevents:
     case SYS_io_pgetevents:
-        return get_events(number, args);
+        return px_result(px_aio_get_events(number, args), saved_errno);
     case SYS_io_destroy:
         return px_result(px_aio_destroy((aio_context_t)args[0]), saved_errno);
     default:
