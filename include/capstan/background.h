@@ -70,10 +70,9 @@ struct capstan_background_options {
     bool is_only_driver;
     /* Start no thread: transfers move only in tests and in calls that wait. */
     bool has_no_thread;
-    /* Callbacks in the thread, without the lock; either may be NULL. */
-    void (*started)(void *ctx);
-    /* Runs between turns, and after capstan_background_wake(). Returns after how
-     * many microseconds it must run again; 0 if it need not. */
+    /* Runs in the thread without the lock: between turns, and after
+     * capstan_background_wake(). Returns after how many microseconds it must run
+     * again; 0 if it need not. May be NULL. */
     uint32_t (*step)(void *ctx);
     void *ctx;
 };

@@ -89,11 +89,10 @@ static void on_done(struct queued_read *queued, long result)
 /* Start the read queue. The lock is held. */
 static void start_queue(struct reads *reads)
 {
-    static const struct read_queue_hooks hooks = {NULL, NULL};
     int rc;
 
     crew_busy();
-    rc = read_queue_start(reads->options, &hooks, &reads->queue);
+    rc = read_queue_start(reads->options, NULL, &reads->queue);
     reads->has_failed = rc != 0;
     if (rc != 0)
         log_error("a session for queued reads: %s", capstan_open_error());

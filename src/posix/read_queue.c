@@ -23,7 +23,7 @@ struct queued_file {
 };
 
 struct read_queue {
-    struct read_queue_hooks hooks;
+    void (*batch_done)(void);
     struct capstan_background *background;
     struct capstan_session *session;
     uint64_t waiting_ns; /* when `waiting` is due; the thread's */
@@ -146,34 +146,23 @@ static uint32_t step(void *ctx)
         capstan_background_unlock(queue->background);
         free(file);
     }
-    if (queue->hooks.batch_done != NULL)
-        queue->hooks.batch_done();
+    if (queue->batch_done != NULL)
+        queue->batch_done();
     return has_reads ? WAITING_US : 0;
 }
 
-static void on_started(void *ctx)
-{
-    const struct read_queue *queue = ctx;
-
-    if (queue->hooks.thread_started != NULL)
-        queue->hooks.thread_started();
-}
-
 int read_queue_start(const struct capstan_options *options,
-                     const struct read_queue_hooks *hooks,
-                     struct read_queue **queue_out)
+                     void (*batch_done)(void), struct read_queue **queue_out)
 {
     struct read_queue *queue = mem_calloc(1, sizeof(*queue));
-    const struct capstan_background_options threaded = {.is_only_driver = true,
-                                                        .started = on_started,
-                                                        .step = step,
-                                                        .ctx = queue};
+    const struct capstan_background_options threaded = {
+        .is_only_driver = true, .step = step, .ctx = queue};
     int rc;
 
     if (queue == NULL)
         return -ENOMEM;
-    *queue =
-        (struct read_queue){.hooks = *hooks, .lock = PTHREAD_MUTEX_INITIALIZER};
+    *queue = (struct read_queue){.batch_done = batch_done,
+                                 .lock = PTHREAD_MUTEX_INITIALIZER};
     rc = capstan_session_open(options, &queue->session);
     if (rc != 0)
         goto err_queue;
@@ -205,8 +194,8 @@ void read_queue_stop(struct read_queue **queue_p)
     if (queue == NULL)
         return;
     *queue_p = NULL;
-    capstan_background_destroy(
-        &queue->background); /* with the session's files */
+    /* The session's files end with it. */
+    capstan_background_destroy(&queue->background);
     DL_CONCAT(queue->files, queue->unused);
     DL_FOREACH_SAFE (queue->files, file, next)
         free(file);

@@ -40,22 +40,16 @@ struct queued_read {
     struct capstan_transfer transfer;
 };
 
-/* Callbacks in the queue's thread. Either may be NULL. */
-struct read_queue_hooks {
-    void (*thread_started)(void);
-    /** Runs after the `done` of reads that ended together, and at other times. */
-    void (*batch_done)(void);
-};
-
 /**
  * Open the session and start the thread, which takes no signals.
  *
  * @param queue_out  set on success only; ended with read_queue_stop().
+ * @param batch_done  runs in that thread after the `done` of reads that ended
+ *                    together, and at other times; or NULL.
  * @return 0, -errno, or as capstan_session_open().
  */
 int read_queue_start(const struct capstan_options *options,
-                     const struct read_queue_hooks *hooks,
-                     struct read_queue **queue_out);
+                     void (*batch_done)(void), struct read_queue **queue_out);
 
 /** End the thread, and its reads with -EIO. A NULL *queue_p is allowed. */
 void read_queue_stop(struct read_queue **queue_p);

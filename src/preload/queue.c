@@ -32,11 +32,10 @@ void px_queue_forget(void)
 static bool need_queue(void)
 {
     static const struct capstan_options options = CAPSTAN_OPTIONS_INIT;
-    static const struct read_queue_hooks hooks = {.batch_done = px_aio_post};
 
     if (queue == NULL && !has_failed && px_is_first_user()) {
         px_making_begin(); /* as for the process's session */
-        has_failed = read_queue_start(&options, &hooks, &queue) != 0;
+        has_failed = read_queue_start(&options, px_aio_post, &queue) != 0;
         px_making_end();
     }
     return queue != NULL;

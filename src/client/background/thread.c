@@ -196,8 +196,6 @@ static void *run(void *ctx)
 
     is_the_thread = true;
     pthread_setname_np(pthread_self(), THREAD_NAME);
-    if (options->started != NULL)
-        options->started(options->ctx);
     for (;;) {
         bool had_news = atomic_exchange(&background->has_news, false);
         uint32_t step_us;
