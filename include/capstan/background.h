@@ -5,7 +5,7 @@
  *
  * A background has a lock, some sessions, and a thread that turns them while
  * transfers are under way and no other thread does. The thread starts with the
- * first transfer, takes no signals, and sleeps without a timer while there are
+ * first transfer, takes no signals but faults, and sleeps without a timer while there are
  * none.
  *
  *     capstan_background_create(&options, &background);

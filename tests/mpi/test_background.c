@@ -25,6 +25,7 @@
 #include <capstan/tier.h>
 
 #include <dlfcn.h>
+#include <malloc.h>
 #include <signal.h>
 #include <string.h>
 #include <sys/wait.h>
@@ -47,7 +48,7 @@ struct call {
 static struct rng rng;
 static bool is_multiple;
 /* Shared reads have a handle of their own, so that they spoil no guess. */
-static MPI_File file, shared, sealed;
+static MPI_File file, shared, sealed, sealed_too;
 static struct capstan_session *session;
 static struct capstan_file *witness;
 static unsigned char image[RANKS_MAX * REGION + REGION], seen[REGION];
@@ -346,6 +347,31 @@ static void play(enum kind kind, const char *takeover)
     OK(MPI_Barrier(MPI_COMM_WORLD));
 }
 
+/* Writes to two files fail beside a read that has not ended. The read stays a
+ * request, and each file's error comes from MPI_Waitany or else from its sync. */
+static void fail_in_an_array(void)
+{
+    static char bytes[REGION];
+    MPI_File files[] = {sealed, sealed_too};
+    int ends[3] = {0}, index, code;
+
+    for (int i = 0; i < 2; i++)
+        OK(MPI_File_iwrite_at(files[i], 0, bytes, 1, MPI_BYTE, &requests[i]));
+    for (int i = 0; i < 2; i++)
+        for (int is_over = 0; !is_over;)
+            MPI_Request_get_status(requests[i], &is_over, MPI_STATUS_IGNORE);
+    mallopt(M_PERTURB, 0x55); /* new memory has no zeros */
+    OK(MPI_File_iread_at(file, 0, bytes, REGION, MPI_BYTE, &requests[2]));
+    mallopt(M_PERTURB, 0);
+    do {
+        code = MPI_Waitany(3, requests, &index, MPI_STATUS_IGNORE);
+        CHECK((code != MPI_SUCCESS) == (index == 0 || index == 1));
+    } while (index != MPI_UNDEFINED && ++ends[index] == 1);
+    CHECK(index == MPI_UNDEFINED && ends[2] == 1);
+    for (int i = 0; i < 2; i++)
+        CHECK(MPI_File_sync(files[i]) != MPI_SUCCESS || ends[i] == 1);
+}
+
 static const char *in_cluster(const char *name)
 {
     return strchr(test_path(name), ':') + 1;
@@ -362,6 +388,8 @@ static void open_files(void)
                      MPI_INFO_NULL, &shared));
     OK(MPI_File_open(MPI_COMM_WORLD, test_path("sealed"), amode, MPI_INFO_NULL,
                      &sealed));
+    OK(MPI_File_open(MPI_COMM_WORLD, test_path("sealed"), MPI_MODE_RDWR,
+                     MPI_INFO_NULL, &sealed_too));
     CHECK(capstan_session_open(NULL, &session) == 0);
     CHECK(capstan_file_open(session, in_cluster("data"), CAPSTAN_OPEN_READ,
                             NULL, &witness) == 0);
@@ -393,7 +421,9 @@ int main(int argc, char **argv)
             play(rng_chance(&rng, 50) ? READS : WRITES, argv[5]);
         else
             play((enum kind)rng_below(&rng, KINDS), NULL);
+    fail_in_an_array();
     capstan_session_close(&session);
+    OK(MPI_File_close(&sealed_too));
     OK(MPI_File_close(&sealed));
     OK(MPI_File_close(&shared));
     OK(MPI_File_close(&file));

@@ -56,6 +56,20 @@ static void test_other_files_stay_with_the_mpi(const char *path)
     OK(MPI_File_iread_at(theirs, test.rank * 4, &got, 1, MPI_INT, &request));
     OK(MPI_Wait(&request, MPI_STATUS_IGNORE));
     CHECK(got == test.rank);
+    for (int i = 0; i < 10; i++) {
+        MPI_Request requests[3] = {[2] = MPI_REQUEST_NULL};
+        MPI_Status statuses[3];
+
+        OK(MPI_File_iwrite_at_all(ours, test.rank * 4, &test.rank, 1, MPI_INT,
+                                  &requests[0]));
+        OK(MPI_File_iread_at(theirs, test.rank * 4, &got, 1, MPI_INT,
+                             &requests[1]));
+        OK(MPI_Waitall(3, requests, statuses));
+        for (int k = 0, count; k < 3; k++) {
+            OK(MPI_Get_count(&statuses[k], MPI_INT, &count));
+            CHECK(count == (k < 2));
+        }
+    }
 #ifndef MPI_ABI
     CHECK(MPI_File_f2c(MPI_File_c2f(theirs)) == theirs);
     CHECK(MPI_File_f2c(MPI_File_c2f(ours)) == ours);

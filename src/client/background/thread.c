@@ -231,6 +231,8 @@ static int start_thread(struct capstan_background *background)
     if (background->wake_fd < 0)
         return -errno;
     sigfillset(&all);
+    sigdelset(&all, SIGSEGV); /* a program may handle faults in its buffers */
+    sigdelset(&all, SIGBUS);
     pthread_sigmask(SIG_SETMASK, &all, &before);
     rc = -pthread_create(&background->thread, NULL, run, background);
     pthread_sigmask(SIG_SETMASK, &before, NULL);

@@ -23,6 +23,9 @@ typedef struct {
 
 static bool is_registered; /* with the progress engine; atomic */
 
+/* The file that got an error, since this thread began or completed a request. */
+static _Thread_local MPI_File raised_on;
+
 static struct face_file *file(MPI_File fh)
 {
     return (struct face_file *)fh->f_io_selected_data;
@@ -116,13 +119,23 @@ static bool is_in_error_handling(const void *address)
            strcmp(info.dli_sname, "ompi_errhandler_request_invoke") == 0;
 }
 
+/* True if the error of a request in that function reaches the program. It frees
+ * all failed requests of an array, but raises only the first one's error. */
+static bool is_raised(const ompi_request_t *request)
+{
+    if (raised_on == NULL)
+        raised_on = request->req_mpi_object.file;
+    return raised_on == request->req_mpi_object.file;
+}
+
 /* Drop the program's reference to a request; ours may last longer. */
 static int release(ompi_request_t **request)
 {
     if (REQUEST_COMPLETE(*request) &&
         (*request)->req_status.MPI_ERROR != MPI_SUCCESS)
         ((capstan_request_t *)*request)->is_reported =
-            is_in_error_handling(__builtin_return_address(0));
+            is_in_error_handling(__builtin_return_address(0)) &&
+            is_raised(*request);
     OMPI_REQUEST_FINI(*request);
     OBJ_RELEASE(*request);
     *request = MPI_REQUEST_NULL;
@@ -150,7 +163,10 @@ static void *request_new(MPI_File fh, MPI_Request *request_out)
     request->req_mpi_object.file = fh;
     request->req_status.MPI_SOURCE = MPI_UNDEFINED;
     request->req_status.MPI_TAG = MPI_UNDEFINED;
+    /* Beside a failed request, Open MPI frees all whose status has an error. */
+    request->req_status.MPI_ERROR = MPI_SUCCESS;
     request->req_status._cancelled = 0;
+    raised_on = NULL;
     OBJ_RETAIN(request);
     *request_out = request;
     return request;
@@ -161,6 +177,7 @@ static void complete(void *state, uint64_t bytes, int code,
 {
     ompi_request_t *request = state;
 
+    raised_on = NULL;
     ((capstan_request_t *)request)->failure = failure;
     request->req_status._ucount = bytes;
     request->req_status.MPI_ERROR = code;

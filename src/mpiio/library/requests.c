@@ -259,16 +259,56 @@ int library_Wait(NEXT(Wait), MPI_Request *request, MPI_Status *status)
     return end(&completion, next(request, status));
 }
 
+/* Wait for all requests by MPI_Waitsome, for MPI_Testall of MPICH 4.0 aborts if
+ * it gets one of ROMIO's. `some` and `indices` have room for `count`. */
+static int wait_all_by_some(int count, MPI_Request *requests,
+                            MPI_Status *statuses, MPI_Status *some,
+                            int *indices)
+{
+    MPI_Request none = MPI_REQUEST_NULL;
+    int result = MPI_SUCCESS, nover;
+
+    PMPI_Wait(&none, some); /* the status of requests that are not active */
+    for (int i = 0; statuses != MPI_STATUSES_IGNORE && i < count; i++) {
+        statuses[i] = *some;
+        statuses[i].MPI_ERROR = MPI_SUCCESS;
+    }
+    for (;;) {
+        int code = PMPI_Waitsome(count, requests, &nover, indices, some), class;
+
+        if (code != MPI_SUCCESS) {
+            PMPI_Error_class(code, &class);
+            if (class != MPI_ERR_IN_STATUS)
+                return code;
+            result = code;
+        }
+        if (nover == MPI_UNDEFINED)
+            return result;
+        for (int i = 0; statuses != MPI_STATUSES_IGNORE && i < nover; i++) {
+            if (code == MPI_SUCCESS)
+                some[i].MPI_ERROR = MPI_SUCCESS;
+            statuses[indices[i]] = some[i];
+        }
+    }
+}
+
 int library_Waitall(NEXT(Waitall), int count, MPI_Request *requests,
                     MPI_Status *statuses)
 {
     struct completion completion;
-    int code, flag;
 
-    while (progress_needs_polls())
-        if (is_over(code = PMPI_Testall(count, requests, &flag, statuses),
-                    &flag))
-            return code;
+    if (count > 0 && progress_needs_polls()) {
+        MPI_Status *some =
+            mem_calloc((size_t)count, sizeof(*some) + sizeof(int));
+        int code;
+
+        if (some == NULL)
+            return MPI_ERR_NO_MEM;
+        code = wait_all_by_some(count, requests, statuses, some,
+                                (int *)(some + count));
+        free(some);
+        return code;
+    }
     begin(&completion);
     return end_many(&completion, next(count, requests, statuses), &count,
                     statuses);
