@@ -276,6 +276,8 @@ static int directory_finish(struct fs *repo, struct fs_output *out)
 {
     int rc = repo->is_like_cp ? 0 : output_set_time(out->state, out->mtime_ns);
 
+    if (rc == 0 && out->kept != NULL)
+        rc = preserve_output(out->kept, out->state);
     if (rc == 0)
         rc = output_finish(out->state, !repo->is_like_cp);
     return check((struct directory *)repo, rc, out->key);

@@ -268,6 +268,15 @@ int output_symlink(struct output *out, const struct side *side,
     return rc;
 }
 
+bool output_is_regular(const struct output *out)
+{
+    struct stat st;
+
+    return out->file.remote != NULL ||
+           (*out->path != '\0' && fstat(out->file.fd, &st) == 0 &&
+            S_ISREG(st.st_mode));
+}
+
 int output_set_time(struct output *out, int64_t mtime_ns)
 {
     const struct timespec times[] = {{.tv_nsec = UTIME_OMIT},

@@ -111,6 +111,9 @@ int output_overwrite(struct output *out, const struct side *side,
                      const char *path, const struct capstan_layout *layout,
                      uint64_t size);
 
+/** True for an open regular file, false for a standard stream or a device. */
+bool output_is_regular(const struct output *out);
+
 int output_set_time(struct output *out, int64_t mtime_ns);
 
 /** Close a file; fsync first if is_durable, and always in a cluster. One from

@@ -20,6 +20,7 @@
 #define CAPSTAN_FS_FS_H
 
 #include "fs/file.h"
+#include "fs/preserve.h"
 
 #define FS_ERROR_MAX (PATH_MAX + 512)
 #define FS_ETAG_MAX 128
@@ -54,6 +55,7 @@ struct fs_output {
     struct capstan_layout layout; /* with the mode */
     output_guard_fn *guard;       /* like cp: as output_overwrite() has it */
     void *guard_ctx;
+    const struct preserve *kept; /* like cp: what finish() gives it, or NULL */
     uint64_t ino;           /* in the cluster, from create() on */
     char etag[FS_ETAG_MAX]; /* in S3, from publish() on */
     void *state;            /* the driver's, until discard() */

@@ -50,6 +50,11 @@ static enum capstan_type type_of(mode_t mode)
     return CAPSTAN_FILE;
 }
 
+static bool is_device(enum capstan_type type)
+{
+    return type == CAPSTAN_CHAR || type == CAPSTAN_BLOCK;
+}
+
 static void convert(const struct stat *from, struct capstan_stat *to)
 {
     *to = (struct capstan_stat){.ino = from->st_ino,
@@ -62,8 +67,9 @@ static void convert(const struct stat *from, struct capstan_stat *to)
                                 .atime_ns = clock_stamp(&from->st_atim),
                                 .mtime_ns = clock_stamp(&from->st_mtim),
                                 .ctime_ns = clock_stamp(&from->st_ctim),
-                                .rdev = S_ISDIR(from->st_mode) ? from->st_dev
-                                                               : from->st_rdev};
+                                .rdev = from->st_dev};
+    if (is_device(to->type))
+        to->rdev = from->st_rdev;
 }
 
 int side_stat(const struct side *side, const char *path, bool is_followed,
@@ -192,54 +198,23 @@ int side_symlink(const struct side *side, const char *text, const char *path)
     return result(symlink(text, path));
 }
 
+int side_link(const struct side *side, const char *from, const char *to)
+{
+    if (side->session != NULL)
+        return capstan_link(side->session, from, to);
+    return result(link(from, to));
+}
+
 int side_mknod(const struct side *side, const char *path,
                const struct capstan_stat *stat_buf)
 {
+    uint64_t rdev = is_device(stat_buf->type) ? stat_buf->rdev : 0;
+
     if (side->session != NULL)
         return capstan_mknod(side->session, path, stat_buf->type,
-                             stat_buf->mode & 0777, stat_buf->rdev);
-    return result(mknod(path, mode_of(stat_buf->type) | (stat_buf->mode & 0777),
-                        stat_buf->rdev));
-}
-
-static int set_here(const char *path, const struct capstan_stat *stat_buf)
-{
-    struct timespec times[] = {clock_timespec(stat_buf->atime_ns),
-                               clock_timespec(stat_buf->mtime_ns)};
-
-    if (lchown(path, stat_buf->uid, stat_buf->gid) != 0 && errno != EPERM)
-        return -errno;
-    if (stat_buf->type != CAPSTAN_SYMLINK && chmod(path, stat_buf->mode) != 0)
-        return -errno;
-    return result(utimensat(AT_FDCWD, path, times, AT_SYMLINK_NOFOLLOW));
-}
-
-static int set_there(struct capstan_session *session, const char *path,
-                     const struct capstan_stat *stat_buf)
-{
-    struct capstan_change owner = {.valid = CAPSTAN_SET_UID | CAPSTAN_SET_GID,
-                                   .uid = stat_buf->uid,
-                                   .gid = stat_buf->gid};
-    struct capstan_change rest = {.valid =
-                                      CAPSTAN_SET_ATIME | CAPSTAN_SET_MTIME,
-                                  .mode = stat_buf->mode,
-                                  .atime_ns = stat_buf->atime_ns,
-                                  .mtime_ns = stat_buf->mtime_ns};
-    int rc = capstan_setattr(session, path, CAPSTAN_NOFOLLOW, &owner);
-
-    if (rc != 0 && rc != -EPERM)
-        return rc;
-    if (stat_buf->type != CAPSTAN_SYMLINK)
-        rest.valid |= CAPSTAN_SET_MODE;
-    return capstan_setattr(session, path, CAPSTAN_NOFOLLOW, &rest);
-}
-
-int side_set(const struct side *side, const char *path,
-             const struct capstan_stat *stat_buf)
-{
-    if (side->session != NULL)
-        return set_there(side->session, path, stat_buf);
-    return set_here(path, stat_buf);
+                             stat_buf->mode & 0777, rdev);
+    return result(
+        mknod(path, mode_of(stat_buf->type) | (stat_buf->mode & 0777), rdev));
 }
 
 int side_chmod(const struct side *side, const char *path, uint32_t mode)

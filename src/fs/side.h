@@ -21,7 +21,15 @@ struct side {
     struct capstan_session *session; /* NULL: on this machine */
 };
 
-/** On this machine, a directory's `rdev` is the device that it lies on.
+/* A path and what a stat has found there. */
+struct side_entry {
+    struct side side;
+    const char *path; /* borrowed */
+    struct capstan_stat stat;
+};
+
+/** On this machine, `rdev` is the device that a file lies on, unless the file is
+ *  a device itself.
  *  @param is_followed  what a last symbolic link leads to is meant. */
 int side_stat(const struct side *side, const char *path, bool is_followed,
               struct capstan_stat *stat_out);
@@ -48,15 +56,12 @@ int side_mkdir(const struct side *side, const char *path, uint32_t mode,
 int side_readlink(const struct side *side, const char *path, char *text,
                   size_t room);
 int side_symlink(const struct side *side, const char *text, const char *path);
+int side_link(const struct side *side, const char *from, const char *to);
 
 /** A FIFO, socket or device like the one that stat_buf tells of. */
 int side_mknod(const struct side *side, const char *path,
                const struct capstan_stat *stat_buf);
 
-/** Give a path (of a symbolic link: itself) mode, times and, where that is
- *  allowed, owner and group. */
-int side_set(const struct side *side, const char *path,
-             const struct capstan_stat *stat_buf);
 int side_chmod(const struct side *side, const char *path, uint32_t mode);
 int side_unlink(const struct side *side, const char *path);
 int side_rmdir(const struct side *side, const char *path);

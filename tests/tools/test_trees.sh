@@ -217,7 +217,7 @@ cap cp capstan:/t/a/big - | cmp - "$tree/a/big" || fail "a file was emptied"
 refuses 1 "cannot be copied into itself" cp -r capstan:/t capstan:/t/a/b
 ln -s /within "$work/way"
 cap cp -r "$work/way" capstan:/t/locked/../a
-refuses 1 "is what this copy makes" cp -rL capstan:/t/a capstan:/within/again
+refuses 1 "way: cannot be copied into itself" cp -rL capstan:/t/a capstan:/within/again
 # The rest is copied all the same.
 refuses 1 "No such file" cp capstan:/none capstan:/t/a/big capstan:/within
 cap stat /within/big >"$work/said"

@@ -3,12 +3,14 @@
  * capstan mv and df: rename within the cluster, and its space.
  */
 #include <errno.h>
+#include <search.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include <capstan/inode.h>
 #include <capstan/namespace.h>
 
+#include "fs/identity.h"
 #include "fs/listing.h"
 #include "fs/walk.h"
 #include "tools/copy/origins.h"
@@ -74,47 +76,92 @@ static int hold_below(struct origin_guard *guard, const char *path)
     return leaving.rc;
 }
 
-/* Into the destination if it is a directory, else to its very name. */
-static int move_one(struct origin_guard *guard, const char *from,
-                    const char *to, bool is_into, unsigned flags)
-{
-    char *name = is_into ? listing_basename(from) : NULL;
-    char *path = name != NULL ? listing_join(to, name) : NULL;
-    int rc = is_into && path == NULL ? -1 : 0;
+struct mover {
+    struct origin_guard guard;
+    const char *to;
+    bool is_into; /* `to` is a directory, which takes the sources by name */
+    unsigned flags;
+    void *made; /* the paths that this command has made, for tsearch(3) */
+};
 
-    if (path != NULL)
-        to = path;
-    if (rc == 0 && (flags & CAPSTAN_RENAME_NOREPLACE) == 0)
-        rc = origins_hold_path(guard, &(struct side){guard->session}, to, NULL);
-    if (rc == 0 && (rc = hold_below(guard, from)) == 0 &&
-        (rc = capstan_rename(guard->session, from, to, flags)) != 0)
-        tool_session_error(guard->session, from);
-    origins_drop(guard);
+static int by_text(const void *a, const void *b)
+{
+    return strcmp(a, b);
+}
+
+/* Refuse, as mv(1) does, to replace an earlier operand, or a file by itself or by
+ * a symbolic link to it. The rename names all other obstacles.
+ * @return 0 or -1 (said). */
+static int check_replaced(struct mover *mover, const char *from, const char *to)
+{
+    const struct side side = {mover->guard.session};
+    struct side_entry source = {.side = side, .path = from};
+    struct side_entry there = {.side = side, .path = to};
+    int rc = side_stat(&side, to, false, &there.stat);
+
+    if (rc == -ENOENT || rc == -ENOTDIR)
+        return 0;
+    if (rc != 0)
+        return side_fail(&side, to, rc);
+    if ((rc = side_stat(&side, from, false, &source.stat)) != 0)
+        return side_fail(&side, from, rc);
+    if (identity_is_same(&source, &there) ||
+        (source.stat.type == CAPSTAN_SYMLINK &&
+         identity_link_leads_to(&side, from, &there)))
+        return tool_fail(from, "is the same file as %s", to);
+    if (there.stat.type != CAPSTAN_DIRECTORY && tfind(to, &mover->made, by_text))
+        return tool_fail(from, "will not overwrite just-created %s", to);
+    return origins_hold_path(&mover->guard, &side, to, &there.stat);
+}
+
+/* Into the destination if it is a directory, else to its very name.
+ * @return 0 or -1 (said). */
+static int move_one(struct mover *mover, const char *from)
+{
+    struct capstan_session *session = mover->guard.session;
+    char *name = listing_basename(from), *to = NULL, **noted;
+    int rc = 0;
+
+    if (name != NULL)
+        to = mover->is_into ? listing_join(mover->to, name) : strdup(mover->to);
     free(name);
-    free(path);
-    return rc;
+    if (to == NULL)
+        return tool_fail(from, "%s", strerror(ENOMEM));
+    if ((mover->flags & CAPSTAN_RENAME_NOREPLACE) == 0)
+        rc = check_replaced(mover, from, to);
+    if (rc == 0 && (rc = hold_below(&mover->guard, from)) == 0 &&
+        (rc = capstan_rename(session, from, to, mover->flags)) != 0)
+        tool_session_error(session, from);
+    origins_drop(&mover->guard);
+    noted = rc == 0 ? tsearch(to, &mover->made, by_text) : NULL;
+    if (rc == 0 && noted == NULL) /* without memory, replace nothing any more */
+        mover->flags |= CAPSTAN_RENAME_NOREPLACE;
+    if (noted == NULL || *noted != to)
+        free(to);
+    return rc == 0 ? 0 : -1;
 }
 
 static int move_all(struct capstan_session *session, char **operands, int count,
                     unsigned flags)
 {
-    const char *to = tool_remote(operands[count - 1]);
     struct origin_index origins = ORIGIN_INDEX_INIT;
-    struct origin_guard guard = {.session = session, .is_lenient = true};
+    struct mover mover = {.guard = {.session = session, .is_lenient = true},
+                          .to = tool_remote(operands[count - 1]),
+                          .flags = flags};
     int rc = TOOL_OK;
-    bool is_into;
 
-    if (look(session, to, &is_into) != 0)
+    if (look(session, mover.to, &mover.is_into) != 0)
         return TOOL_FAILED;
-    if (!is_into && count > 2) {
-        tool_error(to, "is not a directory");
+    if (!mover.is_into && count > 2) {
+        tool_error(mover.to, "is not a directory");
         return TOOL_FAILED;
     }
     if (origins_may_be_in_cluster())
-        guard.index = &origins;
+        mover.guard.index = &origins;
     for (int i = 0; i < count - 1; i++)
-        if (move_one(&guard, tool_remote(operands[i]), to, is_into, flags) != 0)
+        if (move_one(&mover, tool_remote(operands[i])) != 0)
             rc = TOOL_FAILED;
+    tdestroy(mover.made, free);
     origin_index_fini(&origins);
     return rc;
 }

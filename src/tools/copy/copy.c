@@ -185,6 +185,8 @@ struct capstan_layout copy_layout(const struct copier *copier,
     layout.mode = copy->from.mode != 0
                       ? copy->from.mode
                       : CAPSTAN_MODE_EXACT; /* 0: the default */
+    if (copy->kept != NULL) /* it is private until it has its owner and group */
+        layout.mode = 0600 | CAPSTAN_MODE_EXACT;
     return layout;
 }
 
@@ -199,7 +201,8 @@ static int create(struct copier *copier, struct copy *copy)
         .mtime_ns = copy->from.mtime_ns,
         .layout = copy_layout(copier, copy),
         .guard = origins_hold_old,
-        .guard_ctx = &copier->guard};
+        .guard_ctx = &copier->guard,
+        .kept = copy->kept};
     *copier->guard.cause = '\0';
     rc = to->ops->create(to, &copy->out);
     if (*copier->guard.cause != '\0')
@@ -319,10 +322,6 @@ int copy_publish(struct copier *copier, struct copy *copy)
                               : is_tagged       ? there->text
                                                 : NULL);
     origins_drop(&copier->guard);
-    if (rc == 0 && copy->kept != NULL &&
-        (rc = side_set(&(struct side){to->session}, copy->to, copy->kept)) != 0)
-        fs_fail(to, rc, copy->to, "%s",
-                side_cause(&(struct side){to->session}, rc));
     return blame(copier, to, rc);
 }
 

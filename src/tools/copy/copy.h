@@ -30,8 +30,7 @@ struct copy {
     const char *to;               /* a key */
     const struct fs_entry *there; /* the existing file; NULL: none */
     const void *bytes;            /* not NULL: the source, in memory */
-    const struct capstan_stat
-        *kept;    /* like cp: mode, times and owner to give */
+    const struct preserve *kept;  /* like cp: the attributes to give, or NULL */
     bool is_free; /* like cp: most likely the name is free */
     /* In a batch: an extended attribute for the file in the cluster */
     const char *xattr_name, *xattr_value;

@@ -97,7 +97,9 @@ static struct capstan_change change_to(const struct capstan_stat *st,
 static bool describe_like_cp(struct copier *copier, const struct copy *copy,
                              struct capstan_batch_file *file)
 {
-    const struct capstan_stat *old = &file->stat, *kept = copy->kept;
+    const struct capstan_stat *old = &file->stat;
+    const struct capstan_stat *kept =
+        copy->kept != NULL ? &copy->kept->source.stat : NULL;
     const struct origin_victim victim = origin_victim_of(copy->to, true, old);
 
     if (old->ino != 0) {
@@ -113,7 +115,8 @@ static bool describe_like_cp(struct copier *copier, const struct copy *copy,
         file->change = change_to(kept, SET_OWNER_AND_MODE | CAPSTAN_SET_ATIME |
                                            CAPSTAN_SET_MTIME);
     if (kept != NULL && ((kept->mode & ~0777u) != 0 ||
-                         (kept->uid != geteuid() && geteuid() != 0)))
+                         (kept->uid != geteuid() && geteuid() != 0) ||
+ preserve_needs_xattrs(copy->kept)))
         return false;
     return old->ino == 0 ||
            (old->type == CAPSTAN_FILE && !old->is_partial && old->nlink == 1 &&

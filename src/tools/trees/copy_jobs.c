@@ -9,19 +9,22 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include <capstan/tier.h>
 
+#include "base/hash.h"
 #include "fs/batch.h"
 #include "fs/directory.h"
+#include "fs/identity.h"
 #include "tools/copy/copy.h"
 
 #define TREE_JOBS 4
 
 struct copy_job {
     struct copy copy;
-    struct capstan_stat stat; /* of the source */
-    int rc;                   /* after a batch; -EAGAIN: it is still due */
+    struct preserve kept; /* has the source, also if nothing is kept */
+    int rc;               /* after a batch; -EAGAIN: it is still due */
     char paths[];
 };
 
@@ -68,24 +71,46 @@ static int say(const struct copier *copier, int rc)
     return rc == 0 ? 0 : -1;
 }
 
-/* Copy one file. As for cp(1), a copy onto itself is an error, unless two
- * versions share the file. */
-static int copy_one(struct copier *copier, struct copy_job *job)
+/* Handle a copy onto itself. As for cp(1) that is an error, unless two versions
+ * share the file. */
+static int refuse_same(struct capstan_session *session,
+                       const struct side_entry *there)
 {
-    struct capstan_session *session = copier->to->session;
     struct capstan_tier_stat tier;
-    struct capstan_stat there;
 
-    if (session == NULL || copier->from->session == NULL ||
-        capstan_stat(session, job->copy.to, &there) != 0 ||
-        there.ino != job->stat.ino)
-        return say(copier, copy_file(copier, &job->copy));
-    if (job->stat.nlink > 1 &&
-        capstan_tier_stat(session, there.ino, &tier) == 0 &&
+    if (there->stat.nlink > 1 &&
+        capstan_tier_stat(session, there->stat.ino, &tier) == 0 &&
         tier.state >= CAPSTAN_SEALED)
         return 0;
-    tool_error(job->copy.to, "is the file that was to be copied");
-    return -1;
+    return tool_fail(there->path, "is the file that was to be copied");
+}
+
+/* Copy one file. A destination with several names is overwritten in place, so
+ * the jobs for its names take turns. */
+static int copy_one(struct copy_jobs *jobs, struct copier *copier,
+                    struct copy_job *job)
+{
+    struct side_entry there = {{copier->to->session}, job->copy.to, {.ino = 0}};
+    struct side_entry *source = &job->kept.source;
+    pthread_mutex_t *lock = NULL;
+    int rc;
+
+    source->side.session = copier->from->session;
+    if (!job->copy.is_free && (there.side.session || strcmp(there.path, "-")) &&
+        side_stat(&there.side, there.path, true, &there.stat) == 0) {
+        if (identity_is_same(source, &there))
+            return refuse_same(there.side.session != NULL
+                                   ? there.side.session
+                                   : source->side.session,
+                               &there);
+        lock = &jobs->locks[hash_ino(there.stat.ino) % COPY_JOBS_LOCKS];
+    }
+    if (there.stat.nlink > 1)
+        pthread_mutex_lock(lock);
+    rc = copy_file(copier, &job->copy);
+    if (there.stat.nlink > 1)
+        pthread_mutex_unlock(lock);
+    return say(copier, rc);
 }
 
 /* Seal and link one file, by inode number, so that the linked file is the
@@ -107,7 +132,7 @@ static int link_one(struct copy_jobs *jobs, struct capstan_session *session,
     if (rc == -EPERM) {
         tool_error(job->copy.from.key,
                    "only its owner, user %u, can seal it, by `capstan clone`",
-                   (unsigned)job->stat.uid);
+                   (unsigned)job->kept.source.stat.uid);
         return -1;
     }
     if (rc == 0)
@@ -136,7 +161,7 @@ static int work(void *ctx, struct capstan_session *session, void *thread_state,
 {
     struct copy_jobs *jobs = ctx;
     int rc = jobs->opts->is_linked ? link_one(jobs, session, job)
-                                   : copy_one(thread_state, job);
+                                   : copy_one(jobs, thread_state, job);
 
     drop(ctx, job);
     return rc;
@@ -161,7 +186,7 @@ static uint64_t weigh(void *ctx, const void *job_p)
 
     if (job->copy.from.type != FS_FILE || strcmp(job->copy.to, "-") == 0)
         return POOL_ALONE;
-    return opts->is_linked ? 0 : job->stat.size;
+    return opts->is_linked ? 0 : job->copy.from.size;
 }
 
 static void link_batch(struct copy_jobs *jobs, struct capstan_session *session,
@@ -172,7 +197,7 @@ static void link_batch(struct copy_jobs *jobs, struct capstan_session *session,
     capstan_session_set_directory(session, jobs->top);
     batch_begin(&batch, &(struct side){session});
     for (size_t i = 0; i < count; i++)
-        batch_add(&batch, all[i]->copy.to)->stat.ino = all[i]->stat.ino;
+        batch_add(&batch, all[i]->copy.to)->stat.ino = all[i]->copy.from.ino;
     if (*batch.timeout == '\0')
         batch_call(&batch, capstan_batch_clone);
     for (size_t i = 0; i < count && *batch.timeout == '\0'; i++) {
@@ -195,8 +220,10 @@ static void copy_batch(struct copier *copier, struct copy_job **all,
 {
     struct copy *copies[BATCH_FILES] = {NULL};
 
-    for (size_t i = 0; i < count; i++)
+    for (size_t i = 0; i < count; i++) {
         copies[i] = &all[i]->copy;
+        all[i]->kept.source.side.session = copier->from->session;
+    }
     if (!copy_batch_stage(copier, copies, count))
         return;
     copy_batch_publish(copier, NULL);
@@ -254,6 +281,8 @@ int copy_jobs_start(struct copy_jobs *jobs, struct capstan_session *session)
         .weigh = weigh,
         .work_many = work_many,
     };
+    for (size_t i = 0; i < COPY_JOBS_LOCKS; i++)
+        pthread_mutex_init(&jobs->locks[i], NULL);
     return pool_start(&jobs->ops, count_of(opts), session, &jobs->pool);
 }
 
@@ -268,15 +297,19 @@ void copy_jobs_add(struct copy_jobs *jobs, const char *from, const char *to,
         jobs->is_failed = true;
         return;
     }
-    *job = (struct copy_job){.stat = *stat_buf, .rc = -EAGAIN};
+    *job = (struct copy_job){.kept.source = {.path = job->paths, .stat = *stat_buf}, .rc = -EAGAIN};
     job->copy =
         (struct copy){.from = directory_entry(
                           memcpy(job->paths, from, from_size), stat_buf, true),
                       .to = memcpy(job->paths + from_size, to, to_size),
-                      .kept = jobs->opts->is_kept ? &job->stat : NULL,
+                      .kept = jobs->opts->is_kept ? &job->kept : NULL,
                       .is_free = is_free};
-    if (!jobs->opts->is_from_remote && strcmp(from, "-") == 0)
+    if (!jobs->opts->is_from_remote && strcmp(from, "-") == 0) {
         job->copy.from.type = FS_SPECIAL;
+        job->copy.kept = NULL;
+        job->kept.source.path = "/dev/stdin";
+        side_fstat(STDIN_FILENO, &job->kept.source.stat);
+    }
     pool_add(jobs->pool, job);
 }
 

@@ -9,11 +9,14 @@
 #ifndef CAPSTAN_TOOLS_COPY_JOBS_H
 #define CAPSTAN_TOOLS_COPY_JOBS_H
 
+#include <pthread.h>
 #include <stdatomic.h>
 
 #include "tools/copy/origins.h"
 #include "tools/trees/tree.h"
 #include "tools/trees/workers.h"
+
+#define COPY_JOBS_LOCKS 64
 
 /* The caller sets the fields above `is_timed_out`, and zeroes the rest. */
 struct copy_jobs {
@@ -26,6 +29,7 @@ struct copy_jobs {
     /* Set by a clone's first timeout, after which no more files are linked:
      * each would wait again. */
     atomic_bool is_timed_out;
+    pthread_mutex_t locks[COPY_JOBS_LOCKS]; /* by the destination's inode */
     struct pool_ops ops;
     struct pool *pool;
     bool is_failed; /* beside what pool_end() tells */

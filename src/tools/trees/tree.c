@@ -4,9 +4,11 @@
  * it can be filled, and gets the mode and times it shall have when all files
  * are there: such directories are remembered, and settled last to first.
  *
+ * An interrupted copy settles none, so that the next command can fill them.
+ *
  * Possible failures: a directory that is copied into itself would never end, so
- * that is refused. A clone or a followed link may still lead into the copy: the
- * walk does not enter what it made.
+ * that is refused, for operands and for followed links. A clone or a mount point
+ * may still lead into the copy: the walk does not enter the copy's top.
  *
  * A clone is filled by paths that begin at its top directory. So no session
  * takes a lease on that directory's name, which its rename would wait for.
@@ -23,18 +25,21 @@
 
 #include "base/mem.h"
 #include "fs/file.h"
+#include "fs/identity.h"
+#include "fs/preserve.h"
 #include "fs/walk.h"
 #include "tools/trees/copy_jobs.h"
 
 struct unsettled {
     char *path;
+    char *source;
     struct capstan_stat stat;
 };
 
 /* Where an operand was copied to; kept only while sources are merged. */
 struct destination {
     uint64_t source_ino;
-    int64_t source_ctime_ns; /* tells the file systems of this machine apart */
+    uint64_t source_device;
     bool is_directory;
     const char *path; /* behind this struct */
 };
@@ -51,7 +56,7 @@ struct tree {
     void *destinations; /* for tsearch(3) */
     struct unsettled *unsettled;
     size_t count, room;
-    uint64_t made; /* the topmost directory of this copy; 0: none yet */
+    struct side_entry made; /* the topmost directory of this copy; ino 0: none yet */
     const char *from_top, *to_top; /* of tree_copy() */
     uint64_t outward_links;
     bool is_in_new; /* this copy has made the directory that it fills now */
@@ -68,11 +73,6 @@ static int check(struct tree *tree, const struct side *side, const char *path,
         tree->jobs.is_timed_out = true;
     tree->is_failed = true;
     return side_fail(side, path, rc);
-}
-
-static bool is_within(const struct tree *tree)
-{
-    return tree->wish->is_from_remote && tree->wish->is_to_remote;
 }
 
 int tree_open(const struct tree_options *wish, struct tree **tree_out)
@@ -126,48 +126,51 @@ int tree_look(struct tree *tree, const char *to, bool *is_directory_out)
     return 0;
 }
 
-static void remember(struct tree *tree, const char *path,
-                     const struct capstan_stat *stat_buf)
+/* @param is_new  else `path` may be a symbolic link, and its directory is meant. */
+static void remember(struct tree *tree, const struct walk_entry *source,
+                     const char *path, bool is_new)
 {
-    struct unsettled next = {NULL, *stat_buf};
+    struct unsettled next = {is_new ? strdup(path) : listing_join(path, "."),
+                             strdup(source->path), *source->stat};
 
-    if (mem_reserve(&tree->unsettled, &tree->room, tree->count + 1,
-                    sizeof(next)) == 0 &&
-        (next.path = strdup(path)) != NULL)
+    if (next.path != NULL && next.source != NULL &&
+        mem_reserve(&tree->unsettled, &tree->room, tree->count + 1,
+                    sizeof(next)) == 0) {
         tree->unsettled[tree->count++] = next;
-    else
-        check(tree, &tree->to, path, -ENOMEM);
+        return;
+    }
+    free(next.path);
+    free(next.source);
+    check(tree, &tree->to, path, -ENOMEM);
 }
 
-/* The directory is meant, also if its name is a symbolic link. */
-static void remember_existing(struct tree *tree, const char *path,
-                              const struct capstan_stat *stat_buf)
+static int keep(const struct tree *tree, const char *from,
+                const struct capstan_stat *stat_buf, const char *to)
 {
-    char *itself = listing_join(path, ".");
+    const struct preserve preserve = {.source = {tree->from, from, *stat_buf},
+                                      .keeps_whole_mode = tree->wish->is_linked};
 
-    if (itself != NULL)
-        remember(tree, itself, stat_buf);
-    else
-        tree->is_failed = true;
-    free(itself);
+    return preserve_path(&preserve, &tree->to, to);
 }
 
 static void settle(struct tree *tree)
 {
+    bool is_whole = !tool_interrupted();
+
     while (tree->count > 0) {
         struct unsettled *last = &tree->unsettled[--tree->count];
         int rc = 0;
 
         if (tree->wish->is_read_only)
             last->stat.mode &= ~0222u;
-        if (!tree->jobs.is_timed_out)
+        if (is_whole && !tree->jobs.is_timed_out)
             rc = tree->wish->is_kept
-                     ? side_set(&tree->to, last->path, &last->stat)
+                     ? keep(tree, last->source, &last->stat, last->path)
                      : side_chmod(&tree->to, last->path, last->stat.mode);
         check(tree, &tree->to, last->path, rc);
         free(last->path);
+        free(last->source);
     }
-    free(tree->unsettled);
 }
 
 static int make_link(struct tree *tree, const char *text, const char *to)
@@ -197,6 +200,32 @@ static char *destination_of(const struct tree *tree, const struct walk_entry *en
                             : strdup(tree->to_top);
 }
 
+/* True if an entry's destination lies in a directory that was just made. */
+static bool is_free(const struct tree *tree, const struct walk_entry *entry)
+{
+    return entry->depth > 0 && tree->is_in_new;
+}
+
+/* Refuse to replace an entry by itself, or a file by a symbolic link to it.
+ * @return true, which is said. */
+static bool is_onto_itself(const struct tree *tree, const struct walk_entry *entry,
+                           const char *to)
+{
+    const struct side_entry source = {tree->from, entry->path, *entry->stat};
+    struct side_entry there = {.side = tree->to, .path = to};
+    bool is_link = source.stat.type == CAPSTAN_SYMLINK;
+
+    if (side_stat(&tree->to, to, false, &there.stat) != 0)
+        return false;
+    if (!identity_is_same(&source, &there) &&
+        (is_link == (there.stat.type == CAPSTAN_SYMLINK) ||
+         !(is_link ? identity_link_leads_to(&tree->from, entry->path, &there)
+                   : identity_leads_to(&tree->to, to, &source))))
+        return false;
+    tool_error(to, "is the file that was to be copied");
+    return true;
+}
+
 /* What is no file and no directory is made anew. What is in its way goes, as
  * with cp; mostly there is nothing. */
 static int make_anew(struct tree *tree, const struct walk_entry *entry,
@@ -205,6 +234,9 @@ static int make_anew(struct tree *tree, const struct walk_entry *entry,
     char text[PATH_MAX];
     int rc;
 
+    if (!tree->wish->is_linked && !is_free(tree, entry) &&
+        is_onto_itself(tree, entry, to))
+        return -1;
     if (!tree->wish->is_linked &&
         origins_hold_path(&tree->guard, &tree->to, to, NULL) != 0)
         return -1;
@@ -222,7 +254,7 @@ static int make_anew(struct tree *tree, const struct walk_entry *entry,
     }
     origins_drop(&tree->guard);
     if (rc == 0 && tree->wish->is_kept)
-        rc = check(tree, &tree->to, to, side_set(&tree->to, to, entry->stat));
+        rc = check(tree, &tree->to, to, keep(tree, entry->path, entry->stat, to));
     return rc;
 }
 
@@ -232,33 +264,36 @@ static int make(struct tree *tree, const struct walk_entry *entry, const char *t
     uint32_t mode = stat_buf->mode & 01777;
     bool is_kept = tree->wish->is_kept;
     int rc = side_mkdir(&tree->to, to, is_kept ? 0700 : mode | 0700, entry->count);
-    bool is_new = rc == 0, is_first = is_within(tree) && tree->made == 0;
+    bool is_new = rc == 0, is_first = entry->depth == 0;
     bool is_limited = is_new && !is_kept && (mode & 0700) != 0700;
     struct capstan_stat made = {.type = CAPSTAN_DIRECTORY};
 
+    /* Only an operand is copied through a symbolic link. Below it, the link may
+     * be an earlier copy of the source's, and lead anywhere. */
     if (rc == -EEXIST || (rc == 0 && (is_first || is_limited)))
-        rc = side_stat(&tree->to, to, true, &made);
+        rc = side_stat(&tree->to, to, is_first, &made);
     if (check(tree, &tree->to, to, rc) != 0)
         return -1;
     if (made.type != CAPSTAN_DIRECTORY) {
-        tool_error(to, "%s", strerror(EEXIST));
+        tool_error(to, "%s, and is no directory", strerror(EEXIST));
         return -1;
     }
     tree->is_in_new = is_new;
     if (!is_new) /* of what a killed command has left */
         file_sweep(&tree->to, to);
     if (is_first)
-        tree->made = made.ino;
+        tree->made.stat = made;
     if (is_first && tree->wish->is_linked) {
         tree->to_top = ".";
         tree->jobs.top = made.ino;
         capstan_session_set_directory(tree->session, made.ino);
     }
     made.mode &= ~(0700 & ~mode); /* the rights that the source does not have */
-    if (is_limited || (is_new && is_kept))
-        remember(tree, to, is_kept ? stat_buf : &made);
-    else if (is_kept && !tree->wish->is_careful && !tree->wish->is_linked)
-        remember_existing(tree, to, stat_buf);
+    if (is_limited)
+        remember(tree, &(struct walk_entry){.path = entry->path, .stat = &made}, to,
+                 true);
+    else if (is_kept && (is_new || !tree->wish->is_linked))
+        remember(tree, entry, to, is_new);
     return 0;
 }
 
@@ -276,8 +311,7 @@ static int add_file(struct tree *tree, const struct walk_entry *entry,
         return make_anew(tree, entry, to);
     if (type == CAPSTAN_FILE && !tree->wish->is_linked)
         progress_more(&tree->progress, entry->stat->size);
-    copy_jobs_add(&tree->jobs, entry->path, to, entry->stat,
-                  entry->depth > 0 && tree->is_in_new);
+    copy_jobs_add(&tree->jobs, entry->path, to, entry->stat, is_free(tree, entry));
     return 0;
 }
 
@@ -336,7 +370,7 @@ static bool may_merge(struct tree *tree, const struct walk_entry *entry,
                       const char *to)
 {
     const struct capstan_stat *st = entry->stat;
-    const struct destination own = {st->ino, tree->from.session ? 0 : st->ctime_ns,
+    const struct destination own = {st->ino, st->rdev,
                                     st->type == CAPSTAN_DIRECTORY, to};
     bool is_first;
     const struct destination *earlier = claim(tree, &own, &is_first);
@@ -346,7 +380,7 @@ static bool may_merge(struct tree *tree, const struct walk_entry *entry,
     if (is_first)
         return true;
     if (earlier->source_ino == own.source_ino &&
-        earlier->source_ctime_ns == own.source_ctime_ns) {
+        earlier->source_device == own.source_device) {
         tool_error(entry->path, "is named more than once");
         return false;
     }
@@ -367,7 +401,6 @@ static bool is_left_out(struct tree *tree, const struct walk_entry *entry)
     if (!tree->wish->is_merging || entry->depth > 0 ||
         (entry->stat->type == CAPSTAN_DIRECTORY && !tree->wish->is_recursive))
         return false;
-    copy_jobs_wait(&tree->jobs); /* within merged directories the later file wins */
     to = destination_of(tree, entry);
     is_out = to == NULL || !may_merge(tree, entry, to);
     tree->is_failed |= to == NULL;
@@ -375,23 +408,45 @@ static bool is_left_out(struct tree *tree, const struct walk_entry *entry)
     return is_out;
 }
 
+/* Refuse a directory that contains its own destination. Only an operand or a
+ * symbolic link can be the first of these. @return true, which is said. */
+static bool is_into_itself(const struct tree *tree, const struct walk_entry *entry)
+{
+    const struct side_entry source = {tree->from, entry->path, *entry->stat};
+    struct capstan_stat own;
+    bool is_inside;
+    char *to;
+
+    if (entry->depth > 0 &&
+        (!entry->is_followed || side_stat(&tree->from, entry->path, false, &own) ||
+         own.type != CAPSTAN_SYMLINK))
+        return false;
+    to = destination_of(tree, entry);
+    is_inside = to != NULL && identity_is_inside(&tree->to, to, &source);
+    if (is_inside)
+        tool_error(entry->path, "cannot be copied into itself, %s", to);
+    free(to);
+    return is_inside;
+}
+
 static int on_found(void *ctx, const struct walk_entry *entry)
 {
     struct tree *tree = ctx;
+    const struct side_entry source = {tree->from, entry->path, *entry->stat};
+    bool is_made = identity_is_same(&source, &tree->made);
 
     if (is_left_out(tree, entry))
         return -1;
     if (entry->stat->type != CAPSTAN_DIRECTORY)
         return copy_entry(tree, *entry);
+    if (tree->wish->is_linked)
+        return is_made ? -1 : 0;
     if (!tree->wish->is_recursive)
         tool_error(entry->path, "is a directory; -r copies it");
-    else if (entry->depth == 0 || !is_within(tree) ||
-             entry->stat->ino != tree->made)
-        return 0;
-    else if (tree->wish->is_linked)
-        return -1;
-    else
+    else if (is_made)
         tool_error(entry->path, "is what this copy makes");
+    else if (!is_into_itself(tree, entry))
+        return 0;
     tree->is_failed = true;
     return -1;
 }
@@ -428,34 +483,6 @@ static void tell_of_links(const struct tree *tree)
                    : ", and what they point to is not copied; -L copies it");
 }
 
-/* Is `to` this directory, or does it lie below it? */
-static bool is_inside(const struct side *side, const char *to, uint64_t directory)
-{
-    size_t length = strnlen(to, PATH_MAX - 1);
-    struct capstan_stat st;
-    char path[PATH_MAX];
-    uint64_t below = 0;
-
-    tool_path(path, "%s", to);
-    if (side_stat(side, path, true, &st) == -ENOENT) {
-        while (length > 0 && to[length - 1] == '/')
-            path[--length] = '\0';
-        length = (size_t)(basename(path) - path);
-        path[length] = '\0';
-    } else {
-        length += (size_t)snprintf(path + length, PATH_MAX - length, "/");
-    }
-    while (length + sizeof("../") < PATH_MAX &&
-           side_stat(side, length > 0 ? path : "/", true, &st) == 0 &&
-           st.ino != below) {
-        if (st.ino == directory)
-            return true;
-        below = st.ino;
-        length += (size_t)snprintf(path + length, PATH_MAX - length, "../");
-    }
-    return false;
-}
-
 void tree_copy(struct tree *tree, const char *from, const char *to)
 {
     const struct tree_options *wish = tree->wish;
@@ -471,7 +498,8 @@ void tree_copy(struct tree *tree, const char *from, const char *to)
                               .ctx = tree};
     struct capstan_stat stat_buf = {.type = CAPSTAN_FILE, .mode = 0666};
 
-    tree->made = tree->outward_links = 0;
+    tree->made = (struct side_entry){.side = tree->to, .path = to};
+    tree->outward_links = 0;
     tree->from_top = from;
     tree->to_top = to;
     if (!is_stream(&tree->from, from) &&
@@ -479,17 +507,14 @@ void tree_copy(struct tree *tree, const char *from, const char *to)
               side_stat(&tree->from, from,
                         wish->is_followed || !wish->is_recursive, &stat_buf)) != 0)
         return;
-    if (stat_buf.type == CAPSTAN_DIRECTORY && wish->is_recursive &&
-        is_within(tree) && !wish->is_linked &&
-        is_inside(&tree->to, to, stat_buf.ino)) {
-        tool_error(from, "cannot be copied into itself, %s", to);
-        tree->is_failed = true;
-        return;
-    }
     if (is_stream(&tree->to, to))
         copy_jobs_add(&tree->jobs, from, to, &stat_buf, false);
     else if (walk_from(&walk, from, &stat_buf) != 0)
         tree->is_failed = true;
+    if (wish->is_merging) { /* of merged directories and files, the later wins */
+        copy_jobs_wait(&tree->jobs);
+        settle(tree);
+    }
     if (tree->outward_links > 0)
         tell_of_links(tree);
 }
@@ -502,6 +527,7 @@ int tree_close(struct tree **tree_p)
     if (copy_jobs_end(&tree->jobs) != 0 || tool_interrupted())
         tree->is_failed = true;
     settle(tree);
+    free(tree->unsettled);
     progress_stop(&tree->progress);
     rc = tree->jobs.is_timed_out ? -ETIMEDOUT : tree->is_failed ? -1 : 0;
     tdestroy(tree->destinations, free);
