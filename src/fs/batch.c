@@ -215,7 +215,7 @@ static void group_end(struct group *group, struct batch *batch)
 static int stage_here(struct batch *batch, size_t index, struct group *group)
 {
     struct capstan_batch_file *file = &batch->files[index];
-    struct output out;
+    struct output out = {.is_stream = false};
     struct stat st;
     int rc =
         output_create(&out, &batch->side, batch->paths[index], &file->layout);

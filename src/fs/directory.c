@@ -243,6 +243,7 @@ static int directory_create(struct fs *repo, struct fs_output *out)
     if ((file = out->state = mem_calloc(1, sizeof(*file))) == NULL)
         return check(dir, -ENOMEM, out->key);
     file->file = FILE_CLOSED;
+    file->is_stream = out->size == UINT64_MAX;
     file->guard = out->guard;
     file->guard_ctx = out->guard_ctx;
     if (is_stream(repo, out->key))
@@ -327,7 +328,7 @@ static int make_top(struct directory *dir, char *path,
 static int directory_make(struct fs *repo, const struct fs_entry *entry)
 {
     struct directory *dir = (struct directory *)repo;
-    struct output link;
+    struct output link = {.is_stream = false};
     char path[PATH_MAX];
     int rc = fs_path(repo, entry->key, path);
 

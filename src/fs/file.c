@@ -169,11 +169,11 @@ int file_wait(struct fs_io *io)
 
 /* Make a temporary name beside `path`. In a cluster, choose one on the same
  * target as the final name, so that the rename involves no other target. */
-int file_name_temporary(const struct side *side, const char *path, uint64_t dir,
-                        char *temporary)
+static int name_temporary(const struct side *side, const char *path, uint64_t dir,
+                          bool is_stream, char *temporary)
 {
     struct capstan_session *session = side->session;
-    int rc = fs_temporary_beside(path, temporary);
+    int rc = fs_temporary_beside(path, is_stream, temporary);
     size_t length = strlen(temporary);
     uint16_t target;
 
@@ -186,6 +186,12 @@ int file_name_temporary(const struct side *side, const char *path, uint64_t dir,
          tries++)
         snprintf(temporary + length, PATH_MAX - length, "%03x", tries);
     return 0;
+}
+
+int file_name_temporary(const struct side *side, const char *path, uint64_t dir,
+                        char *temporary)
+{
+    return name_temporary(side, path, dir, false, temporary);
 }
 
 static int begin(struct output *out, const struct side *side, const char *path,
@@ -203,7 +209,7 @@ static int begin(struct output *out, const struct side *side, const char *path,
         rc = capstan_resolve_parent(side->session, path, parent_out, name);
     return rc != 0
                ? rc
-               : file_name_temporary(side, path, *parent_out, out->temporary);
+               : name_temporary(side, path, *parent_out, out->is_stream, out->temporary);
 }
 
 int output_create(struct output *out, const struct side *side, const char *path,
@@ -366,7 +372,7 @@ static int link_unnamed(struct output *out)
 
     snprintf(own, sizeof(own), OWN_FDS "/%d", out->file.fd);
     if (linkat(AT_FDCWD, own, AT_FDCWD, out->path, AT_SYMLINK_FOLLOW) != 0) {
-        rc = errno == EEXIST ? fs_temporary_beside(out->path, out->temporary)
+        rc = errno == EEXIST ? fs_temporary_beside(out->path, false, out->temporary)
                              : -errno;
         if (rc != 0)
             return rc;

@@ -79,6 +79,7 @@ struct output {
     struct side_file file;
     output_guard_fn *guard; /* the caller's, for output_overwrite() */
     void *guard_ctx;
+    bool is_stream;           /* the caller's: the source may be silent for long */
     bool is_made;             /* output_discard() removes it */
     bool is_new;              /* by output_create_new() */
     struct capstan_stat stat; /* in a cluster: as output_create() has made it */

@@ -1,16 +1,22 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Code that the drivers share. A temporary name includes host and process, so
- * that a later run can tell the files of a killed run from those of a live one.
+ * Code that the drivers share.
+ *
+ * A temporary name is FS_TEMPORARY "SPACE-PID-[0]TIME...", so that a later run
+ * can tell the files of a killed run from those of a live one. SPACE stands for
+ * the processes that can see each other: those of one PID namespace, in one boot
+ * of one host. The 0 marks the file of a stream, which may be silent for long.
  */
 #include "fs/fs.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -18,6 +24,7 @@
 #include "base/mem.h"
 
 #define ABANDONED_NS (3600 * (int64_t)NS_PER_SEC)
+#define ABANDONED_STREAM_NS (ABANDONED_NS * 24 * 7)
 #define HEX "0123456789abcdef"
 #define CHUNK_MIN (8u << 20)
 #define CHUNKS_MAX 10000
@@ -142,43 +149,74 @@ bool fs_key_is_archive(const char *path)
                              dot[1 + strspn(dot + 1, HEX "-")] == '\0'));
 }
 
-static uint32_t host_number(void)
+/* Compute this process's SPACE. @return 0 if it cannot be told. */
+static uint32_t find_space(void)
 {
-    char name[HOST_NAME_MAX + 1] = "";
+    int fd = open("/proc/sys/kernel/random/boot_id", O_RDONLY | O_CLOEXEC);
+    char boot[64], host[HOST_NAME_MAX + 1] = "";
+    ssize_t length = fd >= 0 ? read(fd, boot, sizeof(boot)) : -1;
+    struct stat pids;
 
-    gethostname(name, sizeof(name) - 1);
-    return crc32c(0, name, strlen(name));
+    if (fd >= 0)
+        close(fd);
+    if (length <= 0 || stat("/proc/self/ns/pid", &pids) != 0)
+        return 0;
+    gethostname(host, sizeof(host) - 1);
+    return crc32c(crc32c(crc32c(0, host, strlen(host)), boot, (size_t)length),
+                  &pids.st_ino, sizeof(pids.st_ino));
 }
 
-static bool parse_temporary(const char *key, uint32_t *host_out,
-                            unsigned *pid_out)
+static uint32_t own_space(void)
+{
+    static _Thread_local uint32_t space;
+
+    return space != 0 ? space : (space = find_space());
+}
+
+struct temporary {
+    uint32_t space;
+    unsigned pid;
+    bool is_stream;
+    uint64_t made_ns;
+};
+
+static bool parse_temporary(const char *key, struct temporary *parsed_out)
 {
     const char *name = basename(key);
-    int end = 0;
+    int rest = 0, end = 0;
 
-    return sscanf(name, FS_TEMPORARY "%8" SCNx32 "-%9u-%*[0-9a-f]%n", host_out,
-                  pid_out, &end) == 2 &&
-           name[end] == '\0';
+    if (sscanf(name, FS_TEMPORARY "%8" SCNx32 "-%9u-%n%*[0-9a-f]%n",
+               &parsed_out->space, &parsed_out->pid, &rest, &end) != 2 ||
+        name[end] != '\0')
+        return false;
+    parsed_out->is_stream = name[rest] == '0';
+    return sscanf(name + rest + parsed_out->is_stream, "%16" SCNx64,
+                  &parsed_out->made_ns) == 1;
 }
 
 bool fs_is_temporary(const char *key)
 {
-    uint32_t host;
-    unsigned pid;
+    struct temporary parsed;
 
-    return parse_temporary(key, &host, &pid);
+    return parse_temporary(key, &parsed);
 }
 
+/* A finished file gets its source's mtime before it gets its name. Then only its
+ * ctime tells when it was last written. */
 bool fs_is_abandoned(const struct fs_entry *entry)
 {
-    uint32_t host;
-    unsigned pid;
+    int64_t written_ns = entry->mtime_ns;
+    struct temporary name;
 
-    if (!parse_temporary(entry->key, &host, &pid))
+    if (!parse_temporary(entry->key, &name))
         return false;
-    if (host == host_number())
-        return kill((pid_t)pid, 0) != 0 && errno == ESRCH;
-    return entry->mtime_ns < (int64_t)clock_wall(clock_real()) - ABANDONED_NS;
+    if (name.space != 0 && name.space == own_space())
+        return kill((pid_t)name.pid, 0) != 0 && errno == ESRCH;
+    if (entry->ctime_ns > written_ns &&
+        (written_ns < 0 || (uint64_t)written_ns < name.made_ns))
+        written_ns = entry->ctime_ns;
+    return written_ns < (int64_t)clock_wall(clock_real()) -
+                            (name.is_stream ? ABANDONED_STREAM_NS : ABANDONED_NS);
 }
 
 void fs_init(struct fs *repo, const struct fs_ops *ops, const char *top,
@@ -223,13 +261,13 @@ int fs_path(struct fs *repo, const char *key, char *path)
     return fs_fail(repo, -ENAMETOOLONG, key, "%s", strerror(ENAMETOOLONG));
 }
 
-int fs_temporary_beside(const char *path, char *temporary)
+int fs_temporary_beside(const char *path, bool is_stream, char *temporary)
 {
     if (snprintf(temporary, PATH_MAX,
-                 "%.*s" FS_TEMPORARY "%08" PRIx32 "-%d-%x%" PRIx64,
-                 (int)(basename(path) - path), path, host_number(),
-                 (int)getpid(), (unsigned)gettid(),
-                 clock_wall(clock_real())) < PATH_MAX)
+                 "%.*s" FS_TEMPORARY "%08" PRIx32 "-%d-%s%" PRIx64 "%x",
+                 (int)(basename(path) - path), path, own_space(),
+                 (int)getpid(), is_stream ? "0" : "", clock_wall(clock_real()),
+                 (unsigned)gettid()) < PATH_MAX)
         return 0;
     *temporary = '\0';
     return -ENAMETOOLONG;

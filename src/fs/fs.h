@@ -214,8 +214,8 @@ bool fs_key_is_archive(const char *path);
 /** True if the key names a temporary file, one that is not published. */
 bool fs_is_temporary(const char *key);
 
-/** True for a temporary file whose process has ended or, if that ran on another
- *  host, has not written for an hour. */
+/** True for a temporary file whose process has ended or, if that cannot be seen
+ *  from here, has not written for an hour; for a stream, for a week. */
 bool fs_is_abandoned(const struct fs_entry *entry);
 
 /*
@@ -238,7 +238,7 @@ int fs_path(struct fs *repo, const char *key, char *path);
 
 /** Make a temporary name in the directory of any path.
  *  @return 0 or -ENAMETOOLONG. */
-int fs_temporary_beside(const char *path, char *temporary);
+int fs_temporary_beside(const char *path, bool is_stream, char *temporary);
 
 bool fs_is_same_version(const struct fs_entry *a, const struct fs_entry *b);
 

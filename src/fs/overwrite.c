@@ -211,6 +211,7 @@ static int sweep_name(void *ctx, const struct capstan_dirent *found)
         if (side_stat(sweep->side, path, false, &st) == 0 &&
             fs_is_abandoned(&(struct fs_entry){
                 .key = found->name,
+                .ctime_ns = st.ctime_ns,
                 .mtime_ns = sweep->is_by_age ? st.mtime_ns : INT64_MAX}))
             side_unlink(sweep->side, path);
     }

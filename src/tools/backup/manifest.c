@@ -119,7 +119,7 @@ int manifest_begin(struct backup_manifest *manifest)
             0 ||
         (manifest->repo = repository_open(backup)) == NULL)
         return -ECANCELED;
-    fs_temporary_beside("", process);
+    fs_temporary_beside("", false, process);
     tool_path(marker, RUN_MARKER "%s", process);
     run_key(backup->run, marker, 0, manifest->marker);
     rc = repository_put(backup->repo, manifest->marker, "\n", 1);

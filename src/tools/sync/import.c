@@ -139,7 +139,7 @@ static int make_file(struct sync *sync, struct arrival *file)
     int rc;
 
     if (fs_path(file->to, item->entry.key, path) != 0 ||
-        fs_temporary_beside(path, temporary) != 0) {
+        fs_temporary_beside(path, false, temporary) != 0) {
         fs_fail(file->to, -ENAMETOOLONG, item->entry.key, "%s",
                 strerror(ENAMETOOLONG));
         return sync_fail(sync, file->to);

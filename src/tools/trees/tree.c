@@ -175,7 +175,7 @@ static void settle(struct tree *tree)
 
 static int make_link(struct tree *tree, const char *text, const char *to)
 {
-    struct output out;
+    struct output out = {.is_stream = false};
     int rc = side_symlink(&tree->to, text, to);
 
     if (rc != -EEXIST)
