@@ -6,10 +6,12 @@
 #include <string.h>
 #include <unistd.h>
 
+#include <capstan/cluster.h>
+
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/mem.h"
-#include "fs/side.h"
+#include "fs/identity.h"
 #include "fs/walk.h"
 #include "tools/show.h"
 #include "tools/tier/archive.h"
@@ -42,7 +44,9 @@ struct run {
     pthread_mutex_t locks[INODE_LOCKS];
     size_t top_len;                 /* of the path that is being walked */
     char real_top[PATH_MAX];        /* "" or "/a/b" */
-    struct capstan_stat repository; /* its directory; ino 0: it has none */
+    struct side_entry repository;   /* its directory; ino 0: it has none */
+    struct side_entry objects;      /* this cluster's in it; likewise */
+    char objects_path[PATH_MAX];
 };
 
 enum outcome { FAILED = -1, DONE, UNCHANGED, SKIPPED };
@@ -451,12 +455,30 @@ static int add_job(struct run *run, const struct walk_entry *entry,
     return 0;
 }
 
-/* True if a directory is the repository itself, reached through a mount. A mount
- * has the cluster's inode numbers, and reading changes no atime. */
-static bool is_repository(const struct run *run, const struct capstan_stat *st)
+/* Stat the repository's directories. The workers name the cause of a failure. */
+static void find_repository(struct run *run)
 {
-    return st->type == CAPSTAN_DIRECTORY && st->ino == run->repository.ino &&
-           st->atime_ns == run->repository.atime_ns;
+    const struct side here = {NULL};
+    struct capstan_cluster cluster;
+
+    capstan_session_cluster(run->session, &cluster);
+    tool_path(run->objects_path, "%s/%016" PRIx64, run->task->repository, cluster.digest);
+    run->repository.path = run->task->repository;
+    run->objects.path = run->objects_path;
+    side_stat(&here, run->repository.path, true, &run->repository.stat);
+    side_stat(&here, run->objects.path, true, &run->objects.stat);
+}
+
+/* True if a mount shows an entry as the repository, or an operand among its
+ * objects. */
+static bool is_repository(const struct run *run, const struct walk_entry *entry)
+{
+    const struct side_entry own = {{run->session}, entry->path, *entry->stat};
+
+    return identity_is_same(&own, &run->repository) ||
+           (entry->depth == 0 && run->objects.stat.ino != 0 &&
+            own.stat.type != CAPSTAN_SYMLINK &&
+            identity_is_inside(&own.side, own.path, &run->objects));
 }
 
 /* Skip the archive, which each run would double. Naming it is an error. */
@@ -464,7 +486,7 @@ static int leave_repository_out(struct tier_task *task,
                                 const struct walk_entry *entry)
 {
     if (entry->depth == 0) {
-        tool_error(entry->path, "is the archive, and cannot be put into it");
+        tool_error(entry->path, "is the archive or a part of it, and cannot be put into it");
         task->failed++;
         return -1;
     }
@@ -481,7 +503,7 @@ static int found(void *ctx, const struct walk_entry *entry)
     bool is_temporary = fs_is_temporary(entry->path);
     char real[PATH_MAX] = "";
 
-    if (is_repository(run, entry->stat))
+    if (is_repository(run, entry))
         return leave_repository_out(run->task, entry);
     if (run->is_archiving) {
         const char *below = entry->depth > 0 ? entry->path + run->top_len : "";
@@ -569,10 +591,8 @@ int tier_task_run(struct tier_task *task, const char *const *paths,
         pthread_mutex_init(&run.locks[i], NULL);
     if (tool_session_open(&task->place, &run.session) != TOOL_OK)
         return -1;
-    if (task->action == TIER_ARCHIVE && *task->repository == '/' &&
-        side_stat(&(struct side){NULL}, task->repository, true,
-                  &run.repository))
-        run.repository.ino = 0; /* the workers name the cause */
+    if (task->action == TIER_ARCHIVE && *task->repository == '/')
+        find_repository(&run);
     progress_start(&task->progress, 0);
     task->progress.is_shown &= !is_listing && !task->is_policy;
     rc = pool_start(&ops, is_listing ? 1 : (unsigned)task->jobs, run.session,
