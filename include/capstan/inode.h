@@ -42,6 +42,20 @@ int capstan_lookup_at(struct capstan_session *session, uint64_t dir,
 int capstan_inode_stat(struct capstan_session *session, uint64_t ino,
                        struct capstan_stat *stat_out);
 
+/** The bytes that one copy of a file takes on the servers' devices, without
+ *  checksums. Holes take none.
+ *  @return 0, -EINVAL (no file), -ENOTSUP (it is absent or coded, or a server of
+ *          an earlier release does not tell). */
+int capstan_inode_allocated(struct capstan_session *session, uint64_t ino,
+                            uint64_t *bytes_out);
+
+/** The same as stat(2) gives it, in blocks of 512 bytes. Cannot fail: the size
+ *  counts instead for a file below CAPSTAN_BLOCKS_SIZE_MIN, and where the
+ *  servers do not tell within a second. */
+#define CAPSTAN_BLOCKS_SIZE_MIN (1u << 20)
+uint64_t capstan_stat_blocks(struct capstan_session *session,
+                             const struct capstan_stat *stat);
+
 /** @return as capstan_setattr(); stat_out is after the change. */
 int capstan_inode_setattr(struct capstan_session *session, uint64_t ino,
                           const struct capstan_change *change,
@@ -189,6 +203,18 @@ struct capstan_statfs {
 /** Space of the cluster. @return 0, or why no target answers: -ETIMEDOUT, ... */
 int capstan_statfs(struct capstan_session *session,
                    struct capstan_statfs *statfs_out);
+
+/* The inodes of the same file systems. Those of servers up to release 0.5, and
+ * those that have no limit, count as 0. */
+struct capstan_inodes {
+    uint64_t total;
+    uint64_t free;
+};
+
+/** As capstan_statfs(), with the inodes. */
+int capstan_statfs_inodes(struct capstan_session *session,
+                          struct capstan_statfs *statfs_out,
+                          struct capstan_inodes *inodes_out);
 
 #ifdef __cplusplus
 }

@@ -79,6 +79,12 @@ struct cli_part {
     void (*extend)(struct capstan_session *session, uint64_t ns);
 };
 
+/* The space of a file, by a hash of its stat: client/files/allocated.c. */
+#define CLI_MEASURED 256
+struct cli_measured {
+    uint64_t key, bytes;
+};
+
 struct capstan_session {
     const struct cli_part *parts;
     pid_t maker; /* the process that may use it */
@@ -143,6 +149,7 @@ struct capstan_session {
     union spare *spare_windows; /* of it, in no use */
     struct silent_target *silent; /* client/io/silent.h */
     size_t source_bytes;          /* client/io/coded_gather.h */
+    struct cli_measured measured[CLI_MEASURED];
 };
 
 /**

@@ -314,7 +314,7 @@ static uint64_t trash_of(const struct question *question)
 }
 
 static void add_space(const struct question **told, size_t n,
-                      struct capstan_statfs *statfs)
+                      struct capstan_statfs *statfs, struct capstan_inodes *inodes)
 {
     qsort(told, n, sizeof(*told), by_file_system);
     for (size_t i = 0; i < n; i++) {
@@ -324,6 +324,10 @@ static void add_space(const struct question **told, size_t n,
             continue;
         statfs->total_bytes += told[i]->values.value[COUNTER_space_total];
         statfs->free_bytes += told[i]->values.value[COUNTER_space_free];
+        if (told[i]->values.count <= COUNTER_inodes_free)
+            continue;
+        inodes->total += told[i]->values.value[COUNTER_inodes_total];
+        inodes->free += told[i]->values.value[COUNTER_inodes_free];
     }
     if (statfs->free_bytes > statfs->total_bytes)
         statfs->free_bytes = statfs->total_bytes;
@@ -332,6 +336,16 @@ static void add_space(const struct question **told, size_t n,
 int capstan_statfs(struct capstan_session *session,
                    struct capstan_statfs *statfs_out)
 {
+    struct capstan_inodes inodes;
+
+    return capstan_statfs_inodes(session, statfs_out, &inodes);
+}
+
+int capstan_statfs_inodes(struct capstan_session *session,
+                          struct capstan_statfs *statfs_out,
+                          struct capstan_inodes *inodes_out)
+{
+    struct capstan_inodes inodes = {0};
     size_t n = session->cluster->ntargets, ntold = 0, nall = 0;
     struct capstan_statfs statfs = {0};
     const struct question **told;
@@ -358,11 +372,12 @@ int capstan_statfs(struct capstan_session *session,
     for (size_t i = n; i < nall; i++)
         if (questions[i].call.rc == 0)
             told[ntold++] = &questions[i];
-    add_space(told, ntold, &statfs);
+    add_space(told, ntold, &statfs, &inodes);
     free(questions);
     free(told);
     if (statfs.targets == 0)
         return rc;
     *statfs_out = statfs;
+    *inodes_out = inodes;
     return 0;
 }

@@ -61,10 +61,11 @@ static void op_getattr(fuse_req_t req, fuse_ino_t node,
     if (rc == -ESTALE && keep_removed(&fs->keep, ino, &stat))
         rc = 0;
     if (rc != 0 || fs->cache_sec > 0 || !is_for_sealed_read(info)) {
-        fs_reply_attr(req, rc, &stat);
+        fs_reply_attr(req, rc, &stat, info == NULL);
         return;
     }
     attr_set(&attr, &stat);
+    fs_count_blocks(req, &stat, &attr);
     fuse_reply_attr(req, &attr, PAGES_ATTR_SEC);
 }
 
@@ -152,7 +153,7 @@ static void op_setattr(fuse_req_t req, fuse_ino_t node, struct stat *attr,
         if (keep_see(&fs_of(req)->keep, &stat))
             keep_wait(&fs_of(req)->keep);
     }
-    fs_reply_attr(req, rc, &stat);
+    fs_reply_attr(req, rc, &stat, false);
 }
 
 static void op_access(fuse_req_t req, fuse_ino_t node, int mask)
@@ -166,14 +167,15 @@ static void op_access(fuse_req_t req, fuse_ino_t node, int mask)
 static void op_statfs(fuse_req_t req, fuse_ino_t ino)
 {
     struct capstan_statfs space;
+    struct capstan_inodes inodes;
     struct statvfs out;
-    int rc = capstan_statfs(fs_enter(req), &space);
+    int rc = capstan_statfs_inodes(fs_enter(req), &space, &inodes);
 
     if (rc != 0) {
         fs_reply(req, rc);
         return;
     }
-    attr_statvfs_set(&out, &space);
+    attr_statvfs_set(&out, &space, &inodes);
     fuse_reply_statfs(req, &out);
 }
 

@@ -181,6 +181,13 @@ unsigned fs_lease_ms(const struct fuse_fs *fs)
     return (unsigned)(((sec < 1 ? sec : 1) + LEASE_MARGIN_SEC) * 1000);
 }
 
+void fs_count_blocks(fuse_req_t req, const struct capstan_stat *stat,
+                     struct stat *attr)
+{
+    if (stat->size >= CAPSTAN_BLOCKS_SIZE_MIN)
+        attr->st_blocks = (blkcnt_t)capstan_stat_blocks(fs_enter(req), stat);
+}
+
 void fs_entry_set(struct fuse_fs *fs, struct fuse_entry_param *entry_out,
                   const struct capstan_stat *stat)
 {
@@ -220,6 +227,8 @@ void fs_reply_leased(fuse_req_t req, int rc, const struct node_name *name,
     }
     fs_entry_set(fs, &entry, stat);
     entry.ino = node;
+    if (entry.attr_timeout > 0)
+        fs_count_blocks(req, stat, &entry.attr);
     keep_see(&fs->keep, stat);
     if (node != stat->ino && stat->type != CAPSTAN_DIRECTORY)
         entry.attr_timeout = 0; /* a file's alias serves one call */
@@ -230,7 +239,8 @@ void fs_reply_leased(fuse_req_t req, int rc, const struct node_name *name,
         nodes_put(fs->nodes, node, 1);
 }
 
-void fs_reply_attr(fuse_req_t req, int rc, const struct capstan_stat *stat)
+void fs_reply_attr(fuse_req_t req, int rc, const struct capstan_stat *stat,
+                   bool is_for_stat)
 {
     struct stat attr;
 
@@ -239,6 +249,8 @@ void fs_reply_attr(fuse_req_t req, int rc, const struct capstan_stat *stat)
         return;
     }
     attr_set(&attr, stat);
+    if (is_for_stat || attr_time(fs_of(req), stat) > 0)
+        fs_count_blocks(req, stat, &attr);
     fuse_reply_attr(req, &attr, attr_time(fs_of(req), stat));
 }
 

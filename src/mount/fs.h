@@ -131,7 +131,13 @@ void fs_reply(fuse_req_t req, int rc);
  *  directory or a symbolic link for at most `lease_ns`, the rest of its lease. */
 void fs_reply_leased(fuse_req_t req, int rc, const struct node_name *name,
                      const struct capstan_stat *stat, uint64_t lease_ns);
-void fs_reply_attr(fuse_req_t req, int rc, const struct capstan_stat *stat);
+void fs_reply_attr(fuse_req_t req, int rc, const struct capstan_stat *stat,
+                   bool is_for_stat);
+
+/** Correct st_blocks, for attributes that stat(2) may show. That can cost
+ *  requests, so the other replies leave it at the size. */
+void fs_count_blocks(fuse_req_t req, const struct capstan_stat *stat,
+                     struct stat *attr);
 
 /** An inode in the kernel's words, as an entry that it does not keep. */
 void fs_entry_set(struct fuse_fs *fs, struct fuse_entry_param *entry_out,

@@ -73,7 +73,8 @@ void attr_set(struct stat *attr_out, const struct capstan_stat *stat)
     };
 }
 
-void attr_statvfs_set(struct statvfs *out, const struct capstan_statfs *space)
+void attr_statvfs_set(struct statvfs *out, const struct capstan_statfs *space,
+                      const struct capstan_inodes *inodes)
 {
     memset(out, 0, sizeof(*out));
     out->f_bsize = BLOCK;
@@ -81,5 +82,7 @@ void attr_statvfs_set(struct statvfs *out, const struct capstan_statfs *space)
     out->f_blocks = space->total_bytes / BLOCK;
     out->f_bfree = space->free_bytes / BLOCK;
     out->f_bavail = out->f_bfree;
+    out->f_files = inodes->total;
+    out->f_ffree = out->f_favail = inodes->free;
     out->f_namemax = NAME_LEN_MAX;
 }

@@ -26,6 +26,7 @@ unsigned attr_access(int flags);
 
 void attr_set(struct stat *attr_out, const struct capstan_stat *stat);
 
-void attr_statvfs_set(struct statvfs *out, const struct capstan_statfs *space);
+void attr_statvfs_set(struct statvfs *out, const struct capstan_statfs *space,
+                      const struct capstan_inodes *inodes);
 
 #endif

@@ -41,6 +41,17 @@ static unsigned path_flags(const struct px_way *way)
     return way->how & PX_FOLLOW ? 0 : CAPSTAN_NOFOLLOW;
 }
 
+/* Pass on the result of a stat, and count the blocks. Call it with the session. */
+static long tell_stat(struct capstan_session *session, long rc,
+                      const struct capstan_stat *stat, struct stat *attr_out)
+{
+    if (rc == 0) {
+        attr_set(attr_out, stat);
+        attr_out->st_blocks = (blkcnt_t)capstan_stat_blocks(session, stat);
+    }
+    return rc;
+}
+
 long px_stat(struct px_way *way, struct stat *attr_out)
 {
     struct capstan_session *session;
@@ -48,10 +59,11 @@ long px_stat(struct px_way *way, struct stat *attr_out)
     long rc;
 
     INSIDE(rc, session, way,
-           way->how & PX_FOLLOW ? capstan_stat(session, way->path, &stat)
-                                : capstan_lstat(session, way->path, &stat));
-    if (rc == 0)
-        attr_set(attr_out, &stat);
+           tell_stat(session,
+                     way->how & PX_FOLLOW
+                         ? capstan_stat(session, way->path, &stat)
+                         : capstan_lstat(session, way->path, &stat),
+                     &stat, attr_out));
     return rc;
 }
 
@@ -64,9 +76,8 @@ long px_fstat(struct px_open *open, struct stat *attr_out)
     if (rc != 0)
         return rc;
     rc = capstan_inode_stat(session, open->ino, &stat);
+    rc = tell_stat(session, rc, &stat, attr_out);
     px_leave();
-    if (rc == 0)
-        attr_set(attr_out, &stat);
     return rc;
 }
 
@@ -128,6 +139,7 @@ long px_statvfs(struct px_way *way, struct statvfs *out)
 {
     struct capstan_session *session;
     struct capstan_statfs space;
+    struct capstan_inodes inodes;
     uint64_t ino;
     long rc = way != NULL ? px_resolve(way, &ino) : 0;
 
@@ -135,10 +147,10 @@ long px_statvfs(struct px_way *way, struct statvfs *out)
         rc = px_enter(&session);
     if (rc != 0)
         return rc;
-    rc = capstan_statfs(session, &space);
+    rc = capstan_statfs_inodes(session, &space, &inodes);
     px_leave();
     if (rc == 0)
-        attr_statvfs_set(out, &space);
+        attr_statvfs_set(out, &space, &inodes);
     return rc;
 }
 
@@ -156,6 +168,8 @@ long px_statfs(struct px_way *way, struct statfs *out)
     out->f_blocks = space.f_blocks;
     out->f_bfree = space.f_bfree;
     out->f_bavail = space.f_bavail;
+    out->f_files = space.f_files;
+    out->f_ffree = space.f_ffree;
     out->f_namelen = (long)space.f_namemax;
     return 0;
 }

@@ -139,7 +139,9 @@
     X(slice_bytes, "bytes", "what their slices take") \
     X(coded_degraded, "files", "those that lack one or two slices") \
     X(coded_lost, "files", "those that lack more, and cannot be read") \
-    X(clients_reset, "times", "connections of stalled clients that were reset")
+    X(clients_reset, "times", "connections of stalled clients that were reset") \
+    X(inodes_total, "inodes", "inodes of the device's file system") \
+    X(inodes_free, "inodes", "free inodes of the device's file system")
 
 /* Those that also fall; all others grow, from the server's start on. */
 #define COUNTERS_GAUGES(X)                                                     \
@@ -188,7 +190,9 @@
     X(coded_files) \
     X(slice_bytes) \
     X(coded_degraded) \
-    X(coded_lost)
+    X(coded_lost) \
+    X(inodes_total) \
+    X(inodes_free)
 
 enum counter_index {
 #define X(name, unit, prose) COUNTER_##name,

@@ -248,6 +248,8 @@ void srv_target_counters(struct srv_target *target,
     if (obj_space(target->objects, &value[COUNTER_space_total],
                   &value[COUNTER_space_free]) != 0)
         value[COUNTER_space_total] = value[COUNTER_space_free] = 0;
+    space_inodes(&target->space, &value[COUNTER_inodes_total],
+                 &value[COUNTER_inodes_free]);
     value[COUNTER_version] = release_number();
     value[COUNTER_file_system] = file_system(target);
     value[COUNTER_clock_ns] = clock_wall(target->clock);

@@ -87,6 +87,16 @@ uint64_t space_reserve(const struct space *space)
     return third < SPACE_RESERVE ? third : SPACE_RESERVE;
 }
 
+void space_inodes(const struct space *space, uint64_t *total_out,
+                  uint64_t *free_out)
+{
+    struct statvfs fs;
+    bool is_known = space->fd >= 0 && fstatvfs(space->fd, &fs) == 0;
+
+    *total_out = is_known ? fs.f_files : 0;
+    *free_out = is_known ? fs.f_favail : 0;
+}
+
 bool space_take(struct space *space, uint64_t bytes, uint64_t now_ns)
 {
     if (space->fd < 0)

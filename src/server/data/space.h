@@ -56,6 +56,10 @@ bool space_is_removed(const struct space *space);
 /** How much of the device is to be left: what space_take() goes by. */
 uint64_t space_reserve(const struct space *space);
 
+/** The inodes of the file system; 0 if it has no limit, or does not tell. */
+void space_inodes(const struct space *space, uint64_t *total_out,
+                  uint64_t *free_out);
+
 /** The code with which to refuse when there is none. */
 static inline int space_code(const struct space *space)
 {
