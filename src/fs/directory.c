@@ -16,6 +16,7 @@
 
 #include "base/mem.h"
 #include "fs/file.h"
+#include "fs/holes.h"
 #include "fs/walk.h"
 #include "tools/tool.h"
 
@@ -208,6 +209,24 @@ static int directory_wait(struct fs *repo, const char *key, struct fs_io *io)
     return check_source((struct directory *)repo, file_wait(io), key);
 }
 
+bool directory_is_sparse(struct fs *repo, const struct fs_entry *entry)
+{
+    char path[PATH_MAX];
+
+    return entry->type == FS_FILE && fs_path(repo, entry->key, path) == 0 &&
+           holes_are_in(&(struct side){repo->session}, path, entry->ino, entry->size);
+}
+
+bool directory_takes_holes(const struct fs_output *out)
+{
+    return output_is_regular(out->state);
+}
+
+uint64_t directory_skip_hole(struct fs *repo, uint64_t offset, uint64_t size)
+{
+    return holes_skip(&((struct directory *)repo)->reading, offset, size);
+}
+
 static int directory_check(struct fs *repo, const struct fs_entry *entry)
 {
     struct directory *dir = (struct directory *)repo;
@@ -269,14 +288,22 @@ static struct output *adopt(struct fs *repo, const struct fs_output *out)
 static int directory_write(struct fs *repo, struct fs_output *out,
                            struct fs_io *io)
 {
+    struct side_file *file = &adopt(repo, out)->file;
+
+    if (io->length > 0)
+        out->end = io->offset + io->length;
     return check((struct directory *)repo,
-                 file_start(&adopt(repo, out)->file, io, true), out->key);
+                 out->is_sparse ? holes_start_write(file, io)
+                                : file_start(file, io, true),
+                 out->key);
 }
 
 static int directory_finish(struct fs *repo, struct fs_output *out)
 {
-    int rc = repo->is_like_cp ? 0 : output_set_time(out->state, out->mtime_ns);
+    int rc = out->is_sparse ? holes_finish(&adopt(repo, out)->file, out->end) : 0;
 
+    if (rc == 0 && !repo->is_like_cp)
+        rc = output_set_time(out->state, out->mtime_ns);
     if (rc == 0 && out->kept != NULL)
         rc = preserve_output(out->kept, out->state);
     if (rc == 0)

@@ -22,4 +22,13 @@ struct fs *directory_open(struct capstan_session *session, const char *path,
 struct fs_entry directory_entry(const char *key, const struct capstan_stat *st,
                                 bool is_followed);
 
+/** True if a file of this directory should be copied with holes (holes.h). */
+bool directory_is_sparse(struct fs *repo, const struct fs_entry *entry);
+
+/** True if a new file can have holes, which a stream or a device cannot. */
+bool directory_takes_holes(const struct fs_output *out);
+
+/** holes_skip() for the file that is open. */
+uint64_t directory_skip_hole(struct fs *repo, uint64_t offset, uint64_t size);
+
 #endif

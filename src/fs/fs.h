@@ -56,6 +56,10 @@ struct fs_output {
     output_guard_fn *guard;       /* like cp: as output_overwrite() has it */
     void *guard_ctx;
     const struct preserve *kept; /* like cp: what finish() gives it, or NULL */
+    /* In a directory, from now on: zeros become holes, and write() may skip
+     * offsets. */
+    bool is_sparse;
+    uint64_t end;           /* of what was written, with the holes */
     uint64_t ino;           /* in the cluster, from create() on */
     char etag[FS_ETAG_MAX]; /* in S3, from publish() on */
     void *state;            /* the driver's, until discard() */

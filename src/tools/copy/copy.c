@@ -11,6 +11,9 @@
  * Elsewhere, a read or write is done when it is started. S3 may take minutes
  * for that, so its ring has one slot. After a failure every request is still
  * ended, because its buffer is lent out until then; the first error stays.
+ *
+ * The first block of zeros raises the question whether the source is sparse. If
+ * it is, zeros are not written from then on, and local holes are not read.
  */
 #include "tools/copy/copy.h"
 
@@ -19,6 +22,8 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "fs/directory.h"
+#include "fs/holes.h"
 #include "tools/tool.h"
 
 #define DEPTH 4
@@ -31,6 +36,7 @@ struct ring {
     uint64_t limit; /* the source's size; UINT64_MAX: not known */
     uint64_t offset;
     bool is_over; /* the source has no more */
+    bool may_be_sparse; /* holes could be kept, and no zeros were seen yet */
     size_t started, moved, ended;
     struct fs_io slots[DEPTH];
 };
@@ -69,6 +75,18 @@ static bool may_start(const struct ring *ring)
     return !ring->is_over && ring->started - ring->ended < ring->depth;
 }
 
+/* Go on behind a hole of the source, unless all bytes are summed. */
+static void skip_hole(struct ring *ring)
+{
+    struct copier *copier = ring->copier;
+    uint64_t next = copier->is_summing ? ring->offset
+                                       : directory_skip_hole(copier->from, ring->offset, ring->limit);
+
+    if (copier->progress != NULL)
+        progress_add(copier->progress, next - ring->offset);
+    ring->offset = next;
+}
+
 /* Start to read the next chunk. An empty file has one empty chunk. */
 static int start_read(struct ring *ring)
 {
@@ -78,6 +96,8 @@ static int start_read(struct ring *ring)
     struct copy *copy = ring->copy;
     int rc = 0;
 
+    if (copy->out.is_sparse && copy->bytes == NULL)
+        skip_hole(ring);
     slot->offset = ring->offset;
     slot->length = length_at(ring, ring->offset);
     slot->bytes = copy->bytes != NULL
@@ -124,6 +144,11 @@ static int move(struct ring *ring)
         fs_sum_chunk(&ring->copy->crc, slot->offset, slot->bytes, slot->length);
     if (copier->filter != NULL && (rc = copier->filter(copier->ctx, slot)) != 0)
         return rc == FS_SKIP ? 0 : blame(copier, copier->from, rc);
+    if (ring->may_be_sparse && holes_are_possible(slot->bytes, slot->length)) {
+        ring->may_be_sparse = false;
+        ring->copy->out.is_sparse = directory_takes_holes(&ring->copy->out) &&
+                                    directory_is_sparse(copier->from, &ring->copy->from);
+    }
     return blame(copier, copier->to,
                  copier->to->ops->write(copier->to, &ring->copy->out, slot));
 }
@@ -132,10 +157,11 @@ static int end_write(struct ring *ring)
 {
     struct fs_io *slot = &ring->slots[ring->ended++ % ring->depth];
     struct copier *copier = ring->copier;
+    size_t length = slot->length; /* with its holes */
     int rc = copier->to->ops->wait(copier->to, ring->copy->to, slot);
 
     if (rc == 0 && copier->progress != NULL)
-        progress_add(copier->progress, slot->length);
+        progress_add(copier->progress, length);
     return blame(copier, copier->to, rc);
 }
 
@@ -220,7 +246,8 @@ int copy_stage(struct copier *copier, struct copy *copy)
                         .chunk =
                             is_flat ? fs_chunk_size(copy->from.size) : CHUNK,
                         .depth = is_flat ? 1 : DEPTH,
-                        .limit = copy->from.size};
+                        .limit = copy->from.size,
+ .may_be_sparse = copier->from != NULL && !copier->from->ops->is_flat && !to->ops->is_flat && copier->filter == NULL};
     size_t size = ring.chunk * ring.depth;
     int rc = 0;
 

@@ -7,6 +7,7 @@
  *   3. For those whose turn has come: see that the destination is as it was
  *      listed, and rename.
  *
+ * Sparse files are left to copy.c.
  * With `is_like_cp`, a batch handles only a free name in the cluster, or a file
  * there that output_overwrite() would replace without further checks.
  */
@@ -16,6 +17,8 @@
 
 #include "base/mem.h"
 #include "fs/batch.h"
+#include "fs/directory.h"
+#include "fs/holes.h"
 #include "tools/copy/copy.h"
 #include "tools/tool.h"
 
@@ -155,6 +158,9 @@ static void describe(struct copier *copier, size_t index)
                                      : describe_listed(copier, copy, to))
                  ? 0
                  : -EAGAIN;
+    if (to->rc == 0 && holes_are_possible(from->bytes, from->length) &&
+        directory_is_sparse(copier->from, &copy->from))
+        to->rc = -EAGAIN;
     inside->xattr_name = copy->xattr_name;
     inside->xattr_value = copy->xattr_value;
     inside->xattr_length = copy->xattr_name ? strlen(copy->xattr_value) : 0;
