@@ -263,6 +263,7 @@ static int directory_create(struct fs *repo, struct fs_output *out)
         return check(dir, -ENOMEM, out->key);
     file->file = FILE_CLOSED;
     file->is_stream = out->size == UINT64_MAX;
+    file->splits_links = out->kept != NULL && out->kept->is_archive;
     file->guard = out->guard;
     file->guard_ctx = out->guard_ctx;
     if (is_stream(repo, out->key))

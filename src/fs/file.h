@@ -80,6 +80,7 @@ struct output {
     output_guard_fn *guard; /* the caller's, for output_overwrite() */
     void *guard_ctx;
     bool is_stream;           /* the caller's: the source may be silent for long */
+    bool splits_links;        /* the caller's: other names keep the old file */
     bool is_made;             /* output_discard() removes it */
     bool is_new;              /* by output_create_new() */
     struct capstan_stat stat; /* in a cluster: as output_create() has made it */

@@ -161,7 +161,7 @@ static int apply(const struct preserve *preserve, const struct target *to)
     }
     if (rc != 0 && !is_refused(rc))
         return rc;
-    if (preserve->has_xattrs && (rc = copy_xattrs(&preserve->source, to)) != 0)
+    if (preserve->is_archive && (rc = copy_xattrs(&preserve->source, to)) != 0)
         return rc;
     return change(to, &st,
                   st.type == CAPSTAN_SYMLINK ? TIMES
@@ -191,6 +191,6 @@ bool preserve_needs_xattrs(const struct preserve *preserve)
     char names[XATTR_LIST_MAX];
     size_t total;
 
-    return preserve->has_xattrs &&
+    return preserve->is_archive &&
            (list_xattrs(&preserve->source, names, &total) != 0 || total > 0);
 }

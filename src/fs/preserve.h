@@ -13,7 +13,7 @@
 
 struct preserve {
     struct side_entry source;
-    bool has_xattrs;       /* the extended attributes are wanted too */
+    bool is_archive;       /* `cp -a`: the extended attributes too */
     bool keeps_whole_mode; /* also for another owner: a clone's directories */
 };
 

@@ -196,6 +196,8 @@ int cmd_cp(const struct tool_command *command, int argc, char **argv)
         RECURSIVE_OPTION(&wish),
         {'p', "preserve", NULL, "keep mode, times and, if allowed, the owner",
          OPTION_FLAG, &wish.is_kept, 0, 0},
+        {'a', "archive", NULL, "as -rp, and keep hard links and extended attributes",
+         OPTION_FLAG, &wish.is_archive, 0, 0},
         {'L', "dereference", NULL, "copy what symbolic links lead to",
          OPTION_FLAG, &wish.is_followed, 0, 0},
         {'n', "no-clobber", NULL, "leave alone what is there already",
@@ -207,6 +209,8 @@ int cmd_cp(const struct tool_command *command, int argc, char **argv)
     int first, rc;
 
     rc = options_parse(command, rows, argc, argv, &first);
+    wish.is_recursive |= wish.is_archive;
+    wish.is_kept |= wish.is_archive;
     if (rc == OPTIONS_RUN)
         rc = find_sides(&wish, argv + first, argc - first);
     return rc == OPTIONS_RUN ? run(&wish, argv + first, argc - first) : rc;

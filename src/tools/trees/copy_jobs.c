@@ -24,6 +24,7 @@
 struct copy_job {
     struct copy copy;
     struct preserve kept; /* has the source, also if nothing is kept */
+    bool *is_copied_out;  /* may be NULL */
     int rc;               /* after a batch; -EAGAIN: it is still due */
     char paths[];
 };
@@ -156,6 +157,15 @@ static void drop(void *ctx, void *job)
     free(job);
 }
 
+/* Free a job that was tried. @return rc. */
+static int end_job(struct copy_job *job, int rc)
+{
+    if (job->is_copied_out != NULL)
+        *job->is_copied_out = rc == 0;
+    free(job);
+    return rc;
+}
+
 static int work(void *ctx, struct capstan_session *session, void *thread_state,
                 void *job)
 {
@@ -163,8 +173,7 @@ static int work(void *ctx, struct capstan_session *session, void *thread_state,
     int rc = jobs->opts->is_linked ? link_one(jobs, session, job)
                                    : copy_one(jobs, thread_state, job);
 
-    drop(ctx, job);
-    return rc;
+    return end_job(job, rc);
 }
 
 /* Free a job after its batch; first do it singly if it was left undone. */
@@ -175,8 +184,7 @@ static int finish(struct copy_jobs *jobs, struct capstan_session *session,
 
     if (job->rc == -EAGAIN && !tool_interrupted())
         return work(jobs, session, thread_state, job);
-    drop(jobs, job);
-    return rc;
+    return end_job(job, rc);
 }
 
 static uint64_t weigh(void *ctx, const void *job_p)
@@ -286,9 +294,11 @@ int copy_jobs_start(struct copy_jobs *jobs, struct capstan_session *session)
     return pool_start(&jobs->ops, count_of(opts), session, &jobs->pool);
 }
 
-void copy_jobs_add(struct copy_jobs *jobs, const char *from, const char *to,
-                   const struct capstan_stat *stat_buf, bool is_free)
+void copy_jobs_add(struct copy_jobs *jobs, const struct side_entry *source,
+ const char *to, bool is_free, bool *is_copied_out)
 {
+    const struct capstan_stat *stat_buf = &source->stat;
+    const char *from = source->path;
     size_t from_size = strlen(from) + 1, to_size = strlen(to) + 1;
     struct copy_job *job = malloc(sizeof(*job) + from_size + to_size);
 
@@ -297,7 +307,7 @@ void copy_jobs_add(struct copy_jobs *jobs, const char *from, const char *to,
         jobs->is_failed = true;
         return;
     }
-    *job = (struct copy_job){.kept.source = {.path = job->paths, .stat = *stat_buf}, .rc = -EAGAIN};
+    *job = (struct copy_job){.kept = {.source = {.path = job->paths, .stat = *stat_buf}, .is_archive = jobs->opts->is_archive}, .is_copied_out = is_copied_out, .rc = -EAGAIN};
     job->copy =
         (struct copy){.from = directory_entry(
                           memcpy(job->paths, from, from_size), stat_buf, true),

@@ -44,10 +44,10 @@ struct copy_jobs {
 int copy_jobs_start(struct copy_jobs *jobs, struct capstan_session *session);
 
 /** Queue a file for copying; blocks while the queue is full.
- *  @param stat_buf  of the file that is copied.
- *  @param is_free  `to` lies in a directory that was just made. */
-void copy_jobs_add(struct copy_jobs *jobs, const char *from, const char *to,
-                   const struct capstan_stat *stat_buf, bool is_free);
+ *  @param is_free  `to` lies in a directory that was just made.
+ *  @param is_copied_out  NULL, or set before copy_jobs_wait() returns. */
+void copy_jobs_add(struct copy_jobs *jobs, const struct side_entry *source,
+ const char *to, bool is_free, bool *is_copied_out);
 
 /** Wait for the copies queued so far. */
 void copy_jobs_wait(struct copy_jobs *jobs);

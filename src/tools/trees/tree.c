@@ -29,6 +29,9 @@
 #include "fs/preserve.h"
 #include "fs/walk.h"
 #include "tools/trees/copy_jobs.h"
+#include "tools/trees/hard_links.h"
+
+#define COARSEST_NS 2000000000 /* the coarsest mtime of any file system */
 
 struct unsettled {
     char *path;
@@ -53,6 +56,7 @@ struct tree {
     struct copy_jobs jobs;
     struct origin_index origins;
     struct origin_guard guard;
+    struct hard_links links;
     void *destinations; /* for tsearch(3) */
     struct unsettled *unsettled;
     size_t count, room;
@@ -148,6 +152,7 @@ static int keep(const struct tree *tree, const char *from,
                 const struct capstan_stat *stat_buf, const char *to)
 {
     const struct preserve preserve = {.source = {tree->from, from, *stat_buf},
+                                      .is_archive = tree->wish->is_archive,
                                       .keeps_whole_mode = tree->wish->is_linked};
 
     return preserve_path(&preserve, &tree->to, to);
@@ -297,22 +302,91 @@ static int make(struct tree *tree, const struct walk_entry *entry, const char *t
     return 0;
 }
 
+/* Copy what is no directory. @param file  NULL unless it may get more names. */
+static int copy_name(struct tree *tree, const struct walk_entry *entry,
+                     const char *to, struct linked_file *file)
+{
+    const struct side_entry source = {tree->from, entry->path, *entry->stat};
+    enum capstan_type type = source.stat.type;
+    int rc;
+
+    if (file != NULL && hard_links_begin(file, to) != 0)
+        return check(tree, &tree->to, to, -ENOMEM);
+    /* An operand that is a pipe or a device is read, as cp does without -r. */
+    if (type == CAPSTAN_SYMLINK ||
+        (type != CAPSTAN_FILE && tree->wish->is_recursive)) {
+        rc = make_anew(tree, entry, to);
+        if (file != NULL)
+            file->is_copied = rc == 0;
+        return rc;
+    }
+    if (type == CAPSTAN_FILE && !tree->wish->is_linked)
+        progress_more(&tree->progress, source.stat.size);
+    copy_jobs_add(&tree->jobs, &source, to, is_free(tree, entry),
+                  file != NULL ? &file->is_copied : NULL);
+    return 0;
+}
+
+/* Leave what -n has found. If an interrupted command has copied it, the file's
+ * other names become links to it. */
+static int leave(struct tree *tree, const struct walk_entry *entry, const char *to,
+                 struct linked_file *file)
+{
+    if (file == NULL || file->copy != NULL ||
+        !hard_links_is_copy(&tree->to, to, entry->stat, 0))
+        return 0;
+    if (hard_links_begin(file, to) != 0)
+        return check(tree, &tree->to, to, -ENOMEM);
+    file->is_copied = true;
+    return 0;
+}
+
 static int add_file(struct tree *tree, const struct walk_entry *entry,
                     const char *to)
 {
-    enum capstan_type type = entry->stat->type;
+    const struct side_entry source = {tree->from, entry->path, *entry->stat};
+    struct linked_file *file = NULL;
     struct capstan_stat there;
 
+    if (tree->wish->is_archive && (source.stat.nlink > 1 || tree->wish->is_followed) &&
+        (file = hard_links_find(&tree->links, &source.stat)) == NULL)
+        return check(tree, &tree->to, to, -ENOMEM);
     if (tree->wish->is_careful && side_stat(&tree->to, to, false, &there) == 0)
-        return 0;
-    /* An operand that is a pipe or a device is read, as cp does without -r. */
-    if (type == CAPSTAN_SYMLINK ||
-        (type != CAPSTAN_FILE && tree->wish->is_recursive))
-        return make_anew(tree, entry, to);
-    if (type == CAPSTAN_FILE && !tree->wish->is_linked)
-        progress_more(&tree->progress, entry->stat->size);
-    copy_jobs_add(&tree->jobs, entry->path, to, entry->stat, is_free(tree, entry));
-    return 0;
+        return leave(tree, entry, to, file);
+    if (file == NULL || file->copy == NULL)
+        return copy_name(tree, entry, to, file);
+    return check(tree, &tree->to, to, hard_links_wait(&tree->links, file, &source, to));
+}
+
+/* Link a name to its file's copy. If that has failed, or a later operand has
+ * replaced it, this name is copied instead. */
+static int link_name(struct tree *tree, const struct waiting_name *name)
+{
+    const struct walk_entry entry = {.path = name->from, .stat = &name->stat};
+    struct linked_file *file = name->file;
+    int rc;
+
+    if (!file->is_copied ||
+        !hard_links_is_copy(&tree->to, file->copy, &name->stat, COARSEST_NS)) {
+        rc = copy_name(tree, &entry, name->to, file);
+        copy_jobs_wait(&tree->jobs);
+        return rc;
+    }
+    if (is_onto_itself(tree, &entry, name->to) ||
+        origins_hold_path(&tree->guard, &tree->to, name->to, NULL) != 0)
+        return -1;
+    rc = check(tree, &tree->to, name->to, hard_links_make(&tree->to, file->copy, name->to));
+    origins_drop(&tree->guard);
+    return rc;
+}
+
+static void make_hard_links(struct tree *tree)
+{
+    if (tree->links.count > 0)
+        copy_jobs_wait(&tree->jobs);
+    for (size_t i = 0; i < tree->links.count && !tool_interrupted(); i++)
+        tree->is_failed |= link_name(tree, &tree->links.waiting[i]) != 0;
+    hard_links_clear(&tree->links);
 }
 
 /* A listing may lack attributes; a file that is linked needs none. */
@@ -508,9 +582,11 @@ void tree_copy(struct tree *tree, const char *from, const char *to)
                         wish->is_followed || !wish->is_recursive, &stat_buf)) != 0)
         return;
     if (is_stream(&tree->to, to))
-        copy_jobs_add(&tree->jobs, from, to, &stat_buf, false);
+        copy_jobs_add(&tree->jobs, &(struct side_entry){tree->from, from, stat_buf}, to,
+                      false, NULL);
     else if (walk_from(&walk, from, &stat_buf) != 0)
         tree->is_failed = true;
+    make_hard_links(tree);
     if (wish->is_merging) { /* of merged directories and files, the later wins */
         copy_jobs_wait(&tree->jobs);
         settle(tree);
@@ -531,6 +607,7 @@ int tree_close(struct tree **tree_p)
     progress_stop(&tree->progress);
     rc = tree->jobs.is_timed_out ? -ETIMEDOUT : tree->is_failed ? -1 : 0;
     tdestroy(tree->destinations, free);
+    hard_links_fini(&tree->links);
     origin_index_fini(&tree->origins);
     capstan_session_close(&tree->session);
     free(tree);

@@ -25,6 +25,7 @@ struct tree_options {
     bool is_recursive;
     bool is_followed; /* symbolic links on the way too, not only operands */
     bool is_kept;     /* mode, times and owner as they are */
+    bool is_archive;  /* with is_kept: hard links and extended attributes too */
     bool is_careful;  /* what is there already is left alone */
     bool is_merging;  /* several sources may lead to one name */
     bool is_linked;   /* files are sealed and linked instead: a clone */
