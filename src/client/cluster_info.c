@@ -314,7 +314,8 @@ static uint64_t trash_of(const struct question *question)
 }
 
 static void add_space(const struct question **told, size_t n,
-                      struct capstan_statfs *statfs, struct capstan_inodes *inodes)
+                      struct capstan_statfs *statfs,
+                      struct capstan_inodes *inodes)
 {
     qsort(told, n, sizeof(*told), by_file_system);
     for (size_t i = 0; i < n; i++) {

@@ -214,7 +214,8 @@ bool directory_is_sparse(struct fs *repo, const struct fs_entry *entry)
     char path[PATH_MAX];
 
     return entry->type == FS_FILE && fs_path(repo, entry->key, path) == 0 &&
-           holes_are_in(&(struct side){repo->session}, path, entry->ino, entry->size);
+           holes_are_in(&(struct side){repo->session}, path, entry->ino,
+                        entry->size);
 }
 
 bool directory_takes_holes(const struct fs_output *out)
@@ -301,7 +302,8 @@ static int directory_write(struct fs *repo, struct fs_output *out,
 
 static int directory_finish(struct fs *repo, struct fs_output *out)
 {
-    int rc = out->is_sparse ? holes_finish(&adopt(repo, out)->file, out->end) : 0;
+    int rc =
+        out->is_sparse ? holes_finish(&adopt(repo, out)->file, out->end) : 0;
 
     if (rc == 0 && !repo->is_like_cp)
         rc = output_set_time(out->state, out->mtime_ns);

@@ -169,8 +169,8 @@ int file_wait(struct fs_io *io)
 
 /* Make a temporary name beside `path`. In a cluster, choose one on the same
  * target as the final name, so that the rename involves no other target. */
-static int name_temporary(const struct side *side, const char *path, uint64_t dir,
-                          bool is_stream, char *temporary)
+static int name_temporary(const struct side *side, const char *path,
+                          uint64_t dir, bool is_stream, char *temporary)
 {
     struct capstan_session *session = side->session;
     int rc = fs_temporary_beside(path, is_stream, temporary);
@@ -207,9 +207,9 @@ static int begin(struct output *out, const struct side *side, const char *path,
         return -ENAMETOOLONG;
     if (side->session != NULL)
         rc = capstan_resolve_parent(side->session, path, parent_out, name);
-    return rc != 0
-               ? rc
-               : name_temporary(side, path, *parent_out, out->is_stream, out->temporary);
+    return rc != 0 ? rc
+                   : name_temporary(side, path, *parent_out, out->is_stream,
+                                    out->temporary);
 }
 
 int output_create(struct output *out, const struct side *side, const char *path,
@@ -372,8 +372,9 @@ static int link_unnamed(struct output *out)
 
     snprintf(own, sizeof(own), OWN_FDS "/%d", out->file.fd);
     if (linkat(AT_FDCWD, own, AT_FDCWD, out->path, AT_SYMLINK_FOLLOW) != 0) {
-        rc = errno == EEXIST ? fs_temporary_beside(out->path, false, out->temporary)
-                             : -errno;
+        rc = errno == EEXIST
+                 ? fs_temporary_beside(out->path, false, out->temporary)
+                 : -errno;
         if (rc != 0)
             return rc;
         if (linkat(AT_FDCWD, own, AT_FDCWD, out->temporary,

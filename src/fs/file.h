@@ -79,10 +79,10 @@ struct output {
     struct side_file file;
     output_guard_fn *guard; /* the caller's, for output_overwrite() */
     void *guard_ctx;
-    bool is_stream;           /* the caller's: the source may be silent for long */
-    bool splits_links;        /* the caller's: other names keep the old file */
-    bool is_made;             /* output_discard() removes it */
-    bool is_new;              /* by output_create_new() */
+    bool is_stream;    /* the caller's: the source may be silent for long */
+    bool splits_links; /* the caller's: other names keep the old file */
+    bool is_made;      /* output_discard() removes it */
+    bool is_new;       /* by output_create_new() */
     struct capstan_stat stat; /* in a cluster: as output_create() has made it */
     char path[PATH_MAX];      /* the name that it gets */
     char temporary[PATH_MAX]; /* "": it has that name, or none yet */

@@ -215,8 +215,9 @@ bool fs_is_abandoned(const struct fs_entry *entry)
     if (entry->ctime_ns > written_ns &&
         (written_ns < 0 || (uint64_t)written_ns < name.made_ns))
         written_ns = entry->ctime_ns;
-    return written_ns < (int64_t)clock_wall(clock_real()) -
-                            (name.is_stream ? ABANDONED_STREAM_NS : ABANDONED_NS);
+    return written_ns <
+           (int64_t)clock_wall(clock_real()) -
+               (name.is_stream ? ABANDONED_STREAM_NS : ABANDONED_NS);
 }
 
 void fs_init(struct fs *repo, const struct fs_ops *ops, const char *top,
@@ -265,8 +266,8 @@ int fs_temporary_beside(const char *path, bool is_stream, char *temporary)
 {
     if (snprintf(temporary, PATH_MAX,
                  "%.*s" FS_TEMPORARY "%08" PRIx32 "-%d-%s%" PRIx64 "%x",
-                 (int)(basename(path) - path), path, own_space(),
-                 (int)getpid(), is_stream ? "0" : "", clock_wall(clock_real()),
+                 (int)(basename(path) - path), path, own_space(), (int)getpid(),
+                 is_stream ? "0" : "", clock_wall(clock_real()),
                  (unsigned)gettid()) < PATH_MAX)
         return 0;
     *temporary = '\0';

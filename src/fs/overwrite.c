@@ -360,7 +360,8 @@ static int replace(struct output *out, const struct old_file *old,
 static int split_off(struct output *out, const struct old_file *old,
                      const struct capstan_layout *layout)
 {
-    int rc = out->guard(out->guard_ctx, old->side, old->path, &old->stat, false);
+    int rc =
+        out->guard(out->guard_ctx, old->side, old->path, &old->stat, false);
 
     return rc == 0 ? output_create(out, old->side, old->path, layout) : rc;
 }
@@ -395,7 +396,8 @@ int output_overwrite(struct output *out, const struct side *side,
     if (old.is_descriptor ||
         (old.stat.type != CAPSTAN_FILE && old.stat.type != CAPSTAN_BLOCK))
         return open_in_place(out, side, path, layout);
-    if (out->splits_links && old.stat.type == CAPSTAN_FILE && old.stat.nlink > 1)
+    if (out->splits_links && old.stat.type == CAPSTAN_FILE &&
+        old.stat.nlink > 1)
         return split_off(out, &old, layout);
     rc = check_writable(&old);
     return rc == 0 ? replace(out, &old, layout, size) : rc;

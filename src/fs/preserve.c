@@ -163,9 +163,8 @@ static int apply(const struct preserve *preserve, const struct target *to)
         return rc;
     if (preserve->is_archive && (rc = copy_xattrs(&preserve->source, to)) != 0)
         return rc;
-    return change(to, &st,
-                  st.type == CAPSTAN_SYMLINK ? TIMES
-                                             : TIMES | CAPSTAN_SET_MODE);
+    return change(
+        to, &st, st.type == CAPSTAN_SYMLINK ? TIMES : TIMES | CAPSTAN_SET_MODE);
 }
 
 int preserve_path(const struct preserve *preserve, const struct side *side,
@@ -180,10 +179,10 @@ int preserve_output(const struct preserve *preserve, const struct output *out)
 
     if (!output_is_regular(out))
         return 0;
-    return apply(preserve,
-                 &(struct target){
-                     file->side.session, out->path, file->fd,
-                     file->remote ? capstan_file_ino(file->remote) : 0});
+    return apply(
+        preserve,
+        &(struct target){file->side.session, out->path, file->fd,
+                         file->remote ? capstan_file_ino(file->remote) : 0});
 }
 
 bool preserve_needs_xattrs(const struct preserve *preserve)

@@ -19,7 +19,7 @@
 
 #include <stdlib.h>
 
-#define PATIENCE_NS NS_PER_SEC  /* of a stat */
+#define PATIENCE_NS NS_PER_SEC /* of a stat */
 #define SECTOR 512u
 
 static int ask_columns(struct capstan_session *session,

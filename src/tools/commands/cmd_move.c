@@ -109,7 +109,8 @@ static int check_replaced(struct mover *mover, const char *from, const char *to)
         (source.stat.type == CAPSTAN_SYMLINK &&
          identity_link_leads_to(&side, from, &there)))
         return tool_fail(from, "is the same file as %s", to);
-    if (there.stat.type != CAPSTAN_DIRECTORY && tfind(to, &mover->made, by_text))
+    if (there.stat.type != CAPSTAN_DIRECTORY &&
+        tfind(to, &mover->made, by_text))
         return tool_fail(from, "will not overwrite just-created %s", to);
     return origins_hold_path(&mover->guard, &side, to, &there.stat);
 }

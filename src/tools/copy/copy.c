@@ -35,7 +35,7 @@ struct ring {
     size_t chunk, depth;
     uint64_t limit; /* the source's size; UINT64_MAX: not known */
     uint64_t offset;
-    bool is_over; /* the source has no more */
+    bool is_over;       /* the source has no more */
     bool may_be_sparse; /* holes could be kept, and no zeros were seen yet */
     size_t started, moved, ended;
     struct fs_io slots[DEPTH];
@@ -79,8 +79,10 @@ static bool may_start(const struct ring *ring)
 static void skip_hole(struct ring *ring)
 {
     struct copier *copier = ring->copier;
-    uint64_t next = copier->is_summing ? ring->offset
-                                       : directory_skip_hole(copier->from, ring->offset, ring->limit);
+    uint64_t next =
+        copier->is_summing
+            ? ring->offset
+            : directory_skip_hole(copier->from, ring->offset, ring->limit);
 
     if (copier->progress != NULL)
         progress_add(copier->progress, next - ring->offset);
@@ -146,8 +148,9 @@ static int move(struct ring *ring)
         return rc == FS_SKIP ? 0 : blame(copier, copier->from, rc);
     if (ring->may_be_sparse && holes_are_possible(slot->bytes, slot->length)) {
         ring->may_be_sparse = false;
-        ring->copy->out.is_sparse = directory_takes_holes(&ring->copy->out) &&
-                                    directory_is_sparse(copier->from, &ring->copy->from);
+        ring->copy->out.is_sparse =
+            directory_takes_holes(&ring->copy->out) &&
+            directory_is_sparse(copier->from, &ring->copy->from);
     }
     return blame(copier, copier->to,
                  copier->to->ops->write(copier->to, &ring->copy->out, slot));
@@ -241,13 +244,14 @@ int copy_stage(struct copier *copier, struct copy *copy)
     struct fs *from = copy->bytes == NULL ? copier->from : NULL,
               *to = copier->to;
     bool is_flat = to->ops->is_flat || (from != NULL && from->ops->is_flat);
-    struct ring ring = {.copier = copier,
-                        .copy = copy,
-                        .chunk =
-                            is_flat ? fs_chunk_size(copy->from.size) : CHUNK,
-                        .depth = is_flat ? 1 : DEPTH,
-                        .limit = copy->from.size,
- .may_be_sparse = copier->from != NULL && !copier->from->ops->is_flat && !to->ops->is_flat && copier->filter == NULL};
+    struct ring ring = {
+        .copier = copier,
+        .copy = copy,
+        .chunk = is_flat ? fs_chunk_size(copy->from.size) : CHUNK,
+        .depth = is_flat ? 1 : DEPTH,
+        .limit = copy->from.size,
+        .may_be_sparse = copier->from != NULL && !copier->from->ops->is_flat &&
+                         !to->ops->is_flat && copier->filter == NULL};
     size_t size = ring.chunk * ring.depth;
     int rc = 0;
 

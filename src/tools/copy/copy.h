@@ -31,7 +31,7 @@ struct copy {
     const struct fs_entry *there; /* the existing file; NULL: none */
     const void *bytes;            /* not NULL: the source, in memory */
     const struct preserve *kept;  /* like cp: the attributes to give, or NULL */
-    bool is_free; /* like cp: most likely the name is free */
+    bool is_free;                 /* like cp: most likely the name is free */
     /* In a batch: an extended attribute for the file in the cluster */
     const char *xattr_name, *xattr_value;
     uint32_t crc; /* with is_summing, once it is staged */

@@ -119,7 +119,7 @@ static bool describe_like_cp(struct copier *copier, const struct copy *copy,
                                            CAPSTAN_SET_MTIME);
     if (kept != NULL && ((kept->mode & ~0777u) != 0 ||
                          (kept->uid != geteuid() && geteuid() != 0) ||
- preserve_needs_xattrs(copy->kept)))
+                         preserve_needs_xattrs(copy->kept)))
         return false;
     return old->ino == 0 ||
            (old->type == CAPSTAN_FILE && !old->is_partial && old->nlink == 1 &&

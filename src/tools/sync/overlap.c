@@ -14,10 +14,12 @@ static bool look(struct fs *repo, const char *key, bool is_followed, char *path,
 {
     *entry_out = (struct side_entry){.side = {repo->session}, .path = path};
     return fs_path(repo, key, path) == 0 &&
-           side_stat(&entry_out->side, path, is_followed, &entry_out->stat) == 0;
+           side_stat(&entry_out->side, path, is_followed, &entry_out->stat) ==
+               0;
 }
 
-static bool is_at(struct fs *repo, const char *key, const struct side_entry *entry)
+static bool is_at(struct fs *repo, const char *key,
+                  const struct side_entry *entry)
 {
     char path[PATH_MAX];
 
@@ -72,7 +74,8 @@ static bool has_destination(const struct pass *pass)
 
     if (rest == NULL)
         return false;
-    key = is_at(sync->from, "", &to) ? "" : find_key(sync->from, pass->source, &to);
+    key = is_at(sync->from, "", &to) ? ""
+                                     : find_key(sync->from, pass->source, &to);
     if (key == NULL || *rest == '\0')
         return key != NULL;
     tool_path(path, "%s%s%s", key, *key != '\0' ? "/" : "", rest);
@@ -106,9 +109,11 @@ static const char *find_fatal_link(const struct pass *pass)
 
         if (link->entry.type == FS_SYMLINK && !link->is_excluded &&
             (old = inventory_find(&pass->there, key)) != NULL &&
-            old->entry.type != FS_SYMLINK && look(sync->to, key, false, to, &there) &&
+            old->entry.type != FS_SYMLINK &&
+            look(sync->to, key, false, to, &there) &&
             fs_path(sync->from, key, from) == 0 &&
-            identity_link_leads_to(&(struct side){sync->from->session}, from, &there))
+            identity_link_leads_to(&(struct side){sync->from->session}, from,
+                                   &there))
             return key;
     }
     return NULL;
@@ -119,7 +124,8 @@ int overlap_check(struct pass *pass)
     struct sync *sync = pass->sync;
     const char *key;
 
-    if (sync->from->ops->is_flat || sync->to->ops->is_flat || sync->only != NULL)
+    if (sync->from->ops->is_flat || sync->to->ops->is_flat ||
+        sync->only != NULL)
         return 0;
     if (has_destination(pass) || has_source(pass))
         return tool_fail(sync->options.destination,
@@ -128,6 +134,7 @@ int overlap_check(struct pass *pass)
     if ((key = find_fatal_link(pass)) != NULL)
         return tool_fail(sync->options.destination,
                          "%s would be replaced by a symbolic link to itself; "
-                         "--exclude leaves it out", key);
+                         "--exclude leaves it out",
+                         key);
     return 0;
 }

@@ -42,10 +42,10 @@ struct run {
     struct manifest manifest;
     /* The names of one file take turns, so that it gets one object. */
     pthread_mutex_t locks[INODE_LOCKS];
-    size_t top_len;                 /* of the path that is being walked */
-    char real_top[PATH_MAX];        /* "" or "/a/b" */
-    struct side_entry repository;   /* its directory; ino 0: it has none */
-    struct side_entry objects;      /* this cluster's in it; likewise */
+    size_t top_len;               /* of the path that is being walked */
+    char real_top[PATH_MAX];      /* "" or "/a/b" */
+    struct side_entry repository; /* its directory; ino 0: it has none */
+    struct side_entry objects;    /* this cluster's in it; likewise */
     char objects_path[PATH_MAX];
 };
 
@@ -462,7 +462,8 @@ static void find_repository(struct run *run)
     struct capstan_cluster cluster;
 
     capstan_session_cluster(run->session, &cluster);
-    tool_path(run->objects_path, "%s/%016" PRIx64, run->task->repository, cluster.digest);
+    tool_path(run->objects_path, "%s/%016" PRIx64, run->task->repository,
+              cluster.digest);
     run->repository.path = run->task->repository;
     run->objects.path = run->objects_path;
     side_stat(&here, run->repository.path, true, &run->repository.stat);
@@ -486,7 +487,8 @@ static int leave_repository_out(struct tier_task *task,
                                 const struct walk_entry *entry)
 {
     if (entry->depth == 0) {
-        tool_error(entry->path, "is the archive or a part of it, and cannot be put into it");
+        tool_error(entry->path,
+                   "is the archive or a part of it, and cannot be put into it");
         task->failed++;
         return -1;
     }

@@ -91,21 +91,21 @@ static int refuse_same(struct capstan_session *session,
 static int copy_one(struct copy_jobs *jobs, struct copier *copier,
                     struct copy_job *job)
 {
-    struct side_entry there = {{copier->to->session}, job->copy.to, {.ino = 0}};
-    struct side_entry *source = &job->kept.source;
-    pthread_mutex_t *lock = NULL;
-    int rc;
+    struct capstan_session *session = copier->to->session;
+    struct side_entry there = {.side = {session}, .path = job->copy.to};
+    bool is_stream = session == NULL && strcmp(there.path, "-") == 0;
+    int rc = job->copy.is_free || is_stream
+                 ? -ENOENT
+                 : side_stat(&there.side, there.path, true, &there.stat);
+    pthread_mutex_t *lock =
+        &jobs->locks[hash_ino(there.stat.ino) % COPY_JOBS_LOCKS];
 
-    source->side.session = copier->from->session;
-    if (!job->copy.is_free && (there.side.session || strcmp(there.path, "-")) &&
-        side_stat(&there.side, there.path, true, &there.stat) == 0) {
-        if (identity_is_same(source, &there))
-            return refuse_same(there.side.session != NULL
-                                   ? there.side.session
-                                   : source->side.session,
-                               &there);
-        lock = &jobs->locks[hash_ino(there.stat.ino) % COPY_JOBS_LOCKS];
-    }
+    job->kept.source.side.session = copier->from->session;
+    if (rc != 0 && rc != -ENOENT)
+        return side_fail(&there.side, there.path, rc);
+    if (rc == 0 && identity_is_same(&job->kept.source, &there))
+        return refuse_same(session != NULL ? session : copier->from->session,
+                           &there);
     if (there.stat.nlink > 1)
         pthread_mutex_lock(lock);
     rc = copy_file(copier, &job->copy);
@@ -295,7 +295,7 @@ int copy_jobs_start(struct copy_jobs *jobs, struct capstan_session *session)
 }
 
 void copy_jobs_add(struct copy_jobs *jobs, const struct side_entry *source,
- const char *to, bool is_free, bool *is_copied_out)
+                   const char *to, bool is_free, bool *is_copied_out)
 {
     const struct capstan_stat *stat_buf = &source->stat;
     const char *from = source->path;
@@ -307,7 +307,11 @@ void copy_jobs_add(struct copy_jobs *jobs, const struct side_entry *source,
         jobs->is_failed = true;
         return;
     }
-    *job = (struct copy_job){.kept = {.source = {.path = job->paths, .stat = *stat_buf}, .is_archive = jobs->opts->is_archive}, .is_copied_out = is_copied_out, .rc = -EAGAIN};
+    *job = (struct copy_job){
+        .kept = {.source = {.path = job->paths, .stat = *stat_buf},
+                 .is_archive = jobs->opts->is_archive},
+        .is_copied_out = is_copied_out,
+        .rc = -EAGAIN};
     job->copy =
         (struct copy){.from = directory_entry(
                           memcpy(job->paths, from, from_size), stat_buf, true),
@@ -323,9 +327,12 @@ void copy_jobs_add(struct copy_jobs *jobs, const struct side_entry *source,
     pool_add(jobs->pool, job);
 }
 
-void copy_jobs_wait(struct copy_jobs *jobs)
+int copy_jobs_wait(struct copy_jobs *jobs)
 {
-    jobs->is_failed |= pool_wait(jobs->pool) != 0;
+    int rc = pool_wait(jobs->pool);
+
+    jobs->is_failed |= rc != 0;
+    return rc;
 }
 
 int copy_jobs_end(struct copy_jobs *jobs)

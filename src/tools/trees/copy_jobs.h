@@ -47,10 +47,11 @@ int copy_jobs_start(struct copy_jobs *jobs, struct capstan_session *session);
  *  @param is_free  `to` lies in a directory that was just made.
  *  @param is_copied_out  NULL, or set before copy_jobs_wait() returns. */
 void copy_jobs_add(struct copy_jobs *jobs, const struct side_entry *source,
- const char *to, bool is_free, bool *is_copied_out);
+                   const char *to, bool is_free, bool *is_copied_out);
 
-/** Wait for the copies queued so far. */
-void copy_jobs_wait(struct copy_jobs *jobs);
+/** Wait for the copies queued so far.
+ *  @return 0, or -1: one since the last wait has failed. */
+int copy_jobs_wait(struct copy_jobs *jobs);
 
 /** Wait for all copies, and end the workers. @return 0 or -1. */
 int copy_jobs_end(struct copy_jobs *jobs);

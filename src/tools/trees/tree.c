@@ -58,9 +58,11 @@ struct tree {
     struct origin_guard guard;
     struct hard_links links;
     void *destinations; /* for tsearch(3) */
+    struct destination *claimed; /* by this operand; NULL: none */
     struct unsettled *unsettled;
     size_t count, room;
-    struct side_entry made; /* the topmost directory of this copy; ino 0: none yet */
+    struct side_entry
+        made; /* the topmost directory of this copy; ino 0: none yet */
     const char *from_top, *to_top; /* of tree_copy() */
     uint64_t outward_links;
     bool is_in_new; /* this copy has made the directory that it fills now */
@@ -153,7 +155,8 @@ static int keep(const struct tree *tree, const char *from,
 {
     const struct preserve preserve = {.source = {tree->from, from, *stat_buf},
                                       .is_archive = tree->wish->is_archive,
-                                      .keeps_whole_mode = tree->wish->is_linked};
+                                      .keeps_whole_mode =
+                                          tree->wish->is_linked};
 
     return preserve_path(&preserve, &tree->to, to);
 }
@@ -213,8 +216,8 @@ static bool is_free(const struct tree *tree, const struct walk_entry *entry)
 
 /* Refuse to replace an entry by itself, or a file by a symbolic link to it.
  * @return true, which is said. */
-static bool is_onto_itself(const struct tree *tree, const struct walk_entry *entry,
-                           const char *to)
+static bool is_onto_itself(const struct tree *tree,
+                           const struct walk_entry *entry, const char *to)
 {
     const struct side_entry source = {tree->from, entry->path, *entry->stat};
     struct side_entry there = {.side = tree->to, .path = to};
@@ -229,6 +232,17 @@ static bool is_onto_itself(const struct tree *tree, const struct walk_entry *ent
         return false;
     tool_error(to, "is the file that was to be copied");
     return true;
+}
+
+/* As with cp -L, a FIFO or device then replaces no file, but only its like. */
+static bool may_replace(const struct tree *tree, const struct walk_entry *entry,
+                        const char *to)
+{
+    struct capstan_stat there;
+
+    return !tree->wish->is_followed ||
+           (side_stat(&tree->to, to, false, &there) == 0 &&
+            there.type == entry->stat->type);
 }
 
 /* What is no file and no directory is made anew. What is in its way goes, as
@@ -253,13 +267,14 @@ static int make_anew(struct tree *tree, const struct walk_entry *entry,
         tree->outward_links += rc == 0 && entry->depth > 0 &&
                                walk_link_leaves(key_of(tree, entry), text);
     } else {
-        if (!tree->wish->is_linked)
+        if (!tree->wish->is_linked && may_replace(tree, entry, to))
             side_unlink(&tree->to, to);
         rc = check(tree, &tree->to, to, side_mknod(&tree->to, to, entry->stat));
     }
     origins_drop(&tree->guard);
     if (rc == 0 && tree->wish->is_kept)
-        rc = check(tree, &tree->to, to, keep(tree, entry->path, entry->stat, to));
+        rc = check(tree, &tree->to, to,
+                   keep(tree, entry->path, entry->stat, to));
     return rc;
 }
 
@@ -295,8 +310,8 @@ static int make(struct tree *tree, const struct walk_entry *entry, const char *t
     }
     made.mode &= ~(0700 & ~mode); /* the rights that the source does not have */
     if (is_limited)
-        remember(tree, &(struct walk_entry){.path = entry->path, .stat = &made}, to,
-                 true);
+        remember(tree, &(struct walk_entry){.path = entry->path, .stat = &made},
+                 to, true);
     else if (is_kept && (is_new || !tree->wish->is_linked))
         remember(tree, entry, to, is_new);
     return 0;
@@ -329,8 +344,8 @@ static int copy_name(struct tree *tree, const struct walk_entry *entry,
 
 /* Leave what -n has found. If an interrupted command has copied it, the file's
  * other names become links to it. */
-static int leave(struct tree *tree, const struct walk_entry *entry, const char *to,
-                 struct linked_file *file)
+static int leave(struct tree *tree, const struct walk_entry *entry,
+                 const char *to, struct linked_file *file)
 {
     if (file == NULL || file->copy != NULL ||
         !hard_links_is_copy(&tree->to, to, entry->stat, 0))
@@ -348,14 +363,16 @@ static int add_file(struct tree *tree, const struct walk_entry *entry,
     struct linked_file *file = NULL;
     struct capstan_stat there;
 
-    if (tree->wish->is_archive && (source.stat.nlink > 1 || tree->wish->is_followed) &&
+    if (tree->wish->is_archive &&
+        (source.stat.nlink > 1 || tree->wish->is_followed) &&
         (file = hard_links_find(&tree->links, &source.stat)) == NULL)
         return check(tree, &tree->to, to, -ENOMEM);
     if (tree->wish->is_careful && side_stat(&tree->to, to, false, &there) == 0)
         return leave(tree, entry, to, file);
     if (file == NULL || file->copy == NULL)
         return copy_name(tree, entry, to, file);
-    return check(tree, &tree->to, to, hard_links_wait(&tree->links, file, &source, to));
+    return check(tree, &tree->to, to,
+                 hard_links_wait(&tree->links, file, &source, to));
 }
 
 /* Link a name to its file's copy. If that has failed, or a later operand has
@@ -375,7 +392,8 @@ static int link_name(struct tree *tree, const struct waiting_name *name)
     if (is_onto_itself(tree, &entry, name->to) ||
         origins_hold_path(&tree->guard, &tree->to, name->to, NULL) != 0)
         return -1;
-    rc = check(tree, &tree->to, name->to, hard_links_make(&tree->to, file->copy, name->to));
+    rc = check(tree, &tree->to, name->to,
+               hard_links_make(&tree->to, file->copy, name->to));
     origins_drop(&tree->guard);
     return rc;
 }
@@ -433,7 +451,9 @@ static const struct destination *claim(struct tree *tree,
     kept->path = memcpy(kept + 1, own->path, size);
     found = tsearch(kept, &tree->destinations, by_path);
     *is_first_out = found != NULL && *found == kept;
-    if (!*is_first_out)
+    if (*is_first_out)
+        tree->claimed = kept;
+    else
         free(kept);
     return found != NULL ? *found : NULL;
 }
@@ -484,16 +504,17 @@ static bool is_left_out(struct tree *tree, const struct walk_entry *entry)
 
 /* Refuse a directory that contains its own destination. Only an operand or a
  * symbolic link can be the first of these. @return true, which is said. */
-static bool is_into_itself(const struct tree *tree, const struct walk_entry *entry)
+static bool is_into_itself(const struct tree *tree,
+                           const struct walk_entry *entry)
 {
     const struct side_entry source = {tree->from, entry->path, *entry->stat};
     struct capstan_stat own;
     bool is_inside;
     char *to;
 
-    if (entry->depth > 0 &&
-        (!entry->is_followed || side_stat(&tree->from, entry->path, false, &own) ||
-         own.type != CAPSTAN_SYMLINK))
+    if (entry->depth > 0 && (!entry->is_followed ||
+                             side_stat(&tree->from, entry->path, false, &own) ||
+                             own.type != CAPSTAN_SYMLINK))
         return false;
     to = destination_of(tree, entry);
     is_inside = to != NULL && identity_is_inside(&tree->to, to, &source);
@@ -557,6 +578,19 @@ static void tell_of_links(const struct tree *tree)
                    : ", and what they point to is not copied; -L copies it");
 }
 
+/* Finish an operand before the next, so that of merged files and directories the
+ * later wins. An operand that has made nothing leaves its name to later ones. */
+static void end_merged(struct tree *tree)
+{
+    tree->is_failed |= copy_jobs_wait(&tree->jobs) != 0;
+    if (tree->is_failed && tree->claimed != NULL && tree->made.stat.ino == 0) {
+        tdelete(tree->claimed, &tree->destinations, by_path);
+        free(tree->claimed);
+    }
+    tree->claimed = NULL;
+    settle(tree);
+}
+
 void tree_copy(struct tree *tree, const char *from, const char *to)
 {
     const struct tree_options *wish = tree->wish;
@@ -571,7 +605,9 @@ void tree_copy(struct tree *tree, const char *from, const char *to)
                               .is_stopped = is_timed_out,
                               .ctx = tree};
     struct capstan_stat stat_buf = {.type = CAPSTAN_FILE, .mode = 0666};
+    bool was_failed = tree->is_failed;
 
+    tree->is_failed = false;
     tree->made = (struct side_entry){.side = tree->to, .path = to};
     tree->outward_links = 0;
     tree->from_top = from;
@@ -582,15 +618,15 @@ void tree_copy(struct tree *tree, const char *from, const char *to)
                         wish->is_followed || !wish->is_recursive, &stat_buf)) != 0)
         return;
     if (is_stream(&tree->to, to))
-        copy_jobs_add(&tree->jobs, &(struct side_entry){tree->from, from, stat_buf}, to,
+        copy_jobs_add(&tree->jobs,
+                      &(struct side_entry){tree->from, from, stat_buf}, to,
                       false, NULL);
     else if (walk_from(&walk, from, &stat_buf) != 0)
         tree->is_failed = true;
     make_hard_links(tree);
-    if (wish->is_merging) { /* of merged directories and files, the later wins */
-        copy_jobs_wait(&tree->jobs);
-        settle(tree);
-    }
+    if (wish->is_merging)
+        end_merged(tree);
+    tree->is_failed |= was_failed;
     if (tree->outward_links > 0)
         tell_of_links(tree);
 }
