@@ -348,6 +348,20 @@ static void test_trusted_attributes_are_listed_for_root_alone(void)
     stop();
 }
 
+static void test_a_user_learns_the_space_of_a_file(void)
+{
+    struct capstan_stat stat;
+    uint64_t bytes = 0;
+
+    start();
+    make_file("/open/public", 0644);
+    look_around(sim.clients[1]);
+    CU_ASSERT_EQUAL(capstan_stat(sim.clients[1], "/open/public", &stat), 0);
+    CU_ASSERT_EQUAL(capstan_inode_allocated(sim.clients[1], stat.ino, &bytes), 0);
+    CU_ASSERT(bytes >= stat.size && stat.size > 0);
+    stop();
+}
+
 static void test_users_make_no_devices(void)
 {
     union proto_req req;
@@ -480,6 +494,7 @@ int main(void)
         UNIT_TEST(test_inline_bytes_need_the_right_to_read),
         UNIT_TEST(test_attributes_in_a_listing_need_the_right_to_search),
         UNIT_TEST(test_trusted_attributes_are_listed_for_root_alone),
+        UNIT_TEST(test_a_user_learns_the_space_of_a_file),
         UNIT_TEST(test_users_make_no_devices),
         UNIT_TEST(test_users_make_no_set_gid_programs_of_other_groups),
         UNIT_TEST(test_a_repeated_request_brings_back_no_old_rights),

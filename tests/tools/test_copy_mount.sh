@@ -1,0 +1,162 @@
+#!/bin/sh
+# SPDX-License-Identifier: BSD-3-Clause
+# What copy_model.py cannot draw: streams, signals, temporary files, a second cluster, sync and
+# archives beside a mount, and the blocks and inodes that a mount and the preload library show.
+set -eu
+. "$top_srcdir/tests/cluster/lib.sh"
+
+cap() {
+    timeout 120 "$capstan" "$@" || fail "$*"
+}
+
+says() { # STATUS WORDS ARG...
+    (set +e && gives "$@") || exit 1
+}
+
+takes_little() { # FILE...
+    for file; do
+        [ "$(stat -c %b "$file")" -lt 2048 ] || fail "$file has $(stat -c %b "$file") blocks"
+    done
+}
+
+umask 022
+cluster_up --servers 2
+cd "$work"
+mkdir mnt cached
+"$capstan" mount mnt >said 2>&1 || skip "no mount: $(tail -n 1 said)"
+finish() {
+    exec 3>&-
+    for point in mnt cached; do "$capstan" umount "$work/$point" 2>/dev/null || :; done
+    "$capstan" down --root "$work/other" >/dev/null 2>&1 || :
+    chmod -R u+w "$work" 2>/dev/null || :
+    end
+}
+trap finish EXIT
+cap mount --close-to-open cached
+
+# --- one file by two ways -----------------------------------------------------------
+mkdir mnt/same
+echo bytes >mnt/same/file
+ln mnt/same/file mnt/same/twin
+says 1 'is the file that was' put - /same/twin <mnt/same/file
+says 1 'is the file that was' get /same/file /dev/fd/4 4<>mnt/same/twin
+cat cached/same/file >/dev/null
+touch -a -d @1 mnt/same/file # the other mount may still show the old times
+says 1 'is the file that was' put cached/same/file /same
+ln -s "$work/mnt/same/file" mnt/absolute
+says 1 'is the file that was' cp -r capstan:/absolute capstan:/same/file
+says 1 'is the same file' mv /absolute /same/file
+mkdir links
+ln -s "$work/mnt/same/file" links/file
+says 1 'a symbolic link to itself' sync --overwrite links capstan:/same
+[ "$(cat mnt/same/file mnt/same/twin | xargs)" = 'bytes bytes' ] || fail "the file is lost"
+
+mkdir mnt/archive mnt/runs
+echo run >mnt/runs/a
+cap tier archive --no-mover --to "$work/mnt/archive" /runs
+says 1 'a part of it' tier archive --no-mover --to "$work/mnt/archive" "/archive/$(ls mnt/archive)/runs"
+
+# The root of another cluster has the same number, and here also the same atime.
+mkdir home
+HOME=$work/home SLURM_JOB_ID='' cap up --root "$work/other"
+mkdir -p stamp
+touch -d @1 stamp mnt
+cap cp -rp --root "$work/other" stamp/. capstan:/
+cap sync --root "$work/other" --include /same/ --exclude '*' mnt capstan:/copy
+cap down --root "$work/other"
+echo "ok: identity"
+
+# --- holes and blocks ---------------------------------------------------------------
+mkdir sparse
+echo head >sparse/image
+truncate -s 40M sparse/image
+echo middle >>sparse/image
+truncate -s 80M sparse/image
+head -c 3M /dev/zero >sparse/zeros
+cap sync sparse capstan:/sparse
+cap sync capstan:/sparse back
+cap seal /sparse/image
+cap get /sparse/image sealed
+cap get /sparse/image - | cmp - sparse/image || fail "a stream lacks the zeros"
+for copy in mnt/sparse/image cached/sparse/image back/image sealed; do
+    cmp sparse/image $copy || fail "$copy differs"
+    takes_little $copy
+done
+[ "$(stat -c %b mnt/sparse/zeros)" -ge 6144 ] || fail "written zeros have become holes"
+truncate -s 2M mnt/filled
+takes_little mnt/filled
+dd if=sparse/zeros of=mnt/filled bs=1M count=2 conv=notrunc status=none
+[ "$(stat -c %b mnt/filled)" -ge 4096 ] || fail "new blocks are not shown"
+
+inodes=$(stat -f -c %c "$root")
+[ "$(stat -f -c %c mnt)" = "$inodes" ] || fail "df -i: $(df -i mnt "$root")"
+[ "$inodes" = 0 ] || [ "$(stat -f -c %d mnt)" -gt 0 ] || fail "no inode is free"
+preload=$top_builddir/src/posix/.libs/libcapstan_posix.so
+if LD_PRELOAD=$preload stat /capstan >/dev/null 2>&1; then
+    [ "$(LD_PRELOAD=$preload stat -c %b /capstan/sparse/image)" -lt 2048 ] || fail "preload: blocks"
+    [ "$(LD_PRELOAD=$preload stat -f -c %c /capstan)" = "$inodes" ] || fail "preload: inodes"
+else
+    echo "left out: the preload library"
+fi
+echo "ok: holes"
+
+# --- an interrupted copy is repeated ------------------------------------------------
+mkdir -p set/a set/b
+echo linked >set/a/first
+ln set/a/first set/b/second
+head -c 1M /dev/urandom >set/a/large
+(cd set/b && seq 1500 | xargs touch)
+chmod 555 set/a set/b
+"$capstan" cp -a -j 1 set capstan:/ &
+background=$!
+until [ -e mnt/set/a/large ] || ! kill -0 $background; do :; done
+kill $background || :
+if wait $background; then
+    echo "left out: the copy has ended before the signal"
+elif [ ! -e mnt/set/b/second ]; then
+    [ "$(stat -c %a mnt/set/a)" = 700 ] || fail "an unfinished copy has closed a directory"
+fi
+background=
+cap cp -an set capstan:/
+diff -r set mnt/set || fail "the second command has not completed the copy"
+[ "$(stat -c '%a %h' mnt/set/a mnt/set/b mnt/set/b/second | xargs)" = '555 2 555 2 644 2' ] ||
+    fail "modes or links: $(ls -lR mnt/set | head)"
+cap cp -a set/a set/b capstan:/set
+[ "$(stat -c %h mnt/set/b/second)" = 2 ] || fail "a copy over a copy has lost a link"
+echo "ok: repeating"
+
+# --- only dead commands' files are swept --------------------------------------------
+# Those of another host: one finished with its source's time, a stream that has been silent for
+# two hours, and a file that has.
+mkdir mnt/swept
+name=mnt/swept/.capstan-sync-00000001-1-
+earlier=$(printf %x $((($(date +%s) - 10000) * 1000000000)))
+touch -d 2001-01-01 "$name${earlier}1"
+touch -d '2 hours ago' "${name}0${earlier}2" "$name${earlier}3"
+cap put -r stamp/. /swept
+[ -e "$name${earlier}1" ] && [ -e "${name}0${earlier}2" ] && [ ! -e "$name${earlier}3" ] ||
+    fail "the sweep has left: $(ls -A mnt/swept)"
+if unshare -pf true 2>/dev/null; then
+    mkfifo stream
+    "$capstan" put - /swept/stream <stream &
+    background=$!
+    exec 3>stream
+    cat sparse/zeros sparse/zeros >&3
+    unshare -pf "$capstan" put -r stamp/. /swept 3>&- || fail "put in a container"
+    exec 3>&-
+    wait $background || fail "a container has swept a live command's file"
+    background=
+else
+    echo "left out: a PID namespace"
+fi
+echo "ok: sweeping"
+
+# --- an attribute that the cluster cannot hold --------------------------------------
+echo bytes >marked
+if python3 -c 'import os; os.setxattr("marked", "system.posix_acl_access", bytes.fromhex(
+    "02000000 01000600ffffffff 0200040001000000 04000400ffffffff 10000400ffffffff 20000400ffffffff"
+    ))' 2>/dev/null; then
+    says 0 'system.posix_acl_access is not kept' cp -a marked capstan:/
+else
+    echo "left out: access lists"
+fi
