@@ -156,7 +156,7 @@ static int apply(const struct preserve *preserve, const struct target *to)
 
     if (is_refused(rc)) {
         if (!preserve->keeps_whole_mode)
-            st.mode &= 0777;
+            st.mode &= st.type == CAPSTAN_DIRECTORY ? 01777 : 0777;
         rc = change(to, &st, CAPSTAN_SET_GID);
     }
     if (rc != 0 && !is_refused(rc))

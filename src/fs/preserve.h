@@ -22,7 +22,7 @@ struct preserve {
  * its own are set.
  *
  * If owner or group cannot be kept, that is no failure, but the copy gets no
- * set-ID and sticky bits. An extended attribute for which the destination has
+ * set-ID bits. An extended attribute for which the destination has
  * no support or no room is left out, with a warning on stderr.
  */
 int preserve_path(const struct preserve *preserve, const struct side *side,
