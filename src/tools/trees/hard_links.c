@@ -91,15 +91,16 @@ bool hard_links_is_copy(const struct side *side, const char *path,
 
 /* The temporary name is always removed: a rename between two names of one file
  * succeeds, and keeps both. */
-int hard_links_make(const struct side *side, const char *copy, const char *to)
+int hard_links_make(const struct side *side, const struct waiting_name *name)
 {
+    const char *copy = name->file->copy, *to = name->to;
     char temporary[PATH_MAX];
     struct capstan_stat there;
     int rc = side_link(side, copy, to);
 
     if (rc != -EEXIST)
         return rc;
-    if (side_stat(side, to, false, &there) == 0 &&
+    if (side_stat(side, to, name->stat.type == CAPSTAN_FILE, &there) == 0 &&
         there.type == CAPSTAN_DIRECTORY)
         return -EEXIST;
     if ((rc = fs_temporary_beside(to, false, temporary)) != 0 ||

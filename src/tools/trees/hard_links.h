@@ -54,8 +54,9 @@ void hard_links_clear(struct hard_links *links);
 bool hard_links_is_copy(const struct side *side, const char *path,
                         const struct capstan_stat *source, int64_t slack_ns);
 
-/** Give a copy another name, and replace what has that name.
+/** Give the copy of its file this name too. Replaces what has the name, but no
+ *  directory; a regular file replaces no symbolic link to one either.
  *  @return 0, or a negative code for side_fail(). */
-int hard_links_make(const struct side *side, const char *copy, const char *to);
+int hard_links_make(const struct side *side, const struct waiting_name *name);
 
 #endif

@@ -392,8 +392,7 @@ static int link_name(struct tree *tree, const struct waiting_name *name)
     if (is_onto_itself(tree, &entry, name->to) ||
         origins_hold_path(&tree->guard, &tree->to, name->to, NULL) != 0)
         return -1;
-    rc = check(tree, &tree->to, name->to,
-               hard_links_make(&tree->to, file->copy, name->to));
+    rc = check(tree, &tree->to, name->to, hard_links_make(&tree->to, name));
     origins_drop(&tree->guard);
     return rc;
 }
