@@ -357,7 +357,8 @@ static void test_a_user_learns_the_space_of_a_file(void)
     make_file("/open/public", 0644);
     look_around(sim.clients[1]);
     CU_ASSERT_EQUAL(capstan_stat(sim.clients[1], "/open/public", &stat), 0);
-    CU_ASSERT_EQUAL(capstan_inode_allocated(sim.clients[1], stat.ino, &bytes), 0);
+    CU_ASSERT_EQUAL(capstan_inode_allocated(sim.clients[1], stat.ino, &bytes),
+                    0);
     CU_ASSERT(bytes >= stat.size && stat.size > 0);
     stop();
 }

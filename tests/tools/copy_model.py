@@ -220,15 +220,15 @@ def is_fifo(path: str) -> bool:
 def is_listed_difference(command: Command) -> bool:
     """True for the cases of capstan(1) in which the commands end quite otherwise."""
     names = collections.defaultdict(set)
-    for source in filter(os.path.exists, command.sources):
+    for source in filter(os.path.lexists, command.sources):
         to = destination_of(source, command)
         if command.name == "mv":  # a link replaces no name of its file
             if os.path.islink(source) and os.path.isfile(to):
-                if os.path.samefile(source, to) and os.lstat(to).st_nlink > 1:
+                if identity(source) == identity(to) and os.lstat(to).st_nlink > 1:
                     return True
         elif os.path.islink(to) and os.path.isdir(to) and os.path.isdir(source):
             return True  # an operand is copied through a link to a directory
-        elif command.has("n") and os.path.isdir(to) and os.path.samefile(source, to):
+        elif command.has("n") and os.path.isdir(to) and identity(source) == identity(to):
             return True  # a directory onto itself fails with -n too
         else:  # one file is named twice, by different names
             names[identity(source), to].add(source)
@@ -250,6 +250,9 @@ def is_undefined(command: Command) -> bool:
         is_read = os.path.isfile(source) or not command.has("ra")
         if is_read and (is_fifo(source) or is_fifo(to)):
             return True
+        if os.path.islink(to) and os.path.isdir(to) and not os.path.isdir(source):
+            if identity(to) == identity(command.destination):
+                return True  # it may replace the link by which it gets there
         if identity(source) != identity(to) and not os.path.isdir(source):
             written[identity(to)].add(os.path.normpath(to))
     entered = [identity(source) for source, _ in pairs if os.path.isdir(source)]
@@ -318,6 +321,7 @@ def run(words: list[str], cwd: str, command: Command) -> tuple[int, str]:
         group=uid if is_other else None,
         extra_groups=groups if is_other else None,
         check=False,
+        timeout=300,  # a copy into itself never ends
     )
     return done.returncode, f"$ {shlex.join(words)}\n{done.stdout}"
 
@@ -446,9 +450,11 @@ def main() -> int:
     users = [int(uid) for uid in os.environ["USERS"].split()]
     os.umask(0o022)
     print(f"seeds {first} to {first + count - 1}, users {users}", flush=True)
-    outcomes = collections.Counter(
-        try_seed(seed, capstan, mount, work, users) for seed in range(first, first + count)
-    )
+    outcomes: collections.Counter[str] = collections.Counter()
+    for seed in range(first, first + count):
+        outcomes[try_seed(seed, capstan, mount, work, users)] += 1
+        if "WRONG" in outcomes:
+            break
     print(dict(sorted(outcomes.items())))
     return 1 if "WRONG" in outcomes else 0
 

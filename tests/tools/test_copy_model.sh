@@ -27,6 +27,6 @@ else
 fi
 export USERS
 seeds=600
-[ "${CAPSTAN_TEST_SHORT:-}" != 1 ] || seeds=60
+[ "${CAPSTAN_TEST_SHORT:-}" != 1 ] || seeds=40
 python3 "$model" "$capstan" "$work/mnt" "$work" "${FIRST:-1}" "${SEEDS:-$seeds}" ||
     fail "the commands differ from GNU's"

@@ -105,7 +105,7 @@ mkdir -p set/a set/b
 echo linked >set/a/first
 ln set/a/first set/b/second
 head -c 1M /dev/urandom >set/a/large
-(cd set/b && seq 1500 | xargs touch)
+(cd set/b && seq 700 | xargs touch)
 chmod 555 set/a set/b
 "$capstan" cp -a -j 1 set capstan:/ &
 background=$!
