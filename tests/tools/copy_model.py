@@ -367,15 +367,17 @@ def differences(wanted: Picture, got: Picture) -> list[str]:
     return lines
 
 
-def allow_successors(before: Picture, wanted: Picture, got: Picture) -> None:
-    """A file is replaced by a rename. That changes its directory's time, and it
+def allow_successors(before: Picture, wanted: Picture, got: Picture, has_several: bool) -> None:
+    """A file is replaced by a rename. That changes its directory's time, also
+    one that an earlier of several operands has set. And it
     loses set-ID bits, which it keeps if user 0 writes into it."""
     for path, new in got.items():
         old, gnu = before.get(path), wanted.get(path)
         if old is None or gnu is None:
             continue
-        if new["type"] == "d" and new["mtime"] == "new" and gnu["mtime"] == old["mtime"]:
-            gnu["mtime"] = "new"
+        if new["type"] == "d" and new["mtime"] == "new":
+            if gnu["mtime"] == old["mtime"] or has_several:
+                gnu["mtime"] = "new"
         if new["type"] == "-" and new["mtime"] == "new" and gnu["mode"] == old["mode"]:
             if new["mode"] == oct(int(old["mode"], 8) & 0o777):
                 gnu["mode"] = new["mode"]
@@ -397,7 +399,7 @@ def allow_exact_modes(before: Picture, wanted: Picture, got: Picture) -> None:
 
 def judge(command: Command, gnu: str, before: Picture, wanted: Picture, got: Picture) -> list[str]:
     if command.name == "mv" or not re.search("into itself|hard link .* to directory", gnu):
-        allow_successors(before, wanted, got)
+        allow_successors(before, wanted, got, len(command.sources) > 1)
         if command.has("pa"):
             allow_exact_modes(before, wanted, got)
         return differences(wanted, got)

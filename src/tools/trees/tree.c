@@ -479,7 +479,7 @@ static bool may_merge(struct tree *tree, const struct walk_entry *entry,
     }
     if (earlier->is_directory && own.is_directory)
         return true;
-    if (!tree->wish->is_careful) {
+    if (!tree->wish->is_careful || own.is_directory) {
         tool_error(entry->path, "will not overwrite just-created %s", to);
         tree->is_failed = true;
     }
