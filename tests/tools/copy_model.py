@@ -386,8 +386,12 @@ def allow_successors(before: Picture, wanted: Picture, got: Picture, has_several
 def allow_exact_modes(before: Picture, wanted: Picture, got: Picture) -> None:
     """GNU's -p may set a mode by an access list, which leaves a file the set-ID
     and sticky bits that it had or has inherited. It keeps a link's group only with
-    its owner."""
+    its owner. And -a may narrow an existing file's mode before it sets the extended
+    attributes, which then fails silently."""
     for path, gnu in wanted.items():
+        if gnu["type"] == "-" and path in before and not int(gnu["mode"], 8) & 0o200:
+            if gnu["xattrs"].items() <= got.get(path, {}).get("xattrs", {}).items():
+                gnu["xattrs"] = got.get(path, {}).get("xattrs")
         if gnu["type"] == "l" and path in got:
             gnu["owner"] = gnu["owner"][0], got[path]["owner"][1]
         had = int(before[path]["mode"], 8) if path in before else 0
