@@ -356,14 +356,15 @@ static int replace(struct output *out, const struct old_file *old,
     return open_in_place(out, old->side, old->path, layout);
 }
 
-/* Replace one name of a file that has several, by a file that inherits nothing. */
+/* Replace one name of a file that has several, by a file that inherits nothing.
+ * If `path` is a symbolic link, that is replaced. */
 static int split_off(struct output *out, const struct old_file *old,
-                     const struct capstan_layout *layout)
+                     const char *path, const struct capstan_layout *layout)
 {
     int rc =
         out->guard(out->guard_ctx, old->side, old->path, &old->stat, false);
 
-    return rc == 0 ? output_create(out, old->side, old->path, layout) : rc;
+    return rc == 0 ? output_create(out, old->side, path, layout) : rc;
 }
 
 /* Create a file under a free name. The sweep spares other hosts' temporary
@@ -398,7 +399,7 @@ int output_overwrite(struct output *out, const struct side *side,
         return open_in_place(out, side, path, layout);
     if (out->splits_links && old.stat.type == CAPSTAN_FILE &&
         old.stat.nlink > 1)
-        return split_off(out, &old, layout);
+        return split_off(out, &old, path, layout);
     rc = check_writable(&old);
     return rc == 0 ? replace(out, &old, layout, size) : rc;
 }
