@@ -19,6 +19,7 @@
 #define READS_MAX 64u
 #define READ_BYTES_MAX (32u << 10) /* a longer read gains nothing */
 #define BATCH_BYTES_MAX IO_BOUNCE_BYTES
+#define RECENT_NS (4 * NS_PER_MS)
 
 struct read_batch {
     struct read_batch *next;
@@ -26,12 +27,12 @@ struct read_batch {
     unsigned target;
     unsigned count;
     uint64_t bytes;
+    uint64_t sent_ns;
     struct capstan_transfer *transfers[READS_MAX];
     struct capstan_piece pieces[READS_MAX];
 };
 
-/* True if a transfer reads one small piece, which one column should have. */
-static bool is_small_read(const struct capstan_transfer *transfer)
+bool read_is_small(const struct capstan_transfer *transfer)
 {
     const struct capstan_run *run = transfer->runs;
     const struct inode *inode = &transfer->file->inode;
@@ -53,7 +54,7 @@ bool read_batches_add(struct read_batches *batches,
     struct read_batch *batch;
     unsigned target;
 
-    if (!is_small_read(transfer))
+    if (!read_is_small(transfer))
         return false;
     target = capstan_file_target(transfer->file, run->offset);
     LL_SEARCH_SCALAR(batches->open, batch, target, target);
@@ -75,6 +76,23 @@ bool read_batches_add(struct read_batches *batches,
     return true;
 }
 
+static uint64_t now_of(const struct read_batch *batch)
+{
+    return clock_now(batch->pieces->file->session->clock);
+}
+
+unsigned read_batches_count_recent(const struct read_batches *batches)
+{
+    const struct read_batch *batch = batches->sent; /* the newest first */
+    uint64_t now = batch != NULL ? now_of(batch) : 0;
+    unsigned count = 0;
+
+    for (; batch != NULL && now < batch->sent_ns + RECENT_NS;
+         batch = batch->next)
+        count += batch->count;
+    return count;
+}
+
 static void hand_back(struct read_batch *batch, read_batch_fn *leave)
 {
     cli_gather_stop(&batch->gather);
@@ -91,6 +109,7 @@ void read_batches_send(struct read_batches *batches, read_batch_fn *leave)
         LL_PREPEND(oldest, batch);
     batches->open = NULL;
     LL_FOREACH_SAFE (oldest, batch, next) {
+        batch->sent_ns = now_of(batch);
         if (batch->count > 1 && cli_gather_attempt(batch->pieces, batch->count,
                                                    NULL, &batch->gather) == 0)
             LL_PREPEND(batches->sent, batch);

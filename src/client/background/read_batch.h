@@ -43,4 +43,10 @@ int read_batches_end(struct read_batches *batches, read_batch_fn *leave);
 /** Cancel all batches, and hand their reads back. */
 void read_batches_abandon(struct read_batches *batches, read_batch_fn *leave);
 
+/** True if a transfer reads one small piece, which one column should have. */
+bool read_is_small(const struct capstan_transfer *transfer);
+
+/** Count the reads that were sent in the last milliseconds, and have not ended. */
+unsigned read_batches_count_recent(const struct read_batches *batches);
+
 #endif

@@ -98,12 +98,13 @@ static uint64_t now_ns(void)
 
 /* --- The sessions; locked --- */
 
-static int turn_sessions(struct capstan_background *background)
+static int turn_sessions(struct capstan_background *background,
+                         int (*turn)(struct capstan_session *session))
 {
     int moved = 0;
 
     for (size_t i = 0; i < background->nsessions; i++)
-        moved += capstan_session_progress(background->sessions[i]);
+        moved += turn(background->sessions[i]);
     return moved;
 }
 
@@ -169,7 +170,8 @@ static void sleep_on(struct capstan_background *background, struct sleep *sleep)
 static void drive(struct capstan_background *background, uint32_t step_us)
 {
     struct sleep sleep = {.nfds = 1, .for_us = step_us > 0 ? step_us : FOREVER};
-    bool has_moved = note_busy(background) && turn_sessions(background) > 0;
+    bool has_moved = note_busy(background) &&
+                     turn_sessions(background, capstan_session_progress) > 0;
     bool is_busy = note_busy(background);
 
     if (!has_moved) {
@@ -361,7 +363,7 @@ int capstan_background_test(struct capstan_background *background)
     if (is_in_burst(background, now) ||
         pthread_mutex_trylock(&background->lock) != 0)
         return 0;
-    moved = turn_sessions(background);
+    moved = turn_sessions(background, cli_transfers_test);
     if (GET(background->present_ns) == now) /* a long turn is no absence */
         SET(background->visit_ns, now_ns());
     else

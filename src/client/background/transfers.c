@@ -8,6 +8,10 @@
  * A turn starts about TURN_BYTES, so that the first bytes leave while the
  * checksums of later writes are still to be computed.
  *
+ * A program that keeps a window of small reads replaces each one that ends. If
+ * its tests started those at once, batches would get smaller and smaller. So, as in
+ * Nagle's algorithm, they wait while more of them are under way.
+ *
  * Possible failure modes are: a batch cannot read a piece (it becomes a request,
  * which finds holes, ends and causes); a target stays silent (the transfers that
  * wait for it fail too, instead of taking a timeout for each
@@ -36,8 +40,8 @@ struct transfers {
     struct read_batches batches;
     unsigned nrunning; /* in requests and batches */
     unsigned nabsent;  /* requests that wait for a mover, and so hold nothing */
-    bool
-        is_pumping; /* a start may wait for a server, and so turn the session */
+    bool is_tested;    /* the program turns the session, in a test or wait */
+    bool is_pumping;   /* a start may wait, and so turn the session */
 };
 
 static void line_add(struct line *line, struct capstan_transfer *transfer)
@@ -234,6 +238,18 @@ static int start_waiting(struct capstan_session *session)
     return nstarted;
 }
 
+/* True if only small reads have arrived, and fewer than are about to end. */
+static bool await_more(const struct transfers *transfers)
+{
+    const struct capstan_transfer *at = transfers->arrived;
+    unsigned left =
+        at != NULL ? read_batches_count_recent(&transfers->batches) : 0;
+
+    for (; at != NULL && left > 1 && read_is_small(at); at = at->next)
+        left--;
+    return at == NULL;
+}
+
 int cli_transfers_pump(struct capstan_session *session)
 {
     struct transfers *transfers = session->transfers;
@@ -244,10 +260,21 @@ int cli_transfers_pump(struct capstan_session *session)
     transfers->is_pumping = true;
     moved = read_batches_end(&transfers->batches, leave_batch);
     moved += end_requests(session);
-    take_arrived(transfers);
+    if (!transfers->is_tested || (moved == 0 && !await_more(transfers)))
+        take_arrived(transfers);
     if (may_start(transfers))
         moved += start_waiting(session);
     transfers->is_pumping = false;
+    return moved;
+}
+
+int cli_transfers_test(struct capstan_session *session)
+{
+    int moved;
+
+    session->transfers->is_tested = true;
+    moved = capstan_session_progress(session);
+    session->transfers->is_tested = false;
     return moved;
 }
 

@@ -26,6 +26,10 @@ bool cli_transfers_submit(struct capstan_transfer *transfer);
 /** Start and end transfers. @return how many. */
 int cli_transfers_pump(struct capstan_session *session);
 
+/** Turn the session for a program that tests or waits, and so may submit more.
+ *  Some transfers may be left for a later turn. @return how much has moved. */
+int cli_transfers_test(struct capstan_session *session);
+
 /** True if a transfer or a gather has not ended. */
 bool cli_transfers_are_open(const struct capstan_session *session);
 
