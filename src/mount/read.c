@@ -7,6 +7,9 @@
  * being killed gets EINTR at once. Other signals do not end a read: programs do
  * not expect that of a regular file.
  *
+ * A thread of the crew waits for a silent server only briefly. It then hands the
+ * read to the queue, and while that waits there, all other reads go there too.
+ *
  * Possible failure modes are: the queue gets no session. The crew then serves
  * all reads, those of absent files fail, and the next of them tries again.
  */
@@ -25,10 +28,12 @@
 #include <stdio.h>
 
 #define SMALL_MAX (128u << 10) /* larger reads gain by threads of their own */
+#define PATIENCE_MS 1000u      /* of a thread of the crew */
 
 struct reads {
     const struct capstan_options *options;
     atomic_uint under_way;  /* small ones, and all that are queued */
+    atomic_uint nlate;      /* those that the crew has waited for in vain */
     atomic_bool has_failed; /* to start the queue */
     pthread_mutex_t lock;   /* for that start, and for files' `queued` */
     struct read_queue *queue;
@@ -38,6 +43,7 @@ struct mount_read {
     struct queued_read queued; /* first */
     struct reads *reads;
     fuse_req_t req; /* NULL: answered */
+    bool is_late;
     char buffer[];
 };
 
@@ -79,6 +85,7 @@ static void on_done(struct queued_read *queued, long result)
     struct mount_read *read = (struct mount_read *)queued;
 
     read->reads->under_way--;
+    read->reads->nlate -= read->is_late;
     if (read->req != NULL && result < 0)
         fs_reply(read->req, (int)result);
     else if (read->req != NULL)
@@ -121,7 +128,7 @@ static struct queued_file *queued_file(struct reads *reads,
 
 /* Hand a read to the queue. @return false: the caller must still answer it. */
 static bool enqueue(fuse_req_t req, struct open_file *file, uint64_t offset,
-                    size_t size)
+                    size_t size, bool is_late)
 {
     struct reads *reads = fs_of(req)->reads;
     struct queued_file *queued = queued_file(reads, file);
@@ -137,13 +144,16 @@ static bool enqueue(fuse_req_t req, struct open_file *file, uint64_t offset,
                                            .done = on_done,
                                            .waiting = on_waiting},
                                 .reads = reads,
-                                .req = req};
+                                .req = req,
+                                .is_late = is_late};
     reads->under_way++;
+    reads->nlate += is_late;
     read_queue_submit(&read->queued);
     return true;
 }
 
-/* Reads into the thread's buffer. @return -ENODATA if the file is absent. */
+/* Reads into the thread's buffer. @return -ENODATA if the file is absent, or
+ * -ETIMEDOUT if a server is silent. */
 static int read_here(struct reads *reads, struct open_file *file,
                      uint64_t offset, size_t size, size_t *done_out)
 {
@@ -156,8 +166,11 @@ static int read_here(struct reads *reads, struct open_file *file,
     crew_busy();
     capstan_session_set_nowait(self->session, true);
     rc = opens_file(file, &handle);
+    if (!reads->has_failed)
+        capstan_session_set_timeout(self->session, PATIENCE_MS);
     if (rc == 0)
         rc = capstan_file_read(handle, offset, self->buffer, size, done_out);
+    capstan_session_set_timeout(self->session, reads->options->timeout_ms);
     reads->under_way -= is_small;
     return rc;
 }
@@ -171,15 +184,15 @@ void fs_read(fuse_req_t req, struct open_file *file, uint64_t offset,
 
     if (size > CREW_IO_MAX)
         size = CREW_IO_MAX;
-    if (size <= SMALL_MAX && reads->under_way > 0 && !reads->has_failed &&
-        enqueue(req, file, offset, size))
+    if (((size <= SMALL_MAX && reads->under_way > 0) || reads->nlate > 0) &&
+        !reads->has_failed && enqueue(req, file, offset, size, false))
         return;
     rc = read_here(reads, file, offset, size, &done);
     if (rc == 0)
         fuse_reply_buf(req, crew_self()->buffer, done);
-    else if (rc != -ENODATA)
+    else if (rc != -ENODATA && (rc != -ETIMEDOUT || reads->has_failed))
         fs_reply(req, rc);
-    else if (!enqueue(req, file, offset, size))
+    else if (!enqueue(req, file, offset, size, rc == -ETIMEDOUT))
         fs_reply(req, -EIO);
 }
 
