@@ -51,12 +51,15 @@ static void op_getattr(fuse_req_t req, fuse_ino_t node,
 {
     uint64_t ino = fs_ino(req, node);
     struct fuse_fs *fs = fs_of(req);
+    struct open_file *file = info != NULL ? (void *)(uintptr_t)info->fh : NULL;
     struct capstan_stat stat;
     struct stat attr;
     int rc = 0;
 
     behind_drain(fs->behind, ino);
-    if (!take_stat(req, ino, info, &stat))
+    if (file != NULL && pages_need_check(fs, file))
+        rc = pages_check(req, file, &stat);
+    else if (!take_stat(req, ino, info, &stat))
         rc = ask_stat(req, ino, &stat);
     if (rc == -ESTALE && keep_removed(&fs->keep, ino, &stat))
         rc = 0;

@@ -48,6 +48,8 @@ struct pages_node {
     UT_hash_handle hh;
     uint64_t version;
     uint64_t spoils;
+    uint64_t checked;  /* the version at the last pages_check(), or unknown */
+    unsigned nchanges; /* that those have found */
     unsigned opens, cached_opens, writers, direct_writers;
     unsigned updaters; /* openings for both reading and writing */
     bool has_pages;    /* perhaps; if not, `version` says nothing */
@@ -367,6 +369,46 @@ void pages_read(fuse_req_t req, struct open_file *file,
         return;
     fs_enter_checked(req);
     before_first_page(pages, file);
+}
+
+bool pages_need_check(const struct fuse_fs *fs, const struct open_file *file)
+{
+    return fs->has_pages && !fs->is_close_to_open && fs->cache_sec == 0 &&
+           file->pages.is_cached && !file->pages.is_sealed;
+}
+
+/*
+ * Invalidating the pages ourselves would make Linux ignore this answer, and so miss
+ * a new size. A time that differs makes it drop them.
+ */
+int pages_check(fuse_req_t req, struct open_file *file,
+                struct capstan_stat *stat_out)
+{
+    struct pages *pages = fs_of(req)->pages;
+    struct pages_node *node = file->pages.node;
+    struct capstan_file *handle;
+    uint64_t version, before;
+    int rc;
+
+    fs_enter_checked(req);
+    rc = opens_file(file, &handle);
+    if (rc == 0)
+        rc = capstan_file_version(handle, &version, stat_out);
+    if (rc != 0)
+        return rc;
+    pthread_mutex_lock(&pages->lock);
+    commit(&file->pages);
+    if (!node->has_pages)
+        node->version = version;
+    node->has_pages = true;
+    before = node->checked != CAPSTAN_VERSION_UNKNOWN ? node->checked
+                                                      : node->version;
+    node->nchanges += version != before;
+    node->checked = version;
+    stat_out->mtime_ns =
+        (int64_t)((uint64_t)stat_out->mtime_ns + node->nchanges);
+    pthread_mutex_unlock(&pages->lock);
+    return 0;
 }
 
 void pages_close(struct fuse_fs *fs, struct open_file *file, bool was_open)

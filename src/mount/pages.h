@@ -59,6 +59,19 @@ int pages_open(fuse_req_t req, struct open_file *file,
 void pages_read(fuse_req_t req, struct open_file *file,
                 const struct fuse_file_info *info);
 
+/** True if reads of this opening come from pages, yet must see all writes. */
+bool pages_need_check(const struct fuse_fs *fs, const struct open_file *file);
+
+/**
+ * Get the attributes by which the kernel judges its pages before such a read. Two
+ * writes may leave the same time, so each change of the file's version adds a
+ * nanosecond to it. No program sees that, for stat(2) asks by itself.
+ *
+ * @return 0, or as capstan_file_version().
+ */
+int pages_check(fuse_req_t req, struct open_file *file,
+                struct capstan_stat *stat_out);
+
 /**
  * End what pages_open() began.
  * @param was_open  the kernel has taken the answer to the opening.

@@ -1,7 +1,8 @@
 #!/bin/sh
 # SPDX-License-Identifier: BSD-3-Clause
 # concurrent_reads.c with the preload library and on mounts of both modes; and a read that waits
-# for a stopped server holds up no other. SEED is the program's.
+# for a stopped server holds up no other, and ends when its program is killed. With --pages, a read
+# sees every write of another mount. SEED is the program's.
 # shellcheck disable=SC2154 # the libraries set work, root and capstan
 set -eu
 . "$top_srcdir/tests/posix/lib.sh"
@@ -11,29 +12,67 @@ program=$top_builddir/tests/posix/concurrent_reads
 cluster_up --servers 2 --stripe-size 65536
 preloaded "$program" /capstan/file "$work/local" "${SEED:-$$}" || fail "the preload library"
 
-# overtakes FILE RUN...: of 40 threads, the half whose stripe is on a running server ends first
+# overtakes FILE BYTES STRIPE RUN...: of 40 threads, the half whose stripe is on a running server
+# ends first
 overtakes() {
-    file=$1
-    shift
-    "$@" python3 - "$file" "$(server_pid s1)" <<'END' || fail "$file: reads wait for others"
+    file=$1 bytes=$2 stripe=$3
+    shift 3
+    "$@" python3 - "$file" "$(server_pid "${server:-s1}")" "$bytes" "$stripe" <<'END' || fail "$file: reads wait for others"
 import concurrent.futures, itertools, os, signal, sys
-fd, server = os.open(sys.argv[1], os.O_RDONLY), int(sys.argv[2])
+fd, (server, size, stripe) = os.open(sys.argv[1], os.O_RDONLY), map(int, sys.argv[2:])
 with concurrent.futures.ThreadPoolExecutor(40) as pool:
     os.kill(server, signal.SIGSTOP)
     try:
-        reads = [pool.submit(os.pread, fd, 100, i // 20 * 65536) for i in range(40)]
+        reads = [pool.submit(os.pread, fd, size, i // 20 * stripe) for i in range(40)]
         list(itertools.islice(concurrent.futures.as_completed(reads, 25), 20))
     finally:
         os.kill(server, signal.SIGCONT)
-    assert all(len(read.result()) == 100 for read in reads)
+    assert all(len(read.result()) == size for read in reads)
 END
 }
 
-overtakes /capstan/file preloaded
+overtakes /capstan/file 100 65536 preloaded
 need_fuse
 mount_up "$work/default"
 mount_up "$work/cached" --close-to-open
 for mnt in "$work/default" "$work/cached"; do
     timeout 120 "$program" "$mnt/file" "$work/local" "${SEED:-$$}" || fail "$mnt"
 done
-overtakes "$work/default/file" timeout 120
+overtakes "$work/default/file" 100 65536 timeout 120
+
+# Large reads are served by the mount's own threads, of which there are fewer than 20.
+head -c 2M /dev/urandom >"$work/large"
+"$capstan" put --stripe-size 1048576 "$work/large" /large
+for server in s1 s2; do # one of them has the first stripe
+    overtakes "$work/default/large" 200000 1048576 timeout 120
+done
+python3 - "$work/default/large" "$(server_pid s1)" <<'END' || fail "a killed reader stays"
+import os, signal, subprocess, sys, time
+fd, server = os.open(sys.argv[1], os.O_RDONLY), int(sys.argv[2])
+os.kill(server, signal.SIGSTOP)
+try:
+    reader = subprocess.Popen(["dd", "bs=1M", "of=/dev/null"], stdin=fd)
+    time.sleep(0.3)
+    reader.kill()
+    reader.wait(25)
+finally:
+    os.kill(server, signal.SIGCONT)
+END
+
+# A file's time is the latest of its stripes', which a write to another stripe may leave as it is.
+mount_up "$work/pages" --pages
+python3 - "$work/pages/large" "$work/default/large" <<'END' || fail "--pages misses a write"
+import os, sys
+ours, theirs = (os.open(path, os.O_RDWR) for path in sys.argv[1:])
+for turn in range(1500):
+    at, new = turn % 2 << 20, turn.to_bytes(8, "little")
+    os.pwrite(ours if turn % 5 == 0 else theirs, b"earlier!", at ^ 1 << 20)
+    os.pread(ours, 8, at)
+    if turn % 7 == 0:
+        assert os.fstat(ours).st_mtime_ns == os.fstat(theirs).st_mtime_ns
+    os.pwrite(theirs, new, at)
+    assert os.pread(ours, 8, at) == new, turn
+    if turn % 500 == 0:
+        os.ftruncate(ours, 0)
+        os.pwrite(theirs, b"x", 2 << 20)
+END
