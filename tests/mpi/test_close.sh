@@ -17,12 +17,12 @@ fail() {
     exit 1
 }
 
-for part in handled returned forgotten fatal; do
-    if [ $part = fatal ]; then
-        ! run $part || fail "$part: the job goes on"
-    else
-        run $part || fail "$part"
-    fi
+for part in handled returned forgotten; do
+    run $part || fail "$part"
     [ "$(grep -c "close.*/full: .*No space left on device" "$work/out")" = 1 ] ||
         fail "$part: not one line"
 done
+
+# Another rank may end the job before rank 0 has printed; its abort names the cause too.
+! run fatal || fail "fatal: the job goes on"
+grep -q "/full: .*No space left on device" "$work/out" || fail "fatal: no cause"
