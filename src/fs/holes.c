@@ -69,10 +69,12 @@ static size_t find_runs(const struct fs_io *io, struct capstan_run *runs)
         size_t length = io->length - at < BLOCK ? io->length - at : BLOCK;
         bool is_data = !is_zero(io->bytes + at, length);
 
-        if (is_data && !is_joined)
-            runs[count++] = (struct capstan_run){.offset = io->offset + at,
-                                                 .count = 1,
-                                                 .memory = io->bytes + at};
+        if (is_data && !is_joined) {
+            runs[count] = (struct capstan_run){.offset = io->offset + at,
+                                               .count = 1,
+                                               .memory = io->bytes + at};
+            count++;
+        }
         if (is_data)
             runs[count - 1].length += length;
         is_joined = is_data;

@@ -96,16 +96,14 @@ static void fork_beside_writes(MPI_File file)
 static void read_many(MPI_File file)
 {
     static MPI_Request requests[MANY];
-    unsigned char *memory = malloc((size_t)MANY * PIECE);
+    static unsigned char memory[MANY * PIECE];
 
-    CHECK(memory != NULL);
     for (size_t i = 0; i < MANY; i++)
         OK(MPI_File_iread_at(file, (MPI_Offset)(i * 401), memory + i * PIECE,
                              PIECE, MPI_BYTE, &requests[i]));
     OK(MPI_Waitall(MANY, requests, MPI_STATUSES_IGNORE));
     for (size_t i = 0; i < MANY; i++)
         CHECK(memcmp(memory + i * PIECE, bytes + i * 401, PIECE) == 0);
-    free(memory);
 }
 
 static void live(bool is_on)
