@@ -39,7 +39,8 @@ fail() {
 
 cluster_up() {
     # In a job of Slurm it would be on all of its hosts.
-    SLURM_JOB_ID='' timeout 120 "$capstan" up --root "$root" "$@" ||
+    SLURM_JOB_ID='' timeout $((${TEST_UP_SECONDS:-30} + 90)) "$capstan" up --root "$root" \
+        ${TEST_UP_SECONDS:+--wait "$TEST_UP_SECONDS"} "$@" ||
         fail "capstan up"
     exports=$("$capstan" env --root "$root") || fail "capstan env"
     eval "$exports"

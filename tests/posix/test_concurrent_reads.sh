@@ -38,10 +38,34 @@ mount_up "$work/cached" --close-to-open
 for mnt in "$work/default" "$work/cached"; do
     timeout 120 "$program" "$mnt/file" "$work/local" "${SEED:-$$}" || fail "$mnt"
 done
+
+# A file's time is the latest of its stripes', which a write to another stripe may leave as it is.
+head -c 2M /dev/urandom >"$work/large"
+"$capstan" put --stripe-size 1048576 "$work/large" /changed
+mount_up "$work/pages" --pages
+python3 - "$work/pages/changed" "$work/default/changed" <<'END' || fail "--pages misses a write"
+import os, sys
+ours, theirs = (os.open(path, os.O_RDWR) for path in sys.argv[1:])
+for turn in range(1500):
+    at, new = turn % 2 << 20, turn.to_bytes(8, "little")
+    os.pwrite(ours if turn % 5 == 0 else theirs, b"earlier!", at ^ 1 << 20)
+    os.pread(ours, 8, at)
+    if turn % 7 == 0:
+        assert os.fstat(ours).st_mtime_ns == os.fstat(theirs).st_mtime_ns
+    os.pwrite(theirs, new, at)
+    assert os.pread(ours, 8, at) == new, turn
+    if turn % 500 == 0:
+        os.ftruncate(ours, 0)
+        os.pwrite(theirs, b"x", 2 << 20)
+END
+
+printf '%s\n' 6.6 "$(uname -r)" | sort -CV || {
+    echo "left out: stopped servers, for on this kernel each read of a mount needs all of them"
+    exit 0
+}
 overtakes "$work/default/file" 100 65536 timeout 120
 
 # Large reads are served by the mount's own threads, of which there are fewer than 20.
-head -c 2M /dev/urandom >"$work/large"
 "$capstan" put --stripe-size 1048576 "$work/large" /large
 for server in s1 s2; do # one of them has the first stripe
     overtakes "$work/default/large" 200000 1048576 timeout 120
@@ -57,22 +81,4 @@ try:
     reader.wait(25)
 finally:
     os.kill(server, signal.SIGCONT)
-END
-
-# A file's time is the latest of its stripes', which a write to another stripe may leave as it is.
-mount_up "$work/pages" --pages
-python3 - "$work/pages/large" "$work/default/large" <<'END' || fail "--pages misses a write"
-import os, sys
-ours, theirs = (os.open(path, os.O_RDWR) for path in sys.argv[1:])
-for turn in range(1500):
-    at, new = turn % 2 << 20, turn.to_bytes(8, "little")
-    os.pwrite(ours if turn % 5 == 0 else theirs, b"earlier!", at ^ 1 << 20)
-    os.pread(ours, 8, at)
-    if turn % 7 == 0:
-        assert os.fstat(ours).st_mtime_ns == os.fstat(theirs).st_mtime_ns
-    os.pwrite(theirs, new, at)
-    assert os.pread(ours, 8, at) == new, turn
-    if turn % 500 == 0:
-        os.ftruncate(ours, 0)
-        os.pwrite(theirs, b"x", 2 << 20)
 END
