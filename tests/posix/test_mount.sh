@@ -244,7 +244,8 @@ says 1 "busy: used by " "$capstan" umount "$one"
 grep -q " ($$)" "$work/out" || fail "we are not named: $(cat "$work/out")"
 exec 3<&-
 says 0 "" "$capstan" umount "$one"
-! kill -0 $daemon 2>/dev/null || grep -q '^State:.Z' /proc/$daemon/status ||
+# The namespace of a test that runs beside this one may have a copy of the mount.
+grep -q "a copy keeps its daemon" "$work/out" || ! grep -qs '^State:.[^ZX]' /proc/$daemon/status ||
     fail "the daemon outlives umount"
 kill -TERM "$(pgrep -f "capstan-fuse .*$two\$")"
 until ! grep -q "$two" /proc/mounts; do sleep 0.05; done
