@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # What mounts promise, on Debian's own kernel in an emulated machine: short runs of scripts of
 # tests/posix. Debian 12 has Linux 6.1, on which every mount behaves as with --pages.
+# test_cache.sh is left out, because its counts of requests need a machine of usual speed.
 # shellcheck disable=SC2317,SC2154 # cases are called by their names
 [ -n "${BASH_VERSION:-}" ] || exec bash "$0" "$@"
 . "$top_srcdir/tests/rdma/lib.sh"
@@ -15,7 +16,7 @@ inside() {
     uname -sr
     rdma link delete "$GUEST_DEVICE" # TCP is quicker in emulation
     export PATH=$PATH:/bin CAPSTAN_TEST_SHORT=1 TEST_UP_SECONDS=$patience_s OMPI_MCA_DIR=$1
-    run_cases true concurrent_reads name_races views cache locks
+    run_cases true concurrent_reads name_races views locks
     verdict
 }
 
