@@ -14,13 +14,14 @@ enum level {
     LEVEL_0, /* release 0.3 */
     LEVEL_1, /* release 0.4: wide directories, used columns, leases of mounts, packs */
     LEVEL_2, /* release 0.5 */
-    LEVEL_MAX = LEVEL_2,
+    LEVEL_3, /* release 0.6 */
+    LEVEL_MAX = LEVEL_3,
 };
 
 /** Return the first release that knows a level, as in base/release.h. */
 static inline unsigned level_release(unsigned level)
 {
-    return level >= LEVEL_2 ? 5000 : level == LEVEL_1 ? 4000 : 3000;
+    return 3000 + 1000 * (level < LEVEL_MAX ? level : LEVEL_MAX);
 }
 
 #endif

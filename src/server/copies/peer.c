@@ -383,12 +383,15 @@ static void confirm_beacon(struct peer *peer,
  */
 static bool is_too_old(const struct peer *peer)
 {
+    static const enum proto_feature needed[LEVEL_MAX + 1] = {
+        [LEVEL_1] = PROTO_FEATURE_level_1,
+        [LEVEL_2] = PROTO_FEATURE_level_2,
+        [LEVEL_3] = PROTO_FEATURE_level_3};
     const struct srv_target *target = peer->copies->target;
 
     return target->level >= LEVEL_1 &&
            !rpc_has_feature(target->rpc, peer->self->id, peer->self->copy + 1u,
-                            target->level >= LEVEL_2 ? PROTO_FEATURE_level_2
-                                                     : PROTO_FEATURE_level_1);
+                            needed[target->level]);
 }
 
 static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
