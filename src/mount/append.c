@@ -21,7 +21,7 @@
 
 void appends_init(struct appends *appends)
 {
-    *appends = (struct appends){.request_max = CREW_IO_MAX,
+    *appends = (struct appends){.request_max = WORKER_IO_MAX,
                                 .lock = PTHREAD_MUTEX_INITIALIZER,
                                 .changed = PTHREAD_COND_INITIALIZER};
 }
@@ -98,7 +98,7 @@ static void wait_a_while(struct appends *appends)
 {
     cond_wait_for(&appends->changed, &appends->lock, IDLE_NS / 10);
     pthread_mutex_unlock(&appends->lock);
-    capstan_session_progress(crew_self()->session);
+    capstan_session_progress(worker_self()->session);
     pthread_mutex_lock(&appends->lock);
 }
 
@@ -120,7 +120,7 @@ void append_hold(struct appends *appends, struct append_hold *hold)
     if (lock != NULL && capstan_lock_end(&lock) != 0)
         log_warn("inode %#llx: a long append may overlap another client's: %s",
                  (unsigned long long)ino,
-                 capstan_session_error(crew_self()->session));
+                 capstan_session_error(worker_self()->session));
 }
 
 void append_end(struct appends *appends, uint64_t ino)

@@ -8,7 +8,7 @@
  * without a request, or after 64 MiB.
  *
  * Units    bytes.
- * Threads  any of the crew's. The thread that took the lock keeps it, and
+ * Threads  any worker. The thread that took the lock keeps it, and
  *          serves no request meanwhile.
  * Failure  as capstan_file_append().
  */
@@ -22,7 +22,7 @@
 
 #include <capstan/file.h>
 
-#define APPEND_HOLDS_MAX 8u /* half of the crew; further appends may be split */
+#define APPEND_HOLDS_MAX 8u /* half of the thread pool; further appends may be split */
 
 struct appends {
     size_t request_max;   /* the kernel's largest write request */

@@ -39,8 +39,8 @@ void channel_want(void *ctx, struct fuse_conn_info *conn)
     }
     conn->want &= ~refuse;
     conn->want |= want & conn->capable;
-    conn->max_write = CREW_IO_MAX;
-    conn->max_read = CREW_IO_MAX;
+    conn->max_write = WORKER_IO_MAX;
+    conn->max_read = WORKER_IO_MAX;
     conn->max_background = MAX_BACKGROUND;
     conn->time_gran = 1;
     if (conn->proto_minor < MINOR_MAX_PAGES)

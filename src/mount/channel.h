@@ -2,7 +2,7 @@
 /*
  * The way to the kernel: a mounted session of libfuse, and its capabilities.
  *
- * Threads  channel_mount() in the main one, before the crew starts.
+ * Threads  channel_mount() in the main one, before the thread pool starts.
  * Failure  libfuse says it on stderr.
  */
 #ifndef CAPSTAN_MOUNT_CHANNEL_H

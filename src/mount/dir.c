@@ -215,8 +215,8 @@ static void op_readdir(fuse_req_t req, fuse_ino_t ino, size_t room,
     struct out out = {.req = req};
     int rc;
 
-    out.room = room > CREW_IO_MAX ? CREW_IO_MAX : room;
-    out.buffer = crew_self()->buffer;
+    out.room = room > WORKER_IO_MAX ? WORKER_IO_MAX : room;
+    out.buffer = worker_self()->buffer;
     pthread_mutex_lock(&dir->lock);
     rc = fill(&out, dir, (uint64_t)offset);
     pthread_mutex_unlock(&dir->lock);

@@ -5,7 +5,7 @@
  * Linux 6.6 allows them if the answer to INIT asks for it, by a flag that
  * libfuse 3.14 does not know. Without them the mount uses the page cache.
  *
- * Threads  the main one, before the crew starts.
+ * Threads  the main one, before the thread pool starts.
  * Failure  libfuse says it on stderr.
  */
 #ifndef CAPSTAN_MOUNT_DIRECT_MMAP_H

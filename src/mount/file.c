@@ -122,7 +122,7 @@ static int open_program(fuse_req_t req, fuse_ino_t ino, unsigned flags,
 static int open_ino(fuse_req_t req, fuse_ino_t ino, unsigned flags,
                     struct fuse_file_info *info)
 {
-    struct capstan_session *session = crew_self()->session;
+    struct capstan_session *session = worker_self()->session;
     enum pages_source source = info->flags & O_TRUNC ? PAGES_FRESH : PAGES_ASKED;
     struct capstan_stat stat = {.ino = ino};
     struct capstan_file *file;
@@ -135,7 +135,7 @@ static int open_ino(fuse_req_t req, fuse_ino_t ino, unsigned flags,
     } else if (info->flags & OPEN_EXEC) {
         rc = open_program(req, ino, flags, &file, &stat);
     } else {
-        crew_busy();
+        worker_busy();
         rc = capstan_inode_open(session, ino, flags, &file, &stat);
     }
     return rc != 0 ? rc : keep(req, file, &stat, source, info);
@@ -155,8 +155,8 @@ static bool reply_open(fuse_req_t req, const struct fuse_file_info *info)
         return false;
     }
     if (is_use) {
-        crew_busy();
-        capstan_inode_used(crew_self()->session, ino);
+        worker_busy();
+        capstan_inode_used(worker_self()->session, ino);
     }
     return true;
 }
@@ -256,7 +256,7 @@ static int sync_file(fuse_req_t req, struct open_file *open_file)
     struct capstan_file *file;
     int rc = usable_file(open_file, &file);
 
-    crew_busy();
+    worker_busy();
     /* what is written from here on is not in it */
     open_file->is_dirty = false;
     behind_drain(fs_of(req)->behind, open_file->ino);
@@ -367,13 +367,13 @@ static int copy_range(fuse_req_t req, struct capstan_file *from, uint64_t from_a
                       struct capstan_file *to, uint64_t to_at, size_t length,
                       size_t *done)
 {
-    void *buffer = crew_self()->buffer;
+    void *buffer = worker_self()->buffer;
     size_t part, got = 0, put = 0;
     int rc;
 
-    capstan_session_set_nowait(crew_self()->session, true);
+    capstan_session_set_nowait(worker_self()->session, true);
     do {
-        part = length - *done < CREW_IO_MAX ? length - *done : CREW_IO_MAX;
+        part = length - *done < WORKER_IO_MAX ? length - *done : WORKER_IO_MAX;
         rc = capstan_file_read(from, from_at + *done, buffer, part, &got);
         if (rc == 0 && got > 0)
             rc = capstan_file_write(to, to_at + *done, buffer, got, &put);
@@ -480,9 +480,9 @@ static void op_release(fuse_req_t req, fuse_ino_t ino,
 {
     fs_locks_release(fs_of(req), opened(info));
     if (opened(info)->is_announced) {
-        crew_busy();
+        worker_busy();
         fs_enter_writer(req);
-        capstan_xattr_remove(crew_self()->session, ino, OWN_XATTR_WRITING);
+        capstan_xattr_remove(worker_self()->session, ino, OWN_XATTR_WRITING);
     }
     end_open(fs_of(req), opened(info), true);
     fs_reply(req, 0);

@@ -42,7 +42,7 @@ static void set_cred(fuse_req_t req, struct capstan_session *session,
 static struct capstan_session *fresh_session(fuse_req_t req)
 {
     uint64_t epoch = atomic_load(&fs_of(req)->epoch);
-    struct crew_member *self = crew_self();
+    struct worker *self = worker_self();
 
     if (self->epoch != epoch)
         capstan_session_forget(self->session);
@@ -69,7 +69,7 @@ struct capstan_session *fs_enter_short(fuse_req_t req)
 
 struct capstan_session *fs_enter(fuse_req_t req)
 {
-    crew_busy();
+    worker_busy();
     return fs_enter_short(req);
 }
 
@@ -77,7 +77,7 @@ struct capstan_session *fs_enter_checked(fuse_req_t req)
 {
     struct capstan_session *session = fresh_session(req);
 
-    crew_busy();
+    worker_busy();
     set_cred(req, session, true);
     return session;
 }
@@ -97,7 +97,7 @@ void fs_enter_writer(fuse_req_t req)
 {
     const struct capstan_cred cred = fs_writer(req);
 
-    capstan_session_set_cred(crew_self()->session, &cred);
+    capstan_session_set_cred(worker_self()->session, &cred);
 }
 
 void fs_directory_changed(fuse_req_t req)
@@ -123,7 +123,7 @@ int fs_make_result(fuse_req_t req, uint64_t dir, int rc)
 int fs_change_result(fuse_req_t req, int rc)
 {
     return rc == 0 && fs_of(req)->is_dirsync
-               ? capstan_sync_names(crew_self()->session, 0)
+               ? capstan_sync_names(worker_self()->session, 0)
                : rc;
 }
 

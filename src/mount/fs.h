@@ -11,7 +11,7 @@
  * the name of a file, or that a name is missing (doc/decisions.md).
  * Sealed files and --close-to-open differ: pages.h, write_behind.h.
  *
- * Threads  the crew's: everything here is either the caller's own or locked.
+ * Threads  the thread pool's: everything here is either the caller's own or locked.
  * Failure  an error is answered to the program as an errno.
  */
 #ifndef CAPSTAN_MOUNT_FS_H
@@ -85,7 +85,7 @@ uint64_t fs_ino(fuse_req_t req, fuse_ino_t node);
 /** Act for the caller of a request. @return the thread's session. */
 struct capstan_session *fs_enter(fuse_req_t req);
 
-/** As fs_enter(), for what asks no server; crew_busy() is due before it does.
+/** As fs_enter(), for what asks no server; worker_busy() is due before it does.
  */
 struct capstan_session *fs_enter_short(fuse_req_t req);
 

@@ -2,9 +2,9 @@
 /*
  * The thread that renews a mount's leases on locks and on long-open files, over a
  * session of its own. It answers requests for locks itself, so a program that
- * waits for one occupies no thread of the crew.
+ * waits for one occupies no worker.
  *
- * Threads  leases_submit() any of the crew's; leases_grant() the thread of leases;
+ * Threads  leases_submit() any worker; leases_grant() the thread of leases;
  *          the rest the main thread.
  * Failure  an errno for the program, and the cause in the log.
  */
@@ -17,7 +17,7 @@
  *  @return 0, -ENOMEM or -EAGAIN. */
 int leases_start(struct fuse_fs *fs, const struct capstan_options *options);
 
-/** Stop the thread, if it was started. Call it after the crew has ended. */
+/** Stop the thread, if it was started. Call it after the thread pool has ended. */
 void leases_stop(struct fuse_fs *fs);
 
 /** Queue a lock request for the thread. Takes it; it is from malloc(3). */

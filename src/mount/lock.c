@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * flock(2) and fcntl(2) locks: the crew hands them to the thread of leases
+ * flock(2) and fcntl(2) locks: the thread pool hands them to the thread of leases
  * (locked.h). A mount with --no-locks refuses them.
  *
  * The kernel keeps none of them itself. A process's locks end with FLUSH, and

@@ -3,7 +3,7 @@
  * Serves FUSE's flock and fcntl requests through the lease thread, detects lost
  * locks, and releases a file's locks at close.
  *
- * Threads  any of the crew's.
+ * Threads  any worker.
  * Failure  as each call says.
  */
 #ifndef CAPSTAN_MOUNT_LOCK_H

@@ -5,7 +5,7 @@
  *
  * The happy path: what is at the mount point is looked at, a dead mount cleared
  * away; the process goes into the background, asks the cluster for its root,
- * mounts and starts its crew; then the parent, which has waited, returns. The
+ * mounts and starts its thread pool; then the parent, which has waited, returns. The
  * mount ends when it is unmounted, by anybody, or by a signal.
  *
  * Possible failure modes are: a cluster that cannot be reached (nothing is
@@ -37,11 +37,11 @@
 #define CLOSE_TO_OPEN_SEC 1.0 /* for attributes */
 #define WAIT_SEC 60u /* for a daemon to end */
 
-struct wish {
+struct mount_options {
     const char *cluster;
     const char *log;
     uint32_t timeout_ms;
-    const char *mount_options; /* for the kernel; may be NULL */
+    const char *for_kernel; /* for the kernel; may be NULL */
     double cache_sec;          /* negative: by the mode */
     bool is_foreground;
     bool has_pages;
@@ -76,39 +76,39 @@ static int check_cluster(const struct capstan_options *options)
     return rc;
 }
 
-/* A signal detaches the mount; the crew then ends by itself. The second one
+/* A signal detaches the mount; the thread pool then ends by itself. The second one
  * ends the process whatever still goes on. */
 static void *watch_signals(void *ctx)
 {
-    const struct wish *wish = ctx;
+    const struct mount_options *given = ctx;
     int number;
 
-    if (sigwait(&wish->signals, &number) == 0)
-        point_clear_own(wish->point, wish->device);
-    if (sigwait(&wish->signals, &number) == 0)
+    if (sigwait(&given->signals, &number) == 0)
+        point_clear_own(given->point, given->device);
+    if (sigwait(&given->signals, &number) == 0)
         _exit(EXIT_FAILURE);
     return NULL;
 }
 
-static int start_watch(struct wish *wish)
+static int start_watch(struct mount_options *given)
 {
     pthread_t thread;
     int rc;
 
-    sigemptyset(&wish->signals);
-    sigaddset(&wish->signals, SIGINT);
-    sigaddset(&wish->signals, SIGTERM);
-    sigaddset(&wish->signals, SIGHUP);
+    sigemptyset(&given->signals);
+    sigaddset(&given->signals, SIGINT);
+    sigaddset(&given->signals, SIGTERM);
+    sigaddset(&given->signals, SIGHUP);
     signal(SIGPIPE, SIG_IGN);
-    pthread_sigmask(SIG_BLOCK, &wish->signals, NULL);
-    rc = pthread_create(&thread, NULL, watch_signals, wish);
+    pthread_sigmask(SIG_BLOCK, &given->signals, NULL);
+    rc = pthread_create(&thread, NULL, watch_signals, given);
     if (rc == 0)
         pthread_detach(thread);
     return -rc;
 }
 
 /* Let go of the terminal, and tell the parent that the mount is there. */
-static void settle(const struct wish *wish, int ready)
+static void settle(const struct mount_options *given, int ready)
 {
     int fd;
 
@@ -119,8 +119,8 @@ static void settle(const struct wish *wish, int ready)
         dup2(fd, STDIN_FILENO);
         dup2(fd, STDOUT_FILENO);
     }
-    if (wish->log != NULL)
-        fd = open(wish->log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
+    if (given->log != NULL)
+        fd = open(given->log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
     if (fd >= 0)
         dup2(fd, STDERR_FILENO);
     (void)!write(ready, "", 1);
@@ -129,7 +129,7 @@ static void settle(const struct wish *wish, int ready)
 
 /* The kernel lets everybody open a device file, so those need the option `dev`. A
  * later option overrides an earlier one. */
-static struct fuse_session *new_session(const struct wish *wish,
+static struct fuse_session *new_session(const struct mount_options *given,
                                         struct fuse_fs *fs)
 {
     struct fuse_args args = FUSE_ARGS_INIT(0, NULL);
@@ -139,16 +139,16 @@ static struct fuse_session *new_session(const struct wish *wish,
 
     fs_ops(&ops);
     ops.init = channel_want;
-    if (asprintf(&fsname, "fsname=" MOUNTINFO_SOURCE "%s", wish->cluster) < 0 ||
+    if (asprintf(&fsname, "fsname=" MOUNTINFO_SOURCE "%s", given->cluster) < 0 ||
         fuse_opt_add_opt_escaped(&escaped, fsname) != 0 ||
         asprintf(&options, "%s,subtype=capstan,max_read=%u%s%s%s", escaped,
-                 CREW_IO_MAX, geteuid() == 0 ? ",allow_other,nodev,suid" : "",
-                 wish->mount_options != NULL ? "," : "",
-                 wish->mount_options != NULL ? wish->mount_options : "") < 0 ||
+                 WORKER_IO_MAX, geteuid() == 0 ? ",allow_other,nodev,suid" : "",
+                 given->for_kernel != NULL ? "," : "",
+                 given->for_kernel != NULL ? given->for_kernel : "") < 0 ||
         fuse_opt_add_arg(&args, "capstan-fuse") != 0 ||
         fuse_opt_add_arg(&args, "-o") != 0 ||
         fuse_opt_add_arg(&args, options) != 0)
-        fail(wish->point, strerror(ENOMEM));
+        fail(given->point, strerror(ENOMEM));
     else
         fuse = fuse_session_new(&args, &ops, sizeof(ops), fs);
     free(fsname);
@@ -159,25 +159,25 @@ static struct fuse_session *new_session(const struct wish *wish,
 }
 
 /* @param ready  where the parent waits for word, or -1. */
-static int serve(struct wish *wish, struct fuse_fs *fs, int ready)
+static int serve(struct mount_options *given, struct fuse_fs *fs, int ready)
 {
-    struct capstan_options options = {wish->cluster, wish->timeout_ms};
+    struct capstan_options options = {given->cluster, given->timeout_ms};
     struct fuse_session *fuse;
-    struct crew *crew;
+    struct thread_pool *pool;
     int rc;
 
     if (check_cluster(&options) != 0)
         return EXIT_FAILURE;
-    fuse = new_session(wish, fs);
+    fuse = new_session(given, fs);
     if (fuse == NULL)
         return EXIT_FAILURE;
     rc = EXIT_FAILURE;
-    if (channel_mount(fuse, wish->point) != 0)
+    if (channel_mount(fuse, given->point) != 0)
         goto end_session;
-    point_device(wish->point, wish->device);
-    fs->device = wish->device;
+    point_device(given->point, given->device);
+    fs->device = given->device;
     fs->fuse = fuse;
-    if (start_watch(wish) != 0) {
+    if (start_watch(given) != 0) {
         fail("mount", "no thread for signals");
         goto end_mount;
     }
@@ -191,12 +191,12 @@ static int serve(struct wish *wish, struct fuse_fs *fs, int ready)
         fail("mount", strerror(ENOMEM));
         goto end_mount;
     }
-    if (crew_start(fuse, &options, fs_lease_ms(fs), &crew) != 0) {
+    if (thread_pool_start(fuse, &options, fs_lease_ms(fs), &pool) != 0) {
         fail("mount", capstan_open_error());
         goto end_mount;
     }
-    settle(wish, ready);
-    crew_wait(&crew);
+    settle(given, ready);
+    thread_pool_wait(&pool);
     rc = EXIT_SUCCESS;
 end_mount:
     behind_destroy(&fs->behind);
@@ -208,7 +208,7 @@ end_session:
     return rc;
 }
 
-/* Up to CREW_MAX sessions, each with a connection to every target, of which one
+/* Up to WORKERS_MAX sessions, each with a connection to every target, of which one
  * request at a time needs few buffers: 4 MB of them a connection instead of 16.
  * What the environment says goes first. */
 static void be_frugal(void)
@@ -236,20 +236,20 @@ static bool wants_dirsync(const char *list)
     return is_dirsync || is_sync;
 }
 
-static int serve_all(struct wish *wish, int ready)
+static int serve_all(struct mount_options *given, int ready)
 {
     static struct fuse_fs fs;
     int rc;
 
-    if (wish->cache_sec < 0)
-        wish->cache_sec = wish->is_close_to_open ? CLOSE_TO_OPEN_SEC : 0;
-    fs.cache_sec = wish->cache_sec;
-    fs.is_close_to_open = wish->is_close_to_open;
+    if (given->cache_sec < 0)
+        given->cache_sec = given->is_close_to_open ? CLOSE_TO_OPEN_SEC : 0;
+    fs.cache_sec = given->cache_sec;
+    fs.is_close_to_open = given->is_close_to_open;
     fs.is_shared = geteuid() == 0;
-    fs.has_pages = wish->has_pages || wish->is_close_to_open;
-    fs.is_lazy = wish->is_lazy;
-    fs.is_dirsync = wants_dirsync(wish->mount_options);
-    fs.has_no_locks = wish->has_no_locks;
+    fs.has_pages = given->has_pages || given->is_close_to_open;
+    fs.is_lazy = given->is_lazy;
+    fs.is_dirsync = wants_dirsync(given->for_kernel);
+    fs.has_no_locks = given->has_no_locks;
     be_frugal();
     fs.nodes = nodes_create();
     if (fs.nodes == NULL || opens_create(&fs.opens) != 0) {
@@ -258,9 +258,9 @@ static int serve_all(struct wish *wish, int ready)
     }
     recent_init(&fs.recent);
     keep_init(&fs.keep);
-    dir_attrs_init(&fs.dir_attrs, wish->cache_sec);
+    dir_attrs_init(&fs.dir_attrs, given->cache_sec);
     appends_init(&fs.appends);
-    rc = serve(wish, &fs, ready);
+    rc = serve(given, &fs, ready);
     opens_destroy(&fs.opens);
     nodes_destroy(&fs.nodes);
     pages_destroy(&fs.pages);
@@ -269,7 +269,7 @@ static int serve_all(struct wish *wish, int ready)
 }
 
 /* The parent returns when the child has mounted, or has failed and said why. */
-static int serve_in_background(struct wish *wish)
+static int serve_in_background(struct mount_options *given)
 {
     int ends[2];
     char word;
@@ -285,7 +285,7 @@ static int serve_in_background(struct wish *wish)
         setsid();
         if (chdir("/") != 0)
             return fail("/", strerror(errno));
-        return serve_all(wish, ends[1]);
+        return serve_all(given, ends[1]);
     }
     prctl(PR_SET_NAME, "capstan-mount"); /* not the daemon, for umount */
     close(ends[1]);
@@ -304,21 +304,21 @@ static int name_point(char **argv, int last, const char *path)
     return fail(path, strerror(errno));
 }
 
-static int do_mount(struct wish *wish, char **argv, int last)
+static int do_mount(struct mount_options *given, char **argv, int last)
 {
     enum point_state state;
 
-    if (point_look(argv[last], wish->point, &state) != 0)
+    if (point_look(argv[last], given->point, &state) != 0)
         return EXIT_FAILURE;
     if (state == POINT_MOUNTED)
-        return fail(wish->point, "a Capstan mount is already there");
-    if (state == POINT_DEAD && point_clear(wish->point) != 0)
+        return fail(given->point, "a Capstan mount is already there");
+    if (state == POINT_DEAD && point_clear(given->point) != 0)
         return EXIT_FAILURE;
-    if (name_point(argv, last, wish->point) != 0)
+    if (name_point(argv, last, given->point) != 0)
         return EXIT_FAILURE;
     prctl(PR_SET_NAME, "capstan-fuse");
-    return wish->is_foreground ? serve_all(wish, -1)
-                               : serve_in_background(wish);
+    return given->is_foreground ? serve_all(given, -1)
+                               : serve_in_background(given);
 }
 
 static int usage(void)
@@ -334,41 +334,41 @@ static int usage(void)
     return USAGE;
 }
 
-static bool take_option(struct wish *wish, int option)
+static bool take_option(struct mount_options *given, int option)
 {
     switch (option) {
     case 'c':
-        wish->cluster = optarg;
+        given->cluster = optarg;
         return true;
     case 'l':
-        wish->log = optarg;
+        given->log = optarg;
         return true;
     case 't':
-        wish->timeout_ms = (uint32_t)strtoul(optarg, NULL, 10) * 1000;
+        given->timeout_ms = (uint32_t)strtoul(optarg, NULL, 10) * 1000;
         return true;
     case 'k':
-        wish->cache_sec = strtod(optarg, NULL);
+        given->cache_sec = strtod(optarg, NULL);
         return true;
     case 'm':
-        wish->mount_options = optarg;
+        given->for_kernel = optarg;
         return true;
     case 'f':
-        wish->is_foreground = true;
+        given->is_foreground = true;
         return true;
     case 'p':
-        wish->has_pages = true;
+        given->has_pages = true;
         return true;
     case 'o':
-        wish->is_close_to_open = true;
+        given->is_close_to_open = true;
         return true;
     case 'z':
-        wish->is_lazy = true;
+        given->is_lazy = true;
         return true;
     case 'n':
-        wish->has_no_locks = true;
+        given->has_no_locks = true;
         return true;
     case 'u':
-        wish->is_umount = true;
+        given->is_umount = true;
         return true;
     default:
         return false;
@@ -390,17 +390,17 @@ int main(int argc, char **argv)
         {"no-locks", no_argument, NULL, 'n'},
         {"umount", no_argument, NULL, 'u'},
         {NULL, 0, NULL, 0}};
-    static struct wish wish = {.cache_sec = -1};
+    static struct mount_options given = {.cache_sec = -1};
     int option;
 
     while ((option = getopt_long(argc, argv, "", options, NULL)) != -1)
-        if (!take_option(&wish, option))
+        if (!take_option(&given, option))
             return usage();
-    if (optind != argc - 1 || (wish.cluster == NULL && !wish.is_umount))
+    if (optind != argc - 1 || (given.cluster == NULL && !given.is_umount))
         return usage();
-    if (wish.is_umount)
+    if (given.is_umount)
         return point_unmount(argv[optind], WAIT_SEC) == 0 ? EXIT_SUCCESS
                                                           : EXIT_FAILURE;
     fd_raise_limit();
-    return do_mount(&wish, argv, optind);
+    return do_mount(&given, argv, optind);
 }

@@ -109,7 +109,7 @@ static void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
             opens_named(fs->opens, stat.ino, dir, name);
     }
     fs_reply_leased(req, rc, &(struct node_name){parent, name}, &stat,
-                    capstan_entry_lease_ns(crew_self()->session));
+                    capstan_entry_lease_ns(worker_self()->session));
 }
 
 static void reply_made(fuse_req_t req, int rc, const struct node_name *name,
@@ -209,7 +209,7 @@ static struct capstan_session *enter_removal(fuse_req_t req, fuse_ino_t parent,
 
 static int leave_removal(fuse_req_t req, int rc)
 {
-    capstan_session_expect_victim(crew_self()->session, 0);
+    capstan_session_expect_victim(worker_self()->session, 0);
     if (rc == -ESTALE)
         nodes_refuse(fs_of(req)->nodes, fuse_req_ctx(req)->pid);
     return fs_change_result(req, rc);

@@ -131,7 +131,7 @@ int opens_add(struct opens *opens, struct capstan_file *file, uint64_t ino,
         opened->ino = ino;
         opened->flags = flags;
         opened->users = 1;
-        opened->files[crew_self()->index] = file;
+        opened->files[worker_self()->index] = file;
         capstan_file_share(file, &opened->unsynced);
         pthread_mutex_lock(&opens->lock);
         node = need_node(opens, ino);
@@ -151,13 +151,13 @@ int opens_add(struct opens *opens, struct capstan_file *file, uint64_t ino,
 
 static void close_all(struct open_file *file)
 {
-    struct crew_member *self = crew_self();
+    struct worker *self = worker_self();
 
-    for (unsigned i = 0; i < CREW_MAX; i++)
+    for (unsigned i = 0; i < WORKERS_MAX; i++)
         if (i == self->index)
             capstan_file_close(&file->files[i]);
         else if (file->files[i] != NULL)
-            crew_close_later(self->crew, i, file->files[i]);
+            thread_pool_close_later(self->pool, i, file->files[i]);
 }
 
 void opens_end(struct opens *opens, struct open_file *file)
@@ -182,11 +182,11 @@ void opens_end(struct opens *opens, struct open_file *file)
 
 int opens_file(struct open_file *file, struct capstan_file **file_out)
 {
-    struct capstan_file **slot = &file->files[crew_self()->index];
+    struct capstan_file **slot = &file->files[worker_self()->index];
     int rc = 0;
 
     if (*slot == NULL) {
-        rc = capstan_opened_open(crew_self()->session, file->opened,
+        rc = capstan_opened_open(worker_self()->session, file->opened,
                                  file->flags | CAPSTAN_OPEN_NOSYNC, slot);
         if (rc == 0)
             capstan_file_share(*slot, &file->unsynced);

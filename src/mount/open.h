@@ -2,7 +2,7 @@
 /*
  * Files that programs have open through this mount.
  *
- * An open file is read and written by whichever thread of the crew has the
+ * An open file is read and written by whichever worker has the
  * request, so it is opened once more, by number, in each session that meets it.
  *
  * The library keeps a removed file alive for the session that removes it, if
@@ -10,7 +10,7 @@
  * which open files were last seen; if it is one, the thread that is about to
  * remove it asks which inode it stands for, and opens that first.
  *
- * Threads  any of the crew's.
+ * Threads  any worker.
  * Failure  as each call says.
  */
 #ifndef CAPSTAN_MOUNT_OPEN_H
@@ -38,7 +38,7 @@ struct open_file {
     atomic_bool is_set_id; /* set-user-id or set-group-id, when last seen */
     atomic_bool may_have_caps; /* it had extended attributes when opened */
     bool is_sync;              /* opened with O_SYNC or O_DSYNC */
-    struct capstan_file *files[CREW_MAX]; /* [i] is member i's business alone */
+    struct capstan_file *files[WORKERS_MAX]; /* [i] is member i's business alone */
     _Atomic(struct queued_file *) queued; /* in the read queue; or NULL */
     struct capstan_opened *opened;        /* for those that have none yet */
     struct capstan_unsynced unsynced; /* by all of files: any may be synced */

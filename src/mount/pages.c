@@ -236,7 +236,7 @@ static int ask_version(fuse_req_t req, struct opening *opening)
     if (opening->is_fresh ||
         !(opening->had_pages || (is_close_to_open && ours->is_cached)))
         return 0;
-    crew_busy();
+    worker_busy();
     return capstan_file_version(opening->handle, &ours->version,
                                 &opening->stat);
 }
@@ -288,7 +288,7 @@ int pages_open(fuse_req_t req, struct open_file *file,
 {
     struct fuse_fs *fs = fs_of(req);
     struct opening opening = {.file = file,
-                              .handle = file->files[crew_self()->index],
+                              .handle = file->files[worker_self()->index],
                               .stat = *stat,
                               .changes = fs->changes,
                               .flags = info->flags,

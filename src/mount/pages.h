@@ -10,7 +10,7 @@
  * without pages need no such query.
  *
  * Units    seconds, nanoseconds.
- * Threads  any of the crew's; pages_spoil() and pages_drop_then() any; create and
+ * Threads  any worker; pages_spoil() and pages_drop_then() any; create and
  *          destroy the main thread.
  * Failure  without a version, as from servers of release 0.3, the pages go.
  */
@@ -91,7 +91,7 @@ void pages_spoil(struct fuse_fs *fs, uint64_t ino);
 /**
  * Drop the attributes of an open file, and its pages from an offset on, unless it
  * is sealed; then call `then`. The kernel first writes changed pages and waits for
- * reads, which the crew must be free to serve. So this takes a thread of its own,
+ * reads, which the thread pool must be free to serve. So this takes a thread of its own,
  * if there is anything to drop.
  */
 void pages_drop_then(struct fuse_fs *fs, uint64_t ino, uint64_t offset,

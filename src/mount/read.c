@@ -7,10 +7,10 @@
  * being killed gets EINTR at once. Other signals do not end a read: programs do
  * not expect that of a regular file.
  *
- * A thread of the crew waits for a silent server only briefly. It then hands the
+ * A worker waits for a silent server only briefly. It then hands the
  * read to the queue, and while that waits there, all other reads go there too.
  *
- * Possible failure modes are: the queue gets no session. The crew then serves
+ * Possible failure modes are: the queue gets no session. The thread pool then serves
  * all reads, those of absent files fail, and the next of them tries again.
  */
 #include "mount/read.h"
@@ -28,12 +28,12 @@
 #include <stdio.h>
 
 #define SMALL_MAX (128u << 10) /* larger reads gain by threads of their own */
-#define PATIENCE_MS 1000u      /* of a thread of the crew */
+#define PATIENCE_MS 1000u      /* of a worker */
 
 struct reads {
     const struct capstan_options *options;
     atomic_uint under_way;  /* small ones, and all that are queued */
-    atomic_uint nlate;      /* those that the crew has waited for in vain */
+    atomic_uint nlate;      /* those that the thread pool has waited for in vain */
     atomic_bool has_failed; /* to start the queue */
     pthread_mutex_t lock;   /* for that start, and for files' `queued` */
     struct read_queue *queue;
@@ -98,7 +98,7 @@ static void start_queue(struct reads *reads)
 {
     int rc;
 
-    crew_busy();
+    worker_busy();
     rc = read_queue_start(reads->options, NULL, &reads->queue);
     reads->has_failed = rc != 0;
     if (rc != 0)
@@ -157,13 +157,13 @@ static bool enqueue(fuse_req_t req, struct open_file *file, uint64_t offset,
 static int read_here(struct reads *reads, struct open_file *file,
                      uint64_t offset, size_t size, size_t *done_out)
 {
-    struct crew_member *self = crew_self();
+    struct worker *self = worker_self();
     unsigned is_small = size <= SMALL_MAX;
     struct capstan_file *handle;
     int rc;
 
     reads->under_way += is_small;
-    crew_busy();
+    worker_busy();
     capstan_session_set_nowait(self->session, true);
     rc = opens_file(file, &handle);
     if (!reads->has_failed)
@@ -182,14 +182,14 @@ void fs_read(fuse_req_t req, struct open_file *file, uint64_t offset,
     size_t done = 0;
     int rc;
 
-    if (size > CREW_IO_MAX)
-        size = CREW_IO_MAX;
+    if (size > WORKER_IO_MAX)
+        size = WORKER_IO_MAX;
     if (((size <= SMALL_MAX && reads->under_way > 0) || reads->nlate > 0) &&
         !reads->has_failed && enqueue(req, file, offset, size, false))
         return;
     rc = read_here(reads, file, offset, size, &done);
     if (rc == 0)
-        fuse_reply_buf(req, crew_self()->buffer, done);
+        fuse_reply_buf(req, worker_self()->buffer, done);
     else if (rc != -ENODATA && (rc != -ETIMEDOUT || reads->has_failed))
         fs_reply(req, rc);
     else if (!enqueue(req, file, offset, size, rc == -ETIMEDOUT))

@@ -2,13 +2,13 @@
 /*
  * Serves FUSE READ requests, directly or through a shared read queue.
  *
- * A thread of the crew serves a lone read, or a large one, over its own
+ * A worker serves a lone read, or a large one, over its own
  * session. Small reads that come while another is under way go to the read
  * queue (read_queue.h), and so do reads of absent files and from silent
  * servers, which may wait for long.
  *
  * Units    bytes.
- * Threads  fs_read() any of the crew's; the rest the main thread.
+ * Threads  fs_read() any worker; the rest the main thread.
  * Failure  an errno for the program.
  */
 #ifndef CAPSTAN_MOUNT_READ_H
@@ -25,7 +25,7 @@ struct open_file;
  */
 struct reads *reads_create(const struct capstan_options *options);
 
-/** Stop the queue and free, after the crew has ended. NULL is allowed. */
+/** Stop the queue and free, after the thread pool has ended. NULL is allowed. */
 void reads_destroy(struct reads **reads_p);
 
 /** Read, and answer the request, now or later. */

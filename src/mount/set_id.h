@@ -7,7 +7,7 @@
  * other writes it may send a change of mode in the name of the writer, who need
  * not be the owner.
  *
- * Threads  any of the crew's.
+ * Threads  any worker.
  * Failure  none: the next write tries again.
  */
 #ifndef CAPSTAN_MOUNT_SET_ID_H

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The crew. Its *readers* wait for a request, or serve one that asks no server.
+ * The thread pool. Its *readers* wait for a request, or serve one that asks no server.
  * Mostly there is one, so a lone program meets the same thread and session each
  * time, and wakes no other. Programs ask again sooner than a thread wakes up: the
  * reader looks for the next request a while before it sleeps, if that has paid of
@@ -49,7 +49,7 @@
 #define WAKE_SIGNAL SIGALRM
 
 struct member {
-    struct crew_member face; /* first: crew_self() points to it */
+    struct worker face; /* first: worker_self() points to it */
     pthread_t thread;
     struct spin spin;
     bool is_reader;
@@ -60,7 +60,7 @@ struct member {
     size_t nleft;
 };
 
-struct crew {
+struct thread_pool {
     struct fuse_session *fuse;
     const struct capstan_options *options;
     uint64_t holder; /* of all sessions' leases on entries */
@@ -74,12 +74,12 @@ struct crew {
     unsigned readers;
     unsigned resting; /* or still starting */
     unsigned count;
-    struct member members[CREW_MAX];
+    struct member members[WORKERS_MAX];
 };
 
-static __thread struct crew_member *self;
+static __thread struct worker *self;
 
-struct crew_member *crew_self(void)
+struct worker *worker_self(void)
 {
     return self;
 }
@@ -93,10 +93,10 @@ void cond_wait_for(pthread_cond_t *cond, pthread_mutex_t *lock, uint64_t ns)
     pthread_cond_clockwait(cond, lock, CLOCK_MONOTONIC, &until);
 }
 
-void crew_close_later(struct crew *crew, unsigned index,
+void thread_pool_close_later(struct thread_pool *pool, unsigned index,
                       struct capstan_file *file)
 {
-    struct member *member = &crew->members[index];
+    struct member *member = &pool->members[index];
     struct capstan_file **left;
 
     pthread_mutex_lock(&member->lock);
@@ -130,9 +130,9 @@ static void be_woken(struct member *member)
     capstan_session_progress(member->face.session);
 }
 
-static bool has_request(const struct crew *crew)
+static bool has_request(const struct thread_pool *pool)
 {
-    struct pollfd fd = {.fd = fuse_session_fd(crew->fuse), .events = POLLIN};
+    struct pollfd fd = {.fd = fuse_session_fd(pool->fuse), .events = POLLIN};
 
     return poll(&fd, 1, 0) != 0;
 }
@@ -140,65 +140,65 @@ static bool has_request(const struct crew *crew)
 /* Locked. The device wakes an epoll descriptor whatever events that asks for, so
  * it has to be taken out. If it cannot be put in, requests wait for a thread that
  * is at work. */
-static void arm(struct crew *crew, bool is_armed)
+static void arm(struct thread_pool *pool, bool is_armed)
 {
     struct epoll_event event = {.events = EPOLLIN | EPOLLONESHOT};
 
-    if (crew->is_armed != is_armed &&
-        epoll_ctl(crew->epoll, is_armed ? EPOLL_CTL_ADD : EPOLL_CTL_DEL,
-                  fuse_session_fd(crew->fuse), &event) == 0)
-        crew->is_armed = is_armed;
+    if (pool->is_armed != is_armed &&
+        epoll_ctl(pool->epoll, is_armed ? EPOLL_CTL_ADD : EPOLL_CTL_DEL,
+                  fuse_session_fd(pool->fuse), &event) == 0)
+        pool->is_armed = is_armed;
 }
 
 /* Locked, but not while it waits. */
 static void rest(struct member *member)
 {
-    struct crew *crew = member->face.crew;
+    struct thread_pool *pool = member->face.pool;
     struct epoll_event event;
     int rc;
 
-    crew->resting++;
-    pthread_mutex_unlock(&crew->lock);
+    pool->resting++;
+    pthread_mutex_unlock(&pool->lock);
     member->is_waiting = true;
-    rc = epoll_wait(crew->epoll, &event, 1, -1);
+    rc = epoll_wait(pool->epoll, &event, 1, -1);
     member->is_waiting = false;
     if (rc < 0)
         be_woken(member);
-    pthread_mutex_lock(&crew->lock);
-    crew->resting--;
+    pthread_mutex_lock(&pool->lock);
+    pool->resting--;
 }
 
 static void become_reader(struct member *member)
 {
-    struct crew *crew = member->face.crew;
+    struct thread_pool *pool = member->face.pool;
 
-    pthread_mutex_lock(&crew->lock);
-    crew->readers -= member->is_reader;
-    while (crew->readers > 0 && !crew->is_ended &&
-           (crew->readers >= READERS_MAX || !has_request(crew)))
+    pthread_mutex_lock(&pool->lock);
+    pool->readers -= member->is_reader;
+    while (pool->readers > 0 && !pool->is_ended &&
+           (pool->readers >= READERS_MAX || !has_request(pool)))
         rest(member);
-    crew->readers++;
+    pool->readers++;
     member->is_reader = true;
-    arm(crew, false);
-    pthread_mutex_unlock(&crew->lock);
+    arm(pool, false);
+    pthread_mutex_unlock(&pool->lock);
 }
 
 /* @return true: there is a request. */
-static bool spin_for_request(const struct crew *crew)
+static bool spin_for_request(const struct thread_pool *pool)
 {
     uint64_t until_ns = clock_now(clock_real()) + SPIN_NS;
 
     do {
-        if (has_request(crew))
+        if (has_request(pool))
             return true;
         sched_yield();
     } while (clock_now(clock_real()) < until_ns);
     return false;
 }
 
-static void start_next(struct crew *crew);
+static void start_next(struct thread_pool *pool);
 
-/* Those that mostly ask no server, and say crew_busy() before they do. (A
+/* Those that mostly ask no server, and say worker_busy() before they do. (A
  * RELEASE may wait a second for one that is dead: client/files/orphans.h.) */
 static bool is_short(const struct fuse_buf *buf)
 {
@@ -214,34 +214,34 @@ static bool is_short(const struct fuse_buf *buf)
            header.opcode == FUSE_GETXATTR || header.opcode == FUSE_READ;
 }
 
-void crew_busy(void)
+void worker_busy(void)
 {
     struct member *member = (struct member *)self;
-    struct crew *crew = self->crew;
+    struct thread_pool *pool = self->pool;
     bool needs_thread;
 
     if (!member->is_reader)
         return;
     member->is_reader = false;
-    pthread_mutex_lock(&crew->lock);
-    arm(crew, --crew->readers == 0);
-    needs_thread = crew->readers == 0 && crew->resting == 0;
-    pthread_mutex_unlock(&crew->lock);
+    pthread_mutex_lock(&pool->lock);
+    arm(pool, --pool->readers == 0);
+    needs_thread = pool->readers == 0 && pool->resting == 0;
+    pthread_mutex_unlock(&pool->lock);
     if (needs_thread)
-        start_next(crew);
+        start_next(pool);
 }
 
 static void serve(struct member *member)
 {
-    struct crew *crew = member->face.crew;
+    struct thread_pool *pool = member->face.pool;
     int rc;
 
-    while (!fuse_session_exited(crew->fuse)) {
+    while (!fuse_session_exited(pool->fuse)) {
         become_reader(member);
         if (spin_begin(&member->spin))
-            spin_end(&member->spin, spin_for_request(crew));
+            spin_end(&member->spin, spin_for_request(pool));
         member->is_waiting = true;
-        rc = fuse_session_receive_buf(crew->fuse, &member->buf);
+        rc = fuse_session_receive_buf(pool->fuse, &member->buf);
         member->is_waiting = false;
         if (rc == -EINTR)
             be_woken(member);
@@ -250,35 +250,35 @@ static void serve(struct member *member)
         if (rc <= 0)
             break;
         if (!is_short(&member->buf))
-            crew_busy();
+            worker_busy();
         close_left(member);
-        fuse_session_process_buf(crew->fuse, &member->buf);
+        fuse_session_process_buf(pool->fuse, &member->buf);
     }
-    pthread_mutex_lock(&crew->lock);
-    crew->is_ended = true;
-    pthread_mutex_unlock(&crew->lock);
-    eventfd_write(crew->ended, 1);
+    pthread_mutex_lock(&pool->lock);
+    pool->is_ended = true;
+    pthread_mutex_unlock(&pool->lock);
+    eventfd_write(pool->ended, 1);
 }
 
 /* The first member's session is opened before its thread starts, so that the
  * mount can be refused. */
 static int open_session(struct member *member)
 {
-    struct crew_member *face = &member->face;
+    struct worker *face = &member->face;
     int rc;
 
     if (face->session != NULL)
         return 0;
-    face->buffer = mem_pages(CREW_IO_MAX);
+    face->buffer = mem_pages(WORKER_IO_MAX);
     if (face->buffer == NULL)
         return -ENOMEM;
-    rc = capstan_session_open(face->crew->options, &face->session);
+    rc = capstan_session_open(face->pool->options, &face->session);
     if (rc != 0) {
         free(face->buffer);
         face->buffer = NULL;
     } else {
-        capstan_session_lease_entries(face->session, face->crew->holder,
-                                      face->crew->lease_ms);
+        capstan_session_lease_entries(face->session, face->pool->holder,
+                                      face->pool->lease_ms);
     }
     return rc;
 }
@@ -286,19 +286,19 @@ static int open_session(struct member *member)
 static void *run(void *ctx)
 {
     struct member *member = ctx;
-    struct crew *crew = member->face.crew;
+    struct thread_pool *pool = member->face.pool;
     int rc;
 
     self = &member->face;
     rc = open_session(member);
-    pthread_mutex_lock(&crew->lock);
-    crew->resting--;
-    pthread_mutex_unlock(&crew->lock);
+    pthread_mutex_lock(&pool->lock);
+    pool->resting--;
+    pthread_mutex_unlock(&pool->lock);
     if (rc == 0) {
         serve(member);
         close_left(member);
         capstan_session_close(&member->face.session);
-    } else if (!atomic_exchange(&crew->is_failing, true)) {
+    } else if (!atomic_exchange(&pool->is_failing, true)) {
         log_error("one more session: %s", capstan_open_error());
     }
     free(member->face.buffer);
@@ -308,39 +308,39 @@ static void *run(void *ctx)
 
 /* Start the next member, if there is one. It may itself start the one after it
  * before pthread_create() has returned here. */
-static int start_member(struct crew *crew)
+static int start_member(struct thread_pool *pool)
 {
     struct member *member;
     int rc = 0;
 
-    pthread_mutex_lock(&crew->lock);
-    if (crew->count < CREW_MAX) {
-        member = &crew->members[crew->count];
+    pthread_mutex_lock(&pool->lock);
+    if (pool->count < WORKERS_MAX) {
+        member = &pool->members[pool->count];
         rc = -pthread_create(&member->thread, NULL, run, member);
-        crew->count += rc == 0;
-        crew->resting += rc == 0;
+        pool->count += rc == 0;
+        pool->resting += rc == 0;
     }
-    pthread_mutex_unlock(&crew->lock);
+    pthread_mutex_unlock(&pool->lock);
     return rc;
 }
 
-static void member_init(struct crew *crew, unsigned index)
+static void member_init(struct thread_pool *pool, unsigned index)
 {
-    struct member *member = &crew->members[index];
+    struct member *member = &pool->members[index];
 
-    member->face.crew = crew;
+    member->face.pool = pool;
     member->face.index = index;
     pthread_mutex_init(&member->lock, NULL);
 }
 
-static void start_next(struct crew *crew)
+static void start_next(struct thread_pool *pool)
 {
     int rc;
 
-    if (atomic_load(&crew->is_failing))
+    if (atomic_load(&pool->is_failing))
         return;
-    rc = start_member(crew);
-    if (rc != 0 && !atomic_exchange(&crew->is_failing, true))
+    rc = start_member(pool);
+    if (rc != 0 && !atomic_exchange(&pool->is_failing, true))
         log_error("one more thread: %s", strerror(-rc));
 }
 
@@ -369,104 +369,104 @@ static bool has_left(struct member *member)
 }
 
 /* @param first  those before it have ended. */
-static void wake(struct crew *crew, unsigned first, bool is_all)
+static void wake(struct thread_pool *pool, unsigned first, bool is_all)
 {
-    pthread_mutex_lock(&crew->lock);
-    for (unsigned i = first; i < crew->count; i++)
-        if (crew->members[i].is_waiting && (is_all || has_left(&crew->members[i])))
-            pthread_kill(crew->members[i].thread, WAKE_SIGNAL);
-    pthread_mutex_unlock(&crew->lock);
+    pthread_mutex_lock(&pool->lock);
+    for (unsigned i = first; i < pool->count; i++)
+        if (pool->members[i].is_waiting && (is_all || has_left(&pool->members[i])))
+            pthread_kill(pool->members[i].thread, WAKE_SIGNAL);
+    pthread_mutex_unlock(&pool->lock);
 }
 
-static void join(struct crew *crew, unsigned index)
+static void join(struct thread_pool *pool, unsigned index)
 {
     struct timespec until;
     unsigned times = 0;
 
     do {
-        wake(crew, index, times++ % WAKE_ALL_EVERY == 0);
+        wake(pool, index, times++ % WAKE_ALL_EVERY == 0);
         clock_gettime(CLOCK_REALTIME, &until);
         until.tv_sec += WAKE_SEC;
-    } while (pthread_timedjoin_np(crew->members[index].thread, NULL, &until) ==
+    } while (pthread_timedjoin_np(pool->members[index].thread, NULL, &until) ==
              ETIMEDOUT);
 }
 
-static int open_epoll(struct crew *crew)
+static int open_epoll(struct thread_pool *pool)
 {
     struct epoll_event event = {.events = EPOLLIN};
 
-    crew->epoll = epoll_create1(EPOLL_CLOEXEC);
-    crew->ended = eventfd(0, EFD_CLOEXEC);
-    return crew->epoll >= 0 && crew->ended >= 0 &&
-                   epoll_ctl(crew->epoll, EPOLL_CTL_ADD, crew->ended, &event) == 0
+    pool->epoll = epoll_create1(EPOLL_CLOEXEC);
+    pool->ended = eventfd(0, EFD_CLOEXEC);
+    return pool->epoll >= 0 && pool->ended >= 0 &&
+                   epoll_ctl(pool->epoll, EPOLL_CTL_ADD, pool->ended, &event) == 0
                ? 0
                : -errno;
 }
 
-static void crew_free(struct crew *crew)
+static void thread_pool_free(struct thread_pool *pool)
 {
-    if (crew->epoll >= 0)
-        close(crew->epoll);
-    if (crew->ended >= 0)
-        close(crew->ended);
-    free(crew);
+    if (pool->epoll >= 0)
+        close(pool->epoll);
+    if (pool->ended >= 0)
+        close(pool->ended);
+    free(pool);
 }
 
-int crew_start(struct fuse_session *fuse, const struct capstan_options *options,
-               unsigned lease_ms, struct crew **crew_out)
+int thread_pool_start(struct fuse_session *fuse, const struct capstan_options *options,
+               unsigned lease_ms, struct thread_pool **pool_out)
 {
-    struct crew *crew = mem_calloc(1, sizeof(*crew));
+    struct thread_pool *pool = mem_calloc(1, sizeof(*pool));
     int rc = -ENOMEM;
 
-    if (crew == NULL)
+    if (pool == NULL)
         return rc;
-    crew->fuse = fuse;
-    crew->options = options;
-    crew->lease_ms = lease_ms;
-    pthread_mutex_init(&crew->lock, NULL);
-    for (unsigned i = 0; i < CREW_MAX; i++)
-        member_init(crew, i);
-    rc = getentropy(&crew->holder, sizeof(crew->holder)) == 0 ? open_epoll(crew)
+    pool->fuse = fuse;
+    pool->options = options;
+    pool->lease_ms = lease_ms;
+    pthread_mutex_init(&pool->lock, NULL);
+    for (unsigned i = 0; i < WORKERS_MAX; i++)
+        member_init(pool, i);
+    rc = getentropy(&pool->holder, sizeof(pool->holder)) == 0 ? open_epoll(pool)
                                                               : -errno;
     if (rc == 0)
         rc = catch_wake();
     if (rc == 0)
-        rc = open_session(&crew->members[0]);
+        rc = open_session(&pool->members[0]);
     if (rc != 0)
         goto err_session;
-    rc = start_member(crew);
+    rc = start_member(pool);
     if (rc != 0)
         goto err_thread;
-    *crew_out = crew;
+    *pool_out = pool;
     return 0;
 
 err_thread:
-    capstan_session_close(&crew->members[0].face.session);
-    free(crew->members[0].face.buffer);
+    capstan_session_close(&pool->members[0].face.session);
+    free(pool->members[0].face.buffer);
 err_session:
-    crew_free(crew);
+    thread_pool_free(pool);
     return rc;
 }
 
-void crew_wait(struct crew **crew_p)
+void thread_pool_wait(struct thread_pool **pool_p)
 {
-    struct crew *crew = *crew_p;
+    struct thread_pool *pool = *pool_p;
 
-    *crew_p = NULL;
+    *pool_p = NULL;
     /* count can still grow while we wait for the ones before */
-    for (unsigned i = 0; i < CREW_MAX; i++) {
+    for (unsigned i = 0; i < WORKERS_MAX; i++) {
         bool is_there;
 
-        pthread_mutex_lock(&crew->lock);
-        is_there = i < crew->count;
-        pthread_mutex_unlock(&crew->lock);
+        pthread_mutex_lock(&pool->lock);
+        is_there = i < pool->count;
+        pthread_mutex_unlock(&pool->lock);
         if (is_there)
-            join(crew, i);
+            join(pool, i);
     }
-    for (unsigned i = 0; i < CREW_MAX; i++) {
-        pthread_mutex_destroy(&crew->members[i].lock);
-        free(crew->members[i].left);
+    for (unsigned i = 0; i < WORKERS_MAX; i++) {
+        pthread_mutex_destroy(&pool->members[i].lock);
+        free(pool->members[i].left);
     }
-    pthread_mutex_destroy(&crew->lock);
-    crew_free(crew);
+    pthread_mutex_destroy(&pool->lock);
+    thread_pool_free(pool);
 }

@@ -4,12 +4,12 @@
  *
  * A thread reads a request from the kernel, does all that it takes over its own
  * session and answers. A request that comes while all of them wait for servers
- * wakes another thread, of up to CREW_MAX: so a slow server keeps nobody else
+ * wakes another thread, of up to WORKERS_MAX: so a slow server keeps nobody else
  * waiting.
  *
- * Threads  crew_start() and crew_wait() belong to the main thread; crew_self()
+ * Threads  thread_pool_start() and thread_pool_wait() belong to the main thread; worker_self()
  *          is the calling thread's own.
- * Failure  a session that cannot be opened is said once in the log; the crew
+ * Failure  a session that cannot be opened is said once in the log; the thread pool
  *          then goes on with those that it has.
  */
 #ifndef CAPSTAN_MOUNT_THREADS_H
@@ -22,48 +22,48 @@
 
 #include <capstan/session.h>
 
-#define CREW_MAX 16u
-#define CREW_IO_MAX (1u << 20) /* of one read or write */
+#define WORKERS_MAX 16u
+#define WORKER_IO_MAX (1u << 20) /* of one read or write */
 
 struct fuse_session;
-struct crew;
+struct thread_pool;
 struct capstan_file;
 
-struct crew_member {
-    struct crew *crew;
-    unsigned index; /* 0 .. CREW_MAX - 1 */
+struct worker {
+    struct thread_pool *pool;
+    unsigned index; /* 0 .. WORKERS_MAX - 1 */
     uint64_t epoch; /* of the names that the session may remember */
     struct capstan_session *session;
-    void *buffer; /* CREW_IO_MAX, page-aligned */
+    void *buffer; /* WORKER_IO_MAX, page-aligned */
 };
 
 /**
  * Start to serve.
  *
- * @param fuse     borrowed until crew_wait() has returned.
+ * @param fuse     borrowed until thread_pool_wait() has returned.
  * @param options  of the sessions; borrowed as well.
  * @param lease_ms of the sessions' leases on entries.
  * @return 0, -ENOMEM, or what capstan_session_open() says of the first session
  *         (capstan_open_error() has the text).
  */
-int crew_start(struct fuse_session *fuse, const struct capstan_options *options,
-               unsigned lease_ms, struct crew **crew_out);
+int thread_pool_start(struct fuse_session *fuse, const struct capstan_options *options,
+               unsigned lease_ms, struct thread_pool **pool_out);
 
-/** Wait until the mount has ended and all threads with it; frees the crew. */
-void crew_wait(struct crew **crew_p);
+/** Wait until the mount has ended and all threads with it; frees the thread pool. */
+void thread_pool_wait(struct thread_pool **pool_p);
 
 /** The member that the calling thread is. */
-struct crew_member *crew_self(void);
+struct worker *worker_self(void);
 
 /** The calling thread is about to wait for a server: somebody else has to wait
- * for the next request. Requests that the crew takes for short must say so. */
-void crew_busy(void);
+ * for the next request. Requests that the thread pool takes for short must say so. */
+void worker_busy(void);
 
 /**
  * Have the thread of another member close a file of its session, without
  * bringing anything to the device. Takes the file.
  */
-void crew_close_later(struct crew *crew, unsigned index,
+void thread_pool_close_later(struct thread_pool *pool, unsigned index,
                       struct capstan_file *file);
 
 /** Wait on a condition for at most `ns`; for any thread of the mount. The time is

@@ -26,7 +26,7 @@
 #include <uthash.h>
 #include <utlist.h>
 
-#define BUFFER_SIZE CREW_IO_MAX
+#define BUFFER_SIZE WORKER_IO_MAX
 #define BUFFERS_MAX 128u
 #define SPARES_MAX 8u  /* buffers that are kept for the next writes */
 #define SENDERS_MAX 6u /* threads that send after they have answered */
@@ -218,17 +218,17 @@ static int write_out(struct capstan_session *session,
                      const struct buffer *buffer)
 {
     struct open_file *writer = buffer->writer;
-    bool is_crew = crew_self() != NULL;
+    bool is_worker = worker_self() != NULL;
     struct capstan_file *file = NULL;
     size_t done;
     int rc;
 
     capstan_session_set_cred(session, &buffer->cred);
-    rc = is_crew
+    rc = is_worker
              ? opens_file(writer, &file)
              : capstan_opened_open(session, writer->opened,
                                    writer->flags | CAPSTAN_OPEN_NOSYNC, &file);
-    if (rc == 0 && !is_crew)
+    if (rc == 0 && !is_worker)
         capstan_file_share(file, &writer->unsynced);
     if (rc == 0)
         rc = capstan_file_write(file, buffer->offset, buffer->data,
@@ -238,7 +238,7 @@ static int write_out(struct capstan_session *session,
                   (unsigned long long)writer->ino, buffer->length,
                   (unsigned long long)buffer->offset,
                   capstan_session_error(session));
-    if (!is_crew)
+    if (!is_worker)
         capstan_file_close(&file);
     return rc;
 }
@@ -304,8 +304,8 @@ void behind_drain(struct behind *behind, uint64_t ino)
     file = file_get(behind, ino, false);
     if (file == NULL)
         return;
-    crew_busy();
-    newest = send_filling(behind, crew_self()->session, file);
+    worker_busy();
+    newest = send_filling(behind, worker_self()->session, file);
     pthread_mutex_lock(&file->lock);
     while (file->queue != NULL && file->queue->number <= newest)
         pthread_cond_wait(&file->sent, &file->lock);
@@ -442,7 +442,7 @@ static void answer_and_send(fuse_req_t req, struct behind_file *file,
     if (is_early)
         fuse_reply_write(req, size);
     for (unsigned i = 0; i < write->nfull; i++)
-        send_buffer(behind, crew_self()->session, file, write->full[i]);
+        send_buffer(behind, worker_self()->session, file, write->full[i]);
     behind->senders--;
     file_put(behind, file);
     if (!is_early)

@@ -11,7 +11,7 @@
  * way, drains the file first. So programs of this mount see all its writes.
  *
  * Units    bytes, nanoseconds.
- * Threads  any of the crew's; create and destroy the main thread. `behind` may be
+ * Threads  any worker; create and destroy the main thread. `behind` may be
  *          NULL in all calls: nothing is buffered then.
  * Failure  a write that fails after its answer is logged. Its error stays with
  *          all openings for writing that the file has at that time: each later
@@ -38,7 +38,7 @@ struct behind_open {
 struct behind *behind_create(struct fuse_fs *fs,
                              const struct capstan_options *options);
 
-/** Send the remaining buffers, and free. Call it after the crew has ended. */
+/** Send the remaining buffers, and free. Call it after the thread pool has ended. */
 void behind_destroy(struct behind **behind_p);
 
 /** Buffer the writes of a file just opened for writing, if memory allows. */
@@ -47,7 +47,7 @@ void behind_open(struct behind *behind, struct open_file *file);
 /** Drain the file, and end what behind_open() began. */
 void behind_close(struct behind *behind, struct open_file *file);
 
-/** Buffer a write of at most CREW_IO_MAX, and answer the request.
+/** Buffer a write of at most WORKER_IO_MAX, and answer the request.
  *  @return false: there is no buffer; the caller drains, writes and answers. */
 bool behind_write(fuse_req_t req, struct open_file *file, const char *data,
                   size_t size, uint64_t offset);

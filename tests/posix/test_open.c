@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Which open files are held when a name goes: the library and the crew are a
+ * Which open files are held when a name goes: the library and the thread pool are a
  * few lines here. A capstan_file is a pointer to its inode number.
  */
 #include "mount/open.c"
@@ -10,7 +10,7 @@
 #define DIR 7u
 #define FILES 8
 
-static struct crew_member member;
+static struct worker member;
 static struct opens *opens;
 static uint64_t name_stands_for; /* 0: there is no such name */
 static unsigned lookups;
@@ -38,12 +38,12 @@ static unsigned count_open(unsigned index, uint64_t ino)
     return count;
 }
 
-struct crew_member *crew_self(void)
+struct worker *worker_self(void)
 {
     return &member;
 }
 
-void crew_close_later(struct crew *crew, unsigned index,
+void thread_pool_close_later(struct thread_pool *pool, unsigned index,
                       struct capstan_file *file)
 {
     capstan_file_close(&file);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The crew on a pipe instead of a mount, with sessions that count. A byte is a
+ * The thread pool on a pipe instead of a mount, with sessions that count. A byte is a
  * request, and its opcode.
  */
 #include "mount/threads.c"
@@ -53,7 +53,7 @@ void fuse_session_process_buf(struct fuse_session *fuse,
 
     memcpy(&header, buf->mem, sizeof(header));
     if (asks_server)
-        crew_busy();
+        worker_busy();
     if (header.opcode == FUSE_LOOKUP) {
         slow++;
         sem_wait(&answer);
@@ -104,20 +104,20 @@ static bool is_late(uint64_t begin)
     return clock_now(clock_real()) - begin > WAIT_NS;
 }
 
-static void start(struct crew **crew_out)
+static void start(struct thread_pool **pool_out)
 {
     progressed = processed = closed = slow = 0;
     sem_init(&answer, 0, 0);
     CU_ASSERT_EQUAL_FATAL(pipe(requests), 0);
-    CU_ASSERT_EQUAL_FATAL(crew_start(NULL, NULL, 0, crew_out), 0);
+    CU_ASSERT_EQUAL_FATAL(thread_pool_start(NULL, NULL, 0, pool_out), 0);
 }
 
-static void stop(struct crew **crew_p)
+static void stop(struct thread_pool **pool_p)
 {
     close(requests[1]);
-    crew_wait(crew_p);
+    thread_pool_wait(pool_p);
     close(requests[0]);
-    CU_ASSERT_PTR_NULL(*crew_p);
+    CU_ASSERT_PTR_NULL(*pool_p);
 }
 
 static void ask(enum fuse_opcode opcode)
@@ -138,44 +138,44 @@ static void until(const atomic_uint *count, unsigned wanted)
 
 static void test_a_request_is_served_and_another_thread_waits(void)
 {
-    struct crew *crew;
+    struct thread_pool *pool;
 
-    start(&crew);
+    start(&pool);
     ask(FUSE_WRITE);
     until(&processed, 1);
-    stop(&crew);
+    stop(&pool);
     CU_ASSERT_EQUAL(closed, 2);
 }
 
 static void test_who_asks_no_server_calls_nobody(void)
 {
-    struct crew *crew;
+    struct thread_pool *pool;
 
-    start(&crew);
+    start(&pool);
     ask(FUSE_FLUSH);
     ask(FUSE_RELEASE);
     until(&processed, 2);
-    stop(&crew);
+    stop(&pool);
     CU_ASSERT_EQUAL(closed, 1);
-    start(&crew);
+    start(&pool);
     asks_server = true;
     ask(FUSE_FLUSH);
     until(&processed, 1);
-    stop(&crew);
+    stop(&pool);
     asks_server = false;
     CU_ASSERT_EQUAL(closed, 2);
 }
 
-static void until_crew(struct crew *crew, unsigned readers, unsigned resting)
+static void until_pool(struct thread_pool *pool, unsigned readers, unsigned resting)
 {
     uint64_t begin = clock_now(clock_real());
     bool is_so = false;
 
     while (!is_so && !is_late(begin)) {
         sched_yield();
-        pthread_mutex_lock(&crew->lock);
-        is_so = crew->readers == readers && crew->resting == resting;
-        pthread_mutex_unlock(&crew->lock);
+        pthread_mutex_lock(&pool->lock);
+        is_so = pool->readers == readers && pool->resting == resting;
+        pthread_mutex_unlock(&pool->lock);
     }
     CU_ASSERT_TRUE(is_so);
 }
@@ -184,9 +184,9 @@ static void until_crew(struct crew *crew, unsigned readers, unsigned resting)
  * answers they rest; and they are there when there is work for all again. */
 static void test_those_that_are_too_many_rest_until_a_request_comes(void)
 {
-    struct crew *crew;
+    struct thread_pool *pool;
 
-    start(&crew);
+    start(&pool);
     for (unsigned round = 1; round <= 3; round++) {
         for (unsigned i = 1; i <= SLOW; i++) {
             ask(FUSE_LOOKUP);
@@ -194,14 +194,14 @@ static void test_those_that_are_too_many_rest_until_a_request_comes(void)
         }
         ask(FUSE_FLUSH);
         until(&processed, round * (SLOW + 1) - SLOW);
-        until_crew(crew, 1, 0);
+        until_pool(pool, 1, 0);
         for (unsigned i = 1; i <= SLOW; i++) {
             sem_post(&answer);
-            until_crew(crew, 1, i);
+            until_pool(pool, 1, i);
         }
         slow = 0;
     }
-    stop(&crew);
+    stop(&pool);
     CU_ASSERT_EQUAL(closed, SLOW + 1);
 }
 
@@ -209,16 +209,16 @@ static void test_those_that_are_too_many_rest_until_a_request_comes(void)
 static void test_sessions_at_rest_are_moved_on(void)
 {
     uint64_t begin = clock_now(clock_real());
-    struct crew *crew;
+    struct thread_pool *pool;
 
-    start(&crew);
+    start(&pool);
     while (progressed < 2 && !is_late(begin)) {
-        wake(crew, 0, true);
+        wake(pool, 0, true);
         sched_yield();
     }
     CU_ASSERT_TRUE(progressed >= 2);
     CU_ASSERT_EQUAL(processed, 0);
-    stop(&crew);
+    stop(&pool);
     CU_ASSERT_EQUAL(closed, 1);
 }
 
@@ -226,16 +226,16 @@ static void test_sessions_at_rest_are_moved_on(void)
 static void test_a_thread_at_rest_closes_what_was_left_for_it(void)
 {
     uint64_t begin = clock_now(clock_real());
-    struct crew *crew;
+    struct thread_pool *pool;
 
-    start(&crew);
-    crew_close_later(crew, 0, NULL);
+    start(&pool);
+    thread_pool_close_later(pool, 0, NULL);
     while (files_closed == 0 && !is_late(begin)) {
-        wake(crew, 0, false);
+        wake(pool, 0, false);
         sched_yield();
     }
     CU_ASSERT_EQUAL(files_closed, 1);
-    stop(&crew);
+    stop(&pool);
 }
 
 int main(void)
@@ -248,5 +248,5 @@ int main(void)
         UNIT_TEST(test_a_thread_at_rest_closes_what_was_left_for_it),
     };
 
-    return UNIT_MAIN("fuse_crew", tests);
+    return UNIT_MAIN("fuse_threads", tests);
 }
