@@ -89,8 +89,16 @@ static void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     uint64_t mark = behind_mark(fs->behind);
     struct capstan_opened *opened = NULL;
     struct capstan_stat stat;
-    int rc = look_up(req, dir, name, &stat, &opened);
+    pid_t thread = fuse_req_ctx(req)->pid;
+    int rc;
 
+    if (nodes_take_timeout(fs->nodes, thread, &(struct node_name){parent, name})) {
+        fs_reply(req, -ETIMEDOUT);
+        return;
+    }
+    rc = look_up(req, dir, name, &stat, &opened);
+    if (rc == -ETIMEDOUT)
+        nodes_time_out(fs->nodes, thread, &(struct node_name){parent, name});
     if (rc == 0 && (rc = gone(fs_settle(req, mark, &stat))) != 0)
         capstan_opened_free(&opened);
     if (rc == -ESTALE)
@@ -189,8 +197,9 @@ static void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
     uint64_t dir = fs_ino(req, parent);
     int rc;
 
-    opens_hold(fs_of(req)->opens, fs_enter_checked(req), dir, name);
-    rc = capstan_unlink_at(fs_enter_change(req), dir, name);
+    rc = opens_hold(fs_of(req)->opens, fs_enter_checked(req), dir, name);
+    if (rc == 0)
+        rc = capstan_unlink_at(fs_enter_change(req), dir, name);
     fs_changed(fs_of(req));
     fs_reply(req, fs_change_result(req, rc));
 }
@@ -248,7 +257,7 @@ static void op_rename(fuse_req_t req, fuse_ino_t from_node, const char *from,
 {
     uint64_t from_dir = fs_ino(req, from_node), to_dir = fs_ino(req, to_node);
     unsigned ours = 0;
-    int rc;
+    int rc = 0;
 
     if ((flags & ~(unsigned)(RENAME_NOREPLACE | RENAME_EXCHANGE)) != 0) {
         fuse_reply_err(req, EINVAL);
@@ -260,10 +269,11 @@ static void op_rename(fuse_req_t req, fuse_ino_t from_node, const char *from,
         ours |= CAPSTAN_RENAME_EXCHANGE;
     drain_if_directory(req, from_dir, from);
     if (flags == 0)
-        opens_hold(fs_of(req)->opens, fs_enter_checked(req), to_dir, to);
-    rc = capstan_rename_at(flags == 0 ? enter_removal(req, to_node, to)
-                                      : fs_enter_change(req),
-                           from_dir, from, to_dir, to, ours);
+        rc = opens_hold(fs_of(req)->opens, fs_enter_checked(req), to_dir, to);
+    if (rc == 0)
+        rc = capstan_rename_at(flags == 0 ? enter_removal(req, to_node, to)
+                                          : fs_enter_change(req),
+                               from_dir, from, to_dir, to, ours);
     rc = leave_removal(req, rc);
     if (rc == 0 && flags == 0)
         keep_remove(&fs_of(req)->keep, to_dir, to);

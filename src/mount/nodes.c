@@ -6,6 +6,7 @@
  */
 #include "mount/nodes.h"
 
+#include "base/clock.h"
 #include "base/hash.h"
 #include "base/mem.h"
 
@@ -22,6 +23,7 @@
 #define ALIAS_END (1ull << 48) /* inode numbers have a target in higher bits */
 #define THREAD_SETS 1024u
 #define THREAD_WAYS 4u
+#define REPEAT_NS (NS_PER_SEC / 2) /* in which Linux repeats a failed lookup */
 
 struct node {
     uint64_t id;
@@ -51,6 +53,11 @@ struct nodes {
     uint64_t nlookups;
     struct lookups threads[THREAD_SETS][THREAD_WAYS];
     pid_t refused[THREAD_SETS]; /* by nodes_refuse() */
+    struct timeout {
+        pid_t thread;
+        struct node_key key;
+        uint64_t until_ns;
+    } timeouts[THREAD_SETS];
 };
 
 struct nodes *nodes_create(void)
@@ -298,6 +305,31 @@ void nodes_refuse(struct nodes *nodes, pid_t thread)
     pthread_mutex_lock(&nodes->lock);
     nodes->refused[(unsigned)thread % THREAD_SETS] = thread;
     pthread_mutex_unlock(&nodes->lock);
+}
+
+void nodes_time_out(struct nodes *nodes, pid_t thread, const struct node_name *name)
+{
+    pthread_mutex_lock(&nodes->lock);
+    nodes->timeouts[(unsigned)thread % THREAD_SETS] =
+        (struct timeout){thread, key_of(name), clock_now(clock_real()) + REPEAT_NS};
+    pthread_mutex_unlock(&nodes->lock);
+}
+
+bool nodes_take_timeout(struct nodes *nodes, pid_t thread,
+                        const struct node_name *name)
+{
+    struct timeout *timeout = &nodes->timeouts[(unsigned)thread % THREAD_SETS];
+    bool is_repeated = false;
+
+    pthread_mutex_lock(&nodes->lock);
+    if (timeout->thread == thread) {
+        is_repeated = timeout->key.parent == name->parent &&
+                      timeout->key.hash == key_of(name).hash &&
+                      clock_now(clock_real()) < timeout->until_ns;
+        timeout->thread = 0;
+    }
+    pthread_mutex_unlock(&nodes->lock);
+    return is_repeated;
 }
 
 /* The node keeps its name, which a rename of this mount may be about to move. */

@@ -59,7 +59,25 @@ int opens_create(struct opens **opens_out)
 static void file_free(struct open_file *file)
 {
     capstan_opened_free(&file->opened);
+    free(file->more_files);
     free(file);
+}
+
+/* Return the place of a worker's handle, or NULL without memory. */
+static struct capstan_file **handle_of(struct open_file *file, unsigned index)
+{
+    struct capstan_file **more, **none = NULL;
+
+    if (index < WORKERS_USUAL)
+        return &file->files[index];
+    if (file->more_files == NULL) {
+        more = mem_calloc(WORKERS_MAX, sizeof(*more));
+        if (more == NULL)
+            return NULL;
+        if (!atomic_compare_exchange_strong(&file->more_files, &none, more))
+            free(more);
+    }
+    return &file->more_files[index];
 }
 
 static void drop_node(struct opens *opens, struct open_node *node)
@@ -125,13 +143,15 @@ int opens_add(struct opens *opens, struct capstan_file *file, uint64_t ino,
               unsigned flags, struct open_file **file_out)
 {
     struct open_file *opened = mem_calloc(1, sizeof(*opened));
+    struct capstan_file **handle =
+        opened != NULL ? handle_of(opened, worker_self()->index) : NULL;
     struct open_node *node = NULL;
 
-    if (opened != NULL && capstan_file_opened(file, &opened->opened) == 0) {
+    if (handle != NULL && capstan_file_opened(file, &opened->opened) == 0) {
         opened->ino = ino;
         opened->flags = flags;
         opened->users = 1;
-        opened->files[worker_self()->index] = file;
+        *handle = file;
         capstan_file_share(file, &opened->unsynced);
         pthread_mutex_lock(&opens->lock);
         node = need_node(opens, ino);
@@ -152,12 +172,16 @@ int opens_add(struct opens *opens, struct capstan_file *file, uint64_t ino,
 static void close_all(struct open_file *file)
 {
     struct worker *self = worker_self();
+    unsigned count = file->more_files != NULL ? WORKERS_MAX : WORKERS_USUAL;
 
-    for (unsigned i = 0; i < WORKERS_MAX; i++)
+    for (unsigned i = 0; i < count; i++) {
+        struct capstan_file **handle = handle_of(file, i);
+
         if (i == self->index)
-            capstan_file_close(&file->files[i]);
-        else if (file->files[i] != NULL)
-            thread_pool_close_later(self->pool, i, file->files[i]);
+            capstan_file_close(handle);
+        else if (*handle != NULL)
+            thread_pool_close_later(self->pool, i, *handle);
+    }
 }
 
 void opens_end(struct opens *opens, struct open_file *file)
@@ -182,9 +206,11 @@ void opens_end(struct opens *opens, struct open_file *file)
 
 int opens_file(struct open_file *file, struct capstan_file **file_out)
 {
-    struct capstan_file **slot = &file->files[worker_self()->index];
+    struct capstan_file **slot = handle_of(file, worker_self()->index);
     int rc = 0;
 
+    if (slot == NULL)
+        return -ENOMEM;
     if (*slot == NULL) {
         rc = capstan_opened_open(worker_self()->session, file->opened,
                                  file->flags | CAPSTAN_OPEN_NOSYNC, slot);
@@ -294,20 +320,24 @@ static struct open_file *get_next(struct opens *opens, struct open_file *file)
 /* All that are open, for any of them may be the last to be closed; the session
  * holds the inode as long as it has one of them. Which inode the name stands
  * for is asked, and the session then believes that too. */
-void opens_hold(struct opens *opens, struct capstan_session *session,
-                uint64_t dir, const char *name)
+int opens_hold(struct opens *opens, struct capstan_session *session,
+               uint64_t dir, const char *name)
 {
     struct open_file *file, *next;
     struct capstan_file *ours;
     struct capstan_stat stat;
+    int rc;
 
-    if (!is_named(opens, dir, name) ||
-        capstan_lookup_at(session, dir, name, CAPSTAN_LOOKUP_QUICK, &stat) != 0)
-        return;
+    if (!is_named(opens, dir, name))
+        return 0;
+    rc = capstan_lookup_at(session, dir, name, CAPSTAN_LOOKUP_QUICK, &stat);
+    if (rc != 0)
+        return rc == -ETIMEDOUT ? rc : 0;
     for (file = get(opens, stat.ino); file != NULL; file = next) {
         /* one that cannot be held is as if it had been opened too late */
         (void)opens_file(file, &ours);
         next = get_next(opens, file);
         opens_end(opens, file);
     }
+    return 0;
 }

@@ -38,7 +38,8 @@ struct open_file {
     atomic_bool is_set_id; /* set-user-id or set-group-id, when last seen */
     atomic_bool may_have_caps; /* it had extended attributes when opened */
     bool is_sync;              /* opened with O_SYNC or O_DSYNC */
-    struct capstan_file *files[WORKERS_MAX]; /* [i] is member i's business alone */
+    struct capstan_file *files[WORKERS_USUAL];  /* only worker i uses [i] */
+    _Atomic(struct capstan_file **) more_files; /* of further workers; or NULL */
     _Atomic(struct queued_file *) queued; /* in the read queue; or NULL */
     struct capstan_opened *opened;        /* for those that have none yet */
     struct capstan_unsynced unsynced; /* by all of files: any may be synced */
@@ -80,8 +81,9 @@ void opens_named(struct opens *opens, uint64_t ino, uint64_t dir,
  * session opens that file too.
  *
  * @param session  the calling thread's, which may look the name up.
+ * @return 0, or -ETIMEDOUT of that lookup.
  */
-void opens_hold(struct opens *opens, struct capstan_session *session,
-                uint64_t dir, const char *name);
+int opens_hold(struct opens *opens, struct capstan_session *session,
+               uint64_t dir, const char *name);
 
 #endif

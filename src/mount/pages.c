@@ -288,14 +288,15 @@ int pages_open(fuse_req_t req, struct open_file *file,
 {
     struct fuse_fs *fs = fs_of(req);
     struct opening opening = {.file = file,
-                              .handle = file->files[worker_self()->index],
                               .stat = *stat,
                               .changes = fs->changes,
                               .flags = info->flags,
                               .is_fresh = source == PAGES_FRESH};
     struct pages_node *node;
-    int rc;
+    int rc = opens_file(file, &opening.handle);
 
+    if (rc != 0)
+        return rc;
     file->pages.is_sealed =
         capstan_file_state(opening.handle) >= CAPSTAN_SEALED;
     pthread_mutex_lock(&fs->pages->lock);

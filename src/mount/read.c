@@ -3,12 +3,7 @@
  * The first read that needs the queue starts it. A queued read has a buffer of
  * its own, so it may outlive the program that asked for it.
  *
- * The kernel lets no program end before its read is answered. So one that is
- * being killed gets EINTR at once. Other signals do not end a read: programs do
- * not expect that of a regular file.
- *
- * A worker waits for a silent server only briefly. It then hands the
- * read to the queue, and while that waits there, all other reads go there too.
+ * A queued read of a killed program is answered at once, as in in_flight.h.
  *
  * Possible failure modes are: the queue gets no session. The thread pool then serves
  * all reads, those of absent files fail, and the next of them tries again.
@@ -17,6 +12,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "mount/in_flight.h"
 #include "mount/open.h"
 #include "posix/read_queue.h"
 
@@ -24,16 +20,12 @@
 
 #include <errno.h>
 #include <pthread.h>
-#include <signal.h>
-#include <stdio.h>
 
 #define SMALL_MAX (128u << 10) /* larger reads gain by threads of their own */
-#define PATIENCE_MS 1000u      /* of a worker */
 
 struct reads {
     const struct capstan_options *options;
     atomic_uint under_way;  /* small ones, and all that are queued */
-    atomic_uint nlate;      /* those that the thread pool has waited for in vain */
     atomic_bool has_failed; /* to start the queue */
     pthread_mutex_t lock;   /* for that start, and for files' `queued` */
     struct read_queue *queue;
@@ -43,38 +35,15 @@ struct mount_read {
     struct queued_read queued; /* first */
     struct reads *reads;
     fuse_req_t req; /* NULL: answered */
-    bool is_late;
     char buffer[];
 };
-
-/*
- * True if the caller is being killed. The kernel turns every fatal signal into
- * a pending SIGKILL.
- */
-static bool is_being_killed(fuse_req_t req)
-{
-    unsigned long long pending = 0;
-    char line[256];
-    FILE *status;
-
-    if (!fuse_req_interrupted(req))
-        return false;
-    snprintf(line, sizeof(line), "/proc/%d/status", fuse_req_ctx(req)->pid);
-    status = fopen(line, "re");
-    if (status == NULL)
-        return false;
-    while (fgets(line, sizeof(line), status) != NULL &&
-           sscanf(line, "SigPnd: %llx", &pending) != 1)
-        ;
-    fclose(status);
-    return (pending & 1u << (SIGKILL - 1)) != 0;
-}
 
 static void on_waiting(struct queued_read *queued)
 {
     struct mount_read *read = (struct mount_read *)queued;
 
-    if (read->req != NULL && is_being_killed(read->req)) {
+    if (read->req != NULL && fuse_req_interrupted(read->req) &&
+        in_flight_is_killed(fuse_req_ctx(read->req)->pid)) {
         fs_reply(read->req, -EINTR);
         read->req = NULL;
     }
@@ -85,7 +54,6 @@ static void on_done(struct queued_read *queued, long result)
     struct mount_read *read = (struct mount_read *)queued;
 
     read->reads->under_way--;
-    read->reads->nlate -= read->is_late;
     if (read->req != NULL && result < 0)
         fs_reply(read->req, (int)result);
     else if (read->req != NULL)
@@ -128,7 +96,7 @@ static struct queued_file *queued_file(struct reads *reads,
 
 /* Hand a read to the queue. @return false: the caller must still answer it. */
 static bool enqueue(fuse_req_t req, struct open_file *file, uint64_t offset,
-                    size_t size, bool is_late)
+                    size_t size)
 {
     struct reads *reads = fs_of(req)->reads;
     struct queued_file *queued = queued_file(reads, file);
@@ -144,16 +112,13 @@ static bool enqueue(fuse_req_t req, struct open_file *file, uint64_t offset,
                                            .done = on_done,
                                            .waiting = on_waiting},
                                 .reads = reads,
-                                .req = req,
-                                .is_late = is_late};
+                                .req = req};
     reads->under_way++;
-    reads->nlate += is_late;
     read_queue_submit(&read->queued);
     return true;
 }
 
-/* Reads into the thread's buffer. @return -ENODATA if the file is absent, or
- * -ETIMEDOUT if a server is silent. */
+/* Reads into the thread's buffer. @return -ENODATA if the file is absent. */
 static int read_here(struct reads *reads, struct open_file *file,
                      uint64_t offset, size_t size, size_t *done_out)
 {
@@ -166,11 +131,8 @@ static int read_here(struct reads *reads, struct open_file *file,
     worker_busy();
     capstan_session_set_nowait(self->session, true);
     rc = opens_file(file, &handle);
-    if (!reads->has_failed)
-        capstan_session_set_timeout(self->session, PATIENCE_MS);
     if (rc == 0)
         rc = capstan_file_read(handle, offset, self->buffer, size, done_out);
-    capstan_session_set_timeout(self->session, reads->options->timeout_ms);
     reads->under_way -= is_small;
     return rc;
 }
@@ -184,15 +146,15 @@ void fs_read(fuse_req_t req, struct open_file *file, uint64_t offset,
 
     if (size > WORKER_IO_MAX)
         size = WORKER_IO_MAX;
-    if (((size <= SMALL_MAX && reads->under_way > 0) || reads->nlate > 0) &&
-        !reads->has_failed && enqueue(req, file, offset, size, false))
+    if (size <= SMALL_MAX && reads->under_way > 0 && !reads->has_failed &&
+        enqueue(req, file, offset, size))
         return;
     rc = read_here(reads, file, offset, size, &done);
     if (rc == 0)
         fuse_reply_buf(req, worker_self()->buffer, done);
-    else if (rc != -ENODATA && (rc != -ETIMEDOUT || reads->has_failed))
+    else if (rc != -ENODATA)
         fs_reply(req, rc);
-    else if (!enqueue(req, file, offset, size, rc == -ETIMEDOUT))
+    else if (!enqueue(req, file, offset, size))
         fs_reply(req, -EIO);
 }
 

@@ -4,8 +4,7 @@
  *
  * A worker serves a lone read, or a large one, over its own
  * session. Small reads that come while another is under way go to the read
- * queue (read_queue.h), and so do reads of absent files and from silent
- * servers, which may wait for long.
+ * queue (read_queue.h), and so do reads of absent files, which may wait for long.
  *
  * Units    bytes.
  * Threads  fs_read() any worker; the rest the main thread.

@@ -24,6 +24,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/spin.h"
+#include "mount/in_flight.h"
 
 #include <errno.h>
 #include <fuse3/fuse_lowlevel.h>
@@ -65,6 +66,7 @@ struct thread_pool {
     const struct capstan_options *options;
     uint64_t holder; /* of all sessions' leases on entries */
     unsigned lease_ms;
+    struct in_flight *in_flight;
     int epoll;
     int ended;              /* an eventfd in it, readable at the end */
     atomic_bool is_failing; /* a session could not be opened */
@@ -74,6 +76,7 @@ struct thread_pool {
     unsigned readers;
     unsigned resting; /* or still starting */
     unsigned count;
+    unsigned nslow; /* requests; each allows two more workers */
     struct member members[WORKERS_MAX];
 };
 
@@ -231,6 +234,20 @@ void worker_busy(void)
         start_next(pool);
 }
 
+static void process(struct member *member)
+{
+    struct thread_pool *pool = member->face.pool;
+    struct in_flight_request request;
+
+    if (in_flight_begin(pool->in_flight, &request, member->buf.mem, member->buf.size)) {
+        if (!is_short(&member->buf))
+            worker_busy();
+        close_left(member);
+        fuse_session_process_buf(pool->fuse, &member->buf);
+    }
+    in_flight_end(pool->in_flight, &request);
+}
+
 static void serve(struct member *member)
 {
     struct thread_pool *pool = member->face.pool;
@@ -249,10 +266,7 @@ static void serve(struct member *member)
             continue;
         if (rc <= 0)
             break;
-        if (!is_short(&member->buf))
-            worker_busy();
-        close_left(member);
-        fuse_session_process_buf(pool->fuse, &member->buf);
+        process(member);
     }
     pthread_mutex_lock(&pool->lock);
     pool->is_ended = true;
@@ -314,7 +328,8 @@ static int start_member(struct thread_pool *pool)
     int rc = 0;
 
     pthread_mutex_lock(&pool->lock);
-    if (pool->count < WORKERS_MAX) {
+    if (pool->count < WORKERS_MAX && !pool->is_ended &&
+        pool->count < WORKERS_USUAL + 2 * pool->nslow) {
         member = &pool->members[pool->count];
         rc = -pthread_create(&member->thread, NULL, run, member);
         pool->count += rc == 0;
@@ -342,6 +357,19 @@ static void start_next(struct thread_pool *pool)
     rc = start_member(pool);
     if (rc != 0 && !atomic_exchange(&pool->is_failing, true))
         log_error("one more thread: %s", strerror(-rc));
+}
+
+static void on_slow(void *ctx, unsigned count)
+{
+    struct thread_pool *pool = ctx;
+    bool needs_thread;
+
+    pthread_mutex_lock(&pool->lock);
+    pool->nslow = count;
+    needs_thread = count > 0 && pool->readers == 0 && pool->resting == 0;
+    pthread_mutex_unlock(&pool->lock);
+    if (needs_thread)
+        start_next(pool);
 }
 
 static void on_wake(int number)
@@ -405,6 +433,8 @@ static int open_epoll(struct thread_pool *pool)
 
 static void thread_pool_free(struct thread_pool *pool)
 {
+    in_flight_destroy(&pool->in_flight);
+    pthread_mutex_destroy(&pool->lock);
     if (pool->epoll >= 0)
         close(pool->epoll);
     if (pool->ended >= 0)
@@ -430,6 +460,10 @@ int thread_pool_start(struct fuse_session *fuse, const struct capstan_options *o
                                                               : -errno;
     if (rc == 0)
         rc = catch_wake();
+    if (rc == 0)
+        rc = in_flight_create(&(struct in_flight_config){fuse_session_fd(fuse),
+                                                         worker_busy, on_slow, pool},
+                              &pool->in_flight);
     if (rc == 0)
         rc = open_session(&pool->members[0]);
     if (rc != 0)
@@ -467,6 +501,5 @@ void thread_pool_wait(struct thread_pool **pool_p)
         pthread_mutex_destroy(&pool->members[i].lock);
         free(pool->members[i].left);
     }
-    pthread_mutex_destroy(&pool->lock);
     thread_pool_free(pool);
 }

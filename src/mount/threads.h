@@ -4,8 +4,8 @@
  *
  * A thread reads a request from the kernel, does all that it takes over its own
  * session and answers. A request that comes while all of them wait for servers
- * wakes another thread, of up to WORKERS_MAX: so a slow server keeps nobody else
- * waiting.
+ * wakes another thread, of up to WORKERS_USUAL. More start only while requests are
+ * slow (in_flight.h), so a silent server keeps nobody else waiting.
  *
  * Threads  thread_pool_start() and thread_pool_wait() belong to the main thread; worker_self()
  *          is the calling thread's own.
@@ -22,7 +22,8 @@
 
 #include <capstan/session.h>
 
-#define WORKERS_MAX 16u
+#define WORKERS_USUAL 16u
+#define WORKERS_MAX 512u
 #define WORKER_IO_MAX (1u << 20) /* of one read or write */
 
 struct fuse_session;

@@ -3,6 +3,7 @@
  * The thread pool on a pipe instead of a mount, with sessions that count. A byte is a
  * request, and its opcode.
  */
+#include "mount/in_flight.c"
 #include "mount/threads.c"
 
 #include "tests/base/unit.h"

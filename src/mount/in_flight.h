@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The kernel's requests that workers are serving, and a thread that watches those
+ * that take long.
+ *
+ * Linux lets no program end before its request is answered. So the watcher answers
+ * the request of a killed program with EINTR, and the worker finishes it all the
+ * same. The kernel has then given up its lock on the node. In its place, later
+ * changes of that node wait here for the *abandoned* request, and so does the
+ * release of its open files.
+ *
+ * Units    nanoseconds.
+ * Threads  in_flight_begin() and in_flight_end() any worker; the rest the main thread.
+ * Failure  a program that /proc does not show is not known to be killed.
+ */
+#ifndef CAPSTAN_MOUNT_IN_FLIGHT_H
+#define CAPSTAN_MOUNT_IN_FLIGHT_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+struct in_flight;
+
+/* One request. It belongs to its worker, and its fields to the table. */
+struct in_flight_request {
+    struct in_flight_request *prev, *next;
+    uint64_t unique;
+    uint64_t nodes[2]; /* the same twice, unless it changes two */
+    uint64_t since_ns;
+    pid_t thread;
+    uint32_t opcode;
+    unsigned kind;
+    bool is_queued; /* it waits for an abandoned request */
+    bool is_abandoned;
+};
+
+struct in_flight_config {
+    int device; /* the mount's /dev/fuse; borrowed */
+    /* Called by a worker before it waits for an abandoned request. */
+    void (*will_wait)(void);
+    /* Called by the watcher with the number of slow requests, 0 after the last. */
+    void (*slow)(void *ctx, unsigned count);
+    void *ctx;
+};
+
+/** Create the table and start its watcher. @return 0, -ENOMEM or -EAGAIN. */
+int in_flight_create(const struct in_flight_config *config,
+                     struct in_flight **table_out);
+
+/** Free *table_p and set it to NULL. A NULL *table_p is allowed. */
+void in_flight_destroy(struct in_flight **table_p);
+
+/**
+ * Enter a request, and wait for the abandoned ones that must come first.
+ * in_flight_end() is due in either case.
+ *
+ * @param message  as the kernel sent it.
+ * @return false: its program was killed meanwhile, so do not serve it.
+ */
+bool in_flight_begin(struct in_flight *table, struct in_flight_request *request,
+                     const void *message, size_t len);
+
+void in_flight_end(struct in_flight *table, struct in_flight_request *request);
+
+/** True if a signal is ending this thread's process. Programs do not expect other
+ *  signals to interrupt calls on regular files. */
+bool in_flight_is_killed(pid_t thread);
+
+#endif
