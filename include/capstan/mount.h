@@ -61,6 +61,38 @@ uint64_t capstan_entry_lease_ns(const struct capstan_session *session);
 void capstan_session_expect_victim(struct capstan_session *session,
                                    uint64_t ino);
 
+/*
+ * A cache of names and attributes that is never stale. Servers grant what it holds,
+ * and recall that before they let another client change it. That needs a cluster whose
+ * upgrade to release 0.6 is finished, and a caller that may act for others. Otherwise
+ * the cache stays empty.
+ */
+struct capstan_grants;
+
+/** @param bytes  its size, past which it forgets. @return 0 or -ENOMEM. */
+int capstan_grants_create(size_t bytes, struct capstan_grants **grants_out);
+
+/** Free it, after its sessions were closed. A NULL *grants_p is allowed. */
+void capstan_grants_destroy(struct capstan_grants **grants_p);
+
+/**
+ * Let a session use the cache, before its first request. This must be called for
+ * exactly those sessions that gave capstan_session_lease_entries() one `mount`.
+ */
+void capstan_session_use_grants(struct capstan_session *session,
+                                struct capstan_grants *grants);
+
+/**
+ * Make one such session take the recalls, for as long as the others are used. While
+ * it is not advanced, changes of other clients wait for a second.
+ *
+ * @param event_fd  an eventfd that is written when it has work; or -1.
+ */
+void capstan_session_keep_grants(struct capstan_session *session, int event_fd);
+
+/** False if that session need not be advanced until its eventfd is written. */
+bool capstan_session_expects_recalls(const struct capstan_session *session);
+
 /* Flags of a lock. */
 #define CAPSTAN_LOCK_SHARED 1u
 #define CAPSTAN_LOCK_FLOCK 2u   /* conflicts only with locks of this flag */

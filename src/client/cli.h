@@ -124,6 +124,9 @@ struct capstan_session {
     unsigned mount_lease_ms;    /* that lookups by a directory's number ask for */
     uint64_t mount_leased_ns;   /* the end of the last one's lease, or 0 */
     uint64_t mount_victim;      /* capstan_session_expect_victim() */
+    struct capstan_grants *grants; /* borrowed; or NULL */
+    bool keeps_grants;             /* it takes their recalls */
+    bool has_cached_answer;        /* a call has ended since the last turn */
     struct capstan_file *files;       /* open ones */
     struct capstan_request *requests; /* under way, all files */
     struct capstan_gather *gathers;   /* until their end is handed over */

@@ -20,6 +20,7 @@
 #include "client/files/file.h"
 #include "client/files/lock.h"
 #include "client/files/orphans.h"
+#include "client/grants/grants.h"
 #include "client/io/gather.h"
 #include "client/io/io.h"
 #include "client/io/pack.h"
@@ -180,6 +181,7 @@ static const struct cli_part parts[] = {
     {cli_locks_pump, cli_locks_next_timer, NULL},
     {cli_holds_pump, cli_holds_next_timer, NULL},
     {cli_fetches_pump, cli_fetches_next_timer, NULL},
+    {cli_grants_pump, NULL, NULL},
     {0},
 };
 

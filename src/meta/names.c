@@ -55,14 +55,40 @@ int names_get(struct names *names, const struct names_key *key, void *value,
     return rc;
 }
 
+void names_watch(struct names *names, names_watch_fn *watch, void *ctx)
+{
+    names->watch = watch;
+    names->watch_ctx = ctx;
+}
+
+void names_announce(struct names *names, uint64_t dir_ino)
+{
+    if (names->watch != NULL)
+        names->watch(names->watch_ctx, dir_ino, true);
+}
+
+/* These kinds are all that the answers in a mount's cache depend on. */
+static void tell_watcher(struct names *names, const struct names_key *key)
+{
+    unsigned char kind = key->bytes[0];
+
+    if (kind == NAMES_ENTRY || kind == NAMES_LOCK || kind == NAMES_FROZEN)
+        names_announce(names, names_key_number_at(key->bytes, 1));
+    else if (names->watch != NULL &&
+             (kind == NAMES_INODE || kind == NAMES_SYMLINK || kind == NAMES_XATTR))
+        names->watch(names->watch_ctx, names_key_number_at(key->bytes, 1), false);
+}
+
 int names_put(struct names *names, const struct names_key *key,
               const void *value, size_t len)
 {
+    tell_watcher(names, key);
     return kv_put(names->kv, key->bytes, key->len, value, len);
 }
 
 int names_del(struct names *names, const struct names_key *key)
 {
+    tell_watcher(names, key);
     return kv_del(names->kv, key->bytes, key->len);
 }
 

@@ -65,8 +65,18 @@ struct names_role {
 struct names_standing {
     bool is_older;      /* an earlier version, which kept none, made the store */
     bool lacks_members; /* and it has none yet: names_members_put() */
+    bool is_new;        /* it was made just now */
     unsigned level;     /* base/level.h */
 };
+
+/** Told before an inode changes, or with `is_names` the names of a directory. */
+typedef void names_watch_fn(void *ctx, uint64_t ino, bool is_names);
+
+/** Have `watch` called from now on; NULL ends that. */
+void names_watch(struct names *names, names_watch_fn *watch, void *ctx);
+
+/** Tell the watcher early that a directory's names are to change. */
+void names_announce(struct names *names, uint64_t dir_ino);
 
 /**
  * Is this the cluster that the store belongs to? A new store takes its list of

@@ -236,6 +236,7 @@ static int check(struct names *names, const struct members *members,
         return check_older(names, members, role->keeps_root);
     }
     *is_new_out = rc == 0 && kept.len == 0;
+    standing->is_new = *is_new_out;
     if (*is_new_out) {
         rc = names_level_put(names, role->level_new);
         return rc != 0 ? rc : take(names, members, false);

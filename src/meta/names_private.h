@@ -25,6 +25,8 @@ struct names_trimmed {
 
 struct names {
     struct kv *kv;
+    names_watch_fn *watch; /* or NULL */
+    void *watch_ctx;
     uint16_t target;
     uint64_t next; /* counter of the inode number to be issued next */
     unsigned ncounters; /* of open files: at most so many */

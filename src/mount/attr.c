@@ -32,20 +32,6 @@ static bool take_stat(fuse_req_t req, fuse_ino_t ino,
                        atomic_load(&fs->changes), ino, stat_out, NULL);
 }
 
-static int ask_stat(fuse_req_t req, fuse_ino_t ino, struct capstan_stat *stat_out)
-{
-    struct fuse_fs *fs = fs_of(req);
-    uint64_t changes = atomic_load(&fs->changes);
-    int rc;
-
-    if (dir_attrs_get(&fs->dir_attrs, changes, ino, stat_out))
-        return 0;
-    rc = capstan_inode_stat(fs_enter(req), ino, stat_out);
-    if (rc == 0)
-        dir_attrs_put(&fs->dir_attrs, changes, stat_out);
-    return rc;
-}
-
 static void op_getattr(fuse_req_t req, fuse_ino_t node,
                        struct fuse_file_info *info)
 {
@@ -60,7 +46,7 @@ static void op_getattr(fuse_req_t req, fuse_ino_t node,
     if (file != NULL && pages_need_check(fs, file))
         rc = pages_check(req, file, &stat);
     else if (!take_stat(req, ino, info, &stat))
-        rc = ask_stat(req, ino, &stat);
+        rc = capstan_inode_stat(fs_enter(req), ino, &stat);
     if (rc == -ESTALE && keep_removed(&fs->keep, ino, &stat))
         rc = 0;
     if (rc != 0 || fs->cache_sec > 0 || !is_for_sealed_read(info)) {

@@ -12,6 +12,8 @@
 #include "mount/write_behind.h"
 #include "mount/pages.h"
 
+#include <capstan/mount.h>
+
 #include <errno.h>
 #include <unistd.h>
 
@@ -149,7 +151,7 @@ static double name_time(struct fuse_fs *fs, uint64_t dir)
 }
 
 /* How long the kernel may keep attributes. It runs a program by those that it
- * has, and those of directories are in dir_attrs.h. */
+ * has, and would not see that a directory was removed. */
 static double attr_time(const struct fuse_fs *fs, const struct capstan_stat *stat)
 {
     return stat->is_partial || stat->type == CAPSTAN_DIRECTORY ||
@@ -174,11 +176,14 @@ static bool needs_lease(const struct capstan_stat *stat)
     return stat->type == CAPSTAN_DIRECTORY || stat->type == CAPSTAN_SYMLINK;
 }
 
-unsigned fs_lease_ms(const struct fuse_fs *fs)
+void fs_adopt_session(void *ctx, struct capstan_session *session)
 {
+    const struct fuse_fs *fs = ctx;
     double sec = fs->cache_sec > KEEP_SEC ? fs->cache_sec : KEEP_SEC;
 
-    return (unsigned)(((sec < 1 ? sec : 1) + LEASE_MARGIN_SEC) * 1000);
+    capstan_session_lease_entries(session, fs->holder,
+                                  (unsigned)(((sec < 1 ? sec : 1) + LEASE_MARGIN_SEC) * 1000));
+    capstan_session_use_grants(session, fs->grants);
 }
 
 void fs_count_blocks(fuse_req_t req, const struct capstan_stat *stat,

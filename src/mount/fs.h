@@ -9,6 +9,7 @@
  * page cache, and the kernel keeps no attributes unless the mount has cache_sec:
  * what another client has done is seen at once. In no mode does the kernel keep
  * the name of a file, or that a name is missing (doc/decisions.md).
+ * The library caches both under grants, which servers recall (capstan/mount.h).
  * Sealed files and --close-to-open differ: pages.h, write_behind.h.
  *
  * Threads  the thread pool's: everything here is either the caller's own or locked.
@@ -31,7 +32,6 @@
 
 #include "mount/append.h"
 #include "mount/threads.h"
-#include "mount/dir_attrs.h"
 #include "mount/keep.h"
 #include "mount/nodes.h"
 #include "mount/recent.h"
@@ -66,7 +66,8 @@ struct fuse_fs {
     struct behind *behind; /* NULL unless is_close_to_open */
     struct recent recent;
     struct keep keep;
-    struct dir_attrs dir_attrs;
+    struct capstan_grants *grants;
+    uint64_t holder; /* of its grants, and of its leases on entries */
     struct appends appends;
     struct capstan_unsynced_names unsynced_names; /* of all sessions */
     atomic_uint_fast64_t changes; /* operations that changed or locked */
@@ -143,8 +144,9 @@ void fs_count_blocks(fuse_req_t req, const struct capstan_stat *stat,
 void fs_entry_set(struct fuse_fs *fs, struct fuse_entry_param *entry_out,
                   const struct capstan_stat *stat);
 
-/** The length of the leases that the mount's lookups ask for. */
-unsigned fs_lease_ms(const struct fuse_fs *fs);
+/** Make a new session one of this mount's, which share leases and grants.
+ *  @param fs  a struct fuse_fs. */
+void fs_adopt_session(void *fs, struct capstan_session *session);
 
 /** Find out who may search a directory, unless that is known: once a second. */
 void fs_know_dir(fuse_req_t req, uint64_t dir);

@@ -18,9 +18,12 @@
 #include "mount/open.h"
 #include "mount/point.h"
 #include "mount/read.h"
+#include "mount/recalls.h"
 
 #include "base/fd.h"
 #include "base/mountinfo.h"
+
+#include <capstan/mount.h>
 
 #include <errno.h>
 #include <fcntl.h>
@@ -35,6 +38,7 @@
 
 #define USAGE 2
 #define CLOSE_TO_OPEN_SEC 1.0 /* for attributes */
+#define CACHE_BYTES ((size_t)256 << 20) /* of names and attributes */
 #define WAIT_SEC 60u /* for a daemon to end */
 
 struct mount_options {
@@ -60,8 +64,9 @@ static int fail(const char *object, const char *cause)
     return EXIT_FAILURE;
 }
 
-/* Do not mount what would then only hang. */
-static int check_cluster(const struct capstan_options *options)
+/* Do not mount what would then only hang. The session then takes the recalls. */
+static int join_cluster(const struct capstan_options *options, struct fuse_fs *fs,
+                        struct capstan_session **session_out)
 {
     struct capstan_session *session;
     struct capstan_stat stat;
@@ -69,10 +74,13 @@ static int check_cluster(const struct capstan_options *options)
 
     if (rc != 0)
         return fail("mount", capstan_open_error());
+    fs_adopt_session(fs, session);
     rc = capstan_stat(session, "/", &stat);
-    if (rc != 0)
+    if (rc != 0) {
         fail("mount", capstan_session_error(session));
-    capstan_session_close(&session);
+        capstan_session_close(&session);
+    }
+    *session_out = session;
     return rc;
 }
 
@@ -163,15 +171,16 @@ static int serve(struct mount_options *given, struct fuse_fs *fs, int ready)
 {
     struct capstan_options options = {given->cluster, given->timeout_ms};
     struct fuse_session *fuse;
+    struct capstan_session *keeper;
+    struct recalls *recalls = NULL;
     struct thread_pool *pool;
-    int rc;
+    int rc = EXIT_FAILURE;
 
-    if (check_cluster(&options) != 0)
-        return EXIT_FAILURE;
+    if (join_cluster(&options, fs, &keeper) != 0)
+        return rc;
     fuse = new_session(given, fs);
     if (fuse == NULL)
-        return EXIT_FAILURE;
-    rc = EXIT_FAILURE;
+        goto end_keeper;
     if (channel_mount(fuse, given->point) != 0)
         goto end_session;
     point_device(given->point, given->device);
@@ -187,11 +196,11 @@ static int serve(struct mount_options *given, struct fuse_fs *fs, int ready)
         fs->behind = behind_create(fs, &options);
     if (fs->reads == NULL || fs->pages == NULL ||
         (fs->is_close_to_open && fs->behind == NULL) ||
-        leases_start(fs, &options) != 0) {
+        leases_start(fs, &options) != 0 || recalls_start(&keeper, &recalls) != 0) {
         fail("mount", strerror(ENOMEM));
         goto end_mount;
     }
-    if (thread_pool_start(fuse, &options, fs_lease_ms(fs), &pool) != 0) {
+    if (thread_pool_start(fuse, &options, fs_adopt_session, fs, &pool) != 0) {
         fail("mount", capstan_open_error());
         goto end_mount;
     }
@@ -202,9 +211,12 @@ end_mount:
     behind_destroy(&fs->behind);
     leases_stop(fs);
     reads_destroy(&fs->reads);
+    recalls_stop(&recalls);
     fuse_session_unmount(fuse);
 end_session:
     fuse_session_destroy(fuse);
+end_keeper:
+    capstan_session_close(&keeper);
     return rc;
 }
 
@@ -251,20 +263,24 @@ static int serve_all(struct mount_options *given, int ready)
     fs.is_dirsync = wants_dirsync(given->for_kernel);
     fs.has_no_locks = given->has_no_locks;
     be_frugal();
+    if (getentropy(&fs.holder, sizeof(fs.holder)) != 0)
+        return fail("mount", strerror(errno));
     fs.nodes = nodes_create();
-    if (fs.nodes == NULL || opens_create(&fs.opens) != 0) {
+    if (fs.nodes == NULL || capstan_grants_create(CACHE_BYTES, &fs.grants) != 0 ||
+        opens_create(&fs.opens) != 0) {
+        capstan_grants_destroy(&fs.grants);
         nodes_destroy(&fs.nodes);
         return fail("mount", strerror(ENOMEM));
     }
     recent_init(&fs.recent);
     keep_init(&fs.keep);
-    dir_attrs_init(&fs.dir_attrs, given->cache_sec);
     appends_init(&fs.appends);
     rc = serve(given, &fs, ready);
     opens_destroy(&fs.opens);
     nodes_destroy(&fs.nodes);
     pages_destroy(&fs.pages);
     recent_fini(&fs.recent);
+    capstan_grants_destroy(&fs.grants);
     return rc;
 }
 

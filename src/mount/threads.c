@@ -41,7 +41,6 @@
 #include <unistd.h>
 
 #include <capstan/file.h>
-#include <capstan/mount.h>
 
 #define READERS_MAX 2u /* a second one only while requests queue */
 #define SPIN_NS 50000u /* for a request, before one of them sleeps */
@@ -64,8 +63,8 @@ struct member {
 struct thread_pool {
     struct fuse_session *fuse;
     const struct capstan_options *options;
-    uint64_t holder; /* of all sessions' leases on entries */
-    unsigned lease_ms;
+    void (*adopt)(void *ctx, struct capstan_session *session);
+    void *adopt_ctx;
     struct in_flight *in_flight;
     int epoll;
     int ended;              /* an eventfd in it, readable at the end */
@@ -291,8 +290,7 @@ static int open_session(struct member *member)
         free(face->buffer);
         face->buffer = NULL;
     } else {
-        capstan_session_lease_entries(face->session, face->pool->holder,
-                                      face->pool->lease_ms);
+        face->pool->adopt(face->pool->adopt_ctx, face->session);
     }
     return rc;
 }
@@ -443,7 +441,8 @@ static void thread_pool_free(struct thread_pool *pool)
 }
 
 int thread_pool_start(struct fuse_session *fuse, const struct capstan_options *options,
-               unsigned lease_ms, struct thread_pool **pool_out)
+               void (*adopt)(void *ctx, struct capstan_session *session), void *ctx,
+                      struct thread_pool **pool_out)
 {
     struct thread_pool *pool = mem_calloc(1, sizeof(*pool));
     int rc = -ENOMEM;
@@ -452,12 +451,12 @@ int thread_pool_start(struct fuse_session *fuse, const struct capstan_options *o
         return rc;
     pool->fuse = fuse;
     pool->options = options;
-    pool->lease_ms = lease_ms;
+    pool->adopt = adopt;
+    pool->adopt_ctx = ctx;
     pthread_mutex_init(&pool->lock, NULL);
     for (unsigned i = 0; i < WORKERS_MAX; i++)
         member_init(pool, i);
-    rc = getentropy(&pool->holder, sizeof(pool->holder)) == 0 ? open_epoll(pool)
-                                                              : -errno;
+    rc = open_epoll(pool);
     if (rc == 0)
         rc = catch_wake();
     if (rc == 0)

@@ -43,12 +43,13 @@ struct worker {
  *
  * @param fuse     borrowed until thread_pool_wait() has returned.
  * @param options  of the sessions; borrowed as well.
- * @param lease_ms of the sessions' leases on entries.
+ * @param adopt    called with `ctx` for each new session.
  * @return 0, -ENOMEM, or what capstan_session_open() says of the first session
  *         (capstan_open_error() has the text).
  */
 int thread_pool_start(struct fuse_session *fuse, const struct capstan_options *options,
-               unsigned lease_ms, struct thread_pool **pool_out);
+               void (*adopt)(void *ctx, struct capstan_session *session), void *ctx,
+                      struct thread_pool **pool_out);
 
 /** Wait until the mount has ended and all threads with it; frees the thread pool. */
 void thread_pool_wait(struct thread_pool **pool_p);

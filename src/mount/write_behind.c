@@ -560,9 +560,12 @@ static struct behind_file *await_due(struct behind *behind)
 
 static bool need_session(struct behind *behind, struct behind_file *file)
 {
-    if (behind->session != NULL ||
-        capstan_session_open(behind->options, &behind->session) == 0)
+    if (behind->session != NULL)
         return true;
+    if (capstan_session_open(behind->options, &behind->session) == 0) {
+        fs_adopt_session(behind->fs, behind->session);
+        return true;
+    }
     log_error("a session for delayed writes: %s", capstan_open_error());
     pthread_mutex_lock(&behind->lock);
     if (!behind->is_ending) {

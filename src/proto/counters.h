@@ -141,7 +141,9 @@
     X(coded_lost, "files", "those that lack more, and cannot be read") \
     X(clients_reset, "times", "connections of stalled clients that were reset") \
     X(inodes_total, "inodes", "inodes of the device's file system") \
-    X(inodes_free, "inodes", "free inodes of the device's file system")
+    X(inodes_free, "inodes", "free inodes of the device's file system")        \
+    X(recalls, "messages", "recalls of grants sent to mounts")                 \
+    X(changes_parked, "requests", "changes that waited for a mount's grant")
 
 /* Those that also fall; all others grow, from the server's start on. */
 #define COUNTERS_GAUGES(X)                                                     \

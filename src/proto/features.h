@@ -32,7 +32,8 @@
     X(27, trash)        /* answers the messages of the trash */                \
     X(28, ec)           /* knows coded files, and reads their slices */        \
     X(29, holes)        /* knows PROTO_COPY_NEXT_DATA */                       \
-    X(30, level_3)      /* knows the formats of that level */
+    X(30, level_3)      /* knows the formats of that level */                  \
+    X(31, grants)       /* knows the messages of grants */
 
 enum proto_feature {
 #define X(number, name) PROTO_FEATURE_##name = number,

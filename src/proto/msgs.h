@@ -112,7 +112,10 @@
     X(192, ec_list, PROTO_NEEDS(ec))                                           \
     X(193, ec_look, PROTO_NEEDS(ec))                                           \
     X(194, ec_claim, PROTO_ONCE | PROTO_NEEDS(ec))                             \
-    X(195, ec_step, PROTO_ONCE | PROTO_NEEDS(ec))
+    X(195, ec_step, PROTO_ONCE | PROTO_NEEDS(ec))                              \
+    X(217, grant_read, PROTO_NEEDS(grants))                                    \
+    X(218, grant_confirm, PROTO_NEEDS(grants))                                 \
+    X(219, recall, PROTO_FREE | PROTO_NEEDS(grants))
 
 /* Requests. */
 #define PROTO_REQ_hello(U8, U16, U32, U64, INODE, BYTES)                       \
@@ -131,6 +134,19 @@
                                         passed over */
 /* Last in a session; not answered. */
 #define PROTO_REQ_goodbye(U8, U16, U32, U64, INODE, BYTES) U8(unused)
+/* A read whose answer a mount will cache: proto/grants.h. */
+#define PROTO_REQ_grant_read(U8, U16, U32, U64, INODE, BYTES)                  \
+    U64(token)                                                                 \
+    U64(known) /* the number of revocations that the mount has applied */      \
+    U16(opcode)                                                                \
+    U64(ino) /* these four are that request's fields, as far as it has them */ \
+    U64(after) U16(lease_ms) BYTES(name, 255)
+/* Confirm revocations, and ask for further ones. RECALL goes to this session. */
+#define PROTO_REQ_grant_confirm(U8, U16, U32, U64, INODE, BYTES)               \
+    U64(token) /* 0: none yet */                                               \
+    U64(known)                                                                 \
+    BYTES(entries, PROTO_LENT_MAX * 10u) /* leases that its kernel has got */
+#define PROTO_REQ_recall(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 /* Between targets: is what this one keeps older than its list of targets? */
 #define PROTO_REQ_origin(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REQ_ping(U8, U16, U32, U64, INODE, BYTES) U8(unused)
@@ -534,6 +550,18 @@
 #define PROTO_REP_origin(U8, U16, U32, U64, INODE, BYTES) U8(is_older)
 /* Unasked: the server has ended the session. */
 #define PROTO_REP_goodbye(U8, U16, U32, U64, INODE, BYTES) U8(unused)
+#define PROTO_REP_grant_read(U8, U16, U32, U64, INODE, BYTES)                  \
+    U64(token)                                                                 \
+    U64(number) /* of the mount's revocations before the grant */              \
+    U8(flags)                                                                  \
+    U32(status) BYTES(reply, PROTO_WRAPPED_MAX)
+#define PROTO_REP_grant_confirm(U8, U16, U32, U64, INODE, BYTES)               \
+    U64(token)                                                                 \
+    U64(number)                                                                \
+    U8(is_all) /* all grants are revoked; else those of `keys`, u64 each */    \
+    BYTES(keys, PROTO_REVOKED_MAX * 8u)
+/* Unasked: a change waits for GRANT_CONFIRM. */
+#define PROTO_REP_recall(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REP_ping(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REP_stats(U8, U16, U32, U64, INODE, BYTES)                       \
     BYTES(counters, PROTO_COUNTERS_MAX * 8)

@@ -39,6 +39,9 @@
 #define PROTO_EXTENT_SIZE 28u   /* one of them, encoded */
 #define PROTO_GATHER_FILES_MAX 512u /* their passes fit beside the extents */
 #define PROTO_ENTRIES_MAX 57344u
+#define PROTO_WRAPPED_MAX (PROTO_ENTRIES_MAX + 64u) /* a reply in GRANT_READ's */
+#define PROTO_REVOKED_MAX 512u /* keys that a target remembers for a mount */
+#define PROTO_LENT_MAX 1024u   /* leases on entries in GRANT_CONFIRM */
 #define PROTO_COUNTERS_MAX 128u
 #define PROTO_MEMBERS_MAX 8192u /* a bit for each target id */
 #define PROTO_MAP_PAGE_MAX 32768u

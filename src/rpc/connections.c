@@ -56,7 +56,7 @@ static void say_goodbye(struct rpc_link *link)
 
     if (link->state == LINK_READY &&
         (link->features >> PROTO_FEATURE_goodbye & 1) != 0)
-        message_goodbye(link->rpc, &header, link->peer);
+        message_notice(link->rpc, &header, link->peer);
 }
 
 static void disconnect(struct rpc_link *link)

@@ -250,6 +250,8 @@ struct rpc {
     struct rpc_message **reserved; /* request i's small message */
     unsigned active;
     uint64_t holder; /* of a mount's leases on entries; else 0 */
+    const struct rpc_tracker *tracker; /* or NULL */
+    void *tracker_ctx;
     bool is_mount;
     bool is_draining;
     bool is_redirecting;
@@ -286,9 +288,8 @@ void message_transmit(struct rpc_message *message);
 /** End a message as one that the net could not send. */
 void message_fail(struct rpc_message *message, int rc);
 int message_flush(struct rpc *rpc);
-/** Send GOODBYE to a peer that is about to be removed, if it can go at once.
- */
-void message_goodbye(struct rpc *rpc, struct proto_header *header,
+/** Send GOODBYE or RECALL, if it can go at once. */
+void message_notice(struct rpc *rpc, struct proto_header *header,
                      uint64_t peer);
 /** Drop what waits to be sent for a link, or with link NULL for a session: its
  *  peer is about to be removed. */

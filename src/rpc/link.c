@@ -41,11 +41,13 @@ static struct rpc_call **slot_of(const struct rpc_call *call)
 }
 
 /* Take a call off its link; nothing of it is used after. */
-static void unlink_call(struct rpc_call *call)
+static void unlink_call(struct rpc_call *call, bool is_answered)
 {
     struct rpc_link *link = call->link;
     struct rpc_call **slot = slot_of(call);
 
+    if (call->ntracked > 0)
+        link->rpc->tracker->ended(link->rpc->tracker_ctx, call, is_answered);
     if (*slot == call)
         *slot = NULL;
     DL_DELETE(link->calls, call);
@@ -55,7 +57,7 @@ static void unlink_call(struct rpc_call *call)
 
 static void end_call(struct rpc_call *call, int rc, const union proto_rep *rep)
 {
-    unlink_call(call);
+    unlink_call(call, call->epoch != 0);
     call->done(call, rc, rep);
 }
 
@@ -617,6 +619,8 @@ void link_receive(struct rpc *rpc, const struct proto_header *header, int rc,
         link_join_answered(link, header, rc, body);
     else if (rc == 0 && header->opcode == PROTO_OP_goodbye)
         link_dismissed(link, header->session);
+    else if (rc == 0 && header->opcode == PROTO_OP_recall && rpc->tracker != NULL)
+        rpc->tracker->recalled(rpc->tracker_ctx, (uint16_t)header->target);
     else if (rc == 0)
         call_answered(link, header, body);
 }
@@ -643,6 +647,9 @@ void rpc_call_start(struct rpc *rpc, struct rpc_call *call)
     call->epoch = 0;
     call->text[0] = '\0';
     call->is_prompt = (proto_op_flags(call->opcode) & PROTO_PROMPT) != 0;
+    call->ntracked = 0;
+    if (rpc->tracker != NULL)
+        rpc->tracker->started(rpc->tracker_ctx, call);
     if (call->is_prompt)
         DL_PREPEND(link->calls, call);
     else
@@ -659,7 +666,7 @@ void rpc_call_start(struct rpc *rpc, struct rpc_call *call)
 void rpc_call_cancel(struct rpc *rpc, struct rpc_call *call)
 {
     if (call->link != NULL)
-        unlink_call(call);
+        unlink_call(call, false);
 }
 
 void rpc_calls_extend(struct rpc *rpc, uint64_t ns)

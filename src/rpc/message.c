@@ -287,7 +287,7 @@ int message_flush(struct rpc *rpc)
     return moved;
 }
 
-void message_goodbye(struct rpc *rpc, struct proto_header *header,
+void message_notice(struct rpc *rpc, struct proto_header *header,
                      uint64_t peer)
 {
     struct rpc_message *message = message_get(rpc, false);

@@ -173,6 +173,12 @@ void rpc_redirect(struct rpc *rpc, bool is_redirecting)
         message_redirect(rpc);
 }
 
+void rpc_track(struct rpc *rpc, const struct rpc_tracker *tracker, void *ctx)
+{
+    rpc->tracker = tracker;
+    rpc->tracker_ctx = ctx;
+}
+
 bool rpc_is_trusted(const struct rpc *rpc)
 {
     return rpc->is_trusted;

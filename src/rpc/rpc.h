@@ -87,6 +87,8 @@ struct rpc_call {
     uint32_t nbusy; /* answers that said so */
     bool is_sent;
     bool is_prompt; /* as PROTO_PROMPT says */
+    uint8_t ntracked; /* these two are the tracker's */
+    uint16_t tracked[4];
 };
 
 /* A caller that speaks for itself alone. */
@@ -131,6 +133,18 @@ typedef bool rpc_seek_fn(void *ctx, const struct cluster *ours,
 /** Take a request: answer it now or later with rpc_reply(), exactly once. */
 typedef void rpc_serve_fn(void *ctx, struct rpc_request *request);
 
+/** See a request's answer before it is encoded, and perhaps replace it. */
+typedef void rpc_replying_fn(void *ctx, struct rpc_request *request, int *rc_inout,
+                             const union proto_rep **rep_inout);
+
+/** Sees the calls of a client that caches answers. */
+struct rpc_tracker {
+    void (*started)(void *ctx, struct rpc_call *call);
+    /* Only if ntracked was set. Without an answer, the call may yet take effect. */
+    void (*ended)(void *ctx, struct rpc_call *call, bool is_answered);
+    void (*recalled)(void *ctx, uint16_t target);
+};
+
 /** A request being served. Belongs to rpc until it is answered. */
 struct rpc_request {
     uint16_t opcode;
@@ -145,6 +159,9 @@ struct rpc_request {
     const struct rpc_identity *caller;
     const uint8_t *passes; /* that it shows, PASS_SIZE bytes each */
     unsigned npasses;
+    rpc_replying_fn *replying; /* the server's own; it gets serve_ctx */
+    bool is_granted;           /* the same: the request came in GRANT_READ */
+    struct proto_rep_grant_read grant;
     struct rpc_session *session; /* rpc's own from here */
     struct rpc *rpc;
     void *buffer;
@@ -271,6 +288,12 @@ void rpc_reply(struct rpc_request *request, int rc, const union proto_rep *rep,
 /** Tell servers from the next JOIN on that this caller is a mount, whose
  *  sessions hold leases on entries together as `holder`. */
 void rpc_be_mount(struct rpc *rpc, uint64_t holder);
+
+/** Show all calls from now on to a tracker, which is borrowed. */
+void rpc_track(struct rpc *rpc, const struct rpc_tracker *tracker, void *ctx);
+
+/** Send RECALL to a client, if it has a session. It may be lost. */
+void rpc_send_recall(struct rpc *rpc, uint64_t client);
 
 /** Does some server take us for one that may act for others? */
 bool rpc_is_trusted(const struct rpc *rpc);

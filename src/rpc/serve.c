@@ -291,6 +291,8 @@ static bool serve_session(struct rpc *rpc, struct rpc_session *session,
     request->caller = session->caller;
     request->npasses = header->flags / PROTO_FLAG_PASS;
     request->passes = body + header->body;
+    request->replying = NULL;
+    request->is_granted = false;
     request->session = session;
     request->rpc = rpc;
     request->buffer = buffer;
@@ -389,6 +391,8 @@ void rpc_reply(struct rpc_request *request, int rc, const union proto_rep *rep,
     unsigned npasses = 0;
     size_t len;
 
+    if (request->replying != NULL)
+        request->replying(rpc->config.serve_ctx, request, &rc, &rep);
     if (rc == 0 && request->caller != NULL && rpc->config.issue != NULL)
         npasses =
             rpc->config.issue(rpc->config.serve_ctx, request, rep, &passes);

@@ -184,7 +184,7 @@ static void dismiss(struct rpc *rpc, const struct rpc_session *session)
 
     rpc_count(rpc, COUNTER_sessions_evicted);
     if ((session->features >> PROTO_FEATURE_goodbye & 1) != 0)
-        message_goodbye(rpc, &header, session->peer);
+        message_notice(rpc, &header, session->peer);
 }
 
 /* End the first of a list, if it has been there so long. One whose replies find

@@ -25,6 +25,7 @@ struct srv_limits {
     unsigned listings_max; /* directory pages being made */
     unsigned locks_max;    /* byte ranges, held or waited for */
     unsigned removed_max;  /* files without a name, of each kind that is kept */
+    unsigned grants_max;   /* of mounts: mounts/grants.h */
     unsigned open_objects; /* obj.h: open_max */
     unsigned sums_units;   /* sums.h: units_max */
     unsigned sums_objects; /* sums.h: objects_max */

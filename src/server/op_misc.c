@@ -18,6 +18,7 @@
 #include "server/copies/copies.h"
 #include "server/data/data.h"
 #include "server/mounts/mounts.h"
+#include "server/mounts/op_grants.h"
 #include "server/server.h"
 #include "server/target.h"
 #include "server/tier/fetch_queue.h"
@@ -79,6 +80,7 @@ static op_fn *const handlers[] = {
     [PROTO_OP_dir_state] = op_dir_state,
     [PROTO_OP_file_locks] = op_file_locks,
     [PROTO_OP_keep_open] = op_keep_open,
+    [PROTO_OP_grant_confirm] = op_grant_confirm,
     [PROTO_OP_hold] = op_hold,
     [PROTO_OP_check] = op_check,
     [PROTO_OP_repair] = op_repair,
@@ -129,6 +131,15 @@ static op_fn *const handlers[] = {
     [PROTO_OP_copy_read] = op_copy_other,
 };
 
+void op_handle(struct srv_target *target, struct rpc_request *request)
+{
+    if (request->opcode >= sizeof(handlers) / sizeof(handlers[0]) ||
+        handlers[request->opcode] == NULL)
+        rpc_reply(request, -ENOTSUP, NULL, NULL);
+    else if (op_grants_admit(target, request))
+        handlers[request->opcode](target, request);
+}
+
 void op_dispatch(void *ctx, struct rpc_request *request)
 {
     struct srv_target *target = ctx;
@@ -139,6 +150,8 @@ void op_dispatch(void *ctx, struct rpc_request *request)
 
     if (request->features & PROTO_IS_MOUNT)
         mounts_see(&target->mounts);
+    if (rc == 0 && request->opcode == PROTO_OP_grant_read)
+        rc = op_grants_unwrap(target, request);
     if (rc == 0)
         rc = level_admit(request, text);
     if (rc == 0 && target->quota.len > 0)
@@ -147,14 +160,9 @@ void op_dispatch(void *ctx, struct rpc_request *request)
         rpc_reply(request, rc, NULL, text);
     else if (target->adopt != NULL && request->opcode != PROTO_OP_origin)
         adopt_refuse(target->adopt, request);
-    else if (witness_refuse(target->witness, request) ||
-             loss_refuse(target->loss, request))
-        return;
-    else if (request->opcode < sizeof(handlers) / sizeof(handlers[0]) &&
-        handlers[request->opcode] != NULL)
-        handlers[request->opcode](target, request);
-    else
-        rpc_reply(request, -ENOTSUP, NULL, NULL);
+    else if (!witness_refuse(target->witness, request) &&
+             !loss_refuse(target->loss, request))
+        op_handle(target, request);
 }
 
 void op_ping(struct srv_target *target, struct rpc_request *request)

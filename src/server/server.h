@@ -51,6 +51,8 @@ struct change_task;
 struct changes;
 struct check_page;
 struct entry_leases;
+struct grants;
+struct op_grants;
 struct orphans;
 struct reaper;
 struct scrub_task;
@@ -131,6 +133,9 @@ struct srv_target {
     struct damage damage;
     struct locks *locks;
     struct mounts mounts;
+    struct grants *grants; /* names thread too */
+    struct op_grants *op_grants;
+    bool has_new_parked; /* since op_grants_poll() */
     struct fetch_queue *fetch_queue;
     struct ec_state ec;
     struct unreached unreached;
@@ -150,6 +155,9 @@ struct srv_target {
 
 /** Find the handler of a request and call it: rpc's serve callback. */
 void op_dispatch(void *ctx, struct rpc_request *request);
+
+/** The second half of that, for a request that was admitted. */
+void op_handle(struct srv_target *target, struct rpc_request *request);
 
 /** One handler an opcode. */
 typedef void op_fn(struct srv_target *target, struct rpc_request *request);

@@ -32,7 +32,9 @@
 #include "server/copies/secondary.h"
 #include "server/data/data.h"
 #include "server/device/identity.h"
+#include "server/mounts/grants.h"
 #include "server/mounts/mounts.h"
+#include "server/mounts/op_grants.h"
 #include "server/names/orphans.h"
 #include "server/names/reaper.h"
 #include "server/server.h"
@@ -280,6 +282,9 @@ static int open_names(struct srv_target *target,
         return rc;
     target->level = target->exec->standing.level;
     target->incarnation = restore.incarnation;
+    rc = op_grants_init(target);
+    if (rc != 0)
+        return rc;
     mounts_init(target, upkeep.has_leases);
     damage_load(&target->damage, wanted[0].values);
     for (size_t i = 0; i < upkeep.nwanted; i++)
@@ -565,6 +570,7 @@ static void close_parts(struct srv_target *target)
     free(target->check_page);
     locks_destroy(&target->locks);
     mounts_fini(&target->mounts);
+    op_grants_fini(target);
     fetch_queue_destroy(&target->fetch_queue);
     changes_fini(target);
     free(target->listings_all);
@@ -677,7 +683,7 @@ static int poll_timers(struct srv_target *target)
         n += trash_poll(target, now);
     n += changes_poll(target, now);
     n += locks_poll(target->locks, now);
-    n += mounts_poll(&target->mounts, now);
+    n += mounts_poll(&target->mounts, now) + op_grants_poll(target, now);
     n += fetch_queue_poll(target->fetch_queue, now);
     return n;
 }
@@ -768,6 +774,7 @@ uint64_t srv_target_next_timer(const struct srv_target *target)
     next = least(next, target->trash_due_ns);
     next = least(next, locks_next_timer(target->locks));
     next = least(next, mounts_next_timer(&target->mounts));
+    next = least(next, grants_next_timer(target->grants));
     next = least(next, fetch_queue_next_timer(target->fetch_queue));
     return least(next, changes_next_timer(target));
 }

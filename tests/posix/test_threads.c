@@ -69,11 +69,8 @@ int capstan_session_open(const struct capstan_options *options,
     return 0;
 }
 
-void capstan_session_lease_entries(struct capstan_session *session,
-                                   uint64_t mount, unsigned ms)
+static void adopt(void *ctx, struct capstan_session *session)
 {
-    (void)mount;
-    (void)ms;
 }
 
 void capstan_session_close(struct capstan_session **session_p)
@@ -110,7 +107,7 @@ static void start(struct thread_pool **pool_out)
     progressed = processed = closed = slow = 0;
     sem_init(&answer, 0, 0);
     CU_ASSERT_EQUAL_FATAL(pipe(requests), 0);
-    CU_ASSERT_EQUAL_FATAL(thread_pool_start(NULL, NULL, 0, pool_out), 0);
+    CU_ASSERT_EQUAL_FATAL(thread_pool_start(NULL, NULL, adopt, NULL, pool_out), 0);
 }
 
 static void stop(struct thread_pool **pool_p)

@@ -2,13 +2,14 @@
 /*
  * Clients of a simulated cluster race on a few names, and each history must be
  * linearizable (history.h). Seeds differ in the number of targets, and in
- * whether messages get lost and servers are killed.
+ * whether messages get lost and servers are killed. In some, the clients are mounts with
+ * grants.
  *
  *     test_name_races [SEED [COUNT]]
  */
 #include "sim/audit.h"
 #include "sim/history.h"
-#include "sim/programs.h"
+#include "sim/mounts.h"
 
 #include <capstan/inode.h>
 
@@ -124,11 +125,13 @@ static bool run_seed(uint64_t seed)
 
     sim_init(&sim, &(struct sim_config){.seed = seed,
                                         .ntargets = 1 + (unsigned)(seed % 5),
-                                        .nclients = HISTORY_CLIENTS,
+                                        .nclients = 2 * HISTORY_CLIENTS,
                                         .drop_percent = is_rough ? 2 : 0,
                                         .duplicate_percent = is_rough ? 2 : 0,
                                         .kill_ms = is_rough ? 3000 : 0,
                                         .timeout_ms = 600000});
+    for (unsigned i = 0; seed % 7 < 3 && i < HISTORY_CLIENTS; i++)
+        mounts_add(&sim, i, 1, HISTORY_CLIENTS + i, 1 << 20);
     make_dirs();
     history_draw(&history, seed, seed % 3 != 0);
     for (step = 0; step < HISTORY_STEPS; step++) {
@@ -136,7 +139,10 @@ static bool run_seed(uint64_t seed)
             program_start(&sim, i, run_client);
         for (unsigned i = 0; i < HISTORY_CLIENTS; i++)
             program_join(i);
+        if (seed % 7 < 3 && step % 4 == 3) /* until grants are given again */
+            sim_run(&sim, 2 * NS_PER_SEC);
     }
+    mounts_stop();
     is_right = history_check(&history);
     sim.config.kill_ms = 0;
     sim_run(&sim, 30 * NS_PER_SEC);
@@ -145,6 +151,10 @@ static bool run_seed(uint64_t seed)
         is_right = false;
     }
     sim_fini(&sim);
+    if (mounts_free() > 0) {
+        printf("FAIL: seed %llu: a change has passed a grant\n", (unsigned long long)seed);
+        is_right = false;
+    }
     return is_right;
 }
 

@@ -263,7 +263,14 @@ static int unlink_call(struct capstan_session *session,
         .req.unlink = {name->parent, cli_text(name), may_hold, only},
     };
 
-    if (cli_call(session, &call, deadline_ns) != 0)
+    /* The target need not recall our grant of an inode that the request names. */
+    if (only == 0 && session->grants != NULL)
+        call.req.unlink.only = cli_hint_find(session->dirs, name->parent, name->text, name->len);
+    if (cli_call(session, &call, deadline_ns) == -ERR_FROZEN && call.req.unlink.only != only) {
+        call.req.unlink.only = only;
+        cli_call(session, &call, deadline_ns);
+    }
+    if (call.rc != 0)
         return cli_call_fail(session, &call, what);
     cli_names_changed(session, call.target);
     if (may_hold)

@@ -14,12 +14,12 @@
  */
 #include "client/session/call.h"
 
+#include "client/grants/grants.h"
+
 #include <string.h>
 
-static void on_done(struct rpc_call *rpc, int rc, const union proto_rep *rep)
+void cli_call_end(struct cli_call *call, int rc, const union proto_rep *rep)
 {
-    struct cli_call *call = rpc->ctx;
-
     if (rc == 0) {
         call->rep = *rep;
         if (call->take != NULL)
@@ -27,6 +27,14 @@ static void on_done(struct rpc_call *rpc, int rc, const union proto_rep *rep)
     }
     call->rc = rc;
     call->is_done = true;
+}
+
+static void on_done(struct rpc_call *rpc, int rc, const union proto_rep *rep)
+{
+    if (rpc->opcode == PROTO_OP_grant_read)
+        cli_grants_take(rpc->ctx, rc, rep);
+    else
+        cli_call_end(rpc->ctx, rc, rep);
 }
 
 void cli_call_start(struct capstan_session *session, struct cli_call *call,
@@ -44,7 +52,10 @@ void cli_call_start(struct capstan_session *session, struct cli_call *call,
         call->rpc.deadline_ns = session->postponed.to_ns;
     call->rpc.done = on_done;
     call->rpc.ctx = call;
-    cli_rpc_start(session, &call->rpc);
+    if (session->grants != NULL && cli_grants_answer(session, call))
+        session->has_cached_answer = true;
+    else
+        cli_rpc_start(session, &call->rpc);
 }
 
 void cli_call_stop(struct capstan_session *session, struct cli_call *call)

@@ -32,9 +32,18 @@ struct cli_call {
     union proto_rep rep; /* byte fields are dead; use take */
     uint64_t deadline_ns; /* as it was started with */
     struct rpc_call rpc;
+    struct cli_granted { /* of a session with grants: client/grants */
+        struct capstan_session *session;
+        struct proto_req_grant_read read;
+        uint64_t began_ns;
+        uint64_t nchanges;
+    } granted;
 };
 
-/** Start a call. It stays the caller's and must not move until it is done. */
+/** End a call with this result. @param rep  counts only if rc is 0. */
+void cli_call_end(struct cli_call *call, int rc, const union proto_rep *rep);
+
+/** Start a call; a cache may end it at once. It stays the caller's and must not move until it is done. */
 void cli_call_start(struct capstan_session *session, struct cli_call *call,
                     uint64_t deadline_ns);
 

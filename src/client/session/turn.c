@@ -237,7 +237,8 @@ int cli_progress_plugged(struct capstan_session *session)
     done = rpc_poll(session->rpc);
     for (part = session->parts; part->pump != NULL; part++)
         done += part->pump(session);
-    done += session->started != started;
+    done += session->started != started || session->has_cached_answer;
+    session->has_cached_answer = false;
     session->turns++;
     session->idle_until_ns = done == 0 ? session->left_ns + CLI_IDLE_NS : 0;
     return done;
@@ -245,6 +246,10 @@ int cli_progress_plugged(struct capstan_session *session)
 
 void cli_turn(struct capstan_session *session, uint64_t until_ns)
 {
+    if (session->has_cached_answer) {
+        session->has_cached_answer = false;
+        return;
+    }
     if (cli_progress(session) > 0)
         return;
     wait_in_net(session, next_timer(session, until_ns));

@@ -10,6 +10,10 @@
  * - An operation was left half done (is_broken): the transaction is rolled back
  *   and all get that operation's code.
  *
+ * - An operation has changed what a mount has cached: the transaction is rolled
+ *   back, and run again without it. So while mounts have grants, an operation that
+ *   cannot be repeated ends its transaction.
+ *
  * - The sync fails: all is committed, and only those that asked for durability
  *   get the code; the next sync tries again.
  */
@@ -17,7 +21,10 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "proto/grants.h"
 #include "server/copies/names/log_private.h"
+
+#define RECALLED 1 /* an operation must wait for a mount */
 
 void names_queue_init(struct names_queue *queue)
 {
@@ -107,6 +114,7 @@ int names_batch_open(struct names_batch *batch,
 
     *batch = (struct names_batch){
         .log = config->log,
+        .guard = &exec->guard,
         .unsynced = 1, /* what a former process may have left */
     };
     rc = open_kv(config, &batch->kv);
@@ -148,19 +156,38 @@ static void note_seen(struct names_batch *batch, struct names_queue *queue)
 
 static void fail_all(struct names_queue *queue, int rc)
 {
-    struct names_op *op;
-
-    for (op = queue->head; op != NULL; op = op->next)
-        op->rc = rc;
+    for (struct names_op *op = queue->head; op != NULL; op = op->next)
+        if (op->recalled == 0)
+            op->rc = rc;
 }
 
-/* @return 0, or the code of the operation that was left half done. */
+static bool is_guarded(const struct names_batch *batch)
+{
+    return batch->guard->is_active != NULL && batch->guard->is_active(batch->guard->ctx);
+}
+
+static void watch(void *ctx, uint64_t ino, bool is_names)
+{
+    struct names_batch *batch = ctx;
+    uint64_t subject = is_names ? grant_names_of(ino) : ino;
+
+    if (!batch->guard->may_change(batch->guard->ctx, subject, batch->running))
+        batch->running->recalled = subject;
+}
+
+/* @return 0, RECALLED, or the code of the operation that was left half done. */
 static int run_all(struct names_batch *batch, struct names_queue *queue)
 {
-    struct names_op *op;
-
-    for (op = queue->head; op != NULL; op = op->next) {
+    for (struct names_op *op = queue->head; op != NULL; op = op->next) {
+        if (op->recalled != 0)
+            continue;
+        batch->running = op;
         op->run(op, batch->names);
+        if (op->recalled != 0) {
+            op->rc = -ERR_BUSY;
+            op->is_broken = false;
+            return RECALLED;
+        }
         if (op->is_broken)
             return op->rc != 0 ? op->rc : -EIO;
     }
@@ -172,7 +199,7 @@ static bool wants_sync(const struct names_queue *queue)
     const struct names_op *op;
 
     for (op = queue->head; op != NULL; op = op->next)
-        if (op->wants_sync)
+        if (op->wants_sync && op->recalled == 0)
             return true;
     return false;
 }
@@ -200,7 +227,7 @@ bool names_queue_has_writes(const struct names_queue *queue)
     const struct names_op *op;
 
     for (op = queue->head; op != NULL; op = op->next)
-        if (op->is_write)
+        if (op->is_write && op->recalled == 0)
             return true;
     return false;
 }
@@ -226,14 +253,14 @@ static int commit(struct names_batch *batch, const struct names_queue *queue)
     return rc;
 }
 
-/* @return 0; else nothing has happened. */
-static int run_in_transaction(struct names_batch *batch,
-                              struct names_queue *queue)
+static int run_once(struct names_batch *batch, struct names_queue *queue)
 {
     int rc = kv_begin(batch->kv);
 
     if (rc != 0)
         return rc;
+    if (batch->names != NULL)
+        names_watch(batch->names, is_guarded(batch) ? watch : NULL, batch);
     rc = run_all(batch, queue);
     if (rc == 0 && batch->kv->has_missed)
         rc = -EAGAIN;
@@ -248,14 +275,42 @@ static int run_in_transaction(struct names_batch *batch,
     return 0;
 }
 
+/* @return 0; else nothing has happened. */
+static int run_in_transaction(struct names_batch *batch, struct names_queue *queue)
+{
+    int rc;
+
+    do
+        rc = run_once(batch, queue);
+    while (rc == RECALLED && !batch->kv->has_missed);
+    return rc;
+}
+
+static void take_transaction(struct names_queue *from, struct names_queue *to, bool has_guard)
+{
+    struct names_op *op;
+
+    names_queue_init(to);
+    do
+        names_queue_push(to, op = pop(from));
+    while (from->head != NULL && (!has_guard || op->is_short || op->is_repeatable));
+}
+
 void names_batch_run(struct names_batch *batch, struct names_queue *queue)
 {
-    int rc = run_in_transaction(batch, queue);
+    struct names_queue rest, part;
+    int rc;
 
-    if (rc == 0)
-        sync_batch(batch, queue);
-    else
-        fail_all(queue, rc);
+    names_queue_init(&rest);
+    names_queue_move(queue, &rest, UINT32_MAX);
+    while (rest.head != NULL) {
+        take_transaction(&rest, &part, is_guarded(batch));
+        rc = run_in_transaction(batch, &part);
+        if (rc != 0)
+            fail_all(&part, rc);
+        names_queue_move(&part, queue, UINT32_MAX);
+    }
+    sync_batch(batch, queue);
     note_seen(batch, queue);
 }
 

@@ -20,6 +20,8 @@ struct names_batch {
     struct kv *kv;
     const struct names_log *log; /* or NULL */
     struct names *names;         /* NULL: raw */
+    const struct names_guard *guard;
+    struct names_op *running;
     uint64_t commits;
     uint64_t unsynced;
 };

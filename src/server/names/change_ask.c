@@ -108,7 +108,9 @@ static void ask_here(struct change_ask *ask)
     ask->op = (struct names_op){.run = run_ask,
                                 .done = ask_op_done,
                                 .is_write = !is_look,
-                                .wants_sync = !is_look};
+                                .wants_sync = !is_look,
+                                .is_repeatable = true,
+                                .request = ask->task->request};
     names_exec_submit(ask->task->target->exec, &ask->op);
 }
 

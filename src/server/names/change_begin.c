@@ -57,13 +57,14 @@ static int begin_intent(struct change_task *task, struct names *names)
 }
 
 /* End the leases on an entry that is to change. @return 0, -ERR_BUSY. */
-static int recall(const struct change_task *task, const struct name *name,
-                  uint64_t ino, enum inode_type type)
+static int recall(const struct change_task *task, struct names *names,
+                  const struct name *name, uint64_t ino, enum inode_type type)
 {
     struct entry_binding binding = {name, ino, task->holder};
 
     if (ino == 0 || !entry_is_leased(type))
         return 0;
+    names_announce(names, name->parent);
     return entry_leases_recall(task->target->entry_leases, &binding);
 }
 
@@ -129,7 +130,7 @@ static int begin_unlink(struct change_task *task, struct names *names)
     if (rc == 0)
         rc = change_check_wanted(task, inode.ino);
     if (rc == 0 && inode.type != INODE_DIR)
-        rc = recall(task, &intent->name, inode.ino, inode.type);
+        rc = recall(task, names, &intent->name, inode.ino, inode.type);
     if (rc == 0)
         rc = inode.type == INODE_DIR ? -EISDIR
                                      : names_lock_check(names, &intent->name);
@@ -366,16 +367,16 @@ static int rename_at_once(struct change_task *task, struct names *names)
 /* Recall both entries at once, so that their waits overlap. A directory that
  * is replaced is removed, and needs no wait: its users get errors. An old name
  * at another target is recalled there, by ENTRY_LOCK. */
-static int recall_for_rename(const struct change_task *task)
+static int recall_for_rename(struct names *names, const struct change_task *task)
 {
     const struct names_intent *intent = &task->intent;
     int from_rc = 0, rc = 0;
 
     if (change_owner(task->target, &intent->from) ==
         task->target->config.target)
-        from_rc = recall(task, &intent->from, intent->ino, intent->type);
+        from_rc = recall(task, names, &intent->from, intent->ino, intent->type);
     if (intent->victim_type != INODE_DIR || (intent->flags & NAMES_IS_EXCHANGE))
-        rc = recall(task, &intent->name, intent->victim, intent->victim_type);
+        rc = recall(task, names, &intent->name, intent->victim, intent->victim_type);
     return rc != 0 ? rc : from_rc;
 }
 
@@ -410,7 +411,7 @@ static int begin_rename(struct change_task *task, struct names *names)
         return rc;
     task->rep.rename.victim =
         intent->flags & NAMES_IS_EXCHANGE ? 0 : intent->victim;
-    rc = recall_for_rename(task);
+    rc = recall_for_rename(names, task);
     if (rc == 0 && task->rep.rename.victim != 0)
         rc = choose_trash(task, names);
     if (rc != 0)

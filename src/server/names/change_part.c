@@ -29,8 +29,10 @@ static int lock_entry(struct srv_target *target, struct names *names,
     if (req->ino == 0)
         return names_lock(names, &name, req->id);
     rc = names_entry_get(names, &name, &inode);
-    if (rc == 0 && inode.ino == req->ino && entry_is_leased(inode.type))
+    if (rc == 0 && inode.ino == req->ino && entry_is_leased(inode.type)) {
+        names_announce(names, name.parent);
         rc = entry_leases_recall(target->entry_leases, &binding);
+    }
     if (rc != 0 && rc != -ENOENT)
         return rc;
     return names_rename_lock(names, &name, req->ino, req->id);
@@ -181,7 +183,7 @@ void op_part(struct srv_target *target, struct rpc_request *request)
 {
     static const struct names_plan plan = {
         .run = run_part, .done = part_done, .is_write = true,
-        .wants_sync = true};
+        .wants_sync = true, .is_repeatable = true};
     const union proto_req *body = &request->body;
 
     if (settles_inode(request->opcode) && mounts_are_present(&target->mounts))

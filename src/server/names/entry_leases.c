@@ -10,9 +10,8 @@
 #include "server/names/entry_leases.h"
 
 #include "base/err.h"
-#include "base/hash.h"
 #include "base/mem.h"
-#include "proto/proto.h"
+#include "proto/grants.h"
 
 #include <stdlib.h>
 
@@ -91,14 +90,17 @@ static uint64_t entry_end(const struct leased_entry *entry)
     return later(entry->recalled_ns, holders_end(&entry->holders, 0));
 }
 
-/* Find the record of an entry, or make one. */
-static struct leased_entry *entry_get(struct entry_leases *leases,
-                                      const struct entry_binding *binding,
-                                      uint64_t now)
+static uint64_t key_of(const struct entry_binding *binding)
 {
     const struct name *name = binding->name;
-    uint64_t key =
-        hash_name(name->parent, name->text, name->len) ^ hash_ino(binding->ino);
+
+    return grant_entry_key(name->parent, name->text, name->len, binding->ino);
+}
+
+/* Find the record of an entry, or make one. */
+static struct leased_entry *entry_get(struct entry_leases *leases, uint64_t key,
+                                      uint64_t now)
+{
     struct lease_set *set = &leases->sets[key % SETS];
     struct leased_entry *oldest = set->ways;
 
@@ -121,7 +123,7 @@ bool entry_leases_grant(struct entry_leases *leases,
                         const struct entry_binding *binding, unsigned ms)
 {
     uint64_t now = clock_now(leases->clock);
-    struct leased_entry *entry = entry_get(leases, binding, now);
+    struct leased_entry *entry = entry_get(leases, key_of(binding), now);
 
     if (now < entry->recalled_ns)
         return false;
@@ -136,15 +138,25 @@ void entry_leases_carry(struct entry_leases *leases,
     uint64_t now = clock_now(leases->clock);
 
     if (entry_is_leased(type))
-        holders_add(&entry_get(leases, binding, now)->holders, binding->holder,
+        holders_add(&entry_get(leases, key_of(binding), now)->holders, binding->holder,
                     now + PROTO_ENTRY_LEASE_MS * NS_PER_MS);
+}
+
+void entry_leases_add(struct entry_leases *leases, uint64_t key, uint64_t holder,
+                      unsigned ms)
+{
+    uint64_t now = clock_now(leases->clock);
+
+    if (ms > PROTO_ENTRY_LEASE_MS)
+        ms = PROTO_ENTRY_LEASE_MS;
+    holders_add(&entry_get(leases, key, now)->holders, holder, now + ms * NS_PER_MS);
 }
 
 int entry_leases_recall(struct entry_leases *leases,
                         const struct entry_binding *binding)
 {
     uint64_t now = clock_now(leases->clock);
-    struct leased_entry *entry = entry_get(leases, binding, now);
+    struct leased_entry *entry = entry_get(leases, key_of(binding), now);
     uint64_t end_ns =
         later(leases->former_ns, holders_end(&entry->holders, binding->holder));
 

@@ -57,9 +57,15 @@ void entry_leases_carry(struct entry_leases *leases,
                         const struct entry_binding *binding,
                         enum inode_type type);
 
+/** Note a lease that a mount has given to its kernel under a grant.
+ *  @param key  as grant_entry_key(). */
+void entry_leases_add(struct entry_leases *leases, uint64_t key, uint64_t holder,
+                      unsigned ms);
+
 /**
  * Stop granting leases on an entry that is to change, for long enough that a
- * repeated request finds them ended.
+ * repeated request finds them ended. The caller first revokes the directory's
+ * grants, by names_announce(), for mounts lend leases under those.
  *
  * @return 0 if no other holder has one, else -ERR_BUSY.
  */

@@ -32,6 +32,7 @@
 struct names_exec;
 struct names_log;
 struct names_op;
+struct rpc_request;
 
 /** Do it, inside the open transaction; the result goes to op->rc. */
 typedef void names_run_fn(struct names_op *op, struct names *names);
@@ -47,7 +48,10 @@ struct names_op {
     bool is_short;   /* a few look-ups: run() may be called on the reactor. If
                         they cannot be answered from memory, what it did is
                         taken back and it is called once more, on the thread */
+    bool is_repeatable; /* not short, but run() may be called again as well */
+    const struct rpc_request *request; /* that it serves; or NULL */
     int rc;
+    uint64_t recalled; /* the executor's: the subject that it waits for; or 0 */
     bool is_broken; /* set by run(): half done, the batch must not commit */
     struct names_op *next; /* the executor's */
     uint64_t seen; /* the log's: the last batch committed when it had run */
@@ -58,6 +62,18 @@ static inline void names_run_nothing(struct names_op *op, struct names *names)
 {
     op->rc = 0;
 }
+
+/*
+ * Holds back changes of what mounts have cached. Such an operation is taken back, and
+ * parked or ended with -ERR_BUSY. The other operations of its batch go on.
+ */
+struct names_guard {
+    bool (*is_active)(void *ctx); /* NULL: there is no guard */
+    bool (*may_change)(void *ctx, uint64_t subject, const struct names_op *op);
+    /* On the reactor. @return true if it will submit the operation again. */
+    bool (*park)(void *ctx, struct names_op *op);
+    void *ctx;
+};
 
 struct names_exec_config {
     const struct kv_driver *kv;
@@ -95,6 +111,7 @@ struct names_exec {
     uint64_t commits;  /* that wrote something, as of the last poll */
     uint64_t unsynced; /* of them, since the last sync */
     struct names_standing standing; /* of the store, as it was opened */
+    struct names_guard guard; /* the owner's, set before the first submit */
     struct kv *kv;   /* is_raw: for run(); else NULL */
     unsigned nsteps; /* of those pending: the log's, which need not end */
 };
@@ -120,6 +137,7 @@ static inline void names_exec_submit(struct names_exec *exec,
                                      struct names_op *op)
 {
     op->is_broken = false;
+    op->recalled = 0;
     exec->pending++;
     exec->driver->submit(exec, op);
 }

@@ -168,6 +168,8 @@ static void submit_step(struct change_task *task, names_run_fn *run,
     task->op.is_write = !is_sync;
     task->op.wants_sync = is_sync;
     task->op.is_short = task->intent.kind != NAMES_RMDIR;
+    task->op.is_repeatable = true;
+    task->op.request = task->request;
     names_exec_submit(task->target->exec, &task->op);
 }
 

@@ -21,6 +21,7 @@
 #include "base/mem.h"
 #include "server/access.h"
 #include "server/data/data.h"
+#include "server/mounts/grants.h"
 #include "server/names/entry_leases.h"
 #include "server/names/task.h"
 #include "server/server.h"
@@ -105,6 +106,8 @@ struct names_task *names_task_take(struct srv_target *target,
     task->op.is_write = plan->is_write;
     task->op.wants_sync = plan->wants_sync;
     task->op.is_short = plan->is_short;
+    task->op.is_repeatable = plan->is_repeatable;
+    task->op.request = request;
     return task;
 }
 
@@ -275,6 +278,8 @@ static void run_lookup(struct names_op *op, struct names *names)
     rep->is_away = !names_is_home(names, rep->inode.ino);
     if (rep->is_away)
         return;
+    if (task->request->is_granted)
+        grants_add_found(task->target->grants, task->request, rep->inode.ino);
     op->rc =
         check_may(&rep->inode, access_asked(req->may, req->want), &req->cred);
     if (op->rc == 0)
@@ -788,7 +793,7 @@ void op_dir_state(struct srv_target *target, struct rpc_request *request)
 {
     bool is_reset = request->body.dir_state.is_reset;
     const struct names_plan plan = {
-        .run = run_dir_state, .is_write = is_reset, .is_short = !is_reset};
+        .run = run_dir_state, .is_write = is_reset, .is_short = true};
 
     if (owns_directory(target, request->body.dir_state.dir))
         names_task_submit(target, request, &plan);

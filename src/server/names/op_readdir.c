@@ -13,6 +13,7 @@
  */
 #include "base/err.h"
 #include "base/mem.h"
+#include "proto/grants.h"
 #include "server/access.h"
 #include "server/server.h"
 
@@ -87,7 +88,12 @@ static void run_page(struct names_op *op, struct names *names)
 {
     struct listing *listing = (struct listing *)op;
     const struct proto_req_readdir *req = &listing->request->body.readdir;
+    struct names_dir_state state;
 
+    /* A mount takes a name that is not listed for missing, in a directory that lives. */
+    if (listing->request->is_granted &&
+        (names_dir_get(names, req->dir, &state) != 0 || state.frozen != NAMES_ALIVE))
+        listing->request->grant.flags &= (uint8_t)~GRANT_HAS_SUBJECT;
     op->rc = names_readdir(names, req->dir, req->after, add_entry, listing,
                            &listing->is_end);
 }
@@ -203,6 +209,7 @@ void op_readdir(struct srv_target *target, struct rpc_request *request)
     listing->count = 0;
     listing->is_end = false;
     listing->has_attributes =
+        !request->is_granted && /* a directory's grant does not cover them */
         access_may_search(target->access, request, request->body.readdir.dir);
     for (i = 0; i < STATS_MAX; i++)
         listing->stats_free[i] = &listing->stats[i];

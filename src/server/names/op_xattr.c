@@ -145,14 +145,15 @@ static void submit(struct srv_target *target, struct rpc_request *request,
 
 void op_xattr_get(struct srv_target *target, struct rpc_request *request)
 {
-    static const struct names_plan plan = {.run = run_get};
+    static const struct names_plan plan = {.run = run_get, .is_short = true};
 
     submit(target, request, &plan, true);
 }
 
 void op_xattr_set(struct srv_target *target, struct rpc_request *request)
 {
-    static const struct names_plan plan = {.run = run_set, .is_write = true};
+    static const struct names_plan plan = {
+        .run = run_set, .is_write = true, .is_short = true};
 
     submit(target, request, &plan, request->body.xattr_set.name.len > 0);
 }

@@ -34,6 +34,7 @@ struct names_plan {
     bool is_write;
     bool wants_sync;
     bool is_short;
+    bool is_repeatable;
 };
 
 /** Take a task for a request; the caller submits it. */

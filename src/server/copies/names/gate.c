@@ -62,15 +62,35 @@ static int pass_all(struct names_gate *gate, struct names_exec *exec)
     return n;
 }
 
+/* Hand over those that wait for a mount, and can be repeated. @return how many. */
+static int park_recalled(struct names_exec *exec, struct names_queue *queue)
+{
+    struct names_op *op, **at = &queue->head;
+    int n = 0;
+
+    while ((op = *at) != NULL) {
+        if (op->recalled != 0 && (op->is_short || op->is_repeatable) &&
+            exec->guard.park(exec->guard.ctx, op)) {
+            *at = op->next;
+            n++;
+        } else {
+            at = &op->next;
+        }
+    }
+    queue->end = at;
+    complete(exec, n);
+    return n;
+}
+
 int names_gate_take(struct names_gate *gate, struct names_exec *exec,
                     struct names_queue *queue)
 {
-    int n = 0;
+    int nparked = park_recalled(exec, queue), n = 0;
 
     if (gate->log == NULL) {
         n = names_queue_finish(queue);
         complete(exec, n);
-        return n;
+        return n + nparked;
     }
     for (; queue->head != NULL; n++) {
         struct names_op *op = queue->head;
@@ -82,7 +102,7 @@ int names_gate_take(struct names_gate *gate, struct names_exec *exec,
     }
     gate->nheld += (unsigned)n;
     pass_all(gate, exec);
-    return n;
+    return n + nparked;
 }
 
 int names_gate_poll(struct names_gate *gate, struct names_exec *exec)

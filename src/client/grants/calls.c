@@ -1,0 +1,347 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Calls through the cache.
+ *
+ * The happy path: a read is answered from the cache while its target's lease lasts.
+ * Otherwise it travels in GRANT_READ, whose answer renews the lease and is stored.
+ * Rights are checked here, for each caller. A lookup is stored in two parts: the
+ * name with its directory, and the attributes with their inode.
+ *
+ * Possible failure modes are:
+ *
+ * - A revocation has overtaken the answer, or a change of this mount has overlapped
+ *   the read: the answer is used, but not stored.
+ *
+ * - A change of this mount ends without an answer. It can still happen, and the
+ *   target would not recall our grants for it. So nothing of that target is stored
+ *   until DOUBT_NS after it has answered again.
+ *
+ * - The server has no grants for us: the read is sent as it is.
+ */
+#include "client/grants/cache.h"
+
+#include "base/hash.h"
+#include "proto/status.h"
+
+#define DOUBT_NS                                                               \
+    (600 * NS_PER_SEC) /* longer than TCP repeats a closed socket's bytes */
+#define MISSES_FOR_LISTING 2u
+
+static uint16_t slot_of(uint16_t target, uint64_t subject)
+{
+    return (uint16_t)((hash_ino(subject) + target) % GRANTS_CHANGE_SLOTS);
+}
+
+/*
+ * Changes of this mount.
+ */
+
+static void on_started(void *ctx, struct rpc_call *call)
+{
+    struct capstan_grants *grants = ctx;
+    struct grant_scope scope;
+
+    grant_scope_of(call->opcode, call->req, &scope);
+    if (scope.count == 0)
+        return;
+    pthread_mutex_lock(&grants->lock);
+    for (unsigned i = 0; i < scope.count; i++) {
+        call->tracked[i] = slot_of(call->target, scope.changes[i].subject);
+        grants->changes[call->tracked[i]].under_way++;
+        cache_change(grants, call->target, &scope.changes[i], scope.is_data);
+    }
+    call->ntracked = (uint8_t)scope.count;
+    pthread_mutex_unlock(&grants->lock);
+}
+
+static void on_ended(void *ctx, struct rpc_call *call, bool is_answered)
+{
+    struct capstan_grants *grants = ctx;
+    struct grant_target *target;
+
+    pthread_mutex_lock(&grants->lock);
+    if (!is_answered && call->tries > 0) {
+        target = cache_target(grants, call->target);
+        if (target == NULL) {
+            call->ntracked = 0; /* without memory the change stays under way */
+        } else {
+            target->is_doubted = true;
+            target->doubt_ns = 0;
+        }
+    }
+    for (unsigned i = 0; i < call->ntracked; i++) {
+        grants->changes[call->tracked[i]].under_way--;
+        grants->changes[call->tracked[i]].last = ++grants->nchanges;
+    }
+    pthread_mutex_unlock(&grants->lock);
+}
+
+static void on_recalled(void *ctx, uint16_t id)
+{
+    struct capstan_grants *grants = ctx;
+    struct grant_target *target;
+
+    pthread_mutex_lock(&grants->lock);
+    target = cache_target(grants, id);
+    if (target != NULL)
+        keeper_call(grants, target);
+    pthread_mutex_unlock(&grants->lock);
+}
+
+void capstan_session_use_grants(struct capstan_session *session,
+                                struct capstan_grants *grants)
+{
+    static const struct rpc_tracker tracker = {on_started, on_ended,
+                                               on_recalled};
+
+    session->grants = grants;
+    rpc_track(session->rpc, &tracker, grants);
+}
+
+/*
+ * Reads.
+ */
+
+static bool is_lookup(unsigned opcode)
+{
+    return opcode == PROTO_OP_lookup || opcode == PROTO_OP_lookup_leased;
+}
+
+/* Check what the inode's home would have checked. */
+static int check_rights(const struct cli_call *call, const union proto_rep *rep)
+{
+    bool is_by_name = is_lookup(call->opcode);
+    unsigned may = is_by_name ? call->req.lookup.may : call->req.getattr.may;
+    struct cred cred;
+    int rc;
+
+    if ((!is_by_name && call->opcode != PROTO_OP_getattr) || may == 0 ||
+        rep->lookup.is_away)
+        return 0;
+    rc = proto_cred_decode(
+        is_by_name ? &call->req.lookup.cred : &call->req.getattr.cred, &cred);
+    return rc == 0 ? cred_may(&cred, &rep->lookup.inode, may) : rc;
+}
+
+static void end(struct cli_call *call, int rc, const union proto_rep *rep)
+{
+    cli_call_end(call, rc == 0 ? check_rights(call, rep) : rc, rep);
+}
+
+static struct grant_answer *find(struct capstan_grants *grants, uint16_t target,
+                                 const struct proto_req_grant_read *read)
+{
+    static struct grant_answer missing = {.rc = -ENOENT};
+    struct grant_node *node =
+        cache_node(grants, target, grant_read_subject(read), false);
+    struct grant_answer *answer =
+        node != NULL ? cache_find(grants, node, read) : NULL;
+
+    if (node == NULL)
+        return NULL;
+    node->is_used = true;
+    if (answer == NULL && is_lookup(read->opcode) &&
+        cache_lacks_name(node, &read->name))
+        return &missing;
+    if (answer == NULL || answer->found == 0)
+        return answer;
+    return find(grants, target,
+                &(struct proto_req_grant_read){.opcode = PROTO_OP_getattr,
+                                               .ino = answer->found});
+}
+
+static void give_answer(struct grant_target *target, struct cli_call *call,
+                        const struct grant_answer *answer)
+{
+    const struct proto_req_grant_read *read = &call->granted.read;
+    const struct inode *inode;
+    union proto_rep rep;
+    int rc = answer->rc;
+
+    if (rc == 0)
+        rc = proto_rep_decode(answer->opcode, cache_reply(answer), answer->len,
+                              &rep);
+    inode = &rep.lookup.inode;
+    if (rc == 0 && read->opcode == PROTO_OP_lookup_leased)
+        rep.lookup_leased.lease_ms =
+            inode->type != INODE_DIR && inode->type != INODE_SYMLINK
+                ? 0
+                : (uint16_t)keeper_lend(
+                      target,
+                      grant_entry_key(read->ino, (const char *)read->name.data,
+                                      read->name.len, inode->ino),
+                      read->lease_ms, call->granted.began_ns);
+    call->rpc.epoch = target->epoch;
+    end(call, rc, &rep);
+}
+
+bool cli_grants_answer(struct capstan_session *session, struct cli_call *call)
+{
+    struct capstan_grants *grants = session->grants;
+    struct cli_granted *granted = &call->granted;
+    const struct grant_answer *answer = NULL;
+    struct grant_target *target;
+
+    if (call->place != 0 || cli_shows_passes(session) ||
+        !grant_read_wrap(call->opcode, &call->req, &granted->read) ||
+        granted->read.name.len > NAME_LEN_MAX)
+        return false;
+    pthread_mutex_lock(&grants->lock);
+    granted->session = session;
+    granted->began_ns = clock_now(session->clock);
+    granted->nchanges = grants->nchanges;
+    target = cache_target(grants, call->target);
+    if (target != NULL) {
+        granted->read.token = target->token;
+        granted->read.known = target->known;
+        if (granted->began_ns < target->lease_ns)
+            answer = find(grants, call->target, &granted->read);
+    }
+    if (answer != NULL)
+        give_answer(target, call, answer);
+    pthread_mutex_unlock(&grants->lock);
+    if (answer == NULL && target != NULL &&
+        rpc_has_feature(session->rpc, call->target, 0, PROTO_FEATURE_grants)) {
+        call->rpc.opcode = PROTO_OP_grant_read;
+        call->rpc.req = (const union proto_req *)&granted->read;
+    }
+    return answer != NULL;
+}
+
+/* Return a subject's node, unless a change of this mount has overlapped the call. */
+static struct grant_node *node_to_fill(struct capstan_grants *grants,
+                                       const struct cli_call *call,
+                                       uint64_t subject)
+{
+    const struct change_slot *slot =
+        &grants->changes[slot_of(call->target, subject)];
+
+    return slot->under_way == 0 && slot->last <= call->granted.nchanges
+               ? cache_node(grants, call->target, subject, true)
+               : NULL;
+}
+
+static void store_found(struct capstan_grants *grants,
+                        const struct cli_call *call,
+                        const struct proto_bytes *reply, uint64_t ino)
+{
+    const struct proto_req_grant_read getattr = {.opcode = PROTO_OP_getattr,
+                                                 .ino = ino};
+    struct grant_node *node = node_to_fill(grants, call, ino);
+
+    if (node != NULL)
+        cache_store(grants, node, &getattr, 0, reply);
+}
+
+static void store(struct capstan_grants *grants, const struct cli_call *call,
+                  const struct proto_rep_grant_read *wrapped, int rc,
+                  const union proto_rep *rep)
+{
+    const struct proto_req_grant_read *read = &call->granted.read;
+    uint64_t found = rc == 0 && is_lookup(read->opcode) && !rep->lookup.is_away
+                         ? rep->lookup.inode.ino
+                         : 0;
+    struct proto_bytes reply = wrapped->reply;
+    struct grant_answer *answer;
+    struct grant_node *node;
+
+    if (rc == 0 && read->opcode == PROTO_OP_lookup_leased)
+        reply.len -= (uint32_t)sizeof(rep->lookup_leased.lease_ms);
+    if (found != 0 && (wrapped->flags & GRANT_HAS_FOUND))
+        store_found(grants, call, &reply, found);
+    if (!(wrapped->flags & GRANT_HAS_SUBJECT) ||
+        (node = node_to_fill(grants, call, grant_read_subject(read))) == NULL)
+        return;
+    answer = cache_store(grants, node, read, rc,
+                         found != 0 ? &(struct proto_bytes){0} : &reply);
+    if (answer != NULL)
+        answer->found = found;
+    if (rc != 0 && is_lookup(read->opcode) &&
+        node->nmisses < MISSES_FOR_LISTING)
+        node->nmisses++;
+    if (rc == 0 && read->opcode == PROTO_OP_readdir_names && read->after == 0 &&
+        rep->readdir.is_end)
+        cache_set_names(grants, node, &rep->readdir);
+}
+
+static bool is_doubted(struct grant_target *target, uint64_t now)
+{
+    if (target->is_doubted && target->doubt_ns == 0)
+        target->doubt_ns = now + DOUBT_NS;
+    if (now >= target->doubt_ns)
+        target->is_doubted = false;
+    return target->is_doubted;
+}
+
+static void extend_lease(struct capstan_grants *grants,
+                         struct grant_target *target, uint64_t until_ns,
+                         uint64_t now)
+{
+    if (until_ns > target->lease_ns)
+        target->lease_ns = until_ns;
+    if (grants->lease_ns <= now)
+        keeper_wake(grants); /* to listen for recalls */
+    if (until_ns > grants->lease_ns)
+        grants->lease_ns = until_ns;
+}
+
+static void take_grant(struct capstan_session *session,
+                       const struct cli_call *call,
+                       const struct proto_rep_grant_read *wrapped, int rc,
+                       const union proto_rep *rep)
+{
+    struct capstan_grants *grants = session->grants;
+    struct grant_target *target = cache_target(grants, call->target);
+    uint64_t now = clock_now(session->clock);
+
+    if (wrapped->flags & GRANT_WANTS_CONFIRM)
+        keeper_call(grants, target);
+    if (wrapped->token == 0 || wrapped->token != target->token)
+        return;
+    target->epoch = call->rpc.epoch;
+    if (wrapped->flags & GRANT_HAS_LEASE)
+        extend_lease(grants, target, call->granted.began_ns + GRANT_LEASE_NS,
+                     now);
+    if (wrapped->number >= target->known && !is_doubted(target, now))
+        store(grants, call, wrapped, rc, rep);
+}
+
+void cli_grants_take(struct cli_call *call, int rc,
+                     const union proto_rep *reply)
+{
+    struct capstan_session *session = call->granted.session;
+    union proto_rep rep;
+
+    if (rc == -ENOTSUP || rc == -EPERM) { /* another copy has answered */
+        call->rpc.opcode = call->opcode;
+        call->rpc.req = &call->req;
+        cli_rpc_start(session, &call->rpc);
+        return;
+    }
+    if (rc == 0 && (rc = proto_status_code(reply->grant_read.status)) == 0)
+        rc = proto_rep_decode(call->opcode, reply->grant_read.reply.data,
+                              reply->grant_read.reply.len, &rep);
+    if (reply != NULL && rc != -ERR_PROTOCOL) {
+        pthread_mutex_lock(&session->grants->lock);
+        take_grant(session, call, &reply->grant_read, rc, &rep);
+        pthread_mutex_unlock(&session->grants->lock);
+    }
+    end(call, rc, &rep);
+}
+
+bool cli_grants_want_listing(struct capstan_session *session, uint16_t target,
+                             uint64_t dir)
+{
+    struct capstan_grants *grants = session->grants;
+    struct grant_node *node;
+    bool wants;
+
+    pthread_mutex_lock(&grants->lock);
+    node = cache_node(grants, target, grant_names_of(dir), false);
+    wants = node != NULL && node->names == NULL &&
+            node->nmisses == MISSES_FOR_LISTING;
+    if (wants)
+        node->nmisses++;
+    pthread_mutex_unlock(&grants->lock);
+    return wants;
+}

@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A mount's cache of answers, under grants that the servers recall
+ * (proto/grants.h). All sessions of the mount share it.
+ *
+ * It lies below the calls of call.h, so whatever is built on those uses it. A cached
+ * answer is the one that the target would give now.
+ *
+ * Units    bytes, nanoseconds.
+ * Threads  the owner of each session; the cache has one mutex.
+ * Failure  what cannot be cached is asked for again.
+ */
+#ifndef CAPSTAN_CLIENT_GRANTS_H
+#define CAPSTAN_CLIENT_GRANTS_H
+
+#include "client/session/call.h"
+
+/**
+ * Answer a call from the cache, or else make it ask for a grant if it can have one.
+ * Only for a session with grants, after call->rpc was filled.
+ *
+ * @return true if the call is done.
+ */
+bool cli_grants_answer(struct capstan_session *session, struct cli_call *call);
+
+/** Take the end of a call that was sent as GRANT_READ. */
+void cli_grants_take(struct cli_call *call, int rc, const union proto_rep *rep);
+
+/** True if names were missed so often in this part of a directory that its listing,
+ *  which answers for all missing names, is worth a request. True only once. */
+bool cli_grants_want_listing(struct capstan_session *session, uint16_t target,
+                             uint64_t dir);
+
+/** Confirm revocations, if this is the session that takes the recalls. */
+int cli_grants_pump(struct capstan_session *session);
+
+#endif

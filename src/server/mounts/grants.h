@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The grants that a target has given to mounts (proto/grants.h).
+ *
+ * A mount answers from its cache while it has both the grant and this target's
+ * lease. A grant does not expire. A change *revokes* the grants of its key: each
+ * holder's revocations are numbered, and the change waits until the holder has
+ * confirmed that number, or until the lease that it then had is over.
+ *
+ * The table is in memory. So a target that begins to serve holds all changes back
+ * for one lease. A full table revokes its oldest keys.
+ *
+ * Units    nanoseconds.
+ * Threads  the reactor and the names thread; one mutex guards the table.
+ * Failure  without memory or room no grant is given.
+ */
+#ifndef CAPSTAN_SERVER_MOUNTS_GRANTS_H
+#define CAPSTAN_SERVER_MOUNTS_GRANTS_H
+
+#include "proto/grants.h"
+#include "rpc/rpc.h"
+
+#define GRANT_HOLDERS_MAX 16384u
+
+struct grants;
+
+struct grants_config {
+    const struct clock *clock;
+    uint64_t seed;       /* differs at each start of the target */
+    unsigned grants_max; /* pairs of key and holder */
+    bool
+        has_former; /* an earlier server of this target may have given leases */
+};
+
+/** @return NULL without memory. */
+struct grants *grants_create(const struct grants_config *config);
+
+/** Free *grants_p and set it to NULL. A NULL *grants_p is allowed. */
+void grants_destroy(struct grants **grants_p);
+
+/**
+ * Begin to serve a GRANT_READ: renew the caller's lease, grant the subject if that
+ * is allowed, and note both in request->grant.
+ */
+void grants_begin_read(struct grants *grants, struct rpc_request *request,
+                       const struct proto_req_grant_read *read);
+
+/** Grant the inode that such a lookup has found, in the lookup's transaction. */
+void grants_add_found(struct grants *grants, struct rpc_request *request,
+                      uint64_t ino);
+
+/**
+ * Serve a GRANT_CONFIRM; a new holder gets its token.
+ * @param keys  room for PROTO_REVOKED_MAX of them; the reply points to it.
+ * @return 0, or -ENOSPC if all holders have leases.
+ */
+int grants_confirm(struct grants *grants, const struct rpc_request *request,
+                   uint64_t *keys, struct proto_rep_grant_confirm *rep_out);
+
+/** True if grants_may_change() can say no. Only grants_confirm() makes it so. */
+bool grants_are_active(const struct grants *grants);
+
+/**
+ * Revoke the grants of a subject that is about to change.
+ *
+ * @param request  that causes the change, or NULL. Its caller keeps its grants of
+ *                 the subjects in its scope.
+ * @return true if no mount can answer from the old state any more.
+ */
+bool grants_may_change(struct grants *grants, uint64_t subject,
+                       const struct rpc_request *request);
+
+/** As grants_may_change(), for an object. If it may change, its inode gets no grant
+ *  until grants_end_write(). */
+bool grants_begin_write(struct grants *grants, uint64_t ino,
+                        const struct rpc_request *request);
+void grants_end_write(struct grants *grants, uint64_t ino);
+
+/** True if no revocation of a subject's key is awaited. */
+bool grants_are_settled(struct grants *grants, uint64_t subject);
+
+/**
+ * Send RECALL to the holders whose confirmation is awaited. Only the reactor.
+ * @return how many were sent.
+ */
+int grants_send_recalls(struct grants *grants, struct rpc *rpc);
+
+/** When that is due, or a change may have ended to wait; UINT64_MAX: never. */
+uint64_t grants_next_timer(const struct grants *grants);
+
+#endif

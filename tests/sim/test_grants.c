@@ -1,0 +1,494 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Mounts that cache under grants are never stale.
+ *
+ * Two mounts and a plain client work on *counters*: sizes, owners, attributes and names
+ * that only ever go up, with one writer at a time. A read must not give less than any
+ * client had seen or written when it began. Seeds differ in lost messages, stopped
+ * keepers, kills, takeovers, timeouts and the sizes of the tables. Planted faults must
+ * be found.
+ *
+ *     test_grants [SEED [COUNT]]
+ */
+#include "client/grants/cache.h"
+#include "server/mounts/grants.h"
+#include "server/names/entry_leases.h"
+#include "sim/mounts.h"
+
+#include <capstan/cache.h>
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#define WORKERS 4u /* 0 and 1 are one mount, 2 another, 3 none */
+#define KEEPER 4u  /* and the next */
+#define SETS 2u    /* of counters */
+#define STEPS 250u
+#define STRIPE 4096u
+#define GROWTH 1500u /* bytes for each count of a size */
+#define NAME_ROOM 16u
+#define REMOVABLE 12u
+
+enum kind { SIZE, OWNER, XATTR, MADE, REMOVED, MOVED_FILE, MOVED_DIR, KINDS };
+
+static const char *const kind_names[] = {
+    "size",    "owner",      "attribute",      "made",
+    "removed", "moved file", "moved directory"};
+
+static struct counter {
+    enum kind kind;
+    uint64_t dir, file;
+    unsigned seen;        /* the highest value that any call has returned */
+    bool is_taken;        /* by a writer; for good, if its call has failed */
+    uint64_t lease_ns[2]; /* of each mount, on the directory's name */
+    unsigned leased[2];   /* at this value */
+    uint64_t version[WORKERS];
+    unsigned at_version[WORKERS];
+} counters[SETS * KINDS];
+
+static enum fault {
+    SOUND,
+    NO_RECALL_OF_NAMES,
+    NO_RECALL_OF_OBJECTS,
+    NO_REVOKING,
+    NO_OWN_CHANGES,
+    NO_FORMER_LEASES,
+    NO_LENT_LEASES,
+    FAULTS
+} fault;
+
+static struct sim_cluster sim;
+static unsigned grants_max, nwrong;
+static uint64_t seed, nreads, ncached;
+
+bool __real_grants_may_change(struct grants *, uint64_t,
+                              const struct rpc_request *);
+bool __wrap_grants_may_change(struct grants *grants, uint64_t subject,
+                              const struct rpc_request *request);
+bool __wrap_grants_may_change(struct grants *grants, uint64_t subject,
+                              const struct rpc_request *request)
+{
+    return __real_grants_may_change(grants, subject, request) ||
+           fault == NO_RECALL_OF_NAMES;
+}
+
+bool __real_grants_begin_write(struct grants *, uint64_t,
+                               const struct rpc_request *);
+bool __wrap_grants_begin_write(struct grants *grants, uint64_t ino,
+                               const struct rpc_request *request);
+bool __wrap_grants_begin_write(struct grants *grants, uint64_t ino,
+                               const struct rpc_request *request)
+{
+    return __real_grants_begin_write(grants, ino, request) ||
+           fault == NO_RECALL_OF_OBJECTS;
+}
+
+struct grants *__real_grants_create(const struct grants_config *);
+struct grants *__wrap_grants_create(const struct grants_config *config);
+struct grants *__wrap_grants_create(const struct grants_config *config)
+{
+    struct grants_config ours = *config;
+
+    ours.grants_max = grants_max;
+    ours.has_former &= fault != NO_FORMER_LEASES;
+    return __real_grants_create(&ours);
+}
+
+void __real_cache_revoke(struct capstan_grants *, uint16_t, uint64_t);
+void __wrap_cache_revoke(struct capstan_grants *grants, uint16_t target,
+                         uint64_t key);
+void __wrap_cache_revoke(struct capstan_grants *grants, uint16_t target,
+                         uint64_t key)
+{
+    if (fault != NO_REVOKING)
+        __real_cache_revoke(grants, target, key);
+}
+
+void __real_cache_change(struct capstan_grants *, uint16_t,
+                         const struct grant_change *, bool);
+void __wrap_cache_change(struct capstan_grants *grants, uint16_t target,
+                         const struct grant_change *change, bool is_data);
+void __wrap_cache_change(struct capstan_grants *grants, uint16_t target,
+                         const struct grant_change *change, bool is_data)
+{
+    if (fault != NO_OWN_CHANGES)
+        __real_cache_change(grants, target, change, is_data);
+}
+
+void __real_entry_leases_add(struct entry_leases *, uint64_t, uint64_t,
+                             unsigned);
+void __wrap_entry_leases_add(struct entry_leases *leases, uint64_t key,
+                             uint64_t holder, unsigned ms);
+void __wrap_entry_leases_add(struct entry_leases *leases, uint64_t key,
+                             uint64_t holder, unsigned ms)
+{
+    if (fault != NO_LENT_LEASES)
+        __real_entry_leases_add(leases, key, holder, ms);
+}
+
+static void wrong(const struct counter *counter, const char *what,
+                  unsigned value, unsigned least)
+{
+    if (nwrong++ == 0 && fault == SOUND)
+        printf("FAIL: seed %llu: %s: %s: %u, after %u\n",
+               (unsigned long long)seed, kind_names[counter->kind], what, value,
+               least);
+}
+
+static const char *name_of_count(unsigned count, char name[NAME_ROOM])
+{
+    snprintf(name, NAME_ROOM, "n%u", count);
+    return name;
+}
+
+static unsigned mount_of(unsigned worker)
+{
+    return worker / 2 + (worker == WORKERS - 1);
+}
+
+static int grow(struct capstan_session *session, uint64_t ino, unsigned value)
+{
+    struct capstan_file *file;
+    size_t done;
+    int rc = capstan_inode_open(
+        session, ino, CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_NOSYNC, &file, NULL);
+
+    if (rc != 0)
+        return rc;
+    rc = value % 3 == 0 ? capstan_file_truncate(file, (uint64_t)value * GROWTH)
+                        : capstan_file_write(file, (uint64_t)value * GROWTH - 1,
+                                             "x", 1, &done);
+    capstan_file_close(&file);
+    return rc;
+}
+
+static int write_counter(struct capstan_session *session,
+                         const struct counter *counter, unsigned value)
+{
+    const struct capstan_change owner = {.valid = CAPSTAN_SET_UID,
+                                         .uid = value};
+    char name[NAME_ROOM], before[NAME_ROOM];
+
+    name_of_count(value, name);
+    name_of_count(value - 1, before);
+    switch (counter->kind) {
+    case SIZE:
+        return grow(session, counter->file, value);
+    case OWNER:
+        return capstan_inode_setattr(session, counter->file, &owner, NULL);
+    case XATTR:
+        return capstan_xattr_set(session, counter->file, "security.count",
+                                 &value, sizeof(value), 0);
+    case MADE:
+        return value % 2
+                   ? capstan_mkdir_at(session, counter->dir, name, 0755, NULL)
+                   : capstan_link_at(session, counter->file, counter->dir, name,
+                                     NULL);
+    case REMOVED:
+        return value % 2 ? capstan_rmdir_at(session, counter->dir, name)
+                         : capstan_unlink_at(session, counter->dir, name);
+    default:
+        return capstan_rename_at(session, counter->dir, before, counter->dir,
+                                 name, 0);
+    }
+}
+
+static void see(struct counter *counter, unsigned value)
+{
+    if (value > counter->seen)
+        counter->seen = value;
+}
+
+static void count_up(unsigned worker, struct counter *counter)
+{
+    unsigned value = counter->seen + 1;
+
+    if (counter->is_taken || (counter->kind == REMOVED && value > REMOVABLE))
+        return;
+    counter->is_taken = true;
+    if (write_counter(sim.clients[worker], counter, value) != 0)
+        return;
+    for (unsigned mount = 0; mount < 2; mount++)
+        if (mount != mount_of(worker) && counter->leased[mount] < value &&
+            sim.clock.now_ns < counter->lease_ns[mount])
+            wrong(counter, "it was renamed under a lease", value,
+                  counter->leased[mount]);
+    see(counter, value);
+    counter->is_taken = false;
+}
+
+static int look(unsigned worker, struct counter *counter, unsigned count)
+{
+    struct capstan_session *session = sim.clients[worker];
+    unsigned mount = mount_of(worker);
+    struct capstan_stat stat;
+    char name[NAME_ROOM];
+    int rc =
+        capstan_lookup_at(session, counter->dir, name_of_count(count, name),
+                          CAPSTAN_LOOKUP_QUICK, &stat);
+
+    if (rc == 0 && counter->kind == MOVED_DIR && mount < 2 &&
+        count >= counter->leased[mount]) {
+        counter->leased[mount] = count;
+        counter->lease_ns[mount] =
+            sim.clock.now_ns + capstan_entry_lease_ns(session);
+    }
+    return rc;
+}
+
+/* An unchanged version must mean an unchanged size, once no write is under way. */
+static int read_size(unsigned worker, struct counter *counter,
+                     unsigned *value_out)
+{
+    bool was_idle = !counter->is_taken;
+    unsigned least = counter->seen;
+    struct capstan_file *file;
+    struct capstan_stat stat;
+    uint64_t version;
+    int rc = capstan_inode_open(sim.clients[worker], counter->file,
+                                CAPSTAN_OPEN_READ, &file, NULL);
+
+    if (rc != 0)
+        return rc;
+    rc = capstan_file_version(file, &version, &stat);
+    capstan_file_close(&file);
+    if (rc != 0)
+        return rc;
+    *value_out = (unsigned)(stat.size / GROWTH);
+    if (was_idle && version == counter->version[worker] &&
+        least > counter->at_version[worker])
+        wrong(counter, "its version has stayed", counter->at_version[worker],
+              least);
+    counter->version[worker] = version;
+    counter->at_version[worker] = counter->seen + counter->is_taken;
+    return 0;
+}
+
+static int count_entries(struct capstan_session *session, uint64_t ino,
+                         unsigned *count_out)
+{
+    struct capstan_dirent entry;
+    struct capstan_dir *dir;
+    int rc = capstan_inode_dir_open(session, ino, &dir);
+
+    if (rc != 0)
+        return rc;
+    capstan_dir_skip_sizes(dir);
+    for (*count_out = 0; (rc = capstan_dir_read(dir, &entry)) == 0;)
+        ++*count_out;
+    capstan_dir_close(&dir);
+    return rc == -ENOENT ? 0 : rc;
+}
+
+/* Look for the name that the next count makes or removes, and for that of this one. */
+static int read_names(unsigned worker, struct counter *counter,
+                      unsigned *value_inout)
+{
+    unsigned least = *value_inout;
+    int done = counter->kind == REMOVED ? -ENOENT : 0, rc = done;
+
+    if (least > 0 && counter->kind >= MOVED_FILE)
+        rc = look(worker, counter, least - 1) == 0 ? -ENOENT : 0;
+    else if (least > 0)
+        rc = look(worker, counter, least);
+    if (rc != done) {
+        *value_inout = least - 1;
+        return rc == -ENOENT ? 0 : rc;
+    }
+    if (counter->kind >= MOVED_FILE)
+        look(worker, counter, least);
+    if (counter->kind != REMOVED || least < REMOVABLE)
+        *value_inout += look(worker, counter, least + 1) == done;
+    return 0;
+}
+
+static int read_counter(unsigned worker, struct counter *counter,
+                        unsigned *value_inout)
+{
+    struct capstan_session *session = sim.clients[worker];
+    struct capstan_stat stat = {0};
+    size_t len;
+    int rc;
+
+    switch (counter->kind) {
+    case SIZE:
+        return read_size(worker, counter, value_inout);
+    case OWNER:
+        rc = capstan_lookup_at(session, counter->dir, "file", 0, &stat);
+        *value_inout = stat.uid;
+        return rc;
+    case XATTR:
+        *value_inout = 0;
+        rc = capstan_xattr_get(session, counter->file, "security.count",
+                               value_inout, sizeof(*value_inout), &len);
+        return rc == -ENODATA ? 0 : rc;
+    default:
+        if (counter->kind == MADE && rng_below(&sim.rng, 3) == 0)
+            return count_entries(session, counter->dir, value_inout);
+        return read_names(worker, counter, value_inout);
+    }
+}
+
+static void check(unsigned worker, struct counter *counter)
+{
+    uint64_t started = sim.clients[worker]->started;
+    unsigned least = counter->seen, value = least;
+
+    if (read_counter(worker, counter, &value) != 0)
+        return;
+    if (value < least)
+        wrong(counter, "a read is stale", value, least);
+    see(counter, value);
+    nreads++;
+    ncached += sim.clients[worker]->started == started;
+}
+
+/* Changes are rare, for a key that was changed gets no grant for a while. */
+static void work(struct capstan_session *session)
+{
+    unsigned worker = 0;
+
+    while (sim.clients[worker] != session)
+        worker++;
+    for (unsigned step = 0; step < STEPS; step++) {
+        struct counter *counter = &counters[rng_below(&sim.rng, SETS * KINDS)];
+
+        if (rng_below(&sim.rng, worker < 2 && seed % 2 ? 6 : 40) == 0)
+            count_up(worker, counter);
+        for (unsigned i = 0; i < SETS * KINDS; i++)
+            if (counters[i].is_taken || rng_below(&sim.rng, 4) == 0)
+                check(worker, &counters[i]);
+        sim_run(&sim, rng_below(&sim.rng, step % 8 ? NS_PER_MS : NS_PER_SEC));
+    }
+}
+
+static uint64_t make(uint64_t dir, const char *name, enum capstan_type type)
+{
+    struct capstan_session *session = sim.clients[WORKERS - 1];
+    struct capstan_stat stat;
+
+    if ((type == CAPSTAN_DIRECTORY
+             ? capstan_mkdir_at(session, dir, name, 0755, &stat)
+             : capstan_mknod_at(session, dir, name, type, 0644, 0, &stat)) != 0)
+        abort();
+    return stat.ino;
+}
+
+static void make_counter(unsigned index)
+{
+    struct counter *counter = &counters[index];
+    char name[NAME_ROOM];
+
+    *counter = (struct counter){.kind = index % KINDS};
+    counter->dir =
+        make(CAPSTAN_ROOT, name_of_count(index, name), CAPSTAN_DIRECTORY);
+    if (counter->kind <= XATTR)
+        counter->file = make(counter->dir, "file", CAPSTAN_FILE);
+    if (counter->kind == MADE)
+        counter->file = counters[index - MADE + OWNER].file;
+    for (unsigned i = 1; counter->kind == REMOVED && i <= REMOVABLE; i++)
+        make(counter->dir, name_of_count(i, name),
+             i % 2 ? CAPSTAN_DIRECTORY : CAPSTAN_FILE);
+    if (counter->kind >= MOVED_FILE)
+        make(counter->dir, "n0",
+             counter->kind == MOVED_DIR ? CAPSTAN_DIRECTORY : CAPSTAN_FILE);
+}
+
+static void make_trouble(void)
+{
+    unsigned machine = (unsigned)rng_below(&sim.rng, sim.config.ntargets);
+
+    switch (rng_below(&sim.rng, 6)) {
+    case 0:
+        program_stall(KEEPER + (unsigned)rng_below(&sim.rng, 2),
+                      rng_below(&sim.rng, 3 * NS_PER_SEC));
+        break;
+    case 1:
+        sim_kill(&sim, machine);
+        for (unsigned i = 0; seed % 8 < 4 && i < sim.nservers; i++)
+            if (sim.servers[i].target == NULL)
+                sim.servers[i].restart_ns =
+                    sim.clock.now_ns; /* within the leases */
+        break;
+    case 2:
+        sim_freeze(&sim, machine, rng_below(&sim.rng, 4 * NS_PER_SEC));
+        break;
+    case 3:
+        if (!sim_is_troubled(&sim))
+            sim_cut_somehow(&sim, machine, rng_below(&sim.rng, 4 * NS_PER_SEC));
+    }
+}
+
+static bool run_seed(void)
+{
+    bool is_rough = seed % 4 != 0;
+
+    nwrong = 0;
+    grants_max = seed % 5 == 0 ? 6 : 1000;
+    sim_init(&sim,
+             &(struct sim_config){
+                 .seed = seed,
+                 .ntargets = seed % 3 == 2 ? 3 : 1 + (unsigned)(seed / 3 % 4),
+                 .ncopies = seed % 3 == 2 ? 2 : 1,
+                 .nclients = WORKERS + 2,
+                 .drop_percent = seed % 4 == 1 ? 1 : 0,
+                 .duplicate_percent = is_rough ? 2 : 0,
+                 .reorder_percent = is_rough ? 5 : 0,
+                 .stripe_size = STRIPE});
+    mounts_add(&sim, 0, 2, KEEPER, seed % 7 == 0 ? 3000 : 1 << 20);
+    mounts_add(&sim, 2, 1, KEEPER + 1, 1 << 20);
+    for (unsigned i = 0; i < SETS * KINDS; i++)
+        make_counter(i);
+    for (unsigned i = 0; i < WORKERS; i++) {
+        capstan_session_set_timeout(sim.clients[i],
+                                    seed % 8 == 3 ? 1500 : 600000);
+        program_start(&sim, i, work);
+    }
+    for (unsigned i = 0; is_rough && i < 12; i++) {
+        sim_run(&sim, rng_below(&sim.rng, 4 * NS_PER_SEC));
+        make_trouble();
+    }
+    for (unsigned i = 0; i < WORKERS; i++)
+        program_join(i);
+    mounts_stop();
+    sim_fini(&sim);
+    if (mounts_free() > 0 && nwrong++ == 0 && fault == SOUND)
+        printf("FAIL: seed %llu: a change has passed a grant\n",
+               (unsigned long long)seed);
+    return nwrong == 0;
+}
+
+static bool is_found(enum fault planted)
+{
+    fault = planted;
+    for (seed = 1; seed <= 100; seed++)
+        if (!run_seed()) {
+            printf("fault %d is found by seed %llu\n", fault,
+                   (unsigned long long)seed);
+            return true;
+        }
+    printf("FAIL: fault %d is not found\n", fault);
+    return false;
+}
+
+int main(int argc, char **argv)
+{
+    uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 10) : 1;
+    uint64_t count = getenv("CAPSTAN_TEST_SHORT") != NULL ? 16 : 240;
+    bool is_right = true;
+
+    if (argc > 2)
+        count = strtoull(argv[2], NULL, 10);
+    printf("%llu seeds from %llu\n", (unsigned long long)count,
+           (unsigned long long)first);
+    for (seed = first; seed < first + count; seed++)
+        is_right &= run_seed();
+    printf("%llu of %llu reads came from a cache\n",
+           (unsigned long long)ncached, (unsigned long long)nreads);
+    if (argc > 1)
+        return !is_right;
+    for (enum fault planted = SOUND + 1; planted < FAULTS; planted++)
+        is_right &= is_found(planted);
+    return !is_right || ncached < nreads / 10;
+}
