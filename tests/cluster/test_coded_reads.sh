@@ -4,7 +4,7 @@
 # shellcheck disable=SC2154 # the libraries set work, capstan and python
 . "$top_srcdir/tests/lib/previous.sh"
 old_tools=
-for release in "$PREVIOUS_RELEASE" "$OLDEST_RELEASE"; do
+for release in "$PREVIOUS_RELEASE" 0.4.0 "$OLDEST_RELEASE"; do
     previous_build "$top_srcdir" "$release" || case $? in
     77) echo "left out: $previous_lacks"; continue ;;
     *) echo "FAIL: $previous_lacks"; exit 1 ;;
@@ -85,7 +85,7 @@ read_by_tools
 read_by_programs
 is_still_coded
 
-echo "--- clients of released versions have a file fetched back"
+echo "--- clients of released versions read a file; those before 0.5 have it fetched back"
 for tool in $old_tools; do
     cap cp capstan:/data/big capstan:/old
     cap ec encode /old

@@ -2,7 +2,8 @@
 # The commands around erasure coding, with real servers on this machine: enable, encode,
 # decode, quotas, scrub, fsck, a lost disk, balance, server remove, and save and restore.
 . "$top_srcdir/tests/lib/previous.sh"
-previous_build "$top_srcdir" "$PREVIOUS_RELEASE" && old=$previous/build/src/tools/capstan || old=
+previous_build "$top_srcdir" "$RELEASE_BEFORE_0_5" && old=$previous/build/src/tools/capstan ||
+    { old=; echo "left out: $previous_lacks"; }
 . "$top_srcdir/tests/cluster/lib.sh"
 . "$top_srcdir/tests/cluster/upkeep.sh"
 command -v etcd >/dev/null || skip "no etcd (Debian: apt install etcd-server)"
@@ -82,13 +83,13 @@ is_intact
 gives 0 "" quota scan
 must_hold "4500000 <= it['users'][0]['bytes'] < 4700000" quota show
 
-# The commands of 0.4 cannot remove a server, and its clients read the map.
+# The commands of 0.3 and 0.4 cannot remove a server, and their clients read the map.
 if [ -n "$old" ]; then
-    says needs_release_0_5 "$old" server remove s4 || fail "0.4: $(cat "$work/said")"
-    "$old" get /d/small - | cmp - "$work/d/small" || fail "0.4 does not read"
+    says needs_release_0_5 "$old" server remove s4 || fail "the old command: $(cat "$work/said")"
+    "$old" get /d/small - | cmp - "$work/d/small" || fail "the old client does not read"
     "$old" top >/dev/null 2>&1 </dev/null &
     background=$!
-    at_last says "runs release 0.4" ask ec enable
+    at_last says "runs release $RELEASE_BEFORE_0_5" ask ec enable
     kill "$background"
     background=
     must_hold "[t['state'] for t in it['slice_targets']] == ['up'] * 4" ec status

@@ -2,7 +2,8 @@
 # The workers of erasure coding, with real servers on this machine: their memory, sparse
 # files, an old fsck, and workers that are killed in the middle of a file.
 . "$top_srcdir/tests/lib/previous.sh"
-previous_build "$top_srcdir" "$PREVIOUS_RELEASE" && old=$previous/build/src/tools/capstan || old=
+previous_build "$top_srcdir" "$RELEASE_BEFORE_0_5" && old=$previous/build/src/tools/capstan ||
+    { old=; echo "left out: $previous_lacks"; }
 . "$top_srcdir/tests/cluster/lib.sh"
 . "$top_srcdir/tests/cluster/upkeep.sh"
 command -v etcd >/dev/null || skip "no etcd (Debian: apt install etcd-server)"
@@ -58,7 +59,7 @@ gives 0 "coded" ec encode /sparse
 "$capstan" get /sparse - | cmp - "$work/sparse" || fail "the sparse file"
 
 if [ -n "$old" ]; then
-    says " 0 problems" "$old" fsck || fail "the fsck of 0.4: $(cat "$work/said")"
+    says " 0 problems" "$old" fsck || fail "the old fsck: $(cat "$work/said")"
 fi
 
 # The servers start new coders, which get the file when its lease has ended.

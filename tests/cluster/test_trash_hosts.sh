@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: BSD-3-Clause
-# The trash on test hosts with two copies. A tree is removed through a mount of the previous
-# release, a host is lost, the cluster is repaired, balanced and scrubbed, and the tree comes
-# back equal. The old fsck leaves the trash alone.
+# The trash on test hosts with two copies. A tree is removed through a mount of a release
+# that knows no trash, a host is lost, the cluster is repaired, balanced and scrubbed, and the
+# tree comes back equal. The old fsck leaves the trash alone.
+. "$top_srcdir/tests/lib/previous.sh"
+OLD_RELEASE=${OLD_RELEASE:-$RELEASE_BEFORE_0_5}
 . "$top_srcdir/tests/released/mixed.sh"
 . "$top_srcdir/tests/cluster/hosts.sh"
 . "$top_srcdir/tests/cluster/upkeep.sh"

@@ -4,14 +4,28 @@
 # HOME changes.
 #
 #   previous_build TREE RELEASE    build or reuse it, and set $previous to its source tree, which
-#                                  has build/. Status 77: TREE has no such history;
-#                                  $previous_lacks says so
+#                                  has build/. Status 77: TREE has no such history, or the release
+#                                  is not one of $EARLIER_RELEASES; $previous_lacks says so
+#   level_of RELEASE               print the highest level that it knows
 #
-# They stay in ${XDG_CACHE_HOME:-~/.cache}/capstan/released. CAPSTAN_TEST_PREVIOUS and
-# CAPSTAN_TEST_OLDEST name built trees instead.
+# They stay in ${XDG_CACHE_HOME:-~/.cache}/capstan/released. CAPSTAN_TEST_PREVIOUS,
+# CAPSTAN_TEST_0_4 and CAPSTAN_TEST_OLDEST name built trees instead.
 
-PREVIOUS_RELEASE=0.4.0
+THIS_RELEASE=0.6.0
+PREVIOUS_RELEASE=0.5.0
 OLDEST_RELEASE=0.3.0 # whose clients work with this release's servers
+# RELEASE_BEFORE_0_5 knows neither erasure coding, nor the trash, nor etcd behind TLS.
+if [ "${CAPSTAN_TEST_SHORT:-0}" = 1 ]; then
+    EARLIER_RELEASES="$PREVIOUS_RELEASE $OLDEST_RELEASE"
+    RELEASE_BEFORE_0_5=$OLDEST_RELEASE
+else
+    EARLIER_RELEASES="$PREVIOUS_RELEASE 0.4.0 $OLDEST_RELEASE"
+    RELEASE_BEFORE_0_5=0.4.0
+fi
+
+level_of() {
+    echo $(($(echo "$1" | cut -d . -f 2) - 3))
+}
 
 # Unoptimized, which builds sooner: no test measures these programs.
 previous_make() (
@@ -29,6 +43,9 @@ previous_build() {
     case $2 in
     "$PREVIOUS_RELEASE")
         previous=${CAPSTAN_TEST_PREVIOUS:-}
+        previous_commit=8a0c708ee3a302275e452a536ce38adde06623cc ;;
+    0.4.0)
+        previous=${CAPSTAN_TEST_0_4:-}
         previous_commit=c427c213b126333680edf1af9c9d49069e2031ab ;;
     "$OLDEST_RELEASE")
         previous=${CAPSTAN_TEST_OLDEST:-}
@@ -36,6 +53,8 @@ previous_build() {
     *) previous_lacks="release $2 is not known"; return 1 ;;
     esac
     [ -z "$previous" ] || return 0
+    previous_lacks="release $2 is not built with CAPSTAN_TEST_SHORT: it waits for tests/run --full"
+    echo "$EARLIER_RELEASES" | grep -qF "$2" || return 77
     previous=${XDG_CACHE_HOME:-$HOME/.cache}/capstan/released/$2
     previous_lacks="release $2 is built from git's history, which this tree lacks"
     [ -e "$1/.git" ] && git -C "$1" cat-file -e "$previous_commit" 2>/dev/null || return 77

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # Protocol 15 only gains messages: every line that wire_bytes.c printed when it was built
-# against release 0.3 or 0.4 (protocol-15.txt) is still printed. Never edit a line of that file.
+# against release 0.3, 0.4 or 0.5 (protocol-15.txt) is still printed. Never edit a line of it.
 set -e
 [ -s "$top_srcdir/tests/proto/protocol-15.txt" ] || {
     echo "skipped: tests/proto/protocol-15.txt is missing"

@@ -6,6 +6,7 @@
 #   tool old|new              print the path of its `capstan'
 #   as old|new COMMAND...     run with that release's MPI-IO, libraries and Python package,
 #                             for the cluster at $root
+#   $old_level, $new_level    the highest level that each knows
 . "$top_srcdir/tests/lib/previous.sh"
 
 export OLD_RELEASE="${OLD_RELEASE:-$PREVIOUS_RELEASE}"
@@ -16,8 +17,11 @@ esac
 # For scripts that source this after HOME has changed.
 case $OLD_RELEASE in
 "$PREVIOUS_RELEASE") export CAPSTAN_TEST_PREVIOUS="$previous" ;;
+0.4.0) export CAPSTAN_TEST_0_4="$previous" ;;
 *) export CAPSTAN_TEST_OLDEST="$previous" ;;
 esac
+# shellcheck disable=SC2034
+old_level=$(level_of "$OLD_RELEASE") new_level=$(level_of "$THIS_RELEASE")
 
 build_of() {
     if [ "$1" = old ]; then echo "$previous/build"; else echo "$top_builddir"; fi

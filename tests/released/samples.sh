@@ -7,8 +7,10 @@
 #   all_in_sync             wait until status finds no fault
 #   is_whole WHEN           names, bytes, fsck and scrub
 #   loads DATASET SAMPLES CHECKPOINT EXPRESSION    of `state', which must be true
+#   finishes_upgrade TARGETS    all stays whole at the new level, on the other copies
 #   grows SERVER            a new one gets targets and s1 is removed; all stays whole
 #   gets_targets TOTAL      all stays whole, also beside new files on all of them
+. "$top_srcdir/tests/lib/previous.sh"
 . "$top_srcdir/tests/posix/lib.sh"
 . "$top_srcdir/tests/loader/lib.sh"
 need_fuse
@@ -45,6 +47,19 @@ is_whole() {
     tr -s ' ' <"$sample/names" | sort | diff - "$work/names" || fail "other names $1"
     "$capstan" umount "$work/mnt" || fail "umount"
     "$capstan" scrub || fail "scrub $1"
+}
+
+finishes_upgrade() {
+    gives 0 "The upgrade is finished" upgrade finish
+    gives 0 "\"level\": $(level_of "$THIS_RELEASE")" upgrade --json
+    "$capstan" down --root "$root" || fail "down"
+    cluster_up
+    all_in_sync
+    for id in $(seq "$1"); do
+        "$capstan" target handover "$id" || fail "handover of target $id"
+    done
+    all_in_sync
+    is_whole "at the new level, on the other copies"
 }
 
 grows() {

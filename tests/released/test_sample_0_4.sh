@@ -22,14 +22,5 @@ gives 0 '"level": 1' upgrade --json
 is_whole "after the first start"
 loads capstan:/set 24 capstan:/checkpoint 'len(state) > 0'
 
-gives 0 "The upgrade is finished" upgrade finish
-gives 0 '"level": 2' upgrade --json
-"$capstan" down --root "$root" || fail "down"
-cluster_up
-all_in_sync
-for id in 1 2 3 4 5; do
-    "$capstan" target handover $id || fail "handover of target $id"
-done
-all_in_sync
-is_whole "at the new level, on the other copies"
+finishes_upgrade 5
 [ "${CAPSTAN_TEST_SHORT:-0}" = 1 ] || grows s4

@@ -15,8 +15,6 @@ root=$HOSTS_STATE/disk/root
 old=$(tool old)
 old_server=$previous/build/src/server/capstan-server
 release=$("$capstan" --version | cut -d ' ' -f 2)
-level=1
-[ "$OLD_RELEASE" != 0.3.0 ] || level=0
 loads=
 
 # start_job old|new
@@ -99,7 +97,7 @@ says "^Servers of release $OLD_RELEASE: s2, s3$"
 says "^Clients of release $OLD_RELEASE on: ([0-9.]*\.4|(.*, )?h4.*)$"
 says "^Clients of release $release on: (.*, )?h4"
 says "capstan upgrade servers"
-[ "$level" = 1 ] || on h4 1 "" "$capstan" mkdir --root "$root" --names 100000 /wide
+[ "$old_level" -ge 1 ] || on h4 1 "" "$capstan" mkdir --root "$root" --names 100000 /wide
 
 if [ "${CAPSTAN_TEST_SHORT:-0}" != 1 ]; then
     kill_server 2
@@ -113,8 +111,8 @@ fi
 upgrade 0 "Servers of release $release: s1, s2, s3" servers
 says "capstan upgrade finish"
 goes_on "on the new servers"
-upgrade 0 "\"level\": $level" --json
-[ "$level" = 1 ] ||
+upgrade 0 "\"level\": $old_level" --json
+[ "$old_level" -ge 1 ] ||
     on h4 1 "capstan upgrade finish" "$capstan" mkdir --root "$root" --names 100000 /wide
 
 upgrade 0 "Servers of release $OLD_RELEASE: s2" servers --program "$old_server" s2
@@ -131,11 +129,11 @@ upgrade 0 "Servers of release $release: s1, s2, s3" servers
 
 upgrade 0 "The upgrade is finished" finish
 upgrade 0 '"is_upgrading": false' --json
-says '"level": 2'
+says "\"level\": $new_level"
 on h4 0 "" "$capstan" mkdir --root "$root" --names 100000 /wide
 goes_on "after the finish"
 
-upgrade 1 "the cluster needs 0.5.0 or later" servers --program "$old_server" s2
+upgrade 1 "the cluster needs $THIS_RELEASE or later" servers --program "$old_server" s2
 upgrade 1 "is no capstan-server" servers --program /bin/true
 if [ "${CAPSTAN_TEST_SHORT:-0}" != 1 ]; then
     on h4 0 "" "$capstan" safe-to-stop --root "$root" --handover s2
