@@ -147,10 +147,20 @@ static int read_message(const json_t *message, struct etcd_answer *answer)
         read_text(message, "message", answer->text, ETCD_TEXT_MAX);
         if (answer->text[0] == '\0')
             read_text(message, "error", answer->text, ETCD_TEXT_MAX);
+        /* A JWT ends when any user changes. etcd 3.5.1 gives that no code. */
+        if (strstr(answer->text, "revision in header is old") != NULL)
+            answer->code = ETCD_UNKNOWN_USER;
         return 0;
     }
     if (header == NULL)
         return -EIO;
+    if (json_string_length(json_object_get(message, "token")) >=
+        ETCD_TOKEN_MAX) {
+        answer->code = ETCD_INVALID;
+        snprintf(answer->text, ETCD_TEXT_MAX,
+                 "its token has more than %d characters", ETCD_TOKEN_MAX - 1);
+        return 0;
+    }
     read_text(message, "token", answer->token, ETCD_TOKEN_MAX);
     answer->is_done = json_is_true(json_object_get(message, "succeeded"));
     if (answer->is_done) {

@@ -11,12 +11,14 @@
 #ifndef CAPSTAN_REGISTRY_ETCD_JSON_H
 #define CAPSTAN_REGISTRY_ETCD_JSON_H
 
+#include "registry/http.h"
+
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
 #define ETCD_TEXT_MAX 160
-#define ETCD_TOKEN_MAX 256
+#define ETCD_TOKEN_MAX HTTP_TOKEN_MAX
 
 /* Codes of gRPC. */
 enum etcd_code {

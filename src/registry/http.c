@@ -81,7 +81,7 @@ static bool add_header(struct transfer *transfer, const char *line)
  */
 static bool add_headers(struct transfer *transfer, const char *token)
 {
-    char line[512];
+    char line[HTTP_TOKEN_MAX + 16];
 
     snprintf(line, sizeof(line), "Authorization: %s", token);
     return add_header(transfer, "Expect:") &&

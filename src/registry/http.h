@@ -17,6 +17,7 @@
 #include <stdint.h>
 
 #define HTTP_TEXT_MAX 160
+#define HTTP_TOKEN_MAX 2048 /* a JWT has 1,500 with a key of 8,192 bits */
 #define HTTP_REPLY_MAX (4u << 20)
 
 /*

@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: BSD-3-Clause
-# etcd behind TLS, with certificates of both sides: a copy takes over, a client of the previous
-# release follows, and wrong certificates are refused by name. The test has its own network.
+# etcd behind TLS, with certificates of both sides and signed tokens (JWT): a copy takes over
+# although the tokens are outdated, a client that knows neither follows, and wrong certificates
+# are refused by name. The test has its own network.
 # shellcheck disable=SC2154 # the libraries set work, root, capstan and previous
 . "$top_srcdir/tests/lib/previous.sh"
-previous_build "$top_srcdir" "$PREVIOUS_RELEASE" || previous=
+previous_build "$top_srcdir" "$RELEASE_BEFORE_0_5" || previous=
 . "$top_srcdir/tests/lib/conda.sh"
 loopback_only "$@"
 . "$top_srcdir/tests/posix/lib.sh"
@@ -34,10 +35,12 @@ certify "$work/other/ca.pem" other.key /CN=other
 set -- -CA "$work/tls/ca.pem" -CAkey ca.key -addext basicConstraints=CA:FALSE
 certify etcd.pem etcd.key /O=etcd "$@" -addext subjectAltName=IP:127.0.0.1
 certify "$work/tls/cert.pem" "$work/tls/key.pem" /O=capstan "$@"
+openssl genrsa -out jwt.key 4096 && openssl rsa -in jwt.key -pubout -out jwt.pub || fail openssl
 
 place=https://127.0.0.1:2379
 etcd --data-dir etcd --listen-client-urls $place --advertise-client-urls $place --bcrypt-cost 4 \
     --cert-file etcd.pem --key-file etcd.key --client-cert-auth \
+    --auth-token jwt,pub-key=jwt.pub,priv-key=jwt.key,sign-method=RS256,ttl=1h \
     --trusted-ca-file "$work/tls/ca.pem" >etcd.log 2>&1 &
 pids=$!
 export CAPSTAN_ETCD_TLS="$work/tls" CAPSTAN_CLUSTER="$root/cluster.yaml"
@@ -74,7 +77,23 @@ cp "$work/tls/ca.pem" "$work/other"
 CAPSTAN_ETCD_TLS=$work/other gives 1 "etcd $place" check
 export CAPSTAN_ETCD_TLS="$work/tls"
 
+# Any change of etcd's users outdates all tokens.
+python3 - $place "$work/tls" "$("$capstan" secret --etcd-password "$root/secret")" <<'END' ||
+import json, ssl, sys, urllib.request
+place, tls, password = sys.argv[1:]
+context = ssl.create_default_context(cafile=tls + "/ca.pem")
+context.load_cert_chain(tls + "/cert.pem", tls + "/key.pem")
+opener = urllib.request.build_opener(urllib.request.ProxyHandler({}),
+                                     urllib.request.HTTPSHandler(context=context))
+def ask(path: str, **body: str) -> dict[str, str]:
+    return json.load(opener.open(place + path, json.dumps(body).encode()))
+token = ask("/v3/auth/authenticate", name="root", password=password)["token"]
+assert len(token) > 700, token
+opener.addheaders = [("Authorization", token)]
+ask("/v3/auth/role/add", name="other")
+END
+    fail "no role is added"
 kill -9 "$s1"
 "$capstan" get /data - | cmp - data || fail "no copy takes over"
 [ -z "$previous" ] || "$previous/build/src/tools/capstan" get --cluster old.yaml /data - |
-    cmp - data || fail "a client of $PREVIOUS_RELEASE does not take the servers' map"
+    cmp - data || fail "a client of $RELEASE_BEFORE_0_5 does not take the servers' map"

@@ -45,11 +45,37 @@ static void test_other_refusals_keep_their_text(void)
     CU_ASSERT_FALSE(op.is_unsettled);
 }
 
+static void test_an_outdated_jwt_asks_for_a_login(void)
+{
+    struct registry_op op;
+
+    CU_ASSERT_EQUAL(
+        refusal("{\"code\":2,\"message\":\"auth: revision in header is old\"}",
+                &op),
+        -EACCES);
+}
+
+static void test_a_token_is_never_cut(void)
+{
+    char body[ETCD_TOKEN_MAX + 64];
+    struct registry_op op;
+
+    snprintf(body, sizeof(body), "{\"header\":{},\"token\":\"%0*d\"}",
+             ETCD_TOKEN_MAX - 1, 0);
+    CU_ASSERT_EQUAL(refusal(body, &op), 0);
+    snprintf(body, sizeof(body), "{\"header\":{},\"token\":\"%0*d\"}",
+             ETCD_TOKEN_MAX, 0);
+    CU_ASSERT_EQUAL(refusal(body, &op), -EACCES);
+    CU_ASSERT_PTR_NOT_NULL(strstr(op.text, "more than 2047 characters"));
+}
+
 int main(void)
 {
     static const struct unit_test tests[] = {
         UNIT_TEST(test_no_leader_is_recognised_in_every_version),
         UNIT_TEST(test_other_refusals_keep_their_text),
+        UNIT_TEST(test_an_outdated_jwt_asks_for_a_login),
+        UNIT_TEST(test_a_token_is_never_cut),
     };
 
     return UNIT_MAIN("registry/etcd_json", tests);
