@@ -126,19 +126,36 @@ static bool has_missed(struct kv_rocks *rocks, char *text)
  * Open and close.
  */
 
-/*
- * After a failed write we close and open anew. RocksDB's own recovery would at
- * the same time flush into the full device, and may leave a manifest that names
- * a table it has removed. The C API sets these two by name only.
- */
-static void set_no_resume(rocksdb_options_t *options)
+/* Set options for which the C API has no function. */
+static void set_by_name(rocksdb_options_t *options, const char *text)
 {
     char *error = NULL;
 
-    rocksdb_get_options_from_string(
-        options, "max_bgerror_resume_count=0;avoid_flush_during_shutdown=true",
-        options, &error);
+    rocksdb_get_options_from_string(options, text, options, &error);
     assert(error == NULL);
+}
+
+/*
+ * After a failed write we close and open anew. RocksDB's own recovery would at
+ * the same time flush into the full device, and may leave a manifest that names
+ * a table it has removed.
+ */
+static void set_no_resume(rocksdb_options_t *options)
+{
+    set_by_name(options,
+                "max_bgerror_resume_count=0;avoid_flush_during_shutdown=true");
+}
+
+/*
+ * Write only what RocksDB 7.0 reads, so that a target can move to a host with
+ * an older library. The defaults change: tables have format 6 from 9.0 on and
+ * format 7 from 10.11 on, and 11.5 compresses with LZ4, which a build may lack.
+ */
+static void pin_formats(rocksdb_options_t *options)
+{
+    rocksdb_options_set_compression(options, rocksdb_snappy_compression);
+    set_by_name(options,
+                "block_based_table_factory={format_version=5;checksum=kXXH3}");
 }
 
 static void set_table_options(rocksdb_options_t *options, size_t cache_bytes)
@@ -174,6 +191,7 @@ static rocksdb_options_t *make_options(size_t cache_bytes)
     rocksdb_options_set_stats_dump_period_sec(options, 0);
     rocksdb_options_set_stats_persist_period_sec(options, 0);
     set_table_options(options, cache_bytes);
+    pin_formats(options);
     set_no_resume(options);
     return options;
 }

@@ -27,6 +27,7 @@ conda_packages() {
     mpich) echo python=3.12 mpich=4 mpi4py numpy ;;
     botocore) echo python=3.12 botocore ;;
     mpich5) echo mpich=5 ;;
+    rocksdb) echo rocksdb=11 ;;
     seaweedfs) echo seaweedfs=4 ;;
     *) return 1 ;;
     esac
