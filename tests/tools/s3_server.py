@@ -9,13 +9,14 @@ It checks signatures and bodies. Files in DIR steer it:
     faults    lines "PATTERN FAULT"; each is used up by the first request that matches.
               FAULT is a status, `late` (an error in a 200), `cut`, `replace` (the
               object changes), or `hold` (make DIR/held, and wait until it is removed);
-              `lost` (a PUT succeeds, and is answered with 500), `race` (another one
-              comes first)
+              `lost` (a PUT or a completion succeeds, and is answered with 500), `race`
+              (another one comes first), `abort` (the upload ends, with the answer 500)
     rules     words that make it another kind of bucket: `lock` (Object Lock), `cold`
               (GLACIER), `unlisted` (no right to list), `virtual` (only BUCKET.localhost),
               `pays` (requester pays), `kms` (demands the key "k"), `plain` (no
               conditional writes), `bare` (their ETags have no quotes, as Ceph's), `expired-USER`,
               `once` (no object is replaced)
+    cold      paths of single objects that are in GLACIER
 """
 import base64
 import hashlib
@@ -45,6 +46,12 @@ def sha(data: bytes) -> str:
 
 def etag(data: bytes) -> str:
     return f'"{sha(data)[:32]}"'
+
+
+def words_of(name: str) -> list[str]:
+    with open(name, "a+") as file:
+        file.seek(0)
+        return file.read().split()
 
 
 def take_fault(line: str) -> str:
@@ -105,8 +112,8 @@ class Handler(BaseHTTPRequestHandler):
         token = self.headers.get("x-amz-security-token")
         return key.hex() == signature and token == ("the-token" if user == "guest" else None)
 
-    def storage_class(self) -> str:
-        return "GLACIER" if "cold" in self.rules else ""
+    def storage_class(self, path: str) -> str:
+        return "GLACIER" if "cold" in self.rules or path in words_of("cold") else ""
 
     def refusal(self, path: str, query: dict[str, str], body: bytes) -> tuple[int, str]:
         header, method = self.headers.get, self.command
@@ -128,7 +135,8 @@ class Handler(BaseHTTPRequestHandler):
                 ("unlisted", method in ("GET", "HEAD") and not there, 403, "AccessDenied"),
                 ("lock", method == "PUT" and not header("content-md5"), 400, "InvalidRequest"),
                 ("once", is_last and there and not header("if-none-match"), 403, "AccessDenied"),
-                ("cold", method == "GET" and there, 403, "InvalidObjectState"),
+                ("", method == "GET" and there and self.storage_class(path),
+                 403, "InvalidObjectState"),
                 ("plain", is_last and (header("if-match") or header("if-none-match")),
                  501, "NotImplemented"),
                 ("", is_last and (header("if-match", wanted) != wanted or
@@ -147,7 +155,7 @@ class Handler(BaseHTTPRequestHandler):
             text += (f"<Contents><Key>{escape(path[len(bucket) + 1:])}</Key>"
                      "<LastModified>2020-01-02T03:04:05.678Z</LastModified>"
                      f"<ETag>&quot;{etag(data)[1:-1]}&#34;</ETag>"
-                     f"<StorageClass>{self.storage_class() or 'STANDARD'}</StorageClass>"
+                     f"<StorageClass>{self.storage_class(path) or 'STANDARD'}</StorageClass>"
                      f"<Size>{len(data)}</Size></Contents>")
         if len(paths) > 3:
             text += f"<NextContinuationToken>+/={escape(paths[2])}</NextContinuationToken>"
@@ -162,7 +170,7 @@ class Handler(BaseHTTPRequestHandler):
         if self.headers.get("if-match", etag(data)) != etag(data):
             return self.error(412, "PreconditionFailed")
         headers = {"ETag": etag(data), "x_amz_meta_mtime": mtime,
-                   "x_amz_storage_class": self.storage_class(),
+                   "x_amz_storage_class": self.storage_class(path),
                    "Last_Modified": "Thu, 02 Jan 2020 03:04:05 GMT"}
         if "range" not in self.headers:
             return self.reply(200, data, **headers)
@@ -171,8 +179,6 @@ class Handler(BaseHTTPRequestHandler):
                    Content_Range=f"bytes {first}-{last}/{len(data)}")
 
     def upload(self, path: str, query: dict[str, str], body: bytes) -> None:
-        if query["uploadId"] not in uploads:
-            return self.error(404, "NoSuchUpload")
         parts, mtime = uploads[query["uploadId"]]
         if self.command == "PUT":
             parts[int(query["partNumber"])] = body
@@ -184,6 +190,8 @@ class Handler(BaseHTTPRequestHandler):
         if listed != [(str(n), etag(parts[n])) for n in sorted(parts)]:
             return self.error(400, "InvalidPart")
         objects[path] = (b"".join(parts[n] for n in sorted(parts)), mtime)
+        if self.fault == "lost":
+            return self.error(500, "InternalError")
         self.reply(200, (f"<CompleteMultipartUploadResult><ETag>{etag(objects[path][0])}</ETag>"
                          "</CompleteMultipartUploadResult>").encode())
 
@@ -193,9 +201,7 @@ class Handler(BaseHTTPRequestHandler):
         self.sent_path = path
         if ".localhost" in self.headers["host"]:
             path = "/" + self.headers["host"].split(".")[0] + path.rstrip("/")
-        with open("rules", "a+") as rules:
-            rules.seek(0)
-            self.rules = rules.read().split()
+        self.rules = words_of("rules")
         body = self.rfile.read(int(self.headers.get("content-length", 0)))
         mtime = self.headers.get("x-amz-meta-mtime", "")
         self.fault = take_fault(f"{self.command}:{self.path}:{self.headers.get('range')}")
@@ -205,9 +211,14 @@ class Handler(BaseHTTPRequestHandler):
                 time.sleep(0.02)
         if self.fault == "race":
             objects[path] = (b"first", "")
+        if self.fault == "abort":
+            del uploads[query["uploadId"]]
+            self.fault = "500"
         refusal = self.refusal(path, query, body)
         if self.fault.isdigit() or self.fault == "late":
             self.error(200 if self.fault == "late" else int(self.fault), "SlowDown")
+        elif "uploadId" in query and query["uploadId"] not in uploads:
+            self.error(404, "NoSuchUpload")
         elif not self.is_signed(path, query, body):
             self.error(403, "SignatureDoesNotMatch")
         elif refusal[0]:

@@ -378,19 +378,23 @@ static int s3_finish(struct fs *repo, struct fs_output *out)
                : 0;
 }
 
-/* Return -EEXIST for a refused conditional write; or 0 if the existing object
- * is ours (same size and mtime), from an attempt whose reply was lost. */
-static int condition_failed(struct s3 *s3, struct fs_output *out)
+/* True if an attempt whose reply was lost has made the object: it has our size
+ * and mtime, and is not the one that was to be replaced. */
+static bool adopt(struct s3 *s3, struct fs_output *out, const char *if_match)
 {
     struct fs_entry now = {.key = out->key};
+    char error[FS_ERROR_MAX];
+    bool is_ours;
 
-    if (!s3->connection.was_repeated || s3_stat(&s3->repo, &now) != 0 ||
-        now.size != out->size || now.mtime_ns != out->mtime_ns)
-        return fs_fail(&s3->repo, -EEXIST, out->key,
-                       "was changed by somebody else meanwhile, and is left "
-                       "alone");
-    memcpy(out->etag, s3->etag, sizeof(out->etag));
-    return 0;
+    memcpy(error, s3->repo.error, sizeof(error));
+    is_ours = s3->connection.was_repeated && s3_stat(&s3->repo, &now) == 0 &&
+              now.size == out->size && now.mtime_ns == out->mtime_ns &&
+              (if_match == NULL || *if_match == '\0' ||
+               strcmp(if_match, s3->etag) != 0);
+    memcpy(s3->repo.error, error, sizeof(error));
+    if (is_ours)
+        memcpy(out->etag, s3->etag, sizeof(out->etag));
+    return is_ours;
 }
 
 static int s3_publish(struct fs *repo, struct fs_output *out,
@@ -410,7 +414,14 @@ static int s3_publish(struct fs *repo, struct fs_output *out,
                           .length = is_whole ? out->size : up->parts_len});
 
     if (if_match != NULL && (rc == -ESTALE || rc == -ENOENT))
-        return condition_failed(s3, out);
+        return adopt(s3, out, if_match)
+                   ? 0
+                   : fs_fail(repo, -EEXIST, out->key,
+                             "was changed by somebody else meanwhile, and is "
+                             "left alone");
+    /* NoSuchUpload: some stores forget an upload as soon as it is complete. */
+    if (rc != 0 && !is_whole && s3->connection.reply.status == 404)
+        return adopt(s3, out, if_match) ? 0 : rc;
     if (rc == 0 && is_whole)
         memcpy(out->etag, s3->connection.reply.etag, sizeof(out->etag));
     if (rc != 0 || is_whole)
