@@ -62,6 +62,7 @@ struct backup {
     struct backup_options options;
     struct capstan_session *session; /* the main thread's; may be NULL */
     struct fs *repo;                 /* likewise */
+    struct usage *usage;             /* during backup_prune() */
     char run[RUN_NAME_LEN + 1];      /* that was made or read, or "" */
     struct progress progress;
     _Atomic uint64_t counts[BACKUP_COUNTS];

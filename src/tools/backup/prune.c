@@ -11,7 +11,7 @@
  */
 #include <errno.h>
 
-#include "tools/backup/repository.h"
+#include "tools/backup/usage.h"
 
 #define IS_NAMED (1ull << 63) /* in the table of objects */
 
@@ -70,7 +70,7 @@ static int need_object(void *objects, const struct entry *entry,
 static bool is_sound(struct backup *backup, struct run *run,
                      struct hashmap *objects)
 {
-    return run_read(backup->repo, run, NULL, need_object, objects) == 0 &&
+    return usage_read(backup->usage, run, need_object, objects) == 0 &&
            run->head.failed == 0;
 }
 
@@ -161,6 +161,26 @@ static int mark_object(void *objects, const struct entry *entry,
                       : 0;
 }
 
+/* Stop at a run that cannot be read. Only damage is a reason to remove it. */
+static int refuse_run(struct backup *backup, const struct run *run, int rc)
+{
+    const char *top = backup->repo->top;
+
+    if (rc == -ENOMEDIUM)
+        return backup_stop(backup,
+                           "%s/runs/%s: is in cold storage, so no objects are "
+                           "removed: restore the files of such runs for one "
+                           "pruning, and limit the bucket's lifecycle rule to "
+                           "%s/objects/",
+                           top, run->name, top);
+    if (rc != -EBADMSG && rc != -ENOENT)
+        return backup_check(backup, backup->repo, rc);
+    return backup_stop(backup,
+                       "%s; no objects are removed while this run is there: "
+                       "--prune --manifest %s removes it",
+                       backup->repo->error, run->name);
+}
+
 /* Mark the objects that any run names. Remove a killed run, unless the next one
  * of its series can still use it. @return 1 if a run is under way. */
 static int mark(struct backup *backup, struct runs *runs,
@@ -179,12 +199,12 @@ static int mark(struct backup *backup, struct runs *runs,
 
         if (!run->is_finished && is_superseded(runs, i))
             rc = remove_run(backup, run);
-        else if (run_read(backup->repo, run, NULL, mark_object, objects) != 0)
-            rc = backup_stop(backup,
-                             "%s; no objects are removed while this run "
-                             "is there: --prune --manifest %s removes it",
-                             backup->repo->error, run->name);
+        else if ((rc = usage_record(backup->usage, runs, i, mark_object,
+                                    objects)) != 0)
+            rc = refuse_run(backup, run, rc);
     }
+    if (rc == 0)
+        usage_save(backup->usage, runs);
     return rc;
 }
 
@@ -208,8 +228,10 @@ void backup_prune(struct backup *backup)
 {
     struct runs before = {.count = 0}, after = {.count = 0};
     struct hashmap objects = {.count = 0};
+    struct usage usage = {.repo = backup->repo};
     int rc = objects_list(backup, true, &objects);
 
+    backup->usage = &usage;
     if (rc == 0)
         rc = runs_list(backup, true, &before);
     if (rc == 0)
@@ -223,4 +245,6 @@ void backup_prune(struct backup *backup)
     runs_fini(&before);
     runs_fini(&after);
     hashmap_fini(&objects);
+    usage_fini(&usage);
+    backup->usage = NULL;
 }

@@ -67,7 +67,8 @@ static int make_directories(struct fs *repo, const char *key)
 int repository_put(struct fs *repo, const char *key, const void *bytes,
                    size_t length)
 {
-    struct copier copier = {.to = repo};
+    struct copier copier = {.to = repo,
+                            .is_forced = strcmp(key, REPOSITORY_USAGE) == 0};
     struct copy copy = {.from = {.key = key,
                                  .type = FS_FILE,
                                  .mode = 0600,
@@ -295,7 +296,8 @@ void run_key(const char *run, const char *file, uint64_t number, char *key)
  * The parts and the head of a manifest: lines, and a last one with their sum.
  */
 
-static int put_text(struct fs *repo, const char *key, char *text, size_t length)
+int repository_put_text(struct fs *repo, const char *key, char *text,
+                        size_t length)
 {
     snprintf(text + length, RUN_SPARE, END, crc32c(0, text, length));
     return repository_put(repo, key, text, length + END_LEN);
@@ -307,7 +309,7 @@ int run_put_part(struct fs *repo, const char *run, uint64_t number, char *text,
     char key[REPOSITORY_KEY_MAX];
 
     run_key(run, NULL, number, key);
-    return put_text(repo, key, text, length);
+    return repository_put_text(repo, key, text, length);
 }
 
 int run_put_head(struct fs *repo, const char *run, const struct run_head *head)
@@ -335,7 +337,7 @@ int run_put_head(struct fs *repo, const char *run, const struct run_head *head)
     run_key(run, RUN_HEAD, 0, key);
     rc = fclose(out) != 0 || rc != 0
              ? no_memory(repo)
-             : put_text(repo, key, text, size - RUN_SPARE);
+             : repository_put_text(repo, key, text, size - RUN_SPARE);
     free(text);
     return rc;
 }
@@ -352,8 +354,7 @@ static int copy_chunk(void *text, uint64_t offset, const void *bytes,
     return 0;
 }
 
-/* Read a part or head, and check its CRC line. Free *text_out in any case. */
-static int get_text(struct fs *repo, const char *key, char **text_out)
+int repository_get_text(struct fs *repo, const char *key, char **text_out)
 {
     struct fs_entry entry = {.key = key};
     int rc = repo->ops->stat(repo, &entry);
@@ -407,7 +408,7 @@ int run_read_head(struct fs *repo, struct run *run)
 
     forget_head(run);
     run_key(run->name, RUN_HEAD, 0, key);
-    if ((rc = get_text(repo, key, &run->head_text)) != 0)
+    if ((rc = repository_get_text(repo, key, &run->head_text)) != 0)
         return rc;
     for (rest = run->head_text; *rest != '\0'; rest++)
         lines += *rest == '\n';
@@ -425,7 +426,7 @@ static int read_part(struct fs *repo, const char *key, struct spool *spool,
 {
     uint64_t start = spool != NULL ? spool->size : 0;
     char *text, *end;
-    int rc = get_text(repo, key, &text);
+    int rc = repository_get_text(repo, key, &text);
 
     if (rc == 0 && spool != NULL &&
         (rc = spool_append(spool, text, strlen(text))) != 0)

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The repository of backups (doc/disk-format.md). No key is written twice:
+ * The repository of backups (doc/disk-format.md). Only `usage` is ever replaced:
  *
  *     capstan-backup.txt     marks the repository
  *     objects/XX/ID          a large file, or a pack of small ones
  *     runs/NAME/begun...     written first; names the host and process
  *     runs/NAME/1, 2, ...    the parts of the manifest, after their objects
  *     runs/NAME/manifest     its head, written last
+ *     usage                  in S3, by pruning: the objects of each run
  *
  * Runs of one cluster with the same trees form a series.
  *
@@ -25,6 +26,7 @@
 #include "tools/backup/hashmap.h"
 
 #define REPOSITORY_KEY_MAX 192
+#define REPOSITORY_USAGE "usage"
 #define RUN_HEAD "manifest"
 #define RUN_MARKER "begun"
 
@@ -62,6 +64,13 @@ int repository_enter(struct backup *backup, bool may_create);
 /** Write a new file durably, and make its directories. */
 int repository_put(struct fs *repo, const char *key, const void *bytes,
                    size_t length);
+
+/** Write lines, and a last one with their CRC, which needs RUN_SPARE bytes. */
+int repository_put_text(struct fs *repo, const char *key, char *text,
+                        size_t length);
+
+/** Read such lines, and check their CRC. Free *text_out in any case. */
+int repository_get_text(struct fs *repo, const char *key, char **text_out);
 
 /** Choose the id of a new object, and make its directory.
  *  @param key  REPOSITORY_KEY_MAX bytes. */
