@@ -5,7 +5,8 @@
  * The happy path: a transaction is a write batch with an index, so that reads
  * and iterators see its writes over the database. A commit is one write of the
  * batch: into the write-ahead log always (it survives kill -9), synced when
- * asked. kv_sync() syncs the log for all commits before it.
+ * asked. kv_sync() syncs the log for all commits before it. A small cache
+ * (kv_cache.h) shows recent pairs as the transaction sees them.
  *
  * Possible failure modes are:
  *
@@ -42,6 +43,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "meta/kv_cache.h"
 #include "meta/kv_mark.h"
 #include "meta/pairs_mem.h"
 
@@ -85,6 +87,7 @@ struct kv_rocks {
     struct kv_mark mark;
     rocksdb_writebatch_wi_t *batch;
     bool is_begun;
+    struct kv_cache cache;
 };
 
 static struct kv_rocks *rocks_of(struct kv *kv)
@@ -173,6 +176,15 @@ static void set_table_options(rocksdb_options_t *options, size_t cache_bytes)
     rocksdb_cache_destroy(cache); /* the options hold it */
 }
 
+/* Begin an insertion into the write buffer at the last one with the same first
+ * five bytes: a kind of key, and the upper half of a directory, inode or client.
+ * A hint takes hundreds of bytes, which is too much for each inode. */
+static void set_insert_hints(rocksdb_options_t *options)
+{
+    set_by_name(options, "memtable_insert_with_hint_prefix_extractor="
+                         "rocksdb.CappedPrefix.5");
+}
+
 static rocksdb_options_t *make_options(size_t cache_bytes)
 {
     rocksdb_options_t *options = rocksdb_options_create();
@@ -192,6 +204,7 @@ static rocksdb_options_t *make_options(size_t cache_bytes)
     rocksdb_options_set_stats_persist_period_sec(options, 0);
     set_table_options(options, cache_bytes);
     pin_formats(options);
+    set_insert_hints(options);
     set_no_resume(options);
     return options;
 }
@@ -299,6 +312,7 @@ static int rocks_open(const struct kv_config *config, struct kv **kv_out)
     }
     rocks->kv.driver = &kv_rocksdb;
     rocks->lock_fd = -1;
+    kv_cache_clear(&rocks->cache);
     rocks->options = make_options(config->cache_bytes);
     rocks->reads = rocksdb_readoptions_create();
     rocks->hurried_reads = rocksdb_readoptions_create();
@@ -376,9 +390,12 @@ static int rocks_begin(struct kv *kv)
     int rc;
 
     assert(!rocks->is_begun);
+    /* By default each thread counts every comparison of keys. */
+    rocksdb_set_perf_level(rocksdb_disable);
     if (rocks->db == NULL || rocks->refusal != 0) {
         if (kv->is_hurried)
             return kv_miss(kv);
+        kv_cache_clear(&rocks->cache);
         rc = open_anew(rocks);
         if (rc != 0 && rocks->db == NULL)
             open_for_reading(rocks);
@@ -394,7 +411,10 @@ static void rocks_rollback(struct kv *kv)
 {
     struct kv_rocks *rocks = rocks_of(kv);
 
-    rocksdb_writebatch_wi_clear(rocks->batch);
+    if (rocksdb_writebatch_wi_count(rocks->batch) > 0) {
+        rocksdb_writebatch_wi_clear(rocks->batch);
+        kv_cache_clear(&rocks->cache);
+    }
     rocks->is_begun = false;
 }
 
@@ -423,6 +443,8 @@ static int rocks_commit(struct kv *kv, bool sync)
         return -EAGAIN;
     }
     rc = take_error(rocks, "commit", error);
+    if (rc == 0) /* the cache stays */
+        rocksdb_writebatch_wi_clear(rocks->batch);
     rocks_rollback(kv);
     if (rc != 0)
         close_database(rocks);
@@ -452,16 +474,34 @@ static int rocks_sync(struct kv *kv)
  * Reads and writes. The batch is empty outside of a transaction.
  */
 
+/* @param found  NULL: there is no such key. */
+static int copy_value(const char *found, size_t found_len, void *value,
+                      size_t room, size_t *value_len_out)
+{
+    if (found == NULL)
+        return -ENOENT;
+    if (found_len > room)
+        return -EOVERFLOW;
+    if (found_len > 0)
+        memcpy(value, found, found_len);
+    *value_len_out = found_len;
+    return 0;
+}
+
 static int rocks_get(struct kv *kv, const void *key, size_t key_len,
                      void *value, size_t room, size_t *value_len_out)
 {
     struct kv_rocks *rocks = rocks_of(kv);
+    const struct kv_cached *cached = kv_cache_find(&rocks->cache, key, key_len);
     char *error = NULL, *found;
     size_t found_len = 0;
     int rc;
 
     if (rocks->db == NULL)
         return -EIO;
+    if (cached != NULL)
+        return copy_value(cached->is_missing ? NULL : cached->bytes + key_len,
+                          cached->value_len, value, room, value_len_out);
     found = rocksdb_writebatch_wi_get_from_batch_and_db(
         rocks->batch, rocks->db,
         kv->is_hurried ? rocks->hurried_reads : rocks->reads, key, key_len,
@@ -471,15 +511,8 @@ static int rocks_get(struct kv *kv, const void *key, size_t key_len,
     rc = take_error(rocks, "get", error);
     if (rc != 0)
         return -EIO;
-    if (found == NULL)
-        return -ENOENT;
-    if (found_len > room) {
-        rc = -EOVERFLOW;
-    } else {
-        if (found_len > 0)
-            memcpy(value, found, found_len);
-        *value_len_out = found_len;
-    }
+    kv_cache_put(&rocks->cache, key, key_len, found, found_len);
+    rc = copy_value(found, found_len, value, room, value_len_out);
     rocksdb_free(found);
     return rc;
 }
@@ -493,6 +526,8 @@ static int rocks_put(struct kv *kv, const void *key, size_t key_len,
     if (key_len > KV_KEY_MAX || value_len > KV_VALUE_MAX)
         return -EINVAL;
     rocksdb_writebatch_wi_put(rocks->batch, key, key_len, value, value_len);
+    kv_cache_put(&rocks->cache, key, key_len, value_len > 0 ? value : "",
+                 value_len);
     return 0;
 }
 
@@ -504,6 +539,7 @@ static int rocks_del(struct kv *kv, const void *key, size_t key_len)
     if (key_len > KV_KEY_MAX)
         return -EINVAL;
     rocksdb_writebatch_wi_delete(rocks->batch, key, key_len);
+    kv_cache_put(&rocks->cache, key, key_len, NULL, 0);
     return 0;
 }
 

@@ -264,9 +264,13 @@ int names_orphan_done(struct names *names, uint64_t ino)
 {
     struct names_key orphan = names_key_number(NAMES_ORPHAN, ino);
     struct names_key held = names_key_number(NAMES_HELD, ino);
+    unsigned char value[1];
+    size_t len;
     int rc = names_del(names, &orphan);
 
-    if (rc == 0)
+    /* Few files were held, and a deletion costs more than this look. */
+    if (rc == 0 &&
+        kv_get(names->kv, held.bytes, held.len, value, 1, &len) != -ENOENT)
         rc = names_del(names, &held);
     return rc == 0 ? names_inode_forget(names, ino) : rc;
 }

@@ -285,6 +285,16 @@ static void check_all(struct kv *kv, const struct model *model)
     while (walk.at < NKEYS && model->values[walk.at] == 0)
         walk.at++;
     CU_ASSERT_EQUAL(walk.at, NKEYS);
+    for (unsigned i = 0; i < NKEYS; i++) {
+        uint64_t value = 0;
+        char key[3];
+        size_t len;
+
+        key_of(i, key);
+        CU_ASSERT_EQUAL(kv_get(kv, key, 2, &value, sizeof(value), &len),
+                        model->values[i] != 0 ? 0 : -ENOENT);
+        CU_ASSERT_EQUAL(value, model->values[i]);
+    }
 }
 
 void test_a_hurry_finds_what_is_in_memory(void)

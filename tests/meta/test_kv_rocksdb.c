@@ -86,6 +86,9 @@ static void test_store_recovers_from_a_failed_commit(void)
     CU_ASSERT_EQUAL(set_one(kv, "before", "1", false), 0);
     getrlimit(RLIMIT_FSIZE, &limit);
     low = limit;
+    low.rlim_cur = 0;
+    setrlimit(RLIMIT_FSIZE, &low);
+    CU_ASSERT_EQUAL(set_one(kv, "before", "2", false), -EIO);
     low.rlim_cur = 500000;
     setrlimit(RLIMIT_FSIZE, &low);
     CU_ASSERT_EQUAL(fill(kv), -EIO); /* file too large */
@@ -94,6 +97,29 @@ static void test_store_recovers_from_a_failed_commit(void)
     CU_ASSERT(has_one(kv, "before", "1"));
     CU_ASSERT(has_one(kv, "after", "1"));
     clear_all(kv);
+    kv_close(kv);
+}
+
+/* A value grows out of its slot of the cache, beside keys that share slots. */
+static void test_the_cache_shows_values_of_every_length(void)
+{
+    char value[2 * sizeof(struct kv_cached)], found[sizeof(value)];
+    struct kv *kv = fixture_open();
+    size_t len;
+
+    CU_ASSERT_EQUAL_FATAL(kv_begin(kv), 0);
+    for (size_t n = 0; n < sizeof(value); n++) {
+        memset(value, (int)n, n);
+        CU_ASSERT_EQUAL(kv_put(kv, "key", 3, n > 0 ? value : NULL, n), 0);
+        CU_ASSERT_EQUAL_FATAL(kv_get(kv, "key", 3, found, n, &len), 0);
+        CU_ASSERT(len == n && memcmp(found, value, n) == 0);
+    }
+    for (unsigned i = 0; i < 2 * KV_CACHE_SLOTS; i++)
+        CU_ASSERT_EQUAL(kv_put(kv, &i, sizeof(i), &i, sizeof(i)), 0);
+    for (unsigned i = 0; i < 2 * KV_CACHE_SLOTS; i++) {
+        CU_ASSERT_EQUAL(kv_get(kv, &i, sizeof(i), found, sizeof(i), &len), 0);
+        CU_ASSERT_EQUAL(memcmp(found, &i, sizeof(i)), 0);
+    }
     kv_close(kv);
 }
 
@@ -477,6 +503,7 @@ int main(void)
         KV_CONTRACT,
         UNIT_TEST(test_a_hurry_waits_for_no_device),
         UNIT_TEST(test_store_recovers_from_a_failed_commit),
+        UNIT_TEST(test_the_cache_shows_values_of_every_length),
         UNIT_TEST(test_no_directory_above_is_an_error),
         UNIT_TEST(test_damaged_files_are_an_error),
         UNIT_TEST(test_damage_is_refused_or_told_never_taken),

@@ -1,0 +1,78 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A direct-mapped cache of the short pairs that a store has last read or
+ * written, and of keys that it lacks. An operation reads a directory's state or
+ * an inode several times, and each search in RocksDB costs some 12,000
+ * instructions. The store must report every write, and clear the cache when it
+ * drops writes.
+ *
+ * Units    bytes.
+ * Threads  the owner thread of the store.
+ * Failure  none: what does not fit is not cached.
+ */
+#ifndef CAPSTAN_META_KV_CACHE_H
+#define CAPSTAN_META_KV_CACHE_H
+
+#include "base/hash.h"
+
+#include <stdbool.h>
+#include <string.h>
+
+#define KV_CACHE_SLOTS 1024
+
+struct kv_cached {
+    uint64_t generation; /* the slot counts while it equals the cache's */
+    uint8_t key_len, value_len;
+    bool is_missing;
+    char bytes[245]; /* key, then value */
+};
+
+/* Zero it, and call kv_cache_clear(), to initialize it. */
+struct kv_cache {
+    uint64_t generation;
+    struct kv_cached slots[KV_CACHE_SLOTS];
+};
+
+static inline void kv_cache_clear(struct kv_cache *cache)
+{
+    cache->generation++;
+}
+
+static inline struct kv_cached *kv_cache_slot(struct kv_cache *cache,
+                                              const void *key, size_t key_len)
+{
+    return &cache->slots[hash_name(0, key, key_len) % KV_CACHE_SLOTS];
+}
+
+/** @return the key's slot, or NULL if the cache knows nothing of it. */
+static inline const struct kv_cached *
+kv_cache_find(struct kv_cache *cache, const void *key, size_t key_len)
+{
+    const struct kv_cached *slot = kv_cache_slot(cache, key, key_len);
+
+    return slot->generation == cache->generation && slot->key_len == key_len &&
+                   memcmp(slot->bytes, key, key_len) == 0
+               ? slot
+               : NULL;
+}
+
+/** Record a key's value. @param value  NULL: the store lacks the key. */
+static inline void kv_cache_put(struct kv_cache *cache, const void *key,
+                                size_t key_len, const void *value,
+                                size_t value_len)
+{
+    struct kv_cached *slot = kv_cache_slot(cache, key, key_len);
+
+    slot->generation = 0;
+    if (key_len == 0 || key_len + value_len > sizeof(slot->bytes))
+        return;
+    slot->generation = cache->generation;
+    slot->key_len = (uint8_t)key_len;
+    slot->value_len = (uint8_t)value_len;
+    slot->is_missing = value == NULL;
+    memcpy(slot->bytes, key, key_len);
+    if (value != NULL)
+        memcpy(slot->bytes + key_len, value, value_len);
+}
+
+#endif
