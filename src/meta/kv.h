@@ -10,7 +10,7 @@
  * of power once a later kv_sync(), or a commit with `sync`, has returned.
  *
  * Units    bytes; keys are ordered as memcmp orders them.
- * Threads  one owner thread.
+ * Threads  one owner thread, but for kv_sync_beside().
  * Failure  -EIO and -ENOSPC leave the store as it was before the transaction.
  *
  * A store in a hurry (kv_hurry()) does what it can from memory. What would have
@@ -57,11 +57,13 @@ struct kv_driver {
     int (*commit)(struct kv *kv, bool sync);
     void (*rollback)(struct kv *kv);
     int (*sync)(struct kv *kv);
+    int (*sync_beside)(struct kv *kv); /* if kv.can_sync_beside */
 };
 
 /* Drivers embed this first. */
 struct kv {
     const struct kv_driver *driver;
+    bool can_sync_beside;
     bool is_hurried;
     bool has_missed; /* in this transaction, or at its end */
 };
@@ -167,6 +169,13 @@ static inline void kv_rollback(struct kv *kv)
 static inline int kv_sync(struct kv *kv)
 {
     return kv->driver->sync(kv);
+}
+
+/** As kv_sync(), on one other thread while the owner goes on; only if the store says
+ *  can_sync_beside. It covers the commits that had ended when it began. */
+static inline int kv_sync_beside(struct kv *kv)
+{
+    return kv->driver->sync_beside(kv);
 }
 
 /* The simulated device below kv_mem; outlives the stores opened on it. */

@@ -281,11 +281,19 @@ static void put(struct kv_mark *mark)
 void kv_mark_note(struct kv_mark *mark, uint64_t change, bool is_synced)
 {
     mark->written = change;
-    if (is_synced) {
-        mark->synced = change;
-        mark->manifest_bytes = mark->manifest_seen;
-        mark->manifest_seen = manifest_size(mark);
-    }
+    if (is_synced)
+        kv_mark_note_synced(mark, change);
+    else
+        put(mark);
+}
+
+void kv_mark_note_synced(struct kv_mark *mark, uint64_t change)
+{
+    if (change > mark->written)
+        mark->written = change;
+    mark->synced = change;
+    mark->manifest_bytes = mark->manifest_seen;
+    mark->manifest_seen = manifest_size(mark);
     put(mark);
 }
 

@@ -53,6 +53,9 @@ int kv_mark_open(struct kv_mark *mark, const char *directory, uint64_t change);
 /** A change was written, and is durable if so said. */
 void kv_mark_note(struct kv_mark *mark, uint64_t change, bool is_synced);
 
+/** The changes up to this one have become durable; later ones may be written. */
+void kv_mark_note_synced(struct kv_mark *mark, uint64_t change);
+
 /** Close; a zeroed mark is allowed. is_orderly: the store is closed, and all of
  *  it is where it belongs. */
 void kv_mark_close(struct kv_mark *mark, bool is_orderly);

@@ -50,7 +50,9 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <rocksdb/c.h>
+#include <stdatomic.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
@@ -84,6 +86,10 @@ struct kv_rocks {
     rocksdb_t *db;     /* NULL: a commit failed, to be opened anew */
     int refusal;       /* not 0: db is open for reading only, and why */
     uint64_t retry_ns; /* not to be opened anew before */
+    /* The owner holds the first to change db and refusal, and a sync holds it
+     * throughout. The second guards the mark. */
+    pthread_mutex_t sync_lock, mark_lock;
+    atomic_bool has_sync_failed; /* the owner is to open the database anew */
     struct kv_mark mark;
     rocksdb_writebatch_wi_t *batch;
     bool is_begun;
@@ -267,21 +273,26 @@ static int open_database(struct kv_rocks *rocks)
 
 static void close_database(struct kv_rocks *rocks)
 {
+    pthread_mutex_lock(&rocks->sync_lock);
     if (rocks->db != NULL)
         rocksdb_close(rocks->db);
     rocks->db = NULL;
     rocks->refusal = 0;
+    rocks->has_sync_failed = false;
+    pthread_mutex_unlock(&rocks->sync_lock);
 }
 
 static void note(struct kv_rocks *rocks, bool is_synced)
 {
+    pthread_mutex_lock(&rocks->mark_lock);
     kv_mark_note(&rocks->mark, rocksdb_get_latest_sequence_number(rocks->db),
                  is_synced);
+    pthread_mutex_unlock(&rocks->mark_lock);
 }
 
 static void rocks_destroy(struct kv_rocks *rocks)
 {
-    bool is_orderly = rocks->db != NULL && rocks->refusal == 0;
+    bool is_orderly = rocks->db != NULL && rocks->refusal == 0 && !rocks->has_sync_failed;
 
     close_database(rocks);
     kv_mark_close(&rocks->mark, is_orderly);
@@ -311,6 +322,9 @@ static int rocks_open(const struct kv_config *config, struct kv **kv_out)
         return -ENOMEM;
     }
     rocks->kv.driver = &kv_rocksdb;
+    rocks->kv.can_sync_beside = true;
+    pthread_mutex_init(&rocks->sync_lock, NULL);
+    pthread_mutex_init(&rocks->mark_lock, NULL);
     rocks->lock_fd = -1;
     kv_cache_clear(&rocks->cache);
     rocks->options = make_options(config->cache_bytes);
@@ -384,6 +398,23 @@ static int open_anew(struct kv_rocks *rocks)
     return open_again(rocks);
 }
 
+static int recover(struct kv_rocks *rocks)
+{
+    int rc;
+
+    if (rocks->has_sync_failed)
+        close_database(rocks);
+    kv_cache_clear(&rocks->cache);
+    pthread_mutex_lock(&rocks->sync_lock);
+    rc = open_anew(rocks);
+    if (rc != 0 && rocks->db == NULL)
+        open_for_reading(rocks);
+    if (rocks->db != NULL)
+        rocks->refusal = rc;
+    pthread_mutex_unlock(&rocks->sync_lock);
+    return rc;
+}
+
 static int rocks_begin(struct kv *kv)
 {
     struct kv_rocks *rocks = rocks_of(kv);
@@ -392,16 +423,12 @@ static int rocks_begin(struct kv *kv)
     assert(!rocks->is_begun);
     /* By default each thread counts every comparison of keys. */
     rocksdb_set_perf_level(rocksdb_disable);
-    if (rocks->db == NULL || rocks->refusal != 0) {
+    if (rocks->db == NULL || rocks->refusal != 0 || rocks->has_sync_failed) {
         if (kv->is_hurried)
             return kv_miss(kv);
-        kv_cache_clear(&rocks->cache);
-        rc = open_anew(rocks);
-        if (rc != 0 && rocks->db == NULL)
-            open_for_reading(rocks);
+        rc = recover(rocks);
         if (rocks->db == NULL)
             return rc;
-        rocks->refusal = rc;
     }
     rocks->is_begun = true;
     return 0;
@@ -453,20 +480,33 @@ static int rocks_commit(struct kv *kv, bool sync)
     return rc;
 }
 
-static int rocks_sync(struct kv *kv)
+/* The last change is taken first, for others may be committed during the sync. */
+static int sync_log(struct kv_rocks *rocks)
 {
-    struct kv_rocks *rocks = rocks_of(kv);
+    uint64_t change = rocksdb_get_latest_sequence_number(rocks->db);
     char *error = NULL;
     int rc;
 
-    if (rocks->db == NULL || rocks->refusal != 0)
-        return -EIO;
     rocksdb_flush_wal(rocks->db, 1, &error);
     rc = take_error(rocks, "sync", error);
-    if (rc == 0)
-        note(rocks, true);
-    else if (!rocks->is_begun)
-        close_database(rocks);
+    rocks->has_sync_failed = rc != 0;
+    if (rc != 0)
+        return rc;
+    pthread_mutex_lock(&rocks->mark_lock);
+    kv_mark_note_synced(&rocks->mark, change);
+    pthread_mutex_unlock(&rocks->mark_lock);
+    return 0;
+}
+
+static int rocks_sync(struct kv *kv)
+{
+    struct kv_rocks *rocks = rocks_of(kv);
+    int rc = -EIO;
+
+    pthread_mutex_lock(&rocks->sync_lock);
+    if (rocks->db != NULL && rocks->refusal == 0 && !rocks->has_sync_failed)
+        rc = sync_log(rocks);
+    pthread_mutex_unlock(&rocks->sync_lock);
     return rc;
 }
 
@@ -627,4 +667,5 @@ const struct kv_driver kv_rocksdb = {
     .commit = rocks_commit,
     .rollback = rocks_rollback,
     .sync = rocks_sync,
+    .sync_beside = rocks_sync,
 };

@@ -6,7 +6,7 @@
  * the other; each answers page by page, every page beginning behind the place
  * of the last entry of the one before. Entries are decoded from the page as
  * they are read. Target and place together are an entry's cookie, which so
- * holds for ever. In a wide directory the place alone tells the target, and the
+ * holds for ever. In a wide directory the place alone tells the target. The
  * first pages of several targets are asked for at once.
  *
  * Possible failure modes are: entries that come and go meanwhile (seen or not
@@ -183,12 +183,12 @@ static uint16_t opcode_of(const struct capstan_dir *dir)
                                                     : PROTO_OP_readdir;
 }
 
-/* Groups double from one target, since mounts read only a few entries of each
- * listing that they open. */
+/* In a wide directory groups double from one target, since mounts read only a few
+ * entries of each listing that they open. */
 static int ask_group(struct capstan_dir *dir)
 {
     uint64_t deadline_ns = cli_deadline(dir->session);
-    unsigned n = dir->nearly == 0 ? 1 : 2 * dir->nearly;
+    unsigned n = !ino_is_wide(dir->ino) ? FANOUT_MAX : dir->nearly == 0 ? 1 : 2 * dir->nearly;
     struct cli_call *calls, *failed;
     int rc;
 
@@ -312,7 +312,7 @@ int capstan_dir_read(struct capstan_dir *dir, struct capstan_dirent *entry_out)
         rc = 0;
         if (dir->is_end)
             next_target(dir);
-        else if (dir->place == 0 && ino_is_wide(dir->ino))
+        else if (dir->place == 0)
             rc = first_page(dir);
         else
             rc = next_page(dir);

@@ -13,6 +13,7 @@
 
 #include "base/umask.h"
 #include "client/files/orphans.h"
+#include "client/grants/grants.h"
 
 #include <string.h>
 
@@ -265,7 +266,7 @@ static int unlink_call(struct capstan_session *session,
 
     /* The target need not recall our grant of an inode that the request names. */
     if (only == 0 && session->grants != NULL)
-        call.req.unlink.only = cli_hint_find(session->dirs, name->parent, name->text, name->len);
+        call.req.unlink.only = cli_grants_guess(session, call.target, name->parent, cli_text(name));
     if (cli_call(session, &call, deadline_ns) == -ERR_FROZEN && call.req.unlink.only != only) {
         call.req.unlink.only = only;
         cli_call(session, &call, deadline_ns);

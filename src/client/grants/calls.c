@@ -21,6 +21,7 @@
 #include "client/grants/cache.h"
 
 #include "base/hash.h"
+#include "client/paths/dirs.h"
 #include "proto/status.h"
 
 #define DOUBT_NS                                                               \
@@ -344,4 +345,23 @@ bool cli_grants_want_listing(struct capstan_session *session, uint16_t target,
         node->nmisses++;
     pthread_mutex_unlock(&grants->lock);
     return wants;
+}
+
+uint64_t cli_grants_guess(struct capstan_session *session, uint16_t target, uint64_t dir,
+                          struct proto_bytes name)
+{
+    const struct proto_req_grant_read lookup = {.opcode = PROTO_OP_lookup, .name = name};
+    struct capstan_grants *grants = session->grants;
+    const struct grant_answer *answer = NULL;
+    struct grant_node *node;
+    uint64_t ino;
+
+    pthread_mutex_lock(&grants->lock);
+    node = cache_node(grants, target, grant_names_of(dir), false);
+    if (node != NULL)
+        answer = cache_find(grants, node, &lookup);
+    ino = answer != NULL ? answer->found
+                         : cli_hint_find(session->dirs, dir, (const char *)name.data, name.len);
+    pthread_mutex_unlock(&grants->lock);
+    return ino;
 }

@@ -31,6 +31,10 @@ void cli_grants_take(struct cli_call *call, int rc, const union proto_rep *rep);
 bool cli_grants_want_listing(struct capstan_session *session, uint16_t target,
                              uint64_t dir);
 
+/** Return the inode that a name last stood for, or 0. */
+uint64_t cli_grants_guess(struct capstan_session *session, uint16_t target, uint64_t dir,
+                          struct proto_bytes name);
+
 /** Confirm revocations, if this is the session that takes the recalls. */
 int cli_grants_pump(struct capstan_session *session);
 

@@ -115,7 +115,6 @@ int names_batch_open(struct names_batch *batch,
     *batch = (struct names_batch){
         .log = config->log,
         .guard = &exec->guard,
-        .unsynced = 1, /* what a former process may have left */
     };
     rc = open_kv(config, &batch->kv);
     if (rc != 0)
@@ -204,16 +203,34 @@ static bool wants_sync(const struct names_queue *queue)
     return false;
 }
 
+void names_batch_synced(struct names_batch *batch, uint64_t commits)
+{
+    uint64_t durable = batch->durable;
+
+    while (durable <= commits &&
+           !atomic_compare_exchange_weak(&batch->durable, &durable, commits + 1))
+        ;
+}
+
+/* A write that wants a sync must not be seen before it. */
+static bool must_sync_here(const struct names_batch *batch, const struct names_queue *queue)
+{
+    for (const struct names_op *op = queue->head; op != NULL; op = op->next)
+        if (op->wants_sync && op->recalled == 0 && (op->is_write || !batch->has_syncer))
+            return names_batch_unsynced(batch) > 0;
+    return false;
+}
+
 static void sync_batch(struct names_batch *batch, struct names_queue *queue)
 {
     struct names_op *op;
     int rc;
 
-    if (batch->unsynced == 0 || !wants_sync(queue))
+    if (!must_sync_here(batch, queue))
         return;
     rc = kv_sync(batch->kv);
     if (rc == 0) {
-        batch->unsynced = 0;
+        names_batch_synced(batch, batch->commits);
         return;
     }
     log_error("names: cannot sync the log: %s", err_text(rc));
@@ -244,7 +261,6 @@ static int commit(struct names_batch *batch, const struct names_queue *queue)
         if (batch->names != NULL)
             names_committed(batch->names);
         batch->commits++;
-        batch->unsynced++;
         return 0;
     }
     if (!batch->kv->has_missed)

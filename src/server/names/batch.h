@@ -11,6 +11,8 @@
 
 #include "server/names/exec.h"
 
+#include <stdatomic.h>
+
 struct names_queue {
     struct names_op *head;
     struct names_op **end;
@@ -22,8 +24,9 @@ struct names_batch {
     struct names *names;         /* NULL: raw */
     const struct names_guard *guard;
     struct names_op *running;
-    uint64_t commits;
-    uint64_t unsynced;
+    bool has_syncer; /* which syncs for the operations that write nothing */
+    _Atomic uint64_t commits;
+    _Atomic uint64_t durable; /* 1 + the commits that a sync has covered; 0: none ran */
 };
 
 void names_queue_init(struct names_queue *queue);
@@ -50,6 +53,17 @@ void names_batch_run(struct names_batch *batch, struct names_queue *queue);
  *         to be run again by names_batch_run().
  */
 bool names_batch_hurry(struct names_batch *batch, struct names_queue *queue);
+
+/** Return the commits since the last sync. A former process counts as one. */
+static inline uint64_t names_batch_unsynced(const struct names_batch *batch)
+{
+    uint64_t durable = batch->durable;
+
+    return batch->commits + 1 - durable;
+}
+
+/** Note a sync that began after so many commits; any thread. */
+void names_batch_synced(struct names_batch *batch, uint64_t commits);
 
 /** Is there one that may change something? */
 bool names_queue_has_writes(const struct names_queue *queue);

@@ -59,7 +59,7 @@ static int inline_poll(struct names_exec *exec)
     names_queue_move(&self->queued, &batch, NAMES_BATCH_MAX);
     names_batch_run(&self->batch, &batch);
     exec->commits = self->batch.commits;
-    exec->unsynced = self->batch.unsynced;
+    exec->unsynced = names_batch_unsynced(&self->batch);
     return n + names_gate_take(&self->gate, exec, &batch);
 }
 

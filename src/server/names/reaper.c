@@ -56,6 +56,7 @@ struct reap {
     struct proto_req_obj_destroy req;
     struct reaper *reaper;
     struct layout layout;
+    unsigned ncolumns; /* one that kept its inode may have been striped since */
     unsigned column; /* asked now */
     bool is_held;    /* somebody may have it open */
     bool has_inode;  /* held, or replaced by a rename */
@@ -324,10 +325,12 @@ static void run_list(struct names_op *op, struct names *names)
     op->rc = find_orphans(reaper, names);
     for (unsigned i = 0; i < reaper->nfound; i++) {
         struct reap *reap = &reaper->reaps[i];
+        int rc = names_inode_get(names, reap->req.ino, &inode);
 
-        reap->has_inode =
-            reap->is_held ||
-            names_inode_get(names, reap->req.ino, &inode) != -ESTALE;
+        reap->has_inode = reap->is_held || rc != -ESTALE;
+        reap->ncolumns = rc == 0 && inode.type == INODE_FILE ? layout_used(&inode.layout)
+                         : reap->has_inode                   ? reap->layout.width
+                                                             : layout_used(&reap->layout);
     }
 }
 
@@ -546,21 +549,13 @@ static void ask_there(struct reap *reap, uint16_t id)
     rpc_call_start(target->rpc, &reap->call);
 }
 
-/* A file that was never striped has its bytes at its home alone; but one that
- * kept its inode when its name went may have been striped since. */
-static unsigned columns(const struct reap *reap)
-{
-    return reap->has_inode ? reap->layout.width
-                           : layout_used(&reap->layout);
-}
-
 /* Ask the target of the current column; behind the last, end it. */
 static void ask_column(struct reap *reap)
 {
     struct srv_target *target = reap->reaper->target;
     uint16_t id;
 
-    if (reap->column < columns(reap)) {
+    if (reap->column < reap->ncolumns) {
         id = reap->layout.targets[reap->column];
         if (id == target->config.target)
             ask_here(reap);

@@ -12,13 +12,16 @@
  * eventfd; poll() takes `ended` and calls back. While a batch commits, the next
  * one gathers: that is the group commit.
  *
- * To the thread goes what may take long; what wants a sync, unless nothing is
- * left to sync; what memory could not answer; changes, while data are on the
+ * An operation that wants a sync and writes nothing then waits for it in the
+ * syncer (syncer.h), if the store allows that.
+ *
+ * To the thread goes what may take long; what wants another sync, unless nothing
+ * is left to sync; what memory could not answer; changes, while data are on the
  * move: the kernel makes a writer wait when there is much to be written back.
  *
  * Possible failure modes are those of a batch (batch.c).
  *
- * The lock: `mutex` guards given, ended, the two counts beside them and
+ * The lock: `mutex` guards given, ended and
  * is_stopping; it is held for a few pointer moves only, never over a call that
  * may block. An operation itself has one owner at a time: the reactor, a
  * queue, or the thread. The batch belongs to the thread while the reactor waits
@@ -28,6 +31,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "server/copies/names/gate.h"
+#include "server/names/syncer.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -38,6 +42,7 @@ struct threaded_exec {
     struct names_exec exec; /* first */
     struct names_batch batch;
     struct names_gate gate; /* the reactor's */
+    struct names_syncer *syncer; /* or NULL */
     pthread_t thread;
     int event_fd;
     struct names_queue fresh; /* the reactor's: submitted since the last poll */
@@ -47,8 +52,6 @@ struct threaded_exec {
     pthread_cond_t is_queued;
     struct names_queue given;
     struct names_queue ended;
-    uint64_t commits;
-    uint64_t unsynced;
     bool is_stopping;
 };
 
@@ -71,8 +74,6 @@ static void give_back(struct threaded_exec *self, struct names_queue *batch)
 {
     pthread_mutex_lock(&self->mutex);
     names_queue_move(batch, &self->ended, NAMES_BATCH_MAX);
-    self->commits = self->batch.commits;
-    self->unsynced = self->batch.unsynced;
     pthread_mutex_unlock(&self->mutex);
     /* Before the write, whose edge is shown once: who wakes by it must see. */
     atomic_store(&self->has_ended, true);
@@ -128,13 +129,18 @@ static int threaded_create(const struct names_exec_config *config,
     rc = names_batch_open(&self->batch, config, &self->exec);
     if (rc != 0)
         goto err_fd;
-    rc = start_thread(self);
+    self->batch.has_syncer = self->batch.kv->can_sync_beside && !config->is_raw;
+    if (self->batch.has_syncer)
+        rc = names_syncer_start(&self->batch, self->event_fd, &self->syncer);
+    if (rc == 0)
+        rc = start_thread(self);
     if (rc != 0)
         goto err_batch;
     *exec_out = &self->exec;
     return 0;
 
 err_batch:
+    names_syncer_stop(&self->syncer);
     names_batch_close(&self->batch);
 err_fd:
     close(self->event_fd);
@@ -154,6 +160,7 @@ static void threaded_destroy(struct names_exec *exec)
     pthread_join(self->thread, NULL);
     pthread_cond_destroy(&self->is_queued);
     pthread_mutex_destroy(&self->mutex);
+    names_syncer_stop(&self->syncer);
     names_batch_close(&self->batch);
     close(self->event_fd);
     free(self);
@@ -191,9 +198,38 @@ static bool may_run_here(const struct threaded_exec *self)
         return false;
     for (op = self->fresh.head; op != NULL; op = op->next)
         if (!op->is_short ||
-            (op->wants_sync && (has_writes || self->batch.unsynced > 0)))
+            (op->wants_sync && (op->is_write || self->syncer == NULL) &&
+             (has_writes || names_batch_unsynced(&self->batch) > 0)))
             return false;
     return true;
+}
+
+static void note_counts(struct threaded_exec *self)
+{
+    self->exec.commits = self->batch.commits;
+    self->exec.unsynced = names_batch_unsynced(&self->batch);
+}
+
+/* Pass on operations that have run. @return how many. */
+static int pass_on(struct threaded_exec *self, struct names_queue *queue)
+{
+    unsigned nsyncing = self->syncer != NULL ? names_syncer_take(self->syncer, queue) : 0;
+
+    note_counts(self);
+    return (int)nsyncing + names_gate_take(&self->gate, &self->exec, queue);
+}
+
+static int take_synced(struct threaded_exec *self)
+{
+    struct names_queue synced;
+
+    names_queue_init(&synced);
+    if (self->syncer != NULL)
+        names_syncer_collect(self->syncer, &synced);
+    if (synced.head == NULL)
+        return 0;
+    note_counts(self);
+    return names_gate_take(&self->gate, &self->exec, &synced);
 }
 
 /* The thread is idle: the batch is ours. */
@@ -205,12 +241,10 @@ static int run_here(struct threaded_exec *self)
         hand_over(self);
         return 1;
     }
-    self->exec.commits = self->batch.commits;
-    self->exec.unsynced = self->batch.unsynced;
     self->exec.queued = 0;
     names_queue_init(&batch); /* done() may submit more */
     names_queue_move(&self->fresh, &batch, UINT32_MAX);
-    return names_gate_take(&self->gate, &self->exec, &batch);
+    return pass_on(self, &batch);
 }
 
 static int begin_fresh(struct threaded_exec *self)
@@ -233,10 +267,8 @@ static int take_ended(struct threaded_exec *self)
     names_queue_init(&ended);
     pthread_mutex_lock(&self->mutex);
     names_queue_move(&self->ended, &ended, UINT32_MAX);
-    self->exec.commits = self->commits;
-    self->exec.unsynced = self->unsynced;
     pthread_mutex_unlock(&self->mutex);
-    n = names_gate_take(&self->gate, &self->exec, &ended);
+    n = pass_on(self, &ended);
     self->nthere -= (unsigned)n;
     return n;
 }
@@ -247,6 +279,7 @@ static int threaded_poll(struct names_exec *exec)
     struct threaded_exec *self = (struct threaded_exec *)exec;
     int n = take_ended(self);
 
+    n += take_synced(self);
     n += names_gate_poll(&self->gate, exec);
     return n + begin_fresh(self);
 }

@@ -48,6 +48,7 @@ struct feeding_kv {
     bool wants_sync;        /* the open transaction, at the copies */
     struct names_entry *doubtful; /* its commit failed */
     bool must_look; /* the store below may have been opened anew */
+    atomic_bool is_syncing_beside, has_failed_beside; /* these make it so */
     bool is_lost;   /* and that has shown a loss */
 };
 
@@ -111,6 +112,7 @@ int names_kv_open(struct names_feed *feed, const struct kv_driver *driver,
     rc = kv_open(driver, config, &self->below);
     if (rc != 0)
         goto err_self;
+    self->kv.can_sync_beside = self->below->can_sync_beside;
     rc = find_start(self);
     if (rc != 0)
         goto err_below;
@@ -206,7 +208,10 @@ static int feeding_begin(struct kv *kv)
     int rc;
 
     kv_hurry(self->below, kv->is_hurried);
+    if (self->has_failed_beside)
+        self->must_look |= atomic_exchange(&self->has_failed_beside, false);
     rc = kv_begin(self->below);
+    self->must_look |= self->is_syncing_beside || self->has_failed_beside;
     if (rc != 0 || !self->must_look)
         return tell(self, rc);
     rc = look(self);
@@ -304,6 +309,19 @@ static int feeding_sync(struct kv *kv)
     return rc;
 }
 
+static int feeding_sync_beside(struct kv *kv)
+{
+    struct feeding_kv *self = feeding_of(kv);
+    int rc;
+
+    self->is_syncing_beside = true;
+    rc = kv_sync_beside(self->below);
+    if (rc != 0)
+        self->has_failed_beside = true;
+    self->is_syncing_beside = false;
+    return rc;
+}
+
 /*
  * Reads and writes.
  */
@@ -387,4 +405,5 @@ static const struct kv_driver feeding = {
     .commit = feeding_commit,
     .rollback = feeding_rollback,
     .sync = feeding_sync,
+    .sync_beside = feeding_sync_beside,
 };

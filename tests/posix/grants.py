@@ -1,0 +1,176 @@
+# SPDX-License-Identifier: BSD-3-Clause
+"""What grants save, and what they cost others. Requests are counted at the servers.
+
+Usage: grants.py CAPSTAN WORK, where WORK has the mounts default, cached, many.* and old.*
+"""
+import contextlib
+import glob
+import json
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Callable
+from typing import Any
+
+import numpy
+
+CAPSTAN, WORK = sys.argv[1:3]
+DEFAULT, CACHED = f"{WORK}/default", f"{WORK}/cached"
+QUIET_SEC = 2.2  # after another client's change, until a grant is given again
+TARGETS = 4
+
+
+def run(*words: str) -> bytes:
+    return subprocess.run(words, check=True, stdout=subprocess.PIPE).stdout
+
+
+def counter(name: str) -> int:
+    values: list[int] = []
+
+    def see(pairs: dict[str, Any]) -> None:
+        if isinstance(pairs.get(name), int):
+            values.append(pairs[name])
+
+    json.loads(run(CAPSTAN, "status", "--json"), object_hook=see)
+    assert values, name
+    return sum(values)
+
+
+def counted(name: str, job: Callable[[], object]) -> int:
+    """Return what a job adds to a counter, less what reading it adds."""
+    first, before = counter(name), counter(name)
+    job()
+    return counter(name) - before - (before - first)
+
+
+def check_repeated(what: str, job: Callable[[], object]) -> None:
+    """Leases last a second, so each further second costs a request for each target."""
+    def timed() -> None:
+        nonlocal seconds
+        began = time.monotonic()
+        job()
+        seconds = int(time.monotonic() - began)
+
+    seconds = 0
+    time.sleep(QUIET_SEC)
+    first = counted("requests", job)
+    time.sleep(1.1)
+    again = counted("requests", timed)
+    print(f"{what}: {first} requests, then {again}")
+    assert again <= 30 + TARGETS * seconds, what
+
+
+def second_import_is_cheap() -> None:
+    shutil.copytree(os.path.dirname(numpy.__file__), f"{DEFAULT}/python/numpy",
+                    ignore=shutil.ignore_patterns("tests", "*.pyi", "include"))
+    script = (f"import sys; sys.path.insert(0, '{CACHED}/python'); import numpy;"
+              f"assert numpy.__file__.startswith('{CACHED}')")
+    check_repeated("import numpy", lambda: run(sys.executable, "-B", "-c", script))
+
+
+def second_status_is_cheap() -> None:
+    git = ("git", "-c", "user.name=Test", "-c", "user.email=test@example.org", "-C", f"{CACHED}/tree")
+    for i in range(300):
+        os.makedirs(f"{CACHED}/tree/{i % 5}/{i % 30}", exist_ok=True)
+        with open(f"{CACHED}/tree/{i % 5}/{i % 30}/{i}.c", "w") as file:
+            file.write(f"{i}\n")
+    time.sleep(1)  # git reads files again that are as young as its index
+    for command in (["init", "-q"], ["add", "."], ["commit", "-qm", "All"], ["status"]):
+        run(*git, *command)
+    check_repeated("git status", lambda: run(*git, "status"))
+    with open(f"{DEFAULT}/tree/0/0/0.c", "a") as file:
+        file.write("more\n")
+    assert run(*git, "status", "--short") == b" M 0/0/0.c\n"
+
+
+def a_create_is_one_request() -> None:
+    def create() -> None:
+        for i in range(400):
+            os.close(os.open(f"{DEFAULT}/own/{i}", os.O_CREAT | os.O_WRONLY))
+
+    def remove() -> None:
+        for i in range(400):
+            os.unlink(f"{DEFAULT}/own/{i}")
+
+    os.mkdir(f"{DEFAULT}/own")
+    made = counted("requests", create)
+    recalls = counted("recalls", remove)
+    print(f"400 creates: {made} requests; their removal: {recalls} recalls")
+    assert made < 1.25 * 400 and recalls < 40
+
+
+def look(mount: str, name: str) -> tuple[int, list[str], bool]:
+    return (os.stat(f"{mount}/{name}/file").st_size, sorted(os.listdir(f"{mount}/{name}")),
+            os.path.exists(f"{mount}/{name}/new"))
+
+
+def hold_grants(mounts: list[str], name: str) -> None:
+    os.mkdir(f"{DEFAULT}/{name}")
+    open(f"{DEFAULT}/{name}/file", "w").close()
+    time.sleep(QUIET_SEC)
+    for _ in range(3):  # a mount first makes itself known to each target
+        for mount in mounts:
+            look(mount, name)
+
+
+def change(mount: str, name: str) -> None:
+    with open(f"{mount}/{name}/file", "a") as file:
+        file.write("x")
+    os.mkdir(f"{mount}/{name}/new")
+
+
+def old_clients_cause_recalls() -> None:
+    for number, old in enumerate(glob.glob(f"{WORK}/old.*")):
+        hold_grants([CACHED], f"old{number}")
+        change(old, f"old{number}")
+        assert look(CACHED, f"old{number}") == (1, ["file", "new"], True)
+
+
+def many_mounts_answer() -> None:
+    def look_and_change() -> None:
+        for mount in mounts:
+            look(mount, "shared")
+        began = time.monotonic()
+        change(DEFAULT, "shared")
+        print(f"two changes beside {len(mounts)} mounts: {time.monotonic() - began:.3f} s")
+
+    mounts = glob.glob(f"{WORK}/many.*")
+    hold_grants(mounts, "shared")
+    assert counted("recalls", look_and_change) > 0
+    assert all(look(mount, "shared") == (1, ["file", "new"], True) for mount in mounts)
+    hold_grants(mounts, "idle")
+    time.sleep(1.5)
+    idle = counted("requests", lambda: time.sleep(2))
+    print(f"{len(mounts)} idle mounts: {idle} requests")
+    assert idle < len(mounts) / 2  # the servers' own
+    assert counted("recalls", lambda: change(DEFAULT, "idle")) < len(mounts) / 2  # its own
+    assert all(look(mount, "idle") == (1, ["file", "new"], True) for mount in mounts)
+
+
+def daemon_of(mount: str) -> int:
+    for path in glob.glob("/proc/[0-9]*/cmdline"):
+        with contextlib.suppress(OSError), open(path) as words:
+            if words.read().endswith(f"\0{mount}\0"):
+                return int(path.split("/")[2])
+    raise AssertionError(mount)
+
+
+def a_stopped_mount_is_passed() -> None:
+    daemon = daemon_of(CACHED)
+    hold_grants([CACHED], "stopped")
+    os.kill(daemon, signal.SIGSTOP)
+    try:
+        began = time.monotonic()
+        change(DEFAULT, "stopped")
+        print(f"two changes beside a stopped mount: {time.monotonic() - began:.3f} s")
+    finally:
+        os.kill(daemon, signal.SIGCONT)
+    assert look(CACHED, "stopped") == (1, ["file", "new"], True)
+
+
+for check in (a_create_is_one_request, second_import_is_cheap, second_status_is_cheap,
+              old_clients_cause_recalls, many_mounts_answer, a_stopped_mount_is_passed):
+    check()
