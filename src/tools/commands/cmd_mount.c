@@ -127,7 +127,7 @@ int cmd_mount(const struct tool_command *command, int argc, char **argv)
          "written before a close",
          OPTION_FLAG, &wish.is_close_to_open, 0, 0},
         {0, "cache", "SECONDS",
-         "cache the attributes of directories and open files so long, such as "
+         "cache the attributes of open files so long, such as "
          "0.5 (0; with --close-to-open 1)",
          OPTION_TEXT, &wish.cache_sec, 0, 0},
         {'o', "options", "LIST",
