@@ -125,6 +125,7 @@ struct capstan_session {
     uint64_t mount_leased_ns;   /* the end of the last one's lease, or 0 */
     uint64_t mount_victim;      /* capstan_session_expect_victim() */
     struct capstan_grants *grants; /* borrowed; or NULL */
+    void (*will_ask)(void);        /* or NULL */
     bool keeps_grants;             /* it takes their recalls */
     bool has_cached_answer;        /* a call has ended since the last turn */
     struct capstan_file *files;       /* open ones */

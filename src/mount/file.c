@@ -135,7 +135,6 @@ static int open_ino(fuse_req_t req, fuse_ino_t ino, unsigned flags,
     } else if (info->flags & OPEN_EXEC) {
         rc = open_program(req, ino, flags, &file, &stat);
     } else {
-        worker_busy();
         rc = capstan_inode_open(session, ino, flags, &file, &stat);
     }
     return rc != 0 ? rc : keep(req, file, &stat, source, info);
@@ -154,10 +153,8 @@ static bool reply_open(fuse_req_t req, const struct fuse_file_info *info)
         end_open(fs, file, false);
         return false;
     }
-    if (is_use) {
-        worker_busy();
+    if (is_use)
         capstan_inode_used(worker_self()->session, ino);
-    }
     return true;
 }
 
@@ -174,7 +171,7 @@ static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *info)
         return;
     }
     behind_drain(fs_of(req)->behind, ino);
-    session = is_cut ? fs_enter_change(req) : fs_enter_short(req);
+    session = is_cut ? fs_enter_change(req) : fs_enter(req);
     if (is_cut && (flags & CAPSTAN_OPEN_WRITE)) {
         flags |= CAPSTAN_OPEN_TRUNCATE;
         /* Not CAPSTAN_OPEN_ANNOUNCE: this thread may close its file late. */
@@ -480,7 +477,6 @@ static void op_release(fuse_req_t req, fuse_ino_t ino,
 {
     fs_locks_release(fs_of(req), opened(info));
     if (opened(info)->is_announced) {
-        worker_busy();
         fs_enter_writer(req);
         capstan_xattr_remove(worker_self()->session, ino, OWN_XATTR_WRITING);
     }

@@ -61,7 +61,7 @@ uint64_t fs_ino(fuse_req_t req, fuse_ino_t node)
     return nodes_ino(nodes, node);
 }
 
-struct capstan_session *fs_enter_short(fuse_req_t req)
+struct capstan_session *fs_enter(fuse_req_t req)
 {
     struct capstan_session *session = fresh_session(req);
 
@@ -69,17 +69,10 @@ struct capstan_session *fs_enter_short(fuse_req_t req)
     return session;
 }
 
-struct capstan_session *fs_enter(fuse_req_t req)
-{
-    worker_busy();
-    return fs_enter_short(req);
-}
-
 struct capstan_session *fs_enter_checked(fuse_req_t req)
 {
     struct capstan_session *session = fresh_session(req);
 
-    worker_busy();
     set_cred(req, session, true);
     return session;
 }

@@ -86,10 +86,6 @@ uint64_t fs_ino(fuse_req_t req, fuse_ino_t node);
 /** Act for the caller of a request. @return the thread's session. */
 struct capstan_session *fs_enter(fuse_req_t req);
 
-/** As fs_enter(), for what asks no server; worker_busy() is due before it does.
- */
-struct capstan_session *fs_enter_short(fuse_req_t req);
-
 /** As fs_enter(), for what the kernel or this mount itself wants: the rights
  *  were checked before. */
 struct capstan_session *fs_enter_checked(fuse_req_t req);

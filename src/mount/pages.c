@@ -236,7 +236,6 @@ static int ask_version(fuse_req_t req, struct opening *opening)
     if (opening->is_fresh ||
         !(opening->had_pages || (is_close_to_open && ours->is_cached)))
         return 0;
-    worker_busy();
     return capstan_file_version(opening->handle, &ours->version,
                                 &opening->stat);
 }

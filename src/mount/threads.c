@@ -41,6 +41,7 @@
 #include <unistd.h>
 
 #include <capstan/file.h>
+#include <capstan/mount.h>
 
 #define READERS_MAX 2u /* a second one only while requests queue */
 #define SPIN_NS 50000u /* for a request, before one of them sleeps */
@@ -176,6 +177,7 @@ static void become_reader(struct member *member)
 
     pthread_mutex_lock(&pool->lock);
     pool->readers -= member->is_reader;
+    member->is_reader = false;
     while (pool->readers > 0 && !pool->is_ended &&
            (pool->readers >= READERS_MAX || !has_request(pool)))
         rest(member);
@@ -200,8 +202,7 @@ static bool spin_for_request(const struct thread_pool *pool)
 
 static void start_next(struct thread_pool *pool);
 
-/* Those that mostly ask no server, and say worker_busy() before they do. (A
- * RELEASE may wait a second for one that is dead: client/files/orphans.h.) */
+/* Those that mostly ask no server, and wait for nothing else without worker_busy(). */
 static bool is_short(const struct fuse_buf *buf)
 {
     struct fuse_in_header header;
@@ -213,7 +214,9 @@ static bool is_short(const struct fuse_buf *buf)
            header.opcode == FUSE_RELEASE || header.opcode == FUSE_GETATTR ||
            header.opcode == FUSE_FORGET || header.opcode == FUSE_BATCH_FORGET ||
            header.opcode == FUSE_IOCTL || header.opcode == FUSE_RELEASEDIR ||
-           header.opcode == FUSE_GETXATTR || header.opcode == FUSE_READ;
+           header.opcode == FUSE_GETXATTR || header.opcode == FUSE_READ ||
+           header.opcode == FUSE_LOOKUP || header.opcode == FUSE_OPENDIR ||
+           header.opcode == FUSE_ACCESS || header.opcode == FUSE_READLINK;
 }
 
 void worker_busy(void)
@@ -290,6 +293,7 @@ static int open_session(struct member *member)
         free(face->buffer);
         face->buffer = NULL;
     } else {
+        capstan_session_on_request(face->session, worker_busy);
         face->pool->adopt(face->pool->adopt_ctx, face->session);
     }
     return rc;

@@ -58,7 +58,7 @@ void thread_pool_wait(struct thread_pool **pool_p);
 struct worker *worker_self(void);
 
 /** The calling thread is about to wait for a server: somebody else has to wait
- * for the next request. Requests that the thread pool takes for short must say so. */
+ * for the next request. Its session says so by itself; other waits must. */
 void worker_busy(void);
 
 /**

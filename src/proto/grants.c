@@ -81,6 +81,7 @@ uint64_t grant_read_subject(const struct proto_req_grant_read *read)
     switch (read->opcode) {
     case PROTO_OP_lookup:
     case PROTO_OP_lookup_leased:
+    case PROTO_OP_readdir:
     case PROTO_OP_readdir_names:
     case PROTO_OP_dir_state:
         return grant_names_of(read->ino);
@@ -103,6 +104,7 @@ bool grant_read_wrap(unsigned opcode, const union proto_req *req,
         return req->lookup.want == 0;
     case PROTO_OP_getattr:
         return req->getattr.want == 0;
+    case PROTO_OP_readdir:
     case PROTO_OP_readdir_names:
         read->after = req->readdir_names.after;
         return true;
@@ -130,7 +132,8 @@ bool grant_read_unwrap(const struct proto_req_grant_read *read,
         read->opcode == PROTO_OP_lookup_leased) {
         req->lookup.text = read->name;
         req->lookup_leased.lease_ms = read->lease_ms;
-    } else if (read->opcode == PROTO_OP_readdir_names) {
+    } else if (read->opcode == PROTO_OP_readdir ||
+               read->opcode == PROTO_OP_readdir_names) {
         req->readdir_names.after = read->after;
     } else if (read->opcode == PROTO_OP_xattr_get) {
         req->xattr_get.name = read->name;

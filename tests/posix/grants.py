@@ -102,6 +102,18 @@ def a_create_is_one_request() -> None:
     assert made < 1.25 * 400 and recalls < 40
 
 
+def attributes_come_in_pages() -> None:
+    os.mkdir(f"{DEFAULT}/many")
+    for i in range(1000):
+        with open(f"{DEFAULT}/many/{i}", "wb") as file:
+            file.write(bytes(i))
+    time.sleep(QUIET_SEC)
+    sizes: list[int] = []
+    count = counted("requests", lambda: sizes.extend(os.stat(f"{CACHED}/many/{i}").st_size for i in range(1000)))
+    print(f"1,000 first stats: {count} requests")
+    assert sizes == list(range(1000)) and count < 200
+
+
 def look(mount: str, name: str) -> tuple[int, list[str], bool]:
     return (os.stat(f"{mount}/{name}/file").st_size, sorted(os.listdir(f"{mount}/{name}")),
             os.path.exists(f"{mount}/{name}/new"))
@@ -172,5 +184,5 @@ def a_stopped_mount_is_passed() -> None:
 
 
 for check in (a_create_is_one_request, second_import_is_cheap, second_status_is_cheap,
-              old_clients_cause_recalls, many_mounts_answer, a_stopped_mount_is_passed):
+              attributes_come_in_pages, old_clients_cause_recalls, many_mounts_answer, a_stopped_mount_is_passed):
     check()

@@ -55,7 +55,7 @@ void fuse_session_process_buf(struct fuse_session *fuse,
     memcpy(&header, buf->mem, sizeof(header));
     if (asks_server)
         worker_busy();
-    if (header.opcode == FUSE_LOOKUP) {
+    if (header.opcode == FUSE_MKDIR) {
         slow++;
         sem_wait(&answer);
     }
@@ -67,6 +67,10 @@ int capstan_session_open(const struct capstan_options *options,
 {
     *session_out = mem_calloc(1, 1);
     return 0;
+}
+
+void capstan_session_on_request(struct capstan_session *session, void (*will_ask)(void))
+{
 }
 
 static void adopt(void *ctx, struct capstan_session *session)
@@ -187,7 +191,7 @@ static void test_those_that_are_too_many_rest_until_a_request_comes(void)
     start(&pool);
     for (unsigned round = 1; round <= 3; round++) {
         for (unsigned i = 1; i <= SLOW; i++) {
-            ask(FUSE_LOOKUP);
+            ask(FUSE_MKDIR);
             until(&slow, i);
         }
         ask(FUSE_FLUSH);

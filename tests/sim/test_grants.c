@@ -29,6 +29,7 @@
 #define GROWTH 1500u /* bytes for each count of a size */
 #define NAME_ROOM 16u
 #define REMOVABLE 12u
+#define NEIGHBOURS 24u /* whose lookups make a mount fetch attributes ahead */
 
 enum kind { SIZE, OWNER, XATTR, MADE, REMOVED, MOVED_FILE, MOVED_DIR, KINDS };
 
@@ -315,6 +316,8 @@ static int read_counter(unsigned worker, struct counter *counter,
     case SIZE:
         return read_size(worker, counter, value_inout);
     case OWNER:
+        for (unsigned i = 0; i < 4; i++)
+            look(worker, counter, (unsigned)rng_below(&sim.rng, NEIGHBOURS));
         rc = capstan_lookup_at(session, counter->dir, "file", 0, &stat);
         *value_inout = stat.uid;
         return rc;
@@ -383,6 +386,8 @@ static void make_counter(unsigned index)
     *counter = (struct counter){.kind = index % KINDS};
     counter->dir =
         make(CAPSTAN_ROOT, name_of_count(index, name), CAPSTAN_DIRECTORY);
+    for (unsigned i = 0; counter->kind == OWNER && i < NEIGHBOURS; i++)
+        make(counter->dir, name_of_count(i, name), CAPSTAN_FILE);
     if (counter->kind <= XATTR)
         counter->file = make(counter->dir, "file", CAPSTAN_FILE);
     if (counter->kind == MADE)

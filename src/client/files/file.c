@@ -311,8 +311,10 @@ static int refresh_and_sync(struct capstan_file *file, uint64_t deadline_ns)
     calls[0].req.getattr.ino = file->inode.ino;
     for (unsigned i = 0; i < n; i++)
         column_init(&file->inode, i, &sync_ask, &calls[i + 1]);
+    rpc_set_burst(session->rpc, true); /* the home's two travel together */
     for (unsigned i = 0; i <= n; i++)
         cli_call_start(session, &calls[i], deadline_ns);
+    rpc_set_burst(session->rpc, false);
     rc = cli_calls_wait(session, calls, n + 1, deadline_ns, &failed);
     if (rc != 0)
         cli_call_fail(session, failed, file->path);

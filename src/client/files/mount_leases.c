@@ -46,6 +46,11 @@ void capstan_session_lease_entries(struct capstan_session *session,
         ms < PROTO_ENTRY_LEASE_MS ? ms : PROTO_ENTRY_LEASE_MS;
 }
 
+void capstan_session_on_request(struct capstan_session *session, void (*will_ask)(void))
+{
+    session->will_ask = will_ask;
+}
+
 void capstan_session_expect_victim(struct capstan_session *session,
                                    uint64_t ino)
 {

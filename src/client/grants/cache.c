@@ -328,6 +328,7 @@ void cache_change(struct capstan_grants *grants, uint16_t target,
             drop_answer(grants, node, answer);
         add_name(grants, node, &change->name);
     }
-    if (node->answers == NULL && node->names == NULL && node->nmisses == 0)
+    if (node->answers == NULL && node->names == NULL &&
+        node->nmisses + node->nfound == 0)
         drop_node(grants, node);
 }

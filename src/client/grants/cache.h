@@ -54,7 +54,9 @@ struct grant_node {
     struct grant_node *prev, *next; /* by age */
     struct grant_answer *answers;   /* those to lookups come last */
     bool is_used;                   /* since it was the oldest */
-    uint8_t nmisses;                /* lookups that found nothing */
+    uint32_t nfound; /* lookups that had to ask, and found their name */
+    uint64_t listed; /* the place up to which attributes were fetched ahead */
+    uint8_t nmisses; /* lookups that found nothing */
     /* Hashes of all names that the directory may have here; NULL: not known. */
     uint32_t *names;
     uint32_t nnames, names_room;

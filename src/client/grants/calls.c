@@ -26,7 +26,6 @@
 
 #define DOUBT_NS                                                               \
     (600 * NS_PER_SEC) /* longer than TCP repeats a closed socket's bytes */
-#define MISSES_FOR_LISTING 2u
 
 static uint16_t slot_of(uint16_t target, uint64_t subject)
 {
@@ -189,6 +188,7 @@ bool cli_grants_answer(struct capstan_session *session, struct cli_call *call)
         return false;
     pthread_mutex_lock(&grants->lock);
     granted->session = session;
+    granted->is_new = false;
     granted->began_ns = clock_now(session->clock);
     granted->nchanges = grants->nchanges;
     target = cache_target(grants, call->target);
@@ -234,7 +234,48 @@ static void store_found(struct capstan_grants *grants,
         cache_store(grants, node, &getattr, 0, reply);
 }
 
-static void store(struct capstan_grants *grants, const struct cli_call *call,
+/* Store a listed entry as the answer to its lookup. */
+static void store_entry(struct capstan_grants *grants,
+                        const struct cli_call *call,
+                        const struct proto_entry *entry)
+{
+    const struct proto_req_grant_read lookup = {.opcode = PROTO_OP_lookup,
+                                                .name = entry->text};
+    const union proto_rep rep = {
+        .getattr = {.inode = entry->inode,
+                    .object_size = entry->object_size,
+                    .object_mtime_ns = entry->object_mtime_ns}};
+    uint8_t bytes[2 * sizeof(rep.getattr)];
+    struct grant_answer *answer;
+    struct grant_node *node;
+    size_t len;
+
+    if (proto_rep_encode(PROTO_OP_getattr, &rep, bytes, sizeof(bytes), &len) !=
+        0)
+        return;
+    store_found(grants, call, &(struct proto_bytes){bytes, (uint32_t)len},
+                entry->inode.ino);
+    node = node_to_fill(grants, call, grant_names_of(call->req.readdir.dir));
+    answer = node != NULL ? cache_store(grants, node, &lookup, 0,
+                                        &(struct proto_bytes){0})
+                          : NULL;
+    if (answer != NULL)
+        answer->found = entry->inode.ino;
+}
+
+static void store_page(struct capstan_grants *grants,
+                       const struct cli_call *call,
+                       const struct proto_rep_readdir *page)
+{
+    const uint8_t *at = page->entries.data, *end = at + page->entries.len;
+    struct proto_entry entry;
+
+    while (proto_entry_decode(&at, end, &entry) == 0)
+        if (!entry.is_away && entry.text.len <= NAME_LEN_MAX)
+            store_entry(grants, call, &entry);
+}
+
+static void store(struct capstan_grants *grants, struct cli_call *call,
                   const struct proto_rep_grant_read *wrapped, int rc,
                   const union proto_rep *rep)
 {
@@ -253,13 +294,17 @@ static void store(struct capstan_grants *grants, const struct cli_call *call,
     if (!(wrapped->flags & GRANT_HAS_SUBJECT) ||
         (node = node_to_fill(grants, call, grant_read_subject(read))) == NULL)
         return;
+    if (read->opcode == PROTO_OP_readdir) {
+        if (rc == 0)
+            store_page(grants, call, &rep->readdir);
+        return;
+    }
+    call->granted.is_new = (wrapped->flags & GRANT_HAS_FOUND) &&
+                           cache_find(grants, node, read) == NULL;
     answer = cache_store(grants, node, read, rc,
                          found != 0 ? &(struct proto_bytes){0} : &reply);
     if (answer != NULL)
         answer->found = found;
-    if (rc != 0 && is_lookup(read->opcode) &&
-        node->nmisses < MISSES_FOR_LISTING)
-        node->nmisses++;
     if (rc == 0 && read->opcode == PROTO_OP_readdir_names && read->after == 0 &&
         rep->readdir.is_end)
         cache_set_names(grants, node, &rep->readdir);
@@ -286,8 +331,7 @@ static void extend_lease(struct capstan_grants *grants,
         grants->lease_ns = until_ns;
 }
 
-static void take_grant(struct capstan_session *session,
-                       const struct cli_call *call,
+static void take_grant(struct capstan_session *session, struct cli_call *call,
                        const struct proto_rep_grant_read *wrapped, int rc,
                        const union proto_rep *rep)
 {
@@ -330,27 +374,11 @@ void cli_grants_take(struct cli_call *call, int rc,
     end(call, rc, &rep);
 }
 
-bool cli_grants_want_listing(struct capstan_session *session, uint16_t target,
-                             uint64_t dir)
+uint64_t cli_grants_guess(struct capstan_session *session, uint16_t target,
+                          uint64_t dir, struct proto_bytes name)
 {
-    struct capstan_grants *grants = session->grants;
-    struct grant_node *node;
-    bool wants;
-
-    pthread_mutex_lock(&grants->lock);
-    node = cache_node(grants, target, grant_names_of(dir), false);
-    wants = node != NULL && node->names == NULL &&
-            node->nmisses == MISSES_FOR_LISTING;
-    if (wants)
-        node->nmisses++;
-    pthread_mutex_unlock(&grants->lock);
-    return wants;
-}
-
-uint64_t cli_grants_guess(struct capstan_session *session, uint16_t target, uint64_t dir,
-                          struct proto_bytes name)
-{
-    const struct proto_req_grant_read lookup = {.opcode = PROTO_OP_lookup, .name = name};
+    const struct proto_req_grant_read lookup = {.opcode = PROTO_OP_lookup,
+                                                .name = name};
     struct capstan_grants *grants = session->grants;
     const struct grant_answer *answer = NULL;
     struct grant_node *node;
@@ -361,7 +389,8 @@ uint64_t cli_grants_guess(struct capstan_session *session, uint16_t target, uint
     if (node != NULL)
         answer = cache_find(grants, node, &lookup);
     ino = answer != NULL ? answer->found
-                         : cli_hint_find(session->dirs, dir, (const char *)name.data, name.len);
+                         : cli_hint_find(session->dirs, dir,
+                                         (const char *)name.data, name.len);
     pthread_mutex_unlock(&grants->lock);
     return ino;
 }

@@ -26,14 +26,16 @@ bool cli_grants_answer(struct capstan_session *session, struct cli_call *call);
 /** Take the end of a call that was sent as GRANT_READ. */
 void cli_grants_take(struct cli_call *call, int rc, const union proto_rep *rep);
 
-/** True if names were missed so often in this part of a directory that its listing,
- *  which answers for all missing names, is worth a request. True only once. */
-bool cli_grants_want_listing(struct capstan_session *session, uint16_t target,
-                             uint64_t dir);
+/**
+ * After a lookup that a target has answered: fetch more of the directory from there, if
+ * so many were made that this pays. Errors are ignored.
+ */
+void cli_grants_prefetch(struct capstan_session *session,
+                         const struct cli_call *lookup, uint64_t deadline_ns);
 
 /** Return the inode that a name last stood for, or 0. */
-uint64_t cli_grants_guess(struct capstan_session *session, uint16_t target, uint64_t dir,
-                          struct proto_bytes name);
+uint64_t cli_grants_guess(struct capstan_session *session, uint16_t target,
+                          uint64_t dir, struct proto_bytes name);
 
 /** Confirm revocations, if this is the session that takes the recalls. */
 int cli_grants_pump(struct capstan_session *session);

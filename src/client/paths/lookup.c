@@ -118,19 +118,6 @@ static int call_lookup(struct capstan_session *session, struct cli_call *call,
     return call->rc;
 }
 
-/* Let the cache learn which names the target has, if that has become worthwhile. The
- * lookup has its answer, whatever becomes of this. */
-static void learn_names(struct capstan_session *session, uint16_t target, uint64_t dir,
-                        uint64_t deadline_ns)
-{
-    if (session->grants != NULL && cli_grants_want_listing(session, target, dir))
-        cli_call(session,
-                 &(struct cli_call){.target = target,
-                                    .opcode = PROTO_OP_readdir_names,
-                                    .req.readdir_names.dir = dir},
-                 deadline_ns);
-}
-
 /* @return -ESTALE with *lost_out set if the entry's inode, at another target, has
  * gone. */
 static int look_once(struct capstan_session *session,
@@ -149,9 +136,10 @@ static int look_once(struct capstan_session *session,
     };
     int rc;
 
-    if (call_lookup(session, &call, deadline_ns, found) != 0) {
-        if (call.rc == -ENOENT)
-            learn_names(session, call.target, name->parent, deadline_ns);
+    rc = call_lookup(session, &call, deadline_ns, found);
+    if (call.rpc.opcode == PROTO_OP_grant_read)
+        cli_grants_prefetch(session, &call, deadline_ns);
+    if (rc != 0) {
         found->is_dir_frozen = call.rc == -ERR_GONE;
         rc = cli_call_fail(session, &call, what);
         return found->is_dir_frozen ? -ENOENT : rc;

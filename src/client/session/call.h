@@ -37,6 +37,7 @@ struct cli_call {
         struct proto_req_grant_read read;
         uint64_t began_ns;
         uint64_t nchanges;
+        bool is_new; /* the cache has not known its name, and may keep it */
     } granted;
 };
 

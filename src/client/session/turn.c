@@ -219,6 +219,8 @@ void cli_rpc_start(struct capstan_session *session, struct rpc_call *call)
     session->started++;
     call->user = session->cred.uid;
     rpc_call_start(session->rpc, call);
+    if (session->will_ask != NULL) /* while the server works */
+        session->will_ask();
 }
 
 int cli_progress(struct capstan_session *session)

@@ -395,17 +395,16 @@ void grants_begin_read(struct grants *grants, struct rpc_request *request,
     pthread_mutex_unlock(&grants->lock);
 }
 
-void grants_add_found(struct grants *grants, struct rpc_request *request,
+bool grants_add_found(struct grants *grants, const struct rpc_request *request,
                       uint64_t ino)
 {
     uint64_t now = enter(grants);
     const struct holder *holder = find_holder(grants, request->holder);
+    bool is_given = holder != NULL && holder->token == request->grant.token &&
+                    give(grants, ino, holder, now);
 
-    request->grant.flags &= (uint8_t)~GRANT_HAS_FOUND; /* this may run twice */
-    if (holder != NULL && holder->token == request->grant.token &&
-        give(grants, ino, holder, now))
-        request->grant.flags |= GRANT_HAS_FOUND;
     pthread_mutex_unlock(&grants->lock);
+    return is_given;
 }
 
 /*

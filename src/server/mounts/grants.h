@@ -45,8 +45,8 @@ void grants_destroy(struct grants **grants_p);
 void grants_begin_read(struct grants *grants, struct rpc_request *request,
                        const struct proto_req_grant_read *read);
 
-/** Grant the inode that such a lookup has found, in the lookup's transaction. */
-void grants_add_found(struct grants *grants, struct rpc_request *request,
+/** Grant an inode that such a read has found, in its transaction. @return true if so. */
+bool grants_add_found(struct grants *grants, const struct rpc_request *request,
                       uint64_t ino);
 
 /**

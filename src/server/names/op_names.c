@@ -278,8 +278,10 @@ static void run_lookup(struct names_op *op, struct names *names)
     rep->is_away = !names_is_home(names, rep->inode.ino);
     if (rep->is_away)
         return;
-    if (task->request->is_granted)
-        grants_add_found(task->target->grants, task->request, rep->inode.ino);
+    task->request->grant.flags &= (uint8_t)~GRANT_HAS_FOUND; /* this may run twice */
+    if (task->request->is_granted &&
+        grants_add_found(task->target->grants, task->request, rep->inode.ino))
+        task->request->grant.flags |= GRANT_HAS_FOUND;
     op->rc =
         check_may(&rep->inode, access_asked(req->may, req->want), &req->cred);
     if (op->rc == 0)

@@ -13,8 +13,8 @@
  */
 #include "base/err.h"
 #include "base/mem.h"
-#include "proto/grants.h"
 #include "server/access.h"
+#include "server/mounts/grants.h"
 #include "server/server.h"
 
 #include <assert.h>
@@ -33,6 +33,7 @@ struct listing {
     struct names_op op; /* first */
     struct srv_target *target;
     struct rpc_request *request;
+    struct names *names; /* while it runs */
     uint8_t *fill; /* end of the entries in the page */
     uint8_t *at;   /* the next entry to look at */
     uint32_t count;
@@ -60,6 +61,17 @@ int listings_init(struct srv_target *target)
     return 0;
 }
 
+/* A mount takes an entry with attributes for the answer to a lookup. */
+static bool may_be_cached(const struct listing *listing, const struct proto_entry *entry)
+{
+    const struct rpc_request *request = listing->request;
+    struct name name = name_of(request->body.readdir.dir, &entry->text);
+
+    return request->opcode == PROTO_OP_readdir && !entry->is_away &&
+           entry->inode.type != INODE_SYMLINK && names_lock_check(listing->names, &name) == 0 &&
+           grants_add_found(listing->target->grants, request, entry->inode.ino);
+}
+
 static bool add_entry(void *ctx, const char *text, size_t len,
                       const struct inode *inode)
 {
@@ -73,7 +85,8 @@ static bool add_entry(void *ctx, const char *text, size_t len,
     size_t passes =
         listing->request->caller != NULL ? (listing->count + 1) * PASS_SIZE : 0;
 
-    if (!listing->has_attributes) {
+    if (!listing->has_attributes ||
+        (listing->request->is_granted && !may_be_cached(listing, &entry))) {
         entry.is_away = true;
         entry.inode = (struct inode){.ino = inode->ino, .type = inode->type};
     }
@@ -94,6 +107,7 @@ static void run_page(struct names_op *op, struct names *names)
     if (listing->request->is_granted &&
         (names_dir_get(names, req->dir, &state) != 0 || state.frozen != NAMES_ALIVE))
         listing->request->grant.flags &= (uint8_t)~GRANT_HAS_SUBJECT;
+    listing->names = names;
     op->rc = names_readdir(names, req->dir, req->after, add_entry, listing,
                            &listing->is_end);
 }
@@ -126,6 +140,8 @@ static void set_size(struct listing *listing, uint8_t *at,
     assert(rc == 0);
     memcpy(text, entry.text.data, entry.text.len);
     entry.text.data = text;
+    if (listing->request->is_granted && (io->result < 0 || io->state_out == OBJ_ABSENT))
+        entry.is_away = true; /* a lookup will tell why */
     entry.object_size = io->size_out;
     entry.object_mtime_ns = io->mtime_ns_out;
     rc = proto_entry_encode(&entry, &at, next);
@@ -139,7 +155,7 @@ static void size_done(struct obj_io *io)
     struct listing_stat *stat = (struct listing_stat *)io;
     struct listing *listing = stat->listing;
 
-    if (io->result >= 0)
+    if (io->result >= 0 || listing->request->is_granted)
         set_size(listing, stat->at, io);
     listing->stats_free[listing->nstats_free++] = stat;
     ask_sizes(listing);
@@ -209,7 +225,6 @@ void op_readdir(struct srv_target *target, struct rpc_request *request)
     listing->count = 0;
     listing->is_end = false;
     listing->has_attributes =
-        !request->is_granted && /* a directory's grant does not cover them */
         access_may_search(target->access, request, request->body.readdir.dir);
     for (i = 0; i < STATS_MAX; i++)
         listing->stats_free[i] = &listing->stats[i];

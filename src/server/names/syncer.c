@@ -26,7 +26,9 @@ struct names_syncer {
 static void sync_for(struct names_syncer *syncer, struct names_queue *queue)
 {
     uint64_t commits = syncer->batch->commits;
-    int rc = names_batch_unsynced(syncer->batch) > 0 ? kv_sync_beside(syncer->batch->kv) : 0;
+    int rc = names_batch_unsynced(syncer->batch) > 0
+                 ? kv_sync_beside(syncer->batch->kv)
+                 : 0;
 
     if (rc == 0) {
         names_batch_synced(syncer->batch, commits);
@@ -61,7 +63,8 @@ static void *run(void *ctx)
     return NULL;
 }
 
-int names_syncer_start(struct names_batch *batch, int event_fd, struct names_syncer **syncer_out)
+int names_syncer_start(struct names_batch *batch, int event_fd,
+                       struct names_syncer **syncer_out)
 {
     struct names_syncer *syncer = mem_calloc(1, sizeof(*syncer));
     int rc;
@@ -97,7 +100,8 @@ void names_syncer_stop(struct names_syncer **syncer_p)
     free(syncer);
 }
 
-unsigned names_syncer_take(struct names_syncer *syncer, struct names_queue *queue)
+unsigned names_syncer_take(struct names_syncer *syncer,
+                           struct names_queue *queue)
 {
     struct names_queue all, taken;
     unsigned count = 0;
@@ -122,7 +126,8 @@ unsigned names_syncer_take(struct names_syncer *syncer, struct names_queue *queu
     return count;
 }
 
-void names_syncer_collect(struct names_syncer *syncer, struct names_queue *queue)
+void names_syncer_collect(struct names_syncer *syncer,
+                          struct names_queue *queue)
 {
     if (!syncer->has_ended)
         return;

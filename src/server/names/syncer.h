@@ -29,9 +29,11 @@ void names_syncer_stop(struct names_syncer **syncer_p);
 
 /** Take those operations out of a queue that have run and still need their sync.
  *  @return how many. */
-unsigned names_syncer_take(struct names_syncer *syncer, struct names_queue *queue);
+unsigned names_syncer_take(struct names_syncer *syncer,
+                           struct names_queue *queue);
 
 /** Append the operations whose sync has ended to a queue. */
-void names_syncer_collect(struct names_syncer *syncer, struct names_queue *queue);
+void names_syncer_collect(struct names_syncer *syncer,
+                          struct names_queue *queue);
 
 #endif

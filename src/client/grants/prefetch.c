@@ -1,0 +1,102 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Fetches a directory's names, or its attributes, before they are looked up.
+ *
+ * Its names answer for all that are missing, as in a search path or before each create.
+ * They are asked for once, and help only if they fit a page.
+ *
+ * Its attributes come a page at a time, once the lookups so far have cost about as much
+ * as all pages will. So at worst a program waits twice as long.
+ */
+#include "client/grants/cache.h"
+
+#include "base/hash.h"
+
+#define MISSES_FOR_NAMES 2u
+#define FOUND_MIN 3u
+#define ENTRIES_PER_LOOKUP 16u /* that cost as much in a page */
+#define ENTRIES_MAX 32768u     /* at one target; more would crowd the cache */
+#define LISTED_ALL UINT64_MAX
+
+static int take_place(void *ctx, const union proto_rep *rep)
+{
+    struct proto_req_readdir *next = ctx;
+    const uint8_t *at = rep->readdir.entries.data,
+                  *end = at + rep->readdir.entries.len;
+    struct proto_entry entry;
+
+    while (!rep->readdir.is_end && proto_entry_decode(&at, end, &entry) == 0)
+        next->after = hash_place(hash_name(
+            next->dir, (const char *)entry.text.data, entry.text.len));
+    return 0;
+}
+
+static void set_listed(struct capstan_grants *grants, uint16_t target,
+                       const struct proto_req_readdir *next)
+{
+    struct grant_node *node;
+
+    pthread_mutex_lock(&grants->lock);
+    node = cache_node(grants, target, grant_names_of(next->dir), false);
+    if (node != NULL)
+        node->listed = next->after;
+    pthread_mutex_unlock(&grants->lock);
+}
+
+static void fetch_attributes(struct capstan_session *session, uint16_t target,
+                             struct proto_req_readdir page, uint32_t nfound,
+                             uint64_t deadline_ns)
+{
+    struct cli_call call = {.target = target,
+                            .opcode = PROTO_OP_dir_state,
+                            .req.dir_state.dir = page.dir};
+    struct proto_req_readdir next = {page.dir, LISTED_ALL};
+    uint64_t entries = UINT64_MAX;
+
+    if (cli_call(session, &call, deadline_ns) == 0)
+        entries = call.rep.dir_state.entries;
+    if (entries > ENTRIES_MAX || entries <= nfound + 1)
+        return;
+    call = (struct cli_call){.target = target,
+                             .opcode = PROTO_OP_readdir,
+                             .req.readdir = page,
+                             .take = take_place,
+                             .take_ctx = &next};
+    if (entries > (uint64_t)nfound * ENTRIES_PER_LOOKUP)
+        next = page;
+    else
+        cli_call(session, &call, deadline_ns);
+    set_listed(session->grants, target, &next);
+}
+
+void cli_grants_prefetch(struct capstan_session *session,
+                         const struct cli_call *lookup, uint64_t deadline_ns)
+{
+    struct proto_req_readdir page = {lookup->req.lookup.parent, LISTED_ALL};
+    struct capstan_grants *grants = session->grants;
+    bool wants_names = false;
+    struct grant_node *node;
+    uint32_t nfound = 0;
+
+    pthread_mutex_lock(&grants->lock);
+    node = cache_node(grants, lookup->target, grant_names_of(page.dir), false);
+    if (node != NULL && lookup->rc == -ENOENT &&
+        node->nmisses < MISSES_FOR_NAMES)
+        wants_names =
+            ++node->nmisses == MISSES_FOR_NAMES && node->names == NULL;
+    if (node != NULL && lookup->rc == 0 && lookup->granted.is_new &&
+        (nfound = ++node->nfound) >= FOUND_MIN) {
+        page.after = node->listed;
+        node->listed =
+            LISTED_ALL; /* so that no other thread asks for this page */
+    }
+    pthread_mutex_unlock(&grants->lock);
+    if (wants_names)
+        cli_call(session,
+                 &(struct cli_call){.target = lookup->target,
+                                    .opcode = PROTO_OP_readdir_names,
+                                    .req.readdir_names.dir = page.dir},
+                 deadline_ns);
+    else if (page.after != LISTED_ALL)
+        fetch_attributes(session, lookup->target, page, nfound, deadline_ns);
+}
