@@ -127,7 +127,7 @@ start() {
     capstan) start_capstan "$tree" ${MOUNT:-} ;;
     close-to-open) start_capstan "$tree" --close-to-open ;;
     */*) start_capstan "$(cd "$1" && pwd)" ;;
-    local | moosefs | cephfs | gluster | preload | fuse) "start_$1" ;;
+    local | moosefs | cephfs | gluster | preload | mpi-io | fuse) "start_$1" ;;
     *) echo "no such system"; return 1 ;;
     esac
 }
