@@ -26,10 +26,10 @@ die() {
 # shellcheck source=tests/lib/example.sh
 . "$top/tests/lib/example.sh"
 
-# The indented lines before README's first section.
+# The lines of README's first section, and then its demo.
 readme_commands() {
-    top_srcdir=$top example README "" all |
-        sed '/^tests\/run /d; s|^\(benchmarks/demo\) .*|cd .. \&\& \1|'
+    top_srcdir=$top example README "Trying it" all
+    top_srcdir=$top example README "" 2 | sed -n 's|^\(benchmarks/demo\) .*|cd .. \&\& \1|p'
 }
 
 # As an installer leaves it, but that apt asks nothing and starts no service.

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Read and write.
+ * Read and write. MPI_File_read_at_all(), MPI_File_write_all() and the other blocking
+ * collectives begin in face_rw_all(), and MPI_File_read_at() and its like in
+ * face_rw_alone(). Macros make their entry points (calls.h).
  *
  * A call is checked, its memory is flattened, view and memory become runs, and
  * the runs go to the driver (alone) or to the collective engine (together). In
