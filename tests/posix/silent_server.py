@@ -16,6 +16,7 @@ import time
 from collections.abc import Callable, Iterator
 
 PATIENCE_SEC = 120  # only a program that would wait for the server reaches it
+LEASE_SEC = 1  # for which a mount answers from its cache
 WAITERS = 8  # for each kind of call; together far more than a mount's usual threads
 
 
@@ -23,6 +24,7 @@ WAITERS = 8  # for each kind of call; together far more than a mount's usual thr
 def stopped(server: int) -> Iterator[None]:
     os.kill(server, signal.SIGSTOP)
     try:
+        time.sleep(LEASE_SEC)
         yield
     finally:
         os.kill(server, signal.SIGCONT)
