@@ -133,7 +133,7 @@ void fs_know_dir(fuse_req_t req, uint64_t dir)
     struct capstan_stat stat;
 
     if (!keep_knows(&fs->keep, dir) &&
-        capstan_inode_stat(fs_enter(req), dir, &stat) == 0)
+        capstan_lookup_at(fs_enter(req), dir, ".", CAPSTAN_LOOKUP_QUICK, &stat) == 0)
         keep_see(&fs->keep, &stat);
 }
 
