@@ -7,7 +7,8 @@
 #   all_in_sync             wait until status finds no fault
 #   is_whole WHEN           names, bytes, fsck and scrub
 #   loads DATASET SAMPLES CHECKPOINT EXPRESSION    of `state', which must be true
-#   finishes_upgrade TARGETS    all stays whole at the new level, on the other copies
+#   finishes_upgrade        the cluster gets the highest level
+#   changes_copies TARGETS  all stays whole after a restart, on the other copies
 #   grows SERVER            a new one gets targets and s1 is removed; all stays whole
 #   gets_targets TOTAL      all stays whole, also beside new files on all of them
 . "$top_srcdir/tests/lib/previous.sh"
@@ -52,6 +53,10 @@ is_whole() {
 finishes_upgrade() {
     gives 0 "The upgrade is finished" upgrade finish
     gives 0 "\"level\": $(level_of "$THIS_RELEASE")" upgrade --json
+    "$capstan" fsck || fail "fsck at the new level"
+}
+
+changes_copies() {
     "$capstan" down --root "$root" || fail "down"
     cluster_up
     all_in_sync

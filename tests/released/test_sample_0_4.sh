@@ -22,5 +22,10 @@ gives 0 '"level": 1' upgrade --json
 is_whole "after the first start"
 loads capstan:/set 24 capstan:/checkpoint 'len(state) > 0'
 
-finishes_upgrade 5
-[ "${CAPSTAN_TEST_SHORT:-0}" = 1 ] || grows s4
+finishes_upgrade
+if [ "${CAPSTAN_TEST_SHORT:-0}" = 1 ]; then
+    echo "left to tests/run --full: a restart, handovers and another server"
+else
+    changes_copies 5
+    grows s4
+fi

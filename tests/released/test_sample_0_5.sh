@@ -68,7 +68,8 @@ fi
 
 echo "--- the new level"
 gives 0 "" rm -r /new
-finishes_upgrade 4
+finishes_upgrade
+changes_copies 4
 codes_on_new s6 4
 gives 0 '"is_upgrading": false' upgrade --json
 gives 0 "" undelete /gone
