@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import multiprocessing
 import os
+import resource
+import shutil
 import subprocess
 import sys
 from typing import Any
@@ -104,6 +106,24 @@ def check_changes() -> None:
     worker.kill()
 
 
+def check_many() -> None:
+    """More datasets than descriptors leave most of these free, and a large index is shared."""
+    make("task", 9000)
+    limits = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (128, limits[1]))
+    before = len(os.listdir("/proc/self/fd"))
+    tasks = [open_checked(shutil.copytree("task", f"task{i}")) for i in range(150)]
+    assert len(os.listdir("/proc/self/fd")) <= before + 128 // 4 + 128 // 8
+    assert all(sample.value == sample.number for data in tasks for sample in next(data))
+    shared = indexes()
+    tasks.append(open_checked("large"))
+    assert len(indexes() - shared) == 1
+    for data in tasks:
+        data.close()
+    assert len(os.listdir("/proc/self/fd")) <= before + 1  # the lock file
+    resource.setrlimit(resource.RLIMIT_NOFILE, limits)
+
+
 def check_alone() -> None:
     """Without the lock file a process has its own copy, which goes with its last dataset."""
     def refuse() -> int:
@@ -126,4 +146,5 @@ if __name__ == "__main__":
     for where in "large", "capstan:///large":
         check_workers(where, samples)
     check_changes()
+    check_many()
     check_alone()

@@ -70,6 +70,7 @@ def whole(path: str) -> None:
         assert load(path, check=False, **way)[0] == one[:STEPS], way
         assert load(path, shuffle="none", **way)[1] == 0, way
     keeps(path)
+    keeps_alone(path)
 
 
 def keeps(path: str) -> None:
@@ -90,6 +91,20 @@ def keeps(path: str) -> None:
         pinned = {id(sample.array.base) for _, sample in kept if not sample.array.flags.owndata}
         assert len(pinned) <= (0 if memory_max else 3), (every, len(pinned))
         assert kept or views >= FILES * RECORDS // 7, views
+
+
+def keeps_alone(path: str) -> None:
+    """Without MPI, kept samples hold a few reads, and others are not copied."""
+    import capstan
+
+    options: dict[str, Any] = {"batch": BATCH, "epochs": 5, "_part": (0, 1)}
+    with capstan.Dataset(path, **options) as data:
+        assert not any(batch[0].array.flags.owndata for batch in data)
+    with capstan.Dataset(path, **options) as data:
+        kept = [batch[0] for batch in data]
+        assert data.stats()["reads"] > 12
+    assert all(bytes(sample) == record(sample.number) for sample in kept)
+    assert len({id(one.array.base) for one in kept if not one.array.flags.owndata}) <= 6
 
 
 def fails(path: str, code: int, first: int, count: int) -> None:

@@ -18,6 +18,7 @@ import os
 import re
 import resource
 import threading
+import weakref
 from typing import Any, Callable, Generator, Sequence
 
 import numpy
@@ -28,6 +29,7 @@ _FILES_MAX = 65536  # as in src/loader/reader/file_cache.c
 _ALIGN = 64
 _SUMMED_MIN = 64 << 10  # bytes of a read: fewer are summed twice sooner than their sums are listed
 _GROUP_BYTES, _GROUP_SAMPLES = 2 << 20, 1024  # further steps share a read up to so many
+_KEPT_MAX = 3  # reads that a program's samples may hold, as in _blocks.py
 NEEDS_MPI = "that needs ranks of mpirun, and mpi4py for the MPI that Capstan was built for"
 # As index_has_prefix() in src/loader.
 _PREFIX = re.compile("^(capstan|daos|gpfs|ime|lustre|nfs|panfs|pvfs2|testfs|ufs|xfs|quobyte):",
@@ -57,28 +59,45 @@ def _local(path: str) -> str:
     return _PREFIX.sub("", path)
 
 
-class _LocalFiles:
-    """As _client.FileSet, for files of this machine. They keep a quarter of the
-    process's descriptors at most."""
+class _Descriptor:
+    """Closed with its last reference, so that no thread closes a file that another reads."""
 
-    def __init__(self, path_of: Callable[[int], str], limit: int) -> None:
-        self._path_of = path_of
-        self._limit = min(limit, resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 4)
-        self._fds: collections.OrderedDict[int, int] = collections.OrderedDict()
-        self.opens = 0
+    fd = -1
+
+    def __init__(self, path: str) -> None:
+        self.fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
 
     def __del__(self, close: Callable[[int], None] = os.close) -> None:
-        for fd in self._fds.values():
-            close(fd)
+        if self.fd >= 0:
+            close(self.fd)
 
-    def _fd(self, number: int) -> int:
-        if number not in self._fds:
-            if self._fds and len(self._fds) >= self._limit:
-                os.close(self._fds.popitem(last=False)[1])
-            self._fds[number] = os.open(_local(self._path_of(number)),
-                                        os.O_RDONLY | os.O_CLOEXEC)
+
+class _LocalFiles:
+    """As _client.FileSet, for files of this machine. All sets together keep a quarter of the
+    process's descriptors at most."""
+
+    _kept: collections.OrderedDict[tuple[int, int], _Descriptor] = collections.OrderedDict()
+
+    def __init__(self, path_of: Callable[[int], str], limit: int) -> None:
+        self._path_of, self._limit = path_of, limit
+        self._keys: collections.OrderedDict[tuple[int, int], None] = collections.OrderedDict()
+        self.opens = 0
+
+    def __del__(self) -> None:
+        for key in self._keys:
+            self._kept.pop(key, None)
+
+    def _file(self, number: int) -> _Descriptor:
+        key = id(self), number
+        if (file := self._kept.get(key)) is None:
+            if key not in self._keys and len(self._keys) >= self._limit:
+                self._kept.pop(self._keys.popitem(last=False)[0], None)
+            while len(self._kept) >= resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 4:
+                self._kept.popitem(last=False)
+            file = self._kept[key] = _Descriptor(_local(self._path_of(number)))
+            self._keys[key] = None
             self.opens += 1
-        return self._fds[number]
+        return file
 
     def read(self, numbers: list[int], pieces: numpy.ndarray,
              memory: numpy.ndarray) -> None:
@@ -87,9 +106,9 @@ class _LocalFiles:
         for number, offset, length, at in zip(
                 numbers, pieces["offset"].tolist(), pieces["length"].tolist(),
                 (pieces["memory"] - memory.ctypes.data).tolist()):
-            fd, done, got = self._fd(number), 0, 1
+            file, done, got = self._file(number), 0, 1
             while done < length and got > 0:
-                got = os.preadv(fd, [block[at + done:at + length]], offset + done)
+                got = os.preadv(file.fd, [block[at + done:at + length]], offset + done)
                 done += got
             counts.append(done)
         pieces["done"] = counts
@@ -197,13 +216,14 @@ class Samples:
         self._handle = ctypes.c_void_p()  # first, for __del__()
         self.path, self._check = os.fsdecode(path), check
         self._path_of = functools.partial(_file_path, self.path, self._handle)
+        self._reads_held = (options.depth or 2 if options is not None else 2) + 1
+        self._lent: list[weakref.ref[numpy.ndarray]] = []  # reads whose samples are views
         self._files_max = _FILES_MAX
         if options is not None and options.files_max > 0:
-            self._files_max = options.files_max * ((options.depth or 2) + 1)
+            self._files_max = options.files_max * self._reads_held
         self._group_bytes = _GROUP_BYTES
         if options is not None and options.memory_max > 0:
-            self._group_bytes = min(_GROUP_BYTES,
-                                    options.memory_max // ((options.depth or 2) + 1))
+            self._group_bytes = min(_GROUP_BYTES, options.memory_max // self._reads_held)
         self._local = _LocalFiles(self._path_of, self._files_max)
         self._remote: _client.FileSet | None = None
         self._is_remote = functools.lru_cache(_FILES_MAX)(
@@ -321,10 +341,21 @@ class Samples:
             raise _lib.Error(-errno.EBADMSG, f"{self.path}: sample "
                              f"{rows[size.value].number} differs from its CRC32C: the "
                              "data were changed after they were indexed, or are damaged")
-        return [(memory[place:place + length], number, is_padding != 0)
-                for place, length, number, is_padding in zip(
-                    places, lengths, table["number"].tolist(),
-                    table["is_padding"].tolist())]
+        return list(zip(self._cut(memory, places, lengths), table["number"].tolist(),
+                        (table["is_padding"] != 0).tolist()))
+
+    def _cut(self, memory: numpy.ndarray, places: list[int],
+             lengths: list[int]) -> list[numpy.ndarray]:
+        """The samples of a read. A view holds the whole read, so a program that keeps samples
+        of many reads gets copies."""
+        views = [memory[place:place + length] for place, length in zip(places, lengths)]
+        if len(views) == 1:
+            return views
+        self._lent = [read for read in self._lent if read() is not None]
+        if len(self._lent) >= self._reads_held + _KEPT_MAX:
+            return [view.copy() for view in views]
+        self._lent.append(weakref.ref(memory))
+        return views
 
     def get(self, numbers: Sequence[int], head: int = 0) -> list[Item]:
         """Samples by their numbers; with `head`, zeros behind so many bytes, unchecked."""

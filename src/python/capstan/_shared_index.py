@@ -9,6 +9,7 @@ DataLoader, and ranks without MPI.
 
 The kernel drops the locks with their process, and the memory with its last user, so a kill
 leaves nothing behind. Where a step fails, as between containers, a process has its own copy.
+It has one also of an index that is too small to be worth a descriptor.
 """
 from __future__ import annotations
 
@@ -20,6 +21,7 @@ import functools
 import hashlib
 import mmap
 import os
+import resource
 import struct
 import threading
 import time
@@ -30,7 +32,7 @@ import numpy
 
 from capstan import _client, _lib
 
-_SHARED_MIN = 1 << 16  # bytes; a smaller index is not worth a descriptor
+_SHARED_MIN = 1 << 16  # bytes
 _HEADER_SIZE = 64
 _READ_SIZE = 16 << 20
 # How long another process may take to read an index: it may have been stopped.
@@ -170,10 +172,18 @@ def _key(file: Any, header: bytes, size: int) -> int:
     return int.from_bytes(digest[:8], "little") >> 3 << 1
 
 
+def _least_shared() -> int:
+    """The size of the smallest index that is worth another descriptor. It doubles with every few
+    that are held. So large indexes are always shared, and those up to 4 GiB take an eighth of the
+    process's descriptors at most."""
+    each = min(resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 128, 16)
+    return _SHARED_MIN << len(_held) // max(each, 1)
+
+
 def load(file: Any) -> tuple[int, bytes, numpy.ndarray]:
     """The result of capstan_samples_prepare(), the index's header, and its memory."""
     header, size = file.read(_HEADER_SIZE), file.seek(0, os.SEEK_END)
-    if size < _SHARED_MIN:
+    if size < _least_shared():
         rc, own = _read_own(file, size)
         return rc, header, own
     key, rc = _key(file, header, size), 0
