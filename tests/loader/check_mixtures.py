@@ -7,6 +7,7 @@ import copy
 import itertools
 import operator
 import os
+import pathlib
 import random
 import time
 from typing import Any
@@ -102,6 +103,24 @@ def test_a_changed_source_is_refused_within_an_epoch() -> None:
         again.load_state_dict(within)
     again.load_state_dict(between)
     assert len({one for one in take(again, 2) + take(again, 2) if "grown" in one}) == 8
+
+
+def test_each_source_has_its_own_index() -> None:
+    split, plain = pack("split", 9), pack("plain", 5)
+    os.rename("split/index", "split/train.index")
+    weights = {split: 9, plain: 5}
+    with raises("index={'split': NAME}"):
+        take(mix(weights, batch=2), 1)
+    with raises("index={'plain': NAME}"):
+        take(mix(weights, batch=2, index="train.index"), 1)
+    with raises("index: splt is not one of the mixture's paths: split, plain"):
+        mix(weights, index={"splt": "train.index"})
+    data, again = (mix(weights, batch=2, index={pathlib.Path(split): "train.index"}, workers=n)
+                   for n in (0, 1))
+    seen = take(data, 3)
+    again.load_state_dict(data.state_dict())
+    assert sorted(seen + take(again, 9)) == [f"{name} {i}" for name in (plain, split)
+                                             for i in range(weights[name])]
 
 
 def test_states_of_release_0_4_go_on_in_their_order() -> None:

@@ -21,6 +21,11 @@ _OPTIONS = {"transform", "collate_fn", "workers", "comm", "batch", "batch_size",
             "step", "seed", "shuffle", "window", "tail", "group", "depth", "check", "index"}
 
 
+def _index_of(path: str, options: Mapping[str, Any]) -> Any:
+    index = options.get("index")
+    return index.get(path) if isinstance(index, dict) else index
+
+
 class _Reader:
     """One rank's steps, for _alone.walk()."""
 
@@ -35,7 +40,7 @@ class _Reader:
         shares = job.dealt or job.ranks // self._group
         self._is_rotated = shares > 1 and not self._origin.is_fair(job.batch, shares)
         self._sources = {
-            i: _alone.Samples(source.path, options.get("index"),
+            i: _alone.Samples(source.path, _index_of(source.path, options),
                               dataset.order_options(options, source.seed(span.seed)),
                               check=options.get("check", True))
             for i, source in enumerate(self._origin.sources) if source.quota}
@@ -71,6 +76,8 @@ class Mixture(IterableDataset):
     weights   {path: weight}: a dataset's share of the samples, in every step as nearly as
               can be, and on every rank over time. sample.source is its place among them.
     samples   of an epoch; by default as many as the datasets have together
+    index     {path: name}, for the datasets whose index has another name than "index", such as
+              "train.index"; or one name for all
 
     Each dataset gives all its samples before it gives one again, over as many epochs as that
     takes: the next epoch begins with the tail that one has dropped. After load_state_dict() each
@@ -91,6 +98,11 @@ class Mixture(IterableDataset):
             raise ValueError("samples=0: give None for as many as the datasets have")
         dataset.order_options(options, 0)  # a wrong one is an error now
         self._paths = list(map(os.fsdecode, weights))
+        if isinstance(options.get("index"), Mapping):
+            options["index"] = {os.fsdecode(path): name for path, name in options["index"].items()}
+            for path in sorted(options["index"].keys() - self._paths)[:1]:
+                raise ValueError(f"index: {path} is not one of the mixture's paths: "
+                                 f"{', '.join(self._paths)}")
         self._weights = list(map(float, weights.values()))
         self._samples = samples
         self._sources: list[Source] = []  # as of the latest identity, with an epoch's quotas
@@ -100,8 +112,18 @@ class Mixture(IterableDataset):
     def class_to_idx(self) -> dict[str, int]:
         raise AttributeError("a Mixture has no classes: each of its datasets numbers its own")
 
+    def _identify(self, path: str) -> dataset.Identity:
+        try:
+            return dataset.identify(path, {**self._options,
+                                           "index": _index_of(path, self._options)})
+        except Error as error:
+            if error.code == -errno.ENOENT and len(self._paths) > 1:
+                raise Error(error.code, f"{error}. A Mixture takes an index for each dataset: "
+                            f"index={{{path!r}: NAME}}") from None
+            raise
+
     def _read_identity(self) -> dataset.Identity:
-        found = [dataset.identify(path, self._options) for path in self._paths]
+        found = list(map(self._identify, self._paths))
         total = self._samples or sum(source.samples for source in found)
         quotas = _mixing.quotas(self._weights, total)
         for path, weight, quota in zip(self._paths, self._weights, quotas):
