@@ -11,6 +11,7 @@ import check_classes  # noqa: E402
 import check_epochs  # noqa: E402
 import check_mixtures  # noqa: E402
 import check_newcomers  # noqa: E402
+import check_repeats  # noqa: E402
 import check_resuming  # noqa: E402
 import check_states  # noqa: E402
 import check_trainers  # noqa: E402
@@ -22,8 +23,8 @@ if __name__ == "__main__":
     warnings.filterwarnings("ignore", category=DeprecationWarning)
     failed = []
     gc.freeze()
-    for module in (check_classes, check_epochs, check_mixtures, check_newcomers, check_resuming,
-                   check_states, check_trainers, check_values):
+    for module in (check_classes, check_epochs, check_mixtures, check_newcomers, check_repeats,
+                   check_resuming, check_states, check_trainers, check_values):
         for name, check in list(vars(module).items()):
             if name.startswith("test_") and name in (sys.argv[1:] or [name]):
                 try:

@@ -139,6 +139,14 @@ def worker_start() -> Any:
     return None
 
 
+def fetcher() -> Any:
+    """In a DataLoader's worker: an object that stands for the loader's iteration, or None."""
+    for frame in _frames("torch.utils.data._utils.fetch"):
+        return frame.f_locals.get("self")
+    return next((frame.f_locals["fetcher"] for frame in _frames(f"{_STATEFUL}.worker")
+                 if "fetcher" in frame.f_locals), None)
+
+
 def has_items_left(base_seed: int, dataset: Any, count: float) -> bool:
     """May the DataLoader whose workers have that seed still hold some of a dataset's `count`
     items? A wrapper has another number of them."""

@@ -81,7 +81,8 @@ class Cursor:
     is_loaded  `begin` is of a state, and no iteration has begun there
     is_restored  a StatefulDataLoader has loaded the latest state
     moves      how often `begin` was moved
-    workers    the workers' latest iteration: its key, who has joined, its span, is_done
+    workers    the workers' latest iteration: its key, who has joined and at which epochs, its
+               span, is_done
     """
 
     def __init__(self, record: dict[str, Any], epochs: int | None):

@@ -6,6 +6,9 @@ The first worker to begin an iteration takes its span from the cursor, and the o
 the same, however late they come. Whoever makes its last item moves the cursor on before it
 gives the item away: a caller that knows the length asks for no more.
 
+A wrapper may repeat the dataset within one iteration of the loader. Workers reach the repeats at
+different times, so each extends its own span, and keeps its stride.
+
 An iteration may begin while another is under way, as next(iter(loader)) does. The older one
 goes on afterwards, and is the one that state_dict() tells of.
 """
@@ -22,7 +25,7 @@ import os
 import random
 import warnings
 import weakref
-from typing import Any, Callable, Iterator, Mapping
+from typing import Any, Callable, Iterator, Mapping, NamedTuple
 
 import numpy
 import torch.utils.data
@@ -60,6 +63,15 @@ class _Iteration:
                           "state may repeat a step: leave the DataLoader out of prepare()",
                           RuntimeWarning, stacklevel=3)
         return max((self.made - 1) // items, 0) * items
+
+
+class _Turn(NamedTuple):
+    """A worker's part in an iteration of its loader."""
+    fetcher: Any  # stands for that iteration
+    job: Job
+    moves: int  # of the cursor, when that iteration began
+    span: Span  # of the worker's latest pass through the dataset
+    is_resumed: bool
 
 
 class _Steps(torch.utils.data.IterableDataset):
@@ -146,10 +158,12 @@ class IterableDataset(torch.utils.data.IterableDataset):
         # The loader's start at which it last joined; the items, if state_dict() did that.
         self._start: Any = None
         self._joined: Iterator[Any] | None = None
+        self._turn: _Turn | None = None
+        self._asked: int | None = None  # by a wrapper's set_epoch(), for the worker's next pass
 
     def __getstate__(self) -> dict[str, Any]:
         state: dict[str, Any] = {**self.__dict__, "_data": None, "_latest": None, "_running": [],
-                                 "_idle": None}
+                                 "_idle": None, "_turn": None}
         if multiprocessing.context.get_spawning_popen() is not None:
             _mpi.keep_from_children()
             state["_options"] = {**self._options, "comm": None, "info": None}
@@ -249,6 +263,9 @@ class IterableDataset(torch.utils.data.IterableDataset):
         """Where the next iteration begins. A state that was loaded counts if it is of that
         iteration; after its last step, the iteration is empty."""
         epoch = dataset.count(epoch, "epoch")
+        if self._own_turn() or (self._resumed and self._resumed.end == epoch + (self._epochs or 0)):
+            self._asked = epoch
+            return
         with self._cursor() as cursor:
             if _frameworks.is_accelerate_iterating():
                 loader, is_first_alone = _frameworks.prepared_loader()
@@ -443,19 +460,22 @@ class IterableDataset(torch.utils.data.IterableDataset):
             cursor.record["is_empty"] = True
         return cursor.record["is_loaded"]
 
+    def _is_within_repeats(self, job: Job, resumed: Span, cursor: Cursor) -> bool:
+        """Is a worker's state of a repeat, and the program still in that loader's iteration?"""
+        end = resumed.end or 0
+        return end - resumed.epoch > (self._epochs or 0) and (cursor.record["asked"] or 0) < end \
+            and (job.trainer is None or job.trainer.is_within)
+
     def _begin_workers(self, job: Job, resumed: Span | None, cursor: Cursor) -> dict[str, Any]:
         """The record of the workers' iteration, by the first of them."""
         is_loaded = resumed is not None and self._restore_workers(job, resumed, cursor)
-        if resumed is not None and resumed.left > 0 and resumed.batch * job.items != job.batch:
-            raise ValueError(f"steps had {resumed.batch * job.items} samples and have {job.batch} "
-                             "now: a DataLoader's workers go on only with "
-                             f"batch={resumed.batch * job.items}")
         begin = cursor.record["begin"]
+        is_repeat = resumed is not None and self._is_within_repeats(job, resumed, cursor)
         span = self._next_span(job, cursor)
-        is_rest = is_loaded and resumed is not None and span.end == resumed.end and \
+        is_rest = is_loaded and resumed is not None and (is_repeat or span.end == resumed.end) and \
             (span.epoch, span.step // job.items) == (begin[0], begin[1] // job.items)
-        return {"joined": [], "is_done": False, "moves": cursor.record["moves"], "span": span,
-                "is_rest": is_rest, "is_held_back": job.ahead > 0 or job.dealt > 0}
+        return {"joined": [], "epochs": [], "is_done": False, "moves": cursor.record["moves"],
+                "span": span, "is_rest": is_rest, "is_held_back": job.ahead > 0 or job.dealt > 0}
 
     def _join(self, worker: Any) -> Iterator[Any]:
         """A worker's items of the iteration that the loader is beginning."""
@@ -477,6 +497,10 @@ class IterableDataset(torch.utils.data.IterableDataset):
             return iter(())
         if resumed is None and job.restoring and job.restoring.has_given and worker.id == 0:
             self._warn_of_no_state()
+        if resumed is not None and resumed.left > 0 and resumed.batch * job.items != job.batch:
+            raise ValueError(f"steps had {resumed.batch * job.items} samples and have {job.batch} "
+                             "now: a DataLoader's workers go on only with "
+                             f"batch={resumed.batch * job.items}")
         key = [worker.seed - worker.id, worker.num_workers, self._iterations]
         with self._cursor() as cursor:
             own = cursor.record["workers"]
@@ -485,26 +509,56 @@ class IterableDataset(torch.utils.data.IterableDataset):
                 own = cursor.record["workers"] = {"key": key,
                                                   **self._begin_workers(job, common, cursor)}
             own["joined"].append(worker.id)
+            own["epochs"] += [resumed.epoch] if resumed and own["is_rest"] else []
         self._iterations += 1
         span = Span(*own["span"])
         # Each goes on from its own step, for a wrapper may take unevenly from them.
-        if own["is_rest"] and resumed is not None and resumed.step >= turn:
+        if own["is_rest"] and resumed is not None and resumed.step >= (turn if job.ahead else 0):
             span = resumed._replace(sources=span.sources) if resumed.left <= 0 else \
-                span._replace(epoch=resumed.epoch, step=resumed.step)
+                span._replace(epoch=resumed.epoch, step=resumed.step, end=resumed.end)
         else:
             span = span._replace(step=span.step + turn)
-        self._position = span
-        if Span(*own["span"]).left <= 0:
+        if Span(*own["span"]).left <= 0 and span.left <= 0:
             self._finish(span, own["moves"])
-        return self._iterate_worker(worker.num_workers, job, own["moves"], span)
+        return self._pass(worker, _Turn(_frameworks.fetcher(), job, own["moves"], span,
+                                        resumed is not None))
+
+    def _own_turn(self) -> _Turn | None:
+        """That of this worker, if it has joined the loader's present iteration."""
+        turn = self._turn
+        is_own = turn and turn.fetcher is not None and turn.fetcher is _frameworks.fetcher()
+        return turn if is_own and self._resumed is None else None
+
+    def _repeat(self, worker: Any, turn: _Turn, asked: int | None) -> Span:
+        """A worker's next pass in the same iteration of its loader."""
+        last: Any = self._position
+        if asked is None and last.left > 0:  # a pass that was left early does not count
+            return turn.span
+        record = Cursor.new_record(last.end if asked is None else asked, 0, last.seed)
+        span = self._next_span(turn.job._replace(trainer=None),
+                               Cursor({**record, "sources": last.sources}, self._epochs))
+        with self._shared.locked() as shared:
+            # Workers that count from different epochs have no stride in common.
+            is_apart = shared["workers"] and len(set(shared["workers"]["epochs"])) > 1
+        if is_apart or last.left > 0 or span.epoch != last.end or \
+                (span.batch, span.samples, span.order) != (last.batch, last.samples, last.order):
+            return span._replace(step=worker.id)
+        return last._replace(end=span.end)
+
+    def _pass(self, worker: Any, turn: _Turn) -> Iterator[Any]:
+        self._turn, self._position, self._asked = turn, turn.span, None
+        return self._iterate_worker(worker.num_workers, turn.job, turn.moves, turn.span)
 
     def _finish(self, span: Span, moves: int | None = None) -> None:
         """The next iteration begins behind this one, unless the rank has moved on."""
         with self._cursor() as cursor:
-            if moves not in (None, cursor.record["moves"]):
+            workers = cursor.record["workers"]
+            is_further = workers and workers["moves"] == moves and \
+                cursor.record["begin"][0] < (span.end or 0)
+            if moves not in (None, cursor.record["moves"]) and not is_further:
                 return
-            if cursor.record["workers"]:
-                cursor.record["workers"]["is_done"] = True
+            if workers:
+                workers["is_done"] = True
             cursor.move(span.end or 0)
 
     def _iterate_worker(self, stride: int, job: Job, moves: int, span: Span) -> Iterator[Any]:
@@ -590,7 +644,11 @@ class IterableDataset(torch.utils.data.IterableDataset):
                           "the dataset the batch_size")
         if worker is None:
             return self._iterate()
-        joined, self._joined = self._joined, None
-        if joined is not None and _frameworks.worker_start() is None:
+        joined, self._joined, asked, self._asked = self._joined, None, self._asked, None
+        turn = self._own_turn()
+        if joined is not None and _frameworks.worker_start() is None and \
+                (turn is None or turn.is_resumed or asked in (None, turn.span.epoch)):
             return joined
-        return self._join(worker)
+        if turn is None:
+            return self._join(worker)
+        return self._pass(worker, turn._replace(span=self._repeat(worker, turn, asked)))
