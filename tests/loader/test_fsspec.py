@@ -91,6 +91,14 @@ with fs.open(top + "/a/data") as file:
     if (child := os.fork()) == 0:
         os._exit(file.read(100) != data[:100])
     assert os.waitpid(child, 0)[1] == 0 and file.read(100) == data[:100]
+for mode in "rb", "r+b":  # it reads that file, not the one that has the name by then
+    fs.pipe({root + "/open": b"old", root + "/new": b"new"})
+    with fs.open(root + "/open", mode) as file:
+        fs.mv(root + "/open", root + "/moved")
+        fs.mv(root + "/new", root + "/open")
+        if (child := os.fork()) == 0:
+            os._exit(file.read(9) != b"old")
+        assert os.waitpid(child, 0)[1] == 0
 
 
 def tree(files):

@@ -69,7 +69,8 @@ capstan.Dataset("capstan:/tar", batch=2, comm=MPI.COMM_SELF.Dup())' ||
 
 # pandas and others, by the entry point in src/python.
 find_python fsspec &&
-    { "$python" "$top_srcdir/tests/loader/test_fsspec.py" capstan:///fsspec ||
+    { "$python" "$top_srcdir/tests/loader/test_fsspec.py" capstan:///fsspec &&
+        "$python" "$top_srcdir/tests/loader/test_fsspec_costs.py" capstan:///costs ||
         fail "fsspec"; } || echo "without fsspec: $python_lacks"
 find_python fsspec pytest && "$python" -c 'import fsspec.tests.abstract' 2>/dev/null &&
     { "$python" -m pytest -q -p no:cacheprovider --basetemp "$work/pytest" \

@@ -84,6 +84,9 @@ def _load() -> ctypes.CDLL:
             ("session_set_nowait", None, [_pointer, ctypes.c_bool]),
             ("file_readv_start", ctypes.c_int, [_pointer, _pointer, size, out(_pointer)]),
             ("request_test", ctypes.c_int, [out(_pointer), out(ctypes.c_bool), out(u64)]),
+            ("file_opened", ctypes.c_int, [_pointer, out(_pointer)]),
+            ("opened_open", ctypes.c_int, [_pointer, _pointer, ctypes.c_uint, out(_pointer)]),
+            ("opened_free", None, [out(_pointer)]),
             ("file_close", ctypes.c_int, [out(_pointer)]),
             ("file_read", ctypes.c_int, [_pointer, u64, _pointer, size, out(size)]),
             ("file_open_many", ctypes.c_int,
@@ -234,8 +237,8 @@ def prefetch(path: str) -> None:
 class File(io.RawIOBase):
     """An open file of a cluster, without buffers: io.BufferedReader and
     io.BufferedWriter give it some. `mode` as for open(); "c+" is "r+" of a file that is
-    made if it is missing, and unsealed if it is sealed. What a parent has opened for
-    reading, a child opens again."""
+    made if it is missing, and unsealed if it is sealed. A child of fork can read its parent's
+    files, but not write them."""
 
     def __init__(self, path: str | os.PathLike, mode: str = "rb") -> None:
         super().__init__()
@@ -249,21 +252,29 @@ class File(io.RawIOBase):
         self._handle = _pointer()
         self.name, self.mode = strip(path), mode
         self._flags, self._appends, self._at = flags, kind[0] == "a", 0
-        self._open()
+        self._session = session()
+        self._session.call("file_open", self.name, flags, None, self._handle)
         if self._appends:
             self._at = self.size()
 
-    def _open(self) -> None:
-        self._session = session()
-        self._session.call("file_open", self.name, self._flags, None, self._handle)
+    def _inherit(self) -> None:
+        """Open the parent's file in this process, whatever its name is by now."""
+        own, opened, handle = session(), _pointer(), _pointer()
+        with own.lock:
+            if self._session is own:  # another thread was first
+                return
+            rc = own.library.capstan_file_opened(self._handle, opened) or \
+                own.library.capstan_opened_open(own.handle, opened, READ, handle)
+            own.library.capstan_opened_free(opened)
+            own.check(rc, self.name)
+            self._handle, self._session = handle, own
 
     def call(self, name: str, *arguments: Any) -> None:
         """capstan_file_NAME()."""
         if self.closed:
             raise ValueError("I/O operation on closed file")
-        if self._session is not _session and self._flags == READ:
-            self._handle = _pointer()
-            self._open()
+        if self._session is not _session and self.readable():
+            self._inherit()
         own, library = self._session, self._session.library
         while True:
             with own.lock:
@@ -407,9 +418,9 @@ class FileSet:
 
 
 def open_file(path: str | os.PathLike, mode: str = "rb",
-              buffer_size: int = 1 << 20) -> Any:
+              buffer_size: int = 1 << 20, kind: type[File] = File) -> Any:
     """As open() in binary mode: a file with buffers."""
-    raw = File(path, mode)
+    raw = kind(path, mode)
     if raw.readable() and raw.writable():
         return io.BufferedRandom(raw, buffer_size)
     if raw.writable():

@@ -15,7 +15,7 @@ from typing import Any
 from fsspec.caching import BaseCache
 from fsspec.spec import AbstractBufferedFile
 
-from capstan import _client
+from capstan import _client, _readahead
 
 _NOREPLACE = 1  # CAPSTAN_RENAME_NOREPLACE
 
@@ -28,7 +28,7 @@ class Reader(AbstractBufferedFile):
 
     def __init__(self, fs: Any, path: str, block_size: int, cache_type: str,
                  cache_options: Any) -> None:
-        self._file = _client.open_file(path, "rb", block_size)
+        self._file = _client.open_file(path, "rb", block_size, _readahead.File)
         self.name, self.raw = path, self._file.raw
         self._options = block_size, cache_type, cache_options
         super().__init__(fs, path, "rb", block_size, cache_type=cache_type,
@@ -42,11 +42,18 @@ class Reader(AbstractBufferedFile):
 
     def _fetch_range(self, start: int, end: int) -> bytes:
         self._file.seek(start)
+        self.raw.until = end
         return self._file.read(max(end - start, 0))
 
-    def _buffered(self, call: Any, *arguments: Any) -> Any:
+    def seek(self, loc: int, whence: int = os.SEEK_SET) -> int:
+        if whence == os.SEEK_END:  # as HDF5, Parquet and ZIP begin
+            self.raw.expect_seeks()
+        return super().seek(loc, whence)
+
+    def _buffered(self, call: Any, argument: Any, length: int = 0) -> Any:
         self._file.seek(self.loc)
-        result = call(*arguments)
+        self.raw.until = self.loc + length
+        result = call(argument)
         self.loc += result if isinstance(result, int) else len(result)
         return result
 
@@ -54,9 +61,9 @@ class Reader(AbstractBufferedFile):
         if type(self.cache) is not BaseCache:
             return super().read(length)
         if length is not None and length >= 0:
-            return self._buffered(self._file.read, length)
+            return self._buffered(self._file.read, length, length)
         # In one request: Python reads to the end in pieces of 8 KiB.
-        return self._buffered(self._file.read, max(self.raw.size() - self.loc, 0))
+        return self.read(max(self.raw.size() - self.loc, 0))
 
     def read1(self, length: int = -1) -> bytes:
         return self.read(length if length >= 0 else self.blocksize)
@@ -64,7 +71,7 @@ class Reader(AbstractBufferedFile):
     def readinto(self, buffer: Any) -> int:
         if type(self.cache) is not BaseCache:
             return super().readinto(buffer)
-        return self._buffered(self._file.readinto, buffer)
+        return self._buffered(self._file.readinto, buffer, memoryview(buffer).nbytes)
 
     def readline(self, size: int | None = -1) -> bytes:
         return self._buffered(self._file.readline, size)
@@ -86,6 +93,7 @@ class Writer(io.BufferedIOBase):
     a transaction a new file has another name until commit()."""
 
     _file: Any = None
+    raw: Any
 
     def __init__(self, fs: Any, path: str, mode: str, block_size: int,
                  autocommit: bool) -> None:
@@ -98,7 +106,7 @@ class Writer(io.BufferedIOBase):
                 raise FileExistsError(errno.EEXIST, os.strerror(errno.EEXIST), path)
             self._aside = f"{path}.{secrets.token_hex(4)}.part"
             mode = "x" + mode[1:]
-        self._file = _client.open_file(self._aside or path, mode, block_size)
+        self._file = _client.open_file(self._aside or path, mode, block_size, _readahead.File)
         self.raw = self._file.raw
 
     def __reduce__(self) -> Any:
@@ -119,6 +127,7 @@ class Writer(io.BufferedIOBase):
         return True
 
     def read(self, size: int | None = -1) -> bytes:
+        self.raw.until = self._file.tell() + (size or 0)
         return self._file.read(size)
 
     def read1(self, size: int = -1) -> bytes:
@@ -134,6 +143,8 @@ class Writer(io.BufferedIOBase):
         return self._file.write(data)
 
     def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
+        if whence == os.SEEK_END:
+            self.raw.expect_seeks()
         return self._file.seek(offset, whence)
 
     def tell(self) -> int:
