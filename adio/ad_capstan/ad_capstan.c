@@ -139,6 +139,7 @@ static int open_at(struct adc_opened *opened, const struct capstan_place *place,
     int rc;
 
     adc_enter();
+    opened->forks = adc_forks();
     rc = adc_session_need(path, place->cluster_file, &opened->session, error);
     if (rc == 0) {
         rc = capstan_file_open(opened->session, place->path, flags, layout,
@@ -218,7 +219,8 @@ static int ad_close(struct adio_file *file, struct adio_error *error)
     int rc;
 
     adc_enter();
-    rc = adc_leave_with(file, capstan_file_close(&opened->file), error);
+    rc = capstan_file_close(&opened->file);
+    rc = adc_leave_with(file, adc_is_inherited(file) ? 0 : rc, error);
     file->driver_data = NULL;
     free(opened->mount_path);
     free(opened);
@@ -292,7 +294,8 @@ static void ad_prefetch_mounted(const char *path)
 static int ad_get_size(struct adio_file *file, uint64_t *size_out,
                        struct adio_error *error)
 {
-    adc_enter();
+    if (adc_enter_file(file, COLL_READ, error) != 0)
+        return error->code;
     return adc_leave_with(
         file, capstan_file_size(adc_file(file), size_out), error);
 }
@@ -366,7 +369,7 @@ static void ad_layout(struct adio_file *file, struct adio_layout *layout_out)
         .written_by = ad_written_by, .layout = ad_layout,                      \
         .ireadlist = adc_ireadlist, .iwritelist = adc_iwritelist,              \
         .submit = adc_submit, .drain = adc_drain,                              \
-        .test = adc_test, .idle = adc_idle,                                    \
+        .test = adc_test, .idle = adc_idle, .is_inherited = adc_is_inherited,  \
         .lock = adc_lock, .unlock = adc_unlock,                                \
         .pointer_step = adc_pointer_step,                                      \
         .pointer_drop = adc_pointer_drop, .finalize = adc_finalize,            \

@@ -46,11 +46,8 @@ static struct adio_io *io_create(struct adio_file *file, const struct run *runs,
     return io;
 }
 
-typedef int start_fn(struct capstan_file *file, const struct capstan_run *runs,
-                     size_t nruns, struct capstan_request **request_out);
-
 static int start(struct adio_file *file, const struct run *runs, size_t nruns,
-                 start_fn *start_list, struct adio_io **io_out,
+                 enum coll_verb verb, struct adio_io **io_out,
                  struct adio_error *error)
 {
     struct adio_io *io = io_create(file, runs, nruns, error);
@@ -58,9 +55,14 @@ static int start(struct adio_file *file, const struct run *runs, size_t nruns,
 
     if (io == NULL)
         return -ENOMEM;
-    adc_enter();
-    rc = start_list(adc_file(file), io->runs, nruns, &io->request);
-    if (adc_leave_with(file, rc, error) == 0)
+    rc = adc_enter_file(file, verb, error);
+    if (rc == 0) {
+        rc = (verb == COLL_READ ? capstan_file_readv_start
+                                : capstan_file_writev_start)(
+            adc_file(file), io->runs, nruns, &io->request);
+        adc_leave_with(file, rc, error);
+    }
+    if (rc == 0)
         *io_out = io;
     else
         free(io);
@@ -70,13 +72,13 @@ static int start(struct adio_file *file, const struct run *runs, size_t nruns,
 int adc_ireadlist(struct adio_file *file, const struct run *runs, size_t nruns,
                   struct adio_io **io_out, struct adio_error *error)
 {
-    return start(file, runs, nruns, capstan_file_readv_start, io_out, error);
+    return start(file, runs, nruns, COLL_READ, io_out, error);
 }
 
 int adc_iwritelist(struct adio_file *file, const struct run *runs, size_t nruns,
                    struct adio_io **io_out, struct adio_error *error)
 {
-    return start(file, runs, nruns, capstan_file_writev_start, io_out, error);
+    return start(file, runs, nruns, COLL_WRITE, io_out, error);
 }
 
 static void on_done(struct capstan_transfer *transfer, int rc, uint64_t bytes,
@@ -101,8 +103,14 @@ int adc_submit(struct adio_file *file, enum coll_verb verb,
                const struct run *runs, size_t nruns, adio_ended_fn *ended,
                void *ctx, struct adio_io **io_out, struct adio_error *error)
 {
-    struct adio_io *io = io_create(file, runs, nruns, error);
+    struct adio_io *io;
 
+    if (adc_is_inherited(file)) {
+        if (adc_enter_file(file, verb, error) != 0)
+            return error->code;
+        adc_leave();
+    }
+    io = io_create(file, runs, nruns, error);
     if (io == NULL)
         return -ENOMEM;
     io->transfer = (struct capstan_transfer){.file = adc_file(file),
@@ -123,7 +131,8 @@ void adc_drain(struct adio_file *file)
 {
     const struct adc_opened *opened = file->driver_data;
 
-    while (__atomic_load_n(&opened->nsubmitted, __ATOMIC_ACQUIRE) > 0)
+    while (__atomic_load_n(&opened->nsubmitted, __ATOMIC_ACQUIRE) > 0 &&
+           !adc_is_inherited(file))
         adc_idle(file);
 }
 

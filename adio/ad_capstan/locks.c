@@ -49,7 +49,9 @@ int adc_lock(struct adio_file *file, struct adio_lock *lock,
     bool is_held = false;
     int rc;
 
-    adc_enter();
+    rc = adc_enter_file(file, lock->is_shared ? COLL_READ : COLL_WRITE, error);
+    if (rc != 0)
+        return rc;
     rc = capstan_file_lock_start(adc_file(file), lock->offset, lock->length,
                                  lock->is_shared, &wanted);
     if (adc_leave_with(file, rc, error) != 0)
@@ -78,9 +80,10 @@ int adc_pointer_step(struct adio_file *file, bool is_set, int64_t value,
                      int64_t *before_out, struct adio_error *error)
 {
     struct capstan_pointer pointer = pointer_of(file);
-    int rc;
+    int rc = adc_enter_file(file, COLL_READ, error);
 
-    adc_enter();
+    if (rc != 0)
+        return rc;
     if (is_set)
         rc = capstan_file_pointer_set(adc_file(file), &pointer, value,
                                       before_out);
@@ -94,6 +97,8 @@ void adc_pointer_drop(struct adio_file *file)
 {
     struct capstan_pointer pointer = pointer_of(file);
 
+    if (adc_is_inherited(file))
+        return;
     adc_enter();
     capstan_file_pointer_drop(adc_file(file), &pointer);
     adc_leave();

@@ -27,8 +27,8 @@ static int open_many(struct multifile_file *const *files, size_t count,
     if (rc != 0)
         return adc_fail_in(session, paths[*failed_out], rc, error);
     for (size_t i = 0; i < count; i++) {
-        *opened[i] =
-            (struct adc_opened){.file = handles[i], .session = session};
+        *opened[i] = (struct adc_opened){
+            .file = handles[i], .session = session, .forks = adc_forks()};
         files[i]->driver_data = opened[i];
     }
     return 0;

@@ -23,6 +23,7 @@ struct adc_opened {
     struct capstan_session *session;
     char *mount_path;    /* of a file that is written past a mount; else NULL */
     unsigned nsubmitted; /* transfers that have not ended; atomic */
+    unsigned forks;      /* adc_forks() when it was opened */
 };
 
 static inline struct capstan_file *adc_file(struct adio_file *file)
@@ -41,6 +42,15 @@ void adc_enter(void);
 void adc_leave(void);
 void adc_finalize(void);
 void adc_progress(void);
+
+/** Count the forks between the first process that used the driver and this one. */
+unsigned adc_forks(void);
+bool adc_is_inherited(struct adio_file *file);
+
+/** As adc_enter(), to use a file. A child of fork opens its parent's file again, to
+ *  read it. @return 0, or a code with the error set and the lock released. */
+int adc_enter_file(struct adio_file *file, enum coll_verb verb,
+                   struct adio_error *error);
 
 /** Return the background of the sessions, which is made on first use. */
 struct capstan_background *adc_background(void);

@@ -6,10 +6,16 @@
 #include "base/log.h"
 #include "base/mem.h"
 
+#include <capstan/inode.h>
+
+#include <assert.h>
 #include <errno.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <string.h>
+#include <utlist.h>
+
+#define STEPS_MAX 2
 
 /*
  * One session for each process and cluster, since the endpoint and its
@@ -26,8 +32,11 @@ struct link {
 static struct {
     pthread_mutex_t lock;                  /* for making the background */
     struct capstan_background *background; /* atomic; NULL until it is needed */
-    adio_step_fn *step;                    /* atomic */
+    adio_step_fn *steps[STEPS_MAX];        /* atomic */
     struct link *links;                    /* under the background's lock */
+    struct link
+        *inherited; /* the sessions of parents, for their cluster files */
+    unsigned forks;
 } shared = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 bool adio_has_background(void)
@@ -42,17 +51,43 @@ bool adio_has_background(void)
 
 static uint32_t on_step(void *unused)
 {
-    adio_step_fn *step = __atomic_load_n(&shared.step, __ATOMIC_ACQUIRE);
+    uint32_t soonest_us = 0;
 
-    return step != NULL ? step() : 0;
+    for (size_t i = 0; i < STEPS_MAX; i++) {
+        adio_step_fn *step =
+            __atomic_load_n(&shared.steps[i], __ATOMIC_ACQUIRE);
+        uint32_t us = step != NULL ? step() : 0;
+
+        if (us > 0 && (soonest_us == 0 || us < soonest_us))
+            soonest_us = us;
+    }
+    return soonest_us;
+}
+
+/* A child of fork starts without sessions, thread or steps. */
+static void start_child(void)
+{
+    pthread_mutex_init(&shared.lock, NULL);
+    LL_CONCAT(shared.inherited, shared.links);
+    shared.links = NULL;
+    shared.background = NULL;
+    memset(shared.steps, 0, sizeof(shared.steps));
+    shared.forks++;
+}
+
+static void watch_forks(void)
+{
+    pthread_atfork(NULL, NULL, start_child);
 }
 
 static struct capstan_background *make_background(void)
 {
     const struct capstan_background_options options = {
         .has_no_thread = !adio_has_background(), .step = on_step};
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
     struct capstan_background *background;
 
+    pthread_once(&once, watch_forks);
     pthread_mutex_lock(&shared.lock);
     background = shared.background;
     if (background == NULL &&
@@ -75,7 +110,15 @@ struct capstan_background *adc_background(void)
 
 void adio_step_in_background(adio_step_fn *step)
 {
-    __atomic_store_n(&shared.step, step, __ATOMIC_RELEASE);
+    for (size_t i = 0;; i++) {
+        adio_step_fn *found = NULL;
+
+        assert(i < STEPS_MAX);
+        if (__atomic_compare_exchange_n(&shared.steps[i], &found, step, false,
+                                        __ATOMIC_ACQ_REL, __ATOMIC_ACQUIRE) ||
+            found == step)
+            break;
+    }
     capstan_background_wake(adc_background());
 }
 
@@ -162,6 +205,61 @@ int adc_session_need(const char *path, const char *cluster_file,
     }
     *session_out = link->session;
     return 0;
+}
+
+unsigned adc_forks(void)
+{
+    return shared.forks;
+}
+
+bool adc_is_inherited(struct adio_file *file)
+{
+    return ((struct adc_opened *)file->driver_data)->forks != shared.forks;
+}
+
+/* Move a file from a parent's session to this process's, unless it is there. Its
+ * name may have changed, so it is opened by its inode. Locked. */
+static int inherit(struct adio_file *file, struct adio_error *error)
+{
+    struct adc_opened *opened = file->driver_data;
+    struct capstan_opened *known = NULL;
+    struct capstan_session *session = NULL;
+    struct link *link;
+    int rc;
+
+    LL_SEARCH_SCALAR(shared.inherited, link, session, opened->session);
+    if (link == NULL)
+        return 0;
+    rc = adc_session_need(file->path, link->cluster_file, &session, error);
+    if (rc != 0)
+        return rc;
+    rc = capstan_file_opened(opened->file, &known);
+    if (rc == 0)
+        rc = capstan_opened_open(session, known, CAPSTAN_OPEN_READ,
+                                 &opened->file);
+    capstan_opened_free(&known);
+    if (rc != 0)
+        return adio_error_set(error, rc, "capstan:%s: open after fork",
+                              file->path);
+    opened->session = session;
+    return 0;
+}
+
+int adc_enter_file(struct adio_file *file, enum coll_verb verb,
+                   struct adio_error *error)
+{
+    int rc = 0;
+
+    adc_enter();
+    if (adc_is_inherited(file))
+        rc = verb == COLL_READ
+                 ? inherit(file, error)
+                 : adc_fail_with(
+                       "a child of fork can only read its parent's files",
+                       file->path, -EPERM, error);
+    if (rc != 0)
+        adc_leave();
+    return rc;
 }
 
 void adc_finalize(void)

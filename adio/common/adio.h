@@ -197,6 +197,8 @@ struct adio_driver {
                   void *ctx, struct adio_io **io_out, struct adio_error *error);
     /** Wait until the file's submitted transfers have ended. */
     void (*drain)(struct adio_file *file);
+    /** True in a child of fork, for a file that its parent has opened. */
+    bool (*is_inherited)(struct adio_file *file);
     /** Open files for reading, all or none; sets their driver_data. */
     int (*open_many)(struct multifile_file *const *files, size_t count,
                      size_t *failed_out, struct adio_error *error);
@@ -241,7 +243,7 @@ bool adio_has_background(void);
  *  0 if it need not. */
 typedef uint32_t adio_step_fn(void);
 
-/** Have that thread run a function, which replaces the last one. */
+/** Have that thread run a function from now on; there is room for two. */
 void adio_step_in_background(adio_step_fn *step);
 
 /* Hints: what is in force; hints.h parses and prints them. */
@@ -271,6 +273,7 @@ struct adio_hints {
     bool is_reporting; /* capstan_report: print a summary at close */
     bool is_planning;  /* capstan_access_plan: accepted; no effect */
     bool is_unsealing; /* capstan_unseal */
+    bool is_writing_behind; /* capstan_write_behind */
     enum adio_toggle map_reads; /* capstan_map_reads: the same */
     bool is_traced;             /* CAPSTAN_TRACE */
 };

@@ -43,6 +43,18 @@ with h5py.File(path, "r", driver="mpio", comm=comm) as f:
         assert (f[name][points, rank] == whole[points, rank]).all(), name
     for i in range(many):
         assert list(f["many/%d" % i][:]) == [i + r for r in range(size)]
+    # Workers that are forked with the file open, as a DataLoader's are.
+    data, workers = f["chunked"], []
+    for first in range(2):
+        workers.append(os.fork())
+        if workers[-1] == 0:
+            try:
+                os._exit(not all((data[i] == whole[i]).all() and (f["compressed"][i] == whole[i])
+                                 .all() for i in range(first, rows, 2)))
+            finally:
+                os._exit(2)
+    assert (data[:] == whole).all()
+    assert [os.waitpid(worker, 0)[1] for worker in workers] == [0, 0]
 
 comm.Barrier()
 if rank == 0:

@@ -74,12 +74,31 @@ static void check_that_it_rests(void)
           (blocked >> (SIGUSR1 - 1) & 1) && (blocked >> (SIGCHLD - 1) & 1));
 }
 
-/* A child gets an error from its parent's file, whatever the thread was doing. */
+/* A child of fork reads its parent's file, and so does its own child. Writes fail. */
+static bool can_only_read(MPI_File file, bool has_child)
+{
+    unsigned char seen[PIECE];
+    MPI_Offset size;
+    int status = 0;
+
+    if (MPI_File_write_at(file, 0, bytes, 1, MPI_BYTE, MPI_STATUS_IGNORE) ==
+            MPI_SUCCESS ||
+        MPI_File_read_at(file, 5, seen, PIECE, MPI_BYTE, MPI_STATUS_IGNORE) !=
+            MPI_SUCCESS ||
+        MPI_File_get_size(file, &size) != MPI_SUCCESS)
+        return false;
+    if (has_child && fork() == 0)
+        _exit(!can_only_read(file, false));
+    if (has_child && wait(&status) < 0)
+        return false;
+    return status == 0 && size == BYTES && memcmp(seen, bytes + 5, PIECE) == 0;
+}
+
+/* Children work, whatever the thread was doing at the fork. */
 static void fork_beside_writes(MPI_File file)
 {
     for (int i = 0; i < 10; i++) {
         MPI_Request request;
-        MPI_Offset size;
         pid_t child;
         int status;
 
@@ -87,7 +106,7 @@ static void fork_beside_writes(MPI_File file)
         usleep(200u * (unsigned)i);
         child = fork();
         if (child == 0)
-            _exit(MPI_File_get_size(file, &size) == MPI_SUCCESS);
+            _exit(!can_only_read(file, i == 0));
         CHECK(waitpid(child, &status, 0) == child && status == 0);
         OK(MPI_Wait(&request, MPI_STATUS_IGNORE));
     }
