@@ -52,6 +52,7 @@ struct hint {
     X(capstan_report, is_reporting, BOOL, 0, 0)                                \
     X(capstan_access_plan, is_planning, BOOL, 0, 0)                            \
     X(capstan_unseal, is_unsealing, BOOL, 0, 0)                                \
+    X(capstan_write_behind, is_writing_behind, BOOL, 0, 0)                     \
     X(capstan_map_reads, map_reads, TOGGLE, 0, 0)
 
 static const struct hint table[] = {

@@ -32,6 +32,7 @@
 #include <pthread.h>
 
 #define FACE_CODES_PER_CLASS 8 /* error texts of a class that live at a time */
+#define FACE_BEHIND_BATCHES 4u
 #define FACE_EXPORT __attribute__((visibility("default")))
 
 /* Causes that errno has no word for; error_class.c maps them. */
@@ -135,6 +136,16 @@ struct face_split {
     MPI_Status status;
 };
 
+/* The deferred writes of a file: file_behind.c. */
+struct face_behind {
+    struct behind_batch *ring[FACE_BEHIND_BATCHES]; /* each NULL until needed */
+    unsigned open;           /* the batch that takes the next write */
+    bool has_grown;          /* since the thread's last tick */
+    bool is_listed;          /* it has batches */
+    struct adio_error error; /* the first; it stays */
+    struct face_file *prev, *next;
+};
+
 struct face_file {
     struct adio_file *adio;
     pthread_mutex_t lock;
@@ -147,6 +158,7 @@ struct face_file {
     char datarep[MPI_MAX_DATAREP_STRING];
     struct face_stage stage;    /* of the current call */
     struct face_split split;
+    struct face_behind behind;
     unsigned npending; /* nonblocking calls under way; atomic */
     /* Under face_process.lock: */
     struct face_failure *failures; /* of requests that the program still has */
@@ -210,6 +222,20 @@ void face_codes_forget(void);
  *  -FACE_TYPE (a constructor that is not known here). */
 int face_flatten(MPI_Datatype type, struct flat **flat_out);
 
+/* file_behind.c; all under the file's lock */
+
+/** Copy a blocking write of this rank alone, to send it later.
+ *  @return false: the caller must write it. */
+bool face_behind_take(struct face_file *face, const struct run_list *list);
+
+/** Wait until the servers have all deferred writes. If one was ever lost, that
+ *  becomes the error, unless it is set. @return error->code. */
+int face_behind_drain(struct face_file *face, struct adio_error *error);
+
+/** The same, but wait only if this access must come after a deferred write. */
+int face_behind_order(struct face_file *face, enum coll_verb verb,
+                      const struct run_list *list, struct adio_error *error);
+
 /* file_failure.c */
 
 /** Keep the error of a request until the program has seen it. Without memory,
@@ -221,7 +247,8 @@ struct face_failure *face_failure_create(struct face_file *face,
  *  or close does. NULL is allowed. */
 void face_failure_end(struct face_failure *failure, bool is_reported);
 
-/** Take the first error of a freed request; code 0 if there is none. */
+/** Take the first error of a freed request, or else that of a deferred write, after
+ *  a drain; code 0 if there is none. Not under the file's lock. */
 void face_failure_take(struct face_file *face, struct adio_error *error_out);
 
 /** Part the failures from a file that is being closed. */
@@ -358,7 +385,7 @@ int face_rw_request(MPI_File fh, const struct face_rw *rw,
 int face_rw_all_request(MPI_File fh, const struct face_rw *rw,
                         MPI_Request *request_out);
 
-/** Wait until nothing is under way on a file. Not under its lock. */
+/** Wait until nothing is under way or deferred on a file. Not under its lock. */
 void face_drain(struct face_file *face);
 
 /** MPI has ended: wait for a file's transfers, and drop their requests. */

@@ -65,6 +65,9 @@ void face_failure_take(struct face_file *face, struct adio_error *error_out)
     *error_out = face->dropped;
     face->dropped.code = 0;
     pthread_mutex_unlock(&face_process.lock);
+    pthread_mutex_lock(&face->lock);
+    face_behind_drain(face, error_out);
+    pthread_mutex_unlock(&face->lock);
 }
 
 void face_failures_detach(struct face_file *face)

@@ -87,7 +87,8 @@ int face_get_size(MPI_File fh, MPI_Offset *size_out)
     uint64_t size;
 
     pthread_mutex_lock(&face->lock);
-    if (face->adio->driver->get_size(face->adio, &size, &error) == 0)
+    if (face_behind_drain(face, &error) == 0 &&
+        face->adio->driver->get_size(face->adio, &size, &error) == 0)
         *size_out = (MPI_Offset)size;
     pthread_mutex_unlock(&face->lock);
     return face_code(&error);
@@ -129,6 +130,7 @@ int face_seek(MPI_File fh, MPI_Offset offset, int whence)
 
     pthread_mutex_lock(&face->lock);
     if (face_check_sequential(adio, "seek", &error) == 0 &&
+        (whence != MPI_SEEK_END || face_behind_drain(face, &error) == 0) &&
         face_seek_to(adio, (MPI_Offset)adio->position, whence, &offset, &error) == 0)
         adio->position = (uint64_t)offset;
     pthread_mutex_unlock(&face->lock);

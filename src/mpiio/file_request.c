@@ -292,6 +292,11 @@ static void append(struct face_pending *pending)
 
 void face_drain(struct face_file *face)
 {
+    struct adio_error kept = {0}; /* accesses, syncs and the close report it */
+
+    pthread_mutex_lock(&face->lock);
+    face_behind_drain(face, &kept);
+    pthread_mutex_unlock(&face->lock);
     while (__atomic_load_n(&face->npending, __ATOMIC_ACQUIRE) > 0)
         face_process.shell->idle();
 }
@@ -418,6 +423,8 @@ static int start(MPI_File fh, const struct face_rw *rw, start_fn *how,
         return refuse(fh, rw, how == start_all && !face->adio->is_atomic,
                       request_out != NULL);
     pthread_mutex_lock(&face->lock);
+    if (how == start_all)
+        face_behind_drain(face, &pending->error);
     /* Rounds that start later would have no common order on all ranks. */
     face_rw_prepare(face, rw, how == start_all ? UINT64_MAX : GPU_CHUNK_BYTES,
                     &pending->list, &pending->stage, &pending->error);

@@ -154,7 +154,8 @@ int face_rw_prepare(struct face_file *face, const struct face_rw *rw,
     if (rc != 0)
         adio_error_set(error, rc, "%s: %s at offset %lld", adio->display,
                        verb_name(rw->verb), (long long)start);
-    else if (stage->memory == NULL)
+    else if (face_behind_order(face, rw->verb, list, error) == 0 &&
+             stage->memory == NULL)
         stage->gpu = gpu_stage_create(adio, rw->verb, chunk_bytes, list, error);
     if (error->code != 0)
         list->nruns = 0;
@@ -227,6 +228,9 @@ int face_rw_alone(MPI_File fh, const struct face_rw *rw, MPI_Status *status)
     if (gpu_stage_is_chunked(face->stage.gpu)) {
         while (!gpu_stage_step(face->stage.gpu, &bytes, &error))
             face->adio->driver->idle(face->adio);
+    } else if (error.code == 0 && rw->verb == COLL_WRITE &&
+               face_behind_take(face, &face->list)) {
+        bytes = face->list.bytes;
     } else if (error.code == 0) {
         face_rw_move(face->adio, rw->verb, &face->list, &bytes, &error);
     }

@@ -10,7 +10,8 @@
 #   run RANKS COMMAND...       it succeeds; the output is in $work/out
 #   conform SEEDS RANKS...     the conformance program on the cluster
 #   conform_beside_tools SEEDS  the same with profiling tools before and behind
-#   background_model           the model test of nonblocking calls, at both thread levels
+#   background_model           the model test of nonblocking calls at both thread levels, and
+#                              that of deferred writes
 #   exceptions MPICXX          the bindings for C++ throw theirs
 #   open_without_library       a job in which rank 1 lacks it ends, and says so
 
@@ -109,6 +110,8 @@ background_model() {
         seed=$((${seed:-0} + 1))
         CAPSTAN_NO_SHORTCUT=1 run 2 "$work/background" "capstan:/background$seed-" $level $seed 30
     done
+    build behind "$src/test_write_behind.c" -L"$client" -Wl,-rpath,"$client" -lcapstan -ldl
+    run 2 "$work/behind" "capstan:/behind$seed-" $seed 30
 }
 
 exceptions() {

@@ -51,11 +51,13 @@ static compat_info_text hear(opal_infosubscriber_t *subscriber,
                              compat_info_text key, compat_info_text value)
 {
     struct face_file *face = face_of((ompi_file_t *)subscriber);
+    struct adio_error kept = {0};
     struct adio_hints tried;
 
     if (face == NULL || *value == '\0') /* subscribed with nothing to say */
         return NULL;
     pthread_mutex_lock(&face->lock);
+    face_behind_drain(face, &kept);
     face->shown.is_valid = false; /* Open MPI changes its info too */
     tried = face->adio->hints;
     if (hints_set(&tried, key, value) == HINT_TAKEN)

@@ -1,0 +1,35 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# The hint capstan_write_behind: its model test (tests/mpi/test_write_behind.c) with planted
+# faults, and the conformance program with the hint. SEED and ROUNDS choose others.
+# shellcheck disable=SC2154 # the library sets work and capstan
+. "$top_srcdir/tests/cluster/lib.sh"
+
+bin=$top_builddir/tests/mpi
+seed=${SEED:-1}
+rounds=${ROUNDS:-$([ -n "${CAPSTAN_TEST_SHORT-}" ] && echo 30 || echo 200)}
+plants="write_large get_size sync_file"
+[ -n "${CAPSTAN_TEST_SHORT-}" ] ||
+    plants=$(grep -o 'CALL([a-z_]*),' "$top_srcdir/tests/mpi/test_write_behind.c" | tr -d 'CAL(),')
+
+# model RANKS [CALL]: the next seed.
+model() {
+    count=$1 seed=$((seed + 1))
+    shift
+    mpi "$count" "$bin/test_write_behind" "capstan:/$seed-" $seed "$rounds" "$@"
+}
+
+cluster_up --stripe-size 262144 --servers 2 --targets 2
+# Without the thread, only a drain sends a batch that is not full.
+CAPSTAN_BACKGROUND=0 model 2 || fail "without the thread"
+[ "$("$capstan" get "/$seed-left" - | wc -c)" = 4096 ] || fail "MPI_Finalize lost a write"
+export CAPSTAN_NO_SHORTCUT=1
+model 3 || fail "with the thread"
+
+for call in $plants; do
+    ! model 1 "$call" >"$work/out" 2>&1 || fail "a drain that $call leaves out is not found"
+    grep -aq "bytes differ after $call\$" "$work/out" || fail "$call: $(cat "$work/out")"
+done
+
+echo "capstan_write_behind true" >"$work/hints"
+ROMIO_HINTS=$work/hints mpi 2 "$bin/conformance" --strict --interlaced --start "$seed" \
+    --seeds $((rounds / 2)) capstan:/conformance || fail "the conformance program"
