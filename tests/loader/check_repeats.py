@@ -70,7 +70,7 @@ def take(batches: Any, count: int | None = None) -> list[list[int]]:
 
 def load(job: Draw, late: int, state: Any = None) -> StatefulDataLoader:
     gc.collect()  # else workers that are forked would collect DataLoaders
-    loader: Any = StatefulDataLoader(make(job), None, num_workers=job.workers,
+    loader: Any = StatefulDataLoader(make(job), None, num_workers=job.workers, timeout=300,
                                      worker_init_fn=lambda own: time.sleep(0.1 * (own == late)))
     if state:
         loader.load_state_dict(state)
@@ -93,9 +93,10 @@ def test_repeats_resume_in_order() -> None:
         rng = random.Random(seed)
         epochs = rng.choice([1, 1, 2])
         job = Draw(rng.random() < 0.4, rng.choice([3, 4, 5, 11, 20]), rng.randint(2, 3), epochs,
-                   rng.choice([None, None, 0, 5]) if epochs == 1 else None, rng.random() < 0.3)
+                   rng.choice([None, None, 0, 1, 5]) if epochs == 1 else None, rng.random() < 0.3)
+        print(f"SEED={seed} DRAWS=1: {job}", flush=True)
         steps = 23 // job.batch * epochs
-        stops = sorted({rng.randint(1, 3) * steps + rng.randint(0, 2) for _ in range(2)})
+        stops = sorted({max(rng.randint(0, 3) * steps + rng.randint(0, 2), 1) for _ in range(2)})
         seen: list[list[int]] = []
         state = None
         for stop in *stops, 5 * steps + 3:
@@ -103,7 +104,7 @@ def test_repeats_resume_in_order() -> None:
             seen += take(loader, stop - len(seen))
             state = copy.deepcopy(loader.state_dict())
             del loader
-        assert seen == take(make(job), len(seen)), (f"SEED={seed} DRAWS=1", job, stops)
+        assert seen == take(make(job), len(seen)), stops
 
 
 @datasets()

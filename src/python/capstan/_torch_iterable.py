@@ -71,7 +71,7 @@ class _Turn(NamedTuple):
     job: Job
     moves: int  # of the cursor, when that iteration began
     span: Span  # of the worker's latest pass through the dataset
-    is_resumed: bool
+    has_given: bool  # items, before the state that it resumes from
 
 
 class _Steps(torch.utils.data.IterableDataset):
@@ -462,9 +462,10 @@ class IterableDataset(torch.utils.data.IterableDataset):
 
     def _is_within_repeats(self, job: Job, resumed: Span, cursor: Cursor) -> bool:
         """Is a worker's state of a repeat, and the program still in that loader's iteration?"""
-        end = resumed.end or 0
-        return end - resumed.epoch > (self._epochs or 0) and (cursor.record["asked"] or 0) < end \
-            and (job.trainer is None or job.trainer.is_within)
+        end, asked = resumed.end or 0, cursor.record["asked"]
+        asked = resumed.epoch if asked is None else asked
+        return asked < end and end - min(asked, resumed.epoch) > (self._epochs or 0) and \
+            (job.trainer is None or job.trainer.is_within)
 
     def _begin_workers(self, job: Job, resumed: Span | None, cursor: Cursor) -> dict[str, Any]:
         """The record of the workers' iteration, by the first of them."""
@@ -501,6 +502,7 @@ class IterableDataset(torch.utils.data.IterableDataset):
             raise ValueError(f"steps had {resumed.batch * job.items} samples and have {job.batch} "
                              "now: a DataLoader's workers go on only with "
                              f"batch={resumed.batch * job.items}")
+        has_given = resumed is not None and resumed.step > worker.id
         key = [worker.seed - worker.id, worker.num_workers, self._iterations]
         with self._cursor() as cursor:
             own = cursor.record["workers"]
@@ -509,7 +511,7 @@ class IterableDataset(torch.utils.data.IterableDataset):
                 own = cursor.record["workers"] = {"key": key,
                                                   **self._begin_workers(job, common, cursor)}
             own["joined"].append(worker.id)
-            own["epochs"] += [resumed.epoch] if resumed and own["is_rest"] else []
+            own["epochs"] += [resumed.epoch] if resumed and has_given and own["is_rest"] else []
         self._iterations += 1
         span = Span(*own["span"])
         # Each goes on from its own step, for a wrapper may take unevenly from them.
@@ -520,8 +522,7 @@ class IterableDataset(torch.utils.data.IterableDataset):
             span = span._replace(step=span.step + turn)
         if Span(*own["span"]).left <= 0 and span.left <= 0:
             self._finish(span, own["moves"])
-        return self._pass(worker, _Turn(_frameworks.fetcher(), job, own["moves"], span,
-                                        resumed is not None))
+        return self._pass(worker, _Turn(_frameworks.fetcher(), job, own["moves"], span, has_given))
 
     def _own_turn(self) -> _Turn | None:
         """That of this worker, if it has joined the loader's present iteration."""
@@ -529,8 +530,9 @@ class IterableDataset(torch.utils.data.IterableDataset):
         is_own = turn and turn.fetcher is not None and turn.fetcher is _frameworks.fetcher()
         return turn if is_own and self._resumed is None else None
 
-    def _repeat(self, worker: Any, turn: _Turn, asked: int | None) -> Span:
-        """A worker's next pass in the same iteration of its loader."""
+    def _repeat(self, worker: Any, turn: _Turn, asked: int | None, is_first: bool) -> Span:
+        """A worker's next pass in the same iteration of its loader; or its first, if that is
+        not of the epoch at which it has joined."""
         last: Any = self._position
         if asked is None and last.left > 0:  # a pass that was left early does not count
             return turn.span
@@ -540,7 +542,7 @@ class IterableDataset(torch.utils.data.IterableDataset):
         with self._shared.locked() as shared:
             # Workers that count from different epochs have no stride in common.
             is_apart = shared["workers"] and len(set(shared["workers"]["epochs"])) > 1
-        if is_apart or last.left > 0 or span.epoch != last.end or \
+        if is_first or is_apart or last.left > 0 or span.epoch != last.end or \
                 (span.batch, span.samples, span.order) != (last.batch, last.samples, last.order):
             return span._replace(step=worker.id)
         return last._replace(end=span.end)
@@ -647,8 +649,9 @@ class IterableDataset(torch.utils.data.IterableDataset):
         joined, self._joined, asked, self._asked = self._joined, None, self._asked, None
         turn = self._own_turn()
         if joined is not None and _frameworks.worker_start() is None and \
-                (turn is None or turn.is_resumed or asked in (None, turn.span.epoch)):
+                (turn is None or turn.has_given or asked in (None, turn.span.epoch)):
             return joined
         if turn is None:
             return self._join(worker)
-        return self._pass(worker, turn._replace(span=self._repeat(worker, turn, asked)))
+        span = self._repeat(worker, turn, asked, joined is not None)
+        return self._pass(worker, turn._replace(span=span))
