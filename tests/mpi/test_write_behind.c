@@ -149,6 +149,14 @@ static bool read_at(void)
     return seen[0] == image[own_last()];
 }
 
+/* No write reaches a region's last byte. Writes decide whether it is below the end. */
+static bool read_hole(void)
+{
+    OK(MPI_File_read_at(file, (MPI_Offset)region_of(test.rank + 1) - 1, seen, 1,
+                        MPI_BYTE, MPI_STATUS_IGNORE));
+    return true;
+}
+
 typedef int start_fn(MPI_File, MPI_Offset, void *, int, MPI_Datatype,
                      MPI_Request *);
 
@@ -329,7 +337,7 @@ static const struct {
     CALL(write_ordered), CALL(get_size),      CALL(seek_end),
     CALL(seek_shared),   CALL(set_size),      CALL(preallocate),
     CALL(set_atomicity), CALL(set_view),      CALL(set_info),
-    CALL(sync_file),     CALL(close_file),
+    CALL(sync_file),     CALL(close_file),    CALL(read_hole),
 };
 #define NCALLS (sizeof(calls) / sizeof(calls[0]))
 
