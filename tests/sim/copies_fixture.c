@@ -78,7 +78,8 @@ void init(unsigned ntargets, unsigned ncopies)
                                       .ncopies = ncopies,
                                       .nclients = 1,
                                       .stripe_size = BLOCK,
-                                      .timeout_ms = 30000};
+                                      .timeout_ms = 30000,
+                                      .has_wrong_clocks = true};
 
     sim_init(&sim, &config);
     if (ncopies > 1)

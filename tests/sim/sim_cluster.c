@@ -14,6 +14,9 @@
 #define STOP_NS (700 * NS_PER_MS)  /* for servers that are told to */
 #define KILLER_NS (20 * NS_PER_MS) /* between looks at the clock */
 
+#define EPOCH_NS (1800000000 * NS_PER_SEC)    /* the true time at the start */
+#define WALL_ERROR_NS (12 * 3600 * NS_PER_SEC) /* at most, in each direction */
+
 static void must(int rc, const char *what)
 {
     if (rc == 0)
@@ -45,7 +48,53 @@ static uint64_t machine_now(const struct clock *clock)
 
 static uint64_t machine_wall(const struct clock *clock)
 {
-    return ((const struct sim_clock *)clock)->world->now_ns;
+    const struct sim_clock *self = (const struct sim_clock *)clock;
+
+    return EPOCH_NS + self->world->now_ns + (uint64_t)self->wall_error_ns;
+}
+
+void sim_set_wall(struct sim_cluster *sim, unsigned host, int64_t error_ns)
+{
+    sim->clocks[host].wall_error_ns = error_ns;
+}
+
+static int64_t draw_error(struct sim_cluster *sim, uint64_t most_ns)
+{
+    return (int64_t)(rng_below(&sim->wall_rng, 2 * most_ns) - most_ns);
+}
+
+/* Step one host's wall clock: by up to a second, to the true time, or anywhere.
+ * The next step follows within 40 ms to 20 s. */
+static void step_some_wall(struct sim_cluster *sim)
+{
+    struct rng *rng = &sim->wall_rng;
+    unsigned machines = sim->config.ntargets > sim->config.nmachines
+                            ? sim->config.ntargets
+                            : sim->config.nmachines;
+    unsigned host = (unsigned)rng_below(rng, machines + sim->config.nclients);
+    uint64_t within_ns = 2 * KILLER_NS << rng_below(rng, 10);
+    uint64_t kind = rng_below(rng, 4);
+
+    host += host < machines ? 0 : SIM_TARGETS_MAX - machines;
+    if (kind == 0)
+        sim->clocks[host].wall_error_ns += draw_error(sim, NS_PER_SEC);
+    else
+        sim_set_wall(sim, host, kind == 1 ? 0 : draw_error(sim, WALL_ERROR_NS));
+    sim->next_step_ns = sim->clock.now_ns + rng_below(rng, within_ns);
+}
+
+static void init_clocks(struct sim_cluster *sim)
+{
+    bool is_wrong = sim->config.has_wrong_clocks;
+
+    clock_virtual_init(&sim->clock);
+    rng_init(&sim->wall_rng, sim->config.seed ^ 0x77616c6c);
+    sim->next_step_ns = is_wrong ? 0 : UINT64_MAX;
+    for (unsigned i = 0; i < SIM_HOSTS_MAX; i++)
+        sim->clocks[i] = (struct sim_clock){
+            .clock = {machine_now, machine_wall},
+            .world = &sim->clock,
+            .wall_error_ns = is_wrong ? draw_error(sim, WALL_ERROR_NS) : 0};
 }
 
 void sim_jump(struct sim_cluster *sim, unsigned index, uint64_t by_ns)
@@ -68,6 +117,7 @@ static struct srv_target_config next_config(struct sim_server *server)
     struct sim_cluster *sim = server->sim;
 
     server->boots++;
+    obj_mem_disk_clock(server->disk, &sim->clocks[server->machine].clock);
     return (struct srv_target_config){
         .cluster = sim->cluster,
         .target = server->id,
@@ -607,6 +657,8 @@ static int killer_turn(void *ctx)
     net_sim_rest(sim->fabric, NULL, sim->clock.now_ns + KILLER_NS);
     if (sim->parted_ns != 0 && sim->clock.now_ns >= sim->parted_ns)
         unite(sim);
+    if (sim->clock.now_ns >= sim->next_step_ns)
+        step_some_wall(sim);
     if (sim->config.kill_ms == 0 || sim->clock.now_ns < sim->next_kill_ns)
         return 0;
     if (sim->next_kill_ns != 0)
@@ -675,7 +727,7 @@ static void make_client(struct sim_cluster *sim, unsigned index,
     struct cli_config config = {
         .net_driver = &net_sim,
         .fabric = sim->fabric,
-        .clock = &sim->clock.clock,
+        .clock = &sim->clocks[SIM_TARGETS_MAX + index].clock,
         .cluster = sim->cluster,
         .client = 1 + index,
         .timeout_ms = sim->config.timeout_ms,
@@ -750,10 +802,7 @@ void sim_init(struct sim_cluster *sim, const struct sim_config *config)
     sim->auth = auth_sim;
     sim->auth.encode = encode;
     rng_init(&sim->rng, config->seed ^ 0x6b696c6c);
-    clock_virtual_init(&sim->clock);
-    for (i = 0; i < SIM_TARGETS_MAX; i++)
-        sim->clocks[i] = (struct sim_clock){
-            .clock = {machine_now, machine_wall}, .world = &sim->clock};
+    init_clocks(sim);
     must(net_sim_create(&odds, &sim->clock, &sim->fabric), "fabric");
     make_map(sim);
     sim->registry = registry_world_create(

@@ -24,7 +24,8 @@
 
 #define SIM_TARGETS_MAX 16
 #define SIM_CLIENTS_MAX 8
-#define SIM_REGISTRY (SIM_TARGETS_MAX + SIM_CLIENTS_MAX) /* after those two */
+#define SIM_HOSTS_MAX (SIM_TARGETS_MAX + SIM_CLIENTS_MAX) /* machines first */
+#define SIM_REGISTRY SIM_HOSTS_MAX /* after the hosts */
 #define SIM_PLACES_MAX (5 * SIM_TARGETS_MAX)
 
 /* The machines of a hosted cluster have the same paths, as real hosts do: each
@@ -36,11 +37,13 @@
     "192.0.2.%u" /* of machine n - 1; no real socket goes there                \
                   */
 
-/* The clock of a machine: it may jump ahead, as after a sleep, or fall behind. */
+/* The clocks of a host. The monotonic one may jump ahead, as after a sleep, or
+ * fall behind. The wall clock is independent of it, and may be set at any time. */
 struct sim_clock {
     struct clock clock; /* first */
     const struct clock_virtual *world;
     uint64_t ahead_ns;
+    int64_t wall_error_ns; /* 0: it shows the true time of day */
 };
 
 /* A copy of a target, and the process that has it. Copy 0 of target n is server
@@ -89,12 +92,16 @@ struct sim_config {
     bool pins_memory;      /* the same */
     uint64_t disk_bytes;   /* of each device; 0: 4 GiB */
     size_t register_max;   /* the same */
+    /* Each host's wall clock is hours off, and steps in both directions. */
+    bool has_wrong_clocks;
 };
 
 struct sim_cluster {
     struct sim_config config;
     struct clock_virtual clock;
-    struct sim_clock clocks[SIM_TARGETS_MAX]; /* of machines */
+    struct sim_clock clocks[SIM_HOSTS_MAX];
+    struct rng wall_rng;   /* draws only the errors of wall clocks */
+    uint64_t next_step_ns; /* of some wall clock; UINT64_MAX stops the steps */
     struct net_sim_fabric *fabric;
     struct cluster *cluster;
     struct registry_world *registry;
@@ -216,6 +223,10 @@ bool sim_is_idle(const struct sim_cluster *sim);
 
 /** The clock of a machine jumps. */
 void sim_jump(struct sim_cluster *sim, unsigned index, uint64_t by_ns);
+
+/** Set a host's wall clock to the true time plus error_ns. Client n is host
+ *  SIM_TARGETS_MAX + n. */
+void sim_set_wall(struct sim_cluster *sim, unsigned host, int64_t error_ns);
 
 /** The view of a target that the registry has; zeroed if there is none. */
 struct view sim_view(const struct sim_cluster *sim, unsigned target);
