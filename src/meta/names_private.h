@@ -9,6 +9,7 @@
 #ifndef CAPSTAN_META_NAMES_PRIVATE_H
 #define CAPSTAN_META_NAMES_PRIVATE_H
 
+#include "base/clock.h"
 #include "meta/names.h"
 #include "meta/names_ec.h"
 #include "meta/names_key.h"
@@ -45,7 +46,11 @@ struct names {
     uint64_t settled_from[NAMES_COORDINATORS]; /* of the target in its id */
     uint64_t intents_next, settled_next; /* the same after a commit; 0: as it is */
     uint64_t queue_from[4]; /* likewise, times in the queues of the trash */
-    uint64_t removed_ns;    /* of the last name that went there */
+    uint64_t removed_ns;    /* no note has a later time; 0: not known yet */
+    uint64_t behind_ns;     /* the last stamp that was given far below that */
+    const struct clock *clock;  /* for the uptime; or NULL */
+    uint64_t start_ns;          /* by that clock, when the store was opened */
+    uint64_t start_uptime_ns;   /* the uptime then */
 };
 
 static inline uint64_t *names_settled_from(struct names *names, uint64_t id)

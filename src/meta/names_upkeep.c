@@ -6,6 +6,8 @@
 #include <endian.h>
 #include <errno.h>
 
+#define UPTIME_RECORD ((uint64_t)0x7570746du << 32)
+
 static bool note_first(void *ctx, const void *key, size_t key_len,
                        const void *value, size_t value_len)
 {
@@ -24,7 +26,7 @@ static int load_leases(struct names *names, bool *has_leases_out)
     return rc == -ENOENT ? 0 : rc;
 }
 
-static int load_wanted(struct names *names, struct names_wanted *wanted)
+int names_upkeep_get(struct names *names, struct names_wanted *wanted)
 {
     struct names_key key = names_key_number(NAMES_UPKEEP, wanted->number);
     size_t len;
@@ -40,15 +42,15 @@ int names_upkeep_extend(struct names *names, const struct names_wanted *record)
 {
     struct names_wanted stored = {.number = record->number};
     int rc = kv_begin(names->kv);
-    bool is_there;
+    bool keeps_first;
 
     if (rc != 0)
         return rc;
-    rc = load_wanted(names, &stored);
-    is_there = stored.values[1] != 0;
+    rc = names_upkeep_get(names, &stored);
+    keeps_first = stored.values[1] != 0 && stored.values[0] < record->values[0];
     for (size_t i = 0; i < NAMES_SEED_SIZE / 8; i++)
-        stored.values[i] =
-            htole64(i == 0 && is_there ? stored.values[0] : record->values[i]);
+        stored.values[i] = htole64(i == 0 && keeps_first ? stored.values[0]
+                                                         : record->values[i]);
     if (rc == 0)
         rc = names_upkeep_put(names, record->number, stored.values,
                               sizeof(stored.values));
@@ -56,6 +58,21 @@ int names_upkeep_extend(struct names *names, const struct names_wanted *record)
         return kv_commit(names->kv, true);
     kv_rollback(names->kv);
     return rc;
+}
+
+int names_keep_next_ino(struct names *names, uint64_t number, uint64_t tag,
+                        uint64_t *ino_out)
+{
+    struct names_wanted kept = {.number = number};
+    int rc = names_upkeep_get(names, &kept);
+
+    *ino_out = kept.values[1];
+    if (rc != 0 || (kept.values[0] == tag && *ino_out != 0))
+        return rc;
+    *ino_out = ino_make(names->target, names->next);
+    kept.values[0] = htole64(tag);
+    kept.values[1] = htole64(*ino_out);
+    return names_upkeep_put(names, number, kept.values, sizeof(kept.values));
 }
 
 int names_upkeep_load(struct names *names, struct names_upkeep *upkeep)
@@ -71,7 +88,7 @@ int names_upkeep_load(struct names *names, struct names_upkeep *upkeep)
     if (rc == 0)
         rc = load_leases(names, &upkeep->has_leases);
     for (unsigned i = 0; rc == 0 && i < upkeep->nwanted; i++)
-        rc = load_wanted(names, &upkeep->wanted[i]);
+        rc = names_upkeep_get(names, &upkeep->wanted[i]);
     kv_rollback(names->kv);
     return rc;
 }
@@ -103,4 +120,38 @@ int names_upkeep_each(struct names *names, uint64_t first, kv_each_fn *each,
                       void *ctx)
 {
     return names_each_from(names, NAMES_UPKEEP, first, each, ctx);
+}
+
+/*
+ * Uptime.
+ */
+
+int names_uptime_start(struct names *names, const struct clock *clock)
+{
+    struct names_wanted stored = {.number = UPTIME_RECORD};
+    int rc = kv_begin(names->kv);
+
+    if (rc != 0)
+        return rc;
+    rc = names_upkeep_get(names, &stored);
+    kv_rollback(names->kv);
+    names->clock = clock;
+    names->start_ns = clock_now(clock);
+    names->start_uptime_ns = stored.values[0] + 1;
+    return rc;
+}
+
+uint64_t names_uptime(const struct names *names)
+{
+    return names->clock == NULL ? 0
+                                : names->start_uptime_ns +
+                                      clock_now(names->clock) - names->start_ns;
+}
+
+int names_uptime_store(struct names *names)
+{
+    unsigned char value[NAMES_SEED_SIZE] = {0};
+
+    names_u64_encode(names_uptime(names), value);
+    return names_upkeep_put(names, UPTIME_RECORD, value, sizeof(value));
 }

@@ -8,6 +8,7 @@
 #ifndef CAPSTAN_META_NAMES_UPKEEP_H
 #define CAPSTAN_META_NAMES_UPKEEP_H
 
+#include "base/clock.h"
 #include "meta/names.h"
 
 #define NAMES_SEED_SIZE 64
@@ -43,10 +44,18 @@ struct names_seed {
 int names_seed(struct names *names, struct names_seed *seed);
 
 /**
- * Store a record of a time span durably, in a transaction of its own. An
- * existing record keeps its first value, the start of the span.
+ * Store a record durably, in a transaction of its own. An existing record keeps
+ * its first value, if that is lower.
  */
 int names_upkeep_extend(struct names *names, const struct names_wanted *record);
+
+/** Read one record, in the open transaction. */
+int names_upkeep_get(struct names *names, struct names_wanted *wanted);
+
+/** Return the inode number that was next when this `tag` was first given. The
+ *  record `number` remembers the last tag. */
+int names_keep_next_ino(struct names *names, uint64_t number, uint64_t tag,
+                        uint64_t *ino_out);
 
 /* The last restore that was applied to a store. */
 struct names_restore {
@@ -81,5 +90,20 @@ int names_leases_put(struct names *names, bool has_leases);
  */
 int names_upkeep_each(struct names *names, uint64_t first, kv_each_fn *each,
                       void *ctx);
+
+/*
+ * A target's *uptime* is the time for which it has been served, by monotonic
+ * clocks, over all starts and copies. A restart loses the part that was not
+ * stored yet, so an age that is measured by it is never too high.
+ */
+
+/** Let the stored uptime go on by this clock. Uses a transaction of its own. */
+int names_uptime_start(struct names *names, const struct clock *clock);
+
+/** Return the uptime in nanoseconds; 0 if it was not started. */
+uint64_t names_uptime(const struct names *names);
+
+/** Store the uptime, in the open transaction. */
+int names_uptime_store(struct names *names);
 
 #endif

@@ -33,7 +33,9 @@
     X(28, ec)           /* knows coded files, and reads their slices */        \
     X(29, holes)        /* knows PROTO_COPY_NEXT_DATA */                       \
     X(30, level_3)      /* knows the formats of that level */                  \
-    X(31, grants)       /* knows the messages of grants */
+    X(31, grants)       /* knows the messages of grants */                     \
+    X(34, loss_bound)   /* answers LOSS_BOUND */                               \
+    X(35, evict_for)    /* answers TRASH_EVICT_FOR */
 
 enum proto_feature {
 #define X(number, name) PROTO_FEATURE_##name = number,

@@ -98,6 +98,8 @@
     X(165, gather_unchecked, PROTO_NEEDS(unchecked))                           \
     X(170, verify, PROTO_NEEDS(verify))                                        \
     X(171, list_columns, PROTO_NEEDS(verify))                                  \
+    X(205, loss_bound, PROTO_NEEDS(loss_bound))                                \
+    X(206, trash_evict_for, PROTO_NEEDS(evict_for))                            \
     X(180, trash_state, PROTO_NEEDS(trash))                                    \
     X(181, trash_list, PROTO_NEEDS(trash))                                     \
     X(182, trash_stat, PROTO_NEEDS(trash))                                     \
@@ -377,6 +379,9 @@
     U16(target) /* that has the columns; 0: any */                             \
     U64(since_ns) U64(until_ns) /* 0: any */                                   \
     U64(after)
+/* From a target that was promoted by force, to each home. */
+#define PROTO_REQ_loss_bound(U8, U16, U32, U64, INODE, BYTES)                  \
+    U16(target) U64(promotion) /* a repeat of this number gets the same bound */
 /* As read. Sent by clients of 0.3 and 0.4; it has no effect. */
 #define PROTO_REQ_plan(U8, U16, U32, U64, INODE, BYTES)                        \
     U64(ino)                                                                   \
@@ -531,6 +536,10 @@
 /* Between targets: drop the oldest files up to a time, of about so many bytes. */
 #define PROTO_REQ_trash_evict(U8, U16, U32, U64, INODE, BYTES)                 \
     U64(until_ns) U64(bytes)
+/* The same, for files with a column on some targets. */
+#define PROTO_REQ_trash_evict_for(U8, U16, U32, U64, INODE, BYTES)             \
+    PROTO_REQ_trash_evict(U8, U16, U32, U64, INODE, BYTES)                     \
+    BYTES(targets, 128) /* a bit for each target id, modulo 1024 */
 /* At the owner of the new name. */
 #define PROTO_REQ_undelete(U8, U16, U32, U64, INODE, BYTES)                    \
     U64(parent) BYTES(text, 255)                                               \
@@ -665,6 +674,9 @@
 #define PROTO_REP_list_columns(U8, U16, U32, U64, INODE, BYTES)                \
     U8(is_end) U64(after)                                                      \
     BYTES(columns, PROTO_INLINE_MAX) /* u64 ino, u32 target */
+#define PROTO_REP_loss_bound(U8, U16, U32, U64, INODE, BYTES)                  \
+    U64(next_ino) /* files from this number on are newer than the promotion */ \
+    U8(level) PROTO_REQ_trash_state(U8, U16, U32, U64, INODE, BYTES)
 #define PROTO_REP_plan(U8, U16, U32, U64, INODE, BYTES)                        \
     U64(bytes) /* that will be read ahead */
 #define PROTO_REP_obj_allocate(U8, U16, U32, U64, INODE, BYTES) U8(unused)
@@ -778,6 +790,9 @@
     U64(next_ns) /* the time at which its next batch would end; 0: none */     \
     U64(bytes)   /* in its trash */                                            \
     U8(is_pending) /* it is measuring or freeing files */
+#define PROTO_REP_trash_evict_for(U8, U16, U32, U64, INODE, BYTES)             \
+    PROTO_REP_trash_evict(U8, U16, U32, U64, INODE, BYTES)                     \
+    U64(disk_left) /* free bytes on the disk of the target that answers */
 #define PROTO_REP_undelete(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REP_undelete_dir PROTO_REP_mkdir
 #define PROTO_REP_trash_settle PROTO_REP_inode_settle

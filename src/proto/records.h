@@ -21,6 +21,7 @@
 
 #define PROTO_RECORD_DAMAGE ((uint64_t)0x646d6167u << 32) /* check/damage.h */
 #define PROTO_RECORD_LOSS ((uint64_t)0x6c6f7373u << 32)   /* check/loss.h */
+#define PROTO_RECORD_BOUND ((uint64_t)0x626e6473u << 32)  /* | a target's id */
 #define PROTO_RECORD_REPAIR_RATE 10u /* of `capstan upkeep`: bytes a second */
 /*
  * Records of `capstan upkeep` that metrics show; their first value is a time.

@@ -164,7 +164,7 @@ typedef void op_fn(struct srv_target *target, struct rpc_request *request);
 
 op_fn op_scrub;                                             /* op_scrub.c */
 op_fn op_verify;                                             /* verify.c */
-op_fn op_list_columns;                                       /* loss.c */
+op_fn op_list_columns, op_loss_bound; /* op_list_columns.c */
 op_fn op_ping, op_stats, op_origin;                          /* op_misc.c */
 op_fn op_is_linked;
 op_fn op_lookup, op_getattr, op_setattr, op_create, op_mkdir, op_make,

@@ -7,6 +7,7 @@
 #include "sim/copies_fixture.h"
 
 #include "capstan/check.h"
+#include "capstan/copies.h"
 #include "capstan/file.h"
 #include "capstan/namespace.h"
 #include "server/copies/copies.h"
@@ -421,6 +422,72 @@ static void test_a_forced_promotion_serves_no_holes(void)
     CU_ASSERT_EQUAL(read_after_promotion(COPIES_NO_LOSS), 0);
 }
 
+/* Create a file whose column 2 lies on target 1, of four. */
+static void put_across(char path[8], size_t size)
+{
+    static char bytes[SIZE] = {1};
+    struct capstan_file *file = NULL;
+    size_t done;
+
+    do
+        path[2]++;
+    while (capstan_name_target(sim.clients[0], INO_ROOT, path + 1) != 3);
+    CU_ASSERT_FATAL(capstan_file_open(sim.clients[0], path,
+                                      CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_CREATE,
+                                      NULL, &file) == 0);
+    CU_ASSERT_EQUAL(capstan_file_write(file, 0, bytes, size, &done), 0);
+    capstan_file_close(&file);
+}
+
+static void test_a_stale_copy_marks_the_files_that_reach_it(void)
+{
+    char below[8] = "/bA", up_to[8] = "/uA", into[8] = "/iA";
+    struct capstan_file *file = NULL;
+
+    init(4, 2);
+    put_across(below, 2 * BLOCK - 1);
+    put_across(up_to, 2 * BLOCK);
+    snapshot_take(&snapshot, copy_of(1));
+    put_across(into, 2 * BLOCK + 1);
+    sim_stop(&sim, 0);
+    await_copies();
+    sim_device_loss(&sim, 0);
+    snapshot_restore(&snapshot, copy_of(1), false);
+    sim_run(&sim, 20 * NS_PER_SEC);
+    CU_ASSERT_EQUAL(operator_promote(&sim, 1), 1);
+    CU_ASSERT_EQUAL(count_wrong('a'), 0);
+    CU_ASSERT_EQUAL(read_whole(below), 0);
+    CU_ASSERT_EQUAL(read_whole(into), -EIO);
+    CU_ASSERT_EQUAL(read_whole(up_to), -EIO);
+    CU_ASSERT_FATAL(capstan_file_open(sim.clients[0], up_to, CAPSTAN_OPEN_WRITE,
+                                      NULL, &file) == 0);
+    CU_ASSERT_EQUAL(capstan_file_truncate(file, 2 * BLOCK), 0);
+    capstan_file_close(&file);
+    CU_ASSERT(read_whole(up_to) == 0 && size_of(up_to) == 2 * BLOCK);
+    fini();
+}
+
+/* A home that is down keeps the marking open, and a restart repeats it. */
+static void test_files_from_after_a_promotion_are_never_marked(void)
+{
+    char before[8] = "/bA", after[8] = "/aA";
+
+    init(4, 2);
+    put_across(before, 2 * BLOCK + 1);
+    sim_device_loss(&sim, 0);
+    sim_device_loss(&sim, 4);
+    sim_run(&sim, 20 * NS_PER_SEC);
+    sim.servers[1].is_hung = sim.servers[5].is_hung = true;
+    CU_ASSERT_EQUAL(capstan_copy_lead(sim.clients[0], 1, 0, 1), 0);
+    put_across(after, BLOCK + 1);
+    sim_kill(&sim, copy_of(0)->machine);
+    sim.servers[1].is_hung = sim.servers[5].is_hung = false;
+    await_copies();
+    CU_ASSERT_EQUAL(read_whole(before), -EIO);
+    CU_ASSERT_EQUAL(read_whole(after), 0);
+    fini();
+}
+
 int main(void)
 {
     static const struct unit_test tests[] = {
@@ -438,6 +505,8 @@ int main(void)
         UNIT_TEST(test_the_only_copy_tells_of_an_object_that_is_gone_or_short),
         UNIT_TEST(test_a_fill_does_not_cut_what_the_primary_has_lost),
         UNIT_TEST(test_a_forced_promotion_serves_no_holes),
+        UNIT_TEST(test_a_stale_copy_marks_the_files_that_reach_it),
+        UNIT_TEST(test_files_from_after_a_promotion_are_never_marked),
     };
 
     return UNIT_MAIN("sim/lost_objects", tests);

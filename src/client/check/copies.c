@@ -509,6 +509,15 @@ static int ask_to_lead(struct capstan_session *session, uint16_t target,
                : rc;
 }
 
+/* Wait until a promoted target has told older files from new ones. It answers
+ * this request only then (server/check/loss.h). The order holds in any case. */
+static void await_bounds(struct capstan_session *session, uint16_t target)
+{
+    struct cli_call call = {.target = target, .opcode = PROTO_OP_trash_state};
+
+    cli_call(session, &call, cli_deadline(session));
+}
+
 int capstan_copy_lead(struct capstan_session *session, uint16_t target,
                       unsigned copy, int is_forced)
 {
@@ -520,5 +529,7 @@ int capstan_copy_lead(struct capstan_session *session, uint16_t target,
         rc = ask_to_lead(session, target, copy, is_forced != 0);
     } while (rc == -EAGAIN ? clock_now(session->clock) < deadline_ns
                            : rc == -ERR_ELSEWHERE && ++tries < TRIES);
+    if (rc == 0 && is_forced)
+        await_bounds(session, target);
     return rc == -EAGAIN ? -EINVAL : rc;
 }

@@ -1,17 +1,18 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The happy path: a few homes at a time are asked for a page of columns. Each
- * object of the page is marked, durably, and then the home's next page is due.
- * After the last page of all homes the record is removed.
+ * The happy path: a few homes at a time are asked, first for their bounds. If a
+ * home has a higher level or a later setting of the trash, the target sends
+ * these to itself. Then each home is asked for a page of columns. The objects of
+ * the page are marked, durably, and then the home's next page is due. After the
+ * last page of all homes the record is removed.
  *
- * LIST_COLUMNS, the other side, is here too.
+ * Possible failure modes are: a call that fails (its step is repeated).
  */
 #include "server/check/loss.h"
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "meta/names_key.h"
-#include "meta/names_record.h"
+#include "base/rng.h"
 #include "proto/records.h"
 #include "proto/wire.h"
 #include "server/copies/copies.h"
@@ -21,19 +22,18 @@
 #include <string.h>
 
 #define PAGES 8u
-#define MARKS 8u          /* of a page, under way at once */
-#define INODES_MAX 16384u /* that a home looks at for one page */
+#define MARKS 8u /* of a page, under way at once */
 #define AGAIN_NS (200 * NS_PER_MS)
-#define ORDER_NS                                                               \
-    (500 * NS_PER_MS) /* from the order to the opening, at most   \
-                                    */
+#define HOLD_NS (2 * NS_PER_SEC) /* that removals wait for silent homes */
 #define ALL_TOLD UINT64_MAX
 
-enum { SINCE, UNTIL }; /* values of the record */
+/* The record's values. Release 0.5 reads them as a span of all times. */
+enum { IS_STALE, PROMOTION };
 
 struct home {
     uint16_t id;
     bool is_asked;
+    uint64_t bound; /* its files from this number on are newer; 0: not known */
     uint64_t after; /* objects up to this number are decided; or ALL_TOLD */
     uint64_t due_ns;
 };
@@ -41,13 +41,19 @@ struct home {
 struct mark {
     struct obj_io io; /* first */
     struct page *page;
+    /* For a stale copy's look at the file's other columns: */
+    struct rpc_call call;
+    union proto_req req;
+    struct layout layout;
+    unsigned own, column;
 };
 
 struct page {
     struct loss *loss;
     struct home *home; /* NULL: idle */
     struct rpc_call call;
-    struct proto_req_list_columns req;
+    union proto_req req;
+    struct proto_rep_loss_bound told;
     uint8_t columns[PROTO_INLINE_MAX];
     struct wire_in rest; /* of those, not begun */
     uint64_t after;      /* the home's, when all are marked */
@@ -59,90 +65,28 @@ struct page {
 struct loss {
     struct names_op op; /* first */
     struct srv_target *target;
-    uint64_t since_ns, until_ns;
+    bool is_stale;
+    uint64_t promotion;
+    uint64_t trash_serial; /* of the last setting that it has taken */
     struct page pages[PAGES];
     uint64_t due_ns; /* of the next look at the homes */
     uint64_t nobjects;
     bool has_warned;
-    unsigned nleft, nhomes;
+    unsigned nleft, nunbounded, nhomes;
     struct home homes[]; /* ascending */
 };
-
-/* LIST_COLUMNS, at a home. */
-
-struct listing {
-    struct names_task *task;
-    unsigned ninodes;
-};
-
-/*
- * True for an unsealed file in the requested time span. A file's atime and
- * ctime begin as the time of its creation.
- */
-static bool is_wanted(const struct inode *inode,
-                      const struct proto_req_list_columns *req)
-{
-    bool is_newer = req->until_ns != 0 &&
-                    inode->ctime_ns >= (int64_t)req->until_ns &&
-                    inode->atime_ns >= (int64_t)req->until_ns;
-
-    return inode->type == INODE_FILE && !inode_is_sealed(inode) &&
-           (req->since_ns == 0 || inode->ctime_ns >= (int64_t)req->since_ns) &&
-           !is_newer;
-}
-
-static bool add_columns(void *ctx, const void *key, size_t key_len,
-                        const void *value, size_t value_len)
-{
-    struct listing *listing = ctx;
-    struct names_task *task = listing->task;
-    const struct proto_req_list_columns *req =
-        &task->request->body.list_columns;
-    struct proto_rep_list_columns *rep = &task->rep.list_columns;
-    struct wire_out out = {task->data + rep->columns.len,
-                           task->data + sizeof(task->data)};
-    struct inode inode;
-
-    if (key_len != 1 + sizeof(rep->after))
-        return true;
-    rep->after = names_key_number_at(key, 1);
-    if (names_record_decode(value, value_len, &inode) == 0 &&
-        is_wanted(&inode, req))
-        for (unsigned i = 0; i < layout_used(&inode.layout); i++)
-            if (req->target == 0 || req->target == inode.layout.targets[i]) {
-                wire_put_u64(&out, rep->after);
-                wire_put_u32(&out, inode.layout.targets[i]);
-            }
-    rep->columns.len = (uint32_t)(out.at - task->data);
-    return ++listing->ninodes < INODES_MAX &&
-           out.end - out.at >= LAYOUT_WIDTH_MAX * PROTO_COLUMN_SIZE;
-}
-
-static void run_list(struct names_op *op, struct names *names)
-{
-    struct names_task *task = (struct names_task *)op;
-    uint64_t after = task->request->body.list_columns.after;
-    struct names_key key = names_key_number(NAMES_INODE, after);
-    struct listing listing = {.task = task};
-    bool is_end = false;
-
-    task->rep.list_columns = (struct proto_rep_list_columns){
-        .after = after, .columns = {task->data, 0}};
-    op->rc = names_walk(names, NAMES_INODE, key.bytes, key.len, add_columns,
-                        &listing, &is_end);
-    task->rep.list_columns.is_end = is_end;
-}
-
-void op_list_columns(struct srv_target *target, struct rpc_request *request)
-{
-    static const struct names_plan plan = {.run = run_list};
-
-    names_task_submit(target, request, &plan);
-}
 
 /*
  * Marking.
  */
+
+static void send_call(struct srv_target *target, struct rpc_call *call,
+                      struct rpc_call what)
+{
+    *call = what;
+    call->deadline_ns = clock_now(target->clock) + CALL_TIMEOUT_NS;
+    rpc_call_start(target->rpc, call);
+}
 
 static void run_forget(struct names_op *op, struct names *names)
 {
@@ -185,53 +129,170 @@ static void end_page(struct page *page)
     loss->due_ns = 0;
     if (loss->target->is_closing)
         return;
-    if (page->rc != 0) {
-        home->due_ns = clock_now(loss->target->clock) + AGAIN_NS;
+    home->due_ns = clock_now(loss->target->clock) + (page->rc ? AGAIN_NS : 0);
+    if (page->rc != 0)
         return;
-    }
     home->after = page->after;
     loss->nleft -= home->after == ALL_TOLD;
     forget_if_done(loss);
 }
 
-static void marked(struct obj_io *io);
+static void mark_next(struct page *page, struct mark *mark);
 
-static void mark_next(struct page *page, struct mark *mark)
+static void end_mark(struct mark *mark, int rc)
 {
-    struct srv_target *target = page->loss->target;
-    uint32_t id;
+    struct page *page = mark->page;
 
-    *mark = (struct mark){
-        .io = {.verb = OBJ_MARK, .mark = OBJ_LOSE, .done = marked},
-        .page = page};
-    if (page->rc != 0 || target->is_closing ||
-        !wire_get_u64(&page->rest, &mark->io.ino) ||
-        !wire_get_u32(&page->rest, &id))
-        return;
-    page->nmarking++;
-    obj_submit(target->objects, &mark->io);
+    if (rc != 0)
+        page->rc = rc;
+    page->nmarking--;
+    mark_next(page, mark);
+    if (page->nmarking == 0)
+        end_page(page);
 }
 
 static void marked(struct obj_io *io)
 {
-    struct page *page = ((struct mark *)io)->page;
-    struct loss *loss = page->loss;
+    struct loss *loss = ((struct mark *)io)->page->loss;
 
     if (io->result < 0 && io->result != -ERR_BUSY && !loss->has_warned) {
         log_error("object %016llx cannot be marked as lost: %s",
                   (unsigned long long)io->ino, err_text((int)io->result));
         loss->has_warned = true;
     }
-    if (io->result < 0)
-        page->rc = (int)io->result;
     loss->nobjects += io->result >= 0 && io->size_out == 0;
-    page->nmarking--;
-    mark_next(page, (struct mark *)io);
-    if (page->nmarking == 0)
-        end_page(page);
+    end_mark((struct mark *)io, io->result < 0 ? (int)io->result : 0);
 }
 
-static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
+/* Mark the object as lost, if it is empty. */
+static void lose(struct mark *mark)
+{
+    mark->io = (struct obj_io){.verb = OBJ_MARK,
+                               .mark = OBJ_LOSE,
+                               .ino = mark->io.ino,
+                               .done = marked};
+    obj_submit(mark->page->loss->target->objects, &mark->io);
+}
+
+static bool is_damage(int64_t rc)
+{
+    return rc == -EIO || rc == -ERR_LOST || rc == -ERR_CORRUPT;
+}
+
+static void ask_column(struct mark *mark);
+
+/* Mark the object if this other column shows that the file reaches it, or cannot
+ * show that it does not. */
+static void column_answered(struct rpc_call *call, int rc,
+                            const union proto_rep *rep)
+{
+    struct mark *mark = call->ctx;
+    const struct layout *layout = &mark->layout;
+
+    if (mark->page->loss->target->is_closing ||
+        (rc != 0 && !is_damage(rc) && rc != -ENOTSUP)) {
+        end_mark(mark, rc);
+    } else if (rc != 0 ||
+               layout_file_end(layout->stripe_size, layout_columns(layout),
+                               mark->column, rep->obj_usage.size) >=
+                   (uint64_t)mark->own * layout->stripe_size) {
+        lose(mark);
+    } else {
+        mark->column++;
+        ask_column(mark);
+    }
+}
+
+static void ask_column(struct mark *mark)
+{
+    mark->column += mark->column == mark->own;
+    mark->req.obj_usage.ino = mark->io.ino;
+    if (mark->column >= layout_used(&mark->layout))
+        end_mark(mark, 0);
+    else
+        send_call(
+            mark->page->loss->target, &mark->call,
+            (struct rpc_call){.target = mark->layout.targets[mark->column],
+                              .opcode = PROTO_OP_obj_usage,
+                              .req = &mark->req,
+                              .done = column_answered,
+                              .ctx = mark});
+}
+
+static void layout_answered(struct rpc_call *call, int rc,
+                            const union proto_rep *rep)
+{
+    struct mark *mark = call->ctx;
+    const struct srv_target *target = mark->page->loss->target;
+
+    if (rc != 0 || target->is_closing) {
+        end_mark(mark, rc == -ESTALE ? 0 : rc);
+        return;
+    }
+    mark->layout = rep->getattr.inode.layout;
+    while (mark->own < mark->layout.width &&
+           mark->layout.targets[mark->own] != target->config.target)
+        mark->own++;
+    if (mark->own == 0)
+        lose(mark);
+    else
+        ask_column(mark);
+}
+
+/* An object that cannot be measured fails its reads without a mark. */
+static void measured(struct obj_io *io)
+{
+    struct mark *mark = (struct mark *)io;
+    struct srv_target *target = mark->page->loss->target;
+
+    mark->req.getattr = (struct proto_req_getattr){.ino = io->ino};
+    if (io->result < 0 || io->size_out > 0 || target->is_closing)
+        end_mark(mark, io->result < 0 && !is_damage(io->result)
+                           ? (int)io->result
+                           : 0);
+    else
+        send_call(target, &mark->call,
+                  (struct rpc_call){.target = mark->page->home->id,
+                                    .opcode = PROTO_OP_getattr,
+                                    .req = &mark->req,
+                                    .done = layout_answered,
+                                    .ctx = mark});
+}
+
+static void mark_next(struct page *page, struct mark *mark)
+{
+    struct srv_target *target = page->loss->target;
+    uint32_t id;
+
+    *mark =
+        (struct mark){.io = {.verb = OBJ_STAT, .done = measured}, .page = page};
+    if (page->rc != 0 || target->is_closing ||
+        !wire_get_u64(&page->rest, &mark->io.ino) ||
+        !wire_get_u32(&page->rest, &id) || mark->io.ino >= page->home->bound)
+        return;
+    page->nmarking++;
+    if (page->loss->is_stale)
+        obj_submit(target->objects, &mark->io);
+    else
+        lose(mark);
+}
+
+/*
+ * Asking the homes.
+ */
+
+static void page_call(struct page *page, uint16_t id, uint16_t opcode,
+                      rpc_done_fn *done)
+{
+    send_call(page->loss->target, &page->call,
+              (struct rpc_call){.target = id,
+                                .opcode = opcode,
+                                .req = &page->req,
+                                .done = done,
+                                .ctx = page});
+}
+
+static void listed(struct rpc_call *call, int rc, const union proto_rep *rep)
 {
     struct page *page = call->ctx;
     size_t len = rc == 0 ? rep->list_columns.columns.len : 0;
@@ -239,10 +300,12 @@ static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
     if (rc == -ENOTSUP)
         log_error("target %u runs an older release, and cannot tell which of "
                   "its files had parts on target %u: these read as zeros",
-                  page->home->id, page->req.target);
+                  page->home->id, page->req.list_columns.target);
     page->rc = rc == -ENOTSUP ? 0 : rc;
-    page->after = rc == 0 && !rep->list_columns.is_end ? rep->list_columns.after
-                                                       : ALL_TOLD;
+    page->after = rc == 0 && !rep->list_columns.is_end &&
+                          rep->list_columns.after < page->home->bound
+                      ? rep->list_columns.after
+                      : ALL_TOLD;
     if (len > 0)
         memcpy(page->columns, rep->list_columns.columns.data, len);
     page->rest = (struct wire_in){page->columns, page->columns + len};
@@ -252,25 +315,62 @@ static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
         end_page(page);
 }
 
+/* Take the next part of a home's answer to LOSS_BOUND: its level, its setting of
+ * the trash, and last its bound. */
+static void inherit(struct rpc_call *call, int rc, const union proto_rep *rep)
+{
+    struct page *page = call->ctx;
+    struct loss *loss = page->loss;
+    const struct proto_rep_loss_bound *told = &page->told;
+    uint16_t self = loss->target->config.target;
+
+    if (rc == 0 && call->opcode == PROTO_OP_trash_state)
+        loss->trash_serial = rep->trash_state.serial;
+    page->rc = rc;
+    page->after = page->home->after;
+    if (rc != 0 || loss->target->is_closing) {
+        end_page(page);
+    } else if (told->level > loss->target->level) {
+        page->req.raise_level.level = told->level;
+        page_call(page, self, PROTO_OP_raise_level, inherit);
+    } else if (told->serial > loss->trash_serial) {
+        page->req.trash_state = (struct proto_req_trash_state){
+            told->serial, told->keep_s, told->is_on};
+        page_call(page, self, PROTO_OP_trash_state, inherit);
+    } else {
+        page->home->bound = told->next_ino;
+        loss->nunbounded--;
+        end_page(page);
+    }
+}
+
+/* A home of 0.5 has no bound, so all its files count as older. */
+static void bounded(struct rpc_call *call, int rc, const union proto_rep *rep)
+{
+    struct page *page = call->ctx;
+
+    page->told = rc == 0
+                     ? rep->loss_bound
+                     : (struct proto_rep_loss_bound){.next_ino = UINT64_MAX};
+    inherit(call, rc == -ENOTSUP ? 0 : rc, rep);
+}
+
 static void ask(struct loss *loss, struct page *page, struct home *home)
 {
-    struct srv_target *target = loss->target;
+    uint16_t self = loss->target->config.target;
 
     home->is_asked = true;
     page->loss = loss;
     page->home = home;
-    page->req = (struct proto_req_list_columns){.target = target->config.target,
-                                                .since_ns = loss->since_ns,
-                                                .until_ns = loss->until_ns,
-                                                .after = home->after};
-    page->call = (struct rpc_call){.target = home->id,
-                                   .opcode = PROTO_OP_list_columns,
-                                   .req = (const union proto_req *)&page->req,
-                                   .deadline_ns = clock_now(target->clock) +
-                                                  CALL_TIMEOUT_NS,
-                                   .done = answered,
-                                   .ctx = page};
-    rpc_call_start(target->rpc, &page->call);
+    if (home->bound == 0) {
+        page->req.loss_bound =
+            (struct proto_req_loss_bound){self, loss->promotion};
+        page_call(page, home->id, PROTO_OP_loss_bound, bounded);
+    } else {
+        page->req.list_columns = (struct proto_req_list_columns){
+            .target = self, .after = home->after};
+        page_call(page, home->id, PROTO_OP_list_columns, listed);
+    }
 }
 
 /*
@@ -358,6 +458,17 @@ static int home_order(const void *id, const void *home)
     return *(const uint16_t *)id - ((const struct home *)home)->id;
 }
 
+/* True for requests that depend on the setting of the trash. A promotion waits
+ * for such a request, so that later files are above the bounds. */
+static bool needs_trash(const struct rpc_request *request)
+{
+    return request->opcode == PROTO_OP_unlink ||
+           request->opcode == PROTO_OP_rmdir ||
+           request->opcode == PROTO_OP_rename ||
+           (request->opcode == PROTO_OP_trash_state &&
+            request->body.trash_state.serial == 0);
+}
+
 bool loss_refuse(const struct loss *loss, struct rpc_request *request)
 {
     char text[PROTO_TEXT_MAX];
@@ -366,9 +477,15 @@ bool loss_refuse(const struct loss *loss, struct rpc_request *request)
 
     if (loss == NULL || loss->nleft == 0)
         return false;
+    if (loss->nunbounded > 0 && needs_trash(request) &&
+        clock_now(loss->target->clock) < loss->target->started_ns + HOLD_NS) {
+        rpc_reply(request, -ERR_BUSY, NULL, "it is starting");
+        return true;
+    }
     id = ino_target(object_of(request));
     home = bsearch(&id, loss->homes, loss->nhomes, sizeof(*home), home_order);
-    if (home == NULL || object_of(request) <= home->after)
+    if (home == NULL || object_of(request) <= home->after ||
+        (home->bound != 0 && object_of(request) >= home->bound))
         return false;
     snprintf(text, sizeof(text),
              "it was promoted by force, and is marking the files of target %u "
@@ -382,15 +499,13 @@ bool loss_refuse(const struct loss *loss, struct rpc_request *request)
  * Beginning and end.
  */
 
-/* End the time span at the promotion: files created since have lost nothing. */
 struct names_wanted loss_record(const struct srv_target *target)
 {
-    uint64_t now = clock_wall(target->clock);
     struct names_wanted record = {.number = PROTO_RECORD_LOSS};
 
     if (target->record.file != NULL && target->overruled == 0)
-        record.values[SINCE] = target->record.marks->contact_wall_ns;
-    record.values[UNTIL] = now > ORDER_NS ? now - ORDER_NS : 1;
+        record.values[IS_STALE] = target->record.marks->contact_wall_ns != 0;
+    record.values[PROMOTION] = INT64_MAX - (rng_mix(target->config.boot) >> 8);
     return record;
 }
 
@@ -404,19 +519,19 @@ int loss_create(struct srv_target *target, const struct names_wanted *record,
     const struct cluster *cluster = target->cluster;
     struct loss *loss;
 
-    if (record->values[UNTIL] == 0)
+    if (record->values[PROMOTION] == 0)
         return 0;
     loss =
         mem_calloc(1, sizeof(*loss) + cluster->ntargets * sizeof(struct home));
     if (loss == NULL)
         return -ENOMEM;
     loss->target = target;
-    loss->since_ns = record->values[SINCE];
-    loss->until_ns = record->values[UNTIL];
+    loss->is_stale = record->values[IS_STALE] != 0;
+    loss->promotion = record->values[PROMOTION];
     for (unsigned i = 0; i < cluster->ntargets; i++)
         if (cluster->target_ids[i] != target->config.target)
             loss->homes[loss->nhomes++].id = cluster->target_ids[i];
-    loss->nleft = loss->nhomes;
+    loss->nleft = loss->nunbounded = loss->nhomes;
     forget_if_done(loss);
     *loss_out = loss;
     return 0;

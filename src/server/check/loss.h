@@ -5,11 +5,16 @@
  * their files have a column here, and marks each such object that is empty as
  * lost (OBJ_LOSE). Requests for an object wait until that is decided.
  *
- * A stale copy asks only for files whose records have changed since it last
- * heard of another copy. The order is a record of the names until all homes
- * have answered, so it survives restarts and takeovers.
+ * No clock decides. Each home stores its next inode number when it is first
+ * asked, and files from that *bound* on are not marked. A stale copy marks an
+ * object only if the file's other columns reach the object's first stripe. The
+ * order is a record of the names until all homes have answered, so it survives
+ * restarts and takeovers.
  *
- * Units    times of day, in nanoseconds.
+ * The homes also tell their level and their setting of the trash, which the
+ * target may have lost. Removals wait for these, for two seconds at most.
+ *
+ * Units    nanoseconds.
  * Threads  the target's reactor. All calls but the first two allow NULL.
  * Failure  a home that does not answer is asked again. One of release 0.4
  *          cannot tell; that is logged, and its files get no marks.
@@ -23,7 +28,7 @@ struct loss;
 struct rpc_request;
 struct srv_target;
 
-/** Build the record of the time span to mark, for a copy promoted by force. */
+/** Build the record that orders the marking, for a copy promoted by force. */
 struct names_wanted loss_record(const struct srv_target *target);
 
 /** Start marking, if the loaded record orders it. @return 0 or -ENOMEM. */
@@ -34,7 +39,8 @@ int loss_create(struct srv_target *target, const struct names_wanted *record,
 void loss_destroy(struct loss **loss_p);
 
 /**
- * Answer "busy" if the request's object may yet be marked as lost.
+ * Answer "busy" if the request's object may yet be marked as lost, or if it
+ * needs the setting of the trash.
  * @return false if the request may be served.
  */
 bool loss_refuse(const struct loss *loss, struct rpc_request *request);
