@@ -9,12 +9,14 @@
  * a start, and when there are NAMES_COUNTERS_MAX, all are walked and those not
  * used for NAMES_COUNTER_IDLE_NS are dropped. A file that has been open for
  * longer than that and whose counter is not there gets -ESTALE, for the counter
- * must not silently begin anew.
+ * must not silently begin anew. So that no wrong clock drops one early, its use
+ * is stamped by the target's uptime. Release 0.5 stamps by the time of day.
  *
  * ncounters only rises between two walks, as a transaction with a begin or a
  * drop may yet be rolled back: there are never more than it says.
  */
 #include "meta/names_private.h"
+#include "meta/names_upkeep.h"
 
 #include <endian.h>
 #include <errno.h>
@@ -22,6 +24,7 @@
 
 #define SWEEP_AT_ONCE 64
 #define KEY_LEN (1 + 8 + 8)
+#define UPTIME_BASE ((uint64_t)1 << 63) /* of stamps, above any time of day */
 
 /* The value on the device: little-endian. */
 struct counter_value {
@@ -32,6 +35,7 @@ struct counter_value {
 
 struct sweep {
     uint64_t before_ns; /* drop what was last used before */
+    uint64_t before_uptime_ns; /* the same for stamps from UPTIME_BASE on */
     struct names_key from;
     struct names_key drop[SWEEP_AT_ONCE];
     unsigned ndrop;
@@ -43,13 +47,16 @@ static bool look(void *ctx, const void *key, size_t key_len, const void *value,
 {
     struct sweep *sweep = ctx;
     struct counter_value record;
+    uint64_t used_ns;
 
     memcpy(sweep->from.bytes, key, key_len);
     sweep->from.bytes[key_len] = 0; /* behind this one */
     sweep->from.len = key_len + 1;
     if (key_len == KEY_LEN && value_len == sizeof(record)) {
         memcpy(&record, value, sizeof(record));
-        if (le64toh(record.used_ns) >= sweep->before_ns) {
+        used_ns = le64toh(record.used_ns);
+        if (used_ns >= (used_ns < UPTIME_BASE ? sweep->before_ns
+                                              : sweep->before_uptime_ns)) {
             sweep->nkept++;
             return true;
         }
@@ -65,6 +72,8 @@ static int sweep(struct names *names, uint64_t now_ns)
     struct sweep state = {.from = prefix};
     int rc;
 
+    state.before_uptime_ns =
+        UPTIME_BASE + names_uptime(names) - NAMES_COUNTER_IDLE_NS;
     if (now_ns > NAMES_COUNTER_IDLE_NS)
         state.before_ns = now_ns - NAMES_COUNTER_IDLE_NS;
     do {
@@ -125,8 +134,11 @@ int names_counter_step(struct names *names,
 {
     struct names_key key =
         names_key_numbers(NAMES_SHARED, step->ino, step->handle);
-    struct counter_value record = {.generation = htole64(step->generation),
-                            .used_ns = htole64(step->now_ns)};
+    uint64_t uptime_ns = names_uptime(names);
+    struct counter_value record = {
+        .generation = htole64(step->generation),
+        .used_ns =
+            htole64(uptime_ns != 0 ? UPTIME_BASE + uptime_ns : step->now_ns)};
     int64_t before, after = step->value;
     bool is_new;
     int rc = find(names, step, &key, &before, &is_new);
@@ -139,6 +151,8 @@ int names_counter_step(struct names *names,
         return -EINVAL;
     record.value = htole64((uint64_t)after);
     rc = names_put(names, &key, &record, sizeof(record));
+    if (rc == 0 && is_new && uptime_ns != 0)
+        rc = names_uptime_store(names);
     if (rc != 0)
         return rc;
     names->ncounters += is_new;

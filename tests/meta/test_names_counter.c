@@ -2,6 +2,7 @@
 /*
  * Counters of open files: steps, generations, expiry, the bound, restarts.
  */
+#include "meta/names_upkeep.h"
 #include "tests/meta/names_fixture.h"
 
 #include <errno.h>
@@ -120,6 +121,38 @@ static void test_idle_counters_go_after_a_restart(void)
     fixture_stop();
 }
 
+/* Restart by this clock, let time pass, and begin a counter, which sweeps. */
+static void sweep_after(struct clock_virtual *clock, uint64_t passed_ns,
+                        uint64_t handle)
+{
+    struct names_counter_step step = step_of(handle, 7);
+
+    fixture_commit();
+    fixture_reopen();
+    kv_rollback(fixture.kv);
+    CU_ASSERT_EQUAL(names_uptime_start(fixture.names, &clock->clock), 0);
+    CU_ASSERT_EQUAL(kv_begin(fixture.kv), 0);
+    clock_virtual_set(clock, clock->now_ns + passed_ns);
+    step.now_ns += handle * 365 * DAY_NS; /* the time of day leaps */
+    expect(step, 0);
+}
+
+static void test_only_the_uptime_makes_a_counter_idle(void)
+{
+    struct clock_virtual clock;
+
+    clock_virtual_init(&clock);
+    fixture_start();
+    sweep_after(&clock, 0, 1);
+    sweep_after(&clock, 0, 2);
+    sweep_after(&clock, 4 * DAY_NS, 3);
+    expect(step_of(1, 0), 7);
+    sweep_after(&clock, 4 * DAY_NS, 4);
+    expect(step_of(1, 0), 7);
+    expect(step_of(2, 0), 0);
+    fixture_stop();
+}
+
 static void test_there_is_a_bound(void)
 {
     struct names_counter_step late = step_of(NAMES_COUNTERS_MAX + 1, 0);
@@ -154,6 +187,7 @@ int main(void)
         UNIT_TEST(test_counters_outlive_the_process_and_end_when_dropped),
         UNIT_TEST(test_what_may_have_been_dropped_is_not_begun_anew),
         UNIT_TEST(test_idle_counters_go_after_a_restart),
+        UNIT_TEST(test_only_the_uptime_makes_a_counter_idle),
         UNIT_TEST(test_there_is_a_bound),
         UNIT_TEST(test_a_damaged_counter_is_an_error),
     };

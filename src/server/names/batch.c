@@ -99,6 +99,8 @@ static int open_names(struct names_batch *batch,
         rc = names_follow_restore(batch->names, config->restore);
     if (rc == 0 && config->root != NULL)
         rc = names_root(batch->names, config->root);
+    if (rc == 0 && config->clock != NULL)
+        rc = names_uptime_start(batch->names, config->clock);
     if (rc == 0 && config->upkeep != NULL)
         rc = names_upkeep_load(batch->names, config->upkeep);
     if (rc != 0)

@@ -20,6 +20,7 @@
 #ifndef CAPSTAN_SERVER_NAMES_EXEC_H
 #define CAPSTAN_SERVER_NAMES_EXEC_H
 
+#include "base/clock.h"
 #include "meta/kv.h"
 #include "meta/names.h"
 #include "meta/names_upkeep.h"
@@ -86,6 +87,7 @@ struct names_exec_config {
     struct names_upkeep *upkeep; /* to be read at the start; or NULL */
     struct names_seed *seed;     /* for names_seed(); or NULL */
     const struct names_wanted *loss; /* for names_upkeep_extend(); or NULL */
+    const struct clock *clock;       /* for names_uptime_start(); or NULL */
     unsigned skipped_opens; /* for names_skip_numbers() */
     struct names_restore *restore; /* for names_follow_restore(); or NULL */
     unsigned level_new;     /* as in struct names_role */
