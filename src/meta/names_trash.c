@@ -12,6 +12,7 @@
 
 #include "meta/names_bytes.h"
 #include "meta/names_private.h"
+#include "meta/names_upkeep.h"
 
 #include <assert.h>
 
@@ -64,19 +65,22 @@ int names_trash_state_put(struct names *names,
     return names_put(names, &key, value, sizeof(value));
 }
 
-int names_trash_stamp(struct names *names, uint64_t *now_ns_inout,
-                      bool *is_on_out)
+static uint64_t less(uint64_t total, uint64_t part)
 {
-    struct names_trash_state state;
-    int rc = names_trash_state(names, &state);
+    return total > part ? total - part : 0;
+}
 
-    *is_on_out = rc == 0 && state.is_on;
-    if (!*is_on_out)
-        return rc;
-    if (*now_ns_inout <= names->removed_ns)
-        *now_ns_inout = names->removed_ns + 1;
-    names->removed_ns = *now_ns_inout;
-    return 0;
+/* Release 0.5 stores no uptime in its entries. Such a one is no older than the
+ * uptime, nor than the time of day says. */
+static uint64_t age_of(const struct names *names, uint64_t removed_ns,
+                       uint64_t came_ns)
+{
+    uint64_t age_ns = less(names_uptime(names), came_ns), shown_ns;
+
+    if (came_ns != 0 || age_ns == 0)
+        return age_ns;
+    shown_ns = less(clock_wall(names->clock), removed_ns);
+    return shown_ns < age_ns ? shown_ns : age_ns;
 }
 
 /*
@@ -90,13 +94,14 @@ static struct names_key queue_key(enum names_queue_kind queue, uint64_t number,
 }
 
 static int enqueue(struct names *names, enum names_queue_kind queue,
-                   uint64_t number, uint64_t removed_ns)
+                   uint64_t number, uint64_t removed_ns, uint64_t came_ns)
 {
     struct names_key key = queue_key(queue, number, removed_ns);
+    unsigned char value[8];
 
     if (removed_ns < names->queue_from[queue])
         names->queue_from[queue] = removed_ns;
-    return names_put(names, &key, "", 0);
+    return names_put(names, &key, value, names_u64_encode(came_ns, value));
 }
 
 static int dequeue(struct names *names, enum names_queue_kind queue,
@@ -107,44 +112,143 @@ static int dequeue(struct names *names, enum names_queue_kind queue,
     return names_del(names, &key);
 }
 
+/* Return the uptime at which a record came; 0 if that is not known. */
+static uint64_t arrival(struct names *names, const struct names_queued *record)
+{
+    for (unsigned queue = 0; queue < NAMES_NOTES; queue++) {
+        struct names_key key =
+            queue_key(queue, record->number, record->removed_ns);
+        unsigned char value[8];
+        size_t len;
+        uint64_t came_ns;
+
+        if (names_get(names, &key, value, sizeof(value), &len) == 0)
+            return names_u64_decode(value, len, &came_ns) == 0 ? came_ns : 0;
+    }
+    return 0;
+}
+
 struct oldest {
+    const struct names *names;
     struct names_queued *items;
     unsigned count, room;
-    uint64_t until_ns;
-    uint64_t first_ns; /* of the whole queue */
 };
 
 static bool take_oldest(void *ctx, const void *key, size_t key_len,
                         const void *value, size_t value_len)
 {
     struct oldest *oldest = ctx;
-    uint64_t removed_ns;
+    uint64_t removed_ns, came_ns;
 
     if (key_len != PAIR_KEY_LEN)
         return true;
     removed_ns = names_key_number_at(key, 1);
-    if (oldest->count == 0)
-        oldest->first_ns = removed_ns;
-    if (removed_ns > oldest->until_ns)
-        return false;
+    if (names_u64_decode(value, value_len, &came_ns) != 0)
+        came_ns = 0;
     oldest->items[oldest->count++] =
-        (struct names_queued){names_key_number_at(key, 9), removed_ns};
+        (struct names_queued){names_key_number_at(key, 9), removed_ns,
+                              age_of(oldest->names, removed_ns, came_ns)};
     return oldest->count < oldest->room;
 }
 
 int names_trash_oldest(struct names *names, enum names_queue_kind queue,
-                       uint64_t until_ns, struct names_queued *items,
+                       uint64_t after_ns, struct names_queued *items,
                        unsigned *count_inout)
 {
-    struct names_key from = queue_key(queue, 0, names->queue_from[queue]);
-    struct oldest oldest = {items, 0, *count_inout, until_ns, UINT64_MAX};
+    bool is_head = after_ns == 0 || after_ns < names->queue_from[queue];
+    struct names_key from =
+        queue_key(queue, 0, is_head ? names->queue_from[queue] : after_ns + 1);
+    struct oldest oldest = {names, items, 0, *count_inout};
     int rc = kv_each(names->kv, from.bytes, from.len, from.bytes, 1,
                      take_oldest, &oldest);
 
-    if (rc == 0)
-        names->queue_from[queue] = oldest.first_ns;
+    if (rc == 0 && is_head)
+        names->queue_from[queue] =
+            oldest.count > 0 ? items[0].removed_ns : UINT64_MAX;
     *count_inout = oldest.count;
     return rc;
+}
+
+/*
+ * Times of removals.
+ */
+
+static bool take_time(void *ctx, const void *key, size_t key_len,
+                      const void *value, size_t value_len)
+{
+    if (key_len == PAIR_KEY_LEN)
+        *(uint64_t *)ctx = names_key_number_at(key, 9);
+    return key_len != PAIR_KEY_LEN;
+}
+
+/* Find the time of the first key from `from` on that has its kind and number. */
+static int next_time(struct names *names, struct names_key from,
+                     uint64_t *removed_ns_out)
+{
+    int rc;
+
+    *removed_ns_out = 0;
+    rc = kv_each(names->kv, from.bytes, from.len, from.bytes, 1 + 8, take_time,
+                 removed_ns_out);
+    return rc == 0 && *removed_ns_out == 0 ? -ENOENT : rc;
+}
+
+int names_trash_next(struct names *names, uint64_t ino, uint64_t after_ns,
+                     uint64_t *removed_ns_out)
+{
+    return next_time(names,
+                     names_key_numbers(NAMES_TRASH_RECORD, ino, after_ns + 1),
+                     removed_ns_out);
+}
+
+static bool take_latest(void *ctx, const void *key, size_t key_len,
+                        const void *value, size_t value_len)
+{
+    if (key_len == PAIR_KEY_LEN)
+        *(uint64_t *)ctx = names_key_number_at(key, 1);
+    return true;
+}
+
+/* Stamp a removal while the clock is far behind the latest note. Only the
+ * directories that have later notes go on from that one. */
+static int stamp_behind(struct names *names, uint64_t dir, uint64_t *now_ns)
+{
+    uint64_t later_ns;
+    int rc = next_time(names, names_key_numbers(NAMES_NOTE, dir, *now_ns),
+                       &later_ns);
+
+    if (rc != -ENOENT) {
+        *now_ns = ++names->removed_ns;
+        return rc;
+    }
+    if (names->behind_ns - *now_ns < NS_PER_SEC)
+        *now_ns = names->behind_ns + 1;
+    names->behind_ns = *now_ns;
+    return 0;
+}
+
+int names_trash_stamp(struct names *names, uint64_t dir, uint64_t *now_ns_inout,
+                      bool *is_on_out)
+{
+    struct names_trash_state state;
+    int rc = names_trash_state(names, &state);
+
+    *is_on_out = rc == 0 && state.is_on;
+    if (*is_on_out && names->removed_ns == 0) {
+        uint64_t latest_ns = *now_ns_inout - 1;
+
+        rc = names_each_from(names, NAMES_TRASH_QUEUE + NAMES_NOTES, latest_ns,
+                             take_latest, &latest_ns);
+        names->removed_ns = rc == 0 ? latest_ns : 0;
+    }
+    if (rc != 0 || !*is_on_out)
+        return rc;
+    if (*now_ns_inout + 2 * NS_PER_SEC <= names->removed_ns)
+        return stamp_behind(names, dir, now_ns_inout);
+    if (*now_ns_inout <= names->removed_ns)
+        *now_ns_inout = names->removed_ns + 1;
+    names->removed_ns = *now_ns_inout;
+    return 0;
 }
 
 /*
@@ -170,7 +274,9 @@ int names_note_put(struct names *names, struct names_note *note)
     put(&writer, note->changed_ns, 8);
     put_text(&writer, note->name.text, note->name.len);
     rc = names_put(names, &key, value, (size_t)(writer.at - value));
-    return rc == 0 ? enqueue(names, NAMES_NOTES, dir, note->removed_ns) : rc;
+    return rc == 0 ? enqueue(names, NAMES_NOTES, dir, note->removed_ns,
+                             names_uptime(names))
+                   : rc;
 }
 
 int names_note_drop(struct names *names, uint64_t dir, uint64_t removed_ns)
@@ -242,11 +348,6 @@ static int get_size(struct names *names, struct names_trashed *trashed)
     return finish(&reader) == 0 ? 0 : names_damaged(names, key.bytes, key.len);
 }
 
-static uint64_t less(uint64_t total, uint64_t part)
-{
-    return total > part ? total - part : 0;
-}
-
 int names_trash_uncount(struct names *names, uint64_t ino)
 {
     struct names_key key = names_key_number(NAMES_TRASH_SIZE, ino);
@@ -295,7 +396,8 @@ int names_trash_measured(struct names *names, const struct names_queued *record,
     if (rc == 0 && trashed.inode.nlink == 0 && !trashed.is_measured)
         rc = count(names, ino, size, bytes);
     if (rc == 0)
-        rc = enqueue(names, NAMES_FILES, ino, record->removed_ns);
+        rc = enqueue(names, NAMES_FILES, ino, record->removed_ns,
+                     arrival(names, record));
     if (rc != 0 && rc != -ENOENT && rc != -ESTALE)
         return rc;
     return dequeue(names, NAMES_UNMEASURED, ino, record->removed_ns);
@@ -320,8 +422,10 @@ int names_trash_put(struct names *names, const struct inode *inode,
     if (inode->type == INODE_FILE)
         queue = inode->nlink == 0 ? NAMES_UNMEASURED : NAMES_FILES;
     rc = names_put(names, &key, value, len);
-    return rc == 0 ? enqueue(names, queue, inode->ino, removal->removed_ns)
-                   : rc;
+    if (rc == 0)
+        rc = enqueue(names, queue, inode->ino, removal->removed_ns,
+                     names_uptime(names));
+    return rc == 0 ? names_uptime_store(names) : rc;
 }
 
 int names_trash_get(struct names *names, uint64_t ino,
@@ -402,10 +506,11 @@ int names_trash_link(struct names *names, uint64_t ino, enum inode_type type,
 }
 
 int names_trash_drop(struct names *names, const struct names_queued *record,
-                     bool keeps_inode, struct names_dropped *dropped_out)
+                     uint64_t grace_ns, struct names_dropped *dropped_out)
 {
     const struct names_removal removal = {0, record->removed_ns};
-    uint64_t ino = record->number;
+    uint64_t ino = record->number, came_ns = arrival(names, record);
+    bool keeps_inode = age_of(names, record->removed_ns, came_ns) < grace_ns;
     struct names_trashed trashed;
     bool has_more = false;
     int rc = names_trash_get(names, ino, &removal, &trashed);
@@ -423,9 +528,9 @@ int names_trash_drop(struct names *names, const struct names_queued *record,
     rc = names_is_trashed(names, ino, &has_more);
     if (rc != 0 || has_more)
         return rc;
-    *dropped_out =
-        (struct names_dropped){trashed.inode.type == INODE_FILE,
-                               names_is_held(names, ino), trashed.bytes};
+    *dropped_out = (struct names_dropped){
+        trashed.inode.type == INODE_FILE, names_is_held(names, ino),
+        came_ns < names->start_uptime_ns, trashed.bytes};
     rc = names_trash_uncount(names, ino);
     return rc != 0 ? rc
                    : names_inode_end(names, &trashed.inode,

@@ -11,6 +11,9 @@
  *
  * Each note and record is also in one queue, which is ordered by that time.
  *
+ * That time is some host's time of day, so it decides no expiry. Each entry of a
+ * queue also has the uptime (names_upkeep.h) at which it came.
+ *
  * Units, threads and failure as names.h.
  */
 #ifndef CAPSTAN_META_NAMES_TRASH_H
@@ -32,9 +35,9 @@ int names_trash_state(struct names *names, struct names_trash_state *state_out);
 int names_trash_state_put(struct names *names,
                           const struct names_trash_state *state);
 
-/** Tell whether the trash is on. If so, raise *now_ns_inout above the time of
- *  the removal before, so that it identifies this one. */
-int names_trash_stamp(struct names *names, uint64_t *now_ns_inout,
+/** Tell whether the trash is on. If so, raise *now_ns_inout above the times of
+ *  the directory's notes, so that it identifies and orders this removal. */
+int names_trash_stamp(struct names *names, uint64_t dir, uint64_t *now_ns_inout,
                       bool *is_on_out);
 
 struct names_note {
@@ -79,6 +82,10 @@ int names_trash_get(struct names *names, uint64_t ino,
 /** Tell whether an inode has any trash record. */
 int names_is_trashed(struct names *names, uint64_t ino, bool *is_trashed_out);
 
+/** Find an inode's first trash record after a time. @return 0 or -ENOENT. */
+int names_trash_next(struct names *names, uint64_t ino, uint64_t after_ns,
+                     uint64_t *removed_ns_out);
+
 /** Undelete an inode: remove its trash record and raise its link count.
  *  @return 0, -ESTALE (no such record, or another type), -EMLINK. */
 int names_trash_link(struct names *names, uint64_t ino, enum inode_type type,
@@ -95,12 +102,13 @@ enum names_queue_kind {
 struct names_queued {
     uint64_t number; /* the inode of a record; the directory of a note */
     uint64_t removed_ns;
+    uint64_t age_ns; /* as names_trash_oldest() gives it */
 };
 
-/** Read a queue's oldest entries that were removed no later than until_ns.
+/** Read a queue's first entries that were removed later than after_ns.
  *  @param count_inout  the room; then how many were read. */
 int names_trash_oldest(struct names *names, enum names_queue_kind queue,
-                       uint64_t until_ns, struct names_queued *items,
+                       uint64_t after_ns, struct names_queued *items,
                        unsigned *count_inout);
 
 /** Store a trashed file's size, add it to the totals, and move it from
@@ -112,14 +120,16 @@ int names_trash_measured(struct names *names, const struct names_queued *record,
 struct names_dropped {
     bool is_orphan; /* it was the last record of a nameless file */
     bool is_held;   /* a client had that file open when its last name went */
+    bool is_older;  /* the record came before the store was opened */
     uint64_t bytes;
 };
 
 /**
  * Drop a trash record, if it is there. The inode ends with its last one.
- * @param keeps_inode  as is_replaced in struct names_gone.
+ * @param grace_ns  a younger record's file keeps its inode, as by is_replaced in
+ *                  struct names_gone.
  */
 int names_trash_drop(struct names *names, const struct names_queued *record,
-                     bool keeps_inode, struct names_dropped *dropped_out);
+                     uint64_t grace_ns, struct names_dropped *dropped_out);
 
 #endif

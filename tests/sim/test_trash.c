@@ -544,6 +544,148 @@ static void test_no_write_fails_for_room_that_the_trash_holds(void)
     finish();
 }
 
+/* The name of a small file that lies on a target. */
+static const char *name_on(uint16_t target, const char *kind, uint32_t *number)
+{
+    static char path[32];
+    uint64_t dir = stat_of("/d").ino;
+
+    do
+        snprintf(path, sizeof(path), "/d/%s%05u", kind, ++*number);
+    while (capstan_name_target(root, dir, path + 3) != target);
+    return path;
+}
+
+static void trash_small_files(uint16_t target, unsigned count)
+{
+    for (uint32_t number = 0; count > 0; count--) {
+        const char *path = name_on(target, "old", &number);
+
+        OK(put_numbered(alice, path, number, STRIPE));
+        OK(capstan_unlink(alice, path));
+    }
+}
+
+static void test_a_disk_of_live_files_takes_only_its_own_trash(void)
+{
+    uint32_t number = 0, count = 0;
+    int rc;
+
+    start_with(3, 1, DISK);
+    trash_small_files(2, 400);
+    trash_small_files(1, 20);
+    do
+        rc = put_numbered(alice, name_on(1, "new", &number), ++count, STRIPE);
+    while (rc == 0);
+    CU_ASSERT_EQUAL(rc, -ENOSPC);
+    sim_run(&sim, 20 * NS_PER_SEC);
+    CU_ASSERT_EQUAL(LIST(alice, "/d"), 400);
+    finish();
+}
+
+static void test_the_trash_keeps_half_the_room_that_live_files_leave(void)
+{
+    uint64_t left, kept;
+
+    start_with(3, 1, 8 * DISK);
+    fill_trash(40);
+    for (uint32_t i = 1; i <= 960; i++)
+        OK(put_piece("new", i));
+    sim_run(&sim, 20 * NS_PER_SEC);
+    left = sim_counter(&sim, COUNTER_space_free);
+    CU_ASSERT(left < 3 * 8 * DISK / 10);
+    kept = sim_counter(&sim, COUNTER_trash_bytes);
+    CU_ASSERT(kept <= left && kept > left / 2);
+    finish();
+}
+
+static void test_removed_links_are_not_given_up_for_room(void)
+{
+    char path[32];
+
+    start_with(3, 1, DISK);
+    OK(put_piece("live", 1));
+    OK(capstan_mkdir(alice, "/d/v1", 0755));
+    for (unsigned i = 0; i < 300; i++) { /* more than a page of its home */
+        snprintf(path, sizeof(path), "/d/v1/%u", i);
+        OK(capstan_link(alice, "/d/live001", path));
+    }
+    OK(remove_tree(alice, "/d/v1"));
+    fill_trash(300);
+    CU_ASSERT_EQUAL(RESTORE(alice, "/d/v1"), 301);
+    CU_ASSERT_EQUAL(number_of(alice, "/d/v1/0", NULL), 1);
+    OK(remove_tree(alice, "/d/v1"));
+    OK(capstan_unlink(alice, "/d/live001"));
+    fill_trash(300);
+    CU_ASSERT(RESTORE(alice, "/d/v1") == 1 && walked.failed == 300);
+    finish();
+}
+
+static void test_a_replaced_file_that_went_early_is_reported(void)
+{
+    start_with(3, 1, DISK);
+    OK(put_piece("a", 1));
+    OK(put_piece("a", 2));
+    OK(capstan_rename(alice, "/d/a002", "/d/a001", 0));
+    OK(capstan_rename(alice, "/d/a001", "/d/b", 0));
+    fill_trash(300);
+    CU_ASSERT(RESTORE(alice, "/d/a001") == 0 && walked.failed == 1);
+    finish();
+}
+
+#define YEAR_NS (365 * 86400 * (int64_t)NS_PER_SEC)
+
+static void set_clocks(int64_t error_ns)
+{
+    for (unsigned i = 0; i < sim.config.ntargets; i++) {
+        sim_set_wall(&sim, i, error_ns);
+        sim_kill(&sim, i);
+    }
+    sim_run(&sim, 5 * NS_PER_SEC);
+}
+
+static void test_a_clock_that_was_ahead_neither_expires_nor_reorders(void)
+{
+    start();
+    OK(capstan_mkdir(root, "/e", 0755));
+    for (uint32_t version = 1; version <= 3; version++) {
+        set_clocks(version == 2 ? YEAR_NS : 0);
+        OK(put_numbered(root, "/d/a", version, 10));
+        OK(capstan_unlink(root, "/d/a"));
+    }
+    CU_ASSERT_EQUAL(LIST(root, "/d"), 3);
+    CU_ASSERT_EQUAL(RESTORE(root, "/d/a"), 1);
+    CU_ASSERT_EQUAL(number_of(root, "/d/a", NULL), 3);
+    for (unsigned i = 0; i < 10;
+         i++) { /* other directories get the true time */
+        char path[] = {'/', 'e', '/', (char)('a' + i), '\0'};
+
+        OK(put_numbered(root, path, 1, 10));
+        OK(capstan_unlink(root, path));
+        CU_ASSERT(LIST(root, path) == 1 &&
+                  walked.all[0].entry.removed_ns <= clock_wall(root->clock));
+    }
+    OK(capstan_rmdir(root, "/e"));
+    sim_run(&sim, (KEEP_S + 30) * NS_PER_SEC);
+    OK(LIST(root, "/"));
+    finish();
+}
+
+/* As after the first target was put back from a backup. */
+static void test_a_setting_outdoes_those_of_all_targets(void)
+{
+    struct cli_call call = {.target = 2,
+                            .opcode = PROTO_OP_trash_state,
+                            .req.trash_state = {UINT64_MAX / 2, 7, true}};
+
+    start();
+    OK(cli_call(root, &call, cli_deadline(root)));
+    OK(capstan_trash_set(root, 1000));
+    sim_run(&sim, 2 * NS_PER_SEC);
+    CU_ASSERT_EQUAL(sim_counter(&sim, COUNTER_trash_seconds), 3 * 1000);
+    finish();
+}
+
 int main(void)
 {
     const struct unit_test tests[] = {
@@ -560,6 +702,12 @@ int main(void)
         UNIT_TEST(test_a_trashed_file_is_mended_like_any_other),
         UNIT_TEST(test_the_oldest_files_go_when_a_disk_passes_90_percent),
         UNIT_TEST(test_no_write_fails_for_room_that_the_trash_holds),
+        UNIT_TEST(test_a_disk_of_live_files_takes_only_its_own_trash),
+        UNIT_TEST(test_the_trash_keeps_half_the_room_that_live_files_leave),
+        UNIT_TEST(test_removed_links_are_not_given_up_for_room),
+        UNIT_TEST(test_a_replaced_file_that_went_early_is_reported),
+        UNIT_TEST(test_a_clock_that_was_ahead_neither_expires_nor_reorders),
+        UNIT_TEST(test_a_setting_outdoes_those_of_all_targets),
     };
 
     return UNIT_MAIN("the trash", tests);

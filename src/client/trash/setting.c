@@ -67,18 +67,27 @@ static void tell_slice_targets(struct capstan_session *session,
     free(calls);
 }
 
-/* Send the setting to the other targets, even after one has failed. */
-static int tell_others(struct capstan_session *session,
-                       const struct proto_req_trash_state *setting)
+/* Send the setting to all targets, even after one has failed.
+ * @param rival_out  the highest serial of another setting that a target keeps. */
+static int tell_all(struct capstan_session *session,
+                    const struct proto_req_trash_state *setting,
+                    uint64_t *rival_out)
 {
     const struct cluster *cluster = session->cluster;
     struct proto_req_trash_state stored;
     int rc = 0;
 
-    for (unsigned i = 1; i < cluster->ntargets; i++) {
+    *rival_out = 0;
+    for (unsigned i = 0; i < cluster->ntargets; i++) {
         int last = ask(session, cluster->target_ids[i], setting, &stored);
 
+        if (last != 0 && i == 0)
+            return last;
         rc = last != 0 ? last : rc;
+        if (last == 0 && stored.serial > *rival_out &&
+            (stored.keep_s != setting->keep_s ||
+             stored.is_on != setting->is_on))
+            *rival_out = stored.serial;
     }
     tell_slice_targets(session, setting);
     return rc;
@@ -86,18 +95,20 @@ static int tell_others(struct capstan_session *session,
 
 int capstan_trash_set(struct capstan_session *session, uint64_t seconds)
 {
-    uint64_t now_ns = clock_wall(session->clock);
     struct proto_req_trash_state setting;
+    uint64_t rival;
     int rc = read_first(session, &setting);
 
     if (rc != 0 || (seconds == 0 && setting.serial == 0))
         return rc;
-    /* A time also outdoes what a first target that was restored has lost. */
-    setting.serial = setting.serial < now_ns ? now_ns : setting.serial + 1;
+    setting.serial++;
     setting.keep_s = seconds != 0 ? seconds : setting.keep_s;
     setting.is_on = seconds != 0;
-    rc = ask(session, session->cluster->target_ids[0], &setting, &setting);
-    return rc != 0 ? rc : tell_others(session, &setting);
+    rc = tell_all(session, &setting, &rival);
+    if (rival == 0)
+        return rc;
+    setting.serial = rival + 1; /* the first target has lost later settings */
+    return tell_all(session, &setting, &rival);
 }
 
 int capstan_trash_get(struct capstan_session *session, uint64_t *seconds_out)
@@ -113,9 +124,10 @@ int capstan_trash_get(struct capstan_session *session, uint64_t *seconds_out)
 int capstan_trash_resume(struct capstan_session *session)
 {
     struct proto_req_trash_state setting;
+    uint64_t rival;
     int rc = read_first(session, &setting);
 
     if (rc == -ENOTSUP || (rc == 0 && setting.serial == 0))
         return 0;
-    return rc != 0 ? rc : tell_others(session, &setting);
+    return rc != 0 ? rc : tell_all(session, &setting, &rival);
 }

@@ -151,9 +151,11 @@ static int act(struct trash_walk *walk, struct trash_place *place,
     const struct cli_note *note = name->note;
     enum capstan_trash_action action = walk->options->action;
 
+    /* Below the operand, a version that a rename replaced is not missed. */
     if (note->flags & PROTO_TRASH_GONE)
         return action == CAPSTAN_TRASH_RESTORE &&
-                       !(note->flags & PROTO_TRASH_REPLACED) &&
+                       (!(note->flags & PROTO_TRASH_REPLACED) ||
+                        *place->rest != '\0' || !place->is_selected) &&
                        is_wanted(walk, place, note)
                    ? trash_report(walk, place, name, -ESTALE)
                    : 0;

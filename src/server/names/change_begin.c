@@ -73,7 +73,8 @@ static int choose_trash(struct change_task *task, struct names *names)
 {
     struct names_intent *intent = &task->intent;
     bool is_on = false;
-    int rc = names_trash_stamp(names, &intent->now_ns, &is_on);
+    int rc =
+        names_trash_stamp(names, intent->name.parent, &intent->now_ns, &is_on);
 
     intent->flags &= ~(unsigned)NAMES_IS_TRASH;
     intent->flags |= is_on ? NAMES_IS_TRASH : 0;

@@ -20,8 +20,8 @@ int trash_measure_find(struct trash_look *look, struct names *names)
     int rc;
 
     look->ngauges = TRASH_GAUGES;
-    rc = names_trash_oldest(names, NAMES_UNMEASURED, UINT64_MAX, records,
-                            &look->ngauges);
+    rc =
+        names_trash_oldest(names, NAMES_UNMEASURED, 0, records, &look->ngauges);
     for (unsigned i = 0; i < look->ngauges; i++) {
         struct trash_gauge *gauge = &look->gauges[i];
         struct ec_record coded;

@@ -2,7 +2,7 @@
 /*
  * A target's part in the trash (meta/names_trash.h). It answers the requests,
  * measures and expires what it keeps, and asks all homes for their oldest files
- * while its disk is more than 90 % full.
+ * on its disk while that is too full.
  *
  * All of that runs from one timer, target->trash_due_ns, which stays unset
  * until the trash has been turned on.
@@ -29,9 +29,10 @@ int trash_poll(struct srv_target *target, uint64_t now);
  */
 int trash_ask_room(struct srv_target *target, uint64_t bytes);
 
-op_fn op_trash_state, op_trash_purge, op_trash_evict; /* expiry.c */
-op_fn op_trash_list, op_trash_stat;                   /* op_list.c */
-op_fn op_undelete_dir;                                /* op_undelete_dir.c */
-op_fn op_obj_usage;                                   /* measure.c */
+op_fn op_trash_state, op_trash_purge; /* expiry.c */
+op_fn op_trash_evict;                 /* op_evict.c */
+op_fn op_trash_list, op_trash_stat;   /* op_list.c */
+op_fn op_undelete_dir;                /* op_undelete_dir.c */
+op_fn op_obj_usage;                   /* measure.c */
 
 #endif
