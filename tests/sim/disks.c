@@ -575,6 +575,7 @@ static void play_incident(struct player *p)
 void disks_play(struct player *p, struct nemesis *nemesis, uint64_t seed)
 {
     struct sim_config config = {.seed = seed,
+                                .has_wrong_clocks = true,
                                 .nclients = 1,
                                 .stripe_size = 4096,
                                 .timeout_ms = 600000,

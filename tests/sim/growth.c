@@ -63,6 +63,7 @@ static void remove_one(struct player *p)
 void growth_play(struct player *p, struct nemesis *nemesis, uint64_t seed)
 {
     struct sim_config config = {.seed = seed,
+                                .has_wrong_clocks = true,
                                 .nmachines = 2,
                                 .stripe_size = 4096,
                                 .timeout_ms = 600000,

@@ -15,6 +15,8 @@ struct capstan_session *s(unsigned i)
     return sim.clients[i];
 }
 
+bool has_wrong_clocks;
+
 void start(void)
 {
     struct sim_config config = {.seed = 7,
@@ -22,6 +24,7 @@ void start(void)
                                 .nclients = 2,
                                 .stripe_size = 4096,
                                 .timeout_ms = 60000,
+                                .has_wrong_clocks = has_wrong_clocks,
                                 .knows_users = knows_users};
     struct capstan_cred root = {.uid = 0};
 

@@ -17,6 +17,7 @@
 
 extern struct sim_cluster sim;
 /* For start(). */
+extern bool has_wrong_clocks;
 extern bool knows_users; /* false at first */
 extern uint32_t user;    /* that both clients are; 0 at first */
 

@@ -282,6 +282,7 @@ static void play_round(struct player *p)
 void rot_play(struct player *p, struct nemesis *nemesis, uint64_t seed)
 {
     struct sim_config config = {.seed = seed,
+                                .has_wrong_clocks = true,
                                 .nmachines = 3,
                                 .ntargets = 3,
                                 .nclients = 2,

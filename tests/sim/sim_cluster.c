@@ -63,6 +63,13 @@ static int64_t draw_error(struct sim_cluster *sim, uint64_t most_ns)
     return (int64_t)(rng_below(&sim->wall_rng, 2 * most_ns) - most_ns);
 }
 
+static int64_t draw_wall(struct sim_cluster *sim, unsigned host)
+{
+    bool issues_passes = sim->config.knows_users && host < SIM_TARGETS_MAX;
+
+    return draw_error(sim, issues_passes ? 10 * NS_PER_SEC : WALL_ERROR_NS);
+}
+
 /* Step one host's wall clock: by up to a second, to the true time, or anywhere.
  * The next step follows within 40 ms to 20 s. */
 static void step_some_wall(struct sim_cluster *sim)
@@ -79,7 +86,7 @@ static void step_some_wall(struct sim_cluster *sim)
     if (kind == 0)
         sim->clocks[host].wall_error_ns += draw_error(sim, NS_PER_SEC);
     else
-        sim_set_wall(sim, host, kind == 1 ? 0 : draw_error(sim, WALL_ERROR_NS));
+        sim_set_wall(sim, host, kind == 1 ? 0 : draw_wall(sim, host));
     sim->next_step_ns = sim->clock.now_ns + rng_below(rng, within_ns);
 }
 
@@ -94,7 +101,7 @@ static void init_clocks(struct sim_cluster *sim)
         sim->clocks[i] = (struct sim_clock){
             .clock = {machine_now, machine_wall},
             .world = &sim->clock,
-            .wall_error_ns = is_wrong ? draw_error(sim, WALL_ERROR_NS) : 0};
+            .wall_error_ns = is_wrong ? draw_wall(sim, i) : 0};
 }
 
 void sim_jump(struct sim_cluster *sim, unsigned index, uint64_t by_ns)

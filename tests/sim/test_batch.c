@@ -106,6 +106,7 @@ static uint64_t make_directory(const char *path)
 static void begin(uint64_t seed)
 {
     sim_init(&sim, &(struct sim_config){.seed = seed,
+                                        .has_wrong_clocks = true,
                                         .ntargets = TARGETS,
                                         .nclients = 2,
                                         .stripe_size = STRIPE});

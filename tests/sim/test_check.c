@@ -23,6 +23,7 @@ static struct capstan_check_counts counts;
 static void start(void)
 {
     struct sim_config config = {.seed = 3,
+                                .has_wrong_clocks = true,
                                 .ntargets = 4,
                                 .nclients = 1,
                                 .stripe_size = 4096,

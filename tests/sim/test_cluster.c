@@ -19,7 +19,9 @@
 
 static void play(struct player *p, uint64_t seed)
 {
-    struct sim_config config = {.seed = seed, .stripe_size = 4096};
+    struct sim_config config = {.seed = seed,
+                                .has_wrong_clocks = true,
+                                .stripe_size = 4096};
     struct rng rng;
 
     rng_init(&rng, seed);

@@ -49,6 +49,7 @@ static void start(unsigned data_count, struct sim_config config)
     config.seed = rng_next(&rng);
     config.ntargets = data_count + 2;
     config.nclients = 2;
+    config.has_wrong_clocks = true;
     config.stripe_size = config.stripe_size != 0 ? config.stripe_size : STRIPE;
     config.timeout_ms = TIMEOUT_NS / NS_PER_MS;
     k = data_count;

@@ -20,6 +20,7 @@ static struct sim_cluster sim;
 static void start(uint64_t seed, unsigned kill_ms)
 {
     struct sim_config config = {.seed = seed,
+                                .has_wrong_clocks = true,
                                 .ntargets = TARGETS,
                                 .nclients = 2,
                                 .stripe_size = STRIPE,

@@ -289,8 +289,10 @@ static void check_old_term(struct player *p)
 /* Most are small: faults that need more are rare, and seeds are many. */
 static void make_cluster(struct player *p, uint64_t seed)
 {
-    struct sim_config config = {
-        .seed = seed, .stripe_size = 4096, .timeout_ms = 600000};
+    struct sim_config config = {.seed = seed,
+                                .has_wrong_clocks = true,
+                                .stripe_size = 4096,
+                                .timeout_ms = 600000};
 
     rng_init(&p->rng, ~seed);
     config.ntargets = rng_chance(&p->rng, 60) ? 2 : 3 + (draw(p, 4) == 0);

@@ -225,6 +225,7 @@ static void judge(struct crash *c, const struct scenario *scenario,
 static bool run(struct crash *c, const struct scenario *scenario, long event)
 {
     struct sim_config config = {.seed = 1 + c->variant,
+                                .has_wrong_clocks = true,
                                 .ntargets = TARGETS,
                                 .nclients = 1,
                                 .stripe_size = 4096,

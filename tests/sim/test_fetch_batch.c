@@ -74,6 +74,7 @@ static void start(struct sim_config config)
                                         .mode = 0777};
 
     config.nclients = CLIENTS;
+    config.has_wrong_clocks = true;
     config.timeout_ms = 300000;
     config.stripe_size = STRIPE;
     rng_init(&rng, config.seed);

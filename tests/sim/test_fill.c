@@ -291,6 +291,7 @@ int main(void)
     static struct sim_cluster sim;
     static char bytes[BYTES];
     const struct sim_config config = {.seed = 1,
+                                      .has_wrong_clocks = true,
                                       .ntargets = 2,
                                       .ncopies = 2,
                                       .nclients = 1,

@@ -144,6 +144,7 @@ static void play_one(struct world *w)
 static void play(struct world *w, uint64_t seed)
 {
     struct sim_config config = {.seed = seed,
+                                .has_wrong_clocks = true,
                                 .stripe_size = 16384,
                                 .flip_percent = 3,
                                 .timeout_ms = 600000};

@@ -83,6 +83,7 @@ static void write_file(unsigned file, struct model model)
 static void start(struct sim_config config)
 {
     config.ntargets = TARGETS;
+    config.has_wrong_clocks = true;
     config.nclients = 2;
     config.stripe_size = config.stripe_size != 0 ? config.stripe_size : STRIPE;
     config.timeout_ms = config.timeout_ms != 0 ? config.timeout_ms : 600000;

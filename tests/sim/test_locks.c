@@ -27,6 +27,7 @@ static void begin(struct sim_cluster *sim, unsigned nclients, unsigned kill_ms)
 {
     struct sim_config config = {
         .seed = seed,
+        .has_wrong_clocks = true,
         .ntargets = 3,
         .nclients = nclients,
         .stripe_size = 4096,

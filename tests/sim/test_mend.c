@@ -206,8 +206,10 @@ static void play_round(struct world *w)
 
 static void start(struct world *w)
 {
-    struct sim_config config = {
-        .seed = w->seed, .stripe_size = 16384, .timeout_ms = 600000};
+    struct sim_config config = {.seed = w->seed,
+                                .has_wrong_clocks = true,
+                                .stripe_size = 16384,
+                                .timeout_ms = 600000};
     struct capstan_stat stat_buf;
     char path[16];
 

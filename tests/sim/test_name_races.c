@@ -124,6 +124,7 @@ static bool run_seed(uint64_t seed)
     char text[AUDIT_TEXT_MAX];
 
     sim_init(&sim, &(struct sim_config){.seed = seed,
+                                        .has_wrong_clocks = true,
                                         .ntargets = 1 + (unsigned)(seed % 5),
                                         .nclients = 2 * HISTORY_CLIENTS,
                                         .drop_percent = is_rough ? 2 : 0,

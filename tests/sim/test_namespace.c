@@ -270,7 +270,9 @@ static void pause_kills(void *ctx, struct sim_server *server)
 
 static void play(struct player *p, uint64_t seed)
 {
-    struct sim_config config = {.seed = seed, .stripe_size = 4096};
+    struct sim_config config = {.seed = seed,
+                                .has_wrong_clocks = true,
+                                .stripe_size = 4096};
     char text[AUDIT_TEXT_MAX];
 
     p->seed = seed;

@@ -254,7 +254,9 @@ static void check_entry(struct world *w, struct entry *entry)
 static void init(struct world *w, uint64_t seed)
 {
     struct sim_config config = {
-        .seed = seed, .stripe_size = 4096, .timeout_ms = 600000};
+        .seed = seed,
+        .has_wrong_clocks = true,
+        .stripe_size = 4096, .timeout_ms = 600000};
 
     w->seed = seed;
     rng_init(&w->rng, seed);

@@ -165,6 +165,7 @@ static void play(uint64_t seed)
     bool is_rough = seed % 2 == 1;
     struct sim_config config = {
         .seed = seed,
+        .has_wrong_clocks = true,
         .ntargets = 1 + (unsigned)(seed % 4),
         .nclients = CLIENTS,
         .stripe_size = 65536,

@@ -355,6 +355,7 @@ static void test_renames_wait_for_a_server_that_is_down(void)
 static void test_a_target_names_the_one_that_it_does_not_reach(void)
 {
     const struct sim_config config = {.seed = 1,
+                                      .has_wrong_clocks = true,
                                       .ntargets = 2,
                                       .nclients = 1,
                                       .stripe_size = BLOCK,

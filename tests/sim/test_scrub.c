@@ -26,6 +26,7 @@ static size_t nfound;
 static void start(void)
 {
     struct sim_config config = {.seed = 5,
+                                .has_wrong_clocks = true,
                                 .ntargets = 1,
                                 .nclients = 1,
                                 .stripe_size = 1u << 20,

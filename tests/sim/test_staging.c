@@ -95,6 +95,7 @@ static void play(void)
     static const uint32_t stripes[] = {4096, 65536, 1u << 20};
     struct sim_config config = {
         .seed = seed,
+        .has_wrong_clocks = true,
         .ntargets = 1 + (unsigned)rng_below(&rng, SIM_TARGETS_MAX),
         .nclients = 1,
         .stripe_size = stripes[seed % 3],

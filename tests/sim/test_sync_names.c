@@ -27,6 +27,7 @@ static void begin(uint64_t seed)
 
     printf("seed %llu\n", (unsigned long long)seed);
     sim_init(&sim, &(struct sim_config){.seed = seed,
+                                        .has_wrong_clocks = true,
                                         .ntargets = TARGETS,
                                         .ncopies = 1 + (unsigned)(seed % 2),
                                         .nclients = 2,

@@ -25,6 +25,7 @@
 static void init(struct sim_cluster *sim)
 {
     const struct sim_config config = {.seed = 1,
+                                      .has_wrong_clocks = true,
                                       .ntargets = TARGETS,
                                       .ncopies = 2,
                                       .nclients = 2,
@@ -406,6 +407,7 @@ static void test_a_copy_that_loses_power_as_it_joins_is_compared(void)
 static void init_three(struct sim_cluster *sim)
 {
     const struct sim_config config = {.seed = 1,
+                                      .has_wrong_clocks = true,
                                       .ntargets = 3,
                                       .ncopies = 3,
                                       .nclients = 1,

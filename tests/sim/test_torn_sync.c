@@ -207,5 +207,6 @@ int main(void)
 
     for (size_t i = 0; i < LEN; i++)
         bytes[i] = (uint8_t)(1 + i % 251);
+    has_wrong_clocks = true;
     return UNIT_MAIN("sim/torn_sync", tests);
 }

@@ -65,8 +65,11 @@ static void leave(struct client *client)
 
 static void begin(struct client *client, uint64_t delay_ns)
 {
-    const struct sim_config config = {
-        .seed = 1, .stripe_size = STRIPE, .ntargets = 2, .delay_ns = delay_ns};
+    const struct sim_config config = {.seed = 1,
+                                      .has_wrong_clocks = true,
+                                      .stripe_size = STRIPE,
+                                      .ntargets = 2,
+                                      .delay_ns = delay_ns};
     size_t done;
 
     for (size_t i = 0; i < FILE_BYTES; i++)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Draws removals, undeletes, purges and waits in a small tree, while servers
- * are killed and lose power, and undeletes are broken off.
+ * are killed and lose power, clocks step, and undeletes are broken off.
  *
  * After each step the names of every file are counted, in the tree and in the
  * trash. A name may leave only by a purge, or when its time is up, and must not
@@ -22,7 +22,7 @@
 #define STEPS 70u
 #define KEEP_NS (100 * NS_PER_SEC)
 #define SETTLE_NS (12 * NS_PER_SEC) /* for changes that a crash has cut */
-#define LATE_NS (20 * NS_PER_SEC)   /* by which a record may outlive its time */
+#define LATE_NS (60 * NS_PER_SEC)   /* that a home may be down, or forget */
 #define NAMES_MAX 64u
 
 static const char *const dirs[] = {"/r", "/r/a", "/r/a/b", "/r/c"};
@@ -36,7 +36,8 @@ struct file {
 struct snapshot {
     unsigned nlive;
     uint64_t live[NAMES_MAX];
-    struct walked trash;
+    struct walked trash; /* with true times: the starts of their steps */
+    uint64_t stamps[WALKED_MAX]; /* the times that the servers gave */
 };
 
 static struct {
@@ -115,6 +116,20 @@ static void look_at_file(struct snapshot *snapshot, const char *path)
     snapshot->live[snapshot->nlive++] = ino;
 }
 
+static void take_true_times(struct snapshot *snapshot, uint64_t began_ns)
+{
+    for (unsigned i = 0; i < snapshot->trash.count; i++) {
+        struct capstan_trash_entry *entry = &snapshot->trash.all[i].entry;
+
+        snapshot->stamps[i] = entry->removed_ns;
+        entry->removed_ns = began_ns;
+        for (unsigned j = 0; j < run.before.trash.count; j++)
+            if (run.before.stamps[j] == snapshot->stamps[i] &&
+                run.before.trash.all[j].entry.ino == entry->ino)
+                entry->removed_ns = run.before.trash.all[j].entry.removed_ns;
+    }
+}
+
 static void look(struct snapshot *snapshot)
 {
     char path[32];
@@ -152,9 +167,9 @@ static unsigned count_walked(const struct walked *walked, uint64_t ino,
 
 static void judge_file(const struct file *file, uint64_t began_ns)
 {
-    uint64_t ino = file->ino, now = clock_wall(run.session->clock);
+    uint64_t ino = file->ino, now = run.sim.clock.now_ns;
     bool is_purge = run.walked.options.action == CAPSTAN_TRASH_PURGE;
-    unsigned purged = is_purge ? count_walked(&run.walked, ino, now) : 0;
+    unsigned purged = is_purge ? count_walked(&run.walked, ino, UINT64_MAX) : 0;
     unsigned due = count_walked(&run.before.trash, ino, now - KEEP_NS);
     unsigned had = count_live(&run.before, ino) +
                    count_walked(&run.before.trash, ino, now) +
@@ -304,7 +319,7 @@ static void take_step(void)
         step_write,    step_link,   step_link,     step_remove,
         step_remove,   step_remove, step_undelete, step_undelete,
         step_undelete, step_purge,  step_wait,     step_switch};
-    uint64_t began_ns = clock_wall(run.session->clock);
+    uint64_t began_ns = run.sim.clock.now_ns;
 
     run.gained = run.lost = 0;
     run.walked.options = (struct capstan_trash_options){.ino = 0};
@@ -314,6 +329,7 @@ static void take_step(void)
     if (run.sim.config.kill_ms != 0)
         sim_run(&run.sim, NS_PER_SEC);
     look(&run.after);
+    take_true_times(&run.after, began_ns);
     for (unsigned i = 1; i <= run.nfiles; i++)
         judge_file(&run.files[i], began_ns);
     run.before = run.after;
@@ -343,6 +359,7 @@ static void begin(uint64_t seed, unsigned ncopies, unsigned kill_ms)
     memset(&run, 0, sizeof(run));
     rng_init(&run.rng, seed);
     sim_init(&run.sim, &(struct sim_config){.seed = seed,
+                                            .has_wrong_clocks = true,
                                             .ntargets = TARGETS,
                                             .ncopies = ncopies,
                                             .nclients = 1,

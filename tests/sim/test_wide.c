@@ -20,6 +20,7 @@ static struct capstan_session *session;
 static void start(uint64_t seed, unsigned ntargets, unsigned kill_ms)
 {
     struct sim_config config = {.seed = seed,
+                                .has_wrong_clocks = true,
                                 .ntargets = ntargets,
                                 .nclients = 1,
                                 .stripe_size = 4096,
