@@ -344,7 +344,8 @@ static void inherit(struct rpc_call *call, int rc, const union proto_rep *rep)
     }
 }
 
-/* A home of 0.5 has no bound, so all its files count as older. */
+/* A home of 0.5, or one that cannot write, has no bound: all its files count as
+ * older. */
 static void bounded(struct rpc_call *call, int rc, const union proto_rep *rep)
 {
     struct page *page = call->ctx;
@@ -352,7 +353,7 @@ static void bounded(struct rpc_call *call, int rc, const union proto_rep *rep)
     page->told = rc == 0
                      ? rep->loss_bound
                      : (struct proto_rep_loss_bound){.next_ino = UINT64_MAX};
-    inherit(call, rc == -ENOTSUP ? 0 : rc, rep);
+    inherit(call, rc == -ENOTSUP || rc == -ENOSPC || rc == -EIO ? 0 : rc, rep);
 }
 
 static void ask(struct loss *loss, struct page *page, struct home *home)
