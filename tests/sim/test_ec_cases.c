@@ -64,6 +64,7 @@ static void init(unsigned disks)
                                       .nclients = SIM_CLIENTS_MAX,
                                       .stripe_size = STRIPE,
                                       .timeout_ms = 20000,
+                                      .has_wrong_clocks = true,
                                       .knows_users = true};
     const struct capstan_change open = {.valid = CAPSTAN_SET_MODE,
                                         .mode = 0777};

@@ -437,6 +437,7 @@ static bool run_seed(void)
                  .ntargets = seed % 3 == 2 ? 3 : 1 + (unsigned)(seed / 3 % 4),
                  .ncopies = seed % 3 == 2 ? 2 : 1,
                  .nclients = WORKERS + 2,
+                 .has_wrong_clocks = true,
                  .drop_percent = seed % 4 == 1 ? 1 : 0,
                  .duplicate_percent = is_rough ? 2 : 0,
                  .reorder_percent = is_rough ? 5 : 0,
