@@ -17,6 +17,7 @@
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -51,6 +52,12 @@ void access_destroy(struct access **access_p)
 static uint32_t now_s(const struct access *access)
 {
     return (uint32_t)(clock_wall(access->target->clock) / NS_PER_SEC);
+}
+
+/* Return a pass's age, which is negative if its issuer's clock is ahead. */
+static int32_t age_s(const struct access *access, const struct pass *pass)
+{
+    return (int32_t)(now_s(access) - pass->made_s);
 }
 
 /* Checking the passes of a request. */
@@ -126,7 +133,8 @@ static int check_removal(const struct access *access,
         return 0;
     if (need->removed != 0 &&
         find_pass(access, request, need->removed, &pass) &&
-        (pass.rights & PASS_OWNS) && now_s(access) - pass.made_s <= PASS_DIR_S)
+        (pass.rights & PASS_OWNS) &&
+        abs(age_s(access, &pass)) <= (int)PASS_DIR_S)
         return 0;
     snprintf(text, PROTO_TEXT_MAX, "sticky directory");
     return -EPERM;
@@ -402,7 +410,7 @@ static void renew(struct access *access, const struct rpc_request *request,
     struct pass pass;
 
     if (!find_pass(access, request, ino, &pass) ||
-        now_s(access) - pass.made_s < RENEW_S)
+        age_s(access, &pass) < (int)RENEW_S)
         return;
     pass.made_s = now_s(access);
     pass.rights &= PASS_READ | PASS_WRITE;

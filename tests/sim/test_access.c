@@ -461,9 +461,32 @@ static void test_quotas_are_for_administrators(void)
     stop();
 }
 
+/* After a rename, the inode's home and the name's target are mostly two. */
+static void
+test_a_sticky_directory_takes_passes_from_a_clock_that_is_ahead(void)
+{
+    struct capstan_session *user;
+
+    start();
+    CU_ASSERT_EQUAL(capstan_mkdir(root(), "/shared", 01777), 0);
+    for (unsigned i = 0; i < sim.config.ntargets; i++)
+        sim_set_wall(&sim, i, (int64_t)(2 * i * NS_PER_SEC));
+    sim_client_be(&sim, 1, 4000, 4000);
+    user = sim.clients[1];
+    for (char name[] = "/shared/a", to[] = "/shared/A"; name[8] <= 'z';
+         name[8]++, to[8]++) {
+        CU_ASSERT_EQUAL(capstan_symlink(user, "text", name), 0);
+        CU_ASSERT_EQUAL(capstan_rename(user, name, to, 0), 0);
+        CU_ASSERT_EQUAL(capstan_unlink(user, to), 0);
+    }
+    sim_fini(&sim);
+}
+
 int main(void)
 {
     const struct unit_test tests[] = {
+        UNIT_TEST(
+            test_a_sticky_directory_takes_passes_from_a_clock_that_is_ahead),
         UNIT_TEST(test_owners_may),
         UNIT_TEST(test_others_may_not),
         UNIT_TEST(test_nor_under_a_false_name),

@@ -543,6 +543,7 @@ static void reader(struct capstan_session *session)
 static void start(uint64_t seed)
 {
     struct sim_config config = {.seed = seed,
+                                .has_wrong_clocks = true,
                                 .ncopies = 1 + seed % 2,
                                 .nclients = SIM_CLIENTS_MAX,
                                 .timeout_ms = 300000};
