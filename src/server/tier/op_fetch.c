@@ -182,6 +182,8 @@ static void claim_done(struct names_op *op)
     } else if (op->rc == -ESTALE) {
         fetch_queue_remove(queue, fetch, false);
         op->rc = -EAGAIN;
+    } else if (op->rc == -ERR_BUSY) {
+        fetch_queue_put_back(queue, fetch);
     } else {
         fetch_queue_fail(queue, fetch, err_text(op->rc));
     }
@@ -193,7 +195,8 @@ void op_fetch_claim(struct srv_target *target, struct rpc_request *request)
     static const struct names_plan plan = {.run = run_claim,
                                            .done = claim_done,
                                            .is_write = true,
-                                           .wants_sync = true};
+                                           .wants_sync = true,
+                                           .is_repeatable = true};
     const struct proto_req_fetch_claim *req = &request->body.fetch_claim;
     const struct mover_filter filter = {request->client, user_of(request),
                                         req->repository, req->ahead_bytes};
