@@ -73,6 +73,8 @@ if [ -z "${CAPSTAN_TEST_SHORT:-}" ]; then
     "$capstan" get /large - | cmp - "$work/large" || fail "the large file"
     wait_freed
     gives 0 "0 problems" fsck
+else
+    echo "left out of a short run: coders that are killed"
 fi
 
 gives 0 "" down --root "$root"
