@@ -8,6 +8,7 @@
 
 #include "base/crc32c.h"
 #include "base/err.h"
+#include "base/rng.h"
 #include "tests/store/sums_kit.h"
 
 #include <string.h>
@@ -442,6 +443,87 @@ static void test_only_dirty_regions_are_summed_again(void)
     obj_close(store);
 }
 
+#define FAR(nth) ((uint64_t)(nth) << SUMS_REGION_SHIFT)
+
+/* Beyond 64 GiB too, a crash leaves stale only the region that was written, and
+ * those that share its bit. Damage in the others is still found. */
+static void test_only_dirty_far_regions_are_summed_again(void)
+{
+    static const unsigned regions[] = {1023, 1024, 1025, 1024 + 832};
+    struct obj_store *store = fixture_open();
+    char byte;
+
+    for (unsigned i = 0; i < 4; i++)
+        CU_ASSERT_EQUAL(do_io(store, OBJ_WRITE, INO, FAR(regions[i]), "abc", 3),
+                        3);
+    clean(store);
+    CU_ASSERT_EQUAL(do_io(store, OBJ_WRITE, INO, FAR(1024), "d", 1), 1);
+    CU_ASSERT_EQUAL(do_io(store, OBJ_WRITE, INO, FAR(1024 + 832), "e", 1), 1);
+    obj_close(store);
+
+    store = fixture_open();
+    flip(0, FAR(1025), 0);
+    CU_ASSERT_EQUAL(do_io(store, OBJ_READ, INO, FAR(1023), &byte, 1), 1);
+    CU_ASSERT_EQUAL(do_io(store, OBJ_READ, INO, FAR(1025), &byte, 1),
+                    -ERR_CORRUPT);
+    CU_ASSERT_EQUAL(stats_of(store).bytes_resummed, 0);
+    CU_ASSERT_EQUAL(do_io(store, OBJ_READ, INO, FAR(1024), &byte, 1), 1);
+    CU_ASSERT_EQUAL(byte, 'd');
+    CU_ASSERT_EQUAL(do_io(store, OBJ_READ, INO, FAR(1024 + 832), &byte, 1), 1);
+    CU_ASSERT_EQUAL(byte, 'e');
+    CU_ASSERT(stats_of(store).bytes_resummed <= FAR(1) + 3);
+    CU_ASSERT_EQUAL(do_io(store, OBJ_DESTROY, INO, 0, NULL, 0), 0);
+    obj_close(store);
+}
+
+/* Random ranges, against a list of the regions that they touch. */
+static void test_far_regions_have_bits(void)
+{
+    struct rng rng;
+
+    rng_init(&rng, 1);
+    for (unsigned round = 0; round < 300; round++) {
+        uint64_t from = rng_below(&rng, FAR(4000));
+        uint64_t to = from + 1 + rng_below(&rng, FAR(round % 9 ? 3 : 3000));
+        struct sums_header header = {.ino = INO}, again;
+        bool is_set[1023 + 832] = {false};
+        char sector[SUMS_HEADER_SIZE];
+        unsigned wrong = 0;
+
+        sums_regions_add(&header.dirty, from, to);
+        sums_header_encode(&header, sector);
+        CU_ASSERT_EQUAL(sector[159] < 0, to > FAR(1023)); /* all that 0.5 sees */
+        CU_ASSERT_EQUAL(sums_header_decode(sector, sizeof(sector), INO, &again),
+                        0);
+        for (uint64_t n = from / FAR(1); FAR(n) < to; n++)
+            is_set[n < 1023 ? n : 1023 + (n - 1023) % 832] = true;
+        for (uint64_t n = 0; n < 7000; n++) {
+            uint64_t unit = FAR(n) / SUMS_UNIT_DATA + round % 64;
+            unsigned region = sums_region(FAR(n));
+
+            wrong += sums_regions_lack(&again.dirty, FAR(n), FAR(n) + 1) ==
+                     is_set[n < 1023 ? n : 1023 + (n - 1023) % 832];
+            wrong += sums_region_next(region, unit) != unit;
+            wrong += sums_region_next(region, unit + 64) !=
+                     (n < 1023 ? UINT64_MAX : (n + 832) * 64);
+        }
+        CU_ASSERT_EQUAL(wrong, 0);
+    }
+}
+
+/* Release 0.5 has one bit for all far regions, and leaves the tail empty. */
+static void test_an_old_header_means_all_far_regions(void)
+{
+    struct sums_header header = {.ino = INO, .dirty.word[15] = 1ull << 63};
+    char sector[SUMS_HEADER_SIZE];
+
+    sums_header_encode(&header, sector);
+    CU_ASSERT_EQUAL(sums_header_decode(sector, sizeof(sector), INO, &header), 0);
+    CU_ASSERT_FALSE(sums_regions_lack(&header.dirty, FAR(1023), INT64_MAX));
+    CU_ASSERT_EQUAL(sums_regions_find(&header.dirty, 0, FAR(1023)), -1);
+    CU_ASSERT_FALSE(sums_regions_any(&header.stale));
+}
+
 static void test_orderly_end_counts_on_the_same_machine_only(void)
 {
     struct obj_store *store = fixture_open();
@@ -760,6 +842,8 @@ static const struct unit_test tests[] = {
     UNIT_TEST(test_sums_of_release_1_stay_where_they_are),
     UNIT_TEST(test_sums_are_given_and_told),
     UNIT_TEST(test_only_dirty_regions_are_summed_again),
+    UNIT_TEST(test_far_regions_have_bits),
+    UNIT_TEST(test_an_old_header_means_all_far_regions),
     UNIT_TEST(test_orderly_end_counts_on_the_same_machine_only),
     UNIT_TEST(test_orderly_end_with_a_sync_outlasts_the_machine),
     UNIT_TEST(test_a_cut_sums_nothing_that_it_removes),
@@ -776,6 +860,7 @@ static const struct unit_test tests[] = {
     UNIT_TEST(test_from_here_on_the_store_is_real),
     OBJ_CONTRACT,
     UNIT_TEST(test_only_dirty_regions_are_summed_again),
+    UNIT_TEST(test_only_dirty_far_regions_are_summed_again),
     UNIT_TEST(test_from_here_on_io_is_direct),
     OBJ_CONTRACT,
     UNIT_TEST(test_direct_and_cached_io_agree),

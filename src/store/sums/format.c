@@ -19,6 +19,10 @@
 #define FORMAT 1u
 #define FORMAT_NEAR 2u /* of a header: is_near */
 #define FORMAT_SEAL 3u /* of a header: sealed or absent */
+#define OWN_WORDS ((SUMS_OWN_BITS + 1) / 64)
+#define TAIL_WORDS (SUMS_TAIL_BITS / 64)
+#define ANY_TAIL (1ull << SUMS_OWN_BITS % 64) /* in the last of OWN_WORDS */
+#define REGION_UNITS ((1ull << SUMS_REGION_SHIFT) / SUMS_UNIT_DATA)
 
 struct sector_head {
     uint32_t magic;
@@ -31,13 +35,15 @@ struct header_sector {
     struct sector_head head;
     uint64_t ino;
     uint64_t boot;
-    uint64_t dirty[SUMS_WORDS];
-    uint64_t stale[SUMS_WORDS];
+    uint64_t dirty[OWN_WORDS];
+    uint64_t stale[OWN_WORDS];
     uint64_t size; /* release 0.4 writes 0 in formats 1 and 2 */
     uint32_t turn; /* from here on zeros in those */
     uint8_t state;
     uint8_t is_near;
-    uint8_t zeros[210];
+    uint8_t zeros[2];
+    uint64_t dirty_tail[TAIL_WORDS]; /* releases up to 0.5 ignore these two, */
+    uint64_t stale_tail[TAIL_WORDS]; /* and write zeros */
 };
 
 struct boots_sector {
@@ -50,31 +56,63 @@ struct boots_sector {
 static_assert(sizeof(struct header_sector) == SUMS_HEADER_SIZE, "one sector");
 static_assert(sizeof(struct boots_sector) == SUMS_HEADER_SIZE, "one sector");
 
+uint64_t sums_region_next(unsigned region, uint64_t unit)
+{
+    uint64_t first = region - (region > SUMS_OWN_BITS),
+             nth = unit / REGION_UNITS, past;
+
+    if (nth <= first)
+        return nth == first ? unit : first * REGION_UNITS;
+    if (region < SUMS_OWN_BITS)
+        return UINT64_MAX;
+    past = (nth - first) % SUMS_TAIL_BITS;
+    return past == 0 ? unit : (nth + SUMS_TAIL_BITS - past) * REGION_UNITS;
+}
+
+/* Count the regions of [from, to) that must be visited to meet all its bits. */
+static uint64_t count_regions(uint64_t from, uint64_t to)
+{
+    uint64_t count =
+        ((to - 1) >> SUMS_REGION_SHIFT) - (from >> SUMS_REGION_SHIFT) + 1;
+
+    if (from >= to)
+        return 0;
+    return count < 64 * SUMS_WORDS ? count : 64 * SUMS_WORDS;
+}
+
+static unsigned nth_region(uint64_t from, uint64_t nth)
+{
+    return sums_region(from + (nth << SUMS_REGION_SHIFT));
+}
+
 void sums_regions_add(struct sums_regions *regions, uint64_t from, uint64_t to)
 {
-    for (unsigned i = sums_region(from); from < to && i <= sums_region(to - 1);
-         i++)
-        regions->word[i / 64] |= 1ull << i % 64;
+    for (uint64_t i = 0, n = count_regions(from, to); i < n; i++) {
+        unsigned region = nth_region(from, i);
+
+        regions->word[region / 64] |= 1ull << region % 64;
+    }
+}
+
+static int find(const struct sums_regions *regions, uint64_t from, uint64_t to,
+                bool is_set)
+{
+    for (uint64_t i = 0, n = count_regions(from, to); i < n; i++)
+        if (sums_region_test(regions, nth_region(from, i)) == is_set)
+            return (int)nth_region(from, i);
+    return -1;
 }
 
 bool sums_regions_lack(const struct sums_regions *regions, uint64_t from,
                        uint64_t to)
 {
-    for (unsigned i = sums_region(from); from < to && i <= sums_region(to - 1);
-         i++)
-        if (!sums_region_test(regions, i))
-            return true;
-    return false;
+    return find(regions, from, to, false) >= 0;
 }
 
 int sums_regions_find(const struct sums_regions *regions, uint64_t from,
                       uint64_t to)
 {
-    for (unsigned i = sums_region(from); from < to && i <= sums_region(to - 1);
-         i++)
-        if (sums_region_test(regions, i))
-            return (int)i;
-    return -1;
+    return find(regions, from, to, true);
 }
 
 bool sums_regions_any(const struct sums_regions *regions)
@@ -125,6 +163,35 @@ static int open_seal(const void *at, size_t len, uint32_t magic,
     return format >= FORMAT && format <= newest ? (int)format : -ENOTSUP;
 }
 
+/* To releases up to 0.5, the bit ANY_TAIL stands for all later regions. */
+static void regions_encode(const struct sums_regions *regions, uint64_t *own,
+                           uint64_t *tail)
+{
+    for (unsigned i = 0; i < OWN_WORDS; i++)
+        own[i] = htole64(regions->word[i]);
+    for (unsigned i = 0; i < TAIL_WORDS; i++) {
+        tail[i] = htole64(regions->word[OWN_WORDS + i]);
+        own[OWN_WORDS - 1] |= tail[i] != 0 ? htole64(ANY_TAIL) : 0;
+    }
+}
+
+static void regions_decode(const uint64_t *own, const uint64_t *tail,
+                           struct sums_regions *regions_out)
+{
+    uint64_t *word = regions_out->word, any = 0;
+
+    for (unsigned i = 0; i < OWN_WORDS; i++)
+        word[i] = le64toh(own[i]);
+    memset(word + OWN_WORDS, 0, TAIL_WORDS * sizeof(*word));
+    if (!(word[OWN_WORDS - 1] & ANY_TAIL))
+        return;
+    word[OWN_WORDS - 1] &= ~ANY_TAIL;
+    for (unsigned i = 0; i < TAIL_WORDS; i++)
+        any |= word[OWN_WORDS + i] = le64toh(tail[i]);
+    if (any == 0)
+        memset(word + OWN_WORDS, 0xff, TAIL_WORDS * sizeof(*word));
+}
+
 void sums_header_encode(const struct sums_header *header, void *at)
 {
     struct header_sector sector = {0};
@@ -139,10 +206,8 @@ void sums_header_encode(const struct sums_header *header, void *at)
     sector.size = htole64(header->seal.size);
     sector.ino = htole64(header->ino);
     sector.boot = htole64(header->boot);
-    for (unsigned i = 0; i < SUMS_WORDS; i++) {
-        sector.dirty[i] = htole64(header->dirty.word[i]);
-        sector.stale[i] = htole64(header->stale.word[i]);
-    }
+    regions_encode(&header->dirty, sector.dirty, sector.dirty_tail);
+    regions_encode(&header->stale, sector.stale, sector.stale_tail);
     seal(&sector.head, HEADER_MAGIC, format, 0);
     memcpy(at, &sector, sizeof(sector));
 }
@@ -163,10 +228,8 @@ int sums_header_decode(const void *at, size_t len, uint64_t ino,
     header_out->seal = (struct sums_seal){sector.state, le32toh(sector.turn),
                                           le64toh(sector.size)};
     header_out->boot = le64toh(sector.boot);
-    for (unsigned i = 0; i < SUMS_WORDS; i++) {
-        header_out->dirty.word[i] = le64toh(sector.dirty[i]);
-        header_out->stale.word[i] = le64toh(sector.stale[i]);
-    }
+    regions_decode(sector.dirty, sector.dirty_tail, &header_out->dirty);
+    regions_decode(sector.stale, sector.stale_tail, &header_out->stale);
     return 0;
 }
 

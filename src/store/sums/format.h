@@ -28,11 +28,12 @@
 #define SUMS_NEAR 1024u  /* and those of the first unit, if it is near */
 #define SUMS_HEADER_SIZE 512u
 #define SUMS_REGION_SHIFT 26
-#define SUMS_REGIONS 1024u /* the last is all that follows */
-#define SUMS_WORDS (SUMS_REGIONS / 64)
+#define SUMS_OWN_BITS 1023u /* regions that have a bit of their own */
+#define SUMS_TAIL_BITS 832u /* bits that all later regions share, in turn */
+#define SUMS_WORDS ((SUMS_OWN_BITS + 1 + SUMS_TAIL_BITS) / 64)
 #define SUMS_BOOTS_MAX 56u
 
-/* One bit a region. */
+/* One bit a region, as sums_region() numbers them. Bit SUMS_OWN_BITS is 0. */
 struct sums_regions {
     uint64_t word[SUMS_WORDS];
 };
@@ -77,12 +78,20 @@ static inline uint64_t sums_end(bool is_near, uint64_t n)
     return n == 0 ? SUMS_NEAR : sums_place(is_near, n - 1) + SUMS_UNIT_SIZE;
 }
 
+/** Return the bit of the region that holds an offset. */
 static inline unsigned sums_region(uint64_t offset)
 {
-    uint64_t region = offset >> SUMS_REGION_SHIFT;
+    uint64_t nth = offset >> SUMS_REGION_SHIFT;
 
-    return region < SUMS_REGIONS ? (unsigned)region : SUMS_REGIONS - 1;
+    if (nth < SUMS_OWN_BITS)
+        return (unsigned)nth;
+    return SUMS_OWN_BITS + 1 +
+           (unsigned)((nth - SUMS_OWN_BITS) % SUMS_TAIL_BITS);
 }
+
+/** Return the first unit from `unit` on whose region has this bit, or
+ *  UINT64_MAX. */
+uint64_t sums_region_next(unsigned region, uint64_t unit);
 
 static inline bool sums_region_test(const struct sums_regions *regions,
                                     unsigned region)

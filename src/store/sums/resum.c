@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Recomputes the checksums of a stale region from its data. One region at a
- * time, because there is one buffer.
+ * time, because there is one buffer; regions that share a bit count as one.
  *
  * What has changed since the sums were kept was written, or is damaged. Where
  * another place has every change, it is asked for the sums of its blocks. If a
@@ -20,12 +20,11 @@
 #include <errno.h>
 #include <string.h>
 
-#define REGION_UNITS ((1ull << SUMS_REGION_SHIFT) / SUMS_UNIT_DATA)
 #define HOLE_UNITS_MIN 4u /* a shorter hole is read */
 
 /*
  * End a region's recomputation; on success it is no longer stale. Throughout,
- * op->index is the unit, op->at the region, and op->end its end.
+ * op->index is the unit, and op->at the region.
  */
 
 static void resum_end(struct sum_op *op)
@@ -54,9 +53,11 @@ static uint64_t units_end(const struct sum_object *object)
     return end < object->nunits ? object->nunits : end;
 }
 
-static bool has_units_left(const struct sum_op *op)
+/* Move on to a unit of the region. @return false if none is left. */
+static bool find_unit(struct sum_op *op)
 {
-    return op->index < units_end(op->object) && op->index < op->end;
+    op->index = sums_region_next((unsigned)op->at, op->index);
+    return op->index < units_end(op->object);
 }
 
 static void resum_next(struct sum_op *op);
@@ -120,7 +121,7 @@ static void take_sums(struct sum_op *op)
     }
     unit_unpin(op);
     op->index++;
-    if (is_zeros && has_units_left(op))
+    if (is_zeros && find_unit(op))
         find_data(op, 0, op->index * SUMS_UNIT_DATA, bytes_found);
     else
         resum_next(op);
@@ -237,7 +238,7 @@ static void resum_unit(struct sum_op *op)
 
 static void resum_next(struct sum_op *op)
 {
-    if (has_units_left(op))
+    if (find_unit(op))
         resum_unit(op);
     else
         resum_end(op);
@@ -259,7 +260,7 @@ static void resum_begin(struct sum_op *op)
 
 bool resum_needless(struct sum_object *object, unsigned region)
 {
-    if (region * REGION_UNITS < units_end(object))
+    if (sums_region_next(region, 0) < units_end(object))
         return false;
     object->stale.word[region / 64] &= ~(1ull << region % 64);
     object->is_current = false;
@@ -270,8 +271,6 @@ void resum_start(struct sum_op *op, unsigned region)
 {
     op->object->task = op;
     op->at = region;
-    op->index = region * REGION_UNITS;
-    op->end =
-        region == SUMS_REGIONS - 1 ? UINT64_MAX : (region + 1) * REGION_UNITS;
+    op->index = 0;
     await_places(op, resum_begin);
 }
