@@ -35,7 +35,9 @@
     X(30, level_3)      /* knows the formats of that level */                  \
     X(31, grants)       /* knows the messages of grants */                     \
     X(34, loss_bound)   /* answers LOSS_BOUND */                               \
-    X(35, evict_for)    /* answers TRASH_EVICT_FOR */
+    X(35, evict_for)    /* answers TRASH_EVICT_FOR */                          \
+    X(36, obj_verify)   /* answers OBJ_VERIFY; a job can wait, by EC_STEP */   \
+    X(37, resends)      /* knows PROTO_FLAG_RESENT */
 
 enum proto_feature {
 #define X(number, name) PROTO_FEATURE_##name = number,

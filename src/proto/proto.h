@@ -151,7 +151,7 @@ enum proto_ec_step {
     PROTO_EC_RELEASED,
     PROTO_EC_DECODED, /* this one and the next three end the claim */
     PROTO_EC_DONE,
-    PROTO_EC_LATER, /* old clients still read the file */
+    PROTO_EC_LATER, /* old clients still read the file; or text: it waits */
     PROTO_EC_FAIL,  /* text */
 };
 
@@ -202,7 +202,11 @@ enum proto_opcode {
 
 /* Bits 16 to 31 of the flags: how many passes (auth/pass.h) follow the body's
  * fields, and are counted in its length. */
-enum proto_flag { PROTO_FLAG_REPLY = 1, PROTO_FLAG_PASS = 1 << 16 };
+enum proto_flag {
+    PROTO_FLAG_REPLY = 1,
+    PROTO_FLAG_RESENT = 1 << 7, /* an earlier try has had no answer */
+    PROTO_FLAG_PASS = 1 << 16
+};
 
 #define PROTO_INO_NONE UINT64_MAX
 
@@ -366,6 +370,7 @@ enum {
     PROTO_CHECK_MISSING = 5, /* a copy has lost the object, or its end */
     PROTO_CHECK_SEALED = 6,  /* nothing: a file that is not writable */
     PROTO_CHECK_SHORT = 7,   /* an object has lost bytes on all copies */
+    PROTO_CHECK_ABSENT = 8,  /* nothing: an object that was released */
 };
 
 /* The kind that is no record but an object: a is its inode number. */

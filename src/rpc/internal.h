@@ -147,6 +147,7 @@ struct rpc_slot {
     uint8_t *kept; /* RPC_KEPT_MAX bytes, from slot_reserve() */
     uint16_t kept_len;
     bool is_free; /* the request was, as PROTO_FREE says */
+    bool is_answered; /* with another status than "busy" */
     enum slot_state state;
 };
 

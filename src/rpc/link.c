@@ -189,6 +189,9 @@ static int send_call(struct rpc_link *link, struct rpc_call *call,
     len += npasses * PASS_SIZE;
     header.opcode = call->opcode;
     header.flags = npasses * PROTO_FLAG_PASS;
+    call->is_resent |= call->tries > call->nbusy;
+    if (call->is_resent && link_has_feature(link, PROTO_FEATURE_resends))
+        header.flags |= PROTO_FLAG_RESENT;
     header.epoch = call->user;
     header.request = call->number;
     header.session = link->session;
@@ -643,7 +646,7 @@ void rpc_call_start(struct rpc *rpc, struct rpc_call *call)
     call->resend_ns = 0;
     call->tries = 0;
     call->nbusy = 0;
-    call->is_sent = false;
+    call->is_sent = call->is_resent = false;
     call->epoch = 0;
     call->text[0] = '\0';
     call->is_prompt = (proto_op_flags(call->opcode) & PROTO_PROMPT) != 0;

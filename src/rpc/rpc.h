@@ -76,6 +76,7 @@ struct rpc_call {
     bool has_more; /* others follow: it may wait for them, as in a burst */
     char text[PROTO_TEXT_MAX]; /* on failure: what the server said, or "" */
     uint64_t epoch;            /* the answer's; 0: there was none */
+    bool is_resent; /* it may run twice, so RMA may follow its answer */
     /* below: rpc's own */
     struct rpc_link *link;
     struct rpc_call *prev, *next;

@@ -184,6 +184,20 @@ static void send_kept(struct rpc *rpc, struct rpc_session *session,
     message_send(message, session->peer);
 }
 
+/* True if the network has duplicated a read that was answered. Its client
+ * expects no second transfer, and has checked the bytes of the first. */
+static bool is_duplicate(const struct rpc_session *session,
+                         const struct rpc_slot *slot,
+                         const struct proto_header *header)
+{
+    return slot->number == header->request && slot->is_answered &&
+           (header->opcode == PROTO_OP_read ||
+            header->opcode == PROTO_OP_gather ||
+            header->opcode == PROTO_OP_gather_unchecked) &&
+           (session->features >> PROTO_FEATURE_resends & 1) &&
+           !(header->flags & PROTO_FLAG_RESENT);
+}
+
 /* Is it new? Otherwise it has been dealt with here. */
 static bool is_fresh(struct rpc *rpc, struct rpc_session *session,
                      const struct proto_header *header)
@@ -202,7 +216,7 @@ static bool is_fresh(struct rpc *rpc, struct rpc_session *session,
     if (slot->number == header->request)
         rpc_count(rpc, COUNTER_repeats);
     if (slot->state == SLOT_EMPTY) /* a read, say, is done again */
-        return true;
+        return !is_duplicate(session, slot, header);
     if (slot->number == header->request) {
         if (slot->state == SLOT_KEPT)
             send_kept(rpc, session, slot);
@@ -363,6 +377,7 @@ static void settle_slot(struct rpc_request *request, int rc,
 
     assert(slot->state == SLOT_ACTIVE && slot->number == request->number);
     slot->state = SLOT_EMPTY;
+    slot->is_answered = rc != -ERR_BUSY;
     if ((proto_op_flags(request->opcode) & PROTO_ONCE) == 0 || rc == -ERR_BUSY)
         return;
     assert(message->len <= RPC_KEPT_MAX);

@@ -3,20 +3,29 @@
  * Flipped bits on a simulated cluster: in messages, in what moves by RMA, and
  * on the devices, in bytes and in sums. Clients write and read at random; each
  * read that succeeds has the right bytes, and one that does not says that a
- * checksum did not fit.
+ * checksum did not fit. In every other seed messages are also lost, duplicated
+ * and late, so that reads run twice.
  *
- *     test_flips [SEED [COUNT]]    seeds SEED .. SEED + COUNT - 1
+ *     test_flips [SEED [COUNT]]    seeds SEED .. SEED + COUNT - 1; without
+ *                                  them some, and the planted mistakes
  */
 #include "sim/sim_cluster.h"
 
 #include "capstan/file.h"
+#include "capstan/gather.h"
+#include "client/io/gather.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #define SIZE (300u << 10)
 #define OPS 80
+#define PIECES 3
+#define PLANTED_SEEDS 100 /* within so many a mistake must be found */
+#define TWICE_READS 150 /* in a seed whose reads run twice */
 #define BLOCKS_MAX 2200 /* of a vector that is too long for a sum each */
 
 struct world {
@@ -32,6 +41,36 @@ struct world {
 static struct {
     unsigned long messages, rma, device, refused_reads, refused_writes, right;
 } total;
+
+/* Planted mistakes. The linker puts them between the product's files. */
+static enum { SOUND, NO_RECHECK, NO_GATHER_RECHECK, DUPLICATES_RUN } mistake;
+
+#define WRAP(name) __typeof__(name) __real_##name, __wrap_##name
+WRAP(io_part_recheck);
+WRAP(gather_message_recheck);
+WRAP(proto_header_decode);
+
+void __wrap_io_part_recheck(struct io_part *part)
+{
+    part->is_resent &= mistake != NO_RECHECK;
+    __real_io_part_recheck(part);
+}
+
+void __wrap_gather_message_recheck(struct gather_message *message)
+{
+    message->is_resent &= mistake != NO_GATHER_RECHECK;
+    __real_gather_message_recheck(message);
+}
+
+int __wrap_proto_header_decode(const uint8_t *at, size_t len,
+                               struct proto_header *header_out)
+{
+    int rc = __real_proto_header_decode(at, len, header_out);
+
+    if (rc == 0 && mistake == DUPLICATES_RUN)
+        header_out->flags |= PROTO_FLAG_RESENT;
+    return rc;
+}
 
 static void require(const struct world *w, bool is_so, const char *what,
                     long long got)
@@ -103,6 +142,29 @@ static void read_some(struct world *w)
         }
 }
 
+/* Pieces that are too long to be packed, each in its own part of the file. */
+static void gather_some(struct world *w)
+{
+    struct capstan_piece pieces[PIECES];
+    int rc;
+
+    for (size_t i = 0; i < PIECES; i++) {
+        size_t offset = i * (SIZE / PIECES) + rng_below(&w->rng, 4096);
+
+        pieces[i] = (struct capstan_piece){.file = w->file,
+                                           .offset = offset,
+                                           .length = SIZE / PIECES - 4096,
+                                           .memory = w->buffer + offset};
+    }
+    rc = capstan_gather_read(w->sim.clients[0], pieces, PIECES);
+    require(w, rc == 0 || rc == -ERR_CORRUPT, "a gather", rc);
+    for (size_t i = 0; rc == 0 && i < PIECES; i++)
+        for (size_t at = pieces[i].offset;
+             at < pieces[i].offset + pieces[i].length; at++)
+            require(w, !w->is_known[at] || w->buffer[at] == w->data[at],
+                    "a wrong byte was gathered", (long long)at);
+}
+
 /* Blocks that were damaged stay so until they are written whole. */
 static void write_all(struct world *w)
 {
@@ -141,6 +203,20 @@ static void play_one(struct world *w)
         write_all(w);
 }
 
+/* One target is slow, so that the others' second transfers come while the read
+ * is still under way. */
+static void read_twice(struct world *w)
+{
+    net_sim_set_odds(w->sim.fabric, (unsigned)rng_below(&w->rng, 2) * 20, 40,
+                     40);
+    sim_freeze(&w->sim, (unsigned)rng_below(&w->rng, w->sim.config.ntargets),
+               rng_below(&w->rng, 3) * 700 * NS_PER_MS);
+    if (rng_chance(&w->rng, 50))
+        read_some(w);
+    else
+        gather_some(w);
+}
+
 static void play(struct world *w, uint64_t seed)
 {
     struct sim_config config = {.seed = seed,
@@ -154,6 +230,11 @@ static void play(struct world *w, uint64_t seed)
     rng_init(&w->rng, seed);
     config.ntargets = 1 + (unsigned)rng_below(&w->rng, 4);
     config.nclients = 1;
+    if (seed % 2 == 0) {
+        config.ntargets += 2;
+        config.flip_percent = 6;
+        config.pins_memory = seed % 6 == 0;
+    }
     sim_init(&w->sim, &config);
     require(w,
             capstan_file_open(w->sim.clients[0], "/f",
@@ -162,13 +243,29 @@ static void play(struct world *w, uint64_t seed)
                               NULL, &w->file) == 0,
             "open", 0);
     write_all(w);
-    for (unsigned i = 0; i < OPS; i++)
-        play_one(w);
+    for (unsigned i = 0; i < (seed % 2 == 0 ? TWICE_READS : OPS); i++)
+        (seed % 2 == 0 ? read_twice : play_one)(w);
     capstan_file_close(&w->file);
     net_sim_counts(w->sim.fabric, &counts);
     total.messages += counts.flipped_messages;
     total.rma += counts.flipped_rma;
     sim_fini(&w->sim);
+}
+
+/* A child plays seeds whose reads run twice, until its first finding. */
+static bool is_found(struct world *w, unsigned planted)
+{
+    pid_t child = fork();
+    int status = 0;
+
+    if (child == 0) {
+        mistake = planted;
+        for (uint64_t seed = 2; seed <= PLANTED_SEEDS; seed += 2)
+            play(w, seed);
+        _exit(0);
+    }
+    return child > 0 && waitpid(child, &status, 0) == child &&
+           WIFEXITED(status) && WEXITSTATUS(status) == 1;
 }
 
 int main(int argc, char **argv)
@@ -182,6 +279,8 @@ int main(int argc, char **argv)
     printf("seeds %llu .. %llu\n", (unsigned long long)first,
            (unsigned long long)(first + count - 1));
     fflush(stdout);
+    for (unsigned i = SOUND + 1; argc == 1 && i <= DUPLICATES_RUN; i++)
+        require(w, is_found(w, i), "a planted mistake was never found", i);
     for (uint64_t seed = first; seed < first + count; seed++)
         play(w, seed);
     printf(

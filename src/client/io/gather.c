@@ -79,6 +79,9 @@ static void end_messages(struct capstan_gather *gather)
     for (size_t i = 0; i < gather->nmessages; i++)
         gather_message_end(&gather->messages[i]);
     io_memory_fini(gather->session->net, &gather->memory);
+    for (size_t i = 0; gather->nover == gather->nmessages && i < gather->nover;
+         i++)
+        gather_message_recheck(&gather->messages[i]);
     if (gather->coded != NULL)
         coded_gather_end(gather);
     gather->nover = gather->nmessages;

@@ -60,6 +60,8 @@ struct gather_message {
     struct io_span *span;
     enum { GATHER_WAITING, GATHER_SENT, GATHER_ANSWERED, GATHER_OVER } state;
     int rc;
+    bool is_resent;           /* a second transfer may follow its answer */
+    uint32_t digest;          /* then: of its chunks, when they were checked */
     struct io_bounce *bounce; /* through which the chunks travel, or NULL */
     struct net_mr *bounce_mr;
     uint8_t *encoded; /* extents and passes */
@@ -120,6 +122,10 @@ bool gather_message_send(struct gather_message *message);
 /** Compare the summed pieces that an answered message has completed; those that
  *  differ become single. @return how many do. */
 unsigned gather_message_compare(const struct gather_message *message);
+
+/** Make the pieces of a resent message single if a second transfer has changed
+ *  them. Call it when the gather's registrations are gone. */
+void gather_message_recheck(struct gather_message *message);
 
 /** End a message in any state, and give up its buffers. */
 void gather_message_end(struct gather_message *message);

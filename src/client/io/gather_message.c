@@ -85,6 +85,29 @@ unsigned gather_message_compare(const struct gather_message *message)
     return nwrong;
 }
 
+static uint32_t digest_of(const struct gather_message *message)
+{
+    uint32_t crc = 0;
+
+    for (unsigned i = 0; i < message->nchunks; i++)
+        crc = crc32c(crc, message->chunks[i].memory, message->chunks[i].length);
+    return crc;
+}
+
+void gather_message_recheck(struct gather_message *message)
+{
+    struct capstan_gather *gather = message->gather;
+    bool has_changed =
+        message->is_resent && digest_of(message) != message->digest;
+
+    message->is_resent = false;
+    for (unsigned i = 0; has_changed && i < message->nchunks; i++) {
+        gather->is_single[message->chunks[i].piece] = true;
+        if (gather->sums != NULL)
+            gather->sums[message->chunks[i].piece].has_matched = false;
+    }
+}
+
 static void set_answered(struct gather_message *message, int rc)
 {
     message->rc = rc;
@@ -96,6 +119,9 @@ static void on_done(struct rpc_call *call, int rc, const union proto_rep *rep)
 {
     struct gather_message *message = call->ctx;
 
+    message->is_resent = rc == 0 && call->is_resent && message->bounce == NULL;
+    if (message->is_resent)
+        message->digest = digest_of(message);
     set_answered(message, rc != 0 ? rc : take_reply(message, &rep->gather));
 }
 

@@ -367,11 +367,28 @@ static bool may_stop_waiting(const struct capstan_request *request)
                 request->moved_seen);
 }
 
+/* Shut out the late transfers of resent parts, and check their bytes again.
+ * @return false: parts that need the registration are under way. */
+static bool settle_resent(struct capstan_request *request)
+{
+    for (unsigned i = 0; i < request->nparts; i++)
+        if (request->parts[i].state == IO_PART_SENT)
+            return false;
+    io_memory_revoke(request->session->net, &request->memory);
+    request->has_resent = false;
+    for (unsigned i = 0; i < request->nparts; i++)
+        if (request->parts[i].state == IO_PART_ENDED)
+            io_part_recheck(&request->parts[i]);
+    return true;
+}
+
 static enum io_state step_run(struct capstan_request *request)
 {
     bool wants_size;
 
     request->is_waiting = false;
+    if (request->has_resent && !settle_resent(request))
+        return IO_RUN;
     collect(request);
     if (request->rc == -ETIMEDOUT)
         return finish(request);

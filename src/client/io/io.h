@@ -58,6 +58,8 @@ struct io_part {
     uint64_t bytes; /* on this column, or more (split_bytes) */
     uint64_t end;   /* of the farthest run, in the file */
     bool is_repeated; /* its bytes did not fit their sums: once more */
+    bool is_resent;   /* read: a second transfer may follow its answer */
+    uint64_t digest;  /* then: of its bytes, when they were checked */
     int rc;
     uint64_t moved;
     uint64_t object_size; /* read: at that time */
@@ -119,6 +121,7 @@ struct capstan_request {
     struct io_part *open[LAYOUT_WIDTH_MAX]; /* by column */
 
     uint64_t moved;
+    bool has_resent; /* a part is so: none is collected before all have ended */
     bool is_short; /* the size is needed */
     bool has_eof;  /* and known */
     uint64_t eof;
@@ -199,6 +202,10 @@ void io_part_let_go(struct io_part *part);
 
 /** Its answer is not waited for any more: what comes late reaches nothing. */
 void io_part_stop(struct io_part *part);
+
+/** Send an ended read again if a second transfer has changed its bytes. Call it
+ *  when the request's registrations are gone. */
+void io_part_recheck(struct io_part *part);
 
 /** Add a run. @return false: this part is full; an empty one is not. */
 bool io_part_append(struct io_part *part, const struct run *run);

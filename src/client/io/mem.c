@@ -105,7 +105,7 @@ int io_span_register(struct net *net, struct io_span *span, unsigned access,
     return 0;
 }
 
-static void deregister(struct net *net, struct io_memory *memory)
+void io_memory_revoke(struct net *net, struct io_memory *memory)
 {
     for (size_t i = 0; i < memory->nspans; i++) {
         if (memory->spans[i].mr != NULL)
@@ -127,7 +127,7 @@ bool io_memory_pin(struct net *net, struct io_memory *memory, uint64_t bytes,
     for (size_t i = 0; i < memory->nspans; i++) {
         if (io_span_register(net, &memory->spans[i], access, &remote) == 0)
             continue;
-        deregister(net, memory);
+        io_memory_revoke(net, memory);
         return false;
     }
     return true;
@@ -135,7 +135,7 @@ bool io_memory_pin(struct net *net, struct io_memory *memory, uint64_t bytes,
 
 void io_memory_fini(struct net *net, struct io_memory *memory)
 {
-    deregister(net, memory);
+    io_memory_revoke(net, memory);
     free(memory->spans);
     memory->spans = NULL;
     memory->nspans = 0;

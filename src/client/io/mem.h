@@ -44,6 +44,9 @@ bool io_memory_pin(struct net *net, struct io_memory *memory, uint64_t bytes,
                    unsigned access);
 
 /** Give all registrations up: after this no peer touches the memory. */
+void io_memory_revoke(struct net *net, struct io_memory *memory);
+
+/** The same, and free the spans. */
 void io_memory_fini(struct net *net, struct io_memory *memory);
 
 #endif

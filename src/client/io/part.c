@@ -22,6 +22,10 @@
  * heals what was flipped on the way, and then it is -ERR_CORRUPT. A server
  * compares what it read only when asked for it once more: then its text tells
  * whether the device or the way is to blame.
+ *
+ * A read that was resent may run twice, and the second transfer may reach the
+ * program's memory after the first was checked. So its bytes are looked at once
+ * more when the registration is gone (io_part_recheck()).
  */
 #include "client/io/io.h"
 
@@ -118,7 +122,7 @@ bool io_part_open(struct io_part *part, uint16_t column)
     part->bytes = 0;
     part->nsums_most = 0;
     part->end = 0;
-    part->is_repeated = false;
+    part->is_repeated = part->is_resent = false;
     part->state = IO_PART_OPEN;
     return true;
 }
@@ -322,8 +326,8 @@ static bool ignore(void *ctx, const struct fragment *fragment)
 }
 
 /* Call fn for each fragment below the object's size, while it says true. What
- * travels packed is copied on the way: there before it is summed for a write,
- * back after it was found right for a read. */
+ * travels packed is copied first: there for a write, back for a read. So a late
+ * transfer cannot change what fn has seen. */
 static bool each_fragment(const struct io_part *part, uint64_t object_size,
                           fragment_fn *fn, void *ctx)
 {
@@ -344,14 +348,14 @@ static bool each_fragment(const struct io_part *part, uint64_t object_size,
             if (length > there - at)
                 length = there - at;
             fragment.offset = piece.offset + at;
-            fragment.memory = place + at;
+            fragment.memory = (part->request->is_write ? place : memory) + at;
             fragment.length = (uint32_t)length;
             if (place != memory && part->request->is_write)
                 memcpy(place + at, memory + at, length);
+            else if (place != memory)
+                memcpy(memory + at, place + at, length);
             if (!fn(ctx, &fragment))
                 return false;
-            if (place != memory && !part->request->is_write)
-                memcpy(memory + at, place + at, length);
             fragment.number++;
         }
     }
@@ -412,13 +416,19 @@ static bool compare_sum(void *ctx, const struct fragment *fragment)
            memcmp(sums->each + 4 * fragment->number, &crc, sizeof(crc)) == 0;
 }
 
-static bool is_fold(const struct io_part *part, const struct proto_bytes *given)
+static uint64_t fold_read(const struct io_part *part)
 {
     struct sums sums = {.kind = PROTO_SUMS_FOLD};
 
     each_fragment(part, part->object_size, add_sum, &sums);
-    sums.fold = htole64(sums.fold);
-    return memcmp(&sums.fold, given->data, sizeof(sums.fold)) == 0;
+    return sums.fold;
+}
+
+static bool is_fold(const struct io_part *part, const struct proto_bytes *given)
+{
+    uint64_t fold = htole64(fold_read(part));
+
+    return memcmp(&fold, given->data, sizeof(fold)) == 0;
 }
 
 /* Is what was moved into the caller's memory what the server has sent? */
@@ -468,6 +478,8 @@ static int take_read(struct io_part *part, const struct proto_rep_read *rep)
     part->is_sealed = rep->is_sealed != 0;
     if (part->req.read.is_inline)
         return scatter(part, &rep->data);
+    if (part->is_resent)
+        part->digest = fold_read(part);
     if (part->req.read.sums_kind != PROTO_SUMS_NONE)
         return check_sums(part, &rep->sums);
     if (part->bounce != NULL)
@@ -494,6 +506,9 @@ static void on_done(struct rpc_call *call, int rc, const union proto_rep *rep)
     struct capstan_request *request = part->request;
 
     part->moved = 0;
+    if (call->is_resent && !request->is_write && part->bounce == NULL &&
+        part->req.read.sums_kind != PROTO_SUMS_NONE && rc != -ETIMEDOUT)
+        request->has_resent = part->is_resent = true;
     if (rc == 0 && request->is_write) {
         part->moved = rep->write.bytes;
         cli_unsynced_note(request->file->unsynced, part->column, call->epoch);
@@ -661,6 +676,16 @@ int io_part_send(struct io_part *part)
     part->state = IO_PART_SENT;
     cli_rpc_start(request->session, call);
     return 0;
+}
+
+void io_part_recheck(struct io_part *part)
+{
+    bool has_changed =
+        part->is_resent && part->rc == 0 && fold_read(part) != part->digest;
+
+    part->is_resent = false;
+    if (has_changed)
+        part->rc = io_part_send(part);
 }
 
 void io_part_stop(struct io_part *part)
