@@ -15,7 +15,10 @@
 #include <time.h>
 
 #include <capstan/cluster.h>
+#include <capstan/upgrade.h>
 
+#include "base/level.h"
+#include "base/release.h"
 #include "tools/copies/survey.h"
 #include "tools/progress.h"
 #include "tools/tool.h"
@@ -24,6 +27,7 @@
 #define HAND_OVER_MS 20000 /* and with one that is to hand over */
 #define TURN_NS 300000000
 #define AWAY_NS 10000000000u /* then another server is chosen, if it may */
+#define EMPTY_NS 2000000000u /* then a server that is not filled may be old */
 #define SILENT_NS                                                              \
     60000000000u /* then a move is given up: it can be repeated                \
                   */
@@ -207,10 +211,73 @@ static bool is_filled(struct move *move, const struct copy_status *status,
                  copy->server, copy->error);
     else if (status->leader == NULL)
         wait_for(move, true, "no copy serves it");
+    else if (copy->state != CAPSTAN_COPY_FILLED)
+        wait_for(move, true,
+                 "server %s does not fill the copy on server %s%s%.200s",
+                 status->leader->server, copy->server,
+                 copy->error[0] != '\0' ? ": " : " yet", copy->error);
     else
         wait_for(move, false, "the copy on server %s is being filled",
                  copy->server);
     return false;
+}
+
+/* True if a new copy stays empty because its server does not know the cluster's
+ * level. @param text_out  the cause and the remedy. */
+static bool is_too_old(const struct moves *moves, const struct move *move,
+                       const struct capstan_copy *copy,
+                       char text_out[CAPSTAN_ERROR_TEXT_MAX])
+{
+    char has[RELEASE_TEXT_MAX], needs[RELEASE_TEXT_MAX];
+    struct capstan_releases *all;
+    bool is_old = false;
+
+    if (copy->state != CAPSTAN_COPY_EMPTY ||
+        !(moves->is_left ||
+          (move->since_ns != 0 && tool_now_ns() - move->since_ns > EMPTY_NS)) ||
+        capstan_releases_ask(moves->map->session, CAPSTAN_RELEASES_QUICK, &all))
+        return false;
+    for (size_t i = 0; i < all->nservers && !is_old; i++) {
+        const struct capstan_server_release *server = &all->servers[i];
+
+        is_old = strcmp(server->server, copy->server) == 0 &&
+                 server->release != 0 && server->level_max < all->level_most;
+        snprintf(text_out, CAPSTAN_ERROR_TEXT_MAX,
+                 "server %s runs release %s, and can take no copy: install "
+                 "release %s or later there, and restart it",
+                 server->server, release_text(server->release, has),
+                 release_text(level_release(all->level_most), needs));
+    }
+    capstan_releases_free(&all);
+    return is_old;
+}
+
+/* Take back a new copy whose server is too old, and choose another server or
+ * fail. @return false: that is not the case. */
+static bool refuse_old(struct moves *moves, struct move *move,
+                       const struct capstan_copy *copy)
+{
+    const struct cluster_edit undo = {.target = move->target,
+                                      .is_removal = true,
+                                      .copy = copy->copy,
+                                      .discards = true};
+    char text[CAPSTAN_ERROR_TEXT_MAX];
+
+    if (!is_too_old(moves, move, copy, text))
+        return false;
+    if (!edit(moves, move, &undo, 1))
+        return true;
+    if (!move->is_free || moves->is_planned ||
+        move->navoids == MOVE_AVOIDS_MAX) {
+        fail(move, "%s", text);
+        return true;
+    }
+    say(moves, move, "%s", text);
+    move->avoids[move->navoids++] = copy->server;
+    move->to = NULL;
+    move->since_ns = 0;
+    move->state = MOVE_BEGINS;
+    return true;
 }
 
 /* Verify the copies by a whole scrub: the fallback for a 0.4 server. */
@@ -598,7 +665,8 @@ static void step_replacement(struct moves *moves, struct move *move,
              move->navoids < MOVE_AVOIDS_MAX && move->since_ns != 0 &&
              tool_now_ns() - move->since_ns > AWAY_NS)
         turn_elsewhere(moves, move, next);
-    else if (!change_rate(moves, move, next) && is_filled(move, status, next))
+    else if (!refuse_old(moves, move, next) &&
+             !change_rate(moves, move, next) && is_filled(move, status, next))
         let_go(moves, move, status, old, NULL);
 }
 
@@ -620,7 +688,7 @@ static void step_addition(struct moves *moves, struct move *move,
         add(moves, move, move->to);
     else if (copy == NULL)
         move->state = MOVE_ENDED;
-    else
+    else if (!refuse_old(moves, move, copy))
         end_filled(moves, move, status, copy);
 }
 
@@ -721,7 +789,8 @@ static int run(struct moves *moves)
                 step(moves, move);
         }
         show_progress(moves);
-        if (moves->is_left && count_in(moves, MOVE_WAITS) > 0) {
+        if (moves->is_left && count_in(moves, MOVE_WAITS) > 0 &&
+            count_in(moves, MOVE_BEGINS) == 0) {
             say_waits(moves,
                       "the same command does what is left, and waits for it");
             return TOOL_OK;

@@ -136,7 +136,7 @@ static void assess_target(struct look *look, const struct capstan_copies *all,
         if (absence->alive_ns == 0)
             add_name(look->away, &look->naway,
                      has_hosts ? copy->node : copy->server);
-        if (next == NULL &&
+        if ((next == NULL || next->state == CAPSTAN_COPY_EMPTY) &&
             (seconds_since(absence->since_ns) >= after ||
              seconds_since(absence->alive_ns) >= REPAIR_DISK_SEC))
             move = (struct move){.target = all->target,
