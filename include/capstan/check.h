@@ -46,7 +46,7 @@ extern "C" {
     X(DIRECTORY, "directory", "a directory has names, but its inode is lost") \
     X(SLICE, "slice", "a slice of the file is lost: --repair has it rebuilt") \
     X(UNREADABLE, "unreadable", "more than two slices are lost or away: start their servers and mount their disks, or else write the file again") \
-    X(STRAY_SLICE, "stray-slice", "a slice belongs to no file; it is kept") \
+    X(STRAY_SLICE, "stray-slice", "a slice belongs to no file: --repair --free-stray frees it") \
     X(SILENT, "silent", "a slice target is lost or does not answer: see capstan status")
 
 enum capstan_problem_kind {

@@ -40,7 +40,8 @@ enum obj_verb {
     OBJ_ALLOCATE, /* storage for `length` bytes from `offset` on, with `spare`
                      bytes of the device left over; size and bytes stay */
     OBJ_ADVISE,   /* begin to write the dirty pages back; result: 0 */
-    OBJ_INSPECT,  /* is what is kept beside the bytes sound? result: 0,
+    OBJ_INSPECT,  /* is what is kept beside the bytes sound? result: 0, 1 (so
+                     it is, and the object is absent),
                      -ERR_CORRUPT, -ENOTSUP (a format of the future) or
                      -ERR_LOST. Object 0 stands for what the store keeps of
                      itself */

@@ -109,7 +109,7 @@ gives 0 "" up --root "$root" --copies 2
 gives 0 "safe to stop" safe-to-stop s5
 gives 1 "would lack more than two slices" safe-to-stop s1 s2 s3 s4
 
-# Scrub and fsck have damaged and missing slices rebuilt, and keep strays.
+# Scrub and fsck have damaged and missing slices rebuilt, and free strays on request.
 damaged=$(file_of_slice 0)
 printf damage | dd of="$damaged" bs=1 seek=70000 conv=notrunc 2>/dev/null
 gives 0 "1 mended" scrub
@@ -118,12 +118,16 @@ at_last test ! -e "$damaged"
 gives 0 "" upkeep pause
 missing=$(file_of_slice 1)
 stop_server "$(field_of_slice server 1)"
-mv "$missing" "${missing%????}ffff"
+mv "$missing" "$work/slice"
 cluster_up
-gives 4 "slice: inode" fsck --repair --free-stray
+gives 1 "slice: inode" fsck --repair --free-stray
 grep -q "/d/a: a slice of the file is lost" "$work/said" || fail "fsck names no path"
-grep -q stray-slice "$work/said" && [ -e "${missing%????}ffff" ] || fail "the stray slice"
 at_last is_whole
+at_last says "0 problems" ask fsck
+mv "$work/slice" "$missing"
+gives 4 "stray-slice" fsck --repair
+gives 1 "frees it (repaired)" fsck --repair --free-stray
+[ ! -e "$missing" ] || fail "the stray slice stays"
 is_intact
 
 # A slice target returns without a slice, as from a backup. Upkeep notices.

@@ -257,7 +257,8 @@ static void sort(struct check *check)
 
 /*
  * Lost objects. One whose file is gone is in no listing, so each used column
- * without an object is asked for its size.
+ * without an object is asked for its size. So is an absent one: these files are
+ * not sealed, so their homes have lost the record of the slices or the origin.
  */
 
 static bool has_object(const struct check *check, uint64_t ino, uint32_t target)
@@ -267,7 +268,7 @@ static bool has_object(const struct check *check, uint64_t ino, uint32_t target)
 
     while (n > 0 && object[n - 1].target != target)
         n--;
-    return n > 0;
+    return n > 0 && object[n - 1].state != PROTO_CHECK_ABSENT;
 }
 
 static int take_columns(void *ctx, const union proto_rep *rep)
@@ -321,9 +322,10 @@ static int probe(struct check *check, struct thing *columns, unsigned n,
         const struct proto_rep_obj_stat *rep = &calls[i].rep.obj_stat;
         int rc = calls[i].rc;
 
-        if (rc == -EIO || (rc == 0 && rep->size > 0 && rep->mtime_ns == 0))
+        if (rc == -EIO || rc == -ERR_ABSENT ||
+            (rc == 0 && rep->size > 0 && rep->mtime_ns == 0))
             columns[i].state = PROTO_CHECK_SHORT;
-        else if (rc != 0 && rc != -ERR_ABSENT)
+        else if (rc != 0)
             return cli_call_fail(session, &calls[i], "check");
     }
     return 0;
@@ -726,6 +728,16 @@ static int free_stray(struct check *check, const struct thing *object)
     return cli_ask(check->session, &call, "repair");
 }
 
+/* A slice whose home cannot read its file's record is no stray. */
+static int free_stray_slice(struct check *check, const struct thing *slice)
+{
+    struct capstan_ec_file file;
+
+    return capstan_ec_stat(check->session, slice->a, &file) == -ESTALE
+               ? free_stray(check, slice)
+               : -ENOTSUP;
+}
+
 /* @return 0: it is right now; else it is not. */
 static int repair(struct check *check, const struct suspect *suspect)
 {
@@ -743,6 +755,8 @@ static int repair(struct check *check, const struct suspect *suspect)
         return revive_directory(check, thing);
     case CAPSTAN_PROBLEM_STRAY:
         return free_stray(check, thing);
+    case CAPSTAN_PROBLEM_STRAY_SLICE:
+        return free_stray_slice(check, thing);
     case CAPSTAN_PROBLEM_NLINK:
         req.what = PROTO_REPAIR_NLINK;
         req.n = (uint32_t)suspect->wanted;

@@ -8,13 +8,15 @@
  * asked at the same time as its home.
  *
  * Possible failure modes are: the inode is gone (a removed file); a target does
- * not answer (the size is unknown then, never guessed).
+ * not answer (the size is unknown then, never guessed); a column is absent,
+ * though the home has no seal (-EIO).
  */
 #include "client/io/size.h"
 
 #include "base/mem.h"
 #include "client/io/open_file.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 void cli_size_start(struct capstan_session *session, struct cli_size *size,
@@ -25,6 +27,7 @@ void cli_size_start(struct capstan_session *session, struct cli_size *size,
     size->ncalls = 0;
     size->failed = NULL;
     size->rc = 0;
+    size->has_met_absent = false;
     size->size = size->object_ns = size->entries = size->subdirs = 0;
     size->getattr = (struct cli_call){.target = cli_home(session, size->ino),
                                       .opcode = PROTO_OP_getattr,
@@ -166,9 +169,28 @@ static bool see_inode(struct capstan_session *session, struct cli_size *size)
     return end(size, 0, NULL);
 }
 
+/*
+ * A column is absent. Its home seals the file before that, so the record knows
+ * the size by now, unless the home has gone back to an earlier state.
+ */
+static bool see_absent(struct capstan_session *session, struct cli_size *size,
+                       struct cli_call *call)
+{
+    if (size->has_met_absent) {
+        call->rc = -EIO;
+        snprintf(call->rpc.text, sizeof(call->rpc.text), CLI_RECORD_LOST);
+        return end(size, call->rc, call);
+    }
+    cli_size_stop(session, size);
+    size->has_found = false;
+    cli_size_start(session, size, size->deadline_ns);
+    size->has_met_absent = true;
+    return false;
+}
+
 bool cli_size_step(struct capstan_session *session, struct cli_size *size)
 {
-    const struct cli_call *call;
+    struct cli_call *call;
     unsigned i;
 
     if (!size->getattr.is_done)
@@ -180,12 +202,8 @@ bool cli_size_step(struct capstan_session *session, struct cli_size *size)
             return false;
     for (i = 0; i < size->ncalls; i++) {
         call = &size->calls[i];
-        if (call->rc == -ERR_ABSENT) { /* the record knows the size by now */
-            cli_size_stop(session, size);
-            size->has_found = false;
-            cli_size_start(session, size, size->deadline_ns);
-            return false;
-        }
+        if (call->rc == -ERR_ABSENT)
+            return see_absent(session, size, call);
         if (call->rc != 0)
             return end(size, call->rc, call);
         if (size->inode.type == INODE_DIR)

@@ -16,6 +16,11 @@
 #include "client/paths/lookup.h"
 #include "client/session/call.h"
 
+/* The cause if a column is absent, though the file's home has no seal. */
+#define CLI_RECORD_LOST                                                        \
+    "a part of the file is lost: it was coded or released, and its home has "  \
+    "lost the record of that; `capstan fsck` lists such files"
+
 /* Zero it; fill ino, or `found' and has_found. Must not move. */
 struct cli_size {
     uint64_t ino;
@@ -31,6 +36,7 @@ struct cli_size {
     /* inside */
     uint64_t deadline_ns;
     uint64_t subdirs;
+    bool has_met_absent; /* a column was so before this GETATTR */
     struct cli_call getattr;
     struct cli_call *calls; /* to the other targets */
     unsigned ncalls;

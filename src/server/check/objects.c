@@ -77,6 +77,8 @@ static uint8_t state_of(int64_t result)
         return PROTO_CHECK_FORMAT;
     if (result == -ERR_LOST)
         return PROTO_CHECK_SHORT;
+    if (result > 0)
+        return PROTO_CHECK_ABSENT;
     return result == 0 ? 0 : PROTO_CHECK_SUMS;
 }
 

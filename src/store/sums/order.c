@@ -154,7 +154,7 @@ static bool is_zero(const char *at, size_t len)
 static void inspect_done(struct sum_op *op)
 {
     size_t got = op->rc == 0 ? (size_t)op->transfers[0].io.result : 0;
-    struct sums_header header;
+    struct sums_header header = {0};
     struct sums_boots boots;
     uint64_t former;
 
@@ -169,7 +169,7 @@ static void inspect_done(struct sum_op *op)
     if (op->rc == 0 &&
         header_shows_loss(op->bounce, got, op->user->ino, op->size, &former))
         op->rc = -ERR_LOST;
-    op_end(op, 0);
+    op_end(op, header.seal.state == OBJ_ABSENT);
 }
 
 static void inspect_header(struct sum_op *op)

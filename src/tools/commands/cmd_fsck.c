@@ -143,7 +143,7 @@ int cmd_fsck(const struct tool_command *command, int argc, char **argv)
     const struct option_row rows[] = {
         {0, "repair", NULL, "put right what needs no guess", OPTION_FLAG,
          &wish.is_repair, 0, 0},
-        {0, "free-stray", NULL, "with --repair: free data of files that are gone",
+        {0, "free-stray", NULL, "with --repair: free data and slices of files that are gone",
          OPTION_FLAG, &wish.frees_stray, 0, 0},
         {0, "json", NULL, "print JSON", OPTION_FLAG, &wish.is_json, 0, 0},
         TOOL_PLACE_OPTIONS(&wish.place),
