@@ -74,7 +74,8 @@ struct capstan_ec_file {
  * Seal a file and order its coding. For its owner and user 0.
  *
  * @return 0 (also if it is coded), -EPERM, -ENOTSUP (the cluster has no slice
- *         targets) or -EINVAL (empty, absent, or not a regular file).
+ *         targets), -EINVAL (empty, absent, or not a regular file) or
+ *         -EHOSTDOWN (it is not sealed, and one of its copies is away).
  */
 int capstan_ec_encode(struct capstan_session *session, uint64_t ino);
 

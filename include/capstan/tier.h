@@ -127,7 +127,8 @@ int capstan_tier_list(struct capstan_session *session, const char *repository,
 /**
  * Seal a file; only its owner may. It durably contains all writes that have
  * returned, and later writes fail. An already sealed file gives 0 to any
- * caller.
+ * caller. -EHOSTDOWN: a part of the file is empty, and a copy that may have its
+ * bytes is away.
  */
 int capstan_seal(struct capstan_session *session, uint64_t ino);
 
@@ -169,12 +170,14 @@ int capstan_origin_set(struct capstan_session *session, uint64_t ino,
 int capstan_pin(struct capstan_session *session, uint64_t ino, bool is_pinned);
 
 enum capstan_release_flags {
-    CAPSTAN_RELEASE_FORCE = 1, /* also if it is unread, or being read */
+    CAPSTAN_RELEASE_FORCE = 1,     /* also if it is unread, or being read */
+    CAPSTAN_RELEASE_UNCHECKED = 2, /* also while one of its copies is away */
 };
 
 /** Free the bytes of a file that has an origin, for its owner.
  *  @return 0 (also: it was absent, or is empty), -EINVAL (no origin), -EBUSY (it
- *          is pinned, being fetched, unread, or was read in the last second). */
+ *          is pinned, being fetched, unread, or was read in the last second),
+ *          -EHOSTDOWN (it was written here, and one of its copies is away). */
 int capstan_release(struct capstan_session *session, uint64_t ino,
                     unsigned flags);
 

@@ -115,6 +115,7 @@
     X(193, ec_look, PROTO_NEEDS(ec))                                           \
     X(194, ec_claim, PROTO_ONCE | PROTO_NEEDS(ec))                             \
     X(195, ec_step, PROTO_ONCE | PROTO_NEEDS(ec))                              \
+    X(210, obj_verify, PROTO_NEEDS(obj_verify))                                \
     X(217, grant_read, PROTO_NEEDS(grants))                                    \
     X(218, grant_confirm, PROTO_NEEDS(grants))                                 \
     X(219, recall, PROTO_FREE | PROTO_NEEDS(grants))
@@ -373,6 +374,7 @@
 /* Check the copies that stay when one leaves, in the background; the answer says
  * how far that is. A check that has ended at most `age_ns` ago will do. */
 #define PROTO_REQ_verify(U8, U16, U32, U64, INODE, BYTES) U8(leaves) U64(age_ns)
+#define PROTO_REQ_obj_verify(U8, U16, U32, U64, INODE, BYTES) U64(ino)
 /* At a home: the used columns of its writable files behind inode `after`, if
  * their records have changed since one time, and they were made before another. */
 #define PROTO_REQ_list_columns(U8, U16, U32, U64, INODE, BYTES)                \
@@ -671,6 +673,11 @@
     U16(permille)                                                              \
     U8(is_cut) /* there are more than `bad` has */                             \
     BYTES(bad, PROTO_SCRUB_BAD_MAX) /* as of SCRUB; one block of each object */
+#define PROTO_REP_obj_verify(U8, U16, U32, U64, INODE, BYTES)                  \
+    U64(size)                                                                  \
+    BYTES(away, PROTO_NAME_MAX) /* server of a copy that took no part */       \
+    U64(away_ns)                /* since that copy last answered */            \
+    U8(may_be_lost) /* the object has no file, and that copy may have one */
 #define PROTO_REP_list_columns(U8, U16, U32, U64, INODE, BYTES)                \
     U8(is_end) U64(after)                                                      \
     BYTES(columns, PROTO_INLINE_MAX) /* u64 ino, u32 target */

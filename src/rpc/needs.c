@@ -217,6 +217,9 @@ static enum needs_kind fill(unsigned opcode, const union proto_req *req,
     case PROTO_OP_obj_stat:
         add(list, req->obj_stat.ino, 0);
         break;
+    case PROTO_OP_obj_verify:
+        add(list, req->obj_verify.ino, 0);
+        break;
     case PROTO_OP_obj_usage:
         add(list, req->obj_usage.ino, 0);
         break;

@@ -4,6 +4,7 @@
  * in test_tiers.c, other users in test_access.c.
  */
 #include "base/crc32c.h"
+#include "client/session/call.h"
 #include "sim/programs.h"
 #include "tests/base/unit.h"
 
@@ -629,7 +630,17 @@ static void test_fsck_restores_a_damaged_seal(void)
     stop();
 }
 
-/* The owner's client gives up, since a column is away. */
+static int begin_seal(uint64_t ino)
+{
+    struct cli_call call = {
+        .opcode = PROTO_OP_tier_set,
+        .req.tier_set = {.ino = ino, .what = PROTO_TIER_BEGIN_SEAL}};
+
+    return cli_ask_home(owner, ino, &call, "seal");
+}
+
+/* A column is away. A client that checks it first changes nothing; one that has
+ * begun gives up. */
 static void test_fsck_finishes_what_was_interrupted(void)
 {
     struct capstan_file *file;
@@ -648,6 +659,17 @@ static void test_fsck_finishes_what_was_interrupted(void)
             step == 0 ? capstan_seal(owner, ino)
                       : capstan_release(owner, ino, CAPSTAN_RELEASE_FORCE),
             -ETIMEDOUT);
+        CU_ASSERT_EQUAL(fsck(false), 0);
+        sim_kill(&sim, away);
+        sim_freeze(&sim, away, SECONDS(40));
+        if (step == 0)
+            CU_ASSERT_EQUAL(begin_seal(ino), 0);
+        CU_ASSERT_EQUAL(step == 0
+                            ? capstan_seal(owner, ino)
+                            : capstan_release(owner, ino,
+                                              CAPSTAN_RELEASE_FORCE |
+                                                  CAPSTAN_RELEASE_UNCHECKED),
+                        -ETIMEDOUT);
         CU_ASSERT_EQUAL(fsck(true),
                         1u << (step == 0 ? CAPSTAN_PROBLEM_SEALING
                                          : CAPSTAN_PROBLEM_LEFTOVER));

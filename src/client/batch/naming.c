@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Batches that change names: publish, clone and unlink. Permissions are judged
- * as for the single calls (files/names.c); a seal takes the three steps of
+ * as for the single calls (files/names.c); a seal takes the steps of
  * tier/seal.c, each as a round.
  */
 #include "client/batch/round.h"
@@ -129,6 +129,38 @@ static int end_sealing(struct batch *batch, struct batch_slot *slot, int rc)
                                                                     : 0;
 }
 
+static bool is_due_at(const struct batch_slot *slot, uint16_t home)
+{
+    return slot->is_due && slot->file->rc == 0 &&
+           ino_target(slot->inode.ino) == home;
+}
+
+/* Ask each home, by the first of its files, whether one of its copies is away. */
+static int begin_verify(struct batch *batch, struct batch_slot *slot)
+{
+    const struct batch_slot *first = batch->slots;
+    int rc;
+
+    while (first < slot && !is_due_at(first, ino_target(slot->inode.ino)))
+        first++;
+    if (!slot->is_due || first < slot)
+        return BATCH_SKIP;
+    rc = batch_ask_home(batch, slot, slot->inode.ino, PROTO_OP_obj_verify);
+    slot->call.req.obj_verify.ino = slot->inode.ino;
+    return rc;
+}
+
+/* If so, leave all its files to the single call, which checks each. */
+static int end_verify(struct batch *batch, struct batch_slot *slot, int rc)
+{
+    if (rc == -ENOTSUP || (rc == 0 && slot->call.rep.obj_verify.away.len == 0))
+        return 0;
+    for (size_t i = 0; i < batch->count; i++)
+        if (is_due_at(&batch->slots[i], ino_target(slot->inode.ino)))
+            batch->slots[i].file->rc = -EAGAIN;
+    return rc != 0 ? rc : -EAGAIN;
+}
+
 static int begin_column(struct batch *batch, struct batch_slot *slot)
 {
     int rc = slot->is_due ? batch_ask_home(batch, slot, slot->inode.ino,
@@ -182,6 +214,7 @@ int capstan_batch_clone(struct capstan_session *session,
 
     batch_init(&batch, session, files, count);
     batch_round(&batch, begin_sealing, end_sealing);
+    batch_round(&batch, begin_verify, end_verify);
     batch_round(&batch, begin_column, NULL);
     batch_round(&batch, begin_sealed, NULL);
     batch_round(&batch, begin_link, end_change);

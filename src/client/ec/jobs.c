@@ -10,7 +10,8 @@
  *    target that lost power before the seal shows here.
  * 4. The home takes them into the file's layout.
  *
- * Only then are the columns of a newly coded file emptied. Decoding is a fetch
+ * Coding begins with a check of all copies, and waits while one is away. Only
+ * after step 4 are the columns of a newly coded file emptied. Decoding is a fetch
  * (client/tier/fetch.c) whose bytes come from the slices.
  *
  * Possible failure modes are: any step fails (the caller tells the home, which
@@ -199,8 +200,11 @@ static int encode(struct ec_claim *claim)
 {
     struct ec_layout draft = {0};
     struct ec_transfer transfer = {.to = &draft};
-    int rc = place_all(claim, &draft);
+    int rc = cli_verify_copies(claim->session, &claim->inode, CLI_VERIFY_ALL,
+                               "encode");
 
+    if (rc == 0)
+        rc = place_all(claim, &draft);
     if (rc == 0)
         rc = begin_drafts(claim, &draft);
     transfer.wanted = ec_slice_set(&draft);

@@ -10,6 +10,7 @@
 #include "client/session/call.h"
 
 #include "base/mem.h"
+#include "client/tier/tier.h"
 #include "map/slices.h"
 #include "proto/wire.h"
 
@@ -64,7 +65,7 @@ int capstan_ec_encode(struct capstan_session *session, uint64_t ino)
 
     if (rc != -EAGAIN)
         return rc;
-    rc = capstan_seal(session, ino);
+    rc = cli_seal(session, ino, CLI_VERIFY_ALL);
     return rc != 0 ? rc : order(session, ino, PROTO_EC_ENCODE, "encode");
 }
 

@@ -305,12 +305,16 @@ int ec_claim_check(struct ec_claim *claim)
     return cli_call_fail(claim->session, &claim->renewal, "the file's home");
 }
 
-/* Report the job's failure to the home, and prefix the error text with the
- * inode. @return -ESTALE if the claim was lost, else the job's code or -EIO. */
+/* Report the job's failure to the home, or that it waits for a copy, and prefix
+ * the error text with the inode. @return -ESTALE if the claim was lost, else the job's code or -EIO. */
 static int fail(struct ec_claim *claim, int rc)
 {
     struct capstan_session *session = claim->session;
-    struct cli_call call = step_call(claim, PROTO_EC_FAIL);
+    bool waits = rc == -EHOSTDOWN &&
+                 rpc_has_feature(session->rpc, ino_target(claim->inode.ino), 0,
+                                 PROTO_FEATURE_obj_verify);
+    struct cli_call call =
+        step_call(claim, waits ? PROTO_EC_LATER : PROTO_EC_FAIL);
     char text[EC_FAILURE_MAX];
 
     snprintf(text, sizeof(text), "%.*s", (int)sizeof(text) - 1, session->error);
@@ -319,8 +323,8 @@ static int fail(struct ec_claim *claim, int rc)
     cli_call(session, &call, cli_deadline(session));
     snprintf(session->error, sizeof(session->error), "inode %016" PRIx64 ": %s",
              claim->inode.ino, text);
-    if (call.rc == -ESTALE)
-        return -ESTALE;
+    if (call.rc == -ESTALE || waits)
+        return waits ? rc : -ESTALE;
     claim->worker->has_failed = true;
     claim->worker->helps_from_ns = clock_now(session->clock) + NO_HELP_NS;
     return rc == -ESTALE || rc == -EAGAIN ? -EIO : rc;

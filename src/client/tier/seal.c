@@ -6,7 +6,8 @@
  * The happy path of a seal: the home marks the inode as sealing, which fixes its
  * layout; each column becomes durable and refuses writes, and tells its size and
  * time; the home stores them. Of a release: the home marks the file absent in a
- * new turn; then each column does, and frees its bytes.
+ * new turn; then each column does, and frees its bytes. Both begin with a check
+ * of the copies (verify.h).
  *
  * Possible failure modes are: any step fails, and the caller repeats the whole;
  * another client has changed the state meanwhile, so that a column has a later
@@ -18,6 +19,7 @@
 #include "client/files/names.h"
 #include "client/io/absent.h"
 #include "client/io/open_file.h"
+#include "client/io/size.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -289,40 +291,81 @@ int capstan_tier_stat(struct capstan_session *session, uint64_t ino,
  * Seal.
  */
 
-/*
- * Ignore a failure if the file is sealed by now.
- * @return 0 if so; else rc, whose text stays.
- */
-static int unless_sealed(struct capstan_session *session, uint64_t ino, int rc)
+/* Get the inode anew, and leave the session's text alone. @return its code. */
+static int look_again(struct capstan_session *session, uint64_t ino,
+                      struct inode *inode_out)
 {
     struct cli_call call = {.target = cli_home(session, ino),
                             .opcode = PROTO_OP_getattr,
                             .req.getattr.ino = ino};
+    int rc = cli_call(session, &call, cli_deadline(session));
 
-    return cli_call(session, &call, cli_deadline(session)) == 0 &&
-                   inode_is_sealed(&call.rep.getattr.inode)
-               ? 0
-               : rc;
+    *inode_out = call.rep.getattr.inode;
+    return rc;
 }
 
-int capstan_seal(struct capstan_session *session, uint64_t ino)
+/*
+ * Seal the columns. One with a later turn refuses: another client has sealed and
+ * released the file, as `inode` then tells. Or the home has gone back to a time
+ * before the seal, and the columns must still have the file.
+ */
+static int seal_columns(struct capstan_session *session, struct inode *inode,
+                        struct cli_columns *columns)
+{
+    int rc =
+        cli_mark(session, inode, PROTO_MARK_SEAL, CLI_ALL_COLUMNS, columns);
+
+    if (rc != -ESTALE || look_again(session, inode->ino, inode) != 0)
+        return rc;
+    if (inode_is_sealed(inode))
+        return 0;
+    rc = cli_mark(session, inode, PROTO_MARK_NOTHING, CLI_ALL_COLUMNS, columns);
+    if (rc != 0 || columns->unsealed == 0)
+        return rc;
+    return cli_fail_said(session, -EIO, CLI_RECORD_LOST, "seal");
+}
+
+/* Check the copies of an unsealed file. The seal itself refuses other users and
+ * other types. */
+static int verify_unsealed(struct capstan_session *session, uint64_t ino,
+                           enum cli_verify how)
+{
+    struct cli_call call = {.opcode = PROTO_OP_tier_get,
+                            .req.tier_get = {ino, true}};
+    const struct inode *inode = &call.rep.tier_get.inode;
+    int rc = call_home(session, ino, &call, "seal");
+
+    if (rc != 0 || inode->type != INODE_FILE || inode_is_sealed(inode))
+        return rc;
+    return cli_verify_copies(session, inode, how, "seal");
+}
+
+int cli_seal(struct capstan_session *session, uint64_t ino, enum cli_verify how)
 {
     struct proto_req_tier_set req = {.ino = ino, .what = PROTO_TIER_BEGIN_SEAL};
     struct cli_columns columns;
     struct inode inode;
-    int rc = tier_set(session, &req, "seal", &inode);
+    int rc = verify_unsealed(session, ino, how);
 
+    if (rc == 0)
+        rc = tier_set(session, &req, "seal", &inode);
     if (rc == -EPERM && cli_is_ours(session))
-        return unless_sealed(session, ino, rc);
+        return look_again(session, ino, &inode) == 0 && inode_is_sealed(&inode)
+                   ? 0
+                   : rc;
+    if (rc == 0 && !inode_is_sealed(&inode))
+        rc = seal_columns(session, &inode, &columns);
     if (rc != 0 || inode_is_sealed(&inode))
         return rc;
-    rc = cli_mark(session, &inode, PROTO_MARK_SEAL, CLI_ALL_COLUMNS, &columns);
-    if (rc != 0)
-        return rc == -ESTALE ? unless_sealed(session, ino, rc) : rc;
     req.what = PROTO_TIER_END_SEAL;
     req.size = columns.size;
     req.time_ns = columns.mtime_ns;
     return tier_set(session, &req, "seal", NULL);
+}
+
+int capstan_seal(struct capstan_session *session, uint64_t ino)
+{
+    return cli_seal(session, ino, CLI_VERIFY_EMPTY);
 }
 
 /*
@@ -403,6 +446,15 @@ int capstan_pin(struct capstan_session *session, uint64_t ino, bool is_pinned)
  * Release, want.
  */
 
+/* True if a file's copies may have bytes that its repository lacks. Those that a
+ * mover has fetched came from there. */
+static bool is_original(const struct look *look)
+{
+    return look->is_own && look->stat.has_origin &&
+           look->inode.state == INODE_SEALED && look->inode.size > 0 &&
+           look->origin.fetched_ns == 0;
+}
+
 int capstan_release(struct capstan_session *session, uint64_t ino,
                     unsigned flags)
 {
@@ -411,12 +463,15 @@ int capstan_release(struct capstan_session *session, uint64_t ino,
         .ino = ino,
         .what = is_forced ? PROTO_TIER_FORCE_RELEASE : PROTO_TIER_RELEASE};
     struct look look;
-    int rc = is_forced ? 0 : look_at_all(session, ino, &look);
+    int rc = is_forced ? look_at_home(session, ino, &look)
+                       : look_at_all(session, ino, &look);
 
     if (rc == 0 && !is_forced && look.is_own && look.stat.has_origin &&
         look.columns.read_age_ns < IN_USE_NS)
         return cli_fail_said(session, -EBUSY, "the file is being read",
                              "release");
+    if (rc == 0 && !(flags & CAPSTAN_RELEASE_UNCHECKED) && is_original(&look))
+        rc = cli_verify_copies(session, &look.inode, CLI_VERIFY_ALL, "release");
     if (rc == 0)
         rc = tier_set(session, &req, "release", &look.inode);
     if (rc != 0 || look.inode.state != INODE_ABSENT || look.inode.turn == 0)

@@ -9,7 +9,7 @@
 #ifndef CAPSTAN_CLIENT_TIER_H
 #define CAPSTAN_CLIENT_TIER_H
 
-#include "client/session/call.h"
+#include "client/tier/verify.h"
 
 /** Return the state as programs see it: a coded file is sealed. */
 enum capstan_state cli_state(const struct inode *inode);
@@ -29,6 +29,10 @@ int cli_mark(struct capstan_session *session, const struct inode *inode,
              enum proto_mark mark, uint64_t mask,
              struct cli_columns *columns_out);
 #define CLI_ALL_COLUMNS UINT64_MAX
+
+/** As capstan_seal(), with this check of the copies. */
+int cli_seal(struct capstan_session *session, uint64_t ino,
+             enum cli_verify how);
 
 /**
  * Decode an origin into its internal and its public form.

@@ -3,7 +3,7 @@
  * VERIFY: before a copy is removed, the primary scrubs the whole target. So the
  * remaining copies get every block and object that is intact only on that copy.
  * The check runs in the background, and each request returns its progress. A
- * takeover discards it.
+ * takeover discards it. For the copies of one file: client/tier/verify.h.
  *
  * Threads  the target's reactor. All calls allow NULL.
  * Failure  a step in which a copy failed to answer is repeated.

@@ -17,7 +17,8 @@
  *
  * Possible failure modes are: a worker stalls or dies (its lease ends, the next
  * claim drops its drafts, and its steps get -ESTALE); a job fails (it is due
- * again later; an order is given up after TRIES_MAX, a rebuild never). The
+ * again later; an order is given up after TRIES_MAX, a rebuild never); a job
+ * waits for a copy that is away (it is due again, and no try is counted). The
  * lease only saves work: safety rests on the claim's number.
  */
 #include "server/ec/ec.h"
@@ -28,6 +29,7 @@
 
 #define TRIES_MAX 4u
 #define DOUBLINGS_MAX 8u /* of the wait after a failure, from a second */
+#define WAIT_NS (10 * NS_PER_SEC) /* between looks for a copy that is away */
 
 static uint64_t now_of(const struct names_task *task)
 {
@@ -260,13 +262,18 @@ static void give_up(struct ec_record *record, uint64_t now_ns)
     record->due_ns = 0;
 }
 
-static void note_failure(struct names_task *task, struct ec_record *record)
+static void take_text(const struct names_task *task, struct ec_record *record)
 {
     const struct proto_bytes *text = &task->request->body.ec_step.text;
 
-    ec_end_claim(record);
     snprintf(record->failure, sizeof(record->failure), "%.*s", (int)text->len,
              (const char *)text->data);
+}
+
+static void note_failure(struct names_task *task, struct ec_record *record)
+{
+    ec_end_claim(record);
+    take_text(task, record);
     record->tries += record->tries < DOUBLINGS_MAX;
     record->due_ns = now_of(task) + (NS_PER_SEC << record->tries);
     if (record->order == EC_ORDER_RECODE)
@@ -310,6 +317,10 @@ static int take_step(struct names_task *task, struct names *names,
         note_success(record);
         if (record->order == EC_ORDER_RECODE)
             record->due_ns = now_of(task) + PROTO_EC_IDLE_NS;
+        else if (task->request->body.ec_step.text.len > 0) {
+            take_text(task, record);
+            record->due_ns = now_of(task) + WAIT_NS;
+        }
         return 0;
     case PROTO_EC_FAIL:
         note_failure(task, record);

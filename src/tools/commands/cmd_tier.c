@@ -89,7 +89,7 @@ int cmd_tier(const struct tool_command *command, int argc, char **argv)
          &has_no_mover, 0, 0},
         {0, "older", "AGE", "only files that were not used for so long",
          OPTION_AGE, &task.older, 1, OPTION_AGE_MAX},
-        {0, "force", NULL, "release: do not ask whether the repository has it",
+        {0, "force", NULL, "release: ask neither the repository nor the copies",
          OPTION_FLAG, &task.is_forced, 0, 0},
         {0, "anonymous", NULL, "release: use no credentials to ask",
          OPTION_FLAG, &task.how.is_anonymous, 0, 0},

@@ -23,7 +23,8 @@
 #define PAUSE_NS (100 * NS_PER_MS)
 #define STALL_NS (600 * NS_PER_SEC)
 
-enum outcome { DONE, QUEUED, SMALL, ABSENT, FAILED, OUTCOMES };
+/* UNDONE: it was coded, and an old client has had it decoded since. */
+enum outcome { DONE, QUEUED, SMALL, ABSENT, FAILED, UNDONE, OUTCOMES };
 
 struct file {
     struct file *next;
@@ -39,6 +40,9 @@ struct ordering {
     struct progress progress;
     uint64_t files[OUTCOMES], bytes[OUTCOMES];
     atomic_bool is_cut_off; /* a server does not answer */
+    bool has_told_wait;
+    char wait
+        [CAPSTAN_EC_FAILURE_MAX]; /* why a file's last try has ended, or "" */
 };
 
 int ec_walk(const struct ec_request *request, const struct walk *walk)
@@ -137,7 +141,23 @@ static int on_entry(void *ctx, const struct walk_entry *entry)
  * Waiting.
  */
 
-/* Poll a file, and set DONE or FAILED.
+/* Say why a file's last try has not succeeded, for the first such file.
+ * @return true if a worker is writing the file's slices or copies. */
+static bool see_queued(struct ordering *all, const struct file *file,
+                       const struct capstan_ec_file *now)
+{
+    if (now->failure[0] != '\0' && !all->has_told_wait) {
+        all->has_told_wait = true;
+        progress_clear(&all->progress);
+        tool_error(file->path, "waits: %s", now->failure);
+    }
+    if (now->failure[0] != '\0')
+        memcpy(all->wait, now->failure, sizeof(all->wait));
+    return now->is_claimed &&
+           (now->ndrafts > 0 || now->state != CAPSTAN_EC_ENCODING);
+}
+
+/* Poll a file, and set DONE, UNDONE or FAILED.
  * @return true if done or being worked on. */
 static bool look_at(struct ordering *all, struct file *file)
 {
@@ -151,9 +171,13 @@ static bool look_at(struct ordering *all, struct file *file)
         file->outcome = DONE;
         return true;
     }
+    if (rc == 0 && now.state == CAPSTAN_EC_FETCHED) {
+        file->outcome = is_decode ? DONE : UNDONE;
+        return true;
+    }
     if (rc == 0 && !now.has_failed &&
         now.state != (is_decode ? CAPSTAN_EC_CODED : CAPSTAN_EC_PLAIN))
-        return now.is_claimed;
+        return see_queued(all, file, &now);
     progress_clear(&all->progress);
     if (rc != 0)
         tool_session_error(session, file->path);
@@ -175,7 +199,7 @@ static void take_out(struct ordering *all, unsigned outcomes)
             continue;
         }
         count(all, file->outcome, file->size);
-        if (file->outcome == DONE)
+        if (file->outcome == DONE || file->outcome == UNDONE)
             progress_add(&all->progress, file->size);
         *at = file->next;
         free(file);
@@ -191,6 +215,7 @@ static void await_all(struct ordering *all)
     while (all->queued != NULL && !all->is_cut_off && !tool_interrupted()) {
         uint64_t start_ns = tool_now_ns(), pause_ns;
 
+        all->wait[0] = '\0';
         for (struct file *file = all->queued;
              file != NULL && !all->is_cut_off && !tool_interrupted();
              file = file->next)
@@ -199,8 +224,11 @@ static void await_all(struct ordering *all)
         take_out(all, ~(1u << QUEUED));
         if (tool_now_ns() - alive_ns > STALL_NS) {
             progress_clear(&all->progress);
-            tool_error("ec", "no worker has taken these files for ten minutes; "
-                             "they stay queued: see `capstan ec status`");
+            tool_error("ec",
+                       "%s; the files stay queued: see `capstan ec status`",
+                       all->wait[0] != '\0'
+                           ? all->wait
+                           : "no worker has taken a file for ten minutes");
             return;
         }
         pause_ns =
@@ -213,11 +241,16 @@ static void await_all(struct ordering *all)
 
 static void print_outcomes(const struct ordering *all)
 {
-    static const char *const keys[] = {"done", "queued", "skipped_small",
-                                       "skipped_absent", "failed"};
+    static const char *const keys[] = {"done",          "queued",
+                                       "skipped_small", "skipped_absent",
+                                       "failed",        "decoded_again"};
     const char *const words[] = {all->request->is_decode ? "decoded" : "coded",
-                                 "queued", "skipped: below 1 MiB",
-                                 "skipped: absent", "failed"};
+                                 "queued",
+                                 "skipped: below 1 MiB",
+                                 "skipped: absent",
+                                 "failed",
+                                 "coded, and decoded for a client of an older "
+                                 "release until an hour after its last read"};
     struct json json;
     char size[16];
 

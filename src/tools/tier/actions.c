@@ -209,7 +209,10 @@ static enum outcome act(struct tier_task *task, struct capstan_session *session,
     if (task->action == TIER_FETCH)
         rc = capstan_want(session, job->ino, CAPSTAN_WANT_WAIT);
     else if (task->action == TIER_RELEASE)
-        rc = capstan_release(session, job->ino, CAPSTAN_RELEASE_FORCE);
+        rc = capstan_release(
+            session, job->ino,
+            CAPSTAN_RELEASE_FORCE |
+                (task->is_forced ? CAPSTAN_RELEASE_UNCHECKED : 0));
     else
         rc = capstan_pin(session, job->ino, task->action == TIER_PIN);
     if (rc == 0) {

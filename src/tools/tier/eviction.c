@@ -277,6 +277,10 @@ static int release(struct eviction *eviction, struct capstan_session *session,
     if (rc == 0)
         rc = capstan_release(session, file->ino,
                              st.is_unread ? CAPSTAN_RELEASE_FORCE : 0);
+    if (rc == -EHOSTDOWN && !eviction->has_told_of_copy)
+        mover_log("kept, as all such files: %s",
+                  capstan_session_error(session));
+    eviction->has_told_of_copy |= rc == -EHOSTDOWN;
     if (rc == 0)
         mover_log("released %" PRIu64 " %s", file->size, st.origin.key);
     pthread_mutex_lock(&eviction->lock);

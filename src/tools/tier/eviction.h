@@ -38,6 +38,7 @@ struct eviction {
     uint64_t measured_ns, surveyed_ns,
         survey_took_ns;    /* eviction_tend()'s own */
     bool has_told_of_cold; /* likewise */
+    bool has_told_of_copy; /* likewise */
     pthread_mutex_t lock;  /* over the rest */
     uint64_t space;
     uint64_t present;  /* at the last survey, less what was released since */

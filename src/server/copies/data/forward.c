@@ -375,6 +375,11 @@ static bool may_find_loss(struct forwarder *self, const struct obj_io *io)
            (io->is_short || *empty_slot(self, io->ino) != io->ino);
 }
 
+bool forward_is_empty(struct obj_store *store, uint64_t ino)
+{
+    return *empty_slot(store_of(store), ino) == ino;
+}
+
 void forward_doubt_empty(struct obj_store *store)
 {
     memset(store_of(store)->empties, 0, sizeof(store_of(store)->empties));

@@ -73,6 +73,9 @@ enum size_use {
 void forward_check_size(struct obj_store *store, struct obj_io *io,
                         enum size_use sizes);
 
+/** True if no copy is known to have the object: it is new, or was compared. */
+bool forward_is_empty(struct obj_store *store, uint64_t ino);
+
 /**
  * Forget which objects are empty on all copies: a copy that has just joined may
  * have them.
