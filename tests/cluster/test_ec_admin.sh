@@ -117,14 +117,17 @@ at_last is_whole
 at_last test ! -e "$damaged"
 gives 0 "" upkeep pause
 missing=$(file_of_slice 1)
-stop_server "$(field_of_slice server 1)"
+holder=$(field_of_slice server 1)
+stop_server "$holder"
 mv "$missing" "$work/slice"
 cluster_up
 gives 1 "slice: inode" fsck --repair --free-stray
 grep -q "/d/a: a slice of the file is lost" "$work/said" || fail "fsck names no path"
 at_last is_whole
 at_last says "0 problems" ask fsck
+stop_server "$holder"
 mv "$work/slice" "$missing"
+cluster_up
 gives 4 "stray-slice" fsck --repair
 gives 1 "frees it (repaired)" fsck --repair --free-stray
 [ ! -e "$missing" ] || fail "the stray slice stays"

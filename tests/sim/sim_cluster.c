@@ -141,6 +141,8 @@ static struct srv_target_config next_config(struct sim_server *server)
         .disk = server->disk,
         .kv_disk = server->names,
         .is_simulated = true,
+        .has_witnesses =
+            sim->config.has_witnesses && server->id < SLICES_FIRST_ID,
         .limits = {.requests_max = 24,
                    .sessions_max = 256,
                    .buffers = 16,

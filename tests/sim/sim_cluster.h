@@ -92,6 +92,7 @@ struct sim_config {
     bool pins_memory;      /* the same */
     uint64_t disk_bytes;   /* of each device; 0: 4 GiB */
     size_t register_max;   /* the same */
+    bool has_witnesses;    /* server/witness.h; a hosted cluster always has */
     /* Each host's wall clock is hours off, and steps in both directions.
      * With knows_users, servers stay within the minute that passes allow. */
     bool has_wrong_clocks;
