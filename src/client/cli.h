@@ -85,6 +85,8 @@ struct cli_measured {
     uint64_t key, bytes;
 };
 
+struct cli_call;
+
 struct capstan_session {
     const struct cli_part *parts;
     pid_t maker; /* the process that may use it */
@@ -125,6 +127,8 @@ struct capstan_session {
     uint64_t mount_leased_ns;   /* the end of the last one's lease, or 0 */
     uint64_t mount_victim;      /* capstan_session_expect_victim() */
     struct capstan_grants *grants; /* borrowed; or NULL */
+    /* With grants: end a call from their cache, if that is possible. */
+    bool (*answer)(struct capstan_session *session, struct cli_call *call);
     void (*will_ask)(void);        /* or NULL */
     bool keeps_grants;             /* it takes their recalls */
     bool has_cached_answer;        /* a call has ended since the last turn */

@@ -88,16 +88,6 @@ static void on_recalled(void *ctx, uint16_t id)
     pthread_mutex_unlock(&grants->lock);
 }
 
-void capstan_session_use_grants(struct capstan_session *session,
-                                struct capstan_grants *grants)
-{
-    static const struct rpc_tracker tracker = {on_started, on_ended,
-                                               on_recalled};
-
-    session->grants = grants;
-    rpc_track(session->rpc, &tracker, grants);
-}
-
 /*
  * Reads.
  */
@@ -175,7 +165,10 @@ static void give_answer(struct grant_target *target, struct cli_call *call,
     end(call, rc, &rep);
 }
 
-bool cli_grants_answer(struct capstan_session *session, struct cli_call *call)
+static void take(struct rpc_call *rpc, int rc, const union proto_rep *reply);
+
+/* Answer a call from the cache, or else make it ask for a grant if it can have one. */
+static bool answer_call(struct capstan_session *session, struct cli_call *call)
 {
     struct capstan_grants *grants = session->grants;
     struct cli_granted *granted = &call->granted;
@@ -204,6 +197,7 @@ bool cli_grants_answer(struct capstan_session *session, struct cli_call *call)
     if (answer == NULL && target != NULL &&
         rpc_has_feature(session->rpc, call->target, 0, PROTO_FEATURE_grants)) {
         call->rpc.opcode = PROTO_OP_grant_read;
+        call->rpc.done = take;
         call->rpc.req = (const union proto_req *)&granted->read;
     }
     return answer != NULL;
@@ -351,12 +345,16 @@ static void take_grant(struct capstan_session *session, struct cli_call *call,
         store(grants, call, wrapped, rc, rep);
 }
 
-void cli_grants_take(struct cli_call *call, int rc,
-                     const union proto_rep *reply)
+static void take(struct rpc_call *rpc, int rc, const union proto_rep *reply)
 {
+    struct cli_call *call = rpc->ctx;
     struct capstan_session *session = call->granted.session;
     union proto_rep rep;
 
+    if (rpc->opcode != PROTO_OP_grant_read) {
+        cli_call_end(call, rc, reply);
+        return;
+    }
     if (rc == -ENOTSUP || rc == -EPERM) { /* another copy has answered */
         call->rpc.opcode = call->opcode;
         call->rpc.req = &call->req;
@@ -393,4 +391,15 @@ uint64_t cli_grants_guess(struct capstan_session *session, uint16_t target,
                                          (const char *)name.data, name.len);
     pthread_mutex_unlock(&grants->lock);
     return ino;
+}
+
+void capstan_session_use_grants(struct capstan_session *session,
+                                struct capstan_grants *grants)
+{
+    static const struct rpc_tracker tracker = {on_started, on_ended,
+                                               on_recalled};
+
+    session->grants = grants;
+    session->answer = answer_call;
+    rpc_track(session->rpc, &tracker, grants);
 }

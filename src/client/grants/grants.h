@@ -16,17 +16,6 @@
 #include "client/session/call.h"
 
 /**
- * Answer a call from the cache, or else make it ask for a grant if it can have one.
- * Only for a session with grants, after call->rpc was filled.
- *
- * @return true if the call is done.
- */
-bool cli_grants_answer(struct capstan_session *session, struct cli_call *call);
-
-/** Take the end of a call that was sent as GRANT_READ. */
-void cli_grants_take(struct cli_call *call, int rc, const union proto_rep *rep);
-
-/**
  * After a lookup that a target has answered: fetch more of the directory from there, if
  * so many were made that this pays. Errors are ignored.
  */

@@ -14,7 +14,6 @@
  */
 #include "client/session/call.h"
 
-#include "client/grants/grants.h"
 
 #include <string.h>
 
@@ -31,10 +30,7 @@ void cli_call_end(struct cli_call *call, int rc, const union proto_rep *rep)
 
 static void on_done(struct rpc_call *rpc, int rc, const union proto_rep *rep)
 {
-    if (rpc->opcode == PROTO_OP_grant_read)
-        cli_grants_take(rpc->ctx, rc, rep);
-    else
-        cli_call_end(rpc->ctx, rc, rep);
+    cli_call_end(rpc->ctx, rc, rep);
 }
 
 void cli_call_start(struct capstan_session *session, struct cli_call *call,
@@ -52,7 +48,7 @@ void cli_call_start(struct capstan_session *session, struct cli_call *call,
         call->rpc.deadline_ns = session->postponed.to_ns;
     call->rpc.done = on_done;
     call->rpc.ctx = call;
-    if (session->grants != NULL && cli_grants_answer(session, call))
+    if (session->answer != NULL && session->answer(session, call))
         session->has_cached_answer = true;
     else
         cli_rpc_start(session, &call->rpc);

@@ -27,6 +27,7 @@ struct parked_change {
 struct op_grants {
     uint8_t reply[PROTO_WRAPPED_MAX];
     union proto_rep wrapped;
+    op_fn *handle;
     unsigned nparked, parked_max;
     struct parked_change parked[];
 };
@@ -59,7 +60,7 @@ static bool is_active(void *ctx)
     return grants_are_active(((struct srv_target *)ctx)->grants);
 }
 
-int op_grants_init(struct srv_target *target)
+int op_grants_init(struct srv_target *target, op_fn *handle)
 {
     const struct grants_config config = {
         .clock = target->clock,
@@ -74,6 +75,7 @@ int op_grants_init(struct srv_target *target)
                                           most * sizeof(struct parked_change));
     if (target->grants == NULL || target->op_grants == NULL)
         return -ENOMEM;
+    target->op_grants->handle = handle;
     target->op_grants->parked_max = most;
     target->exec->guard =
         (struct names_guard){is_active, may_change, park_op, target};
@@ -210,7 +212,7 @@ static int resume(struct srv_target *target)
         if (change.op != NULL)
             names_exec_submit(target->exec, change.op);
         else
-            op_handle(target, change.request);
+            state->handle(target, change.request);
     }
     return nresumed;
 }

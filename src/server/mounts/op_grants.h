@@ -15,8 +15,12 @@
 
 #include "server/server.h"
 
-/** Create target->grants, and let the executor mind them. @return 0 or -ENOMEM. */
-int op_grants_init(struct srv_target *target);
+/**
+ * Create target->grants, and let the executor mind them.
+ * @param handle  serves a request that has waited.
+ * @return 0 or -ENOMEM.
+ */
+int op_grants_init(struct srv_target *target, op_fn *handle);
 void op_grants_fini(struct srv_target *target);
 
 /** Turn a GRANT_READ into the read inside it, whose answer is wrapped again.
