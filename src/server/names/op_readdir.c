@@ -9,7 +9,7 @@
  *
  * Possible failure modes are: a directory whose entries are elsewhere
  * (-ESTALE); every listing in use (busy, later); an object whose size cannot
- * be told (size 0: the entry is there all the same).
+ * be told (its entry looks like one kept elsewhere, so a client asks for it).
  */
 #include "base/err.h"
 #include "base/mem.h"
@@ -140,7 +140,8 @@ static void set_size(struct listing *listing, uint8_t *at,
     assert(rc == 0);
     memcpy(text, entry.text.data, entry.text.len);
     entry.text.data = text;
-    if (listing->request->is_granted && (io->result < 0 || io->state_out == OBJ_ABSENT))
+    if (io->result < 0 ||
+        (listing->request->is_granted && io->state_out == OBJ_ABSENT))
         entry.is_away = true; /* a lookup will tell why */
     entry.object_size = io->size_out;
     entry.object_mtime_ns = io->mtime_ns_out;
@@ -155,8 +156,7 @@ static void size_done(struct obj_io *io)
     struct listing_stat *stat = (struct listing_stat *)io;
     struct listing *listing = stat->listing;
 
-    if (io->result >= 0 || listing->request->is_granted)
-        set_size(listing, stat->at, io);
+    set_size(listing, stat->at, io);
     listing->stats_free[listing->nstats_free++] = stat;
     ask_sizes(listing);
 }
