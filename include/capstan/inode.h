@@ -56,6 +56,13 @@ int capstan_inode_allocated(struct capstan_session *session, uint64_t ino,
 uint64_t capstan_stat_blocks(struct capstan_session *session,
                              const struct capstan_stat *stat);
 
+/** Skip a hole: a file has only zeros, or has ended, from `offset` up to the
+ *  result. Not every hole is found. The caller must be allowed to read the file.
+ *  @param next_out  at least `offset`; UINT64_MAX if no data follow.
+ *  @return as capstan_inode_allocated(), -EACCES, or -EIO for a lost part. */
+int capstan_inode_next_data(struct capstan_session *session, uint64_t ino,
+                            uint64_t offset, uint64_t *next_out);
+
 /** @return as capstan_setattr(); stat_out is after the change. */
 int capstan_inode_setattr(struct capstan_session *session, uint64_t ino,
                           const struct capstan_change *change,

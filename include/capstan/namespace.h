@@ -46,6 +46,17 @@ enum capstan_type {
     CAPSTAN_BLOCK = 7,
 };
 
+/*
+ * A file's mtime is the latest time of its columns, so after a server's clock
+ * has stepped back, a write may leave it as it was. The change token covers such
+ * writes: a file has not been written if its size, mtime and token are equal to
+ * those taken at least 20 ms before it was read. A token can also change without
+ * a write, as when a lost column comes back or the file is sealed.
+ * A directory's token changes with its names and attributes.
+ */
+#define CAPSTAN_TOKEN_NONE 0u   /* size and mtime show every write */
+#define CAPSTAN_TOKEN_SEALED 1u /* they may have missed one before the seal */
+
 struct capstan_stat {
     uint64_t ino;
     enum capstan_type type;
@@ -53,6 +64,7 @@ struct capstan_stat {
     uint32_t uid;
     uint32_t gid;
     uint32_t nlink;
+    uint32_t token; /* the change token; not set if is_partial */
     uint64_t size; /* of a file; of a symbolic link its text; a directory: 0 */
     /* since 1970; before, negative: the years 1678 to 2261 */
     int64_t atime_ns; /* as set: reading does not change it */

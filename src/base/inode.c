@@ -3,6 +3,8 @@
 
 #include <errno.h>
 
+#define TICK_NS 20000000 /* by which the kernel's file times may lag */
+
 int layout_check(const struct layout *layout)
 {
     unsigned i;
@@ -100,4 +102,23 @@ void inode_take_time(struct inode *inode, uint64_t object_ns)
         inode->mtime_ns = (int64_t)object_ns;
     if ((int64_t)object_ns > inode->ctime_ns)
         inode->ctime_ns = (int64_t)object_ns;
+}
+
+/* True if the object is older than it was when the mtime was set or, if that was
+ * never set, older than the file: a clock has stepped back. */
+static bool hides_time(const struct inode *inode, uint64_t object_ns)
+{
+    if (object_ns == 0 || inode->object_ns != 0)
+        return object_ns != 0 && object_ns < inode->object_ns;
+    return (int64_t)(object_ns + TICK_NS) < inode->mtime_ns;
+}
+
+uint32_t inode_token(const struct inode *inode, uint64_t object_ns,
+                     uint64_t digest)
+{
+    bool is_striped = layout_columns(&inode->layout) > 1;
+
+    if (inode_is_sealed(inode))
+        return is_striped || inode->object_ns == INODE_TIME_HIDDEN;
+    return is_striped || hides_time(inode, object_ns) ? (uint32_t)digest | 2 : 0;
 }

@@ -101,6 +101,16 @@ static inline bool inode_is_present(const struct inode *inode)
 /** Set the times of a file whose objects last changed at object_ns. */
 void inode_take_time(struct inode *inode, uint64_t object_ns);
 
+/* In object_ns of a sealed file: its mtime may have missed a write. */
+#define INODE_TIME_HIDDEN UINT64_MAX
+
+/**
+ * Compute the change token (capstan/namespace.h), before inode_take_time().
+ * @param digest  of the size and time of each column.
+ */
+uint32_t inode_token(const struct inode *inode, uint64_t object_ns,
+                     uint64_t digest);
+
 /** Is every field in range? @return 0 or -EINVAL. */
 int layout_check(const struct layout *layout);
 

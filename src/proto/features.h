@@ -34,6 +34,7 @@
     X(29, holes)        /* knows PROTO_COPY_NEXT_DATA */                       \
     X(30, level_3)      /* knows the formats of that level */                  \
     X(31, grants)       /* knows the messages of grants */                     \
+    X(32, next_data)    /* answers OBJ_NEXT_DATA */                            \
     X(34, loss_bound)   /* answers LOSS_BOUND */                               \
     X(35, evict_for)    /* answers TRASH_EVICT_FOR */                          \
     X(36, obj_verify)   /* answers OBJ_VERIFY; a job can wait, by EC_STEP */   \

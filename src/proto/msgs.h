@@ -115,6 +115,7 @@
     X(193, ec_look, PROTO_NEEDS(ec))                                           \
     X(194, ec_claim, PROTO_ONCE | PROTO_NEEDS(ec))                             \
     X(195, ec_step, PROTO_ONCE | PROTO_NEEDS(ec))                              \
+    X(200, obj_next_data, PROTO_NEEDS(next_data))                              \
     X(210, obj_verify, PROTO_NEEDS(obj_verify))                                \
     X(217, grant_read, PROTO_NEEDS(grants))                                    \
     X(218, grant_confirm, PROTO_NEEDS(grants))                                 \
@@ -246,6 +247,8 @@
     U64(ino) U64(size) U8(how) /* enum proto_resize */
 /* The object's change counter: server/data/versions.h. */
 #define PROTO_REQ_obj_version(U8, U16, U32, U64, INODE, BYTES) U64(ino)
+#define PROTO_REQ_obj_next_data(U8, U16, U32, U64, INODE, BYTES)               \
+    U64(ino) U64(offset)
 #define PROTO_REQ_obj_sync(U8, U16, U32, U64, INODE, BYTES) U64(ino)
 #define PROTO_REQ_obj_destroy(U8, U16, U32, U64, INODE, BYTES) U64(ino)
 /* Counters of open files (shared file pointers), at column 0's target. */
@@ -612,6 +615,8 @@
     U64(size) U64(mtime_ns)
 #define PROTO_REP_obj_truncate(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REP_obj_version(U8, U16, U32, U64, INODE, BYTES) U64(version)
+#define PROTO_REP_obj_next_data(U8, U16, U32, U64, INODE, BYTES)               \
+    U64(offset) /* UINT64_MAX: no data follow */
 #define PROTO_REP_obj_sync(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REP_obj_destroy(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REP_counter_step(U8, U16, U32, U64, INODE, BYTES) U64(before)

@@ -360,6 +360,9 @@ static void test_a_user_learns_the_space_of_a_file(void)
     CU_ASSERT_EQUAL(capstan_inode_allocated(sim.clients[1], stat.ino, &bytes),
                     0);
     CU_ASSERT(bytes >= stat.size && stat.size > 0);
+    CU_ASSERT_EQUAL(
+        capstan_inode_next_data(sim.clients[1], stat.ino, 1, &bytes), 0);
+    CU_ASSERT_EQUAL(bytes, 1);
     stop();
 }
 

@@ -136,7 +136,7 @@ int capstan_inode_stat(struct capstan_session *session, uint64_t ino,
     if (rc == 0)
         rc = cli_size_run(session, &size, cli_deadline(session), "stat");
     if (rc == 0)
-        cli_stat_set(stat_out, &size.inode, size.size);
+        cli_stat_whole(stat_out, &size);
     return rc;
 }
 

@@ -15,7 +15,12 @@
 #include "client/files/orphans.h"
 #include "client/grants/grants.h"
 
+#include <assert.h>
+#include <stddef.h>
 #include <string.h>
+
+static_assert(offsetof(struct capstan_stat, size) == 32,
+              "the token lies where programs of earlier releases have padding");
 
 void cli_stat_set(struct capstan_stat *stat, const struct inode *inode,
                   uint64_t size)
@@ -30,8 +35,10 @@ void cli_stat_set(struct capstan_stat *stat, const struct inode *inode,
     stat->gid = inode->gid;
     stat->nlink = inode->nlink;
     stat->size = inode->type == INODE_SYMLINK ? inode->special : size;
-    if (inode_is_sealed(inode))
+    if (inode_is_sealed(inode)) {
         stat->size = inode->size;
+        stat->token = inode_token(inode, 0, 0);
+    }
     stat->atime_ns = inode->atime_ns;
     stat->mtime_ns = inode->mtime_ns;
     stat->ctime_ns = inode->ctime_ns;
@@ -40,6 +47,13 @@ void cli_stat_set(struct capstan_stat *stat, const struct inode *inode,
     stat->stripe_size = inode->layout.stripe_size;
     stat->width = inode->layout.width;
     stat->is_striped = inode->layout.is_striped;
+}
+
+void cli_stat_whole(struct capstan_stat *stat, const struct cli_size *size)
+{
+    cli_stat_set(stat, &size->inode, size->size);
+    if (stat != NULL)
+        stat->token = size->token;
 }
 
 void cli_stat_quick(struct capstan_stat *stat, const struct cli_found *found)
@@ -57,6 +71,10 @@ void cli_stat_quick(struct capstan_stat *stat, const struct cli_found *found)
                         !inode_is_sealed(&inode));
     if (stat->is_partial)
         stat->size = 0;
+    else if (is_file)
+        stat->token = inode_token(
+            &found->inode, found->object_mtime_ns,
+            cli_column_digest(0, found->object_size, found->object_mtime_ns));
 }
 
 int cli_stat_full(struct capstan_session *session,
@@ -71,7 +89,7 @@ int cli_stat_full(struct capstan_session *session,
         return 0;
     rc = cli_size_run(session, &size, deadline_ns, what);
     if (rc == 0)
-        cli_stat_set(stat, &size.inode, size.size);
+        cli_stat_whole(stat, &size);
     return rc;
 }
 

@@ -29,6 +29,9 @@ void cli_stat_set(struct capstan_stat *stat, const struct inode *inode,
 /** What a lookup told, before other targets were asked. */
 void cli_stat_quick(struct capstan_stat *stat, const struct cli_found *found);
 
+/** Fill `stat` from a size query that has succeeded. */
+void cli_stat_whole(struct capstan_stat *stat, const struct cli_size *size);
+
 /** The whole truth about an inode of which the home's part is known. */
 int cli_stat_full(struct capstan_session *session,
                   const struct cli_found *found, uint64_t deadline_ns,

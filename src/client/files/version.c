@@ -77,7 +77,7 @@ int capstan_file_version(struct capstan_file *file, uint64_t *version_out,
         return rc;
     *version_out =
         inode_is_sealed(&size.inode) ? CAPSTAN_VERSION_SEALED : version;
-    cli_stat_set(stat_out, &size.inode, size.size);
+    cli_stat_whole(stat_out, &size);
     return 0;
 }
 

@@ -14,6 +14,7 @@
 #include "client/io/size.h"
 
 #include "base/mem.h"
+#include "base/rng.h"
 #include "client/io/open_file.h"
 
 #include <stdio.h>
@@ -29,6 +30,7 @@ void cli_size_start(struct capstan_session *session, struct cli_size *size,
     size->rc = 0;
     size->has_met_absent = false;
     size->size = size->object_ns = size->entries = size->subdirs = 0;
+    size->digest = size->token = 0;
     size->getattr = (struct cli_call){.target = cli_home(session, size->ino),
                                       .opcode = PROTO_OP_getattr,
                                       .is_done = true};
@@ -52,6 +54,11 @@ static bool end(struct cli_size *size, int rc, const struct cli_call *failed)
  * Files.
  */
 
+uint64_t cli_column_digest(unsigned column, uint64_t size, uint64_t mtime_ns)
+{
+    return mtime_ns != 0 ? rng_mix(rng_mix(rng_mix(mtime_ns) ^ size) ^ column) : 0;
+}
+
 static void see_column(struct cli_size *size, unsigned column,
                        uint64_t object_size, uint64_t mtime_ns)
 {
@@ -65,6 +72,7 @@ static void see_column(struct cli_size *size, unsigned column,
         size->size = end_seen;
     if (mtime_ns > size->object_ns)
         size->object_ns = mtime_ns;
+    size->digest += cli_column_digest(column, object_size, mtime_ns);
 }
 
 static bool make_calls(struct cli_size *size, unsigned n)
@@ -87,6 +95,7 @@ static void ask_columns(struct capstan_session *session, struct cli_size *size)
 
 static bool end_file(struct cli_size *size)
 {
+    size->token = inode_token(&size->inode, size->object_ns, size->digest);
     inode_take_time(&size->inode, size->object_ns);
     return end(size, 0, NULL);
 }
@@ -101,7 +110,7 @@ static bool see_file(struct capstan_session *session, struct cli_size *size)
         return end(size, -ERR_CLUSTER, NULL);
     if (inode_is_sealed(&size->inode)) {
         size->size = size->inode.size;
-        return end(size, 0, NULL);
+        return end_file(size);
     }
     see_column(size, 0, size->found.object_size, size->found.object_mtime_ns);
     if (layout_used(layout) == 1)
@@ -142,6 +151,7 @@ static void see_state(struct cli_size *size,
         inode->mtime_ns = (int64_t)rep->changed_ns;
     if (rep->changed_ns != 0 && (int64_t)rep->changed_ns > inode->ctime_ns)
         inode->ctime_ns = (int64_t)rep->changed_ns;
+    size->digest = rng_mix(size->digest ^ rep->changed_ns);
     size->entries += rep->entries;
     size->subdirs += rep->subdirs;
 }
@@ -215,6 +225,7 @@ bool cli_size_step(struct capstan_session *session, struct cli_size *size)
     if (size->inode.type == INODE_FILE)
         return end_file(size);
     size->inode.nlink += (uint32_t)size->subdirs;
+    size->token = (uint32_t)rng_mix(size->digest ^ (uint64_t)size->found.inode.ctime_ns);
     return end(size, 0, NULL);
 }
 

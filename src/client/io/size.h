@@ -31,16 +31,21 @@ struct cli_size {
     uint64_t size;
     uint64_t object_ns; /* the last change of any object */
     uint64_t entries;   /* of a directory */
+    uint32_t token;     /* as in struct capstan_stat */
     int rc;
     const struct cli_call *failed; /* the call whose code rc is, or NULL */
     /* inside */
     uint64_t deadline_ns;
     uint64_t subdirs;
+    uint64_t digest;
     bool has_met_absent; /* a column was so before this GETATTR */
     struct cli_call getattr;
     struct cli_call *calls; /* to the other targets */
     unsigned ncalls;
 };
+
+/** A column's share in the digest for inode_token(); 0 if it has no object. */
+uint64_t cli_column_digest(unsigned column, uint64_t size, uint64_t mtime_ns);
 
 /** Start to ask. */
 void cli_size_start(struct capstan_session *session, struct cli_size *size,

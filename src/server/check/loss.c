@@ -441,6 +441,8 @@ static uint64_t object_of(const struct rpc_request *request)
         return request->body.read.ino;
     case PROTO_OP_write:
         return request->body.write.ino;
+    case PROTO_OP_obj_next_data:
+        return request->body.obj_next_data.ino;
     case PROTO_OP_obj_stat:
         return request->body.obj_stat.ino;
     case PROTO_OP_obj_truncate:

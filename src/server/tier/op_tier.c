@@ -100,7 +100,11 @@ static int seal(struct names *names, const struct proto_req_tier_set *req,
     if (is_end && inode->state != INODE_SEALING)
         return -EINVAL;
     if (is_end) {
+        bool may_hide = inode_token(inode, req->time_ns, 0) != 0;
+
         inode_take_time(inode, req->time_ns);
+        if (may_hide)
+            inode->object_ns = INODE_TIME_HIDDEN;
         inode->size = req->size;
     }
     inode->layout.used = 0; /* every column is told of the seal */
