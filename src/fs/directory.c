@@ -48,6 +48,7 @@ struct fs_entry directory_entry(const char *key, const struct capstan_stat *st,
                                      : st->type == CAPSTAN_SYMLINK ? FS_SYMLINK
                                                                    : FS_SPECIAL,
                              .mode = st->mode & 0777,
+                             .token = st->token,
                              .size = st->size,
                              .ino = st->ino,
                              .atime_ns = st->atime_ns,
@@ -225,7 +226,10 @@ bool directory_takes_holes(const struct fs_output *out)
 
 uint64_t directory_skip_hole(struct fs *repo, uint64_t offset, uint64_t size)
 {
-    return holes_skip(&((struct directory *)repo)->reading, offset, size);
+    struct directory *dir = (struct directory *)repo;
+
+    dir->reading.side = dir->side;
+    return holes_skip(&dir->reading, offset, size);
 }
 
 static int directory_check(struct fs *repo, const struct fs_entry *entry)
@@ -241,8 +245,10 @@ static int directory_check(struct fs *repo, const struct fs_entry *entry)
              ? side_stat(&dir->side, path, entry->is_followed, &st)
              : side_fstat(dir->reading.fd, &st);
     if (rc == 0) {
-        const struct fs_entry now = directory_entry(entry->key, &st, false);
+        struct fs_entry now = directory_entry(entry->key, &st, false);
 
+        if (now.token == CAPSTAN_TOKEN_SEALED) /* a seal is no change */
+            now.token = entry->token;
         if (!fs_is_same_version(entry, &now) ||
             (repo->session != NULL &&
              capstan_file_ino(dir->reading.remote) != st.ino))

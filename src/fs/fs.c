@@ -277,5 +277,5 @@ int fs_temporary_beside(const char *path, bool is_stream, char *temporary)
 bool fs_is_same_version(const struct fs_entry *a, const struct fs_entry *b)
 {
     return a->type == b->type && a->size == b->size && a->ino == b->ino &&
-           a->mtime_ns == b->mtime_ns;
+           a->mtime_ns == b->mtime_ns && a->token == b->token;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Holes are found by their zeros, since neither a cluster nor a mount tells
- * where they are. SEEK_DATA only spares reading those of a local file.
+ * Holes are found by their zeros, since a mount does not tell where they are, nor
+ * does a cluster tell of all. Asking only spares reading them.
  */
 #include "fs/holes.h"
 
@@ -30,6 +30,11 @@ bool holes_are_possible(const char *bytes, size_t length)
     return false;
 }
 
+bool holes_may_follow(const char *bytes, size_t length)
+{
+    return length >= BLOCK && is_zero(bytes + length - BLOCK, BLOCK);
+}
+
 bool holes_are_in(const struct side *side, const char *path, uint64_t ino,
                   uint64_t size)
 {
@@ -42,12 +47,28 @@ bool holes_are_in(const struct side *side, const char *path, uint64_t ino,
     return stat(path, &st) == 0 && st.st_blocks * 512 < st.st_size;
 }
 
+/* After any failure the bytes are read, which names the cause. */
+static uint64_t skip_remote(struct side_file *file, uint64_t offset,
+                            uint64_t size)
+{
+    uint64_t data;
+
+    if (offset >= size ||
+        capstan_inode_next_data(file->side.session,
+                                capstan_file_ino(file->remote), offset,
+                                &data) != 0)
+        return offset;
+    return data < size ? data : size - 1;
+}
+
 uint64_t holes_skip(struct side_file *file, uint64_t offset, uint64_t size)
 {
     struct stat st;
     off_t data;
 
-    if (file->remote != NULL || fstat(file->fd, &st) != 0)
+    if (file->remote != NULL)
+        return skip_remote(file, offset, size);
+    if (fstat(file->fd, &st) != 0)
         return offset;
     if ((uint64_t)st.st_size < size)
         size = (uint64_t)st.st_size;

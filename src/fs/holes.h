@@ -16,12 +16,15 @@
  *  requests of holes_are_in(). */
 bool holes_are_possible(const char *bytes, size_t length);
 
+/** True if the bytes end in a block of zeros. */
+bool holes_may_follow(const char *bytes, size_t length);
+
 /** True if a file is sparse, or if the servers cannot tell. */
 bool holes_are_in(const struct side *side, const char *path, uint64_t ino,
                   uint64_t size);
 
-/** The offset at which to go on reading: behind a hole that the file system
- *  tells of, but not beyond the file's last byte. */
+/** The offset at which to go on reading: behind a hole that the file system or
+ *  the cluster tells of, but not beyond the file's last byte. */
 uint64_t holes_skip(struct side_file *file, uint64_t offset, uint64_t size);
 
 /** As file_start() for a write to a regular file, but leave out the zeros. */

@@ -13,7 +13,7 @@
  * ended, because its buffer is lent out until then; the first error stays.
  *
  * The first block of zeros raises the question whether the source is sparse. If
- * it is, zeros are not written from then on, and local holes are not read.
+ * it is, zeros are not written from then on, and holes are not read.
  */
 #include "tools/copy/copy.h"
 
@@ -21,6 +21,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/crc32c.h"
 #include "base/mem.h"
 #include "fs/directory.h"
 #include "fs/holes.h"
@@ -35,6 +36,8 @@ struct ring {
     size_t chunk, depth;
     uint64_t limit; /* the source's size; UINT64_MAX: not known */
     uint64_t offset;
+    uint64_t moved_to;  /* the end of the last chunk that was moved */
+    bool is_in_zeros;   /* that chunk ends in a block of zeros */
     bool is_over;       /* the source has no more */
     bool may_be_sparse; /* holes could be kept, and no zeros were seen yet */
     size_t started, moved, ended;
@@ -75,18 +78,22 @@ static bool may_start(const struct ring *ring)
     return !ring->is_over && ring->started - ring->ended < ring->depth;
 }
 
-/* Go on behind a hole of the source, unless all bytes are summed. */
+/* Go on behind a hole of the source. The cluster is asked only after a chunk that
+ * ends in zeros. A filter gets whole chunks. */
 static void skip_hole(struct ring *ring)
 {
     struct copier *copier = ring->copier;
-    uint64_t next =
-        copier->is_summing
-            ? ring->offset
-            : directory_skip_hole(copier->from, ring->offset, ring->limit);
+    uint64_t length;
 
+    if (copier->from->session != NULL && !ring->is_in_zeros)
+        return;
+    length = directory_skip_hole(copier->from, ring->offset, ring->limit) -
+             ring->offset;
+    if (copier->filter != NULL)
+        length -= length % ring->chunk;
     if (copier->progress != NULL)
-        progress_add(copier->progress, next - ring->offset);
-    ring->offset = next;
+        progress_add(copier->progress, length);
+    ring->offset += length;
 }
 
 /* Start to read the next chunk. An empty file has one empty chunk. */
@@ -98,7 +105,7 @@ static int start_read(struct ring *ring)
     struct copy *copy = ring->copy;
     int rc = 0;
 
-    if (copy->out.is_sparse && copy->bytes == NULL)
+    if ((copy->out.is_sparse || copier->skips_holes) && copy->bytes == NULL)
         skip_hole(ring);
     slot->offset = ring->offset;
     slot->length = length_at(ring, ring->offset);
@@ -133,6 +140,21 @@ static int end_read(struct ring *ring, struct fs_io *slot)
                : 0;
 }
 
+/* Account for a chunk that was read, and for the hole before it. */
+static void take_chunk(struct ring *ring, const struct fs_io *slot)
+{
+    uint64_t hole = slot->offset - ring->moved_to;
+    uint32_t *crc = &ring->copy->crc;
+
+    if (ring->copier->is_summing && hole > 0)
+        *crc = crc32c_join(*crc, crc32c_zeros(hole), hole);
+    if (ring->copier->is_summing)
+        fs_sum_chunk(crc, slot->offset, slot->bytes, slot->length);
+    ring->moved++;
+    ring->moved_to = slot->offset + slot->length;
+    ring->is_in_zeros = holes_may_follow(slot->bytes, slot->length);
+}
+
 static int move(struct ring *ring)
 {
     struct fs_io *slot = &ring->slots[ring->moved % ring->depth];
@@ -141,9 +163,7 @@ static int move(struct ring *ring)
 
     if (rc != 0)
         return blame(copier, copier->from, rc);
-    ring->moved++;
-    if (copier->is_summing)
-        fs_sum_chunk(&ring->copy->crc, slot->offset, slot->bytes, slot->length);
+    take_chunk(ring, slot);
     if (copier->filter != NULL && (rc = copier->filter(copier->ctx, slot)) != 0)
         return rc == FS_SKIP ? 0 : blame(copier, copier->from, rc);
     if (ring->may_be_sparse && holes_are_possible(slot->bytes, slot->length)) {
@@ -284,7 +304,7 @@ static bool is_same_etag(const char *a, const char *b)
 }
 
 /* Return -EEXIST if the destination has changed since it was listed: by ETag,
- * or by type, size and time. Not every file system keeps inode numbers. */
+ * or by type, size, time and token. Not every file system keeps inode numbers. */
 int copy_check(struct copier *copier, const struct copy *copy)
 {
     const struct fs_entry *was = copy->there;
@@ -297,7 +317,8 @@ int copy_check(struct copier *copier, const struct copy *copy)
         (to->ops->is_flat
              ? *was->text != '\0' && !is_same_etag(now.text, was->text)
              : now.type != was->type || now.size != was->size ||
-                   now.mtime_ns != was->mtime_ns))
+                   now.mtime_ns != was->mtime_ns ||
+                   (now.type == FS_FILE && now.token != was->token)))
         rc = fs_fail(to, -EEXIST, copy->to, "has changed meanwhile");
     return blame(copier, to, rc == -ENOENT ? 0 : rc);
 }

@@ -46,7 +46,9 @@ struct copier {
     struct capstan_layout
         layout; /* of new files in a cluster, but for the mode */
     bool is_summing;
-    bool is_forced; /* replace whatever has the name */
+    bool
+        skips_holes; /* the filter may set it: it then misses chunks of zeros */
+    bool is_forced;  /* replace whatever has the name */
     /** Called last before a name is replaced or removed; may be NULL. */
     void (*announce)(void *ctx, const struct copy *copy);
     /** Called for each chunk before it is written; may be NULL.

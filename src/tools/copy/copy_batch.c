@@ -35,7 +35,8 @@ static bool is_as_listed(const struct capstan_stat *now,
                          const struct fs_entry *listed)
 {
     return now->type == CAPSTAN_FILE && !now->is_partial &&
-           now->size == listed->size && now->mtime_ns == listed->mtime_ns;
+           now->size == listed->size && now->mtime_ns == listed->mtime_ns &&
+           now->token == listed->token;
 }
 
 static struct capstan_batch_file *add(struct batch *batch, struct fs *repo,

@@ -13,7 +13,8 @@
  * Times in whole seconds prove nothing for a file that was copied in its first
  * seconds. Then the bytes are compared, and the result is recorded for next
  * time. They are also compared if a file may have been renamed over one of the
- * same size and time.
+ * same size and time. A write in the cluster may leave the time as it was, so a
+ * file with a change token is unchanged only if its record has that token.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -45,7 +46,7 @@ struct comparison {
 
 /* True if size and mtime prove a file unchanged. For whole seconds the time of
  * the copy counts too, which a file of the cluster keeps as its atime. */
-bool compare_looks_same(const struct pass *pass, const struct item *item)
+static bool has_same_time(const struct pass *pass, const struct item *item)
 {
     const struct sync *sync = pass->sync;
     const struct fs_entry *from = &item->entry, *to;
@@ -64,6 +65,13 @@ bool compare_looks_same(const struct pass *pass, const struct item *item)
                to->ctime_ns - EARLY_COPY_NS > from->mtime_ns;
     return from->mtime_ns == to->mtime_ns &&
            to->atime_ns - EARLY_COPY_NS > from->mtime_ns;
+}
+
+bool compare_looks_same(const struct pass *pass, const struct item *item)
+{
+    return has_same_time(pass, item) &&
+           item->entry.token == CAPSTAN_TOKEN_NONE &&
+           item->there->entry.token == CAPSTAN_TOKEN_NONE;
 }
 
 static int by_version(const void *a_p, const void *b_p)
@@ -233,6 +241,22 @@ int compare_conflict(struct worker *worker, struct item *item, const char *what)
     return -1;
 }
 
+/*
+ * Mark the record of a file whose change token is another one. If the file was
+ * sealed since, or the record has no token, nothing points to a write: then only
+ * an export compares the bytes, once. @return false if it is not marked.
+ */
+static bool heed_token(struct sync_record *record, uint32_t now, bool is_export)
+{
+    bool is_known = record->token != CAPSTAN_TOKEN_SEALED;
+
+    if (now == record->token || (!is_known && now == CAPSTAN_TOKEN_NONE))
+        return false;
+    if (is_known && now != CAPSTAN_TOKEN_SEALED)
+        return record->is_touched = true;
+    return is_export && record->is_export && (record->is_racy = true);
+}
+
 /* Check whether a file in the cluster has changed since its record.
  * @return 1, 0 (also without a record), or -1. */
 static int has_changed_inside(struct worker *worker,
@@ -247,6 +271,8 @@ static int has_changed_inside(struct worker *worker,
     rc = record_read(worker->session, inside->ino, path, &record, &marks);
     if (rc != 0)
         return pass_fail_inside(worker, inside->key, rc);
+    if (marks.has_record)
+        heed_token(&record, inside->token, false);
     return marks.has_record &&
            (record.is_touched || inside->size != record.inside.size ||
             inside->mtime_ns != record.inside.mtime_ns);
@@ -358,7 +384,8 @@ static int record_agreement(struct comparison *c, bool is_racy)
         .is_export = c->marks.has_record ? c->record.is_export : c->is_export,
         .is_racy = is_racy,
         .inside = file_version_of(&c->inside),
-        .outside = file_version_of(&c->outside)};
+        .outside = file_version_of(&c->outside),
+        .token = c->inside.token};
     int rc = c->sync->options.is_dry
                  ? 0
                  : record_write(c->worker->session, c->inside.ino, c->path,
@@ -485,8 +512,9 @@ static bool is_in_doubt(const struct comparison *c, bool is_as_recorded)
     if (c->item->may_be_renamed && !(is_as_recorded && c->is_export))
         return true;
     if (is_as_recorded)
-        return c->record.is_racy ||
-               (is_outside_as_before(c) && !outside_of(c)->ops->is_flat);
+        return c->record.is_racy || (is_outside_as_before(c) &&
+                                     (!outside_of(c)->ops->is_flat ||
+                                      c->inside.token != CAPSTAN_TOKEN_NONE));
     if (c->marks.has_record)
         return true;
     if (outside_of(c)->ops->is_flat && from->mtime_ns != to->mtime_ns)
@@ -565,7 +593,12 @@ static int compare_files(struct comparison *c)
     bool is_imported, is_as_recorded;
     int rc = record_read(c->worker->session, c->inside.ino, c->path, &c->record,
                          &c->marks);
+    bool may_be_written = rc == 0 && c->marks.has_record &&
+                          heed_token(&c->record, c->inside.token, c->is_export);
 
+    if (rc == 0 && !may_be_written && !is_outside_as_before(c) &&
+        has_same_time(c->worker->pass, c->item))
+        return leave_unchanged(c->sync, c->item);
     c->item->is_open = c->marks.is_open && !publish_is_log(c->inside.key);
     c->item->is_crowded = c->marks.is_crowded;
     if (rc == 0 && !is_inside_as_recorded(c))

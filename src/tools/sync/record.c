@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * A record is a line: its flags, then size, time and ETag of its three
- * versions. One that cannot be read counts as none; later releases may add to
- * its end.
+ * versions, and the change token. One that cannot be read counts as none; later
+ * releases may add to its end.
  */
 #include "tools/sync/record.h"
 
@@ -90,9 +90,13 @@ static bool decode(const char *text, struct sync_record *record)
     record->is_export = (flags & IS_EXPORT) != 0;
     record->is_racy = (flags & IS_RACY) != 0;
     record->has_replaced = (flags & HAS_REPLACED) != 0;
-    return decode_version(&text, &record->inside) &&
-           decode_version(&text, &record->outside) &&
-           decode_version(&text, &record->replaced);
+    if (!decode_version(&text, &record->inside) ||
+        !decode_version(&text, &record->outside) ||
+        !decode_version(&text, &record->replaced))
+        return false;
+    record->token =
+        *text == ' ' ? (uint32_t)strtoul(text, NULL, 16) : CAPSTAN_TOKEN_SEALED;
+    return true;
 }
 
 /* Parse the xattr of a file that has replaced an imported one as a sync record:
@@ -103,7 +107,7 @@ static bool decode_import(char *text, const char *path,
     char *line = strchr(text, '\n');
     int used = 0;
 
-    *record = (struct sync_record){.is_export = false};
+    *record = (struct sync_record){.token = CAPSTAN_TOKEN_SEALED};
     if (line == NULL || strcmp(line + 1, path) != 0 ||
         sscanf(text, "%" SCNu64 " %" SCNd64 "%n", &record->inside.size,
                &record->inside.mtime_ns, &used) != 2 ||
@@ -185,6 +189,8 @@ void record_encode(const char *path, const struct sync_record *record,
         len += snprintf(text->value + len, sizeof(text->value) - (size_t)len,
                         " %" PRIu64 " %" PRId64 " %" PRIx64, versions[i]->size,
                         versions[i]->mtime_ns, versions[i]->etag);
+    snprintf(text->value + len, sizeof(text->value) - (size_t)len, " %" PRIx32,
+             record->token);
     name_record(path, text->name);
 }
 

@@ -32,6 +32,8 @@ struct sync_record {
     /* An export is recorded before it is published, and may never be. */
     bool has_replaced;
     struct file_version inside, outside, replaced;
+    /* The change token of the cluster's file; CAPSTAN_TOKEN_SEALED if unknown. */
+    uint32_t token;
 };
 
 struct record_marks {
@@ -49,7 +51,7 @@ int record_read(struct capstan_session *session, uint64_t ino, const char *path,
 /* A record as an extended attribute. */
 struct record_text {
     char name[64];
-    char value[208];
+    char value[224];
 };
 
 void record_encode(const char *path, const struct sync_record *record,

@@ -43,6 +43,7 @@ static void fill_record(struct transfer *transfer)
     record->outside = file_version_of(&transfer->copy.from);
     record->inside = record->outside;
     record->inside.etag = 0;
+    record->token = transfer->copy.from.token;
     if (record->is_export && transfer->copy.there != NULL) {
         record->has_replaced = true;
         record->replaced = file_version_of(transfer->copy.there);
@@ -57,9 +58,14 @@ static int record_ahead(struct worker *worker, struct transfer *transfer)
     const struct fs_entry *there = transfer->copy.there;
     bool is_export = transfer->record.is_export;
     uint64_t ino = is_export ? transfer->copy.from.ino : transfer->copy.out.ino;
+    struct capstan_stat st;
     int rc;
 
     fill_record(transfer); /* reading has told an object's time */
+    if (!is_export && (rc = capstan_inode_stat(worker->session, ino, &st)) != 0)
+        return pass_fail_inside(worker, transfer->copy.to, rc);
+    if (!is_export)
+        transfer->record.token = st.token;
     if (!is_export && there != NULL && there->type == FS_FILE &&
         (rc = capstan_inherit_xattrs(worker->session, there->ino, ino)) != 0)
         return pass_fail_inside(worker, there->key, rc);
