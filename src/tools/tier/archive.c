@@ -173,26 +173,41 @@ static int keep_last(void *last, const struct fs_entry *entry)
     return 0;
 }
 
-/* True if the newest manifest's name has this ending; false without the right
- * to list. */
-static bool is_last(const struct archive *archive, const char *ending)
+/* Get the name of the last manifest; "" if there is none, or without the right to
+ * list. */
+static void find_last(const struct archive *archive, char *last)
 {
-    char top[PATH_MAX], last[OWN_KEY_MAX] = "", error[FS_ERROR_MAX];
+    char top[PATH_MAX], error[FS_ERROR_MAX];
     struct fs *repo;
-    bool is_listed;
 
     tool_path(top, "%s/%016" PRIx64 "/" FS_MANIFESTS, archive->repo->top,
               cluster_of(archive));
     repo = origin_open(top, archive->options, error);
-    is_listed = repo != NULL && repo->ops->list(repo, keep_last, last) == 0;
+    *last = '\0';
+    if (repo != NULL && repo->ops->list(repo, keep_last, last) != 0)
+        *last = '\0';
     fs_close(repo);
-    return is_listed && strstr(last, ending) != NULL;
+}
+
+/* The time for a manifest's name. Names order the manifests, so it is later than
+ * the last one's, whatever the clocks say. */
+static struct timespec time_after(const char *last)
+{
+    int64_t now_ns = (int64_t)clock_wall(clock_real()), last_ns = 0;
+    struct tm tm = {0};
+    const char *rest = strptime(last, "%Y%m%dT%H%M%S.", &tm);
+
+    if (rest != NULL)
+        last_ns = clock_stamp(
+            &(struct timespec){timegm(&tm), strtol(rest, NULL, 10)});
+    return clock_timespec(last_ns >= now_ns && last_ns < INT64_MAX ? last_ns + 1
+                                                                   : now_ns);
 }
 
 int archive_manifest(struct archive *archive, struct manifest *manifest)
 {
-    struct timespec now = clock_timespec((int64_t)clock_wall(clock_real()));
-    char day[20], ending[32], name[64], key[OWN_KEY_MAX];
+    char day[20], ending[32], name[64], key[OWN_KEY_MAX], last[OWN_KEY_MAX];
+    struct timespec now;
     struct fs *repo = archive->repo;
     size_t size = 0;
     char *text = manifest_encode(manifest, &size);
@@ -201,13 +216,15 @@ int archive_manifest(struct archive *archive, struct manifest *manifest)
                           : fs_fail(repo, -ENOMEM, "", "%s", strerror(ENOMEM));
 
     if (rc == 0) {
+        find_last(archive, last);
+        now = time_after(last);
         strftime(day, sizeof(day), "%Y%m%dT%H%M%S", gmtime_r(&now.tv_sec, &tm));
         snprintf(ending, sizeof(ending), "-%016" PRIx64 MANIFEST_SUFFIX,
                  hash_name(0, text, size));
         snprintf(name, sizeof(name), "%s.%09uZ%s", day, (unsigned)now.tv_nsec,
                  ending);
         name_own(archive, name, key);
-        if (!is_last(archive, ending))
+        if (strstr(last, ending) == NULL)
             rc = put_text(archive, key, text, size);
     }
     if (rc != 0)
