@@ -118,8 +118,8 @@ static int take_node(struct cluster_editor *editor, const struct cluster *saved,
     server = cluster_server(saved, strsep(&rest, "="));
     node = strsep(&rest, ",");
     if (server == NULL || node == NULL || *node == '\0')
-        return tool_fail(
-            word, "--node takes SERVER=ADDRESS, of a server of the backup");
+        return tool_fail(word,
+                         "--node takes SERVER=ADDRESS, of a saved server");
     set_node(editor, server->name, node, rest != NULL ? rest : server->rdma);
     return 0;
 }
@@ -338,7 +338,7 @@ static int write_file(const struct restore *restore)
         !cluster_is_outdated(file, map))
         return 0;
     if (file != NULL && settings_find_ignored(map, file, names))
-        tool_error(restore->name, "gets the backup's values of: %s", names);
+        tool_error(restore->name, "gets the saved values of: %s", names);
     rc = cluster_save(restore->name, map->text);
     if (rc != 0)
         tool_error(restore->name, "cannot be written: %s", err_text(rc));
@@ -351,16 +351,17 @@ static int run(struct restore *restore, const char *path)
         return -1;
     if (count_ours(restore) == 0 && restore->incarnation.now == NULL &&
         path == NULL)
-        return tool_fail(restore->name,
-                         "no copy that the map names lies on this host: "
-                         "put the backup back, or begin on another server");
+        return tool_fail(
+            restore->name,
+            "no copy that the map names lies on this host: "
+            "put the saved files back, or begin on another server");
     if (path != NULL &&
         (archive_unpack(&restore->archive, restore->stored) != 0 ||
          directories_check(restore->backup, true) < 0))
         return -1;
     if (take_up(restore) != 0 || write_file(restore) != 0)
         return -1;
-    puts("when all servers of the backup are restored, start them");
+    puts("when all saved servers are restored, start them");
     return 0;
 }
 
@@ -370,8 +371,9 @@ int cmd_restore(const struct tool_command *command, int argc, char **argv)
                               .nodes.each = {take_word}};
     struct tool_place place = {0};
     const struct option_row rows[] = {
-        {0, "etcd", "HOST:PORT", "a member of etcd, if the backup names others",
-         OPTION_EACH, &restore.members.each, 0, 0},
+        {0, "etcd", "HOST:PORT",
+         "a member of etcd, if the saved map names others", OPTION_EACH,
+         &restore.members.each, 0, 0},
         {0, "node", "SERVER=ADDRESS",
          "a server's address, if it is another now", OPTION_EACH,
          &restore.nodes.each, 0, 0},
