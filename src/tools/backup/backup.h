@@ -7,8 +7,9 @@
  *     upload.c      copies the files that have changed
  *     manifest.c    knows the previous run, and writes this one
  *     create.c      leads these three
- *     restore.c, verify.c, list.c, prune.c
- *     repository.c  runs and objects in the repository
+ *     restore.c, compare.c, verify.c, list.c, prune.c
+ *     repository.c  runs and objects in the repository; order.c sorts the runs
+ *     contents.c    checksums of the cluster's files
  *     reader.c      the entries and bytes of a run
  *
  * This header has what all share: options, counts, reports and the rate limit.
@@ -46,11 +47,12 @@ struct backup_options {
 };
 
 enum backup_count {
-    BACKUP_DONE, /* names that were copied, restored or verified */
+    BACKUP_DONE, /* names that were copied, restored, verified or found equal */
     BACKUP_BYTES,
     BACKUP_UNCHANGED,
     BACKUP_ABSENT, /* files that have only an origin */
     BACKUP_REPLACED,
+    BACKUP_DIFFERENT,
     BACKUP_CHANGING,
     BACKUP_FAILED,
     BACKUP_RUNS_REMOVED,
@@ -75,6 +77,7 @@ struct backup {
 /* Run one command, on the main thread. The result is in `counts`. */
 void backup_create(struct backup *backup);
 void backup_restore(struct backup *backup);
+void backup_compare(struct backup *backup);
 void backup_verify(struct backup *backup);
 void backup_list(struct backup *backup);
 

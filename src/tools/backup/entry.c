@@ -111,7 +111,10 @@ size_t entry_encode(const struct entry *entry, char *line)
 #define X(name, base) at = put_number(at, (uint64_t)entry->name, base);
     NUMBERS(X)
 #undef X
-    return (size_t)(stpcpy(stpcpy(at, entry->xattrs), "\n") - line);
+    at = stpcpy(at, entry->xattrs);
+    if (entry->stat.token != 0) /* without its tab: release 0.5 skips that */
+        at = put_number(at, entry->stat.token, 16) - 1;
+    return (size_t)(stpcpy(at, "\n") - line);
 }
 
 bool entry_decode(char *line, struct entry *entry)
@@ -127,6 +130,11 @@ bool entry_decode(char *line, struct entry *entry)
     NUMBERS(X)
 #undef X
     entry->xattrs = line;
+    if (strchr(line, '\t') != NULL)
+        line = strrchr(line, '\t') + 1;
+    if (*line != '\0')
+        entry->stat.token = (uint32_t)strtoul(line, NULL, 16);
+    *line = '\0';
     return !is_bad && *entry->path == '/' && entry->stat.ino != 0 &&
            (entry->parent == 0 ? entry->path[1] == '\0'
                                : fs_key_is_valid(entry->path + 1)) &&
@@ -161,7 +169,7 @@ bool entry_is_unchanged(const struct capstan_stat *a,
                         const struct capstan_stat *b)
 {
     return a->ino == b->ino && a->ctime_ns == b->ctime_ns &&
-           a->mtime_ns == b->mtime_ns &&
+           a->mtime_ns == b->mtime_ns && a->token == b->token &&
            (a->size == b->size || a->type == CAPSTAN_DIRECTORY);
 }
 

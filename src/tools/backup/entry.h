@@ -24,6 +24,7 @@ enum entry_flags {
     ENTRY_ORIGIN_ARCHIVE = 16,
     ENTRY_OLDER = 32,   /* it could not be copied; this is an earlier run's */
     ENTRY_MISSING = 64, /* likewise, and no earlier run had it */
+    ENTRY_PREFIX = 128, /* it kept growing; these are its first bytes */
 };
 
 struct entry {

@@ -88,6 +88,7 @@ static int print_entry(void *ctx, const struct entry *entry, uint64_t position)
     show_name(entry->path, printer->is_tty);
     puts(entry->flags & ENTRY_MISSING  ? " (missing)"
          : entry->flags & ENTRY_OLDER  ? " (of an earlier run)"
+         : entry->flags & ENTRY_PREFIX ? " (its beginning)"
          : entry->flags & ENTRY_ABSENT ? " (absent)"
                                        : "");
     return 0;

@@ -90,6 +90,8 @@ static int load(struct backup_manifest *manifest)
     struct run *base = find_base(&runs, backup->run);
 
     if (rc == 0)
+        rc = runs_number(backup, &runs);
+    if (rc == 0)
         rc = objects_list(backup, false, &manifest->objects);
     if (rc == 0 && base != NULL)
         rc = load_run(manifest, base);

@@ -47,6 +47,9 @@ static int remove_run(struct backup *backup, const struct run *run)
         rc = remove_file(backup, run, RUN_HEAD, 0);
     for (uint64_t number = run->last_part; rc == 0 && number > 0; number--)
         rc = remove_file(backup, run, NULL, number);
+    run_number_key(run->name, run->number, key);
+    if (rc == 0 && run->number != 0)
+        rc = remove_key(backup, key);
     run_key(run->name, "", 0, key);
     if (rc == 0 && !repo->ops->is_flat) /* foreign files may keep it */
         repo->ops->remove(repo,

@@ -193,6 +193,27 @@ struct entry *selection_entry(const struct selection *selection,
     return entry;
 }
 
+void selection_work(const struct selection *selection,
+                    const struct pool_ops *ops)
+{
+    const struct items *steps[] = {&selection->files, &selection->links};
+    struct backup *backup = selection->backup;
+    struct pool *pool = NULL;
+    int rc =
+        pool_start(ops, (unsigned)backup->options.jobs, backup->session, &pool);
+
+    for (size_t step = 0; rc == 0 && step < 2; step++) {
+        for (size_t i = 0; i < steps[step]->count && !backup_is_stopped(backup);
+             i++)
+            pool_add(pool, &steps[step]->list[i]);
+        rc = pool_wait(pool);
+    }
+    if (pool != NULL)
+        pool_end(&pool);
+    if (rc != 0)
+        backup_stop(backup, "stopped; the same command continues");
+}
+
 uint64_t item_weigh(void *ctx, const void *item)
 {
     return ((const struct item *)item)->weight;

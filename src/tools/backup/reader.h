@@ -12,6 +12,7 @@
 
 #include "fs/batch.h"
 #include "tools/backup/repository.h"
+#include "tools/trees/workers.h"
 
 /* A selected entry, which is also the job of a thread. */
 struct item {
@@ -52,6 +53,10 @@ int selection_check(const struct selection *selection);
 /** Read an item's entry from the spool. @return it, to be freed, or NULL. */
 struct entry *selection_entry(const struct selection *selection,
                               const struct item *item);
+
+/** Give the files to a pool with sessions and, when those are done, the links. */
+void selection_work(const struct selection *selection,
+                    const struct pool_ops *ops);
 
 /** Callbacks for a pool whose jobs are items. */
 uint64_t item_weigh(void *ctx, const void *item);

@@ -231,6 +231,13 @@ static int take_run(void *ctx, const struct fs_entry *entry)
     file = basename(key);
     if (entry->type != FS_FILE)
         return 0;
+    if (strncmp(file, RUN_NUMBER, strlen(RUN_NUMBER)) == 0) {
+        uint64_t number = strtoull(file + strlen(RUN_NUMBER), NULL, 10);
+
+        if (run->number == 0 || number < run->number)
+            run->number = number;
+        return 0;
+    }
     run->is_finished |= strcmp(file, RUN_HEAD) == 0;
     if (strncmp(file, RUN_MARKER, strlen(RUN_MARKER)) == 0)
         snprintf(run->marker, sizeof(run->marker), "%s", file);
@@ -241,20 +248,12 @@ static int take_run(void *ctx, const struct fs_entry *entry)
     return 0;
 }
 
-static int by_name(const void *a_p, const void *b_p)
-{
-    const struct run *a = a_p, *b = b_p;
-
-    return strcmp(a->name, b->name);
-}
-
 int runs_list(struct backup *backup, bool is_sweeping, struct runs *runs)
 {
     int rc = list_below(backup, "/runs",
                         (struct lister){NULL, is_sweeping, take_run, runs});
 
-    if (runs->count > 0)
-        qsort(runs->list, runs->count, sizeof(*runs->list), by_name);
+    runs_sort(runs);
     return rc;
 }
 

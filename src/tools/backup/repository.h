@@ -5,6 +5,7 @@
  *     capstan-backup.txt     marks the repository
  *     objects/XX/ID          a large file, or a pack of small ones
  *     runs/NAME/begun...     written first; names the host and process
+ *     runs/NAME/number.N     its place among the runs (order.c)
  *     runs/NAME/1, 2, ...    the parts of the manifest, after their objects
  *     runs/NAME/manifest     its head, written last
  *     usage                  in S3, by pruning: the objects of each run
@@ -29,6 +30,7 @@
 #define REPOSITORY_USAGE "usage"
 #define RUN_HEAD "manifest"
 #define RUN_MARKER "begun"
+#define RUN_NUMBER "number."
 
 struct run_head {
     uint64_t cluster; /* its id */
@@ -43,6 +45,7 @@ struct run {
     char name[RUN_NAME_LEN + 1];
     char marker[96]; /* "": it has none */
     bool is_finished;
+    uint64_t number;      /* 0: it has none yet */
     uint64_t last_part;   /* that was listed */
     int64_t written_ns;   /* when its newest file was */
     struct run_head head; /* after run_read_head() */
@@ -88,6 +91,15 @@ bool objects_have(const struct hashmap *objects, const struct entry *entry);
 /** List the runs, oldest first, into a zeroed `runs`; runs_fini() always. */
 int runs_list(struct backup *backup, bool is_sweeping, struct runs *runs);
 void runs_fini(struct runs *runs);
+
+/** Sort runs by their numbers, the oldest first. */
+void runs_sort(struct runs *runs);
+
+/** Store a number for each sorted run that has none, and last for backup->run. */
+int runs_number(struct backup *backup, const struct runs *runs);
+
+/** Make the key of a run's number. */
+void run_number_key(const char *run, uint64_t number, char *key);
 
 bool run_is_same_cluster(const char *a, const char *b);
 bool run_is_same_series(const char *a, const char *b);

@@ -7,12 +7,14 @@
  * users who change the destination meanwhile cannot redirect it. A new
  * directory is private, with the mode UNFINISHED, until all is done. That mode
  * also tells the next restore which directories a killed one has made; any
- * other directory keeps its attributes.
+ * other directory keeps its attributes, and is refused if it gives anyone more
+ * rights than the saved one did.
  */
 #include "tools/backup/restore.h"
 
 #include <errno.h>
 #include <inttypes.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <capstan/inode.h>
@@ -47,6 +49,43 @@ static bool sweep(struct capstan_session *session, uint64_t ino)
     return is_empty && rc == -ENOENT;
 }
 
+/*
+ * True if an existing directory gives nobody more rights than the saved one. The
+ * caller has chosen the top, so that may have any owner and writers if everyone
+ * could list the saved root.
+ */
+static bool may_merge(const struct entry *entry, const struct capstan_stat *now)
+{
+    const struct capstan_stat *old = &entry->stat;
+    uint32_t granted = now->gid == old->gid
+                           ? old->mode & 077
+                           : (old->mode & old->mode >> 3 & 07) * 011;
+
+    if (entry->parent == 0 && (old->mode & 055) == 055)
+        return true;
+    if (old->mode & ~now->mode & S_ISVTX)
+        granted &= ~022u;
+    return (now->uid == old->uid || now->uid == geteuid() || now->uid == 0) &&
+           (now->mode & 077 & ~granted) == 0;
+}
+
+static int check_rights(struct backup *backup, const char *path,
+                        const struct entry *entry,
+                        const struct capstan_stat *now)
+{
+    if (entry == NULL || may_merge(entry, now))
+        return 0;
+    backup_report(
+        backup, BACKUP_FAILED, path,
+        "not restored: this directory (%" PRIu32 ":%" PRIu32 ", mode %04" PRIo32
+        ") gives more rights than the saved one (%" PRIu32 ":%" PRIu32
+        ", mode %04" PRIo32 "); give it that owner and mode, or restore "
+        "into a new directory with --to",
+        now->uid, now->gid, now->mode, entry->stat.uid, entry->stat.gid,
+        entry->stat.mode);
+    return -1;
+}
+
 /* Find or make the directory that stands for an entry.
  * @param entry  NULL: it must exist. @return 0, or -1 (reported). */
 static int enter(struct backup *backup, uint64_t parent, const char *path,
@@ -72,7 +111,8 @@ static int enter(struct backup *backup, uint64_t parent, const char *path,
         backup_report(backup, BACKUP_FAILED, path,
                       "not restored: a file or symbolic link has this name; "
                       "remove it, or restore elsewhere with --to");
-    else if (made != 0 && entry != NULL)
+    else if ((rc = check_rights(backup, path, entry, st)) == 0 && made != 0 &&
+             entry != NULL)
         sweep(session, st->ino);
     return rc == 0 && st->type == CAPSTAN_DIRECTORY ? 0 : -1;
 }
@@ -93,6 +133,8 @@ static int enter_top(struct backup *backup, const struct entry *root,
     }
     if (rc != 0)
         backup_fail(backup, backup->session, "/", rc);
+    else if (to[1] == '\0' && !*is_new_out)
+        rc = check_rights(backup, "/", root, st);
     while (rc == 0 && strcmp(path, to) != 0) {
         const char *end = strchrnul(to + strlen(path) + 1, '/');
 
@@ -152,28 +194,6 @@ static void finish_directories(const struct selection *selection)
     }
 }
 
-static void make_files(struct restore *restore)
-{
-    const struct selection *selection = &restore->selection;
-    const struct items *steps[] = {&selection->files, &selection->links};
-    const struct pool_ops ops = restore_ops(restore);
-    struct backup *backup = selection->backup;
-    struct pool *pool = NULL;
-    int rc = pool_start(&ops, (unsigned)backup->options.jobs, backup->session,
-                        &pool);
-
-    for (size_t step = 0; rc == 0 && step < 2; step++) {
-        for (size_t i = 0; i < steps[step]->count && !backup_is_stopped(backup);
-             i++)
-            pool_add(pool, &steps[step]->list[i]);
-        rc = pool_wait(pool);
-    }
-    if (pool != NULL)
-        pool_end(&pool);
-    if (rc != 0)
-        backup_stop(backup, "stopped; the same command continues");
-}
-
 /* Restore the users' quotas; only --overwrite replaces existing ones. */
 static void set_quotas(struct backup *backup, const struct run_head *head)
 {
@@ -214,8 +234,10 @@ static void restore_run(struct backup *backup, struct run *run)
                     backup->repo->error);
     if (backup_check(backup, backup->repo, rc) == 0 &&
         selection_check(&restore.selection) == 0) {
+        const struct pool_ops ops = restore_ops(&restore);
+
         make_directories(&restore);
-        make_files(&restore);
+        selection_work(&restore.selection, &ops);
         finish_directories(&restore.selection);
     }
     if (!backup_is_stopped(backup) && options->to == NULL &&

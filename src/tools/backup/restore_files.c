@@ -2,7 +2,8 @@
 /*
  * Restores files, links and special files. Each is made under a temporary name,
  * checked, given its attributes by inode, and then renamed. So a name that
- * exists is whole, and a killed restore continues with those that do not.
+ * exists is whole, and a killed restore continues with those that do not. An
+ * existing file counts as unchanged only after it has been read.
  *
  * In a batch, a file's `rc` is 0 while it has steps to take.
  */
@@ -13,7 +14,9 @@
 
 #include <capstan/tier.h>
 
+#include "base/err.h"
 #include "base/mem.h"
+#include "tools/backup/contents.h"
 
 #define BLOCK 4096 /* zeros become a hole if they fill one */
 #define TEMPORARY_MAX 96
@@ -22,6 +25,10 @@
 #define SET_OWNER (CAPSTAN_SET_UID | CAPSTAN_SET_GID)
 #define ENDED (-ECANCELED) /* it is counted or reported */
 #define ALONE 1            /* it is not staged in the batch */
+#define UNKNOWN UINT64_MAX /* the inode of a file whose lookup fails */
+
+/* The first two are the results of contents_compare(). */
+enum verdict { SAME, DIFFERENT, DAMAGED };
 
 /* The state of one thread. */
 struct restorer {
@@ -29,10 +36,12 @@ struct restorer {
     struct backup *backup;
     struct capstan_session *session;
     struct reader reader;
+    struct contents contents; /* borrows the reader's chunk */
     size_t count;
     struct entry *entries[BATCH_FILES];
     struct capstan_batch_file files[BATCH_FILES];
     uint64_t replaced[BATCH_FILES]; /* the inode that has the name, or 0 */
+    bool is_lost[BATCH_FILES];      /* that inode is lost or damaged */
     uint64_t linked[BATCH_FILES];   /* the inode of another name, or 0 */
     uint64_t made[BATCH_FILES];     /* the inode that gets the name */
     char temporaries[BATCH_FILES][TEMPORARY_MAX];
@@ -83,8 +92,10 @@ static int set_owner_and_mode(struct capstan_session *session,
     if (rc == -EPERM) {
         const struct capstan_change group = {CAPSTAN_SET_GID,
                                              .gid = change.gid};
+        uint32_t common = change.mode & change.mode >> 3 & 07;
 
-        capstan_inode_setattr(session, ino, &group, NULL);
+        if (capstan_inode_setattr(session, ino, &group, NULL) != 0)
+            change.mode = (change.mode & ~077u) | common * 011;
         change.valid &= ~(unsigned)SET_OWNER;
         change.mode &= ~SET_ID;
     } else if (rc == 0 &&
@@ -156,28 +167,69 @@ static int fail(struct restorer *r, size_t i, int rc)
     return ENDED;
 }
 
+/* Complete the stat of a name that exists, or whose lookup has failed. */
+static int look_closer(struct restorer *r, struct capstan_batch_file *file)
+{
+    if (file->rc == -EIO) { /* once more, for the cause */
+        file->stat = (struct capstan_stat){.ino = UNKNOWN};
+        return capstan_lookup_at(r->session, file->dir, file->name, 0,
+                                 &file->stat);
+    }
+    return file->rc == 0 && file->stat.is_partial &&
+                   file->stat.type == CAPSTAN_FILE
+               ? capstan_inode_stat(r->session, file->stat.ino, &file->stat)
+               : file->rc;
+}
+
+/*
+ * Compare an existing name with its entry. A damaged file with another size or
+ * mtime may be a later version, and is only DIFFERENT. But those of a file that
+ * has lost a part mean nothing. Only the text tells that from a failing disk.
+ * @return an enum verdict, or a code.
+ */
+static int compare(struct restorer *r, size_t i)
+{
+    const struct capstan_stat *st = &r->files[i].stat,
+                              *saved = &r->entries[i]->stat;
+    int rc = look_closer(r, &r->files[i]);
+
+    if (rc == 0 && st->ino == r->linked[i])
+        return SAME;
+    if (r->backup->options.is_overwriting && (rc == 0 || rc == -EIO))
+        return DIFFERENT;
+    if (rc == 0 && st->size == saved->size && st->mtime_ns == saved->mtime_ns) {
+        rc = contents_compare(&r->contents, r->entries[i], st);
+        return rc < 0 && capstan_errno(rc) == EIO ? DAMAGED : rc;
+    }
+    if (rc == 0 && (st->type != CAPSTAN_FILE ||
+                    (rc = contents_probe(&r->contents, st)) != -EIO))
+        return DIFFERENT;
+    return rc == -EIO && strstr(capstan_session_error(r->session),
+                                err_text(-ERR_LOST)) != NULL
+               ? DAMAGED
+               : rc;
+}
+
 /* Return 0 to restore a looked-up name; ENDED if unchanged or in conflict. */
 static int judge(struct restorer *r, size_t i)
 {
     const struct entry *entry = r->entries[i];
     struct capstan_stat *st = &r->files[i].stat;
-    bool is_overwriting = r->backup->options.is_overwriting;
-    int rc = st->is_partial && st->type == CAPSTAN_FILE
-                 ? capstan_inode_stat(r->session, st->ino, st)
-                 : 0;
+    int rc;
 
-    if (rc != 0 || st->ino == 0)
-        return rc != 0 ? fail(r, i, rc) : 0;
-    if (st->ino == r->linked[i] ||
-        (!is_overwriting && st->type == entry->stat.type &&
-         st->size == entry->stat.size &&
-         st->mtime_ns == entry->stat.mtime_ns)) {
+    if (r->files[i].rc == 0 && st->ino == 0)
+        return 0;
+    if ((rc = compare(r, i)) < 0)
+        return fail(r, i, rc);
+    if (rc == SAME) {
         if (st->uid == entry->stat.uid || st->uid == geteuid())
             note_inode(r, entry, st->ino); /* no other user's gets more names */
         r->backup->counts[BACKUP_UNCHANGED]++;
         return ENDED;
     }
-    if (is_overwriting && st->type != CAPSTAN_DIRECTORY) {
+    r->is_lost[i] = rc == DAMAGED;
+    if ((r->is_lost[i] || r->backup->options.is_overwriting) &&
+        st->type != CAPSTAN_DIRECTORY) {
         r->replaced[i] = st->ino;
         st->ino = 0; /* the new file inherits nothing */
         return 0;
@@ -212,12 +264,13 @@ static void begin(struct restorer *r, size_t i)
         file->rc = ENDED;
         return;
     }
-    if (entry->flags & (ENTRY_OLDER | ENTRY_MISSING))
+    if (entry->flags & (ENTRY_OLDER | ENTRY_MISSING | ENTRY_PREFIX))
         backup_report(r->backup, BACKUP_CHANGING, entry->path,
                       "could not be backed up; this run has %s",
                       entry->flags & ENTRY_OLDER
                           ? "the version of an earlier one"
-                          : "no version of it");
+                      : entry->flags & ENTRY_PREFIX ? "its beginning"
+                                                    : "no version of it");
     file_name_temporary(&(struct side){r->session}, file->name, file->dir,
                         temporary);
     snprintf(r->temporaries[i], TEMPORARY_MAX, "%.95s", temporary);
@@ -357,10 +410,12 @@ static void publish(struct restorer *r)
 
         if (file->rc == 0 && r->replaced[i] != 0)
             backup_report(r->backup, BACKUP_REPLACED, r->entries[i]->path,
-                          "is replaced");
+                          "is replaced%s",
+                          r->is_lost[i] ? ": it was lost or damaged" : "");
         file->stat.ino = r->replaced[i];
         r->made[i] = file->staged;
-        if (file->rc == 0 && r->entries[i]->stat.type != CAPSTAN_FILE)
+        if (file->rc == 0 && (r->entries[i]->stat.type != CAPSTAN_FILE ||
+                              r->replaced[i] == UNKNOWN))
             file->rc = ALONE;
     }
     capstan_batch_publish(r->session, r->files, r->count);
@@ -402,8 +457,7 @@ static int work_many(void *ctx, struct capstan_session *session, void *state,
     }
     capstan_batch_lookup(session, r->files, r->count);
     for (size_t i = 0; i < r->count; i++)
-        r->files[i].rc =
-            r->files[i].rc == 0 ? judge(r, i) : fail(r, i, r->files[i].rc);
+        r->files[i].rc = judge(r, i);
     stage(r);
     publish(r);
     for (size_t i = 0; i < r->count; i++)
@@ -422,7 +476,10 @@ static int create_state(void *ctx, struct capstan_session *session,
     r->restore = restore;
     r->backup = restore->selection.backup;
     r->session = session;
-    return reader_init(&r->reader, r->backup);
+    if (reader_init(&r->reader, r->backup) != 0)
+        return -ECANCELED;
+    r->contents = (struct contents){r->backup, session, r->reader.chunk, NULL};
+    return 0;
 }
 
 static void destroy_state(void *restorer)

@@ -22,8 +22,8 @@
 
 struct directory {
     uint64_t ino, parent;
-    int64_t ctime_ns; /* before its last listing */
-    char *path;       /* NULL: it is gone, or cannot be read */
+    uint32_t token; /* before its last listing */
+    char *path;     /* NULL: it is gone, or cannot be read */
     bool is_recorded;
 };
 
@@ -71,12 +71,11 @@ static void add_upload(struct scan *scan, struct upload *upload)
     struct entry *known = upload->known;
     uint64_t weight = upload_weight(upload), ino = upload->stat.ino;
 
-    if (weight == 0 && !upload->may_be_sealed && known != NULL &&
-        entry_is_unchanged(&known->stat, &upload->stat)) {
+    if (weight == 0 && !upload->may_be_sealed && upload_is_unchanged(upload)) {
         known->path = upload->path;
         known->parent = upload->parent;
         known->stat = upload->stat;
-        known->flags &= ~(unsigned)ENTRY_OLDER;
+        known->flags &= ~(unsigned)(ENTRY_OLDER | ENTRY_PREFIX);
         manifest_record(scan->manifest, known, false);
         scan->backup->counts[BACKUP_UNCHANGED]++;
         upload_destroy(upload);
@@ -152,15 +151,19 @@ static void add_found(struct scan *scan, const struct directory *parent,
         rc = capstan_lookup_at(scan->session, parent->ino, found->name, 0, st);
     if (is_gone(rc) || (rc == 0 && st->type == CAPSTAN_DIRECTORY)) {
         manifest_claim(scan->manifest, path, false);
-    } else if (rc != 0) {
-        backup_fail(scan->backup, scan->session, path, rc);
-    } else if ((upload =
-                    upload_create(scan->manifest, path, parent->ino, st))) {
-        upload->may_be_sealed &=
-            !has_state || capstan_dir_state(dir) != CAPSTAN_WRITABLE;
-        upload->lacks_xattrs = found->has_size && capstan_dir_lacks_xattrs(dir);
-        add_upload(scan, upload);
+        return;
     }
+    if ((upload = upload_create(scan->manifest, path, parent->ino, st)) == NULL)
+        return;
+    upload->may_be_sealed &=
+        !has_state || capstan_dir_state(dir) != CAPSTAN_WRITABLE;
+    upload->lacks_xattrs = found->has_size && capstan_dir_lacks_xattrs(dir);
+    if (rc == 0) {
+        add_upload(scan, upload);
+        return;
+    }
+    upload_give_up(scan->manifest, scan->session, upload, rc);
+    upload_destroy(upload);
 }
 
 static int list(struct scan *scan, const struct directory *directory,
@@ -209,7 +212,7 @@ static bool visit(struct scan *scan, size_t index)
     struct capstan_stat st;
     int rc = capstan_inode_stat(scan->session, dir.ino, &st);
 
-    if (rc == 0 && dir.is_recorded && st.ctime_ns == dir.ctime_ns)
+    if (rc == 0 && dir.is_recorded && st.token == dir.token)
         return false;
     if (rc == 0) {
         if ((rc = list(scan, &dir, &st.size)) == -ENOENT)
@@ -219,7 +222,7 @@ static bool visit(struct scan *scan, size_t index)
 
             rc = rc != 0 ? rc : recorded;
         }
-        dir.ctime_ns = st.ctime_ns;
+        dir.token = st.token;
         dir.is_recorded = true;
     }
     if (rc != 0 && !is_gone(rc))

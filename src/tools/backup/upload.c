@@ -3,9 +3,11 @@
  * The small files of a batch are read together, and become one object. Any
  * other file goes through tools/copy, and becomes an object of its own.
  *
- * A copy counts only if the file's times and size are afterwards what they were
- * a clock tick before the read. Otherwise the name is looked up and tried
- * again. In the end it keeps the entry of the previous run.
+ * A copy counts only if the file's times, size and change token are afterwards
+ * what they were a clock tick before the read. Otherwise the name is looked up
+ * and tried again. In the end a file that has grown is saved up to its earlier
+ * size, if those bytes read the same twice. Any other keeps the entry of the
+ * previous run.
  */
 #include "tools/backup/upload.h"
 
@@ -21,12 +23,14 @@
 #include "base/own_xattrs.h"
 #include "fs/batch.h"
 #include "fs/directory.h"
+#include "tools/backup/contents.h"
 #include "tools/copy/copy.h"
 
 #define TRIES 3
 #define TICK_NS (20 * NS_PER_MS) /* two writes in one may have one time */
 #define CHECK_EVERY 4            /* chunks */
 #define HOLE_TEXT_MAX 44
+#define HOLES_AHEAD 8 /* that the copier's reads under way may have skipped */
 
 /* The state of one thread. */
 struct uploader {
@@ -35,10 +39,12 @@ struct uploader {
     struct capstan_session *session;
     struct copier copier;
     char *pack;
+    struct contents contents; /* borrows `pack` */
     struct capstan_batch_file files[BATCH_FILES];
     /* The file that is being copied alone */
     const struct upload *upload;
-    uint64_t chunks, stored, hole_start, hole_length;
+    uint64_t chunks, stored;
+    uint64_t data_end; /* of the last chunk that was stored, in the file */
     size_t nholes, holes_length;
     char holes[ENTRY_HOLES_MAX * HOLE_TEXT_MAX];
 };
@@ -70,7 +76,8 @@ void upload_destroy(struct upload *upload)
 }
 
 /* True if the last copy has this size and mtime. A new link, owner or mode
- * changes only the ctime, but so does a write that puts the mtime back. */
+ * changes only the ctime, but so does a write that puts the mtime back. A write
+ * after a clock has stepped may change only the token. */
 static bool may_be_known(const struct upload *upload)
 {
     const struct entry *known = upload->known;
@@ -84,24 +91,35 @@ uint64_t upload_weight(const struct upload *upload)
 {
     if (upload->stat.type != CAPSTAN_FILE ||
         (may_be_known(upload) &&
-         (upload->known->stat.ctime_ns == upload->stat.ctime_ns ||
+         (entry_is_unchanged(&upload->known->stat, &upload->stat) ||
           (upload->known->flags & ENTRY_SEALED))))
         return 0;
     return upload->stat.size;
+}
+
+/* A ctime that is the time of the data may hide a change of the record. */
+bool upload_is_unchanged(const struct upload *upload)
+{
+    const struct capstan_stat *st = &upload->stat;
+    const struct entry *known = upload->known;
+
+    return known != NULL && entry_is_unchanged(&known->stat, st) &&
+           (st->type != CAPSTAN_FILE || st->mtime_ns < st->ctime_ns ||
+            (upload->lacks_xattrs && *known->xattrs == '\0'));
 }
 
 /*
  * Attributes.
  */
 
-/* Encode an inode's xattrs into `text`, without sync's records and marks. */
-static int read_xattrs(struct capstan_session *session, uint64_t ino,
+int upload_read_xattrs(struct capstan_session *session, uint64_t ino,
                        char *text)
 {
     char names[CAPSTAN_XATTRS_MAX], value[CAPSTAN_XATTR_MAX];
     size_t total = 0, length, sum = 0;
     int rc = capstan_xattr_list(session, ino, names, sizeof(names), &total);
 
+    *text = '\0';
     for (const char *name = names; rc == 0 && name < names + total;
          name += strlen(name) + 1) {
         if (strncmp(name, OWN_XATTR_SYNC, strlen(OWN_XATTR_SYNC)) == 0 ||
@@ -144,8 +162,7 @@ static int read_tier(struct capstan_session *session, struct entry *entry,
 
 int upload_describe(struct capstan_session *session, struct upload *upload)
 {
-    char link[PATH_MAX], xattrs[3 * CAPSTAN_XATTRS_MAX + 1],
-        line[ENTRY_LINE_MAX];
+    char link[PATH_MAX], xattrs[UPLOAD_XATTRS_MAX], line[ENTRY_LINE_MAX];
     const struct capstan_stat *st = &upload->stat;
     struct entry entry = ENTRY_INIT;
     struct capstan_tier_stat tier;
@@ -164,10 +181,10 @@ int upload_describe(struct capstan_session *session, struct upload *upload)
     else if (upload->may_be_sealed)
         rc = read_tier(session, &entry, &tier);
     link[length] = '\0';
-    if (upload->known != NULL && entry_is_unchanged(&upload->known->stat, st))
+    if (upload_is_unchanged(upload))
         entry.xattrs = upload->known->xattrs;
     else if (rc == 0 && !upload->lacks_xattrs)
-        rc = read_xattrs(session, st->ino, xattrs);
+        rc = upload_read_xattrs(session, st->ino, xattrs);
     free(upload->entry);
     upload->entry = rc == 0 ? entry_clone(&entry, line) : NULL;
     return rc == 0 && upload->entry == NULL ? -ENOMEM : rc;
@@ -219,15 +236,15 @@ static int check_version(struct uploader *up, const struct upload *upload)
     return rc == 0 && !entry_is_unchanged(&now, &upload->stat) ? -ESTALE : rc;
 }
 
-static void end_hole(struct uploader *up)
+/* Record what lies between the last stored chunk and this one as a hole. */
+static void add_hole(struct uploader *up, uint64_t end)
 {
-    if (up->hole_length > 0) {
-        up->holes_length += (size_t)snprintf(
-            up->holes + up->holes_length, HOLE_TEXT_MAX,
-            "%" PRIu64 "+%" PRIu64 ",", up->hole_start, up->hole_length);
-        up->nholes++;
-    }
-    up->hole_length = 0;
+    if (end == up->data_end)
+        return;
+    up->holes_length += (size_t)snprintf(
+        up->holes + up->holes_length, HOLE_TEXT_MAX, "%" PRIu64 "+%" PRIu64 ",",
+        up->data_end, end - up->data_end);
+    up->nholes++;
 }
 
 /* Copier filter: fail if the file has changed, apply the rate limit, and turn a
@@ -236,37 +253,38 @@ static int filter_chunk(void *ctx, struct fs_io *io)
 {
     struct uploader *up = ctx;
     bool is_last = io->offset + io->length == up->upload->stat.size;
-    int rc = is_last || up->chunks++ % CHECK_EVERY == 0
+    bool is_whole = !(up->upload->entry->flags & ENTRY_PREFIX);
+    int rc = is_whole && (is_last || up->chunks++ % CHECK_EVERY == 0)
                  ? check_version(up, up->upload)
                  : 0;
 
     manifest_tick(up->manifest);
     if (rc != 0 || backup_is_stopped(up->backup))
         return rc != 0 ? rc : -ECANCELED;
+    up->copier.skips_holes = up->nholes + HOLES_AHEAD < ENTRY_HOLES_MAX;
     if (!is_last && up->nholes < ENTRY_HOLES_MAX &&
-        backup_is_zero(io->bytes, io->length)) {
-        up->hole_start = io->offset - up->hole_length;
-        up->hole_length += io->length;
+        backup_is_zero(io->bytes, io->length))
         return FS_SKIP;
-    }
-    end_hole(up);
+    add_hole(up, io->offset);
+    up->data_end = io->offset + io->length;
     io->offset = up->stored;
     up->stored += io->length;
     backup_pace(up->backup, io->length);
     return 0;
 }
 
-static int sum_chunk(void *ctx, uint64_t offset, const void *bytes,
-                     size_t length)
+/* Read the file's first bytes. @return 0, -ESTALE if they have not this CRC, or
+ * an error. */
+static int check_start(struct uploader *up, uint64_t size, uint32_t wanted)
 {
-    struct uploader *up = ctx;
+    uint32_t crc;
+    int rc = contents_sum(&up->contents, up->upload->stat.ino, size, &crc);
 
-    manifest_tick(up->manifest);
-    return fs_sum_chunk(&up->upload->entry->crc, offset, bytes, length);
+    return rc == 0 && crc != wanted ? -ESTALE : rc;
 }
 
-/* Copy one file into a new object, unless its CRC equals the known copy's. */
-static int copy_alone(struct uploader *up, struct upload *upload)
+/* Copy one file into a new object. */
+static int copy_to_object(struct uploader *up, struct upload *upload)
 {
     struct copier *copier = &up->copier;
     struct entry *entry = upload->entry;
@@ -279,22 +297,18 @@ static int copy_alone(struct uploader *up, struct upload *upload)
     copy.from.is_sealed = true; /* open it by inode; filter_chunk() checks it */
     copy.from.mode = 0600;
     copy.from.mtime_ns = (int64_t)clock_wall(clock_real());
-    up->upload = upload;
-    up->chunks = up->stored = up->hole_length = 0;
+    up->chunks = up->stored = up->data_end = 0;
     up->nholes = up->holes_length = 0;
     *up->holes = '\0';
-    await_tick(upload);
-    if (may_be_known(upload) &&
-        ((rc = fs_stream(copier->from, &copy.from, sum_chunk, up)) != 0 ||
-         (rc = check_version(up, upload)) != 0 ||
-         entry->crc == upload->known->crc))
-        return rc;
     if ((rc = object_begin(copier->to, &object, key)) != 0)
         return backup_check(up->backup, copier->to, rc);
-    if ((rc = copy_stage(copier, &copy)) == 0) {
-        copy.out.size = up->stored;
+    copier->failed = NULL;
+    rc = copy_stage(copier, &copy);
+    if (rc == 0 && (entry->flags & ENTRY_PREFIX))
+        rc = check_start(up, upload->stat.size, copy.crc);
+    copy.out.size = up->stored;
+    if (rc == 0)
         rc = copy_publish(copier, &copy);
-    }
     copy_discard(copier, &copy);
     if (rc != 0)
         return copier->failed == copier->to
@@ -304,6 +318,50 @@ static int copy_alone(struct uploader *up, struct upload *upload)
     entry->crc = copy.crc;
     entry->text = up->holes;
     return 0;
+}
+
+/* Copy one file, unless its CRC equals the known copy's. */
+static int copy_alone(struct uploader *up, struct upload *upload)
+{
+    uint32_t crc;
+    int rc;
+
+    await_tick(upload);
+    if (may_be_known(upload) &&
+        ((rc = contents_sum(&up->contents, upload->stat.ino, upload->stat.size,
+                            &crc)) != 0 ||
+         (rc = check_version(up, upload)) != 0 || crc == upload->known->crc))
+        return rc;
+    return copy_to_object(up, upload);
+}
+
+/*
+ * Copy the bytes that a growing file had when it was `seen`. They displace a
+ * whole version of the previous run only if they begin with it: a log does, but
+ * not a checkpoint that is being written anew.
+ */
+static int copy_prefix(struct uploader *up, struct upload *upload,
+                       const struct capstan_stat *seen)
+{
+    struct entry *old = manifest_by_path(up->manifest, upload->path);
+    int rc = 0;
+
+    if (seen->size > 0)
+        upload->stat = *seen;
+    if (old != NULL && old->stat.size > 0 &&
+        !(old->flags & (ENTRY_OLDER | ENTRY_PREFIX)))
+        rc = old->stat.size <= upload->stat.size
+                 ? check_start(up, old->stat.size, old->crc)
+                 : -ESTALE;
+    free(old);
+    if (rc != 0 || (rc = upload_describe(up->session, upload)) != 0)
+        return rc;
+    upload->entry->flags |= ENTRY_PREFIX;
+    if ((rc = copy_to_object(up, upload)) == 0)
+        backup_report(up->backup, BACKUP_CHANGING, upload->path,
+                      "kept growing; this run has its first %" PRIu64 " bytes",
+                      upload->stat.size);
+    return rc;
 }
 
 /* Refresh an upload's stat for a retry: by name or, if that is gone, by inode.
@@ -328,25 +386,26 @@ static int look_again(struct uploader *up, struct upload *upload)
     return 0;
 }
 
-/* Report a name that could not be copied, and record its last good entry. */
-static void give_up(struct uploader *up, const struct upload *upload, int rc)
+void upload_give_up(struct backup_manifest *manifest,
+                    struct capstan_session *session,
+                    const struct upload *upload, int rc)
 {
-    struct entry *old = manifest_by_path(up->manifest, upload->path);
+    struct entry *old = manifest_by_path(manifest, upload->path);
     struct entry entry = old != NULL ? *old : ENTRY_INIT;
 
     if (rc != -ESTALE)
-        backup_fail(up->backup, up->session, upload->path, rc);
+        backup_fail(manifest->backup, session, upload->path, rc);
     else
-        backup_report(up->backup, BACKUP_CHANGING, upload->path,
-                      "kept changing; this run has %s",
-                      old != NULL ? "the version of an earlier one"
-                                  : "no version of it");
+        backup_report(
+            manifest->backup, old != NULL ? BACKUP_CHANGING : BACKUP_FAILED,
+            upload->path, "kept changing; this run has %s",
+            old != NULL ? "the version of an earlier one" : "no version of it");
     entry.path = upload->path;
     entry.parent = upload->parent;
     entry.stat = old != NULL ? old->stat : upload->stat;
     entry.stat.nlink = 1;
     entry.flags |= old != NULL ? ENTRY_OLDER : ENTRY_MISSING;
-    manifest_record(up->manifest, &entry, false);
+    manifest_record(manifest, &entry, false);
     free(old);
 }
 
@@ -358,8 +417,12 @@ static bool is_change(int rc)
 static void back_up_alone(struct uploader *up, struct upload *upload)
 {
     int rc = upload->entry != NULL ? 0 : upload_describe(up->session, upload);
+    struct capstan_stat seen = {.ino = 0}; /* at the inode's first attempt */
 
+    up->upload = upload;
     for (unsigned tries = 1;; tries++) {
+        if (seen.ino != upload->stat.ino)
+            seen = upload->stat;
         if (rc == 0 && needs_bytes(upload))
             rc = copy_alone(up, upload);
         if (!is_change(rc))
@@ -370,12 +433,15 @@ static void back_up_alone(struct uploader *up, struct upload *upload)
         }
         rc = upload_describe(up->session, upload);
     }
+    if (rc == -ESTALE && upload->stat.type == CAPSTAN_FILE &&
+        upload->stat.ino == seen.ino && upload->stat.size > seen.size)
+        rc = copy_prefix(up, upload, &seen);
     if (rc == 0)
         record(up, upload);
     else if (rc == -ENOENT)
         manifest_claim(up->manifest, upload->path, false);
     else if (rc != -ECANCELED)
-        give_up(up, upload, rc);
+        upload_give_up(up->manifest, up->session, upload, rc);
 }
 
 /* Read small files, and store those that are new as one object. Each file's
@@ -479,6 +545,7 @@ static int create_state(void *ctx, struct capstan_session *session,
     up->backup = backup;
     up->session = session;
     up->pack = mem_pages(BATCH_BYTES);
+    up->contents = (struct contents){backup, session, up->pack, manifest};
     up->copier =
         (struct copier){.from = directory_open(session, "/", tool_interrupted),
                         .to = repository_open(backup),

@@ -33,9 +33,24 @@ void upload_destroy(struct upload *upload);
 /** The bytes to read: the file's size, or 0 if `known` shows it unchanged. */
 uint64_t upload_weight(const struct upload *upload);
 
+/** True if `known` has the inode's version, with its extended attributes. */
+bool upload_is_unchanged(const struct upload *upload);
+
+/** Encode an inode's xattrs as an entry has them, without sync's records and
+ *  marks. @return 0, or a code of the library. */
+#define UPLOAD_XATTRS_MAX (3 * CAPSTAN_XATTRS_MAX + 1)
+int upload_read_xattrs(struct capstan_session *session, uint64_t ino,
+                       char *text);
+
 /** Ask for link target, seal, origin and attributes, and set `entry`.
  *  @return 0, or a code of the library. */
 int upload_describe(struct capstan_session *session, struct upload *upload);
+
+/** Report a name that could not be copied, and record its last good entry.
+ *  @param rc  the cause; -ESTALE: it kept changing. */
+void upload_give_up(struct backup_manifest *manifest,
+                    struct capstan_session *session,
+                    const struct upload *upload, int rc);
 
 /** The callbacks of a pool whose jobs come from upload_create(). */
 struct pool_ops upload_ops(struct backup_manifest *manifest);

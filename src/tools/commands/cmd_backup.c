@@ -14,7 +14,7 @@
 
 #define JOBS 8
 
-enum mode { LIST, RESTORE, VERIFY, PRUNE, CREATE, MODES };
+enum mode { LIST, RESTORE, COMPARE, VERIFY, PRUNE, CREATE, MODES };
 
 #define SHOWS(count) (1u << BACKUP_##count)
 #define SHOWS_FILES (SHOWS(DONE) | SHOWS(BYTES) | SHOWS(FAILED))
@@ -29,6 +29,7 @@ static const struct {
 } modes[MODES] = {
     [LIST] = {backup_list, NULL, 0},
     [RESTORE] = {backup_restore, "restored", SHOWS_COPIES | SHOWS(REPLACED)},
+    [COMPARE] = {backup_compare, "same", SHOWS_FILES | SHOWS(DIFFERENT)},
     [VERIFY] = {backup_verify, "verified", SHOWS_FILES},
     [PRUNE] = {backup_prune, NULL, SHOWS_PRUNING},
     [CREATE] = {backup_create, "copied", SHOWS_COPIES},
@@ -68,16 +69,17 @@ static int check_options(const struct backup_options *options, enum mode mode)
     const char *name = options->repository;
     size_t scheme = strcspn(name, ":/");
 
-    if (mode != RESTORE && (options->to != NULL || options->is_overwriting))
-        return tool_fail_usage(options->to ? "--to" : "--overwrite",
-                               "only with --restore");
+    if (mode != RESTORE && options->is_overwriting)
+        return tool_fail_usage("--overwrite", "only with --restore");
+    if (mode != RESTORE && mode != COMPARE && options->to != NULL)
+        return tool_fail_usage("--to", "only with --restore or --compare");
     if (mode != CREATE && mode != PRUNE && options->keep != 0)
         return tool_fail_usage("--keep", "only for a backup, or with --prune");
     if (options->manifest != NULL &&
         (mode == CREATE || *options->manifest == 0))
         return tool_fail_usage("--manifest",
                                "takes the name of a run, for --restore, "
-                               "--list, --verify or --prune");
+                               "--compare, --list, --verify or --prune");
     if (mode == PRUNE && ((options->keep != 0) == (options->manifest != NULL) ||
                           options->npaths > 0))
         return tool_fail_usage(
@@ -94,8 +96,9 @@ static void print_summary(struct backup *backup, enum mode mode,
                           bool is_complete)
 {
     const char *const names[BACKUP_COUNTS] = {
-        modes[mode].done, "bytes",  "unchanged",    "absent",       "replaced",
-        "changing",       "failed", "runs_removed", "bytes_removed"};
+        modes[mode].done, "bytes",        "unchanged", "absent",
+        "replaced",       "different",    "changing",  "failed",
+        "runs_removed",   "bytes_removed"};
     unsigned shown =
         modes[mode].shown | (backup->options.keep != 0 ? SHOWS_PRUNING : 0);
     struct json *json = backup->json.out != NULL ? &backup->json : NULL;
@@ -160,9 +163,9 @@ static int run(struct backup *backup, enum mode mode)
     if (mode != LIST && (is_begun || backup->options.is_json))
         print_summary(backup, mode, is_complete);
     fs_close(backup->repo);
-    return !is_complete                          ? TOOL_FAILED
-           : backup->counts[BACKUP_CHANGING] > 0 ? TOOL_PARTLY
-                                                 : TOOL_OK;
+    return !is_complete || backup->counts[BACKUP_DIFFERENT] > 0 ? TOOL_FAILED
+           : backup->counts[BACKUP_CHANGING] > 0                ? TOOL_PARTLY
+                                                                : TOOL_OK;
 }
 
 /* Normalize the paths of the cluster, open it if it is needed, and run. */
@@ -180,7 +183,7 @@ static int run_with_paths(struct backup *backup, enum mode mode, char **typed)
     if (options->to != NULL &&
         (options->to = to = normalize(options->to)) == NULL)
         rc = TOOL_USAGE;
-    if (rc == TOOL_OK && (mode == CREATE || mode == RESTORE))
+    if (rc == TOOL_OK && (mode == CREATE || mode == RESTORE || mode == COMPARE))
         rc = tool_session_open(&options->place, &backup->session);
     if (rc == TOOL_OK) { /* on a copy, from which a backup drops nested trees */
         options->paths = memcpy(paths + count, paths, count * sizeof(*paths));
@@ -206,6 +209,9 @@ int cmd_backup(const struct tool_command *command, int argc, char **argv)
     const struct option_row rows[] = {
         {0, "restore", NULL, "bring the last run back, or these paths of it",
          OPTION_FLAG, &is_given[RESTORE], 0, 0},
+        {0, "compare", NULL,
+         "read the cluster, and name what differs from a run", OPTION_FLAG,
+         &is_given[COMPARE], 0, 0},
         {0, "list", NULL, "show the runs, or the files of one", OPTION_FLAG,
          &is_given[LIST], 0, 0},
         {0, "verify", NULL, "read all runs back, and compare their checksums",
@@ -216,8 +222,9 @@ int cmd_backup(const struct tool_command *command, int argc, char **argv)
          OPTION_SIZE, &options->keep, 1, UINT32_MAX},
         {0, "manifest", "RUN", "this run: the start of its name, or `last`",
          OPTION_TEXT, &options->manifest, 0, 0},
-        {0, "to", "DIR", "restore below this directory of the cluster",
-         OPTION_TEXT, &options->to, 0, 0},
+        {0, "to", "DIR",
+         "restore or compare below this directory of the cluster", OPTION_TEXT,
+         &options->to, 0, 0},
         {0, "overwrite", NULL, "let a restore replace files", OPTION_FLAG,
          &options->is_overwriting, 0, 0},
         {0, "rate", "SIZE", "bytes a second to or from the repository",
@@ -234,12 +241,12 @@ int cmd_backup(const struct tool_command *command, int argc, char **argv)
 
     if (rc != OPTIONS_RUN)
         return rc;
-    if ((is_given[LIST] || is_given[RESTORE]) + is_given[VERIFY] +
-            is_given[PRUNE] >
+    if ((is_given[LIST] || is_given[RESTORE]) + is_given[COMPARE] +
+            is_given[VERIFY] + is_given[PRUNE] >
         1)
-        return tool_fail_usage("backup",
-                               "only one of --restore, --list, --verify and "
-                               "--prune");
+        return tool_fail_usage(
+            "backup", "only one of --restore, --compare, --list, --verify and "
+                      "--prune");
     while (!is_given[mode])
         mode++;
     options->repository = argv[first];
