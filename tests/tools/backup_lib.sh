@@ -5,6 +5,10 @@
 #
 #   counts STATUS 'KEY=VALUE...' ARG...   backup --json ends so; sets $run
 #   inside COMMAND...         run it with the cluster at /capstan
+#   holds PATH TEXT           a file of the cluster has this line
+#   lists REPOSITORY STATES   those of its runs, in their order
+#   held PATTERN ARG...       start a backup command, and wait until it sends such a request
+#   ends STATUS               let it go on
 #   new_cluster ARG...        destroy the cluster, and start another
 #   backup_model REPOSITORY   see backup_model.py
 . "$top_srcdir/tests/tools/sync_lib.sh"
@@ -24,6 +28,32 @@ counts() {
 
 inside() {
     preloaded "$@" || fail "$*"
+}
+
+holds() {
+    [ "$(cap get "$1" -)" = "$2" ] || fail "$1 does not hold '$2'"
+}
+
+lists() {
+    [ "$(cap backup --list "$1" | cut -d ' ' -f 3 | tr -d : | xargs)" = "$2" ] ||
+        fail "$1 has not '$2': $(cap backup --list "$1")"
+}
+
+held() {
+    faults "$1 hold"
+    shift
+    "$capstan" backup --json "$@" >held.json 2>held.said &
+    watcher=$!
+    soon test -e "$s3/held"
+}
+
+ends() {
+    rm "$s3/held"
+    rc=0
+    wait "$watcher" || rc=$?
+    watcher=
+    cp held.said said
+    [ $rc = "$1" ] || fail "the held command ended with $rc: $(cat said)"
 }
 
 new_cluster() {

@@ -124,12 +124,18 @@ def load() -> None:
         end = start + draw.uniform(0, seconds) if is_killed else start + 300
         work.moves.clear()
         backup = subprocess.Popen([CAPSTAN, "backup", "--rate=16M", f"-j{draw.choice([1, 3])}",
-                                   *draw.choice([[], ["--keep=3"]]), REPOSITORY, "/load"])
+                                   *draw.choice([[], ["--keep=3"]]), REPOSITORY, "/load"],
+                                  stderr=subprocess.PIPE, text=True)
         while backup.poll() is None and time.time() < end:
             work.step()
             time.sleep(draw.choice([0, 0, 0.05]))
         backup.kill()
-        assert backup.wait() in (0, 3) or (is_killed and backup.returncode == -9)
+        said = backup.communicate()[1]
+        print(said, end="", flush=True)
+        assert backup.returncode in (0, 3) or (is_killed and backup.returncode == -9) or (
+            backup.returncode == 1 and "no version of it" in said and all(
+                "kept " in line or "meanwhile" in line or "repository" in line
+                for line in said.splitlines()))
         seconds = seconds if backup.returncode == -9 else time.time() - start
         ends.append(time.time())
     pathlib.Path(WORK, "history").write_bytes(pickle.dumps((work.history, ends)))

@@ -13,36 +13,8 @@ equals() {
     diff before after || fail "$1 differs"
 }
 
-holds() {
-    [ "$(cap get "$1" -)" = "$2" ] || fail "$1 does not hold '$2'"
-}
-
-lists() {
-    [ "$(cap backup --list "$1" | cut -d ' ' -f 3 | tr -d : | xargs)" = "$2" ] ||
-        fail "$1 has not '$2': $(cap backup --list "$1")"
-}
-
 kib() {
     du -sk "$@" | awk '{ sum += $1 } END { print sum }'
-}
-
-# held PATTERN ARG...: start a backup command, and wait until it sends such a request
-held() {
-    faults "$1 hold"
-    shift
-    "$capstan" backup --json "$@" >held.json 2>held.said &
-    watcher=$!
-    soon test -e "$s3/held"
-}
-
-# ends STATUS: let it go on
-ends() {
-    rm "$s3/held"
-    rc=0
-    wait "$watcher" || rc=$?
-    watcher=
-    cp held.said said
-    [ $rc = "$1" ] || fail "the held command ended with $rc: $(cat said)"
 }
 
 cluster_up --servers 2 --targets 2
@@ -199,10 +171,10 @@ wait "$watcher" || rc=$?
 cp held.said said
 [ $rc = 3 ] || fail "status $rc: $(cat said)"
 said '/c/hot: kept changing; this run has the version of an earlier one'
-said '/c/done/new: kept changing; this run has no version'
+said '/c/done/new: kept growing; this run has its first 900000'
 said '/c/later: was replaced meanwhile'
 refuses 0 '3 kept changing' status
-counts 3 'restored=3 changing=2' --restore --to /back s3://bucket/c
+counts 3 'restored=4 changing=2' --restore --to /back s3://bucket/c
 cap get /back/c/hot - | cmp - good || fail "the last good version is lost"
 holds /back/c/moving/file moved
 holds "$(cap find /back/c -path '*/later.moved-*/file')" second

@@ -38,6 +38,15 @@ gives 0 '"mode": "0755"' stat --json /home/back/t/shared
 "$capstan" get /home/back/t/own/large - | cmp - "$work/tree/own/large" || fail "large differs"
 refused 'Permission denied' mine --restore --manifest last --to /back
 
+# A user who cannot give a file its group does not give that group's rights to another.
+gives 0 '' mkdir /home/g
+gives 0 '' put "$work/tree/shared" /home/g/file
+gives 0 '' chown $one:$two /home/g/file
+gives 0 '' chmod 664 /home/g/file
+mine /home/g && mine --restore --to /home/group /home/g || fail "a file of another group"
+gives 0 '"mode": "0644"' stat --json /home/group/home/g/file
+gives 0 '' rm -r /home/g /home/group
+
 # Root's repository is closed to others.
 gives 0 '8 copied' backup "$work/all"
 refused 'Permission denied' as_user $one "$capstan" backup --list "$work/all"
