@@ -117,8 +117,11 @@ uint32_t inode_token(const struct inode *inode, uint64_t object_ns,
                      uint64_t digest)
 {
     bool is_striped = layout_columns(&inode->layout) > 1;
+    bool is_lost = object_ns == 0 && digest != 0; /* a size, but no time */
 
     if (inode_is_sealed(inode))
         return is_striped || inode->object_ns == INODE_TIME_HIDDEN;
-    return is_striped || hides_time(inode, object_ns) ? (uint32_t)digest | 2 : 0;
+    if (is_striped || is_lost || hides_time(inode, object_ns))
+        return (uint32_t)digest | 2;
+    return 0;
 }

@@ -56,7 +56,9 @@ static bool end(struct cli_size *size, int rc, const struct cli_call *failed)
 
 uint64_t cli_column_digest(unsigned column, uint64_t size, uint64_t mtime_ns)
 {
-    return mtime_ns != 0 ? rng_mix(rng_mix(rng_mix(mtime_ns) ^ size) ^ column) : 0;
+    if (size == 0 && mtime_ns == 0)
+        return 0;
+    return rng_mix(rng_mix(rng_mix(mtime_ns) ^ size) ^ column);
 }
 
 static void see_column(struct cli_size *size, unsigned column,
