@@ -63,7 +63,9 @@ static void write_file(unsigned file, struct model model)
     const unsigned flags =
         CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_CREATE | CAPSTAN_OPEN_NOSYNC;
     struct capstan_file *opened;
+    unsigned tries = 0;
     size_t done;
+    int rc;
 
     models[file] = model;
     snprintf(names[file], sizeof(names[file]), "/f%u", file);
@@ -72,9 +74,11 @@ static void write_file(unsigned file, struct model model)
         memory[at] = byte_at(file, at);
     CU_ASSERT_EQUAL_FATAL(
         capstan_file_open(writer(), paths[file], flags, NULL, &opened), 0);
-    CU_ASSERT_EQUAL(capstan_file_write(opened, model.from, memory + model.from,
-                                       model.to - model.from, &done),
-                    0);
+    do /* a write that is damaged twice on its way fails */
+        rc = capstan_file_write(opened, model.from, memory + model.from,
+                                model.to - model.from, &done);
+    while (rc == -ERR_CORRUPT && sim.config.flip_percent > 0 && ++tries < 5);
+    CU_ASSERT_EQUAL(rc, 0);
     if (model.size > model.to)
         CU_ASSERT_EQUAL(capstan_file_truncate(opened, model.size), 0);
     CU_ASSERT_EQUAL(capstan_file_close(&opened), 0);
