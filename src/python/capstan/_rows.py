@@ -17,6 +17,7 @@ the last two are optional. Numbers are little-endian, and nothing is aligned.
     ["decimal", BYTES, SCALE]       an integer of so many bytes
     ["uuid"], ["interval"]          16 bytes, as in Arrow
     ["string"], ["binary"]          u32 length          their bytes
+    ["json"]                        the same: JSON, whose value counts
     ["csv", KIND]                   the same: text that spells a value of this kind
     ["list", T]                     u32 length          values(T, the sum of the lengths)
     ["map", STRUCT]                 the same, of a struct of key and value
@@ -31,6 +32,7 @@ import decimal
 import functools
 import importlib
 import itertools
+import json
 import re
 import struct
 import uuid
@@ -117,7 +119,8 @@ def _spelled_moment(text: str) -> Any:
         hour=int(hour or 0), minute=int(minute or 0), second=int(second or 0))
     offset = _zone(zone or "Z").utcoffset(None) or datetime.timedelta()
     seconds = (moment - _EPOCH - offset) // _delta("s", 1)
-    unit, digits = ("ns", 9) if fraction[6:].strip("0") else ("us", 6)
+    is_fine = fraction[6:].strip("0") and abs(seconds) < 2**63 // 10**9  # the years 1677 to 2262
+    unit, digits = ("ns", 9) if is_fine else ("us", 6)
     return _timestamp(unit, zone and "UTC",
                       seconds * 10**digits + int(fraction[:digits].ljust(digits, "0")))
 
@@ -240,7 +243,9 @@ def _node(kind: list[Any], as_arrays: bool) -> _Node:
         make, dtype = _TEMPORAL[name]
         return _Array("q", f"{dtype}[{options[0]}]") if as_arrays else \
             _Slot("q", functools.partial(make, *options))
-    if name in ("string", "binary"):
+    if name == "json" and not as_arrays:
+        return _Bytes(lambda data: json.loads(_text(data)) if data else None)
+    if name in ("string", "binary", "json"):
         if as_arrays:
             return _Bytes(functools.partial(numpy.frombuffer, dtype="u1"))
         return _Bytes(_text) if name == "string" else _Bytes(bytes)
