@@ -18,7 +18,8 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 
 import capstan
-from capstan.convert import arrow_files, files
+from capstan.convert import arrow_files, columns, files, shards
+from convert_texts import archive
 from converting import convert, indexes, read, refused, start, values, write
 
 
@@ -47,7 +48,7 @@ def test_splits_are_kept_apart() -> None:
              "train_gen": ["data/train_gen-00000-of-00001-0a1b"]},
             {"train": ["en/train-00000-of-00001"], "extra": ["en/extra-00000-of-00001"]},
             {"train": ["c4-train.00000-of-00001"], "validation": ["c4-validation.00000-of-00001"]},
-            {"train": ["training_data/train"], "train-test": ["training_data/test"]}):
+            {"train": ["train/a", "train/dev_tools", "train/unit_test"], "test": ["test/train"]}):
         shutil.rmtree("in", ignore_errors=True)
         for name in itertools.chain(*wanted.values()):
             table(f"in/{name}.parquet")
@@ -58,41 +59,40 @@ def test_splits_are_kept_apart() -> None:
         capstan.Dataset("out")
         raise AssertionError("a dataset of several splits has a default")
     except capstan.Error as error:
-        assert "train-test.index, train.index" in str(error), error
+        assert "test.index, train.index" in str(error), error
     convert("in", "--split", "all")
-    assert indexes() == ["all.index", "index"] and len(values()) == 2
+    assert indexes() == ["all.index", "index"] and len(values()) == 4
     convert("in", "--include", "*/train.*")
-    assert indexes() == ["index", "train.index"] and len(values()) == 1
+    assert indexes() == ["index", "test.index"] and len(values()) == 1
+    table("mixed/training_data/train.parquet")
+    table("mixed/training_data/test.parquet")
+    refused("mixed", says="test.parquet may be of the split training or test. Name its directory")
+    convert("mixed/training_data")
+    assert indexes() == ["test.index", "train.index"]
+    refused("mixed", "--split", "a/b", says="cannot be the name")
 
 
-def test_configurations_of_a_repository() -> None:
-    for name in "no/a", "no/deep/b", "no/c", "en/train", "en/test":
-        table(f"in/{name}.parquet")
-    write("in/.git/x.parquet", "")
-    card = """---
-configs:
-- config_name: no
-  data_files:
-  - split: train
-    path: [no/**/b.*, "no/[a].parquet"]
-  - split: held
-    path: no/c*
-- config_name: en
-  data_dir: en
-%s---
-# A card
-"""
-    write("in/README.md", card % "")
-    refused("in", says="choose a configuration by --config: no, en")
-    convert("in", "--config", "no")
-    assert files_of_splits() == {"train.index": ["no/deep/b", "no/a"], "held.index": ["no/c"]}
-    write("in/README.md", (card % "  default: true\n").replace("\n", "\r\n"))
-    convert("in", says="taking the configuration en")
-    assert files_of_splits() == {"train.index": ["en/train"], "test.index": ["en/test"]}
-    os.makedirs("snapshot/data")
-    os.symlink("../../in/no/a.parquet", "snapshot/data/train-00000-of-00002.parquet")
-    convert("snapshot", says="only 1 of the 2 files")
-    assert len(values()) == 1
+def test_the_summary_and_a_dry_run() -> None:
+    write("in/train.csv", "text,label\n" + "fine,1\n" * 700)
+    write("in/test.jsonl.gz", gzip.compress(b'{"text": "dull"}\n'))
+    write("in/val.tgz", gzip.compress(archive(range(3))))
+    summary = convert("in", "--quiet", "--shard-size", "2K")
+    assert summary == """\
+test.index: 1 sample of 1 file: test.jsonl.gz
+    first: {"text": "dull"}
+train.index: 700 samples of 1 file: train.csv
+    columns: text: string, label: int
+    label: label
+    first: text='fine', label=1
+validation.index: 3 samples of 1 file: val.tgz
+    first: '0.jpg'
+capstan.convert: validation.index: 3 samples have members that lie apart, and are read in pieces
+""", summary
+    assert convert("in", "--quiet", "--shard-size", "2K", "--dry-run") == summary
+    assert not os.path.exists("out")
+    write("in/train.csv", "text,label\n" + "fine,1\n" * 700 + "cut")
+    refused("in", "--dry-run", says="train.csv: line 702")
+    assert not os.path.exists("out")
 
 
 def test_a_kill_at_any_step_loses_only_that_step() -> None:
@@ -168,6 +168,12 @@ def test_failures_of_the_machine_are_named() -> None:
     status, said = start("in", "out", before=lambda: setattr(
         arrow_files, "convert", lambda *_: os.kill(os.getpid(), signal.SIGKILL)))()
     assert status == 1 and "a.parquet: the process that read it has died" in said, said
+    write("a.csv", "n\n1\n")
+    for source, module, name in (("in", columns, "encode"), ("in", columns, "choose"),
+                                 ("a.csv", shards, "fitting_kinds")):
+        status, said = start(source, "new", before=lambda: setattr(
+            module, name, lambda *_: int("a planted fault")))()
+        assert status == 1 and "an error in Capstan" in said and "damaged" not in said, said
     refused("nowhere", says="nowhere: No such file")
     refused("s3://bucket/a", says="download the files first")
 

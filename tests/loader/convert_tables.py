@@ -2,6 +2,7 @@
 """Tables come back as PyArrow's to_pylist() gives them."""
 from __future__ import annotations
 
+import datetime
 import decimal
 import glob
 import io
@@ -19,8 +20,8 @@ import pyarrow.compute
 import pyarrow.parquet as pq
 
 import capstan
-from converting import (ROUNDS, SEED, assert_same, convert, indexes, read, refused, samples,
-                        values, write)
+from converting import (ROUNDS, SEED, assert_same, convert, follow, indexes, read, refused,
+                        samples, values, write)
 
 LEAVES = [pa.null(), pa.bool_(), pa.int8(), pa.uint8(), pa.int16(), pa.uint16(), pa.int32(),
           pa.uint32(), pa.int64(), pa.uint64(), pa.float16(), pa.float32(), pa.float64(),
@@ -192,7 +193,7 @@ assert found == [datetime.datetime(1970, 1, 1, 0, 0, 0, 1), numpy.datetime64(100
     said = subprocess.run([sys.executable, "-c", hide + "import runpy; runpy.run_module("
                            "'capstan.convert', run_name='__main__')", "a.parquet", "new"],
                           capture_output=True, text=True)
-    assert said.returncode == 1 and "pip install pyarrow" in said.stderr, said
+    assert said.returncode == 1 and "pip install 'pyarrow>=" in said.stderr, said
 
 
 def test_frames_of_pandas() -> None:
@@ -225,7 +226,7 @@ def test_types_that_differ_between_files() -> None:
     convert("in")
     assert_same(values(), wanted)
     for row, cause in (({"a": ["t"], "n": [2**60 + 1], "l": [None]}, "do not fit into float64"),
-                       ({"a": ["t"], "n": ["1"], "l": [None]}, "column n is string, not float64"),
+                       ({"a": ["t"], "n": ["1"], "l": [None]}, "Field n has incompatible types"),
                        ({"a": ["t"]}, "only one has the column l, n")):
         pandas.DataFrame(row).to_parquet("in/4.parquet")
         assert "in/4.parquet: " in refused("in", says=cause)
@@ -235,6 +236,18 @@ def test_types_that_differ_between_files() -> None:
     save_feather(pa.table({"u": union, "n": [1]}), "u.arrow")
     refused("u.arrow", says="is not supported; --columns")
     convert("u.arrow", "--columns", "n")
+
+
+def test_timestamps_of_spark_and_impala() -> None:
+    """Both write INT96, which PyArrow reads in nanoseconds unless it is told otherwise."""
+    far = [datetime.datetime(2024, 5, 1, 12), datetime.datetime(9999, 12, 31),
+           datetime.datetime(1600, 1, 1)]
+    for array in (pa.array(far), pa.array([[moment] for moment in far]),
+                  pa.array([1001, None], pa.timestamp("ns"))):
+        pq.write_table(pa.table({"at": array}), "a.parquet", use_deprecated_int96_timestamps=True,
+                       store_schema=False)
+        convert("a.parquet")
+        assert [row["at"] for row in values()] == array.to_pylist()
 
 
 def picture(shade: int) -> bytes:
@@ -274,12 +287,10 @@ def test_what_datasets_writes() -> None:
     first = samples()[0]
     assert bytes(first._type.picture(first.array)) == picture(8)  # for capstan.torch.image()
     os.remove("saved/train/data-00001-of-00003.arrow")
-    refused("saved", says="missing: train/data-00001-of-00003.arrow")
+    refused("saved", says="train: missing: data-00001-of-00003.arrow")
     write("folder/train/a.png", picture(1))
     write("folder/train/metadata.csv", "file_name,text\na.png,grey\n")
-    refused("folder", says="datasets.load_dataset(SOURCE).save_to_disk(NEW)")
-    datasets.load_dataset("folder").save_to_disk("embedded")
-    convert("embedded")
+    follow(refused("folder", says="its metadata describe files such as train/a.png"))
     assert values() == [{"image": {"bytes": picture(1), "path": "a.png"}, "text": "grey"}]
     pq.write_table(pa.table({"image": [{"bytes": None, "path": "/a.png"}]}), "paths.parquet")
     convert("paths.parquet", says="1 pictures or sounds have a path, but no bytes")
@@ -326,7 +337,8 @@ def test_public_files_of_parquet() -> None:
             assert len(values()) == pq.read_metadata(path).num_rows
             continue
         convert(path, says="" if wanted else "it has no samples")
-        assert_same(values() if wanted else [], wanted)
+        if "INT96" not in str(pq.ParquetFile(path).schema).upper():
+            assert_same(values() if wanted else [], wanted)
         counts["equal"] += 1
     print(counts)
     assert counts["equal"] > 50

@@ -55,9 +55,11 @@ def test_random_csv_comes_back_equal() -> None:
             rng.choice(["utf-8", "utf-8", "utf-8-sig", "utf-16"]))
         write("a.csv" + suffix, COMPRESSORS[suffix](data))
         files.BLOCK_SIZE = rng.choice([2000, block_size])
-        convert("a.csv" + suffix, "--shard-size", rng.choice(["2K", "1M"]))
+        convert("a.csv" + suffix, "--shard-size", rng.choice(["2K", "1M"]), "--quotes", "doubled",
+                "--header")
+        full = [row for row in rows if any(value is not None for value in row.values())]
         files.BLOCK_SIZE = block_size
-        assert_same(values(), rows)
+        assert_same(values() if full else [], full)
 
 
 def test_csv_of_pyarrow_and_pandas() -> None:
@@ -79,6 +81,7 @@ def test_spellings_of_cells() -> None:
              "2024-01-02T03:04": datetime.datetime(2024, 1, 2, 3, 4),
              "2024-01-02 03:04:05.6-0130": datetime.datetime(2024, 1, 2, 4, 34, 5, 600000, utc),
              "1960-01-02T03:04:05+01": datetime.datetime(1960, 1, 2, 2, 4, 5, 0, utc)}
+    cells["9999-12-31 23:59:59.9999999"] = datetime.datetime.max
     cells.update((text, text) for text in (
         "0x1F", "1_0", "-", ".", "1e", "12e4567", "1.2.3", "٣", "01/02/2024", "1900-02-29",
         "0000-01-01", "2024-13-01", "2024-01-02 24:00", "2024-01-02 03:04:05.", "2024-01-02Z",
@@ -107,8 +110,10 @@ def test_csv_that_needs_an_option_names_it() -> None:
     for text, encoding, says, *remedy in (
             ("a,b,c\n" + "1.5,2,é\n" * 3, "cp1252", "line 2: not UTF-8", "--encoding", "cp1252"),
             ("a,b,c\n" + "1.5,2,é\n" * 3, "utf-16-le", "no text", "--encoding", "utf-16-le"),
-            ("Report\n\na,b,c\n" + "1.5,2,é\n" * 3, "utf-8", "line 3:", "--skip-rows", "2"),
+            ("Report\n\na,b,c\n" + "1.5,2,é\n" * 3, "utf-8", "a title", "--skip-rows", "2"),
             ("Report,,\na,b,c\n" + "1.5,2,é\n" * 3, "utf-8", "a title", "--skip-rows", "1"),
+            ("Report, May, 2nd try\na,b,c\n" + "1.5,2,é\n" * 3, "utf-8", "like a title",
+             "--skip-rows", "1"),
             ("Report\na;b;c\n" + "1.5;2;é\n" * 3, "utf-8", "one column", "--skip-rows", "1"),
             ("1.5,2,é\n" * 3, "utf-8", "no header", "--names", "a,b,c")):
         write("a.csv", text.encode(encoding))
@@ -116,7 +121,8 @@ def test_csv_that_needs_an_option_names_it() -> None:
         convert("a.csv", *remedy)
         assert_same(values(), wanted)
     write("a.csv", "sep=;\r\na;b;c\r\n" + "1,5;2;é\r\n\r\n" * 3)
-    convert("a.csv", says="kept as text: a. If 1,5 is a number there")
+    refused("a.csv", says="column a has cells such as 1,5: --decimal-comma")
+    convert("a.csv", "--no-decimal-comma", keep=True, says="done before")
     assert values()[0]["a"] == "1,5"
     convert("a.csv", "--decimal-comma")
     assert_same(values(), wanted)
@@ -146,7 +152,7 @@ def test_json_as_it_is_saved() -> None:
             ("a.jsonl", lines[:-5].encode(), "line 201: no JSON value"),
             ("a.jsonl", '{}\n{"a": "é"}'.encode("cp1252"), "line 2: not UTF-8; --encoding"),
             ("a.json", json.dumps(rows).encode()[:-1], "line 1: no JSON, or cut short"),
-            ("a.json", b'{"a": {"0": 1, "1": 2}}', "it is one JSON document")):
+            ("a.json", b'{"a": {"0": 1, "1": 2}}', "line 1: it is one JSON document")):
         write(name, data)
         refused(name, "--shard-size", "4K", says=f"{name}: {cause}")
     files.BLOCK_SIZE = block_size
@@ -175,7 +181,8 @@ def test_archives_load_as_if_they_were_unpacked() -> None:
     write("in/0.csv", "url\nhttps://example.org\n")
     write("in/9.tgz", gzip.compress(bytes(1024)))
     subprocess.run(["capstan", "index", "plain"], check=True, capture_output=True)
-    convert("in", says="left out: 0.csv: another format")
+    refused("in", says="0.csv and 0.tar have different formats; --include or --exclude")
+    convert("in", "--exclude", "*.csv")
     assert list(map(bytes, samples())) == list(map(bytes, samples(path="plain")))
     assert [sample.label for sample in samples()] == list(range(30))
 

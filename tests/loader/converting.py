@@ -74,6 +74,13 @@ def refused(*words: str, says: str) -> str:
     return said
 
 
+def follow(said: str) -> None:
+    """Run the three lines of Python that a refusal ends with."""
+    lines = said.split("In Python:\n")[1].splitlines()
+    assert len(lines) == 3, said
+    exec("\n".join(map(str.strip, lines)), {"DEST": "out"})
+
+
 def indexes() -> list[str]:
     return sorted(name for name in (os.listdir("out") if os.path.isdir("out") else ())
                   if name.endswith("index"))

@@ -1,20 +1,20 @@
 # SPDX-License-Identifier: BSD-3-Clause
-"""test_convert.py [NAME...]: runs the checks of convert_*.py, each in a directory of its own."""
+"""test_convert.py TOPIC,... [NAME...]: runs the checks of convert_TOPIC.py, each in a directory
+of its own."""
+import importlib
 import os
 import sys
 import time
 import traceback
 
-import convert_runs
-import convert_tables
-import convert_texts
 from converting import SEED
 
 print("CAPSTAN_SEED =", SEED, flush=True)
-checks = {name: check for module in (convert_runs, convert_texts, convert_tables)
-          for name, check in vars(module).items() if name.startswith("test_")}
+checks = {name: check for topic in sys.argv[1].split(",")
+          for name, check in vars(importlib.import_module("convert_" + topic)).items()
+          if name.startswith("test_")}
 top, failed = os.getcwd(), []
-for name in sys.argv[1:] or checks:
+for name in sys.argv[2:] or checks:
     begin = time.monotonic()
     os.mkdir(f"{top}/{name}")
     os.chdir(f"{top}/{name}")

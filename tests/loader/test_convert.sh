@@ -5,7 +5,7 @@
 # shellcheck disable=SC2154
 # shellcheck source=tests/lib/conda.sh
 . "$top_srcdir/tests/lib/conda.sh"
-conda_env tables || { echo "skipped: $conda_lacks"; exit 77; }
+conda_env "${CONVERT_ENV:-tables}" || { echo "skipped: $conda_lacks"; exit 77; }
 # shellcheck source=tests/cluster/lib.sh
 . "$top_srcdir/tests/cluster/lib.sh"
 # shellcheck source=tests/loader/lib.sh
@@ -19,5 +19,7 @@ PATH=${capstan%/*}:$conda_prefix/bin:$PATH
 cluster_up --servers 1 --targets 2
 cd "$work" || exit 99
 example doc/datasets.md Converting >manual_lines.sh || exit 1
+example doc/datasets.md "Converting in Python" >manual_lines.py || exit 1
 # shellcheck disable=SC2086
-python3 "$top_srcdir/tests/loader/test_convert.py" ${CHECKS-} || fail "convert"
+python3 "$top_srcdir/tests/loader/test_convert.py" \
+    "${TOPICS:-runs,texts,exports,tables,layouts,objects}" ${CHECKS-} || fail "convert"

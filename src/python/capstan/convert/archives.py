@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import argparse
-from typing import Any
+import contextlib
 
-from capstan.convert import files, pieces, shards
+from capstan._handles import trying
+from capstan.convert import files, shards
 from capstan.convert.files import Refused
 from capstan.convert.pieces import Piece, Report, Source, Span, Survey
 
-SUFFIX, FORMAT = "tar", pieces.TAR
 _BLOCK_SIZE = 512
 # For the fields of struct group_counts.
 _WARNINGS = (
@@ -27,23 +27,26 @@ def survey(source: Source, options: argparse.Namespace, piece_size: int) -> Surv
     return Survey([Span(0, None, source.size)])
 
 
-def convert(piece: Piece, options: argparse.Namespace, shard: shards.Shard, report: Report
-            ) -> dict[str, Any]:
+def convert(piece: Piece, options: argparse.Namespace, shard: shards.Shard, report: Report) -> None:
     with files.Stream(piece.source.path, is_text=False) as stream:
         while block := stream.read():
             shard.data.write(block)
-            report(stream.done / piece.span.size)
-    shard.data.flush()
-    with files.open_file(shard.data.temporary) as file:
-        try:
-            found = shards.scan(file, shard.data.size, FORMAT)
-        except shards.ScanFailed as failure:
-            raise Refused("about byte %d of the archive: %s" % failure.args) from None
-        file.seek(max(shard.data.size - _BLOCK_SIZE, 0))
-        has_end = not any(file.read())
-    if shard.data.size % _BLOCK_SIZE != 0 and not has_end:
-        raise Refused("damaged: the archive is cut short")
-    shard.add(found.samples, found.pieces, found.texts)
-    return {"warnings": {**dict(zip(_WARNINGS, found.counts)),
-                         f"archive has no end mark, and may be cut short: {piece.source.name}":
-                         int(not has_end)}}
+            report(stream.done(piece.span.size))
+    file, size, part = shard.data.file, shard.data.size, shard.part
+    with trying("write", shard.data.path):
+        file.flush()
+    try:
+        samples, pieces, texts, counts = shards.scan(file, size, "tar")
+    except files.BadText as failure:
+        raise Refused("about byte %d of the archive: %s" % failure.args) from None
+    shard.add(samples, pieces, texts)
+    part.warnings.update(dict(zip(_WARNINGS, counts)))
+    file.seek(max(size - _BLOCK_SIZE, 0))
+    if any(file.read()):
+        if size % _BLOCK_SIZE != 0:
+            raise Refused("damaged: the archive is cut short")
+        part.warnings[f"archive has no end mark, and may be cut short: {piece.source.name}"] = 1
+    import tarfile  # other formats need not wait for it
+    file.seek(0)
+    with contextlib.suppress(tarfile.TarError), tarfile.open(fileobj=file, mode="r:") as tar:
+        part.first = [next((repr(member.name) for member in tar if member.isfile()), "")]

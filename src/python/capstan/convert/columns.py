@@ -6,17 +6,18 @@ Arrow's own buffers, so a value is copied once, when shards.py joins the segment
 """
 from __future__ import annotations
 
-from typing import Any, Sequence
+from typing import Iterable, Union
 
 import numpy
 import pyarrow
 from pyarrow import types
 
-from capstan._rows import NANOSECONDS
-from capstan.convert.files import Refused, excerpt
+from capstan.convert.files import Refused, decoding, excerpt
 from capstan.convert.shards import Segment
 
 Kind = list  # a TYPE of _rows.py
+Columns = list[list]  # pairs of a name and a Kind
+Constant = Union[int, str, None]
 _NUMBERS = {pyarrow.type_for_alias(name).id: name
             for name in ("bool", "float16", "float32", "float64",
                          *(f"{sign}int{bits}" for sign in ("", "u") for bits in (8, 16, 32, 64)))}
@@ -29,12 +30,12 @@ _LARGE = {type.id for type in (pyarrow.large_string(), pyarrow.large_binary(),
 _NO_BYTES = numpy.empty(0, numpy.uint8)
 
 
-def _is_list_view(type: Any) -> bool:
+def _is_list_view(type: pyarrow.DataType) -> bool:
     return str(type).startswith(("list_view<", "large_list_view<"))
 
 
-def _fields(fields: Any) -> list[list[Any]]:
-    found = [[field.name, kind_of(field.type)] for field in fields]
+def _fields(fields: Iterable[pyarrow.Field], json: str) -> Columns:
+    found = [[field.name, kind_of(field.type, json)] for field in fields]
     if len(dict(found)) < len(found):
         names = [name for name, _ in found]
         raise Refused("several columns or fields are named "
@@ -42,23 +43,24 @@ def _fields(fields: Any) -> list[list[Any]]:
     return found
 
 
-def _nested_kind(type: Any) -> Kind:
+def _nested_kind(type: pyarrow.DataType, json: str) -> Kind:
     if isinstance(type, pyarrow.BaseExtensionType):
-        special = {"arrow.uuid": ["uuid"], "arrow.bool8": ["number", "bool"]}
-        return special.get(type.extension_name) or kind_of(type.storage_type)
+        special = {"arrow.uuid": ["uuid"], "arrow.bool8": ["number", "bool"], "arrow.json": [json]}
+        return special.get(type.extension_name) or kind_of(type.storage_type, json)
     if types.is_dictionary(type) or types.is_run_end_encoded(type):
-        return kind_of(type.value_type)
+        return kind_of(type.value_type, json)
     if types.is_map(type):
         return ["map", ["struct", [["key", kind_of(type.key_type)],
-                                   ["value", kind_of(type.item_type)]]]]
+                                   ["value", kind_of(type.item_type, json)]]]]
     if isinstance(type, _LISTS) or _is_list_view(type):
-        return ["list", kind_of(type.value_type)]
+        return ["list", kind_of(type.value_type, json)]
     if types.is_struct(type):
-        return ["struct", _fields(type)]
+        return ["struct", _fields(type, json)]
     raise Refused(f"a column of type {type} is not supported; --columns names the others")
 
 
-def kind_of(type: Any) -> Kind:
+def kind_of(type: pyarrow.DataType, json: str = "string") -> Kind:
+    """`json` is the kind for columns of JSON: PyArrow gives their text, datasets their value."""
     if type.id in _NUMBERS:
         return ["number", _NUMBERS[type.id]]
     name = str(type)
@@ -76,20 +78,25 @@ def kind_of(type: Any) -> Kind:
         return ["decimal", type.bit_width // 8, type.scale]
     if name in ("null", "month_day_nano_interval"):
         return [name.split("_")[-1]]
-    return _nested_kind(type)
+    return _nested_kind(type, json)
 
 
-def choose(names: Sequence[str], wanted: list[str] | None) -> list[str]:
-    """The names that --columns leaves."""
-    missing = sorted(set(wanted or ()).difference(names))
-    if missing:
-        raise Refused(f"it has no column {excerpt(missing)}, only {excerpt(names, 20)}")
-    return list(wanted or names)
+def columns_of(schema: pyarrow.Schema) -> Columns:
+    return _fields(schema, "json" if b"huggingface" in (schema.metadata or ()) else "string")
 
 
-def columns_of(schema: Any, names: list[str]) -> list[list[Any]]:
-    kept = set(names)
-    return _fields(field for field in schema if field.name in kept)
+def choose(schema: pyarrow.Schema, constants: dict[str, Constant], wanted: list[str] | None
+           ) -> pyarrow.Schema:
+    """The columns of a file, then those that its directories name, as far as --columns has them."""
+    for name in (name for name in constants if name not in schema.names):
+        schema = schema.append(pyarrow.field(name, pyarrow.scalar(constants[name]).type))
+    if missing := sorted(set(wanted or ()).difference(schema.names)):
+        raise Refused(f"it has no column {excerpt(missing)}, only {excerpt(schema.names, 20)}")
+    kept = pyarrow.schema([own for own in schema if not wanted or own.name in wanted],
+                          schema.metadata)
+    if not columns_of(kept):
+        raise Refused("it has no columns")
+    return kept
 
 
 def spell(kind: Kind) -> str:
@@ -104,31 +111,29 @@ def spell(kind: Kind) -> str:
     return name + (f"[{', '.join(options)}]" if options else "")
 
 
-def unify(one: Kind, other: Kind, name: str = "") -> Kind:
-    """A type for the values of both. Writers such as pandas choose types shard by shard: null
+def unify(one: pyarrow.Schema, other: pyarrow.Schema) -> pyarrow.Schema:
+    """Types for the values of both. Writers such as pandas choose types shard by shard: null
     where all values are missing, and floats for integers where some are."""
-    if one == other or other == ["null"]:
-        return one
-    if one == ["null"]:
-        return other
-    if one[0] == other[0] == "number" and "bool" not in (one[1], other[1]):
-        return ["number", numpy.promote_types(one[1], other[1]).name]
-    if one[0] == other[0] and one[0] in _TEMPORAL and one[2:] == other[2:]:
-        return min(one, other, key=lambda kind: NANOSECONDS[kind[1]])
-    if one[0] == other[0] and one[0] in ("list", "map"):
-        return [one[0], unify(one[1], other[1], name)]
-    if one[0] != "struct" or other[0] != "struct":
-        raise Refused(f"column {name} is {spell(other)}, not {spell(one)}")
-    others = dict(other[1])
-    differing = sorted(others.keys() ^ dict(one[1]).keys())
-    if differing:
-        raise Refused("only one has the column " +
-                      excerpt(f"{name}.{field}".lstrip(".") for field in differing))
-    return ["struct", [[field, unify(kind, others[field], f"{name}.{field}".lstrip("."))]
-                       for field, kind in one[1]]]
+    known = dict(zip(one.names, one.types))
+    new = [own for own in other if own.name not in known or
+           own.type != known[own.name] and kind_of(own.type) != kind_of(known[own.name])]
+    try:
+        return pyarrow.unify_schemas([one, pyarrow.schema(new)], promote_options="permissive")
+    except pyarrow.ArrowException as error:
+        raise Refused(f"a column has no common type: {error}") from error
 
 
-def _plain(array: Any) -> Any:
+def _widen(array: pyarrow.Array, field: pyarrow.Field) -> pyarrow.Array:
+    if array.type == field.type or kind_of(array.type) == kind_of(field.type):
+        return array
+    try:
+        return _plain(array).cast(field.type)
+    except pyarrow.ArrowException as error:
+        raise Refused(f"values of column {field.name} do not fit into {spell(kind_of(field.type))}"
+                      f", which other rows need: {error}") from error
+
+
+def _plain(array: pyarrow.Array) -> pyarrow.Array:
     """The same values without a dictionary, an extension or views."""
     type = array.type
     if type.id in _NUMBERS:
@@ -145,7 +150,7 @@ def _plain(array: Any) -> Any:
     return array
 
 
-def _view(array: Any, dtype: Any, more: int = 0) -> numpy.ndarray:
+def _view(array: pyarrow.Array, dtype: numpy.dtype | str, more: int = 0) -> numpy.ndarray:
     """The array's numbers, or its offsets."""
     dtype = numpy.dtype(dtype)
     if len(array) == 0:
@@ -154,20 +159,20 @@ def _view(array: Any, dtype: Any, more: int = 0) -> numpy.ndarray:
                             array.offset * dtype.itemsize)
 
 
-def _bits(array: Any, number: int) -> numpy.ndarray:
+def _bits(array: pyarrow.Array, number: int) -> numpy.ndarray:
     skip, first = array.offset % 8, array.offset // 8
     packed = numpy.frombuffer(array.buffers()[number], numpy.uint8, offset=first)
     return numpy.unpackbits(packed, count=skip + len(array), bitorder="little")[skip:]
 
 
-def _nulls(array: Any) -> numpy.ndarray | None:
+def nulls_of(array: pyarrow.Array) -> numpy.ndarray | None:
     """1 for each value that is null. None: there is none."""
     if array.null_count == 0:
         return None
     return numpy.ones(len(array), numpy.uint8) if types.is_null(array.type) else _bits(array, 0) ^ 1
 
 
-def _offsets(array: Any) -> numpy.ndarray:
+def _offsets(array: pyarrow.Array) -> numpy.ndarray:
     type = array.type
     if types.is_fixed_size_binary(type) or types.is_fixed_size_list(type):
         size = type.byte_width if types.is_fixed_size_binary(type) else type.list_size
@@ -175,7 +180,7 @@ def _offsets(array: Any) -> numpy.ndarray:
     return _view(array, "i8" if type.id in _LARGE else "i4", 1).astype(numpy.int64)
 
 
-def cells(array: Any) -> Segment:
+def cells(array: pyarrow.Array) -> Segment:
     """The bytes of each string."""
     data = array.buffers()[-1]
     return Segment(numpy.frombuffer(data, numpy.uint8) if data else _NO_BYTES, _offsets(array))
@@ -189,48 +194,22 @@ def _slot_type(kind: Kind) -> numpy.dtype:
     return numpy.dtype("<i8" if kind[0] in _TEMPORAL else "<u4")
 
 
-def _fixed_slots(array: Any, kind: Kind, nulls: numpy.ndarray | None) -> numpy.ndarray:
+def _fixed_slots(array: pyarrow.Array, kind: Kind, nulls: numpy.ndarray | None) -> numpy.ndarray:
     dtype = _slot_type(kind)
-    if types.is_null(array.type):
-        return numpy.zeros(len(array), dtype)
-    own = kind_of(array.type)
     if types.is_boolean(array.type):
-        slots = _bits(array, 1).view(bool) if len(array) else numpy.zeros(0, bool)
-    elif kind[0] in _TEMPORAL:
-        slots = _view(array, f"i{array.type.bit_width // 8}")
+        slots = _bits(array, 1) if len(array) else _NO_BYTES
     else:
-        slots = _view(array, own[1] if kind[0] == "number" else dtype)
+        slots = _view(array, f"i{array.type.bit_width // 8}" if kind[0] in _TEMPORAL else dtype)
     if nulls is not None:  # whatever lies there must not reach the shard
-        slots = slots.copy()
-        slots[nulls.view(bool)] = numpy.zeros((), slots.dtype)
-    widened, is_exact = slots.astype(dtype, copy=False), True
-    if kind[0] in _TEMPORAL and own != kind:
-        factor = NANOSECONDS[own[1]] // NANOSECONDS[kind[1]]
-        widened = widened * factor
-        is_exact = numpy.array_equal(widened // factor, slots)
-    elif slots.dtype.kind in "iu" and dtype.kind == "f":
-        with numpy.errstate(invalid="ignore"):
-            is_exact = numpy.array_equal(widened.astype(slots.dtype), slots)
-    if not is_exact:
-        raise Refused(f"it has values of {spell(own)} that do not fit into {spell(kind)}, which "
-                      "other files have in that column")
-    return widened
+        slots = numpy.where(nulls, numpy.zeros((), slots.dtype), slots)
+    return slots.astype(dtype, copy=False)
 
 
-def _check_text(array: Any) -> None:
-    try:
-        array.validate(full=True)
-    except pyarrow.ArrowInvalid as error:
-        raise Refused(f"a column of text is damaged: {error}") from error
-
-
-def _items(array: Any) -> tuple[Any, numpy.ndarray]:
+def _items(array: pyarrow.Array) -> tuple[pyarrow.Array, numpy.ndarray]:
     """The items of lists, and the offset of each list among them."""
-    if types.is_null(array.type):
-        return pyarrow.nulls(0), numpy.zeros(len(array) + 1, numpy.int64)
     if _is_list_view(array.type):
-        sizes, nulls = _view(array.sizes, str(array.sizes.type)), _nulls(array)
-        sizes = sizes if nulls is None else sizes * (nulls ^ 1)
+        sizes, nulls = _view(array.sizes, str(array.sizes.type)), nulls_of(array)
+        sizes = sizes if nulls is None else numpy.where(nulls, 0, sizes)
         # flatten() cannot make an empty array of an extension type.
         items = array.flatten() if sizes.any() else array.values.slice(0, 0)
         return items, numpy.concatenate([[0], numpy.cumsum(sizes, dtype=numpy.int64)])
@@ -238,34 +217,29 @@ def _items(array: Any) -> tuple[Any, numpy.ndarray]:
     return array.values.slice(offsets[0], offsets[-1] - offsets[0]), offsets - offsets[0]
 
 
-def _encode(array: Any, kind: Kind, bounds: numpy.ndarray, nulls: numpy.ndarray | None
+def _encode(array: pyarrow.Array, kind: Kind, bounds: numpy.ndarray, nulls: numpy.ndarray | None
             ) -> tuple[numpy.ndarray | None, list[Segment]]:
     """The slots of an array, and the segments of its rest. Row i has the values from bounds[i]
     up to bounds[i + 1]."""
-    is_null = types.is_null(array.type)
-    if kind[0] == "null" or kind[0] == "struct" and not kind[1]:
-        return None, []
-    if kind[0] == "struct":
-        fields = {} if is_null else dict(zip((field.name for field in array.type), array.flatten()))
-        if not is_null and fields.keys() != dict(kind[1]).keys():  # a map's have any names
-            fields = dict(zip(dict(kind[1]), fields.values()))
-        return None, [segment for name, own in kind[1]
-                      for segment in _values(fields.get(name, array), own, bounds)]
+    if kind[0] in ("null", "struct"):
+        fields = zip(array.flatten(), kind[1]) if kind[0] == "struct" else ()
+        return None, [part for field, (_, own) in fields for part in _values(field, own, bounds)]
     if kind[0] in ("list", "map"):
         items, offsets = _items(array)
         return numpy.diff(offsets).astype("<u4"), _values(items, kind[1], offsets[bounds])
-    if kind[0] not in ("string", "binary") or is_null:
+    if kind[0] not in ("string", "json", "binary"):
         return _fixed_slots(array, kind, nulls), []
-    if kind[0] == "string":
-        _check_text(array)
+    if kind[0] != "binary":
+        with decoding():
+            array.validate(full=True)
     data, offsets = cells(array)
     return (offsets[1:] - offsets[:-1]).astype("<u4"), [Segment(data, offsets[bounds])]
 
 
-def _values(array: Any, kind: Kind, bounds: numpy.ndarray) -> list[Segment]:
+def _values(array: pyarrow.Array, kind: Kind, bounds: numpy.ndarray) -> list[Segment]:
     """values(T, n) of _rows.py, for each row."""
     array = _plain(array)
-    nulls, each = _nulls(array), numpy.arange(len(bounds), dtype=numpy.int64)
+    nulls, each = nulls_of(array), numpy.arange(len(bounds), dtype=numpy.int64)
     if nulls is None:
         segments = [Segment(numpy.zeros(len(bounds), numpy.uint8), each)]
     else:
@@ -280,16 +254,22 @@ def _values(array: Any, kind: Kind, bounds: numpy.ndarray) -> list[Segment]:
     return segments + rest
 
 
-def encode(arrays: Sequence[Any], kinds: Sequence[Kind]) -> list[Segment]:
-    """The segments of the rows of these columns. Their offsets must have been validated."""
-    rows = len(arrays[0])
-    each = numpy.arange(rows + 1, dtype=numpy.int64)
+def encode(batch: pyarrow.RecordBatch, schema: pyarrow.Schema, kinds: list[Kind],
+           constants: dict[str, Constant]) -> list[Segment]:
+    """The segments of a batch's rows. Its offsets must have been validated."""
+    arrays = batch.columns
+    if batch.schema != schema:
+        stored = dict(zip(batch.schema.names, arrays))
+        arrays = [_widen(stored[own.name] if own.name in stored else
+                         pyarrow.repeat(constants.get(own.name), len(batch)), own)
+                  for own in schema]
+    rows, each = len(batch), numpy.arange(len(batch) + 1, dtype=numpy.int64)
     width = len(kinds) + sum(_slot_type(kind).itemsize for kind in kinds
                              if kind[0] not in ("null", "struct"))
     heads = numpy.zeros((rows, width), numpy.uint8)
     segments, at = [Segment(heads, each * width)], len(kinds)
     for i, (array, kind) in enumerate(zip(map(_plain, arrays), kinds)):
-        nulls = _nulls(array)
+        nulls = nulls_of(array)
         if nulls is not None:
             heads[:, i] = nulls
         slots, rest = _encode(array, kind, each, nulls)
@@ -298,8 +278,3 @@ def encode(arrays: Sequence[Any], kinds: Sequence[Kind]) -> list[Segment]:
             at += slots.itemsize
         segments += rest
     return segments
-
-
-def constant_kind(value: Any) -> Kind:
-    return ["null"] if value is None else ["string"] if isinstance(value, str) else \
-        ["number", "int64"]

@@ -13,11 +13,13 @@ import re
 import secrets
 import stat
 import sys
-from typing import Any, Iterable, Iterator, NamedTuple
+import zlib
+from typing import Iterable, Iterator, NamedTuple, cast
 
 import pyarrow
 
 from capstan import _client
+from capstan._handles import trying
 
 BLOCK_SIZE = 1 << 20
 # The second mark of zstd is a skippable frame, with which pzstd begins.
@@ -32,8 +34,8 @@ class Refused(Exception):
     """Input that cannot be converted. The text has the cause, and the remedy if there is one."""
 
 
-class WriteFailed(Exception):
-    """The destination cannot be written, so other pieces need not be tried."""
+class BadText(Exception):
+    """A refusal that names a line. Its arguments are the offset in the piece, and the cause."""
 
 
 class Entry(NamedTuple):
@@ -44,8 +46,8 @@ class Entry(NamedTuple):
     inode: int
 
 
-def say(text: str) -> None:
-    sys.stderr.write(("\r\033[K" if sys.stderr.isatty() else "") + f"capstan.convert: {text}\n")
+def say(text: str, end: str = "\n") -> None:
+    sys.stderr.write(("\r\033[K" if sys.stderr.isatty() else "") + f"capstan.convert: {text}{end}")
     sys.stderr.flush()
 
 
@@ -54,24 +56,29 @@ def excerpt(names: Iterable[str], most: int = 5) -> str:
     return ", ".join(names[:most]) + (f" and {len(names) - most} more" if names[most:] else "")
 
 
+def plural(count: int, noun: str) -> str:
+    return f"{count} {noun}" if count == 1 else f"{count} {noun}s"
+
+
+def in_python(module: str, rows: str, dest: str = "DEST") -> str:
+    """The end of a refusal whose remedy is write()."""
+    return (f"In Python:\n    import capstan.convert, {module}\n    rows = {module}.{rows}\n"
+            f"    capstan.convert.write(rows, {dest})")
+
+
 def absolute(path: str) -> str:
     if _client.is_remote(path):
         return "capstan://" + os.path.normpath(_client.strip(path))
     if re.match(r"\w+://", path):
-        raise Refused(f"{path}: paths are local or begin with capstan://; download the files "
-                      "first")
+        raise Refused(f"{path}: paths are local or capstan://; download the files first")
     return os.path.abspath(path)
-
-
-def _entry(path: str, found: _client.Stat) -> Entry:
-    return Entry(path, _client.TYPES.get(found.type) == "directory", found.size, found.mtime_ns,
-                 found.ino)
 
 
 def look(path: str) -> Entry:
     """Links are followed: Hugging Face's cache consists of them."""
     if _client.is_remote(path):
-        return _entry(path, _client.session().stat(_client.strip(path)))
+        own = _client.session().stat(_client.strip(path))
+        return Entry(path, _client.TYPES[own.type] == "directory", own.size, own.mtime_ns, own.ino)
     found = os.stat(path)
     if not stat.S_ISDIR(found.st_mode) and not stat.S_ISREG(found.st_mode):
         raise Refused(f"{path}: it is no regular file; save its bytes in one first")
@@ -79,13 +86,19 @@ def look(path: str) -> Entry:
 
 
 def names_in(directory: str) -> list[str]:
-    if _client.is_remote(directory):
-        return [name for name, _ in _client.session().list(_client.strip(directory))]
-    return sorted(os.listdir(directory))
+    """A directory that does not exist has no names."""
+    try:
+        if _client.is_remote(directory):
+            return [name for name, _ in _client.session().list(_client.strip(directory))]
+        return os.listdir(directory)
+    except (FileNotFoundError, NotADirectoryError):
+        return []
 
 
-def open_file(path: str) -> Any:
-    return _client.open_file(path, "rb", 1 << 16) if _client.is_remote(path) else open(path, "rb")
+def open_file(path: str, mode: str = "rb") -> io.BufferedRandom:
+    if _client.is_remote(path):
+        return _client.open_file(path, mode, 1 << 16 if mode == "rb" else BLOCK_SIZE)
+    return cast(io.BufferedRandom, open(path, mode))
 
 
 def read(path: str, size: int = -1) -> bytes:
@@ -101,64 +114,50 @@ def remove(path: str, is_directory: bool = False) -> None:
             (os.rmdir if is_directory else os.unlink)(path)
 
 
+@contextlib.contextmanager
+def decoding() -> Iterator[None]:
+    """Surrounds the calls of decoders. Their errors, and no others, mean that a file is damaged."""
+    try:
+        yield
+    except (pyarrow.ArrowException, OSError, EOFError, UnicodeError, zlib.error,
+            lzma.LZMAError) as error:
+        if isinstance(error, MemoryError) or getattr(error, "errno", None):
+            raise
+        raise Refused(f"damaged, or not supported: {' '.join(str(error).split())}") from error
+
+
 class Output:
-    """A file that gets its name when it is whole and on the device."""
+    def __init__(self, path: str, file: io.BufferedRandom):
+        self.path, self.file, self.size = path, file, 0
 
-    def __init__(self, path: str, work: str):
-        self.path, self.size = path, 0
-        self.temporary = f"{work}/{secrets.token_hex(8)}.tmp"
-        with self._trying():
-            self._file: Any = _client.open_file(self.temporary, "xb") if _client.is_remote(path) \
-                else open(self.temporary, "xb")
+    def write(self, data: bytes | memoryview) -> None:
+        with trying("write", self.path):
+            self.size += self.file.write(data)
 
-    @contextlib.contextmanager
-    def _trying(self) -> Iterator[None]:
-        try:
-            yield
-        except OSError as error:
-            raise WriteFailed(f"cannot write {self.path}: {error.strerror or error}") from error
 
-    def __enter__(self) -> Output:
-        return self
-
-    def __exit__(self, failure: Any, *_: Any) -> None:
-        try:
-            if failure is None:
-                self._commit()
-        finally:
-            if self.temporary:
-                with contextlib.suppress(OSError):
-                    self._file.close()
-                with contextlib.suppress(OSError):
-                    remove(self.temporary)
-
-    def _commit(self) -> None:
-        with self._trying():
-            self._file.flush()
-            if _client.is_remote(self.path):
-                self._file.raw.sync()
-                self._file.close()
-                _client.session().call("rename", _client.strip(self.temporary),
-                                       os.fsencode(_client.strip(self.path)), 0)
+@contextlib.contextmanager
+def create(path: str, work: str) -> Iterator[Output]:
+    """A file that lies in `work` until it is whole and on the device."""
+    temporary = f"{work}/{secrets.token_hex(8)}.tmp"
+    with trying("write", path):
+        file = open_file(temporary, "x+b")
+    try:
+        yield Output(path, file)
+        with trying("write", path):
+            file.flush()
+            if isinstance(file.raw, _client.File):
+                file.raw.sync()
+                file.close()
+                _client.session().call("rename", _client.strip(temporary),
+                                       os.fsencode(_client.strip(path)), 0)
             else:
-                os.fsync(self._file.fileno())
-                self._file.close()
-                os.replace(self.temporary, self.path)
-        self.temporary = ""
-
-    def write(self, data: Any) -> None:
-        with self._trying():
-            self.size += self._file.write(data)
-
-    def flush(self) -> None:
-        with self._trying():
-            self._file.flush()
-
-    def overwrite(self, offset: int, data: bytes) -> None:
-        """The last change of the file."""
-        with self._trying():
-            self._file.seek(offset)
-            self._file.write(data)
+                os.fsync(file.fileno())
+                file.close()
+                os.replace(temporary, path)
+    except BaseException:
+        with contextlib.suppress(OSError), file:
+            remove(temporary)
+        raise
 
 
 def compression_of(head: bytes) -> str | None:
@@ -171,7 +170,8 @@ class Stream:
 
     def __init__(self, path: str, begin: int = 0, end: int | None = None,
                  encoding: str | None = None, is_text: bool = True):
-        self._file = self._source = open_file(path)
+        self._file = open_file(path)
+        self._source: io.BufferedReader | io.BufferedRandom = self._file
         self._begin, self._end = begin, end
         compression = compression_of(self._file.read(16)) if begin == 0 else None
         self._file.seek(begin)
@@ -179,37 +179,30 @@ class Stream:
             self._source = io.BufferedReader(pyarrow.CompressedInputStream(self._file, compression))
         elif compression is not None:
             self._source = {"gzip": gzip, "xz": lzma, "bz2": bz2}[compression].open(self._file)
-        self._decoder: codecs.IncrementalDecoder | None = None
-        self.mark_size = 0
-        if is_text and begin == 0:
-            self._find_encoding(encoding)
-        self.is_plain = compression is None and self._decoder is None
-
-    def _find_encoding(self, given: str | None) -> None:
-        head = self._source.peek(4)
+        with decoding():
+            head = self._source.peek(4) if is_text and begin == 0 else b""
         marked = next((name for mark, name in _MARKS.items() if head.startswith(mark)), None)
-        if marked == "utf-8":
-            self.mark_size = len(self._source.read(len(codecs.BOM_UTF8)))
-        encoding = marked or given or "utf-8"
-        if not encoding.startswith("utf-8"):
-            self._decoder = codecs.getincrementaldecoder(encoding)()
+        self.mark_size = len(self._source.read(len(codecs.BOM_UTF8))) if marked == "utf-8" else 0
+        encoding = marked or encoding or "utf-8"
+        self._decoder = None if "utf-8" in encoding else codecs.getincrementaldecoder(encoding)()
+        self.is_plain = compression is None and self._decoder is None
 
     def __enter__(self) -> Stream:
         return self
 
-    def __exit__(self, *_: Any) -> None:
+    def __exit__(self, *_: object) -> None:
         self._file.close()
 
-    @property
-    def done(self) -> int:
-        """Bytes of the file that were read."""
-        return self._file.tell() - self._begin
+    def done(self, size: int) -> float:
+        """The fraction that was read, of `size` bytes of the file."""
+        return (self._file.tell() - self._begin) / max(size, 1)
 
     def read(self, size: int | None = None) -> bytes:
         size = size or BLOCK_SIZE
         if self._end is not None:
             size = min(size, self._end - self._file.tell())
-        data = self._source.read(size)
-        if self._decoder is None:
-            return data
-        return self._decoder.decode(data, not data).encode() or (data and self.read(size))
+        with decoding():
+            data = self._source.read(size)
+            if self._decoder is None:
+                return data
+            return self._decoder.decode(data, not data).encode() or (data and self.read(size))

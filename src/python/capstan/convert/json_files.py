@@ -1,62 +1,67 @@
 # SPDX-License-Identifier: BSD-3-Clause
-"""The reader of JSON Lines, and of JSON files that are an array of objects: pieces.py.
+"""The reader of JSON Lines, and of JSON files that hold an array of objects: pieces.py.
 
 A shard is JSON Lines with the values as they were spelled, so no type has to be guessed.
 """
 from __future__ import annotations
 
 import argparse
-import codecs
+import contextlib
 import io
 import json
 import re
-from typing import Any, Iterator
+from typing import Iterator
 
 import numpy
 
 from capstan.convert import files, pieces, shards
-from capstan.convert.files import Refused
+from capstan.convert.files import BadText, Refused
 from capstan.convert.pieces import Piece, Report, Source, Span, Survey
 
-SUFFIX, FORMAT = "jsonl", pieces.JSONL
-_HEAD_SIZE = 1 << 16
+_HEAD_SIZE = 4 << 20  # a longer first line is taken for a document, unless the name is *.jsonl
 _ITEM_MAX = 256 << 20  # characters of an array's item; a damaged one looks endless
-_BLANKS = re.compile(r"[ \t\r\n]*")
-_ENCODING = "not UTF-8; --encoding names another, such as cp1252"
+_TOKEN = re.compile(r"[^ \t\r\n]")
+_DOCUMENT = ("line 1: it is one JSON document. --field KEY takes the array at that key, --json "
+             "lines takes a line for a row, and --exclude leaves the file out. "
+             "capstan.convert.write() takes what pandas.read_json() reads")
 
 
-def form_of(head: bytes) -> str | None:
-    """What a file is by its first bytes: "array", "lines", or None: one document."""
-    if re.match(rb"\s*\[\s*[{\]]", head):
-        # Lines may be arrays too, such as the messages of a chat.
-        return "lines" if re.match(rb"\s*\[[^\r\n]*\][ \t]*[\r\n]\s*\[", head) else "array"
-    if re.match(rb"\s*\{[^\r\n]*(\}[ \t]*[\r\n]\s*\{|\Z(?<=.{%d}))" % _HEAD_SIZE, head):
+def _find_form(head: bytes, name: str) -> str:
+    """One of "lines", "array" and "object": a single line, which may be a row or a document."""
+    first, following = re.findall(rb"\A\s*([^\r\n]*)\s*(.?)", head)[0]
+    ends, is_array = first[:1] + first.rstrip()[-1:], re.match(rb"\s*\[\s*[{\]]", head)
+    if not first or ends in (b"{}", b"[]") and following == ends[:1]:
         return "lines"
-    return None
-
-
-def read_form(path: str, encoding: str | None) -> str | None:
-    with files.Stream(path, encoding=encoding) as stream:
-        return form_of(stream.read(_HEAD_SIZE))
-
-
-def _next_line(window: bytes) -> int | None:
-    return window.find(b"\n") + 1 or None
+    if re.search(r"\.(jsonl|ndjson)\b", name, re.IGNORECASE) and first.rstrip() != b"[":
+        if is_array and not following:
+            raise Refused("line 1: its array may be one row or many; --json lines or --json array")
+        return "lines"
+    if is_array:
+        return "array"
+    if ends != b"{}" or following or len(head) >= _HEAD_SIZE:
+        raise Refused(_DOCUMENT)
+    return "lines" if re.search(r"(^|/)part-\d{5}|\d-of-\d", name) else "object"
 
 
 def survey(source: Source, options: argparse.Namespace, piece_size: int) -> Survey:
     with files.Stream(source.path, encoding=options.encoding) as stream:
         head = stream.read(_HEAD_SIZE)
-        form = "lines" if re.search(r"\.(jsonl|ndjson)\b", source.name, re.IGNORECASE) and \
-            not re.match(rb"\s*\[\s*[\r\n]", head) else form_of(head)
-        if form is None and stream.is_plain and head.strip() and \
-                source.name.lower().endswith(".json"):
-            raise Refused("it is one JSON document, neither JSON Lines nor an array of objects; "
-                          "`jq -c .NAME[]' extracts an array, and pandas writes rows with "
-                          "orient=\"records\"")
-        if form == "array" or not stream.is_plain:
-            return Survey([Span(0, None, source.size)], details=form)
-    return Survey(pieces.cut_text(source, 0, piece_size, _next_line), details=form)
+    form = "array" if options.field else options.json or _find_form(head, source.name)
+    spans, keys = [Span(0, None, source.size)], frozenset[str]()
+    if form != "array" and stream.is_plain:
+        spans = pieces.cut_text(source, 0, piece_size, lambda window: window.find(b"\n") + 1)
+    with contextlib.suppress(ValueError, RecursionError):  # convert() names the fault
+        keys = frozenset(json.JSONDecoder().raw_decode(head[head.index(b"{"):].decode(
+            errors="replace"))[0])
+    return Survey(spans, None, form, keys)
+
+
+def check_objects(surveys: dict[str, Survey]) -> None:
+    """A file of one object is a row if most of its keys are those of other files' rows."""
+    known = {key for own in surveys.values() if own.form != "object" for key in own.keys}
+    for path, own in surveys.items():
+        if own.form == "object" and len(own.keys & known) < max(len(own.keys - known), 1):
+            raise Refused(f"{path}: {_DOCUMENT}")
 
 
 def _lines(stream: files.Stream) -> Iterator[bytes]:
@@ -71,94 +76,110 @@ def _lines(stream: files.Stream) -> Iterator[bytes]:
     yield b"".join(held)
 
 
-class _Array:
-    """Splits a JSON array into its items, block by block."""
+class _Document:
+    """Finds the items of a JSON array, block by block. In Latin-1 each byte is a character."""
 
     def __init__(self, stream: files.Stream):
-        self._stream, self._decoder = stream, codecs.getincrementaldecoder("utf-8")()
-        self._text, self._at, self._line = "", 0, 1
+        self._stream, self._text, self._at, self._passed = stream, "", 0, 0
         self._parse = json.JSONDecoder(strict=False).raw_decode
 
     def _read_more(self) -> bool:
-        block = self._stream.read(max(files.BLOCK_SIZE, len(self._text) - self._at))
-        try:
-            more = self._decoder.decode(block, not block)
-        except UnicodeDecodeError as error:
-            line = self._line + self._text.count("\n") + block.count(b"\n", 0, error.start)
-            raise Refused(f"line {line}: {_ENCODING}") from None
-        if block:
-            self._line += self._text.count("\n", 0, self._at)
-            self._text, self._at = self._text[self._at:] + more, 0
+        if block := self._stream.read(max(files.BLOCK_SIZE, len(self._text) - self._at)):
+            self._passed += self._at
+            self._text, self._at = self._text[self._at:] + block.decode("latin-1"), 0
         return bool(block)
 
-    def _refusal(self, at: int, cause: str) -> Refused:
-        line = self._line + self._text.count("\n", 0, at)
-        return Refused(f"line {line}: no JSON, or cut short: {cause}")
-
     def _peek(self) -> str:
-        while True:
-            blanks = _BLANKS.match(self._text, self._at)
-            self._at = blanks.end() if blanks else self._at
-            if self._at < len(self._text) or not self._read_more():
-                return self._text[self._at:self._at + 1]
+        while not (token := _TOKEN.search(self._text, self._at)) and self._read_more():
+            pass
+        self._at = token.start() if token else len(self._text)
+        return token[0] if token else ""
 
-    def _take(self, marks: str) -> str:
-        mark = self._peek()
-        if not mark or mark not in marks:
-            raise self._refusal(self._at, f"expecting one of {marks}")
+    def _take(self, *marks: str) -> str:
+        if (mark := self._peek()) not in marks:
+            raise BadText(self._passed + self._at, f"no JSON, or cut short: expecting {marks[0]}")
         self._at += 1
         return mark
 
-    def _item(self) -> str:
-        self._peek()
-        while True:
+    def _value(self) -> bytes:
+        while self._peek():
             try:
                 end = self._parse(self._text, self._at)[1]
             except json.JSONDecodeError as error:
                 if len(self._text) - self._at > _ITEM_MAX or not self._read_more():
-                    raise self._refusal(error.pos, error.msg) from None
+                    raise BadText(self._passed + error.pos, f"no JSON, or cut short: {error.msg}")
                 continue
-            # A number may go on in the next block.
-            if end + len("e+") < len(self._text) or not self._read_more():
-                item, self._at = self._text[self._at:end], end
-                return item
+            if end + len("e+") < len(self._text) or not self._read_more():  # a number may go on
+                value, self._at = self._text[self._at:end].encode("latin-1"), end
+                pieces.check_utf8(value, self._passed + end - len(value))
+                return value
+        raise BadText(self._passed + self._at, "no JSON, or cut short")
 
-    def items(self) -> Iterator[str]:
-        while self._peek():  # several arrays may have been joined
-            self._take("[")
-            mark = self._take("]") if self._peek() == "]" else ","
-            while mark == ",":
-                yield self._item()
-                mark = self._take(",]")
+    def _members(self, opening: str, closing: str) -> Iterator[bytes]:
+        """The items of an array; or the keys of an object, whose values the caller must read."""
+        self._take(opening)
+        mark = self._take(closing) if self._peek() == closing else ","
+        while mark == ",":
+            yield self._value()
+            mark = self._take(",", closing)
+
+    def items(self, field: str | None) -> Iterator[bytes]:
+        while self._peek() and field is None:  # several arrays may have been joined
+            yield from self._members("[", "]")
+        while self._peek():
+            keys = []
+            for key in self._members("{", "}"):
+                keys.append(str(json.loads(key, strict=False)))
+                self._take(":")
+                if keys[-1] == field:
+                    yield from self._members("[", "]")
+                else:
+                    self._value()
+            if field not in keys:
+                raise Refused(f"it has no array at {field}; its keys are {files.excerpt(keys)}")
 
 
-def _array_as_lines(stream: files.Stream) -> Iterator[bytes]:
-    lines, size = [], 0
-    for item in _Array(stream).items():
-        lines.append(item if "\n" not in item and "\r" not in item else
-                     json.dumps(json.loads(item, strict=False)))
-        size += len(item)
-        if size >= files.BLOCK_SIZE:
-            yield "\n".join([*lines, ""]).encode()
-            lines, size = [], 0
-    yield "\n".join([*lines, ""]).encode()
+def _items_as_lines(stream: files.Stream, field: str | None) -> Iterator[bytes]:
+    block = bytearray()
+    for item in _Document(stream).items(field):
+        is_line = b"\n" not in item and b"\r" not in item
+        block += (item if is_line else json.dumps(json.loads(item, strict=False)).encode()) + b"\n"
+        if len(block) >= files.BLOCK_SIZE:
+            yield bytes(block)
+            block.clear()
+    yield bytes(block)
 
 
-def convert(piece: Piece, options: argparse.Namespace, shard: shards.Shard, report: Report
-            ) -> dict[str, Any]:
-    begin, end, size = piece.span
+def _add_constants(block: bytes, source: Source) -> bytes:
+    """They come first in each object, so that its own keys override them."""
+    lines = [line for own in block.splitlines() if (line := own.lstrip(b"\xef\xbb\xbf \t"))]
+    if not all(line.startswith(b"{") for line in lines):
+        raise Refused(f"its directories name the column {files.excerpt(source.constants)}, but "
+                      "its rows are no objects; name the innermost directories as SOURCE")
+    start = json.dumps(source.constants).encode()[:-1]
+    return b"".join(start + (b"" if line[1:].lstrip().startswith(b"}") else b", ") + line[1:] +
+                    b"\n" for line in lines)
+
+
+def convert(piece: Piece, options: argparse.Namespace, shard: shards.Shard, report: Report) -> None:
+    (begin, end, size), is_array, done = piece.span, piece.form == "array", 0
     with files.Stream(piece.source.path, begin, end, options.encoding) as stream:
-        for block in _array_as_lines(stream) if piece.details == "array" else _lines(stream):
+        for block in _items_as_lines(stream, options.field) if is_array else _lines(stream):
             try:
-                samples = shards.scan(io.BytesIO(block), len(block), FORMAT).samples
-            except shards.ScanFailed as failure:
-                line, cause = failure.args
-                if piece.details == "array":
+                samples = shards.scan(io.BytesIO(block), len(block), "json")[0]
+            except BadText as failure:
+                if is_array:
                     raise Refused("an item is nested deeper than 64, or too long") from None
-                line += pieces.line_at(piece, options.encoding, shard.data.size) - 1
-                raise Refused(f"line {line}: {_ENCODING if 'iconv' in cause else cause}") from None
+                line, cause = failure.args
+                raise BadText(done + sum(map(len, block.splitlines(True)[:line - 1])),
+                              pieces.NOT_UTF8 if "iconv" in cause else cause) from None
+            done += len(block)
+            if piece.source.constants:
+                block = _add_constants(block, piece.source)
+                samples = shards.scan(io.BytesIO(block), len(block), "json")[0]
+            if len(samples) and not shard.part.first:
+                shard.part.first = [block.lstrip()[:200].splitlines()[0].decode(errors="ignore")]
             samples["offset"] += numpy.uint64(shard.data.size)
             shard.data.write(block)
             shard.add(samples)
-            report(stream.done / max(size, 1))
-    return {}
+            report(stream.done(size))

@@ -6,58 +6,49 @@ progress on, and leaves no process running when its parent is killed.
 """
 from __future__ import annotations
 
-import collections
 import ctypes
+import errno
 import multiprocessing
-import multiprocessing.connection
 import os
 import signal
-from typing import Any, Callable, Generator, NamedTuple, Sequence
+import traceback
+from multiprocessing.connection import Connection, wait
+from typing import Callable, Generator
 
-from capstan.convert.files import Refused, WriteFailed
+from capstan._lib import Error
+from capstan.convert.files import Refused
+from capstan.convert.pieces import Report
 
+Call = Callable[[int, Report], object]
 _PR_SET_PDEATHSIG = 1
 
 
-class Event(NamedTuple):
-    item: int
-    kind: str  # "progress", "done", "failed", or "fatal": other items would fail too
-    value: Any  # a fraction, the result, or the cause
-
-
-def _cause(error: Exception) -> str:
-    if isinstance(error, Refused):
-        return str(error)
-    if isinstance(error, OSError) and error.errno:
-        return f"cannot be read: {error.strerror}"
-    if isinstance(error, MemoryError):
-        return "out of memory, or damaged; fewer --jobs need less"
-    return f"damaged, or not supported: {' '.join(str(error).split()) or repr(error)}"
-
-
-def _serve(call: Callable[..., Any], items: Sequence[Any], pipe: Any, parent: int) -> None:
+def _serve(call: Call, pipe: Connection, parent: int) -> None:
     ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
     while os.getppid() == parent:
         item = pipe.recv()
         try:
-            result = call(items[item], lambda done: pipe.send(Event(item, "progress", done)))
-            pipe.send(Event(item, "done", result))
-        except WriteFailed as error:
-            pipe.send(Event(item, "fatal", str(error)))
-        except Exception as error:  # a decoder's errors have many classes
-            pipe.send(Event(item, "failed", _cause(error)))
+            pipe.send(call(item, pipe.send))
+        except (Refused, Error) as error:
+            pipe.send(error)
+        except OSError as error:
+            pipe.send(Refused(f"cannot be read: {error.strerror or error}"))
+        except MemoryError:
+            pipe.send(Refused("out of memory; fewer --jobs need less"))
+        except Exception:
+            pipe.send(Error(-errno.EIO, f"an error in Capstan itself:\n{traceback.format_exc()}"))
 
 
 class _Worker:
-    def __init__(self, call: Callable[..., Any], items: Sequence[Any]):
+    def __init__(self, call: Call, item: int):
         self.pipe, theirs = multiprocessing.Pipe()
-        self.item = -1
         self._process = multiprocessing.get_context("fork").Process(
-            target=_serve, args=(call, items, theirs, os.getpid()), daemon=True)
+            target=_serve, args=(call, theirs, os.getpid()), daemon=True)
         self._process.start()
         theirs.close()
+        self.give(item)
 
     def give(self, item: int) -> None:
         self.item = item
@@ -70,30 +61,31 @@ class _Worker:
         return self._process.exitcode
 
 
-def run(call: Callable[..., Any], items: Sequence[Any], jobs: int) -> Generator[Event, None, None]:
-    """The events of call(item, report) for all items. Closing the generator ends the processes."""
-    waiting = collections.deque(range(len(items)))
-    workers: dict[Any, _Worker] = {}
+def run(call: Call, count: int, jobs: int) -> Generator[tuple[int, object], None, None]:
+    """Run call(item, report) for the items 0 to count - 1. Yields an item with each fraction
+    that it reports, and then with its result or Refused. Closing the generator ends all."""
+    waiting = list(reversed(range(count)))
+    workers: dict[object, _Worker] = {}
     try:
         while waiting or workers:
             while waiting and len(workers) < jobs:
-                worker = _Worker(call, items)
+                worker = _Worker(call, waiting.pop())
                 workers[worker.pipe] = worker
-                worker.give(waiting.popleft())
-            for pipe in multiprocessing.connection.wait(list(workers)):
-                worker = workers[pipe]
+            for pipe in wait([worker.pipe for worker in workers.values()]):
+                worker, item = workers[pipe], workers[pipe].item
                 try:
-                    event = worker.pipe.recv()
+                    answer = worker.pipe.recv()
                 except (EOFError, ConnectionError):
-                    yield Event(worker.item, "failed", "the process that read it has died (status "
-                                f"{workers.pop(pipe).end()}): it is damaged, or memory is short, "
-                                "of which fewer --jobs need less")
+                    yield item, Refused("the process that read it has died (status "
+                                        f"{workers.pop(pipe).end()}); memory may be short")
                     continue
-                if event.kind != "progress" and waiting:
-                    worker.give(waiting.popleft())
-                elif event.kind != "progress":
+                if isinstance(answer, Error):
+                    raise answer
+                if not isinstance(answer, float) and waiting:
+                    worker.give(waiting.pop())
+                elif not isinstance(answer, float):
                     workers.pop(pipe).end()
-                yield event
+                yield item, answer
     finally:
         for worker in workers.values():
             worker.end()

@@ -7,24 +7,30 @@ proves that the shard is whole. Neither a part nor an index is ever in memory as
 """
 from __future__ import annotations
 
+import collections
 import ctypes
+import dataclasses
 import errno
+import io
 import json
 import os
+import reprlib
 import struct
-from typing import Any, Iterator, NamedTuple, Sequence
+from typing import Iterator, NamedTuple, Sequence
 
 import numpy
 
 from capstan import _lib
-from capstan._rows import CSV_NULLS
+from capstan._handles import trying
+from capstan._rows import CSV_NULLS, Decoder
 from capstan.convert import files
-from capstan.convert.files import Refused
+from capstan.convert.files import BadText, Refused
 
-SAMPLE_MAX, TYPE_MAX = 0x7fffffff, 1 << 20
+SAMPLE_MAX, TYPE_MAX, COLUMNS_SHOWN = 0x7fffffff, 1 << 20, 30
 # A sample's last field is its CRC32C, and a piece's is its kind.
 ENTRY = numpy.dtype([("offset", "<u8"), ("length", "<u4"), ("last", "<u4")])
 _HEADER, _FILE = struct.Struct("<8sIIQQQIIQQ"), struct.Struct("<QQII")
+_FORMATS = {"table": 1, "csv": 1, "tar": 3, "json": 9}  # enum index_format
 _PIECED, _PIECE_HEADER = numpy.uint64(1 << 63), 2
 _READ = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_void_p, ctypes.c_uint64, ctypes.c_void_p,
                          ctypes.c_size_t)
@@ -74,64 +80,67 @@ def fitting_kinds(cells: Segment, kinds: int) -> int:
     return _library.capstan_convert_kinds(table.ctypes.data, len(cells.offsets) - 1, _NULLS, kinds)
 
 
-class Scanned(NamedTuple):
-    samples: numpy.ndarray
-    pieces: bytes
-    texts: bytes
-    counts: list[int]  # struct group_counts
-
-
-class ScanFailed(Exception):
-    """Its arguments are the byte of a tar file or the line of JSON Lines, and the cause."""
-
-
-def scan(file: Any, size: int, format: int) -> Scanned:
-    """Find the samples of a tar file or of JSON Lines, as `capstan index' does."""
+def scan(file: io.BufferedIOBase, size: int, kind: str
+         ) -> tuple[numpy.ndarray, bytes, bytes, list[int]]:
+    """Find the samples of a tar file or of JSON Lines, as `capstan index' does. Returns them, the
+    pieces, the texts and struct group_counts. BadText has the byte of tar, or the line of JSON."""
     failures: list[Exception] = []
 
-    def read(_: Any, offset: int, buffer: int, length: int) -> int:
-        memory = numpy.ctypeslib.as_array(ctypes.cast(buffer, ctypes.POINTER(ctypes.c_uint8)),
-                                          (length,))
+    def read(_: object, offset: int, buffer: int, length: int) -> int:
         try:
             file.seek(offset)
+            memory = (ctypes.c_char * length).from_address(buffer)
             return 0 if file.readinto(memory) == length else -errno.EPROTO
         except Exception as error:  # it cannot pass through C
             failures.append(error)
             return -errno.EIO
 
     found = _Scan()
-    rc = _library.capstan_convert_scan(ctypes.byref(_Source(_READ(read), None, size)), format,
-                                       ctypes.byref(found))
+    rc = _library.capstan_convert_scan(ctypes.byref(_Source(_READ(read), None, size)),
+                                       _FORMATS[kind], ctypes.byref(found))
     if failures:
         raise failures[0]
     if rc != 0:
         causes = {-errno.EPROTO: "not tar, cut short or damaged",
                   -errno.EFBIG: "a sample beyond 2 GiB"}
-        raise ScanFailed(found.at, (found.why or b"").decode() or causes.get(rc, os.strerror(-rc)))
+        raise BadText(found.at, (found.why or b"").decode() or causes.get(rc, os.strerror(-rc)))
     index = ctypes.string_at(found.index, found.size)
     _library.capstan_convert_free(found.index)
     _, _, _, _, samples, _, _, pieces, _, _ = _HEADER.unpack_from(index)
     begin = _HEADER.size + _FILE.size
     middle = begin + samples * ENTRY.itemsize
     end = middle + pieces * ENTRY.itemsize
-    return Scanned(numpy.frombuffer(index, ENTRY, samples, begin).copy(), index[middle:end],
-                   index[end + len("-"):], list(found.counts))
+    return (numpy.frombuffer(index, ENTRY, samples, begin).copy(), index[middle:end],
+            index[end + len("-"):], list(found.counts))
+
+
+@dataclasses.dataclass
+class Part:
+    """The summary of a shard."""
+    path: str
+    shard: str  # its name in the dataset
+    first: list[str]  # the first sample's fields, shortened
+    warnings: collections.Counter[str]
+    kinds: dict[str, int]  # for each column of CSV, the kinds that fit its cells
+    samples: int = 0
+    pieces: int = 0
+    texts: int = 0
+    size: int = 0  # of the shard
 
 
 class Shard:
     """A shard and its part while they are written."""
 
-    def __init__(self, data: files.Output, part: files.Output):
-        self.data, self._part = data, part
-        self._counts = {"samples": 0, "pieces": 0, "texts": 0}
+    def __init__(self, data: files.Output, entries: files.Output, columns: list[list]):
+        self.data, self._entries, self.columns = data, entries, columns
+        self.part = Part(entries.path, os.path.basename(data.path), [], collections.Counter(), {})
         self._buffer = numpy.empty(files.BLOCK_SIZE, numpy.uint8)
 
     def add(self, samples: numpy.ndarray, pieces: bytes = b"", texts: bytes = b"") -> None:
         """Add entries. Only the last call may have pieces."""
-        for data in samples.view(numpy.uint8), pieces, texts:
-            self._part.write(data)
-        self._counts["samples"] += len(samples)
-        self._counts.update(pieces=len(pieces) // ENTRY.itemsize, texts=len(texts))
+        self._entries.write(samples.tobytes() + pieces + texts)
+        self.part.samples += len(samples)
+        self.part.pieces, self.part.texts = len(pieces) // ENTRY.itemsize, len(texts)
 
     def write_rows(self, segments: Sequence[Segment]) -> None:
         """Write each row as a sample, which consists of its bytes of all segments."""
@@ -151,35 +160,37 @@ class Shard:
             entries = numpy.empty(past - first, ENTRY)
             batch = _Batch(table.ctypes.data, len(table), first, past, self.data.size)
             _library.capstan_convert_join(batch, self._buffer.ctypes.data, entries.ctypes.data)
-            self.data.write(self._buffer[:size])
+            self.data.write(self._buffer[:size].data)
+            if not self.part.first:
+                self.part.first = _show_row(self._buffer[:entries[0]["length"]], self.columns)
             self.add(entries)
             first = past
 
-    def finish(self, notes: dict[str, Any]) -> None:
-        summary = json.dumps({**self._counts, "size": self.data.size, "notes": notes}).encode()
-        self._part.write(summary + struct.pack("<Q", len(summary)))
+    def finish(self) -> Part:
+        self.part.size = self.data.size
+        summary = json.dumps({key: own for key, own in vars(self.part).items() if key != "path"})
+        self._entries.write(summary.encode() + struct.pack("<Q", len(summary)))
+        return self.part
 
 
-class Part(NamedTuple):
-    path: str
-    shard: str  # its name in the dataset
-    samples: int
-    pieces: int
-    texts: int
-    size: int  # of the shard
-    notes: dict[str, Any]
+def _show_row(row: numpy.ndarray, columns: list[list]) -> list[str]:
+    try:
+        values = list(Decoder(columns, False)(row).values())[:COLUMNS_SHOWN]
+        return [reprlib.repr(value) if isinstance(value, (str, bytes, list, dict)) else str(value)
+                for value in values]
+    except (LookupError, ValueError, OverflowError) as error:  # such as a zone that is unknown here
+        return [f"(cannot be shown: {error})"]
 
 
-def read_part(path: str, shard: str) -> Part:
+def read_part(path: str) -> Part:
     with files.open_file(path) as file:
         try:
             end = file.seek(-8, os.SEEK_END)
             length, = struct.unpack("<Q", file.read(8))
             file.seek(end - length)
-            return Part(path, shard, **json.loads(file.read(length)))
+            return Part(path, **json.loads(file.read(length)))
         except (ValueError, OverflowError, OSError) as error:
-            raise Refused(f"{path}: cannot be read ({error}); remove it, and convert again") \
-                from error
+            raise Refused(f"{path}: cannot be read ({error}); remove it, and try again") from error
 
 
 def _blocks(part: Part, begin: int, size: int) -> Iterator[bytes]:
@@ -217,9 +228,10 @@ def _body(parts: list[Part], type_text: bytes) -> Iterator[bytes]:
     yield type_text
 
 
-def write_index(output: files.Output, parts: list[Part], format: int, kind: Any) -> None:
-    """`kind` is what capstan_loader_type() will say, or None."""
-    type_text = b"" if kind is None else json.dumps(kind).encode() + b"\0"
+def write_index(output: files.Output, parts: list[Part], kind: str, table: dict | None) -> None:
+    """`kind` is that of the sources, and `table` is as _rows.py has it."""
+    described = {"json": {}} if kind == "json" else table and {"table": table}
+    type_text = json.dumps(described).encode() + b"\0" if described else b""
     output.write(bytes(_HEADER.size))
     crc = 0
     for block in _body(parts, type_text):
@@ -227,6 +239,8 @@ def write_index(output: files.Output, parts: list[Part], format: int, kind: Any)
         output.write(block)
     pieces = sum(part.pieces for part in parts)
     names = sum(len(part.shard) + part.texts for part in parts) + len(type_text)
-    output.overwrite(0, _HEADER.pack(
-        b"CAPINDEX", 3 if type_text else 2 if pieces else 1, format, len(parts),
-        sum(part.samples for part in parts), names, crc, pieces, 0, 0))
+    with trying("write", output.path):
+        output.file.seek(0)
+        output.file.write(_HEADER.pack(
+            b"CAPINDEX", 3 if type_text else 2 if pieces else 1, _FORMATS[kind], len(parts),
+            sum(part.samples for part in parts), names, crc, pieces, 0, 0))

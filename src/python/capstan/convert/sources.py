@@ -4,89 +4,136 @@ from __future__ import annotations
 
 import argparse
 import collections
+import contextlib
 import fnmatch
-import posixpath
 import re
 import urllib.parse
-from typing import Any, Iterator
+from posixpath import basename, commonprefix, dirname, splitext
+from typing import Callable, Iterator
 
-from capstan.convert import files, hugging_face, json_files
+import pyarrow
+
+from capstan.convert import arrow_files, files, hugging_face
+from capstan.convert.columns import Constant
+from capstan.convert.destination import MANIFEST, WORK
 from capstan.convert.files import Entry, Refused, excerpt, say
-from capstan.convert.hugging_face import Splits
 from capstan.convert.pieces import Source
 
-MANIFEST = "convert.json"
 _KINDS = {**dict.fromkeys(("parquet", "parq", "pq", "arrow", "arrows", "feather", "ipc"), "table"),
           **dict.fromkeys(("jsonl", "ndjson", "json"), "json"), "csv": "csv", "tsv": "csv",
           **dict.fromkeys(("tar", "tgz", "tzst", "txz", "tbz2"), "tar")}
 _COMPRESSED = re.compile(r"\.(gz|gzip|zst|zstd|xz|bz2|lz4|snappy)$")
-# They describe data, and are left out without a word.
-_METADATA = re.compile(r"(readme|licen[cs]e)(\.(md|txt|rst))?|(dataset_infos?|dataset_dict|state)"
-                       r"\.json|_success|_(common_)?metadata|_(started|committed)_\d+", re.I)
+# Files that describe data, and that datasets or PyArrow ignore.
+_METADATA = re.compile(r"(readme|licen[cs]e)(\.(md|txt|rst))?|dataset_infos?\.json|_[^.]*|"
+                       r"cache-[0-9a-f]{16}(_\d+_of_\d+)?\.arrow", re.IGNORECASE)
 _WORDS = {"train": "train", "training": "train", "test": "test", "testing": "test",
           "eval": "test", "evaluation": "test", "validation": "validation",
           "valid": "validation", "val": "validation", "dev": "validation"}
-_NUMBERED = re.compile(r"(.*)-(\d{5})-of-(\d{5})(?!\d)")
-_LFS_POINTER = b"version https://git-lfs"
+_NUMBERED = re.compile(r"(.*)[-.](\d{5})-of-(\d{5})(?!\d)")
 
 
-def _walk(directory: Entry, dest: str, above: tuple[int, ...] = ()) -> Iterator[Entry]:
-    names = files.names_in(directory.path)
-    if "_delta_log" in names:
-        raise Refused(f"{directory.path}: a table of Delta Lake, whose files include deleted rows,"
-                      " is not supported; export it as Parquet")
-    if above and (MANIFEST in names or ".convert" in names):  # converted earlier
+def _natural(name: str) -> tuple[list[int | str], str]:
+    """part-2 comes before part-10."""
+    words = re.split(r"(\d+)", name)
+    return [int(word) if i % 2 else word for i, word in enumerate(words)], name
+
+
+def _refuse_table_with_log(path: str, dest: str) -> None:
+    versions = fnmatch.filter(files.names_in(f"{path}/metadata"), "*.metadata.json")
+    if files.names_in(f"{path}/_delta_log"):
+        name, module = "Delta Lake", "deltalake"
+        rows = f"DeltaTable({path!r}).to_pyarrow_dataset()"
+    elif files.names_in(f"{path}/.hoodie"):
+        name, module = "Hudi", "hudi"
+        rows = f"HudiTableBuilder.from_base_uri({path!r}).build().read_snapshot()"
+    elif fnmatch.filter(files.names_in(f"{path}/metadata"), "*.avro") and versions:
+        name, module = "Iceberg", "pyiceberg.table"
+        latest = f"{path}/metadata/{max(versions, key=_natural)}"
+        rows = f"StaticTable.from_metadata({latest!r}).scan().to_arrow_batch_reader()"
+    else:
         return
-    for name in names:
+    raise Refused(f"{path}: it is a table of {name}, whose files include deleted rows. " +
+                  files.in_python(module, rows, repr(dest)))
+
+
+def _walk(directory: Entry, dest: str, is_excluded: Callable[[str], bool],
+          above: tuple[int, ...] = ()) -> Iterator[Entry]:
+    """The files below a directory, but for hidden ones and the results of conversions."""
+    names = files.names_in(directory.path)
+    if above and (MANIFEST in names or WORK in names):
+        return
+    _refuse_table_with_log(directory.path, dest)
+    saved = hugging_face.saved_names(directory.path, names)
+    for name in names if saved is None else saved:
         path = f"{directory.path.rstrip('/')}/{name}"
-        if name.startswith(".") or name in ("__MACOSX", "_temporary") or path == dest:
+        if name.startswith(".") or path == dest or is_excluded(path):
             continue
         entry = files.look(path)
         if not entry.is_directory:
             yield entry
+        elif name.startswith("_") and "=" not in name and saved is None:
+            say(f"{path}: left out, as by PyArrow, for its name begins with _")
         elif entry.inode not in (*above, directory.inode):  # a link may lead back
-            yield from _walk(entry, dest, (*above, directory.inode))
+            yield from _walk(entry, dest, is_excluded, (*above, directory.inode))
 
 
-def _natural(name: str) -> list[Any]:
-    """part-2 comes before part-10."""
-    return [[int(word) if i % 2 else word for i, word in enumerate(re.split(r"(\d+)", name))], name]
+def _matches(name: str, patterns: list[str]) -> bool:
+    return any(fnmatch.fnmatchcase(name, pattern) for pattern in patterns)
 
 
-def _kind_by_name(name: str) -> str | None:
-    return _KINDS.get(posixpath.splitext(_COMPRESSED.sub("", name.lower()))[1][1:])
+def _list(options: argparse.Namespace, dest: str) -> tuple[str, dict[str, Entry], set[str]]:
+    """The directory that all sources share, the files by their names below it, and those that
+    the command names."""
+    operands = [files.look(files.absolute(path)) for path in options.sources]
+    tops = {entry.path if entry.is_directory else dirname(entry.path) for entry in operands}
+    if any(entry.path == dest for entry in operands):
+        raise Refused(f"{dest}: SOURCE and DEST are the same; name a new directory as DEST")
+    for above in {top[:end.start()] for top in tops
+                  for end in re.finditer("(?<=[^:/])/", top + "/")}:
+        with contextlib.suppress(PermissionError):
+            _refuse_table_with_log(above, dest)
+    root = commonprefix([top.rstrip("/") + "/" for top in tops]).rpartition("/")[0] + "/"
+
+    def is_excluded(path: str) -> bool:
+        return any(_matches(path[len(root):] + end, options.exclude) for end in ("", "/"))
+
+    entries = {found.path[len(root):]: found for entry in operands
+               for found in (_walk(entry, dest, is_excluded) if entry.is_directory else [entry])}
+    return (root[:-1], {name: entries[name] for name in sorted(entries, key=_natural)},
+            {entry.path[len(root):] for entry in operands if not entry.is_directory})
 
 
-def _kind_by_content(path: str) -> str | None:
-    try:
-        with files.Stream(path, is_text=False) as stream:
-            head = stream.read(1 << 16)
-    except Exception as error:  # a decoder's errors have many classes
-        raise Refused(f"{path}: damaged, or cannot be read: {error}") from error
-    if head.startswith((b"PAR1", b"PARE", b"ARROW1", b"\xff\xff\xff\xff")):
-        return "table"
-    if head[257:262] == b"ustar":
-        return "tar"
-    return "json" if json_files.form_of(head) else None
+def _kind_of(entry: Entry, is_named: bool) -> str | None:
+    """By its name; by its content if it has no extension, or the command names it."""
+    extension = splitext(_COMPRESSED.sub("", entry.path.lower()))[1][1:]
+    if extension in _KINDS or extension and not is_named:
+        return _KINDS.get(extension)
+    with contextlib.suppress(Refused), files.Stream(entry.path, is_text=False) as stream:
+        head = stream.read(512)
+        if head.startswith(tuple(arrow_files.MARKS)):
+            return "table"
+        if head[257:262] == b"ustar":
+            return "tar"
+        if re.match(rb'[\s[]*\{\s*"', head):
+            return "json"
+    return "csv" if extension in ("txt", "tab", "dat", "data") else None
 
 
-def _kinds(entries: dict[str, Entry], names: list[str], chosen: set[str], encoding: str | None
-           ) -> dict[str, str]:
-    """The format of each name that is data. `chosen`: somebody has said that these are."""
-    kinds = {name: _kind_by_name(name) for name in names}
-    has_named = any(kind not in (None, "json") for kind in kinds.values())
-    for name, kind in kinds.items():
-        path = entries[name].path
-        if kind is not None and entries[name].size < 200 and \
-                files.read(path).startswith(_LFS_POINTER):
-            raise Refused(f"{path}: it is a pointer of Git LFS, not the data: run `git lfs pull'")
-        if name.lower().endswith(".json") and name not in chosen:
-            kinds[name] = json_files.read_form(path, encoding) and kind
-        elif kind is None and (name in chosen or not has_named and "." not in
-                               _COMPRESSED.sub("", posixpath.basename(name))):
-            kinds[name] = _kind_by_content(path) or ("csv" if name in chosen and re.search(
-                r"\.(txt|tab|dat|data)$", _COMPRESSED.sub("", name), re.IGNORECASE) else None)
-    return {name: kind for name, kind in kinds.items() if kind is not None}
+def _kinds(root: str, entries: dict[str, Entry], named: set[str]) -> dict[str, str]:
+    """The format of each file. Beside tables, PyArrow ignores names that begin with _."""
+    kinds = {name: _kind_of(entry, name in named) for name, entry in entries.items()}
+    hidden = [name for name in kinds if basename(name).startswith("_") and name not in named]
+    if hidden and "table" in (kinds[name] for name in kinds.keys() - hidden):
+        say(f"{root}: left out, as by PyArrow, for their names begin with _: {excerpt(hidden)}")
+        kinds = {name: kind for name, kind in kinds.items() if name not in hidden}
+    unknown = [name for name, kind in kinds.items() if kind is None]
+    if unknown and any(basename(name).startswith("metadata.") for name in kinds):
+        raise Refused(f"{root}: its metadata describe files such as {unknown[0]}. " +
+                      files.in_python("datasets", f"load_dataset({root!r})"))
+    if unknown:
+        raise Refused(f"{root}: {excerpt(unknown)}: not Parquet, Arrow, CSV, JSON Lines or tar. "
+                      "--exclude or --include chooses files, and `capstan pack' takes small ones")
+    return {name: kind for name, kind in kinds.items() if kind}
 
 
 def _split_words(text: str) -> list[str]:
@@ -94,133 +141,117 @@ def _split_words(text: str) -> list[str]:
     return [word for word in (re.sub("(set|data)$", "", word) for word in words) if word in _WORDS]
 
 
-def _splits_by_name(names: list[str]) -> Splits:
-    """By words such as "train" in their paths, or by Hugging Face's SPLIT-00000-of-00002. Files
-    that are named differently are not merged: "val" stays apart from "dev"."""
-    numbered = {name: _NUMBERED.match(posixpath.basename(name)) for name in names}
-    stems = {found[1] for found in numbered.values() if found}
-    are_splits = bool(stems & _WORDS.keys()) or any(map(_split_words, stems)) and all(
-        posixpath.basename(posixpath.dirname(name)) == "data" for name in names if numbered[name])
-    groups: Splits = collections.defaultdict(list)
-    for name, found in numbered.items():
-        words = [*_split_words(posixpath.dirname(name)),
-                 *([found[1]] if found and are_splits else _split_words(posixpath.basename(name)))]
-        meant = dict.fromkeys(_WORDS.get(word, word) for word in words)
-        groups[words[-1] if len(meant) == 1 else "-".join(meant)].append(name)
-    usual = collections.Counter(_WORDS.get(split, split) for split in groups)
-    return {(_WORDS[split] if usual[_WORDS.get(split, "")] == 1 and split in _WORDS else
-             split or "other" * (len(groups) > 1)): own for split, own in groups.items()}
+def _splits_by_name(root: str, names: list[str]) -> dict[str, list[str]]:
+    """By words such as "train" in their paths, or by Hugging Face's SPLIT-00000-of-00002. Where
+    directories name splits, the files' own names do not count. "val" stays apart from "dev"."""
+    stems = {name: found[1] for name in names if (found := _NUMBERED.match(basename(name)))}
+    are_splits = not _WORDS.keys().isdisjoint(stems.values()) or any(
+        _split_words(stem) and basename(dirname(name)) == "data" for name, stem in stems.items())
+    named_above = {_WORDS[word] for name in names for word in _split_words(dirname(name))}
+    groups = collections.defaultdict(list)
+    for name in names:
+        words = _split_words(dirname(name))
+        if not words or len(named_above) < 2 and words[0] not in name.split("/"):
+            words += [stems[name]] if are_splits and name in stems else _split_words(basename(name))
+        if len({_WORDS.get(word, word) for word in words}) > 1:
+            raise Refused(f"{root}: {name} may be of the split {words[0]} or {words[-1]}. Name its "
+                          "directory as SOURCE, or give --split, with --include if need be")
+        groups[words[-1] if words else ""].append(name)
+    usual = collections.Counter(_WORDS.get(split) for split in groups)
+    renamed = {word: split for word, split in _WORDS.items() if usual[split] == 1}
+    renamed[""] = "other" if len(groups) > 1 else ""
+    return {renamed.get(split, split): own for split, own in groups.items()}
 
 
-def _constants(names: list[str]) -> dict[str, dict[str, Any]]:
-    """The columns of each file that are directories, such as year=2024, as Hive has them."""
-    found: dict[str, dict[str, Any]] = {name: {
-        urllib.parse.unquote(key): None if value == "__HIVE_DEFAULT_PARTITION__" else
-        urllib.parse.unquote(value) for key, value in re.findall("([^/=]+)=([^/]*)/", name)}
-        for name in names}
-    texts = {key for own in found.values() for key, value in own.items()
-             if value is not None and not re.fullmatch(r"0|-?[1-9][0-9]{0,17}", value)}
-    return {name: {key: value if key in texts or value is None else int(value)
-                   for key, value in own.items()} for name, own in found.items()}
+def _partitions(names: list[str]) -> dict[str, dict[str, Constant]]:
+    """The columns that directories such as year=2024 name, as pyarrow.dataset reads them."""
+    keys = dict.fromkeys(urllib.parse.unquote(key) for name in names
+                         for key in re.findall("([^/=]+)=[^/]*/", name))
+    found: dict[str, dict[str, Constant]] = {dirname(name): {} for name in names}
+    for key in keys:
+        from pyarrow import dataset  # it takes as long as converting 100 MB
+        for type in pyarrow.int32(), pyarrow.string():
+            parse = dataset.HivePartitioning(pyarrow.schema([(key, type)])).parse
+            with contextlib.suppress(pyarrow.ArrowInvalid):
+                for directory, constants in found.items():
+                    constants[key] = dataset.get_partition_keys(parse(directory + "/")).get(key)
+                break
+    return {name: found[dirname(name)] for name in names}
 
 
-def _keep_one_kind(root: str, splits: Splits, sources: dict[str, Source], chosen: set[str]
-                   ) -> Splits:
-    """A split has the format with most of its bytes; the other files often describe those."""
-    def main_kind(names: list[str]) -> str:
-        sizes: collections.Counter[str] = collections.Counter()
-        for name in names:
-            sizes[sources[name].kind] += sources[name].size
-        return max(sizes, key=sizes.__getitem__, default="")
-
-    whole, kept = main_kind(list(sources)), {}
-    for split, names in splits.items():
-        kind = whole if split == "other" and chosen.isdisjoint(names) else main_kind(names)
-        kept[split] = [name for name in names if sources[name].kind == kind]
-        odd = [name for name in names if sources[name].kind != kind]
-        if chosen.intersection(odd):
-            raise Refused(f"{root}: {excerpt(odd)}: another format than that of "
-                          f"{kept[split][0]}; convert them separately")
-        if odd:
-            say(f"{root}: left out: {excerpt(odd)}: another format than most of the data; "
-                "--include chooses files")
-    return {split: names for split, names in kept.items() if names or not splits[split]}
+def _check_split(root: str, sources: list[Source], named: set[str]) -> None:
+    series = collections.defaultdict(list)
+    for source in sources:
+        if source.kind != sources[0].kind:
+            raise Refused(f"{root}: {sources[0].name} and {source.name} have different formats; "
+                          "--include or --exclude chooses files")
+        if source.size < 200 and files.read(source.path).startswith(b"version https://git-lfs"):
+            raise Refused(f"{source.path}: it is a pointer of Git LFS: run `git lfs pull'")
+        if source.name not in named and (found := _NUMBERED.match(source.name)):
+            series[found[1]].append((found[2], found[3]))
+    for stem, own in series.items():
+        counts = sorted({count for _, count in own})
+        if len(counts) > 1 or len(set(own)) < len(own):
+            raise Refused(f"{root}: {stem}-* are two series of shards (of {excerpt(counts)}), and "
+                          "one may be left over. --exclude chooses; to have both, name the files")
+        if len(own) < int(counts[0]):
+            say(f"{root}: only {len(own)} of the {int(counts[0])} files {stem}-* are there")
 
 
-def _say_gaps(root: str, names: list[str]) -> None:
-    series = collections.defaultdict(set)
-    for found in filter(None, map(_NUMBERED.match, names)):
-        series[found[1], found[3]].add(found[2])
-    for (stem, count), numbers in series.items():
-        if len(numbers) < int(count):
-            say(f"{root}: only {len(numbers)} of the {int(count)} files {stem}-*-of-{count} are "
-                "there")
+def _read_repository(root: str, names: list[str], options: argparse.Namespace, card: str
+                     ) -> dict[str, list[Source]] | None:
+    try:
+        declared = hugging_face.find_splits(root, card, names, options.config)
+    except Refused as error:
+        raise Refused(f"{root}: {error}") from error
+    if declared is None:
+        return None
+    if "" in declared:
+        declared = {split or "train": [(name, None) for name in own] for split, own in
+                    _splits_by_name(root, [name for name, _ in declared[""]]).items()}
+    splits = collections.defaultdict(list)
+    for split, own in declared.items():
+        for name, library in own:
+            if _matches(name, options.include or ["*"]) and not _matches(name, options.exclude):
+                entry = files.look(f"{root}/{name}")
+                kind = "table" if library or _kind_of(entry, False) != "tar" else "tar"
+                splits[split].append(Source(entry.path, name, *entry[2:4], kind, {}, library))
+    return splits
 
 
-def _list(options: argparse.Namespace, dest: str) -> tuple[str, dict[str, Entry], set[str]]:
-    """The directory that all sources share, the files by their names below it, and those that
-    the command names."""
-    operands = [files.look(files.absolute(path)) for path in options.sources]
-    tops = [entry.path if entry.is_directory else posixpath.dirname(entry.path)
-            for entry in operands]
-    if any(entry.path == dest for entry in operands):
-        raise Refused(f"{dest}: SOURCE and DEST are the same; name a new directory as DEST")
-    shared = posixpath.commonprefix([top.rstrip("/") + "/" for top in tops])
-    root = shared[:shared.rfind("/") + 1]
-    entries = {found.path[len(root):]: found for entry in operands
-               for found in (_walk(entry, dest) if entry.is_directory else [entry])}
-    return (root[:-1], {name: entries[name] for name in sorted(entries, key=_natural)},
-            {entry.path[len(root):] for entry in operands if not entry.is_directory})
-
-
-def _is_metadata(name: str, entries: dict[str, Entry]) -> bool:
-    directory, base = posixpath.split(name)
-    is_cache = re.fullmatch(r"cache-[0-9a-f]{16}.*\.arrow", base) and \
-        posixpath.join(directory, "dataset_info.json") in entries
-    return bool(is_cache or _METADATA.fullmatch(base))
+def _read_tree(root: str, entries: dict[str, Entry], named: set[str], is_split: bool
+               ) -> dict[str, list[Source]]:
+    kinds = _kinds(root, entries, named)
+    constants, splits = _partitions(list(kinds)), {"": list(kinds)}
+    if is_split and "dataset_dict.json" in (top := files.names_in(root)) and not named:
+        splits = {split: [name for name in kinds if name.startswith(split + "/")]
+                  for split in hugging_face.saved_names(root, top) or ()}
+    elif is_split:
+        splits = _splits_by_name(root, list(kinds))
+    return {split: [Source(entries[name].path, name, *entries[name][2:4], kinds[name],
+                           constants[name]) for name in own] for split, own in splits.items()}
 
 
 def find(options: argparse.Namespace, dest: str) -> dict[str, list[Source]]:
     """The sources of each split. "" is the only split, and has no name."""
-    root, entries, chosen = _list(options, dest)
-    declared = None
-    if not chosen and (options.config or not options.include):
-        declared = hugging_face.find_splits(root, set(entries), options.config)
-    elif options.config:
-        raise Refused("--config goes with the directory of a repository")
-    names = [name for name in entries if name in chosen or not _is_metadata(name, entries)]
-    if declared is not None:
-        listed = {name for own in declared.values() for name in own}
-        names = [name for name in names if name in listed]
-    if options.include:
-        names = [name for name in names
-                 if any(fnmatch.fnmatchcase(name, pattern) for pattern in options.include)]
-    kinds = _kinds(entries, names, chosen, options.encoding)
-    unknown = [name for name in names if name not in kinds]
-    cause = "not Parquet, Arrow, CSV, JSON Lines or tar; `capstan pack' takes small files"
-    if chosen.intersection(unknown) or not kinds and (declared is None or names or not declared):
-        raise Refused(f"{root}: {excerpt(unknown)}: {cause}" if unknown else
-                      f"{root}: no files" + " match --include" * bool(options.include))
-    if unknown and chosen.isdisjoint(kinds) and \
-            all(posixpath.basename(name).startswith("metadata.") for name in kinds):
-        raise Refused(f"{root}: {excerpt(kinds)} only describes files such as {unknown[0]}. "
-                      "datasets.load_dataset(SOURCE).save_to_disk(NEW) puts them into a table; "
-                      "convert that, or name the metadata to have them alone")
-    if unknown:
-        say(f"{root}: left out: {excerpt(unknown)}: {cause}")
-    _say_gaps(root, list(kinds))
-
-    constants = _constants(list(kinds))
-    sources = {name: Source(entries[name].path, name, entries[name].size, entries[name].mtime_ns,
-                            kind, constants[name]) for name, kind in kinds.items()}
+    root, entries, named = _list(options, dest)
+    cards = {name: card for name, entry in entries.items() if basename(name) == "README.md" and
+             (card := hugging_face.read_card(entry.path))}
+    names = [name for name in entries if name in named or not _METADATA.fullmatch(basename(name))]
+    splits = None
+    if "README.md" in cards and not named and (options.config or not options.include):
+        splits = _read_repository(root, names, options, cards.pop("README.md"))
+    if splits is None:
+        if options.config:
+            raise Refused(f"{root}: --config needs a README.md that lists configurations")
+        if cards:
+            say(f"{root}: {excerpt(cards)} is not applied; name its directory, and give --config")
+        splits = _read_tree(root, {name: entries[name] for name in names if _matches(
+            name, options.include or ["*"])}, named, options.split is None)
+    if not any(splits.values()):
+        raise Refused(f"{root}: no files, or none that --include and --exclude leave")
+    for own in splits.values():
+        _check_split(root, own, named)
     if options.split is not None:
-        splits = {options.split: list(kinds)}
-    elif declared is not None and (list(declared) != [""] or "state.json" in entries):
-        splits = {split: [name for name in own if name in kinds] for split, own in declared.items()}
-    else:
-        splits = _splits_by_name(list(kinds))
-    for split in splits:
-        if "/" in split or split.startswith("."):
-            raise Refused(f"{root}: {split!r} cannot be the name of an index")
-    return {split: [sources[name] for name in own]
-            for split, own in _keep_one_kind(root, splits, sources, chosen).items()}
+        splits = {options.split: [source for own in splits.values() for source in own]}
+    return splits

@@ -1,0 +1,123 @@
+# SPDX-License-Identifier: BSD-3-Clause
+"""Finds the delimiter and the header of a CSV file in its first lines, or refuses to guess."""
+from __future__ import annotations
+
+import argparse
+import csv
+import io
+import itertools
+import re
+from typing import Iterator
+
+from capstan._rows import CSV_NULLS
+from capstan.convert.files import Refused
+from capstan.convert.pieces import NOT_UTF8, Dialect
+
+Records = list[list[str]]
+RECORD_MAX = 256 << 20  # bytes; an unclosed quote makes a record look endless
+SPARK = re.compile(r"(^|/)part-\d{5}-.*c\d{3}\b")  # how it names its files
+QUOTES = ('--no-quotes takes " as an ordinary character, and --quotes backslash reads \\" as '
+          "Spark writes it")
+_SAMPLE_RECORDS = 20
+_VALUE = re.compile(r" *([+-]?(\d+[.,]?\d*|[.,]\d+)([eE][+-]?\d+)?|\d{4}-\d\d-\d\d([T ].*)?) *")
+
+
+def _records(text: str, delimiter: str, quotes: str | None) -> Iterator[tuple[list[str], int]]:
+    """The first records that are not empty, each with the characters up to its end."""
+    csv.field_size_limit(RECORD_MAX)
+    stream = io.StringIO(text, newline="")
+    reader = csv.reader(iter(stream.readline, ""), delimiter=delimiter,
+                        escapechar="\\" if quotes == "backslash" else None,
+                        quoting=csv.QUOTE_NONE if quotes == "none" else csv.QUOTE_MINIMAL)
+    return itertools.islice(((own, stream.tell()) for own in reader if any(own)), _SAMPLE_RECORDS)
+
+
+def _is_well_quoted(text: str, delimiter: str) -> bool:
+    try:
+        return bool(list(csv.reader(io.StringIO(text, None), delimiter=delimiter, strict=True)))
+    except csv.Error:
+        return False
+
+
+def _find_delimiter(text: str, name: str, options: argparse.Namespace) -> str:
+    """The one that gives all records the same number of cells, else the header the most."""
+    counts = {delimiter: [len(own) for own, _ in _records(text, delimiter, options.quotes)] or [0]
+              for delimiter in ("\t,;|" if re.search(r"\.tsv\b", name, re.I) else ",\t;|")}
+    even = [delimiter for delimiter, own in counts.items()
+            if own[0] > 1 and set(own) == {len(options.names or ()) or own[0]}]
+    if len(even) > 1 and options.decimal_comma and "," in even:
+        even.remove(",")
+    if len(even) > 1 and even[0] != "\t":
+        raise Refused(f"line 1: both {even[0]!r} and {even[1]!r} could separate the cells; "
+                      "--delimiter says which")
+    if not even and len(counts[","]) > 2 and all(own[0] == 1 for own in counts.values()):
+        for delimiter in "\t;|":
+            if min(counts[delimiter][len(counts[delimiter]) // 2:]) > 1:
+                raise Refused(f"line 1 has one column, and later ones have {delimiter!r}. "
+                              "--skip-rows N passes over a title; --delimiter , keeps one column")
+    return even[0] if even else max(counts, key=lambda delimiter: counts[delimiter][0])
+
+
+def _is_data(header: list[str], rows: Records, name: str) -> bool:
+    """A header may number its columns from 0 on, or by years. Spark writes none by default."""
+    values = list(filter(_VALUE.fullmatch, header))
+    first = int(values[0]) if values and re.fullmatch(r"0|(18|19|20)\d\d", values[0]) else 0
+    is_series = values == [str(first + i) for i in range(len(values))]
+    if values:
+        return not is_series or len(values) == 1 and len(list(filter(None, header))) > 1
+    if rows and SPARK.search(name) and \
+            not any(_VALUE.fullmatch(cell) for row in rows for cell in row):
+        return True
+    return any(cell and cell == own for row in rows if row != header
+               for cell, own in zip(row, header))
+
+
+def _is_title(header: list[str], rows: Records) -> bool:
+    """It leaves the last column without a name, or the line below it has names above numbers."""
+    if not header[-1] and any(any(row[len(header) - 1:]) for row in rows):
+        return True
+    return len(rows) > 2 and not any(map(_VALUE.fullmatch, rows[0])) and any(
+        top.strip() not in (*CSV_NULLS, "nan", "NaN", "inf") and re.search(r"\w", top) and
+        all(map(_VALUE.fullmatch, below)) for top, *below in zip(*rows))
+
+
+def _distinct(names: list[str]) -> list[str]:
+    """A name that comes again gets a number, as in pandas."""
+    found: dict[str, None] = {}
+    for name in names:
+        numbered = (f"{name}.{i}" for i in itertools.count(1) if f"{name}.{i}" not in names)
+        found[next(own for own in itertools.chain([name], numbered) if own not in found)] = None
+    return list(found)
+
+
+def read(head: bytes, name: str, options: argparse.Namespace) -> tuple[Dialect, int] | None:
+    """The dialect, and how many columns are in use: Excel adds empty ones. None: no records."""
+    if b"\0" in head[:4]:
+        raise Refused("it is no text, or has an encoding such as --encoding utf-16-le")
+    whole = head.decode("utf-8", "surrogateescape")
+    lines = io.StringIO(whole, newline="")
+    text = "".join(itertools.islice(lines, min(options.skip_rows, len(whole)), None))
+    hint = re.match(r'"?sep=([ -~\t])"?(\r\n|\r|\n)', text)  # Excel's
+    text = text[hint.end():] if hint else text
+    delimiter = options.delimiter or (hint[1] if hint else _find_delimiter(text, name, options))
+    records = list(_records(text, delimiter, options.quotes))
+    if not records:
+        return None
+    (header, end), rows = records[0], [row for row, _ in records[1:]]
+    line = len(whole[:len(whole) - len(text) + end].encode(errors="replace").splitlines())
+    if options.names:
+        header, end = options.names, end if options.header or header == options.names else 0
+    elif options.quotes in (None, "doubled") and not _is_well_quoted(text[:end], delimiter):
+        raise Refused(f"line {options.skip_rows + 1}: a quote is not closed, or text follows it. "
+                      + QUOTES)
+    elif re.search("[\udc80-\udcff]", text[:end]):
+        raise Refused(f"line {line}: {NOT_UTF8}")
+    elif not options.header and _is_title(header, rows):
+        raise Refused(f"line {line} looks like a title, {header[0]!r}. --skip-rows N passes over "
+                      "the lines above the header; --header takes this one")
+    elif not options.header and _is_data(header, rows, name):
+        raise Refused(f"line {line} looks like data. If the file has no header, give --names "
+                      "A,B,...; --header takes this line, and --skip-rows N a later one")
+    skip = len(whole[:len(whole) - len(text) + end].encode(errors="surrogateescape"))
+    used = max(i for row in (header, *rows) for i, cell in enumerate(row, 1) if cell)
+    return Dialect(_distinct(header), delimiter, options.quotes != "none", skip), used
