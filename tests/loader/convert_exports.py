@@ -65,6 +65,9 @@ def by_pandas(rng: random.Random, rows: Rows) -> Export:
         text = frame.to_csv(sep="," if form == "csv" else "\t", index=False,
                             header=rng.random() < 0.8, lineterminator=rng.choice(["\n", "\r\n"]),
                             quoting=rng.choice([csv.QUOTE_MINIMAL, csv.QUOTE_NONNUMERIC]))
+        if rng.random() < 0.3:  # to_csv(mode="a")
+            text = "".join(own.to_csv(sep="," if form == "csv" else "\t", index=False)
+                           for own in (frame[:2], frame[2:]))
     options = {"table": [["--field", "data"]], "jsonl": [["--json", "array"]]}.get(
         form, [["--names", ",".join(NAMES)], ["--quotes", "doubled"]])
     return "a." + form.replace("table", "json"), text.encode(), options
@@ -160,6 +163,9 @@ def test_ambiguous_csv_is_refused() -> None:
     write("a.csv", 'land,1990,1991\n5" disk,1,2\n"a, b",3,4\n')
     convert("a.csv")
     assert [row["land"] for row in values()] == ['5" disk', "a, b"]
+    write("a.csv", "a,b\nx,1\n,\na,b\na,2\n")
+    convert("a.csv", says="2 rows are empty or repeat the header")
+    assert_same(values(), [{"a": "x", "b": 1}, {"a": "a", "b": 2}])
     write("a.csv", "7;1,5;20,25\r\n8;3,75;21,5\r\n")
     convert("a.csv", "--names", "id,mass,heat", "--decimal-comma")
     assert values()[0] == {"id": 7, "mass": 1.5, "heat": 20.25}

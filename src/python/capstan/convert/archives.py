@@ -41,6 +41,8 @@ def convert(piece: Piece, options: argparse.Namespace, shard: shards.Shard, repo
         raise Refused("about byte %d of the archive: %s" % failure.args) from None
     shard.add(samples, pieces, texts)
     part.warnings.update(dict(zip(_WARNINGS, counts)))
+    if piece.source.constants:
+        part.warnings["archives lie in directories such as year=2024, which add no column"] = 1
     file.seek(max(size - _BLOCK_SIZE, 0))
     if any(file.read()):
         if size % _BLOCK_SIZE != 0:

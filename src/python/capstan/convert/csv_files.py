@@ -168,6 +168,16 @@ def _drop_empty_rows(batch: pyarrow.RecordBatch) -> pyarrow.RecordBatch:
     return batch.filter(pyarrow.array(is_empty == 0)) if is_empty.any() else batch
 
 
+def _drop_headers(batch: pyarrow.RecordBatch, names: list[str]) -> pyarrow.RecordBatch:
+    """Files that were joined, or appended to, repeat their header."""
+    probe = min(names[:1] + names[-1:], key=lambda name: batch[name].nbytes, default="")
+    if len(names) < 2 or probe.encode() not in columns.cells(batch[probe]).data.tobytes():
+        return batch
+    from pyarrow import compute
+    is_header = functools.reduce(compute.and_, (compute.equal(batch[own], own) for own in names))
+    return batch.filter(compute.invert(is_header.fill_null(False)))
+
+
 def convert(piece: Piece, options: argparse.Namespace, shard: shards.Shard, report: Report) -> None:
     (begin, end, size), dialect, kept = piece.span, piece.form, dict(shard.columns)
     assert isinstance(dialect, Dialect)
@@ -175,8 +185,8 @@ def convert(piece: Piece, options: argparse.Namespace, shard: shards.Shard, repo
     unused = [name for name in dialect.names if name not in kept and not options.columns]
     with files.Stream(piece.source.path, begin, end, options.encoding) as stream:
         for whole in _batches(stream, piece.source.name, dialect, options.quotes):
-            batch = _drop_empty_rows(whole)
-            shard.part.warnings["empty rows are no samples"] += len(whole) - len(batch)
+            batch = _drop_headers(_drop_empty_rows(whole), [name for name in kinds if name])
+            shard.part.warnings["rows are empty or repeat the header"] += len(whole) - len(batch)
             if any(batch[name].null_count < len(batch) for name in unused):
                 raise Refused("a column without a name has values; name all by --header --names")
             for name, bits in kinds.items():

@@ -65,11 +65,12 @@ def _is_data(header: list[str], rows: Records, name: str) -> bool:
     is_series = values == [str(first + i) for i in range(len(values))]
     if values:
         return not is_series or len(values) == 1 and len(list(filter(None, header))) > 1
-    if rows and SPARK.search(name) and \
-            not any(_VALUE.fullmatch(cell) for row in rows for cell in row):
-        return True
-    return any(cell and cell == own for row in rows if row != header
-               for cell, own in zip(row, header))
+    rows = [row for row in rows if row != header]
+    if not rows or any(all(map(_VALUE.fullmatch, filter(None, own))) and any(own)
+                       for own in zip(*rows)):
+        return False  # it has a name above numbers
+    return bool(SPARK.search(name)) or any(
+        cell and cell == own for row in rows for cell, own in zip(row, header))
 
 
 def _is_title(header: list[str], rows: Records) -> bool:
