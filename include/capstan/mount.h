@@ -145,6 +145,15 @@ int capstan_keep_open_start(struct capstan_session *session,
                             struct capstan_lease_call **call_out);
 
 /**
+ * Start to get a file's version, as capstan_file_version() does.
+ * @param version_out  borrowed; set when the call ends with 0.
+ * @return 0, -ESTALE or -ENOMEM; the call as above.
+ */
+int capstan_version_start(struct capstan_session *session, uint64_t ino,
+                          uint64_t *version_out,
+                          struct capstan_lease_call **call_out);
+
+/**
  * Test whether a call has ended. If so, free it and set *call_p to NULL. The
  * caller must advance the session itself.
  *

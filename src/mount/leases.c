@@ -4,6 +4,10 @@
  * that have been open for as long, and those stay for another lease. So a short
  * opening costs no message. The session is opened when it is first needed.
  *
+ * A program that gets a lock must see the writes of its last holder. So before it
+ * is answered, the file's pages are dropped, unless their version is still the
+ * file's.
+ *
  * The thread must never wait for one server, or leases at the others would end.
  */
 #include "mount/leases.h"
@@ -13,6 +17,7 @@
 #include "base/mem.h"
 #include "mount/open.h"
 
+#include <capstan/cache.h>
 #include <capstan/mount.h>
 
 #include <errno.h>
@@ -23,13 +28,15 @@
 #define OPEN_NS (2 * NS_PER_SEC)
 #define UNSUPPORTED_NS (60 * NS_PER_SEC) /* until the cluster is asked again */
 #define END_NS NS_PER_SEC                /* for the last releases */
+#define VERSION_NS NS_PER_SEC /* a granted lock waits for the version */
 #define TURN_US 1000
 
 struct leases {
     const struct capstan_options *options;
     pthread_t thread;
     /* The thread's. */
-    struct locked_files locked; /* with its session */
+    struct locked_files locked;   /* with its session */
+    struct lock_request *granted; /* they wait for their files' versions */
     struct capstan_lease_call *open_call;
     uint64_t open_ns; /* when to name the open files again */
     bool has_failed;  /* to open a session, which was logged */
@@ -111,6 +118,57 @@ static bool take_arrived(struct leases *leases, uint64_t until_ns)
            (leases->locked.files != NULL && clock_now(clock_real()) < end_ns);
 }
 
+static void answer_grant(void *ctx)
+{
+    struct lock_request *request = ctx;
+
+    fs_reply(request->req, 0);
+    free(request);
+}
+
+/* Answer a granted lock, once the kernel has dropped what may be stale. */
+static void end_grant(struct lock_request *request)
+{
+    struct fuse_fs *fs = fs_of(request->req);
+    bool is_unchanged = request->version != CAPSTAN_VERSION_UNKNOWN &&
+                        request->version == pages_version(fs, request->ino);
+
+    capstan_lease_call_cancel(&request->version_call);
+    fs_changed(fs);
+    pages_drop_then(fs, request->ino, is_unchanged ? PAGES_NONE : 0,
+                    answer_grant, request);
+}
+
+void leases_grant(struct lock_request *request)
+{
+    struct fuse_fs *fs = fs_of(request->req);
+    struct capstan_session *session = fs->leases->locked.session;
+
+    request->retry_ns = clock_now(clock_real()) + VERSION_NS;
+    if (pages_version(fs, request->ino) > CAPSTAN_VERSION_SEALED &&
+        session != NULL &&
+        capstan_version_start(session, request->ino, &request->version,
+                              &request->version_call) == 0)
+        DL_APPEND(fs->leases->granted, request);
+    else
+        end_grant(request);
+}
+
+/* End the grants whose versions have come, or are overdue at `now`. */
+static void end_grants(struct leases *leases, uint64_t now)
+{
+    struct lock_request *request, *next;
+
+    DL_FOREACH_SAFE (leases->granted, request, next) {
+        int rc = capstan_lease_call_test(&request->version_call, NULL);
+
+        if (rc == -EINPROGRESS && now < request->retry_ns)
+            continue;
+        DL_DELETE(leases->granted, request);
+        end_grant(request);
+    }
+}
+
 static void *serve(void *ctx)
 {
     struct leases *leases = ctx;
@@ -120,14 +178,16 @@ static void *serve(void *ctx)
         bool has_calls = false;
 
         until_ns = locked_step(&leases->locked, &has_calls);
+        end_grants(leases, clock_now(clock_real()));
         name_open_files(leases, clock_now(clock_real()));
         if (leases->open_ns < until_ns)
             until_ns = leases->open_ns;
-        if (has_calls || leases->open_call != NULL) {
+        if (has_calls || leases->granted != NULL || leases->open_call != NULL) {
             capstan_session_wait(leases->locked.session, TURN_US);
             until_ns = 0;
         }
     }
+    end_grants(leases, UINT64_MAX);
     locked_fini(&leases->locked);
     capstan_lease_call_cancel(&leases->open_call);
     capstan_session_close(&leases->locked.session);
@@ -140,22 +200,6 @@ void leases_submit(struct leases *leases, struct lock_request *request)
     DL_APPEND(leases->arrived, request);
     pthread_cond_signal(&leases->changed);
     pthread_mutex_unlock(&leases->lock);
-}
-
-static void answer_grant(void *ctx)
-{
-    struct lock_request *request = ctx;
-
-    fs_reply(request->req, 0);
-    free(request);
-}
-
-void leases_grant(struct lock_request *request)
-{
-    struct fuse_fs *fs = fs_of(request->req);
-
-    fs_changed(fs);
-    pages_drop_then(fs, request->ino, 0, answer_grant, request);
 }
 
 int leases_start(struct fuse_fs *fs, const struct capstan_options *options)

@@ -23,8 +23,8 @@ void leases_stop(struct fuse_fs *fs);
 /** Queue a lock request for the thread. Takes it; it is from malloc(3). */
 void leases_submit(struct leases *leases, struct lock_request *request);
 
-/** Tell a program that it has its lock, once the kernel has dropped what it has
- *  cached of the file. Takes the request, and does not wait. */
+/** Tell a program that it has its lock, once the kernel has dropped what may be
+ *  stale of the file. Takes the request, and does not wait. */
 void leases_grant(struct lock_request *request);
 
 #endif

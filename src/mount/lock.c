@@ -5,18 +5,30 @@
  *
  * The kernel keeps none of them itself. A process's locks end with FLUSH, and
  * those of an open file description with RELEASE.
+ *
+ * HDF5 takes a shared flock(2) whenever it opens a file for reading. Such a lock
+ * is taken again after an outage, and the reader goes on if the file is unchanged.
+ * Versions do not survive a restart, so size, times and change token must show
+ * that. They are only compared for equality. A write in the same tick as the first
+ * look would not show, but the lock has kept writers out for a whole lease after it.
  */
 #include "mount/lock.h"
 
 #include "base/clock.h"
 #include "base/hash.h"
+#include "base/log.h"
 #include "base/mem.h"
+#include "base/rng.h"
 #include "mount/leases.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
 #include <sys/file.h>
+#include <unistd.h>
+
+#define RETAKE_NAP_US 10000
+#define RETAKE_NAPS 3000 /* a read waits so often, once the servers answer */
 
 static struct open_file *opened(const struct fuse_file_info *info)
 {
@@ -44,6 +56,39 @@ static struct lock_user *need_user(struct fuse_fs *fs, struct open_file *file)
     atomic_fetch_sub(users_of(fs, file->ino), 1);
     free(user);
     return other;
+}
+
+/* Get a digest of what any write to a file changes. It is never 0. */
+static int get_stamp(const struct open_file *file, uint64_t *stamp_out)
+{
+    struct capstan_stat stat = {0};
+    int rc = 0;
+
+    worker_busy();
+    if (!file->pages.is_sealed)
+        rc = capstan_inode_stat(worker_self()->session, file->ino, &stat);
+    if (rc == 0)
+        *stamp_out =
+            1 | rng_mix(rng_mix(rng_mix(rng_mix(stat.token) ^ stat.size) ^
+                                (uint64_t)stat.mtime_ns) ^
+                        (uint64_t)stat.ctime_ns);
+    return rc;
+}
+
+/* Remember the state of a file before a reader takes its first shared flock(2). */
+static void stamp_user(const struct lock_request *request,
+                       const struct open_file *file)
+{
+    struct lock_user *user = request->lock.user;
+    uint64_t stamp = 0;
+
+    if (request->verb != LOCK_SET || user->until_ns != 0)
+        return;
+    if (request->lock.range.flags == (FILE_LOCK_FLOCK | FILE_LOCK_SHARED) &&
+        file->flags == CAPSTAN_OPEN_READ)
+        get_stamp(file, &stamp);
+    user->stamp = stamp;
+    user->checked = user->lapses;
 }
 
 static void hand_over(void *ctx)
@@ -75,6 +120,7 @@ static void submit(const struct lock_request *filled,
     request->ino = opened(info)->ino;
     request->lock.owner = info->lock_owner;
     request->lock.user = user;
+    stamp_user(request, opened(info));
     if ((request->verb == LOCK_UNSET ||
          (request->verb == LOCK_SET &&
           (request->lock.range.flags & FILE_LOCK_SHARED))) &&
@@ -87,8 +133,12 @@ static void submit(const struct lock_request *filled,
 static void change_lock(struct lock_request *request,
                         const struct fuse_file_info *info)
 {
+    /* HDF5 goes on without its flock(2) after ENOSYS, and after no other error. */
+    int refusal =
+        request->lock.range.flags & FILE_LOCK_FLOCK ? -ENOSYS : -ENOLCK;
+
     if (fs_of(request->req)->has_no_locks)
-        fs_reply(request->req, request->verb == LOCK_UNSET ? 0 : -ENOLCK);
+        fs_reply(request->req, request->verb == LOCK_UNSET ? 0 : refusal);
     else
         submit(request, info);
 }
@@ -141,12 +191,50 @@ static void op_flock(fuse_req_t req, fuse_ino_t ino,
                 info);
 }
 
+static bool has_lease(const struct lock_user *user)
+{
+    uint64_t until_ns = user->until_ns;
+
+    return until_ns == 0 || clock_now(clock_real()) < until_ns;
+}
+
+/* Wait until a lapsed lock is taken again, and check that the file is unchanged. */
+static int resume(const struct open_file *file, struct lock_user *user)
+{
+    uint64_t stamp;
+    unsigned lapses;
+    int rc = get_stamp(file, &stamp); /* waits for the servers */
+
+    for (unsigned i = 0; rc == 0 && !has_lease(user); i++) {
+        if (i == RETAKE_NAPS || user->until_ns == LOCK_USER_LOST)
+            return -EIO;
+        usleep(RETAKE_NAP_US);
+    }
+    lapses = user->lapses;
+    if (rc != 0 || (rc = get_stamp(file, &stamp)) != 0)
+        return rc;
+    if (stamp == user->stamp) {
+        user->checked = lapses;
+        return 0;
+    }
+    if (atomic_exchange(&user->stamp, 0) != 0)
+        log_error(
+            "inode %#llx has changed while a reader's lock had lapsed; its "
+            "reads fail until it is opened again",
+            (unsigned long long)file->ino);
+    return -EIO;
+}
+
 int fs_locks_check(const struct open_file *file)
 {
-    const struct lock_user *user = atomic_load(&file->lock_user);
-    uint64_t until_ns = user != NULL ? atomic_load(&user->until_ns) : 0;
+    struct lock_user *user = atomic_load(&file->lock_user);
 
-    return until_ns != 0 && clock_now(clock_real()) >= until_ns ? -EIO : 0;
+    if (user == NULL || file->pages.is_sealed || user->until_ns == 0 ||
+        (has_lease(user) && user->checked == user->lapses))
+        return 0;
+    return user->stamp != 0 && user->until_ns != LOCK_USER_LOST
+               ? resume(file, user)
+               : -EIO;
 }
 
 void fs_locks_close(fuse_req_t req, const struct fuse_file_info *info, int rc)

@@ -12,9 +12,10 @@
 #include "mount/open.h"
 
 /**
- * Check that an open file still has its locks.
- * @return 0, or -EIO: they are lost, so another program may be changing the
- *         data that they guarded.
+ * Check that an open file still has its locks. A reader whose shared flock(2) has
+ * lapsed waits here until the mount has taken it again.
+ * @return 0; -EIO: they are lost, so another program may be changing the data
+ *         that they guarded; or the error of a silent server.
  */
 int fs_locks_check(const struct open_file *file);
 

@@ -12,9 +12,11 @@
  * can take the lock next. A home that is silent for SILENT_NS is told later.
  *
  * Possible failure modes are: a lease that could not be renewed, or that the
- * home no longer knows (all locks of the file are lost, and the open files that
- * held them fail with EIO); a home that does not answer a new lock (ENOLCK); a
- * cluster whose upgrade is not finished (locks hold within this mount only).
+ * home no longer knows (readers' shared locks of flock(2) are taken again, and
+ * lock.c checks the file; otherwise all locks of the file are lost, and the open
+ * files that held them fail with EIO); a home that does not answer a new lock
+ * (ENOLCK); a cluster whose upgrade is not finished (locks hold within this mount
+ * only).
  */
 #include "mount/locked.h"
 
@@ -39,7 +41,9 @@
 #define RETRY_MIN_NS (200 * NS_PER_US)
 #define RETRY_MAX_NS (50 * NS_PER_MS)
 #define TABLE_MAX (CAPSTAN_LOCKS_MAX - 1) /* one more is asked for */
-#define DEADLOCK_STEPS 10                 /* as Linux */
+#define LAPSED_NS                                                              \
+    (LOCK_USER_LOST + 1)  /* a lease's end, until it is taken again */
+#define DEADLOCK_STEPS 10 /* as Linux */
 
 struct locked_file {
     uint64_t ino;
@@ -180,6 +184,27 @@ static void lose(struct locked_file *file, const char *why)
     wake_waiters(file);
 }
 
+static bool can_be_retaken(const struct held_lock *lock)
+{
+    return (lock->range.flags & FILE_LOCK_FLOCK) &&
+           (lock->range.flags & FILE_LOCK_SHARED) && lock->user->stamp != 0;
+}
+
+/* Handle the end of a file's lease. @return false: its locks are lost. */
+static bool lapse(struct locked_file *file, const char *why)
+{
+    for (size_t i = 0; i < file->table.count; i++) {
+        if (!can_be_retaken(&file->table.locks[i])) {
+            lose(file, why);
+            return false;
+        }
+        file->table.locks[i].user->lapses++;
+    }
+    file->until_ns = LAPSED_NS;
+    tell_users(file, LAPSED_NS);
+    return true;
+}
+
 /*
  * Calls.
  */
@@ -201,7 +226,7 @@ static void start_call(struct locked_files *all, struct locked_file *file,
 
     for (size_t i = 0; how != CAPSTAN_LOCKS_TEST && i < file->table.count; i++)
         locks[set.count++] = public_lock(&file->table.locks[i].range);
-    if (how != CAPSTAN_LOCKS_KEEP)
+    if (how != CAPSTAN_LOCKS_KEEP && request != NULL)
         locks[set.count++] = public_lock(&request->lock.range);
     file->sent_ns = now();
     file->how = how;
@@ -308,6 +333,18 @@ static void take_verdict(struct locked_files *all, struct locked_file *file,
     }
 }
 
+/* Handle the answer to a call that no program waits for: its program has left, or
+ * it takes lapsed locks again. A renewal then tells what the home has granted. */
+static void take_unawaited(struct locked_file *file, int rc,
+                           const struct capstan_range_lock *theirs)
+{
+    bool is_taken = rc == -EAGAIN && !(theirs->flags & FILE_LOCK_CLOSING);
+
+    if (file->until_ns == LAPSED_NS && (is_taken || rc == -ESTALE))
+        lose(file, "another mount has locked the file meanwhile");
+    file->renew_ns = now() + (rc == 0 ? 0 : RETRY_MAX_NS);
+}
+
 static void take_answer(struct locked_files *all, struct locked_file *file)
 {
     struct lock_request *request = file->current;
@@ -318,7 +355,7 @@ static void take_answer(struct locked_files *all, struct locked_file *file)
         return;
     file->current = NULL;
     if (file->how != CAPSTAN_LOCKS_KEEP && request == NULL) {
-        file->renew_ns = now(); /* its program has left; it may be granted */
+        take_unawaited(file, rc, &conflict);
         return;
     }
     if (file->how != CAPSTAN_LOCKS_KEEP) {
@@ -331,8 +368,9 @@ static void take_answer(struct locked_files *all, struct locked_file *file)
     }
     if (rc == 0)
         renewed(file);
-    else if (rc == -ESTALE && file->table.count > 0)
-        lose(file, "the server no longer knows them");
+    else if (rc == -ESTALE && file->table.count > 0 &&
+             lapse(file, "the server no longer knows them"))
+        start_call(all, file, CAPSTAN_LOCKS_TAKE, NULL);
     if (request != NULL)
         finish(request, 0);
 }
@@ -478,8 +516,9 @@ static uint64_t step_file(struct locked_files *all, struct locked_file *file,
 {
     uint64_t next_ns = UINT64_MAX;
 
-    if (file->table.count > 0 && file->until_ns != 0 && at >= file->until_ns)
-        lose(file, "their lease could not be renewed");
+    if (file->table.count > 0 && file->until_ns > LAPSED_NS &&
+        at >= file->until_ns)
+        lapse(file, "their lease could not be renewed");
     if (file->closing_ns != 0 && at >= file->closing_ns)
         end_closing(file);
     if (file->call != NULL)

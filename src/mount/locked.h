@@ -40,6 +40,8 @@ struct lock_request {
     uint64_t retry_ns;
     bool waits_for_owner; /* in this mount, that of blocker */
     uint64_t blocker;
+    struct capstan_lease_call *version_call; /* once it is granted; or NULL */
+    uint64_t version;                        /* of the file, by that call */
 };
 
 /* An open file through which locks were asked for. */
@@ -48,6 +50,11 @@ struct lock_user {
     /* Any thread reads it: the end of its locks' lease; 0: it holds none;
      * LOCK_USER_LOST for ever once they were lost. */
     atomic_uint_fast64_t until_ns;
+    /* A digest of the file's attributes from before its shared flock(2). With one,
+     * the lock is taken again after its lease has ended. 0: there is none. */
+    atomic_uint_fast64_t stamp;
+    atomic_uint lapses;  /* times that its lease has ended */
+    atomic_uint checked; /* those after which the file was found unchanged */
 };
 
 /* All files with locks or lock requests. Empty if zeroed except for `fs`. */

@@ -527,6 +527,17 @@ void pages_drop_then(struct fuse_fs *fs, uint64_t ino, uint64_t offset,
     run_drop(&job);
 }
 
+uint64_t pages_version(struct fuse_fs *fs, uint64_t ino)
+{
+    const struct pages_node *node = lock_node(fs->pages, ino);
+    uint64_t version = node != NULL && node->has_pages && node->updaters == 0
+                           ? node->version
+                           : CAPSTAN_VERSION_UNKNOWN;
+
+    pthread_mutex_unlock(&fs->pages->lock);
+    return version;
+}
+
 void pages_await_drops(struct pages *pages)
 {
     pthread_mutex_lock(&pages->lock);

@@ -97,7 +97,15 @@ void pages_spoil(struct fuse_fs *fs, uint64_t ino);
 void pages_drop_then(struct fuse_fs *fs, uint64_t ino, uint64_t offset,
                      void (*then)(void *ctx), void *ctx);
 
-/** Wait for the end of those threads. */
+#define PAGES_NONE UINT64_MAX /* as that offset: drop only the attributes */
+
+/**
+ * Return the version that a file's pages have, for a lock to compare. It is unknown
+ * if there are none, or if the file is open in a way that lets mappings write.
+ */
+uint64_t pages_version(struct fuse_fs *fs, uint64_t ino);
+
+/** Wait for the end of the threads that drop pages. */
 void pages_await_drops(struct pages *pages);
 
 /** True if the file has pages, and is open in a way that lets mappings write. */

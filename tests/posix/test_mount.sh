@@ -220,7 +220,7 @@ PYTHON
 [ "$(locked "$one/lock" "$one/lock")" = "0 busy" ] || fail "locks of one mount"
 [ "$(locked "$one/lock" "$two/lock")" = "0 busy" ] || fail "locks of two mounts"
 mount_up "$work/three" --no-locks
-[ "$(locked "$one/lock" "$work/three/lock")" = "0 No locks available" ] ||
+[ "$(locked "$one/lock" "$work/three/lock")" = "0 Function not implemented" ] ||
     fail "locks that were to be refused"
 "$capstan" umount "$work/three" || fail "umount"
 

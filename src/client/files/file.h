@@ -49,4 +49,14 @@ int cli_resize(struct capstan_session *session, struct inode *inode,
 /** Free all open files without telling the servers, as the session closes. */
 void cli_files_abandon(struct capstan_session *session);
 
+struct cli_call;
+
+/** Ask the first `count` columns for their versions, by zeroed calls. */
+void cli_versions_start(struct capstan_session *session,
+                        const struct inode *inode, struct cli_call *calls,
+                        unsigned count, uint64_t deadline_ns);
+
+/** Return the file's version, once those calls have succeeded. */
+uint64_t cli_version_fold(const struct cli_call *calls, unsigned count);
+
 #endif

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Asynchronous calls for a mount's leases: file locks (FILE_LOCKS) and open
- * files (KEEP_OPEN). The caller keeps the state of its locks, and renews them.
+ * Asynchronous calls for a mount's leases: file locks (FILE_LOCKS), open files
+ * (KEEP_OPEN), and the version of a file that was just locked. The caller keeps
+ * the state of its locks, and renews them.
  */
 #include "client/paths/lookup.h"
 
@@ -9,6 +10,7 @@
 #include "capstan/mount.h"
 #pragma GCC visibility pop
 #include "base/mem.h"
+#include "client/files/file.h"
 #include "proto/file_locks.h"
 
 #include <assert.h>
@@ -30,7 +32,8 @@ struct capstan_lease_call {
     struct cli_call *calls;
     size_t ncalls;
     struct file_lock conflict;
-    uint64_t bytes[]; /* of the requests' byte fields */
+    uint64_t *version_out; /* of capstan_version_start(); else NULL */
+    uint64_t bytes[];      /* of the requests' byte fields */
 };
 
 void capstan_session_set_mount(struct capstan_session *session)
@@ -97,6 +100,51 @@ void capstan_lease_call_cancel(struct capstan_lease_call **call_p)
     *call_p = NULL;
 }
 
+/* Go on from the answer of a file's home to its columns. */
+static int ask_versions(struct capstan_lease_call *call)
+{
+    const struct inode inode = call->calls->rep.getattr.inode;
+    unsigned count = layout_used(&inode.layout);
+    struct cli_call *calls;
+
+    if (inode.type != INODE_FILE ||
+        cli_layout_known(call->session, &inode.layout) != 0)
+        return cli_fail(call->session, -ERR_CLUSTER, "version");
+    calls = mem_calloc(count, sizeof(*calls));
+    if (calls == NULL)
+        return cli_fail(call->session, -ENOMEM, "version");
+    free(call->calls);
+    call->calls = calls;
+    call->ncalls = count;
+    cli_versions_start(call->session, &inode, calls, count,
+                       cli_deadline(call->session));
+    return -EINPROGRESS;
+}
+
+int capstan_version_start(struct capstan_session *session, uint64_t ino,
+                          uint64_t *version_out,
+                          struct capstan_lease_call **call_out)
+{
+    struct capstan_lease_call *call;
+    int rc = cli_enter(session);
+
+    if (rc != 0)
+        return rc;
+    if (!cli_has_home(session, ino))
+        return cli_fail(session, -ESTALE, "version");
+    call = call_create(session, 0);
+    if (call == NULL || !make_calls(call, 1))
+        return cli_fail(session, -ENOMEM, "version");
+    call->version_out = version_out;
+    call->calls[call->ncalls++] =
+        (struct cli_call){.target = cli_home(session, ino),
+                          .opcode = PROTO_OP_getattr,
+                          .req.getattr.ino = ino};
+    cli_call_start(session, call->calls, cli_deadline(session));
+    *call_out = call;
+    return 0;
+}
+
 int capstan_lease_call_test(struct capstan_lease_call **call_p,
                             struct capstan_range_lock *conflict_out)
 {
@@ -109,6 +157,13 @@ int capstan_lease_call_test(struct capstan_lease_call **call_p,
     for (size_t i = 0; rc == 0 && i < call->ncalls; i++)
         if (call->calls[i].rc != 0)
             rc = cli_call_fail(call->session, &call->calls[i], "lease");
+    if (rc == 0 && call->calls->opcode == PROTO_OP_getattr)
+        rc = ask_versions(call);
+    if (rc == -EINPROGRESS)
+        return rc;
+    if (rc == 0 && call->version_out != NULL)
+        *call->version_out =
+            cli_version_fold(call->calls, (unsigned)call->ncalls);
     if (rc == -EAGAIN && conflict_out != NULL)
         *conflict_out = (struct capstan_range_lock){
             call->conflict.first, call->conflict.last, call->conflict.flags};

@@ -15,6 +15,7 @@
 
 #include "base/mem.h"
 #include "base/rng.h"
+#include "client/files/file.h"
 #include "client/files/names.h"
 #include "client/io/absent.h"
 #include "client/io/open_file.h"
@@ -22,13 +23,25 @@
 
 #include <stdlib.h>
 
-static uint64_t fold(const struct cli_call *calls, unsigned count)
+uint64_t cli_version_fold(const struct cli_call *calls, unsigned count)
 {
     uint64_t version = 0;
 
     for (unsigned i = 0; i < count; i++)
         version = rng_mix(version ^ calls[i].rep.obj_version.version);
     return version > CAPSTAN_VERSION_SEALED ? version : ~version;
+}
+
+void cli_versions_start(struct capstan_session *session,
+                        const struct inode *inode, struct cli_call *calls,
+                        unsigned count, uint64_t deadline_ns)
+{
+    for (unsigned i = 0; i < count; i++) {
+        calls[i].target = inode->layout.targets[i];
+        calls[i].opcode = PROTO_OP_obj_version;
+        calls[i].req.obj_version.ino = inode->ino;
+        cli_call_start(session, &calls[i], deadline_ns);
+    }
 }
 
 static int ask(struct capstan_file *file, unsigned columns,
@@ -41,17 +54,12 @@ static int ask(struct capstan_file *file, unsigned columns,
 
     if (calls == NULL)
         return cli_fail(session, -ENOMEM, "version of %s", file->path);
-    for (unsigned i = 0; i < columns; i++) {
-        calls[i].target = file->inode.layout.targets[i];
-        calls[i].opcode = PROTO_OP_obj_version;
-        calls[i].req.obj_version.ino = file->inode.ino;
-        cli_call_start(session, &calls[i], deadline_ns);
-    }
+    cli_versions_start(session, &file->inode, calls, columns, deadline_ns);
     *size = (struct cli_size){.ino = file->inode.ino};
     rc = cli_size_run(session, size, deadline_ns, file->path);
     columns_rc = cli_calls_wait(session, calls, columns, deadline_ns, &failed);
-    *version_out =
-        columns_rc == 0 ? fold(calls, columns) : CAPSTAN_VERSION_UNKNOWN;
+    *version_out = columns_rc == 0 ? cli_version_fold(calls, columns)
+                                   : CAPSTAN_VERSION_UNKNOWN;
     if (rc == 0 && columns_rc != 0 && columns_rc != -ENOTSUP)
         rc = cli_call_fail(session, failed, file->path);
     free(calls);
