@@ -96,7 +96,7 @@ munge.h        src/auth/munge[.]c
 microhttpd.h   src/server/metrics/http[.]c
 cyaml/         src/map/cluster_yaml[.]c
 yaml.h         src/map/cluster_where[.]c
-hdf5.h         src/loader/hdf5/ tests/
+hdf5.h         src/loader/hdf5/ tests/ benchmarks/src/hdf5_jobs[.]c
 fuse           src/mount/ benchmarks/src/fuse_alone[.]c
 ompi/          src/mpiio/component/
 opal/          src/mpiio/component/

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
-"""The table of the scripts `everyday` and `io500`, whose heads name the variables.
+"""The table of the scripts `everyday`, `hdf5_jobs` and `io500`, whose heads name the variables.
 
-    filesystems.py everyday|io500 FILE
+    filesystems.py everyday|hdf5_jobs|io500 FILE
 
 FILE has lines of JOB FIGURE SYSTEM. Of several figures the median counts. The first system is
 compared with the best peer.
@@ -37,6 +37,13 @@ def multiples(figures: Figures, systems: list[str], are_rates: bool) -> dict[str
     return result
 
 
+def is_near_local(figures: Figures, system: str) -> bool:
+    mean = statistics.geometric_mean(multiples(figures, [system, "local"], False).values())
+    mean_max = float(os.environ.get("LOCAL", 2))
+    print(f"times local files: mean {mean:.2f}; want {mean_max}")
+    return mean <= mean_max
+
+
 def main(benchmark: str, path: str) -> bool:
     figures, are_rates = load(path), benchmark == "io500"
     systems = list(dict.fromkeys(system for row in figures.values() for system in row))
@@ -53,6 +60,10 @@ def main(benchmark: str, path: str) -> bool:
                        "rates" if are_rates else "seconds": figures}, file, indent=1)
     if are_rates or not ratios:
         return True
+    if benchmark == "hdf5_jobs" and "local" in systems[1:]:
+        is_near = is_near_local(figures, systems[0])
+        if not is_near or not set(systems) & set(PEERS):
+            return is_near
     worst = max(ratios, key=ratios.__getitem__)
     mean = statistics.geometric_mean(ratios.values())
     worst_max, mean_max = float(os.environ.get("WORST", 1.25)), float(os.environ.get("MEAN", 0.6))

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # shellcheck shell=bash
-# File systems on test hosts, for the scripts `everyday` and `io500`, which source this and set
-# `tree`. h1 and h2 serve from memory; h3 and h4 mount at $mnt. Each system has its default
+# File systems on test hosts, for the scripts `everyday`, `hdf5_jobs` and `io500`, which source this
+# and set `tree`. h1 and h2 serve from memory; h3 and h4 mount at $mnt. Each system has its default
 # settings and one copy.
 #
 #   installed_peers      prints those of moosefs, cephfs and gluster that are installed
