@@ -35,9 +35,8 @@ enum capstan_open_flags {
     CAPSTAN_OPEN_TRUNCATE = 16, /* with WRITE: to size 0 */
     CAPSTAN_OPEN_NOFOLLOW = 32, /* -ELOOP if the last name is a symbolic link */
     CAPSTAN_OPEN_NOSYNC = 64,   /* close brings nothing to the device */
-    CAPSTAN_OPEN_AHEAD = 128,   /* with READ, without CREATE: a file of less than
-        4 KiB comes along, and reads in the first second are answered from that
-        without asking again: they may not see what others write meanwhile */
+    CAPSTAN_OPEN_AHEAD = 128,   /* with READ, without CREATE: a sealed file of up to
+        4 KiB comes along, so that reading it costs no further request */
     CAPSTAN_OPEN_UNSEAL = 256, /* with WRITE, by path: call capstan_unseal() of
         capstan/tier.h first; with TRUNCATE no bytes are copied */
     CAPSTAN_OPEN_ANNOUNCE = 512 /* with TRUNCATE, of a file that is there: until

@@ -44,7 +44,7 @@
 #define CLI_RECEIVES 32u   /* receive buffers posted */
 #define CLI_DIRS_MAX 1024u /* directories cached */
 #define CLI_DIRS_TTL_NS NS_PER_SEC
-#define CLI_AHEAD_MAX 4096u /* bytes of a file that come when it is opened */
+#define CLI_AHEAD_MAX 4096u /* bytes of a file that can come when it is opened */
 #define CLI_AWAY_NS NS_PER_SEC /* a program that is away longer computes */
 #define CLI_FIRST_LEASE_MS 140u /* on an entry; renewals are longer */
 #define CLI_IDLE_NS (20 * NS_PER_US) /* a turn that found nothing holds so long */
@@ -153,8 +153,11 @@ struct capstan_session {
     uint64_t scrub_mended; /* blocks, by the last step of a scrub */
     char error[CAPSTAN_ERROR_TEXT_MAX];
     bool no_readahead;
-    unsigned nwindows;     /* memory for what is read ahead: readahead.c */
-    union spare *spare_windows; /* of it, in no use */
+    struct block_cache {   /* client/io/blocks.h */
+        struct block *used, *spares;
+        unsigned nused, nspares;
+        uint64_t unused[2]; /* bytes fetched in vain so far, by enum block_kind */
+    } blocks;
     struct silent_target *silent; /* client/io/silent.h */
     size_t source_bytes;          /* client/io/coded_gather.h */
     struct cli_measured measured[CLI_MEASURED];

@@ -24,7 +24,7 @@
 #include "client/io/gather.h"
 #include "client/io/io.h"
 #include "client/io/pack.h"
-#include "client/io/readahead.h"
+#include "client/io/blocks.h"
 #include "client/paths/dirs.h"
 #include "client/session/passes.h"
 #include "client/tier/tier.h"
@@ -305,12 +305,11 @@ void capstan_session_close(struct capstan_session **session_p)
         return;
     *session_p = NULL;
     cli_transfers_abandon(session);
-    cli_readahead_abandon(session);
+    blocks_abandon(session);
     cli_gathers_abandon(session);
     cli_requests_abandon(session);
     cli_locks_abandon(session, NULL);
     cli_files_abandon(session);
-    cli_readahead_free(session);
     cli_holds_abandon(session, cli_is_ours(session));
     if (cli_is_ours(session)) {
         rpc_leave(session->rpc);

@@ -38,7 +38,8 @@
     X(34, loss_bound)   /* answers LOSS_BOUND */                               \
     X(35, evict_for)    /* answers TRASH_EVICT_FOR */                          \
     X(36, obj_verify)   /* answers OBJ_VERIFY; a job can wait, by EC_STEP */   \
-    X(37, resends)      /* knows PROTO_FLAG_RESENT */
+    X(37, resends)      /* knows PROTO_FLAG_RESENT */                          \
+    X(39, read_leased)  /* answers READ_LEASED */
 
 enum proto_feature {
 #define X(number, name) PROTO_FEATURE_##name = number,

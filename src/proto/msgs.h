@@ -119,7 +119,8 @@
     X(210, obj_verify, PROTO_NEEDS(obj_verify))                                \
     X(217, grant_read, PROTO_NEEDS(grants))                                    \
     X(218, grant_confirm, PROTO_NEEDS(grants))                                 \
-    X(219, recall, PROTO_FREE | PROTO_NEEDS(grants))
+    X(219, recall, PROTO_FREE | PROTO_NEEDS(grants))                           \
+    X(220, read_leased, PROTO_NEEDS(read_leased))
 
 /* Requests. */
 #define PROTO_REQ_hello(U8, U16, U32, U64, INODE, BYTES)                       \
@@ -217,6 +218,8 @@
     U8(wants_lease) /* nobody shall change the object for PROTO_LEASE_NS, or  \
                        AGAIN */                                                \
     BYTES(runs, PROTO_RUNS_MAX)
+/* The same, but wants_lease is an enum proto_lease, and the reply has a version. */
+#define PROTO_REQ_read_leased PROTO_REQ_read
 /* Extents of many objects, by RMA. All or nothing: AGAIN if one of them is not
  * there in full. */
 #define PROTO_REQ_gather(U8, U16, U32, U64, INODE, BYTES)                      \
@@ -607,6 +610,9 @@
     U64(bytes)       /* moved */                                               \
     BYTES(sums, 4 * PROTO_SUMS_MAX)                                            \
     BYTES(data, PROTO_INLINE_MAX)
+#define PROTO_REP_read_leased(U8, U16, U32, U64, INODE, BYTES)                 \
+    PROTO_REP_read(U8, U16, U32, U64, INODE, BYTES)                            \
+    U64(version) /* of the object, before it was read; 0: no lease was given */
 #define PROTO_REP_gather(U8, U16, U32, U64, INODE, BYTES)                      \
     U64(bytes) BYTES(sums, 4 * PROTO_SUMS_MAX)
 #define PROTO_REP_gather_unchecked PROTO_REP_gather

@@ -126,6 +126,14 @@ enum proto_fetch {
 };
 
 /* What a mover could claim; the higher, the more urgent. */
+/* What READ_LEASED asks for. A server that is short of buffers answers the first
+ * two with AGAIN, since no program waits for them. */
+enum proto_lease {
+    PROTO_LEASE_NONE,    /* the file is sealed */
+    PROTO_LEASE_NEEDED,  /* or AGAIN, without bytes */
+    PROTO_LEASE_IF_FREE, /* the bytes come in any case */
+};
+
 enum proto_work { PROTO_WORK_NONE, PROTO_WORK_AHEAD, PROTO_WORK_AWAITED };
 
 /* In a page of TIER_LIST: u64 ino, size, fetched_ns, used_ns; u8 enum

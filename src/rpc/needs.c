@@ -199,6 +199,7 @@ static enum needs_kind fill(unsigned opcode, const union proto_req *req,
         add(list, req->set_striped.ino, PASS_WRITE);
         break;
     case PROTO_OP_read:
+    case PROTO_OP_read_leased:
         add(list, req->read.ino, PASS_READ);
         break;
     case PROTO_OP_plan:

@@ -475,6 +475,7 @@ unsigned access_issue(void *ctx, const struct rpc_request *request,
         renew(access, request, req->ec_get.number);
         break;
     case PROTO_OP_read:
+    case PROTO_OP_read_leased:
         renew(access, request, req->read.ino);
         break;
     case PROTO_OP_write:

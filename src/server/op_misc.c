@@ -60,6 +60,7 @@ static op_fn *const handlers[] = {
     [PROTO_OP_freeze] = op_part,
     [PROTO_OP_thaw] = op_part,
     [PROTO_OP_read] = op_read,
+    [PROTO_OP_read_leased] = op_read,
     [PROTO_OP_gather] = op_gather,
     [PROTO_OP_gather_unchecked] = op_gather,
     [PROTO_OP_write] = op_write,

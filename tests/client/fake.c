@@ -634,6 +634,10 @@ static void serve(void *ctx, struct rpc_request *request)
     int rc;
 
     fake->served[request->opcode]++;
+    if (request->opcode == PROTO_OP_read_leased) { /* as release 0.5 */
+        rpc_reply(request, -ENOTSUP, NULL, NULL);
+        return;
+    }
     if (target->is_silent)
         return;
     if (fake->fail_count > 0 && fake->fail_opcode == request->opcode) {

@@ -17,7 +17,7 @@
 
 #define FAKE_TARGETS_MAX 12
 #define FAKE_NAMES_MAX 256
-#define FAKE_OPCODES 128
+#define FAKE_OPCODES 256
 #define FAKE_PAGE 3 /* entries in one READDIR page */
 
 struct fake_object {

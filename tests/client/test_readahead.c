@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Reading ahead, against scripted servers that give every lease and hold
- * nobody to it: so what is old is seen to be old by the client alone.
+ * Reading ahead, against scripted servers that tell no versions, give every lease
+ * and hold nobody to it: so what is old is seen to be old by the client alone.
  */
 #include "tests/base/unit.h"
 #include "tests/client/io_kit.h"
@@ -100,21 +100,6 @@ static void test_what_is_too_old_is_read_again(void)
     finish(fake, &file);
 }
 
-static void test_who_is_slow_gets_nothing_ahead(void)
-{
-    struct capstan_file *file;
-    struct fake *fake = start_full(1, &file);
-    unsigned nright = 0;
-
-    for (unsigned i = 0; i < 50; i++) {
-        nright += reads_right(file, i);
-        pass_time(fake, PROTO_LEASE_NS / 3);
-    }
-    CU_ASSERT_EQUAL(nright, 50);
-    CU_ASSERT_EQUAL(fake->served[PROTO_OP_read], 50);
-    finish(fake, &file);
-}
-
 static void test_own_writes_are_seen(void)
 {
     struct capstan_file *file;
@@ -193,7 +178,6 @@ int main(void)
         UNIT_TEST(test_with_gaps_and_from_the_middle),
         UNIT_TEST(test_nothing_comes_ahead_without_a_pattern),
         UNIT_TEST(test_what_is_too_old_is_read_again),
-        UNIT_TEST(test_who_is_slow_gets_nothing_ahead),
         UNIT_TEST(test_own_writes_are_seen),
         UNIT_TEST(test_nothing_comes_ahead_during_a_write),
         UNIT_TEST(test_a_silent_server_holds_up_its_own_bytes_only),

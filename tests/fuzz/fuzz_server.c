@@ -163,7 +163,7 @@ static void fill_io(struct fuzz *f, uint16_t opcode, union proto_req *req)
 {
     uint16_t columns = (uint16_t)(any(f, 2) == 0 ? 1 : 1 + any(f, 64));
 
-    if (opcode == PROTO_OP_read) {
+    if (opcode != PROTO_OP_write) {
         req->read = (struct proto_req_read){
             .ino = any_ino(f),
             .stripe_size = 4096,
@@ -175,6 +175,8 @@ static void fill_io(struct fuzz *f, uint16_t opcode, union proto_req *req)
             .span = MEMORY,
             .runs = any_runs(f),
         };
+        if (opcode == PROTO_OP_read_leased)
+            req->read.wants_lease = (uint8_t)any(f, 4);
         return;
     }
     req->write = (struct proto_req_write){
@@ -314,6 +316,7 @@ static void fill(struct fuzz *f, uint16_t opcode, union proto_req *req)
         req->freeze.dir = 2 + any_number(f);
         break;
     case PROTO_OP_read:
+    case PROTO_OP_read_leased:
     case PROTO_OP_write:
         fill_io(f, opcode, req);
         break;

@@ -150,6 +150,18 @@ class Posix:
     def write_held(self, data: bytes) -> None:
         os.pwrite(self.held, data, 0)
 
+    def read_held(self, extents: list[tuple[int, int]]) -> list[bytes]:
+        return [os.pread(self.held, length, offset) for offset, length in extents]
+
+    def change_held(self, offset: int, data: Optional[bytes]) -> None:
+        """Write at an offset. None truncates the file there; no bytes allocate up to there."""
+        if data is None:
+            os.ftruncate(self.held, offset)
+        elif data:
+            os.pwrite(self.held, data, offset)
+        else:
+            os.posix_fallocate(self.held, 0, offset)
+
     def send_held(self) -> bytes:
         with tempfile.TemporaryFile() as out:
             os.sendfile(out.fileno(), self.held, 0, 1 << 20)
@@ -241,6 +253,21 @@ class Mpi:
             file.Set_size(0)
             file.Write_at(0, data)
             file.Close()
+
+    def hold(self, path: str, flags: int) -> None:
+        assert flags == os.O_RDONLY
+        self.held = self.mpi.File.Open(self.mpi.COMM_SELF, self.root + path)
+
+    def read_held(self, extents: list[tuple[int, int]]) -> list[bytes]:
+        pieces, status = [], self.mpi.Status()
+        for offset, length in extents:
+            data = bytearray(length)
+            self.held.Read_at(offset, data, status)
+            pieces.append(bytes(data[:status.Get_count()]))
+        return pieces
+
+    def release(self) -> None:
+        self.held.Close()
 
     def unlink(self, path: str) -> None:
         with self.with_errno():

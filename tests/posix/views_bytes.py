@@ -59,6 +59,48 @@ def growing_file(world: World) -> None:
            (error, followed.count(0), len(followed)), (0, 0, count * length))
 
 
+def nearby_extents(world: World, offset: int) -> list[tuple[int, int]]:
+    """Draw small reads from an offset on: records, or a stream with tiny reads beside it."""
+    rng, length = world.rng, world.rng.choice((80, 512, 3000))
+    if rng.random() < 0.3:
+        return [(offset + 2 * i * length, length) for i in range(12)]
+    return [(rng.randrange(offset + 70000), 100) if i % 5 == 4
+            else (offset + i * length, rng.randint(1, 2 * length)) for i in range(16)]
+
+
+def change_near(world: World, writer: Actor, content: bytearray, offset: int) -> str:
+    """Write, truncate or allocate at an offset, in the file and in its expected content."""
+    data = world.rng.choice((None, b"", world.data(), world.data()))
+    time.sleep(world.rng.choice((0, 0.015)))  # the reader's lease lasts, or has ended
+    writer.do("change_held", offset, data)
+    content.extend(bytes(max(0, offset - len(content))))
+    content[offset:None if data is None else offset + len(data)] = data or b""
+    return f"{writer.name} changes {data if data is None else len(data)} bytes at {offset}"
+
+
+def nearby_reads(world: World) -> None:
+    """Small reads near each other come from blocks, and still see each change that has returned."""
+    content = bytearray(world.rng.randbytes(world.rng.choice((20000, 200000))))
+    path = new_file(world, bytes(content))
+    reader = world.actor(lambda actor: is_current(actor) or actor.is_mpi)
+    writer = world.actor(lambda actor: is_current(actor) and actor is not reader)
+    reader.do("hold", path, os.O_RDONLY)
+    writer.do("hold", path, os.O_RDWR)
+    what = "nothing has changed"
+    try:
+        for _ in range(4):
+            extents = nearby_extents(world, world.rng.randrange(len(content) + 1))
+            for is_last in False, True:
+                expect(f"{what}, {reader.name} reads {extents}", reader.do("read_held", extents),
+                       [content[offset:offset + length] for offset, length in extents])
+                if not is_last:
+                    what = change_near(world, writer, content, world.rng.choice(extents[8:])[0] + 1)
+                    extents.reverse()
+    finally:
+        reader.do("release")
+        writer.do("release")
+
+
 def renamed_before_close(world: World) -> None:
     path, writer, data = new_file(world, b"old"), world.actor(), world.data()
     reader = world.actor(lambda actor: actor is not writer)
@@ -167,5 +209,5 @@ def write_of_others(world: World) -> None:
            oct(mode if error else mode & 0o777))
 
 
-STEPS = [appends, growing_file, renamed_before_close, mapped_under_lock, sent_file,
+STEPS = [appends, growing_file, nearby_reads, renamed_before_close, mapped_under_lock, sent_file,
          asynchronous_read, synchronous_write, directory_time, program_of_others, write_of_others]

@@ -323,6 +323,7 @@ static void test_a_silent_target_is_waited_for_once(void)
     uint64_t began, started, bytes;
 
     start(8, (struct sim_config){0});
+    reader()->no_readahead = true; /* repeated reads are to reach the slices */
     make_coded();
     check_all();
     lose(3, SILENT);
@@ -469,6 +470,7 @@ static void decode(void)
 static void test_an_open_reader_follows_every_change(void)
 {
     start(4, (struct sim_config){.knows_users = below(2)});
+    reader()->no_readahead = true; /* repeated reads are to reach the slices */
     make_file(5 * k * STRIPE + 1);
     for (unsigned round = 0; round < 3; round++) {
         uint64_t bytes;

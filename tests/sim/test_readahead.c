@@ -1,23 +1,29 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Who reads record after record gets them ahead, and yet never sees old bytes:
- * between his reads other clients, and he himself, write records and cut the
- * file, and each read is compared with all writes that have returned. Messages
- * are dropped, repeated and reordered, connections break, servers are killed.
+ * Small reads come from blocks, and yet never see old bytes or an old size. A client
+ * reads records, or streams with tiny reads beside them, and pauses for longer than a
+ * lease. In between, it and others write, cut and extend the file, and each read is
+ * compared with all changes that have returned. Messages are dropped, repeated and
+ * reordered, connections break, servers are killed.
  *
  *     test_readahead [SEED [COUNT]]    seeds SEED .. SEED + COUNT - 1
  *
  * The test fails too when nothing was read ahead, or no write met a lease: then
- * it has compared nothing.
+ * it has compared nothing. Without arguments it must also find each planted fault.
  */
 #include "sim/sim_cluster.h"
 #include "tests/base/unit.h"
 
 #include "capstan/file.h"
+#include "client/io/blocks.h"
+#include "client/io/readahead.h"
+#include "server/data/data.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #define RECORDS 400u
 #define LENGTH_MAX 9000u
@@ -38,6 +44,68 @@ struct play {
 };
 
 static uint64_t leases, awaited;
+
+static enum fault {
+    SOUND,
+    NO_WAIT,     /* changes do not wait for leases */
+    NO_VERSIONS, /* they leave the version as it is */
+    NO_DROP,     /* a session keeps its blocks when it writes */
+    OLD_END,     /* a block answers for the end of the file, which may have grown */
+    FAULTS,
+} fault;
+
+/* With the linker's --wrap, calls from other files go to __wrap_NAME. */
+#define WRAP(name) __typeof__(name) __real_##name, __wrap_##name
+
+WRAP(lease_is_out);
+WRAP(versions_drop);
+WRAP(readahead_drop);
+WRAP(blocks_read);
+
+bool __wrap_lease_is_out(struct srv_target *target, uint64_t ino, uint64_t client)
+{
+    return fault != NO_WAIT && __real_lease_is_out(target, ino, client);
+}
+
+void __wrap_versions_drop(struct versions *versions, uint64_t ino)
+{
+    if (fault != NO_VERSIONS)
+        __real_versions_drop(versions, ino);
+}
+
+void __wrap_readahead_drop(struct capstan_session *session, uint64_t ino)
+{
+    if (fault != NO_DROP)
+        __real_readahead_drop(session, ino);
+}
+
+/* True if blocks have this one byte, under leases. */
+static bool has_byte(const struct capstan_request *request, uint64_t offset)
+{
+    struct capstan_request probe = *request;
+    struct run run = {.offset = offset, .length = 1, .count = 1, .mem = request->runs->mem};
+
+    probe.runs = &run;
+    return __real_blocks_read(&probe) == BLOCKS_TAKEN;
+}
+
+enum blocks_answer __wrap_blocks_read(struct capstan_request *request)
+{
+    enum blocks_answer answer = __real_blocks_read(request);
+    struct run *run = request->runs;
+    uint64_t end = run->offset;
+
+    if (fault != OLD_END || answer != BLOCKS_MISSED)
+        return answer;
+    while (end < run_end(run) && has_byte(request, end))
+        end++;
+    if (end == run->offset || !has_byte(request, end - 1) ||
+        blocks_next(request->file, end - 1) != UINT64_MAX ||
+        blocks_next(request->file, end) != UINT64_MAX)
+        return answer;
+    run->length = request->total = end - run->offset;
+    return __real_blocks_read(request);
+}
 
 static void require(const struct play *p, bool is_so, const char *what,
                     long long got)
@@ -70,6 +138,25 @@ static void cut(struct play *p, unsigned who)
     require(p, rc == 0, "cut", rc);
     memset(p->file + size, 0, sizeof(p->file) - size);
     p->size = size;
+}
+
+/* Extend the file by a hole, by allocation or by bytes. */
+static void grow(struct play *p, unsigned who)
+{
+    uint64_t more = 1 + rng_below(&p->rng, 2ull * p->length);
+    unsigned how = (unsigned)rng_below(&p->rng, 3);
+    int rc = 0;
+
+    if (p->size + more > sizeof(p->file))
+        return;
+    if (how == 0)
+        rc = capstan_file_truncate(p->files[who], p->size + more);
+    else if (how == 1)
+        rc = capstan_file_allocate(p->files[who], p->size, more, 0);
+    else
+        write_at(p, who, p->size, more);
+    require(p, rc == 0, "grow", rc);
+    p->size += how < 2 ? more : 0;
 }
 
 /* The reader writes, and reads on while that is under way. */
@@ -109,42 +196,75 @@ static void disturb(struct play *p, uint64_t near)
     end_write(p);
     if (rng_chance(&p->rng, 10))
         cut(p, who);
+    else if (rng_chance(&p->rng, 15))
+        grow(p, who);
     else if (who == 0 && offset + n <= p->size)
         start_write(p, offset, n);
     else if (offset + n <= sizeof(p->file))
         write_at(p, who, offset, n);
 }
 
-static void read_record(struct play *p, unsigned i)
+static void read_at(struct play *p, uint64_t offset, size_t length)
 {
-    uint64_t offset = (uint64_t)i * p->stride;
     uint64_t left = offset < p->size ? p->size - offset : 0;
-    size_t wanted = left < p->length ? left : p->length, done;
+    size_t wanted = left < length ? left : length, done;
     int rc;
 
     memset(p->got, 0xa5, sizeof(p->got));
-    rc = capstan_file_read(p->files[0], offset, p->got, p->length, &done);
+    rc = capstan_file_read(p->files[0], offset, p->got, length, &done);
     require(p, rc == 0, "read", rc);
     require(p, done == wanted, "bytes read", (long long)done);
     for (uint64_t at = offset; at < offset + done; at++)
         require(p,
                 p->got[at - offset] == p->file[at] ||
                     (at >= p->from && at < p->to),
-                "an old byte in record", i);
+                "an old byte at", (long long)at);
+}
+
+/* Read near a record, and perhaps a few bytes anywhere. */
+static void read_near(struct play *p, uint64_t offset)
+{
+    read_at(p, offset + rng_below(&p->rng, p->length),
+            1 + rng_below(&p->rng, 2ull * p->length));
+    if (rng_chance(&p->rng, 20))
+        read_at(p, rng_below(&p->rng, p->size + 100), 1 + rng_below(&p->rng, 600));
+}
+
+/* Read up to the end of the file and across it, while it grows. */
+static void follow(struct play *p)
+{
+    for (uint64_t back = 12; back > 0; back--)
+        read_at(p, p->size - (back * 50 < p->size ? back * 50 : 0), 40 + back);
+    for (unsigned i = 0; i < 3; i++) {
+        uint64_t last = p->size - (p->size > 0);
+
+        grow(p, 1 + (unsigned)rng_below(&p->rng, CLIENTS - 1));
+        read_at(p, last, 2 * p->length);
+    }
 }
 
 /* Most passes are left in peace for long enough that leases are given. */
 static void pass(struct play *p, unsigned percent)
 {
+    bool has_records = rng_chance(&p->rng, 40);
+
     for (unsigned i = 0; i < RECORDS; i++) {
-        read_record(p, i);
+        if (has_records)
+            read_at(p, (uint64_t)i * p->stride, p->length);
+        else
+            read_near(p, (uint64_t)i * p->stride);
         if (rng_chance(&p->rng, percent))
             disturb(p, (uint64_t)i * p->stride);
         if (rng_chance(&p->rng, 20))
             end_write(p);
+        if (p->writing == NULL && rng_chance(&p->rng, 3))
+            sim_run(&p->sim, rng_chance(&p->rng, 70)
+                                 ? rng_below(&p->rng, 2 * PROTO_LEASE_NS)
+                                 : NS_PER_SEC + PROTO_LEASE_NS);
     }
     end_write(p);
     sim_run(&p->sim, rng_below(&p->rng, 2500) * NS_PER_MS);
+    follow(p);
 }
 
 static void open_files(struct play *p)
@@ -195,6 +315,21 @@ static void play(uint64_t seed)
     sim_fini(&p.sim);
 }
 
+/* True if a child with this fault fails within these seeds. */
+static bool finds(enum fault planted, uint64_t count)
+{
+    int status;
+
+    fflush(stdout);
+    if (fork() == 0) {
+        fault = planted;
+        for (uint64_t seed = 1; seed <= count; seed++)
+            play(seed);
+        _exit(0);
+    }
+    return wait(&status) > 0 && WIFEXITED(status) && WEXITSTATUS(status) == 1;
+}
+
 int main(int argc, char **argv)
 {
     uint64_t seed = argc > 1 ? strtoull(argv[1], NULL, 10) : 1;
@@ -206,6 +341,11 @@ int main(int argc, char **argv)
     printf("seeds %llu to %llu: %llu leases, %llu awaited\n",
            (unsigned long long)seed, (unsigned long long)(seed + count - 1),
            (unsigned long long)leases, (unsigned long long)awaited);
+    for (enum fault planted = NO_WAIT; argc == 1 && planted < FAULTS; planted++)
+        if (!finds(planted, 40)) {
+            fprintf(stderr, "test_readahead: fault %d is not found\n", planted);
+            return 1;
+        }
     if (leases > 0 && awaited > 0)
         return 0;
     fprintf(stderr,

@@ -19,6 +19,7 @@
 #include "client/files/names.h"
 #include "client/files/orphans.h"
 #include "client/io/io.h"
+#include "client/io/blocks.h"
 #include "client/io/readahead.h"
 #include "client/io/unsynced.h"
 #include "client/session/call.h"
@@ -41,9 +42,8 @@ void cli_files_abandon(struct capstan_session *session)
     {
         DL_DELETE(session->files, file);
         passes_let_go(session->passes, file->inode.ino);
-        cli_readahead_end(file);
         coded_file_end(file);
-        free(file->ahead);
+        free(file->readahead);
         free(file);
     }
 }
@@ -59,8 +59,7 @@ int capstan_file_close(struct capstan_file **file_p)
     session = file->session;
     *file_p = NULL;
     rc = cli_enter(session);
-    if (rc == 0)
-        cli_readahead_stop(file);
+    blocks_close(file);
     while (rc == 0 && file->active > 0)
         cli_turn(session, cli_deadline(session));
     if (rc == 0)
@@ -71,14 +70,14 @@ int capstan_file_close(struct capstan_file **file_p)
         capstan_xattr_remove(session, file->inode.ino, OWN_XATTR_WRITING);
     if (rc == -ESTALE) /* removed while open: nothing to keep */
         rc = 0;
-    cli_readahead_end(file);
+    blocks_close(file); /* those of transfers that have started meanwhile */
     if (file->coded != NULL)
         coded_file_end(file);
     DL_DELETE(session->files, file);
     if (cli_is_ours(session))
         cli_hold_end(session, file->inode.ino);
     passes_let_go(session->passes, file->inode.ino);
-    free(file->ahead);
+    free(file->readahead);
     free(file);
     return rc;
 }
@@ -201,11 +200,11 @@ static int resize(struct capstan_session *session, struct inode *inode,
     unsigned needed = layout_needed(&inode->layout, ask->size);
     int rc = 0;
 
-    cli_ahead_drop(session, inode->ino);
     if (needed > layout_used(&inode->layout))
         rc = use_columns(session, inode, needed, deadline_ns, what);
     if (rc == 0)
         rc = ask_columns(session, inode, unsynced, ask, deadline_ns, what);
+    readahead_drop(session, inode->ino);
     return rc;
 }
 

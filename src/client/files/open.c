@@ -16,6 +16,7 @@
 #include "base/own_xattrs.h"
 #include "client/files/names.h"
 #include "client/files/unseal.h"
+#include "client/io/blocks.h"
 #include "client/io/unsynced.h"
 #include "client/session/passes.h"
 
@@ -214,27 +215,15 @@ static struct capstan_file *file_new(struct capstan_session *session,
     return file;
 }
 
-/* Only a whole file, which this opening found as it is, counts. */
-static void keep_ahead(const struct capstan_session *session,
-                       const struct open_args *args)
+/* Keep the bytes that came along, if they are a whole sealed file. Those of another
+ * file have no lease, and could be stale at once. */
+static void keep_ahead(const struct open_args *args)
 {
     const struct cli_found *found = &args->found;
-    struct capstan_file *file = args->file;
 
-    if (file->ahead == NULL)
-        return;
-    if ((file->flags & (CAPSTAN_OPEN_CREATE | CAPSTAN_OPEN_TRUNCATE)) ||
-        found->inode.layout.is_striped ||
-        (inode_is_sealed(&found->inode) ? found->inode.size
-                                        : found->object_size) !=
-            found->data_len ||
-        found->data_len == CLI_AHEAD_MAX) {
-        free(file->ahead);
-        file->ahead = NULL;
-        return;
-    }
-    file->ahead_len = found->data_len;
-    file->ahead_until_ns = clock_now(session->clock) + CLI_DIRS_TTL_NS;
+    if (found->data_len > 0 && inode_is_sealed(&found->inode) &&
+        !found->inode.layout.is_striped && found->inode.size == found->data_len)
+        blocks_put(args->file, found->data, found->data_len);
 }
 
 /* A file whose attributes cannot be set is emptied all the same. */
@@ -260,12 +249,13 @@ static int finish(struct capstan_session *session, struct open_args *args,
         cli_unsynced_seen(file->unsynced, args->found.epoch);
     if (rc == 0 && (file->flags & CAPSTAN_OPEN_TRUNCATE) && !args->is_new)
         rc = empty(session, file);
+    if (rc == 0)
+        keep_ahead(args);
+    free(args->found.data);
     if (rc != 0) {
-        free(file->ahead);
         free(file);
         return rc;
     }
-    keep_ahead(session, args);
     passes_hold(session->passes, file->inode.ino);
     DL_APPEND(session->files, file);
     *file_out = file;
@@ -287,9 +277,8 @@ static int prepare(struct capstan_session *session, const char *path,
     if (args->file == NULL)
         return -ENOMEM;
     if ((flags & CAPSTAN_OPEN_AHEAD) && (flags & CAPSTAN_OPEN_READ))
-        args->file->ahead = mem_calloc(1, CLI_AHEAD_MAX);
-    args->found.data = args->file->ahead;
-    args->found.want = args->file->ahead != NULL ? CLI_AHEAD_MAX : 0;
+        args->found.data = mem_calloc(1, CLI_AHEAD_MAX);
+    args->found.want = args->found.data != NULL ? CLI_AHEAD_MAX : 0;
     return 0;
 }
 

@@ -6,8 +6,8 @@
  * part of every column it touches, sends parts when full or when nothing else
  * comes, and uses them again when answered, until all was given and answered.
  *
- * A read whose bytes were asked for ahead begins with IO_AHEAD, and ends there if
- * they come in time (readahead.c).
+ * A small read of a file that has blocks begins with IO_AHEAD, and ends there if
+ * they have its bytes (blocks.h).
  *
  * A write beyond the first stripe of a stuffed file begins with IO_STRIPE. A
  * read that finds bytes missing, or that wants bytes a stuffed file does not
@@ -36,8 +36,8 @@
 #include "base/mem.h"
 #include "client/io/coded_read.h"
 #include "client/io/absent.h"
+#include "client/io/blocks.h"
 #include "client/io/open_file.h"
-#include "client/io/readahead.h"
 #include "client/io/size.h"
 #include "client/session/call.h"
 
@@ -565,15 +565,15 @@ static enum io_state step_ahead(struct capstan_request *request)
 {
     int rc;
 
-    switch (cli_window_take(request->file, request->window, request->runs)) {
-    case CLI_WINDOW_WAIT:
+    switch (blocks_read(request)) {
+    case BLOCKS_WAIT:
         return IO_AHEAD;
-    case CLI_WINDOW_TAKEN:
+    case BLOCKS_TAKEN:
         return finish(request);
-    case CLI_WINDOW_MISSED:
+    case BLOCKS_MISSED:
         break;
     }
-    rc = io_request_allocate(request);
+    rc = io_first_state(request) == IO_CODED ? 0 : io_request_allocate(request);
     if (rc == 0)
         return io_first_state(request);
     io_request_fail(request, rc, "", "parts");
@@ -664,9 +664,11 @@ int cli_requests_pump(struct capstan_session *session)
     return moved;
 }
 
-/* When a request in IO_WANT or IO_CODED must go on. */
+/* When a request that waits for no answer must go on. */
 static uint64_t pause_end(const struct capstan_request *request)
 {
+    if (request->state == IO_AHEAD)
+        return request->wait_ns;
     if (request->coded != NULL)
         return request->coded->pause_ns;
     return request->want != NULL ? request->want->ask_ns : UINT64_MAX;
@@ -678,7 +680,8 @@ uint64_t cli_requests_next_timer(const struct capstan_session *session)
     uint64_t next = UINT64_MAX;
 
     DL_FOREACH(session->requests, request)
-        if (request->state >= IO_WANT && pause_end(request) < next)
+        if ((request->state == IO_AHEAD || request->state >= IO_WANT) &&
+            pause_end(request) < next)
             next = pause_end(request);
     return next;
 }

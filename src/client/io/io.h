@@ -72,7 +72,7 @@ struct io_part {
 };
 
 enum io_state {
-    IO_AHEAD,  /* waits for what was read ahead */
+    IO_AHEAD,  /* waits for a block: client/io/blocks.h */
     IO_STRIPE, /* asks the owner to mark the file striped */
     IO_RUN,    /* parts go out and come back */
     IO_SIZE,   /* bytes were missing: asks for record and size */
@@ -89,8 +89,10 @@ struct capstan_request {
     bool is_write;
     bool is_ready;  /* something happened since the last pump */
     bool is_spread; /* bytes may lie on every column */
-    bool is_leased; /* what is read shall stay so for a moment */
-    struct window *window; /* IO_AHEAD: it has the bytes, or will */
+    uint8_t lease;  /* enum proto_lease */
+    struct block *block; /* that it fills; NULL: it is the program's */
+    uint64_t began_ns;
+    uint64_t wait_ns; /* IO_AHEAD: when it stops waiting */
     int rc;
     uint16_t failed_target; /* whose call gave rc; 0: none did */
     bool is_all_given; /* the cursor is at its end */
@@ -148,7 +150,7 @@ static inline bool io_is_plugged(const struct capstan_request *request)
 /** Send what a new request can send. */
 void cli_request_begin(struct capstan_request *request);
 
-/** When one that waits for a mover asks again. */
+/** When a request that waits for a block or a mover must go on. */
 uint64_t cli_requests_next_timer(const struct capstan_session *session);
 
 /** Move the deadline of every request: the program was elsewhere so long. */
@@ -162,9 +164,9 @@ void io_request_fail(struct capstan_request *request, int rc, const char *said,
                      const char *what, ...)
     __attribute__((format(printf, 4, 5)));
 
-/** Read with a lease (readahead.c). @return 0, or -ENOMEM: the text is set. */
-int cli_read_leased(struct capstan_file *file, const struct capstan_run *run,
-                    struct capstan_request **request_out);
+/** Start the read that fills a block. @return 0, -EFBIG or -ENOMEM. */
+int cli_read_block(struct capstan_file *file, const struct capstan_run *run,
+                   struct block *block, struct capstan_request **request_out);
 
 /** Write one stripe after the other, so that a reader of a growing file never
  *  finds a later byte without the earlier ones. @return as capstan_file_write. */

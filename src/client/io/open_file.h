@@ -15,15 +15,13 @@ struct capstan_file {
     struct capstan_session *session;
     struct capstan_file *prev, *next; /* of the session */
     uint16_t flags;                   /* enum capstan_open_flags */
-    uint16_t ahead_len;
+    uint16_t nblocks;                 /* client/io/blocks.h */
     bool is_dirty;                    /* written and not yet synced */
     bool is_announced; /* it has set OWN_XATTR_WRITING */
     bool is_set_id; /* a write takes set-user-id and set-group-id away */
     uint32_t turn;  /* of the fetch that writes it, or 0 */
     unsigned active;                  /* requests under way */
-    uint8_t *ahead; /* the whole file, as it was when it was opened; or NULL */
-    uint64_t ahead_until_ns;
-    struct cli_readahead *readahead; /* NULL: nothing was read yet */
+    struct readahead *readahead;     /* NULL: nothing was read yet */
     struct coded_file *coded;        /* NULL: it was never read as a coded file */
     struct inode inode; /* its layout only ever goes from stuffed to striped */
     struct capstan_unsynced *unsynced; /* behind this struct, or the program's;
@@ -53,13 +51,5 @@ int cli_touch(struct capstan_session *session, uint64_t ino,
 /** This user is about to change a file that others may run as its owner: they
  *  may not any more. What fails is tried again at the next write. */
 void cli_set_id_drop(struct capstan_file *file);
-
-/** Read from what came when the file was opened, if that still may be.
- *  @return false: ask the servers. */
-bool cli_ahead_read(struct capstan_file *file, uint64_t offset, void *memory,
-                    size_t length, size_t *done_out);
-
-/** A file is about to be changed by this session: what came ahead is old. */
-void cli_ahead_drop(struct capstan_session *session, uint64_t ino);
 
 #endif

@@ -31,6 +31,7 @@
 
 #include "base/crc32c.h"
 #include "base/log.h"
+#include "client/io/blocks.h"
 #include "client/io/coded_read.h"
 #include "client/io/open_file.h"
 #include "client/io/unsynced.h"
@@ -500,12 +501,28 @@ static void repeat(struct io_part *part)
     cli_rpc_start(session, &part->call);
 }
 
+/* Ask a server of release 0.5, which tells no versions. */
+static void repeat_as_read(struct io_part *part)
+{
+    part->call.opcode = PROTO_OP_read;
+    part->call.has_more = false;
+    part->req.read.wants_lease = part->request->block != NULL;
+    cli_rpc_start(part->request->session, &part->call);
+}
+
 static void on_done(struct rpc_call *call, int rc, const union proto_rep *rep)
 {
     struct io_part *part = call->ctx;
     struct capstan_request *request = part->request;
 
     part->moved = 0;
+    if (rc == -ENOTSUP && call->opcode == PROTO_OP_read_leased) {
+        repeat_as_read(part);
+        return;
+    }
+    if (rc == 0 && request->lease != PROTO_LEASE_NONE)
+        blocks_renew(request, part->column,
+                     call->opcode == PROTO_OP_read ? 0 : rep->read_leased.version);
     if (call->is_resent && !request->is_write && part->bounce == NULL &&
         part->req.read.sums_kind != PROTO_SUMS_NONE && rc != -ETIMEDOUT)
         request->has_resent = part->is_resent = true;
@@ -601,7 +618,7 @@ static int fill_read(struct io_part *part)
     req->is_inline = part->bytes <= PROTO_INLINE_MAX;
     req->span = span_to_send(part);
     req->sums_kind = sums_kind(part);
-    req->wants_lease = request->is_leased;
+    req->wants_lease = request->lease;
     return req->is_inline
                ? 0
                : fill_remote(part, &req->key, &req->addr, &req->span);
@@ -663,6 +680,8 @@ int io_part_send(struct io_part *part)
         return rc;
     call->target = request->file->inode.layout.targets[part->column];
     call->opcode = request->is_write ? PROTO_OP_write : PROTO_OP_read;
+    if (request->block != NULL || request->lease != PROTO_LEASE_NONE)
+        call->opcode = PROTO_OP_read_leased;
     call->req = (const union proto_req *)&part->req;
     call->deadline_ns = cli_deadline(request->session);
     call->done = on_done;

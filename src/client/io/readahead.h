@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Prefetches the next records of a fixed-size, fixed-stride sequence, under
- * leases: see doc/decisions.md.
+ * Finds the pattern in a file's small reads, and fetches blocks (blocks.h) for it.
  *
- * What was read ahead is used only while its servers' leases last, and until
- * this session changes the file: so it is what a server would answer.
+ * Reads without a pattern fetch nothing. With any pattern, a session moves at most
+ * an eighth more than its small reads ask for, and 11 MiB.
  *
- * Units    bytes, nanoseconds.
+ * Units    bytes.
  * Threads  the session's owner.
- * Failure  none is told: who finds nothing here asks the servers.
+ * Failure  none is reported: without memory, nothing is read ahead.
  */
 #ifndef CAPSTAN_CLIENT_READAHEAD_H
 #define CAPSTAN_CLIENT_READAHEAD_H
@@ -16,37 +15,17 @@
 #include "client/io/open_file.h"
 #include "client/io/split.h"
 
-struct window;
+/**
+ * Note a read that begins, and fetch a block for it if the pattern calls for one.
+ * @return true if blocks may have its bytes.
+ */
+bool readahead_note(struct capstan_file *file, const struct run *runs,
+                    size_t nruns);
 
-/** A read begins. @return what has its bytes or will have them, or NULL. */
-struct window *cli_window_find(struct capstan_file *file,
-                               const struct run *runs, size_t nruns);
+/** Fetch the block that follows that of the last read, which has begun. */
+void readahead_go_on(struct capstan_file *file);
 
-/** It has gone out, or needs not: read ahead, if that is worth it. */
-void cli_readahead_go_on(struct capstan_file *file);
-
-enum cli_window_state { CLI_WINDOW_WAIT, CLI_WINDOW_TAKEN, CLI_WINDOW_MISSED };
-
-/** Copy a read's bytes from the window that was found for it, if they are there
- *  by now. */
-enum cli_window_state cli_window_take(const struct capstan_file *file,
-                                      struct window *window,
-                                      const struct run *run);
-
-/** The file is about to be changed: what was read ahead is old. */
-void cli_readahead_drop(struct capstan_file *file);
-
-/** The file is closed: let what is under way end, if that takes no second. To
- *  give it up may cost the connection. */
-void cli_readahead_stop(struct capstan_file *file);
-
-/** The session ends: its requests are not ours any more. */
-void cli_readahead_abandon(struct capstan_session *session);
-
-/** Nothing is under way: free what was read ahead. */
-void cli_readahead_end(struct capstan_file *file);
-
-/** All files are closed: free what was kept for the next. */
-void cli_readahead_free(struct capstan_session *session);
+/** Drop the blocks and patterns of a file that this session changes. */
+void readahead_drop(struct capstan_session *session, uint64_t ino);
 
 #endif

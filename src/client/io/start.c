@@ -215,7 +215,6 @@ int io_request_allocate(struct capstan_request *request)
     return rc != 0 ? rc : allocate_parts(request);
 }
 
-/* What is read ahead is not looked for in what was. */
 static int prepare(struct capstan_request *request,
                    const struct capstan_run *runs, size_t nruns)
 {
@@ -224,10 +223,8 @@ static int prepare(struct capstan_request *request,
     if (rc != 0)
         return rc;
     set_map(request);
-    if (!request->is_write && !request->is_leased)
-        request->window =
-            cli_window_find(request->file, request->runs, request->nruns);
-    if (request->window != NULL) {
+    if (!request->is_write && request->block == NULL &&
+        readahead_note(request->file, request->runs, request->nruns)) {
         request->state = IO_AHEAD;
         return 0;
     }
@@ -259,8 +256,10 @@ static int begin(const struct capstan_request *like,
     request->session = like->session;
     request->file = file;
     request->is_write = like->is_write;
-    request->is_leased = like->is_leased;
-    request->is_nowait = like->is_leased || like->session->is_nowait;
+    request->block = like->block;
+    request->lease = like->lease;
+    request->began_ns = like->session->left_ns;
+    request->is_nowait = like->block != NULL || like->session->is_nowait;
     rc = prepare(request, runs, nruns);
     if (rc != 0) {
         destroy(request);
@@ -272,18 +271,22 @@ static int begin(const struct capstan_request *like,
     DL_APPEND(like->session->requests, request);
     *request_out = request;
     request->turns_seen = like->session->turns;
-    if (like->session->is_plugged && !like->is_leased &&
+    if (like->session->is_plugged && like->block == NULL &&
         request->total <= PLUGGED_MAX)
         request->plug = like->session->plugs;
     cli_request_begin(request);
     return 0;
 }
 
-int cli_read_leased(struct capstan_file *file, const struct capstan_run *run,
-                    struct capstan_request **request_out)
+int cli_read_block(struct capstan_file *file, const struct capstan_run *run,
+                   struct block *block, struct capstan_request **request_out)
 {
     const struct capstan_request like = {
-        .session = file->session, .file = file, .is_leased = true};
+        .session = file->session,
+        .file = file,
+        .block = block,
+        .lease = inode_is_sealed(&file->inode) ? PROTO_LEASE_NONE
+                                               : PROTO_LEASE_NEEDED};
 
     return begin(&like, run, 1, request_out);
 }
@@ -303,13 +306,13 @@ static int start(struct capstan_file *file, const struct capstan_run *runs,
     if (!(file->flags & (is_write ? CAPSTAN_OPEN_WRITE : CAPSTAN_OPEN_READ)))
         return cli_fail(session, -EBADF, "%s %s: not opened for it", verb,
                         file->path);
-    if (is_write)
-        cli_ahead_drop(session, file->inode.ino);
     if (is_write && file->is_set_id)
         cli_set_id_drop(file);
+    if (is_write)
+        readahead_drop(session, file->inode.ino);
     rc = begin(&like, runs, nruns, request_out);
     if (rc == 0 && !is_write)
-        cli_readahead_go_on(file);
+        readahead_go_on(file);
     return rc;
 }
 
@@ -436,8 +439,6 @@ static int one_extent(struct capstan_file *file, uint64_t offset, void *memory,
 int capstan_file_read(struct capstan_file *file, uint64_t offset, void *memory,
                       size_t length, size_t *done_out)
 {
-    if (cli_ahead_read(file, offset, memory, length, done_out))
-        return 0;
     return one_extent(file, offset, memory, length, false, done_out);
 }
 

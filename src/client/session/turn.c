@@ -79,8 +79,7 @@ static uint64_t next_timer(const struct capstan_session *session,
         if (timer < until_ns)
             until_ns = timer;
     }
-    timer = session->left_ns + PROTO_LEASE_NS; /* read-ahead leases */
-    return session->nwindows > 0 && timer < until_ns ? timer : until_ns;
+    return until_ns;
 }
 
 int capstan_session_wait(struct capstan_session *session, uint32_t timeout_us)

@@ -438,6 +438,7 @@ static uint64_t object_of(const struct rpc_request *request)
 {
     switch (request->opcode) {
     case PROTO_OP_read:
+    case PROTO_OP_read_leased:
         return request->body.read.ino;
     case PROTO_OP_write:
         return request->body.write.ino;

@@ -455,7 +455,7 @@ static void serve(struct data *data, struct job *job)
 
     if (is_late(job))
         job_fail(job, -ERR_BUSY, NULL);
-    if (job->is_leased && data->nslots_free <= data->pool.nbuffers / 2)
+    if (job->is_ahead && data->nslots_free <= data->pool.nbuffers / 2)
         job_fail(job, -EAGAIN, NULL);
     if (job->is_over) {
         job_settle(job);

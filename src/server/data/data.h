@@ -124,10 +124,11 @@ struct job {
     uint64_t key;
     uint64_t addr;
     uint64_t object_size; /* read: when it began */
+    uint64_t version;     /* read: the same, if it has got a lease; else 0 */
     uint64_t bytes;       /* taken into slots */
     bool has_sums;        /* of fragments come or go along */
     bool has_fold;        /* but all of them as one */
-    bool is_leased;       /* read: the object stays so for a moment */
+    bool is_ahead;        /* read: no program may be waiting for it */
     bool is_compared_later; /* read: with those that are kept, by the client */
     bool is_unchecked;      /* read: as obj_io.is_unchecked */
     uint64_t fold;        /* so far */
@@ -229,6 +230,9 @@ void slot_go_on(struct slot *slot);
 void slot_put(struct slot *slot);
 /** Repeat the current step at the next turn. */
 void slot_put_off(struct slot *slot);
+
+/** Return an object's version (versions.h). */
+uint64_t data_version(struct srv_target *target, uint64_t ino);
 
 /** Is an extent of a write to this object under way? */
 bool data_is_writing(const struct srv_target *target, uint64_t ino);

@@ -125,12 +125,17 @@ void op_obj_stat(struct srv_target *target, struct rpc_request *request)
     obj_submit(target->objects, &task->io);
 }
 
-void op_obj_version(struct srv_target *target, struct rpc_request *request)
+uint64_t data_version(struct srv_target *target, uint64_t ino)
 {
     uint64_t seed = rng_mix(target->config.boot) ^ clock_wall(target->clock);
+
+    return versions_get(&target->data->versions, ino, seed);
+}
+
+void op_obj_version(struct srv_target *target, struct rpc_request *request)
+{
     union proto_rep rep = {
-        .obj_version = {versions_get(&target->data->versions,
-                                     request->body.obj_version.ino, seed)}};
+        .obj_version = {data_version(target, request->body.obj_version.ino)}};
 
     rpc_reply(request, 0, &rep, NULL);
 }

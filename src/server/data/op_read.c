@@ -20,6 +20,7 @@
  * device's and the fabric's errors (data.c).
  */
 #include "base/err.h"
+#include "base/rng.h"
 #include "server/data/data.h"
 #include "server/server.h"
 
@@ -68,6 +69,8 @@ static void answer(struct job *job)
     rep.read.object_size = job->object_size;
     rep.read.is_sealed = job->stat.state_out == OBJ_SEALED;
     rep.read.bytes = job->bytes;
+    if (job->version != 0) /* removing an object leaves its version as it is */
+        rep.read_leased.version = job->version ^ rng_mix(job->object_size);
     if (job->has_fold) {
         fold = htole64(job->fold);
         rep.read.sums = (struct proto_bytes){(uint8_t *)&fold, sizeof(fold)};
@@ -119,6 +122,22 @@ static void stat_done(struct obj_io *io)
     job_want_slot(job);
 }
 
+/* Give the lease that a read asks for. @return false: it needs one, and gets none. */
+static bool take_lease(struct job *job, const struct proto_req_read *req)
+{
+    bool has_version = job->request->opcode == PROTO_OP_read_leased;
+
+    job->is_ahead = has_version ? req->wants_lease != PROTO_LEASE_IF_FREE
+                                : req->wants_lease != 0;
+    if (req->wants_lease == PROTO_LEASE_NONE)
+        return true;
+    if (!lease_give(job->target, job->ino, job->client))
+        return !job->is_ahead;
+    if (has_version)
+        job->version = data_version(job->target, job->ino);
+    return true;
+}
+
 void op_read(struct srv_target *target, struct rpc_request *request)
 {
     const struct proto_req_read *req = &request->body.read;
@@ -154,8 +173,7 @@ void op_read(struct srv_target *target, struct rpc_request *request)
         job_settle(job);
         return;
     }
-    job->is_leased = req->wants_lease != 0;
-    if (job->is_leased && !lease_give(target, req->ino, request->client)) {
+    if (!take_lease(job, req)) {
         job_fail(job, -EAGAIN, NULL);
         job_settle(job);
         return;

@@ -1,0 +1,412 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The happy path: a block is read by READ_LEASED, and each of its columns answers
+ * with a lease and the object's version. Reads are copied from it while the leases
+ * last. The first read after that goes to the server, and asks for a lease too. If
+ * the version is the same, all blocks of that column are good again. So a renewal
+ * costs no request of its own.
+ *
+ * A lease does not keep a file from growing. So no block tells where an unsealed
+ * file ends: a read that reaches beyond the block's bytes asks the servers.
+ *
+ * Possible failure modes are:
+ *
+ * - Another client writes: the server refuses the lease, and the empty block stays
+ *   for FAILED_NS, so that its range is not asked for again.
+ *
+ * - A server is silent: a read waits only briefly for a block, then asks for
+ *   itself.
+ *
+ * - A server of release 0.5 tells no version: its blocks end with their leases.
+ */
+#include "client/io/blocks.h"
+
+#include "base/copy.h"
+#include "client/io/open_file.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <utlist.h>
+
+#define SESSION_BLOCKS_MAX 32u
+#define FILE_BLOCKS_MAX 12u
+#define SPARES_MAX 2u /* they keep their pages for the next blocks */
+#define FAILED_NS NS_PER_SEC
+#define WAIT_NS (NS_PER_SEC / 4) /* for a block on the read's own columns */
+#define CLOSE_NS NS_PER_SEC
+
+struct block {
+    struct block *prev, *next; /* of the session, the last used first */
+    struct capstan_file *file;
+    struct capstan_request *request; /* under way, or NULL */
+    struct run run;
+    uint64_t eof; /* bytes from here on are missing; 0: it has failed */
+    uint64_t sent_ns;
+    enum block_kind kind;
+    bool is_sealed;  /* the file, when the block was asked for */
+    bool is_dropped; /* it only waits for its request to end */
+    struct block_lease {
+        uint64_t version; /* 0: unknown */
+        uint64_t until_ns;
+    } leases[LAYOUT_WIDTH_MAX]; /* by column */
+    char memory[];
+};
+
+static uint64_t least(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static void count_used(const struct block *block, uint64_t bytes)
+{
+    uint64_t *unused = &block->file->session->blocks.unused[block->kind];
+
+    *unused -= least(*unused, bytes);
+}
+
+/* Take the end of a block's request. @return false: it is still under way. */
+static bool settle(struct block *block)
+{
+    struct capstan_request *request = block->request;
+
+    if (request == NULL || request->state != IO_DONE)
+        return request == NULL;
+    if (request->rc != 0)
+        block->eof = 0;
+    else if (request->has_eof)
+        block->eof = request->eof;
+    count_used(block, request->total - least(request->total, request->moved));
+    free(request->runs);
+    free(request);
+    block->request = NULL;
+    return true;
+}
+
+/* Free a block, or mark it if its request is under way. */
+static void drop(struct block *block)
+{
+    struct block_cache *cache = &block->file->session->blocks;
+
+    block->is_dropped = true;
+    if (!settle(block))
+        return;
+    DL_DELETE(cache->used, block);
+    cache->nused--;
+    block->file->nblocks--;
+    if (cache->nspares == SPARES_MAX) {
+        free(block);
+        return;
+    }
+    LL_PREPEND(cache->spares, block);
+    cache->nspares++;
+}
+
+/* Drop the oldest idle block if there are too many. @return false: none is idle. */
+static bool make_room(const struct capstan_file *file)
+{
+    const struct block_cache *cache = &file->session->blocks;
+    bool is_own = file->nblocks == FILE_BLOCKS_MAX;
+    struct block *block, *oldest = NULL;
+
+    if (!is_own && cache->nused < SESSION_BLOCKS_MAX)
+        return true;
+    DL_FOREACH (cache->used, block)
+        if ((!is_own || block->file == file) && settle(block))
+            oldest = block;
+    if (oldest != NULL)
+        drop(oldest);
+    return oldest != NULL;
+}
+
+/* @return NULL without room or memory. */
+static struct block *create(struct capstan_file *file, const struct run *run)
+{
+    struct block_cache *cache = &file->session->blocks;
+    struct block *block;
+
+    if (!make_room(file))
+        return NULL;
+    block = cache->spares;
+    if (block != NULL) {
+        cache->spares = block->next;
+        cache->nspares--;
+    } else if ((block = malloc(sizeof(*block) + BLOCK_BYTES)) == NULL) {
+        return NULL;
+    }
+    *block = (struct block){.file = file,
+                            .run = *run,
+                            .eof = UINT64_MAX,
+                            .sent_ns = file->session->left_ns,
+                            .is_sealed = inode_is_sealed(&file->inode)};
+    DL_PREPEND(cache->used, block);
+    cache->nused++;
+    file->nblocks++;
+    return block;
+}
+
+/* A session's writes do not wait for its own leases. */
+static bool is_writing(const struct capstan_session *session, uint64_t ino)
+{
+    const struct capstan_request *request;
+
+    DL_FOREACH (session->requests, request)
+        if (request->is_write && request->file->inode.ino == ino)
+            return true;
+    return false;
+}
+
+bool blocks_fetch(struct capstan_file *file, const struct run *run,
+                  enum block_kind kind)
+{
+    struct capstan_run wanted = {.offset = run->offset,
+                                 .length = run->length,
+                                 .stride = run->stride,
+                                 .count = run->count,
+                                 .mem_stride = (int64_t)run->length};
+    struct block *block;
+
+    if (is_writing(file->session, file->inode.ino) ||
+        (block = create(file, run)) == NULL)
+        return false;
+    block->kind = kind;
+    wanted.memory = block->memory;
+    if (cli_read_block(file, &wanted, block, &block->request) != 0) {
+        drop(block);
+        return false;
+    }
+    file->session->blocks.unused[kind] += run_bytes(run);
+    return true;
+}
+
+void blocks_put(struct capstan_file *file, const void *bytes, size_t length)
+{
+    struct block *block =
+        create(file, &(struct run){.length = length, .count = 1});
+
+    if (block == NULL)
+        return;
+    memcpy(block->memory, bytes, length);
+    block->eof = length;
+}
+
+/*
+ * Lookups.
+ */
+
+/* Return how many adjacent bytes a block covers from an offset on, and where. */
+static uint64_t covered(const struct block *block, uint64_t offset,
+                        uint64_t *at_out)
+{
+    const struct run *run = &block->run;
+    uint64_t within = offset - run->offset, record = 0;
+
+    if (offset < run->offset || offset >= run_end(run))
+        return 0;
+    if (run->count > 1) {
+        record = within / run->stride;
+        within %= run->stride;
+    }
+    *at_out = record * run->length + within;
+    return within < run->length ? run->length - within : 0;
+}
+
+static struct block *find(const struct capstan_file *file, uint64_t offset)
+{
+    struct capstan_session *session = file->session;
+    struct block *block, *next;
+    uint64_t at;
+
+    if (file->nblocks == 0)
+        return NULL;
+    DL_FOREACH_SAFE (session->blocks.used, block, next) {
+        if (block->file != file)
+            continue;
+        if (block->is_dropped ||
+            (settle(block) && block->eof == 0 &&
+             session->left_ns >= block->sent_ns + FAILED_NS))
+            drop(block);
+        else if (covered(block, offset, &at) > 0)
+            return block;
+    }
+    return NULL;
+}
+
+uint64_t blocks_next(struct capstan_file *file, uint64_t offset)
+{
+    const struct block *block = find(file, offset);
+
+    if (block == NULL)
+        return 0;
+    if (block->eof <= run_end(&block->run))
+        return UINT64_MAX;
+    return block->run.count == 1
+               ? run_end(&block->run)
+               : block->run.offset + block->run.count * block->run.stride;
+}
+
+/*
+ * Reads.
+ */
+
+static uint64_t columns_of(const struct capstan_file *file,
+                           const struct run *run)
+{
+    const struct layout *layout = &file->inode.layout;
+
+    return split_columns(
+        &(struct split_map){layout->stripe_size, layout->width}, run);
+}
+
+/*
+ * True if the leases of these columns lasted when the read began. Otherwise the
+ * read is to renew them, or the block is dropped.
+ */
+static bool check_leases(struct block *block, uint64_t columns,
+                         struct capstan_request *request)
+{
+    for (; columns != 0 && !block->is_sealed; columns &= columns - 1) {
+        const struct block_lease *lease =
+            &block->leases[__builtin_ctzll(columns)];
+
+        if (request->began_ns < lease->until_ns)
+            continue;
+        if (lease->version != 0)
+            request->lease = PROTO_LEASE_IF_FREE;
+        else
+            drop(block);
+        return false;
+    }
+    return true;
+}
+
+/* Copy the first bytes of `rest` from a block, and advance it. */
+static enum blocks_answer take(struct block *block, struct run *rest,
+                               struct capstan_request *request)
+{
+    struct capstan_session *session = request->session;
+    struct run piece = *rest;
+    uint64_t at = 0, columns;
+
+    piece.length = least(rest->length, covered(block, rest->offset, &at));
+    columns = columns_of(block->file, &piece);
+    if (!settle(block)) {
+        bool needs_others = columns_of(block->file, &block->run) != columns;
+
+        request->wait_ns =
+            block->sent_ns + (needs_others ? PROTO_LEASE_NS : WAIT_NS);
+        return session->left_ns < request->wait_ns ? BLOCKS_WAIT
+                                                   : BLOCKS_MISSED;
+    }
+    if (run_end(&piece) > block->eof || !check_leases(block, columns, request))
+        return BLOCKS_MISSED;
+    copy_bytes((void *)(uintptr_t)rest->mem, block->memory + at, piece.length);
+    if (piece.length == rest->length)
+        count_used(block, io_request_bytes(request));
+    DL_DELETE(session->blocks.used, block);
+    DL_PREPEND(session->blocks.used, block);
+    rest->offset += piece.length;
+    rest->mem += piece.length;
+    rest->length -= piece.length;
+    return BLOCKS_TAKEN;
+}
+
+enum blocks_answer blocks_read(struct capstan_request *request)
+{
+    enum blocks_answer answer = BLOCKS_TAKEN;
+    struct run rest = request->runs[0];
+
+    if (request->is_sealed)
+        rest.length = split_bytes_below(&rest, 1, request->eof);
+    while (rest.length > 0 && answer == BLOCKS_TAKEN) {
+        struct block *block = find(request->file, rest.offset);
+
+        answer = block != NULL ? take(block, &rest, request) : BLOCKS_MISSED;
+    }
+    return answer;
+}
+
+/* Answers can arrive in any order. An old one drops newer blocks needlessly. */
+void blocks_renew(const struct capstan_request *request, unsigned column,
+                  uint64_t version)
+{
+    uint64_t until_ns = request->began_ns + PROTO_LEASE_NS;
+    struct block *block;
+
+    DL_FOREACH (request->session->blocks.used, block) {
+        struct block_lease *lease = &block->leases[column];
+
+        if (block->file != request->file)
+            continue;
+        if (block == request->block && lease->until_ns == 0)
+            *lease = (struct block_lease){version, until_ns};
+        else if (lease->version != 0 && lease->version != version)
+            block->is_dropped = true;
+        else if (lease->version != 0 && lease->until_ns < until_ns)
+            lease->until_ns = until_ns;
+    }
+}
+
+/*
+ * Ends.
+ */
+
+void blocks_drop_behind(struct capstan_file *file, uint64_t end)
+{
+    struct block *block = find(file, end - 1);
+
+    if (block != NULL && run_end(&block->run) == end)
+        drop(block);
+}
+
+void blocks_drop(struct capstan_session *session, uint64_t ino)
+{
+    struct block *block, *next;
+
+    DL_FOREACH_SAFE (session->blocks.used, block, next)
+        if (block->file->inode.ino == ino)
+            drop(block);
+}
+
+static struct block *first_of(const struct capstan_file *file)
+{
+    struct block *block;
+
+    LL_SEARCH_SCALAR(file->session->blocks.used, block, file, file);
+    return block;
+}
+
+/* After a fork the requests are the parent's: the session's end frees them. */
+void blocks_close(struct capstan_file *file)
+{
+    struct capstan_session *session = file->session;
+    uint64_t until_ns = session->left_ns + CLOSE_NS;
+
+    while (file->nblocks > 0) {
+        struct block *block = first_of(file);
+
+        if (!settle(block) && !cli_is_ours(session))
+            block->request = NULL;
+        else if (!settle(block) && clock_now(session->clock) >= until_ns)
+            cli_request_stop(block->request);
+        if (settle(block))
+            drop(block);
+        else
+            cli_turn(session, until_ns);
+    }
+}
+
+void blocks_abandon(struct capstan_session *session)
+{
+    struct block_cache *cache = &session->blocks;
+    struct block *block, *next;
+
+    DL_FOREACH_SAFE (cache->used, block, next) {
+        if (block->request != NULL && cli_is_ours(session))
+            cli_request_stop(block->request);
+        settle(block);
+        free(block);
+    }
+    LL_FOREACH_SAFE (cache->spares, block, next)
+        free(block);
+    *cache = (struct block_cache){0};
+}
