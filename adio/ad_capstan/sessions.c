@@ -71,7 +71,8 @@ static void start_child(void)
     LL_CONCAT(shared.inherited, shared.links);
     shared.links = NULL;
     shared.background = NULL;
-    memset(shared.steps, 0, sizeof(shared.steps));
+    for (unsigned i = 0; i < STEPS_MAX; i++)
+        shared.steps[i] = NULL;
     shared.forks++;
 }
 

@@ -51,7 +51,8 @@ void capstan_session_lease_entries(struct capstan_session *session,
                                    uint64_t mount, unsigned ms);
 
 /** Have `will_ask` called as each request of this session starts; NULL ends that. */
-void capstan_session_on_request(struct capstan_session *session, void (*will_ask)(void));
+void capstan_session_on_request(struct capstan_session *session,
+                                void (*will_ask)(void));
 
 /** Return the remaining lease of the last such lookup; 0 if it got none. */
 uint64_t capstan_entry_lease_ns(const struct capstan_session *session);

@@ -22,7 +22,8 @@
 
 #include <capstan/file.h>
 
-#define APPEND_HOLDS_MAX 8u /* half of the usual workers; further appends may be split */
+#define APPEND_HOLDS_MAX                                                       \
+    8u /* half of the usual workers; further appends may be split */
 
 struct appends {
     size_t request_max;   /* the kernel's largest write request */

@@ -307,11 +307,12 @@ void nodes_refuse(struct nodes *nodes, pid_t thread)
     pthread_mutex_unlock(&nodes->lock);
 }
 
-void nodes_time_out(struct nodes *nodes, pid_t thread, const struct node_name *name)
+void nodes_time_out(struct nodes *nodes, pid_t thread,
+                    const struct node_name *name)
 {
     pthread_mutex_lock(&nodes->lock);
-    nodes->timeouts[(unsigned)thread % THREAD_SETS] =
-        (struct timeout){thread, key_of(name), clock_now(clock_real()) + REPEAT_NS};
+    nodes->timeouts[(unsigned)thread % THREAD_SETS] = (struct timeout){
+        thread, key_of(name), clock_now(clock_real()) + REPEAT_NS};
     pthread_mutex_unlock(&nodes->lock);
 }
 

@@ -73,7 +73,8 @@ uint64_t nodes_victim(struct nodes *nodes, pid_t thread,
 void nodes_refuse(struct nodes *nodes, pid_t thread);
 
 /** Note that a lookup has timed out. If the kernel had an entry, it asks once more. */
-void nodes_time_out(struct nodes *nodes, pid_t thread, const struct node_name *name);
+void nodes_time_out(struct nodes *nodes, pid_t thread,
+                    const struct node_name *name);
 
 /** True if this lookup is that repetition, which should not wait a second time. */
 bool nodes_take_timeout(struct nodes *nodes, pid_t thread,

@@ -52,10 +52,12 @@ bool rpc_client_peer(struct rpc *rpc, uint64_t client, uint64_t *peer_out)
 
 void rpc_send_recall(struct rpc *rpc, uint64_t client)
 {
-    struct proto_header header = {.opcode = PROTO_OP_recall, .flags = PROTO_FLAG_REPLY};
+    struct proto_header header = {.opcode = PROTO_OP_recall,
+                                  .flags = PROTO_FLAG_REPLY};
     struct rpc_session *session;
 
-    HASH_FIND(by_client, rpc->sessions_by_client, &client, sizeof(client), session);
+    HASH_FIND(by_client, rpc->sessions_by_client, &client, sizeof(client),
+              session);
     if (session == NULL || session->has_ended || !session->is_joined)
         return;
     header.session = session->id;

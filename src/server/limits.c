@@ -60,7 +60,8 @@ void srv_limits_derive(struct srv_limits *limits, uint64_t memory,
     set(&limits->sessions_max, within(memory / 4 / session, 1024, 1000000));
     set(&limits->removed_max,
         within(memory / 16 / REMOVED_BYTES, 65536, 1u << 22));
-    set(&limits->grants_max, within(memory / 32 / GRANT_BYTES, 65536, 1u << 22));
+    set(&limits->grants_max,
+        within(memory / 32 / GRANT_BYTES, 65536, 1u << 22));
     set(&limits->open_objects, within(memory / (256 * KIB), 4096, 15000));
     set(&limits->sums_units, within(memory / 8 / UNIT_BYTES, 8192, 1u << 22));
     set(&limits->sums_objects,

@@ -72,7 +72,8 @@ def second_import_is_cheap() -> None:
 
 
 def second_status_is_cheap() -> None:
-    git = ("git", "-c", "user.name=Test", "-c", "user.email=test@example.org", "-C", f"{CACHED}/tree")
+    git = ("git", "-c", "user.name=Test", "-c", "user.email=test@example.org",
+           "-C", f"{CACHED}/tree")
     for i in range(300):
         os.makedirs(f"{CACHED}/tree/{i % 5}/{i % 30}", exist_ok=True)
         with open(f"{CACHED}/tree/{i % 5}/{i % 30}/{i}.c", "w") as file:
@@ -109,7 +110,8 @@ def attributes_come_in_pages() -> None:
             file.write(bytes(i))
     time.sleep(QUIET_SEC)
     sizes: list[int] = []
-    count = counted("requests", lambda: sizes.extend(os.stat(f"{CACHED}/many/{i}").st_size for i in range(1000)))
+    count = counted("requests", lambda: sizes.extend(
+        os.stat(f"{CACHED}/many/{i}").st_size for i in range(1000)))
     print(f"1,000 first stats: {count} requests")
     assert sizes == list(range(1000)) and count < 200
 
@@ -184,5 +186,6 @@ def a_stopped_mount_is_passed() -> None:
 
 
 for check in (a_create_is_one_request, second_import_is_cheap, second_status_is_cheap,
-              attributes_come_in_pages, old_clients_cause_recalls, many_mounts_answer, a_stopped_mount_is_passed):
+              attributes_come_in_pages, old_clients_cause_recalls, many_mounts_answer,
+              a_stopped_mount_is_passed):
     check()

@@ -33,7 +33,8 @@ def stopped(server: int) -> Iterator[None]:
 def directory_on(mount: str, target: int) -> str:
     """Return a directory that lies on this target, as its file and both names do."""
     return next(os.path.dirname(path) for path in sorted(glob.glob(f"{mount}/d*/file"))
-                if {os.stat(name).st_ino >> 48 for name in (path, os.path.dirname(path))} == {target})
+                if {os.stat(name).st_ino >> 48
+                    for name in (path, os.path.dirname(path))} == {target})
 
 
 def start(call: Callable[[], object]) -> int:

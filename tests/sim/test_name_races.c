@@ -153,7 +153,8 @@ static bool run_seed(uint64_t seed)
     }
     sim_fini(&sim);
     if (mounts_free() > 0) {
-        printf("FAIL: seed %llu: a change has passed a grant\n", (unsigned long long)seed);
+        printf("FAIL: seed %llu: a change has passed a grant\n",
+               (unsigned long long)seed);
         is_right = false;
     }
     return is_right;

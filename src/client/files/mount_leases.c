@@ -49,7 +49,8 @@ void capstan_session_lease_entries(struct capstan_session *session,
         ms < PROTO_ENTRY_LEASE_MS ? ms : PROTO_ENTRY_LEASE_MS;
 }
 
-void capstan_session_on_request(struct capstan_session *session, void (*will_ask)(void))
+void capstan_session_on_request(struct capstan_session *session,
+                                void (*will_ask)(void))
 {
     session->will_ask = will_ask;
 }

@@ -295,8 +295,9 @@ static void store(struct capstan_grants *grants, struct cli_call *call,
     }
     call->granted.is_new = (wrapped->flags & GRANT_HAS_FOUND) &&
                            cache_find(grants, node, read) == NULL;
-    answer = cache_store(grants, node, read, rc,
-                         found != 0 ? &(struct proto_bytes){0} : &reply);
+    if (found != 0) /* the attributes are stored with their inode */
+        reply = (struct proto_bytes){0};
+    answer = cache_store(grants, node, read, rc, &reply);
     if (answer != NULL)
         answer->found = found;
     if (rc == 0 && read->opcode == PROTO_OP_readdir_names && read->after == 0 &&

@@ -138,18 +138,19 @@ void entry_leases_carry(struct entry_leases *leases,
     uint64_t now = clock_now(leases->clock);
 
     if (entry_is_leased(type))
-        holders_add(&entry_get(leases, key_of(binding), now)->holders, binding->holder,
-                    now + PROTO_ENTRY_LEASE_MS * NS_PER_MS);
+        holders_add(&entry_get(leases, key_of(binding), now)->holders,
+                    binding->holder, now + PROTO_ENTRY_LEASE_MS * NS_PER_MS);
 }
 
-void entry_leases_add(struct entry_leases *leases, uint64_t key, uint64_t holder,
-                      unsigned ms)
+void entry_leases_add(struct entry_leases *leases, uint64_t key,
+                      uint64_t holder, unsigned ms)
 {
     uint64_t now = clock_now(leases->clock);
 
     if (ms > PROTO_ENTRY_LEASE_MS)
         ms = PROTO_ENTRY_LEASE_MS;
-    holders_add(&entry_get(leases, key, now)->holders, holder, now + ms * NS_PER_MS);
+    holders_add(&entry_get(leases, key, now)->holders, holder,
+                now + ms * NS_PER_MS);
 }
 
 int entry_leases_recall(struct entry_leases *leases,

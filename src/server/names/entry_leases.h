@@ -59,8 +59,8 @@ void entry_leases_carry(struct entry_leases *leases,
 
 /** Note a lease that a mount has given to its kernel under a grant.
  *  @param key  as grant_entry_key(). */
-void entry_leases_add(struct entry_leases *leases, uint64_t key, uint64_t holder,
-                      unsigned ms);
+void entry_leases_add(struct entry_leases *leases, uint64_t key,
+                      uint64_t holder, unsigned ms);
 
 /**
  * Stop granting leases on an entry that is to change, for long enough that a

@@ -55,8 +55,10 @@ static void run_use(struct names_op *op, struct names *names)
 
 void op_use_columns(struct srv_target *target, struct rpc_request *request)
 {
-    static const struct names_plan plan = {
-        .run = run_use, .is_write = true, .wants_sync = true, .is_repeatable = true};
+    static const struct names_plan plan = {.run = run_use,
+                                           .is_write = true,
+                                           .wants_sync = true,
+                                           .is_repeatable = true};
 
     names_task_submit_home(target, request, request->body.set_striped.ino,
                            &plan);

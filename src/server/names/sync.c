@@ -19,8 +19,10 @@ void target_sync(struct srv_target *target)
         return;
     target->sync_due_ns = UINT64_MAX;
     target->is_syncing = true;
-    target->sync_op = (struct names_op){
-        .run = names_run_nothing, .done = synced, .wants_sync = true, .is_short = true};
+    target->sync_op = (struct names_op){.run = names_run_nothing,
+                                        .done = synced,
+                                        .wants_sync = true,
+                                        .is_short = true};
     names_exec_submit(target->exec, &target->sync_op);
 }
 

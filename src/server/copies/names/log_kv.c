@@ -49,7 +49,7 @@ struct feeding_kv {
     struct names_entry *doubtful; /* its commit failed */
     bool must_look; /* the store below may have been opened anew */
     atomic_bool is_syncing_beside, has_failed_beside; /* these make it so */
-    bool is_lost;   /* and that has shown a loss */
+    bool is_lost; /* and that has shown a loss */
 };
 
 static const struct kv_driver feeding;
