@@ -165,7 +165,7 @@ def _bits(array: pyarrow.Array, number: int) -> numpy.ndarray:
     return numpy.unpackbits(packed, count=skip + len(array), bitorder="little")[skip:]
 
 
-def nulls_of(array: pyarrow.Array) -> numpy.ndarray | None:
+def _nulls(array: pyarrow.Array) -> numpy.ndarray | None:
     """1 for each value that is null. None: there is none."""
     if array.null_count == 0:
         return None
@@ -208,7 +208,7 @@ def _fixed_slots(array: pyarrow.Array, kind: Kind, nulls: numpy.ndarray | None) 
 def _items(array: pyarrow.Array) -> tuple[pyarrow.Array, numpy.ndarray]:
     """The items of lists, and the offset of each list among them."""
     if _is_list_view(array.type):
-        sizes, nulls = _view(array.sizes, str(array.sizes.type)), nulls_of(array)
+        sizes, nulls = _view(array.sizes, str(array.sizes.type)), _nulls(array)
         sizes = sizes if nulls is None else numpy.where(nulls, 0, sizes)
         # flatten() cannot make an empty array of an extension type.
         items = array.flatten() if sizes.any() else array.values.slice(0, 0)
@@ -239,7 +239,7 @@ def _encode(array: pyarrow.Array, kind: Kind, bounds: numpy.ndarray, nulls: nump
 def _values(array: pyarrow.Array, kind: Kind, bounds: numpy.ndarray) -> list[Segment]:
     """values(T, n) of _rows.py, for each row."""
     array = _plain(array)
-    nulls, each = nulls_of(array), numpy.arange(len(bounds), dtype=numpy.int64)
+    nulls, each = _nulls(array), numpy.arange(len(bounds), dtype=numpy.int64)
     if nulls is None:
         segments = [Segment(numpy.zeros(len(bounds), numpy.uint8), each)]
     else:
@@ -269,7 +269,7 @@ def encode(batch: pyarrow.RecordBatch, schema: pyarrow.Schema, kinds: list[Kind]
     heads = numpy.zeros((rows, width), numpy.uint8)
     segments, at = [Segment(heads, each * width)], len(kinds)
     for i, (array, kind) in enumerate(zip(map(_plain, arrays), kinds)):
-        nulls = nulls_of(array)
+        nulls = _nulls(array)
         if nulls is not None:
             heads[:, i] = nulls
         slots, rest = _encode(array, kind, each, nulls)

@@ -160,12 +160,10 @@ def _batches(stream: files.Stream, name: str, dialect: Dialect, quotes: str | No
 
 
 def _drop_empty_rows(batch: pyarrow.RecordBatch) -> pyarrow.RecordBatch:
-    is_empty = numpy.ones(len(batch), numpy.uint8)
-    for nulls in map(columns.nulls_of, batch.columns):
-        if nulls is None:
-            return batch
-        is_empty &= nulls
-    return batch.filter(pyarrow.array(is_empty == 0)) if is_empty.any() else batch
+    if any(column.null_count == 0 for column in batch.columns):
+        return batch
+    from pyarrow import compute
+    return batch.filter(functools.reduce(compute.or_, map(compute.is_valid, batch.columns)))
 
 
 def _drop_headers(batch: pyarrow.RecordBatch, names: list[str]) -> pyarrow.RecordBatch:

@@ -164,7 +164,7 @@ def compression_of(head: bytes) -> str | None:
     return next((name for name, mark in _COMPRESSIONS.items() if re.match(mark, head)), None)
 
 
-class Stream:
+class Stream(contextlib.AbstractContextManager["Stream"]):
     """The bytes of a file from `begin` to `end`, decompressed. Text comes as UTF-8, without a
     byte order mark. `is_plain`: the bytes are those of the file, so it can be cut."""
 
@@ -186,9 +186,6 @@ class Stream:
         encoding = marked or encoding or "utf-8"
         self._decoder = None if "utf-8" in encoding else codecs.getincrementaldecoder(encoding)()
         self.is_plain = compression is None and self._decoder is None
-
-    def __enter__(self) -> Stream:
-        return self
 
     def __exit__(self, *_: object) -> None:
         self._file.close()
