@@ -16,7 +16,7 @@ from capstan.convert.shards import Shard
 
 Batches = Iterator[tuple[pyarrow.RecordBatch, float]]  # each with the fraction that is done
 MARKS = {b"PAR1": "parquet", b"ARROW1": "file", b"\xff\xff\xff\xff": "stream"}
-BATCH_ROWS, _BATCH_SIZE = 16384, 4 << 20
+BATCH_ROWS, BATCH_SIZE = 16384, 4 << 20
 _COLUMN_SIZE = 32 << 10  # in a batch of many columns, each of which takes Python some time
 _MICROSECONDS = "parquet with INT96 in us"
 _PATH_ONLY = "pictures or sounds have a path, but no bytes; write() embeds those of a Dataset"
@@ -110,7 +110,7 @@ def _parquet_batches(file: pyarrow.NativeFile, piece: Piece) -> Batches:
     stored = set(reader.schema_arrow.names)
     own = [name for name in piece.schema.names if name in stored]
     chosen = own if 0 < len(own) < len(stored) else None
-    size = max(_BATCH_SIZE, _COLUMN_SIZE * len(own))
+    size = max(BATCH_SIZE, _COLUMN_SIZE * len(own))
     for number in range(begin, end):
         group, done = reader.metadata.row_group(number), 0
         rows = size * group.num_rows // max(group.total_byte_size, 1)

@@ -6,7 +6,8 @@ Arrow's own buffers, so a value is copied once, when shards.py joins the segment
 """
 from __future__ import annotations
 
-from typing import Iterable, Union
+import contextlib
+from typing import Iterable, Iterator, Union
 
 import numpy
 import pyarrow
@@ -111,16 +112,22 @@ def spell(kind: Kind) -> str:
     return name + (f"[{', '.join(options)}]" if options else "")
 
 
+@contextlib.contextmanager
+def finding_types() -> Iterator[None]:
+    try:
+        yield
+    except (pyarrow.ArrowException, OverflowError) as error:
+        raise Refused(f"a column has no common type: {error}") from error
+
+
 def unify(one: pyarrow.Schema, other: pyarrow.Schema) -> pyarrow.Schema:
     """Types for the values of both. Writers such as pandas choose types shard by shard: null
     where all values are missing, and floats for integers where some are."""
     known = dict(zip(one.names, one.types))
     new = [own for own in other if own.name not in known or
            own.type != known[own.name] and kind_of(own.type) != kind_of(known[own.name])]
-    try:
+    with finding_types():
         return pyarrow.unify_schemas([one, pyarrow.schema(new)], promote_options="permissive")
-    except pyarrow.ArrowException as error:
-        raise Refused(f"a column has no common type: {error}") from error
 
 
 def _widen(array: pyarrow.Array, field: pyarrow.Field) -> pyarrow.Array:

@@ -13,7 +13,7 @@ import json
 import os
 import re
 import tempfile
-from typing import Callable, ContextManager, NamedTuple, cast
+from typing import ContextManager, Iterator, NamedTuple, cast
 
 import pyarrow
 
@@ -146,12 +146,12 @@ class Destination:
             raise Refused(f"{self.path}: it holds a dataset of other files or options, or the "
                           "files have changed. Remove it, or name another DEST")
 
-    def write_shard(self, name: str, part: str, schema: pyarrow.Schema | None,
-                    fill: Callable[[Shard], None]) -> Part:
+    @contextlib.contextmanager
+    def shard(self, name: str, part: str, schema: pyarrow.Schema | None) -> Iterator[Shard]:
         with self.output(f"{WORK}/{part}") as entries, self.output(name) as data:
             shard = Shard(data, entries, columns.columns_of(schema) if schema else [])
-            fill(shard)
-            return shard.finish()
+            yield shard
+            shard.finish()
 
     def finish(self, plan: str, splits: list[Split]) -> None:
         sizes = {part.shard: part.size for split in splits for part in split.parts if part.samples}

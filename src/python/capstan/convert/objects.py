@@ -2,7 +2,6 @@
 """capstan.convert.write(): Python's tables and iterables as a dataset, in the caller's process."""
 from __future__ import annotations
 
-import contextlib
 import errno
 import itertools
 import pickle
@@ -17,22 +16,12 @@ from capstan import _handles, _lib
 from capstan.convert import arrow_files, columns, destination, files, hugging_face
 from capstan.convert.destination import WORK, Destination, Split
 from capstan.convert.files import Refused
-from capstan.convert.shards import Part, Shard
-
-_BATCH_SIZE = 4 << 20
+from capstan.convert.shards import Part
 
 
 def _is(value: object, module: str, *names: str) -> bool:
     """isinstance() for a library that need not be installed."""
     return isinstance(value, tuple(getattr(sys.modules.get(module), name, ()) for name in names))
-
-
-@contextlib.contextmanager
-def _typing_rows() -> Iterator[None]:
-    try:
-        yield
-    except (pyarrow.ArrowException, OverflowError) as error:
-        raise Refused(f"a column has no common type: {error}") from error
 
 
 def _batches_of_datasets(source) -> Iterator[pyarrow.RecordBatch]:
@@ -51,7 +40,7 @@ def _as_reader(source) -> pyarrow.RecordBatchReader | None:
             source.features.arrow_schema, _batches_of_datasets(source))
     if _is(source, "pandas", "DataFrame"):  # an index that only numbers the rows is no column
         is_column = any(source.index.names) or source.index.dtype.kind not in "iu"
-        with _typing_rows():
+        with columns.finding_types():
             source = pyarrow.Table.from_pandas(source, preserve_index=is_column)
     if _is(source, "pyarrow.dataset", "Dataset"):
         source = source.scanner(batch_readahead=1, fragment_readahead=1)
@@ -76,10 +65,11 @@ def _batches_of_items(items: Iterable[object]) -> Iterator[pyarrow.RecordBatch]:
         if reader is None:
             rows.append(_as_dict(item))
         if rows and (reader is not None or len(rows) >= count):
-            with _typing_rows():
+            with columns.finding_types():
                 table = pyarrow.Table.from_struct_array(pyarrow.array(rows))
             yield from table.to_batches()
-            rows, count = [], min(2 * count, _BATCH_SIZE * len(rows) // (table.nbytes + 1) + 1, 999)
+            fitting = arrow_files.BATCH_SIZE * len(rows) // (table.nbytes + 1) + 1
+            rows, count = [], min(2 * count, fitting, 999)
         yield from reader or ()
 
 
@@ -102,13 +92,12 @@ def _write_shards(rows: Iterable[pyarrow.RecordBatch], schema: pyarrow.Schema, d
     step = arrow_files.BATCH_ROWS
     batches = (own.slice(first, step) for own in rows for first in range(0, len(own), step))
     for head, name in zip(batches, names):
-        def fill(shard: Shard) -> None:
+        with dest.shard(name, name + ".part", schema) as shard:
             for batch in itertools.chain([head], batches):
                 arrow_files.write_batch(shard, batch, schema, {})
                 if shard.data.size >= shard_size:
-                    return
-
-        yield dest.write_shard(name, name + ".part", schema, fill)
+                    break
+        yield shard.part
 
 
 def _write(source: object, dest: Destination, prefix: str, label: str | None, shard_size: int

@@ -166,8 +166,8 @@ class _Conversion:
         return missing
 
     def _convert(self, task: _Task, report: Report) -> shards.Part:
-        def fill(shard: shards.Shard) -> None:
-            source = task.piece.source
+        source = task.piece.source
+        with self._dest.shard(task.shard, task.part, task.piece.schema) as shard:
             try:
                 _READERS[source.kind].convert(task.piece, self._options, shard, report)
             except files.BadText as bad:
@@ -176,8 +176,7 @@ class _Conversion:
             now = files.look(source.path)
             if (now.size, now.mtime_ns) != (source.size, source.mtime_ns):
                 raise Refused("it was changed while it was read")
-
-        return self._dest.write_shard(task.shard, task.part, task.piece.schema, fill)
+        return shard.part
 
     def _convert_all(self, tasks: list[_Task]) -> dict[str, shards.Part]:
         parts, failed = {}, set()

@@ -166,11 +166,10 @@ class Shard:
             self.add(entries)
             first = past
 
-    def finish(self) -> Part:
+    def finish(self) -> None:
         self.part.size = self.data.size
         summary = json.dumps({key: own for key, own in vars(self.part).items() if key != "path"})
         self._entries.write(summary.encode() + struct.pack("<Q", len(summary)))
-        return self.part
 
 
 def _show_row(row: numpy.ndarray, columns: list[list]) -> list[str]:
