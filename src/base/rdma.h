@@ -15,6 +15,7 @@
 #include <stdint.h>
 
 #define RDMA_PROVIDER "verbs;ofi_rxm"
+#define RDMA_SLINGSHOT "cxi"
 #define RDMA_PORTS_MAX 64
 #define RDMA_ADDRESS_MAX 64
 

@@ -315,6 +315,7 @@ struct cluster_edit {
     unsigned skips;        /* without `service`: ports to leave out */
     uint32_t fill_mib_s;   /* while it replaces another; 0: no limit */
     const char *node, *rdma;
+    const char *rdma_provider; /* with a new server; NULL: it stays */
     struct members_range range;
     uint64_t version;
     const unsigned *ports; /* one for each cluster_entry(); names stay.

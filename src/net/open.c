@@ -6,10 +6,12 @@
  */
 #include "net/real.h"
 
+#include "base/env.h"
 #include "base/rdma.h"
 #include "net/local/local.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define RECEIVES_MAX 65536
@@ -38,6 +40,17 @@ static int open_one(const struct net_config *config, struct net **net_out)
 }
 
 /*
+ * True if nothing names this process's virtual network, as in a batch script.
+ * The provider would fail, or take the first network of any step that the user
+ * has on this host, in which no server answers: fi_cxi(7), "Authorization Keys".
+ */
+static bool lacks_slingshot(const char *provider)
+{
+    return strcmp(provider, RDMA_SLINGSHOT) == 0 &&
+           env_text(ENV_SLINGSHOT) == NULL && getenv("SLINGSHOT_VNIS") == NULL;
+}
+
+/*
  * Open a client's RDMA endpoint on the card by which the route to the server
  * leaves. A host without a card does not load libfabric.
  */
@@ -48,6 +61,10 @@ static int open_rdma_client(struct net_config config, struct net **net_out)
 
     config.toward = &config.rdma.node;
     config.toward_count = 1;
+    if (lacks_slingshot(config.provider)) {
+        net_explain(&config, NET_NO_SLINGSHOT);
+        return -ENODATA;
+    }
     if (rdma_is_verbs(config.provider) && !rdma_check_port(NULL, &fault)) {
         net_explain(&config, "%s", fault.text);
         return -ENODATA;

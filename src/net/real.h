@@ -38,6 +38,10 @@ static inline bool net_is_server(const struct net_config *config)
 void net_explain(const struct net_config *config, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
+#define NET_NO_SLINGSHOT                                                       \
+    "provider cxi: this process has no Slingshot network. Slurm gives one to " \
+    "the steps of srun, and CAPSTAN_SLINGSHOT names a site's"
+
 /** Open a server's endpoint on two networks. @return as net_open(). */
 int net_dual_open(const struct net_config *tcp, const struct net_config *rdma,
                   struct net **net_out);

@@ -10,11 +10,14 @@
  * it. A restarted server is found again because links resolve a failed peer
  * anew (rpc/link_open.c).
  *
+ * Beside Capstan's TCP, which may listen at the same address and port, the card
+ * travels by UDP. TCP is tried too, for peers of release 0.5.
+ *
  * Possible failure modes are:
  *  - the service is taken (-EADDRINUSE), or the host is none of this machine's
  *    (-EINVAL);
  *  - nobody listens, or something else does: no card (-EHOSTUNREACH). The owner
- *    of the asking endpoint is held up meanwhile, for ASK_NS at most;
+ *    of the asking endpoint is held up meanwhile, for ASK_NS a transport;
  *  - no descriptor is free for a caller: it waits for NAP_MS.
  *
  * Threads  the thread has a copy of the card, which never changes.
@@ -33,6 +36,7 @@
 #include <unistd.h>
 
 #define MAGIC "CAPFABR1"
+#define QUESTION "CAPFABR?" /* a card with this magic asks for one, by UDP */
 #define BACKLOG 1024
 #define ASK_NS (200 * NS_PER_MS)
 #define NAP_MS 10
@@ -75,28 +79,49 @@ static void *serve(void *arg)
     return NULL;
 }
 
+/* Answer datagrams. A question is as long as its answer, so that a forged sender
+ * gains nothing. */
+static void *answer(void *arg)
+{
+    struct ofi_announcer *self = arg;
+    struct sockaddr_storage from;
+    struct card asked;
+
+    while (!atomic_load(&self->is_stopping)) {
+        socklen_t len = sizeof(from);
+
+        if (recvfrom(self->fd, &asked, sizeof(asked), 0, (void *)&from, &len) ==
+                sizeof(asked) &&
+            memcmp(asked.magic, QUESTION, sizeof(asked.magic)) == 0)
+            sendto(self->fd, &self->card, sizeof(self->card),
+                   MSG_DONTWAIT | MSG_NOSIGNAL, (void *)&from, len);
+    }
+    return NULL;
+}
+
 /* Start the announcer's thread, with all signals blocked. */
-static int start_thread(struct ofi_announcer *self)
+static int start_thread(struct ofi_announcer *self, void *(*run)(void *))
 {
     sigset_t all, before;
     int rc;
 
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
-    rc = pthread_create(&self->thread, NULL, serve, self);
+    rc = pthread_create(&self->thread, NULL, run, self);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     return -rc;
 }
 
-static int listen_at(const struct net_address *at, int *fd_out)
+static int listen_at(const struct net_address *at, int type, int *fd_out)
 {
-    int fd = socket(at->to.any.sa_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    int one = 1, rc;
+    int fd = socket(at->to.any.sa_family, type | SOCK_CLOEXEC, 0);
+    int is_stream = type == SOCK_STREAM, rc;
 
     if (fd < 0)
         return -errno;
-    setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof(one));
-    if (bind(fd, &at->to.any, at->len) == 0 && listen(fd, BACKLOG) == 0) {
+    setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &is_stream, sizeof(is_stream));
+    if (bind(fd, &at->to.any, at->len) == 0 &&
+        (!is_stream || listen(fd, BACKLOG) == 0)) {
         *fd_out = fd;
         return 0;
     }
@@ -105,7 +130,8 @@ static int listen_at(const struct net_address *at, int *fd_out)
     return rc;
 }
 
-static int open_listener(const struct net_config *config, int *fd_out)
+/* @return also 1: Capstan's TCP has this port. */
+static int open_listener(const struct net_config *config, int type, int *fd_out)
 {
     const char *node = config->node == NULL ? "0.0.0.0" : config->node;
     struct net_addresses found;
@@ -114,8 +140,11 @@ static int open_listener(const struct net_config *config, int *fd_out)
     if (net_look_up(node, config->service, AF_UNSPEC, false, &found) == 0) {
         if (net_is_own_loopback(node, &found.at[0].to.any))
             found.at[0].to.in.sin_addr.s_addr = htonl(INADDR_ANY);
-        rc = listen_at(&found.at[0], fd_out);
+        rc = listen_at(&found.at[0], type, fd_out);
     }
+    if (rc == -EADDRINUSE && type == SOCK_STREAM &&
+        config->rdma.provider != NULL)
+        return 1;
     if (rc != 0)
         log_error("listen at %s:%s: %s",
                   config->node == NULL ? "*" : config->node, config->service,
@@ -124,7 +153,7 @@ static int open_listener(const struct net_config *config, int *fd_out)
 }
 
 int ofi_announce(const struct ofi_net *net, const struct net_config *config,
-                 struct ofi_announcer **self_out)
+                 int type, struct ofi_announcer **self_out)
 {
     struct ofi_announcer *self = mem_calloc(1, sizeof(*self));
     int rc;
@@ -135,10 +164,10 @@ int ofi_announce(const struct ofi_net *net, const struct net_config *config,
     self->card.format = htole32(net->info->addr_format);
     self->card.len = htole32((uint32_t)net->ports[0].name_len);
     memcpy(self->card.name, net->ports[0].name, net->ports[0].name_len);
-    rc = open_listener(config, &self->fd);
+    rc = open_listener(config, type, &self->fd);
     if (rc != 0)
         goto err_self;
-    rc = start_thread(self);
+    rc = start_thread(self, type == SOCK_STREAM ? serve : answer);
     if (rc != 0)
         goto err_fd;
     *self_out = self;
@@ -148,7 +177,7 @@ err_fd:
     close(self->fd);
 err_self:
     free(self);
-    return rc;
+    return rc < 0 ? rc : 0;
 }
 
 void ofi_announce_end(struct ofi_announcer *self)
@@ -156,7 +185,7 @@ void ofi_announce_end(struct ofi_announcer *self)
     if (self == NULL)
         return;
     atomic_store(&self->is_stopping, true);
-    shutdown(self->fd, SHUT_RDWR); /* ends accept4() */
+    shutdown(self->fd, SHUT_RDWR); /* ends accept4() and recvfrom() */
     pthread_join(self->thread, NULL);
     close(self->fd);
     free(self);
@@ -192,11 +221,13 @@ static bool read_card(int fd, const struct clock *clock, uint64_t until_ns,
     return memcmp(card_out->magic, MAGIC, sizeof(card_out->magic)) == 0;
 }
 
-static bool ask(const struct net_address *at, const struct clock *clock,
-                uint64_t until_ns, struct card *card_out)
+static bool ask(const struct net_address *at, int type,
+                const struct clock *clock, uint64_t until_ns,
+                struct card *card_out)
 {
-    int fd = socket(at->to.any.sa_family,
-                    SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    static const struct card question = {.magic = QUESTION};
+    int fd =
+        socket(at->to.any.sa_family, type | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     bool is_told;
 
     if (fd < 0)
@@ -204,26 +235,37 @@ static bool ask(const struct net_address *at, const struct clock *clock,
     is_told =
         (connect(fd, &at->to.any, at->len) == 0 ||
          (errno == EINPROGRESS && wait_for(fd, POLLOUT, clock, until_ns))) &&
+        (type == SOCK_STREAM || send(fd, &question, sizeof(question), 0) > 0) &&
         read_card(fd, clock, until_ns, card_out);
     close(fd);
     return is_told;
+}
+
+static bool ask_any(const struct net_addresses *found, int type,
+                    const struct clock *clock, struct card *card_out)
+{
+    uint64_t until_ns = clock_now(clock) + ASK_NS;
+
+    for (unsigned i = 0; i < found->count; i++)
+        if (ask(&found->at[i], type, clock, until_ns, card_out))
+            return true;
+    return false;
 }
 
 int ofi_announce_ask(const struct ofi_net *net, const char *node,
                      const char *service, void *name, size_t *len_inout)
 {
     struct net_addresses found;
-    bool is_told = false;
+    bool is_told;
     struct card card;
-    uint64_t until_ns;
     size_t len;
     int rc = net_look_up(node, service, AF_UNSPEC, net->is_server, &found);
 
     if (rc != 0)
         return rc;
-    until_ns = clock_now(net->clock) + ASK_NS;
-    for (unsigned i = 0; i < found.count && !is_told; i++)
-        is_told = ask(&found.at[i], net->clock, until_ns, &card);
+    is_told = (net->is_beside_tcp &&
+               ask_any(&found, SOCK_DGRAM, net->clock, &card)) ||
+              ask_any(&found, SOCK_STREAM, net->clock, &card);
     len = is_told ? le32toh(card.len) : 0;
     if (len == 0 || le32toh(card.format) != net->info->addr_format ||
         len > sizeof(card.name) || len > *len_inout)

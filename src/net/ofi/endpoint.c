@@ -46,6 +46,10 @@ static int open_fabric(struct ofi_net *net, const struct net_config *config)
     if (rc != 0)
         return rc;
     rc = fi_domain(net->fabric, net->info, &net->domain, NULL);
+    if (rc == -FI_ENOSYS && strcmp(config->provider, RDMA_SLINGSHOT) == 0) {
+        net_explain(config, NET_NO_SLINGSHOT); /* cxip_gen_auth_key() */
+        return -ENOTSUP;
+    }
     if (rc != 0)
         return say(net, config, "open the domain", rc);
     rc = ofi_provider_tune(net, config);
@@ -68,9 +72,14 @@ static int open_fabric(struct ofi_net *net, const struct net_config *config)
 /* Endpoints at any service are reached by their names alone. */
 static int announce(struct ofi_net *net, const struct net_config *config)
 {
+    int rc;
+
     if (!net->is_announced || !net->is_server)
         return 0;
-    return ofi_announce(net, config, &net->announcer);
+    rc = ofi_announce(net, config, SOCK_STREAM, &net->announcers[0]);
+    if (rc == 0 && net->is_beside_tcp)
+        rc = ofi_announce(net, config, SOCK_DGRAM, &net->announcers[1]);
+    return rc;
 }
 
 static int make_slots(struct ofi_net *net)
@@ -109,7 +118,8 @@ static void ofi_close(struct net *base)
 {
     struct ofi_net *net = ofi_of(base);
 
-    ofi_announce_end(net->announcer);
+    ofi_announce_end(net->announcers[0]);
+    ofi_announce_end(net->announcers[1]);
     while (net->mrs != NULL)
         ofi_mr_dereg(base, net->mrs);
     ofi_port_close(net, &net->ports[0]);
@@ -139,6 +149,7 @@ static void init(struct ofi_net *net, const struct net_config *config)
     net->recv = config->recv;
     net->recv_ctx = config->recv_ctx;
     net->is_server = net_is_server(config);
+    net->is_beside_tcp = config->rdma.provider != NULL;
     net->is_verbs = rdma_is_verbs(config->provider);
     net->caller = &net->ports[0];
     net->called_mark = net_key_make(&net->keys);
@@ -173,7 +184,7 @@ static void see_limits(struct ofi_net *net, const struct net_config *config)
     net->caps.takes_keys = (domain->mr_mode & FI_MR_PROV_KEY) == 0 &&
                            domain->mr_key_size >= sizeof(uint64_t);
     net->caps.pins_memory = rdma_is_card(config->provider);
-    net->caps.is_rdma = net->caps.pins_memory || config->rdma.provider != NULL;
+    net->caps.is_rdma = net->caps.pins_memory || net->is_beside_tcp;
     net->caps.message_max = config->message_max;
     net->caps.rma_max = info->ep_attr->max_msg_size;
     net->posted_max =

@@ -161,7 +161,8 @@ struct ofi_net {
     uint64_t next_key; /* where keys are too short to be random */
     bool is_announced; /* as all endpoints of this provider */
     bool is_server;
-    struct ofi_announcer *announcer; /* NULL: nobody looks us up */
+    bool is_beside_tcp;                  /* the cluster has both networks */
+    struct ofi_announcer *announcers[2]; /* by TCP and by UDP, or NULL */
 
     struct pool pool; /* receive buffers */
     struct net_mr *pool_mr;
@@ -312,12 +313,14 @@ int ofi_info_resolve(const struct ofi_net *net, const char *node,
 
 /**
  * Listen at config's node and service, and send our endpoint's fabric address
- * to each TCP client, until ofi_announce_end().
+ * to each caller, until ofi_announce_end().
  *
+ * @param type      SOCK_STREAM or SOCK_DGRAM.
+ * @param self_out  is not set if Capstan's TCP listens at that port.
  * @return 0, -EADDRINUSE, -EINVAL (not our address; both logged), or -errno.
  */
 int ofi_announce(const struct ofi_net *net, const struct net_config *config,
-                 struct ofi_announcer **self_out);
+                 int type, struct ofi_announcer **self_out);
 
 /** Stop announcing, and free the announcer. NULL is allowed. */
 void ofi_announce_end(struct ofi_announcer *self);

@@ -63,7 +63,9 @@ static void print_up(const struct up *up, bool was_up)
         printf(" on %u host%s", up->hosts.count,
                up->hosts.count == 1 ? "" : "s");
     printf(" under %s\n", up->root);
-    if (has_rdma(up))
+    if (up->shape.has_slingshot)
+        puts("network: Slingshot in the steps of srun, and TCP elsewhere");
+    else if (has_rdma(up))
         printf("network: RDMA at %s%s%s\n", cards_address(&up->shape, 0),
                up->hosts.count > 1 ? " and the other hosts' cards" : "",
                rdma_is_verbs(up->shape.provider)

@@ -150,6 +150,8 @@ static void read_changes(const struct cluster *map, struct deploy_shape *shape)
     shape->all_targets = map->ntargets;
     shape->version = map->version;
     shape->auth = map->auth.kind;
+    shape->has_slingshot = map->rdma_provider != NULL &&
+                           strcmp(map->rdma_provider, RDMA_SLINGSHOT) == 0;
     shape->etcd_count =
         map->etcd_count < ETCD_MEMBERS_MAX ? map->etcd_count : ETCD_MEMBERS_MAX;
 }
@@ -214,7 +216,7 @@ void cards_read(const char *root, struct deploy_shape *shape,
             rdma_is_verbs(shape->provider) ? server->node : server->rdma;
         unsigned host = host_of(hosts, number_of(map, server));
 
-        if (card != NULL && host != HOSTS_NONE)
+        if (card != NULL && host != HOSTS_NONE && !shape->has_slingshot)
             snprintf(hosts->count > 0 ? hosts->list[host].rdma : shape->rdma,
                      RDMA_ADDRESS_MAX, "%s", card);
     }
@@ -331,7 +333,9 @@ void deploy_server_address(const struct deploy_shape *shape, unsigned server,
 
     edit->node =
         shape->hosts != NULL ? shape->hosts->list[host].address : "127.0.0.1";
-    if (card[0] != '\0' && rdma_is_verbs(shape->provider))
+    if (shape->has_slingshot)
+        edit->rdma = edit->node;
+    else if (card[0] != '\0' && rdma_is_verbs(shape->provider))
         edit->node = card;
     else if (card[0] != '\0')
         edit->rdma = card;
@@ -379,7 +383,10 @@ static void add_server(struct cluster_editor *editor,
                        const struct deploy_shape *shape, unsigned server)
 {
     char name[DEPLOY_NAME_MAX];
-    struct cluster_edit edit = {.kind = CLUSTER_EDIT_SERVER, .server = name};
+    struct cluster_edit edit = {
+        .kind = CLUSTER_EDIT_SERVER,
+        .server = name,
+        .rdma_provider = shape->has_slingshot ? RDMA_SLINGSHOT : NULL};
 
     snprintf(name, sizeof(name), "s%u", server);
     deploy_server_address(shape, server, &edit);

@@ -57,6 +57,7 @@ struct deploy_shape {
     unsigned copies;      /* of each target; 1: no other */
     uint32_t stripe_size;
     char provider[DEPLOY_PROVIDER_MAX];
+    bool has_slingshot;          /* beside TCP, at the hosts' own addresses */
     char rdma[RDMA_ADDRESS_MAX]; /* this machine alone: its card, or "" */
     enum auth_kind auth;
     const struct hosts *hosts; /* NULL: this machine alone */

@@ -74,6 +74,8 @@ static int check_rdma_option(const struct up *up,
 
 int up_choose_network(struct up *up, const struct up_options *options)
 {
+    if (up->shape.has_slingshot)
+        return 0;
     if (check_rdma_option(up, options) != 0)
         return -1;
     if (rdma_is_verbs(up->shape.provider) ||
@@ -92,9 +94,12 @@ int up_change_network(struct up *up, const struct up_options *options)
 {
     static char before[HOSTS_MAX][RDMA_ADDRESS_MAX];
     unsigned count = up->hosts.count > 0 ? up->hosts.count : 1, same = 0;
+    bool had_slingshot = up->shape.has_slingshot;
 
-    if (options->rdma == NULL)
+    if (options->rdma == NULL ||
+        (had_slingshot && strcmp(options->rdma, "on") == 0))
         return 0;
+    up->shape.has_slingshot = false;
     for (unsigned i = 0; i < count; i++)
         memcpy(before[i], cards_address(&up->shape, i), RDMA_ADDRESS_MAX);
     cards_drop(&up->shape, &up->hosts);
@@ -102,7 +107,7 @@ int up_change_network(struct up *up, const struct up_options *options)
         return -1;
     for (unsigned i = 0; i < count; i++)
         same += strcmp(before[i], cards_address(&up->shape, i)) == 0;
-    if (same == count)
+    if (same == count && !had_slingshot)
         return 0;
     puts("the network changes: all servers are started anew");
     fflush(stdout);

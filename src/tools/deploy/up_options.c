@@ -31,6 +31,14 @@ static bool is_agent(const char *agent)
            strpbrk(agent, "\r\n") == NULL;
 }
 
+/* Slingshot serves beside TCP, since a batch script has no Slingshot network. */
+static bool wants_slingshot(const struct up_options *options)
+{
+    return options->provider != NULL &&
+           strcmp(options->provider, RDMA_SLINGSHOT) == 0 &&
+           (options->rdma == NULL || strcmp(options->rdma, "on") == 0);
+}
+
 int up_options_check(const struct up_options *options)
 {
     enum auth_kind auth;
@@ -203,8 +211,11 @@ int up_options_shape(const struct up_options *options,
     choose_targets(options, shape);
     if (options->auth != NULL)
         auth_kind_find(options->auth, &shape->auth);
+    shape->has_slingshot = wants_slingshot(options);
     snprintf(shape->provider, sizeof(shape->provider), "%s",
-             options->provider != NULL ? options->provider : "capstan-tcp");
+             options->provider != NULL && !shape->has_slingshot
+                 ? options->provider
+                 : "capstan-tcp");
     if (hosts->count > 0 && strcmp(shape->provider, "shm") == 0)
         return tool_fail("--provider", "shm does not leave a machine");
     if (deploy_copies_check(shape) != 0 || up_options_etcd(options, shape) != 0)
@@ -238,6 +249,7 @@ int up_options_compare(const struct up_options *options, const char *root,
         return other_shape(root, "stripe-size", shape->stripe_size,
                            options->stripe_size);
     if (options->provider != NULL &&
+        !(shape->has_slingshot && wants_slingshot(options)) &&
         strcmp(options->provider, shape->provider) != 0)
         return tool_fail(
             root,
