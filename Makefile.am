@@ -12,6 +12,12 @@ sbin_PROGRAMS =
 lib_LTLIBRARIES =
 noinst_LTLIBRARIES =
 noinst_PROGRAMS =
+benchmark_programs =
+if HAVE_MPI
+if HAVE_FABRIC
+noinst_PROGRAMS += $(benchmark_programs)
+endif
+endif
 check_PROGRAMS =
 check_LTLIBRARIES =
 check_SCRIPTS =
@@ -76,3 +82,4 @@ include benchmarks/module.am
 include doc/module.am
 include src/build/install/module.am
 include src/build/debian/module.am
+include src/build/module.am

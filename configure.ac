@@ -23,8 +23,8 @@ CAPSTAN_WARNINGS
 CAPSTAN_SANITIZE
 
 dnl Libraries; each failure names the Debian package.
-CAPSTAN_PKG([FABRIC], [libfabric >= 1.17], [libfabric-dev])
-CAPSTAN_FABRIC_ABI
+CAPSTAN_GLIBC
+CAPSTAN_FABRIC
 CAPSTAN_PKG([ISAL], [libisal >= 2.30], [libisal-dev])
 CAPSTAN_PKG([CYAML], [libcyaml >= 1.3], [libcyaml-dev])
 CAPSTAN_PKG([YAML], [yaml-0.1 >= 0.2], [libyaml-dev])
@@ -32,12 +32,17 @@ CAPSTAN_PKG([XXHASH], [libxxhash >= 0.8], [libxxhash-dev])
 CAPSTAN_LIB([NUMA], [numa.h], [numa], [numa_available], [libnuma-dev])
 CAPSTAN_PKG([SODIUM], [libsodium >= 1.0.18], [libsodium-dev])
 dnl Loaded when it is needed (src/registry/http.c).
-CAPSTAN_PKG([CURL], [libcurl >= 7.66], [libcurl4-openssl-dev])
+CAPSTAN_PKG([CURL], [libcurl >= 7.61], [libcurl4-openssl-dev])
 CAPSTAN_PKG([JANSSON], [jansson >= 2.11], [libjansson-dev])
 CAPSTAN_HEADER([uthash.h], [uthash-dev])
+dnl In conda and Spack, GNU's iconv.h hides glibc's.
+AC_CHECK_DECL([_libiconv_version], [AC_SUBST([ICONV_LIBS], [-liconv])], [],
+              [#include <iconv.h>])
 
 CAPSTAN_PART([server], [the server and the command that formats devices],
-  [CAPSTAN_PKG([URING], [liburing >= 2.2], [liburing-dev])
+  [AS_IF([test $have_old_glibc = yes],
+     [AC_MSG_ERROR([the server needs glibc 2.34, as RHEL 9 has it$capstan_remedy])])
+   CAPSTAN_PKG([URING], [liburing >= 2.2], [liburing-dev])
    CAPSTAN_PKG([ROCKSDB], [rocksdb >= 7.0], [librocksdb-dev])
    CAPSTAN_PKG([BLKID], [blkid >= 2.36], [libblkid-dev])])
 CAPSTAN_PART([mount], [the FUSE daemon],
@@ -46,12 +51,13 @@ CAPSTAN_PART([mount], [the FUSE daemon],
      [AC_CHECK_DECL([FUSE_INIT_EXT], [have_fuse_custom_io=yes], [],
                     [#include <linux/fuse.h>])])])
 AM_CONDITIONAL([HAVE_FUSE_CUSTOM_IO], [test "x$have_fuse_custom_io" = xyes])
-dnl For the tests alone, which also need both parts.
-AC_CHECK_LIB([cunit], [CU_initialize_registry], [AC_SUBST([CUNIT_LIBS], [-lcunit])])
-AM_CONDITIONAL([CAN_CHECK],
-  [test "$enable_server $enable_mount $CUNIT_LIBS" = "yes yes -lcunit"])
 
 CAPSTAN_MPI
+dnl For the tests alone, which also need all parts.
+AC_CHECK_LIB([cunit], [CU_initialize_registry], [AC_SUBST([CUNIT_LIBS], [-lcunit])])
+AM_CONDITIONAL([CAN_CHECK],
+  [test "$enable_server $enable_mount $have_mpi $have_fabric $CUNIT_LIBS" = \
+     "yes yes yes yes -lcunit"])
 dnl Without it 'auth: munge' is refused.
 PKG_CHECK_MODULES([MUNGE], [munge], [have_munge=yes], [have_munge=no])
 AM_CONDITIONAL([HAVE_MUNGE], [test "$have_munge" = yes])
@@ -64,7 +70,8 @@ PKG_CHECK_MODULES([PNETCDF], [pnetcdf], [have_pnetcdf=yes], [have_pnetcdf=no])
 AM_CONDITIONAL([HAVE_PNETCDF], [test "$have_pnetcdf" = yes])
 
 dnl Parallel HDF5 is needed by one program alone, which is left out without it.
-PKG_CHECK_MODULES([HDF5], [$mpi_hdf5], [have_hdf5=yes], [have_hdf5=no])
+AS_IF([test $have_mpi = yes],
+  [PKG_CHECK_MODULES([HDF5], [$mpi_hdf5], [have_hdf5=yes], [have_hdf5=no])])
 AM_CONDITIONAL([HAVE_HDF5], [test "x$have_hdf5" = xyes])
 
 AC_SUBST([mcadir], ['${libdir}/openmpi'])

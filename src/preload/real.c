@@ -42,6 +42,7 @@ void px_real_init(void)
 
         memcpy((char *)&real + rows[i].offset, &found, sizeof(found));
     }
+    px_real_complete(&real);
     atomic_store_explicit(&is_filled, true, memory_order_release);
 }
 

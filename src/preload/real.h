@@ -48,6 +48,9 @@ struct px_real {
 /** Look them up. May be called again. */
 void px_real_init(void);
 
+/** Fill in the functions that an old glibc does not export. */
+void px_real_complete(struct px_real *real);
+
 const struct px_real *px_real(void);
 
 #endif

@@ -35,6 +35,17 @@ PX_EXPORT int __fxstatat(int version, int dir, const char *path,
     return fstatat(dir, path, attr, flags);
 }
 
+PX_EXPORT int __xmknod(int version, const char *path, mode_t mode, dev_t *rdev)
+{
+    return mknod(path, mode, *rdev);
+}
+
+PX_EXPORT int __xmknodat(int version, int dir, const char *path, mode_t mode,
+                         dev_t *rdev)
+{
+    return mknodat(dir, path, mode, *rdev);
+}
+
 __asm__(".globl __xstat64\n.set __xstat64, __xstat\n"
         ".globl __lxstat64\n.set __lxstat64, __lxstat\n"
         ".globl __fxstat64\n.set __fxstat64, __fxstat\n"

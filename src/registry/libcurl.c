@@ -34,6 +34,9 @@ static void load(void)
     is_loaded = is_loaded && find(handle, #name, &curl.field);
     LIBCURL_FUNCTIONS(X)
 #undef X
+    /* Since 7.66. curl_multi_wait() does not sleep while it has no socket. */
+    if (is_loaded && dlsym(handle, "curl_multi_poll") != NULL)
+        find(handle, "curl_multi_poll", &curl.multi_poll);
     is_loaded = is_loaded && curl.global_init(CURL_GLOBAL_NOTHING) == CURLE_OK;
     if (!is_loaded)
         log_error("registry: %s cannot be used: %s", LIBRARY, dlerror());

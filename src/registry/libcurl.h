@@ -31,7 +31,7 @@
     X(multi_add_handle, curl_multi_add_handle)                                 \
     X(multi_remove_handle, curl_multi_remove_handle)                           \
     X(multi_perform, curl_multi_perform)                                       \
-    X(multi_poll, curl_multi_poll)                                             \
+    X(multi_poll, curl_multi_wait)                                             \
     X(multi_info_read, curl_multi_info_read)
 
 struct libcurl {

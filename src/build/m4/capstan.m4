@@ -58,6 +58,39 @@ AC_DEFUN([CAPSTAN_FABRIC_ABI],
    fabric_abi=`AS_ECHO(["$fabric_abi"]) | sed 's/.* //' | sort -u | xargs`
    AC_MSG_RESULT([$fabric_abi])])
 
+dnl --without-fabric leaves Capstan's own TCP and shared memory.
+AC_DEFUN([CAPSTAN_FABRIC],
+  [AC_ARG_WITH([fabric],
+     [AS_HELP_STRING([--without-fabric], [leave out libfabric, and so RDMA])])
+   have_fabric=no capstan_remedy=". To do without RDMA: --without-fabric"
+   AS_IF([test "x$with_fabric" != xno],
+     [CAPSTAN_PKG([FABRIC], [libfabric >= 1.17], [libfabric-dev])
+      CAPSTAN_FABRIC_ABI
+      have_fabric=yes])
+   capstan_remedy=
+   AM_CONDITIONAL([HAVE_FABRIC], [test $have_fabric = yes])])
+
+dnl CAPSTAN_GLIBC_IS(minor, if-so, if-not): the C library is glibc 2.minor or newer.
+AC_DEFUN([CAPSTAN_GLIBC_IS],
+  [AC_MSG_CHECKING([for glibc 2.$1 or newer])
+   AC_COMPILE_IFELSE(
+     [AC_LANG_PROGRAM([[#include <features.h>
+                        _Static_assert(__GLIBC_PREREQ(2, $1), "too old");]])],
+     [AC_MSG_RESULT([yes]); $2], [AC_MSG_RESULT([no]); $3])])
+
+dnl Before 2.34, glibc has threads and dlopen() in libraries of their own, and lacks
+dnl what src/build/old-glibc supplies.
+AC_DEFUN([CAPSTAN_GLIBC],
+  [CAPSTAN_GLIBC_IS([28], [:],
+     [AC_MSG_ERROR([Capstan needs glibc 2.28 or newer, as RHEL 8 has it])])
+   CAPSTAN_GLIBC_IS([34], [have_old_glibc=no],
+     [have_old_glibc=yes LIBS="$LIBS -lpthread -ldl -lrt"])
+   AM_CONDITIONAL([HAVE_OLD_GLIBC], [test $have_old_glibc = yes])
+   CAPSTAN_HEADER([linux/close_range.h], [linux-libc-dev])
+   AC_CHECK_DECL([FUSE_SUPER_MAGIC], [],
+     [AC_SUBST([KERNEL_CPPFLAGS], [-DFUSE_SUPER_MAGIC=0x65735546])],
+     [#include <linux/magic.h>])])
+
 dnl Warnings, and --enable-werror.
 AC_DEFUN([CAPSTAN_WARNINGS],
   [WARN_CFLAGS="-Wall -Wextra -Wshadow -Wstrict-prototypes -Wvla -Wmissing-prototypes -Wno-unused-parameter"

@@ -63,7 +63,6 @@ AC_DEFUN([CAPSTAN_MPI_COMPONENT],
      [OMPI_MCA_DIR=`PATH=${MPICC%/*}:$PATH ompi_info --parsable --path pkglibdir \
         2>/dev/null | sed -n 's/^path:pkglibdir://p'`
       : "${OMPI_MCA_DIR:=`$MPICC --showme:libdirs | sed 's/ .*//'`/openmpi}"])
-   AM_CONDITIONAL([HAVE_COMPONENT], [test -n "$ompi_headers"])
    AC_SUBST([OMPI_INTERNAL_CFLAGS])
    AC_SUBST([OMPI_MCA_DIR])])
 
@@ -86,12 +85,9 @@ AC_DEFUN([CAPSTAN_MPI_FURTHER],
    done
    AC_SUBST([MPI_FURTHER])])
 
-AC_DEFUN([CAPSTAN_MPI],
-  [AC_ARG_VAR([MPICC], [C compiler wrapper of the first MPI])
-   AC_ARG_WITH([mpi],
-     [AS_HELP_STRING([--with-mpi=MPICC],
-        [build for this MPI too; may be repeated, or a list with commas])])
-   dnl autoconf keeps only the last of repeated options.
+dnl CAPSTAN_MPI_FIND: the first MPI, and the further ones.
+AC_DEFUN([CAPSTAN_MPI_FIND],
+  [dnl autoconf keeps only the last of repeated options.
    mpi_wrappers=`eval "set x $ac_configure_args"; printf '%s\n' "$[@]" |
      sed -n 's/^--with-mpi=//p' | tr , ' '`
    AC_PATH_PROGS([MPICC], [mpicc.openmpi mpicc $mpi_wrappers])
@@ -112,3 +108,20 @@ AC_DEFUN([CAPSTAN_MPI],
      [mpich12], [mpi_hdf5=hdf5-mpich], [mpi_hdf5=hdf5-$MPI_NAME])
    CAPSTAN_MPI_COMPONENT
    CAPSTAN_MPI_FURTHER])
+
+AC_DEFUN([CAPSTAN_MPI],
+  [AC_ARG_VAR([MPICC], [C compiler wrapper of the first MPI])
+   AC_ARG_WITH([mpi],
+     [AS_HELP_STRING([--with-mpi=MPICC],
+        [build for this MPI too; may be repeated, or a list with commas])
+AS_HELP_STRING([--without-mpi], [leave out MPI-IO and the loader for MPI])])
+   capstan_remedy=". To do without MPI: --without-mpi"
+   AS_IF([test "x$with_mpi" = xno],
+     [have_mpi=no MPI_CFLAGS='-I$(top_srcdir)/src/build/without-mpi'],
+     [test "x$cross_compiling" = xyes],
+     [AC_MSG_ERROR([a cross build cannot ask an MPI's compiler$capstan_remedy])],
+     [have_mpi=yes
+      CAPSTAN_MPI_FIND])
+   capstan_remedy=
+   AM_CONDITIONAL([HAVE_MPI], [test $have_mpi = yes])
+   AM_CONDITIONAL([HAVE_COMPONENT], [test -n "$ompi_headers"])])
