@@ -16,6 +16,7 @@
 CONDA_DEFAULT="torch tables"
 conda_root=${XDG_CACHE_HOME:-$HOME/.cache}/capstan/conda
 conda_seconds=400 # within a test's own limit
+conda_toolchain="gcc_impl_linux-64=11 isa-l yaml xxhash libsodium jansson libnuma libfuse3"
 
 conda_packages() {
     case $1 in
@@ -32,6 +33,10 @@ conda_packages() {
     mpich5) echo mpich=5 ;;
     rocksdb) echo rocksdb=11 ;;
     seaweedfs) echo seaweedfs=4 ;;
+    rhel8) echo "$conda_toolchain" sysroot_linux-64=2.28 libcurl=7.61 ;;
+    rhel9) echo "$conda_toolchain" sysroot_linux-64=2.34 libcurl zlib liburing rocksdb ;;
+    shell) echo bash coreutils diffutils findutils grep tar ;;
+    apptainer) echo apptainer=1 ;;
     *) return 1 ;;
     esac
 }

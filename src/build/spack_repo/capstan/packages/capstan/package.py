@@ -46,7 +46,7 @@ class Capstan(AutotoolsPackage):
     depends_on("liburing@2.2:", when="+server")
     depends_on("mpi", when="+mpi")
     depends_on("munge", when="+munge")
-    depends_on("rocksdb@7:", when="+server")
+    depends_on("rocksdb@7: +snappy", when="+server")
     depends_on("util-linux@2.36:", when="+server")
 
     def configure_args(self) -> List[str]:
