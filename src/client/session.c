@@ -160,7 +160,9 @@ static volatile uint8_t *make_mark(void)
 
     if (mark == MAP_FAILED)
         return NULL;
-    if (madvise(mark, size, MADV_WIPEONFORK) != 0) {
+    /* qemu-user accepts any advice, even -1, and follows none. */
+    if (madvise(mark, size, -1) == 0 ||
+        madvise(mark, size, MADV_WIPEONFORK) != 0) {
         munmap(mark, size);
         return NULL;
     }
