@@ -126,7 +126,7 @@ static int look_at_heads(struct trash_look *look, struct names *names,
     look->queue = look->turn++ % NAMES_QUEUES;
     for (unsigned i = 0; rc == 0 && i < NAMES_QUEUES; i++) {
         unsigned queue = (look->turn + i) % NAMES_QUEUES, count = 1;
-        struct names_queued head;
+        struct names_queued head = {0};
 
         rc = names_trash_oldest(names, queue, 0, &head, &count);
         if (count == 0)
