@@ -39,14 +39,19 @@ static void op_getattr(fuse_req_t req, fuse_ino_t node,
     struct fuse_fs *fs = fs_of(req);
     struct open_file *file = info != NULL ? (void *)(uintptr_t)info->fh : NULL;
     struct capstan_stat stat;
+    uint64_t order = attr_order_mark(&fs->attr_order);
     struct stat attr;
     int rc = 0;
 
     behind_drain(fs->behind, ino);
     if (file != NULL && pages_need_check(fs, file))
         rc = pages_check(req, file, &stat);
-    else if (!take_stat(req, ino, info, &stat))
+    else if (take_stat(req, ino, info, &stat))
+        order = 0;
+    else
         rc = capstan_inode_stat(fs_enter(req), ino, &stat);
+    if (rc == 0)
+        fs_order(req, order, &stat, ATTR_FOR_GETATTR);
     if (rc == -ESTALE && keep_removed(&fs->keep, ino, &stat))
         rc = 0;
     if (rc != 0 || fs->cache_sec > 0 || !is_for_sealed_read(info)) {

@@ -350,6 +350,7 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
     }
     if (rc == 0 && must_sync(open_file, info))
         rc = sync_file(req, open_file);
+    fs_changed(fs); /* a lookup meanwhile may have missed the write */
     if (rc != 0) {
         pages_spoil(fs, ino);
         fs_reply(req, rc);
@@ -402,6 +403,7 @@ static void op_copy_file_range(fuse_req_t req, fuse_ino_t from_ino, off_t from_a
         begin_write(req, target);
         rc = copy_range(req, from, (uint64_t)from_at, to, (uint64_t)to_at, length,
                         &done);
+        fs_changed(fs_of(req));
     }
     if (done > 0)
         rc = target->is_sync ? sync_file(req, target) : 0;
@@ -426,6 +428,7 @@ static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset,
         begin_write(req, open_file);
         rc = capstan_file_allocate(file, (uint64_t)offset, (uint64_t)length,
                                    flags);
+        fs_changed(fs_of(req));
     }
     fs_reply(req, rc);
 }

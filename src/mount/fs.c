@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 /* The kernel counts an entry's time in ticks, and from when its caller runs. */
+#define ORDER_TRIES 3u
 #define LEASE_MARGIN_SEC 0.04
 
 static void set_cred(fuse_req_t req, struct capstan_session *session,
@@ -144,10 +145,12 @@ static double name_time(struct fuse_fs *fs, uint64_t dir)
 }
 
 /* How long the kernel may keep attributes. It runs a program by those that it
- * has, and would not see that a directory was removed. */
+ * has, and would not see that a directory was removed. It keeps the name of a
+ * symbolic link, so no lookup would renew those. */
 static double attr_time(const struct fuse_fs *fs, const struct capstan_stat *stat)
 {
     return stat->is_partial || stat->type == CAPSTAN_DIRECTORY ||
+                   stat->type == CAPSTAN_SYMLINK ||
                    (stat->mode & (S_ISUID | S_ISGID))
                ? 0
                : fs->cache_sec;
@@ -161,6 +164,25 @@ int fs_settle(fuse_req_t req, uint64_t mark, struct capstan_stat *stat)
         return 0;
     behind_drain(behind, stat->ino);
     return capstan_inode_stat(fs_enter(req), stat->ino, stat);
+}
+
+/* If a file keeps changing or cannot be asked, the attributes at hand must do. */
+void fs_order(fuse_req_t req, uint64_t mark, struct capstan_stat *stat,
+              enum attr_reply reply)
+{
+    struct fuse_fs *fs = fs_of(req);
+    struct capstan_stat newer;
+
+    if (stat->type != CAPSTAN_FILE || stat->is_partial)
+        return;
+    for (unsigned tries = 1;
+         !attr_order_admit(&fs->attr_order, fs->fuse, mark, stat, reply); tries++) {
+        mark = tries < ORDER_TRIES ? attr_order_mark(&fs->attr_order) : UINT64_MAX;
+        behind_drain(fs->behind, stat->ino);
+        if (capstan_inode_stat(fs_enter(req), stat->ino, &newer) != 0)
+            return;
+        *stat = newer;
+    }
 }
 
 /* True if the kernel may keep an entry of this type only under a lease. */

@@ -31,6 +31,7 @@
 #include <capstan/unsynced.h>
 
 #include "mount/append.h"
+#include "mount/attr_order.h"
 #include "mount/threads.h"
 #include "mount/keep.h"
 #include "mount/nodes.h"
@@ -65,6 +66,7 @@ struct fuse_fs {
     struct pages *pages;
     struct behind *behind; /* NULL unless is_close_to_open */
     struct recent recent;
+    struct attr_order attr_order;
     struct keep keep;
     struct capstan_grants *grants;
     uint64_t holder; /* of its grants, and of its leases on entries */
@@ -150,6 +152,11 @@ void fs_know_dir(fuse_req_t req, uint64_t dir);
 /** Ask again if attributes may lack a write of this mount.
  *  @param mark  behind_mark(), of before they were asked for. */
 int fs_settle(fuse_req_t req, uint64_t mark, struct capstan_stat *stat);
+
+/** Ask again if a reply with newer attributes may have overtaken these.
+ *  @param mark  attr_order_mark(), of before they were asked for. */
+void fs_order(fuse_req_t req, uint64_t mark, struct capstan_stat *stat,
+              enum attr_reply reply);
 
 /** ftruncate(2): through the open file, whose sync has to know of it. */
 int fs_file_resize(fuse_req_t req, struct fuse_file_info *info, uint64_t size,

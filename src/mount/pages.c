@@ -291,6 +291,7 @@ int pages_open(fuse_req_t req, struct open_file *file,
                               .changes = fs->changes,
                               .flags = info->flags,
                               .is_fresh = source == PAGES_FRESH};
+    uint64_t order = attr_order_mark(&fs->attr_order);
     struct pages_node *node;
     int rc = opens_file(file, &opening.handle);
 
@@ -313,7 +314,10 @@ int pages_open(fuse_req_t req, struct open_file *file,
     /* The size that the kernel has kept may be of before the last close. */
     if (fs->is_close_to_open && !opening.is_fresh &&
         !(source == PAGES_LOOKED_UP && is_unchanged(stat, &opening.stat)) &&
-        !(file->pages.is_sealed && info->keep_cache))
+        !(file->pages.is_sealed && info->keep_cache) &&
+        (opening.stat.is_partial ||
+         !attr_order_admit(&fs->attr_order, fs->fuse, order, &opening.stat,
+                           ATTR_FOR_OPEN)))
         fuse_lowlevel_notify_inval_inode(fs->fuse, file->ino, -1, 0);
     return 0;
 }

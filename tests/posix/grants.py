@@ -12,7 +12,7 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
 import numpy
@@ -172,6 +172,38 @@ def daemon_of(mount: str) -> int:
     raise AssertionError(mount)
 
 
+@contextlib.contextmanager
+def statting(path: str) -> Iterator[None]:
+    """Let two other processes stat a file all the time."""
+    loop = "import os, sys\nprint(flush=True)\nwhile True: os.stat(sys.argv[1])"
+    others = [subprocess.Popen([sys.executable, "-c", loop, path], stdout=subprocess.PIPE)
+              for _ in range(2)]
+    try:
+        assert all(other.stdout and other.stdout.readline() for other in others)
+        yield
+    finally:
+        for other in others:
+            other.kill()
+            other.communicate()
+
+
+def old_replies_displace_no_new_ones() -> None:
+    for reader in DEFAULT, CACHED, f"{WORK}/many.1":
+        with open(f"{DEFAULT}/growing", "wb", buffering=0) as log, statting(f"{reader}/growing"):
+            for size in range(1, 601):
+                log.write(b"x")
+                with open(f"{reader}/growing", "rb", buffering=0) as file:
+                    seen = file.seek(0, os.SEEK_END) if size % 2 else len(file.read(1000))
+                assert seen == size, (reader, seen, size)
+
+
+def a_links_attributes_are_current() -> None:
+    os.symlink("nowhere", f"{DEFAULT}/link")
+    for seconds in 1000, 2000, 3000:
+        os.utime(f"{DEFAULT}/link", (seconds, seconds), follow_symlinks=False)
+        assert os.lstat(f"{CACHED}/link").st_mtime == seconds
+
+
 def a_stopped_mount_is_passed() -> None:
     daemon = daemon_of(CACHED)
     hold_grants([CACHED], "stopped")
@@ -187,5 +219,6 @@ def a_stopped_mount_is_passed() -> None:
 
 for check in (a_create_is_one_request, second_import_is_cheap, second_status_is_cheap,
               attributes_come_in_pages, old_clients_cause_recalls, many_mounts_answer,
+              old_replies_displace_no_new_ones, a_links_attributes_are_current,
               a_stopped_mount_is_passed):
     check()
