@@ -199,9 +199,9 @@ static int check_operands(const struct tool_command *command, int count)
     return OPTIONS_RUN;
 }
 
-int options_parse(const struct tool_command *command,
-                  const struct option_row *rows, int argc, char **argv,
-                  int *first_out)
+int options_parse_any(const struct tool_command *command,
+                      const struct option_row *rows, int argc, char **argv,
+                      int *first_out)
 {
     struct option longs[OPTIONS_MAX + 2] = {0};
     char letters[2 * OPTIONS_MAX + 2];
@@ -223,4 +223,25 @@ int options_parse(const struct tool_command *command,
     rc = check_operands(command, argc - optind);
     *first_out = optind;
     return rc;
+}
+
+int options_check_paths(char *const *paths, int count)
+{
+    for (int i = 0; i < count; i++)
+        if (*paths[i] == '\0') {
+            fprintf(stderr, "capstan: a path is empty: %s\n", strerror(ENOENT));
+            return TOOL_FAILED;
+        }
+    return OPTIONS_RUN;
+}
+
+int options_parse(const struct tool_command *command,
+                  const struct option_row *rows, int argc, char **argv,
+                  int *first_out)
+{
+    int rc = options_parse_any(command, rows, argc, argv, first_out);
+
+    return rc == OPTIONS_RUN
+               ? options_check_paths(argv + *first_out, argc - *first_out)
+               : rc;
 }

@@ -52,14 +52,25 @@ struct option_row {
 #define OPTIONS_RUN (-1)
 
 /**
- * Read a command line, --help included.
+ * Read a command line, --help included. Its operands are paths, or words that
+ * are never empty: see options_check_paths().
  *
  * @param first_out  index in argv of the first operand.
  * @return OPTIONS_RUN to go on, else the exit status: TOOL_OK after --help,
- *         TOOL_USAGE.
+ *         TOOL_USAGE, TOOL_FAILED.
  */
 int options_parse(const struct tool_command *command,
                   const struct option_row *rows, int argc, char **argv,
                   int *first_out);
+
+/** The same for a command that checks its operands itself. */
+int options_parse_any(const struct tool_command *command,
+                      const struct option_row *rows, int argc, char **argv,
+                      int *first_out);
+
+/** Refuse an empty path, such as an unset variable gives: it names no file,
+ *  and joined with a name it would mean the root.
+ *  @return OPTIONS_RUN or TOOL_FAILED. */
+int options_check_paths(char *const *paths, int count);
 
 #endif

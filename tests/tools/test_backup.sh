@@ -34,7 +34,7 @@ for name in s3:/bucket capstan:/x remote:x; do
     refuses 2 'neither a directory' backup $name
 done
 refuses 2 "has '..'" backup typo /t/../t
-refuses 2 'is empty' backup typo ''
+refuses 1 'is empty' backup typo ''
 for path in . t capstan:; do
     refuses 2 'beginning with /' backup --restore --overwrite repo $path
     refuses 2 'beginning with /' backup --restore --to $path repo

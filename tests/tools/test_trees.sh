@@ -222,6 +222,27 @@ refuses 1 "way: cannot be copied into itself" cp -rL capstan:/t/a capstan:/withi
 refuses 1 "No such file" cp capstan:/none capstan:/t/a/big capstan:/within
 cap stat /within/big >"$work/said"
 refuses 1 "No space left" cp capstan:/t/a/big /dev/full
+
+# An empty operand is no path, and least of all the root.
+cap mkdir /blank
+echo precious | cap put - /f
+echo other | cap put - /blank/f
+echo local >"$work/f"
+cap find / --json >"$work/before"
+for command in 'mv /blank/f @' 'mv @ /blank' 'chmod -R o-x /f @' 'chown -R 7 @' 'put f @' \
+    'put -r @ /blank' 'get -r @ got' 'get /f @' 'cp -r @ capstan:/blank' 'cp capstan:/f @' \
+    'ls @' 'stat @' 'du @' 'find @ -name f' 'mkdir -p @' 'rm -r @' 'clone @ /v' 'clone /blank @' \
+    'seal -r @' 'unseal -r @' 'sync @ capstan:/blank' 'sync capstan:/blank @' 'import twice @' \
+    'index @' 'pack twice @' 'ec encode @' 'tier pin @' 'backup @' 'undelete @' 'mount @'; do
+    set --
+    for word in $command; do set -- "$@" "${word#@}"; done
+    (cd "$work" && refuses 1 'a path is empty: No such file or directory' "$@")
+done
+cap find / --json | diff "$work/before" - || fail "an empty operand has changed something"
+[ -z "$(cap find /blank -name '')" ] || fail "an empty pattern matches"
+rm -f '' "$work/f"
+cap rm -rf '' /f /blank
+refuses 1 "No such file" stat /f
 echo "ok: refusals"
 
 # --- find ---------------------------------------------------------------------

@@ -79,6 +79,8 @@ static int run(struct search *search, char **words, int count)
 
     while (npaths < count && !is_expression(words[npaths]))
         npaths++;
+    if (options_check_paths(words, npaths) != OPTIONS_RUN)
+        return TOOL_FAILED;
     rc = find_expr_parse(words + npaths, count - npaths, &search->expr);
     if (rc != TOOL_OK)
         return rc;
@@ -142,7 +144,7 @@ int cmd_find(const struct tool_command *command, int argc, char **argv)
         return TOOL_FAILED;
     }
     sort_words(rows, argc, argv, sorted);
-    rc = options_parse(command, rows, argc + 1, sorted, &first);
+    rc = options_parse_any(command, rows, argc + 1, sorted, &first);
     if (rc == OPTIONS_RUN)
         rc = run(&search, sorted + first, argc + 1 - first);
     else if (rc == TOOL_OK)

@@ -251,7 +251,7 @@ int cmd_join(const struct tool_command *command, int argc, char **argv)
          OPTION_TEXT, &join.place.cluster, 0, 0},
         OPTIONS_END};
     char ignored[CLUSTER_TEXT_MAX];
-    int first, rc = options_parse(command, rows, argc, argv, &first);
+    int first, rc = options_parse_any(command, rows, argc, argv, &first);
 
     if (rc != OPTIONS_RUN)
         return rc;

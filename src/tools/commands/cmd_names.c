@@ -163,7 +163,9 @@ int cmd_rm(const struct tool_command *command, int argc, char **argv)
     struct removal *removal;
     int first, rc;
 
-    rc = options_parse(command, rows, argc, argv, &first);
+    rc = options_parse_any(command, rows, argc, argv, &first);
+    if (rc == OPTIONS_RUN && !wish.is_forced)
+        rc = options_check_paths(argv + first, argc - first);
     if (rc != OPTIONS_RUN)
         return rc;
     if (first == argc && wish.is_forced)
@@ -177,7 +179,8 @@ int cmd_rm(const struct tool_command *command, int argc, char **argv)
         return rc;
     tool_catch_interrupts();
     for (int i = first; i < argc && !tool_interrupted(); i++)
-        removal_add(removal, tool_remote(argv[i]));
+        if (*argv[i] != '\0') /* -f passes over it, as over any missing path */
+            removal_add(removal, tool_remote(argv[i]));
     rc = removal_end(&removal) == 0 ? TOOL_OK : TOOL_FAILED;
     tool_end_if_interrupted();
     return rc;

@@ -118,7 +118,9 @@ int cmd_chmod(const struct tool_command *command, int argc, char **argv)
     uint32_t unused;
     int first, rc;
 
-    rc = options_parse(command, rows, argc, argv, &first);
+    rc = options_parse_any(command, rows, argc, argv, &first);
+    if (rc == OPTIONS_RUN)
+        rc = options_check_paths(argv + first + 1, argc - first - 1);
     if (rc != OPTIONS_RUN)
         return rc;
     owner.mode = argv[first];
@@ -207,7 +209,9 @@ int cmd_chown(const struct tool_command *command, int argc, char **argv)
                                       OPTIONS_END};
     int first, rc;
 
-    rc = options_parse(command, rows, argc, argv, &first);
+    rc = options_parse_any(command, rows, argc, argv, &first);
+    if (rc == OPTIONS_RUN)
+        rc = options_check_paths(argv + first + 1, argc - first - 1);
     if (rc != OPTIONS_RUN)
         return rc;
     if (parse_owner(argv[first], &owner.change) != 0)

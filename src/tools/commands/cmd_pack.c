@@ -339,7 +339,7 @@ int cmd_pack(const struct tool_command *command, int argc, char **argv)
                    " makes a dataset of it");
         return TOOL_FAILED;
     }
-    if (tool_remote(argv[first]) != argv[first] && *argv[first] != '\0') {
+    if (tool_remote(argv[first]) != argv[first]) {
         tool_error(argv[first], "pack reads files of this machine; give the "
                                 "directory's path below a `capstan mount`");
         return TOOL_USAGE;

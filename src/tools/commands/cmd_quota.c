@@ -189,7 +189,7 @@ int cmd_quota(const struct tool_command *command, int argc, char **argv)
     uint32_t uid = CAPSTAN_RECORD_ALL;
     struct capstan_session *session;
     const char *order;
-    int first, rc = options_parse(command, rows, argc, argv, &first);
+    int first, rc = options_parse_any(command, rows, argc, argv, &first);
 
     if (rc != OPTIONS_RUN)
         return rc;

@@ -270,7 +270,7 @@ int cmd_safe(const struct tool_command *command, int argc, char **argv)
     struct question question = {.count = 0};
     int first, rc;
 
-    rc = options_parse(command, rows, argc, argv, &first);
+    rc = options_parse_any(command, rows, argc, argv, &first);
     if (rc != OPTIONS_RUN)
         return rc;
     rc = tool_session_open(&place, &question.session);

@@ -212,7 +212,7 @@ int cmd_server(const struct tool_command *command, int argc, char **argv)
          &request.options.wait_sec, 1, 3600},
         TOOL_PLACE_OPTIONS(&request.place),
         OPTIONS_END};
-    int first, rc = options_parse(command, rows, argc, argv, &first);
+    int first, rc = options_parse_any(command, rows, argc, argv, &first);
 
     if (rc != OPTIONS_RUN)
         return rc;

@@ -356,7 +356,7 @@ int cmd_target(const struct tool_command *command, int argc, char **argv)
 
     if (argc > 1 && strcmp(argv[1], "add") == 0)
         return cmd_target_add(argc - 1, argv + 1);
-    rc = options_parse(command, rows, argc, argv, &first);
+    rc = options_parse_any(command, rows, argc, argv, &first);
     if (rc != OPTIONS_RUN)
         return rc;
     rc = tool_session_open(&place, &session);

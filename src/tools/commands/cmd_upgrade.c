@@ -361,7 +361,7 @@ int cmd_upgrade(const struct tool_command *command, int argc, char **argv)
         OPTIONS_END};
     char file[PATH_MAX];
     bool is_servers;
-    int first, rc = options_parse(command, rows, argc, argv, &first);
+    int first, rc = options_parse_any(command, rows, argc, argv, &first);
 
     if (rc != OPTIONS_RUN)
         return rc;

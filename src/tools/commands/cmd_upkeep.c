@@ -142,7 +142,7 @@ int cmd_upkeep(const struct tool_command *command, int argc, char **argv)
 
     for (size_t i = 0; i < UPKEEP_RECORDS; i++)
         given[i] = NOT_GIVEN;
-    rc = options_parse(command, rows, argc, argv, &first);
+    rc = options_parse_any(command, rows, argc, argv, &first);
     if (rc != OPTIONS_RUN)
         return rc;
     if (argc - first == 3 &&
