@@ -51,9 +51,12 @@ static int complete(const struct level *level, const char *path,
 {
     const struct walk *walk = level->walk;
     const struct side side = {walk->session};
+    bool is_old =
+        found->stat.type == CAPSTAN_DIRECTORY && found->stat.is_partial;
     int rc = 0;
 
-    if (is_link || (walk->is_whole_needed && !found->has_size)) {
+    if (is_link || (walk->is_whole_needed && !found->has_size) ||
+        (walk->stats_subdirs && is_old)) {
         rc = side_stat(&side, path, is_link, &found->stat);
         found->has_size = true;
     }

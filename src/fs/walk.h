@@ -36,6 +36,7 @@ struct walk {
     struct capstan_session *session; /* NULL: on this machine */
     unsigned depth_max;              /* entries below are not looked at */
     bool is_whole_needed; /* get sizes and times of striped files too */
+    bool stats_subdirs;   /* a listing has old times of directories */
     bool skips_sizes;     /* the stat of any file may be partial */
     bool may_miss;        /* a missing or vanished path is no error */
     bool is_following;    /* follow symbolic links */

@@ -77,6 +77,31 @@ cap cp -rp capstan:/twice/d "$work/twice/2"
 [ "$(stat -c '%a %Y' "$work/twice/2/d")" = "$(stat -c '%a %Y' "$work/twice/1/d")" ] ||
     fail "a directory has kept its own mode or time"
 
+# A directory's time is that of its last change, which a listing does not have.
+cap mkdir -p /times/1 /times/2 /times/3 /times/4
+for i in 1 2 3 4; do cap put "$tree/a/none" /times/$i/f; done
+cap cp -a capstan:/times capstan:/times.a
+cap clone /times /times.clone >/dev/null
+cap cp -rp capstan:/times "$work/times"
+mkdir "$work/times.archive"
+cap tier archive --no-mover --to "$work/times.archive" /times >/dev/null
+python3 - "$capstan" "$work/times" <<'END' || fail "the times of directories"
+import json, os, pathlib, subprocess, sys
+def ask(*words):
+    return json.loads(subprocess.check_output([sys.argv[1], *words, "--json"]))
+def times(entries):
+    return sorted((entry["path"][-1], entry["mtime_ns"]) for entry in entries)
+wanted = times(ask("stat", f"/times/{i}") for i in "1234")
+assert wanted == times(ask("ls", "/times"))
+assert wanted == times(ask("find", "/times", "-mindepth", "1", "-type", "d"))
+for copy in "a", "clone":
+    assert wanted == times(ask("stat", f"/times.{copy}/{i}") for i in "1234"), copy
+assert wanted == [(i, os.stat(f"{sys.argv[2]}/{i}").st_mtime_ns) for i in "1234"]
+(manifest,) = pathlib.Path(sys.argv[2] + ".archive").rglob("*.manifest")
+assert all(str(time) in manifest.read_text() for _, time in wanted)
+END
+cap rm -r /times /times.a /times.clone
+
 # A dangling link is not written through, and nothing is copied into itself.
 ln -s elsewhere "$work/twice/dangling"
 cap cp -r "$work/twice/dangling" capstan:/twice

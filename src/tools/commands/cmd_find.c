@@ -48,10 +48,11 @@ static int search_all(struct search *search, struct capstan_session *session,
 {
     static char root[] = "/";
     char *whole[] = {root};
+    bool is_whole = search->is_json || search->expr.is_whole_needed;
     const struct walk walk = {.session = session,
                               .depth_max = search->expr.depth_max,
-                              .is_whole_needed = search->is_json ||
-                                                 search->expr.is_whole_needed,
+                              .is_whole_needed = is_whole,
+                              .stats_subdirs = is_whole,
                               .found = found,
                               .ctx = search};
     int rc = TOOL_OK;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * capstan ls and stat: what is there. A directory's entries come with all but
- * the size of striped files, which is asked for where it is shown.
+ * the size of striped files and the times of directories, which are asked for
+ * where they are shown.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -70,7 +71,7 @@ static void print_entry(struct list *list, const char *path, const char *name,
 static int list_entry(struct list *list, const char *path,
                       struct listing_entry *entry)
 {
-    if (!entry->has_size && (list->is_long || list->is_json)) {
+    if (entry->stat.is_partial && (list->is_long || list->is_json)) {
         int rc = capstan_lstat(list->session, path, &entry->stat);
 
         if (rc == -ENOENT)

@@ -558,6 +558,7 @@ static int walk_all(struct run *run, const char *const *paths, size_t count)
     const struct walk walk = {.session = run->session,
                               .depth_max = UINT_MAX,
                               .is_whole_needed = true,
+                              .stats_subdirs = run->is_archiving,
                               .found = found,
                               .ctx = run};
     int rc = 0;

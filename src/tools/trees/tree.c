@@ -595,6 +595,7 @@ void tree_copy(struct tree *tree, const char *from, const char *to)
     const struct tree_options *wish = tree->wish;
     const struct walk walk = {.session = tree->from.session,
                               .depth_max = UINT_MAX,
+                              .stats_subdirs = wish->is_kept,
                               .skips_sizes = wish->is_linked,
                               .is_following = wish->is_followed,
                               .is_sorted = true,
