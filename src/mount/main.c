@@ -44,6 +44,7 @@
 struct mount_options {
     const char *cluster;
     const char *log;
+    int log_fd; /* -1: none */
     uint32_t timeout_ms;
     const char *for_kernel; /* for the kernel; may be NULL */
     double cache_sec;          /* negative: by the mode */
@@ -127,8 +128,8 @@ static void settle(const struct mount_options *given, int ready)
         dup2(fd, STDIN_FILENO);
         dup2(fd, STDOUT_FILENO);
     }
-    if (given->log != NULL)
-        fd = open(given->log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
+    if (given->log_fd >= 0)
+        fd = given->log_fd;
     if (fd >= 0)
         dup2(fd, STDERR_FILENO);
     (void)!write(ready, "", 1);
@@ -286,6 +287,19 @@ static int serve_all(struct mount_options *given, int ready)
     return rc;
 }
 
+/* Open the log while a relative name still means the caller's directory. The
+ * mount works without one. */
+static void open_log(struct mount_options *given)
+{
+    if (given->log == NULL)
+        return;
+    given->log_fd =
+        open(given->log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
+    if (given->log_fd < 0)
+        fprintf(stderr, "capstan: %s: warning: no log is written: %m\n",
+                given->log);
+}
+
 /* The parent returns when the child has mounted, or has failed and said why. */
 static int serve_in_background(struct mount_options *given)
 {
@@ -301,6 +315,7 @@ static int serve_in_background(struct mount_options *given)
     if (pid == 0) {
         close(ends[0]);
         setsid();
+        open_log(given);
         if (chdir("/") != 0)
             return fail("/", strerror(errno));
         return serve_all(given, ends[1]);
@@ -408,7 +423,7 @@ int main(int argc, char **argv)
         {"no-locks", no_argument, NULL, 'n'},
         {"umount", no_argument, NULL, 'u'},
         {NULL, 0, NULL, 0}};
-    static struct mount_options given = {.cache_sec = -1};
+    static struct mount_options given = {.log_fd = -1, .cache_sec = -1};
     int option;
 
     while ((option = getopt_long(argc, argv, "", options, NULL)) != -1)

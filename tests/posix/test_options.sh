@@ -50,6 +50,14 @@ has_flags ro nodev
 ! touch "$mnt/file" 2>/dev/null || fail "a read-only mount is written"
 "$capstan" umount "$mnt"
 
+# A relative log lies in the caller's directory. One that cannot be opened is named.
+mkdir "$work/logs"
+(cd "$work" && "$capstan" mount --log logs/a.log mnt) || fail "mount --log"
+[ -f "$work/logs/a.log" ] || fail "the log is not in the working directory"
+"$capstan" umount "$mnt"
+gives 0 "no log is written: No such file" mount --log "$work/none/a.log" "$mnt"
+"$capstan" umount "$mnt"
+
 # sees SECONDS: prints whether fstat shows another client's change at once
 sees() {
     mount_up "$mnt" --close-to-open --cache "$1"
