@@ -84,6 +84,22 @@ counts 0 replaced=1 --restore --overwrite repo /l/later
 counts 0 'same=7 different=0' --compare repo /l
 for name in lost cut flipped wide; do equals /l/$name $name; done
 refuses 0 '"nlink": 2' stat --json /l/link
+
+# --- a missing name is linked to an unchanged file, and to no other ---------------------
+for name in lost link; do
+    cap rm /l/$name
+    counts 0 'restored=1 bytes=0 unchanged=6' --restore repo /l
+    refuses 0 '"nlink": 2' stat --json /l/$name
+done
+for names in 'lost link' 'link lost'; do
+    missing=/l/${names% *} changed=/capstan/l/${names#* }
+    cap rm "$missing"
+    inside sh -c "touch -r $changed time && echo other bytes 1<>$changed && touch -r time $changed"
+    counts 1 'restored=1 failed=1' --restore repo /l
+    refuses 0 '"nlink": 1' stat --json "$missing"
+    equals "$missing" lost
+    counts 0 failed=0 --restore --overwrite repo /l/lost /l/link
+done
 cap rm -r /l
 
 # --- a restore gives nobody new rights --------------------------------------------------

@@ -237,6 +237,7 @@ static void restore_run(struct backup *backup, struct run *run)
         const struct pool_ops ops = restore_ops(&restore);
 
         make_directories(&restore);
+        restore_find_links(&restore);
         selection_work(&restore.selection, &ops);
         finish_directories(&restore.selection);
     }

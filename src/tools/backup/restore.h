@@ -30,4 +30,8 @@ int restore_attributes(struct capstan_session *session,
 /** The callbacks of a pool whose jobs are the selection's files and links. */
 struct pool_ops restore_ops(struct restore *restore);
 
+/** Find the files that exist unchanged under a further name, so that a missing
+ *  first name becomes a link to them. Call it once the directories are made. */
+void restore_find_links(struct restore *restore);
+
 #endif

@@ -161,6 +161,27 @@ static void note_inode(struct restorer *r, const struct entry *entry,
     pthread_mutex_unlock(&r->restore->lock);
 }
 
+static uint64_t noted_inode(struct restorer *r, const struct entry *entry)
+{
+    uint64_t ino;
+
+    if (entry->stat.nlink < 2)
+        return 0;
+    pthread_mutex_lock(&r->restore->lock);
+    ino = hashmap_get(&r->restore->linked, entry->stat.ino);
+    pthread_mutex_unlock(&r->restore->lock);
+    return ino;
+}
+
+/* Note an existing file, unless another user's would get more names. */
+static void note_unchanged(struct restorer *r, size_t i)
+{
+    const struct capstan_stat *st = &r->files[i].stat;
+
+    if (st->uid == r->entries[i]->stat.uid || st->uid == geteuid())
+        note_inode(r, r->entries[i], st->ino);
+}
+
 static int fail(struct restorer *r, size_t i, int rc)
 {
     backup_fail(r->backup, r->session, r->entries[i]->path, rc);
@@ -222,8 +243,7 @@ static int judge(struct restorer *r, size_t i)
     if ((rc = compare(r, i)) < 0)
         return fail(r, i, rc);
     if (rc == SAME) {
-        if (st->uid == entry->stat.uid || st->uid == geteuid())
-            note_inode(r, entry, st->ino); /* no other user's gets more names */
+        note_unchanged(r, i);
         r->backup->counts[BACKUP_UNCHANGED]++;
         return ENDED;
     }
@@ -242,23 +262,26 @@ static int judge(struct restorer *r, size_t i)
     return ENDED;
 }
 
+static void prepare_lookup(struct restorer *r, size_t i)
+{
+    const struct entry *entry = r->entries[i];
+
+    r->files[i] = (struct capstan_batch_file){
+        .dir = hashmap_get(&r->restore->directories, entry->parent),
+        .name = basename(entry->path),
+        .temporary = r->temporaries[i],
+        .layout.mode = 0600 | CAPSTAN_MODE_EXACT};
+    r->replaced[i] = 0;
+    r->linked[i] = noted_inode(r, entry);
+}
+
 static void begin(struct restorer *r, size_t i)
 {
     const struct entry *entry = r->entries[i];
     struct capstan_batch_file *file = &r->files[i];
     char temporary[PATH_MAX];
 
-    *file = (struct capstan_batch_file){
-        .dir = hashmap_get(&r->restore->directories, entry->parent),
-        .name = basename(entry->path),
-        .temporary = r->temporaries[i],
-        .layout.mode = 0600 | CAPSTAN_MODE_EXACT};
-    r->replaced[i] = 0;
-    pthread_mutex_lock(&r->restore->lock);
-    r->linked[i] = entry->stat.nlink > 1
-                       ? hashmap_get(&r->restore->linked, entry->stat.ino)
-                       : 0;
-    pthread_mutex_unlock(&r->restore->lock);
+    prepare_lookup(r, i);
     if (file->dir == 0) { /* its directory was reported */
         r->backup->counts[BACKUP_FAILED]++;
         file->rc = ENDED;
@@ -442,19 +465,48 @@ static void publish(struct restorer *r)
     }
 }
 
-static int work_many(void *ctx, struct capstan_session *session, void *state,
-                     void **jobs, size_t count)
+/* Read the jobs' entries, which the caller frees. */
+static void load(struct restorer *r, void **jobs, size_t count)
 {
-    struct restorer *r = state;
-
     for (r->count = 0; r->count < count && !backup_is_stopped(r->backup);
          r->count++) {
         r->entries[r->count] =
             selection_entry(&r->restore->selection, jobs[r->count]);
         if (r->entries[r->count] == NULL)
             break;
-        begin(r, r->count);
     }
+}
+
+/* Note the names that exist unchanged. work_many() reports all failures. */
+static int survey_many(void *ctx, struct capstan_session *session, void *state,
+                       void **jobs, size_t count)
+{
+    struct restorer *r = state;
+
+    load(r, jobs, count);
+    for (size_t i = 0; i < r->count; i++) {
+        prepare_lookup(r, i);
+        if (r->files[i].dir == 0 || (r->entries[i]->flags & ENTRY_MISSING))
+            r->files[i].rc = ENDED;
+    }
+    capstan_batch_lookup(session, r->files, r->count);
+    for (size_t i = 0; i < r->count; i++) {
+        if (r->files[i].rc == 0 && r->files[i].stat.ino != 0 &&
+            noted_inode(r, r->entries[i]) == 0 && compare(r, i) == SAME)
+            note_unchanged(r, i);
+        free(r->entries[i]);
+    }
+    return 0;
+}
+
+static int work_many(void *ctx, struct capstan_session *session, void *state,
+                     void **jobs, size_t count)
+{
+    struct restorer *r = state;
+
+    load(r, jobs, count);
+    for (size_t i = 0; i < r->count; i++)
+        begin(r, i);
     capstan_batch_lookup(session, r->files, r->count);
     for (size_t i = 0; i < r->count; i++)
         r->files[i].rc = judge(r, i);
@@ -498,4 +550,15 @@ struct pool_ops restore_ops(struct restore *restore)
                              .drop = item_drop,
                              .weigh = item_weigh,
                              .work_many = work_many};
+}
+
+void restore_find_links(struct restore *restore)
+{
+    struct selection further = restore->selection;
+    struct pool_ops ops = restore_ops(restore);
+
+    further.files.count = 0;
+    ops.work_many = survey_many;
+    if (further.links.count > 0 && !further.backup->options.is_overwriting)
+        selection_work(&further, &ops);
 }
