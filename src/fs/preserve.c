@@ -90,7 +90,7 @@ static int list_xattrs(const struct side_entry *from, char *names,
     }
     length = (from->stat.type == CAPSTAN_SYMLINK ? llistxattr : listxattr)(
         from->path, names, XATTR_LIST_MAX);
-    *length_out = length > 0 ? own_xattrs_hide(names, (size_t)length) : 0;
+    *length_out = length > 0 ? (size_t)length : 0;
     return length >= 0 || errno == ENOTSUP ? 0 : -errno;
 }
 
@@ -136,6 +136,13 @@ static int copy_xattrs(const struct side_entry *from, const struct target *to)
 
     for (const char *name = names; rc == 0 && name < names + total;
          name += strlen(name) + 1) {
+        if (strncmp(name, OWN_XATTR, strlen(OWN_XATTR)) == 0) {
+            tool_error(
+                to->path,
+                "warning: attribute %s is not kept: the name is reserved",
+                name);
+            continue;
+        }
         if ((rc = get_xattr(from, name, value, &length)) == 0)
             rc = set_xattr(to, name, value, length);
         if (rc == -ENOTSUP || rc == -E2BIG || rc == -ENOSPC || rc == -ERANGE ||

@@ -160,3 +160,10 @@ if python3 -c 'import os; os.setxattr("marked", "system.posix_acl_access", bytes
 else
     echo "left out: access lists"
 fi
+mkdir reserved
+echo bytes >reserved/file
+if python3 -c 'import os; os.setxattr("reserved/file", "user.capstan.x", b"1")' 2>/dev/null; then
+    says 0 'user.capstan.x is not kept: the name is reserved' cp -a reserved capstan:/
+else
+    echo "left out: reserved attributes"
+fi
