@@ -87,19 +87,23 @@ def calls_in(directory: int, fd: int, number: int) -> list[Callable[[], object]]
 
 def check_waiters(server: int, mount: str) -> None:
     near, far = directory_on(mount, 1), directory_on(mount, 2)
+    # It must not inherit fd: on Linux 6.1 a close waits for the file's lock in the kernel.
+    wait_end, go_end = os.pipe()
+    other = start(lambda: (os.close(go_end), os.read(wait_end, 1), use(near)))
     directory, fd = os.open(far, os.O_RDONLY), os.open(f"{far}/file", os.O_RDONLY | os.O_DIRECT)
     with stopped(server):
         pids = [start(call) for i in range(WAITERS) for call in calls_in(directory, fd, i)]
         pids += [start(lambda: os.fstatvfs(fd)) for _ in range(3 * WAITERS)]
         for pid in pids:
             await_sleep(pid)
-        assert status_of(start(lambda: use(near)), "a program on another server") == 0
+        os.write(go_end, b"x")
+        assert status_of(other, "a program on another server") == 0
         for pid in pids:
             os.kill(pid, signal.SIGKILL if pid % 2 else signal.SIGTERM)
         for pid in pids:
             assert status_of(pid, "a killed program") < 0
-    os.close(fd)
-    os.close(directory)
+    for descriptor in fd, directory, wait_end, go_end:
+        os.close(descriptor)
 
 
 def check_killed_writer(server: int, mount: str) -> None:
