@@ -331,7 +331,7 @@ static int verify_unsealed(struct capstan_session *session, uint64_t ino,
                            enum cli_verify how)
 {
     struct cli_call call = {.opcode = PROTO_OP_tier_get,
-                            .req.tier_get = {ino, true}};
+                            .req.tier_get = {.ino = ino, .as_owner = true}};
     const struct inode *inode = &call.rep.tier_get.inode;
     int rc = call_home(session, ino, &call, "seal");
 

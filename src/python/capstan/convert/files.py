@@ -155,7 +155,7 @@ def create(path: str, work: str) -> Iterator[Output]:
                 file.close()
                 os.replace(temporary, path)
     except BaseException:
-        with contextlib.suppress(OSError), file:
+        with contextlib.suppress(OSError), contextlib.closing(file):
             remove(temporary)
         raise
 
