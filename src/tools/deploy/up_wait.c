@@ -115,7 +115,8 @@ static enum up_outcome wait_target(struct up *up,
 
         if (rc == 0)
             return UP_ANSWERS;
-        if (rc == -ETIMEDOUT)
+        /* A server of this machine may be slow to listen; its exit is seen. */
+        if (rc == -ETIMEDOUT || (rc == -ECONNREFUSED && up->hosts.count == 0))
             refused_ns = 0;
         else if (refused_ns == 0)
             refused_ns = asked_ns;
