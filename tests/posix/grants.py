@@ -66,6 +66,8 @@ def check_repeated(what: str, job: Callable[[], object]) -> None:
 def second_import_is_cheap() -> None:
     shutil.copytree(os.path.dirname(numpy.__file__), f"{DEFAULT}/python/numpy",
                     ignore=shutil.ignore_patterns("tests", "*.pyi", "include"))
+    for entry in os.scandir(f"{CACHED}/python/numpy"):  # a first contact gets no grants yet
+        entry.stat()
     script = (f"import sys; sys.path.insert(0, '{CACHED}/python'); import numpy;"
               f"assert numpy.__file__.startswith('{CACHED}')")
     check_repeated("import numpy", lambda: run(sys.executable, "-B", "-c", script))
