@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Operations on one object: obj_stat, obj_truncate, obj_allocate, obj_sync,
- * obj_destroy, obj_state, obj_verify, obj_version.
+ * obj_destroy, obj_state, obj_version.
  *
  * The happy path: one operation of the object store, then the answer. A sync
  * is one of the names too, at the same time, for a file that is durable has a
@@ -23,7 +23,6 @@
 #include "base/err.h"
 #include "base/mem.h"
 #include "base/rng.h"
-#include "server/copies/data/forward.h"
 #include "server/data/data.h"
 #include "server/server.h"
 #include "server/tier/fetch_queue.h"
@@ -31,7 +30,6 @@
 
 #include <assert.h>
 #include <stdlib.h>
-#include <string.h>
 
 #define SUMS_SHARE 1024 /* bytes that take one byte of sums */
 
@@ -44,8 +42,6 @@ struct object_task {
     struct rpc_request *request;
     uint64_t size;     /* grow: at least this */
     bool is_growing;   /* its turn has come */
-    const struct peer *away; /* VERIFY: these two as they were at its start */
-    uint64_t nfaults;
     struct object_task *next; /* in the free list or in grows */
 };
 
@@ -198,71 +194,6 @@ void op_obj_state(struct srv_target *target, struct rpc_request *request)
     task->io.turn = req->turn;
     task->io.length = req->size;
     obj_submit(target->objects, &task->io);
-}
-
-/*
- * obj_verify: the comparison of sizes with which a scrub begins each object. It
- * restores what a copy has lost, and names a copy that could not take part.
- */
-
-static const struct peer *find_away(const struct copies *copies)
-{
-    for (unsigned i = 0; i < COPIES_MAX; i++)
-        if (is_peer(copies, i) && !peer_has_joined(&copies->peers[i]))
-            return &copies->peers[i];
-    return NULL;
-}
-
-static void tell_away(const struct object_task *task,
-                      struct proto_rep_obj_verify *rep)
-{
-    const struct srv_target *target = task->target;
-    const char *name = task->away->self->server->name;
-    uint64_t heard_ns = task->away->heard_ns;
-
-    rep->away = (struct proto_bytes){(const uint8_t *)name,
-                                     (uint32_t)strnlen(name, PROTO_NAME_MAX)};
-    rep->away_ns = clock_now(target->clock) -
-                   (heard_ns != 0 ? heard_ns : target->started_ns);
-    rep->may_be_lost = task->io.size_out == 0 && task->io.mtime_ns_out == 0 &&
-                       !forward_is_empty(target->copied, task->io.ino);
-}
-
-static void verified(struct obj_io *io)
-{
-    struct object_task *task = (struct object_task *)io;
-    const struct copies *copies = task->target->copies;
-    union proto_rep rep = {.obj_verify.size = io->size_out};
-    int rc = code_of(io);
-
-    if (task->target->is_closing || copies == NULL || rc == -ERR_CORRUPT ||
-        copies->nfaults != task->nfaults || find_away(copies) != task->away)
-        rc = -ERR_BUSY;
-    else if (task->away != NULL)
-        tell_away(task, &rep.obj_verify);
-    answer(task, rc, &rep);
-}
-
-static void measured(struct obj_io *io)
-{
-    union proto_rep rep = {.obj_verify.size = io->size_out};
-
-    answer((struct object_task *)io, 0, &rep);
-}
-
-void op_obj_verify(struct srv_target *target, struct rpc_request *request)
-{
-    struct object_task *task =
-        task_take(target, request, OBJ_STAT, request->body.obj_verify.ino,
-                  target->copies != NULL ? verified : measured);
-
-    if (target->copies == NULL) {
-        obj_submit(target->objects, &task->io);
-        return;
-    }
-    task->away = find_away(target->copies);
-    task->nfaults = target->copies->nfaults;
-    forward_check_size(target->copied, &task->io, SIZES_RESTORE);
 }
 
 /*
