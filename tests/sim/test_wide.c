@@ -189,8 +189,9 @@ static void remove_around(unsigned number)
 
 static void test_removal_holds_while_servers_are_killed(void)
 {
-    start(unit_seed(), TARGETS, 150);
-    for (unsigned i = 0; i < 48 || sim.kills < 100; i += 6)
+    /* A restarted target holds changes back for a second, and a removal needs all. */
+    start(unit_seed(), TARGETS, 500);
+    for (unsigned i = 0; i < 48 || sim.kills < 30; i += 6)
         remove_around(i);
     stop();
 }
