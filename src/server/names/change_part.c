@@ -181,9 +181,15 @@ static bool take_term(struct srv_target *target, uint16_t leader, uint64_t term)
  */
 void op_part(struct srv_target *target, struct rpc_request *request)
 {
-    static const struct names_plan plan = {
-        .run = run_part, .done = part_done, .is_write = true,
-        .wants_sync = true, .is_repeatable = true};
+    /* What locks must not be parked: the end of its change could overtake it. */
+    const struct names_plan plan = {
+        .run = run_part,
+        .done = part_done,
+        .is_write = true,
+        .wants_sync = true,
+        .is_repeatable = request->opcode == PROTO_OP_entry_settle ||
+                         request->opcode == PROTO_OP_thaw ||
+                         settles_inode(request->opcode)};
     const union proto_req *body = &request->body;
 
     if (settles_inode(request->opcode) && mounts_are_present(&target->mounts))
