@@ -58,7 +58,7 @@ rpc_libs = src/rpc/librpc.la src/map/libmap.la src/auth/libauth.la \
 include src/base/module.am
 include src/auth/module.am
 include src/registry/module.am
-include src/fs/module.am
+include src/transfer/module.am
 include src/proto/module.am
 include src/net/module.am
 include src/store/module.am
@@ -72,6 +72,10 @@ include src/python/module.am
 include src/posix/module.am
 include src/mount/module.am
 include src/preload/module.am
+include src/console/module.am
+include src/admin/module.am
+include src/agents/module.am
+include src/dataset/module.am
 include src/tools/module.am
 include adio/module.am
 include src/mpiio/module.am

@@ -28,13 +28,10 @@ src/base       base
 src/net        base net net/local
 src/net/local  base net net/local
 src/net/ofi    base net net/ofi
-src/net/sim    base net net/sim
 src/net/tcp    base net net/tcp
 src/proto      base proto
 src/auth       base auth
 src/registry   base registry
-src/fs         base tools fs capstan
-src/fs/s3      base registry fs fs/s3
 src/store      base store
 src/meta       base meta
 src/map        base auth map
@@ -43,21 +40,24 @@ src/server     base auth map net proto registry rpc store meta server server/cop
 src/server/copies/record base map proto registry store server/copies/record
 src/server/copies/names  base meta server server/copies/names
 src/client     base auth map net proto registry rpc client capstan
-src/tools      base tools capstan
-src/tools/status   base map registry tools tools/copies tools/upkeep tools/status capstan
-src/tools/copies   base auth map registry tools tools/copies capstan
-src/tools/deploy   base auth map registry tools tools/copies tools/status tools/deploy capstan
-src/tools/check    base map net registry tools tools/copies tools/status tools/deploy tools/ec tools/check capstan
-src/tools/save     base map registry tools tools/copies tools/save capstan
-src/tools/ec       base fs map tools tools/copies tools/status tools/deploy tools/trees tools/ec capstan
-src/tools/upkeep   base tools tools/copies tools/status tools/ec tools/upkeep capstan
-src/tools/trees    base fs tools tools/copy tools/trees capstan
-src/tools/copy     base fs tools tools/copy capstan
-src/tools/datasets base fs loader/format tools tools/copy tools/datasets capstan
-src/tools/tier     base fs tools tools/status tools/deploy tools/copy tools/trees tools/tier capstan
-src/tools/sync     base fs tools tools/deploy tools/copy tools/trees tools/datasets tools/tier tools/sync capstan
-src/tools/backup   base fs tools tools/copy tools/trees tools/tier tools/upkeep tools/backup capstan
-src/tools/commands base auth map registry fs loader/format tools tools/status tools/copies tools/deploy tools/check tools/save tools/backup tools/ec tools/upkeep tools/copy tools/trees tools/datasets tools/tier tools/sync tools/commands capstan
+src/console         base console capstan
+src/transfer/s3     base registry transfer/fs transfer/s3
+src/transfer/fs     base console transfer/fs capstan
+src/transfer/copy   base console transfer/fs transfer/copy capstan
+src/transfer/trees  base console transfer/fs transfer/copy transfer/trees capstan
+src/dataset         base console loader/format transfer/fs transfer/copy dataset capstan
+src/admin/placement base auth map registry console admin/placement capstan
+src/admin/status    base map registry console admin/placement agents/upkeep admin/status capstan
+src/admin/deploy    base auth map registry console admin/placement admin/status admin/deploy capstan
+src/admin/save      base map registry console admin/placement admin/save capstan
+src/admin/ec        base map console transfer/fs transfer/trees admin/placement admin/status admin/deploy admin/ec capstan
+src/admin/check     base map net registry console admin/placement admin/status admin/deploy admin/ec admin/check capstan
+src/agents/upkeep   base console admin/placement admin/status admin/ec agents/upkeep capstan
+src/transfer/tier   base console admin/status transfer/fs transfer/copy transfer/trees transfer/tier capstan
+src/agents/mover    base console admin/status admin/deploy transfer/fs transfer/tier agents/mover capstan
+src/transfer/sync   base console admin/deploy dataset transfer/fs transfer/copy transfer/trees transfer/tier transfer/sync capstan
+src/transfer/backup base console agents/upkeep transfer/fs transfer/copy transfer/trees transfer/tier transfer/backup capstan
+src/tools           base auth map registry loader/format console admin/placement admin/status admin/deploy admin/save admin/ec admin/check agents/upkeep agents/mover dataset transfer/fs transfer/copy transfer/trees transfer/tier transfer/sync transfer/backup tools capstan
 src/posix      base posix capstan
 src/mount      base posix mount capstan
 src/preload    base posix preload capstan
@@ -89,9 +89,9 @@ liburing.h     src/store/files/queue_uring[.]c
 rocksdb/       src/meta/kv_rocksdb[.]c
 numa.h         src/base/numa
 blkid/         src/base/device_blkid[.]c
-sodium.h       src/auth/ src/registry/etcd_json[.]c src/fs/s3/text[.]c
+sodium.h       src/auth/ src/registry/etcd_json[.]c src/transfer/s3/text[.]c
 curl/          src/registry/libcurl[.]h
-jansson.h      src/registry/etcd_json[.]c src/fs/s3/config[.]c
+jansson.h      src/registry/etcd_json[.]c src/transfer/s3/config[.]c
 munge.h        src/auth/munge[.]c
 microhttpd.h   src/server/metrics/http[.]c
 cyaml/         src/map/cluster_yaml[.]c
@@ -162,6 +162,8 @@ check_layers() {
                 return part[2]
             if (part[1] == "capstan" || part[1] == "benchmarks")
                 return part[1]
+            if (part[1] == "doubles")
+                return "doubles"
             return substr(row_of("src/" name), 5)
         }
         {
@@ -229,7 +231,9 @@ check_words() {
 }
 
 check_programs() {
-    sources -name '*.c' \( -path 'src/tools/*' -o -path 'src/fs/*' \) |
+    sources -name '*.c' \( -path 'src/tools/*' -o -path 'src/console/*' \
+        -o -path 'src/admin/*' -o -path 'src/agents/*' -o -path 'src/dataset/*' \
+        -o -path 'src/transfer/*' \) |
         xargs grep -nE '(^|[^A-Za-z0-9_])(popen|posix_spawnp?|system|vfork) *[(][^0-9]' \
             /dev/null | report programs
 }

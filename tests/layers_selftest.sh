@@ -64,7 +64,9 @@ include '"meta/names.h"' | finds layers src/store/x.c
 include '"server/server.h"' | finds layers src/client/x.c
 include '"client/session.h"' | finds layers src/server/x.c
 include '"rpc/rpc.h"' | finds layers src/tools/x.c
-include '"tools/deploy/a.h"' | finds layers src/tools/status/x.c
+include '"tools/commands/a.h"' | finds layers src/transfer/fs/x.c
+include '"doubles/net/sim.h"' | finds layers src/net/x.c
+include '"admin/deploy/a.h"' | finds layers src/admin/status/x.c
 include '"client/session.h"' | finds layers adio/ad_capstan/x.c
 include '<capstan/file.h>' | finds layers adio/common/x.c
 include '<capstan/file.h>' | finds layers src/mpiio/x.c
@@ -73,7 +75,7 @@ include '"client/session.h"' | finds layers src/loader/x.c
 include '"base/a.h"' | finds layers src/unheard-of/x.c
 include '"../net/net.h"' | finds layers src/base/y.c
 include '<rdma/fabric.h>' | finds vendors src/server/y.c
-include '<liburing.h>' | finds vendors src/store/mem/obj_mem.c
+include '<liburing.h>' | finds vendors src/store/sums/x.c
 include '<rocksdb/c.h>' | finds vendors src/meta/names.c
 include '<numa.h>' | finds vendors src/server/place.c
 include '<mpi.h>' | finds vendors src/client/z.c

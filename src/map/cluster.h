@@ -132,7 +132,7 @@ struct cluster_generation {
 #define DEPLOYMENT_ETCD_MAX 3
 #define DEPLOYMENT_PROVIDER_MAX 64
 
-/* The record of `capstan up` (tools/deploy): what it was asked for at first, and how
+/* The record of `capstan up` (admin/deploy): what it was asked for at first, and how
  * its members of etcd find each other. It travels with the map, so that one rename or
  * one write to etcd replaces both. */
 struct cluster_deployment {

@@ -9,7 +9,6 @@
  *   ofi/    libfabric, for all other providers
  *   local/  in front of either: shared memory between processes of one machine
  *   dual.c  a server that listens on both
- *   sim/    the simulated network
  *
  * The happy path: net_open() makes an endpoint that listens; net_name() is the
  * blob by which others reach it; net_peer_add() turns a host and service, or

@@ -6,7 +6,7 @@
  * wins.
  *
  *   etcd.c  etcd, by its JSON interface
- *   sim.c   a simulated one: slow, cut off, restarted
+ *   tests/doubles has a simulated one: slow, cut off, restarted
  *
  * The happy path: registry_open(); registry_submit() an operation; its done()
  * runs in a registry_poll() later on; registry_close().

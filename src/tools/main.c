@@ -11,7 +11,8 @@
 
 #include "base/env.h"
 #include "config.h"
-#include "tools/tool.h"
+#include "console/tool.h"
+#include "tools/commands/commands.h"
 
 static const struct tool_command commands[] = {
     {"up", "", "start a cluster on this machine, or on several", 0, 0, cmd_up},

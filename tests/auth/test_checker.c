@@ -2,7 +2,7 @@
 /* The queue of checks, with verifiers of the test's own, and auth_sim on top. */
 #include "auth/bond.c"
 #include "auth/checker.c"
-#include "auth/sim.c"
+#include "doubles/auth.c"
 
 #include "tests/auth/fixture.h"
 

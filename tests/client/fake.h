@@ -13,7 +13,7 @@
 
 #include "base/rng.h"
 #include "client/cli.h"
-#include "net/sim/sim.h"
+#include "doubles/net/sim.h"
 
 #define FAKE_TARGETS_MAX 12
 #define FAKE_NAMES_MAX 256

@@ -2,7 +2,7 @@
 /*
  * kv_mem: the contract, then faults and loss of power.
  */
-#include "meta/kv_mem.c"
+#include "doubles/kv_mem.c"
 
 #include "tests/meta/kv_contract.h"
 

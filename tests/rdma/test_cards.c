@@ -5,7 +5,7 @@
  */
 #define RDMA_ROOT "."
 #include "base/rdma.c"
-#include "tools/deploy/cards.c"
+#include "admin/deploy/cards.c"
 
 #include "tests/base/unit.h"
 

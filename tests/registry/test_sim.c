@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-#include "registry/sim.h"
+#include "doubles/registry.h"
 
 #include "base/rng.h"
 #include "tests/base/unit.h"

@@ -7,7 +7,7 @@
 
 #include "base/err.h"
 #include "base/rng.h"
-#include "net/sim/sim.h"
+#include "doubles/net/sim.h"
 #include "proto/counters.h"
 #include "proto/status.h"
 #include "rpc/rpc.h"

@@ -10,7 +10,7 @@
 #define CAPSTAN_TESTS_SERVER_KIT_H
 
 #include "base/clock.h"
-#include "net/sim/sim.h"
+#include "doubles/net/sim.h"
 #include "rpc/rpc.h"
 #include "server/target.h"
 

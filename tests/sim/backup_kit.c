@@ -3,7 +3,7 @@
 
 /* The client's headers have a `struct run` too. */
 #define run backup_run
-#include "tools/backup/contents.h"
+#include "transfer/backup/contents.h"
 #undef run
 
 #include <ftw.h>

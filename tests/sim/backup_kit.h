@@ -13,7 +13,7 @@
 #define CAPSTAN_TESTS_SIM_BACKUP_KIT_H
 
 #include "sim/sim_cluster.h"
-#include "tools/backup/backup.h"
+#include "transfer/backup/backup.h"
 
 #define KIT_HOST (SIM_TARGETS_MAX + 1) /* that runs the command */
 

@@ -3,8 +3,8 @@
 
 #include "sim/incidents.h"
 #include "sim/processes.h"
-#include "tools/copies/balance.h"
-#include "tools/tool.h"
+#include "admin/placement/balance.h"
+#include "console/tool.h"
 
 #include <errno.h>
 #include <stdarg.h>

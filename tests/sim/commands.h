@@ -14,7 +14,7 @@
 #define CAPSTAN_TESTS_SIM_COMMANDS_H
 
 #include "sim/nemesis.h"
-#include "tools/copies/move.h"
+#include "admin/placement/move.h"
 
 /* With nothing set: `capstan balance`. */
 struct command {

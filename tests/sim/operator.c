@@ -3,7 +3,7 @@
 
 #include "capstan/cluster.h"
 #include "capstan/copies.h"
-#include "tools/status/copies.h"
+#include "admin/status/copies.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "sim/programs.h"
 
-#include "net/sim/priv.h"
+#include "doubles/net/priv.h"
 
 #include <stdlib.h>
 #include <ucontext.h>

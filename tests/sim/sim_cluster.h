@@ -14,8 +14,8 @@
 #include "base/clock.h"
 #include "base/rng.h"
 #include "client/cli.h"
-#include "net/sim/sim.h"
-#include "registry/sim.h"
+#include "doubles/net/sim.h"
+#include "doubles/registry.h"
 #include "server/copies/record/record.h"
 #include "server/target.h"
 

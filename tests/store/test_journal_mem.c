@@ -2,7 +2,7 @@
 /*
  * journal_mem: what reaches the durable image, and when.
  */
-#include "store/mem/journal.c"
+#include "doubles/store/journal.c"
 
 #include "tests/base/unit.h"
 

@@ -2,7 +2,7 @@
 /*
  * obj_mem: the contract, then faults, capacity and loss of power.
  */
-#include "store/mem/obj_mem.c"
+#include "doubles/store/obj_mem.c"
 
 #include "base/rng.h"
 #include "tests/store/obj_contract.h"

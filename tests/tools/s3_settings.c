@@ -5,7 +5,7 @@
  */
 #include <stdio.h>
 
-#include "fs/s3/request.h"
+#include "transfer/s3/request.h"
 
 int main(int argc, char **argv)
 {

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-#include "tools/check/check.c"
-#include "tools/check/etcd.c"
-#include "tools/check/names.c"
-#include "tools/check/targets.c"
-#include "tools/status/copies.c"
-#include "tools/status/health.c"
-#include "tools/status/look.c"
-#include "tools/status/misplaced.c"
+#include "admin/check/check.c"
+#include "admin/check/etcd.c"
+#include "admin/check/names.c"
+#include "admin/check/targets.c"
+#include "admin/status/copies.c"
+#include "admin/status/health.c"
+#include "admin/status/look.c"
+#include "admin/status/misplaced.c"
 
 #include "config.h"
 #include "tests/base/unit.h"
@@ -362,5 +362,5 @@ int main(void)
         UNIT_TEST(test_a_fault_of_several_hosts_is_told_once),
     };
 
-    return UNIT_MAIN("tools/check", tests);
+    return UNIT_MAIN("admin/check", tests);
 }

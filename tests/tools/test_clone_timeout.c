@@ -7,7 +7,8 @@
  * hold four files and a link each.
  */
 #include "tests/base/unit.h"
-#include "tools/tool.h"
+#include "console/tool.h"
+#include "tools/commands/commands.h"
 
 #include <capstan/batch.h>
 #include <capstan/tier.h>

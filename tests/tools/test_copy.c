@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-#include "tools/copy/copy.c"
+#include "transfer/copy/copy.c"
 
-#include "fs/directory.h"
+#include "transfer/fs/directory.h"
 #include "tests/base/unit.h"
 
 #include <dirent.h>

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #define TOOLS_SBINDIR "/nowhere"
-#include "tools/deploy/cluster_file.c"
-#include "tools/deploy/copies.c"
-#include "tools/deploy/etcd.c"
-#include "tools/deploy/root.c"
-#include "tools/deploy/ports.c"
-#include "tools/deploy/processes.c"
+#include "admin/deploy/cluster_file.c"
+#include "admin/deploy/copies.c"
+#include "admin/deploy/etcd.c"
+#include "admin/deploy/root.c"
+#include "admin/deploy/ports.c"
+#include "admin/deploy/processes.c"
 
 #include "map/cluster.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-#include "tools/trees/find_expr.c"
+#include "transfer/trees/find_expr.c"
 
 #include "tests/base/unit.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-#include "tools/sync/glob.c"
+#include "transfer/sync/glob.c"
 
 #include "tests/base/unit.h"
 

@@ -3,8 +3,8 @@
  * hosts and agents: lists of names, the record, the words of a shell, and what
  * is made of agents that answer, fail and are silent.
  */
-#include "tools/deploy/agents.c"
-#include "tools/deploy/hosts.c"
+#include "admin/deploy/agents.c"
+#include "admin/deploy/hosts.c"
 
 #include "tests/base/unit.h"
 

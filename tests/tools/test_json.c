@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-#include "tools/json.c"
+#include "console/json.c"
 
 #include "tests/base/unit.h"
 

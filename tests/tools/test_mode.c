@@ -2,7 +2,7 @@
 /*
  * Modes are changed as chmod(1) changes them: random ones are given to both.
  */
-#include "tools/trees/mode.c"
+#include "transfer/trees/mode.c"
 
 #include "base/rng.h"
 #include "tests/base/unit.h"

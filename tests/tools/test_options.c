@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-#include "tools/options.c"
+#include "console/options.c"
 
 #include "tests/base/unit.h"
 

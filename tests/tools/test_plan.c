@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-#include "tools/copies/plan.c"
+#include "admin/placement/plan.c"
 
 #include "tests/base/unit.h"
 

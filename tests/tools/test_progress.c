@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-#include "tools/progress.c"
+#include "console/progress.c"
 
 #include "tests/base/unit.h"
 

@@ -8,8 +8,8 @@
 
 #include <string.h>
 
-#include "fs/fs.h"
-#include "fs/s3/request.h"
+#include "transfer/fs/fs.h"
+#include "transfer/s3/request.h"
 
 #define EMPTY                                                                  \
     ("x-amz-content-sha256:"                                                   \

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-#include "tools/progress.c"
-#include "tools/status/copies.c"
-#include "tools/status/health.c"
-#include "tools/status/look.c"
-#include "tools/status/overview.c"
-#include "tools/status/safety.c"
+#include "console/progress.c"
+#include "admin/status/copies.c"
+#include "admin/status/health.c"
+#include "admin/status/look.c"
+#include "admin/status/overview.c"
+#include "admin/status/safety.c"
 
 #include "tests/base/unit.h"
 
@@ -594,5 +594,5 @@ int main(void)
         UNIT_TEST(test_a_member_is_on_the_host_that_it_names),
     };
 
-    return UNIT_MAIN("tools/status", tests);
+    return UNIT_MAIN("admin/status", tests);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Supervises the keeper, `capstan upkeep run`: a child of the server that
- * serves the cluster's first target (tools/upkeep/upkeep.h). It is an ordinary
+ * serves the cluster's first target (agents/upkeep/upkeep.h). It is an ordinary
  * client, and writes to the server's log.
  *
  * A cluster that never had a keeper, a limit or a setting gets its first one

@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * capstan backup: its command line, and the summary. The work is in
- * tools/backup.
+ * transfer/backup.
  */
 #include <inttypes.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "tools/backup/repository.h"
-#include "tools/options.h"
-#include "tools/tier/origin.h"
-#include "tools/trees/workers.h"
+#include "transfer/backup/repository.h"
+#include "console/options.h"
+#include "transfer/tier/origin.h"
+#include "transfer/trees/workers.h"
+#include "tools/commands/commands.h"
 
 #define JOBS 8
 

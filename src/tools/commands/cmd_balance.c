@@ -1,17 +1,18 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * capstan balance: move whole targets until disks are filled evenly and servers
- * have equally many primaries (tools/copies/balance.h), and print the result.
+ * have equally many primaries (admin/placement/balance.h), and print the result.
  */
 #include <limits.h>
 #include <stdio.h>
 
-#include "tools/copies/balance.h"
-#include "tools/deploy/raise.h"
-#include "tools/ec/drain.h"
-#include "tools/json.h"
-#include "tools/options.h"
-#include "tools/progress.h"
+#include "admin/placement/balance.h"
+#include "admin/deploy/raise.h"
+#include "admin/ec/drain.h"
+#include "console/json.h"
+#include "console/options.h"
+#include "console/progress.h"
+#include "tools/commands/commands.h"
 
 struct output {
     struct json json;

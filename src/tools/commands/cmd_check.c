@@ -14,13 +14,14 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "tools/check/check.h"
-#include "tools/check/fabric.h"
-#include "tools/deploy/agents.h"
-#include "tools/deploy/cluster_file.h"
-#include "tools/deploy/hosts.h"
-#include "tools/json.h"
-#include "tools/options.h"
+#include "admin/check/check.h"
+#include "admin/check/fabric.h"
+#include "admin/deploy/agents.h"
+#include "admin/deploy/cluster_file.h"
+#include "admin/deploy/hosts.h"
+#include "console/json.h"
+#include "console/options.h"
+#include "tools/commands/commands.h"
 
 /* The wait for a silent target; a port where nothing listens takes 4 s. */
 #define TIMEOUT_SEC_DEFAULT 8

@@ -18,11 +18,12 @@
 
 #include "base/clock.h"
 #include "base/crc32c.h"
-#include "fs/walk.h"
-#include "tools/options.h"
-#include "tools/trees/removal.h"
-#include "tools/trees/tree.h"
-#include "tools/trees/workers.h"
+#include "transfer/fs/walk.h"
+#include "console/options.h"
+#include "transfer/trees/removal.h"
+#include "transfer/trees/tree.h"
+#include "transfer/trees/workers.h"
+#include "tools/commands/commands.h"
 
 #define JOBS 8
 

@@ -10,9 +10,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tools/options.h"
-#include "tools/trees/tree.h"
-#include "tools/trees/workers.h"
+#include "console/options.h"
+#include "transfer/trees/tree.h"
+#include "transfer/trees/workers.h"
+#include "tools/commands/commands.h"
 
 #define REMOTE "capstan:"
 

@@ -18,12 +18,13 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "tools/deploy/cluster_file.h"
-#include "tools/deploy/etcd.h"
-#include "tools/deploy/missing.h"
-#include "tools/options.h"
-#include "tools/sync/exports.h"
-#include "tools/tier/background.h"
+#include "admin/deploy/cluster_file.h"
+#include "admin/deploy/etcd.h"
+#include "admin/deploy/missing.h"
+#include "console/options.h"
+#include "transfer/sync/exports.h"
+#include "agents/mover/background.h"
+#include "tools/commands/commands.h"
 
 static int purge(const char *root, const struct deploy_shape *shape)
 {

@@ -14,11 +14,12 @@
 #include <uthash.h>
 
 #include "base/mem.h"
-#include "fs/listing.h"
-#include "fs/walk.h"
-#include "tools/json.h"
-#include "tools/options.h"
-#include "tools/progress.h"
+#include "transfer/fs/listing.h"
+#include "transfer/fs/walk.h"
+#include "console/json.h"
+#include "console/options.h"
+#include "console/progress.h"
+#include "tools/commands/commands.h"
 
 /* A file of several names that was met. */
 struct seen {

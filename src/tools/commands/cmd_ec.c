@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * capstan ec enable | encode | decode | status: erasure coding (tools/ec).
+ * capstan ec enable | encode | decode | status: erasure coding (admin/ec).
  */
 #include <string.h>
 
 #include "map/slices.h"
-#include "tools/ec/enable.h"
-#include "tools/ec/files.h"
-#include "tools/options.h"
+#include "admin/ec/enable.h"
+#include "admin/ec/files.h"
+#include "console/options.h"
+#include "tools/commands/commands.h"
 
 #define STATUS_TIMEOUT_SEC 10
 

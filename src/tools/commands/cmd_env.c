@@ -17,12 +17,13 @@
 #include <unistd.h>
 
 #include "base/env.h"
-#include "tools/deploy/cluster_file.h"
-#include "tools/deploy/job_env.h"
-#include "tools/deploy/which_mpi.h"
-#include "tools/options.h"
+#include "admin/deploy/cluster_file.h"
+#include "admin/deploy/job_env.h"
+#include "admin/deploy/which_mpi.h"
+#include "console/options.h"
 
 #include "config.h"
+#include "tools/commands/commands.h"
 
 /* Two names of one parameter; the long one counts first. Open MPI 5 hands the short
  * one on to PMIx, which complains of every file there in each program. */

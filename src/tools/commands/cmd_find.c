@@ -8,10 +8,11 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "fs/listing.h"
-#include "tools/options.h"
-#include "tools/show.h"
-#include "tools/trees/find_expr.h"
+#include "transfer/fs/listing.h"
+#include "console/options.h"
+#include "console/show.h"
+#include "transfer/trees/find_expr.h"
+#include "tools/commands/commands.h"
 
 struct search {
     struct tool_place place;

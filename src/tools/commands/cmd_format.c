@@ -20,7 +20,8 @@
 #include "base/device.h"
 #include "base/err.h"
 #include "base/process.h"
-#include "tools/options.h"
+#include "console/options.h"
+#include "tools/commands/commands.h"
 
 #define SIZE_MIN ((uint64_t)64 << 20)
 #define FORCES 2 /* --force so often */

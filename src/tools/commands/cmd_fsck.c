@@ -11,8 +11,9 @@
 
 #include <capstan/check.h>
 
-#include "tools/json.h"
-#include "tools/options.h"
+#include "console/json.h"
+#include "console/options.h"
+#include "tools/commands/commands.h"
 
 enum { FSCK_REPAIRED = 1, FSCK_LEFT = 4, FSCK_FAILED = 8, FSCK_USAGE = 16 };
 

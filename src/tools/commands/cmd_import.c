@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * capstan import: its command line, and the start of its mover. The work is in
- * tools/sync/import.c.
+ * transfer/sync/import.c.
  */
-#include "tools/sync/import.h"
-#include "tools/tier/background.h"
-#include "tools/tier/mover.h"
+#include "transfer/sync/import.h"
+#include "agents/mover/background.h"
+#include "agents/mover/mover.h"
+#include "tools/commands/commands.h"
 
 #define JOBS 16
 

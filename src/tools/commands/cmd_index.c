@@ -12,10 +12,11 @@
 #include <string.h>
 
 #include "base/hash.h"
-#include "tools/datasets/choose.h"
-#include "tools/datasets/classes.h"
-#include "tools/datasets/scanner.h"
-#include "tools/options.h"
+#include "dataset/choose.h"
+#include "dataset/classes.h"
+#include "dataset/scanner.h"
+#include "console/options.h"
+#include "tools/commands/commands.h"
 
 #define THREADS_MAX 64
 /* Of which rules a part was made; those of earlier ones have other samples. */

@@ -19,9 +19,10 @@
 #include "base/err.h"
 #include "base/process.h"
 #include "registry/entry.h"
-#include "tools/copies/balance.h"
-#include "tools/deploy/cluster_file.h"
-#include "tools/options.h"
+#include "admin/placement/balance.h"
+#include "admin/deploy/cluster_file.h"
+#include "console/options.h"
+#include "tools/commands/commands.h"
 
 #define SYSTEM_FILE "/etc/capstan/cluster.yaml"
 #define SERVICE_USER "capstan"

@@ -15,10 +15,11 @@
 #include <capstan/namespace.h>
 
 #include "base/clock.h"
-#include "fs/side.h"
-#include "tools/ec/files.h"
-#include "tools/options.h"
-#include "tools/show.h"
+#include "transfer/fs/side.h"
+#include "admin/ec/files.h"
+#include "console/options.h"
+#include "console/show.h"
+#include "tools/commands/commands.h"
 
 struct list {
     struct capstan_session *session;

@@ -9,8 +9,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "tools/deploy/deploy.h"
-#include "tools/options.h"
+#include "admin/deploy/deploy.h"
+#include "console/options.h"
+#include "tools/commands/commands.h"
 
 #define ARGS_MAX 24
 #define CACHE_SEC_MAX 86400

@@ -10,14 +10,15 @@
 #include <capstan/inode.h>
 #include <capstan/namespace.h>
 
-#include "fs/identity.h"
-#include "fs/listing.h"
-#include "fs/walk.h"
-#include "tools/copy/origins.h"
-#include "tools/json.h"
-#include "tools/options.h"
-#include "tools/progress.h"
-#include "tools/status/trash.h"
+#include "transfer/fs/identity.h"
+#include "transfer/fs/listing.h"
+#include "transfer/fs/walk.h"
+#include "transfer/copy/origins.h"
+#include "console/json.h"
+#include "console/options.h"
+#include "console/progress.h"
+#include "admin/status/trash.h"
+#include "tools/commands/commands.h"
 
 /* @return 0, also where there is nothing, or -1 (said). */
 static int look(struct capstan_session *session, const char *path,

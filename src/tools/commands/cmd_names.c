@@ -15,9 +15,10 @@
 
 #include "base/inode.h"
 #include "base/umask.h"
-#include "tools/options.h"
-#include "tools/trees/removal.h"
-#include "tools/trees/workers.h"
+#include "console/options.h"
+#include "transfer/trees/removal.h"
+#include "transfer/trees/workers.h"
+#include "tools/commands/commands.h"
 
 static bool is_directory(struct capstan_session *session, const char *path)
 {

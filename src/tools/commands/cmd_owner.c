@@ -13,9 +13,10 @@
 #include <capstan/namespace.h>
 
 #include "base/umask.h"
-#include "fs/walk.h"
-#include "tools/options.h"
-#include "tools/trees/mode.h"
+#include "transfer/fs/walk.h"
+#include "console/options.h"
+#include "transfer/trees/mode.h"
+#include "tools/commands/commands.h"
 
 struct owner {
     struct capstan_session *session;

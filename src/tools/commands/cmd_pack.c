@@ -12,12 +12,13 @@
 #include <sys/stat.h>
 
 #include "base/hash.h"
-#include "tools/datasets/classes.h"
-#include "tools/datasets/content.h"
-#include "tools/datasets/excerpt.h"
-#include "tools/datasets/filetype.h"
-#include "tools/datasets/shard.h"
-#include "tools/options.h"
+#include "dataset/classes.h"
+#include "dataset/content.h"
+#include "dataset/excerpt.h"
+#include "dataset/filetype.h"
+#include "dataset/shard.h"
+#include "console/options.h"
+#include "tools/commands/commands.h"
 
 #define THREADS_MAX 64
 #define SHARDS_MAX 1000000

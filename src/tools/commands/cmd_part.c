@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * capstan part: one host's part in `up`, `down` and `check` on several hosts, run
- * there by tools/deploy/parts.c.
+ * there by admin/deploy/parts.c.
  *
  *  1. Make the root, and lock the part. If the record of the hosts here is newer
  *     than the caller's, say "ahead" and do nothing. Write the files that come on
@@ -32,17 +32,18 @@
 #include <unistd.h>
 
 #include "base/err.h"
-#include "tools/check/check.h"
-#include "tools/check/fabric.h"
-#include "tools/deploy/agents.h"
-#include "tools/deploy/cards.h"
-#include "tools/deploy/cluster_file.h"
-#include "tools/deploy/copies.h"
-#include "tools/deploy/etcd.h"
-#include "tools/deploy/hosts.h"
-#include "tools/deploy/raise.h"
-#include "tools/deploy/restart.h"
-#include "tools/options.h"
+#include "admin/check/check.h"
+#include "admin/check/fabric.h"
+#include "admin/deploy/agents.h"
+#include "admin/deploy/cards.h"
+#include "admin/deploy/cluster_file.h"
+#include "admin/deploy/copies.h"
+#include "admin/deploy/etcd.h"
+#include "admin/deploy/hosts.h"
+#include "admin/deploy/raise.h"
+#include "admin/deploy/restart.h"
+#include "console/options.h"
+#include "tools/commands/commands.h"
 
 #define STOP_WAIT_SEC 10
 

@@ -4,9 +4,10 @@
  * scans. Each subcommand ends by showing the users that it concerns.
  */
 #include "base/env.h"
-#include "tools/options.h"
-#include "tools/progress.h"
-#include "tools/upkeep/upkeep.h"
+#include "console/options.h"
+#include "console/progress.h"
+#include "agents/upkeep/upkeep.h"
+#include "tools/commands/commands.h"
 
 #include <inttypes.h>
 #include <pwd.h>

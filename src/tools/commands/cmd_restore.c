@@ -26,10 +26,11 @@
 #include "map/run_mark.h"
 #include "map/settings.h"
 #include "map/stored.h"
-#include "tools/save/archive.h"
-#include "tools/save/directories.h"
-#include "tools/save/incarnation.h"
-#include "tools/options.h"
+#include "admin/save/archive.h"
+#include "admin/save/directories.h"
+#include "admin/save/incarnation.h"
+#include "console/options.h"
+#include "tools/commands/commands.h"
 
 #define WORDS_MAX 1024
 

@@ -16,12 +16,13 @@
 #include "map/cluster.h"
 #include "registry/etcd_admin.h"
 #include "tools/commands/safe.h"
-#include "tools/copies/map.h"
-#include "tools/ec/health.h"
-#include "tools/json.h"
-#include "tools/options.h"
-#include "tools/status/look.h"
-#include "tools/status/safety.h"
+#include "admin/placement/map.h"
+#include "admin/ec/health.h"
+#include "console/json.h"
+#include "console/options.h"
+#include "admin/status/look.h"
+#include "admin/status/safety.h"
+#include "tools/commands/commands.h"
 
 #define TIMEOUT_SEC_DEFAULT 30
 #define ETCD_LOOK_MS 2000

@@ -10,9 +10,10 @@
 #include <limits.h>
 #include <stdio.h>
 
-#include "tools/save/archive.h"
-#include "tools/save/directories.h"
-#include "tools/options.h"
+#include "admin/save/archive.h"
+#include "admin/save/directories.h"
+#include "console/options.h"
+#include "tools/commands/commands.h"
 
 static int save(const struct cluster *map, const char *path, bool is_forced)
 {

@@ -10,11 +10,12 @@
 
 #include <capstan/cluster.h>
 
-#include "tools/ec/targets.h"
-#include "tools/json.h"
-#include "tools/options.h"
-#include "tools/progress.h"
-#include "tools/upkeep/upkeep.h"
+#include "admin/ec/targets.h"
+#include "console/json.h"
+#include "console/options.h"
+#include "console/progress.h"
+#include "agents/upkeep/upkeep.h"
+#include "tools/commands/commands.h"
 
 #define BUDGET ((uint64_t)8 << 20)
 #define BAD_MAX 256 /* told of one step */

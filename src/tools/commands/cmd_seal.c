@@ -11,10 +11,11 @@
 
 #include <capstan/tier.h>
 
-#include "fs/walk.h"
-#include "tools/options.h"
-#include "tools/progress.h"
-#include "tools/trees/workers.h"
+#include "transfer/fs/walk.h"
+#include "console/options.h"
+#include "console/progress.h"
+#include "transfer/trees/workers.h"
+#include "tools/commands/commands.h"
 
 #define JOBS 8
 

@@ -12,7 +12,8 @@
 #include "auth/auth.h"
 #include "base/err.h"
 #include "registry/etcd_admin.h"
-#include "tools/options.h"
+#include "console/options.h"
+#include "tools/commands/commands.h"
 
 #define SECRET_DEFAULT "/etc/capstan/secret"
 

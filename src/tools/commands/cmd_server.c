@@ -1,22 +1,23 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * capstan server add | remove, while programs run (tools/copies/balance.h).
+ * capstan server add | remove, while programs run (admin/placement/balance.h).
  *
  * In a cluster of `capstan up` that command starts etcd and new servers, and
- * forgets hosts (tools/deploy/up_grow.c). In others the administrator starts a new
+ * forgets hosts (admin/deploy/up_grow.c). In others the administrator starts a new
  * server; a removed one ends by itself.
  */
 #include <stdlib.h>
 
 #include <capstan/cluster.h>
 
-#include "tools/copies/balance.h"
-#include "tools/copies/survey.h"
-#include "tools/deploy/cluster_file.h"
-#include "tools/deploy/raise.h"
-#include "tools/deploy/up.h"
-#include "tools/ec/drain.h"
-#include "tools/options.h"
+#include "admin/placement/balance.h"
+#include "admin/placement/survey.h"
+#include "admin/deploy/cluster_file.h"
+#include "admin/deploy/raise.h"
+#include "admin/deploy/up.h"
+#include "admin/ec/drain.h"
+#include "console/options.h"
+#include "tools/commands/commands.h"
 
 struct request {
     struct tool_place place;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * capstan sync: its command line, and the summary. The work is in tools/sync.
+ * capstan sync: its command line, and the summary. The work is in transfer/sync.
  */
 #include <ctype.h>
 #include <errno.h>
@@ -8,11 +8,12 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "fs/directory.h"
-#include "tools/deploy/agents.h"
-#include "tools/options.h"
-#include "tools/sync/sync.h"
-#include "tools/tier/origin.h"
+#include "transfer/fs/directory.h"
+#include "admin/deploy/agents.h"
+#include "console/options.h"
+#include "transfer/sync/sync.h"
+#include "transfer/tier/origin.h"
+#include "tools/commands/commands.h"
 
 #define JOBS 8
 

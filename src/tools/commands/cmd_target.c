@@ -6,7 +6,7 @@
  *     show ID               how each copy is
  *     handover ID [SERVER]  another copy serves it from now on; nothing is lost
  *     promote ID [SERVER]   the same when the one that served it is lost
- *     replace, add-copy, remove-copy, drain, cancel, map, edit: tools/copies/orders.h
+ *     replace, add-copy, remove-copy, drain, cancel, map, edit: admin/placement/orders.h
  *     add                   cmd_target_add.c
  */
 #include <inttypes.h>
@@ -18,12 +18,13 @@
 #include <capstan/cluster.h>
 #include <capstan/copies.h>
 
-#include "tools/copies/orders.h"
-#include "tools/deploy/raise.h"
-#include "tools/json.h"
-#include "tools/options.h"
-#include "tools/status/copies.h"
-#include "tools/status/look.h"
+#include "admin/placement/orders.h"
+#include "admin/deploy/raise.h"
+#include "console/json.h"
+#include "console/options.h"
+#include "admin/status/copies.h"
+#include "admin/status/look.h"
+#include "tools/commands/commands.h"
 
 #define TIMEOUT_SEC_DEFAULT 30
 

@@ -4,7 +4,7 @@
  *
  * It changes the map in etcd and in this host's cluster file. Stores take the
  * new list of targets when they start. For a cluster of `capstan up` that
- * command does the work, and starts it (tools/deploy/up_targets.c).
+ * command does the work, and starts it (admin/deploy/up_targets.c).
  */
 #include <stdlib.h>
 #include <string.h>
@@ -14,11 +14,12 @@
 
 #include "base/err.h"
 #include "map/stored.h"
-#include "tools/copies/survey.h"
-#include "tools/deploy/cluster_file.h"
-#include "tools/deploy/up.h"
-#include "tools/options.h"
-#include "tools/status/look.h"
+#include "admin/placement/survey.h"
+#include "admin/deploy/cluster_file.h"
+#include "admin/deploy/up.h"
+#include "console/options.h"
+#include "admin/status/look.h"
+#include "tools/commands/commands.h"
 
 #define TOTAL_MAX 4096
 #define SILENCE_SEC 3

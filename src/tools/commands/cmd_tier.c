@@ -1,17 +1,18 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * capstan tier and capstan mover: their command lines, and the summary. The
- * work is in tools/tier.
+ * work is in transfer/tier.
  */
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "tools/tier/actions.h"
-#include "tools/tier/background.h"
-#include "tools/tier/mover.h"
-#include "tools/trees/workers.h"
+#include "transfer/tier/actions.h"
+#include "agents/mover/background.h"
+#include "agents/mover/mover.h"
+#include "transfer/trees/workers.h"
+#include "tools/commands/commands.h"
 
 static const struct {
     const char *name, *done;

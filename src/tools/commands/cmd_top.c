@@ -17,8 +17,9 @@
 
 #include <capstan/cluster.h>
 
-#include "tools/options.h"
-#include "tools/status/look.h"
+#include "console/options.h"
+#include "admin/status/look.h"
+#include "tools/commands/commands.h"
 
 #define TIMEOUT_SEC_DEFAULT 2
 

@@ -7,10 +7,11 @@
 #include <capstan/trash.h>
 
 #include "base/clock.h"
-#include "tools/options.h"
-#include "tools/progress.h"
-#include "tools/show.h"
-#include "tools/upkeep/upkeep.h"
+#include "console/options.h"
+#include "console/progress.h"
+#include "console/show.h"
+#include "agents/upkeep/upkeep.h"
+#include "tools/commands/commands.h"
 
 #include <ctype.h>
 #include <errno.h>

@@ -9,18 +9,18 @@
  *  2. Find which servers live. If all do and answer, there is nothing to do.
  *  3. Start the others on the ports that the cluster file names, so that
  *     clients that are waiting for them go on. With copies etcd comes first
- *     (tools/deploy/etcd.h).
+ *     (admin/deploy/etcd.h).
  *  4. If a server says that its port is taken (it exits with EXIT_IN_USE), ask
  *     etcd for the map, stop all, choose new ports, start all; at most ATTEMPTS
  *     times.
  *  5. Wait until every target has answered.
  *  6. If --hosts names more than it has, put their servers into the map, and do
- *     steps 2 to 5 again (tools/deploy/up_grow.c).
+ *     steps 2 to 5 again (admin/deploy/up_grow.c).
  *
  * On several hosts, `capstan part` does steps 2 and 3 there, on all at once
- * (tools/deploy/hosts.h).
+ * (admin/deploy/hosts.h).
  *
- * A new cluster gets RDMA if all its hosts have a card (tools/deploy/cards.h).
+ * A new cluster gets RDMA if all its hosts have a card (admin/deploy/cards.h).
  * Other hosts tell of theirs when they have started over TCP, and start again if
  * all have one: so hosts without cost no second connection. If the servers do
  * not answer over RDMA, the cluster goes back to TCP.
@@ -36,12 +36,13 @@
 
 #include <capstan/upgrade.h>
 
-#include "tools/deploy/etcd.h"
-#include "tools/deploy/missing.h"
-#include "tools/deploy/raise.h"
-#include "tools/deploy/up.h"
-#include "tools/options.h"
-#include "tools/tier/background.h"
+#include "admin/deploy/etcd.h"
+#include "admin/deploy/missing.h"
+#include "admin/deploy/raise.h"
+#include "admin/deploy/up.h"
+#include "console/options.h"
+#include "agents/mover/background.h"
+#include "tools/commands/commands.h"
 
 static bool has_rdma(const struct up *up)
 {

@@ -21,10 +21,11 @@
 #include "base/level.h"
 #include "base/release.h"
 #include "tools/commands/safe.h"
-#include "tools/deploy/cluster_file.h"
-#include "tools/deploy/restart.h"
-#include "tools/options.h"
-#include "tools/status/releases.h"
+#include "admin/deploy/cluster_file.h"
+#include "admin/deploy/restart.h"
+#include "console/options.h"
+#include "admin/status/releases.h"
+#include "tools/commands/commands.h"
 
 #define TIMEOUT_SEC_DEFAULT 10
 #define WAIT_SEC_DEFAULT 600

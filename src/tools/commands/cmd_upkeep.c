@@ -2,11 +2,12 @@
 /*
  * capstan upkeep: show, configure, pause and resume a cluster's background
  * jobs. `run SERVER PID` and `code SERVER PID` are for servers:
- * tools/upkeep/upkeep.h.
+ * agents/upkeep/upkeep.h.
  */
-#include "tools/options.h"
-#include "tools/progress.h"
-#include "tools/upkeep/upkeep.h"
+#include "console/options.h"
+#include "console/progress.h"
+#include "agents/upkeep/upkeep.h"
+#include "tools/commands/commands.h"
 
 #include <capstan/trash.h>
 

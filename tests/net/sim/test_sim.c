@@ -5,7 +5,7 @@
  */
 #include "base/err.h"
 #include "base/mem.h"
-#include "net/sim/sim.h"
+#include "doubles/net/sim.h"
 
 #include <CUnit/Basic.h>
 #include <CUnit/CUnit.h>

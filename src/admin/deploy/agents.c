@@ -1,0 +1,287 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Writes each script to a file in memory, gives it to the agent as standard
+ * input, and polls a second such file, its output, for the verdict. So there is
+ * no pipe to feed, and an agent that outlives this program gets no SIGPIPE.
+ *
+ * Possible failure modes are: the agent does not reach the host, the host has
+ * no capstan, the script fails, nothing comes until the deadline. The script's
+ * first line of output tells them apart.
+ */
+#include "admin/deploy/agents.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/process.h"
+#include "console/progress.h"
+#include "console/tool.h"
+
+#define GREETING AGENTS_VERDICT "here\n"
+#define SAID_MAX 4000      /* the end of it tells why */
+#define END_NS 2000000000u /* for an agent to end, before SIGKILL */
+#define COMMAND_MAX 2048
+#define STATUS_NO_PROGRAM 127 /* a shell's */
+
+static const struct timespec pause_10ms = {0, 10000000};
+
+int agent_init(struct agent *agent, const char *host)
+{
+    int fd = memfd_create("script", MFD_CLOEXEC);
+
+    *agent = (struct agent){.host = host};
+    agent->said_fd = memfd_create("said", MFD_CLOEXEC);
+    agent->script = fd >= 0 ? fdopen(fd, "w+") : NULL;
+    if (agent->said_fd >= 0 && agent->script != NULL) {
+        fputs("echo '" AGENTS_VERDICT "here'\n", agent->script);
+        return 0;
+    }
+    tool_error(host, "no script for it: %m");
+    if (agent->script == NULL && fd >= 0)
+        close(fd);
+    agent_fini(agent);
+    return -1;
+}
+
+void agent_fini(struct agent *agent)
+{
+    if (agent->script != NULL)
+        fclose(agent->script);
+    if (agent->said_fd > 0)
+        close(agent->said_fd);
+    agent->script = NULL;
+    agent->said_fd = 0;
+}
+
+void agent_quote(FILE *script, const char *text)
+{
+    fputc('\'', script);
+    for (; *text != '\0'; text++)
+        if (*text == '\'')
+            fputs("'\\''", script);
+        else
+            fputc(*text, script);
+    fputc('\'', script);
+}
+
+/*
+ * srun takes its options from these variables too (src/srun/opt.c of Slurm 26.05),
+ * and sbatch sets many of them for the job's own tasks. They would confine a
+ * host's servers to one task's share, multiply or refuse the step, end it early,
+ * or redirect its script and its answer.
+ */
+static const char *const step_variables[] = {
+    /* processors */
+    "SLURM_CPUS_PER_TASK", "SRUN_CPUS_PER_TASK", "SLURM_TRES_PER_TASK",
+    "SLURM_EXACT", "SLURM_EXCLUSIVE", "SLURM_OVERCOMMIT", "SLURM_HINT",
+    "SLURM_THREADS_PER_CORE", "SLURM_NCORES_PER_SOCKET",
+    "SLURM_NSOCKETS_PER_NODE", "SLURM_CPU_BIND", "SLURM_CPU_FREQ_REQ",
+    "SLURM_DISTRIBUTION",
+    /* memory */
+    "SLURM_MEM_PER_CPU", "SLURM_MEM_PER_NODE", "SLURM_MEM_PER_GPU",
+    "SLURM_MEM_BIND",
+    /* tasks and GPUs */
+    "SLURM_NTASKS_PER_NODE", "SLURM_NTASKS_PER_CORE", "SLURM_NTASKS_PER_GPU",
+    "SLURM_NTASKS_PER_TRES", "SLURM_GPUS", "SLURM_GPUS_PER_NODE",
+    "SLURM_GPUS_PER_SOCKET", "SLURM_GPUS_PER_TASK", "SLURM_CPUS_PER_GPU",
+    "SLURM_GPU_BIND", "SLURM_GPU_FREQ", "SLURM_GRES_FLAGS", "SLURM_TRES_BIND",
+    /* its end, its program and its streams */
+    "SLURM_TIMELIMIT", "SLURM_SRUN_MULTI", "SLURM_BCAST", "SLURM_REMOTE_CWD",
+    "SLURM_LABELIO", "SLURM_UNBUFFEREDIO", "SLURM_STDINMODE",
+    "SLURM_STDOUTMODE", "SLURM_STDERRMODE", "SRUN_INPUT", "SRUN_OUTPUT",
+    "SRUN_ERROR", NULL};
+
+/* Start the agent. It is detached, so that an interrupt from the terminal
+ * reaches only us, and it can outlive us. */
+static int start(struct agent *agent, const char *command)
+{
+    const struct process shell = {
+        .argv = PROCESS_WORDS("/bin/sh", "-c", command, agent->host, "sh"),
+        .variables = step_variables,
+        .in = fileno(agent->script),
+        .out = agent->said_fd,
+        .err = agent->said_fd,
+        .is_detached = true};
+
+    if (fflush(agent->script) != 0 ||
+        lseek(fileno(agent->script), 0, SEEK_SET) != 0)
+        return tool_fail(agent->host, "no script for it: %m");
+    if ((agent->pid = process_start(&shell)) > 0)
+        return 0;
+    tool_error(agent->host, "no agent for it: %s", strerror(-agent->pid));
+    agent->pid = 0;
+    return -1;
+}
+
+/* Read the end of the agent's output. @param text  SAID_MAX + 1 bytes. */
+static void read_said(const struct agent *agent, char *text)
+{
+    off_t end = lseek(agent->said_fd, 0, SEEK_CUR);
+    ssize_t len = pread(agent->said_fd, text, SAID_MAX,
+                        end > SAID_MAX ? end - SAID_MAX : 0);
+
+    text[len > 0 ? len : 0] = '\0';
+}
+
+void agent_tell_lines(const struct agent *agent, agent_line_fn *tell, void *ctx)
+{
+    int fd = dup(agent->said_fd);
+    FILE *said = fd >= 0 ? fdopen(fd, "r") : NULL;
+    char *line = NULL;
+    size_t room = 0;
+
+    if (said != NULL)
+        rewind(said);
+    while (said != NULL && getline(&line, &room, said) > 0) {
+        line[strcspn(line, "\r\n")] = '\0';
+        tell(ctx, agent->host, line);
+    }
+    free(line);
+    if (said != NULL)
+        fclose(said);
+}
+
+/* True if the agent has ended, or has printed its verdict. */
+static bool is_done(struct agent *agent)
+{
+    /* Check for the end first: the output is complete then. */
+    bool has_ended = agent->pid == 0 ||
+                     waitpid(agent->pid, &agent->status, WNOHANG) == agent->pid;
+    char text[SAID_MAX + 1], *line, *end;
+
+    if (has_ended)
+        agent->pid = 0;
+    read_said(agent, text);
+    for (line = text; (line = strstr(line, AGENTS_VERDICT)) != NULL;
+         line = end) {
+        line += strlen(AGENTS_VERDICT);
+        end = line + strcspn(line, "\r\n");
+        if (*end != '\0' && strncmp(line, "here", 4) != 0)
+            snprintf(agent->verdict, sizeof(agent->verdict), "%.*s",
+                     (int)(end - line), line);
+    }
+    return has_ended || agent->verdict[0] != '\0';
+}
+
+void agent_end(struct agent *agent)
+{
+    uint64_t deadline_ns = tool_now_ns() + END_NS;
+
+    if (agent->pid == 0)
+        return;
+    kill(-agent->pid, SIGTERM);
+    while (waitpid(agent->pid, &agent->status, WNOHANG) == 0) {
+        if (tool_now_ns() > deadline_ns)
+            kill(-agent->pid, SIGKILL);
+        nanosleep(&pause_10ms, NULL);
+    }
+    agent->pid = 0;
+}
+
+/* Print the end of the agent's output as errors of its host. The greeting is
+ * left out, and sets *has_begun_out.
+ * @return the number of lines printed. */
+static unsigned print_said(const struct agent *agent, bool *has_begun_out)
+{
+    char text[SAID_MAX + 1], *line = text, *next;
+    unsigned n = 0;
+
+    *has_begun_out = false;
+    read_said(agent, text);
+    for (; *line != '\0'; line = next) {
+        next = line + strcspn(line, "\n");
+        next += *next == '\n';
+        if (strncmp(line, GREETING, strlen(GREETING)) == 0) {
+            *has_begun_out = true;
+            continue;
+        }
+        if (strncmp(line, "capstan: ", 9) == 0)
+            line += 9;
+        tool_error(agent->host, "%.*s", (int)strcspn(line, "\r\n"), line);
+        n++;
+    }
+    return n;
+}
+
+static void print_failure(struct agent *agent, const char *command,
+                          bool is_late)
+{
+    bool has_begun;
+    unsigned nlines = print_said(agent, &has_begun);
+
+    agent->is_reached = has_begun && !is_late;
+    if (!has_begun)
+        tool_error(agent->host,
+                   "%s: `%s %s true` must work here, and ask nothing",
+                   is_late ? "no answer in time" : "not reached", command,
+                   agent->host);
+    else if (is_late)
+        tool_error(agent->host, "not done in time; --wait allows for more");
+    else if (WIFEXITED(agent->status) &&
+             WEXITSTATUS(agent->status) == STATUS_NO_PROGRAM)
+        tool_error(agent->host, "Capstan must be installed there, as it is "
+                                "here or in the PATH of ssh's commands");
+    else if (nlines == 0)
+        tool_error(agent->host, "ended with status %d, and no word",
+                   WIFEXITED(agent->status) ? WEXITSTATUS(agent->status)
+                                            : 128 + WTERMSIG(agent->status));
+}
+
+static unsigned count_done(struct agent *agents, unsigned count)
+{
+    unsigned n = 0;
+
+    for (unsigned i = 0; i < count; i++)
+        n += agents[i].verdict[0] != '\0' || is_done(&agents[i]);
+    return n;
+}
+
+static void wait_all(struct agent *agents, unsigned count, uint64_t deadline_ns,
+                     const char *noun, bool is_kept)
+{
+    struct progress progress;
+    unsigned done = 0, n;
+
+    progress_start_count(&progress, noun);
+    while (done < count && tool_now_ns() < deadline_ns &&
+           (is_kept || !tool_interrupted())) {
+        n = count_done(agents, count);
+        progress_add(&progress, n - done);
+        done = n;
+        if (done < count)
+            nanosleep(&pause_10ms, NULL);
+    }
+    progress_stop(&progress);
+}
+
+int agents_run(const char *command, struct agent *agents, unsigned count,
+               uint64_t deadline_ns, const char *noun, bool is_kept)
+{
+    char line[COMMAND_MAX];
+    int rc = 0;
+
+    snprintf(line, sizeof(line), "exec %s \"$0\" \"$@\"", command);
+    for (unsigned i = 0; i < count; i++)
+        if (start(&agents[i], line) != 0)
+            rc = -1;
+    wait_all(agents, count, deadline_ns, noun, is_kept);
+    for (unsigned i = 0; i < count; i++) {
+        bool is_late = agents[i].pid != 0;
+
+        if (agents[i].verdict[0] != '\0') {
+            agents[i].is_reached = true;
+            continue;
+        }
+        agent_end(&agents[i]);
+        if (is_kept || !tool_interrupted())
+            print_failure(&agents[i], command, is_late);
+        rc = -1;
+    }
+    return rc;
+}

@@ -1,0 +1,208 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Delete what `up` and its servers made, and nothing else: a directory that
+ * holds other files stays.
+ */
+#include "admin/deploy/deploy.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fnmatch.h>
+#include <ftw.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "admin/deploy/etcd.h"
+#include "console/tool.h"
+
+#define TREE_FDS 16
+
+static int remove_entry(const char *path, const struct stat *stat_buf, int type,
+                        struct FTW *ftw)
+{
+    (void)stat_buf;
+    (void)type;
+    if (remove(path) == 0 || errno == ENOENT ||
+        (errno == EBUSY && ftw->level == 0)) /* a mount point stays */
+        return 0;
+    return tool_fail(path, "cannot remove: %m");
+}
+
+static int remove_tree(const char *path)
+{
+    if (access(path, F_OK) != 0)
+        return 0;
+    return nftw(path, remove_entry, TREE_FDS, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
+}
+
+/* Delete a target's directory, and the mark that a server leaves beside a
+ * mounted one. */
+static int remove_target(const char *path)
+{
+    char mark[PATH_MAX];
+
+    if (remove_tree(path) != 0)
+        return -1;
+    tool_path(mark, "%s.mount", path);
+    unlink(mark);
+    return 0;
+}
+
+static void remove_files_of(const char *root, const char *name)
+{
+    static const char *const files[] = {"pid", "log", "log.old"};
+    char path[PATH_MAX];
+
+    for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
+        tool_path(path, "%s/%s.%s", root, name, files[i]);
+        unlink(path);
+    }
+}
+
+int deploy_etcd_remove(const char *root, unsigned member)
+{
+    char path[PATH_MAX], name[DEPLOY_NAME_MAX];
+
+    snprintf(name, sizeof(name), "etcd%u", member);
+    tool_path(path, "%s/%s", root, name);
+    if (remove_tree(path) != 0)
+        return -1;
+    remove_files_of(root, name);
+    return 0;
+}
+
+/* Delete the copies and slice targets that commands gave a server (map/cluster_edit.c
+ * names them), and the server's stored map (map/stored.h). */
+static int remove_moved(const char *root, unsigned server)
+{
+    char path[PATH_MAX];
+    struct dirent *entry;
+    int rc = 0;
+    DIR *dir;
+
+    tool_path(path, "%s/s%u", root, server);
+    dir = opendir(path);
+    while (dir != NULL && rc == 0 && (entry = readdir(dir)) != NULL) {
+        if (strncmp(entry->d_name, "copy-", 5) != 0 &&
+            strncmp(entry->d_name, "slices-", 7) != 0 &&
+            fnmatch("s[0-9]*-*.map", entry->d_name, 0) != 0)
+            continue;
+        tool_path(path, "%s/s%u/%s", root, server, entry->d_name);
+        rc = remove_tree(path);
+    }
+    if (dir != NULL)
+        closedir(dir);
+    return rc;
+}
+
+int deploy_remove_server(const char *root, unsigned server, unsigned targets)
+{
+    char path[PATH_MAX], name[DEPLOY_NAME_MAX];
+
+    for (unsigned target = 1; target <= targets; target++) {
+        tool_path(path, "%s/s%u/t%u", root, server, target);
+        if (remove_target(path) != 0)
+            return -1;
+    }
+    for (unsigned copy = 1; copy <= targets * DEPLOY_COPIES_MAX; copy++) {
+        tool_path(path, "%s/s%u/c%u", root, server, copy);
+        if (remove_target(path) != 0)
+            return -1;
+    }
+    if (remove_moved(root, server) != 0)
+        return -1;
+    tool_path(path, "%s/s%u", root, server);
+    rmdir(path); /* stays if it holds what is not ours */
+    snprintf(name, sizeof(name), "s%u", server);
+    remove_files_of(root, name);
+    return 0;
+}
+
+/* Delete the movers' files. One that still runs ends when its pid file goes. */
+static void remove_movers(const char *root)
+{
+    const struct dirent *entry;
+    DIR *dir = opendir(root);
+
+    while (dir != NULL && (entry = readdir(dir)) != NULL)
+        if (strncmp(entry->d_name, "mover-", 6) == 0 &&
+            strspn(entry->d_name + 6, "0123456789abcdef") == 8)
+            unlinkat(dirfd(dir), entry->d_name, 0);
+    if (dir != NULL)
+        closedir(dir);
+}
+
+void deploy_remove_rest(const char *root)
+{
+    /* The cluster file is the last one: while it stands, a purge can be
+     * repeated. */
+    static const char *const files[] = {
+        "cluster.yaml.new", "hosts.new", "new",          "etcd.new",
+        "secret",           "hosts",     "cluster.yaml", "lock"};
+    char path[PATH_MAX];
+
+    remove_movers(root);
+    for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
+        tool_path(path, "%s/%s", root, files[i]);
+        unlink(path);
+    }
+    rmdir(root); /* stays if it holds what is not ours */
+}
+
+/* True if the path holds nothing but `levels` of directories. Such are mount
+ * points for a server or its targets, where a new file system has only
+ * lost+found. */
+static bool is_unused(const char *path, unsigned levels)
+{
+    char below[PATH_MAX];
+    struct dirent *entry;
+    DIR *dir = opendir(path);
+    bool is_empty = true;
+
+    if (dir == NULL)
+        return errno == ENOENT;
+    while (is_empty && (entry = readdir(dir)) != NULL) {
+        if (strcmp(entry->d_name, ".") == 0 ||
+            strcmp(entry->d_name, "..") == 0 ||
+            strcmp(entry->d_name, "lost+found") == 0)
+            continue;
+        tool_path(below, "%s/%s", path, entry->d_name);
+        is_empty = levels > 0 && is_unused(below, levels - 1);
+    }
+    closedir(dir);
+    return is_empty;
+}
+
+static bool is_server_name(const char *name)
+{
+    return name[0] == 's' && name[1] != '\0' &&
+           strspn(name + 1, "0123456789") == strlen(name + 1);
+}
+
+bool deploy_has_servers(const char *root)
+{
+    char path[PATH_MAX];
+    struct dirent *entry;
+    bool is_found = false;
+    DIR *dir = opendir(root);
+
+    while (dir != NULL && !is_found && (entry = readdir(dir)) != NULL) {
+        tool_path(path, "%s/%s", root, entry->d_name);
+        is_found = is_server_name(entry->d_name) && !is_unused(path, 1);
+    }
+    if (dir != NULL)
+        closedir(dir);
+    return is_found;
+}
+
+void deploy_remove_part(const char *root, unsigned first)
+{
+    char path[PATH_MAX];
+
+    tool_path(path, "%s/s%u.lock", root, first);
+    unlink(path);
+    if (!deploy_has_servers(root) && !deploy_is_locked(root))
+        deploy_remove_rest(root);
+}

@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The mover: a daemon for one user and one repository. Its threads fetch absent
+ * files on demand (mover.c); the first thread evicts files (eviction.c).
+ *
+ * Units    bytes, seconds.
+ * Threads  each has a session of its own.
+ * Failure  a fetch that fails is logged on stderr, and its readers get the
+ *          text. While servers do not answer, the mover goes on trying.
+ */
+#ifndef CAPSTAN_AGENTS_MOVER_MOVER_H
+#define CAPSTAN_AGENTS_MOVER_MOVER_H
+
+#include "console/options.h"
+#include "transfer/tier/origin.h"
+
+/* 0 and NULL: not given. */
+struct mover_options {
+    struct tool_place place;
+    char repository[CAPSTAN_REPOSITORY_MAX];
+    const char *pid_file, *archive;
+    uint64_t jobs, high, low, space;
+    uint64_t release_after, archive_after, keep_unread;
+    struct fs_options how;
+};
+
+/** Rows for an options table; `capstan import` has them too. */
+#define MOVER_OPTIONS(o)                                                       \
+    {0,           "anonymous",                                                 \
+     NULL,        "use no credentials, for a public bucket",                   \
+     OPTION_FLAG, &(o)->how.is_anonymous,                                      \
+     0,           0},                                                          \
+        {0,           "space",                                                 \
+         "SIZE",      "for files that can be released (90 % of the free)",     \
+         OPTION_SIZE, &(o)->space,                                             \
+         1,           UINT64_MAX / 4},                                         \
+        {0,           "high",                                                  \
+         "PERCENT",   "release when so much of that space is used (90)",       \
+         OPTION_SIZE, &(o)->high,                                              \
+         1,           100},                                                    \
+        {0,           "low",     "PERCENT", "and stop here (80)",              \
+         OPTION_SIZE, &(o)->low, 1,         100},                              \
+        {0,          "release-after",                                          \
+         "AGE",      "release what was not read for so long",                  \
+         OPTION_AGE, &(o)->release_after,                                      \
+         1,          OPTION_AGE_MAX},                                          \
+    {                                                                          \
+        0, "keep-unread", "AGE",                                               \
+            "how long a fetched file waits for a read (1d)", OPTION_AGE,       \
+            &(o)->keep_unread, 1, OPTION_AGE_MAX                               \
+    }
+
+/** The options with which a mover opens a repository; they limit the wait for a
+ *  silent one, since readers wait too. */
+struct fs_options mover_repo_options(const struct mover_options *options,
+                                     fs_stopped_fn *is_stopped);
+
+/** Check the options. @return OPTIONS_RUN or TOOL_USAGE (printed). */
+int mover_options_check(const struct mover_options *options);
+
+/** Fetch and evict until a signal comes.
+ *  @return 0, or -1: it could not begin. */
+int mover_run(const struct mover_options *options);
+
+/** Print a line with the time on stderr. */
+void mover_log(const char *format, ...) __attribute__((format(printf, 1, 2)));
+
+#endif

@@ -1,0 +1,132 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A cluster's background jobs: replace lost copies (repair.c) and slice targets
+ * (slices.c), scrub, scan for quotas, and erasure coding (coder.c).
+ *
+ * One process does all but the coding, `capstan upkeep run` (keeper.c). The
+ * server that serves the first target starts it (server/process/keeper.h), so
+ * it moves with that target. Settings and progress are records there
+ * (capstan/upkeep.h). Every step is safe if a second keeper does it too, as
+ * after a failover.
+ *
+ * Units    seconds, bytes; times count from 1970.
+ * Threads  one.
+ * Failure  codes of the library, with the session's text.
+ */
+#ifndef CAPSTAN_AGENTS_UPKEEP_UPKEEP_H
+#define CAPSTAN_AGENTS_UPKEEP_UPKEEP_H
+
+#include <capstan/upkeep.h>
+
+#include "console/json.h"
+#include "console/tool.h"
+
+#define UPKEEP_NEVER UINT32_MAX /* a period that the user has set to 0 */
+
+/* Further records of the state table. A setting that is 0 has its default. */
+enum upkeep_record {
+    UPKEEP_PAUSED = CAPSTAN_STATE_OTHERS, /* start of the pause */
+    UPKEEP_REPAIR_AFTER,
+    UPKEEP_SCRUB_EVERY,
+    UPKEEP_SCRUB_RATE,
+    UPKEEP_QUOTA_EVERY,
+    UPKEEP_SCRUB_BEGAN, /* start of the last scrub, and whether it still runs */
+    UPKEEP_SCRUB_ENDED, /* by enum scrub_value */
+    UPKEEP_REPAIR_HELD, /* enum repair_hold */
+    UPKEEP_REPAIR_RATE, /* of each fill; 0: no limit */
+    /* The last complete backups, by enum backup_value: */
+    UPKEEP_BACKUP = 16,     /* of the whole cluster */
+    UPKEEP_BACKUP_TREES,    /* of some of its trees */
+    UPKEEP_BACKUP_IDENTITY, /* by which repositories know the cluster */
+    UPKEEP_RECORDS
+};
+
+enum backup_value {
+    BACKUP_VALUE_TIME, /* its start */
+    BACKUP_VALUE_FILES,
+    BACKUP_VALUE_BYTES,
+    BACKUP_VALUE_CHANGING,
+};
+
+/* The values of a scrub record. In CAPSTAN_TABLE_SCRUBBED, the time is the
+ * scrub's start. */
+enum scrub_value {
+    SCRUB_TIME,
+    SCRUB_OBJECTS,
+    SCRUB_BYTES,
+    SCRUB_DAMAGED,
+    SCRUB_MENDED,
+    SCRUB_SHARD, /* UINT64_MAX: the target is done */
+    SCRUB_INO,
+    SCRUB_OFFSET,
+};
+
+/* Why lost copies that are due are not replaced, or not given up. */
+enum repair_hold {
+    REPAIR_FREE,
+    REPAIR_MANY_AWAY,
+    REPAIR_NO_ROOM,
+    REPAIR_DAMAGE
+};
+
+/* A copy whose server still answers is replaced after so long at most. */
+#define REPAIR_DISK_SEC 120
+
+struct upkeep_state {
+    uint64_t values[UPKEEP_RECORDS][CAPSTAN_RECORD_VALUES];
+};
+
+int upkeep_read(struct capstan_session *session,
+                struct upkeep_state *state_out);
+
+/** Store a record of the state table that has one value. */
+int upkeep_put(struct capstan_session *session, uint32_t index, uint64_t value);
+
+/** Print the state: on stdout, or as the member "upkeep" of an open object. */
+void upkeep_print(const struct upkeep_state *state, bool has_copies);
+void upkeep_add_json(struct json *json, const struct upkeep_state *state);
+
+/** Format a time as "2026-03-01 12:00:00 UTC", or a duration as "30m" or
+ *  "never".
+ *  @return text, 32 bytes. */
+const char *upkeep_date(uint64_t time, char *text);
+const char *upkeep_duration(uint64_t seconds, char *text);
+
+/* The copies that earlier calls of repair_look() have found away. */
+struct absences {
+    struct absence *list;
+    size_t count;
+};
+
+/** Poll all copies once; begin or continue to replace those that have been away
+ *  for `after` seconds.
+ *  @return an enum repair_hold, or -1 (printed). */
+int repair_look(struct capstan_session *session, struct absences *absences,
+                uint64_t after);
+void repair_forget(struct absences *absences);
+
+/* Since when each slice target has not worked. */
+struct slice_absences {
+    uint64_t *since_ns; /* by id - SLICES_FIRST_ID; or NULL */
+};
+
+/** Look at all slice targets once, and mark or retire those that are lost. */
+void slices_look(struct capstan_session *session,
+                 struct slice_absences *absences, uint64_t after);
+void slices_forget(struct slice_absences *absences);
+
+/** True if the slice target did not work at the last look. */
+bool slices_is_away(const struct slice_absences *absences, uint16_t id);
+
+/** Count the coded files, and store that for the metrics.
+ *  @param audited_ns  when missing slices were last looked for; 0: never. If a slice
+ *                     target has started since, that is done first. NULL: it is not. */
+int slices_count_files(struct capstan_session *session, uint64_t *audited_ns);
+
+/** Run upkeep until killed; idle unless `server` serves the first target. */
+int keeper_run(const struct tool_place *place, const char *server);
+
+/** Run erasure coding workers for the homes on `server`, until killed. */
+int coder_run(const struct tool_place *place, const char *server);
+
+#endif

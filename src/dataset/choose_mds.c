@@ -1,0 +1,306 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * MosaicML's index.json lists the shards of its directory and of those below:
+ *
+ *     {"shards": [{"format": "mds", "samples": 1024,
+ *                  "raw_data": {"basename": "shard.00000.mds", "bytes": 65536},
+ *                  "zip_data": null or as raw_data}, ...]}
+ *
+ * Their own reader loads exactly these, so an index.json further down, and any
+ * other shard, counts for nothing.
+ *
+ * Possible failures: index.json is damaged; a shard is missing, as after a
+ * download that was cut off, is there only compressed, or has another size or
+ * number of samples.
+ */
+#include "dataset/candidate.h"
+
+#include <endian.h>
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "loader/format/json.h"
+#include "dataset/excerpt.h"
+
+#define MANIFEST "index.json"
+#define KEY_MAX 256
+#define REMEDY "; or name the shards that are to be indexed"
+
+struct shard_file {
+    char name[INDEX_NAME_MAX]; /* "": there is none */
+    uint64_t bytes;
+};
+
+struct shard {
+    char format[KEY_MAX];
+    struct shard_file raw, zip;
+    uint64_t samples;
+};
+
+struct survey {
+    const struct place *place;
+    struct place_entries listed;
+    struct excerpt missing, compressed, other;
+};
+
+static bool is_manifest(const struct candidate *candidate)
+{
+    return !candidate->entry.is_directory &&
+           strcmp(basename(candidate->entry.name), MANIFEST) == 0;
+}
+
+/* The length of a manifest's directory, with the slash. */
+static size_t directory_length(const char *manifest)
+{
+    return strlen(manifest) - strlen(MANIFEST);
+}
+
+static void read_file(struct json *json, const char *manifest,
+                      struct shard_file *file)
+{
+    struct json before = *json;
+    size_t length = directory_length(manifest);
+    char key[KEY_MAX];
+
+    if (length >= sizeof(file->name) || !json_enter(json, '{')) { /* null */
+        *json = before;
+        json_skip(json);
+        return;
+    }
+    while (json_more(json, '}') && json_key(json, key, sizeof(key)))
+        if (strcmp(key, "basename") == 0) {
+            memcpy(file->name, manifest, length);
+            json_read_string(json, file->name + length,
+                             sizeof(file->name) - length);
+        } else if (strcmp(key, "bytes") == 0) {
+            json_u64(json, &file->bytes);
+        } else {
+            json_skip(json);
+        }
+}
+
+static bool read_shard(struct json *json, const char *manifest,
+                       struct shard *shard)
+{
+    char key[KEY_MAX];
+
+    *shard = (struct shard){.samples = 0};
+    json_enter(json, '{');
+    while (json_more(json, '}') && json_key(json, key, sizeof(key)))
+        if (strcmp(key, "raw_data") == 0)
+            read_file(json, manifest, &shard->raw);
+        else if (strcmp(key, "zip_data") == 0)
+            read_file(json, manifest, &shard->zip);
+        else if (strcmp(key, "samples") == 0)
+            json_u64(json, &shard->samples);
+        else if (strcmp(key, "format") == 0)
+            json_read_string(json, shard->format, sizeof(shard->format));
+        else
+            json_skip(json);
+    return !json->is_bad && shard->raw.name[0] != '\0' &&
+           strcmp(shard->format, "mds") == 0;
+}
+
+/* Add a shard to the survey; note if its file is missing, zipped or differs. */
+static int take_shard(struct survey *survey, const struct shard *shard)
+{
+    struct place_entry entry = {.size = shard->raw.bytes, .has_size = true};
+    struct place_file file;
+    const char *name;
+    uint32_t samples = 0;
+    int rc = place_entries_add(&survey->listed, shard->raw.name, &entry);
+
+    if (rc != 0)
+        return rc;
+    name = survey->listed.list[survey->listed.count - 1].name;
+    rc = place_read_open(survey->place, name, &file);
+    if (rc == -ENOENT) {
+        bool is_zipped =
+            shard->zip.name[0] != '\0' &&
+            place_look(survey->place, shard->zip.name, &entry) == 0;
+
+        excerpt_add(is_zipped ? &survey->compressed : &survey->missing, name);
+        return 0;
+    }
+    if (rc != 0)
+        return rc;
+    if (file.size >= sizeof(samples))
+        rc = place_read(&file, 0, &samples, sizeof(samples));
+    if (file.size != shard->raw.bytes || le32toh(samples) != shard->samples)
+        excerpt_add(&survey->other, name);
+    place_file_close(&file);
+    return rc;
+}
+
+/* Add all shards of a manifest.
+ * @return 0, -1, or -EPROTO, which is not printed. */
+static int take_shards(struct survey *survey, struct json *json,
+                       const char *manifest)
+{
+    struct shard shard;
+    char key[KEY_MAX];
+    int rc = -EPROTO;
+
+    json_enter(json, '{');
+    while (json_more(json, '}') && json_key(json, key, sizeof(key))) {
+        if (strcmp(key, "shards") != 0) {
+            json_skip(json);
+            continue;
+        }
+        for (rc = 0, json_enter(json, '['); rc == 0 && json_more(json, ']');)
+            rc = read_shard(json, manifest, &shard) ? take_shard(survey, &shard)
+                                                    : -EPROTO;
+        if (rc != 0)
+            return rc;
+    }
+    return json_is_over(json) ? rc : -EPROTO;
+}
+
+static int take_manifest(struct survey *survey, const char *manifest)
+{
+    struct json json;
+    size_t size, mark;
+    void *text;
+    int rc = place_load(survey->place, manifest, &text, &size);
+
+    if (rc == -ENOENT)
+        tool_error(manifest, "%s", strerror(ENOENT));
+    if (rc != 0)
+        return -1;
+    mark = size >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+    json_begin(&json, (const char *)text + mark, size - mark);
+    rc = take_shards(survey, &json, manifest);
+    if (rc == -EPROTO)
+        tool_error(manifest,
+                   "no list of MDS shards, or damaged: fetch it again" REMEDY);
+    free(text);
+    return rc != 0 ? -1 : 0;
+}
+
+static bool has(const struct place_entries *sorted, char *name)
+{
+    const struct place_entry key = {.name = name};
+
+    return sorted->count > 0 &&
+           bsearch(&key, sorted->list, sorted->count, sizeof(key),
+                   place_entry_compare) != NULL;
+}
+
+static void sort(struct place_entries *entries)
+{
+    if (entries->count > 0)
+        qsort(entries->list, entries->count, sizeof(*entries->list),
+              place_entry_compare);
+}
+
+/* True if another manifest is in the directory of a name, or above it. */
+static bool is_covered(const struct place_entries *manifests, const char *name)
+{
+    char path[INDEX_NAME_MAX + sizeof(MANIFEST)];
+
+    for (size_t i = 0; i < INDEX_NAME_MAX && name[i] != '\0'; i++) {
+        if (i > 0 && name[i - 1] != '/')
+            continue;
+        snprintf(path, sizeof(path), "%.*s" MANIFEST, (int)i, name);
+        if (strcmp(path, name) != 0 && has(manifests, path))
+            return true;
+    }
+    return false;
+}
+
+static int find_manifests(struct dataset *dataset, const struct place *place,
+                          struct candidates *all, struct place_entries *found)
+{
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < all->count; i++) {
+        struct candidate *candidate = &all->list[i];
+
+        if (!is_manifest(candidate))
+            continue;
+        rc = candidate_look(place, candidate);
+        if (rc != 0 ||
+            (dataset->format != INDEX_MDS && !candidate->content.is_index))
+            continue;
+        dataset->format = INDEX_MDS;
+        candidate->is_data = false;
+        candidate->content.is_index = true;
+        rc = place_entries_add(found, candidate->entry.name, &candidate->entry);
+    }
+    sort(found);
+    return rc;
+}
+
+/* Report missing, compressed and differing shards.
+ * @return true if there are any. */
+static bool say_faults(const struct survey *survey, const char *directory)
+{
+    excerpt_say(&survey->missing, directory, "missing",
+                MANIFEST " lists them: fetch them" REMEDY);
+    excerpt_say(&survey->compressed, directory, "there only compressed",
+                "first unpack them to these names, as by `unzstd <OLD >NEW'");
+    excerpt_say(&survey->other, directory, "not as " MANIFEST " says",
+                "their size or number of samples differs: fetch them "
+                "again" REMEDY);
+    return survey->missing.count > 0 || survey->compressed.count > 0 ||
+           survey->other.count > 0;
+}
+
+/* Rebuild the candidates: the listed shards first, then all others. */
+static int replace(struct candidates *all, struct place_entries *listed,
+                   const struct place_entries *manifests)
+{
+    struct candidate *list = calloc(listed->count + all->count, sizeof(*list));
+    size_t count = listed->count;
+
+    if (list == NULL) {
+        tool_error(MANIFEST, "%s", strerror(ENOMEM));
+        return -1;
+    }
+    for (size_t i = 0; i < listed->count; i++)
+        list[i] = (struct candidate){.entry = listed->list[i], .is_data = true};
+    sort(listed);
+    for (size_t i = 0; i < all->count; i++) {
+        struct candidate *candidate = &all->list[i];
+
+        /* Directories are not left out: their listed shards are taken. */
+        if (has(listed, candidate->entry.name) ||
+            candidate->entry.is_directory) {
+            free(candidate->entry.name);
+            continue;
+        }
+        if ((candidate->is_data ||
+             strstr(candidate->entry.name, ".mds.") != NULL) &&
+            is_covered(manifests, candidate->entry.name)) {
+            candidate->is_data = false;
+            candidate->why = MANIFEST " does not list it as a shard";
+        }
+        list[count++] = *candidate;
+    }
+    free(all->list);
+    all->list = list;
+    all->count = count;
+    listed->count = 0; /* the names are the candidates' */
+    return 0;
+}
+
+int choose_mds(struct dataset *dataset, const struct place *place,
+               struct candidates *all)
+{
+    struct place_entries manifests = {.list = NULL};
+    struct survey survey = {.place = place};
+    int rc = find_manifests(dataset, place, all, &manifests);
+
+    for (size_t i = 0; rc == 0 && i < manifests.count; i++)
+        if (!is_covered(&manifests, manifests.list[i].name))
+            rc = take_manifest(&survey, manifests.list[i].name);
+    if (rc == 0 && say_faults(&survey, dataset->directory))
+        rc = -1;
+    if (rc == 0 && manifests.count > 0)
+        rc = replace(all, &survey.listed, &manifests);
+    place_entries_fini(&survey.listed);
+    place_entries_fini(&manifests);
+    return rc;
+}

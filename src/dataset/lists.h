@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Reads lists of names, one a line, as any system's programs save them: lines
+ * that end in LF, CR LF or CR, with or without a byte-order mark, in UTF-8 or
+ * UTF-16.
+ *
+ * Units    lines, counted from 1.
+ * Threads  no state.
+ * Failure  said on stderr.
+ */
+#ifndef CAPSTAN_DATASET_LISTS_H
+#define CAPSTAN_DATASET_LISTS_H
+
+#include <stddef.h>
+
+/** Called for each name.
+ *  @param name  borrowed, to be changed at will.
+ *  @return 0, or -1 (printed), which ends the reading. */
+typedef int names_take_fn(void *context, char *name, size_t line);
+
+/**
+ * Call `take` for each name; lines without one are passed over.
+ *
+ * @param path  of the list; "-" is standard input.
+ * @return 0; -1: the list cannot be read, is no text, or `take` failed.
+ */
+int names_read(const char *path, names_take_fn *take, void *context);
+
+#endif

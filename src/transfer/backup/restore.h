@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * State and calls shared by the two halves of a restore: restore.c makes the
+ * directories, and restore_files.c fills them.
+ *
+ * Threads  a pool, from restore_ops(); restore_attributes() any.
+ * Failure  as backup.h.
+ */
+#ifndef CAPSTAN_TRANSFER_BACKUP_RESTORE_H
+#define CAPSTAN_TRANSFER_BACKUP_RESTORE_H
+
+#include "transfer/backup/reader.h"
+#include "transfer/trees/workers.h"
+
+/* The tables map inodes of the run to those of the cluster. */
+struct restore {
+    struct selection selection;
+    struct hashmap directories; /* not changed while the pool works */
+    pthread_mutex_t lock;       /* over the rest */
+    struct hashmap linked;      /* files that have several names */
+};
+
+/** Give an inode the entry's attributes, owner, mode, times, seal and origin.
+ *  Users who may not give files away keep them, without setuid and setgid.
+ *  In another group, only the rights stay that both group and others had.
+ *  @return 0, or a code of the library. */
+int restore_attributes(struct capstan_session *session,
+                       const struct entry *entry, uint64_t ino);
+
+/** The callbacks of a pool whose jobs are the selection's files and links. */
+struct pool_ops restore_ops(struct restore *restore);
+
+/** Find the files that exist unchanged under a further name, so that a missing
+ *  first name becomes a link to them. Call it once the directories are made. */
+void restore_find_links(struct restore *restore);
+
+#endif

@@ -1,0 +1,196 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+#include "transfer/sync/inventory.h"
+
+#include <errno.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "console/tool.h"
+
+struct reader {
+    struct fs *repo;
+    const struct inventory_options *options;
+    struct inventory *inventory;
+};
+
+static int add(void *ctx, const struct fs_entry *entry)
+{
+    const struct reader *reader = ctx;
+    struct inventory *all = reader->inventory;
+    size_t key_size = strlen(entry->key) + 1,
+           text_size = strlen(entry->text) + 1;
+    struct item item = {.entry = *entry};
+    char *texts;
+    int rc;
+
+    if (tool_interrupted())
+        return fs_fail(reader->repo, -ECANCELED, "", "interrupted");
+    item.is_excluded = patterns_exclude(reader->options->patterns, entry->key,
+                                        entry->type == FS_DIRECTORY);
+    rc = item.is_excluded && !reader->repo->ops->is_flat ? FS_SKIP : 0;
+    if (item.is_excluded && !reader->options->keeps_excluded)
+        return rc;
+    if (mem_reserve(&all->items, &all->room, all->count + 1, sizeof(item)) !=
+            0 ||
+        (texts = malloc(key_size + text_size)) == NULL)
+        return fs_fail(reader->repo, -ENOMEM, "", "%s", strerror(ENOMEM));
+    memcpy(texts, entry->key, key_size);
+    memcpy(texts + key_size, entry->text, text_size);
+    item.entry.key = texts;
+    item.entry.text = texts + key_size;
+    all->items[all->count++] = item;
+    return rc;
+}
+
+static int compare_key(const void *key, const void *item)
+{
+    return fs_key_compare(key, ((const struct item *)item)->entry.key);
+}
+
+/* Compare items by key. S3 may have a directory and a file of one name: the
+ * directory comes first. */
+static int compare(const void *a_p, const void *b_p)
+{
+    const struct item *a = a_p, *b = b_p;
+    int order = compare_key(a->entry.key, b);
+
+    return order != 0 ? order : (int)a->entry.type - (int)b->entry.type;
+}
+
+static bool is_below(const struct item *item, const struct item *directory)
+{
+    size_t len = strlen(directory->entry.key);
+
+    return strncmp(item->entry.key, directory->entry.key, len) == 0 &&
+           (item->entry.key[len] == '\0' || item->entry.key[len] == '/');
+}
+
+size_t inventory_above(const struct inventory *all, size_t directory)
+{
+    return directory < all->count ? all->items[directory].parent : SIZE_MAX;
+}
+
+size_t inventory_directory_of(const struct inventory *all, const char *key)
+{
+    const char *slash = strrchr(key, '/');
+    const struct item *directory;
+    char path[PATH_MAX];
+
+    if (slash == NULL)
+        return all->count;
+    tool_path(path, "%.*s", (int)(slash - key), key);
+    directory = inventory_find_kind(all, path, true);
+    return directory != NULL ? (size_t)(directory - all->items) : SIZE_MAX;
+}
+
+struct item *inventory_below(const struct inventory *all, size_t directory,
+                             struct item **behind_out)
+{
+    if (directory == SIZE_MAX || all->count == 0)
+        return *behind_out = NULL;
+    *behind_out = directory == all->count
+                      ? all->items + all->count
+                      : inventory_behind(all, &all->items[directory]);
+    return all->items + (directory == all->count ? 0 : directory + 1);
+}
+
+size_t inventory_count_in(const struct inventory *all, size_t directory)
+{
+    struct item *behind, *item = inventory_below(all, directory, &behind);
+    size_t count = 0;
+
+    for (; item != behind; item++)
+        count += item->parent == directory;
+    return count;
+}
+
+static void find_parents(struct inventory *all)
+{
+    size_t parent = all->count;
+
+    for (size_t i = 0; i < all->count; i++) {
+        struct item *item = &all->items[i];
+
+        while (parent < all->count && !is_below(item, &all->items[parent]))
+            parent = all->items[parent].parent;
+        item->parent = parent;
+        if (item->entry.type == FS_DIRECTORY)
+            parent = i;
+    }
+}
+
+/* List only the name `only`; a directory of that name is not read.
+ * @return as list(). */
+static int list_one(struct reader *reader)
+{
+    struct fs *repo = reader->repo;
+    struct fs_entry entry = {.key = reader->options->only,
+                             .is_followed = repo->is_following};
+    int rc = repo->ops->stat(repo, &entry);
+
+    if (rc == 0)
+        return add(reader, &entry) < 0 ? repo->code : 0;
+    if (rc != -ENOENT || !reader->options->keeps_excluded || repo->ops->is_flat)
+        return rc;
+    entry = (struct fs_entry){.key = ""};
+    return repo->ops->stat(repo, &entry);
+}
+
+int inventory_read(struct fs *repo, const struct inventory_options *options,
+                   struct inventory *all)
+{
+    struct reader reader = {repo, options, all};
+    int rc;
+
+    *all = (struct inventory){.count = 0};
+    rc = options->only != NULL ? list_one(&reader)
+                               : repo->ops->list(repo, add, &reader);
+    if (rc != 0)
+        inventory_fini(all);
+    else if (all->count > 0)
+        qsort(all->items, all->count, sizeof(*all->items), compare);
+    find_parents(all);
+    return rc;
+}
+
+void inventory_fini(struct inventory *inventory)
+{
+    for (size_t i = 0; i < inventory->count; i++)
+        free((char *)inventory->items[i].entry.key);
+    free(inventory->items);
+    *inventory = (struct inventory){.count = 0};
+}
+
+struct item *inventory_find(const struct inventory *all, const char *key)
+{
+    struct item *item = all->count == 0 ? NULL
+                                        : bsearch(key, all->items, all->count,
+                                                  sizeof(*item), compare_key);
+
+    while (item != NULL && item + 1 < all->items + all->count &&
+           compare_key(key, item + 1) == 0)
+        item++;
+    return item;
+}
+
+struct item *inventory_find_kind(const struct inventory *all, const char *key,
+                                 bool is_directory)
+{
+    struct item *item = inventory_find(all, key);
+
+    if (item != NULL && is_directory && item > all->items &&
+        compare_key(key, item - 1) == 0)
+        item--;
+    return item != NULL && (item->entry.type == FS_DIRECTORY) == is_directory
+               ? item
+               : NULL;
+}
+
+struct item *inventory_behind(const struct inventory *all, struct item *top)
+{
+    struct item *item = top + 1;
+
+    while (item < all->items + all->count && is_below(item, top))
+        item++;
+    return item;
+}

@@ -1,0 +1,173 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * capstan sync: copies changed files between the cluster and a directory or S3.
+ * A pass (pass.h) compares both listings with each other and with the records
+ * of the last sync (record.h). --watch repeats passes (watch.c); --hosts runs
+ * parts of one on other hosts (spread.c).
+ *
+ * Units    bytes.
+ * Threads  the caller's, and workers during a pass.
+ * Failure  said on stderr and counted; the other files go on.
+ */
+#ifndef CAPSTAN_TRANSFER_SYNC_SYNC_H
+#define CAPSTAN_TRANSFER_SYNC_SYNC_H
+
+#include "console/json.h"
+#include "console/progress.h"
+#include "transfer/sync/inventory.h"
+#include "transfer/sync/patterns.h"
+#include "transfer/trees/workers.h"
+
+struct sync_options {
+    struct tool_place place;
+    const char *source, *destination; /* as typed */
+    const char *hosts, *agent;
+    uint64_t jobs;
+    uint64_t delete_max; /* UINT64_MAX: no limit */
+    struct patterns patterns;
+    unsigned share, shares; /* this host's part of --hosts; 0 shares: all */
+    bool is_from_cluster;
+    bool is_dry, is_json, is_deleting, is_verifying, is_anonymous, is_watching;
+    bool is_following, is_updating, is_overwriting, may_miss;
+    struct fs_s3_options s3;
+};
+
+#define SYNC_OPTIONS_INIT(jobs_)                                               \
+    {.jobs = (jobs_),                                                          \
+     .delete_max = UINT64_MAX,                                                 \
+     .patterns.option.take = patterns_take}
+
+/** Rows for an options table: what sync and import have in common. */
+#define SYNC_SELECTION_OPTIONS(options)                                        \
+    {0,           "include",                                                   \
+     "PATTERN",   "take only the files that match",                            \
+     OPTION_EACH, &(options)->patterns.option,                                 \
+     0,           0},                                                          \
+        {0,           "exclude",                                               \
+         "PATTERN",   "neither take nor delete what matches",                  \
+         OPTION_EACH, &(options)->patterns.option,                             \
+         0,           0},                                                      \
+        {0,           "exclude-from",                                          \
+         "FILE",      "exclude the patterns in FILE, one a line",              \
+         OPTION_EACH, &(options)->patterns.option,                             \
+         0,           0},                                                      \
+        {0,           "files-from",                                            \
+         "FILE",      "take only the paths in FILE, one a line",               \
+         OPTION_EACH, &(options)->patterns.option,                             \
+         0,           0},                                                      \
+        {0,           "max-delete",                                            \
+         "N",         "delete nothing if more than N files would go",          \
+         OPTION_SIZE, &(options)->delete_max,                                  \
+         0,           INT64_MAX},                                              \
+        {'L',         "copy-links",                                            \
+         NULL,        "take what symbolic links lead to",                      \
+         OPTION_FLAG, &(options)->is_following,                                \
+         0,           0}
+
+struct sync_counts {
+    uint64_t copied, bytes, unchanged, deleted, skipped, failed;
+    uint64_t conflicts;     /* among the failed */
+    uint64_t outward_links; /* symbolic links that leave the source */
+};
+
+struct sync;
+
+/* The operations with which `capstan import` makes absent files instead of
+ * copies. Each takes a worker's session and its own `to`; on failure it prints
+ * and counts the error, and returns -1. */
+struct sync_importer {
+    /** Decide on a file or link of the source: set its state, and count it
+     *  unless that is ITEM_COPY. */
+    int (*compare)(struct sync *sync, struct capstan_session *session,
+                   struct fs *to, struct item *item);
+    /** Make a file, link or directory; count a file or link. */
+    int (*make)(struct sync *sync, struct capstan_session *session,
+                struct fs *to, const struct item *item);
+    /** Decide whether --delete may remove this file of the destination.
+     *  @return 1 (yes), 0 or -1. */
+    int (*may_delete)(struct sync *sync, const struct item *there);
+};
+
+struct sync {
+    struct sync_options options;
+    const struct sync_importer *import; /* NULL: files are copied */
+    struct capstan_session *session;
+    struct fs *from, *to; /* a `from` that is set beforehand is borrowed */
+    struct fs_options how;
+    const char *only;  /* the source is this file of `from` */
+    struct fs *parent; /* then `from`; owned */
+    bool is_compared;  /* --verify: other hosts have verified */
+    bool is_missing;   /* the source is missing, with --if-exists */
+    uint64_t unread,
+        unread_said;        /* parts of the source that cannot be listed */
+    uint64_t failed_before; /* failures before this pass */
+    struct watch *watch;    /* --watch, once it has passed its checks */
+    bool has_objected;      /* --delete was refused in the pass before */
+    bool is_behind;         /* the previous pass was incomplete */
+    struct progress progress;
+    pthread_mutex_t lock; /* over the rest */
+    struct sync_counts counts;
+    unsigned failures_in_a_row;
+    struct json json;
+};
+
+enum sync_event {
+    SYNC_COPIED,
+    SYNC_UNCHANGED,
+    SYNC_DELETED,
+    SYNC_SKIPPED,
+    SYNC_FAILED,
+    SYNC_CONFLICT
+};
+
+/** Count an entry; --dry-run prints it. Any thread. */
+void sync_count(struct sync *sync, enum sync_event event,
+                const struct fs_entry *entry);
+
+/** Print a message about a file. Any thread. */
+void sync_tell(struct sync *sync, const struct fs *repo, const char *key,
+               const char *format, ...) __attribute__((format(printf, 4, 5)));
+
+/** Print and count the repository's error. Any thread. @return -1. */
+int sync_fail(struct sync *sync, const struct fs *repo);
+
+/** True after an interrupt, or after so many failures in a row that the other
+ *  files would fail too. */
+bool sync_is_stopped(struct sync *sync);
+
+/** List the source. @return 0 or -1. */
+int sync_list(struct sync *sync, struct inventory *source_out);
+
+enum sync_extent {
+    SYNC_CHECK,   /* make the top, and ask the guards */
+    SYNC_OUTLINE, /* make the directories too */
+    SYNC_ALL
+};
+
+/** Sync the ITEM_DUE items up to `extent`, and set their states.
+ *  @return 0 or -1. */
+int sync_pass(struct sync *sync, struct inventory *source,
+              enum sync_extent extent);
+
+/** List the source, and run one pass. */
+int sync_once(struct sync *sync, enum sync_extent extent);
+
+/** Fork into the background. Returns only in the child, or on failure (-1); the
+ *  parent exits once sync_watch() has begun, or has failed.
+ *  @return the descriptor for sync_watch(). */
+int sync_detach(void);
+
+/** Export until `capstan down` or a signal. @return 0 or -1. */
+int sync_watch(struct sync *sync, int ready_fd);
+
+/** True during any pass of --watch but the last. */
+bool sync_is_looking(const struct sync *sync);
+
+/** Open both sides, do what the options say, and print the summary.
+ *  @param ready_fd  for --watch. @return the exit status. */
+int sync_command(struct sync *sync, int ready_fd);
+
+/** Run a pass in which the hosts of --hosts copy the files. @return 0 or -1. */
+int sync_spread(struct sync *sync);
+
+#endif
