@@ -38,6 +38,7 @@ eval "$("$capstan" env --root "$work/root")"
 mpi 1 "$program" fill || fail "writes"
 mpi 1 "$program" compute || fail "reads beside a program that computes"
 
+command -v strace >/dev/null || skip "no strace"
 strace -o /dev/null true || skip "strace cannot count system calls here"
 export ASAN_OPTIONS="${ASAN_OPTIONS:-}:detect_leaks=0" # that needs ptrace itself
 
@@ -54,7 +55,7 @@ strace -f -c -e trace=$calls -o "$work/server" -p "$(cat "$work/root/s1.pid")" \
     2>"$work/attach" &
 tracer=$!
 until grep -q . "$work/attach"; do sleep 0.1; done
-grep -q attached "$work/attach" || skip "$(cat "$work/attach")"
+grep -q attached "$work/attach" || skip "strace cannot attach: $(cat "$work/attach")"
 "$program" library $rounds || fail "reads from a server under strace"
 kill $tracer
 wait $tracer

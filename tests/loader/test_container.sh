@@ -7,7 +7,9 @@
 # shellcheck source=tests/loader/lib.sh
 . "$top_srcdir/tests/loader/lib.sh"
 
-bwrap --unshare-all --ro-bind / / --proc /proc true 2>/dev/null || skip "bubblewrap does not run"
+command -v bwrap >/dev/null || skip "no bwrap (Debian: bubblewrap)"
+bwrap --unshare-all --ro-bind / / --proc /proc true 2>/dev/null ||
+    skip "bubblewrap cannot make namespaces here"
 CAPSTAN_TEST_PYTHON=/usr/bin/python3 find_python setuptools wheel pip || skip "$python_lacks"
 [ -e "$CAPSTAN_LOADER_LIBRARY" ] || skip "the loader is built without sharing"
 PYTHON3=$python "$top_srcdir/src/python/wheel" "$top_srcdir" "$top_builddir" "$work/wheel" 0.1.0 ||
