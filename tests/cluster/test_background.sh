@@ -57,4 +57,6 @@ model 2 single "kill -9 $(server_pid s1)" || fail "a takeover"
 if [ -z "${CAPSTAN_TEST_SHORT-}" ]; then
     anew --servers 3 --targets 1 --copies 3
     model 4 multiple "kill -9 $(server_pid s2)" || fail "a takeover under MPI_THREAD_MULTIPLE"
+else
+    echo "left out of a short run: a takeover under MPI_THREAD_MULTIPLE"
 fi

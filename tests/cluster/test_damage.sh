@@ -149,7 +149,7 @@ cmp "$work/a" "$work/data" || fail "wrong bytes"
 # --- with copies --------------------------------------------------------------
 "$capstan" down --root "$root" >/dev/null || fail "down"
 rm -rf "$root"
-command -v etcd >/dev/null || { echo "no etcd: nothing about copies"; exit 0; }
+command -v etcd >/dev/null || { echo "left out: copies, without etcd"; exit 0; }
 cluster_up --servers 2 --targets 1 --copies 2
 "$capstan" put "$work/data" /data || fail "put"
 wait_clean

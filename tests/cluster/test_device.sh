@@ -77,6 +77,8 @@ refused "holds ext4 with the label capstan" "$device"
 formats "$device2"
 if command -v mkfs.xfs >/dev/null && grep -q xfs /proc/filesystems; then
     formats --force --force --type xfs "$device2"
+else
+    echo "left out: XFS, without mkfs.xfs or the kernel's driver"
 fi
 
 # A cluster whose one target names a device.
@@ -173,7 +175,7 @@ mounted "$device2" || fail "not mounted"
 # server. When the device works again its copy comes back.
 "$capstan" down --root "$root" --purge >/dev/null
 umount "$device2" 2>/dev/null
-command -v etcd >/dev/null || { echo "no etcd: nothing about copies"; exit 0; }
+command -v etcd >/dev/null || { echo "left out: copies, without etcd"; exit 0; }
 cluster_up --servers 2 --copies 2
 "$capstan" down --root "$root" >/dev/null || fail "down"
 rm -r "$root/s1/t1"/*

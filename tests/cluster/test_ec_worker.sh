@@ -3,7 +3,7 @@
 # files, an old fsck, and workers that are killed in the middle of a file.
 . "$top_srcdir/tests/lib/previous.sh"
 previous_build "$top_srcdir" "$RELEASE_BEFORE_0_5" && old=$previous/build/src/tools/capstan ||
-    { old=; echo "left out: $previous_lacks"; }
+    { old=; echo "left out: the old fsck: $previous_lacks"; }
 . "$top_srcdir/tests/cluster/lib.sh"
 . "$top_srcdir/tests/cluster/upkeep.sh"
 command -v etcd >/dev/null || skip "no etcd (Debian: apt install etcd-server)"

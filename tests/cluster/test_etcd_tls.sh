@@ -4,7 +4,8 @@
 # are refused by name. The test has its own network.
 # shellcheck disable=SC2154 # the libraries set work, root, capstan and previous
 . "$top_srcdir/tests/lib/previous.sh"
-previous_build "$top_srcdir" "$RELEASE_BEFORE_0_5" || previous=
+previous_build "$top_srcdir" "$RELEASE_BEFORE_0_5" ||
+    { previous=; echo "left out: $previous_lacks"; }
 . "$top_srcdir/tests/lib/conda.sh"
 loopback_only "$@"
 . "$top_srcdir/tests/posix/lib.sh"

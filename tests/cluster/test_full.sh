@@ -67,7 +67,7 @@ for i in $(seq 8); do
     sleep 0.3
 done
 
-command -v etcd >/dev/null || { echo "no etcd: nothing about copies"; exit 0; }
+command -v etcd >/dev/null || { echo "left out: copies, without etcd"; exit 0; }
 "$capstan" down --root "$root" >/dev/null || fail "down"
 root=$work/copied
 for server in s1 s2; do

@@ -144,6 +144,8 @@ for copies in ${GROW_COPIES:-$counts}; do
         admin 0 "3 servers stopped" down
         admin 0 "3 servers, 15 targets" target add --total 15 --wait 100
         whole "$root/cluster.yaml"
+    else
+        echo "left out of a short run: etcd that moves, and more targets"
     fi
     admin 0 "3 servers stopped" down --purge
     [ -z "$(find "$HOSTS_STATE"/h*.disk -mindepth 1)" ] || fail "a purge leaves something"

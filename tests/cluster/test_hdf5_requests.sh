@@ -37,7 +37,7 @@ job model load
 [ $requests -le $most ] || fail "$requests requests for a sealed file, not $most"
 [ $sent -le $((bytes * 6 / 5)) ] || fail "$sent bytes for a sealed file, not $bytes"
 
-[ -z "${CAPSTAN_TEST_SHORT-}" ] || exit 0
+[ -z "${CAPSTAN_TEST_SHORT-}" ] || { echo "left out of a short run: shuffled rows"; exit 0; }
 job set fill
 for rows in rows chunks; do
     job set $rows

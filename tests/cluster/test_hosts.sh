@@ -78,6 +78,8 @@ if command -v etcd >/dev/null; then
     on h1 0 "" sh -c '"$0" status --root "$1"; :' "$capstan" "$root"
     grep "etcd has one member, 10.213.8.2:" "$work/said" || fail "$(cat "$work/said")"
     on h1 0 "2 servers stopped" "$capstan" down --root "$root" --purge
+else
+    echo "left out: the warning of a single member, without etcd"
 fi
 up 0 "2 servers, 12 targets, up on 2 hosts" --hosts h1,h2
 on h1 0 "2 servers stopped" "$capstan" down --root "$root" --purge
@@ -145,6 +147,8 @@ if [ -w /dev/fuse ]; then
     job 1 "the cluster is not mounted, or Open MPI does not find Capstan, on host h2" \
         h1:1,h2:1 "$top_builddir/tests/cluster/read_shared" "$work/mount/data" $bytes 1
     on h1 0 "" "$capstan" umount "$work/mount"
+else
+    echo "left out: a mount, without /dev/fuse"
 fi
 unset CAPSTAN_TIMEOUT_MS
 unset CAPSTAN_CLUSTER CAPSTAN_ROOT OMPI_MCA_io_capstan_cluster
@@ -284,7 +288,7 @@ if command -v etcd >/dev/null; then
     all_is_well
     echo "ok: copies"
 else
-    echo "no etcd: nothing about copies"
+    echo "left out: copies, without etcd"
 fi
 
 # --- a power cut, after which a host stays away ----------------------------------

@@ -54,10 +54,7 @@ for name in s1 s2; do
         >>"$root/$name.log" 2>&1 &
     servers="$servers $!"
 done
-for _ in $(seq 300); do
-    "$capstan" status 2>&1 | grep -q "promote --force 2" && break
-    sleep 0.2
-done
+soon_says "promote --force 2" "$capstan" status
 gives 0 "" target promote --force 2
 gives 0 "" put "$work/large" /new
 is_whole /new "$work/large" || fail "a new file: $(cat "$work/error")"

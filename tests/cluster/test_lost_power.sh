@@ -108,7 +108,7 @@ whole() {
 }
 
 stop_in_order() {
-    command -v etcd >/dev/null || { echo "no etcd: nothing about copies"; return 0; }
+    command -v etcd >/dev/null || { echo "left out: copies, without etcd"; return 0; }
     cluster_up --copies 2
     whole
     "$capstan" down --root "$root"
@@ -131,7 +131,7 @@ between lost mpi 3 "$top_builddir/tests/cluster/lost_power" capstan:/closed \
 [ "$(grep -c 'close: capstan:/closed: .*: write the file anew' "$work/out")" = 1 ] ||
     fail "the close does not tell once which file lost data"
 [ -r /dev/fuse ] && [ -w /dev/fuse ] || {
-    echo "no mount here: /dev/fuse is missing or not for us"
+    echo "left out: a mount, without /dev/fuse"
     stop_in_order
     exit 0
 }

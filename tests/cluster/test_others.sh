@@ -8,4 +8,5 @@ for script in test_hdf5.sh test_mpi4py.sh; do
     CAPSTAN_TEST_PREFIX=$prefix sh "$top_srcdir/tests/mpi/$script"
     rc=$?
     [ $rc -eq 0 ] || [ $rc -eq 77 ] || fail "$script: $rc"
+    [ $rc -eq 0 ] || echo "left out: $script"
 done

@@ -98,6 +98,7 @@ for python in ${CAPSTAN_TEST_PYTHON:-python3 /usr/bin/python3} none; do
     "$python" -c "import importlib.util as u; assert u.find_spec('mpi4py')" 2>/dev/null && break
 done
 mkdir "$work/home" && chown $one "$work/home"
+[ "$python" != none ] || echo "left out: MPI_ERR_QUOTA, without mpi4py"
 [ "$python" = none ] ||
     CAPSTAN_TEST_TIMEOUT=180 as_user $one env HOME="$work/home" TMPDIR="$work/home" "$MPIRUN" \
         --oversubscribe -n 2 "$python" "$work/job.py" capstan:/$one/a "$work/data" </dev/null ||

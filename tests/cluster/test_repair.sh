@@ -93,6 +93,7 @@ at_last says "0 blocks mended, 0 damaged" ask status
 if [ -n "${CAPSTAN_TEST_SHORT:-}" ]; then
     on h6 0 "" "$capstan" down --root "$root"
     no_keeper || fail "the keeper outlives the servers"
+    echo "left out of a short run: the cases in which nothing is repaired"
     exit 0
 fi
 

@@ -28,4 +28,5 @@ stall() {
 stall read 16
 stall write 16
 stall read 8 --provider 'tcp;ofi_rxm'
-[ -n "${CAPSTAN_TEST_SHORT-}" ] || stall read 16 --provider shm
+[ -z "${CAPSTAN_TEST_SHORT-}" ] || { echo "left out of a short run: the provider shm"; exit 0; }
+stall read 16 --provider shm

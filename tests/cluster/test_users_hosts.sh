@@ -118,6 +118,8 @@ if [ -r /dev/fuse ] && [ -w /dev/fuse ]; then
         cmp - "$root/cluster.yaml" || fail "by the mount"
     "$capstan" umount "$work/mnt" || fail umount
     mounts=
+else
+    echo "left out: a mount, without /dev/fuse"
 fi
 
 serve secret

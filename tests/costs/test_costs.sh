@@ -25,6 +25,8 @@ if command -v valgrind >/dev/null; then
         --dump-after=costs_measured --callgrind-out-file="$work/callgrind" \
         "$costs/costs" >/dev/null 2>"$work/valgrind" ||
         { cat "$work/valgrind"; exit 1; }
+else
+    echo "left out: instructions, without valgrind"
 fi
 python3 "$top_srcdir/tests/costs/compare.py" \
     ${COSTS_UPDATE:+--update} "$top_srcdir/tests/costs/costs.txt" \

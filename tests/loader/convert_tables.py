@@ -319,7 +319,7 @@ def test_damaged_tables_are_named() -> None:
 def test_public_files_of_parquet() -> None:
     top = os.environ.get("PARQUET_TESTING")
     if not top:
-        print("skipped: PARQUET_TESTING names no checkout of apache/parquet-testing")
+        print("left out: apache/parquet-testing, for PARQUET_TESTING names no checkout")
         return
     counts = {"equal": 0, "refused, as by PyArrow": 0}
     for path in sorted(glob.glob(top + "/*data/**/*.parquet*", recursive=True)):

@@ -7,7 +7,8 @@
 . "$top_srcdir/tests/loader/torch2.sh"
 
 mkdir mnt
-"$capstan" mount mnt || skip "no mount"
+[ -w /dev/fuse ] || skip "no /dev/fuse"
+"$capstan" mount mnt || fail "mount"
 trap '"$capstan" umount "$work/mnt"; end' EXIT
 example doc/pytorch.md DLIO 1 >capstan_dlio.py
 example doc/pytorch.md DLIO 2 >lines.sh

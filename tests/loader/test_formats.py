@@ -25,6 +25,7 @@ try:
     import h5py
 except ImportError:
     h5py = None
+    print("left out: HDF5, without h5py")
 
 random.seed(24)
 cases = []
@@ -134,6 +135,8 @@ for version in "0.0", "0.1", "1.0":
     sparse("-S", "--format=posix", "--sparse-version=" + version)
 if shutil.which("bsdtar"):
     sparse("--format=pax", program="bsdtar")
+else:
+    print("left out: sparse files of bsdtar, which is not installed")
 
 
 @case

@@ -199,7 +199,7 @@ except KeyError:
 try:
     import pandas
 except ImportError:
-    print("without pandas (Debian: python3-pandas)")
+    print("left out: pandas (Debian: python3-pandas)")
 else:
     frame = pandas.DataFrame({"name": ["cat", "dog"], "count": [3, 5]})
     frame.to_csv(top + "/table.csv", index=False)
@@ -207,7 +207,7 @@ else:
     try:
         import pyarrow.dataset
     except ImportError:
-        print("without PyArrow")
+        print("left out: Parquet, without PyArrow")
     else:
         frame.to_parquet(top + "/table.parquet")
         assert pandas.read_parquet(top + "/table.parquet").equals(frame)

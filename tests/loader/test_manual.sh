@@ -30,13 +30,12 @@ follow doc/mpi-io.md "" 2
 grep -Eqx ' *0 +1' said || fail "the ranks have not written their numbers"
 
 lacks=
-if [ -c /dev/fuse ] && mkdir probe && "$capstan" mount probe; then
-    "$capstan" umount probe || fail "umount"
+if [ -w /dev/fuse ]; then
     trap '"$capstan" umount "$work/mnt" 2>/dev/null; end' EXIT
     follow doc/mounts.md
     [ "$("$capstan" get /greeting -)" = hello ] || fail "the mount has not written the file"
 else
-    lacks="no mount"
+    lacks="no /dev/fuse"
 fi
 
 if find_python numpy && [ -e "$CAPSTAN_LOADER_LIBRARY" ]; then

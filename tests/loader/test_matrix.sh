@@ -51,7 +51,7 @@ if hdf5_have; then
         fail "indexing chunked HDF5"
     formats="$formats hdf5 packed"
 else
-    echo "without HDF5: $hdf5_lacks"
+    echo "left out: HDF5: $hdf5_lacks"
 fi
 # The same bytes in files of other projects' layouts: sample i is line i of a list.
 if [ "${MATRIX:-quick}" = full ] && find_python sys; then
@@ -62,6 +62,8 @@ if [ "${MATRIX:-quick}" = full ] && find_python sys; then
     mkdir "$work/tokens" && cp "$work"/megatron/t.* "$work/tokens" &&
         "$capstan" index --tokens 30 "$work/tokens" || fail "index tokens"
     formats="$formats npy mds megatron tokens"
+else
+    echo "left out of a short run: npy, MDS and Megatron's files, which need MATRIX=full and Python"
 fi
 formats=${MATRIX_FORMATS:-$formats}
 if [ -z "$MATRIX_IO" ]; then

@@ -71,11 +71,11 @@ capstan.Dataset("capstan:/tar", batch=2, comm=MPI.COMM_SELF.Dup())' ||
 find_python fsspec &&
     { "$python" "$top_srcdir/tests/loader/test_fsspec.py" capstan:///fsspec &&
         "$python" "$top_srcdir/tests/loader/test_fsspec_costs.py" capstan:///costs ||
-        fail "fsspec"; } || echo "without fsspec: $python_lacks"
+        fail "fsspec"; } || echo "left out: fsspec: $python_lacks"
 find_python fsspec pytest && "$python" -c 'import fsspec.tests.abstract' 2>/dev/null &&
     { "$python" -m pytest -q -p no:cacheprovider --basetemp "$work/pytest" \
         "$top_srcdir/tests/loader/test_fsspec_suite.py" || fail "fsspec's own tests"; } ||
-    echo "without fsspec's own tests: they need pytest, and a newer fsspec than Debian 12's"
+    echo "left out: fsspec's own tests, which need pytest, and a newer fsspec than Debian 12's"
 find_python sys
 
 # Weights: each byte leaves the servers once, for however many ranks.

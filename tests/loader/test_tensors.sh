@@ -8,7 +8,7 @@
 # Where there is PyTorch too, its adaptor; and with another one, if a Python is named
 # that has it: CAPSTAN_TEST_TORCH=/opt/torch2/bin/python.
 torch_test() {
-    find_python torch || { echo "without the adaptor: $python_lacks"; return 0; }
+    find_python torch || { echo "left out: the adaptor: $python_lacks"; return 0; }
     for python in "$python" $CAPSTAN_TEST_TORCH; do
         rm -f "$work/meeting"
         mpi "${TORCH_RANKS:-2}" "$python" "$top_srcdir/tests/loader/test_torch.py" \
@@ -83,7 +83,7 @@ capstan.save_checkpoint("capstan:/ck", {
     mpi 3 "$check" load capstan:/ck 6 || fail "saved by Python"
     echo "ok: Python"
 else
-    echo "without Python: $python_lacks"
+    echo "left out: Python: $python_lacks"
 fi
 
 # Writers that are killed, somewhere.
@@ -104,7 +104,8 @@ for round in $(seq "${KILL_ROUNDS:-1}"); do
 done
 echo "ok: killed writers left a whole checkpoint, times: ${KILL_ROUNDS:-1}"
 
-find_python sys && [ -e "$CAPSTAN_LOADER_LIBRARY" ] || exit 0
+find_python sys && [ -e "$CAPSTAN_LOADER_LIBRARY" ] ||
+    { echo "left out: weights, without Python or a shared loader"; exit 0; }
 unset OMPI_MCA_io_capstan_posix_prefix
 "$python" "$top_srcdir/tests/loader/test_weights.py" make "$work/weights" &&
     "$capstan" put -r "$work/weights" /weights || fail "no weights"

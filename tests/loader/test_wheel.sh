@@ -41,7 +41,8 @@ mpi 2 "$python" "$work/load.py" "$work/flat" "$work/site" ||
 ! grep -x 'Requires-Dist: mpi4py' "$work"/site/capstan-*/METADATA || die "it asks for mpi4py"
 how=-m
 unshare $how true 2>/dev/null || how=-rm
-unshare $how true 2>/dev/null || { echo "not tried: no mount namespace"; exit 0; }
+unshare $how true 2>/dev/null ||
+    { echo "left out: a host without MPI, which needs a mount namespace"; exit 0; }
 hidden=$(ldd "$work"/site/capstan/lib/*.so.0 |
     awk '$1 ~ /^lib(mpi|isal|sodium|cyaml|yaml-0|munge|numa|xxhash)[.]/ { print $3 }' | sort -u)
 unshare $how sh -c 'for file in $0; do mount --bind /dev/null "$file" || exit; done; exec "$@"' \

@@ -112,10 +112,10 @@ shift $((OPTIND - 1))
 for engine in "$@"; do
     case $engine in
     capstan)
-        have capstan || { echo "no servers in this build tree"; continue; }
+        have capstan || { echo "left out: servers, which this build tree lacks"; continue; }
         start_servers
         ;;
-    romio) have romio || { echo "no ROMIO in this Open MPI"; continue; } ;;
+    romio) have romio || { echo "left out: ROMIO, which this Open MPI lacks"; continue; } ;;
     posix | ompio) ;;
     *) echo "no engine $engine" >&2; exit 2 ;;
     esac

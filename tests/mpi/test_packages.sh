@@ -37,7 +37,7 @@ build() {
             >/dev/null 2>&1 && break
     done
     [ "$python" != none ] || missing="$missing python3-h5py-mpi"
-    [ -z "$missing" ] || echo "not installed, left out:$missing"
+    [ -z "$missing" ] || echo "left out: what needs$missing"
 }
 
 # run PREFIX REOPEN

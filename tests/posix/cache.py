@@ -241,6 +241,7 @@ def kept_names_do_no_harm() -> None:
 
 def kept_names_open_no_directory() -> None:
     if os.geteuid() != 0:
+        print("left out: other users, who need root")
         return
     os.mkdir(one("private"), 0o700)
     write(one("private/file"), b"x")
@@ -380,6 +381,7 @@ def listings_tell_of_labels() -> None:
         return sorted(found)
 
     if os.geteuid() != 0:
+        print("left out: security labels, which need root")
         return
     os.setxattr(one("many/7"), "security.test", b"7")
     soon("the other mount's label", lambda: labelled() == ["7"])

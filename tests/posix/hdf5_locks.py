@@ -103,6 +103,8 @@ def restart(mount: str, other: str) -> None:
     assert (sealed[...] == 1).all() and (plain[...] == 1).all()
     if not os.environ.get("CAPSTAN_TEST_SHORT"):  # a new lock waits for 20 s after a restart
         assert is_locked(f"{other}/plain.h5")
+    else:
+        print("left out of a short run: the lock after a restart")
 
 
 def cut_off(mount: str, other: str, daemon: str) -> None:

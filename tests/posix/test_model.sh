@@ -29,5 +29,5 @@ if [ -w /dev/fuse ]; then
     timeout 3600 "$paths" "$work/m" "$work/oracle" "$first" "$seeds" || fail mount
     echo "mount: $(($(date +%s) - begin)) s"
 else
-    echo "without a mount: no /dev/fuse"
+    echo "left out: a mount, without /dev/fuse"
 fi

@@ -178,7 +178,7 @@ if [ "$(id -u)" = 0 ] && setpriv --reuid 65534 --clear-groups \
         chmod 755 "$one/p"
     done
 else
-    echo "without other users: not root, or $one is not for them"
+    echo "left out: other users: not root, or $one is not for them"
 fi
 
 # --- large files, many entries ------------------------------------------------
@@ -279,7 +279,7 @@ if [ "$(id -u)" = 0 ] && unshare -m true 2>/dev/null; then
         sleep 0.1
     done
 else
-    echo "without a container: not root, or no mount namespaces"
+    echo "left out: a container: not root, or no mount namespaces"
 fi
 
 # --- servers that have gone ---------------------------------------------------

@@ -103,6 +103,8 @@ if [ -w /dev/fuse ]; then
         ! mpi 1 "$top_builddir/tests/posix/mpi_file" $job >"$work/out" 2>&1 &&
             grep -qi "read.only" "$work/out" || fail "$job: $(cat "$work/out")"
     done
+else
+    echo "left out: a mount, without /dev/fuse"
 fi
 mpi 4 env LD_PRELOAD="$preload" "$program" /capstan/three.nc >"$work/out" 2>&1 ||
     fail "with the preload library: $(cat "$work/out")"

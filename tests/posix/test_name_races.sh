@@ -40,7 +40,8 @@ under="env LD_PRELOAD=$preload"
 race preloaded $((seeds * 2)) -- /capstan
 
 for mode in default cached; do
-    [ $mode = default ] || [ -z "${CAPSTAN_TEST_SHORT-}" ] || continue
+    [ $mode = default ] || [ -z "${CAPSTAN_TEST_SHORT-}" ] ||
+        { echo "left out of a short run: queues on $mode mounts"; continue; }
     timeout 600 python3 "$top_srcdir/tests/posix/queues.py" "$work/$mode.1/$mode.queues" \
         "$work/$mode.2/$mode.queues" || fail "queues on $mode mounts"
 done

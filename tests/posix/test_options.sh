@@ -41,6 +41,8 @@ has_flags rw noexec nosuid nodev noatime
 if [ "$(id -u)" = 0 ]; then
     helper -o remount,ro,nosuid,close-to-open
     has_flags ro nosuid
+else
+    echo "left out: a remount, which needs root"
 fi
 "$capstan" umount "$mnt"
 ! helper -o ro,nothing 2>"$work/out" && grep -q "nothing is not known" "$work/out" ||

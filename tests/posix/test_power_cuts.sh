@@ -63,6 +63,8 @@ cut_after() {
 under='env'
 recipes list >"$work/recipes"
 [ -n "${CAPSTAN_TEST_SHORT-}" ] && ways="mount preload" || ways="mount preload ext4"
+[ -z "${CAPSTAN_TEST_SHORT-}" ] ||
+    echo "left out of a short run: ext4, two recipes of the preload library, all cuts but the last"
 for way in ${WAYS:-$ways}; do
     while read -r recipe count <&3; do
         case $way.$recipe.${CAPSTAN_TEST_SHORT:+short} in

@@ -214,6 +214,8 @@ if os.getuid() == 0:
     refused(errno.EACCES, os.open, "/capstan/h", os.O_RDONLY | os.O_TRUNC)
     os.seteuid(0)
     assert open("/capstan/h").read() == "kept"
+else:
+    print("left out: another user, who needs root")
 PYTHON
 
 # Descriptors that are named are opened anew, as the kernel does.

@@ -9,6 +9,7 @@ set -eu
 . "$top_srcdir/tests/posix/lib.sh"
 
 need_fuse
+[ "$(id -u)" = 0 ] || echo "left out: other users, who need root"
 /usr/bin/python3 -c 'import mpi4py' 2>/dev/null || skip "no mpi4py"
 chmod 755 "$work"
 mkdir "$work/oracle"

@@ -71,7 +71,7 @@ if (: <>/dev/fuse) 2>/dev/null; then
     cmp data mnt/data
     "$capstan" umount mnt
 else
-    echo "no mount without /dev/fuse"
+    echo "left out: a mount, without /dev/fuse"
 fi
 
 "$capstan" down

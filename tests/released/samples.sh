@@ -76,6 +76,8 @@ grows() {
         ! ls "$root"/s1/*/target 2>/dev/null || fail "s1 keeps a target"
         "$capstan" down --root "$root" || fail "down"
         cluster_up
+    else
+        echo "left out of a short run: the removal of a server"
     fi
     is_whole "after it has grown"
 }
@@ -93,7 +95,7 @@ gets_targets() {
 
 loads() {
     if ! find_python sys || [ ! -e "$CAPSTAN_LOADER_LIBRARY" ]; then
-        echo "dataset and checkpoint are not loaded: $python_lacks"
+        echo "left out: dataset and checkpoint: $python_lacks"
         return
     fi
     mpi 1 "$python" -c '

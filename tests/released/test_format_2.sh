@@ -35,7 +35,8 @@ cp "$work/right.yaml" "$root/cluster.yaml"
 check_and_stop() {
     "$capstan" fsck || fail "fsck $1"
     mkdir -p "$work/mnt"
-    "$capstan" mount "$work/mnt" || skip "no mount here"
+    [ -w /dev/fuse ] || skip "no /dev/fuse"
+    "$capstan" mount "$work/mnt" || fail mount
     python3 "$top_srcdir/tests/released/listing.py" "$work/mnt" >"$work/listing"
     "$capstan" umount "$work/mnt" || fail umount
     diff "$sample.txt" "$work/listing" || fail "not what was stored"
@@ -53,7 +54,7 @@ sed -i '/- id: 4/,$d' "$root/cluster.yaml"
 up_refused "only one side has target 4"
 
 # It gets second copies at its first start, and these have everything.
-command -v etcd >/dev/null || exit 0
+command -v etcd >/dev/null || { echo "left out: copies, without etcd"; exit 0; }
 unpack
 cluster_up --copies 2
 for id in 1 2 3 4; do

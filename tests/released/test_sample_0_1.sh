@@ -18,4 +18,6 @@ gets_targets 6
 # It has no etcd yet. Moves try other ports if theirs are taken, which may take a while.
 if [ "${CAPSTAN_TEST_SHORT:-0}" != 1 ] && command -v etcd >/dev/null; then
     grows s3
+else
+    echo "left out of a short run: another server, which also needs etcd"
 fi

@@ -31,4 +31,8 @@ all_in_sync
 is_whole "on the other copies"
 
 grows s4
-[ "${CAPSTAN_TEST_SHORT:-0}" = 1 ] || gets_targets 8
+if [ "${CAPSTAN_TEST_SHORT:-0}" = 1 ]; then
+    echo "left out of a short run: more targets"
+else
+    gets_targets 8
+fi

@@ -23,7 +23,7 @@ loads capstan:/set 24 capstan:/checkpoint 'len(state) > 0'
 
 finishes_upgrade
 if [ "${CAPSTAN_TEST_SHORT:-0}" = 1 ]; then
-    echo "left to tests/run --full: a restart, handovers and another server"
+    echo "left out of a short run: a restart, handovers and another server"
 else
     changes_copies 5
     grows s4

@@ -12,7 +12,7 @@ if [ -z "$IS_UNSHARED" ]; then
 fi
 . "$top_srcdir/tests/lib/previous.sh"
 previous_build "$top_srcdir" 0.5.0 || case $? in
-77) echo "the way back is left out: $previous_lacks"; previous= ;;
+77) echo "left out: the way back: $previous_lacks"; previous= ;;
 *) echo "FAIL: $previous_lacks"; exit 1 ;;
 esac
 sample=$top_srcdir/tests/released/sample-0.5

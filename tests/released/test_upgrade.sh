@@ -106,6 +106,8 @@ if [ "${CAPSTAN_TEST_SHORT:-0}" != 1 ]; then
     kill_server 1
     goes_on "without the new server"
     upgrade 0 "Servers of release $release: s1" servers s1
+else
+    echo "left out of a short run: servers that are killed while releases mix"
 fi
 
 upgrade 0 "Servers of release $release: s1, s2, s3" servers
@@ -141,6 +143,8 @@ if [ "${CAPSTAN_TEST_SHORT:-0}" != 1 ]; then
     upgrade 0 "too old for the cluster's level"
     goes_on "beside a server that is too old"
     upgrade 0 "Servers of release $release: s1, s2, s3" servers
+else
+    echo "left out of a short run: a server that is too old for the level"
 fi
 
 "$hosts" crash h3

@@ -72,7 +72,7 @@ static inline int run_through(const struct queue_driver *queue,
         obj_close(store);
         rc = run(name);
     } else {
-        printf("%s: left out: %s\n", name, strerror(-rc));
+        printf("left out: %s: %s\n", name, strerror(-rc));
         rc = queue == &queue_uring ? 0 : EXIT_FAILURE;
     }
     unit_tempdir_remove(directory);

@@ -45,6 +45,8 @@ static void test_another_users_file_is_used_all_the_same(void)
     if (is_given) {
         set_is_owner_of_all(false);
         CU_ASSERT_EQUAL(open(path, O_RDONLY | O_NOATIME), -1);
+    } else {
+        printf("left out: another owner, which needs root ... ");
     }
     store = fixture_open();
     CU_ASSERT_EQUAL(do_io(store, OBJ_READ, INO, 0, &byte, 1), 1);

@@ -129,6 +129,8 @@ if [ "$(id -u)" = 0 ]; then
     done
     counts 0 restored=1 --restore --to /new rights
     cap chown 0:0 /s/study
+else
+    echo "left out: other owners, which need root"
 fi
 counts 0 restored=1 --restore rights
 holds /s/study/notes secret

@@ -196,6 +196,8 @@ cap 2 "no such user" chown nobody-of-that-name /d
 if [ "$(id -u)" = 0 ]; then
     cap 0 "" chown -R 1234:5678 /d
     cap 0 "1234  5678" ls -l /d/e
+else
+    echo "left out: chown, which needs root"
 fi
 cap 0 "" put "$dir/chunk" "$dir/empty" /d
 cap 0 "chunk" ls /d

@@ -185,6 +185,8 @@ if [ "$(id -u)" = 0 ] && setpriv --reuid 52000 "$capstan" --version >/dev/null 2
     cap find /home/frozen -type d -print0 | xargs -0 "$capstan" chmod u+w
     cap rm -r /home/frozen
     capstan=$admin
+else
+    echo "left out: other users, who need root and access to the build"
 fi
 cap clone --read-only /v0 /frozen >/dev/null
 [ "$(field /frozen mode) $(field /frozen/private mode)" = '0555 0500' ] || fail "--read-only"

@@ -14,7 +14,8 @@ cluster_up --servers 2 --auth none # other users work on it too
 chmod 755 "$work"
 install -m 644 "$CAPSTAN_CLUSTER" "$work/cluster.yaml"
 mkdir "$work/mnt"
-"$capstan" mount "$work/mnt" >"$work/said" 2>&1 || skip "no mount: $(tail -n 1 "$work/said")"
+[ -w /dev/fuse ] || skip "no /dev/fuse"
+"$capstan" mount "$work/mnt" || fail "mount"
 trap '"$capstan" umount "$work/mnt" || :; end' EXIT
 CAPSTAN_CLUSTER=$work/cluster.yaml
 

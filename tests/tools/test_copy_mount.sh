@@ -23,7 +23,8 @@ umask 022
 cluster_up --servers 2
 cd "$work"
 mkdir mnt cached
-"$capstan" mount mnt >said 2>&1 || skip "no mount: $(tail -n 1 said)"
+[ -w /dev/fuse ] || skip "no /dev/fuse"
+"$capstan" mount mnt || fail "mount"
 finish() {
     exec 3>&-
     for point in mnt cached; do "$capstan" umount "$work/$point" 2>/dev/null || :; done

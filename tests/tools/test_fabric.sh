@@ -19,6 +19,7 @@ gives 2 "is for --fabric" check --provider "$rxm"
 gives 1 "give --provider" check --fabric --root "$work/none"
 gives 1 "provider none: not available here" check --fabric --provider none
 [ "${CAPSTAN_TEST_SHORT:-0}" = 1 ] || PROVIDERS=${PROVIDERS:-"$rxm shm sockets"}
+[ -n "${PROVIDERS-}" ] || echo "left out of a short run: further providers"
 for provider in ${PROVIDERS-}; do
     passes 1 --provider "$provider"
 done
@@ -44,7 +45,7 @@ cluster_up
 passes 1
 grep -q "provider capstan-tcp" "$work/said" || fail "not the cluster's provider"
 
-[ "$(id -u)" = 0 ] || exit 0 # test hosts need root
+[ "$(id -u)" = 0 ] || { echo "left out: test hosts, which need root"; exit 0; }
 export HOSTS_STATE="${TMPDIR:-/tmp}/capstan-fabric-$$"
 hosts=$(realpath "$top_srcdir/tests/lib/hosts")
 trap '"$hosts" down; end' EXIT

@@ -28,6 +28,8 @@ files() { # NAME...: each holds its name
     done
 }
 
+python3 -c 'import webdataset' 2>/dev/null ||
+    echo "left out: a comparison with WebDataset, which is not installed"
 samples() { # DATASET: "KEY FIELD=BYTES..." of each
     python3 - "$1" <<'END'
 import glob, re, sys, tarfile
@@ -192,7 +194,7 @@ END
     find shut -type f >shut.list
     refused "'shut/1.png': Permission denied" shut.list
 else
-    echo "skipped: root can read every file"
+    echo "left out: unreadable files, for root reads them all"
 fi
 for i in $(seq 70); do files "many/v1.5_$i.wav"; done
 rm -rf out

@@ -10,7 +10,8 @@ umask 022
 cluster_up
 cd "$work"
 mkdir -p scratch/mnt
-"$capstan" mount scratch/mnt >said 2>&1 || skip "no mount: $(tail -n 1 said)"
+[ -w /dev/fuse ] || skip "no /dev/fuse"
+"$capstan" mount scratch/mnt || fail "mount"
 trap 'exec 3>&- 4>&- 5>&-; "$capstan" umount "$work/scratch/mnt" || :; sync_end' EXIT
 mnt=scratch/mnt
 
@@ -124,6 +125,8 @@ if [ -z "${CAPSTAN_TEST_SHORT-}" ]; then
     checkpoint 3
     soon has_text 3 run/latest
     exec 5>&-
+else
+    echo "left out of a short run: a log of any other name"
 fi
 
 kill -9 "$watcher"

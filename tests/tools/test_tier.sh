@@ -34,6 +34,8 @@ if [ -r /dev/fuse ] && [ -w /dev/fuse ]; then
         cmp "$work/mnt/data/big" "$repo/big" &
         readers="$readers $!"
     done
+else
+    echo "left out: a mount, without /dev/fuse"
 fi
 mpi 4 "$top_builddir/tests/cluster/read_shared" capstan:/data/big $big 1 ||
     fail "ranks cannot read an imported file"

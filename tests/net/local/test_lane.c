@@ -377,7 +377,7 @@ static void test_a_table_of_another_user_is_let_alone(void)
     uint64_t peer;
 
     if (geteuid() != 0) {
-        printf("(needs root) ");
+        printf("left out: another user, who needs root ... ");
         return;
     }
     CU_ASSERT_EQUAL_FATAL(kit_open(&a, PROVIDER, NULL, 8), 0);

@@ -331,7 +331,7 @@ static void test_another_user_is_not_served_by_shm(void)
     pid_t child;
 
     if (geteuid() != 0) {
-        printf("(needs root) ");
+        printf("left out: another user, who needs root ... ");
         return;
     }
     CU_ASSERT_EQUAL_FATAL(kit_open(&end, "shm", NULL, 8), 0);
@@ -392,7 +392,7 @@ static void test_nobody_is_connected_to_himself(void)
     pid_t child;
 
     if (geteuid() != 0) {
-        printf("(needs root) ");
+        printf("left out: another user, who needs root ... ");
         return;
     }
     child = fork();
