@@ -136,7 +136,7 @@ static void test_a_file_must_not_drop_or_garble_slice_targets(void)
 
 static void test_the_width_follows_hosts_and_disks(void)
 {
-    /* Hosts, those with two disks, the wish; data slices, slices a host. */
+    /* Hosts, those with two disks, data slices wanted; data slices, slices a host. */
     static const unsigned rows[][5] = {
         {20, 20, 0, 8, 1}, {10, 0, 0, 8, 1}, {6, 6, 0, 4, 1}, {5, 5, 0, 8, 2},
         {4, 0, 0, 2, 1},   {3, 3, 0, 4, 2},  {3, 0, 0, 0, 0}, {1, 1, 0, 0, 0},

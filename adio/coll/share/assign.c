@@ -76,7 +76,7 @@ static void write_flow(struct coll_op *op, struct rank_set *set, uint32_t owner,
     coll_route_members(set->members, set->n, &traffic);
     for (size_t i = 0; i < set->n; i++) {
         struct coll_peer_request *peer_request =
-            &op->exchange->wishes.all[set->members[i].index];
+            &op->exchange->requests.all[set->members[i].index];
         struct flow_spec spec = flow_spec_make(&set->members[i], &traffic, tag);
 
         spec.nruns = (uint32_t)runs_told(set, bytes, peer_request);
@@ -97,7 +97,7 @@ static int write_answers(struct coll_op *op, struct rank_set *set)
     uint64_t end, nshared = 0;
     uint32_t owner =
         coll_realm_owner(&op->realm, set->list.runs[0].offset, &end);
-    int rc = reserve_answers(&op->exchange->wishes, set);
+    int rc = reserve_answers(&op->exchange->requests, set);
 
     for (; set != NULL && rc == 0; set = set->hh.next) {
         uint64_t tag = COLL_TAG_PASS + nshared * op->realm.owners + owner;
@@ -113,7 +113,7 @@ static int write_answers(struct coll_op *op, struct rank_set *set)
 
 static int assign(struct coll_op *op)
 {
-    struct coll_peer_requests *requests = &op->exchange->wishes;
+    struct coll_peer_requests *requests = &op->exchange->requests;
     uint64_t most = op->all.buffer_size / BYTES_PER_RUN;
     struct rank_set *sets;
     int rc;
@@ -134,7 +134,7 @@ static int assign(struct coll_op *op)
 static void start(struct coll_op *op)
 {
     struct coll_share *share = op->share;
-    struct coll_peer_requests *requests = &op->exchange->wishes;
+    struct coll_peer_requests *requests = &op->exchange->requests;
     bool is_refused;
 
     flows_fini(&share->flows); /* of the pass before */
@@ -224,7 +224,7 @@ enum coll_state coll_assign_step(struct coll_op *op)
 {
     struct coll_share *share = op->share;
     const struct coll_parts *parts = &op->exchange->parts;
-    struct coll_peer_requests *requests = &op->exchange->wishes;
+    struct coll_peer_requests *requests = &op->exchange->requests;
 
     if (!op->is_entered)
         start(op);

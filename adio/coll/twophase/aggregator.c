@@ -80,8 +80,8 @@ static int take_clients(struct coll_op *op)
 {
     struct coll_agg *agg = op->agg;
 
-    agg->clients = op->exchange->wishes.all;
-    agg->nclients = op->exchange->wishes.n;
+    agg->clients = op->exchange->requests.all;
+    agg->nclients = op->exchange->requests.n;
     for (size_t i = 0; i < agg->nclients; i++)
         if (agg->clients[i].is_lost)
             fail_memory(op);
@@ -178,7 +178,7 @@ void coll_agg_start(struct coll_op *op)
 {
     struct coll_agg *agg = op->agg;
 
-    if (op->exchange->wishes.n == 0)
+    if (op->exchange->requests.n == 0)
         return;
     op->explain.takeovers += op->is_second_try;
     if (take_clients(op) != 0)
@@ -427,7 +427,7 @@ bool coll_agg_step(struct coll_op *op)
         return agg->next_round == agg->nrounds;
     if (!agg->is_last_sent)
         send_last(op);
-    return coll_peer_requests_are_idle(&op->exchange->wishes);
+    return coll_peer_requests_are_idle(&op->exchange->requests);
 }
 
 static void reset(struct coll_agg *agg)

@@ -35,7 +35,7 @@ int coll_exchange_create(struct coll_exchange **exchange_out)
 
     if (exchange == NULL)
         return -ENOMEM;
-    if (reserve_wishes(&exchange->wishes, COLL_WISHES_MIN) != 0) {
+    if (reserve_wishes(&exchange->requests, COLL_WISHES_MIN) != 0) {
         free(exchange);
         return -ENOMEM;
     }
@@ -91,11 +91,11 @@ static void undo_set_up(struct coll_op *op)
 /* The wishes that were kept, as if they had just arrived. */
 static void take_kept(struct coll_op *op)
 {
-    struct coll_peer_requests *wishes = &op->exchange->wishes;
+    struct coll_peer_requests *wishes = &op->exchange->requests;
     struct coll_peer_requests own = *wishes;
 
-    *wishes = op->context->asked.exchange->wishes;
-    op->context->asked.exchange->wishes = own;
+    *wishes = op->context->asked.exchange->requests;
+    op->context->asked.exchange->requests = own;
     coll_exchange_forget(op->context);
     for (size_t i = 0; i < wishes->n; i++) {
         struct coll_peer_request *wish = &wishes->all[i];
@@ -161,7 +161,7 @@ struct coll_wire_run *coll_exchange_accept(struct coll_op *op, MPI_Message *mess
 static void receive(struct coll_op *op, MPI_Message *message,
                     const MPI_Status *status)
 {
-    struct coll_peer_request *wish = new_wish(&op->exchange->wishes);
+    struct coll_peer_request *wish = new_wish(&op->exchange->requests);
 
     if (wish == NULL) /* nowhere to remember who must be told */
         PMPI_Abort(op->context->comm, 1);
@@ -242,12 +242,12 @@ bool coll_exchange_step(struct coll_op *op)
         PMPI_Ibarrier(op->context->comm, &exchange->barrier);
     }
     PMPI_Test(&exchange->barrier, &flag, MPI_STATUS_IGNORE);
-    return flag && is_received(&exchange->wishes);
+    return flag && is_received(&exchange->requests);
 }
 
 void coll_exchange_reset(struct coll_exchange *exchange)
 {
-    struct coll_peer_requests *wishes = &exchange->wishes;
+    struct coll_peer_requests *wishes = &exchange->requests;
 
     for (size_t i = 0; i < wishes->n; i++) {
         coll_list_fini(&wishes->all[i].list);
@@ -270,7 +270,7 @@ void coll_exchange_free(struct coll_exchange **exchange_p)
     if (exchange == NULL)
         return;
     coll_exchange_reset(exchange);
-    free(exchange->wishes.all);
+    free(exchange->requests.all);
     coll_parts_fini(&exchange->parts);
     free(exchange);
     *exchange_p = NULL;

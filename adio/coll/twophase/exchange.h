@@ -67,7 +67,7 @@ struct coll_exchange {
     size_t nsends;
     bool is_sent;
     MPI_Request barrier;
-    struct coll_peer_requests wishes;
+    struct coll_peer_requests requests;
 };
 
 /** Made before CLASSIFY. @return 0 or -ENOMEM. */
