@@ -44,7 +44,7 @@ struct request {
 #define REQUEST_HEAD offsetof(struct request, offsets)
 
 /* What the ranks are to do. */
-struct job {
+struct workload {
     double seconds;
     int batch;
     int nwords;
@@ -148,7 +148,7 @@ static void take(int server, const struct request *request, char *into)
         sums += crc32c(0, into + (size_t)i * request->size, request->size);
 }
 
-static double floor_rate(const struct job *job)
+static double floor_rate(const struct workload *job)
 {
     static struct request request;
     int nservers = job->nwords - 2, servers[SOURCES_MAX];
@@ -195,7 +195,7 @@ static double time_steps(struct capstan_loader *loader, uint64_t steps)
 
 /* All ranks must take as many steps: twice as many, until that is long enough.
  */
-static double loader_rate(const struct job *job)
+static double loader_rate(const struct workload *job)
 {
     struct capstan_loader_options options = CAPSTAN_LOADER_OPTIONS_INIT;
     struct capstan_loader *loader = NULL;
@@ -216,7 +216,7 @@ static double loader_rate(const struct job *job)
     return (double)steps * job->batch / took;
 }
 
-static double iread_rate(const struct job *job)
+static double iread_rate(const struct workload *job)
 {
     static MPI_Request requests[BATCH_MAX];
     int size = atoi(job->words[0]), nfiles = job->nwords - 1;
@@ -257,7 +257,7 @@ static double iread_rate(const struct job *job)
 
 int main(int count, char **words)
 {
-    struct job job = {.nwords = count - 4};
+    struct workload job = {.nwords = count - 4};
     bool is_loader = count == 5 && strcmp(words[1], "loader") == 0;
     bool is_floor = count > 6 && strcmp(words[1], "floor") == 0;
     bool is_iread = count > 5 && strcmp(words[1], "iread") == 0;

@@ -24,7 +24,7 @@
 #include "dataset/labels.h"
 
 /* A data file that is scanned. */
-struct job {
+struct scanned_file {
     struct dataset *dataset;
     struct scanner *scanner;
     const struct place *place;
@@ -39,7 +39,7 @@ struct job {
 };
 
 /* Find the samples of a tar file, and collect its counts for the report. */
-static int scan_tar(struct job *job)
+static int scan_tar(struct scanned_file *job)
 {
     struct group_counts counts;
     struct group_keys keys = {.list = NULL};
@@ -54,7 +54,8 @@ static int scan_tar(struct job *job)
     return rc;
 }
 
-static int scan_records_as(struct job *job, const struct scan_records *records,
+static int scan_records_as(struct scanned_file *job,
+                           const struct scan_records *records,
                            const struct type *type)
 {
     if (type->bytes > 0) {
@@ -68,7 +69,8 @@ static int scan_records_as(struct job *job, const struct scan_records *records,
 
 /* Cut the tokens from `begin` to the end of the file into sequences, across
  * documents. Each has one extra token, with which the next one begins. */
-static int scan_tokens(struct job *job, uint64_t begin, struct type type)
+static int scan_tokens(struct scanned_file *job, uint64_t begin,
+                       struct type type)
 {
     uint64_t wanted = job->scanner->tokens;
     uint64_t size = job->source.size, tokens = (size - begin) / type.bytes;
@@ -90,7 +92,7 @@ static int scan_tokens(struct job *job, uint64_t begin, struct type type)
     return scan_records_as(job, &records, &type);
 }
 
-static int read_npy(struct job *job, struct npy *npy_out)
+static int read_npy(struct scanned_file *job, struct npy *npy_out)
 {
     struct window window;
     int rc = window_init(&window, &job->source);
@@ -103,7 +105,7 @@ static int read_npy(struct job *job, struct npy *npy_out)
 }
 
 /* Check that --type, if given, agrees with the type in a file's header. */
-static int check_type(struct job *job, const char *name)
+static int check_type(struct scanned_file *job, const char *name)
 {
     const struct type *given = &job->scanner->type;
 
@@ -114,7 +116,7 @@ static int check_type(struct job *job, const char *name)
     return -EIO;
 }
 
-static int pass_npy_header(struct job *job, uint64_t *begin_out)
+static int pass_npy_header(struct scanned_file *job, uint64_t *begin_out)
 {
     struct npy npy;
     int rc = read_npy(job, &npy);
@@ -135,7 +137,7 @@ static int pass_npy_header(struct job *job, uint64_t *begin_out)
 #define LLMC_MAGIC_U2 20240520u
 #define LLMC_MAGIC_U4 20240801u
 
-static int pass_llmc_header(struct job *job, const uint32_t head[3],
+static int pass_llmc_header(struct scanned_file *job, const uint32_t head[3],
                             uint64_t *begin_out)
 {
     uint64_t bytes = le32toh(head[0]) == LLMC_MAGIC_U2 ? 2 : 4;
@@ -152,7 +154,7 @@ static int pass_llmc_header(struct job *job, const uint32_t head[3],
 }
 
 /* Find where the records begin: after --header-size, or a known header. */
-static int find_begin(struct job *job, uint64_t *begin_out)
+static int find_begin(struct scanned_file *job, uint64_t *begin_out)
 {
     uint32_t head[3];
 
@@ -169,7 +171,7 @@ static int find_begin(struct job *job, uint64_t *begin_out)
     return 0;
 }
 
-static int scan_npy(struct job *job)
+static int scan_npy(struct scanned_file *job)
 {
     struct npy npy;
     int rc = read_npy(job, &npy);
@@ -197,7 +199,8 @@ static int scan_npy(struct job *job)
 }
 
 /* Warn if NAME.idx leaves the last bytes or sequences out of its documents. */
-static void say_loose(const struct job *job, const struct megatron *header)
+static void say_loose(const struct scanned_file *job,
+                      const struct megatron *header)
 {
     bool is_all = job->scanner->tokens > 0;
 
@@ -216,7 +219,7 @@ static void say_loose(const struct job *job, const struct megatron *header)
 }
 
 /* Find the documents of NAME.bin by its index, NAME.idx. */
-static int scan_megatron(struct job *job)
+static int scan_megatron(struct scanned_file *job)
 {
     char *name = content_rename(job->name, ".bin", ".idx");
     struct megatron header;
@@ -259,7 +262,7 @@ static int scan_megatron(struct job *job)
     return rc;
 }
 
-static int scan_plain(struct job *job)
+static int scan_plain(struct scanned_file *job)
 {
     uint64_t record = job->dataset->record, size = job->source.size;
     struct scan_records records = {.length = record, .distance = record};
@@ -286,7 +289,7 @@ static int scan_plain(struct job *job)
     return scan_records_as(job, &records, &job->scanner->type);
 }
 
-static int scan_jsonl(struct job *job)
+static int scan_jsonl(struct scanned_file *job)
 {
     struct content content;
     int rc;
@@ -309,7 +312,7 @@ static int scan_jsonl(struct job *job)
     return -EIO;
 }
 
-static int scan_format(struct job *job)
+static int scan_format(struct scanned_file *job)
 {
     switch (job->dataset->format) {
     case INDEX_TAR:
@@ -331,7 +334,7 @@ static int scan_format(struct job *job)
     }
 }
 
-static void say_wrong(struct job *job, int rc)
+static void say_wrong(struct scanned_file *job, int rc)
 {
     const char *format = index_format_name(job->dataset->format);
     struct content content = {.packed = NULL};
@@ -360,7 +363,7 @@ static void say_wrong(struct job *job, int rc)
 
 /* Set the part's type, or check that the file has it: all files of a dataset
  * must have one type. */
-static int keep_type(struct job *job)
+static int keep_type(struct scanned_file *job)
 {
     struct index *part = job->part;
 
@@ -377,7 +380,7 @@ static int keep_type(struct job *job)
     return -EIO;
 }
 
-static int scan(struct job *job)
+static int scan(struct scanned_file *job)
 {
     int rc = index_add_file(job->part, job->name, job->data.size);
 
@@ -397,12 +400,12 @@ static int scan(struct job *job)
 static int scan_one(struct dataset *dataset, const struct place *place,
                     const struct place_entry *member, struct index *part)
 {
-    struct job job = {.dataset = dataset,
-                      .scanner = dataset->context,
-                      .place = place,
-                      .name = member->name,
-                      .labels = member->labels,
-                      .part = part};
+    struct scanned_file job = {.dataset = dataset,
+                               .scanner = dataset->context,
+                               .place = place,
+                               .name = member->name,
+                               .labels = member->labels,
+                               .part = part};
     uint64_t first = part->nrows;
     int rc = place_read_open_listed(place, member, &job.data);
 

@@ -15,13 +15,13 @@
 #include "server/copies/secondary.h"
 
 /* One COPY_OBJECT. */
-struct job {
+struct secondary_op {
     struct obj_io io; /* first */
     struct net_op read;
     struct secondary *secondary;
     struct rpc_request *request;
     void *buffer; /* or NULL */
-    struct job *next;
+    struct secondary_op *next;
 };
 
 struct secondary {
@@ -33,8 +33,9 @@ struct secondary {
     struct net_mr *mr;
     struct obj_store *objects;
     struct names_apply *names;
-    struct job *jobs_all, *jobs_free;
-    struct job *lacking, **lacking_end; /* wait for a buffer or the net */
+    struct secondary_op *jobs_all, *jobs_free;
+    struct secondary_op *lacking,
+        **lacking_end; /* wait for a buffer or the net */
     unsigned njobs;
     struct names_apply_op names_op;
     struct rpc_request *names_request; /* of the part that is applied */

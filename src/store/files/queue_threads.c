@@ -26,24 +26,24 @@
 
 #define THREADS_MAX 8u /* what a device does at once */
 
-struct job {
+struct queued_task {
     struct task task;
     int result;
-    struct job *next;
-    struct job *second; /* begins when this one has succeeded */
+    struct queued_task *next;
+    struct queued_task *second; /* begins when this one has succeeded */
 };
 
 struct line {
-    struct job *head;
-    struct job **end;
+    struct queued_task *head;
+    struct queued_task **end;
 };
 
 struct threads {
     struct queue queue; /* first */
-    struct job *jobs;
-    struct job *free; /* the owner's, as all down to the lock */
+    struct queued_task *jobs;
+    struct queued_task *free; /* the owner's, as all down to the lock */
     struct line added;
-    struct job *first; /* the next that is added is its second */
+    struct queued_task *first; /* the next that is added is its second */
     unsigned nadded;
     unsigned nsent; /* and not reaped */
     int event_fd;
@@ -64,16 +64,16 @@ static void line_init(struct line *line)
     line->end = &line->head;
 }
 
-static void line_add(struct line *line, struct job *job)
+static void line_add(struct line *line, struct queued_task *job)
 {
     job->next = NULL;
     *line->end = job;
     line->end = &job->next;
 }
 
-static struct job *line_take(struct line *line)
+static struct queued_task *line_take(struct line *line)
 {
-    struct job *job = line->head;
+    struct queued_task *job = line->head;
 
     line->head = job->next;
     if (line->head == NULL)
@@ -123,9 +123,9 @@ int task_run(const struct task *task)
  * The threads.
  */
 
-static void run_job(struct job *job)
+static void run_job(struct queued_task *job)
 {
-    struct job *second = job->second;
+    struct queued_task *second = job->second;
 
     job->result = task_run(&job->task);
     if (second != NULL)
@@ -133,7 +133,7 @@ static void run_job(struct job *job)
 }
 
 /* Queue a finished job for the owner. Called with the lock held. */
-static void end_job(struct threads *self, struct job *job)
+static void end_job(struct threads *self, struct queued_task *job)
 {
     line_add(&self->ended, job);
     if (job->second != NULL)
@@ -153,7 +153,7 @@ static int start_thread(struct threads *self)
     return -rc;
 }
 
-static struct job *take_job(struct threads *self)
+static struct queued_task *take_job(struct threads *self)
 {
     if (--self->nidle == 0 && self->nthreads < THREADS_MAX)
         start_thread(self);
@@ -163,7 +163,7 @@ static struct job *take_job(struct threads *self)
 static void *thread_main(void *arg)
 {
     struct threads *self = arg;
-    struct job *job;
+    struct queued_task *job;
 
     pthread_mutex_lock(&self->lock);
     while (true) {
@@ -197,11 +197,11 @@ static struct threads *threads_of(const struct queue *queue)
 static void threads_add(struct queue *queue, const struct task *task)
 {
     struct threads *self = threads_of(queue);
-    struct job *job = self->free;
+    struct queued_task *job = self->free;
 
     assert(job != NULL);
     self->free = job->next;
-    *job = (struct job){.task = *task};
+    *job = (struct queued_task){.task = *task};
     if (self->first != NULL)
         self->first->second = job;
     else
@@ -219,7 +219,7 @@ static unsigned threads_unsent(const struct queue *queue)
  * True if a non-blocking read from the page cache has served the job. A result
  * of 0 is a miss: some kernels return it for uncached bytes, not only at EOF.
  */
-static bool is_read_at_once(struct job *job)
+static bool is_read_at_once(struct queued_task *job)
 {
     struct iovec piece = {job->task.memory, job->task.length};
 
@@ -234,7 +234,7 @@ static int threads_send(struct queue *queue)
 {
     struct threads *self = threads_of(queue);
     unsigned n = self->nadded;
-    struct job *job;
+    struct queued_task *job;
     bool is_ended;
 
     while (self->added.head != NULL) {
@@ -257,7 +257,7 @@ static int threads_send(struct queue *queue)
 static void threads_reap(struct queue *queue, queue_end_fn *fn, void *ctx)
 {
     struct threads *self = threads_of(queue);
-    struct job *job, *next;
+    struct queued_task *job, *next;
     eventfd_t count;
     uint64_t tag;
     int result;

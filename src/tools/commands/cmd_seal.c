@@ -28,7 +28,7 @@ struct sealing {
     atomic_bool is_cut_off; /* a server does not answer */
 };
 
-struct job {
+struct seal_item {
     uint64_t ino;
     char path[];
 };
@@ -37,7 +37,7 @@ static int seal_file(void *ctx, struct capstan_session *session,
                      void *thread_state, void *job_p)
 {
     struct sealing *all = ctx;
-    struct job *job = job_p;
+    struct seal_item *job = job_p;
     int rc = all->is_cut_off ? -ECANCELED : capstan_seal(session, job->ino);
 
     if (rc == 0)
@@ -71,7 +71,7 @@ static int on_entry(void *ctx, const struct walk_entry *entry)
 {
     size_t size = strlen(entry->path) + 1;
     struct sealing *all = ctx;
-    struct job *job;
+    struct seal_item *job;
 
     if (entry->stat->type == CAPSTAN_DIRECTORY)
         return all->is_recursive

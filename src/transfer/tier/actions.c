@@ -20,7 +20,7 @@
 #define INODE_LOCKS 256
 #define INTERRUPTED_SEC 4 /* of patience for the manifest, after a signal */
 
-struct job {
+struct tier_item {
     uint64_t ino, size; /* as the walk saw them */
     struct capstan_stat stat;
     bool is_named;    /* on the command line, not found in a directory */
@@ -103,7 +103,7 @@ static const char *state_word(const struct capstan_tier_stat *st)
 }
 
 /* Print a file's state. Needs no lock, since listings have one worker. */
-static void print_file(struct json *json, const struct job *job,
+static void print_file(struct json *json, const struct tier_item *job,
                        const struct capstan_tier_stat *st)
 {
     if (json == NULL) {
@@ -126,7 +126,7 @@ static void print_file(struct json *json, const struct job *job,
     json_close(json, '}');
 }
 
-static enum outcome refuse(const struct job *job, const char *cause)
+static enum outcome refuse(const struct tier_item *job, const char *cause)
 {
     if (!job->is_named)
         return SKIPPED;
@@ -158,7 +158,7 @@ static bool needs_upload(const struct tier_task *task,
 /* Decide whether the action applies to a file. @return DONE if it does. */
 static enum outcome check_applies(const struct tier_task *task,
                                   struct thread_state *thread_state,
-                                  const struct job *job,
+                                  const struct tier_item *job,
                                   const struct capstan_tier_stat *st)
 {
     int64_t used_ns =
@@ -196,7 +196,7 @@ static enum outcome check_applies(const struct tier_task *task,
 
 static enum outcome act(struct tier_task *task, struct capstan_session *session,
                         struct thread_state *thread_state,
-                        const struct job *job)
+                        const struct tier_item *job)
 {
     int rc;
 
@@ -239,7 +239,7 @@ static struct manifest_entry entry_of(const char *real,
                                    .mtime_ns = st->mtime_ns};
 }
 
-static void describe_file(struct run *run, const struct job *job,
+static void describe_file(struct run *run, const struct tier_item *job,
                           const struct capstan_tier_stat *st)
 {
     struct manifest_entry entry = entry_of(job->real, &job->stat);
@@ -255,8 +255,8 @@ static void describe_file(struct run *run, const struct job *job,
 
 /* Apply the action to one file. @param st  kept up to date. */
 static enum outcome do_job(struct run *run, struct capstan_session *session,
-                           struct thread_state *thread_state, struct job *job,
-                           struct capstan_tier_stat *st)
+                           struct thread_state *thread_state,
+                           struct tier_item *job, struct capstan_tier_stat *st)
 {
     struct tier_task *task = run->task;
     enum outcome outcome;
@@ -294,7 +294,7 @@ static int work(void *ctx, struct capstan_session *session, void *thread_state,
     struct run *run = ctx;
     struct tier_task *task = run->task;
     struct capstan_tier_stat st = {.size = 0};
-    struct job *job = job_p;
+    struct tier_item *job = job_p;
     pthread_mutex_t *lock = &run->locks[hash_ino(job->ino) % INODE_LOCKS];
     bool is_shared = run->is_archiving && job->stat.nlink > 1;
     enum outcome outcome;
@@ -328,7 +328,7 @@ static uint64_t weigh(void *ctx, const void *job)
     const struct tier_task *task = ((struct run *)ctx)->task;
 
     return task->action == TIER_FETCH && !task->is_dry
-               ? ((const struct job *)job)->size
+               ? ((const struct tier_item *)job)->size
                : POOL_ALONE;
 }
 
@@ -343,7 +343,7 @@ static int fetch_many(void *ctx, struct capstan_session *session,
     int rc = 0;
 
     for (size_t i = 0; rc == 0 && i < count && !tool_interrupted(); i++) {
-        struct job *job = jobs[i];
+        struct tier_item *job = jobs[i];
 
         rc = capstan_tier_stat(session, job->ino, &st);
         if (rc == 0 && check_applies(task, thread_state, job, &st) == DONE) {
@@ -442,16 +442,16 @@ static int add_job(struct run *run, const struct walk_entry *entry,
                    const char *real)
 {
     size_t size = strlen(entry->path) + 1;
-    struct job *job = malloc(sizeof(*job) + size + strlen(real) + 1);
+    struct tier_item *job = malloc(sizeof(*job) + size + strlen(real) + 1);
 
     if (job == NULL)
         return fail(run, entry->path, ENOMEM);
-    *job = (struct job){entry->stat->ino,
-                        entry->stat->size,
-                        *entry->stat,
-                        entry->depth == 0,
-                        false,
-                        job->path + size};
+    *job = (struct tier_item){entry->stat->ino,
+                              entry->stat->size,
+                              *entry->stat,
+                              entry->depth == 0,
+                              false,
+                              job->path + size};
     memcpy(mempcpy(job->path, entry->path, size), real, strlen(real) + 1);
     progress_more(&run->task->progress, job->size);
     pool_add(run->pool, job);

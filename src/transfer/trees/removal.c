@@ -43,7 +43,7 @@ struct doomed {
 };
 
 /* An entry that is no directory. */
-struct job {
+struct removal_item {
     struct doomed *in; /* NULL: the operand */
     char path[];
 };
@@ -139,7 +139,7 @@ static int settle(struct removal *removal, struct capstan_session *session,
 /* Account for a job's entry, and free the job.
  * @param rc  0: the entry is gone. */
 static int end_job(struct removal *removal, struct capstan_session *session,
-                   struct job *job, int rc)
+                   struct removal_item *job, int rc)
 {
     if (settle(removal, session, job->in, rc == 0) != 0)
         rc = -1;
@@ -150,7 +150,7 @@ static int end_job(struct removal *removal, struct capstan_session *session,
 static int work(void *ctx, struct capstan_session *session, void *thread_state,
                 void *job_p)
 {
-    struct job *job = job_p;
+    struct removal_item *job = job_p;
 
     return end_job(ctx, session, job, remove_entry(ctx, session, job->path));
 }
@@ -169,10 +169,10 @@ static int work_many(void *ctx, struct capstan_session *session,
 
     batch_begin(&batch, &(struct side){session});
     for (size_t i = 0; i < count; i++)
-        batch_add(&batch, ((struct job *)jobs[i])->path);
+        batch_add(&batch, ((struct removal_item *)jobs[i])->path);
     batch_call(&batch, capstan_batch_unlink);
     for (size_t i = 0; i < count; i++) {
-        struct job *job = jobs[i];
+        struct removal_item *job = jobs[i];
 
         if (batch.files[i].rc == 0) {
             rc |= end_job(removal, session, job,
@@ -191,7 +191,7 @@ static int work_many(void *ctx, struct capstan_session *session,
 
 static void drop(void *ctx, void *job_p)
 {
-    struct job *job = job_p;
+    struct removal_item *job = job_p;
 
     settle(ctx, NULL, job->in, false);
     free(job);
@@ -199,7 +199,7 @@ static void drop(void *ctx, void *job_p)
 
 /* Queue an unlink; do it inline for the first ALONE_MAX entries, an operand, or
  * an origin with pinned dependents. */
-static void add_job(struct removal *removal, struct job *job)
+static void add_job(struct removal *removal, struct removal_item *job)
 {
     uint64_t jobs = removal->opts->jobs > 0 ? removal->opts->jobs : JOBS;
 
@@ -253,7 +253,7 @@ static int found(void *ctx, const struct walk_entry *entry)
 {
     struct removal *removal = ctx;
     size_t len = strlen(entry->path) + 1;
-    struct job *job;
+    struct removal_item *job;
 
     if (entry->stat->type == CAPSTAN_DIRECTORY)
         return 0;

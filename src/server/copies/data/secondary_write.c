@@ -13,7 +13,7 @@
 
 #define FILL_SPARE ((uint64_t)16 << 20) /* bytes */
 
-static void end_job(struct job *job, int rc, const char *text)
+static void end_job(struct secondary_op *job, int rc, const char *text)
 {
     struct secondary *secondary = job->secondary;
     union proto_rep rep = {.copy_object = {.bytes = (uint64_t)job->io.result}};
@@ -32,21 +32,23 @@ static void end_job(struct job *job, int rc, const char *text)
 
 static void applied(struct obj_io *io)
 {
-    struct job *job = (struct job *)io;
+    struct secondary_op *job = (struct secondary_op *)io;
 
     if (io->result < 0)
         secondary_note_failure(job->secondary, (int)io->result);
     end_job(job, io->result < 0 ? (int)io->result : 0, NULL);
 }
 
-static void apply(struct job *job)
+static void apply(struct secondary_op *job)
 {
     obj_submit(job->secondary->objects, &job->io);
 }
 
 static void read_ended(struct net_op *op, int rc)
 {
-    struct job *job = (struct job *)((char *)op - offsetof(struct job, read));
+    struct secondary_op *job =
+        (struct secondary_op *)((char *)op -
+                                offsetof(struct secondary_op, read));
     const struct proto_req_copy_object *req = &job->request->body.copy_object;
 
     if (rc != 0)
@@ -61,7 +63,7 @@ static void read_ended(struct net_op *op, int rc)
  * Start the RMA read of a write's data from the primary.
  * @return false if no buffer is free, or the net is full: retry later.
  */
-static bool read_bytes(struct job *job)
+static bool read_bytes(struct secondary_op *job)
 {
     struct secondary *secondary = job->secondary;
     const struct proto_req_copy_object *req = &job->request->body.copy_object;
@@ -81,7 +83,7 @@ static bool read_bytes(struct job *job)
     return rc != -EAGAIN;
 }
 
-static void wait_for_more(struct secondary *secondary, struct job *job)
+static void wait_for_more(struct secondary *secondary, struct secondary_op *job)
 {
     job->next = NULL;
     *secondary->lacking_end = job;
@@ -90,7 +92,7 @@ static void wait_for_more(struct secondary *secondary, struct job *job)
 
 int secondary_poll_objects(struct secondary *secondary)
 {
-    struct job *job;
+    struct secondary_op *job;
     int n = 0;
 
     while ((job = secondary->lacking) != NULL) {
@@ -143,7 +145,7 @@ void secondary_change_object(struct secondary *secondary,
                              struct rpc_request *request)
 {
     const struct proto_req_copy_object *req = &request->body.copy_object;
-    struct job *job = secondary->jobs_free;
+    struct secondary_op *job = secondary->jobs_free;
 
     if (!secondary_admits(secondary, request, req->term) ||
         !secondary_take_marks(secondary, request, req->mark, req->confirmed))
