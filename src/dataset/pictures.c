@@ -249,14 +249,14 @@ int pictures_split(struct sources *sources, bool is_each)
 }
 
 /* The files of a sample. */
-struct run {
+struct file_range {
     const char *picture; /* its first one's original name, below the root */
     size_t first, end;
 };
 
 static int by_picture(const void *left, const void *right)
 {
-    const struct run *a = left, *b = right;
+    const struct file_range *a = left, *b = right;
     int order = classes_compare(a->picture, b->picture);
 
     return order != 0 ? order : (a->first > b->first) - (a->first < b->first);
@@ -265,7 +265,7 @@ static int by_picture(const void *left, const void *right)
 /* List the samples with their first pictures.
  * @return their number; 0 if one has no picture in a directory. */
 static size_t find_runs(const struct sources *sources, bool has_keys,
-                        struct run *runs)
+                        struct file_range *runs)
 {
     size_t count = 0;
 
@@ -278,15 +278,15 @@ static size_t find_runs(const struct sources *sources, bool has_keys,
         if (i == end ||
             strchr(sources->list[i].original + sources->root, '/') == NULL)
             return 0;
-        runs[count++] =
-            (struct run){sources->list[i].original + sources->root, first, end};
+        runs[count++] = (struct file_range){
+            sources->list[i].original + sources->root, first, end};
     }
     return count;
 }
 
 int pictures_order(struct sources *sources, bool has_keys)
 {
-    struct run *runs = calloc(sources->count + 1, sizeof(*runs));
+    struct file_range *runs = calloc(sources->count + 1, sizeof(*runs));
     struct source *ordered = calloc(sources->count + 1, sizeof(*ordered));
     size_t count, used = 0;
 

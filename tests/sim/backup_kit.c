@@ -1,10 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "sim/backup_kit.h"
 
-/* The client's headers have a `struct run` too. */
-#define run backup_run
 #include "transfer/backup/contents.h"
-#undef run
 
 #include <ftw.h>
 #include <unistd.h>

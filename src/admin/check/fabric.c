@@ -27,7 +27,7 @@
 
 #define LOCAL_AGENT "sh -c 'exec sh'" /* takes the host's name for its own */
 
-struct run {
+struct fabric_check {
     const struct fabric_options *options;
     struct cluster *cluster; /* NULL: none is needed */
     const char *provider;
@@ -43,7 +43,7 @@ static bool wants_all(const struct fabric_options *options)
     return options->hosts != NULL && strcmp(options->hosts, "all") == 0;
 }
 
-static int find_provider(struct run *run)
+static int find_provider(struct fabric_check *run)
 {
     char text[CLUSTER_TEXT_MAX];
 
@@ -63,7 +63,7 @@ static int find_provider(struct run *run)
 }
 
 /* List all hosts: from the record of `capstan up`, else the servers' nodes. */
-static int find_all(struct run *run)
+static int find_all(struct fabric_check *run)
 {
     char root[PATH_MAX];
 
@@ -83,7 +83,7 @@ static int find_all(struct run *run)
     return 0;
 }
 
-static int find_hosts(struct run *run)
+static int find_hosts(struct fabric_check *run)
 {
     const struct fabric_options *options = run->options;
     const char *agent = options->hosts != NULL ? options->agent : LOCAL_AGENT;
@@ -100,7 +100,7 @@ static int find_hosts(struct run *run)
 
 /* Return a destination for a host's test server, which listens at its own
  * source address on the route there. */
-static const char *toward(const struct run *run, unsigned index)
+static const char *toward(const struct fabric_check *run, unsigned index)
 {
     static struct rdma_port ports[RDMA_PORTS_MAX];
     const char *name = run->hosts.list[(index + 1) % run->hosts.count].name;
@@ -121,7 +121,7 @@ static const char *toward(const struct run *run, unsigned index)
 
 /* Write a host's script.
  * @param service  NULL: for a server, else for a probe. */
-static int write_script(const struct run *run, struct agent *agent,
+static int write_script(const struct fabric_check *run, struct agent *agent,
                         unsigned index, const char *node, const char *service)
 {
     if (agent_init(agent, run->hosts.list[index].name) != 0)
@@ -139,7 +139,7 @@ static int write_script(const struct run *run, struct agent *agent,
     return 0;
 }
 
-static int run_agents(struct run *run)
+static int run_agents(struct fabric_check *run)
 {
     const char *command = hosts_agent(&run->hosts);
     uint64_t start_ns = tool_now_ns();
@@ -167,7 +167,7 @@ static int run_agents(struct run *run)
 
 static void print_line(void *ctx, const char *host, const char *line)
 {
-    struct run *run = ctx;
+    struct fabric_check *run = ctx;
     char test[32], result[8], text[600] = "";
     bool is_ok;
 
@@ -189,7 +189,7 @@ static void print_line(void *ctx, const char *host, const char *line)
     json_close(&run->json, '}');
 }
 
-static void print_results(struct run *run)
+static void print_results(struct fabric_check *run)
 {
     for (unsigned i = 0; i < run->hosts.count; i++) {
         const struct agent *server = &run->servers[(i + 1) % run->hosts.count];
@@ -204,7 +204,7 @@ static void print_results(struct run *run)
     }
 }
 
-static void print_report(struct run *run)
+static void print_report(struct fabric_check *run)
 {
     if (!run->options->is_json) {
         printf("Capstan " PACKAGE_VERSION ", provider %s\n", run->provider);
@@ -225,7 +225,7 @@ static void print_report(struct run *run)
     json_end(&run->json);
 }
 
-static void check_hosts(struct run *run)
+static void check_hosts(struct fabric_check *run)
 {
     tool_catch_interrupts();
     run->failures = run_agents(run) != 0;
@@ -243,7 +243,7 @@ static void check_hosts(struct run *run)
 
 int fabric_check(const struct fabric_options *options)
 {
-    struct run run = {.options = options, .failures = 1};
+    struct fabric_check run = {.options = options, .failures = 1};
 
     if (find_provider(&run) == 0 && find_hosts(&run) == 0) {
         run.servers = calloc(run.hosts.count, sizeof(*run.servers));

@@ -222,7 +222,7 @@ void backup_compare(struct backup *backup)
 {
     struct comparison c = {.lock = PTHREAD_MUTEX_INITIALIZER};
     struct runs runs = {.count = 0};
-    struct run *run;
+    struct backup_run *run;
 
     if (runs_list(backup, false, &runs) == 0 &&
         (run = selection_choose(backup, &runs)) != NULL) {

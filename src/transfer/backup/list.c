@@ -10,7 +10,7 @@
 #include "console/show.h"
 #include "agents/upkeep/upkeep.h"
 
-static const char *state_of_run(struct backup *backup, struct run *run)
+static const char *state_of_run(struct backup *backup, struct backup_run *run)
 {
     if (!run->is_finished)
         return "unfinished";
@@ -20,7 +20,8 @@ static const char *state_of_run(struct backup *backup, struct run *run)
     return "damaged";
 }
 
-static void print_run(struct backup *backup, struct json *json, struct run *run)
+static void print_run(struct backup *backup, struct json *json,
+                      struct backup_run *run)
 {
     const char *state = state_of_run(backup, run);
     const struct run_head *head = &run->head;
@@ -98,7 +99,7 @@ static void print_entries(struct backup *backup, struct json *json,
                           struct runs *runs)
 {
     struct printer printer = {backup, json, isatty(STDOUT_FILENO), 0};
-    struct run *run = selection_choose(backup, runs);
+    struct backup_run *run = selection_choose(backup, runs);
 
     if (run != NULL)
         backup_check(backup, backup->repo,

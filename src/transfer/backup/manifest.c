@@ -50,7 +50,7 @@ static int learn(void *ctx, const struct entry *entry, uint64_t position)
 
 /* Index an earlier run's entries. A damaged or removed run is only a warning:
  * its files are copied again. */
-static int load_run(struct backup_manifest *manifest, struct run *run)
+static int load_run(struct backup_manifest *manifest, struct backup_run *run)
 {
     struct backup *backup = manifest->backup;
     int rc;
@@ -65,12 +65,12 @@ static int load_run(struct backup_manifest *manifest, struct run *run)
 }
 
 /* The last finished run of the series, or else of the cluster; or NULL. */
-static struct run *find_base(const struct runs *runs, const char *name)
+static struct backup_run *find_base(const struct runs *runs, const char *name)
 {
-    struct run *base = NULL;
+    struct backup_run *base = NULL;
 
     for (size_t i = runs->count; i-- > 0;) {
-        struct run *run = &runs->list[i];
+        struct backup_run *run = &runs->list[i];
 
         if (run->is_finished && run_is_same_series(run->name, name))
             return run;
@@ -87,7 +87,7 @@ static int load(struct backup_manifest *manifest)
     struct backup *backup = manifest->backup;
     struct runs runs = {.count = 0};
     int rc = runs_list(backup, false, &runs);
-    struct run *base = find_base(&runs, backup->run);
+    struct backup_run *base = find_base(&runs, backup->run);
 
     if (rc == 0)
         rc = runs_number(backup, &runs);
@@ -96,7 +96,7 @@ static int load(struct backup_manifest *manifest)
     if (rc == 0 && base != NULL)
         rc = load_run(manifest, base);
     for (size_t i = 0; rc == 0 && i < runs.count; i++) {
-        struct run *run = &runs.list[i];
+        struct backup_run *run = &runs.list[i];
 
         if (run_is_same_series(run->name, backup->run) &&
             (base == NULL || !run_is_same_series(base->name, run->name) ||

@@ -16,7 +16,7 @@
 
 static int by_number(const void *a_p, const void *b_p)
 {
-    const struct run *a = a_p, *b = b_p;
+    const struct backup_run *a = a_p, *b = b_p;
 
     if (a->number != b->number) /* 0 wraps around, and comes last */
         return a->number - 1 < b->number - 1 ? -1 : 1;
@@ -57,7 +57,7 @@ int runs_number(struct backup *backup, const struct runs *runs)
     int rc = 0;
 
     for (size_t i = 0; rc == 0 && i < runs->count; i++) {
-        const struct run *run = &runs->list[i];
+        const struct backup_run *run = &runs->list[i];
 
         if (strcmp(run->name, backup->run) == 0)
             has_number = run->number != 0;

@@ -25,7 +25,7 @@ static int remove_key(struct backup *backup, const char *key)
                                      : backup_check(backup, repo, rc);
 }
 
-static int remove_file(struct backup *backup, const struct run *run,
+static int remove_file(struct backup *backup, const struct backup_run *run,
                        const char *file, uint64_t number)
 {
     char key[REPOSITORY_KEY_MAX];
@@ -36,7 +36,7 @@ static int remove_file(struct backup *backup, const struct run *run,
 
 /* Delete a run's marker, head and parts, but not its objects. In this order, a
  * kill leaves either a finished run or a killed one. */
-static int remove_run(struct backup *backup, const struct run *run)
+static int remove_run(struct backup *backup, const struct backup_run *run)
 {
     struct fs *repo = backup->repo;
     char key[REPOSITORY_KEY_MAX];
@@ -58,7 +58,7 @@ static int remove_run(struct backup *backup, const struct run *run)
     return rc;
 }
 
-static bool is_under_way(const struct run *run)
+static bool is_under_way(const struct backup_run *run)
 {
     return !run->is_finished && *run->marker != '\0';
 }
@@ -70,7 +70,7 @@ static int need_object(void *objects, const struct entry *entry,
 }
 
 /* True if the run is complete, and its parts and objects are there. */
-static bool is_sound(struct backup *backup, struct run *run,
+static bool is_sound(struct backup *backup, struct backup_run *run,
                      struct hashmap *objects)
 {
     return usage_read(backup->usage, run, need_object, objects) == 0 &&
@@ -85,7 +85,7 @@ static int prune_series(struct backup *backup, struct runs *runs, size_t last,
     int rc = 0;
 
     for (size_t i = last + 1; rc == 0 && i-- > 0;) {
-        struct run *run = &runs->list[i];
+        struct backup_run *run = &runs->list[i];
 
         if (!run->is_finished ||
             !run_is_same_series(run->name, runs->list[last].name))
@@ -123,7 +123,7 @@ static int remove_old(struct backup *backup, struct runs *runs,
 static int remove_named(struct backup *backup, const struct runs *runs)
 {
     const char *name = backup->options.manifest;
-    const struct run *found = NULL;
+    const struct backup_run *found = NULL;
     size_t count = 0;
 
     for (size_t i = 0; i < runs->count; i++)
@@ -145,7 +145,7 @@ static int remove_markers(struct backup *backup, const struct runs *runs)
     int rc = 0;
 
     for (size_t i = 0; rc == 0 && i < runs->count; i++) {
-        const struct run *run = &runs->list[i];
+        const struct backup_run *run = &runs->list[i];
 
         if (is_under_way(run) && fs_is_abandoned(&(struct fs_entry){
                                      .key = run->marker + strlen(RUN_MARKER),
@@ -165,7 +165,8 @@ static int mark_object(void *objects, const struct entry *entry,
 }
 
 /* Stop at a run that cannot be read. Only damage is a reason to remove it. */
-static int refuse_run(struct backup *backup, const struct run *run, int rc)
+static int refuse_run(struct backup *backup, const struct backup_run *run,
+                      int rc)
 {
     const char *top = backup->repo->top;
 
@@ -198,7 +199,7 @@ static int mark(struct backup *backup, struct runs *runs,
             return 1;
         }
     for (size_t i = 0; rc == 0 && i < runs->count; i++) {
-        struct run *run = &runs->list[i];
+        struct backup_run *run = &runs->list[i];
 
         if (!run->is_finished && is_superseded(runs, i))
             rc = remove_run(backup, run);

@@ -10,7 +10,7 @@
  * Choosing a run.
  */
 
-static bool has_all_paths(const struct run *run,
+static bool has_all_paths(const struct backup_run *run,
                           const struct backup_options *options)
 {
     for (size_t i = 0; i < options->npaths; i++) {
@@ -25,10 +25,11 @@ static bool has_all_paths(const struct run *run,
     return true;
 }
 
-static bool is_last_of_series(const struct runs *runs, const struct run *run)
+static bool is_last_of_series(const struct runs *runs,
+                              const struct backup_run *run)
 {
-    for (const struct run *later = run + 1; later < runs->list + runs->count;
-         later++)
+    for (const struct backup_run *later = run + 1;
+         later < runs->list + runs->count; later++)
         if (later->is_finished && run_is_same_series(later->name, run->name))
             return false;
     return run->is_finished;
@@ -36,14 +37,15 @@ static bool is_last_of_series(const struct runs *runs, const struct run *run)
 
 /* Choose the newest run that has all paths, among the last run of each series;
  * fail if another cluster has them too. If none has, take the only series. */
-static struct run *choose_default(struct backup *backup, struct runs *runs)
+static struct backup_run *choose_default(struct backup *backup,
+                                         struct runs *runs)
 {
-    struct run *newest = NULL, *covering = NULL;
+    struct backup_run *newest = NULL, *covering = NULL;
     bool is_clear = true;
     size_t series = 0;
 
     for (size_t i = runs->count; i-- > 0;) {
-        struct run *run = &runs->list[i];
+        struct backup_run *run = &runs->list[i];
 
         if (!is_last_of_series(runs, run))
             continue;
@@ -68,10 +70,10 @@ static struct run *choose_default(struct backup *backup, struct runs *runs)
     return NULL;
 }
 
-struct run *selection_choose(struct backup *backup, struct runs *runs)
+struct backup_run *selection_choose(struct backup *backup, struct runs *runs)
 {
     const char *name = backup->options.manifest;
-    struct run *run = name == NULL ? choose_default(backup, runs) : NULL;
+    struct backup_run *run = name == NULL ? choose_default(backup, runs) : NULL;
 
     for (size_t i = 0; name != NULL && i < runs->count; i++)
         if (runs->list[i].is_finished &&
@@ -143,7 +145,7 @@ static int by_place(const void *a_p, const void *b_p)
 }
 
 int selection_load(struct selection *selection, struct backup *backup,
-                   struct run *run)
+                   struct backup_run *run)
 {
     struct items *files = &selection->files;
     int rc;

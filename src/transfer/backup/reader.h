@@ -39,12 +39,12 @@ struct selection {
 
 /** Find the run that --manifest names or else the newest, if it is clear which
  *  series is meant, and set backup->run. @return NULL on failure. */
-struct run *selection_choose(struct backup *backup, struct runs *runs);
+struct backup_run *selection_choose(struct backup *backup, struct runs *runs);
 
 /** Load the run's entries that the path operands select. Call selection_fini()
  *  in any case. @return 0, or a code whose text is in backup->repo. */
 int selection_load(struct selection *selection, struct backup *backup,
-                   struct run *run);
+                   struct backup_run *run);
 void selection_fini(struct selection *selection);
 
 /** Stop the command if an operand has matched nothing. */

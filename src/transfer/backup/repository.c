@@ -213,7 +213,7 @@ static int take_run(void *ctx, const struct fs_entry *entry)
     const char *key = entry->key, *file;
     struct runs *runs = ctx;
     size_t at = runs->count;
-    struct run *run;
+    struct backup_run *run;
 
     if (strcspn(key, "/") != RUN_NAME_LEN || key[RUN_TIME_LEN - 1] != 'Z')
         return 0;
@@ -223,7 +223,7 @@ static int take_run(void *ctx, const struct fs_entry *entry)
         if (mem_reserve(&runs->list, &runs->room, runs->count + 1,
                         sizeof(*run)))
             return -ENOMEM;
-        runs->list[runs->count] = (struct run){.is_finished = false};
+        runs->list[runs->count] = (struct backup_run){.is_finished = false};
         memcpy(runs->list[runs->count].name, key, RUN_NAME_LEN);
         at = ++runs->count;
     }
@@ -257,7 +257,7 @@ int runs_list(struct backup *backup, bool is_sweeping, struct runs *runs)
     return rc;
 }
 
-static void forget_head(struct run *run)
+static void forget_head(struct backup_run *run)
 {
     free(run->head.trees);
     free(run->head.quotas);
@@ -398,7 +398,7 @@ static void take_head_line(struct run_head *head, char *line)
     }
 }
 
-int run_read_head(struct fs *repo, struct run *run)
+int run_read_head(struct fs *repo, struct backup_run *run)
 {
     struct run_head *head = &run->head;
     char key[REPOSITORY_KEY_MAX], *rest;
@@ -448,7 +448,7 @@ static int read_part(struct fs *repo, const char *key, struct spool *spool,
     return rc;
 }
 
-int run_read(struct fs *repo, struct run *run, struct spool *spool,
+int run_read(struct fs *repo, struct backup_run *run, struct spool *spool,
              run_entry_fn *take, void *ctx)
 {
     int rc = run->is_finished ? run_read_head(repo, run) : 0;

@@ -41,7 +41,7 @@ struct run_head {
     size_t nquotas;
 };
 
-struct run {
+struct backup_run {
     char name[RUN_NAME_LEN + 1];
     char marker[96]; /* "": it has none */
     bool is_finished;
@@ -53,7 +53,7 @@ struct run {
 };
 
 struct runs {
-    struct run *list; /* the oldest first */
+    struct backup_run *list; /* the oldest first */
     size_t count, room;
 };
 
@@ -114,7 +114,7 @@ int run_put_part(struct fs *repo, const char *run, uint64_t number, char *text,
 int run_put_head(struct fs *repo, const char *run, const struct run_head *head);
 
 /** Load run->head. @return 0, -EBADMSG for damage, or as fs_stream(). */
-int run_read_head(struct fs *repo, struct run *run);
+int run_read_head(struct fs *repo, struct backup_run *run);
 
 /** Called for each entry of a run; borrows it.
  *  @param position  of its line in the spool, if there is one.
@@ -125,7 +125,7 @@ typedef int run_entry_fn(void *ctx, const struct entry *entry,
 /** Read a run's head, if it is finished, and call take() for each entry.
  *  @param spool  gets the lines; may be NULL.
  *  @return as run_read_head(), or the value of take(). */
-int run_read(struct fs *repo, struct run *run, struct spool *spool,
+int run_read(struct fs *repo, struct backup_run *run, struct spool *spool,
              run_entry_fn *take, void *ctx);
 
 #endif

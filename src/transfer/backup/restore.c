@@ -223,7 +223,7 @@ static void set_quotas(struct backup *backup, const struct run_head *head)
         backup_fail(backup, backup->session, "quotas", rc);
 }
 
-static void restore_run(struct backup *backup, struct run *run)
+static void restore_run(struct backup *backup, struct backup_run *run)
 {
     const struct backup_options *options = &backup->options;
     struct restore restore = {.lock = PTHREAD_MUTEX_INITIALIZER};
@@ -264,7 +264,7 @@ static void restore_run(struct backup *backup, struct run *run)
 void backup_restore(struct backup *backup)
 {
     struct runs runs = {.count = 0};
-    struct run *run;
+    struct backup_run *run;
 
     if (runs_list(backup, false, &runs) == 0 &&
         (run = selection_choose(backup, &runs)) != NULL)

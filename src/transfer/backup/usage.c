@@ -29,7 +29,7 @@ static uint64_t span_of(const struct runs *runs, size_t index)
 }
 
 /* @param line  behind the name of the run in the usage file. */
-static int read_stored(char *line, struct run *run, run_entry_fn *take,
+static int read_stored(char *line, struct backup_run *run, run_entry_fn *take,
                        void *ctx)
 {
     uint64_t own = strtoull(line, &line, 16), span;
@@ -49,7 +49,7 @@ static int read_stored(char *line, struct run *run, run_entry_fn *take,
     return rc;
 }
 
-int usage_read(struct usage *usage, struct run *run, run_entry_fn *take,
+int usage_read(struct usage *usage, struct backup_run *run, run_entry_fn *take,
                void *ctx)
 {
     int rc = run_read(usage->repo, run, NULL, take, ctx);

@@ -22,7 +22,7 @@ struct usage {
 /** As run_read(). For a run in cold storage only head.failed and the entries'
  *  `object` are set, and there may be more objects than it names.
  *  @return -ENOMEDIUM if the usage file does not have such a run either. */
-int usage_read(struct usage *usage, struct run *run, run_entry_fn *take,
+int usage_read(struct usage *usage, struct backup_run *run, run_entry_fn *take,
                void *ctx);
 
 /** As usage_read(), and record the objects. Call it for `index` 0, 1, ... */

@@ -69,7 +69,7 @@ static void add_items(struct backup *backup, struct pool *pool,
     }
 }
 
-static void verify_run(struct backup *backup, struct run *run,
+static void verify_run(struct backup *backup, struct backup_run *run,
                        struct hashmap *done)
 {
     struct selection selection;
@@ -103,7 +103,7 @@ void backup_verify(struct backup *backup)
     bool is_one = options->manifest != NULL || options->npaths > 0;
     struct hashmap done = {.count = 0};
     struct runs runs = {.count = 0};
-    const struct run *chosen = NULL;
+    const struct backup_run *chosen = NULL;
     size_t count = 0;
 
     if (runs_list(backup, false, &runs) == 0 && is_one)

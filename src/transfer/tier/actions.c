@@ -34,7 +34,7 @@ struct thread_state {
     struct archive archive;
 };
 
-struct run {
+struct tier_walk {
     struct tier_task *task;
     struct capstan_session *session; /* the walk's */
     struct pool *pool;
@@ -67,7 +67,7 @@ static int thread_state_create(void *ctx, struct capstan_session *session,
 {
     struct thread_state *thread_state = *state_out =
         mem_calloc(1, sizeof(*thread_state));
-    struct tier_task *task = ((struct run *)ctx)->task;
+    struct tier_task *task = ((struct tier_walk *)ctx)->task;
 
     if (thread_state == NULL) {
         tool_error("tier", "%s", strerror(ENOMEM));
@@ -239,7 +239,7 @@ static struct manifest_entry entry_of(const char *real,
                                    .mtime_ns = st->mtime_ns};
 }
 
-static void describe_file(struct run *run, const struct tier_item *job,
+static void describe_file(struct tier_walk *run, const struct tier_item *job,
                           const struct capstan_tier_stat *st)
 {
     struct manifest_entry entry = entry_of(job->real, &job->stat);
@@ -254,7 +254,8 @@ static void describe_file(struct run *run, const struct tier_item *job,
 }
 
 /* Apply the action to one file. @param st  kept up to date. */
-static enum outcome do_job(struct run *run, struct capstan_session *session,
+static enum outcome do_job(struct tier_walk *run,
+                           struct capstan_session *session,
                            struct thread_state *thread_state,
                            struct tier_item *job, struct capstan_tier_stat *st)
 {
@@ -291,7 +292,7 @@ static enum outcome do_job(struct run *run, struct capstan_session *session,
 static int work(void *ctx, struct capstan_session *session, void *thread_state,
                 void *job_p)
 {
-    struct run *run = ctx;
+    struct tier_walk *run = ctx;
     struct tier_task *task = run->task;
     struct capstan_tier_stat st = {.size = 0};
     struct tier_item *job = job_p;
@@ -325,7 +326,7 @@ static void drop(void *ctx, void *job)
 
 static uint64_t weigh(void *ctx, const void *job)
 {
-    const struct tier_task *task = ((struct run *)ctx)->task;
+    const struct tier_task *task = ((struct tier_walk *)ctx)->task;
 
     return task->action == TIER_FETCH && !task->is_dry
                ? ((const struct tier_item *)job)->size
@@ -338,7 +339,7 @@ static uint64_t weigh(void *ctx, const void *job)
 static int fetch_many(void *ctx, struct capstan_session *session,
                       void *thread_state, void **jobs, size_t count)
 {
-    const struct tier_task *task = ((struct run *)ctx)->task;
+    const struct tier_task *task = ((struct tier_walk *)ctx)->task;
     struct capstan_tier_stat st;
     int rc = 0;
 
@@ -360,7 +361,7 @@ static int fetch_many(void *ctx, struct capstan_session *session,
     return tool_interrupted() ? -1 : rc;
 }
 
-static int fail(struct run *run, const char *path, int code)
+static int fail(struct tier_walk *run, const char *path, int code)
 {
     tool_error(path, "%s", strerror(code));
     run->task->failed++;
@@ -369,7 +370,7 @@ static int fail(struct run *run, const char *path, int code)
 
 /* Add a directory or symbolic link to the manifest. Its stat is read anew,
  * since a listing lacks a directory's last change. */
-static int describe(struct run *run, const char *real)
+static int describe(struct tier_walk *run, const char *real)
 {
     char target[PATH_MAX];
     struct manifest_entry entry;
@@ -396,7 +397,7 @@ static int describe(struct run *run, const char *real)
 }
 
 /* Resolve `top` into real_top. As in the walk, a link at its end stays. */
-static int resolve_top(struct run *run, const char *top)
+static int resolve_top(struct tier_walk *run, const char *top)
 {
     char rest[PATH_MAX], target[PATH_MAX], *real = run->real_top, *name = rest;
     unsigned links = 0;
@@ -425,7 +426,7 @@ static int resolve_top(struct run *run, const char *top)
     return 0;
 }
 
-static int describe_parents(struct run *run)
+static int describe_parents(struct tier_walk *run)
 {
     char *real = run->real_top, *end = real;
     int rc = 0;
@@ -438,7 +439,7 @@ static int describe_parents(struct run *run)
     return rc;
 }
 
-static int add_job(struct run *run, const struct walk_entry *entry,
+static int add_job(struct tier_walk *run, const struct walk_entry *entry,
                    const char *real)
 {
     size_t size = strlen(entry->path) + 1;
@@ -459,7 +460,7 @@ static int add_job(struct run *run, const struct walk_entry *entry,
 }
 
 /* Stat the repository's directories. The workers name the cause of a failure. */
-static void find_repository(struct run *run)
+static void find_repository(struct tier_walk *run)
 {
     const struct side here = {NULL};
     struct capstan_cluster cluster;
@@ -475,7 +476,8 @@ static void find_repository(struct run *run)
 
 /* True if a mount shows an entry as the repository, or an operand among its
  * objects. */
-static bool is_repository(const struct run *run, const struct walk_entry *entry)
+static bool is_repository(const struct tier_walk *run,
+                          const struct walk_entry *entry)
 {
     const struct side_entry own = {{run->session}, entry->path, *entry->stat};
 
@@ -503,7 +505,7 @@ static int leave_repository_out(struct tier_task *task,
 
 static int found(void *ctx, const struct walk_entry *entry)
 {
-    struct run *run = ctx;
+    struct tier_walk *run = ctx;
     enum capstan_type type = entry->stat->type;
     bool is_temporary = fs_is_temporary(entry->path);
     char real[PATH_MAX] = "";
@@ -530,7 +532,7 @@ static int found(void *ctx, const struct walk_entry *entry)
 
 /* Store the manifest; also after a signal or a failure, if files have reached
  * the archive. */
-static int store_manifest(struct run *run, int64_t start_ns)
+static int store_manifest(struct tier_walk *run, int64_t start_ns)
 {
     struct tier_task *task = run->task;
     struct fs_options how = task->how;
@@ -553,7 +555,8 @@ static int store_manifest(struct run *run, int64_t start_ns)
     return rc;
 }
 
-static int walk_all(struct run *run, const char *const *paths, size_t count)
+static int walk_all(struct tier_walk *run, const char *const *paths,
+                    size_t count)
 {
     const struct walk walk = {.session = run->session,
                               .depth_max = UINT_MAX,
@@ -577,10 +580,10 @@ static int walk_all(struct run *run, const char *const *paths, size_t count)
 int tier_task_run(struct tier_task *task, const char *const *paths,
                   size_t count)
 {
-    struct run run = {.task = task,
-                      .is_archiving =
-                          task->action == TIER_ARCHIVE && !task->is_dry,
-                      .manifest = MANIFEST_INIT};
+    struct tier_walk run = {.task = task,
+                            .is_archiving =
+                                task->action == TIER_ARCHIVE && !task->is_dry,
+                            .manifest = MANIFEST_INIT};
     const struct pool_ops ops = {.place = &task->place,
                                  .ctx = &run,
                                  .create_state = thread_state_create,
