@@ -14,7 +14,7 @@ struct site {
 };
 
 static struct cluster *cluster;
-static struct plan plan;
+static struct placement_plan plan;
 
 static void write_map(const struct site *site, FILE *out)
 {

@@ -37,7 +37,7 @@
 
 struct enable {
     struct shared_map map;
-    struct plan plan;
+    struct placement_plan plan;
     struct capstan_releases *releases;
     unsigned data_slices; /* as given */
     unsigned old_slices;  /* the width before; 0: none */
@@ -96,7 +96,7 @@ static bool wants_target(const struct enable *enable,
                          const struct ec_targets *targets,
                          const struct plan_disk *disk)
 {
-    const struct plan *plan = &enable->plan;
+    const struct placement_plan *plan = &enable->plan;
 
     for (const struct plan_disk *other = plan->disks;
          other < plan->disks + plan->ndisks; other++)
@@ -126,7 +126,7 @@ static unsigned host_number(const struct enable *enable,
 
 static int survey(struct enable *enable)
 {
-    const struct plan *plan = &enable->plan;
+    const struct placement_plan *plan = &enable->plan;
     bool is_first = plan->cluster == NULL;
 
     if (shared_map_read(&enable->map) != 0 ||
@@ -163,7 +163,7 @@ static unsigned list_edits(const struct enable *enable,
                            const struct ec_targets *targets, unsigned round,
                            struct cluster_edit *edits)
 {
-    const struct plan *plan = &enable->plan;
+    const struct placement_plan *plan = &enable->plan;
     unsigned count = 0;
 
     for (const struct plan_disk *disk = plan->disks;
@@ -271,7 +271,7 @@ static int set_width(struct enable *enable)
  * @return 0; 1: another command has changed the map; -1. */
 static int add_targets(struct enable *enable, unsigned round)
 {
-    const struct plan *plan = &enable->plan;
+    const struct placement_plan *plan = &enable->plan;
     struct cluster_edit *edits = calloc(
         plan->ndisks + plan->cluster->nslice_targets + 1, sizeof(*edits));
     struct ec_targets targets;

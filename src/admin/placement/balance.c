@@ -112,7 +112,7 @@ static enum outcome move_copies(struct balance *balance)
 
 static int survey(struct balance *balance)
 {
-    const struct plan *plan = &balance->plan;
+    const struct placement_plan *plan = &balance->plan;
     bool was_silent = balance->has_silent;
     int rc = 0;
 
@@ -142,7 +142,7 @@ static int survey(struct balance *balance)
 /* Remove discarded copies from the map once their servers have deleted them. */
 static enum outcome forget_discards(struct balance *balance)
 {
-    const struct plan *plan = &balance->plan;
+    const struct placement_plan *plan = &balance->plan;
     enum outcome outcome = DONE;
 
     for (unsigned i = 0; i < plan->cluster->servers_count; i++) {
@@ -169,7 +169,8 @@ static enum outcome forget_discards(struct balance *balance)
 
 /* Record in the plan which copies serve or could.
  * @return true if all copies are in sync. */
-static bool take_roles(struct plan *plan, const struct capstan_copies *list)
+static bool take_roles(struct placement_plan *plan,
+                       const struct capstan_copies *list)
 {
     bool is_whole = true;
 
@@ -209,7 +210,7 @@ static int hand_over(struct balance *balance, const struct capstan_copies *all,
 /* Wait until all copies are in sync, at most SYNC_NS; record their roles. */
 static int wait_for_roles(struct balance *balance, struct capstan_copies *list)
 {
-    struct plan *plan = &balance->plan;
+    struct placement_plan *plan = &balance->plan;
     uint64_t until_ns =
         tool_now_ns() + (balance->is_dry || balance->has_silent ? 0 : SYNC_NS);
     int rc;
@@ -228,7 +229,7 @@ static int wait_for_roles(struct balance *balance, struct capstan_copies *list)
 static int even_primaries(struct balance *balance)
 {
     struct capstan_session *session = balance->map->session;
-    struct plan *plan = &balance->plan;
+    struct placement_plan *plan = &balance->plan;
     unsigned n = plan->cluster->ntargets;
     struct capstan_copies *list = mem_calloc(n, sizeof(*list));
     int rc = list != NULL ? 0 : -1;

@@ -37,8 +37,9 @@ struct balance {
     int (*may_leave)(struct shared_map *map);
     int (*drain)(struct shared_map *map, const char *const *leaves);
 
-    struct plan plan; /* as it is at the end, or would be; for plan_fini() */
-    bool has_silent;  /* a remaining server is silent: wait for it only once */
+    struct placement_plan
+        plan;        /* as it is at the end, or would be; for plan_fini() */
+    bool has_silent; /* a remaining server is silent: wait for it only once */
     unsigned handovers;
 };
 

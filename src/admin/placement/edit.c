@@ -178,7 +178,7 @@ static bool keeps_servers(const struct edit *edit)
 static bool may_move_directories(struct edit *edit)
 {
     const struct cluster *now = edit->map.cluster;
-    struct plan plan = {0};
+    struct placement_plan plan = {0};
     bool may = true;
 
     for (unsigned i = 0; may && i < now->servers_count; i++) {

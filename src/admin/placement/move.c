@@ -119,7 +119,8 @@ static bool is_leaving(const struct moves *moves, const char *name)
     return server != NULL && server->is_leaving;
 }
 
-static void exclude(struct plan *plan, const char *name, bool is_excluded)
+static void exclude(struct placement_plan *plan, const char *name,
+                    bool is_excluded)
 {
     const struct cluster_server *server =
         name != NULL ? cluster_server(plan->cluster, name) : NULL;
@@ -146,7 +147,7 @@ static const struct plan_disk *choose_disk(struct moves *moves,
 static const char *find_silent(const struct moves *moves,
                                const struct copy_status *status)
 {
-    const struct plan *plan = &moves->plan;
+    const struct placement_plan *plan = &moves->plan;
 
     for (unsigned i = 0; i < plan->cluster->servers_count; i++)
         if (!plan->servers[i].has_answered && !plan->servers[i].is_leaving &&

@@ -71,7 +71,7 @@ struct moves {
     uint32_t fill_mib_s; /* of each replacement; 0: no limit */
 
     /* moves_run() makes and ends these: */
-    struct plan plan; /* for choices of servers */
+    struct placement_plan plan; /* for choices of servers */
     struct progress *progress;
 };
 

@@ -18,13 +18,13 @@
 #define PARTNER_COST 0.25         /* a neighbour costs 1 */
 #define EVEN 0.95 /* levels that are nearer than this are not worth a move */
 
-int plan_init(struct plan *plan, const struct cluster *cluster)
+int plan_init(struct placement_plan *plan, const struct cluster *cluster)
 {
     size_t places = (size_t)cluster->ntargets * COPIES_MAX;
 
     for (unsigned i = 0; i < cluster->servers_count; i++)
         places += cluster->servers[i].disks_count;
-    *plan = (struct plan){
+    *plan = (struct placement_plan){
         .cluster = cluster,
         .servers = mem_calloc(cluster->servers_count, sizeof(*plan->servers)),
         .targets = mem_calloc(cluster->ntargets, sizeof(*plan->targets)),
@@ -46,22 +46,23 @@ int plan_init(struct plan *plan, const struct cluster *cluster)
     return 0;
 }
 
-void plan_fini(struct plan *plan)
+void plan_fini(struct placement_plan *plan)
 {
     free(plan->hosts);
     free(plan->servers);
     free(plan->targets);
     free(plan->disks);
-    *plan = (struct plan){0};
+    *plan = (struct placement_plan){0};
 }
 
-static struct plan_server *state_of(const struct plan *plan,
+static struct plan_server *state_of(const struct placement_plan *plan,
                                     const struct cluster_server *server)
 {
     return &plan->servers[server - plan->cluster->servers];
 }
 
-static struct plan_target *find_target(const struct plan *plan, unsigned id)
+static struct plan_target *find_target(const struct placement_plan *plan,
+                                       unsigned id)
 {
     for (unsigned i = 0; i < plan->cluster->ntargets; i++)
         if (plan->cluster->target_ids[i] == id)
@@ -69,7 +70,7 @@ static struct plan_target *find_target(const struct plan *plan, unsigned id)
     return NULL;
 }
 
-uint64_t plan_bytes(const struct plan *plan, uint16_t target)
+uint64_t plan_bytes(const struct placement_plan *plan, uint16_t target)
 {
     return find_target(plan, target)->bytes;
 }
@@ -78,7 +79,7 @@ uint64_t plan_bytes(const struct plan *plan, uint16_t target)
  * The model.
  */
 
-static struct plan_disk *find_disk(const struct plan *plan,
+static struct plan_disk *find_disk(const struct placement_plan *plan,
                                    const struct cluster_server *server,
                                    uint64_t device)
 {
@@ -88,7 +89,7 @@ static struct plan_disk *find_disk(const struct plan *plan,
     return NULL;
 }
 
-void plan_take(struct plan *plan, unsigned index,
+void plan_take(struct placement_plan *plan, unsigned index,
                const struct report_place *place)
 {
     const struct cluster_server *server = &plan->cluster->servers[index];
@@ -127,13 +128,14 @@ void plan_take(struct plan *plan, unsigned index,
         target->bytes = place->bytes;
 }
 
-static unsigned host_of(const struct plan *plan,
+static unsigned host_of(const struct placement_plan *plan,
                         const struct cluster_server *server)
 {
     return plan->hosts[server - plan->cluster->servers];
 }
 
-void plan_take_host(struct plan *plan, unsigned server, uint64_t machine)
+void plan_take_host(struct placement_plan *plan, unsigned server,
+                    uint64_t machine)
 {
     unsigned n = plan->cluster->servers_count, old = plan->hosts[server],
              same = 0;
@@ -147,8 +149,8 @@ void plan_take_host(struct plan *plan, unsigned server, uint64_t machine)
 }
 
 /* True if two disks are one file system, which servers of a host may share. */
-static bool is_same_device(const struct plan *plan, const struct plan_disk *a,
-                           const struct plan_disk *b)
+static bool is_same_device(const struct placement_plan *plan,
+                           const struct plan_disk *a, const struct plan_disk *b)
 {
     return a->device == b->device &&
            host_of(plan, a->server) == host_of(plan, b->server);
@@ -156,7 +158,7 @@ static bool is_same_device(const struct plan *plan, const struct plan_disk *a,
 
 /* Assign a copy to a disk. Its present disk gets no room back, since that space
  * is freed only later. */
-static void put(struct plan *plan, const struct plan_target *target,
+static void put(struct placement_plan *plan, const struct plan_target *target,
                 struct plan_copy *copy, struct plan_disk *disk)
 {
     uint64_t needed = disk == copy->home ? target->bytes - copy->bytes
@@ -182,7 +184,7 @@ static void put(struct plan *plan, const struct plan_target *target,
 
 /* Divide a file system's capacity evenly among the disks that share it. Before
  * this, `capacity` is the size of a disk's own copies. */
-static void share_capacity(struct plan *plan, struct plan_disk *first)
+static void share_capacity(struct placement_plan *plan, struct plan_disk *first)
 {
     struct plan_disk *end = plan->disks + plan->ndisks;
     double sum = (double)first->free + 1;
@@ -201,7 +203,7 @@ static void share_capacity(struct plan *plan, struct plan_disk *first)
             disk->capacity = sum / count;
 }
 
-void plan_settle(struct plan *plan)
+void plan_settle(struct placement_plan *plan)
 {
     for (unsigned i = 0; i < plan->ndisks; i++)
         share_capacity(plan, &plan->disks[i]);
@@ -218,7 +220,7 @@ void plan_settle(struct plan *plan)
     }
 }
 
-void plan_take_trash(struct plan *plan, uint64_t bytes)
+void plan_take_trash(struct placement_plan *plan, uint64_t bytes)
 {
     struct plan_target *end = plan->targets + plan->cluster->ntargets;
     double all = 1, share;
@@ -253,7 +255,8 @@ static const struct cluster_server *server_of(const struct plan_copy *copy)
     return copy->disk != NULL ? copy->disk->server : copy->server;
 }
 
-static bool is_at(const struct plan *plan, const struct cluster_server *a,
+static bool is_at(const struct placement_plan *plan,
+                  const struct cluster_server *a,
                   const struct cluster_server *b, bool by_node)
 {
     return a != NULL &&
@@ -262,7 +265,8 @@ static bool is_at(const struct plan *plan, const struct cluster_server *a,
 
 /* True if another copy of the target is on this server or host, now or as
  * planned. Avoiding both lets moves run in any order. */
-static bool meets(const struct plan *plan, const struct plan_target *target,
+static bool meets(const struct placement_plan *plan,
+                  const struct plan_target *target,
                   const struct plan_copy *copy,
                   const struct cluster_server *server, bool by_node)
 {
@@ -274,7 +278,8 @@ static bool meets(const struct plan *plan, const struct plan_target *target,
     return false;
 }
 
-static bool takes(const struct plan *plan, const struct plan_disk *disk,
+static bool takes(const struct placement_plan *plan,
+                  const struct plan_disk *disk,
                   const struct plan_target *target,
                   const struct plan_copy *copy)
 {
@@ -291,7 +296,7 @@ static bool takes(const struct plan *plan, const struct plan_disk *disk,
 /* The cost of putting a target on a server: how near it is to the server's
  * other targets in the ring of ids. Those whose other copies share servers with
  * its own cost extra, so that many servers share the load of a lost one. */
-static double crowding(const struct plan *plan,
+static double crowding(const struct placement_plan *plan,
                        const struct plan_target *target,
                        const struct plan_copy *copy,
                        const struct cluster_server *server)
@@ -317,7 +322,8 @@ static double crowding(const struct plan *plan,
     return sum;
 }
 
-static bool is_better(const struct plan *plan, const struct plan_target *target,
+static bool is_better(const struct placement_plan *plan,
+                      const struct plan_target *target,
                       const struct plan_copy *copy,
                       const struct plan_disk *disk,
                       const struct plan_disk *best)
@@ -333,7 +339,8 @@ static bool is_better(const struct plan *plan, const struct plan_target *target,
                crowding(plan, target, copy, best->server);
 }
 
-static struct plan_disk *place(struct plan *plan, struct plan_target *target,
+static struct plan_disk *place(struct placement_plan *plan,
+                               struct plan_target *target,
                                struct plan_copy *copy)
 {
     struct plan_disk *best = NULL;
@@ -348,7 +355,7 @@ static struct plan_disk *place(struct plan *plan, struct plan_target *target,
     return best;
 }
 
-const struct plan_disk *plan_place(struct plan *plan, uint16_t id,
+const struct plan_disk *plan_place(struct placement_plan *plan, uint16_t id,
                                    unsigned from)
 {
     struct plan_target *target = find_target(plan, id);
@@ -364,14 +371,16 @@ const struct plan_disk *plan_place(struct plan *plan, uint16_t id,
  * All copies.
  */
 
-static bool is_leaving(const struct plan *plan, const struct plan_copy *copy)
+static bool is_leaving(const struct placement_plan *plan,
+                       const struct plan_copy *copy)
 {
     return copy->server != NULL && state_of(plan, copy->server)->is_leaving;
 }
 
 /* True if moving a copy to this disk is allowed, and clearly evens out the
  * levels. It may share a host with another copy only if it does now. */
-static bool is_worth(const struct plan *plan, const struct plan_target *target,
+static bool is_worth(const struct placement_plan *plan,
+                     const struct plan_target *target,
                      const struct plan_copy *copy, const struct plan_disk *to)
 {
     return level(to, target, 1.25) < level(copy->disk, target, 0) &&
@@ -383,7 +392,7 @@ static bool is_worth(const struct plan *plan, const struct plan_target *target,
 
 /* Plan the best move of one copy between two disks; false if there is none.
  * Copies that are to move anyway are preferred: they cost nothing more. */
-static bool shift(struct plan *plan, const struct plan_disk *from,
+static bool shift(struct placement_plan *plan, const struct plan_disk *from,
                   struct plan_disk *to)
 {
     struct plan_target *target = plan->targets, *best_target = NULL;
@@ -411,7 +420,7 @@ static bool shift(struct plan *plan, const struct plan_disk *from,
 
 /* The next disk after `last`, by rising level and then by index; with sign -1,
  * by falling level. */
-static struct plan_disk *next_disk(const struct plan *plan,
+static struct plan_disk *next_disk(const struct placement_plan *plan,
                                    const struct plan_disk *last, int sign)
 {
     double after = last != NULL ? sign * level(last, plan->targets, 0) : 0;
@@ -428,7 +437,7 @@ static struct plan_disk *next_disk(const struct plan *plan,
     return best;
 }
 
-static bool shift_any(struct plan *plan)
+static bool shift_any(struct placement_plan *plan)
 {
     for (struct plan_disk *from = next_disk(plan, NULL, -1); from != NULL;
          from = next_disk(plan, from, -1))
@@ -439,7 +448,7 @@ static bool shift_any(struct plan *plan)
     return false;
 }
 
-uint16_t plan_balance(struct plan *plan)
+uint16_t plan_balance(struct placement_plan *plan)
 {
     for (unsigned i = 0; i < plan->cluster->ntargets; i++)
         for (unsigned k = 0; k < COPIES_MAX; k++) {
@@ -460,8 +469,8 @@ uint16_t plan_balance(struct plan *plan)
 
 /* Pass one of a server's primaries on to a server with fewer than `limit`,
  * through others if need be (an augmenting path). */
-static bool pass_on(struct plan *plan, struct plan_server *from, unsigned limit,
-                    bool is_direct)
+static bool pass_on(struct placement_plan *plan, struct plan_server *from,
+                    unsigned limit, bool is_direct)
 {
     from->is_visited = true;
     for (struct plan_target *target = plan->targets;
@@ -488,7 +497,7 @@ static bool pass_on(struct plan *plan, struct plan_server *from, unsigned limit,
     return false;
 }
 
-static bool relieve(struct plan *plan, struct plan_server *server)
+static bool relieve(struct placement_plan *plan, struct plan_server *server)
 {
     for (unsigned i = 0; i < plan->cluster->servers_count; i++)
         plan->servers[i].is_visited = false;
@@ -497,7 +506,7 @@ static bool relieve(struct plan *plan, struct plan_server *server)
             pass_on(plan, server, server->primaries - 1, false));
 }
 
-void plan_primaries(struct plan *plan)
+void plan_primaries(struct placement_plan *plan)
 {
     bool has_changed = true;
 

@@ -55,7 +55,7 @@ struct plan_target {
     unsigned primary; /* COPY_NONE: not known; set by the caller */
 };
 
-struct plan {
+struct placement_plan {
     const struct cluster *cluster; /* borrowed */
     struct plan_server *servers;
     unsigned *hosts; /* by server; equal on one machine. At first by spelling */
@@ -65,26 +65,27 @@ struct plan {
 };
 
 /** Make an empty model. @return 0 or -ENOMEM; call plan_fini() either way. */
-int plan_init(struct plan *plan, const struct cluster *cluster);
-void plan_fini(struct plan *plan);
+int plan_init(struct placement_plan *plan, const struct cluster *cluster);
+void plan_fini(struct placement_plan *plan);
 
 /** Add a disk or copy from a server's report. Its copies must come first. */
-void plan_take(struct plan *plan, unsigned server,
+void plan_take(struct placement_plan *plan, unsigned server,
                const struct report_place *place);
 
 /** Record on which machine a server runs, as it has reported. */
-void plan_take_host(struct plan *plan, unsigned server, uint64_t machine);
+void plan_take_host(struct placement_plan *plan, unsigned server,
+                    uint64_t machine);
 
 /** Complete the model once all reports are in. A copy that is being replaced
  *  counts as gone. */
-void plan_settle(struct plan *plan);
+void plan_settle(struct placement_plan *plan);
 
 /** Count the cluster's trash as room, since it yields when a disk fills. It is
  *  taken to be the same share of every copy. Call it after plan_settle(). */
-void plan_take_trash(struct plan *plan, uint64_t bytes);
+void plan_take_trash(struct placement_plan *plan, uint64_t bytes);
 
 /** The size of a target: that of its largest reported copy. */
-uint64_t plan_bytes(const struct plan *plan, uint16_t target);
+uint64_t plan_bytes(const struct placement_plan *plan, uint16_t target);
 
 /**
  * Choose a disk of another server for a copy, and count it there.
@@ -92,14 +93,14 @@ uint64_t plan_bytes(const struct plan *plan, uint16_t target);
  * @param from  the copy that it replaces, or COPY_NONE.
  * @return NULL: none that answers has room.
  */
-const struct plan_disk *plan_place(struct plan *plan, uint16_t target,
+const struct plan_disk *plan_place(struct placement_plan *plan, uint16_t target,
                                    unsigned from);
 
 /** Plan moves until leaving servers are empty and the levels even.
  *  @return 0, or a target for which there is no place. */
-uint16_t plan_balance(struct plan *plan);
+uint16_t plan_balance(struct placement_plan *plan);
 
 /** Choose primaries, so that all servers have about the same number. */
-void plan_primaries(struct plan *plan);
+void plan_primaries(struct placement_plan *plan);
 
 #endif

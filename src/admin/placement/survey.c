@@ -31,8 +31,8 @@ static int call(struct shared_map *map, uint64_t *call_out)
     return rc == 0 || rc == -ESTALE ? 0 : -1;
 }
 
-static int listen_to(struct shared_map *map, struct plan *plan, unsigned server,
-                     uint64_t called)
+static int listen_to(struct shared_map *map, struct placement_plan *plan,
+                     unsigned server, uint64_t called)
 {
     char key[REPORT_KEY_MAX], *value = NULL;
     struct registry_op op = {.verb = REGISTRY_GET, .key = key};
@@ -58,7 +58,7 @@ static int listen_to(struct shared_map *map, struct plan *plan, unsigned server,
 
 /* Collect the reports that have arrived.
  * @return 0; 1: a server is still awaited; -1. */
-static int listen_to_all(struct shared_map *map, struct plan *plan,
+static int listen_to_all(struct shared_map *map, struct placement_plan *plan,
                          uint64_t called, bool with_leaving)
 {
     int rc = 0;
@@ -76,7 +76,7 @@ static int listen_to_all(struct shared_map *map, struct plan *plan,
 }
 
 int survey_take(struct shared_map *map, const char *const *leaves,
-                uint64_t wait_ns, struct plan *plan)
+                uint64_t wait_ns, struct placement_plan *plan)
 {
     const struct cluster *cluster = map->cluster;
     uint64_t start_ns = tool_now_ns(), called, past_ns = 0;
@@ -103,7 +103,8 @@ int survey_take(struct shared_map *map, const char *const *leaves,
     return rc < 0 || tool_interrupted() ? -1 : 0;
 }
 
-bool survey_finds(struct shared_map *map, struct plan *plan, const char *name)
+bool survey_finds(struct shared_map *map, struct placement_plan *plan,
+                  const char *name)
 {
     const struct cluster_server *server;
 
@@ -142,7 +143,7 @@ struct plan_server survey_one(struct shared_map *map,
     unsigned index = (unsigned)(server - map->cluster->servers);
     uint64_t until_ns = tool_now_ns() + SURVEY_NS, called;
     struct plan_server said = {0};
-    struct plan plan;
+    struct placement_plan plan;
     int rc = plan_init(&plan, map->cluster) == 0 ? call(map, &called) : -1;
 
     while (rc == 0 && !said.has_answered && tool_now_ns() < until_ns &&

@@ -24,11 +24,12 @@
  * @return 0 or -1.
  */
 int survey_take(struct shared_map *map, const char *const *leaves,
-                uint64_t wait_ns, struct plan *plan);
+                uint64_t wait_ns, struct placement_plan *plan);
 
 /** True if a server reports through etcd, as it does even without any disk.
  *  Takes the survey first if `plan` is still zeroed. */
-bool survey_finds(struct shared_map *map, struct plan *plan, const char *name);
+bool survey_finds(struct shared_map *map, struct placement_plan *plan,
+                  const char *name);
 
 /** Ask the targets how many bytes the trash holds, if it is on. Silent ones count nothing. */
 uint64_t survey_trash(struct capstan_session *session);

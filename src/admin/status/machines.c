@@ -93,7 +93,7 @@ static bool may_call_roll(const struct cluster *map)
 static void find_silent_spares(const struct cluster *cluster,
                                char names[NAMES_MAX])
 {
-    struct plan plan = {0};
+    struct placement_plan plan = {0};
     struct shared_map map;
     int rc = shared_map_open_by(&map, cluster);
 

@@ -42,7 +42,8 @@ struct look {
     struct capstan_copies *targets;
     size_t count;
     struct shared_map *map;
-    struct plan survey; /* of the servers; taken when a copy is away */
+    struct placement_plan
+        survey; /* of the servers; taken when a copy is away */
     const struct absences *before;
     struct absences now;
     const char **away; /* hosts */

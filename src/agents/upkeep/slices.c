@@ -26,7 +26,8 @@
 struct look {
     struct shared_map map;
     struct ec_targets targets;
-    struct plan survey; /* of the servers; taken when a wait may be shorter */
+    struct placement_plan
+        survey; /* of the servers; taken when a wait may be shorter */
     struct slice_absences *absences;
     uint64_t after;
 };

@@ -68,7 +68,7 @@ static void print_disk(struct output *out, const struct plan_disk *disk,
     json_close(&out->json, '}');
 }
 
-static unsigned count_primaries(const struct plan *plan,
+static unsigned count_primaries(const struct placement_plan *plan,
                                 const struct plan_disk *disk)
 {
     unsigned n = 0;
@@ -81,7 +81,7 @@ static unsigned count_primaries(const struct plan *plan,
 
 /* Print a server's disks, and warn of directories that the map has and the
  * server lacks. */
-static void print_server(struct output *out, const struct plan *plan,
+static void print_server(struct output *out, const struct placement_plan *plan,
                          unsigned index)
 {
     const struct cluster_server *server = &plan->cluster->servers[index];

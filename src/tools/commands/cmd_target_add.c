@@ -51,7 +51,7 @@ static int check_stopped(struct capstan_session *session, bool is_of_up)
  * without copies, which has no port, and one with only secondaries. */
 static int check_silent(struct shared_map *map)
 {
-    struct plan plan = {0};
+    struct placement_plan plan = {0};
     int rc = survey_take(map, NULL, ROLL_CALL_NS, &plan);
 
     for (unsigned i = 0; rc == 0 && i < plan.cluster->servers_count; i++)
