@@ -252,6 +252,9 @@ static void setup(void)
     here = directory_open(NULL, NULL, NULL);
     cluster = directory_open((struct capstan_session *)store, NULL, NULL);
     CU_ASSERT_FATAL(here != NULL && cluster != NULL);
+    here->reads_any_version = cluster->reads_any_version = true;
+    here->overwrites = cluster->overwrites = true;
+    here->skips_sync = cluster->skips_sync = true;
     exists = false;
     fail_at = -1;
     claimed_size = 0;

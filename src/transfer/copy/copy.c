@@ -121,8 +121,9 @@ static int start_read(struct ring *ring)
 }
 
 /* Wait for a read, and fail if the source has changed. That is checked after
- * the last chunk, and after some before it, to fail early. With `is_like_cp`, a
- * file that has shrunk just ends: reads beyond its end return nothing. */
+ * the last chunk, and after some before it, to fail early. With
+ * `reads_any_version`, a file that has shrunk just ends: reads beyond its end
+ * return nothing. */
 static int end_read(struct ring *ring, struct fs_io *slot)
 {
     struct fs *from = ring->copier->from;
@@ -130,7 +131,7 @@ static int end_read(struct ring *ring, struct fs_io *slot)
     int rc = from->ops->wait(from, entry->key, slot);
 
     ring->is_over |= slot->length < ring->chunk;
-    if (rc != 0 || from->is_like_cp)
+    if (rc != 0 || from->reads_any_version)
         return rc;
     if (slot->length < length_at(ring, slot->offset))
         return fs_fail_changed(from, entry->key);
@@ -275,7 +276,7 @@ int copy_stage(struct copier *copier, struct copy *copy)
     size_t size = ring.chunk * ring.depth;
     int rc = 0;
 
-    if (from != NULL && !from->is_like_cp && ring.limit < size)
+    if (from != NULL && !from->reads_any_version && ring.limit < size)
         size = (size_t)ring.limit + 1;
     if (from != NULL && copier_reserve(copier, size) != 0)
         return blame(copier, to,

@@ -8,8 +8,9 @@
  *     copy_publish()
  *     copy_discard()        in any case
  *
- * A source must stay the version that was listed, and the destination must
- * still be `there`. Handles with `is_like_cp` copy whatever they find.
+ * A source must stay the version that was listed, unless its handle has
+ * `reads_any_version`. The destination must still be `there`, unless the copier
+ * has `is_forced`.
  *
  * Units    bytes.
  * Threads  a copier belongs to one thread, with its handles.
@@ -30,8 +31,8 @@ struct copy {
     const char *to;               /* a key */
     const struct fs_entry *there; /* the existing file; NULL: none */
     const void *bytes;            /* not NULL: the source, in memory */
-    const struct preserve *kept;  /* like cp: the attributes to give, or NULL */
-    bool is_free;                 /* like cp: most likely the name is free */
+    const struct preserve *kept;  /* the attributes to give, or NULL */
+    bool is_free; /* with `overwrites`: the name is likely free */
     /* In a batch: an extended attribute for the file in the cluster */
     const char *xattr_name, *xattr_value;
     uint32_t crc; /* with is_summing, once it is staged */
@@ -88,8 +89,8 @@ int copy_remove(struct copier *copier, const struct copy *copy);
 
 /*
  * The same steps for many small files at once; not for S3, and only in simple
- * cases. With `is_like_cp` a copy gets `bytes`, which last until copy_stage()
- * has to read.
+ * cases. With `reads_any_version` a copy gets `bytes`, which last until
+ * copy_stage() has to read.
  */
 
 /** Read a batch of small files, and write their copies under temporary names.

@@ -8,7 +8,7 @@
  *      listed, and rename.
  *
  * Sparse files are left to copy.c.
- * With `is_like_cp`, a batch handles only a free name in the cluster, or a file
+ * With `overwrites`, a batch handles only a free name in the cluster, or a file
  * there that output_overwrite() would replace without further checks.
  */
 #include <errno.h>
@@ -57,7 +57,7 @@ static void read_all(struct copier *copier, size_t count)
 {
     struct copy_batch *all = copier->batch;
     struct fs *from = copier->from;
-    bool is_batched = from->session != NULL || from->is_like_cp;
+    bool is_batched = from->session != NULL || from->reads_any_version;
     char *bytes = copier->buffers;
 
     for (size_t i = 0; i < count; i++) {
@@ -76,7 +76,7 @@ static void read_all(struct copier *copier, size_t count)
         struct capstan_batch_file *file = &all->from.files[i];
         struct copy *copy = all->copies[i];
 
-        if (file->rc == 0 && from->is_like_cp)
+        if (file->rc == 0 && from->reads_any_version)
             copy->bytes = file->bytes;
         else if (file->rc == 0 && (file->stat.ino != copy->from.ino ||
                                    !is_as_listed(&file->stat, &copy->from)))
@@ -98,8 +98,8 @@ static struct capstan_change change_to(const struct capstan_stat *st,
 /* Fill in the layout and attributes that cp would give a new file.
  * @param file  has the stat of the file that it replaces.
  * @return false: it must be copied by itself. */
-static bool describe_like_cp(struct copier *copier, const struct copy *copy,
-                             struct capstan_batch_file *file)
+static bool describe_overwrite(struct copier *copier, const struct copy *copy,
+                               struct capstan_batch_file *file)
 {
     const struct capstan_stat *old = &file->stat;
     const struct capstan_stat *kept =
@@ -155,7 +155,7 @@ static void describe(struct copier *copier, size_t index)
     to->bytes = from->bytes;
     to->length = from->length;
     to->layout = copy_layout(copier, copy);
-    to->rc = (copier->to->is_like_cp ? describe_like_cp(copier, copy, to)
+    to->rc = (copier->to->overwrites ? describe_overwrite(copier, copy, to)
                                      : describe_listed(copier, copy, to))
                  ? 0
                  : -EAGAIN;
@@ -200,9 +200,9 @@ bool copy_batch_stage(struct copier *copier, struct copy *const *copies,
         struct capstan_batch_file *file = add(&all->to, to, copies[i]->to);
 
         if (all->from.files[i].rc != 0 || tool_interrupted() ||
-            (to->is_like_cp && to->session == NULL))
+            (to->overwrites && to->session == NULL))
             file->rc = -EAGAIN;
-        else if (file->rc == 0 && (copies[i]->is_free || !to->is_like_cp))
+        else if (file->rc == 0 && (copies[i]->is_free || !to->overwrites))
             file->rc = BATCH_WAITING; /* the rename will tell */
     }
     batch_lookup(&all->to);

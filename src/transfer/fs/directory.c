@@ -2,7 +2,7 @@
 /*
  * The directory driver: maps a repository's keys and errors to the calls of
  * file.h and walk.h. A file is synced before it gets its name, and then its
- * directory, since the source may be deleted next. Handles with `is_like_cp`
+ * directory, since the source may be deleted next. Handles with `skips_sync`
  * sync neither.
  */
 #include "transfer/fs/directory.h"
@@ -31,7 +31,7 @@ static int check(struct directory *dir, int rc, const char *key)
 {
     if (rc != 0)
         fs_fail(&dir->repo, rc, key, "%s", side_cause(&dir->side, rc));
-    if (rc != 0 && dir->repo.is_like_cp && side_names(&dir->side, key, rc))
+    if (rc != 0 && dir->repo.keys_are_paths && side_names(&dir->side, key, rc))
         snprintf(dir->repo.error, sizeof(dir->repo.error), "%s",
                  capstan_session_error(dir->side.session));
     return rc;
@@ -151,7 +151,7 @@ static int directory_stat(struct fs *repo, struct fs_entry *entry)
 
 static int check_source(struct directory *dir, int rc, const char *key)
 {
-    if (dir->repo.is_like_cp)
+    if (dir->repo.keys_are_paths)
         return check(dir, rc, key);
     if (rc == -ENOTDIR || rc == -ELOOP)
         return fs_fail(&dir->repo, -ESTALE, key,
@@ -162,7 +162,8 @@ static int check_source(struct directory *dir, int rc, const char *key)
 
 static bool is_stream(const struct fs *repo, const char *key)
 {
-    return repo->is_like_cp && repo->session == NULL && strcmp(key, "-") == 0;
+    return repo->keys_are_paths && repo->session == NULL &&
+           strcmp(key, "-") == 0;
 }
 
 static void directory_release(struct fs *repo)
@@ -174,7 +175,7 @@ static int directory_open_file(struct fs *repo, const struct fs_entry *entry,
                                uint64_t *size_out)
 {
     struct directory *dir = (struct directory *)repo;
-    bool is_followed = entry->is_followed || repo->is_like_cp;
+    bool is_followed = entry->is_followed || repo->keys_are_paths;
     char path[PATH_MAX];
     int rc = fs_path(repo, entry->key, path);
 
@@ -190,9 +191,9 @@ static int directory_open_file(struct fs *repo, const struct fs_entry *entry,
         rc = file_open(&dir->side, path,
                        is_followed ? NULL : path + strlen(repo->top) + 1,
                        &dir->reading);
-    if (repo->is_like_cp)
+    if (repo->reads_any_version)
         *size_out = UINT64_MAX;
-    if (rc == 0 && repo->is_like_cp && repo->session != NULL)
+    if (rc == 0 && repo->reads_any_version && repo->session != NULL)
         rc = file_size(&dir->reading, size_out);
     return check_source(dir, rc, entry->key);
 }
@@ -275,7 +276,7 @@ static int directory_create(struct fs *repo, struct fs_output *out)
     file->guard_ctx = out->guard_ctx;
     if (is_stream(repo, out->key))
         rc = file_adopt(STDOUT_FILENO, &file->file);
-    else if (repo->is_like_cp)
+    else if (repo->overwrites)
         rc = output_overwrite(file, &dir->side, path, &out->layout, out->size);
     else
         rc = output_create(file, &dir->side, path, &out->layout);
@@ -311,19 +312,19 @@ static int directory_finish(struct fs *repo, struct fs_output *out)
     int rc =
         out->is_sparse ? holes_finish(&adopt(repo, out)->file, out->end) : 0;
 
-    if (rc == 0 && !repo->is_like_cp)
+    if (rc == 0 && !repo->overwrites)
         rc = output_set_time(out->state, out->mtime_ns);
     if (rc == 0 && out->kept != NULL)
         rc = preserve_output(out->kept, out->state);
     if (rc == 0)
-        rc = output_finish(out->state, !repo->is_like_cp);
+        rc = output_finish(out->state, !repo->skips_sync);
     return check((struct directory *)repo, rc, out->key);
 }
 
 static int directory_publish(struct fs *repo, struct fs_output *out,
                              const char *if_match)
 {
-    unsigned flags = repo->is_like_cp   ? 0
+    unsigned flags = repo->skips_sync   ? 0
                      : if_match != NULL ? OUTPUT_DURABLE | OUTPUT_EXCLUSIVE
                                         : OUTPUT_DURABLE;
 
@@ -427,7 +428,7 @@ struct fs *directory_open(struct capstan_session *session, const char *path,
     if (dir == NULL)
         return NULL;
     fs_init(&dir->repo, &ops, path != NULL ? path : "", is_stopped);
-    dir->repo.is_like_cp = path == NULL;
+    dir->repo.keys_are_paths = path == NULL;
     dir->repo.session = dir->side.session = session;
     dir->reading = FILE_CLOSED;
     return &dir->repo;

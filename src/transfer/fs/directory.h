@@ -13,7 +13,7 @@
 
 /** Open a directory as a repository.
  *  @param session  borrowed; NULL: the path is on this machine.
- *  @param path  NULL: keys are paths, as for cp(1); see `is_like_cp`.
+ *  @param path  NULL: keys are paths, as for cp(1); see `keys_are_paths`.
  *  @return NULL without memory. The path is not looked at yet. */
 struct fs *directory_open(struct capstan_session *session, const char *path,
                           fs_stopped_fn *is_stopped);

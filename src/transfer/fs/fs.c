@@ -241,10 +241,11 @@ int fs_fail(struct fs *repo, int code, const char *key, const char *format, ...)
     va_start(args, format);
     vsnprintf(cause, sizeof(cause), format, args);
     va_end(args);
-    snprintf(
-        repo->error, sizeof(repo->error), "%.2000s%s%.2000s: %s", repo->top,
-        !repo->is_like_cp && (*key != '\0' || *repo->top == '\0') ? "/" : "",
-        key, cause);
+    snprintf(repo->error, sizeof(repo->error), "%.2000s%s%.2000s: %s",
+             repo->top,
+             !repo->keys_are_paths && (*key != '\0' || *repo->top == '\0') ? "/"
+                                                                           : "",
+             key, cause);
     repo->code = code;
     return code;
 }
@@ -257,7 +258,7 @@ int fs_fail_changed(struct fs *repo, const char *key)
 int fs_path(struct fs *repo, const char *key, char *path)
 {
     if (snprintf(path, PATH_MAX, "%s%s%s", repo->top,
-                 repo->is_like_cp ? "" : "/", key) < PATH_MAX)
+                 repo->keys_are_paths ? "" : "/", key) < PATH_MAX)
         return 0;
     return fs_fail(repo, -ENAMETOOLONG, key, "%s", strerror(ENAMETOOLONG));
 }

@@ -51,12 +51,12 @@ struct fs_entry {
 /* A new file. */
 struct fs_output {
     const char *key;
-    uint64_t size; /* like cp: a guess, or UINT64_MAX */
+    uint64_t size; /* with `overwrites`: a guess, or UINT64_MAX */
     int64_t mtime_ns;
     struct capstan_layout layout; /* with the mode */
-    output_guard_fn *guard;       /* like cp: as output_overwrite() has it */
+    output_guard_fn *guard;       /* as output_overwrite() has it */
     void *guard_ctx;
-    const struct preserve *kept; /* like cp: what finish() gives it, or NULL */
+    const struct preserve *kept; /* what finish() gives it, or NULL */
     /* In a directory, from now on: zeros become holes, and write() may skip
      * offsets. */
     bool is_sparse;
@@ -89,8 +89,8 @@ struct fs_ops {
      *  stat(). */
     int (*stat)(struct fs *repo, struct fs_entry *entry);
 
-    /** Open a file to read. With `is_like_cp`, *size_out is set, to UINT64_MAX
-     *  if the size is unknown. This and the next two return
+    /** Open a file to read. With `reads_any_version`, *size_out is set, to
+     *  UINT64_MAX if the size is unknown. This and the next two return
      *  -ESTALE: the file is no longer the one that the entry describes.
      *  -ENOMEDIUM: it is in cold storage, and not restored. */
     int (*open)(struct fs *repo, const struct fs_entry *entry,
@@ -141,10 +141,17 @@ struct fs {
     void (*pass_over)(void *ctx, const struct fs *repo, const char *key);
     void *pass_over_ctx;
     bool is_following; /* list() follows symbolic links */
-    /* Behave like cp(1): keys are paths, and "-" is a standard stream. Sources
-     * need not be regular files, and output_overwrite() creates the new
-     * ones. */
-    bool is_like_cp;
+    /* There is no top. Keys are paths as a user gives them: their links are
+     * followed, "-" is a standard stream, and errors keep their own cause. */
+    bool keys_are_paths;
+
+    /* The caller may set these on a directory's handle. */
+    /* A source is read to its end, whatever its entry says. So it may change,
+     * and need not be a regular file. */
+    bool reads_any_version;
+    /* output_overwrite() creates new files, and they get the current time. */
+    bool overwrites;
+    bool skips_sync; /* a published file need not be durable */
 };
 
 struct fs_s3_options {

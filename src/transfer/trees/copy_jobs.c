@@ -47,10 +47,13 @@ static int create_state(void *ctx, struct capstan_session *session,
             .layout = {.stripe_size = (uint32_t)opts->stripe_size,
                        .width = (uint16_t)opts->width},
             .is_forced = true};
-    if (copier != NULL && copier->from != NULL && copier->to != NULL)
-        return 0;
-    tool_error("copy", "%s", strerror(ENOMEM));
-    return -1;
+    if (copier == NULL || copier->from == NULL || copier->to == NULL) {
+        tool_error("copy", "%s", strerror(ENOMEM));
+        return -1;
+    }
+    copier->from->reads_any_version = true;
+    copier->to->overwrites = copier->to->skips_sync = true;
+    return 0;
 }
 
 static void destroy_state(void *thread_state)
