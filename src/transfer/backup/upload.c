@@ -294,7 +294,7 @@ static int copy_to_object(struct uploader *up, struct upload *upload)
     uint64_t object;
     int rc;
 
-    copy.from.is_sealed = true; /* open it by inode; filter_chunk() checks it */
+    copy.from.is_opened_by_ino = true; /* filter_chunk() looks for changes */
     copy.from.mode = 0600;
     copy.from.mtime_ns = (int64_t)clock_wall(clock_real());
     up->chunks = up->stored = up->data_end = 0;

@@ -184,7 +184,7 @@ static int directory_open_file(struct fs *repo, const struct fs_entry *entry,
     directory_release(repo);
     if (is_stream(repo, entry->key))
         rc = file_adopt(STDIN_FILENO, &dir->reading);
-    else if (entry->is_sealed)
+    else if (entry->is_opened_by_ino)
         rc = capstan_inode_open(repo->session, entry->ino, CAPSTAN_OPEN_READ,
                                 &dir->reading.remote, NULL);
     else
@@ -240,7 +240,7 @@ static int directory_check(struct fs *repo, const struct fs_entry *entry)
     char path[PATH_MAX];
     int rc = fs_path(repo, entry->key, path);
 
-    if (rc != 0 || entry->is_sealed)
+    if (rc != 0 || entry->is_opened_by_ino)
         return rc;
     rc = repo->session != NULL
              ? side_stat(&dir->side, path, entry->is_followed, &st)

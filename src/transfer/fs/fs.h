@@ -43,9 +43,10 @@ struct fs_entry {
     uint64_t size;
     uint64_t ino;
     int64_t mtime_ns;
-    bool is_cold;   /* in a storage class that has to be restored for a read */
-    bool is_sealed; /* in the cluster: it cannot change, and is opened by `ino`
-                     */
+    bool is_cold; /* in a storage class that has to be restored for a read */
+    /* In the cluster: open() goes by `ino`, and check() does nothing. So the
+     * file must be sealed, or the caller must look for changes. */
+    bool is_opened_by_ino;
 };
 
 /* A new file. */

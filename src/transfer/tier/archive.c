@@ -399,7 +399,7 @@ static int upload_sealed(struct upload *upload, uint64_t ino)
         return fail_in_cluster(upload);
     upload->entry = directory_entry(upload->path + 1, &st, false);
     upload->entry.mode = (st.mode & 0664) | 0400;
-    upload->entry.is_sealed = true;
+    upload->entry.is_opened_by_ino = true;
     rc = store(upload);
     return rc == 0 ? set_origin(upload, ino) : rc;
 }
