@@ -2,7 +2,7 @@
 /*
  * Read and write. MPI_File_read_at_all(), MPI_File_write_all() and the other blocking
  * collectives begin in face_rw_all(), and MPI_File_read_at() and its like in
- * face_rw_alone(). Macros make their entry points (calls.h).
+ * face_rw_alone(). Macros make their entry points (slots.h).
  *
  * A call is checked, its memory is flattened, view and memory become runs, and
  * the runs go to the driver (alone) or to the collective engine (together). In
@@ -276,6 +276,7 @@ static int rw_all(MPI_File fh, const struct face_rw *rw, MPI_Status *status)
     return face_code(&error);
 }
 
+/* MPI_File_read_at_all() and the other blocking collectives begin here. */
 int face_rw_all(MPI_File fh, const struct face_rw *rw, MPI_Status *status)
 {
     struct face_file *face = face_of(fh);
