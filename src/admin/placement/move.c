@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Drives moves in turns. Each turn reads the target's state and the map, and
+ * The steps of one move. Each turn reads the target's state and the map, and
  * takes the next missing step. So it is safe if another command, or a failover,
  * has changed either meanwhile.
  */
@@ -12,7 +12,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include <capstan/cluster.h>
 #include <capstan/upgrade.h>
@@ -23,9 +22,7 @@
 #include "console/progress.h"
 #include "console/tool.h"
 
-#define LOOK_MS 3000       /* patience with a copy that is asked how it is */
-#define HAND_OVER_MS 20000 /* and with one that is to hand over */
-#define TURN_NS 300000000
+#define HAND_OVER_MS 20000   /* patience with a copy that is to hand over */
 #define AWAY_NS 10000000000u /* then another server is chosen, if it may */
 #define EMPTY_NS 2000000000u /* then a server that is not filled may be old */
 #define SILENT_NS                                                              \
@@ -34,7 +31,6 @@
 #define CHECK_NS                                                               \
     3600000000000u /* a command that does not wait takes a check so old */
 #define SCRUB_BYTES (8u << 20)
-#define PARTS 1000u
 #define PORT_SKIPS                                                             \
     16u /* after a copy that did not start: its port may be taken */
 
@@ -303,7 +299,7 @@ static int scrub(const struct moves *moves, const struct move *move,
             check_out->damaged++;
         }
     }
-    capstan_session_set_timeout(session, LOOK_MS);
+    capstan_session_set_timeout(session, MOVE_LOOK_MS);
     if (rc != 0 || copy_status_ask(session, move->target, &after) != 0)
         return rc;
     for (size_t i = 0; i < after.count && i < status->count; i++)
@@ -416,7 +412,7 @@ static bool hand_over(const struct moves *moves, struct move *move,
     }
     capstan_session_set_timeout(session, HAND_OVER_MS);
     rc = capstan_copy_lead(session, move->target, heir->copy, 0);
-    capstan_session_set_timeout(session, LOOK_MS);
+    capstan_session_set_timeout(session, MOVE_LOOK_MS);
     if (rc != 0)
         wait_for(move, true, "it is to be handed over to server %s: %.200s",
                  heir->server, capstan_session_error(session));
@@ -693,7 +689,7 @@ static void step_addition(struct moves *moves, struct move *move,
         end_filled(moves, move, status, copy);
 }
 
-static void step(struct moves *moves, struct move *move)
+void move_step(struct moves *moves, struct move *move)
 {
     const struct capstan_copy *old;
     struct copy_status status;
@@ -714,31 +710,7 @@ static void step(struct moves *moves, struct move *move)
         step_addition(moves, move, &status);
 }
 
-/*
- * All moves.
- */
-
-static unsigned count_in(const struct moves *moves, enum move_state state)
-{
-    unsigned n = 0;
-
-    for (unsigned i = 0; i < moves->count; i++)
-        n += moves->list[i].state == state;
-    return n;
-}
-
-static void show_progress(const struct moves *moves)
-{
-    uint64_t done = 0, shown = moves->progress->done;
-
-    for (unsigned i = 0; i < moves->count; i++)
-        done += moves->list[i].state <= MOVE_WAITS
-                    ? PARTS - moves->list[i].lacking
-                    : PARTS;
-    progress_add(moves->progress, done > shown ? done - shown : 0);
-}
-
-static void say_waits(const struct moves *moves, const char *why)
+void moves_say_waits(const struct moves *moves, const char *why)
 {
     for (unsigned i = 0; i < moves->count; i++)
         if (moves->list[i].state == MOVE_WAITS)
@@ -746,71 +718,4 @@ static void say_waits(const struct moves *moves, const char *why)
     progress_clear(moves->progress);
     if (!moves->is_quiet)
         puts(why);
-}
-
-static bool is_due(const struct moves *moves, const struct move *move)
-{
-    if (move->state != MOVE_BEGINS || moves->at_once == 0)
-        return move->state <= MOVE_WAITS;
-    for (unsigned i = 0; i < moves->count; i++)
-        if (moves->list[i].state == MOVE_WAITS &&
-            moves->list[i].target == move->target)
-            return false;
-    return count_in(moves, MOVE_WAITS) < moves->at_once;
-}
-
-/* True when all moves have ended or failed, or after an interrupt. */
-static bool is_over(const struct moves *moves)
-{
-    if (count_in(moves, MOVE_BEGINS) + count_in(moves, MOVE_WAITS) == 0)
-        return true;
-    if (tool_interrupted()) {
-        say_waits(moves, "interrupted; the same command goes on from here");
-        return true;
-    }
-    return false;
-}
-
-static int run(struct moves *moves)
-{
-    const struct timespec pause = {0, TURN_NS};
-    struct move *move;
-
-    capstan_session_set_timeout(moves->map->session, LOOK_MS);
-    for (unsigned i = 0; i < moves->count; i++)
-        moves->list[i].lacking = PARTS;
-    progress_start_count(moves->progress, "of 1000 parts copied");
-    moves->progress->total = (uint64_t)PARTS * moves->count;
-    while (!is_over(moves)) {
-        if (shared_map_read(moves->map) != 0)
-            return TOOL_FAILED;
-        for (unsigned i = 0; i < moves->count && !tool_interrupted(); i++) {
-            move = &moves->list[i];
-            if (is_due(moves, move))
-                step(moves, move);
-        }
-        show_progress(moves);
-        if (moves->is_left && count_in(moves, MOVE_WAITS) > 0 &&
-            count_in(moves, MOVE_BEGINS) == 0) {
-            say_waits(moves,
-                      "the same command does what is left, and waits for it");
-            return TOOL_OK;
-        }
-        if (count_in(moves, MOVE_WAITS) > 0)
-            nanosleep(&pause, NULL);
-    }
-    progress_stop(moves->progress);
-    return count_in(moves, MOVE_ENDED) == moves->count ? TOOL_OK : TOOL_FAILED;
-}
-
-int moves_run(struct moves *moves)
-{
-    struct progress progress;
-    int rc;
-
-    moves->progress = &progress;
-    rc = run(moves);
-    moves->progress = NULL;
-    plan_fini(&moves->plan);
-    return rc;
 }

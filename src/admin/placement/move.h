@@ -21,6 +21,7 @@
 #include "admin/placement/copy_status.h"
 
 #define MOVE_AVOIDS_MAX 8u
+#define MOVE_LOOK_MS 3000 /* patience with a copy that is asked how it is */
 
 enum move_state {
     MOVE_BEGINS,
@@ -77,5 +78,11 @@ struct moves {
 
 /** Carry out all moves. @return TOOL_OK, or TOOL_FAILED: some did not end. */
 int moves_run(struct moves *moves);
+
+/** For moves_run(): take the next missing step of one move. */
+void move_step(struct moves *moves, struct move *move);
+
+/** For moves_run(): print what each move waits for, and then `why`. */
+void moves_say_waits(const struct moves *moves, const char *why);
 
 #endif

@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Drives a list of moves in turns, a few at a time, and shows their progress.
+ */
+#include "admin/placement/move.h"
+
+#include <time.h>
+
+#include "console/progress.h"
+#include "console/tool.h"
+
+#define TURN_NS 300000000
+#define PARTS 1000u
+
+static unsigned count_in(const struct moves *moves, enum move_state state)
+{
+    unsigned n = 0;
+
+    for (unsigned i = 0; i < moves->count; i++)
+        n += moves->list[i].state == state;
+    return n;
+}
+
+static void show_progress(const struct moves *moves)
+{
+    uint64_t done = 0, shown = moves->progress->done;
+
+    for (unsigned i = 0; i < moves->count; i++)
+        done += moves->list[i].state <= MOVE_WAITS
+                    ? PARTS - moves->list[i].lacking
+                    : PARTS;
+    progress_add(moves->progress, done > shown ? done - shown : 0);
+}
+
+static bool is_due(const struct moves *moves, const struct move *move)
+{
+    if (move->state != MOVE_BEGINS || moves->at_once == 0)
+        return move->state <= MOVE_WAITS;
+    for (unsigned i = 0; i < moves->count; i++)
+        if (moves->list[i].state == MOVE_WAITS &&
+            moves->list[i].target == move->target)
+            return false;
+    return count_in(moves, MOVE_WAITS) < moves->at_once;
+}
+
+/* True when all moves have ended or failed, or after an interrupt. */
+static bool is_over(const struct moves *moves)
+{
+    if (count_in(moves, MOVE_BEGINS) + count_in(moves, MOVE_WAITS) == 0)
+        return true;
+    if (tool_interrupted()) {
+        moves_say_waits(moves,
+                        "interrupted; the same command goes on from here");
+        return true;
+    }
+    return false;
+}
+
+static int run(struct moves *moves)
+{
+    const struct timespec pause = {0, TURN_NS};
+    struct move *move;
+
+    capstan_session_set_timeout(moves->map->session, MOVE_LOOK_MS);
+    for (unsigned i = 0; i < moves->count; i++)
+        moves->list[i].lacking = PARTS;
+    progress_start_count(moves->progress, "of 1000 parts copied");
+    moves->progress->total = (uint64_t)PARTS * moves->count;
+    while (!is_over(moves)) {
+        if (shared_map_read(moves->map) != 0)
+            return TOOL_FAILED;
+        for (unsigned i = 0; i < moves->count && !tool_interrupted(); i++) {
+            move = &moves->list[i];
+            if (is_due(moves, move))
+                move_step(moves, move);
+        }
+        show_progress(moves);
+        if (moves->is_left && count_in(moves, MOVE_WAITS) > 0 &&
+            count_in(moves, MOVE_BEGINS) == 0) {
+            moves_say_waits(
+                moves, "the same command does what is left, and waits for it");
+            return TOOL_OK;
+        }
+        if (count_in(moves, MOVE_WAITS) > 0)
+            nanosleep(&pause, NULL);
+    }
+    progress_stop(moves->progress);
+    return count_in(moves, MOVE_ENDED) == moves->count ? TOOL_OK : TOOL_FAILED;
+}
+
+int moves_run(struct moves *moves)
+{
+    struct progress progress;
+    int rc;
+
+    moves->progress = &progress;
+    rc = run(moves);
+    moves->progress = NULL;
+    plan_fini(&moves->plan);
+    return rc;
+}
