@@ -73,8 +73,8 @@ int deploy_etcd_remove(const char *root, unsigned member)
     return 0;
 }
 
-/* Delete the copies and slice targets that commands gave a server (map/cluster_edit.c
- * names them), and the server's stored map (map/stored.h). */
+/* Delete the copies and slice targets that commands gave a server
+ * (map/cluster_edit*.c name them), and the server's stored map (map/stored.h). */
 static int remove_moved(const char *root, unsigned server)
 {
     char path[PATH_MAX];
