@@ -278,6 +278,7 @@ struct page {
     struct names *names;
     names_entry_fn *each;
     void *ctx;
+    bool is_bare;
     bool is_end;
     int rc;
 };
@@ -296,28 +297,45 @@ static bool visit_entry(void *ctx, const void *key, size_t key_len,
         page->rc = names_damaged(page->names, key, key_len);
         return false;
     }
-    page->rc = follow(page->names, ino, type, &inode);
+    inode = (struct inode){.ino = ino, .type = type};
+    if (!page->is_bare)
+        page->rc = follow(page->names, ino, type, &inode);
     if (page->rc != 0)
         return false;
     page->is_end = page->each(page->ctx, name.text, name.len, &inode);
     return page->is_end;
 }
 
-int names_readdir(struct names *names, uint64_t dir_ino, uint64_t after,
-                  names_entry_fn *each, void *ctx, bool *is_end_out)
+static int list(struct page *page, uint64_t dir_ino, uint64_t after,
+                bool *is_end_out)
 {
     struct names_key prefix = names_key_number(NAMES_ENTRY, dir_ino);
     struct names_key from =
         names_key_numbers(NAMES_ENTRY, dir_ino, after + 1);
-    struct page page = {
-        .names = names, .each = each, .ctx = ctx, .is_end = true};
     int rc;
 
-    rc = kv_each(names->kv, from.bytes, from.len, prefix.bytes, prefix.len,
-                 visit_entry, &page);
+    page->is_end = true;
+    rc = kv_each(page->names->kv, from.bytes, from.len, prefix.bytes, prefix.len,
+                 visit_entry, page);
     if (rc == 0)
-        rc = page.rc;
+        rc = page->rc;
     if (rc == 0)
-        *is_end_out = page.is_end;
+        *is_end_out = page->is_end;
     return rc;
+}
+
+int names_readdir(struct names *names, uint64_t dir_ino, uint64_t after,
+                  names_entry_fn *each, void *ctx, bool *is_end_out)
+{
+    struct page page = {.names = names, .each = each, .ctx = ctx};
+
+    return list(&page, dir_ino, after, is_end_out);
+}
+
+int names_readdir_bare(struct names *names, uint64_t dir_ino, uint64_t after,
+                       names_entry_fn *each, void *ctx, bool *is_end_out)
+{
+    struct page page = {.names = names, .each = each, .ctx = ctx, .is_bare = true};
+
+    return list(&page, dir_ino, after, is_end_out);
 }

@@ -297,6 +297,10 @@ typedef bool names_entry_fn(void *ctx, const char *text, size_t len,
 int names_readdir(struct names *names, uint64_t dir_ino, uint64_t after,
                   names_entry_fn *each, void *ctx, bool *is_end_out);
 
+/** As names_readdir(), but read no inodes: each has only its number and type. */
+int names_readdir_bare(struct names *names, uint64_t dir_ino, uint64_t after,
+                       names_entry_fn *each, void *ctx, bool *is_end_out);
+
 /* What a fan-out target knows of a directory. */
 enum names_frozen { NAMES_ALIVE = 0, NAMES_BEING_REMOVED = 1, NAMES_GONE = 2 };
 

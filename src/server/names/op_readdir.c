@@ -67,8 +67,8 @@ static bool may_be_cached(const struct listing *listing, const struct proto_entr
     const struct rpc_request *request = listing->request;
     struct name name = name_of(request->body.readdir.dir, &entry->text);
 
-    return request->opcode == PROTO_OP_readdir && !entry->is_away &&
-           entry->inode.type != INODE_SYMLINK && names_lock_check(listing->names, &name) == 0 &&
+    return !entry->is_away && entry->inode.type != INODE_SYMLINK &&
+           names_lock_check(listing->names, &name) == 0 &&
            grants_add_found(listing->target->grants, request, entry->inode.ino);
 }
 
@@ -108,8 +108,8 @@ static void run_page(struct names_op *op, struct names *names)
         (names_dir_get(names, req->dir, &state) != 0 || state.frozen != NAMES_ALIVE))
         listing->request->grant.flags &= (uint8_t)~GRANT_HAS_SUBJECT;
     listing->names = names;
-    op->rc = names_readdir(names, req->dir, req->after, add_entry, listing,
-                           &listing->is_end);
+    op->rc = (listing->has_attributes ? names_readdir : names_readdir_bare)(
+        names, req->dir, req->after, add_entry, listing, &listing->is_end);
 }
 
 static void finish(struct listing *listing, int rc)
@@ -225,6 +225,7 @@ void op_readdir(struct srv_target *target, struct rpc_request *request)
     listing->count = 0;
     listing->is_end = false;
     listing->has_attributes =
+        !(request->is_granted && request->opcode == PROTO_OP_readdir_names) &&
         access_may_search(target->access, request, request->body.readdir.dir);
     for (i = 0; i < STATS_MAX; i++)
         listing->stats_free[i] = &listing->stats[i];
