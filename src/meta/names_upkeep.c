@@ -85,6 +85,8 @@ int names_upkeep_load(struct names *names, struct names_upkeep *upkeep)
     rc = names_get(names, &key, upkeep->users, upkeep->room, &upkeep->len);
     if (rc == 0 || rc == -ENOENT)
         rc = names_upkeep_each(names, 0, note_first, &upkeep->has_begun);
+    if (rc == 0 && upkeep->each != NULL)
+        rc = names_upkeep_each(names, upkeep->first, upkeep->each, upkeep->ctx);
     if (rc == 0)
         rc = load_leases(names, &upkeep->has_leases);
     for (unsigned i = 0; rc == 0 && i < upkeep->nwanted; i++)

@@ -27,6 +27,9 @@ struct names_upkeep {
     bool has_leases; /* mounts may hold some, which the last server gave them */
     struct names_wanted *wanted;
     unsigned nwanted;
+    uint64_t first;   /* `each` visits the records from this number on */
+    kv_each_fn *each; /* or NULL */
+    void *ctx;
 };
 
 /* A record that a store gets when it is created. */

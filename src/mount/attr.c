@@ -158,19 +158,16 @@ static void op_access(fuse_req_t req, fuse_ino_t node, int mask)
              capstan_inode_access(fs_enter(req), ino, (unsigned)mask & 07));
 }
 
-static void op_statfs(fuse_req_t req, fuse_ino_t ino)
+static void op_statfs(fuse_req_t req, fuse_ino_t node)
 {
-    struct capstan_statfs space;
-    struct capstan_inodes inodes;
+    uint64_t ino = fs_ino(req, node);
     struct statvfs out;
-    int rc = capstan_statfs_inodes(fs_enter(req), &space, &inodes);
+    int rc = attr_statvfs(fs_enter(req), ino, &out);
 
-    if (rc != 0) {
+    if (rc != 0)
         fs_reply(req, rc);
-        return;
-    }
-    attr_statvfs_set(&out, &space, &inodes);
-    fuse_reply_statfs(req, &out);
+    else
+        fuse_reply_statfs(req, &out);
 }
 
 void fs_attr_ops(struct fuse_lowlevel_ops *ops)

@@ -6,7 +6,10 @@
 
 #include "base/clock.h"
 
+#include <capstan/upkeep.h>
+
 #include <fcntl.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define SECTOR 512u     /* of st_blocks */
@@ -73,16 +76,52 @@ void attr_set(struct stat *attr_out, const struct capstan_stat *stat)
     };
 }
 
-void attr_statvfs_set(struct statvfs *out, const struct capstan_statfs *space,
-                      const struct capstan_inodes *inodes)
+/* Show the limit of the project that has least left, if any has a limit. */
+static void narrow(const struct capstan_quota *projects, size_t count,
+                   enum capstan_quota_resource what, uint64_t *total_inout,
+                   uint64_t *free_inout)
 {
+    uint64_t least = UINT64_MAX;
+
+    for (size_t i = 0; i < count; i++) {
+        uint64_t limit = projects[i].limit[what], used = projects[i].used[what];
+        uint64_t left = used < limit ? limit - used : 0;
+
+        if (limit != 0 && left < least) {
+            *total_inout = limit;
+            *free_inout = least = left;
+        }
+    }
+}
+
+int attr_statvfs(struct capstan_session *session, uint64_t ino,
+                 struct statvfs *out)
+{
+    struct capstan_quota *projects = NULL;
+    struct capstan_statfs space;
+    struct capstan_inodes inodes;
+    uint64_t room;
+    size_t count = 0;
+    int rc = capstan_statfs_inodes(session, &space, &inodes);
+
+    if (rc != 0)
+        return rc;
+    if (space.silent == 0) /* or this could wait; a failure leaves no project */
+        capstan_quota_list(session, CAPSTAN_QUOTA_PROJECT, ino, &projects,
+                           &count);
+    room = space.free_bytes;
+    narrow(projects, count, CAPSTAN_QUOTA_BYTES, &space.total_bytes,
+           &space.free_bytes);
+    narrow(projects, count, CAPSTAN_QUOTA_FILES, &inodes.total, &inodes.free);
+    free(projects);
     memset(out, 0, sizeof(*out));
     out->f_bsize = BLOCK;
     out->f_frsize = BLOCK;
-    out->f_blocks = space->total_bytes / BLOCK;
-    out->f_bfree = space->free_bytes / BLOCK;
-    out->f_bavail = out->f_bfree;
-    out->f_files = inodes->total;
-    out->f_ffree = out->f_favail = inodes->free;
+    out->f_blocks = space.total_bytes / BLOCK;
+    out->f_bfree = space.free_bytes / BLOCK;
+    out->f_bavail = room < space.free_bytes ? room / BLOCK : out->f_bfree;
+    out->f_files = inodes.total;
+    out->f_ffree = out->f_favail = inodes.free;
     out->f_namemax = NAME_LEN_MAX;
+    return 0;
 }

@@ -2,8 +2,8 @@
 /*
  * Inodes of the cluster in the words of stat(2).
  *
- * Threads  pure; any.
- * Failure  none.
+ * Threads  any.
+ * Failure  only attr_statvfs() can fail.
  */
 #ifndef CAPSTAN_POSIX_ATTR_H
 #define CAPSTAN_POSIX_ATTR_H
@@ -26,7 +26,9 @@ unsigned attr_access(int flags);
 
 void attr_set(struct stat *attr_out, const struct capstan_stat *stat);
 
-void attr_statvfs_set(struct statvfs *out, const struct capstan_statfs *space,
-                      const struct capstan_inodes *inodes);
+/** Ask for the space that is left at an inode: the cluster's, or that of the
+ *  tightest project that contains a directory. @return as capstan_statfs(). */
+int attr_statvfs(struct capstan_session *session, uint64_t ino,
+                 struct statvfs *out);
 
 #endif

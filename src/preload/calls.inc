@@ -80,9 +80,9 @@ FD(int, fchown, (int fd, uid_t uid, gid_t gid), (fd, uid, gid),
 FD(int, futimens, (int fd, const struct timespec times[2]), (fd, times),
    px_times(NULL, open, times))
 FD(int, fstatvfs, (int fd, struct statvfs *space), (fd, space),
-   px_statvfs(NULL, space))
+   px_statvfs(NULL, open, space))
 FD(int, fstatfs, (int fd, struct statfs *space), (fd, space),
-   px_statfs(NULL, space))
+   px_statfs(NULL, open, space))
 FD(ssize_t, fgetxattr, (int fd, const char *name, void *value, size_t room),
    (fd, name, value, room), px_xattr_get(NULL, open, name, value, room))
 FD(int, fsetxattr,
@@ -163,9 +163,9 @@ PATH(int, utimensat,
      px_how_of(flags) | (path == NULL ? PX_EMPTY : 0),
      px_times(&way, NULL, times))
 PATH(int, statvfs, (const char *path, struct statvfs *space), (path, space),
-     AT_FDCWD, path, PX_FOLLOW, px_statvfs(&way, space))
+     AT_FDCWD, path, PX_FOLLOW, px_statvfs(&way, NULL, space))
 PATH(int, statfs, (const char *path, struct statfs *space), (path, space),
-     AT_FDCWD, path, PX_FOLLOW, px_statfs(&way, space))
+     AT_FDCWD, path, PX_FOLLOW, px_statfs(&way, NULL, space))
 PATH(ssize_t, getxattr,
      (const char *path, const char *name, void *value, size_t room),
      (path, name, value, room), AT_FDCWD, path, PX_FOLLOW,

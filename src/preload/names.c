@@ -134,30 +134,25 @@ long px_watch(struct px_way *way)
     return rc != 0 ? rc : -EOPNOTSUPP;
 }
 
-/* All that lies in the cluster has the same. */
-long px_statvfs(struct px_way *way, struct statvfs *out)
+long px_statvfs(struct px_way *way, struct px_open *open, struct statvfs *out)
 {
     struct capstan_session *session;
-    struct capstan_statfs space;
-    struct capstan_inodes inodes;
-    uint64_t ino;
-    long rc = way != NULL ? px_resolve(way, &ino) : 0;
+    uint64_t ino = open != NULL ? open->ino : 0;
+    long rc = open == NULL ? px_resolve(way, &ino) : 0;
 
     if (rc == 0)
         rc = px_enter(&session);
     if (rc != 0)
         return rc;
-    rc = capstan_statfs_inodes(session, &space, &inodes);
+    rc = attr_statvfs(session, ino, out);
     px_leave();
-    if (rc == 0)
-        attr_statvfs_set(out, &space, &inodes);
     return rc;
 }
 
-long px_statfs(struct px_way *way, struct statfs *out)
+long px_statfs(struct px_way *way, struct px_open *open, struct statfs *out)
 {
     struct statvfs space;
-    long rc = px_statvfs(way, &space);
+    long rc = px_statvfs(way, open, &space);
 
     if (rc != 0)
         return rc;

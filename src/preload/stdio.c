@@ -161,6 +161,27 @@ static FILE *stream_behind(FILE *stream, const char *mode)
     return ours;
 }
 
+/* Give df(1) a table of mounts that has our prefix. Without an entry it asks
+ * about the top of the tree, and not about a project in it. */
+static FILE *mounts_for_df(FILE *real)
+{
+    char *text = NULL;
+    size_t room = 0;
+    FILE *both = getdelim(&text, &room, '\0', real) > 0
+                     ? fmemopen(NULL, room + PX_PATH_MAX + 64, "w+")
+                     : NULL;
+
+    if (both != NULL) {
+        fprintf(both, "%s0 0 0:0 / %s rw - capstan capstan rw\n", text,
+                px_prefix());
+        fclose(real);
+        real = both;
+    }
+    free(text);
+    rewind(real);
+    return real;
+}
+
 PX_EXPORT FILE *fopen(const char *path, const char *mode)
 {
     int saved_errno = errno;
@@ -174,6 +195,9 @@ PX_EXPORT FILE *fopen(const char *path, const char *mode)
             stream = stream_behind(px_real()->fopen(way.path, mode), mode);
         rc = way.is_ours ? open_ours(&way, mode) : stream != NULL ? 0 : -errno;
     } while (px_leads_on(&way, &rc));
+    if (stream != NULL && strcmp(path, "/proc/self/mountinfo") == 0 &&
+        strcmp(program_invocation_short_name, "df") == 0)
+        stream = mounts_for_df(stream);
     if (px_result(rc, saved_errno) < 0 || !way.is_ours)
         return stream;
     stream = stream_on((int)rc, mode);

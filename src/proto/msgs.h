@@ -84,6 +84,8 @@
     X(101, record_put, PROTO_ONCE)                                             \
     X(102, over_quota, PROTO_ONCE)                                             \
     X(103, usage, 0)                                                           \
+    X(227, quota_inodes, PROTO_NEEDS(quotas))                                  \
+    X(228, quota_refuse, PROTO_ONCE | PROTO_NEEDS(quotas))                     \
     X(110, release, PROTO_FREE | PROTO_NEEDS(release))                         \
     X(111, raise_level, PROTO_NEEDS(level_1))                                  \
     X(112, mkdir_wide, PROTO_ONCE | PROTO_NEEDS(level_1))                      \
@@ -370,6 +372,9 @@
 /* Owners of inodes, or allocated bytes of objects, behind a place. */
 #define PROTO_REQ_usage(U8, U16, U32, U64, INODE, BYTES)                       \
     U8(of_objects) U32(shard) U64(after)
+#define PROTO_REQ_quota_inodes PROTO_REQ_usage
+#define PROTO_REQ_quota_refuse(U8, U16, U32, U64, INODE, BYTES)                \
+    U32(page) BYTES(ranges, PROTO_ENTRIES_MAX)
 
 /* Read objects from a place on and compare; the answer says where it stopped. */
 #define PROTO_REQ_scrub(U8, U16, U32, U64, INODE, BYTES)                       \
@@ -667,6 +672,8 @@
     U32(shard) /* these two: where to go on */                                 \
     U64(after)                                                                 \
     BYTES(pairs, PROTO_INLINE_MAX) /* u64 ino, u64 uid or bytes */
+#define PROTO_REP_quota_inodes PROTO_REP_usage
+#define PROTO_REP_quota_refuse PROTO_REP_over_quota
 
 #define PROTO_REP_scrub(U8, U16, U32, U64, INODE, BYTES)                       \
     U8(is_end)                                                                 \

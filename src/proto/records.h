@@ -15,7 +15,9 @@
 #include "proto/proto.h"
 
 #define PROTO_RECORD_SIZE 72u
-#define PROTO_USER_TABLES 2u /* from this table on, the index is a uid */
+#define PROTO_USER_TABLES 2u /* from this table on, the index is a uid, */
+#define PROTO_GROUP_TABLES 4u   /* but in these two a gid, */
+#define PROTO_PROJECT_TABLES 6u /* and in these two a project's */
 #define PROTO_TABLE_WITNESS 0x7769746eu /* servers' own: server/witness.h */
 #define PROTO_RECORD_RESTORE ((uint64_t)0x72737472u << 32) /* names_restore */
 
@@ -37,5 +39,16 @@
 #define PROTO_OVER_SIZE 5u
 #define PROTO_OVER_MAX (PROTO_ENTRIES_MAX / PROTO_OVER_SIZE)
 enum { PROTO_OVER_BYTES = 1, PROTO_OVER_FILES = 2 };
+
+/* In a page of QUOTA_INODES: u64 ino; u32 uid, gid; u64 parent; u8 of these bits. */
+#define PROTO_INODE_SIZE 25u
+enum { PROTO_INODE_DIR = 1, PROTO_INODE_STRIPED = 2, PROTO_INODE_NAMELESS = 4 };
+
+/* In a page of QUOTA_REFUSE: u64 first and last inode number, ascending. A page
+ * that is not full is the last. */
+#define PROTO_RANGE_SIZE 16u
+#define PROTO_REFUSED_PAGES 1024u
+#define PROTO_REFUSED_GROUP (UINT64_MAX << 32) /* | a gid, instead of an inode */
+#define PROTO_RECORD_REFUSED ((uint64_t)0x72656675u << 32) /* | a page's number */
 
 #endif

@@ -106,6 +106,8 @@ static op_fn *const handlers[] = {
     [PROTO_OP_record_put] = op_record_put,
     [PROTO_OP_over_quota] = op_over_quota,
     [PROTO_OP_usage] = op_usage,
+    [PROTO_OP_quota_inodes] = op_usage,
+    [PROTO_OP_quota_refuse] = op_quota_refuse,
     [PROTO_OP_plan] = op_plan,
     [PROTO_OP_obj_allocate] = op_obj_allocate,
     [PROTO_OP_obj_state] = op_obj_state,
@@ -159,7 +161,7 @@ void op_dispatch(void *ctx, struct rpc_request *request)
         rc = op_grants_unwrap(target, request);
     if (rc == 0)
         rc = level_admit(request, text);
-    if (rc == 0 && target->quota.len > 0)
+    if (rc == 0 && target->quota.len + target->quota.ranges_len > 0)
         rc = quota_admit(&target->quota, request, user_of(request), text);
     if (rc != 0)
         rpc_reply(request, rc, NULL, text);

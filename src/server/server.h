@@ -176,6 +176,7 @@ op_fn op_part;                                               /* change_part.c */
 op_fn op_xattr_get, op_xattr_set;                            /* op_xattr.c */
 op_fn op_check, op_repair;                                   /* op_check.c */
 op_fn op_record_get, op_record_put, op_over_quota;           /* op_records.c */
+op_fn op_quota_refuse;
 op_fn op_usage;                                              /* op_usage.c */
 op_fn op_raise_level;                                        /* op_level.c */
 op_fn op_file_locks, op_keep_open;                           /* mounts.c */

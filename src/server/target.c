@@ -234,6 +234,9 @@ static int open_names(struct srv_target *target,
     const struct names_wanted loss = loss_record(target);
     struct names_upkeep upkeep = {.users = target->quota.users,
                                   .room = sizeof(target->quota.users),
+                                  .first = PROTO_RECORD_REFUSED,
+                                  .each = quota_load_page,
+                                  .ctx = &target->quota,
                                   .wanted = wanted,
                                   .nwanted = sizeof(wanted) / sizeof(*wanted)};
     struct names_seed seed;
@@ -569,6 +572,7 @@ static void close_parts(struct srv_target *target)
     loss_destroy(&target->loss);
     orphans_destroy(&target->orphans);
     free(target->check_page);
+    free(target->quota.ranges);
     locks_destroy(&target->locks);
     mounts_fini(&target->mounts);
     op_grants_fini(target);

@@ -82,6 +82,8 @@ gives 0 "0 problems" fsck
 is_intact
 gives 0 "" quota scan
 must_hold "4500000 <= it['users'][0]['bytes'] < 4700000" quota show
+must_hold "4500000 <= it['directories'][0]['bytes'] < 4700000" quota set --directory /d --bytes 1G
+gives 0 "" quota remove --directory /d
 
 # The commands of 0.3 and 0.4 cannot remove a server, and their clients read the map.
 if [ -n "$old" ]; then

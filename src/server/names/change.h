@@ -76,6 +76,7 @@ struct change_task {
     bool is_void; /* a rename that will change nothing */
     int void_rc;  /* its result, if the old name is as the caller saw it */
     uint16_t unreached; /* a target that it needs and has not reached, or 0 */
+    const char *over_quota; /* why the new name is refused, or NULL */
     int step_rc;  /* of the state we are in: the first failure */
     int rc;       /* of the whole */
     unsigned waiting;

@@ -180,7 +180,9 @@ static void run_begin(struct names_op *op, struct names *names)
     task->is_void = false; /* this may run twice */
     op->rc = reply_recall(names, &task->key, &task->rep);
     task->is_over = op->rc == 0;
-    if (op->rc == -ENOENT)
+    if (op->rc == -ENOENT && task->over_quota != NULL)
+        op->rc = -EDQUOT;
+    else if (op->rc == -ENOENT)
         op->rc = task->unreached != 0 ? -ERR_BUSY : change_begin(task, names);
     else if (op->rc == 0 && task->intent.kind == NAMES_RENAME)
         op->rc = names_lock_check(names, &task->intent.name); /* settled? */
@@ -285,7 +287,10 @@ static void answer(struct change_task *task)
         id = find_unreached(task);
     if (id != 0)
         unreached_say(task->target, id, text);
-    rpc_reply(task->request, rc, &task->rep, id != 0 ? text : NULL);
+    rpc_reply(task->request, rc, &task->rep,
+              id != 0         ? text
+              : rc == -EDQUOT ? task->over_quota
+                              : NULL);
     task->request = NULL;
 }
 
@@ -396,6 +401,7 @@ static void start(struct srv_target *target, struct rpc_request *request,
     task->rename_flags = rename_flags;
     task->wanted = wanted;
     task->user = user_of(request);
+    task->over_quota = quota_refuses_name(&target->quota, request, task->user);
     task->holder = request->holder;
     task->is_mount = request->holder != request->client;
     task->keeps_victim =

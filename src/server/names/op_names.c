@@ -98,9 +98,8 @@ struct names_task *names_task_take(struct srv_target *target,
     task->rep = (union proto_rep){0};
     task->text = NULL;
     task->is_fresh = false;
-    task->is_over_quota =
-        target->quota.len > 0 &&
-        quota_is_over(&target->quota, user_of(request), PROTO_OVER_FILES);
+    task->over_quota =
+        quota_refuses_name(&target->quota, request, user_of(request));
     task->op.run = plan->run;
     task->op.done = plan->done != NULL ? plan->done : names_task_finish;
     task->op.is_write = plan->is_write;
@@ -526,18 +525,19 @@ static void stamp(const struct srv_target *target, struct inode *inode)
         clock_wall(target->clock);
 }
 
-/* Little space is left, or the user has all files of their quota: only what is
- * there already may be opened. */
+/* Little space is left, or a quota is reached: only what is there already may
+ * be opened. */
 static bool is_refused(struct names_task *task, struct names *names,
                        const struct name *name)
 {
     bool is_low = space_is_low(&task->target->space);
     struct inode inode;
 
-    if ((!is_low && !task->is_over_quota) ||
+    if ((!is_low && task->over_quota == NULL) ||
         names_lookup(names, name, &inode) != -ENOENT)
         return false;
     task->op.rc = is_low ? space_code(&task->target->space) : -EDQUOT;
+    task->text = is_low ? NULL : task->over_quota;
     return true;
 }
 
@@ -634,7 +634,8 @@ static void run_mkdir(struct names_op *op, struct names *names)
     };
 
     if (is_decided(task, names, &task->rep.mkdir.inode) ||
-        (!has_room_for_dir(task->target) && is_refused(task, names, &name)))
+        ((task->over_quota != NULL || !has_room_for_dir(task->target)) &&
+         is_refused(task, names, &name)))
         return;
     stamp(task->target, &inode);
     op->rc = names_insert_wide(names, &name, width_of(task->request), &inode);

@@ -20,7 +20,7 @@ struct names_task {
     union proto_rep rep;
     struct obj_io stat;
     const char *text; /* with a failure: more words, or NULL */
-    bool is_over_quota; /* its user may make no more files */
+    const char *over_quota; /* why it may make no file, or NULL */
     bool is_fresh; /* run() made a file, with a number of its own */
     /* That the reply's byte fields point to. */
     _Alignas(uint64_t) uint8_t data[PROTO_INLINE_MAX];

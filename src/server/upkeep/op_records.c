@@ -2,10 +2,10 @@
 /*
  * RECORD_GET and RECORD_PUT: settings, limits and progress of quotas and
  * upkeep. Clients keep them at the first target. A record of zeros is removed.
- * OVER_QUOTA: the list of quota.h.
+ * OVER_QUOTA and QUOTA_REFUSE: the lists of quota.h.
  *
- * Of the users' tables an ordinary user gets their own records alone, and
- * -EPERM for asking after another's.
+ * Of the tables of users and groups an ordinary user gets their own records
+ * alone, and -EPERM for asking after another's.
  */
 #include "meta/names_key.h"
 #include "proto/wire.h"
@@ -42,8 +42,14 @@ void target_count_record(struct srv_target *target, uint64_t number,
 
 static bool may_see(const struct rpc_request *request, uint64_t number)
 {
-    return request->caller == NULL || number >> 32 < PROTO_USER_TABLES ||
-           (uint32_t)number == request->caller->cred.uid;
+    uint64_t table = number >> 32;
+
+    if (request->caller == NULL || table < PROTO_USER_TABLES ||
+        table - PROTO_PROJECT_TABLES < 2)
+        return true;
+    return table - PROTO_GROUP_TABLES < 2
+               ? cred_is_in_group(&request->caller->cred, (uint32_t)number)
+               : (uint32_t)number == request->caller->cred.uid;
 }
 
 static bool add_record(void *ctx, const void *key, size_t key_len,
@@ -84,7 +90,7 @@ void op_record_get(struct srv_target *target, struct rpc_request *request)
 
     if (req->first == req->last && !may_see(request, req->first))
         rpc_reply(request, -EPERM, NULL,
-                  "only administrators see the quota of another user");
+                  "only administrators see the quota of another user or group");
     else
         names_task_submit(target, request, &plan);
 }
@@ -178,6 +184,43 @@ void op_over_quota(struct srv_target *target, struct rpc_request *request)
 
     if (request->body.over_quota.users.len % PROTO_OVER_SIZE != 0)
         rpc_reply(request, -EINVAL, NULL, NULL);
+    else
+        names_task_submit(target, request, &plan);
+}
+
+static void run_refuse(struct names_op *op, struct names *names)
+{
+    const struct proto_req_quota_refuse *req =
+        &((struct names_task *)op)->request->body.quota_refuse;
+
+    op->rc = names_upkeep_put(names, PROTO_RECORD_REFUSED | req->page,
+                              req->ranges.data, req->ranges.len);
+}
+
+static void ranges_stored(struct names_op *op)
+{
+    struct names_task *task = (struct names_task *)op;
+    const struct proto_req_quota_refuse *req =
+        &task->request->body.quota_refuse;
+
+    if (op->rc == 0 && !task->target->is_closing)
+        op->rc = quota_set_page(&task->target->quota, req->page,
+                                req->ranges.data, req->ranges.len);
+    names_task_finish(op);
+}
+
+void op_quota_refuse(struct srv_target *target, struct rpc_request *request)
+{
+    static const struct names_plan plan = {.run = run_refuse,
+                                           .done = ranges_stored,
+                                           .is_write = true,
+                                           .wants_sync = true};
+
+    if (request->body.quota_refuse.ranges.len % PROTO_RANGE_SIZE != 0)
+        rpc_reply(request, -EINVAL, NULL, NULL);
+    else if (request->body.quota_refuse.page >= PROTO_REFUSED_PAGES)
+        rpc_reply(request, -E2BIG, NULL,
+                  "too many files of full groups and projects");
     else
         names_task_submit(target, request, &plan);
 }

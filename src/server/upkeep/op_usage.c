@@ -3,7 +3,7 @@
  * USAGE: lists one page for a quota scan. Either inodes that have a name, with
  * their owners; or objects, with the bytes that they take on the device. These
  * are listed first and then looked at one after the other; unlike CHECK this
- * reads no header.
+ * reads no header. QUOTA_INODES also lists nameless inodes, and says more of each.
  *
  * Possible failure modes are: a shard that cannot be listed (the answer says
  * so); a damaged inode, or an object that cannot be looked at (it counts
@@ -34,15 +34,27 @@ static bool add_inode(void *ctx, const void *key, size_t key_len,
 {
     struct names_task *task = ctx;
     struct proto_rep_usage *rep = &task->rep.usage;
+    struct wire_out out = {task->data + rep->pairs.len,
+                           task->data + sizeof(task->data)};
+    bool is_plain = task->request->opcode == PROTO_OP_usage;
     struct inode inode;
 
     if (key_len != 1 + sizeof(rep->after) ||
-        names_record_decode(value, value_len, &inode) != 0 || inode.nlink == 0)
+        names_record_decode(value, value_len, &inode) != 0 ||
+        (is_plain && inode.nlink == 0))
         return true;
     rep->after = names_key_number_at(key, 1);
-    put_pair(task, rep->pairs.len / PAIR_SIZE, rep->after, inode.uid);
-    rep->pairs.len += PAIR_SIZE;
-    return rep->pairs.len < PAIRS_MAX * PAIR_SIZE;
+    wire_put_u64(&out, rep->after);
+    wire_put_u32(&out, inode.uid);
+    wire_put_u32(&out, is_plain ? 0 : inode.gid);
+    if (!is_plain) {
+        wire_put_u64(&out, inode.parent);
+        wire_put_u8(&out, (inode.type == INODE_DIR) * PROTO_INODE_DIR |
+                              inode.layout.is_striped * PROTO_INODE_STRIPED |
+                              (inode.nlink == 0) * PROTO_INODE_NAMELESS);
+    }
+    rep->pairs.len = (uint32_t)(out.at - task->data);
+    return out.end - out.at >= PROTO_INODE_SIZE;
 }
 
 static void run_usage(struct names_op *op, struct names *names)

@@ -1,11 +1,18 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "server/upkeep/quota.h"
 
+#include "base/mem.h"
+#include "meta/names_key.h"
+
 #include <endian.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#define PROJECT_TEXT                                                           \
+    "the project has reached a limit that `capstan quota --directory DIR` "    \
+    "shows: remove files"
 
 static int compare(const void *key, const void *user)
 {
@@ -15,13 +22,93 @@ static int compare(const void *key, const void *user)
     return wanted < le32toh(uid) ? -1 : wanted > le32toh(uid);
 }
 
-bool quota_is_over(const struct quota *quota, uint32_t uid, unsigned what)
+static bool is_over(const struct quota *quota, uint32_t uid, unsigned what)
 {
     const uint8_t *user =
         bsearch(&uid, quota->users, quota->len / PROTO_OVER_SIZE,
                 PROTO_OVER_SIZE, compare);
 
     return user != NULL && (user[sizeof(uid)] & what) != 0;
+}
+
+static int compare_range(const void *key, const void *range)
+{
+    uint64_t wanted = *(const uint64_t *)key, ends[2];
+
+    memcpy(ends, range, sizeof(ends));
+    return wanted < le64toh(ends[0]) ? -1 : wanted > le64toh(ends[1]);
+}
+
+static bool is_listed(const struct quota *quota, uint64_t ino)
+{
+    return quota->ranges_len > 0 &&
+           bsearch(&ino, quota->ranges, quota->ranges_len / PROTO_RANGE_SIZE,
+                   PROTO_RANGE_SIZE, compare_range) != NULL;
+}
+
+int quota_set_page(struct quota *quota, uint32_t page, const void *ranges,
+                   size_t len)
+{
+    size_t at = (size_t)page * PROTO_ENTRIES_MAX;
+
+    if (at > quota->ranges_len)
+        return 0;
+    if (mem_reserve(&quota->ranges, &quota->ranges_room, at + len, 1) != 0)
+        return -ENOMEM;
+    if (len > 0)
+        memcpy(quota->ranges + at, ranges, len);
+    if (len < PROTO_ENTRIES_MAX || at + len > quota->ranges_len)
+        quota->ranges_len = at + len;
+    return 0;
+}
+
+bool quota_load_page(void *ctx, const void *key, size_t key_len,
+                     const void *value, size_t value_len)
+{
+    uint64_t page = key_len == 9 ? names_key_number_at(key, 1) : 0;
+
+    return page - PROTO_RECORD_REFUSED < PROTO_REFUSED_PAGES &&
+           quota_set_page(ctx, (uint32_t)page, value, value_len) == 0;
+}
+
+static const char *refuses_inode(const struct quota *quota, uint64_t parent,
+                                 uint32_t uid, uint32_t gid)
+{
+    if (is_over(quota, uid, PROTO_OVER_FILES))
+        return "the user has reached the limit of files that `capstan quota` "
+               "shows: remove files";
+    if (is_listed(quota, PROTO_REFUSED_GROUP | gid))
+        return "the new file's group has reached a limit that `capstan quota` "
+               "shows: remove files";
+    return is_listed(quota, parent) ? PROJECT_TEXT : NULL;
+}
+
+const char *quota_refuses_name(const struct quota *quota,
+                               const struct rpc_request *request, uint32_t uid)
+{
+    const union proto_req *req = &request->body;
+    bool is_to, is_from;
+
+    switch (request->opcode) {
+    case PROTO_OP_create:
+    case PROTO_OP_mkdir:
+    case PROTO_OP_mkdir_wide:
+    case PROTO_OP_import: /* these begin alike */
+        return refuses_inode(quota, req->mkdir.parent, uid, req->mkdir.gid);
+    case PROTO_OP_make:
+        return refuses_inode(quota, req->make.parent, uid, req->make.gid);
+    case PROTO_OP_link:
+        return is_listed(quota, req->link.parent) ? PROJECT_TEXT : NULL;
+    case PROTO_OP_rename: /* within a project and out of it, it goes on */
+        is_to = is_listed(quota, req->rename.parent);
+        is_from = is_listed(quota, req->rename.from_parent);
+        return is_to != is_from &&
+                       (is_to || (req->rename.flags & PROTO_RENAME_EXCHANGE))
+                   ? PROJECT_TEXT
+                   : NULL;
+    default:
+        return NULL;
+    }
 }
 
 /*
@@ -43,15 +130,27 @@ int quota_admit(const struct quota *quota, const struct rpc_request *request,
     bool is_undelete = request->opcode == PROTO_OP_undelete ||
                        request->opcode == PROTO_OP_undelete_dir;
 
+    /* All these requests begin with the number of their file or directory. */
+    if ((is_undelete || takes_space(request) ||
+         request->opcode == PROTO_OP_set_striped ||
+         request->opcode == PROTO_OP_use_columns) &&
+        is_listed(quota, request->body.write.ino)) {
+        snprintf(text, PROTO_TEXT_MAX, "%s",
+                 is_undelete
+                     ? PROJECT_TEXT
+                     : "the file's project or group has reached a limit "
+                       "that `capstan quota` shows: remove files");
+        return -EDQUOT;
+    }
     if (is_undelete &&
-        quota_is_over(quota, uid, PROTO_OVER_BYTES | PROTO_OVER_FILES)) {
+        is_over(quota, uid, PROTO_OVER_BYTES | PROTO_OVER_FILES)) {
         snprintf(text, PROTO_TEXT_MAX,
                  "user %u has reached a limit that `capstan quota` shows: "
                  "remove other files first",
                  uid);
         return -EDQUOT;
     }
-    if (!takes_space(request) || !quota_is_over(quota, uid, PROTO_OVER_BYTES))
+    if (!takes_space(request) || !is_over(quota, uid, PROTO_OVER_BYTES))
         return 0;
     snprintf(text, PROTO_TEXT_MAX,
              "user %u has reached the limit of bytes that `capstan quota` "

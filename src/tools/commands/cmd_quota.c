@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * capstan quota: shows usage and limits of users, sets and removes limits, and
- * scans. Each subcommand ends by showing the users that it concerns.
+ * capstan quota: shows usage and limits of users, groups and directories, sets
+ * and removes limits, and scans. Each subcommand ends by showing the quotas
+ * that it concerns.
  */
 #include "base/env.h"
 #include "console/options.h"
@@ -9,208 +10,287 @@
 #include "agents/upkeep/upkeep.h"
 #include "tools/commands/commands.h"
 
+#include <capstan/namespace.h>
+
+#include <errno.h>
+#include <grp.h>
 #include <inttypes.h>
 #include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
 
-#define NOT_GIVEN UINT64_MAX
+#define BYTES CAPSTAN_QUOTA_BYTES
+#define FILES CAPSTAN_QUOTA_FILES
+#define KINDS 3
 
-enum { BYTES, FILES };
+static const struct {
+    const char *name, *list, *id; /* keys of JSON; the first is a heading too */
+} words[KINDS] = {{"user", "users", "uid"},
+                  {"group", "groups", "gid"},
+                  {"directory", "directories", "ino"}};
 
-struct records {
-    struct capstan_record *list;
-    size_t count, at;
+struct listed {
+    struct capstan_quota *all;
+    size_t count;
 };
 
-static int read_table(struct capstan_session *session, uint32_t table,
-                      uint32_t uid, struct records *records)
+/* Name a quota, by its number if need be. @return as capstan_quota_path(). */
+static int find_name(struct capstan_session *session,
+                     const struct capstan_quota *quota,
+                     char name[CAPSTAN_QUOTA_PATH_MAX])
 {
-    return capstan_records_get(session, table, uid, &records->list,
-                               &records->count);
+    const struct passwd *user =
+        quota->kind == CAPSTAN_QUOTA_USER ? getpwuid((uid_t)quota->id) : NULL;
+    const struct group *group =
+        quota->kind == CAPSTAN_QUOTA_GROUP ? getgrgid((gid_t)quota->id) : NULL;
+    int rc = 0;
+
+    if (quota->kind == CAPSTAN_QUOTA_PROJECT &&
+        (rc = capstan_quota_path(session, quota->id, name)) == 0)
+        return 0;
+    if (user != NULL || group != NULL)
+        tool_path(name, "%s", user != NULL ? user->pw_name : group->gr_name);
+    else
+        tool_path(name, "%s%" PRIu64, rc != 0 ? "inode " : "", quota->id);
+    return rc;
 }
 
-/* Set a user's limits. A limit that is not given stays. */
-static int set(struct capstan_session *session, uint32_t uid, uint64_t *most)
-{
-    struct records old = {0};
-    int rc = read_table(session, CAPSTAN_TABLE_LIMITS, uid, &old);
-
-    for (size_t i = BYTES; i <= FILES; i++)
-        if (most[i] == NOT_GIVEN)
-            most[i] = old.count > 0 ? old.list[0].values[i] : 0;
-    free(old.list);
-    if (rc == 0)
-        rc = capstan_quota_set(session, uid, most[BYTES], most[FILES]);
-    if (rc != 0)
-        return rc;
-    return most[BYTES] == 0 && most[FILES] == 0 ? capstan_quota_apply(session)
-                                                : capstan_quota_scan(session);
-}
-
-static bool is_reached(const uint64_t *used, const uint64_t *most, size_t what)
-{
-    return most[what] != 0 && used[what] >= most[what];
-}
-
-static void show_user(struct json *json, uint32_t uid, const uint64_t *used,
-                      const uint64_t *most)
+static void show_quota(struct json *json, const struct capstan_quota *quota,
+                       const char *name)
 {
     static const char *const refused[] = {"", "  writes", "  new files",
                                           "  writes, new files"};
-    const struct passwd *user = getpwuid(uid);
-    char number[16], bytes[16], limit[16] = "-", files[24] = "-";
+    bool refuses_writes = capstan_quota_is_reached(quota, BYTES);
+    bool refuses_files = capstan_quota_is_reached(quota, FILES) ||
+                         (refuses_writes && quota->kind != CAPSTAN_QUOTA_USER);
+    char bytes[16], limit[16] = "-", files[24] = "-";
 
-    snprintf(number, sizeof(number), "%" PRIu32, uid);
     if (json != NULL) {
         json_open(json, NULL, '{');
-        json_number(json, "uid", uid);
-        json_text(json, "user", user != NULL ? user->pw_name : number);
-        json_number(json, "bytes", used[BYTES]);
-        json_number(json, "bytes_limit", most[BYTES]);
-        json_bool(json, "refuses_writes", is_reached(used, most, BYTES));
-        json_number(json, "files", used[FILES]);
-        json_number(json, "files_limit", most[FILES]);
-        json_bool(json, "refuses_files", is_reached(used, most, FILES));
+        json_number(json, words[quota->kind].id, quota->id);
+        json_text(json, words[quota->kind].name, name);
+        json_number(json, "bytes", quota->used[BYTES]);
+        json_number(json, "bytes_limit", quota->limit[BYTES]);
+        json_bool(json, "refuses_writes", refuses_writes);
+        json_number(json, "files", quota->used[FILES]);
+        json_number(json, "files_limit", quota->limit[FILES]);
+        json_bool(json, "refuses_files", refuses_files);
         json_close(json, '}');
         return;
     }
-    progress_size(bytes, (double)used[BYTES]);
-    if (most[BYTES] != 0)
-        progress_size(limit, (double)most[BYTES]);
-    if (most[FILES] != 0)
-        snprintf(files, sizeof(files), "%" PRIu64, most[FILES]);
-    printf("%-16s %10s %10s %10" PRIu64 " %10s%s\n",
-           user != NULL ? user->pw_name : number, bytes, limit, used[FILES],
-           files,
-           refused[is_reached(used, most, BYTES) +
-                   2 * is_reached(used, most, FILES)]);
+    progress_size(bytes, (double)quota->used[BYTES]);
+    if (quota->limit[BYTES] != 0)
+        progress_size(limit, (double)quota->limit[BYTES]);
+    if (quota->limit[FILES] != 0)
+        snprintf(files, sizeof(files), "%" PRIu64, quota->limit[FILES]);
+    printf("%-16s %10s %10s %10" PRIu64 " %10s%s\n", name, bytes, limit,
+           quota->used[FILES], files,
+           refused[refuses_writes + 2 * refuses_files]);
 }
 
-static uint32_t next_uid(const struct records *records)
+/* Show the quotas of one kind. A list of all leaves out the directories that
+ * the caller cannot reach. */
+static void show_kind(struct capstan_session *session, struct json *json,
+                      const struct listed *listed, bool is_all)
 {
-    return records->at < records->count ? records->list[records->at].index
-                                        : CAPSTAN_RECORD_ALL;
-}
+    char name[CAPSTAN_QUOTA_PATH_MAX];
+    bool has_heading = json != NULL;
 
-static const uint64_t *take(struct records *records, uint32_t uid)
-{
-    static const uint64_t none[2];
-
-    return next_uid(records) == uid ? records->list[records->at++].values
-                                    : none;
-}
-
-static void show_users(struct json *json, struct records *usage,
-                       struct records *limits)
-{
-    while (usage->at < usage->count || limits->at < limits->count) {
-        uint32_t uid = next_uid(usage) < next_uid(limits) ? next_uid(usage)
-                                                          : next_uid(limits);
-
-        show_user(json, uid, take(usage, uid), take(limits, uid));
+    for (size_t i = 0; i < listed->count; i++) {
+        if (find_name(session, &listed->all[i], name) == -EACCES && is_all)
+            continue;
+        if (!has_heading)
+            printf("%-16s %10s %10s %10s %10s  refused\n",
+                   words[listed->all->kind].name, "bytes", "limit", "files",
+                   "limit");
+        has_heading = true;
+        show_quota(json, &listed->all[i], name);
     }
 }
 
-static int show(struct capstan_session *session, uint32_t uid, bool is_json)
+static void show_json(struct capstan_session *session, const uint64_t *scan,
+                      const struct listed *listed, bool is_all)
 {
-    struct records usage = {0}, limits = {0};
+    struct json json;
+
+    json_init(&json, stdout);
+    json_open(&json, NULL, '{');
+    json_number(&json, "scanned", scan[0]);
+    json_number(&json, "scan_ms", scan[1]);
+    for (size_t kind = 0; kind < KINDS; kind++) {
+        json_open(&json, words[kind].list, '[');
+        show_kind(session, &json, &listed[kind], is_all);
+        json_close(&json, ']');
+    }
+    json_close(&json, '}');
+    json_end(&json);
+}
+
+static int show(struct capstan_session *session,
+                const struct capstan_quota *which, bool is_json)
+{
+    bool is_all = which->id == CAPSTAN_QUOTA_ALL;
+    struct listed listed[KINDS] = {{0}};
     struct upkeep_state state = {{{0}}};
     const uint64_t *scan = state.values[CAPSTAN_STATE_SCAN];
-    struct json json;
     char date[32];
     int rc = upkeep_read(session, &state);
 
-    if (rc == 0)
-        rc = read_table(session, CAPSTAN_TABLE_USAGE, uid, &usage);
-    if (rc == 0)
-        rc = read_table(session, CAPSTAN_TABLE_LIMITS, uid, &limits);
+    for (unsigned kind = 0; rc == 0 && kind < KINDS; kind++)
+        if (is_all || kind == which->kind)
+            rc = capstan_quota_list(session, kind, which->id, &listed[kind].all,
+                                    &listed[kind].count);
     if (rc == 0 && is_json) {
-        json_init(&json, stdout);
-        json_open(&json, NULL, '{');
-        json_number(&json, "scanned", scan[0]);
-        json_number(&json, "scan_ms", scan[1]);
-        json_open(&json, "users", '[');
-        show_users(&json, &usage, &limits);
-        json_close(&json, ']');
-        json_close(&json, '}');
-        json_end(&json);
+        show_json(session, scan, listed, is_all);
     } else if (rc == 0) {
-        printf("%-16s %10s %10s %10s %10s  refused\n", "user", "bytes", "limit",
-               "files", "limit");
-        show_users(NULL, &usage, &limits);
+        for (size_t kind = 0; kind < KINDS; kind++)
+            show_kind(session, NULL, &listed[kind], is_all);
+        if (!is_all && listed[which->kind].count == 0)
+            printf("this %s has no limit\n", words[which->kind].name);
         if (scan[0] != 0)
             printf("as of the scan of %s\n", upkeep_date(scan[0], date));
         else
             puts("nothing is counted yet; an administrator's `capstan quota "
                  "scan` counts");
     }
-    free(usage.list);
-    free(limits.list);
+    for (size_t kind = 0; kind < KINDS; kind++)
+        free(listed[kind].all);
     return rc;
 }
 
-static int check(const char *order, const char *name, bool has_limits,
-                 uint32_t *uid_out)
+/* Set limits; one that is not given stays. A user's end without a scan. */
+static int set(struct capstan_session *session,
+               const struct capstan_quota *quota)
 {
-    const struct passwd *user = name != NULL ? getpwnam(name) : NULL;
+    int rc = capstan_quota_limit(session, quota);
+
+    if (rc != 0)
+        return rc;
+    return quota->kind == CAPSTAN_QUOTA_USER && quota->limit[BYTES] == 0 &&
+                   quota->limit[FILES] == 0
+               ? capstan_quota_apply(session)
+               : capstan_quota_scan(session);
+}
+
+static int check_order(const char *order, unsigned nnames, bool has_limits)
+{
     bool is_set = strcmp(order, "set") == 0;
 
     if (is_set || strcmp(order, "remove") == 0) {
-        if (name == NULL)
-            return tool_fail_usage(order, "which user?");
+        if (nnames == 0)
+            return tool_fail_usage(order,
+                                   "which user, --group or --directory?");
     } else if (strcmp(order, "show") != 0 && strcmp(order, "scan") != 0) {
         return tool_fail_usage(order, "not one of show, scan, set and remove");
     }
+    if (nnames > 1)
+        return tool_fail_usage(order,
+                               "takes one of a user, --group and --directory");
     if (is_set != has_limits)
         return tool_fail_usage(order,
                                is_set ? "needs --bytes or --files"
                                       : "takes neither --bytes nor --files");
-    if (user != NULL)
-        *uid_out = user->pw_uid;
-    else if (name != NULL &&
-             !env_parse_number(name, 0, UINT32_MAX - 1, uid_out))
-        return tool_fail_usage(name, "no such user on this host");
     return TOOL_OK;
+}
+
+/* Find the id of a user or group. A directory's needs a session. */
+static int parse_name(const char *name, struct capstan_quota *quota)
+{
+    const struct passwd *user =
+        quota->kind == CAPSTAN_QUOTA_USER ? getpwnam(name) : NULL;
+    const struct group *group =
+        quota->kind == CAPSTAN_QUOTA_GROUP ? getgrnam(name) : NULL;
+    uint32_t id;
+
+    if (quota->kind == CAPSTAN_QUOTA_PROJECT)
+        return tool_check_absolute(tool_remote(name)) ? TOOL_OK : TOOL_USAGE;
+    if (user != NULL || group != NULL)
+        id = user != NULL ? user->pw_uid : group->gr_gid;
+    else if (!env_parse_number(name, 0, UINT32_MAX - 1, &id))
+        return tool_fail_usage(name, "no such %s on this host",
+                               words[quota->kind].name);
+    quota->id = id;
+    return TOOL_OK;
+}
+
+static int find_directory(struct capstan_session *session, const char *path,
+                          uint64_t *ino_out)
+{
+    struct capstan_stat stat;
+
+    if (capstan_stat(session, tool_remote(path), &stat) != 0) {
+        tool_session_error(session, path);
+        return TOOL_FAILED;
+    }
+    *ino_out = stat.ino;
+    return stat.type == CAPSTAN_DIRECTORY
+               ? TOOL_OK
+               : tool_fail_command(path, "%s", strerror(ENOTDIR));
+}
+
+static int run(struct capstan_session *session, const char *order,
+               struct capstan_quota *quota, bool is_json)
+{
+    int rc = 0;
+
+    if (strcmp(order, "remove") == 0)
+        quota->limit[BYTES] = quota->limit[FILES] = 0;
+    if (strcmp(order, "scan") == 0)
+        rc = capstan_quota_scan(session);
+    else if (strcmp(order, "show") != 0)
+        rc = set(session, quota);
+    if (rc == 0)
+        rc = show(session, quota, is_json);
+    if (rc != 0)
+        tool_session_error(session, "quota");
+    return rc == 0 ? TOOL_OK : TOOL_FAILED;
 }
 
 int cmd_quota(const struct tool_command *command, int argc, char **argv)
 {
     struct tool_place place = {.cluster = NULL};
-    uint64_t most[] = {NOT_GIVEN, NOT_GIVEN};
+    struct capstan_quota quota = {
+        .id = CAPSTAN_QUOTA_ALL,
+        .limit = {CAPSTAN_QUOTA_KEEP, CAPSTAN_QUOTA_KEEP}};
+    const char *names[KINDS] = {NULL}, *order;
     bool is_json = false;
     const struct option_row rows[] = {
+        {0, "group", "GROUP", "a group, instead of a user", OPTION_TEXT,
+         &names[CAPSTAN_QUOTA_GROUP], 0, 0},
+        {0, "directory", "DIR",
+         "a directory with all below it, instead of a user", OPTION_TEXT,
+         &names[CAPSTAN_QUOTA_PROJECT], 0, 0},
         {0, "bytes", "SIZE", "set: the limit of bytes; 0: none", OPTION_SIZE,
-         &most[BYTES], 0, INT64_MAX},
+         &quota.limit[BYTES], 0, INT64_MAX},
         {0, "files", "COUNT", "set: of files, directories and links; 0: none",
-         OPTION_SIZE, &most[FILES], 0, INT64_MAX},
+         OPTION_SIZE, &quota.limit[FILES], 0, INT64_MAX},
         {0, "json", NULL, "print JSON", OPTION_FLAG, &is_json, 0, 0},
         TOOL_PLACE_OPTIONS(&place),
         OPTIONS_END};
-    uint32_t uid = CAPSTAN_RECORD_ALL;
     struct capstan_session *session;
-    const char *order;
+    unsigned nnames = 0;
     int first, rc = options_parse_any(command, rows, argc, argv, &first);
 
     if (rc != OPTIONS_RUN)
         return rc;
     order = first < argc ? argv[first] : "show";
-    rc = check(order, first + 1 < argc ? argv[first + 1] : NULL,
-               most[BYTES] != NOT_GIVEN || most[FILES] != NOT_GIVEN, &uid);
+    names[CAPSTAN_QUOTA_USER] = first + 1 < argc ? argv[first + 1] : NULL;
+    for (unsigned kind = 0; kind < KINDS; kind++)
+        if (names[kind] != NULL && nnames++ == 0)
+            quota.kind = kind;
+    rc = check_order(order, nnames,
+                     quota.limit[BYTES] != CAPSTAN_QUOTA_KEEP ||
+                         quota.limit[FILES] != CAPSTAN_QUOTA_KEEP);
+    if (rc == TOOL_OK && nnames > 0)
+        rc = parse_name(names[quota.kind], &quota);
     if (rc == TOOL_OK)
         rc = tool_session_open(&place, &session);
     if (rc != TOOL_OK)
         return rc;
-    if (strcmp(order, "remove") == 0)
-        most[BYTES] = most[FILES] = 0;
-    if (strcmp(order, "scan") == 0)
-        rc = capstan_quota_scan(session);
-    else if (strcmp(order, "show") != 0)
-        rc = set(session, uid, most);
-    if (rc == 0)
-        rc = show(session, uid, is_json);
-    if (rc != 0)
-        tool_session_error(session, "quota");
+    if (quota.kind == CAPSTAN_QUOTA_PROJECT)
+        rc = find_directory(session, names[quota.kind], &quota.id);
+    if (rc == TOOL_OK)
+        rc = run(session, order, &quota, is_json);
     capstan_session_close(&session);
-    return rc == 0 ? TOOL_OK : TOOL_FAILED;
+    return rc;
 }

@@ -125,30 +125,6 @@ static int check_writable(struct old_file *old)
     return old->is_sealed ? 0 : rc;
 }
 
-/* Return this user's byte limit or usage, by `table`; 0: none, or unknown. */
-static uint64_t own_bytes(struct capstan_session *session, uint32_t table)
-{
-    struct capstan_record *records = NULL;
-    uint64_t bytes = 0;
-    size_t count = 0;
-
-    if (capstan_records_get(session, table, geteuid(), &records, &count) == 0 &&
-        count > 0)
-        bytes = records[0].values[0];
-    free(records);
-    return bytes;
-}
-
-/* True if the user has reached the byte quota. Servers would let such a user
- * truncate a file, and then refuse the new bytes. */
-static bool is_over_quota(struct capstan_session *session)
-{
-    uint64_t limit =
-        session != NULL ? own_bytes(session, CAPSTAN_TABLE_LIMITS) : 0;
-
-    return limit > 0 && own_bytes(session, CAPSTAN_TABLE_USAGE) >= limit;
-}
-
 /* True if the new file fits only once the old one is gone. */
 static bool fits_only_alone(const struct old_file *old, uint64_t size)
 {
@@ -348,7 +324,9 @@ static int replace(struct output *out, const struct old_file *old,
                            : "is in a directory that may not be written";
         output_discard(out);
     }
-    if (is_over_quota(old->side->session))
+    /* Servers would truncate the file, and then refuse the new bytes. */
+    if (old->side->session != NULL &&
+        capstan_quota_check(old->side->session, old->stat.ino) == -EDQUOT)
         return -EDQUOT;
     tool_error(old->path,
                "%s, so it is overwritten in place; a failure now loses it",

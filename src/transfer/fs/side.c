@@ -276,7 +276,6 @@ const char *side_cause(const struct side *side, int code)
     if (code == -EDQUOT && side->session != NULL && is_own_cause(side, code))
         return "Disk quota exceeded: `capstan quota` shows the limit of bytes: "
                "remove files";
-    /* A quota that the tools have looked up leaves an earlier file's text. */
     if (is_own_cause(side, code) || code == -EDQUOT)
         return side_shared_cause(side, code);
     text = capstan_session_error(side->session);
