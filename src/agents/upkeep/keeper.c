@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * The upkeep loop: once a second it reads the state and runs the due jobs:
- * repair of copies and slices, quota scans, levels, trash setting, scrub.
+ * repair of copies and slices, levels, trash setting, scrub. Quota scans take
+ * long, so a second thread runs the same loop for them alone.
  *
  * Scrub takes one step on each target a turn, of one second's bytes, and stores
  * where it is. So it keeps its rate, and goes on after a restart.
@@ -18,6 +19,7 @@
 #include <capstan/upgrade.h>
 
 #include <inttypes.h>
+#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -35,13 +37,16 @@
 #define BAD_MAX 256
 
 struct keeper {
+    const struct tool_place *place;
+    const char *server;
+    void (*turn)(struct keeper *keeper);
     struct capstan_session *session;
     struct upkeep_state state;
     struct absences absences;
     struct slice_absences slice_absences;
     struct cluster *map; /* the session's, as of this turn */
-    uint64_t slices_due_ns, count_due_ns, audited_ns;
-    uint64_t looked, quota_tried, scrub_failed, level_tried; /* when */
+    uint64_t slices_due_ns, count_due_ns, audited_ns, scanned_ns;
+    uint64_t looked, scrub_failed, level_tried; /* when */
     uint64_t trash_tried;
     bool is_clear; /* there is no limit, and all targets were told */
     char said[CAPSTAN_ERROR_TEXT_MAX];
@@ -70,31 +75,44 @@ static void complain(struct keeper *keeper)
     snprintf(keeper->said, sizeof(keeper->said), "%s", text);
 }
 
-static int keep_quotas(struct keeper *keeper)
+static int scan_quotas(struct keeper *keeper)
 {
-    const uint64_t *last = keeper->state.values[CAPSTAN_STATE_SCAN];
-    uint64_t every = keeper->state.values[UPKEEP_QUOTA_EVERY][0];
-    uint64_t sooner = larger(RESCAN_SEC, SCAN_SHARE * last[1] / 1000);
     struct capstan_record *limits;
-    size_t count;
-    int rc;
+    size_t count = 0;
+    int rc = 0;
 
-    if (last[2] > 0 && every != UPKEEP_NEVER && sooner < every)
-        every = sooner;
-    if (!has_passed(larger(last[0], keeper->quota_tried), every))
-        return 0;
-    keeper->quota_tried = (uint64_t)time(NULL);
-    rc = capstan_records_get(keeper->session, CAPSTAN_TABLE_LIMITS,
-                             CAPSTAN_RECORD_ALL, &limits, &count);
-    if (rc != 0)
-        return rc;
-    free(limits);
+    for (uint32_t i = 0; count == 0 && i <= CAPSTAN_QUOTA_PROJECT; i++) {
+        rc = capstan_records_get(keeper->session, CAPSTAN_TABLE_LIMITS + 2 * i,
+                                 CAPSTAN_RECORD_ALL, &limits, &count);
+        if (rc != 0)
+            return rc;
+        free(limits);
+    }
     if (count > 0)
         rc = capstan_quota_scan(keeper->session);
     else if (!keeper->is_clear) /* a target may have missed the last removal */
         rc = capstan_quota_apply(keeper->session);
     keeper->is_clear = count == 0 && rc == 0;
     return rc;
+}
+
+/* Scan at once, and then by this process's monotonic clock. */
+static void keep_quotas(struct keeper *keeper)
+{
+    const uint64_t *last = keeper->state.values[CAPSTAN_STATE_SCAN];
+    uint64_t every = keeper->state.values[UPKEEP_QUOTA_EVERY][0];
+    uint64_t sooner = larger(RESCAN_SEC, SCAN_SHARE * last[1] / 1000);
+
+    if (every == UPKEEP_NEVER)
+        return;
+    if (last[2] > 0 && sooner < every)
+        every = sooner;
+    if (keeper->scanned_ns != 0 &&
+        tool_now_ns() - keeper->scanned_ns < every * NS_PER_SEC)
+        return;
+    if (scan_quotas(keeper) != 0)
+        complain(keeper);
+    keeper->scanned_ns = tool_now_ns();
 }
 
 static int scrub_step(struct keeper *keeper, struct capstan_record *record)
@@ -310,8 +328,6 @@ static void turn(struct keeper *keeper)
                                 TIMEOUT_MS); /* moves set theirs */
     if (keeper->map->coding.last_id != 0 && keep_slices(keeper) != 0)
         complain(keeper);
-    if (keep_quotas(keeper) != 0)
-        complain(keeper);
     if (keep_level(keeper) != 0)
         complain(keeper);
     if (keep_trash(keeper) != 0)
@@ -321,21 +337,34 @@ static void turn(struct keeper *keeper)
         complain(keeper);
 }
 
-int keeper_run(const struct tool_place *place, const char *server)
+/* Take turns until no session can be opened; that ends the process. */
+static void *loop(void *arg)
 {
-    struct keeper keeper = {0};
+    struct keeper *keeper = arg;
 
-    while (tool_session_open(place, &keeper.session) == TOOL_OK) {
+    while (tool_session_open(keeper->place, &keeper->session) == TOOL_OK) {
         for (unsigned i = 0; i < SESSION_TURNS; i++) {
-            if (is_in_charge(&keeper, server) && follow_map(&keeper))
-                turn(&keeper);
+            if (is_in_charge(keeper, keeper->server) && follow_map(keeper))
+                keeper->turn(keeper);
             else
-                forget_absences(&keeper);
+                forget_absences(keeper);
             sleep(1);
         }
-        capstan_session_close(&keeper.session);
+        capstan_session_close(&keeper->session);
     }
-    forget_absences(&keeper);
-    cluster_destroy(&keeper.map);
-    return TOOL_FAILED;
+    _exit(TOOL_FAILED);
+}
+
+int keeper_run(const struct tool_place *place, const char *server)
+{
+    struct keeper keeper = {.place = place, .server = server, .turn = turn};
+    struct keeper scanner = {
+        .place = place, .server = server, .turn = keep_quotas};
+    pthread_t thread;
+    int rc = pthread_create(&thread, NULL, loop, &scanner);
+
+    if (rc == 0)
+        loop(&keeper);
+    return tool_fail_command("upkeep", "no thread for quota scans: %s",
+                             strerror(rc));
 }
