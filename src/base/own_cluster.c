@@ -20,6 +20,14 @@ const char *own_cluster_job(void)
                : NULL;
 }
 
+uint32_t own_cluster_job_number(const char *text)
+{
+    bool is_number = text != NULL && text[strspn(text, "0123456789")] == '\0';
+    unsigned long long job = is_number ? strtoull(text, NULL, 10) : 0;
+
+    return job <= UINT32_MAX ? (uint32_t)job : 0;
+}
+
 static bool name_file(const char *job, char *path)
 {
     const char *home = getenv("HOME");

@@ -14,10 +14,14 @@
 #define CAPSTAN_BASE_OWN_CLUSTER_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 /** The number of the Slurm job that this process belongs to, as text, or NULL.
  */
 const char *own_cluster_job(void);
+
+/** Convert a job's text. @return 0 for NULL, or unless it is a 32-bit number. */
+uint32_t own_cluster_job_number(const char *text);
 
 /**
  * Build the path of the file that `capstan up` writes for this job or user.

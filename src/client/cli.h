@@ -24,6 +24,7 @@
 #include <capstan/file.h>
 #include <capstan/gather.h>
 #include <capstan/inode.h>
+#include <capstan/load.h>
 #include <capstan/namespace.h>
 #include <capstan/session.h>
 #include <capstan/tier.h>
@@ -114,6 +115,7 @@ struct capstan_session {
     bool says_checked; /* cred.is_checked, if servers believe it */
     uint8_t cred_bytes[PROTO_CRED_MAX]; /* as requests carry it */
     uint32_t cred_len;
+    struct capstan_caller caller; /* for whom servers count its requests */
     char prefix[PATH_LEN_MAX + 1]; /* of the root, to programs; "": none */
     size_t prefix_len;
     uint64_t directory;             /* where relative paths begin */
@@ -204,6 +206,8 @@ int cli_fail_said(struct capstan_session *session, int rc, const char *said,
 /** rpc_call_start(), and see to it that nobody sleeps before it is on its way:
  *  calls start between rpc_poll() and net_wait(). */
 void cli_rpc_start(struct capstan_session *session, struct rpc_call *call);
+void cli_rpc_start_for(struct capstan_session *session, struct rpc_call *call,
+                       const struct capstan_caller *caller);
 
 /** When something started now must have ended. */
 uint64_t cli_deadline(const struct capstan_session *session);

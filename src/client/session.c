@@ -15,6 +15,7 @@
 #include "base/fd.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/own_cluster.h"
 #include "client/background/transfers.h"
 #include "client/io/silent.h"
 #include "client/files/file.h"
@@ -205,6 +206,7 @@ int cli_session_create(const struct cli_config *config,
     session->cluster = config->cluster;
     session->no_sums = config->no_sums;
     session->no_readahead = !env_switch(ENV_READAHEAD, true);
+    session->caller.job = own_cluster_job_number(own_cluster_job());
     capstan_session_set_cred(session, NULL);
     capstan_session_set_timeout(session, config->timeout_ms);
     rc = cli_dirs_create(&session->dirs);

@@ -89,7 +89,8 @@ static struct queued_file *queued_file(struct reads *reads,
         start_queue(reads);
     if (reads->queue != NULL && file->queued == NULL &&
         capstan_file_opened(handle, &opened) == 0)
-        file->queued = read_queue_open(reads->queue, opened);
+        file->queued =
+            read_queue_open(reads->queue, opened, &worker_self()->caller);
     pthread_mutex_unlock(&reads->lock);
     return file->queued;
 }

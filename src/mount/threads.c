@@ -25,6 +25,7 @@
 #include "base/mem.h"
 #include "base/spin.h"
 #include "mount/in_flight.h"
+#include "mount/jobs.h"
 
 #include <errno.h>
 #include <fuse3/fuse_lowlevel.h>
@@ -67,6 +68,7 @@ struct thread_pool {
     void (*adopt)(void *ctx, struct capstan_session *session);
     void *adopt_ctx;
     struct in_flight *in_flight;
+    uid_t uid; /* the mount's own */
     int epoll;
     int ended;              /* an eventfd in it, readable at the end */
     atomic_bool is_failing; /* a session could not be opened */
@@ -236,6 +238,20 @@ void worker_busy(void)
         start_next(pool);
 }
 
+/* The kernel's own requests come as user 0. FLUSH may come from a process that
+ * exits or executes another program, whose environment cannot be read. */
+static void take_caller(struct worker *worker, const struct fuse_buf *buf)
+{
+    struct fuse_in_header header = {0};
+
+    if (buf->size >= sizeof(header))
+        memcpy(&header, buf->mem, sizeof(header));
+    worker->caller = (struct capstan_caller){
+        .user = header.uid != 0 ? header.uid : worker->pool->uid,
+        .job = jobs_find((pid_t)header.pid, header.opcode != FUSE_FLUSH)};
+    capstan_session_set_caller(worker->session, &worker->caller);
+}
+
 static void process(struct member *member)
 {
     struct thread_pool *pool = member->face.pool;
@@ -244,6 +260,7 @@ static void process(struct member *member)
     if (in_flight_begin(pool->in_flight, &request, member->buf.mem, member->buf.size)) {
         if (!is_short(&member->buf))
             worker_busy();
+        take_caller(&member->face, &member->buf);
         close_left(member);
         fuse_session_process_buf(pool->fuse, &member->buf);
     }
@@ -454,6 +471,7 @@ int thread_pool_start(struct fuse_session *fuse, const struct capstan_options *o
     if (pool == NULL)
         return rc;
     pool->fuse = fuse;
+    pool->uid = geteuid();
     pool->options = options;
     pool->adopt = adopt;
     pool->adopt_ctx = ctx;

@@ -20,6 +20,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include <capstan/load.h>
 #include <capstan/session.h>
 
 #define WORKERS_USUAL 16u
@@ -35,6 +36,7 @@ struct worker {
     unsigned index; /* 0 .. WORKERS_MAX - 1 */
     uint64_t epoch; /* of the names that the session may remember */
     struct capstan_session *session;
+    struct capstan_caller caller; /* of the request that it serves */
     void *buffer; /* WORKER_IO_MAX, page-aligned */
 };
 

@@ -39,6 +39,7 @@ struct buffer {
     struct buffer *next;
     struct open_file *writer; /* which is drained before it is closed */
     struct capstan_cred cred; /* for quotas */
+    uint32_t job;             /* of its first write */
     uint64_t number;          /* its place in the queue */
     uint64_t offset;
     size_t length;
@@ -224,6 +225,8 @@ static int write_out(struct capstan_session *session,
     int rc;
 
     capstan_session_set_cred(session, &buffer->cred);
+    capstan_session_set_caller(
+        session, &(struct capstan_caller){buffer->cred.uid, buffer->job});
     rc = is_worker
              ? opens_file(writer, &file)
              : capstan_opened_open(session, writer->opened,
@@ -238,7 +241,9 @@ static int write_out(struct capstan_session *session,
                   (unsigned long long)writer->ino, buffer->length,
                   (unsigned long long)buffer->offset,
                   capstan_session_error(session));
-    if (!is_worker)
+    if (is_worker)
+        capstan_session_set_caller(session, &worker_self()->caller);
+    else
         capstan_file_close(&file);
     return rc;
 }
@@ -394,6 +399,7 @@ static void start_buffer(struct behind *behind, struct behind_file *file,
 
     **spare = (struct buffer){.writer = write->writer,
                               .cred = write->cred,
+                              .job = worker_self()->caller.job,
                               .offset = write->offset,
                               .data = (*spare)->data};
     file->filling = *spare;

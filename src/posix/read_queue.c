@@ -78,7 +78,8 @@ void read_queue_submit(struct queued_read *read)
 }
 
 struct queued_file *read_queue_open(struct read_queue *queue,
-                                    struct capstan_opened *opened)
+                                    struct capstan_opened *opened,
+                                    const struct capstan_caller *caller)
 {
     struct queued_file *file = mem_calloc(1, sizeof(*file));
     int rc = -ENOMEM;
@@ -87,6 +88,8 @@ struct queued_file *read_queue_open(struct read_queue *queue,
     if (file != NULL)
         rc = capstan_opened_open(queue->session, opened, CAPSTAN_OPEN_READ,
                                  &file->file);
+    if (rc == 0 && caller != NULL)
+        capstan_file_set_caller(file->file, caller);
     capstan_background_unlock(queue->background);
     capstan_opened_free(&opened);
     if (rc != 0) {

@@ -17,6 +17,7 @@
 
 #include <capstan/background.h>
 #include <capstan/inode.h>
+#include <capstan/load.h>
 
 struct read_queue;
 struct queued_file;
@@ -56,9 +57,11 @@ void read_queue_stop(struct read_queue **queue_p);
 
 /** Make an open file of any session readable through the queue.
  *  @param opened  taken, also on failure.
+ *  @param caller  for whom servers count its reads; NULL: this process.
  *  @return NULL if that fails; else ended with read_queue_close(). */
 struct queued_file *read_queue_open(struct read_queue *queue,
-                                    struct capstan_opened *opened);
+                                    struct capstan_opened *opened,
+                                    const struct capstan_caller *caller);
 
 /** Close the file once its reads have ended. NULL is allowed. */
 void read_queue_close(struct queued_file *file);

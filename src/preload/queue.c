@@ -56,7 +56,7 @@ struct queued_file *px_queued_file(struct px_open *open)
     pthread_mutex_lock(&lock);
     if (open->queued == NULL && open->opened != NULL && need_queue())
         open->queued =
-            read_queue_open(queue, atomic_exchange(&open->opened, NULL));
+            read_queue_open(queue, atomic_exchange(&open->opened, NULL), NULL);
     pthread_mutex_unlock(&lock);
     px_set_inside(false);
     return open->queued;

@@ -38,6 +38,7 @@
     X(34, loss_bound)   /* answers LOSS_BOUND */                               \
     X(35, evict_for)    /* answers TRASH_EVICT_FOR */                          \
     X(36, obj_verify)   /* answers OBJ_VERIFY; a job can wait, by EC_STEP */   \
+    X(44, load)         /* answers LOAD, and takes the job of a request */     \
     X(37, resends)      /* knows PROTO_FLAG_RESENT */                          \
     X(42, quotas)       /* answers QUOTA_INODES and QUOTA_REFUSE */            \
     X(39, read_leased)  /* answers READ_LEASED */

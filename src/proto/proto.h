@@ -47,6 +47,9 @@
 #define PROTO_MAP_PAGE_MAX 32768u
 #define PROTO_JOIN_MORE_MAX 4096u
 #define PROTO_HOST_MAX 64u /* bytes of a client's host name */
+#define PROTO_LOAD_ROWS 512u /* rows of a table in LOAD */
+#define PROTO_LOAD_MAX (PROTO_LOAD_ROWS * (49u + PROTO_HOST_MAX))
+#define PROTO_LOAD_OP_BYTES 65536u /* a request weighs as much as these bytes */
 #define PROTO_CRED_MAX (9u + 4u * CRED_GROUPS_MAX)
 #define PROTO_XATTR_MAX 4096u
 #define PROTO_XATTRS_MAX 8192u
@@ -221,6 +224,9 @@ enum proto_flag {
 /* CAPSTAN_RENAME_*: the values travel. */
 enum { PROTO_RENAME_NOREPLACE = 1, PROTO_RENAME_EXCHANGE = 2 };
 
+enum proto_load_by { PROTO_LOAD_USER, PROTO_LOAD_JOB, PROTO_LOAD_HOST };
+#define PROTO_LOAD_KINDS 3u
+
 struct proto_header {
     uint32_t magic;
     uint16_t version;
@@ -235,7 +241,7 @@ struct proto_header {
     uint32_t body;    /* bytes that follow */
     uint32_t check;   /* CRC32C of the message, taken as 0 */
     uint64_t epoch;   /* replies: another when unsynced data may be lost;
-                         requests: the user that asks */
+                         requests: the user that asks; bits 32 up: its job */
 };
 
 struct proto_bytes {

@@ -177,6 +177,7 @@ struct rpc_session {
     uint32_t release;
     bool is_server;
     char host[PROTO_HOST_MAX + 1]; /* "": it has told none */
+    uint64_t host_hash;            /* 0 until load.c needs it */
     bool is_lost;     /* a reply could not be sent, or it was refused */
     bool is_reset;    /* by rpc_reset_peer(), and has not said HELLO since */
     bool has_ended;   /* by GOODBYE, or its connection has: not in by_peer */
@@ -249,6 +250,7 @@ struct rpc {
     struct rpc_request *requests_all; /* requests_max of them */
     struct rpc_request *requests_free;
     struct rpc_message **reserved; /* request i's small message */
+    struct rpc_load *load;         /* a server's; one allocation */
     unsigned active;
     uint64_t holder; /* of a mount's leases on entries; else 0 */
     const struct rpc_tracker *tracker; /* or NULL */
@@ -461,6 +463,11 @@ void join_serve(struct rpc *rpc, const struct proto_header *to,
                 struct rpc_session *session, const uint8_t *body);
 /** Answer those whose credentials were checked. @return how many. */
 int join_poll(struct rpc *rpc);
+
+/* load.c; load_count() gets no `rep` for a request that has failed. */
+int load_init(struct rpc *rpc);
+void load_count(const struct rpc_request *request, const union proto_rep *rep);
+void load_serve(struct rpc *rpc, struct rpc_request *request);
 
 /* releases.c */
 /** Answer a request for our release and those of our clients. */

@@ -193,6 +193,8 @@ static int send_call(struct rpc_link *link, struct rpc_call *call,
     if (call->is_resent && link_has_feature(link, PROTO_FEATURE_resends))
         header.flags |= PROTO_FLAG_RESENT;
     header.epoch = call->user;
+    if (link_has_feature(link, PROTO_FEATURE_load))
+        header.epoch |= (uint64_t)call->job << 32;
     header.request = call->number;
     header.session = link->session;
     header.floor = link_floor(link);

@@ -64,6 +64,7 @@ struct rpc_call {
                       of our own target, or after rpc_reach_copies() */
     uint16_t opcode;
     uint32_t user;              /* on whose behalf; servers may refuse that */
+    uint32_t job;               /* Slurm's, or 0 */
     const union proto_req *req; /* or a pointer to the one member, cast */
     uint64_t deadline_ns; /* a client's moves on while its server makes progress */
     rpc_done_fn *done;
@@ -154,6 +155,7 @@ struct rpc_request {
     uint64_t floor;  /* the client needs no answer below */
     union proto_req body; /* byte fields live until rpc_reply() */
     uint32_t user;        /* on whose behalf, as the caller says */
+    uint32_t job;         /* Slurm's, as the caller says; or 0 */
     uint64_t features;    /* the caller's: proto/features.h */
     uint64_t holder;      /* of its leases on entries: the client or its mount */
     /* Who the caller is; NULL: one who may act for others. Lives as long. */

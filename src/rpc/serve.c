@@ -37,12 +37,13 @@ int serve_init(struct rpc *rpc)
         return -ENOMEM;
     for (i = 0; i < n; i++)
         DL_APPEND(rpc->requests_free, &rpc->requests_all[i]);
-    return 0;
+    return load_init(rpc);
 }
 
 void serve_fini(struct rpc *rpc)
 {
     sessions_fini(rpc);
+    free(rpc->load);
     free(rpc->reserved);
     free(rpc->requests_all);
 }
@@ -301,6 +302,7 @@ static bool serve_session(struct rpc *rpc, struct rpc_session *session,
     request->floor = session->floor;
     request->body = req;
     request->user = (uint32_t)header->epoch;
+    request->job = (uint32_t)(header->epoch >> 32);
     request->features = session->features;
     request->holder = session->holder != 0 ? session->holder : session->client;
     request->caller = session->caller;
@@ -316,6 +318,8 @@ static bool serve_session(struct rpc *rpc, struct rpc_session *session,
         map_serve(rpc, request);
     else if (request->opcode == PROTO_OP_release)
         releases_serve(rpc, request);
+    else if (request->opcode == PROTO_OP_load)
+        load_serve(rpc, request);
     else
         rpc->config.serve(rpc->config.serve_ctx, request);
     return true;
@@ -407,6 +411,7 @@ void rpc_reply(struct rpc_request *request, int rc, const union proto_rep *rep,
     unsigned npasses = 0;
     size_t len;
 
+    load_count(request, rc == 0 ? rep : NULL);
     if (request->replying != NULL)
         request->replying(rpc->config.serve_ctx, request, &rc, &rep);
     if (rc == 0 && request->caller != NULL && rpc->config.issue != NULL)

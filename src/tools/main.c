@@ -54,7 +54,7 @@ static const struct tool_command commands[] = {
     {"secret", "[FILE]", "make the secret of a cluster's servers", 0, 1,
      cmd_secret},
     {"status", "", "show every target and its counters", 0, 0, cmd_status},
-    {"top", "", "watch every target: operations, bytes, times", 0, 0, cmd_top},
+    {"top", "", "watch the load of targets, users, jobs or hosts", 0, 0, cmd_top},
     {"env", "", "print shell exports for programs that use the cluster", 0, 0,
      cmd_env},
     {"put", "LOCAL... REMOTE", "copy local files into the cluster", 2, -1,

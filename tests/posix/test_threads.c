@@ -73,6 +73,16 @@ void capstan_session_on_request(struct capstan_session *session, void (*will_ask
 {
 }
 
+void capstan_session_set_caller(struct capstan_session *session,
+                                const struct capstan_caller *caller)
+{
+}
+
+uint32_t jobs_find(pid_t thread, bool may_read)
+{
+    return 0;
+}
+
 static void adopt(void *ctx, struct capstan_session *session)
 {
 }

@@ -167,7 +167,8 @@ static bool is_open_to_all(uint16_t opcode)
     return opcode == PROTO_OP_hello || opcode == PROTO_OP_join ||
            opcode == PROTO_OP_ping || opcode == PROTO_OP_stats ||
            opcode == PROTO_OP_map || opcode == PROTO_OP_release ||
-           opcode == PROTO_OP_goodbye || opcode == PROTO_OP_keep_open;
+           opcode == PROTO_OP_goodbye || opcode == PROTO_OP_keep_open ||
+           opcode == PROTO_OP_load;
 }
 
 /* They name no inode, and concern the caller's own files alone. */

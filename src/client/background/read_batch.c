@@ -57,7 +57,11 @@ bool read_batches_add(struct read_batches *batches,
     if (!read_is_small(transfer))
         return false;
     target = capstan_file_target(transfer->file, run->offset);
-    LL_SEARCH_SCALAR(batches->open, batch, target, target);
+    LL_FOREACH (batches->open, batch) /* a request counts for one caller */
+        if (batch->target == target &&
+            batch->pieces->file->caller.user == transfer->file->caller.user &&
+            batch->pieces->file->caller.job == transfer->file->caller.job)
+            break;
     if (batch == NULL || batch->count == READS_MAX ||
         batch->bytes + run->length > BATCH_BYTES_MAX) {
         batch = malloc(sizeof(*batch));

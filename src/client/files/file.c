@@ -325,6 +325,13 @@ static int refresh_and_sync(struct capstan_file *file, uint64_t deadline_ns)
 }
 
 /* Another client may have given the file more columns: then once more. */
+void capstan_file_set_caller(struct capstan_file *file,
+                             const struct capstan_caller *caller)
+{
+    file->caller = *caller;
+    file->has_caller = true;
+}
+
 int capstan_file_sync(struct capstan_file *file)
 {
     struct capstan_session *session = file->session;

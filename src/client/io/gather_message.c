@@ -11,6 +11,7 @@
  * a checksum that does not fit. The message's rc tells gather.c.
  */
 #include "client/io/gather.h"
+#include "client/io/open_file.h"
 
 #include "base/crc32c.h"
 #include "base/mem.h"
@@ -224,7 +225,7 @@ bool gather_message_send(struct gather_message *message)
     call->done = on_done;
     call->ctx = message;
     message->state = GATHER_SENT;
-    cli_rpc_start(session, call);
+    cli_io_start(gather->pieces->file, call);
     return true;
 }
 

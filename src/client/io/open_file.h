@@ -21,6 +21,8 @@ struct capstan_file {
     bool is_set_id; /* a write takes set-user-id and set-group-id away */
     uint32_t turn;  /* of the fetch that writes it, or 0 */
     unsigned active;                  /* requests under way */
+    bool has_caller; /* else its requests count for the session's */
+    struct capstan_caller caller;
     struct readahead *readahead;     /* NULL: nothing was read yet */
     struct coded_file *coded;        /* NULL: it was never read as a coded file */
     struct inode inode; /* its layout only ever goes from stuffed to striped */
@@ -28,6 +30,13 @@ struct capstan_file {
                                           NULL: it is only read */
     char *path; /* as the caller said it; behind all this */
 };
+
+/** Start a request that reads or writes a file, for that file's caller. */
+static inline void cli_io_start(const struct capstan_file *file, struct rpc_call *call)
+{
+    cli_rpc_start_for(file->session, call,
+                      file->has_caller ? &file->caller : &file->session->caller);
+}
 
 /** Can every target of this layout be reached? @return 0 or -ERR_CLUSTER (one
  *  is not in this client's cluster file). */

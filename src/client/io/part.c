@@ -498,7 +498,7 @@ static void repeat(struct io_part *part)
         part->req.read.sums_kind |= PROTO_SUMS_CHECKED;
     session->sums_repeats++;
     log_warn("checksum mismatch %s: once more", part->call.text);
-    cli_rpc_start(session, &part->call);
+    cli_io_start(part->request->file, &part->call);
 }
 
 /* Ask a server of release 0.5, which tells no versions. */
@@ -507,7 +507,7 @@ static void repeat_as_read(struct io_part *part)
     part->call.opcode = PROTO_OP_read;
     part->call.has_more = false;
     part->req.read.wants_lease = part->request->block != NULL;
-    cli_rpc_start(part->request->session, &part->call);
+    cli_io_start(part->request->file, &part->call);
 }
 
 static void on_done(struct rpc_call *call, int rc, const union proto_rep *rep)
@@ -693,7 +693,7 @@ int io_part_send(struct io_part *part)
         call->done = on_slice_done;
     }
     part->state = IO_PART_SENT;
-    cli_rpc_start(request->session, call);
+    cli_io_start(request->file, call);
     return 0;
 }
 

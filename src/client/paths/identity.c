@@ -52,6 +52,12 @@ static void set_own(struct cred *cred)
     free(groups);
 }
 
+void capstan_session_set_caller(struct capstan_session *session,
+                                const struct capstan_caller *caller)
+{
+    session->caller = *caller;
+}
+
 void capstan_session_set_cred(struct capstan_session *session,
                               const struct capstan_cred *cred)
 {
@@ -63,6 +69,7 @@ void capstan_session_set_cred(struct capstan_session *session,
         session->cred.is_checked = cred->is_checked;
         set_groups(&session->cred, cred->groups, cred->ngroups);
     }
+    session->caller.user = session->cred.uid;
     session->cred_len = proto_cred_encode(&session->cred, session->cred_bytes);
     session->says_checked = session->cred.is_checked;
     cli_weigh_cred(session);

@@ -213,13 +213,20 @@ uint64_t cli_deadline(const struct capstan_session *session)
     return clock_now(session->clock) + session->timeout_ns;
 }
 
-void cli_rpc_start(struct capstan_session *session, struct rpc_call *call)
+void cli_rpc_start_for(struct capstan_session *session, struct rpc_call *call,
+                       const struct capstan_caller *caller)
 {
     session->started++;
-    call->user = session->cred.uid;
+    call->user = cli_shows_passes(session) ? session->cred.uid : caller->user;
+    call->job = caller->job;
     rpc_call_start(session->rpc, call);
     if (session->will_ask != NULL) /* while the server works */
         session->will_ask();
+}
+
+void cli_rpc_start(struct capstan_session *session, struct rpc_call *call)
+{
+    cli_rpc_start_for(session, call, &session->caller);
 }
 
 int cli_progress(struct capstan_session *session)

@@ -5,10 +5,11 @@
  * looks at the counters of `capstan status`.
  *
  * The times are upper bounds: half of the requests of the interval, and 99 of
- * 100, were answered within so long.
+ * 100, were answered within so long. --by shows users, jobs or hosts instead.
  */
 #include <errno.h>
 #include <inttypes.h>
+#include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,7 +17,9 @@
 #include <unistd.h>
 
 #include <capstan/cluster.h>
+#include <capstan/load.h>
 
+#include "console/json.h"
 #include "console/options.h"
 #include "admin/status/look.h"
 #include "tools/commands/commands.h"
@@ -120,15 +123,107 @@ static int watch(struct capstan_session *session, uint64_t interval_sec,
     return rc;
 }
 
+struct load_view {
+    const char *word; /* of --by */
+    enum capstan_load_by by;
+    uint64_t nrows;
+    bool is_json;
+};
+
+/* @param json  NULL: print a line of the table. */
+static void print_caller(const struct capstan_load_row *row,
+                         enum capstan_load_by by, double sec, struct json *json)
+{
+    const struct passwd *user = getpwuid(row->caller.user);
+    char uid[16], job[16] = "";
+    const char *name = user != NULL ? user->pw_name : uid;
+
+    snprintf(uid, sizeof(uid), "%u", row->caller.user);
+    if (by == CAPSTAN_LOAD_JOB)
+        snprintf(job, sizeof(job), "%-10u ", row->caller.job);
+    if (by == CAPSTAN_LOAD_HOST)
+        name = row->host;
+    if (json == NULL) {
+        printf("%10.0f %10.1f %12.1f  %s%s\n", (double)row->operations / sec,
+               (double)row->bytes_read / sec / 1e6,
+               (double)row->bytes_written / sec / 1e6, job, name);
+        return;
+    }
+    json_open(json, NULL, '{');
+    json_text(json, by == CAPSTAN_LOAD_HOST ? "host" : "user", name);
+    if (by == CAPSTAN_LOAD_JOB)
+        json_number(json, "job", row->caller.job);
+    json_number(json, "operations", row->operations);
+    json_number(json, "bytes_read", row->bytes_read);
+    json_number(json, "bytes_written", row->bytes_written);
+    json_close(json, '}');
+}
+
+static void print_load(const struct capstan_load *load,
+                       const struct load_view *view, bool is_complete)
+{
+    struct json json;
+
+    if (view->is_json) {
+        json_init(&json, stdout);
+        json_open(&json, NULL, '{');
+        json_number(&json, "interval_ms", load->interval_ns / 1000000);
+        json_bool(&json, "is_complete", is_complete);
+        json_open(&json, "rows", '[');
+    } else {
+        printf("%s     ops/s  MB/s read MB/s written  %s%s%s\n",
+               isatty(STDOUT_FILENO) ? "\033[H\033[J" : "", view->word,
+               view->by == CAPSTAN_LOAD_JOB ? "        user" : "",
+               load->is_own ? " (only your own load)" : "");
+    }
+    for (size_t i = 0; i < load->nrows && i < view->nrows; i++)
+        print_caller(&load->rows[i], view->by, (double)load->interval_ns / 1e9,
+                     view->is_json ? &json : NULL);
+    if (view->is_json) {
+        json_close(&json, ']');
+        json_close(&json, '}');
+        json_end(&json);
+    }
+    fflush(stdout);
+}
+
+/* Targets that are left out end it only if none answers at first. */
+static int watch_load(struct capstan_session *session, uint64_t interval_sec,
+                      uint64_t rounds, const struct load_view *view)
+{
+    struct capstan_load load = {0};
+    int rc = 0;
+
+    for (uint64_t n = 0; n <= rounds || rounds == 0; n++) {
+        if (n > 0 && (sleep((unsigned)interval_sec) > 0 || tool_interrupted()))
+            break;
+        rc = capstan_load_sample(session, view->by, &load);
+        if (n > 0)
+            print_load(&load, view, rc == 0);
+        if (rc != 0 && (n > 0 || load.nanswered == 0))
+            tool_error("top", "%s", capstan_session_error(session));
+        if (n == 0 && load.nanswered == 0)
+            break;
+    }
+    capstan_load_fini(&load);
+    return rc;
+}
+
 int cmd_top(const struct tool_command *command, int argc, char **argv)
 {
     struct tool_place place = {.timeout_sec = TIMEOUT_SEC_DEFAULT};
     uint64_t interval_sec = 1, rounds = 0;
+    struct load_view view = {.nrows = 20};
     const struct option_row rows[] = {
         {'i', "interval", "SECONDS", "between two looks (1)", OPTION_SIZE,
          &interval_sec, 1, 3600},
         {'n', "rounds", "N", "end after so many tables", OPTION_SIZE, &rounds,
          1, 1u << 30},
+        {0, "by", "user|job|host", "show the busiest of these, not targets",
+         OPTION_TEXT, &view.word, 0, 0},
+        {0, "rows", "N", "with --by: show so many (20)", OPTION_SIZE,
+         &view.nrows, 1, 1u << 30},
+        {0, "json", NULL, "with --by: print JSON", OPTION_FLAG, &view.is_json, 0, 0},
         TOOL_PLACE_OPTIONS(&place),
         OPTIONS_END};
     struct capstan_session *session;
@@ -137,12 +232,19 @@ int cmd_top(const struct tool_command *command, int argc, char **argv)
     rc = options_parse(command, rows, argc, argv, &first);
     if (rc != OPTIONS_RUN)
         return rc;
+    if (view.word != NULL && strcmp(view.word, "job") == 0)
+        view.by = CAPSTAN_LOAD_JOB;
+    else if (view.word != NULL && strcmp(view.word, "host") == 0)
+        view.by = CAPSTAN_LOAD_HOST;
+    else if (view.word != NULL ? strcmp(view.word, "user") != 0 : view.is_json)
+        return tool_fail_usage("top", "give --by with user, job or host");
     rc = tool_session_open(&place, &session);
     if (rc != TOOL_OK)
         return rc;
     tool_catch_interrupts();
-    rc = watch(session, interval_sec, rounds);
-    if (rc != 0)
+    if (view.word != NULL)
+        rc = watch_load(session, interval_sec, rounds, &view);
+    else if ((rc = watch(session, interval_sec, rounds)) != 0)
         tool_error("top", "%s", capstan_strerror(rc));
     capstan_session_close(&session);
     return rc == 0 ? TOOL_OK : TOOL_FAILED;
