@@ -170,6 +170,10 @@ struct net_driver {
 /* Drivers embed this first. */
 struct net {
     const struct net_driver *driver;
+    /* Set by the owner, for good, if a stranger may listen at a server's address.
+     * Each look-up then makes a peer that learns a name of its own for us, where
+     * names have a proof, and no message follows a dead process to its port. */
+    bool distrusts_ports;
 };
 
 extern const struct net_driver net_real;

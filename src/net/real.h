@@ -102,6 +102,10 @@ struct net_addresses {
 int net_look_up(const char *node, const char *service, int family,
                 bool is_server, struct net_addresses *found_out);
 
+/** Tell whether a call to the node `called` reaches an endpoint at this machine's
+ *  node `own`. @return 0, -EHOSTUNREACH, or -EAGAIN while a name is looked up. */
+int net_reaches(const char *called, const char *own);
+
 /* A buffer of random numbers, so that one system call serves many keys. */
 struct net_keys {
     uint64_t numbers[32];

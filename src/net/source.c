@@ -102,3 +102,38 @@ bool net_source_find(const struct net_config *config, char text[NI_MAXHOST])
     }
     return is_found;
 }
+
+/* True if an endpoint at this node listens at all addresses of this machine,
+ * and `called` is one of them: a socket can be bound to it. */
+static bool is_among_all(const char *node, const struct net_address *own,
+                         const struct net_address *called)
+{
+    int fd = -1;
+    bool is_bound;
+
+    if (net_is_own_loopback(node, &own->to.any) || strcmp(node, "0.0.0.0") == 0)
+        fd = socket(called->to.any.sa_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    if (fd < 0)
+        return false;
+    is_bound = bind(fd, &called->to.any, called->len) == 0;
+    close(fd);
+    return is_bound;
+}
+
+int net_reaches(const char *called, const char *own)
+{
+    struct net_addresses theirs, ours;
+    int rc = net_look_up(called, NET_ANY_PORT, AF_UNSPEC, true, &theirs);
+
+    if (rc == 0)
+        rc = net_look_up(own, NET_ANY_PORT, AF_UNSPEC, true, &ours);
+    for (unsigned i = 0; rc == 0 && i < theirs.count * ours.count; i++) {
+        const struct net_address *a = &theirs.at[i / ours.count];
+        const struct net_address *b = &ours.at[i % ours.count];
+
+        if ((a->len == b->len && memcmp(&a->to, &b->to, a->len) == 0) ||
+            net_is_own_loopback(called, &a->to.any) || is_among_all(own, b, a))
+            return 0;
+    }
+    return rc == -EAGAIN ? rc : -EHOSTUNREACH;
+}

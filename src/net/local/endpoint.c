@@ -355,6 +355,7 @@ static int local_resolve(struct net *base, const char *node,
 {
     const struct local_net *net = local_of(base);
 
+    net->below->distrusts_ports = base->distrusts_ports;
     return net->below->driver->resolve(net->below, node, service, name,
                                        len_inout);
 }

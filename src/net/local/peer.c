@@ -240,8 +240,13 @@ static int do_here(struct local_net *net, struct local_peer *peer,
                  : local_lane_send(peer, start->memory, start->len);
         if (rc != -ERR_LINK)
             return rc;
+        if (peer->lane != NULL && local_table_is_stale(peer))
+            let_go(net, peer);
         local_lane_drop(peer);
-        return BELOW;
+        return net->net.distrusts_ports && peer->nbreaks > 0 &&
+                       peer->table == NULL
+                   ? -ERR_LINK
+                   : BELOW;
     }
     if (peer->table == NULL || !peer->can_copy)
         return BELOW;

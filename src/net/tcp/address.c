@@ -17,7 +17,8 @@
  * are servers, and to nobody else. Those peers have a number that this endpoint
  * keeps to itself, so they are served by its own connections alone. Names
  * without a number (0) are anybody's. Unix sockets need none: the kernel tells
- * the user.
+ * the user. With net.distrusts_ports each look-up draws both numbers anew, so that
+ * whoever listens at one address cannot pass for us at another, or later.
  *
  * Possible failure modes are: an unknown host name, an address that is none of
  * this machine's, a service that is no port, or no plain word for "shm".

@@ -372,8 +372,10 @@ static int tcp_resolve(struct net *base, const char *node, const char *service,
                        void *name, size_t *len_inout)
 {
     struct tcp_name found;
-    int rc = tcp_address_find(tcp_of(base), node, service, &found);
+    int rc = base->distrusts_ports ? tcp_address_prove(tcp_of(base)) : 0;
 
+    if (rc == 0)
+        rc = tcp_address_find(tcp_of(base), node, service, &found);
     if (rc != 0)
         return rc;
     if (*len_inout < found.len)

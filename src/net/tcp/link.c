@@ -183,8 +183,7 @@ static struct tcp_link *link_new(struct tcp_net *net, int fd, uint32_t events)
 void tcp_call(struct tcp_net *net, struct tcp_peer *peer)
 {
     const struct tcp_name *name = &peer->name;
-    struct tcp_name *own =
-        tcp_name_has(name, net->found_number) ? &net->name : &net->address;
+    struct tcp_name *own = peer->told.len != 0 ? &peer->told : &net->address;
     const struct tcp_out hello = {
         .kind = TCP_HELLO, .memory = &own->address, .len = own->len};
     struct tcp_link *link;

@@ -98,6 +98,8 @@ int tcp_peer_insert(struct net *base, const void *bytes, size_t len,
     peer = reserve_id(net) ? find_or_make(net, &name) : NULL;
     if (peer == NULL)
         return -ENOMEM;
+    if (tcp_name_has(&name, net->found_number))
+        peer->told = net->name;
     if (peer->nrefs++ == 0) {
         peer->id = net->free_ids[--net->nfree_ids];
         net->peers[peer->id] = peer;

@@ -116,6 +116,7 @@ struct tcp_peer {
     unsigned nrefs;
     size_t id;
     struct tcp_name name;
+    struct tcp_name told;   /* our name for it, if we looked it up; else empty */
     UT_hash_handle hh;      /* by name */
     struct tcp_link *links; /* all of that name, the newest first */
     struct tcp_link *link;  /* by which we send to it, or NULL */
@@ -188,9 +189,9 @@ struct tcp_net {
     unsigned descriptors; /* as configured */
     struct spin spin; /* of net_wait() */
 
-    struct tcp_name name;    /* told to peers that we looked up */
+    struct tcp_name name;    /* told to the peer that we looked up last */
     struct tcp_name address; /* the same without its number: told to others */
-    uint64_t found_number;   /* of peers that we looked up: told to nobody */
+    uint64_t found_number;   /* in that peer's name: told to nobody */
     int listen_fd, epoll_fd;
     bool is_server;
     bool is_everywhere; /* listens at all addresses */

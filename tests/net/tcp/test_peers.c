@@ -119,6 +119,36 @@ static void test_a_server_is_where_it_was_looked_up(void)
     net_close(end.net);
 }
 
+/* Whoever listens at an address cannot pass for us elsewhere, or later. */
+static void test_each_look_up_may_get_a_name_of_its_own(void)
+{
+    struct sockaddr_in names[2], said;
+    struct kit_call calls[2];
+    uint64_t peers[2];
+    char service[8];
+    int fds[2];
+
+    open_end(NET_LOCAL);
+    end.net->distrusts_ports = true;
+    snprintf(service, sizeof(service), "%u", ntohs(own.sin_port));
+    for (int i = 0; i < 2; i++) {
+        size_t len = sizeof(names[i]);
+
+        CU_ASSERT_EQUAL_FATAL(
+            net_peer_resolve(end.net, "127.0.0.1", service, &peers[i]), 0);
+        net_name(end.net, &names[i], &len);
+    }
+    CU_ASSERT_NOT_EQUAL(memcmp(&names[0], &names[1], sizeof(said)), 0);
+    for (int i = 0; i < 2; i++) {
+        kit_send(&end, NULL, &calls[i], peers[i], "ask", 3);
+        fds[i] = read_greeting("ask", &said);
+        CU_ASSERT_EQUAL(memcmp(&said, &names[i], sizeof(said)), 0);
+    }
+    close(fds[0]);
+    close(fds[1]);
+    net_close(end.net);
+}
+
 /* Clients of earlier versions say no number. They are refused by name, on the
  * connection by which they came. */
 static void test_a_name_without_a_number_is_answered(void)
@@ -407,6 +437,7 @@ int main(void)
     const struct unit_test tests[] = {
         UNIT_TEST(test_an_address_is_not_enough_to_be_a_client),
         UNIT_TEST(test_a_server_is_where_it_was_looked_up),
+        UNIT_TEST(test_each_look_up_may_get_a_name_of_its_own),
         UNIT_TEST(test_a_name_without_a_number_is_answered),
         UNIT_TEST(test_names_of_ipv6_do_the_same),
         UNIT_TEST(test_keys_are_no_neighbours),
