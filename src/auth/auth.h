@@ -7,7 +7,8 @@
  * numbers, so that the secret never travels. Or its identity: it sends a
  * credential that an outside service (munged) signs for the calling process.
  * Both are bound to one connection: they cover the target, the session and the
- * caller's endpoint, and prove nothing anywhere else.
+ * caller's endpoint, and from level 3 on the address that was called. The server
+ * answers with an HMAC or, for callers without the secret, with a signature.
  *
  * Credentials have a real driver (auth_munge) and a simulated one (auth_sim).
  *
@@ -41,6 +42,16 @@ const char *auth_kind_name(enum auth_kind kind);
 /** Look up a kind by its name. @return false if the name is unknown. */
 bool auth_kind_find(const char *name, enum auth_kind *kind_out);
 
+#define AUTH_NONCE_SIZE 16u
+
+/* What a caller has called, as it travels. Texts are padded with zeros. */
+struct auth_challenge {
+    uint8_t nonce[AUTH_NONCE_SIZE];
+    uint8_t place; /* 0: the copy that serves; else a copy's number + 1 */
+    char node[255];
+    char service[64];
+};
+
 /* The connection to which a proof or a credential is bound. */
 struct auth_bond {
     uint64_t cluster;
@@ -48,6 +59,7 @@ struct auth_bond {
     uint64_t session; /* random, the server's */
     const void *name; /* of the caller's endpoint */
     size_t name_len;
+    const struct auth_challenge *challenge; /* NULL: the caller has sent none */
     uint16_t target;
 };
 
@@ -91,6 +103,29 @@ bool auth_is_proven(const struct auth_secret *secret,
 /** Derive the password of the cluster's etcd user: 64 hexadecimal digits. */
 void auth_etcd_password(const struct auth_secret *secret,
                         char password_out[AUTH_PASSWORD_SIZE]);
+
+/* --- server_key.c: the key pair that follows from the secret --- */
+
+#define AUTH_KEY_SIZE 65u /* the public key: 64 hexadecimal digits */
+#define AUTH_PAIR_SIZE 64u
+#define AUTH_SIGNATURE_SIZE 64u
+
+struct auth_signer {
+    uint8_t pair[AUTH_PAIR_SIZE];
+    char key[AUTH_KEY_SIZE];
+};
+
+void auth_signer_init(struct auth_signer *signer,
+                      const struct auth_secret *secret);
+
+void auth_sign(const struct auth_signer *signer, const struct auth_bond *bond,
+               uint8_t signature_out[AUTH_SIGNATURE_SIZE]);
+
+/** True if the signer with this public key has signed the bond. */
+bool auth_is_signed(const char key[AUTH_KEY_SIZE], const struct auth_bond *bond,
+                    const uint8_t signature[AUTH_SIGNATURE_SIZE]);
+
+void auth_nonce_make(uint8_t nonce_out[AUTH_NONCE_SIZE]);
 
 /* --- Credentials --- */
 

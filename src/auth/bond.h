@@ -3,6 +3,7 @@
  * Encodes a bond, the identity of a connection, for proofs and credentials: a
  * little-endian header of fixed size, then the endpoint's name, so that no two
  * bonds have the same bytes. A word at the front says what they are used for.
+ * A bond with a challenge has other words, and that in front of the name.
  *
  * Threads  pure; any.
  * Failure  none.
@@ -27,6 +28,7 @@ struct bond_head {
     uint64_t target;
 };
 static_assert(sizeof(struct bond_head) == 48, "no padding");
+static_assert(sizeof(struct auth_challenge) == 336, "no padding");
 
 static inline struct bond_head bond_head(const struct auth_bond *bond,
                                          const char word[BOND_WORD_SIZE])

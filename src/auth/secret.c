@@ -153,15 +153,19 @@ int auth_secret_make(const char *path)
 void auth_prove(const struct auth_secret *secret, const struct auth_bond *bond,
                 enum auth_side side, uint8_t proof_out[AUTH_PROOF_SIZE])
 {
-    static const char words[][BOND_WORD_SIZE] = {
-        [AUTH_CALLER] = "proof of caller",
-        [AUTH_SERVER] = "proof of server",
+    static const char words[][2][BOND_WORD_SIZE] = {
+        [AUTH_CALLER] = {"proof of caller", "caller's answer"},
+        [AUTH_SERVER] = {"proof of server", "server's answer"},
     };
-    struct bond_head head = bond_head(bond, words[side]);
+    const struct auth_challenge *challenge = bond->challenge;
+    struct bond_head head = bond_head(bond, words[side][challenge != NULL]);
     crypto_auth_hmacsha256_state state;
 
     crypto_auth_hmacsha256_init(&state, secret->key, sizeof(secret->key));
     crypto_auth_hmacsha256_update(&state, (const uint8_t *)&head, sizeof(head));
+    if (challenge != NULL)
+        crypto_auth_hmacsha256_update(&state, (const uint8_t *)challenge,
+                                      sizeof(*challenge));
     crypto_auth_hmacsha256_update(&state, bond->name, bond->name_len);
     crypto_auth_hmacsha256_final(&state, proof_out);
     sodium_memzero(&state, sizeof(state));

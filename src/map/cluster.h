@@ -121,7 +121,11 @@ struct cluster_auth {
     uint32_t *admins; /* users; CLUSTER_NOBODY: a name that this host lacks */
     unsigned admins_count;
     bool is_root_squashed;
+    char key[AUTH_KEY_SIZE]; /* which servers must prove; "": the map has none */
 };
+
+/* The comment that names that key; releases before 0.6 refuse new fields. */
+#define CLUSTER_KEY_NOTE "# servers prove the key "
 
 /* The targets that take the directories of one generation. */
 struct cluster_generation {
@@ -292,7 +296,7 @@ enum cluster_edit_kind {
     CLUSTER_EDIT_VERSION,    /* another one than the next */
     CLUSTER_EDIT_LEAVING,    /* server takes no copies; or its removal */
     CLUSTER_EDIT_ADDRESS,    /* node, rdma and ports of a server */
-    CLUSTER_EDIT_AUTH,       /* auth, secret */
+    CLUSTER_EDIT_AUTH,       /* auth, secret, key */
     CLUSTER_EDIT_DEPLOYMENT, /* a first map also takes id and defaults from it */
     CLUSTER_EDIT_RESTORED,   /* from a backup of this version */
     CLUSTER_EDIT_CODING, /* coding, but for its last_id */
@@ -322,6 +326,7 @@ struct cluster_edit {
                               NULL: all stay */
     enum auth_kind auth;
     const char *secret;
+    const char *key; /* NULL: it stays */
     const struct cluster_deployment *deployment;
     struct cluster_coding coding;
     enum slice_state slice_state;

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Parses the fields `auth`, `secret`, `admins` and `root_squash` of a cluster
- * file, which say which users may join and act for others.
+ * file, which say which users may join and act for others, and the comment with
+ * the servers' key.
  *
  * A secret without `auth` is refused, for it would protect nothing.
  */
 #include "map/cluster_raw.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <pwd.h>
 #include <stdio.h>
@@ -97,6 +99,30 @@ static int check_admins(const struct cluster_source *source,
     return rc;
 }
 
+/* Read the key. A damaged one is refused, since skipping it would let any
+ * server pass. */
+static int check_key(const struct cluster_source *source,
+                     char key_out[AUTH_KEY_SIZE])
+{
+    const char *end = source->yaml + source->len;
+    const char *at = memmem(source->yaml, source->len, CLUSTER_KEY_NOTE,
+                            strlen(CLUSTER_KEY_NOTE));
+    size_t len = 0;
+
+    if (at == NULL)
+        return 0;
+    at += strlen(CLUSTER_KEY_NOTE);
+    while (at + len < end && isxdigit((unsigned char)at[len]))
+        len++;
+    if (len != AUTH_KEY_SIZE - 1)
+        return cluster_refuse(source, "auth",
+                              "the servers' key has %zu hexadecimal digits, not "
+                              "64: `capstan secret --key` prints its line",
+                              len);
+    memcpy(key_out, at, len);
+    return 0;
+}
+
 int cluster_check_auth(const struct cluster_source *source,
                        const struct raw_cluster *raw, struct cluster_auth *auth)
 {
@@ -113,6 +139,8 @@ int cluster_check_auth(const struct cluster_source *source,
         rc = check_secret(source, secret, &auth->secret);
     if (rc == 0)
         rc = check_admins(source, raw, auth);
+    if (rc == 0)
+        rc = check_key(source, auth->key);
     if (rc == 0 && raw->root_squash != NULL)
         rc = cluster_truth(source, "root_squash", raw->root_squash,
                            &auth->is_root_squashed);

@@ -225,6 +225,8 @@ static int set_auth(struct raw_cluster *raw, const struct cluster_edit *edit)
 {
     int rc = set_text(&raw->auth, auth_kind_name(edit->auth));
 
+    if (edit->key != NULL)
+        snprintf(raw->key, sizeof(raw->key), "%s", edit->key);
     return rc != 0 ? rc
                    : set_text(&raw->secret,
                               edit->auth != AUTH_NONE ? edit->secret : NULL);
@@ -364,6 +366,7 @@ void cluster_editor_init(struct cluster_editor *editor,
         return;
     editor->raw->deployment = cluster->deployment;
     editor->raw->restored_from = cluster->restored_from;
+    memcpy(editor->raw->key, cluster->auth.key, AUTH_KEY_SIZE);
     editor->rc = editor_write_numbers(editor, cluster);
 }
 

@@ -113,7 +113,8 @@ static bool is_note(const char *line)
 {
     static const char *const all[] = {
         DEPLOYMENT, WARNING,  COPIES,  ROUND_ROBIN, ETCD_PORT,
-        ETCD_HOSTS, RESTORED, LEAVING, NOTE_CODING, NOTE_SLICES};
+        ETCD_HOSTS, RESTORED, LEAVING, NOTE_CODING, NOTE_SLICES,
+        CLUSTER_KEY_NOTE};
 
     for (size_t i = 0; i < sizeof(all) / sizeof(*all); i++)
         if (behind(line, all[i]) != NULL)
@@ -129,6 +130,8 @@ void cluster_notes_write(FILE *out, const struct raw_cluster *raw,
     for (; *old != '\0'; old = next_line(old))
         if (*old == '#' && !is_note(old))
             fprintf(out, "%.*s\n", (int)strcspn(old, "\n"), old);
+    if (raw->key[0] != '\0')
+        fprintf(out, CLUSTER_KEY_NOTE "%s\n", raw->key);
     if (raw->restored_from != 0)
         fprintf(out, RESTORED "%" PRIu64 "\n", raw->restored_from);
     for (unsigned i = 0; i < raw->servers_count; i++)

@@ -87,6 +87,7 @@ struct raw_cluster {
     unsigned servers_count;
     struct cluster_deployment deployment; /* for the writer: cluster_notes.c */
     uint64_t restored_from;               /* the same */
+    char key[AUTH_KEY_SIZE];              /* the same */
     struct cluster_coding coding;
     struct raw_slice_target *slice_targets;
     unsigned nslice_targets;

@@ -112,6 +112,7 @@ struct rpc_link {
     uint64_t peer;       /* or NET_PEER_NONE */
     uint64_t connection; /* counts peers: their numbers are used again */
     uint64_t breaks;     /* the peer's, when HELLO was said last */
+    uint64_t first_breaks; /* and when it was looked up */
     uint64_t placed;     /* net_placed(), at the last look */
     uint64_t placed_ns;  /* when that had last changed */
     uint64_t advanced_ns; /* when its oldest call was last answered */
@@ -119,6 +120,9 @@ struct rpc_link {
     uint8_t name[NET_NAME_MAX]; /* of our endpoint, for this peer */
     size_t name_len;
     uint64_t session;
+    uint64_t joined_session; /* the last one whose server has proved itself */
+    uint8_t nonce[AUTH_NONCE_SIZE];
+    bool has_challenged; /* this peer, with that nonce */
     uint64_t next_number;
     uint64_t hello_number; /* of the last HELLO or JOIN */
     uint64_t hello_first;  /* answers to HELLOs before are too old */
@@ -163,6 +167,9 @@ struct rpc_session {
     struct rpc_session **list; /* NULL: something is under way */
     struct rpc_session *prev, *next;
     struct rpc_message *bundle; /* answers that wait for more, or NULL */
+    /* The session of a HELLO from another endpoint, which takes this one's place
+     * when it has joined, and the way back. A successor is not in by_client. */
+    struct rpc_session *successor, *predecessor;
     unsigned active;
     bool is_joined;       /* it has our list of targets, and is known */
     bool is_known;        /* over this connection; then caller tells as whom */
@@ -170,6 +177,8 @@ struct rpc_session {
     bool is_trusted;      /* may act for others */
     bool is_checking;     /* its credential */
     uint64_t join_number; /* to be answered */
+    uint8_t *join_more;   /* a copy of that JOIN's records, meanwhile */
+    uint32_t join_more_len;
     uint32_t claimed;     /* its user, once it was known */
     struct rpc_identity *caller; /* NULL: it is trusted, or not yet known */
     uint64_t features; /* these five are what the caller has told in JOIN */
@@ -260,6 +269,11 @@ struct rpc {
     bool is_redirecting;
     bool is_doubted;              /* a caller claims to know of a later term */
     bool is_trusted;              /* by some server */
+    bool demands_proof;             /* of servers, since we know of level 3 */
+    char server_key[AUTH_KEY_SIZE]; /* and so their key */
+    bool is_level_3;                /* our own target is: callers get the key */
+    struct auth_signer signer;      /* a server's */
+    const struct cluster_target *own; /* where it listens, whatever later maps say */
     struct auth_checker *checker; /* of credentials, or NULL */
     uint64_t mute_until_ns;       /* credentials are not asked for: */
     int mute_rc;                  /* there was none */
@@ -376,6 +390,14 @@ static inline const char *link_node(const struct rpc_link *link)
                : server->node;
 }
 
+/** True if the link's connection has ended, so that the net would make a new one
+ *  to a process that has proved nothing. */
+static inline bool link_is_cut(const struct rpc_link *link)
+{
+    return link->rpc->demands_proof && link->peer != NET_PEER_NONE &&
+           net_breaks(link->rpc->config.net, link->peer) != link->first_breaks;
+}
+
 /** No call with a lower number is under way. */
 static inline uint64_t link_floor(const struct rpc_link *link)
 {
@@ -445,20 +467,31 @@ void map_fini(struct rpc *rpc);
 /** Answer a request for ours. */
 void map_serve(struct rpc *rpc, struct rpc_request *request);
 
+/* challenge.c */
+void challenge_make(const struct rpc_link *link, struct auth_challenge *out);
+/** Check that an authenticated caller has called this copy.
+ *  @return 0; with a text -EACCES, or -ERR_BUSY while a name is looked up. */
+int challenge_check(const struct cluster_target *own,
+                    const struct auth_challenge *got, char text[PROTO_TEXT_MAX]);
+
 /* join.c */
 int join_init(struct rpc *rpc);
 void join_fini(struct rpc *rpc);
+/** Take the servers' key from the map, if it has one. */
+void join_follow(struct rpc *rpc);
 /** Fill `more` of JOIN's request with a proof of who we are.
  *  @param room  PROTO_JOIN_MORE_MAX bytes. @return 0, -EACCES, with a text. */
-int join_prove(const struct rpc_link *link, uint8_t *room,
+int join_prove(struct rpc_link *link, uint8_t *room,
                struct proto_bytes *more_out, char text[AUTH_TEXT_MAX]);
 /** Look at `more` of the answer. @return 0, -EACCES: not our server;
  *  -ERR_ELSEWHERE: it was deposed. */
 int join_accepted(struct rpc_link *link, const struct proto_bytes *more);
+/** True if a refusal of JOIN shows that the server knows no challenge. */
+bool join_is_unknown(const struct rpc_link *link, const uint8_t *said, size_t len);
 /** How long ago did the server last forget replies that may be ours? 0: never.
  */
 uint64_t join_forgotten_age(const struct proto_bytes *more);
-/** A client wants to join. */
+/** A client wants to join. The session may be freed: find it again by its id. */
 void join_serve(struct rpc *rpc, const struct proto_header *to,
                 struct rpc_session *session, const uint8_t *body);
 /** Answer those whose credentials were checked. @return how many. */
@@ -502,6 +535,9 @@ struct rpc_session *session_find(struct rpc *rpc, uint64_t id);
  *  @return 0, -EINVAL (bad name), -ERR_BUSY (too many: `text`), -ENOMEM. */
 int session_open(struct rpc *rpc, const struct proto_req_hello *hello,
                  char text[PROTO_TEXT_MAX], struct rpc_session **session_out);
+/** Move a successor's id and connection to its predecessor, and free it.
+ *  @return the predecessor. */
+struct rpc_session *session_succeed(struct rpc *rpc, struct rpc_session *next);
 /** It was heard of, or has changed: its idle time begins anew. */
 void session_touch(struct rpc *rpc, struct rpc_session *session);
 /** The client needs no reply below `floor`. */

@@ -8,6 +8,11 @@
  * checked while the reactor goes on. The session then acts for that user alone,
  * unless the user may act for others.
  *
+ * A caller that knows the servers' key, from its map or from a server at level 3,
+ * adds a challenge (challenge.c), and accepts only an answer that covers it: by
+ * the secret, or else signed with that key. Its proof then has another kind of
+ * record, and it never sends the one that older servers take.
+ *
  * Possible failure modes are: another list of targets, a wrong secret, an
  * invalid or missing credential (all refused with a text); a silent credential
  * service ("busy"); a client that returns as another user (refused, because
@@ -16,6 +21,7 @@
 #include "rpc/internal.h"
 
 #include "base/err.h"
+#include "base/level.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/release.h"
@@ -42,7 +48,19 @@ enum more_kind {
     MORE_HOLDER = 9, /* u64: under which the caller holds leases on entries */
     MORE_MAP_INCARNATION = 24, /* u64: of the first map (incarnations.h) */
     MORE_INCARNATION = 25,     /* u64: of this target; an answer: ours */
+    MORE_CHALLENGE = 46,
+    MORE_CHALLENGE_PROOF = 47,      /* as MORE_PROOF, of a bond with a challenge */
+    MORE_CHALLENGE_CREDENTIAL = 48, /* as MORE_CREDENTIAL, likewise */
+    MORE_SIGNATURE = 49,            /* the answer to that credential */
+    MORE_KEY = 50, /* an answer: the servers' key, from level 3 on */
 };
+
+#define PROOF_KIND(bond) ((bond).challenge ? MORE_CHALLENGE_PROOF : MORE_PROOF)
+#define CREDENTIAL_KIND(bond) \
+    ((bond).challenge ? MORE_CHALLENGE_CREDENTIAL : MORE_CREDENTIAL)
+
+/* What servers of all releases say to a caller without a record that they know. */
+#define LACKS_PROOF "the cluster file of the server has 'auth: %s'"
 
 /*
  * Records.
@@ -152,11 +170,37 @@ static const struct auth_driver *driver_of(const struct rpc *rpc)
  * The caller.
  */
 
-static struct auth_bond caller_bond(const struct rpc_link *link)
+/* Demand proofs of this key from now on. There is no way back. */
+static void learn_key(struct rpc *rpc, const void *key)
+{
+    if (rpc->config.cluster->auth.kind == AUTH_NONE)
+        return;
+    memcpy(rpc->server_key, key, AUTH_KEY_SIZE - 1);
+    rpc->demands_proof = rpc->config.net->distrusts_ports = true;
+}
+
+void rpc_know_level(struct rpc *rpc, unsigned level)
+{
+    rpc->is_level_3 = level >= LEVEL_3;
+    if (rpc->is_level_3)
+        learn_key(rpc, rpc->signer.key);
+}
+
+void join_follow(struct rpc *rpc)
+{
+    if (rpc->config.cluster->auth.key[0] != '\0')
+        learn_key(rpc, rpc->config.cluster->auth.key);
+}
+
+/* @param challenge  room for the one that the bond points to. */
+static struct auth_bond caller_bond(const struct rpc_link *link,
+                                    struct auth_challenge *challenge)
 {
     const struct rpc *rpc = link->rpc;
 
+    challenge_make(link, challenge);
     return (struct auth_bond){.cluster = rpc->config.cluster->id,
+                              .challenge = link->has_challenged ? challenge : NULL,
                               .client = link->client,
                               .session = link->session,
                               .name = link->name,
@@ -214,24 +258,34 @@ void rpc_be_mount(struct rpc *rpc, uint64_t holder)
     rpc->is_mount = true;
 }
 
-int join_prove(const struct rpc_link *link, uint8_t *room,
+int join_prove(struct rpc_link *link, uint8_t *room,
                struct proto_bytes *more_out, char text[AUTH_TEXT_MAX])
 {
     struct rpc *rpc = link->rpc;
-    struct auth_bond bond = caller_bond(link);
     struct wire_out out = {room, room + PROTO_JOIN_MORE_MAX};
     uint8_t bytes[AUTH_CREDENTIAL_MAX];
+    struct auth_challenge challenge;
+    struct auth_bond bond;
     size_t len;
     int rc;
 
+    /* One nonce serves a connection, so that a slow answer still counts. */
+    if (rpc->demands_proof && !link->has_challenged) {
+        auth_nonce_make(link->nonce);
+        link->has_challenged = true;
+        link->hello_first = link->hello_number + 1;
+    }
+    bond = caller_bond(link, &challenge);
+    if (bond.challenge != NULL)
+        more_put(&out, MORE_CHALLENGE, &challenge, sizeof(challenge));
     if (rpc->config.secret != NULL) {
         auth_prove(rpc->config.secret, &bond, AUTH_CALLER, bytes);
-        more_put(&out, MORE_PROOF, bytes, AUTH_PROOF_SIZE);
+        more_put(&out, PROOF_KIND(bond), bytes, AUTH_PROOF_SIZE);
     } else if (rpc->config.cluster->auth.kind == AUTH_MUNGE) {
         rc = get_credential(rpc, &bond, bytes, &len, text);
         if (rc != 0)
             return rc;
-        more_put(&out, MORE_CREDENTIAL, bytes, len);
+        more_put(&out, CREDENTIAL_KIND(bond), bytes, len);
     }
     number_put(&out, MORE_TERM, link->term);
     number_put(&out, MORE_FEATURES,
@@ -244,17 +298,44 @@ int join_prove(const struct rpc_link *link, uint8_t *room,
     return 0;
 }
 
+static bool is_server_proven(const struct rpc_link *link,
+                             const struct proto_bytes *more)
+{
+    const struct rpc *rpc = link->rpc;
+    struct auth_challenge challenge;
+    struct auth_bond bond = caller_bond(link, &challenge);
+    struct proto_bytes record;
+
+    if (rpc->config.secret != NULL)
+        return more_find(more, MORE_PROOF, AUTH_PROOF_SIZE, &record) &&
+               auth_is_proven(rpc->config.secret, &bond, AUTH_SERVER,
+                              record.data);
+    return bond.challenge == NULL ||
+           (more_find(more, MORE_SIGNATURE, AUTH_SIGNATURE_SIZE, &record) &&
+            auth_is_signed(rpc->server_key, &bond, record.data));
+}
+
+bool join_is_unknown(const struct rpc_link *link, const uint8_t *said, size_t len)
+{
+    char text[PROTO_TEXT_MAX];
+    int own_len = snprintf(text, sizeof(text), LACKS_PROOF,
+                           auth_kind_name(link->rpc->config.cluster->auth.kind));
+
+    return link->has_challenged && len == (size_t)own_len &&
+           memcmp(said, text, len) == 0;
+}
+
 int join_accepted(struct rpc_link *link, const struct proto_bytes *more)
 {
     struct rpc *rpc = link->rpc;
-    struct auth_bond bond = caller_bond(link);
     uint64_t term = number_find(more, MORE_TERM);
     struct proto_bytes record;
 
-    if (rpc->config.secret != NULL &&
-        (!more_find(more, MORE_PROOF, AUTH_PROOF_SIZE, &record) ||
-         !auth_is_proven(rpc->config.secret, &bond, AUTH_SERVER, record.data)))
+    if (!is_server_proven(link, more))
         return -EACCES;
+    if (!rpc->demands_proof &&
+        more_find(more, MORE_KEY, AUTH_KEY_SIZE - 1, &record))
+        learn_key(rpc, record.data);
     if (more_find(more, MORE_TRUST, 1, &record) && record.data[0] != 0)
         rpc->is_trusted = true;
     map_told(link, number_find(more, MORE_MAP));
@@ -278,6 +359,12 @@ uint64_t join_forgotten_age(const struct proto_bytes *more)
 
 int join_init(struct rpc *rpc)
 {
+    const struct rpc_config *config = &rpc->config;
+
+    if (config->serve != NULL && config->secret != NULL)
+        auth_signer_init(&rpc->signer, config->secret);
+    rpc->own = cluster_copy(config->cluster, config->target, config->copy);
+    join_follow(rpc);
     if (rpc->config.serve == NULL ||
         rpc->config.cluster->auth.kind != AUTH_MUNGE)
         return 0;
@@ -292,10 +379,22 @@ void join_fini(struct rpc *rpc)
     rpc->checker = NULL;
 }
 
+/* @return a JOIN's challenge, or NULL. */
+static const struct auth_challenge *challenge_of(const struct proto_bytes *more)
+{
+    struct proto_bytes record;
+
+    if (!more_find(more, MORE_CHALLENGE, sizeof(struct auth_challenge), &record))
+        return NULL;
+    return (const struct auth_challenge *)record.data;
+}
+
 static struct auth_bond session_bond(const struct rpc *rpc,
-                                     const struct rpc_session *session)
+                                     const struct rpc_session *session,
+                                     const struct proto_bytes *more)
 {
     return (struct auth_bond){.cluster = rpc->config.cluster->id,
+                              .challenge = challenge_of(more),
                               .client = session->client,
                               .session = session->id,
                               .name = session->name,
@@ -311,19 +410,36 @@ static void refuse(struct rpc *rpc, const struct proto_header *to,
     serve_refuse(rpc, to, session->peer, rc, text, false);
 }
 
-static void welcome(struct rpc *rpc, const struct proto_header *to,
-                    struct rpc_session *session)
+/* Append our proof, in the form that the caller can check. */
+static void proof_put(const struct rpc *rpc, const struct rpc_session *session,
+                      const struct proto_bytes *more, struct wire_out *out)
 {
-    struct auth_bond bond = session_bond(rpc, session);
-    uint8_t room[PROTO_JOIN_MORE_MAX], proof[AUTH_PROOF_SIZE];
+    struct auth_bond bond = session_bond(rpc, session, more);
+    uint8_t proof[AUTH_SIGNATURE_SIZE];
+    struct proto_bytes record;
+
+    if (more_find(more, MORE_CHALLENGE_CREDENTIAL, 0, &record)) {
+        auth_sign(&rpc->signer, &bond, proof);
+        more_put(out, MORE_SIGNATURE, proof, AUTH_SIGNATURE_SIZE);
+    } else {
+        auth_prove(rpc->config.secret, &bond, AUTH_SERVER, proof);
+        more_put(out, MORE_PROOF, proof, AUTH_PROOF_SIZE);
+    }
+    if (rpc->is_level_3)
+        more_put(out, MORE_KEY, rpc->signer.key, AUTH_KEY_SIZE - 1);
+}
+
+static void welcome(struct rpc *rpc, const struct proto_header *to,
+                    struct rpc_session *session, const struct proto_bytes *more)
+{
+    uint8_t room[PROTO_JOIN_MORE_MAX];
     uint8_t is_trusted = session->is_trusted;
     struct wire_out out = {room, room + sizeof(room)};
     union proto_rep rep;
 
-    if (rpc->config.secret != NULL) {
-        auth_prove(rpc->config.secret, &bond, AUTH_SERVER, proof);
-        more_put(&out, MORE_PROOF, proof, sizeof(proof));
-    }
+    program_take(more, session);
+    if (rpc->config.secret != NULL)
+        proof_put(rpc, session, more, &out);
     more_put(&out, MORE_TRUST, &is_trusted, 1);
     number_put(&out, MORE_TERM, rpc->config.term);
     number_put(&out, MORE_MAP, rpc->config.cluster->version);
@@ -350,24 +466,44 @@ static bool acts_for_others(const struct cluster_auth *auth, uint32_t uid)
     return false;
 }
 
+/* Refuse a caller that has called another address. @return true if refused. */
+static bool is_relayed(struct rpc *rpc, const struct proto_header *to,
+                       struct rpc_session *session, const struct proto_bytes *more)
+{
+    char text[PROTO_TEXT_MAX];
+    int rc = 0;
+
+    if (challenge_of(more) != NULL && rpc->config.cluster->auth.kind != AUTH_NONE)
+        rc = challenge_check(rpc->own, challenge_of(more), text);
+    if (rc != 0)
+        refuse(rpc, to, session, rc, text);
+    return rc != 0;
+}
+
 /* Bind the session to this user and accept it, unless it was another user's. */
 static void become(struct rpc *rpc, const struct proto_header *to,
-                   struct rpc_session *session, const struct cred *user,
-                   bool is_trusted)
+                   struct rpc_session *session, const struct proto_bytes *more,
+                   const struct cred *user, bool is_trusted)
 {
-    struct rpc_identity *caller = session->caller;
+    struct rpc_session *owner =
+        session->predecessor != NULL ? session->predecessor : session;
+    struct rpc_identity *caller = owner->caller;
 
-    if (session->was_known &&
-        (session->is_trusted != is_trusted || session->claimed != user->uid)) {
+    if (is_relayed(rpc, to, session, more))
+        return;
+    if (owner->was_known &&
+        (owner->is_trusted != is_trusted || owner->claimed != user->uid)) {
         refuse(rpc, to, session, -EACCES, "this client was another user");
         return;
     }
     if (!is_trusted && caller == NULL)
-        caller = session->caller = mem_calloc(1, sizeof(*caller));
+        caller = owner->caller = mem_calloc(1, sizeof(*caller));
     if (!is_trusted && caller == NULL) {
         refuse(rpc, to, session, -ERR_BUSY, "the server is out of memory");
         return;
     }
+    if (session != owner)
+        session = session_succeed(rpc, session);
     session->is_trusted = is_trusted;
     session->claimed = user->uid;
     if (!is_trusted) {
@@ -377,7 +513,10 @@ static void become(struct rpc *rpc, const struct proto_header *to,
             caller->cred = (struct cred){.uid = NOBODY, .gid = NOBODY};
         caller->len = proto_cred_encode(&caller->cred, caller->bytes);
     }
-    welcome(rpc, to, session);
+    welcome(rpc, to, session, more);
+    /* A copy that does not serve has no level, but its primary has. */
+    if (session->is_server && is_trusted && challenge_of(more) != NULL)
+        learn_key(rpc, rpc->signer.key);
 }
 
 /*
@@ -385,25 +524,33 @@ static void become(struct rpc *rpc, const struct proto_header *to,
  * the cluster has no authentication.
  */
 static void trust(struct rpc *rpc, const struct proto_header *to,
-                  struct rpc_session *session)
+                  struct rpc_session *session, const struct proto_bytes *more)
 {
     const struct cred user = {.uid = geteuid(), .gid = getegid()};
 
-    become(rpc, to, session, &user, true);
+    become(rpc, to, session, more, &user, true);
 }
 
 static void check_credential(struct rpc *rpc, const struct proto_header *to,
                              struct rpc_session *session,
+                             const struct proto_bytes *more,
                              const struct proto_bytes *credential)
 {
-    struct auth_bond bond = session_bond(rpc, session);
-    int rc;
+    struct auth_bond bond = session_bond(rpc, session, more);
+    int rc = -ERR_BUSY;
 
-    session->join_number = to->request;
+    if (!session->is_checking || bond.challenge == NULL)
+        session->join_number = to->request;
     if (session->is_checking)
         return; /* the answer to the first will do */
-    rc = rpc->checker->driver->check(rpc->checker, session->id, &bond,
-                                     credential->data, credential->len);
+    free(session->join_more);
+    session->join_more = mem_calloc(1, more->len);
+    session->join_more_len = more->len;
+    if (session->join_more != NULL) {
+        memcpy(session->join_more, more->data, more->len);
+        rc = rpc->checker->driver->check(rpc->checker, session->id, &bond,
+                                         credential->data, credential->len);
+    }
     session->is_checking = rc == 0;
     if (rc != 0)
         refuse(rpc, to, session, rc, "many callers wait to be recognised");
@@ -414,27 +561,27 @@ static void authenticate(struct rpc *rpc, const struct proto_header *to,
                          const struct proto_bytes *more)
 {
     enum auth_kind kind = rpc->config.cluster->auth.kind;
-    struct auth_bond bond = session_bond(rpc, session);
+    struct auth_bond bond = session_bond(rpc, session, more);
+    char text[PROTO_TEXT_MAX];
     struct proto_bytes record;
 
-    if (session->is_known)
-        welcome(rpc, to, session);
-    else if (kind == AUTH_NONE)
-        trust(rpc, to, session);
-    else if (more_find(more, MORE_PROOF, AUTH_PROOF_SIZE, &record)) {
+    snprintf(text, sizeof(text), LACKS_PROOF, auth_kind_name(kind));
+    if (session->is_known) {
+        if (!is_relayed(rpc, to, session, more))
+            welcome(rpc, to, session, more);
+    } else if (kind == AUTH_NONE)
+        trust(rpc, to, session, more);
+    else if (more_find(more, PROOF_KIND(bond), AUTH_PROOF_SIZE, &record)) {
         if (auth_is_proven(rpc->config.secret, &bond, AUTH_CALLER, record.data))
-            trust(rpc, to, session);
+            trust(rpc, to, session, more);
         else
             refuse(rpc, to, session, -EACCES,
                    "the caller has another secret than the server");
     } else if (kind == AUTH_MUNGE &&
-               more_find(more, MORE_CREDENTIAL, 0, &record))
-        check_credential(rpc, to, session, &record);
+               more_find(more, CREDENTIAL_KIND(bond), 0, &record))
+        check_credential(rpc, to, session, more, &record);
     else
-        refuse(rpc, to, session, -EACCES,
-               kind == AUTH_MUNGE
-                   ? "the cluster file of the server has 'auth: munge'"
-                   : "the cluster file of the server has 'auth: secret'");
+        refuse(rpc, to, session, -EACCES, text);
 }
 
 /* True if the caller must be redirected: another copy serves the target, or
@@ -503,7 +650,6 @@ void join_serve(struct rpc *rpc, const struct proto_header *to,
     theirs.cluster = req.join.cluster;
     theirs.generation = req.join.generation;
     if (members_is_same(ours, &theirs)) {
-        program_take(&req.join.more, session);
         if (is_from_before_restore(rpc, &req.join.more))
             refuse(rpc, to, session, -ESTALE,
                    "the cluster was restored from a backup: start this program "
@@ -527,16 +673,22 @@ static void checked(void *ctx, uint64_t id, int rc, const struct cred *user,
     struct rpc_session *session = session_find(rpc, id);
     struct proto_header to = {
         .opcode = PROTO_OP_join, .target = rpc->config.target, .session = id};
+    struct proto_bytes more;
+    uint8_t *kept;
 
     if (session == NULL || !session->is_checking)
         return;
     session->is_checking = false;
     to.request = session->join_number;
+    kept = session->join_more;
+    more = (struct proto_bytes){kept, session->join_more_len};
+    session->join_more = NULL;
     if (rc == 0)
-        become(rpc, &to, session, user, acts_for_others(auth, user->uid));
+        become(rpc, &to, session, &more, user, acts_for_others(auth, user->uid));
     else
         refuse(rpc, &to, session, rc, text);
-    session_touch(rpc, session);
+    free(kept);
+    session_touch(rpc, session_find(rpc, id));
 }
 
 int join_poll(struct rpc *rpc)

@@ -578,7 +578,8 @@ static void call_answered(struct rpc_link *link,
     union proto_rep rep;
 
     if (call == NULL || call->number != header->request ||
-        call->opcode != header->opcode || header->session != link->session)
+        call->opcode != header->opcode || header->session != link->session ||
+        header->session != link->joined_session)
         return; /* the answer of an answered call, or not our server's */
     if (rc == -ERR_BUSY) {
         take_text(call, body, header->body);

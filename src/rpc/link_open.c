@@ -11,7 +11,8 @@
  * or a silent host (the same, but a program that has just started is told soon:
  * it hardly meets a server that restarts); another protocol version, another
  * cluster, another list of targets, or a caller that the server does not let in
- * (every call of the link fails with a text that names both).
+ * (every call of the link fails with a text that names both); a server that does
+ * not prove itself (the same, after other copies have been tried for a while).
  */
 #include "rpc/internal.h"
 
@@ -39,6 +40,7 @@ void link_drop_peer(struct rpc_link *link)
         link_enlist(link, NULL);
     link->peer = NET_PEER_NONE;
     link->connection++;
+    link->has_challenged = false;
 }
 
 /* Double the retry interval, from RPC_HELLO_NS up to RPC_HELLO_MAX_NS. */
@@ -296,6 +298,7 @@ static int resolve(struct rpc_link *link)
 
     link->rpc->nconnected += rc == 0;
     link->placed = rc == 0 ? net_placed(net, link->peer) : 0;
+    link->first_breaks = rc == 0 ? net_breaks(net, link->peer) : 0;
     link->name_len = sizeof(link->name);
     return rc != 0 ? rc : net_name(net, link->name, &link->name_len);
 }
@@ -353,6 +356,8 @@ void link_connect(struct rpc_link *link)
         link_drop_peer(link);
         link->hello_tries = 0;
     }
+    if (link_is_cut(link))
+        link_drop_peer(link);
     if (link->peer != NET_PEER_NONE || link_find_room(link)) {
         dial(link);
         return;
@@ -391,6 +396,33 @@ static void refused(struct rpc_link *link, int rc,
     link->nfull = 0;
     link->state = LINK_IDLE;
     link_fail(link, rc, text);
+}
+
+/*
+ * Leave a process that has not proved to be the server. It may only hold the port
+ * of a stopped copy, so the other copies get time for a takeover.
+ */
+static void distrust(struct rpc_link *link, const char *cause)
+{
+    const struct cluster_target *target = link->target;
+    struct rpc *rpc = link->rpc;
+    char text[PROTO_TEXT_MAX];
+
+    snprintf(text, sizeof(text), "server %.32s (%.48s:%.32s) %s",
+             target->server->name, link_node(link), target->service, cause);
+    if (rpc->config.serve != NULL && !link->is_refusal_told)
+        log_warn("target %u: %s", rpc->config.target, text);
+    link->is_refusal_told = true;
+    map_doubt(rpc);
+    if (link->first != NULL &&
+        clock_now(rpc->config.clock) < link->begun_ns + RPC_FIRST_COPY_NS) {
+        note_cause(link, text, strlen(text));
+        link_move(link);
+        return;
+    }
+    link_drop_peer(link);
+    link->hello_first = link->hello_number + 1;
+    cannot_join(link, -EACCES, text);
 }
 
 /*
@@ -440,6 +472,9 @@ static int take_answer(struct rpc_link *link, const struct proto_header *header,
         link_move(link);
     else if (rc == -ERR_CLUSTER && may_have_moved(link, header, body))
         map_doubt(link->rpc);
+    else if (rc == -EACCES && join_is_unknown(link, body, header->body))
+        distrust(link, "gives no proof: it runs a release before 0.6, or "
+                       "another process has its port");
     else if (rc != 0 && err_action(rc) == ERR_GIVE_UP)
         refused(link, rc, header, body);
     else if (rc == -ERR_BUSY && is_turned_away(link, header))
@@ -486,12 +521,15 @@ void link_join_answered(struct rpc_link *link,
         return;
     }
     if (why != 0) {
-        cannot_join(link, -EACCES,
-                    "the server does not know the cluster's secret");
+        distrust(link, link->rpc->config.secret != NULL
+                           ? "does not know the cluster's secret"
+                           : "does not prove the cluster's key: it has another "
+                             "secret, or another process has its port");
         return;
     }
     link->state = LINK_READY;
     link->has_joined = true;
+    link->joined_session = link->session;
     if (__atomic_load_n(&worked_since_ns, __ATOMIC_RELAXED) == 0)
         __atomic_store_n(&worked_since_ns, clock_now(link->rpc->config.clock),
                          __ATOMIC_RELAXED);

@@ -124,6 +124,7 @@ void rpc_follow(struct rpc *rpc, const struct cluster *next)
 {
     rpc->config.cluster = next;
     rpc->map.has_followed = true;
+    join_follow(rpc);
     for (unsigned i = 0; i < rpc->nlinks; i++)
         follow(&rpc->links[i], next);
     slice_links_follow(rpc);

@@ -161,6 +161,8 @@ static int try_send(struct rpc_message *message)
         message->is_large ? &rpc->large : &rpc->small;
     int rc;
 
+    if (message->link != NULL && link_is_cut(message->link))
+        return -ERR_LINK;
     message->op.done = on_sent;
     rc = net_send(rpc->config.net, &message->op, message->peer, message->bytes,
                   message->len, pool->mr);

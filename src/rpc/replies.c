@@ -5,7 +5,7 @@
  * A session may end while its client has not yet confirmed, by its floor, the
  * reply to a request that takes effect once. The client may be alive and repeat
  * that request. So those replies stay, in some 200 bytes, with the session's
- * number and user.
+ * user.
  *
  * The happy path: replies_save() when the session ends; replies_restore() at
  * the client's next HELLO, or they are dropped after KEEP_NS.
@@ -34,8 +34,7 @@ struct reply_head {
 
 struct rpc_replies {
     uint64_t client; /* key */
-    uint64_t id;     /* these four as in the session */
-    uint64_t floor;
+    uint64_t floor;  /* these three as in the session */
     uint32_t claimed;
     bool is_trusted;
     uint64_t saved_ns;
@@ -108,7 +107,6 @@ bool replies_save(struct rpc *rpc, const struct rpc_session *session)
     if (replies == NULL)
         return false;
     replies->client = session->client;
-    replies->id = session->id;
     replies->floor = session->floor;
     replies->claimed = session->claimed;
     replies->is_trusted = session->is_trusted;
@@ -152,7 +150,6 @@ int replies_restore(struct rpc *rpc, struct rpc_session *session)
     }
     if (unpack(rpc, replies, session) != 0)
         return -ENOMEM;
-    session->id = replies->id;
     session->floor = replies->floor;
     session->claimed = replies->claimed;
     session->is_trusted = replies->is_trusted;

@@ -166,6 +166,7 @@ struct rpc_request {
     bool is_granted;           /* the same: the request came in GRANT_READ */
     struct proto_rep_grant_read grant;
     struct rpc_session *session; /* rpc's own from here */
+    uint64_t session_id;         /* which it had when the request came */
     struct rpc *rpc;
     void *buffer;
     struct rpc_request *prev, *next;
@@ -240,6 +241,9 @@ int rpc_reach_copies(struct rpc *rpc, uint16_t target);
 /** Go on with another map, for which cluster_may_follow() holds. Calls under
  *  way to places that are gone go to the new ones. @param next  borrowed. */
 void rpc_follow(struct rpc *rpc, const struct cluster *next);
+
+/** Tell a server the cluster's level. From 3 on it demands proofs of servers. */
+void rpc_know_level(struct rpc *rpc, unsigned level);
 
 /** Ask servers for their map, as when a target is not found. */
 void rpc_ask_map(struct rpc *rpc);

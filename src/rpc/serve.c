@@ -170,16 +170,21 @@ static void serve_hello(struct rpc *rpc, const struct proto_header *to, int rc,
     serve_welcome(rpc, to, session, &rep);
 }
 
-/* A repeat: say again what was said. */
+/* A repeat: say again what was said, under the session's present id. */
 static void send_kept(struct rpc *rpc, struct rpc_session *session,
                       const struct rpc_slot *slot)
 {
     struct rpc_message *message = message_get(rpc, false);
+    struct proto_header header;
+    int rc;
 
     if (message == NULL)
         return;
+    rc = proto_header_decode(slot->kept, slot->kept_len, &header);
+    assert(rc == 0);
     memcpy(message->bytes, slot->kept, slot->kept_len);
-    message->len = slot->kept_len;
+    header.session = session->id;
+    message_seal(message, &header, header.body);
     message->session = session->id;
     message->is_answer = !slot->is_free;
     message_send(message, session->peer);
@@ -262,8 +267,6 @@ static bool serve_session(struct rpc *rpc, struct rpc_session *session,
     union proto_req req;
     int rc;
 
-    if (header->opcode == PROTO_OP_join)
-        join_serve(rpc, header, session, body);
     if (!session->is_joined || header->opcode == PROTO_OP_join)
         return false;
     session_raise_floor(rpc, session, header->floor);
@@ -311,6 +314,7 @@ static bool serve_session(struct rpc *rpc, struct rpc_session *session,
     request->replying = NULL;
     request->is_granted = false;
     request->session = session;
+    request->session_id = session->id;
     request->rpc = rpc;
     request->buffer = buffer;
     inbound_get(buffer);
@@ -338,6 +342,10 @@ void serve_receive(struct rpc *rpc, const struct proto_header *header, int rc,
     }
     /* Without a session there is nobody to answer; the client will say HELLO. */
     session = rc == 0 ? session_find(rpc, header->session) : NULL;
+    if (session != NULL && header->opcode == PROTO_OP_join) {
+        join_serve(rpc, header, session, body);
+        session = session_find(rpc, header->session);
+    }
     if (session != NULL && !serve_session(rpc, session, header, body, buffer))
         session_touch(rpc, session);
 }
@@ -414,6 +422,10 @@ void rpc_reply(struct rpc_request *request, int rc, const union proto_rep *rep,
     load_count(request, rc == 0 ? rep : NULL);
     if (request->replying != NULL)
         request->replying(rpc->config.serve_ctx, request, &rc, &rep);
+    /* Its RMA may have been lost with the connection of the earlier id. */
+    if (rc == 0 && request->session_id != session->id &&
+        (proto_op_flags(request->opcode) & PROTO_ONCE) == 0)
+        rc = -ERR_BUSY;
     if (rc == 0 && request->caller != NULL && rpc->config.issue != NULL)
         npasses =
             rpc->config.issue(rpc->config.serve_ctx, request, rep, &passes);

@@ -8,6 +8,10 @@
  * requests is under way. Replies that the client may still ask for outlive it
  * (replies.c), so any session can end at any time.
  *
+ * HELLO proves nothing, and a session's id is all that later requests show. So
+ * with authentication, a HELLO from another endpoint leaves the client's session
+ * alone, and gets a successor with a new id, which counts once it has joined.
+ *
  * Possible failure modes are: a client that vanishes unnoticed, or too many
  * clients (when memory or descriptors are short, the session that has been idle
  * the longest ends, and its client joins again); all are in use (HELLO is
@@ -106,7 +110,8 @@ static struct rpc_session **list_for(struct rpc *rpc,
 void session_touch(struct rpc *rpc, struct rpc_session *session)
 {
     unlist(session);
-    if (session->active > 0 || session->is_checking)
+    if (session->active > 0 || session->is_checking ||
+        session->successor != NULL)
         return;
     session->seen_ns = clock_now(rpc->config.clock);
     session->list = list_for(rpc, session);
@@ -147,6 +152,7 @@ static void free_session(struct rpc *rpc, struct rpc_session *session)
     for (unsigned i = 0; i < RPC_SLOTS; i++)
         slot_release(rpc, &session->slot[i]);
     free(session->caller);
+    free(session->join_more);
     free(session);
 }
 
@@ -154,7 +160,12 @@ static void forget(struct rpc *rpc, struct rpc_session *session)
 {
     unlist(session);
     drop_peer(rpc, session);
-    HASH_DELETE(by_client, rpc->sessions_by_client, session);
+    if (session->predecessor != NULL) {
+        session->predecessor->successor = NULL;
+        session_touch(rpc, session->predecessor);
+    } else {
+        HASH_DELETE(by_client, rpc->sessions_by_client, session);
+    }
     HASH_DELETE(by_id, rpc->sessions_by_id, session);
     free_session(rpc, session);
     rpc->nsessions--;
@@ -165,8 +176,11 @@ void sessions_fini(struct rpc *rpc)
     struct rpc_session *session, *next;
     uint8_t *spare;
 
-    HASH_ITER(by_client, rpc->sessions_by_client, session, next)
-    forget(rpc, session);
+    HASH_ITER(by_client, rpc->sessions_by_client, session, next) {
+        if (session->successor != NULL)
+            forget(rpc, session->successor);
+        forget(rpc, session);
+    }
     replies_fini(rpc);
     while ((spare = rpc->spares) != NULL) {
         memcpy(&rpc->spares, spare, sizeof(rpc->spares));
@@ -301,8 +315,9 @@ static uint64_t new_id(struct rpc *rpc)
     return id;
 }
 
+/* @param predecessor  the client's session, if it has one already; or NULL. */
 static int make(struct rpc *rpc, uint64_t client, uint64_t peer,
-                struct rpc_session **session_out)
+                struct rpc_session *predecessor, struct rpc_session **session_out)
 {
     struct rpc_session *session = mem_calloc(1, sizeof(*session));
 
@@ -310,12 +325,17 @@ static int make(struct rpc *rpc, uint64_t client, uint64_t peer,
         return -ENOMEM;
     session->client = client;
     session->id = new_id(rpc);
-    if (replies_restore(rpc, session) != 0) {
+    session->predecessor = predecessor;
+    if (predecessor != NULL) {
+        predecessor->successor = session;
+        unlist(predecessor);
+    } else if (replies_restore(rpc, session) != 0) {
         free_session(rpc, session);
         return -ENOMEM;
+    } else {
+        HASH_ADD(by_client, rpc->sessions_by_client, client,
+                 sizeof(session->client), session);
     }
-    HASH_ADD(by_client, rpc->sessions_by_client, client,
-             sizeof(session->client), session);
     HASH_ADD(by_id, rpc->sessions_by_id, id, sizeof(session->id), session);
     rpc->nsessions++;
     rpc_count(rpc, net_peer_is_rdma(rpc->config.net, peer)
@@ -325,8 +345,27 @@ static int make(struct rpc *rpc, uint64_t client, uint64_t peer,
     return 0;
 }
 
+static bool has_endpoint(const struct rpc_session *session,
+                         const struct proto_req_hello *hello)
+{
+    return session->name_len == hello->name.len &&
+           memcmp(session->name, hello->name.data, hello->name.len) == 0;
+}
+
+static void attach(struct rpc *rpc, struct rpc_session *session, uint64_t peer,
+                   const void *name, size_t name_len)
+{
+    session->peer = peer;
+    HASH_ADD(by_peer, rpc->sessions_by_peer, peer, sizeof(peer), session);
+    memcpy(session->name, name, name_len);
+    session->name_len = name_len;
+    session->is_joined = session->is_known = false;
+    session->is_lost = session->is_reset = session->has_ended = false;
+}
+
 /* Give the client's session, which may be NULL, the endpoint of this HELLO. */
 static int connect_to(struct rpc *rpc, const struct proto_req_hello *hello,
+                      struct rpc_session *predecessor,
                       struct rpc_session **session_inout)
 {
     struct rpc_session *session = *session_inout;
@@ -339,38 +378,63 @@ static int connect_to(struct rpc *rpc, const struct proto_req_hello *hello,
     if (session != NULL)
         drop_peer(rpc, session);
     else
-        rc = make(rpc, hello->client, peer, &session);
+        rc = make(rpc, hello->client, peer, predecessor, &session);
     if (rc != 0) {
         net_peer_remove(rpc->config.net, peer);
         return rc;
     }
-    session->peer = peer;
-    HASH_ADD(by_peer, rpc->sessions_by_peer, peer, sizeof(peer), session);
-    memcpy(session->name, hello->name.data, hello->name.len);
-    session->name_len = hello->name.len;
-    session->is_joined = session->is_known = false;
-    session->is_lost = session->is_reset = session->has_ended = false;
+    attach(rpc, session, peer, hello->name.data, hello->name.len);
     *session_inout = session;
     return 0;
+}
+
+struct rpc_session *session_succeed(struct rpc *rpc, struct rpc_session *next)
+{
+    struct rpc_session *session = next->predecessor;
+
+    drop_peer(rpc, session);
+    HASH_DELETE(by_id, rpc->sessions_by_id, session);
+    HASH_DELETE(by_id, rpc->sessions_by_id, next);
+    session->id = next->id;
+    HASH_ADD(by_id, rpc->sessions_by_id, id, sizeof(session->id), session);
+    attach(rpc, session, next->peer, next->name, next->name_len);
+    if (next->has_ended)
+        mark_ended(rpc, session);
+    session->address = next->address;
+    session->hello_number = next->hello_number;
+    session->is_checking = false;
+    session->successor = NULL;
+    unlist(next);
+    mark_ended(rpc, next);
+    free_session(rpc, next);
+    rpc->nsessions--;
+    return session;
 }
 
 int session_open(struct rpc *rpc, const struct proto_req_hello *hello,
                  char text[PROTO_TEXT_MAX], struct rpc_session **session_out)
 {
-    struct rpc_session *session;
+    bool is_open = rpc->config.cluster->auth.kind == AUTH_NONE;
+    struct rpc_session *session, *predecessor = NULL;
     int rc = 0;
 
     HASH_FIND(by_client, rpc->sessions_by_client, &hello->client,
               sizeof(hello->client), session);
     if (session == NULL && !find_room(rpc, text))
         return -ERR_BUSY;
+    if (session != NULL && !is_open && !has_endpoint(session, hello)) {
+        predecessor = session;
+        if (session->successor != NULL && !has_endpoint(session->successor, hello))
+            forget(rpc, session->successor);
+        session = session->successor;
+    }
     if (session == NULL || session->is_lost || session->has_ended ||
-        session->name_len != hello->name.len ||
-        memcmp(session->name, hello->name.data, hello->name.len) != 0)
-        rc = connect_to(rpc, hello, &session);
+        !has_endpoint(session, hello))
+        rc = connect_to(rpc, hello, predecessor, &session);
     if (rc != 0)
         return rc;
-    session_raise_floor(rpc, session, hello->floor);
+    if (is_open) /* else the first request does */
+        session_raise_floor(rpc, session, hello->floor);
     session_touch(rpc, session);
     *session_out = session;
     return 0;

@@ -479,6 +479,8 @@ static int open_all(struct srv_target *target,
         rc = make_tasks(target);
     if (rc == 0)
         rc = start_rpc(target);
+    if (rc == 0 && !witness_is_new(target->witness))
+        rpc_know_level(target->rpc, target->level);
     if (rc == 0)
         rc = reactor_open(target);
     return rc;

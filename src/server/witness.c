@@ -230,6 +230,11 @@ bool witness_admits(const struct witness *witness)
                                witness->hold_ns == 0);
 }
 
+bool witness_is_new(const struct witness *witness)
+{
+    return witness != NULL && witness->own.is_new;
+}
+
 static void say_objection(const struct witness *witness,
                           char text[PROTO_TEXT_MAX])
 {
@@ -498,6 +503,8 @@ static void kept(struct names_op *op)
     witness->hold_ns = 0;
     if (op->rc != 0)
         return;
+    if (!witness->target->is_closing)
+        rpc_know_level(witness->target->rpc, witness->target->level);
     witness->own.starts++;
     witness->is_counted = true;
     for (unsigned i = 0; i < witness->count; i++)

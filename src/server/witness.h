@@ -56,6 +56,9 @@ void witness_destroy(struct witness **witness_p);
 /** True if the target may serve, and fill copies. True for NULL. */
 bool witness_admits(const struct witness *witness);
 
+/** True until the witnesses have confirmed a new store, and so its level. */
+bool witness_is_new(const struct witness *witness);
+
 /** Refuse a request while the target may not serve; a forced COPY_LEAD
  *  overrules the witnesses. @return false if it may be served. */
 bool witness_refuse(struct witness *witness, struct rpc_request *request);

@@ -175,8 +175,8 @@ copy_file() {
 
 # The lines that `capstan secret' has printed are what the editor adds.
 edit_as_printed() {
-    sed -En 's,^(auth|secret): .*,/^servers:/i &,p' "$work/said" >"$work/edit.sed"
-    [ "$(wc -l <"$work/edit.sed")" = 2 ] || fail "capstan secret says: $(cat "$work/said")"
+    sed -En 's,^(auth:|secret:|# servers prove) .*,/^servers:/i &,p' "$work/said" >"$work/edit.sed"
+    [ "$(wc -l <"$work/edit.sed")" = 3 ] || fail "capstan secret says: $(cat "$work/said")"
 }
 
 inode_of() {

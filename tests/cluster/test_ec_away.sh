@@ -26,7 +26,8 @@ stop_server() {
 
 mkdir "$work/archive"
 head -c 5000000 /dev/urandom >"$work/data"
-cluster_up --servers 4 --targets 1 --copies 2
+# With authentication, a server of the previous release could not even tell its release.
+cluster_up --servers 4 --targets 1 --copies 2 --auth none
 for name in open sealed archived forced; do
     gives 0 "" put "$work/data" /$name
 done

@@ -66,8 +66,7 @@ echo end >&3
 wait "$background" || fail "the shell ended badly: $(cat "$work/answers")"
 background=
 
-# A server with another secret: users join both, but its passes are worth nothing to
-# the other, nor is its word.
+# A server with another secret: neither users nor the other server accept it.
 end_server s2
 (umask 077 && head -c 32 /dev/urandom >"$root/other")
 sed "s,^secret: .*,secret: $root/other," "$root/cluster.yaml" >"$root/other.yaml"
@@ -82,7 +81,7 @@ until grep -q ready "$work/s2.log"; do
     sleep 0.1
 done
 refused "another secret than" "$capstan" find /
-refused "another secret than" as_user $one "$capstan" find /one
+refused "does not prove the cluster's key" as_user $one "$capstan" find /one
 kill "$background"
 wait "$background" || fail "s2 ended with $?"
 background=

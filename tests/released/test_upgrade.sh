@@ -130,6 +130,7 @@ upgrade 1 "server s2 still runs release $OLD_RELEASE" finish
 upgrade 0 "Servers of release $release: s1, s2, s3" servers
 
 upgrade 0 "The upgrade is finished" finish
+says "capstan secret --key"
 upgrade 0 '"is_upgrading": false' --json
 says "\"level\": $new_level"
 on h4 0 "" "$capstan" mkdir --root "$root" --names 100000 /wide
@@ -140,7 +141,7 @@ upgrade 1 "is no capstan-server" servers --program /bin/true
 if [ "${CAPSTAN_TEST_SHORT:-0}" != 1 ]; then
     on h4 0 "" "$capstan" safe-to-stop --root "$root" --handover s2
     on h2 0 "" "$capstan" part --root "$root" --restart 2 --program "$old_server"
-    upgrade 0 "too old for the cluster's level"
+    upgrade 1 "s2: does not answer" # it gives no proof
     goes_on "beside a server that is too old"
     upgrade 0 "Servers of release $release: s1, s2, s3" servers
 else

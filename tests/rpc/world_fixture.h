@@ -49,6 +49,8 @@ struct world {
     struct server server;
     struct net *net;
     struct rpc *client;
+    const struct auth_secret *secret; /* these two for the server's next start */
+    unsigned level;
 };
 
 static inline void serve(void *ctx, struct rpc_request *request)
@@ -100,12 +102,19 @@ static inline void open_net(struct world *world, const char *service,
     CU_ASSERT_EQUAL_FATAL(net_open(&net_sim, &config, net_out), 0);
 }
 
+static inline void wake(void *ctx)
+{
+}
+
 static inline void start_server(struct world *world, uint64_t boot)
 {
     struct server *server = &world->server;
     struct rpc_config config = {.clock = &world->clock.clock,
                                 .cluster = world->cluster,
                                 .client = 99,
+                                .secret = world->secret,
+                                .auth = &auth_sim,
+                                .wake = wake,
                                 .serve = serve,
                                 .serve_ctx = server,
                                 .target = 1,
@@ -118,6 +127,7 @@ static inline void start_server(struct world *world, uint64_t boot)
     open_net(world, "t1", &server->rpc, &server->net);
     config.net = server->net;
     CU_ASSERT_EQUAL_FATAL(rpc_create(&config, &server->rpc), 0);
+    rpc_know_level(server->rpc, world->level);
     net_sim_actor_add(world->fabric, server_turn, server);
 }
 

@@ -150,6 +150,7 @@ static void read_changes(const struct cluster *map, struct deploy_shape *shape)
     shape->all_targets = map->ntargets;
     shape->version = map->version;
     shape->auth = map->auth.kind;
+    shape->has_key = map->auth.key[0] != '\0';
     shape->has_slingshot = map->rdma_provider != NULL &&
                            strcmp(map->rdma_provider, RDMA_SLINGSHOT) == 0;
     shape->etcd_count =
@@ -291,14 +292,22 @@ static const char *root_there(const char *root,
 /* Set the authentication. The secret gets an absolute path, since the file is
  * also read through a symlink from elsewhere, and copied. */
 static void edit_auth(struct cluster_editor *editor, const char *root,
-                      enum auth_kind auth)
+                      const struct deploy_shape *shape, enum auth_kind auth)
 {
-    char secret[PATH_MAX];
+    char path[PATH_MAX], text[AUTH_TEXT_MAX];
+    struct cluster_edit edit = {
+        .kind = CLUSTER_EDIT_AUTH, .auth = auth, .secret = path};
+    struct auth_secret secret;
+    struct auth_signer signer;
 
-    tool_path(secret, "%s/secret", root);
-    cluster_editor_apply(
-        editor, &(struct cluster_edit){
-                    .kind = CLUSTER_EDIT_AUTH, .auth = auth, .secret = secret});
+    tool_path(path, "%s/secret", root);
+    /* A secret that cannot be read is reported by the servers. */
+    if (shape->has_key && auth_secret_read(path, &secret, text) == 0) {
+        auth_signer_init(&signer, &secret);
+        edit.key = signer.key;
+    }
+    tool_path(path, "%s/secret", root_there(root, shape));
+    cluster_editor_apply(editor, &edit);
 }
 
 static void edit_etcd(struct cluster_editor *editor, const char *root,
@@ -414,7 +423,7 @@ int deploy_shape_write(const char *root, const struct deploy_shape *shape)
     memcpy(record.provider, shape->provider, sizeof(record.provider));
     cluster_editor_init(&editor, NULL);
     edit_etcd(&editor, root, shape, ports, record);
-    edit_auth(&editor, there, shape->auth);
+    edit_auth(&editor, root, shape, shape->auth);
     for (unsigned i = 0; i < shape->servers; i++) {
         add_server(&editor, shape, i + 1);
         for (unsigned n = 0; n < shape->targets; n++)
@@ -500,7 +509,7 @@ int deploy_auth_change(const char *root, const struct deploy_shape *shape,
     if (map == NULL)
         return -1;
     begin(&editor, map, map->version > 0);
-    edit_auth(&editor, root_there(root, shape), auth);
+    edit_auth(&editor, root, shape, auth);
     rc = finish(root, &editor);
     cluster_destroy(&map);
     return rc;

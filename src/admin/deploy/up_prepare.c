@@ -121,7 +121,7 @@ static int make_cluster(struct up *up, const struct up_options *options)
         up_choose_network(up, options) != 0 ||
         (up->shape.auth != AUTH_NONE && deploy_secret_make(up->root) != 0))
         return -1;
-    up->is_made = true;
+    up->is_made = up->shape.has_key = true;
     tool_path(record, "%s/hosts", up->root);
     unlink(record); /* of an `up` that did not get as far as the cluster file */
     if (up->hosts.count > 0)

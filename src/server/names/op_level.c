@@ -30,6 +30,7 @@ static void raised(struct names_op *op)
     if (op->rc == 0 && !target->is_closing &&
         task->request->body.raise_level.level > target->level) {
         target->level = task->request->body.raise_level.level;
+        rpc_know_level(target->rpc, target->level);
         log_info("target %u is at level %u now", target->config.target,
                  target->level);
     }

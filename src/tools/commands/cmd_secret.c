@@ -11,6 +11,7 @@
 
 #include "auth/auth.h"
 #include "base/err.h"
+#include "map/cluster.h"
 #include "registry/etcd_admin.h"
 #include "console/options.h"
 #include "tools/commands/commands.h"
@@ -37,22 +38,26 @@ static int lock(const char *place, const char *name)
     return TOOL_OK;
 }
 
-static int print_password(const char *name)
+/* Print etcd's password, or else the line with the servers' public key. */
+static int print_derived(const char *name, bool is_password)
 {
     char text[AUTH_TEXT_MAX], password[AUTH_PASSWORD_SIZE];
     struct auth_secret secret;
+    struct auth_signer signer;
 
     if (auth_secret_read(name, &secret, text) != 0)
-        return tool_fail_command("--etcd-password", "%s", text);
+        return tool_fail_command(is_password ? "--etcd-password" : "--key", "%s", text);
     auth_etcd_password(&secret, password);
-    puts(password);
+    auth_signer_init(&signer, &secret);
+    printf("%s%s\n", is_password ? "" : CLUSTER_KEY_NOTE,
+           is_password ? password : signer.key);
     return TOOL_OK;
 }
 
 int cmd_secret(const struct tool_command *command, int argc, char **argv)
 {
     const char *etcd = NULL, *name;
-    bool is_password = false;
+    bool is_password = false, is_key = false;
     const struct option_row rows[] = {
         {0, "etcd", "HOST:PORT",
          "make nothing: let only those who have the secret into this etcd",
@@ -60,6 +65,8 @@ int cmd_secret(const struct tool_command *command, int argc, char **argv)
         {0, "etcd-password", NULL,
          "make nothing: print the password of root in that etcd", OPTION_FLAG,
          &is_password, 0, 0},
+        {0, "key", NULL, "make nothing: print the cluster file's line with the servers' key",
+         OPTION_FLAG, &is_key, 0, 0},
         OPTIONS_END};
     char path[PATH_MAX];
     int first, rc = options_parse(command, rows, argc, argv, &first);
@@ -69,8 +76,8 @@ int cmd_secret(const struct tool_command *command, int argc, char **argv)
     name = first < argc ? argv[first] : SECRET_DEFAULT;
     if (etcd != NULL)
         return lock(etcd, name);
-    if (is_password)
-        return print_password(name);
+    if (is_password || is_key)
+        return print_derived(name, is_password);
     rc = auth_secret_make(name);
     if (rc == -EEXIST)
         return tool_fail_command(name, "is there already, and stays as it is");
@@ -81,5 +88,5 @@ int cmd_secret(const struct tool_command *command, int argc, char **argv)
            "auth: munge\n"
            "secret: %s\n",
            name, realpath(name, path) != NULL ? path : name);
-    return TOOL_OK;
+    return print_derived(name, false);
 }

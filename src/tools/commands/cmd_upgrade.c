@@ -17,6 +17,7 @@
 
 #include <capstan/cluster.h>
 #include <capstan/copies.h>
+#include <capstan/map.h>
 
 #include "base/level.h"
 #include "base/release.h"
@@ -81,6 +82,9 @@ static int show(const struct upgrade *upgrade)
 
 static int finish(const struct upgrade *upgrade)
 {
+    const char *secret = capstan_session_secret(upgrade->session);
+    uint64_t version;
+
     if (capstan_upgrade_finish(upgrade->session) != 0)
         return tool_fail_command("upgrade finish", "%s",
                                  capstan_session_error(upgrade->session));
@@ -88,6 +92,10 @@ static int finish(const struct upgrade *upgrade)
         return show(upgrade);
     puts("The upgrade is finished: servers of the previous release cannot come "
          "back.");
+    if (secret != NULL &&
+        !strstr(capstan_session_map(upgrade->session, &version), CLUSTER_KEY_NOTE))
+        printf("Clients check servers from their first call on if their cluster file "
+               "has this command's line:\n  -> capstan secret --key '%s'\n", secret);
     return TOOL_OK;
 }
 
