@@ -38,12 +38,13 @@ int capstan_file_version(struct capstan_file *file, uint64_t *version_out,
                          struct capstan_stat *stat_out);
 
 /**
- * True if the file had no extended attributes when it was opened; false means
- * unknown. Asks no server.
+ * True if the file had no extended attributes but ACLs when it was opened;
+ * false means unknown. Asks no server.
  */
 bool capstan_file_lacks_xattrs(const struct capstan_file *file);
 
-/** The same for the file that capstan_dir_read() returned last. */
+/** The same for the file that capstan_dir_read() returned last, which then has no
+ *  ACL either. */
 bool capstan_dir_lacks_xattrs(const struct capstan_dir *dir);
 
 /**

@@ -128,7 +128,8 @@ int capstan_lookup_opened(struct capstan_session *session, uint64_t dir,
                           struct capstan_opened **opened_out);
 
 /** May the session's identity open it, as far as was known then? @param flags
- *  READ, WRITE. @return 0, -EACCES. */
+ *  READ, WRITE. @return 0, -EACCES, or -EAGAIN: its ACL decides, so call
+ *  capstan_inode_open(). */
 int capstan_opened_may(const struct capstan_session *session,
                        const struct capstan_opened *opened, unsigned flags);
 
@@ -167,7 +168,14 @@ int capstan_inode_dir_open(struct capstan_session *session, uint64_t ino,
  * Extended attributes: names to 255 bytes that begin with "user.", "trusted."
  * (user 0) or "security."; values to CAPSTAN_XATTR_MAX. All of one inode's
  * names and values together are at most CAPSTAN_XATTRS_MAX.
+ *
+ * POSIX ACLs are the attributes "system.posix_acl_access" and
+ * "system.posix_acl_default", in Linux's format and of at most
+ * CAPSTAN_ACL_ENTRIES_MAX entries. As on Linux, an access ACL sets the mode, flags
+ * are ignored, and removing a missing ACL succeeds. Symbolic links and devices
+ * have none. They give -EOPNOTSUPP until the upgrade to release 0.6 is finished.
  */
+#define CAPSTAN_ACL_ENTRIES_MAX 128
 #define CAPSTAN_XATTR_MAX 4096
 #define CAPSTAN_XATTRS_MAX 8192
 

@@ -17,6 +17,7 @@
 #include <stdint.h>
 
 #include <capstan/file.h>
+#include <capstan/namespace.h>
 #include <capstan/session.h>
 
 #ifdef __cplusplus
@@ -96,6 +97,23 @@ void capstan_session_keep_grants(struct capstan_session *session, int event_fd);
 
 /** False if that session need not be advanced until its eventfd is written. */
 bool capstan_session_expects_recalls(const struct capstan_session *session);
+
+/*
+ * In sessions that use grants, lookups and changes add this to a directory's mode
+ * if its ACL keeps somebody from a search that the mode seems to allow.
+ */
+#define CAPSTAN_MODE_RESTRICTED 0x10000u
+
+/** True if an extended attribute of this name is an ACL. */
+bool capstan_xattr_is_acl(const char *name);
+
+/**
+ * As capstan_xattr_set() for an ACL; one of length 0 is removed.
+ * @param stat_out  partial, of after the change; may be NULL.
+ */
+int capstan_acl_set(struct capstan_session *session, uint64_t ino,
+                    const char *name, const void *value, size_t len,
+                    struct capstan_stat *stat_out);
 
 /* Flags of a lock. */
 #define CAPSTAN_LOCK_SHARED 1u

@@ -128,8 +128,15 @@ void capstan_session_set_cred(struct capstan_session *session,
  * kernel, which has done so, or copies a mode, adds CAPSTAN_MODE_EXACT: the
  * bits are taken as they are then, also if there are none. That also saves
  * reading the umask (a file in /proc, some 10 us).
+ *
+ * In a directory with a default ACL no umask counts, and that ACL limits the
+ * bits instead, also exact ones. So a caller that knows a umask does not apply
+ * it, but adds CAPSTAN_MODE_UMASK(mask).
  */
 #define CAPSTAN_MODE_EXACT 0x80000000u
+#define CAPSTAN_MODE_UMASK_SHIFT 20
+#define CAPSTAN_MODE_UMASK(mask)                                               \
+    (CAPSTAN_MODE_EXACT | (0777u & (mask)) << CAPSTAN_MODE_UMASK_SHIFT)
 
 /**
  * Where the cluster's root seems to be to programs, such as "/capstan": a

@@ -15,6 +15,7 @@
 
 #define SET_GID 02000u
 #define STICKY 01000u
+#define CHANGES_NAMES (PASS_WRITE | PASS_EXEC)
 
 struct pass_bytes {
     uint64_t ino;
@@ -47,19 +48,23 @@ void pass_key_derive(const struct auth_secret *secret, uint64_t cluster,
                                context, secret->key);
 }
 
-static unsigned rights_of(const struct cred *user, const struct inode *inode)
+uint16_t pass_rights(const struct cred *user, const struct inode *inode,
+                     const struct acl *access)
 {
     static const unsigned asked[] = {CRED_EXEC, CRED_WRITE, CRED_READ};
     unsigned rights = 0;
 
     for (size_t i = 0; i < sizeof(asked) / sizeof(asked[0]); i++)
-        if (cred_may(user, inode, asked[i]) == 0)
+        if (acl_may(user, inode, access, asked[i]) == 0)
             rights |= asked[i];
+    if (inode->type == INODE_DIR && (rights & CHANGES_NAMES) == CHANGES_NAMES &&
+        acl_may(user, inode, access, CHANGES_NAMES) != 0)
+        rights |= PASS_SPLIT;
     if (cred_owns(user, inode))
         rights |= PASS_OWNS;
     if (inode->type == INODE_DIR && (inode->mode & STICKY))
         rights |= PASS_STICKY;
-    return rights;
+    return (uint16_t)rights;
 }
 
 struct pass pass_of(const struct cred *user, const struct inode *inode,
@@ -72,7 +77,7 @@ struct pass pass_of(const struct cred *user, const struct inode *inode,
         .uid = user->uid,
         .gid = hands_on ? inode->gid : PASS_GID_NONE,
         .made_s = now_s,
-        .rights = (uint16_t)rights_of(user, inode),
+        .rights = pass_rights(user, inode, NULL),
         .type = (uint8_t)inode->type,
     };
 }

@@ -21,7 +21,7 @@
 
 #include "auth/auth.h"
 
-#include "base/inode.h"
+#include "base/acl.h"
 
 #define PASS_SIZE 40u /* on the wire */
 #define PASS_DIR_S 60u
@@ -34,6 +34,7 @@ enum pass_right {
     PASS_READ = 4,
     PASS_OWNS = 8,    /* the inode is the user's */
     PASS_STICKY = 16, /* a directory where only owners remove names */
+    PASS_SPLIT = 32,  /* its ACL allows writing and searching, but not both */
 };
 
 struct pass {
@@ -64,7 +65,11 @@ struct pass_key {
 void pass_key_derive(const struct auth_secret *secret, uint64_t cluster,
                      struct pass_key *key_out);
 
-/** Return a pass with this user's rights to the inode, issued at now_s. */
+/** Return a user's rights to an inode. @param access  as for acl_may(). */
+uint16_t pass_rights(const struct cred *user, const struct inode *inode,
+                     const struct acl *access);
+
+/** Return a pass with the rights that need no ACL to tell, issued at now_s. */
 struct pass pass_of(const struct cred *user, const struct inode *inode,
                     uint32_t now_s);
 

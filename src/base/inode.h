@@ -69,7 +69,8 @@ struct inode {
     uint32_t nlink;   /* names; of a directory 2, without its children */
     uint64_t parent;  /* of a directory */
     uint64_t special; /* device number; length of a symbolic link's text; of a
-                         file or directory: may have extended attributes */
+                         file or directory: may have extended attributes. It
+                         also tells of ACLs: base/acl.h */
     int64_t atime_ns;
     int64_t mtime_ns;
     int64_t ctime_ns;

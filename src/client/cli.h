@@ -155,6 +155,7 @@ struct capstan_session {
     uint64_t scrub_mended; /* blocks, by the last step of a scrub */
     char error[CAPSTAN_ERROR_TEXT_MAX];
     bool no_readahead;
+    bool has_acls; /* a server has answered for an ACL, so all would */
     struct block_cache {   /* client/io/blocks.h */
         struct block *used, *spares;
         unsigned nused, nspares;

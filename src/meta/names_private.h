@@ -107,6 +107,10 @@ int names_trash_put(struct names *names, const struct inode *inode,
 /** Take a file out of the trash's totals, if it is in them. */
 int names_trash_uncount(struct names *names, uint64_t ino);
 
+/** Check an attribute's flags, and that it fits. @return as names_xattr_set(). */
+int names_xattr_check(struct names *names, uint64_t ino,
+                      const struct names_xattr *xattr);
+
 /** Remove all extended attributes of an inode. */
 int names_xattr_forget(struct names *names, uint64_t ino);
 

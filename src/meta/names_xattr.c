@@ -3,14 +3,15 @@
  * Extended attributes: one record each, beside the inode.
  *
  * The happy path: the inode is read, the attribute is written, and a file or
- * directory remembers that it has some (`special`, which they need for nothing
- * else), so that the many that have none are removed without a look. The others
+ * directory remembers that it has some (in `special`, beside its
+ * ACLs), so that the many that have none are removed without a look. The others
  * have no room for that: when they go, it is looked for.
  *
  * Possible failure modes are: too many (-ENOSPC).
  */
 #include "meta/names_private.h"
 
+#include "base/acl.h"
 #include "meta/names_bytes.h"
 
 #include <errno.h>
@@ -123,27 +124,36 @@ bool names_xattr_is_marked(const struct inode *inode)
 static int touch(struct names *names, struct inode *inode, uint64_t now_ns)
 {
     if (names_xattr_is_marked(inode))
-        inode->special = 1;
+        inode_mark_xattrs(inode);
     inode->ctime_ns = now_ns;
     return names_inode_write(names, inode);
+}
+
+int names_xattr_check(struct names *names, uint64_t ino,
+                      const struct names_xattr *xattr)
+{
+    struct names_key key = key_of(ino, xattr->text, xattr->text_len);
+    size_t text_len = xattr->text_len + 1, old_len;
+    bool is_there;
+    int rc = has(names, &key, &is_there, &old_len);
+
+    if (rc == 0)
+        rc = check_flags(is_there, xattr->flags);
+    if (rc == 0)
+        rc = check_room(names, ino, text_len + xattr->len,
+                        is_there ? text_len + old_len : 0);
+    return rc;
 }
 
 int names_xattr_set(struct names *names, uint64_t ino,
                     const struct names_xattr *xattr, uint64_t now_ns)
 {
     struct names_key key = key_of(ino, xattr->text, xattr->text_len);
-    size_t text_len = xattr->text_len + 1, old_len;
     struct inode inode;
-    bool is_there;
     int rc = names_inode_get(names, ino, &inode);
 
     if (rc == 0)
-        rc = has(names, &key, &is_there, &old_len);
-    if (rc == 0)
-        rc = check_flags(is_there, xattr->flags);
-    if (rc == 0)
-        rc = check_room(names, ino, text_len + xattr->len,
-                        is_there ? text_len + old_len : 0);
+        rc = names_xattr_check(names, ino, xattr);
     if (rc == 0)
         rc = names_put(names, &key, xattr->value, xattr->len);
     return rc == 0 ? touch(names, &inode, now_ns) : rc;

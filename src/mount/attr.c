@@ -142,11 +142,8 @@ static void op_setattr(fuse_req_t req, fuse_ino_t node, struct stat *attr,
     fs_changed(fs_of(req));
     if (rc == 0 && (stat.mode & (S_ISUID | S_ISGID)))
         opens_mark_set_id(fs_of(req)->opens, ino);
-    if (rc == 0 && stat.type == CAPSTAN_DIRECTORY) {
-        fs_directory_changed(req);
-        if (keep_see(&fs_of(req)->keep, &stat))
-            keep_wait(&fs_of(req)->keep);
-    }
+    if (rc == 0 && stat.type == CAPSTAN_DIRECTORY)
+        fs_rights_changed(req, &stat);
     fs_reply_attr(req, rc, &stat, false);
 }
 

@@ -26,7 +26,7 @@ void channel_want(void *ctx, struct fuse_conn_info *conn)
     struct fuse_fs *fs = ctx;
     unsigned want = FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_PARALLEL_DIROPS |
                     FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_ASYNC_DIO |
-                    FUSE_CAP_HANDLE_KILLPRIV;
+                    FUSE_CAP_HANDLE_KILLPRIV | FUSE_CAP_DONT_MASK;
     unsigned refuse = FUSE_CAP_SPLICE_READ | FUSE_CAP_SPLICE_WRITE |
                       FUSE_CAP_SPLICE_MOVE | FUSE_CAP_WRITEBACK_CACHE |
                       FUSE_CAP_READDIRPLUS | FUSE_CAP_READDIRPLUS_AUTO;

@@ -85,7 +85,8 @@ static int keep(fuse_req_t req, struct capstan_file *file,
     return 0;
 }
 
-/* As it was looked up for this very open(2). @return -ENOENT: it was not. */
+/* As it was looked up for this very open(2). @return -ENOENT: it was not, or
+ * its ACL decides. */
 static int open_recent(fuse_req_t req, struct capstan_session *session,
                        unsigned flags, struct capstan_file **file,
                        struct capstan_stat *stat)
@@ -101,7 +102,7 @@ static int open_recent(fuse_req_t req, struct capstan_session *session,
     if (rc == 0)
         rc = capstan_opened_open(session, opened, flags, file);
     capstan_opened_free(&opened);
-    return rc;
+    return rc == -EAGAIN ? -ENOENT : rc;
 }
 
 /* Opens a program for execve(2). The kernel checks only that somebody has an x
@@ -202,7 +203,7 @@ static void op_create(fuse_req_t req, fuse_ino_t parent, const char *name,
     uint64_t dir = fs_ino(req, parent);
     unsigned flags =
         attr_access(info->flags) | CAPSTAN_OPEN_NOSYNC | CAPSTAN_OPEN_CREATE;
-    struct capstan_layout layout = {.mode = fs_mode(mode)};
+    struct capstan_layout layout = {.mode = fs_mode(req, mode)};
     struct fuse_fs *fs = fs_of(req);
     uint64_t mark = behind_mark(fs->behind);
     struct fuse_entry_param entry;

@@ -102,6 +102,13 @@ void fs_directory_changed(fuse_req_t req)
     fs_changed(fs_of(req));
 }
 
+void fs_rights_changed(fuse_req_t req, const struct capstan_stat *stat)
+{
+    fs_directory_changed(req);
+    if (keep_see(&fs_of(req)->keep, stat))
+        keep_wait(&fs_of(req)->keep);
+}
+
 struct capstan_session *fs_enter_change(fuse_req_t req)
 {
     fs_changed(fs_of(req));

@@ -109,10 +109,15 @@ static inline void fs_changed(struct fuse_fs *fs)
 /** A directory, or who may search it, was changed: before the answer. */
 void fs_directory_changed(fuse_req_t req);
 
-/** The mode of something new: the kernel has applied the program's umask. */
-static inline uint32_t fs_mode(mode_t mode)
+/** A directory's mode or ACL was changed: before the answer. Waits until the
+ *  kernel keeps no name in it that somebody may not look up. */
+void fs_rights_changed(fuse_req_t req, const struct capstan_stat *stat);
+
+/** The mode of something new, with the program's umask. The kernel leaves that
+ *  to us, since it does not count below a default ACL. */
+static inline uint32_t fs_mode(fuse_req_t req, mode_t mode)
 {
-    return (mode & 07777) | CAPSTAN_MODE_EXACT;
+    return (mode & 07777) | CAPSTAN_MODE_UMASK(fuse_req_ctx(req)->umask);
 }
 
 /** The result of making a name in `dir`: ESTALE instead of ENOENT if that was

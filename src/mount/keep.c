@@ -8,6 +8,8 @@
 
 #include "base/clock.h"
 
+#include <capstan/mount.h>
+
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
@@ -46,7 +48,7 @@ static struct keep_slot *lock_slot(struct keep *keep, uint64_t ino)
 bool keep_see(struct keep *keep, const struct capstan_stat *stat)
 {
     struct keep_slot *slot;
-    bool is_open = (stat->mode & SEARCH) == SEARCH;
+    bool is_open = (stat->mode & (SEARCH | CAPSTAN_MODE_RESTRICTED)) == SEARCH;
     bool was_closed;
 
     if (stat->type != CAPSTAN_DIRECTORY)

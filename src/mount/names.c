@@ -137,8 +137,8 @@ static void op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name,
 {
     uint64_t dir = fs_ino(req, parent);
     struct capstan_stat stat;
-    int rc =
-        capstan_mkdir_at(fs_enter_change(req), dir, name, fs_mode(mode), &stat);
+    int rc = capstan_mkdir_at(fs_enter_change(req), dir, name,
+                              fs_mode(req, mode), &stat);
 
     if (rc == 0)
         keep_named(&fs_of(req)->keep, &stat, dir, name);
@@ -151,7 +151,8 @@ static void op_mknod(fuse_req_t req, fuse_ino_t parent, const char *name,
     uint64_t dir = fs_ino(req, parent);
     struct capstan_stat stat;
     int rc = capstan_mknod_at(fs_enter_change(req), dir, name,
-                              attr_type_of(mode), fs_mode(mode), rdev, &stat);
+                              attr_type_of(mode), fs_mode(req, mode), rdev,
+                              &stat);
 
     reply_made(req, rc, &(struct node_name){parent, name}, &stat);
 }

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Extended attributes on a mount.
+ *
+ * The kernel passes ACLs on, and neither caches nor checks them: its copy could
+ * be stale. So the mount does not ask for FUSE_CAP_POSIX_ACL.
  */
 #include "mount/fs.h"
 
@@ -8,6 +11,8 @@
 #include "base/own_xattrs.h"
 #include "mount/pages.h"
 #include "mount/set_id.h"
+
+#include <capstan/mount.h>
 
 #include <errno.h>
 #include <stdlib.h>
@@ -17,6 +22,18 @@
 #define SECURITY "security." /* which everyone may read */
 #define LABEL SECURITY "selinux"
 
+static void set_acl(fuse_req_t req, uint64_t ino, const char *name,
+                    const char *value, size_t len)
+{
+    struct capstan_stat stat;
+    int rc = capstan_acl_set(fs_enter_change(req), ino, name, value, len, &stat);
+
+    fs_changed(fs_of(req));
+    if (rc == 0 && stat.type == CAPSTAN_DIRECTORY)
+        fs_rights_changed(req, &stat);
+    fs_reply(req, rc);
+}
+
 static void op_setxattr(fuse_req_t req, fuse_ino_t node, const char *name,
                         const char *value, size_t len, int flags)
 {
@@ -24,6 +41,10 @@ static void op_setxattr(fuse_req_t req, fuse_ino_t node, const char *name,
     unsigned ours = 0;
     int rc;
 
+    if (capstan_xattr_is_acl(name)) {
+        set_acl(req, ino, name, value, len);
+        return;
+    }
     if (flags & XATTR_CREATE)
         ours |= CAPSTAN_XATTR_CREATE;
     if (flags & XATTR_REPLACE)
@@ -103,7 +124,10 @@ static void op_removexattr(fuse_req_t req, fuse_ino_t node, const char *name)
 
     if (strcmp(name, XATTR_CAPS) == 0)
         fs_enter_checked(req);
-    fs_reply(req, capstan_xattr_remove(session, fs_ino(req, node), name));
+    if (capstan_xattr_is_acl(name))
+        set_acl(req, fs_ino(req, node), name, NULL, 0);
+    else
+        fs_reply(req, capstan_xattr_remove(session, fs_ino(req, node), name));
 }
 
 void fs_xattr_ops(struct fuse_lowlevel_ops *ops)

@@ -93,7 +93,7 @@ void px_close_files(void);
 /** The program has called umask(2). */
 void px_set_umask(mode_t mask);
 
-/** The mode of something new, less that mask, as the library wants it. */
+/** The mode of something new, with that mask, as the library wants it. */
 uint32_t px_mode(mode_t mode);
 
 /* --- path.c ------------------------------------------------------- */

@@ -202,7 +202,7 @@ long px_result(long rc, int saved_errno)
 
 uint32_t px_mode(mode_t mode)
 {
-    return (mode & 07777 & ~state.mask) | CAPSTAN_MODE_EXACT;
+    return (mode & 07777) | CAPSTAN_MODE_UMASK(state.mask);
 }
 
 void px_set_umask(mode_t mask)

@@ -41,6 +41,7 @@
     X(44, load)         /* answers LOAD, and takes the job of a request */     \
     X(37, resends)      /* knows PROTO_FLAG_RESENT */                          \
     X(42, quotas)       /* answers QUOTA_INODES and QUOTA_REFUSE */            \
+    X(40, acls)         /* knows ACLs, and the messages that carry them */     \
     X(39, read_leased)  /* answers READ_LEASED */
 
 enum proto_feature {

@@ -6,6 +6,7 @@
 #include "proto/grants.h"
 
 #include "base/hash.h"
+#include "proto/inherit.h"
 
 #include <string.h>
 
@@ -35,7 +36,7 @@ void grant_scope_of(unsigned opcode, const union proto_req *req,
 {
     scope->count = 0;
     scope->is_data = false;
-    switch (opcode) {
+    switch (proto_take_acl(opcode, req, NULL)) {
     case PROTO_OP_create:
     case PROTO_OP_mkdir:
     case PROTO_OP_mkdir_wide:
@@ -69,6 +70,7 @@ void grant_scope_of(unsigned opcode, const union proto_req *req,
         break;
     case PROTO_OP_setattr:
     case PROTO_OP_xattr_set:
+    case PROTO_OP_acl_set:
     case PROTO_OP_set_striped:
     case PROTO_OP_use_columns:
         add_inode(scope, req->setattr.ino);

@@ -123,6 +123,12 @@
     X(217, grant_read, PROTO_NEEDS(grants))                                    \
     X(218, grant_confirm, PROTO_NEEDS(grants))                                 \
     X(219, recall, PROTO_FREE | PROTO_NEEDS(grants))                           \
+    X(221, acl_set, PROTO_ONCE | PROTO_NEEDS(acls))                            \
+    X(222, create_acl, PROTO_ONCE | PROTO_NEEDS(acls))                         \
+    X(223, mkdir_acl, PROTO_ONCE | PROTO_NEEDS(acls))                          \
+    X(224, mkdir_wide_acl, PROTO_ONCE | PROTO_NEEDS(acls))                     \
+    X(225, make_acl, PROTO_ONCE | PROTO_NEEDS(acls))                           \
+    X(226, import_acl, PROTO_ONCE | PROTO_NEEDS(acls))                         \
     X(220, read_leased, PROTO_NEEDS(read_leased))
 
 /* Requests. */
@@ -324,6 +330,20 @@
     U8(flags) /* CAPSTAN_XATTR_* */                                            \
     U8(is_removal)                                                             \
     BYTES(cred, PROTO_CRED_MAX)
+/* Set an ACL of enum acl_kind; an empty one is removed. */
+#define PROTO_REQ_acl_set(U8, U16, U32, U64, INODE, BYTES)                     \
+    U64(ino) U8(kind) BYTES(acl, ACL_BYTES_MAX) BYTES(cred, PROTO_CRED_MAX)
+/* New names, with the default ACL of their directory: proto/inherit.h. */
+#define PROTO_REQ_create_acl(U8, U16, U32, U64, INODE, BYTES)                  \
+    PROTO_REQ_create(U8, U16, U32, U64, INODE, BYTES) BYTES(acl, ACL_BYTES_MAX)
+#define PROTO_REQ_mkdir_acl(U8, U16, U32, U64, INODE, BYTES)                   \
+    PROTO_REQ_mkdir(U8, U16, U32, U64, INODE, BYTES) BYTES(acl, ACL_BYTES_MAX)
+#define PROTO_REQ_mkdir_wide_acl(U8, U16, U32, U64, INODE, BYTES)              \
+    PROTO_REQ_mkdir_wide(U8, U16, U32, U64, INODE, BYTES) BYTES(acl, ACL_BYTES_MAX)
+#define PROTO_REQ_make_acl(U8, U16, U32, U64, INODE, BYTES)                    \
+    PROTO_REQ_make(U8, U16, U32, U64, INODE, BYTES) BYTES(acl, ACL_BYTES_MAX)
+#define PROTO_REQ_import_acl(U8, U16, U32, U64, INODE, BYTES)                  \
+    PROTO_REQ_import(U8, U16, U32, U64, INODE, BYTES) BYTES(acl, ACL_BYTES_MAX)
 /* Files whose names are gone and which we have open, u64 each. */
 #define PROTO_REQ_hold(U8, U16, U32, U64, INODE, BYTES)                        \
     BYTES(inos, PROTO_HOLDS_MAX * 8) U8(is_drop)
@@ -594,12 +614,19 @@
     U8(is_away)      /* kept elsewhere: ask its home by getattr */             \
     U64(object_size) /* of the home's column */                                \
     U64(object_mtime_ns)                                                       \
-    BYTES(data, PROTO_INLINE_MAX) /* a link's text; a small file's bytes */
+    BYTES(data, PROTO_INLINE_MAX) /* a link's text; a small file's bytes, if   \
+                                     wanted; else acl_pair_encode() */
 #define PROTO_REP_lookup_leased(U8, U16, U32, U64, INODE, BYTES)               \
     PROTO_REP_lookup(U8, U16, U32, U64, INODE, BYTES) U16(lease_ms) /* or 0 */
 #define PROTO_REP_create(U8, U16, U32, U64, INODE, BYTES)                      \
     INODE(inode) U8(is_new) U8(is_away) /* as lookup */
 #define PROTO_REP_mkdir(U8, U16, U32, U64, INODE, BYTES) INODE(inode)
+#define PROTO_REP_acl_set PROTO_REP_mkdir
+#define PROTO_REP_create_acl PROTO_REP_create
+#define PROTO_REP_mkdir_acl PROTO_REP_mkdir
+#define PROTO_REP_mkdir_wide_acl PROTO_REP_mkdir_wide
+#define PROTO_REP_make_acl PROTO_REP_make
+#define PROTO_REP_import_acl PROTO_REP_import
 #define PROTO_REP_unlink(U8, U16, U32, U64, INODE, BYTES) U64(ino)
 #define PROTO_REP_rmdir(U8, U16, U32, U64, INODE, BYTES) U64(ino)
 #define PROTO_REP_readdir(U8, U16, U32, U64, INODE, BYTES)                     \

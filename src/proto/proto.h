@@ -11,6 +11,7 @@
 #ifndef CAPSTAN_PROTO_H
 #define CAPSTAN_PROTO_H
 
+#include "base/acl.h"
 #include "base/cred.h"
 #include "base/ec.h"
 #include "base/inode.h"

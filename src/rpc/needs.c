@@ -2,6 +2,7 @@
 #include "rpc/needs.h"
 
 #include "proto/file_locks.h"
+#include "proto/inherit.h"
 #include "proto/wire.h"
 
 #define CHANGES_NAMES (PASS_WRITE | PASS_EXEC)
@@ -192,6 +193,7 @@ static enum needs_kind fill(unsigned opcode, const union proto_req *req,
         add(list, req->xattr_get.ino, 0);
         break;
     case PROTO_OP_xattr_set:
+    case PROTO_OP_acl_set: /* which begins alike */
         add(list, req->xattr_set.ino, 0);
         break;
     case PROTO_OP_set_striped:
@@ -286,7 +288,7 @@ enum needs_kind needs_of(unsigned opcode, const union proto_req *req,
                          struct need *needs, unsigned *count_out)
 {
     struct list list = {needs, 0};
-    enum needs_kind kind = fill(opcode, req, &list);
+    enum needs_kind kind = fill(proto_take_acl(opcode, req, NULL), req, &list);
 
     *count_out = list.count;
     return kind;

@@ -165,8 +165,12 @@ struct rpc_request {
     rpc_replying_fn *replying; /* the server's own; it gets serve_ctx */
     bool is_granted;           /* the same: the request came in GRANT_READ */
     struct proto_rep_grant_read grant;
+    struct proto_bytes acl; /* the same: the default ACL that it brought */
+    uint64_t judged_ino;    /* the same: an inode with an ACL, or 0; and */
+    uint16_t judged_rights; /* the caller's rights to it, for its pass */
     struct rpc_session *session; /* rpc's own from here */
     uint64_t session_id;         /* which it had when the request came */
+    uint16_t sent_opcode;        /* the server may change `opcode` */
     struct rpc *rpc;
     void *buffer;
     struct rpc_request *prev, *next;

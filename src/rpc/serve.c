@@ -299,7 +299,7 @@ static bool serve_session(struct rpc *rpc, struct rpc_session *session,
     session->active++;
     session_touch(rpc, session);
     rpc->active++;
-    request->opcode = header->opcode;
+    request->opcode = request->sent_opcode = header->opcode;
     request->client = session->client;
     request->number = header->request;
     request->floor = session->floor;
@@ -313,6 +313,7 @@ static bool serve_session(struct rpc *rpc, struct rpc_session *session,
     request->passes = body + header->body;
     request->replying = NULL;
     request->is_granted = false;
+    request->judged_ino = 0;
     request->session = session;
     request->session_id = session->id;
     request->rpc = rpc;
@@ -438,7 +439,7 @@ void rpc_reply(struct rpc_request *request, int rc, const union proto_rep *rep,
     if (rc != 0)
         rpc_count(rpc, rc == -ERR_BUSY || rc == -EAGAIN ? COUNTER_busy
                                                         : COUNTER_errors);
-    header = reply_header(rpc, request->opcode, request->number,
+    header = reply_header(rpc, request->sent_opcode, request->number,
                           session->address, rc);
     header.session = session->id;
     if (rc == 0)

@@ -166,6 +166,8 @@ static int check_need(const struct access *access,
         return 0;
     if (!pass_is_current(&pass, now_s(access)))
         return too_old(access, &pass, text);
+    if ((pass.rights & PASS_SPLIT) && (all & PASS_EXEC))
+        pass.rights &= (uint16_t)~PASS_WRITE;
     if ((pass.rights & all) != all ||
         (need->any != 0 && (pass.rights & need->any) == 0))
         return -EACCES;
@@ -245,6 +247,9 @@ static void set_identity(const struct access *access,
         break;
     case PROTO_OP_xattr_set:
         body->xattr_set.cred = cred;
+        break;
+    case PROTO_OP_acl_set:
+        body->acl_set.cred = cred;
         break;
     case PROTO_OP_tier_get:
         body->tier_get.cred = cred;
@@ -349,6 +354,8 @@ static void add_inode(struct access *access, const struct rpc_request *request,
 {
     struct pass pass = pass_of(&request->caller->cred, inode, now_s(access));
 
+    if (request->judged_ino == inode->ino)
+        pass.rights = request->judged_rights;
     if (inode->type == INODE_FILE && access->target->level >= LEVEL_2)
         pass.gid = inode_is_coded(inode) ? 0 : inode->turn;
     if (inode->type == INODE_FILE)
@@ -452,6 +459,7 @@ unsigned access_issue(void *ctx, const struct rpc_request *request,
     case PROTO_OP_tier_set:
     case PROTO_OP_fetch_claim:
     case PROTO_OP_undelete_dir:
+    case PROTO_OP_acl_set:
     case PROTO_OP_make: /* replies begin alike */
         add_inode(access, request, &rep->make.inode, 0);
         break;

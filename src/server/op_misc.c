@@ -11,6 +11,7 @@
 #include "base/release.h"
 #include "map/slices.h"
 #include "proto/records.h"
+#include "proto/inherit.h"
 #include "server/access.h"
 #include "server/adopt.h"
 #include "server/check/damage.h"
@@ -88,6 +89,7 @@ static op_fn *const handlers[] = {
     [PROTO_OP_repair] = op_repair,
     [PROTO_OP_xattr_get] = op_xattr_get,
     [PROTO_OP_xattr_set] = op_xattr_set,
+    [PROTO_OP_acl_set] = op_acl_set,
     [PROTO_OP_entry_lock] = op_part,
     [PROTO_OP_entry_lock_for] = op_part,
     [PROTO_OP_entry_settle] = op_part,
@@ -151,10 +153,12 @@ void op_dispatch(void *ctx, struct rpc_request *request)
 {
     struct srv_target *target = ctx;
     char text[PROTO_TEXT_MAX] = "";
-    int rc = target->access != NULL
-                 ? access_admit(target->access, request, text)
-                 : 0;
+    int rc = 0;
 
+    request->opcode =
+        proto_take_acl(request->opcode, &request->body, &request->acl);
+    if (target->access != NULL)
+        rc = access_admit(target->access, request, text);
     if (request->features & PROTO_IS_MOUNT)
         mounts_see(&target->mounts);
     if (rc == 0 && request->opcode == PROTO_OP_grant_read)

@@ -174,6 +174,7 @@ op_fn op_unlink, op_rmdir, op_link, op_rename;               /* op_change.c */
 op_fn op_undelete;
 op_fn op_part;                                               /* change_part.c */
 op_fn op_xattr_get, op_xattr_set;                            /* op_xattr.c */
+op_fn op_acl_set;                                            /* acls.c */
 op_fn op_check, op_repair;                                   /* op_check.c */
 op_fn op_record_get, op_record_put, op_over_quota;           /* op_records.c */
 op_fn op_quota_refuse;

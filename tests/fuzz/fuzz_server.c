@@ -198,6 +198,19 @@ static void fill_who(struct fuzz *f, struct proto_bytes *cred, uint8_t *may)
     *may = (uint8_t)any(f, 8);
 }
 
+/* A valid ACL, or one with a wrong tag. */
+static struct proto_bytes any_acl(struct fuzz *f)
+{
+    static uint8_t bytes[ACL_BYTES_MAX];
+    struct acl acl = {.count = 6};
+
+    for (unsigned i = 0; i < acl.count; i++)
+        acl.entries[i] = (struct acl_entry){
+            (uint16_t)(any(f, 12) == 0 ? any(f, 64) : 1u << i),
+            (uint16_t)any(f, 8), (uint32_t)any(f, 3)};
+    return (struct proto_bytes){bytes, (uint32_t)acl_encode(&acl, bytes)};
+}
+
 /* Inodes, links, renames, and what targets say to each other. */
 static void fill_inode(struct fuzz *f, uint16_t opcode, union proto_req *req)
 {
@@ -247,6 +260,19 @@ static void fill_inode(struct fuzz *f, uint16_t opcode, union proto_req *req)
         req->xattr_set.flags = (uint8_t)any(f, 4);
         req->xattr_set.is_removal = (uint8_t)any(f, 2);
         fill_who(f, &req->xattr_set.cred, &may);
+        break;
+    case PROTO_OP_acl_set:
+        req->acl_set.ino = any(f, 2) == 0 ? 1 : any_ino(f);
+        req->acl_set.kind = (uint8_t)any(f, 3);
+        req->acl_set.acl = any_acl(f);
+        fill_who(f, &req->acl_set.cred, &may);
+        break;
+    case PROTO_OP_create_acl:
+    case PROTO_OP_mkdir_acl: /* parent and name come first in both */
+        req->mkdir.parent = 1;
+        req->mkdir.text = any_name(f);
+        *(opcode == PROTO_OP_mkdir_acl ? &req->mkdir_acl.acl
+                                       : &req->create_acl.acl) = any_acl(f);
         break;
     case PROTO_OP_hold:
         req->hold.inos = (struct proto_bytes){f->data, (uint32_t)any(f, 4096)};

@@ -2,6 +2,7 @@
 /*
  * Access rights of a caller that makes its messages without the library.
  */
+#include "proto/inherit.h"
 #include "tests/sim/access_fixture.h"
 
 /* A caller without the library. */
@@ -124,6 +125,9 @@ static union proto_req request(uint16_t opcode)
     case PROTO_OP_mkdir:
     case PROTO_OP_mkdir_wide:
     case PROTO_OP_make:
+#define X(name) case PROTO_OP_##name##_acl:
+        PROTO_INHERITING(X)
+#undef X
     case PROTO_OP_import:
     case PROTO_OP_unlink:
     case PROTO_OP_rmdir:

@@ -231,7 +231,7 @@ static void test_extended_attributes(void)
                                       CAPSTAN_XATTR_MAX + 1, 0),
                     -E2BIG);
     CU_ASSERT_EQUAL(
-        capstan_xattr_get(s(0), ino, "system.posix_acl_access", value, 8, &len),
+        capstan_xattr_get(s(0), ino, "system.nfs4_acl", value, 8, &len),
         -EOPNOTSUPP);
     CU_ASSERT_EQUAL(capstan_xattr_remove(s(0), ino, "user.b"), 0);
     CU_ASSERT_EQUAL(capstan_xattr_remove(s(0), ino, "user.b"), -ENODATA);

@@ -14,12 +14,14 @@
 #include <capstan/batch.h>
 #pragma GCC visibility pop
 
+#include "client/files/acl.h"
 #include "client/paths/lookup.h"
 
 /* The state of one file during the rounds of one public call. */
 struct batch_slot {
     struct capstan_batch_file *file;
     struct cli_call call; /* of a transfer, only the target is set */
+    struct cli_new made;  /* what its CREATE carries */
     struct capstan_file *opened;
     struct capstan_request *request;
     uint64_t moved;     /* by that */

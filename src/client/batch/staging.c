@@ -34,7 +34,11 @@ static int begin_create(struct batch *batch, struct batch_slot *slot)
         rc = cli_may_insert(session, &name, cli_deadline(session), name.text,
                             &dir);
     if (rc == 0)
-        cli_create_init(session, &name, &dir, &file->layout,
+        rc = cli_inherit(session, &dir, INODE_FILE,
+                         cli_mode(file->layout.mode, CLI_MODE_FILE),
+                         &slot->made);
+    if (rc == 0)
+        cli_create_init(session, &name, &slot->made, &file->layout,
                         CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_EXCL, &slot->call);
     return rc;
 }
@@ -158,7 +162,7 @@ static int begin_setattr(struct batch *batch, struct batch_slot *slot)
         change.valid &= ~(unsigned)CAPSTAN_SET_UID;
     if (change.gid == inode->gid)
         change.valid &= ~(unsigned)CAPSTAN_SET_GID;
-    if (change.mode == inode->mode)
+    if (change.mode == inode_mode(inode))
         change.valid &= ~(unsigned)CAPSTAN_SET_MODE;
     cli_setattr_init(batch->session, inode->ino, &change, &slot->call);
     return change.valid != 0 ? 0 : BATCH_SKIP;

@@ -102,7 +102,7 @@ static int follow_up(struct capstan_session *session,
 
     if (inode->type == INODE_DIR)
         cli_attrs_forget(session->dirs, inode->ino);
-    if (inode->type == INODE_FILE && inode->special != 0 &&
+    if (inode->type == INODE_FILE && inode_has_xattrs(inode) &&
         (change->valid & CHANGE_MTIME) && !inode_is_sealed(inode))
         cli_touch_records(session, inode->ino);
     if (change->valid & SETS_MTIME) {

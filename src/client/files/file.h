@@ -24,10 +24,11 @@ int cli_opened(const struct inode *inode, struct capstan_opened **opened_out);
 int cli_open_found(struct capstan_session *session, const char *path,
                    const struct inode *inode, struct capstan_file **file_out);
 
-/** Prepare CREATE of a name in the directory `dir`. @param layout  may be NULL. */
+/** Prepare CREATE of a name. @param layout  may be NULL. */
 struct cli_name;
+struct cli_new;
 void cli_create_init(const struct capstan_session *session,
-                     const struct cli_name *name, const struct inode *dir,
+                     const struct cli_name *name, const struct cli_new *made,
                      const struct capstan_layout *layout, unsigned flags,
                      struct cli_call *call);
 

@@ -98,10 +98,13 @@ static int look_at(struct capstan_session *session, uint64_t dir,
                        cli_dir_is_gone(session, dir, cli_deadline(session))
                    ? -ESTALE
                    : rc;
-    if (!(flags & CAPSTAN_LOOKUP_QUICK))
-        return cli_stat_full(session, found, cli_deadline(session), name, stat_out);
-    cli_stat_quick(stat_out, found);
-    return 0;
+    if (flags & CAPSTAN_LOOKUP_QUICK)
+        cli_stat_quick(stat_out, found);
+    else
+        rc = cli_stat_full(session, found, cli_deadline(session), name, stat_out);
+    if (rc == 0)
+        cli_stat_restrict(session, &found->inode, stat_out);
+    return rc;
 }
 
 int capstan_lookup_at(struct capstan_session *session, uint64_t dir,
@@ -154,7 +157,10 @@ int capstan_inode_setattr(struct capstan_session *session, uint64_t ino,
         return rc;
     if (change->valid & CAPSTAN_SET_SIZE)
         return capstan_inode_stat(session, ino, stat_out);
-    return cli_stat_full(session, &found, deadline, "change", stat_out);
+    rc = cli_stat_full(session, &found, deadline, "change", stat_out);
+    if (rc == 0)
+        cli_stat_restrict(session, &found.inode, stat_out);
+    return rc;
 }
 
 int capstan_inode_access(struct capstan_session *session, uint64_t ino,

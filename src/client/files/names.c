@@ -11,7 +11,6 @@
  */
 #include "client/files/names.h"
 
-#include "base/umask.h"
 #include "client/files/orphans.h"
 #include "client/grants/grants.h"
 
@@ -30,7 +29,7 @@ void cli_stat_set(struct capstan_stat *stat, const struct inode *inode,
     memset(stat, 0, sizeof(*stat));
     stat->ino = inode->ino;
     stat->type = (enum capstan_type)inode->type;
-    stat->mode = inode->mode;
+    stat->mode = inode_mode(inode);
     stat->uid = inode->uid;
     stat->gid = inode->gid;
     stat->nlink = inode->nlink;
@@ -98,8 +97,8 @@ uint32_t cli_mode(uint32_t mode, uint32_t usual)
     uint32_t bits = mode & CLI_MODE_MASK;
 
     if (mode & CAPSTAN_MODE_EXACT)
-        return bits;
-    return (bits != 0 ? bits : usual) & ~umask_read();
+        return mode;
+    return bits != 0 ? bits : usual;
 }
 
 static void forget(struct capstan_session *session, const struct cli_name *name)
@@ -113,16 +112,17 @@ static void forget(struct capstan_session *session, const struct cli_name *name)
 
 static void make_init(const struct capstan_session *session,
                       const struct cli_make *make, const struct cli_name *name,
-                      const struct inode *inode, struct cli_call *call)
+                      const struct cli_new *made, struct cli_call *call)
 {
     struct proto_req_make *req = &call->req.make;
 
     memset(call, 0, sizeof(*call));
     call->target = cli_name_owner(session, name);
+    call->acl = cli_new_acl(made);
     if (make->type == INODE_DIR) {
         call->opcode = PROTO_OP_mkdir;
         call->req.mkdir = (struct proto_req_mkdir){
-            name->parent, cli_text(name), inode->mode, inode->uid, inode->gid};
+            name->parent, cli_text(name), made->mode, made->uid, made->gid};
         return;
     }
     call->opcode = PROTO_OP_make;
@@ -130,9 +130,9 @@ static void make_init(const struct capstan_session *session,
         .parent = name->parent,
         .text = cli_text(name),
         .type = (uint8_t)make->type,
-        .mode = inode->mode,
-        .uid = inode->uid,
-        .gid = inode->gid,
+        .mode = made->mode,
+        .uid = made->uid,
+        .gid = made->gid,
         .special = make->special,
     };
     if (make->link != NULL)
@@ -144,15 +144,13 @@ static int make_call(struct capstan_session *session,
                      const struct cli_make *make, const struct cli_name *name,
                      const struct inode *dir, uint64_t deadline_ns)
 {
-    struct inode inode = {.type = make->type,
-                          .mode = make->mode,
-                          .uid = session->cred.uid,
-                          .gid = session->cred.gid};
+    struct cli_new made;
     struct cli_call call;
-    int rc;
+    int rc = cli_inherit(session, dir, make->type, make->mode, &made);
 
-    cred_inherit(dir, &inode);
-    make_init(session, make, name, &inode, &call);
+    if (rc != 0)
+        return rc;
+    make_init(session, make, name, &made, &call);
     if (make->type == INODE_DIR)
         rc = cli_mkdir_call(session, make, dir, deadline_ns, &call);
     else if ((rc = cli_call(session, &call, deadline_ns)) != 0)
@@ -162,6 +160,7 @@ static int make_call(struct capstan_session *session,
     cli_names_changed(session, call.target);
     /* The replies of MKDIR and MAKE are alike. */
     cli_stat_set(make->stat_out, &call.rep.make.inode, 0);
+    cli_stat_restrict(session, &call.rep.make.inode, make->stat_out);
     return 0;
 }
 
@@ -353,7 +352,7 @@ static int may_move(struct capstan_session *session,
 {
     if (inode->type != INODE_DIR || args->from.parent == name->parent)
         return 0;
-    return cred_may(&session->cred, inode, CRED_WRITE) == 0
+    return cli_dir_may(session, inode, CRED_WRITE) == 0
                ? 0
                : cli_fail(session, -EACCES, "%s: moved directory", args->what);
 }
@@ -390,7 +389,7 @@ static int may_take(struct capstan_session *session,
     rc = cli_dir_attrs(session, name->parent, deadline_ns, what, &dir);
     if (rc != 0)
         return rc;
-    if (cred_may(&session->cred, &dir, CRED_EXEC | CRED_WRITE) != 0)
+    if (cli_dir_may(session, &dir, CRED_EXEC | CRED_WRITE) != 0)
         return cli_fail(session, -EACCES, "%s: directory", what);
     rc = cli_may_remove(session, name, deadline_ns, what, victim_out);
     if (rc == 0)

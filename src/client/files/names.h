@@ -9,6 +9,7 @@
 #ifndef CAPSTAN_CLIENT_NAMES_H
 #define CAPSTAN_CLIENT_NAMES_H
 
+#include "client/files/acl.h"
 #include "client/io/size.h"
 #include "client/paths/lookup.h"
 #include "client/paths/path.h"
@@ -17,7 +18,7 @@
 #define CLI_MODE_DIR 0777u
 #define CLI_MODE_FILE 0666u
 
-/** The permission bits of something new, as capstan/session.h tells.
+/** The mode of something new (capstan/session.h), for cli_inherit().
  *  @param usual  what no bits at all stand for. */
 uint32_t cli_mode(uint32_t mode, uint32_t usual);
 

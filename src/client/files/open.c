@@ -70,27 +70,21 @@ static void set_layout(const struct capstan_session *session,
 }
 
 void cli_create_init(const struct capstan_session *session,
-                     const struct cli_name *name, const struct inode *dir,
+                     const struct cli_name *name, const struct cli_new *made,
                      const struct capstan_layout *layout, unsigned flags,
                      struct cli_call *call)
 {
-    uint32_t mode = layout != NULL ? layout->mode : 0;
-    struct inode inode = {.type = INODE_FILE,
-                          .mode = cli_mode(mode, CLI_MODE_FILE),
-                          .uid = session->cred.uid,
-                          .gid = session->cred.gid};
-
-    cred_inherit(dir, &inode);
     *call = (struct cli_call){
         .target = cli_name_owner(session, name),
         .opcode = PROTO_OP_create,
+        .acl = cli_new_acl(made),
         .req.create =
             {
                 .parent = name->parent,
                 .text = cli_text(name),
-                .mode = inode.mode,
-                .uid = inode.uid,
-                .gid = inode.gid,
+                .mode = made->mode,
+                .uid = made->uid,
+                .gid = made->gid,
                 .is_exclusive = (flags & CAPSTAN_OPEN_EXCL) != 0,
                 .may = (uint8_t)may_of(flags),
                 .cred = cli_cred(session),
@@ -148,9 +142,15 @@ static int create_call(struct capstan_session *session, struct open_args *args,
                        uint64_t deadline_ns)
 {
     const struct proto_rep_create *rep;
+    uint32_t mode = args->layout != NULL ? args->layout->mode : 0;
+    struct cli_new made;
     struct cli_call call;
+    int rc = cli_inherit(session, dir, INODE_FILE,
+                         cli_mode(mode, CLI_MODE_FILE), &made);
 
-    cli_create_init(session, name, dir, args->layout, args->file->flags, &call);
+    if (rc != 0)
+        return rc;
+    cli_create_init(session, name, &made, args->layout, args->file->flags, &call);
     if (cli_call(session, &call, deadline_ns) != 0)
         return cli_call_fail(session, &call, args->file->path);
     rep = &call.rep.create;
@@ -441,7 +441,9 @@ int capstan_file_opened(const struct capstan_file *file,
 int capstan_opened_may(const struct capstan_session *session,
                        const struct capstan_opened *opened, unsigned flags)
 {
-    return cred_may(&session->cred, &opened->inode, may_of(flags));
+    int rc = acl_may(&session->cred, &opened->inode, NULL, may_of(flags));
+
+    return rc != 0 && inode_has_acls(&opened->inode) ? -EAGAIN : rc;
 }
 
 void capstan_opened_free(struct capstan_opened **opened_p)

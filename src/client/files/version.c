@@ -91,7 +91,7 @@ int capstan_file_version(struct capstan_file *file, uint64_t *version_out,
 
 bool capstan_file_lacks_xattrs(const struct capstan_file *file)
 {
-    return file->inode.special == 0;
+    return !inode_has_xattrs(&file->inode);
 }
 
 int capstan_inode_used(struct capstan_session *session, uint64_t ino)

@@ -31,7 +31,7 @@ static int read_hint(struct capstan_session *session,
     char *end;
     int rc;
 
-    if (parent->special == 0) /* it has never had an attribute */
+    if (!inode_has_xattrs(parent)) /* it has never had an attribute */
         return 0;
     rc = capstan_xattr_get(session, parent->ino, CAPSTAN_XATTR_DIR_NAMES,
                            hint->text, sizeof(hint->text) - 1, &len);

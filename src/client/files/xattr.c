@@ -7,6 +7,10 @@
  * Possible failure modes are: a room that is too small (-ERANGE; room 0 only
  * asks for the length); names and values over their limits.
  */
+#pragma GCC visibility push(default)
+#include <capstan/mount.h>
+#pragma GCC visibility pop
+
 #include "client/files/names.h"
 
 #include "base/err.h"
@@ -19,7 +23,8 @@
 #include <string.h>
 
 static_assert(CAPSTAN_XATTR_MAX == PROTO_XATTR_MAX &&
-                  CAPSTAN_XATTRS_MAX == PROTO_XATTRS_MAX,
+                  CAPSTAN_XATTRS_MAX == PROTO_XATTRS_MAX &&
+                  CAPSTAN_ACL_ENTRIES_MAX == ACL_ENTRIES_MAX,
               "the limits travel");
 
 struct room {
@@ -71,15 +76,41 @@ static int get(struct capstan_session *session, uint64_t ino, const char *name,
     return rc;
 }
 
+/* Only the first question needs XATTR_GET, which tells whether ACLs are kept. */
+static int get_acl(struct capstan_session *session, uint64_t ino,
+                   const char *name, struct room *room)
+{
+    uint8_t bytes[ACL_BYTES_MAX];
+    int rc;
+
+    if (!session->has_acls) {
+        rc = get(session, ino, name, room->bytes, room->size, &room->len);
+        session->has_acls = rc == 0 || rc == -ENODATA;
+        return rc;
+    }
+    rc = cli_acl_get(session, ino, acl_kind_of(name, strlen(name)), bytes);
+    if (rc < 0)
+        return rc;
+    rc = take(room, &(union proto_rep){.xattr_get.value = {bytes, (uint32_t)rc}});
+    return rc != 0 ? cli_fail(session, rc, "ACL") : 0;
+}
+
 int capstan_xattr_get(struct capstan_session *session, uint64_t ino,
                       const char *name, void *value, size_t room,
                       size_t *len_out)
 {
+    struct room got = {value, room, 0};
     int rc = cli_enter(session);
 
     if (rc == 0)
         rc = check_name(session, name);
-    return rc == 0 ? get(session, ino, name, value, room, len_out) : rc;
+    if (rc == 0)
+        rc = capstan_xattr_is_acl(name)
+                 ? get_acl(session, ino, name, &got)
+                 : get(session, ino, name, value, room, &got.len);
+    if (rc == 0)
+        *len_out = got.len;
+    return rc;
 }
 
 int capstan_xattr_list(struct capstan_session *session, uint64_t ino,
@@ -100,6 +131,9 @@ static int set(struct capstan_session *session, const char *name,
         rc = check_name(session, name);
     if (rc != 0)
         return rc;
+    if (capstan_xattr_is_acl(name))
+        return capstan_acl_set(session, req->ino, name, req->value.data,
+                               req->value.len, NULL);
     call->opcode = PROTO_OP_xattr_set;
     req->name.data = (const uint8_t *)name;
     req->name.len = (uint32_t)strlen(name);

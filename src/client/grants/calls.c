@@ -110,7 +110,10 @@ static int check_rights(const struct cli_call *call, const union proto_rep *rep)
         return 0;
     rc = proto_cred_decode(
         is_by_name ? &call->req.lookup.cred : &call->req.getattr.cred, &cred);
-    return rc == 0 ? cred_may(&cred, &rep->lookup.inode, may) : rc;
+    return rc == 0
+               ? acl_pair_may(&cred, &rep->lookup.inode, rep->lookup.data.data,
+                              rep->lookup.data.len, may)
+               : rc;
 }
 
 static void end(struct cli_call *call, int rc, const union proto_rep *rep)
@@ -228,7 +231,7 @@ static void store_found(struct capstan_grants *grants,
         cache_store(grants, node, &getattr, 0, reply);
 }
 
-/* Store a listed entry as the answer to its lookup. */
+/* Store a listed entry as the answer to its lookup. A listing has no ACLs. */
 static void store_entry(struct capstan_grants *grants,
                         const struct cli_call *call,
                         const struct proto_entry *entry)
@@ -265,7 +268,8 @@ static void store_page(struct capstan_grants *grants,
     struct proto_entry entry;
 
     while (proto_entry_decode(&at, end, &entry) == 0)
-        if (!entry.is_away && entry.text.len <= NAME_LEN_MAX)
+        if (!entry.is_away && entry.text.len <= NAME_LEN_MAX &&
+            !inode_has_acls(&entry.inode))
             store_entry(grants, call, &entry);
 }
 

@@ -30,6 +30,8 @@ struct attrs {
     uint64_t ino; /* the key */
     uint64_t until_ns;
     struct inode inode;
+    uint32_t acls_len;
+    uint8_t acls[];
 };
 
 struct hint {
@@ -180,22 +182,36 @@ void cli_attrs_forget(struct cli_dirs *dirs, uint64_t ino)
 }
 
 void cli_attrs_put(struct cli_dirs *dirs, const struct inode *inode,
-                   uint64_t now)
+                   const struct proto_bytes *acls, uint64_t now)
 {
     struct attrs *attrs;
 
     cli_attrs_forget(dirs, inode->ino);
     if (HASH_COUNT(dirs->attrs) >= CLI_DIRS_MAX)
         attrs_forget(dirs, dirs->attrs);
-    attrs = mem_calloc(1, sizeof(*attrs));
+    attrs = mem_calloc(1, sizeof(*attrs) + acls->len);
     if (attrs == NULL)
         return;
     attrs->ino = inode->ino;
     attrs->inode = *inode;
+    attrs->acls_len = acls->len;
+    if (acls->len > 0)
+        memcpy(attrs->acls, acls->data, acls->len);
     attrs->until_ns = now + CLI_DIRS_TTL_NS;
     HASH_ADD(hh, dirs->attrs, ino, sizeof(attrs->ino), attrs);
     if (attrs->hh.tbl == NULL)
         free(attrs);
+}
+
+struct proto_bytes cli_attrs_acls(struct cli_dirs *dirs,
+                                  const struct inode *inode)
+{
+    const struct attrs *attrs =
+        inode_has_acls(inode) ? attrs_find(dirs, inode->ino) : NULL;
+
+    if (attrs == NULL || attrs->inode.ctime_ns != inode->ctime_ns)
+        return (struct proto_bytes){NULL, 0};
+    return (struct proto_bytes){attrs->acls, attrs->acls_len};
 }
 
 bool cli_attrs_find(struct cli_dirs *dirs, uint64_t ino, uint64_t now,

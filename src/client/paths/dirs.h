@@ -12,7 +12,7 @@
 #ifndef CAPSTAN_CLIENT_DIRS_H
 #define CAPSTAN_CLIENT_DIRS_H
 
-#include "base/inode.h"
+#include "proto/proto.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -50,9 +50,13 @@ bool cli_dirs_is_in_use(struct cli_dirs *dirs, uint64_t parent,
 void cli_dirs_forget(struct cli_dirs *dirs, uint64_t parent, const char *text,
                      size_t len);
 
-/** The attributes of a directory. */
+/** The attributes of a directory. @param acls  as acl_pair_encode() wrote them. */
 void cli_attrs_put(struct cli_dirs *dirs, const struct inode *inode,
-                   uint64_t now);
+                   const struct proto_bytes *acls, uint64_t now);
+/** Return the ACLs that came with these attributes, until the cache changes; or
+ *  nothing. */
+struct proto_bytes cli_attrs_acls(struct cli_dirs *dirs,
+                                  const struct inode *inode);
 bool cli_attrs_find(struct cli_dirs *dirs, uint64_t ino, uint64_t now,
                     struct inode *inode_out);
 void cli_attrs_forget(struct cli_dirs *dirs, uint64_t ino);

@@ -43,6 +43,10 @@ static int take_reply(void *ctx, const union proto_rep *reply)
             return -ERR_PROTOCOL;
         memcpy(session->link, data->data, data->len);
         session->link_len = data->len;
+    } else if (rep->inode.type == INODE_DIR) {
+        if (!rep->is_away)
+            cli_attrs_put(session->dirs, &rep->inode, data,
+                          clock_now(session->clock));
     } else if (found->data != NULL && data->len <= found->want) {
         if (data->len > 0)
             memcpy(found->data, data->data, data->len);
@@ -70,8 +74,6 @@ int cli_getattr(struct capstan_session *session, uint64_t ino,
     if (cli_call(session, &call, deadline_ns) != 0)
         return cli_call_fail(session, &call, what);
     found->epoch = call.rpc.epoch;
-    if (found->inode.type == INODE_DIR)
-        cli_attrs_put(session->dirs, &found->inode, clock_now(session->clock));
     return 0;
 }
 
@@ -80,7 +82,6 @@ static void remember(struct capstan_session *session,
 {
     const struct inode *inode = &found->inode;
     struct cli_dir dir = {.ino = inode->ino, .type = inode->type};
-    uint64_t now = clock_now(session->clock);
 
     if (inode->type == INODE_SYMLINK) {
         dir.link = session->link;
@@ -92,8 +93,6 @@ static void remember(struct capstan_session *session,
     else if (inode->type != INODE_DIR && inode->type != INODE_SYMLINK)
         cli_hint_put(session->dirs, name->parent, name->text, name->len,
                      inode->ino);
-    if (inode->type == INODE_DIR)
-        cli_attrs_put(session->dirs, inode, now);
 }
 
 /* Send LOOKUP, with a lease if one is wanted and servers give them. The lease
@@ -196,6 +195,14 @@ int cli_dir_attrs(struct capstan_session *session, uint64_t dir,
     return 0;
 }
 
+int cli_dir_may(const struct capstan_session *session, const struct inode *dir,
+                unsigned mask)
+{
+    struct proto_bytes acls = cli_attrs_acls(session->dirs, dir);
+
+    return acl_pair_may(&session->cred, dir, acls.data, acls.len, mask);
+}
+
 bool cli_is_free(const struct capstan_session *session)
 {
     return (session->cred.is_checked || session->cred.uid == 0) &&
@@ -218,7 +225,7 @@ int cli_may_search(struct capstan_session *session, uint64_t dir,
     rc = cli_dir_attrs(session, dir, deadline_ns, what, &inode);
     if (rc != 0)
         return rc;
-    return refuse(session, cred_may(&session->cred, &inode, CRED_EXEC), what);
+    return refuse(session, cli_dir_may(session, &inode, CRED_EXEC), what);
 }
 
 /* A refusal gives way to what a look would have told first. */
@@ -227,7 +234,7 @@ static int look_first(struct capstan_session *session,
                       const char *what, const struct inode *dir, int if_there)
 {
     struct cli_found found = {.want = 0};
-    int rc = cred_may(&session->cred, dir, CRED_EXEC);
+    int rc = cli_dir_may(session, dir, CRED_EXEC);
 
     if (rc == 0)
         rc = cli_lookup(session, name, deadline_ns, what, &found);
@@ -245,7 +252,7 @@ int cli_may_insert(struct capstan_session *session, const struct cli_name *name,
 
     if (rc != 0)
         return rc;
-    if (cred_may(&session->cred, dir_out, CRED_EXEC | CRED_WRITE) == 0)
+    if (cli_dir_may(session, dir_out, CRED_EXEC | CRED_WRITE) == 0)
         return 0;
     return look_first(session, name, deadline_ns, what, dir_out, -EEXIST);
 }
@@ -280,7 +287,7 @@ int cli_may_remove(struct capstan_session *session, const struct cli_name *name,
     rc = cli_dir_attrs(session, name->parent, deadline_ns, what, &dir);
     if (rc != 0)
         return rc;
-    if (cred_may(&session->cred, &dir, CRED_EXEC | CRED_WRITE) != 0)
+    if (cli_dir_may(session, &dir, CRED_EXEC | CRED_WRITE) != 0)
         return look_first(session, name, deadline_ns, what, &dir, -EACCES);
     return check_sticky(session, name, deadline_ns, what, &dir, only_out);
 }

@@ -49,6 +49,11 @@ int cli_dir_attrs(struct capstan_session *session, uint64_t dir,
                   uint64_t deadline_ns, const char *what,
                   struct inode *inode_out);
 
+/** May the identity do this in a directory that was just looked up, or returned by
+ *  cli_dir_attrs()? @return 0 or -EACCES, without a text. */
+int cli_dir_may(const struct capstan_session *session, const struct inode *dir,
+                unsigned mask);
+
 /** May names be looked for in it? @return 0, -EACCES, and as above. */
 int cli_may_search(struct capstan_session *session, uint64_t dir,
                    uint64_t deadline_ns, const char *what);

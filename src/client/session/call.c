@@ -14,6 +14,7 @@
  */
 #include "client/session/call.h"
 
+#include "proto/inherit.h"
 
 #include <string.h>
 
@@ -42,6 +43,8 @@ void cli_call_start(struct capstan_session *session, struct cli_call *call,
     call->rpc.target = call->target;
     call->rpc.place = call->place;
     call->rpc.opcode = call->opcode;
+    if (call->acl.len > 0)
+        call->rpc.opcode = proto_add_acl(call->opcode, &call->req, call->acl);
     call->rpc.req = &call->req;
     call->rpc.deadline_ns = call->deadline_ns = deadline_ns;
     if (deadline_ns == session->postponed.from_ns)

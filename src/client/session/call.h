@@ -24,6 +24,7 @@ struct cli_call {
     uint8_t place; /* as rpc_call's */
     uint16_t opcode;
     union proto_req req;
+    struct proto_bytes acl; /* the default ACL that a new name inherits */
     cli_take_fn *take; /* or NULL */
     void *take_ctx;
     /* results */

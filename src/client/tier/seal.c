@@ -386,15 +386,19 @@ static int import_name(struct capstan_session *session,
     struct cli_call call = {.target = cli_name_owner(session, name),
                             .opcode = PROTO_OP_import,
                             .req.import = import->req};
-    struct inode dir, inode = {.type = INODE_FILE, .gid = session->cred.gid};
+    struct cli_new made;
+    struct inode dir;
     int rc = cli_may_insert(session, name, deadline_ns, import->what, &dir);
 
+    if (rc == 0)
+        rc = cli_inherit(session, &dir, INODE_FILE, import->req.mode, &made);
     if (rc != 0)
         return rc;
-    cred_inherit(&dir, &inode);
+    call.acl = cli_new_acl(&made);
+    call.req.import.mode = made.mode;
     call.req.import.parent = name->parent;
     call.req.import.text = cli_text(name);
-    call.req.import.gid = inode.gid;
+    call.req.import.gid = made.gid;
     cli_dirs_forget(session->dirs, name->parent, name->text, name->len);
     if (cli_call(session, &call, deadline_ns) != 0)
         return cli_call_fail(session, &call, import->what);

@@ -94,20 +94,36 @@ static bool leads_to_option(const struct trash_walk *walk,
            (place->parent == NULL || *place->rest != '\0');
 }
 
+/* Return a mode that grants no more than a directory's access ACL. */
+static uint32_t plain_mode(const struct inode *dir)
+{
+    uint32_t others = inode_has_acl(dir, ACL_KIND_ACCESS) ? S_IRWXG | S_IRWXO : 0;
+
+    return (inode_mode(dir) & ~others) | (dir->mode & others);
+}
+
 /* True if `old` may be restored into `now`, which has its name: same owner and
- * no wider access, or the caller's own directory under the option `to`. */
-static bool may_merge(const struct trash_walk *walk, const struct inode *old,
+ * no wider access, or the caller's own directory under the option `to`. An
+ * access ACL counts as wider unless it is the same. */
+static bool may_merge(const struct trash_walk *walk,
+                      const struct cli_trash_dir *removed,
                       const struct inode *now)
 {
-    uint32_t granted = old->mode & S_IRWXO;
+    const struct inode *old = &removed->inode;
+    uint32_t granted = plain_mode(old) & S_IRWXO;
 
     if (now->type != INODE_DIR)
         return false;
     if (walk->options->to != NULL && now->uid == walk->session->cred.uid)
         return true;
-    granted |= now->gid == old->gid ? old->mode & S_IRWXG : granted << 3;
+    if (inode_has_acl(now, ACL_KIND_ACCESS))
+        return now->uid == old->uid && now->gid == old->gid &&
+               cli_trash_acls_hash(cli_attrs_acls(walk->session->dirs, now)) ==
+                   removed->acls_hash &&
+               inode_has_acls(old);
+    granted |= now->gid == old->gid ? plain_mode(old) & S_IRWXG : granted << 3;
     return now->uid == old->uid &&
-           (now->mode & (S_IRWXG | S_IRWXO) & ~granted) == 0;
+           (inode_mode(now) & (S_IRWXG | S_IRWXO) & ~granted) == 0;
 }
 
 /* Use the existing directory of this name as `dest`. One remade from the
@@ -120,7 +136,7 @@ static int adopt(struct trash_walk *walk, struct trash_place *place)
 
     if (rc != 0)
         return rc;
-    if (!may_merge(walk, old, &now))
+    if (!may_merge(walk, &place->dir, &now))
         return -EEXIST;
     place->dest = now.ino;
     place->is_remade = now.atime_ns == old->atime_ns;
@@ -149,7 +165,7 @@ static void copy_init(const struct capstan_session *session,
     *req = (struct proto_req_mkdir){
         place->parent->dest,
         {(const uint8_t *)place->name, (uint32_t)strlen(place->name)},
-        old->mode,
+        plain_mode(old),
         old->uid,
         old->gid};
     if (cli_is_free(session))

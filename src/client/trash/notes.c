@@ -21,19 +21,57 @@ static void stat_init(const struct capstan_session *session, uint64_t dir,
         .req.trash_stat = {.ino = ino, .dir = dir, .removed_ns = removed_ns}};
 }
 
+/* A user sees a directory's trash with read and search permission, and write
+ * permission or ownership. Servers enforce it for ordinary users. */
+static void weigh(const struct cred *cred, struct proto_bytes acls,
+                  struct cli_trash_dir *dir)
+{
+    const struct inode *inode = &dir->inode;
+    unsigned more = cred_owns(cred, inode) ? CRED_EXEC : CRED_EXEC | CRED_WRITE;
+
+    dir->may_see = acl_pair_may(cred, inode, acls.data, acls.len, more) == 0 &&
+                   acl_pair_may(cred, inode, acls.data, acls.len, CRED_READ) == 0;
+    dir->acls_hash = cli_trash_acls_hash(acls);
+}
+
+struct removed {
+    const struct cred *cred;
+    struct cli_trash_dir *entry;
+};
+
+static int take_removed(void *ctx, const union proto_rep *rep)
+{
+    const struct removed *removed = ctx;
+
+    removed->entry->inode = rep->trash_stat.inode;
+    weigh(removed->cred, rep->trash_stat.xattrs, removed->entry);
+    return 0;
+}
+
+static int stat_removed(struct capstan_session *session, uint64_t dir,
+                        struct cli_trash_dir *entry)
+{
+    struct removed removed = {&session->cred, entry};
+    struct cli_call call;
+
+    stat_init(session, dir, entry->ino, entry->removed_ns, &call);
+    call.req.trash_stat.wants_pass = true;
+    call.take = take_removed;
+    call.take_ctx = &removed;
+    if (cli_call(session, &call, cli_deadline(session)) == -ENOENT)
+        call.rc = -ESTALE;
+    return call.rc != 0 ? cli_call_fail(session, &call, "trash") : 0;
+}
+
 int cli_trash_stat(struct capstan_session *session, uint64_t dir, uint64_t ino,
                    uint64_t removed_ns, struct inode *inode_out)
 {
-    struct cli_call call;
+    struct cli_trash_dir entry = {.ino = ino, .removed_ns = removed_ns};
+    int rc = stat_removed(session, dir, &entry);
 
-    stat_init(session, dir, ino, removed_ns, &call);
-    call.req.trash_stat.wants_pass = true;
-    if (cli_call(session, &call, cli_deadline(session)) == -ENOENT)
-        call.rc = -ESTALE;
-    if (call.rc != 0)
-        return cli_call_fail(session, &call, "trash");
-    *inode_out = call.rep.trash_stat.inode;
-    return 0;
+    if (rc == 0)
+        *inode_out = entry.inode;
+    return rc;
 }
 
 int cli_trash_dir_refresh(struct capstan_session *session,
@@ -48,11 +86,12 @@ int cli_trash_dir_refresh(struct capstan_session *session,
         cli_attrs_forget(session->dirs, dir->ino);
         rc = cli_dir_attrs(session, dir->ino, cli_deadline(session), "trash",
                            &dir->inode);
+        if (rc == 0)
+            weigh(&session->cred, cli_attrs_acls(session->dirs, &dir->inode), dir);
     } else {
         rc = cli_trash_dir_refresh(session, dir->parent);
         if (rc == 0)
-            rc = cli_trash_stat(session, dir->parent->ino, dir->ino,
-                                dir->removed_ns, &dir->inode);
+            rc = stat_removed(session, dir->parent->ino, dir);
     }
     if (rc == 0)
         dir->fresh_until_ns = now + FRESH_NS;

@@ -20,14 +20,6 @@
 
 static int visit(struct trash_walk *walk, struct trash_place *place);
 
-/* True if the user may see a directory's trash: read and search permission, and
- * write permission or ownership. Servers enforce it for ordinary users. */
-static bool may_see(const struct cred *cred, const struct inode *dir)
-{
-    return cred_may(cred, dir, CRED_READ | CRED_EXEC) == 0 &&
-           (cred_owns(cred, dir) || cred_may(cred, dir, CRED_WRITE) == 0);
-}
-
 static bool is_hidden(const struct cred *cred, const struct inode *dir,
                       const struct cli_note *note)
 {
@@ -209,7 +201,7 @@ static int visit(struct trash_walk *walk, struct trash_place *place)
                           : enter_subdirs(walk, place);
     if (rc != 0)
         return rc;
-    if (!may_see(&walk->session->cred, &place->dir.inode))
+    if (!place->dir.may_see)
         return is_removed ? -EACCES : 0;
     rc = cli_notes_read(walk->session, &place->dir, name,
                         walk->options->since_ns, walk->calls, &notes);

@@ -22,6 +22,7 @@
 #include "server/access.h"
 #include "server/data/data.h"
 #include "server/mounts/grants.h"
+#include "server/names/acls.h"
 #include "server/names/entry_leases.h"
 #include "server/names/task.h"
 #include "server/server.h"
@@ -84,6 +85,15 @@ void names_task_finish(struct names_op *op)
     answer((struct names_task *)op, op->rc);
 }
 
+static void run_plan(struct names_op *op, struct names *names)
+{
+    struct names_task *task = (struct names_task *)op;
+
+    task->run(op, names);
+    if (op->rc == 0)
+        acls_note_rights(task, names);
+}
+
 struct names_task *names_task_take(struct srv_target *target,
                                    struct rpc_request *request,
                                    const struct names_plan *plan)
@@ -100,7 +110,8 @@ struct names_task *names_task_take(struct srv_target *target,
     task->is_fresh = false;
     task->over_quota =
         quota_refuses_name(&target->quota, request, user_of(request));
-    task->op.run = plan->run;
+    task->run = plan->run;
+    task->op.run = run_plan;
     task->op.done = plan->done != NULL ? plan->done : names_task_finish;
     task->op.is_write = plan->is_write;
     task->op.wants_sync = plan->wants_sync;
@@ -150,10 +161,8 @@ bool names_task_is_decided(struct names_task *task, struct names *names)
     return task->op.rc != -ENOENT;
 }
 
-/* As names_task_is_decided(), for a reply with an inode. A user's pass is made
- * from that inode, so a kept reply gets today's owner and mode. */
-static bool is_decided(struct names_task *task, struct names *names,
-                       struct inode *inode_inout)
+bool names_task_is_decided_for(struct names_task *task, struct names *names,
+                               struct inode *inode_inout)
 {
     struct inode current;
 
@@ -177,35 +186,21 @@ void names_task_keep(struct names_task *task, struct names *names)
  * lookup, getattr: an inode, and what its size needs
  */
 
-/* Does the inode allow what the request says? */
-static int check_may(const struct inode *inode, unsigned may,
-                     const struct proto_bytes *bytes)
-{
-    struct cred cred;
-    int rc;
-
-    if (may == 0)
-        return 0;
-    rc = proto_cred_decode(bytes, &cred);
-    return rc == 0 ? cred_may(&cred, inode, may) : rc;
-}
-
-/* The text of a symbolic link comes along. */
-static int add_link_text(struct names_task *task, struct names *names)
+/* A symbolic link's text comes along, and ACLs unless a file's bytes do. */
+static int add_data(struct names_task *task, struct names *names, uint32_t want)
 {
     struct proto_rep_getattr *rep = &task->rep.getattr;
-    size_t len;
+    size_t len = 0;
     int rc;
 
-    if (rep->inode.type != INODE_SYMLINK)
+    if (rep->inode.type == INODE_FILE && want != 0)
         return 0;
+    if (rep->inode.type != INODE_SYMLINK)
+        return acls_attach(task, names, &rep->inode, &rep->data);
     rc = names_symlink_get(names, rep->inode.ino, (char *)task->data,
                            sizeof(task->data), &len);
-    if (rc != 0)
-        return rc;
-    rep->data.data = task->data;
-    rep->data.len = (uint32_t)len;
-    return 0;
+    rep->data = (struct proto_bytes){task->data, (uint32_t)len};
+    return rc;
 }
 
 /* LOOKUP and GETATTR have the same reply. */
@@ -281,10 +276,10 @@ static void run_lookup(struct names_op *op, struct names *names)
     if (task->request->is_granted &&
         grants_add_found(task->target->grants, task->request, rep->inode.ino))
         task->request->grant.flags |= GRANT_HAS_FOUND;
-    op->rc =
-        check_may(&rep->inode, access_asked(req->may, req->want), &req->cred);
+    op->rc = acls_may_bytes(names, &req->cred, &rep->inode,
+                            access_asked(req->may, req->want));
     if (op->rc == 0)
-        op->rc = add_link_text(task, names);
+        op->rc = add_data(task, names, req->want);
 }
 
 static void run_getattr(struct names_op *op, struct names *names)
@@ -295,10 +290,10 @@ static void run_getattr(struct names_op *op, struct names *names)
 
     op->rc = names_inode_get(names, req->ino, &rep->inode);
     if (op->rc == 0)
-        op->rc = check_may(&rep->inode, access_asked(req->may, req->want),
-                           &req->cred);
+        op->rc = acls_may_bytes(names, &req->cred, &rep->inode,
+                                access_asked(req->may, req->want));
     if (op->rc == 0)
-        op->rc = add_link_text(task, names);
+        op->rc = add_data(task, names, req->want);
 }
 
 static void stat_done(struct obj_io *io)
@@ -449,25 +444,27 @@ static void run_setattr(struct names_op *op, struct names *names)
     uint64_t object_ns = task->stat.mtime_ns_out;
     struct cred cred;
 
-    if (is_decided(task, names, &rep->inode))
+    if (names_task_is_decided_for(task, names, &rep->inode))
         return;
     op->rc = proto_cred_decode(&req->cred, &cred);
     if (op->rc == 0)
         op->rc = names_inode_get(names, req->ino, &rep->inode);
     if (op->rc == 0)
-        op->rc = cred_may_change(&cred, &rep->inode, &change);
+        op->rc = acls_may_change(names, &cred, &rep->inode, &change);
     if (op->rc == 0 && rep->inode.state != INODE_WRITABLE &&
         (req->valid & (CHANGE_SIZE | CHANGE_WRITTEN)))
         op->rc = -ERR_SEALED;
+    if (op->rc == 0)
+        op->rc = acls_apply(task, names, &cred, &change, &rep->inode);
     if (op->rc != 0)
         return;
-    cred_apply(&cred, &change, clock_wall(task->target->clock), &rep->inode);
     if (req->valid & (CHANGE_MTIME | CHANGE_MTIME_NOW))
         rep->inode.object_ns =
             object_ns > req->object_ns ? object_ns : req->object_ns;
     rep->object_size = task->stat.size_out;
     rep->object_mtime_ns = object_ns;
     op->rc = names_inode_put(names, &rep->inode);
+    op->is_broken = op->rc != 0 && inode_has_acls(&rep->inode);
     if (op->rc == 0)
         names_task_keep(task, names);
 }
@@ -542,7 +539,7 @@ static bool is_refused(struct names_task *task, struct names *names,
 }
 
 /* Not made, for it was there: may it be opened? */
-static int open_existing(const struct names_task *task)
+static int open_existing(const struct names_task *task, struct names *names)
 {
     const struct proto_req_create *req = &task->request->body.create;
     const struct inode *inode = &task->rep.create.inode;
@@ -551,7 +548,7 @@ static int open_existing(const struct names_task *task)
         return -EISDIR;
     return task->rep.create.is_away || inode->type != INODE_FILE
                ? 0
-               : check_may(inode, req->may, &req->cred);
+               : acls_may_bytes(names, &req->cred, inode, req->may);
 }
 
 static void run_create(struct names_op *op, struct names *names)
@@ -566,19 +563,19 @@ static void run_create(struct names_op *op, struct names *names)
         .gid = req->gid,
     };
 
-    if (is_decided(task, names, &task->rep.create.inode) ||
+    if (names_task_is_decided_for(task, names, &task->rep.create.inode) ||
         is_refused(task, names, &name))
         return;
     op->rc = choose_layout(task->target, req, &inode.layout);
     if (op->rc != 0)
         return;
     stamp(task->target, &inode);
-    op->rc = names_insert(names, &name, &inode);
+    op->rc = acls_insert(task, names, &name, 0, &inode);
     task->rep.create.inode = inode;
     task->rep.create.is_away = op->rc == -EEXIST &&
                                !names_is_home(names, inode.ino);
     if (op->rc == -EEXIST && !req->is_exclusive)
-        op->rc = open_existing(task); /* as it was */
+        op->rc = open_existing(task, names); /* as it was */
     else if (op->rc == 0) {
         task->is_fresh = true;
         task->rep.create.is_new = 1;
@@ -633,12 +630,12 @@ static void run_mkdir(struct names_op *op, struct names *names)
         .gid = req->gid,
     };
 
-    if (is_decided(task, names, &task->rep.mkdir.inode) ||
+    if (names_task_is_decided_for(task, names, &task->rep.mkdir.inode) ||
         ((task->over_quota != NULL || !has_room_for_dir(task->target)) &&
          is_refused(task, names, &name)))
         return;
     stamp(task->target, &inode);
-    op->rc = names_insert_wide(names, &name, width_of(task->request), &inode);
+    op->rc = acls_insert(task, names, &name, width_of(task->request), &inode);
     task->rep.mkdir.inode = inode;
     if (op->rc == 0)
         names_task_keep(task, names);
@@ -689,14 +686,16 @@ static void run_make(struct names_op *op, struct names *names)
         .special = is_link ? req->link.len : req->special,
     };
 
-    if (is_decided(task, names, &task->rep.make.inode) ||
+    if (inode_takes_acls(&inode))
+        inode.special = 0; /* only a device has a number */
+    if (names_task_is_decided_for(task, names, &task->rep.make.inode) ||
         is_refused(task, names, &name))
         return;
     op->rc = make_inode(task, &inode);
     if (op->rc != 0)
         return;
     stamp(task->target, &inode);
-    op->rc = names_insert(names, &name, &inode);
+    op->rc = acls_insert(task, names, &name, 0, &inode);
     task->rep.make.inode = inode;
     if (op->rc != 0)
         return;
@@ -737,7 +736,7 @@ static void run_import(struct names_op *op, struct names *names)
     };
     struct origin origin;
 
-    if (is_decided(task, names, &task->rep.import.inode) ||
+    if (names_task_is_decided_for(task, names, &task->rep.import.inode) ||
         is_refused(task, names, &name))
         return;
     op->rc = origin_decode(req->origin.data, req->origin.len, &origin);
@@ -750,7 +749,7 @@ static void run_import(struct names_op *op, struct names *names)
         inode.layout.width > 1 && inode.size > inode.layout.stripe_size;
     stamp(task->target, &inode);
     inode.mtime_ns = (int64_t)req->mtime_ns;
-    op->rc = names_insert(names, &name, &inode);
+    op->rc = acls_insert(task, names, &name, 0, &inode);
     task->rep.import.inode = inode;
     if (op->rc != 0)
         return;

@@ -6,11 +6,14 @@
  * The happy path: the name's space says who may; the answer's bytes lie in the
  * task.
  *
- * Possible failure modes are: a space that is not kept here (-EOPNOTSUPP, as
- * ACLs); what POSIX gives for permissions.
+ * ACLs are listed and read here, also by clients that do not know them, whose
+ * backups thus keep them. Only ACL_SET changes them.
+ *
+ * Possible failure modes are: a space that is not kept here (-EOPNOTSUPP, which
+ * those clients also get for a missing ACL); what POSIX gives for permissions.
  */
 #include "base/err.h"
-#include "server/names/task.h"
+#include "server/names/acls.h"
 
 #include <assert.h>
 #include <string.h>
@@ -32,14 +35,22 @@ static bool is_super(const struct cred *cred)
     return cred->is_checked || cred->uid == 0;
 }
 
-/* May they read it, or write it? */
-static int check(const struct cred *cred, const struct inode *inode,
-                 const struct proto_bytes *name, bool is_write)
+static bool is_acl(const struct proto_bytes *name)
 {
+    return acl_kind_of((const char *)name->data, name->len) != ACL_KINDS;
+}
+
+/* May they read it, or write it? */
+static int check(struct names *names, const struct cred *cred,
+                 const struct inode *inode, const struct proto_bytes *name,
+                 bool is_write)
+{
+    if (is_acl(name) && !is_write && inode->type != INODE_SYMLINK)
+        return 0;
     if (is_in(name, "user.")) {
         if (inode->type != INODE_FILE && inode->type != INODE_DIR)
             return is_write ? -EPERM : -ENODATA;
-        return cred_may(cred, inode, is_write ? CRED_WRITE : CRED_READ);
+        return acls_may(names, cred, inode, is_write ? CRED_WRITE : CRED_READ);
     }
     if (is_in(name, "trusted."))
         return is_super(cred) ? 0 : is_write ? -EPERM : -ENODATA;
@@ -59,7 +70,7 @@ static int judge(struct names *names, uint64_t ino,
     if (rc == 0)
         rc = names_inode_get(names, ino, &inode);
     if (rc == 0 && name->len > 0)
-        rc = check(&cred, &inode, name, is_write);
+        rc = check(names, &cred, &inode, name, is_write);
     return rc;
 }
 
@@ -106,6 +117,22 @@ static void run_get(struct names_op *op, struct names *names)
     task->rep.xattr_get.value.len = (uint32_t)len;
 }
 
+/* A missing ACL is unsupported where none could be set. */
+static void get_done(struct names_op *op)
+{
+    struct names_task *task = (struct names_task *)op;
+    const struct srv_target *target = task->target;
+
+    if (op->rc == -ENODATA && !target->is_closing &&
+        is_acl(&task->request->body.xattr_get.name)) {
+        if (target->level < LEVEL_3)
+            task->text = ACLS_LEVEL_TEXT;
+        if (target->level < LEVEL_3 || !acls_are_known(task->request))
+            op->rc = -EOPNOTSUPP;
+    }
+    names_task_finish(op);
+}
+
 static void run_set(struct names_op *op, struct names *names)
 {
     struct names_task *task = (struct names_task *)op;
@@ -145,7 +172,8 @@ static void submit(struct srv_target *target, struct rpc_request *request,
 
 void op_xattr_get(struct srv_target *target, struct rpc_request *request)
 {
-    static const struct names_plan plan = {.run = run_get, .is_short = true};
+    static const struct names_plan plan = {
+        .run = run_get, .done = get_done, .is_short = true};
 
     submit(target, request, &plan, true);
 }

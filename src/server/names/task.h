@@ -17,6 +17,7 @@ struct names_task {
     struct names_op op; /* first */
     struct srv_target *target;
     struct rpc_request *request;
+    names_run_fn *run; /* the plan's */
     union proto_rep rep;
     struct obj_io stat;
     const char *text; /* with a failure: more words, or NULL */
@@ -61,6 +62,11 @@ bool names_task_frees_columns(struct names_task *task);
 
 /** Is it a retry, or can that not be told? Then op->rc is the end of it. */
 bool names_task_is_decided(struct names_task *task, struct names *names);
+
+/** The same for a reply with an inode. A user's pass is made from that inode, so
+ *  a kept reply gets today's owner and mode. */
+bool names_task_is_decided_for(struct names_task *task, struct names *names,
+                               struct inode *inode_inout);
 
 /** The effect is in the transaction: see that its answer is too. */
 void names_task_keep(struct names_task *task, struct names *names);

@@ -11,6 +11,7 @@
  */
 #include "proto/wire.h"
 #include "server/ec/ec.h"
+#include "server/names/acls.h"
 #include "server/tier/fetch_queue.h"
 
 #include <assert.h>
@@ -45,7 +46,7 @@ static int get_readable(struct names *names,
 
     if (rc == 0)
         rc = names_inode_get(names, req->ino, inode_out);
-    return rc != 0 ? rc : cred_may(&cred, inode_out, CRED_READ);
+    return rc != 0 ? rc : acls_may(names, &cred, inode_out, CRED_READ);
 }
 
 static void run_get(struct names_op *op, struct names *names)

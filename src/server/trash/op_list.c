@@ -11,6 +11,7 @@
  * at once (busy, later).
  */
 #include "proto/trash.h"
+#include "server/names/acls.h"
 #include "server/trash/private.h"
 
 #include <string.h>
@@ -132,6 +133,8 @@ static void run_stat(struct names_op *op, struct names *names)
                                   PROTO_TRASH_XATTRS_MAX, &len);
     *rep = (struct proto_rep_trash_stat){
         trashed.inode, entry.size, entry.flags, {xattrs, (uint32_t)len}};
+    if (req->wants_pass && !req->wants_xattrs)
+        op->rc = acls_attach(task, names, &rep->inode, &rep->xattrs);
 }
 
 static void stat_done(struct names_op *op)

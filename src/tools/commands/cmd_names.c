@@ -90,7 +90,7 @@ static int make(struct capstan_session *session, const char *path,
                 const struct names_hint *hint, bool has_parents)
 {
     /* As mkdir(1) does: whatever the umask, the owner can go on in parents. */
-    uint32_t parent = (0777 & ~umask_read()) | 0300 | CAPSTAN_MODE_EXACT;
+    uint32_t parent = 0777 | CAPSTAN_MODE_UMASK(umask_read() & ~0300u);
     char *prefix;
     int rc = 0;
 
