@@ -108,6 +108,14 @@ bool capstan_session_expects_recalls(const struct capstan_session *session);
 bool capstan_xattr_is_acl(const char *name);
 
 /**
+ * As capstan_resolve(), for a caller that will then get the attribute `name`.
+ * @return also -ENODATA, if the lookup shows that there is no such ACL.
+ */
+int capstan_resolve_for_xattr(struct capstan_session *session, const char *path,
+                              unsigned flags, const char *name,
+                              uint64_t *ino_out);
+
+/**
  * As capstan_xattr_set() for an ACL; one of length 0 is removed.
  * @param stat_out  partial, of after the change; may be NULL.
  */

@@ -21,6 +21,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include <capstan/mount.h>
+
 #include "base/own_xattrs.h"
 
 #define MAGIC 0x43415053 /* f_type: "CAPS" */
@@ -377,9 +379,11 @@ long px_truncate(struct px_way *way, off_t size)
     return size < 0 ? -EINVAL : px_change(way, NULL, &change);
 }
 
-/* Enter the session with the number of what a call is about. */
+/* Enter the session with the number of what a call is about.
+ * @param wanted  the attribute that it reads, or "". */
 static long enter_with(struct px_way *way, const struct px_open *open,
-                       struct capstan_session **session_out, uint64_t *ino_out)
+                       const char *wanted, struct capstan_session **session_out,
+                       uint64_t *ino_out)
 {
     long rc;
 
@@ -390,7 +394,8 @@ static long enter_with(struct px_way *way, const struct px_open *open,
     rc = px_enter_at(way, session_out);
     if (rc != 0)
         return rc;
-    rc = capstan_resolve(*session_out, way->path, path_flags(way), ino_out);
+    rc = capstan_resolve_for_xattr(*session_out, way->path, path_flags(way),
+                                   wanted, ino_out);
     if (rc != 0)
         px_leave();
     return rc;
@@ -402,7 +407,7 @@ long px_xattr_get(struct px_way *way, struct px_open *open, const char *name,
     struct capstan_session *session;
     uint64_t ino = 0;
     size_t len = 0;
-    long rc = enter_with(way, open, &session, &ino);
+    long rc = enter_with(way, open, name, &session, &ino);
 
     if (rc != 0)
         return rc;
@@ -417,7 +422,7 @@ long px_xattr_list(struct px_way *way, struct px_open *open, char *names,
     struct capstan_session *session;
     uint64_t ino = 0;
     size_t len = 0;
-    long rc = enter_with(way, open, &session, &ino);
+    long rc = enter_with(way, open, "", &session, &ino);
 
     if (rc != 0)
         return rc;
@@ -434,7 +439,7 @@ long px_xattr_set(struct px_way *way, struct px_open *open, const char *name,
     struct capstan_session *session;
     unsigned ours = 0;
     uint64_t ino = 0;
-    long rc = enter_with(way, open, &session, &ino);
+    long rc = enter_with(way, open, "", &session, &ino);
 
     if (rc != 0)
         return rc;
@@ -451,7 +456,7 @@ long px_xattr_remove(struct px_way *way, struct px_open *open, const char *name)
 {
     struct capstan_session *session;
     uint64_t ino = 0;
-    long rc = enter_with(way, open, &session, &ino);
+    long rc = enter_with(way, open, "", &session, &ino);
 
     if (rc != 0)
         return rc;

@@ -5,6 +5,10 @@
  * The happy path: the path is resolved (path.c) and an act (names.c) is done on
  * its last name.
  */
+#pragma GCC visibility push(default)
+#include <capstan/mount.h>
+#pragma GCC visibility pop
+
 #include "client/files/names.h"
 
 #include <stdio.h>
@@ -71,16 +75,29 @@ int capstan_lstat(struct capstan_session *session, const char *path,
     return stat_path(session, path, false, stat_out);
 }
 
+int capstan_resolve_for_xattr(struct capstan_session *session, const char *path,
+                              unsigned flags, const char *name,
+                              uint64_t *ino_out)
+{
+    enum acl_kind kind = acl_kind_of(name, strlen(name));
+    struct look look = {.path = path,
+                        .is_followed = !(flags & CAPSTAN_NOFOLLOW)};
+    const struct inode *inode = &look.found.inode;
+    int rc = look_up(session, "resolve", &look);
+
+    if (rc != 0)
+        return rc;
+    if (kind != ACL_KINDS && session->has_acls &&
+        inode->type != INODE_SYMLINK && !inode_has_acl(inode, kind))
+        return cli_fail(session, -ENODATA, "%s: ACL", path);
+    *ino_out = inode->ino;
+    return 0;
+}
+
 int capstan_resolve(struct capstan_session *session, const char *path,
                     unsigned flags, uint64_t *ino_out)
 {
-    struct look look = {.path = path,
-                        .is_followed = !(flags & CAPSTAN_NOFOLLOW)};
-    int rc = look_up(session, "resolve", &look);
-
-    if (rc == 0)
-        *ino_out = look.found.inode.ino;
-    return rc;
+    return capstan_resolve_for_xattr(session, path, flags, "", ino_out);
 }
 
 struct resolve {
