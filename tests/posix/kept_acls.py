@@ -90,9 +90,25 @@ def the_kernel_keeps_no_name_below_a_closed_directory(top: str) -> None:
         "02000000 01000700ffffffff 0200000020cb0000 04000500ffffffff"
         "10000500ffffffff 20000500ffffffff"))
     assert os.stat(f"{top}/closed").st_mode & 0o777 == 0o755
+    if MOUNT.endswith("cached"):
+        time.sleep(1)  # as after a chmod, for which its kernel keeps names that long
     for _ in range(20):
         assert not guest_reads(path)
         os.stat(path)
+
+
+def a_granted_directory_obeys_changes_at_once(top: str) -> None:
+    """Names are made through a descriptor, so no lookup brings the directory anew."""
+    def create(name: str) -> int:
+        os.close(os.open(name, os.O_WRONLY | os.O_CREAT, 0o666, dir_fd=fd))
+        return os.stat(name, dir_fd=fd).st_mode & 0o777
+
+    fd = os.open(top, os.O_RDONLY)
+    assert [create(f"before.{i}") for i in range(20)] == [0o644] * 20
+    os.setxattr(elsewhere(top), "system.posix_acl_default", bytes.fromhex(
+        "02000000 01000700ffffffff 04000700ffffffff 20000000ffffffff"))
+    assert create("after") == 0o660
+    os.close(fd)
 
 
 def a_default_acl_costs_no_request(top: str) -> None:
@@ -123,7 +139,8 @@ os.umask(0o022)
 os.setgroups([])
 os.setegid(GUEST + 1)
 for test in (cached_files_obey_changes_at_once, the_kernel_keeps_no_name_below_a_closed_directory,
-             a_default_acl_costs_no_request, asking_for_missing_acls_costs_no_request):
+             a_granted_directory_obeys_changes_at_once, a_default_acl_costs_no_request,
+             asking_for_missing_acls_costs_no_request):
     directory = tempfile.mkdtemp(dir=MOUNT)
     os.chmod(directory, 0o755)
     if test is not the_kernel_keeps_no_name_below_a_closed_directory:

@@ -182,7 +182,7 @@ void cli_attrs_forget(struct cli_dirs *dirs, uint64_t ino)
 }
 
 void cli_attrs_put(struct cli_dirs *dirs, const struct inode *inode,
-                   const struct proto_bytes *acls, uint64_t now)
+                   const struct proto_bytes *acls, uint64_t until_ns)
 {
     struct attrs *attrs;
 
@@ -197,7 +197,7 @@ void cli_attrs_put(struct cli_dirs *dirs, const struct inode *inode,
     attrs->acls_len = acls->len;
     if (acls->len > 0)
         memcpy(attrs->acls, acls->data, acls->len);
-    attrs->until_ns = now + CLI_DIRS_TTL_NS;
+    attrs->until_ns = until_ns;
     HASH_ADD(hh, dirs->attrs, ino, sizeof(attrs->ino), attrs);
     if (attrs->hh.tbl == NULL)
         free(attrs);

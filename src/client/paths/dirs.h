@@ -2,7 +2,7 @@
 /*
  * What a session remembers of the namespace: directories and symbolic links by
  * name, while it has a lease on them, and the attributes of directories by
- * number, for CLI_DIRS_TTL_NS.
+ * number, for CLI_DIRS_TTL_NS at most.
  * Files are never remembered, but for a hint which number a name had.
  *
  * Units    nanoseconds.
@@ -52,7 +52,7 @@ void cli_dirs_forget(struct cli_dirs *dirs, uint64_t parent, const char *text,
 
 /** The attributes of a directory. @param acls  as acl_pair_encode() wrote them. */
 void cli_attrs_put(struct cli_dirs *dirs, const struct inode *inode,
-                   const struct proto_bytes *acls, uint64_t now);
+                   const struct proto_bytes *acls, uint64_t until_ns);
 /** Return the ACLs that came with these attributes, until the cache changes; or
  *  nothing. */
 struct proto_bytes cli_attrs_acls(struct cli_dirs *dirs,

@@ -23,7 +23,16 @@
 struct take_args {
     struct capstan_session *session;
     struct cli_found *found;
+    const struct cli_call *call;
 };
+
+/* Under a grant the mount's cache is asked each time, since that is recalled. */
+static uint64_t attrs_until_ns(const struct take_args *args)
+{
+    return args->call->granted.is_covered
+               ? 0
+               : clock_now(args->session->clock) + CLI_DIRS_TTL_NS;
+}
 
 /* The replies of LOOKUP and GETATTR are alike. */
 static int take_reply(void *ctx, const union proto_rep *reply)
@@ -46,7 +55,7 @@ static int take_reply(void *ctx, const union proto_rep *reply)
     } else if (rep->inode.type == INODE_DIR) {
         if (!rep->is_away)
             cli_attrs_put(session->dirs, &rep->inode, data,
-                          clock_now(session->clock));
+                          attrs_until_ns(args));
     } else if (found->data != NULL && data->len <= found->want) {
         if (data->len > 0)
             memcpy(found->data, data->data, data->len);
@@ -58,7 +67,7 @@ static int take_reply(void *ctx, const union proto_rep *reply)
 int cli_getattr(struct capstan_session *session, uint64_t ino,
                 uint64_t deadline_ns, const char *what, struct cli_found *found)
 {
-    struct take_args args = {session, found};
+    struct take_args args = {session, found, NULL};
     struct cli_call call = {
         .target = cli_home(session, ino),
         .opcode = PROTO_OP_getattr,
@@ -68,6 +77,7 @@ int cli_getattr(struct capstan_session *session, uint64_t ino,
         .take_ctx = &args,
     };
 
+    args.call = &call;
     if (cluster_target(session->cluster, call.target) == NULL)
         return cli_fail(session, -ESTALE, "%s: inode %016llx", what,
                         (unsigned long long)ino);
@@ -124,7 +134,7 @@ static int look_once(struct capstan_session *session,
                      const char *what, struct cli_found *found,
                      uint64_t *lost_out)
 {
-    struct take_args args = {session, found};
+    struct take_args args = {session, found, NULL};
     struct cli_call call = {
         .target = cli_name_owner(session, name),
         .opcode = PROTO_OP_lookup,
@@ -135,6 +145,7 @@ static int look_once(struct capstan_session *session,
     };
     int rc;
 
+    args.call = &call;
     rc = call_lookup(session, &call, deadline_ns, found);
     if (call.rpc.opcode == PROTO_OP_grant_read)
         cli_grants_prefetch(session, &call, deadline_ns);
