@@ -59,6 +59,7 @@ void names_watch(struct names *names, names_watch_fn *watch, void *ctx)
 {
     names->watch = watch;
     names->watch_ctx = ctx;
+    names->new_ino = 0;
 }
 
 void names_announce(struct names *names, uint64_t dir_ino)
@@ -75,7 +76,8 @@ static void tell_watcher(struct names *names, const struct names_key *key)
     if (kind == NAMES_ENTRY || kind == NAMES_LOCK || kind == NAMES_FROZEN)
         names_announce(names, names_key_number_at(key->bytes, 1));
     else if (names->watch != NULL &&
-             (kind == NAMES_INODE || kind == NAMES_SYMLINK || kind == NAMES_XATTR))
+             (kind == NAMES_INODE || kind == NAMES_SYMLINK || kind == NAMES_XATTR) &&
+             names_key_number_at(key->bytes, 1) != names->new_ino)
         names->watch(names->watch_ctx, names_key_number_at(key->bytes, 1), false);
 }
 
@@ -204,6 +206,7 @@ static int insert_new(struct names *names, const struct name *name,
     int rc = width > FANOUT_MAX ? names_issue_wide(names, width, &inode->ino)
                                 : names_issue(names, &inode->ino);
 
+    names->new_ino = rc == 0 ? inode->ino : 0;
     inode->nlink = inode->type == INODE_DIR ? 2 : 1;
     inode->parent = inode->type == INODE_DIR ? name->parent : 0;
     if (rc == 0)

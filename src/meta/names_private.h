@@ -28,6 +28,7 @@ struct names {
     struct kv *kv;
     names_watch_fn *watch; /* or NULL */
     void *watch_ctx;
+    uint64_t new_ino; /* made since names_watch(), so no cache has it; or 0 */
     uint16_t target;
     uint64_t next; /* counter of the inode number to be issued next */
     unsigned ncounters; /* of open files: at most so many */

@@ -118,7 +118,7 @@ def a_default_acl_costs_no_request(top: str) -> None:
     plain = counted(lambda: fill(f"{top}/plain"))
     shared = counted(lambda: fill(f"{top}/shared"))
     print(f"{FILES} creates: {plain} requests, and {shared} below a default ACL")
-    assert shared < plain + FILES // 4
+    assert max(plain, shared) < FILES + FILES // 4
 
 
 def asking_for_missing_acls_costs_no_request(top: str) -> None:

@@ -179,10 +179,14 @@ static void watch(void *ctx, uint64_t ino, bool is_names)
 /* @return 0, RECALLED, or the code of the operation that was left half done. */
 static int run_all(struct names_batch *batch, struct names_queue *queue)
 {
+    names_watch_fn *watcher = is_guarded(batch) ? watch : NULL;
+
     for (struct names_op *op = queue->head; op != NULL; op = op->next) {
         if (op->recalled != 0)
             continue;
         batch->running = op;
+        if (batch->names != NULL) /* anew: an earlier one's inode may be granted */
+            names_watch(batch->names, watcher, batch);
         op->run(op, batch->names);
         if (op->recalled != 0) {
             op->rc = -ERR_BUSY;
@@ -277,8 +281,6 @@ static int run_once(struct names_batch *batch, struct names_queue *queue)
 
     if (rc != 0)
         return rc;
-    if (batch->names != NULL)
-        names_watch(batch->names, is_guarded(batch) ? watch : NULL, batch);
     rc = run_all(batch, queue);
     if (rc == 0 && batch->kv->has_missed)
         rc = -EAGAIN;
