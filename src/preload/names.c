@@ -26,6 +26,8 @@
 #include "base/own_xattrs.h"
 
 #define MAGIC 0x43415053 /* f_type: "CAPS" */
+/* Linux's last anonymous device. ls(1) takes device 0 for one without ACLs. */
+#define DEVICE makedev(0, 0xfffff)
 
 /* Do something with way->path inside the session: what follows runs with
  * `session` set and sets rc. */
@@ -49,6 +51,7 @@ static long tell_stat(struct capstan_session *session, long rc,
 {
     if (rc == 0) {
         attr_set(attr_out, stat);
+        attr_out->st_dev = DEVICE;
         attr_out->st_blocks = (blkcnt_t)capstan_stat_blocks(session, stat);
     }
     return rc;
@@ -101,6 +104,8 @@ static void set_statx(struct statx *out, const struct stat *attr)
     out->stx_ino = attr->st_ino;
     out->stx_size = (uint64_t)attr->st_size;
     out->stx_blocks = (uint64_t)attr->st_blocks;
+    out->stx_dev_major = major(attr->st_dev);
+    out->stx_dev_minor = minor(attr->st_dev);
     out->stx_rdev_major = major(attr->st_rdev);
     out->stx_rdev_minor = minor(attr->st_rdev);
     set_time(&out->stx_atime, &attr->st_atim);
@@ -413,6 +418,8 @@ long px_xattr_get(struct px_way *way, struct px_open *open, const char *name,
         return rc;
     rc = capstan_xattr_get(session, ino, name, value, room, &len);
     px_leave();
+    if (rc == -ENODATA && strcmp(name, "security.selinux") == 0)
+        return -EOPNOTSUPP; /* or `ls -l` would ask for each file's label */
     return rc != 0 ? rc : (long)len;
 }
 

@@ -23,6 +23,9 @@ example doc/operations.md ACLs 1 |
     fail "the guest cannot read"
 [ "$(stat -c '%a %g' "$work/cached/project/file")" = "660 9000" ] || fail "the group cannot write"
 
+# shellcheck disable=SC2012 # ls is what is tested
+preloaded ls -l /capstan/project/file | grep -q '^-rw-rw----+' || fail "ls marks no ACL"
+
 for mnt in default cached; do
     CAPSTAN_ROOT=$root python3 "$top_srcdir/tests/posix/kept_acls.py" "$capstan" "$work/$mnt" "$work/other" ||
         fail "$mnt: $(cat "$work/mount.log")"
