@@ -17,7 +17,7 @@ mount_up "$work/default"
 mount_up "$work/cached" --close-to-open
 
 example doc/operations.md ACLs 1 |
-    sed "s|/mnt/capstan|$work/other|; s/physics/9000/; s/guest/52000/g" | sh -e
+    sed "s|mnt/|$work/other/|; s/physics/9000/; s/guest/52000/g" | sh -e
 (umask 077 && echo result >"$work/default/project/file")
 [ "$(setpriv --reuid 52000 --clear-groups cat "$work/cached/project/file")" = result ] ||
     fail "the guest cannot read"
