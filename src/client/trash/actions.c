@@ -87,10 +87,9 @@ static int may_fill(struct capstan_session *session, uint64_t dir)
 
     if (rc != 0)
         return rc;
-    return cli_dir_may(session, &inode,
-                       cred_owns(&session->cred, &inode)
-                           ? CRED_EXEC
-                           : CRED_EXEC | CRED_WRITE);
+    return cli_dir_may(
+        session, &inode,
+        cred_owns(&session->cred, &inode) ? CRED_EXEC : CRED_EXEC | CRED_WRITE);
 }
 
 int trash_call_init(struct trash_walk *walk, struct trash_place *place,

@@ -97,7 +97,8 @@ static bool leads_to_option(const struct trash_walk *walk,
 /* Return a mode that grants no more than a directory's access ACL. */
 static uint32_t plain_mode(const struct inode *dir)
 {
-    uint32_t others = inode_has_acl(dir, ACL_KIND_ACCESS) ? S_IRWXG | S_IRWXO : 0;
+    uint32_t others =
+        inode_has_acl(dir, ACL_KIND_ACCESS) ? S_IRWXG | S_IRWXO : 0;
 
     return (inode_mode(dir) & ~others) | (dir->mode & others);
 }

@@ -29,8 +29,9 @@ static void weigh(const struct cred *cred, struct proto_bytes acls,
     const struct inode *inode = &dir->inode;
     unsigned more = cred_owns(cred, inode) ? CRED_EXEC : CRED_EXEC | CRED_WRITE;
 
-    dir->may_see = acl_pair_may(cred, inode, acls.data, acls.len, more) == 0 &&
-                   acl_pair_may(cred, inode, acls.data, acls.len, CRED_READ) == 0;
+    dir->may_see =
+        acl_pair_may(cred, inode, acls.data, acls.len, more) == 0 &&
+        acl_pair_may(cred, inode, acls.data, acls.len, CRED_READ) == 0;
     dir->acls_hash = cli_trash_acls_hash(acls);
 }
 
@@ -87,7 +88,8 @@ int cli_trash_dir_refresh(struct capstan_session *session,
         rc = cli_dir_attrs(session, dir->ino, cli_deadline(session), "trash",
                            &dir->inode);
         if (rc == 0)
-            weigh(&session->cred, cli_attrs_acls(session->dirs, &dir->inode), dir);
+            weigh(&session->cred, cli_attrs_acls(session->dirs, &dir->inode),
+                  dir);
     } else {
         rc = cli_trash_dir_refresh(session, dir->parent);
         if (rc == 0)
