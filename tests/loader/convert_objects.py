@@ -63,6 +63,17 @@ def test_all_kinds_of_sources() -> None:
     assert written(frame[:1].set_index("text"))[0] == ROWS[0]
 
 
+def test_arrow_datasets_give_the_rows_of_to_table() -> None:
+    table, trees = pa.Table.from_pylist(ROWS), []
+    for form in "parquet", "ipc", "csv":
+        pyarrow.dataset.write_dataset(table, form, format=form, partitioning=["label"],
+                                      partitioning_flavor="hive", max_rows_per_group=400)
+        trees.append(pyarrow.dataset.dataset(form, format=form, partitioning="hive"))
+    union = pyarrow.dataset.dataset([trees[0], pyarrow.dataset.dataset(table.select(["n"]))])
+    for source in *trees, union:
+        assert written(source) == source.to_table().to_pylist(), source
+
+
 def test_splits_classes_and_the_summary() -> None:
     train = datasets.Dataset.from_dict({"kind": ["bee", "ant"]}).class_encode_column("kind")
     with contextlib.redirect_stdout(io.StringIO()) as said:
@@ -141,17 +152,20 @@ def test_failures_kills_and_two_writers() -> None:
 
 
 def test_memory_of_write_is_level() -> None:
-    """The larger sources have 180 MB more. Arrow's scanner runs ahead on a busy machine."""
+    """The larger sources have 180 MB more."""
     for source in ("({'text': 'x' * 10000} for _ in range(1000 * scale))",
-                   "pyarrow.dataset.dataset([f'{i % 2}.parquet' for i in range(5 * scale)])"):
+                   "pyarrow.dataset.dataset([f'{i % 2}.parquet' for i in range(5 * scale)])",
+                   "pyarrow.dataset.dataset('groups.parquet')"):
         peaks = [int(subprocess.check_output([sys.executable, "-c", f"""
 import capstan.convert, os, pyarrow.dataset, pyarrow.parquet, re, shutil
 scale = {scale}
-for i in range(2):
-    pyarrow.parquet.write_table(pyarrow.table({{"data": [os.urandom(2000) for _ in range(1000)]}}),
-                                f"{{i}}.parquet")
+table = pyarrow.table({{"data": [os.urandom(2000) for _ in range(1000)]}})
+for name, groups in (0, 1), (1, 1), ("groups", 5 * scale * {"groups" in source}):
+    with pyarrow.parquet.ParquetWriter(f"{{name}}.parquet", table.schema) as writer:
+        for _ in range(groups):
+            writer.write_table(table)
 capstan.convert.write({source}, "out", quiet=True)
 shutil.rmtree("out")
 print(re.search(r"VmHWM:\\s*(\\d+)", open("/proc/self/status").read())[1])"""]))
                  for scale in (2, 20)]
-        assert peaks[1] < peaks[0] + 128 * 1024, (source, peaks)
+        assert peaks[1] < peaks[0] + 64 * 1024, (source, peaks)

@@ -31,6 +31,21 @@ def _batches_of_datasets(source) -> Iterator[pyarrow.RecordBatch]:
         yield from embed_table_storage(table).to_batches()
 
 
+def _batches_of_scan(source) -> Iterator[pyarrow.RecordBatch]:
+    """With threads, Arrow's scanner runs ahead of its reader, whatever its read-ahead is. It
+    also keeps all that it has read of a Parquet file, so each row group is scanned alone."""
+    options = {"use_threads": False, "batch_readahead": 1, "fragment_readahead": 1}
+    try:
+        fragments = source.get_fragments()
+    except ValueError:  # the result of filter() has none
+        yield from source.to_batches(**options)
+        return
+    for fragment in fragments:
+        is_parquet = _is(fragment, "pyarrow.dataset", "ParquetFileFragment")
+        for part in fragment.split_by_row_group() if is_parquet else [fragment]:
+            yield from part.to_batches(schema=source.schema, **options)
+
+
 def _as_reader(source) -> pyarrow.RecordBatchReader | None:
     """None: its types are not known before all is read."""
     if _is(source, "datasets", "Dataset") and source.format["type"] == "custom":
@@ -43,7 +58,7 @@ def _as_reader(source) -> pyarrow.RecordBatchReader | None:
         with columns.finding_types():
             source = pyarrow.Table.from_pandas(source, preserve_index=is_column)
     if _is(source, "pyarrow.dataset", "Dataset"):
-        source = source.scanner(batch_readahead=1, fragment_readahead=1)
+        return pyarrow.RecordBatchReader.from_batches(source.schema, _batches_of_scan(source))
     if isinstance(source, pyarrow.Table) or _is(source, "pyarrow.dataset", "Scanner"):
         return source.to_reader()
     if isinstance(source, pyarrow.RecordBatchReader):
