@@ -123,6 +123,15 @@ class Unsized(torch.utils.data.IterableDataset):
         self.data.set_epoch(epoch)
 
 
+class StatefulChain(ChainDataset):
+    def state_dict(self) -> dict[int, Any]:
+        return dict(enumerate(data.state_dict() for data in self.datasets))  # type: ignore
+
+    def load_state_dict(self, state: dict[int, Any]) -> None:
+        for i, data in enumerate(self.datasets):
+            data.load_state_dict(state[i])  # type: ignore
+
+
 class Wrapped(Unsized):
     def __len__(self) -> int:
         return len(self.data)
@@ -357,3 +366,23 @@ def resume_known(_: int) -> None:
 def test_last_steps_and_endless_epochs_resume_exactly() -> None:
     pack("first", SIZES["first"])
     on_ranks(1, resume_known)
+
+
+def resume_chains(_: int) -> None:
+    """The datasets begin at epoch 2, which Lightning's count cannot tell. These seeds save in
+    on_train_epoch_end()."""
+    chain = Draw(-13, "iterable", "chain", "lightning", "none", 2, 1, "drop", 5, 1, 2, False, False,
+                 None, False)
+    for job, stop in (chain, 20), (chain._replace(seed=-29, workers="loader", limit=2), 4):
+        log = pathlib.Path(f"warnings-{job.seed}")
+        for kind in ChainDataset, StatefulChain:
+            with mock.patch(f"{__name__}.ChainDataset", kind):
+                assert check_draw(job, [stop]) == "warned" and "max_steps" in log.read_text()
+            log.unlink()
+        with mock.patch(f"{__name__}.ChainDataset", StatefulChain):
+            assert check_draw(job._replace(max_steps=True), [stop]) == "exact"
+
+
+def test_chains_under_lightning_warn_and_the_remedy_is_exact() -> None:
+    pack("first", SIZES["first"])
+    on_ranks(1, resume_chains)

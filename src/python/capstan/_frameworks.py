@@ -209,7 +209,8 @@ def _states_in(tree: Any) -> Iterator[dict[str, Any]]:
 
 def _unloaded_state(loop: Any, dataset: Any) -> dict[str, Any] | None:
     """Lightning loads the states of DataLoaders only within an epoch, or if it has max_steps.
-    Of workers' states this is the one whose step comes next."""
+    Of workers' states this is the one whose step comes next. It is empty if the DataLoader's
+    state has none of the dataset, or those of several datasets."""
     states = loop._combined_loader_states_to_load
     if not states or loop.restarting or not getattr(loop, "is_resuming", False) or \
             loop._combined_loader is None:
@@ -218,8 +219,8 @@ def _unloaded_state(loop: Any, dataset: Any) -> dict[str, Any] | None:
     stateful = [loader for loader in loaders if hasattr(loader, "load_state_dict")]
     found = [own for loader, state in zip(stateful, states) for own in _states_in(state)
              if len(loaders) == 1 or getattr(loader, "dataset", loader) is dataset]
-    if len({(own["seed"], own.get("order")) for own in found}) != 1:  # of several datasets
-        return None
+    if len({(own["seed"], own.get("order")) for own in found}) != 1:
+        return {} if found or len(stateful) == len(loaders) else None
     return min(found, key=lambda own: (own["epoch"], own["step"]))
 
 

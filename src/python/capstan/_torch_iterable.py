@@ -385,6 +385,12 @@ class IterableDataset(torch.utils.data.IterableDataset):
         state, record = trainer.unloaded, cursor.record
         if state is None or record["is_loaded"] or record["is_set"] or record["lead"] is not None:
             return
+        if not state:
+            warnings.warn(f"{self._path}: the StatefulDataLoader has no state of this dataset "
+                          "alone, and Lightning may resume it at another epoch: let the wrapper "
+                          "pass state_dict() and load_state_dict() on, and give the Trainer "
+                          "max_steps", RuntimeWarning)
+            return
         steps = self._steps(state["batch"], samples=state.get("samples"))
         more, step = divmod(state["step"], max(steps, 1))
         epoch = state["epoch"] + more
