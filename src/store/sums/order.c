@@ -101,11 +101,14 @@ static void tell_former_size(struct sum_op *op, uint64_t size)
 
 static void empty_after_header(struct sum_op *op)
 {
+    size_t got = op->rc == 0 ? (size_t)op->transfers[0].io.result : 0;
+    struct sums_header header;
     uint64_t former;
 
-    if (op->rc == 0 &&
-        header_shows_loss(op->bounce, (size_t)op->transfers[0].io.result,
-                          op->object->ino, 0, &former))
+    op->is_absent =
+        sums_header_decode(op->bounce, got, op->object->ino, &header) == 0 &&
+        header.seal.state == OBJ_ABSENT;
+    if (header_shows_loss(op->bounce, got, op->object->ino, 0, &former))
         tell_former_size(op, former);
     else
         op_end(op, 0);
@@ -113,7 +116,7 @@ static void empty_after_header(struct sum_op *op)
 
 /*
  * Complete an operation that was passed down. A STAT of an empty object also
- * checks the header for a loss, since no read would ever find it.
+ * checks the header for a loss or a release, since no read would ever find it.
  */
 static void pass_done(struct sum_op *op)
 {
@@ -318,6 +321,7 @@ void op_enter(struct sum_op *op)
     op->store->nactive++;
     DL_APPEND(object->ops, op);
     op->blocker = object->ops;
+    op->is_absent = false;
     object->nchanging += changes(op);
     object->nwaiting++;
     try_begin(op);
@@ -346,7 +350,7 @@ static void leave(struct sum_op *op, int64_t result)
         store->config.others.note_failure(store->config.others.ctx,
                                           (int)op->user->result);
     op->user->bad_offset = op->bad_offset;
-    op->user->state_out = state_of(object);
+    op->user->state_out = op->is_absent ? OBJ_ABSENT : state_of(object);
     obj_line_add(&store->ended, op->user);
     pass_over(op);
     DL_DELETE(object->ops, op);

@@ -164,6 +164,7 @@ struct sum_op {
     bool takes_riders; /* its block is on its way to the bounce buffer */
     bool is_active;
     bool cuts; /* MARK: the object, once the header is durable */
+    bool is_absent; /* STAT: the header of an unloaded object says so */
     int rc;
     uint64_t bad_offset;
     uint64_t at; /* the span now: [at, span_end) */
