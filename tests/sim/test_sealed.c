@@ -5,6 +5,7 @@
  */
 #include "base/crc32c.h"
 #include "client/session/call.h"
+#include "client/tier/tier.h"
 #include "sim/programs.h"
 #include "tests/base/unit.h"
 
@@ -59,6 +60,7 @@ static void move(struct capstan_session *session)
 static void start_with(unsigned ncopies)
 {
     const struct sim_config config = {.seed = 5,
+                                      .has_wrong_clocks = true,
                                       .ntargets = 4,
                                       .ncopies = ncopies,
                                       .nclients = CLIENTS,
@@ -680,6 +682,47 @@ static void test_fsck_finishes_what_was_interrupted(void)
     stop();
 }
 
+/* Release the last column alone, as a restored disk leaves it. The restart
+ * empties that target's caches. */
+static void release_last_column(uint64_t ino)
+{
+    struct cli_call call = {.opcode = PROTO_OP_getattr, .req.getattr.ino = ino};
+    struct inode *inode = &call.rep.getattr.inode;
+
+    CU_ASSERT_EQUAL(cli_ask_home(sim.clients[ROOT], ino, &call, "inode"), 0);
+    inode->turn++;
+    CU_ASSERT_EQUAL(
+        cli_mark(sim.clients[ROOT], inode, PROTO_MARK_RELEASE, 1u << 3, NULL),
+        0);
+    sim_stop(&sim, inode->layout.targets[3] - 1u);
+    sim_run(&sim, SECONDS(5));
+}
+
+static void test_a_released_column_is_not_taken_for_an_empty_one(void)
+{
+    struct capstan_file *file;
+    struct capstan_stat stat;
+
+    start();
+    file = make("/f", 4 * 4096);
+    CU_ASSERT_EQUAL(capstan_file_sync(file), 0);
+    release_last_column(capstan_file_ino(file));
+    capstan_file_close(&file);
+    CU_ASSERT_EQUAL(capstan_stat(reader, "/f", &stat), -EIO);
+    CU_ASSERT_EQUAL(fsck(false), 1u << CAPSTAN_PROBLEM_INCOMPLETE);
+    CU_ASSERT_EQUAL(capstan_unlink(owner, "/f"), 0);
+    stop();
+}
+
+static void test_a_read_needs_no_column_beyond_the_end(void)
+{
+    start();
+    release_last_column(make_sealed("/f", 3 * 4096));
+    CU_ASSERT_EQUAL(read_path("/f", 3 * 4096), 0);
+    CU_ASSERT_EQUAL(capstan_unlink(owner, "/f"), 0);
+    stop();
+}
+
 int main(void)
 {
     static const struct unit_test tests[] = {
@@ -699,6 +742,8 @@ int main(void)
         UNIT_TEST(test_lost_bytes_are_no_zeros),
         UNIT_TEST(test_fsck_restores_a_damaged_seal),
         UNIT_TEST(test_fsck_finishes_what_was_interrupted),
+        UNIT_TEST(test_a_released_column_is_not_taken_for_an_empty_one),
+        UNIT_TEST(test_a_read_needs_no_column_beyond_the_end),
     };
 
     for (size_t i = 0; i < LEN; i++)

@@ -259,16 +259,20 @@ static void generate(struct capstan_request *request)
     }
 }
 
-/* Does a column of a sealed file lack bytes, and not vouch for the hole? */
-static bool is_missing(const struct io_part *part)
+/* Return how many bytes of a sealed file belong to a part's column. */
+static uint64_t sealed_size(const struct io_part *part)
 {
     const struct capstan_request *request = part->request;
 
-    return request->is_sealed && !part->is_sealed &&
-           part->object_size < layout_object_size(request->map.stripe_size,
-                                                  request->map.columns,
-                                                  part->column, request->eof) &&
-           io_part_is_short(part);
+    return layout_object_size(request->map.stripe_size, request->map.columns,
+                              part->column, request->eof);
+}
+
+/* Does a column of a sealed file lack bytes, and not vouch for the hole? */
+static bool is_missing(const struct io_part *part)
+{
+    return part->request->is_sealed && !part->is_sealed &&
+           part->object_size < sealed_size(part) && io_part_is_short(part);
 }
 
 /* True if the file's size is that of one object, which each answer tells. */
@@ -297,6 +301,9 @@ static void collect_part(struct capstan_request *request, struct io_part *part)
     if (part->rc != 0 && request->coded != NULL) {
         coded_file_note(request->file, part->req.read.ino, &part->call, part->rc);
         request->is_absent = true;
+    } else if (part->rc == -ERR_ABSENT && request->is_sealed &&
+               sealed_size(part) == 0) {
+        return; /* the column lies beyond the file's end */
     } else if (part->rc == -ERR_ABSENT || (part->rc == 0 && is_missing(part))) {
         request->is_absent = true;
     } else if (part->rc != 0) {
