@@ -43,10 +43,21 @@ static void wrong(struct audit *audit, const char *what, uint64_t a, uint64_t b)
     audit->is_whole = false;
 }
 
+/* Return the next index of a table. An audit of a part would be no verdict. */
+static unsigned take_slot(unsigned *count, const char *table)
+{
+    if (*count == THINGS_MAX) {
+        fprintf(stderr, "audit: more than %u %s\n", THINGS_MAX, table);
+        abort();
+    }
+    return (*count)++;
+}
+
 static void take_entry(struct audit *audit, const void *key, size_t key_len,
                        const void *value, size_t value_len)
 {
-    struct an_entry *entry = &audit->entries[audit->nentries++];
+    struct an_entry *entry =
+        &audit->entries[take_slot(&audit->nentries, "entries")];
     struct name name;
 
     if (names_key_entry_parse(key, key_len, &name, NULL) != 0 ||
@@ -61,7 +72,7 @@ static void take_entry(struct audit *audit, const void *key, size_t key_len,
 
 static void take_inode(struct audit *audit, const void *value, size_t value_len)
 {
-    struct inode *inode = &audit->inodes[audit->ninodes++];
+    struct inode *inode = &audit->inodes[take_slot(&audit->ninodes, "inodes")];
 
     if (names_record_decode(value, value_len, inode) != 0)
         wrong(audit, "an inode does not decode", 0, 0);
@@ -73,7 +84,8 @@ static void take_inode(struct audit *audit, const void *value, size_t value_len)
 static void take_state(struct audit *audit, uint64_t dir, const void *value,
                        size_t value_len)
 {
-    struct a_state *state = &audit->states[audit->nstates++];
+    struct a_state *state =
+        &audit->states[take_slot(&audit->nstates, "states")];
 
     state->dir = dir;
     state->target = audit->target;
@@ -109,8 +121,7 @@ static bool take(void *ctx, const void *key, size_t key_len, const void *value,
     default:
         break;
     }
-    return audit->nentries < THINGS_MAX && audit->ninodes < THINGS_MAX &&
-           audit->nstates < THINGS_MAX;
+    return true;
 }
 
 static void look_into(struct audit *audit, struct sim_server *server)
