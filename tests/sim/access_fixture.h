@@ -76,6 +76,7 @@ static inline void make_file(const char *path, uint32_t mode)
 static inline void start(void)
 {
     struct sim_config config = {.seed = 11,
+                                .has_wrong_clocks = true,
                                 .ntargets = 4,
                                 .nclients = 3,
                                 .stripe_size = 4096,

@@ -27,6 +27,7 @@ static struct capstan_session *one, *two, *three;
 static void start(void)
 {
     struct sim_config config = {.seed = 1,
+                                .has_wrong_clocks = true,
                                 .ntargets = 3,
                                 .nclients = 3,
                                 .stripe_size = STRIPE,

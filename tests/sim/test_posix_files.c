@@ -492,6 +492,7 @@ int main(void)
 
     knows_users = true;
     user = 10;
+    has_wrong_clocks = true;
     return unit_run("sim/posix_files, by a user who is known", tests,
                     sizeof(tests) / sizeof(tests[0]) - 1) == 0
                ? rc

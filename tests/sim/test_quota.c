@@ -19,6 +19,7 @@ static struct capstan_session *root, *alice, *bob;
 static void start(unsigned ncopies)
 {
     struct sim_config config = {.seed = 44,
+                                .has_wrong_clocks = true,
                                 .ntargets = TARGETS,
                                 .ncopies = ncopies,
                                 .nclients = 3,

@@ -19,10 +19,12 @@
 static struct sim_cluster sim;
 static struct capstan_session *root, *alice, *bob;
 static struct walked walked;
+static bool needs_right_clocks; /* the next cluster: its test asserts times */
 
 static void start_with(unsigned ntargets, unsigned ncopies, uint64_t disk_bytes)
 {
     sim_init(&sim, &(struct sim_config){.seed = 66,
+                                        .has_wrong_clocks = !needs_right_clocks,
                                         .ntargets = ntargets,
                                         .ncopies = ncopies,
                                         .nclients = 3,
@@ -30,6 +32,7 @@ static void start_with(unsigned ntargets, unsigned ncopies, uint64_t disk_bytes)
                                         .timeout_ms = 60000,
                                         .knows_users = true,
                                         .disk_bytes = disk_bytes});
+    needs_right_clocks = false;
     sim_client_be(&sim, 1, ALICE, TEAM);
     sim_client_be(&sim, 2, BOB, TEAM);
     root = sim.clients[0];
@@ -192,6 +195,7 @@ static void test_the_newest_version_comes_back_unless_one_is_chosen(void)
 {
     uint64_t inos[5], since_ns = 0;
 
+    needs_right_clocks = true;
     start();
     for (uint32_t i = 1; i < 5; i++) {
         OK(put_numbered(alice, "/d/new", i, 100 * i));
@@ -503,6 +507,7 @@ static void test_the_oldest_files_go_when_a_disk_passes_90_percent(void)
     char first[32];
     int kept;
 
+    needs_right_clocks = true;
     start_with(3, 1, DISK);
     fill_trash(60);
     for (uint32_t i = 1; i <= 60; i++) {
@@ -646,6 +651,7 @@ static void set_clocks(int64_t error_ns)
 
 static void test_a_clock_that_was_ahead_neither_expires_nor_reorders(void)
 {
+    needs_right_clocks = true;
     start();
     OK(capstan_mkdir(root, "/e", 0755));
     for (uint32_t version = 1; version <= 3; version++) {
