@@ -3,6 +3,8 @@
 
 #include "transfer/backup/contents.h"
 
+#include <capstan/tier.h>
+
 #include <ftw.h>
 #include <unistd.h>
 
@@ -14,6 +16,7 @@ static struct {
     uint64_t readings; /* of the wall clock */
     uint64_t counts[BACKUP_COUNTS];
     char repository[PATH_MAX];
+    unsigned nrestores; /* into new directories */
     bool is_restoring;
     char *problems; /* as --json prints them */
 } kit;
@@ -114,7 +117,7 @@ void kit_start(struct sim_cluster *sim)
     if (mkdtemp(kit.repository) == NULL)
         abort();
     kit.sim = sim;
-    kit.readings = 0;
+    kit.readings = kit.nrestores = 0;
     rng_init(&kit.rng, sim->config.seed);
 }
 
@@ -133,20 +136,22 @@ void kit_stop(void)
     kit.sim = NULL;
 }
 
-const uint64_t *kit_run(void (*command)(struct backup *backup), const char *to)
+const uint64_t *kit_run_on(void (*command)(struct backup *backup),
+                           const char *path, const char *to)
 {
-    char tree[] = "/d", *paths[] = {tree};
+    char tree[PATH_MAX], *paths[] = {tree};
     struct backup backup = {.options = {.repository = kit.repository,
                                         .to = to,
                                         .paths = paths,
                                         .npaths = 1,
                                         .jobs = 1,
                                         .keep = 2},
-                            .session = kit.sim->clients[1],
+                            .session = kit.sim->clients[KIT_CLIENT],
                             .lock = PTHREAD_MUTEX_INITIALIZER};
     size_t size;
     FILE *out;
 
+    tool_path(tree, "%s", path);
     free(kit.problems);
     if ((out = open_memstream(&kit.problems, &size)) == NULL ||
         (backup.repo = repository_open(&backup)) == NULL)
@@ -161,10 +166,29 @@ const uint64_t *kit_run(void (*command)(struct backup *backup), const char *to)
     fs_close(backup.repo);
     fclose(out);
     capstan_session_set_directory(backup.session, INO_ROOT);
+    capstan_session_set_nowait(backup.session, false);
     for (unsigned i = 0; i < BACKUP_COUNTS; i++)
         kit.counts[i] = backup.counts[i];
     kit.counts[BACKUP_FAILED] += backup.is_stopped;
     return kit.counts;
+}
+
+const uint64_t *kit_run(void (*command)(struct backup *backup), const char *to)
+{
+    return kit_run_on(command, "/d", to);
+}
+
+const char *kit_restore_elsewhere(void)
+{
+    static char top[16];
+
+    snprintf(top, sizeof(top), "/r%u", kit.nrestores++);
+    return kit_run(backup_restore, top)[BACKUP_FAILED] == 0 ? top : NULL;
+}
+
+const char *kit_problems(void)
+{
+    return kit.problems;
 }
 
 bool kit_has_named(const char *path)

@@ -4,7 +4,7 @@
  * directory as its repository. The command runs on client 1, by that host's
  * clocks, and its sleeps pass virtual time.
  *
- * Link with $(sim_backup_wraps).
+ * Link with libbackup_kit.la and $(sim_backup_wraps).
  *
  * Threads  one; there is one cluster at a time.
  * Failure  abort() if the repository cannot be made.
@@ -15,7 +15,8 @@
 #include "sim/sim_cluster.h"
 #include "transfer/backup/backup.h"
 
-#define KIT_HOST (SIM_TARGETS_MAX + 1) /* that runs the command */
+#define KIT_CLIENT 1 /* that runs the command */
+#define KIT_HOST (SIM_TARGETS_MAX + KIT_CLIENT)
 
 enum kit_fault {
     KIT_SOUND,
@@ -38,6 +39,17 @@ void kit_stop(void);
  * @return its counts, until the next call; a stop counts as a failure.
  */
 const uint64_t *kit_run(void (*command)(struct backup *backup), const char *to);
+
+/** The same, on one path. */
+const uint64_t *kit_run_on(void (*command)(struct backup *backup),
+                           const char *path, const char *to);
+
+/** Restore the last run below a new directory.
+ *  @return its path, until the next call; NULL if the restore has failed. */
+const char *kit_restore_elsewhere(void);
+
+/** Return what the last command has reported, as --json prints it. */
+const char *kit_problems(void);
 
 /** True if the last command has named this path. */
 bool kit_has_named(const char *path);

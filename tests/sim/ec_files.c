@@ -10,7 +10,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #define LIST_MAX 256
 
@@ -36,7 +35,7 @@ void ec_fail(const char *format, ...)
     va_end(args);
     printf("\n");
     fflush(stdout);
-    _exit(EC_FOUND);
+    quick_exit(EC_FOUND);
 }
 
 void ec_must(struct capstan_session *session, int rc, const char *what)

@@ -5,6 +5,7 @@
 #include "client/session/call.h"
 
 #include <capstan/batch.h>
+#include <capstan/inode.h>
 #include <capstan/trash.h>
 
 #include <stdio.h>
@@ -14,6 +15,7 @@
 struct kept_file kept[KEPT_FILES];
 
 static struct rng *rng;
+static uint64_t directory;
 static unsigned nnames;
 static bool is_ending, is_told;
 
@@ -65,7 +67,7 @@ static void make_file(struct kept_file *file)
     size_t stripe = sim.config.stripe_size;
 
     *file = (struct kept_file){0};
-    snprintf(file->file.name, sizeof(file->file.name), "/f%u", nnames++);
+    snprintf(file->file.name, sizeof(file->file.name), "/d/f%u", nnames++);
     file->file.size =
         stripe * rng_below(rng, 6) +
         (rng_chance(rng, 25) ? stripe : 1 + rng_below(rng, stripe));
@@ -79,6 +81,8 @@ void kept_start(struct rng *random, bool is_verbose)
     is_told = is_verbose;
     is_ending = false;
     nnames = 0;
+    ec_must(owner(), capstan_mkdir(owner(), "/d", 0755), "mkdir");
+    ec_must(owner(), capstan_resolve(owner(), "/d", 0, &directory), "/d");
     for (unsigned i = 0; i < KEPT_FILES; i++)
         make_file(&kept[i]);
     program_start(&sim, KEPT_WORKER, worker);
@@ -102,14 +106,12 @@ static bool see_entry(void *ctx, const struct capstan_trash_entry *entry)
     return true;
 }
 
-static void walk_trash(const struct kept_file *file,
-                       enum capstan_trash_action action)
+static void walk_trash(const char *path, enum capstan_trash_action action)
 {
     const struct capstan_trash_options options = {.action = action,
                                                   .each = see_entry};
 
-    ec_must(owner(), capstan_trash_walk(owner(), file->file.name, &options),
-            "trash");
+    ec_must(owner(), capstan_trash_walk(owner(), path, &options), "trash");
 }
 
 void kept_remove(struct kept_file *file, bool is_for_good)
@@ -117,13 +119,28 @@ void kept_remove(struct kept_file *file, bool is_for_good)
     ec_must(owner(), capstan_unlink(owner(), file->file.name), "unlink");
     file->is_trashed = true;
     if (is_for_good)
-        walk_trash(file, CAPSTAN_TRASH_PURGE);
+        walk_trash(file->file.name, CAPSTAN_TRASH_PURGE);
 }
 
 void kept_undelete(struct kept_file *file)
 {
-    walk_trash(file, CAPSTAN_TRASH_RESTORE);
+    walk_trash(file->file.name, CAPSTAN_TRASH_RESTORE);
     file->is_trashed = false;
+}
+
+void kept_empty(const char *path)
+{
+    struct capstan_dirent found;
+    struct capstan_dir *dir;
+    uint64_t ino;
+
+    ec_must(owner(), capstan_resolve(owner(), path, 0, &ino), path);
+    ec_must(owner(), capstan_inode_dir_open(owner(), ino, &dir), path);
+    while (capstan_dir_read(dir, &found) == 0)
+        ec_must(owner(), capstan_unlink_at(owner(), ino, found.name),
+                found.name);
+    capstan_dir_close(&dir);
+    walk_trash(path, CAPSTAN_TRASH_PURGE);
 }
 
 void kept_replace(struct kept_file *file)
@@ -136,28 +153,27 @@ void kept_replace(struct kept_file *file)
  * Reading.
  */
 
-static int read_into(const struct kept_file *file, struct ec_file *found)
+int kept_read_path(const char *path, struct ec_file *found)
 {
     struct capstan_file *open = NULL;
     struct capstan_stat stat;
-    int rc = capstan_stat(owner(), file->file.name, &stat);
+    int rc = capstan_stat(owner(), path, &stat);
 
     if (rc == 0)
-        rc = capstan_file_open(owner(), file->file.name, CAPSTAN_OPEN_READ,
-                               NULL, &open);
+        rc = capstan_file_open(owner(), path, CAPSTAN_OPEN_READ, NULL, &open);
     if (rc == 0)
         rc =
             capstan_file_read(open, 0, found->bytes, EC_FILE_MAX, &found->size);
     capstan_file_close(&open);
     if (rc == 0 && stat.size != found->size)
-        ec_fail("%s has another size than was read", file->file.name);
+        ec_fail("%s has another size than was read", path);
     return rc;
 }
 
 int kept_read(const struct kept_file *file)
 {
     static struct ec_file found;
-    int rc = read_into(file, &found);
+    int rc = kept_read_path(file->file.name, &found);
 
     if (rc == 0 && !file->may_show_hole &&
         (found.size != file->file.size ||
@@ -181,6 +197,29 @@ struct inode kept_inode(const struct kept_file *file)
  * Changes.
  */
 
+void kept_overwrite(struct kept_file *file)
+{
+    struct inode inode = kept_inode(file);
+    size_t offset = rng_below(rng, file->file.size), done;
+    struct capstan_file *open;
+
+    if (inode_is_sealed(&inode) || file->archived.size > 0)
+        return;
+    if (is_told)
+        printf("overwrite %s at %zu\n", file->file.name, offset);
+    file->file.bytes[offset] += 2; /* it stays odd */
+    ec_must(owner(),
+            capstan_file_open(owner(), file->file.name, CAPSTAN_OPEN_WRITE,
+                              NULL, &open),
+            "open");
+    ec_must(
+        owner(),
+        capstan_file_write(open, offset, &file->file.bytes[offset], 1, &done),
+        "write");
+    ec_must(owner(), capstan_file_sync(open), "sync");
+    ec_must(owner(), capstan_file_close(&open), "close");
+}
+
 static int seal(struct kept_file *file)
 {
     return capstan_seal(owner(), file->file.ino);
@@ -189,8 +228,8 @@ static int seal(struct kept_file *file)
 /* A clone onto the file's own name seals it, and then finds the name taken. */
 static int seal_in_batch(struct kept_file *file)
 {
-    struct capstan_batch_file one = {.dir = CAPSTAN_ROOT,
-                                     .name = file->file.name + 1,
+    struct capstan_batch_file one = {.dir = directory,
+                                     .name = basename(file->file.name),
                                      .stat.ino = file->file.ino};
     int rc = capstan_batch_clone(owner(), &one, 1);
 
@@ -219,7 +258,7 @@ static int archive(struct kept_file *file)
     int rc = seal(file);
 
     if (rc == 0)
-        rc = read_into(file, &found);
+        rc = kept_read_path(file->file.name, &found);
     if (rc != 0)
         return rc;
     file->archived = found;

@@ -44,7 +44,6 @@ static struct file files[FILES], saved[FILES];
 static struct rng rng;
 static jmp_buf failed;
 static const char *incident;
-static unsigned restores;
 static unsigned long hidden_writes, zeroed_runs, replaced_files;
 
 static void expect(bool holds, const char *what, unsigned number)
@@ -192,11 +191,9 @@ static void work(void)
 /* Restore the last run elsewhere. @return the top. */
 static const char *restore_elsewhere(void)
 {
-    static char top[16];
+    const char *top = kit_restore_elsewhere();
 
-    snprintf(top, sizeof(top), "/r%u", restores++);
-    expect(kit_run(backup_restore, top)[BACKUP_FAILED] == 0,
-           "the restore fails", 0);
+    expect(top != NULL, "the restore fails", 0);
     return top;
 }
 
@@ -384,7 +381,6 @@ static bool passes(uint64_t seed)
     kit_start(&sim);
     rng_init(&rng, seed);
     memset(files, 0, sizeof(files));
-    restores = 0;
     if (setjmp(failed) == 0) {
         play();
         is_right = true;

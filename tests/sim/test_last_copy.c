@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Sealing, coding, releasing and the trash (kept_files.h), drawn together with
- * hosts that are away, lost objects and restored disks, under wrong clocks.
+ * Sealing, coding, releasing, the trash (kept_files.h) and backups
+ * (kept_backups.h), drawn together with hosts that are away, lost objects and
+ * restored disks. Each host's wall clock is hours off, and steps.
  *
  * No read brings a wrong byte, or times out. A file that one copy had whole is
  * whole when that copy is back. A file that is lost gives EIO, and fsck names it.
- * In the end fsck frees all slices that restores have left.
+ * A restore brings it back if the last run has it. In the end fsck frees all slices
+ * that restored disks have left.
  *
  *     test_last_copy                 some seeds, and the planted mistakes
  *     test_last_copy SEED [COUNT]    these seeds; one alone tells its steps
@@ -15,7 +17,8 @@
 #include "map/slices.h"
 #include "server/copies/copies.h"
 #include "server/server.h"
-#include "sim/kept_files.h"
+#include "sim/backup_kit.h"
+#include "sim/kept_backups.h"
 #include "sim/operator.h"
 
 #include <capstan/copies.h>
@@ -33,23 +36,32 @@
 #define PLANTED_SEEDS 100 /* within so many a mistake must be found */
 #define ROUNDS 4
 #define TRIES 600 /* seconds, for whatever is waited for */
+#define HOUR_NS (3600 * (int64_t)NS_PER_SEC)
 #define WRAP(name) __typeof__(name) __real_##name, __wrap_##name
 
+/* The search for each begins at a seed near its first finding. */
 #define MISTAKES(X)                                                            \
-    X(SEALS, "a seal does not ask for copies that are away")                   \
-    X(FREES, "coding and releasing do not wait for them")                      \
-    X(SIZES, "a stat asks again and again while a column is absent")           \
-    X(FSCK, "fsck passes over absent columns of unsealed files")
+    X(SEALS, KIT_SOUND, 1, "a seal does not ask for copies that are away")     \
+    X(FREES, KIT_SOUND, 1, "coding and releasing do not wait for them")        \
+    X(SIZES, KIT_SOUND, 1,                                                     \
+      "a stat asks again and again while a column is absent")                  \
+    X(FSCK, KIT_SOUND, 1, "fsck passes over absent columns of unsealed files") \
+    X(TIMES, KIT_NO_TOKENS, 1, "a backup judges by times and sizes")           \
+    X(ZEROS, KIT_KEEPS_ZEROS, 28,                                              \
+      "a backup keeps zeros after the object is back")                         \
+    X(ORDER, KIT_NO_NUMBERS, 1, "runs are ordered by their times")             \
+    X(TRUSTS, KIT_NO_READING, 1, "a restore does not read the files that exist")
 
 static enum mistake {
     SOUND,
-#define X(name, text) name,
+#define X(name, fault, seed, text) name,
     MISTAKES(X)
 #undef X
 } mistake;
 
 static struct rng rng;
 static bool is_verbose;
+static bool has_trashed_damage; /* a restore has replaced a lost file */
 static unsigned long naway, nobjects, nrestores, nlost, nstrays;
 
 /*
@@ -158,6 +170,23 @@ static void settle(void)
     await(are_in_sync, "a fill");
 }
 
+/* The host's clock steps first. */
+static void back_up(void)
+{
+    sim_set_wall(&sim, KIT_HOST, ((int64_t)draw(25) - 12) * HOUR_NS);
+    if (is_verbose)
+        printf("backup\n");
+    kept_back_up();
+}
+
+/* Not beside a snapshot, whose restore would take the writes back. ZEROS must
+ * be found without them. */
+static void overwrite_some(void)
+{
+    for (uint64_t n = mistake != ZEROS ? draw(4) : 0; n > 0; n--)
+        kept_overwrite(&kept[draw(KEPT_FILES)]);
+}
+
 static void change_some(bool may_wait)
 {
     for (uint64_t n = 1 + draw(8); n > 0; n--) {
@@ -165,6 +194,8 @@ static void change_some(bool may_wait)
 
         if (!file->is_trashed)
             kept_change(file, may_wait);
+        if (draw(12) == 0)
+            back_up();
         sim_run(&sim, draw(2) * draw(2 * NS_PER_SEC));
     }
 }
@@ -215,17 +246,31 @@ static void check_coded(const struct kept_file *file)
         ec_fail("%s was not coded: %s", file->file.name, stat.failure);
 }
 
-/* Read all files. Those that are lost or named make room for new ones. */
+/* Check the round's last run, or a new one, or both. */
+static void judge_runs(void)
+{
+    uint64_t which = draw(4);
+
+    for (unsigned i = 0; i < KEPT_FILES; i++)
+        kept[i].may_show_hole = false;
+    if (which < 2)
+        kept_check_run();
+    if (which > 0) {
+        back_up();
+        kept_check_run();
+    }
+}
+
+/* Read all files, and restore those that are lost. Others that have met a fault
+ * make room for new ones. */
 static void judge(void)
 {
     struct findings found = fsck(false);
 
     for (unsigned i = 0; i < KEPT_FILES; i++) {
         struct kept_file *file = &kept[i];
-        int rc;
+        int rc = kept_read(file);
 
-        file->may_show_hole = false;
-        rc = kept_read(file);
         if (capstan_errno(rc) != EIO || !file->may_fail)
             ec_must(sim.clients[KEPT_OWNER], rc, file->file.name);
         if (rc == -EIO && !found.is_named[i]) /* scrub names damaged blocks */
@@ -233,7 +278,9 @@ static void judge(void)
         if (file->is_ordered && !file->may_fail)
             check_coded(file);
         nlost += rc != 0;
-        if (found.is_named[i] || file->may_fail || draw(3) == 0)
+        if (rc != 0 && kept_restore(file))
+            has_trashed_damage = true;
+        else if (found.is_named[i] || file->may_fail || draw(3) == 0)
             kept_replace(file);
     }
 }
@@ -268,7 +315,7 @@ static void lose_object(struct kept_file *file, struct sim_server *server,
 {
     uint64_t size = with_sums ? 0 : draw(2) * draw(sim.config.stripe_size);
 
-    file->may_fail = true;
+    file->may_fail = file->was_mended = true;
     file->may_show_hole = with_sums;
     nobjects += sim_lose_object(server, file->file.ino, size, with_sums);
     if (is_verbose)
@@ -295,14 +342,35 @@ static bool is_guarded(const struct kept_file *file, unsigned machine)
     return inode.turn == 0 && find_partner(file, machine) != NULL;
 }
 
+static void scrub(void)
+{
+    uint64_t mended;
+    int nbad = operator_scrub(&sim, &mended);
+
+    ec_must(sim.clients[EC_ROOT], nbad < 0 ? nbad : 0, "scrub");
+    if (nbad > 0 && !has_trashed_damage)
+        ec_fail("scrub leaves damage");
+}
+
+/* One in three is new: no run has it, and it is not sealed. */
+static struct kept_file *draw_victim(void)
+{
+    struct kept_file *victim = &kept[draw(KEPT_FILES)];
+
+    if (draw(3) == 0) {
+        kept_replace(victim);
+        settle();
+    }
+    return victim;
+}
+
 static void round_away(void)
 {
     unsigned machine = (unsigned)draw(sim.config.ntargets);
-    struct kept_file *victim = &kept[draw(KEPT_FILES)];
+    struct kept_file *victim = draw_victim();
     struct kept_file *trashed = &kept[draw(KEPT_FILES)];
     struct sim_server *partner = find_partner(victim, machine);
     bool was_guarded[KEPT_FILES];
-    uint64_t mended;
 
     for (unsigned i = 0; i < KEPT_FILES; i++)
         was_guarded[i] = is_guarded(&kept[i], machine);
@@ -310,9 +378,15 @@ static void round_away(void)
     set_away(machine, true);
     if (partner != NULL)
         lose_object(victim, partner, draw(4) > 0);
+    if (draw(2) == 0)
+        back_up();
     kept_change(victim, true);
     change_some(true);
+    if (draw(4) == 0)
+        kept_check_run();
     kept_remove(trashed, false);
+    if (draw(4) == 0)
+        back_up();
     sim_run(&sim, draw(40 * NS_PER_SEC));
     for (unsigned i = 0; i < KEPT_FILES && mistake != SEALS; i++)
         if (was_guarded[i] && kept_inode(&kept[i]).turn != 0)
@@ -321,7 +395,7 @@ static void round_away(void)
     victim->may_fail = false;
     settle();
     kept_undelete(trashed);
-    ec_must(sim.clients[EC_ROOT], operator_scrub(&sim, &mended), "scrub");
+    scrub();
     settle();
 }
 
@@ -406,6 +480,7 @@ static void start(uint64_t seed)
                                 .has_wrong_clocks = true};
 
     rng_init(&rng, seed);
+    has_trashed_damage = false;
     config.ntargets = 4 + (unsigned)draw(2);
     config.stripe_size = 4096u << draw(2);
     sim_init(&sim, &config);
@@ -414,9 +489,20 @@ static void start(uint64_t seed)
     ec_must(sim.clients[EC_ROOT],
             capstan_trash_set(sim.clients[EC_ROOT], 7 * 86400), "trash");
     sim_run(&sim, 2 * NS_PER_SEC);
+    kit_start(&sim);
     kept_start(&rng, is_verbose);
+    back_up();
 }
 
+static bool are_slices_freed(void)
+{
+    for (unsigned i = 0; i < sim.cluster->nslice_targets; i++)
+        if (ec_count_objects(sim.cluster->slice_targets[i].id) > 0)
+            return false;
+    return true;
+}
+
+/* A file that a restore has read and replaced stays for ten minutes. */
 static void finish(void)
 {
     for (unsigned i = 0; i < KEPT_FILES; i++)
@@ -424,10 +510,8 @@ static void finish(void)
     kept_stop();
     sim_run(&sim, 60 * NS_PER_SEC);
     nstrays += fsck(true).nstrays;
-    for (unsigned i = 0; i < sim.cluster->nslice_targets; i++)
-        if (ec_count_objects(sim.cluster->slice_targets[i].id) > 0)
-            ec_fail("target %u keeps slices of no file",
-                    sim.cluster->slice_targets[i].id);
+    await(are_slices_freed, "slices that belong to no file");
+    kit_stop();
     sim_fini(&sim);
 }
 
@@ -435,6 +519,7 @@ static void run_seed(uint64_t seed)
 {
     start(seed);
     for (unsigned i = 0; i < ROUNDS; i++) {
+        overwrite_some();
         if (draw(3) > 0)
             change_some(false);
         settle();
@@ -446,22 +531,25 @@ static void run_seed(uint64_t seed)
             round_lost();
         ec_scrub();
         settle();
+        judge_runs();
         judge();
     }
     finish();
 }
 
 /* Each seed runs in a child, which ends at its first finding. */
-static void find_planted(enum mistake planted, const char *text)
+static void find_planted(enum mistake planted, enum kit_fault fault,
+                         uint64_t first, const char *text)
 {
     printf("planted: %s\n    ", text);
     fflush(stdout);
-    for (uint64_t seed = 1; seed <= PLANTED_SEEDS; seed++) {
+    for (uint64_t seed = first; seed < first + PLANTED_SEEDS; seed++) {
         pid_t child = fork();
         int status = 0;
 
         if (child == 0) {
             mistake = planted;
+            kit_fault = fault;
             run_seed(seed);
             _exit(0);
         }
@@ -481,6 +569,7 @@ int main(int argc, char **argv)
     if (argc > 1)
         count = argc > 2 ? strtoull(argv[2], NULL, 0) : 1;
     is_verbose = count == 1;
+    at_quick_exit(kit_stop);
     setvbuf(stdout, NULL, _IOLBF, 0);
     if (!is_verbose)
         setenv("CAPSTAN_LOG", "error", 0);
@@ -488,10 +577,11 @@ int main(int argc, char **argv)
     for (uint64_t i = 0; i < count; i++)
         run_seed(first + i);
     kept_report();
+    kept_report_backups();
     printf("%lu hosts away, %lu lost objects, %lu restored targets; %lu files "
            "lost and named, %lu stray slices freed\n",
            naway, nobjects, nrestores, nlost, nstrays);
-#define X(name, text) find_planted(name, text);
+#define X(name, fault, seed, text) find_planted(name, fault, seed, text);
     if (argc == 1 || count == 0) {
         MISTAKES(X)
     }
