@@ -262,6 +262,7 @@ static void test_whole_slices_are_read_once_and_in_place(void)
     uint64_t started, bytes;
 
     start(8, (struct sim_config){0});
+    reader()->no_readahead = true; /* repeated reads are to reach the slices */
     make_coded();
     check_all();
     started = reader()->started;
@@ -559,6 +560,7 @@ static void test_a_session_ends_while_it_decodes(void)
     struct capstan_request *request;
 
     start(2, (struct sim_config){0});
+    reader()->no_readahead = true; /* the last read is to reach the slices */
     make_coded();
     lose(0, SILENT);
     check_all();
