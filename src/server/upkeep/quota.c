@@ -10,9 +10,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define REMEDY "remove files, and wait for the next scan"
 #define PROJECT_TEXT                                                           \
     "the project has reached a limit that `capstan quota --directory DIR` "    \
-    "shows: remove files"
+    "shows: " REMEDY
 
 static int compare(const void *key, const void *user)
 {
@@ -76,10 +77,10 @@ static const char *refuses_inode(const struct quota *quota, uint64_t parent,
 {
     if (is_over(quota, uid, PROTO_OVER_FILES))
         return "the user has reached the limit of files that `capstan quota` "
-               "shows: remove files";
+               "shows: " REMEDY;
     if (is_listed(quota, PROTO_REFUSED_GROUP | gid))
         return "the new file's group has reached a limit that `capstan quota` "
-               "shows: remove files";
+               "shows: " REMEDY;
     return is_listed(quota, parent) ? PROJECT_TEXT : NULL;
 }
 
@@ -139,7 +140,7 @@ int quota_admit(const struct quota *quota, const struct rpc_request *request,
                  is_undelete
                      ? PROJECT_TEXT
                      : "the file's project or group has reached a limit "
-                       "that `capstan quota` shows: remove files");
+                       "that `capstan quota` shows: " REMEDY);
         return -EDQUOT;
     }
     if (is_undelete &&
@@ -154,7 +155,7 @@ int quota_admit(const struct quota *quota, const struct rpc_request *request,
         return 0;
     snprintf(text, PROTO_TEXT_MAX,
              "user %u has reached the limit of bytes that `capstan quota` "
-             "shows: remove files",
+             "shows: " REMEDY,
              uid);
     return -EDQUOT;
 }

@@ -275,7 +275,7 @@ const char *side_cause(const struct side *side, int code)
         return "is a symbolic link that leads nowhere";
     if (code == -EDQUOT && side->session != NULL && is_own_cause(side, code))
         return "Disk quota exceeded: `capstan quota` shows the limit of bytes: "
-               "remove files";
+               "remove files, and wait for the next scan";
     if (is_own_cause(side, code) || code == -EDQUOT)
         return side_shared_cause(side, code);
     text = capstan_session_error(side->session);
