@@ -62,7 +62,7 @@ DEPS_TESTS=(
     # a certificate for S3 over HTTPS
     openssl
     # programs on a mount
-    git rsync sqlite3
+    acl git rsync sqlite3
 )
 
 # No openssh-server: it would open the machine to others. Where it is, clusters by ssh

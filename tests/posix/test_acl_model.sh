@@ -1,0 +1,43 @@
+#!/bin/sh
+# SPDX-License-Identifier: BSD-3-Clause
+# acls.py on a mount of each mode, a mount of the previous release, the preload library and MPI-IO,
+# with munge. SEED draws the users, and TREES trees that get ROUNDS rounds of calls. Servers look
+# groups up, so the accounts exist in a mount namespace of the test's own.
+# shellcheck disable=SC2154 # the libraries set work, root, preload, previous and local
+set -eu
+if [ -z "${HAS_OWN_MOUNTS:-}" ] && unshare --mount true 2>/dev/null; then
+    HAS_OWN_MOUNTS=1 exec unshare --mount sh "$0"
+fi
+[ ! -w /dev/shm ] || export TMPDIR=/dev/shm
+. "$top_srcdir/tests/lib/previous.sh"
+old=
+previous_build "$top_srcdir" "$PREVIOUS_RELEASE" && old=$previous/build/src/tools/capstan ||
+    echo "left out: $previous_lacks"
+. "$top_srcdir/tests/cluster/users.sh"
+. "$top_srcdir/tests/posix/acl_lib.sh"
+
+[ -n "${HAS_OWN_MOUNTS:-}" ] || skip "no mount namespace"
+need_fuse
+/usr/bin/python3 -c 'import mpi4py' 2>/dev/null || skip "no mpi4py"
+find_local end_users
+for file in passwd group; do
+    install -m 644 /etc/$file "$work/$file"
+    mount --bind "$work/$file" /etc/$file || skip "no bind mounts"
+done
+
+munge_up --servers 2 --targets 2
+mount_up "$work/default"
+mount_up "$work/cached" --close-to-open
+set -- "mount=$work/default" "cached=$work/cached" preload=/capstan mpi=capstan:
+if [ -n "$old" ]; then
+    ours=$capstan capstan=$old
+    mount_up "$work/old"
+    capstan=$ours
+    set -- "$@" "old=$work/old"
+fi
+
+short=${CAPSTAN_TEST_SHORT:-0}
+timeout 3600 /usr/bin/python3 -B "$top_srcdir/tests/posix/acls.py" --seed "${SEED:-$$}" \
+    --trees "${TREES:-$((short ? 40 : 200))}" --rounds "${ROUNDS:-$((short ? 4 : 8))}" \
+    --preload "$preload" --accounts "$work" --homes "$work" "$local" "$@" ||
+    fail "$(cat "$work/mount.log")"
