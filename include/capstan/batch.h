@@ -70,7 +70,8 @@ int capstan_batch_xattr_set(struct capstan_session *session,
 /**
  * Create the files durably under their temporary names. Each inherits from
  * `stat.ino`, as by capstan_inherit_xattrs(), and then gets its own extended
- * attribute. A file longer than one stripe gets -EAGAIN.
+ * attribute. A file longer than one stripe gets -EAGAIN. So does one whose
+ * `change` has a mode, if `stat.ino` has an ACL or its directory a default ACL.
  *
  * After a failure the caller removes the temporary name, if `staged` is not 0.
  */

@@ -154,12 +154,10 @@ echo "ok: sweeping"
 
 # --- an attribute that the cluster cannot hold --------------------------------------
 echo bytes >marked
-if python3 -c 'import os; os.setxattr("marked", "system.posix_acl_access", bytes.fromhex(
-    "02000000 01000600ffffffff 0200040001000000 04000400ffffffff 10000400ffffffff 20000400ffffffff"
-    ))' 2>/dev/null; then
-    says 0 'system.posix_acl_access is not kept' cp -a marked capstan:/
+if python3 -c 'import os; os.setxattr("marked", "user.long", bytes(5000))' 2>/dev/null; then
+    says 0 'user.long is not kept' cp -a marked capstan:/
 else
-    echo "left out: access lists"
+    echo "left out: an attribute of 5,000 bytes"
 fi
 mkdir reserved
 echo bytes >reserved/file

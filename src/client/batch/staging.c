@@ -16,6 +16,14 @@
 
 #include <string.h>
 
+/* True if the file is to get an exact mode, which cannot stand for this ACL. */
+static bool is_in_way(const struct batch_slot *slot, const struct inode *inode,
+                      enum acl_kind kind)
+{
+    return (slot->file->change.valid & CAPSTAN_SET_MODE) &&
+           inode_has_acl(inode, kind);
+}
+
 static int begin_create(struct batch *batch, struct batch_slot *slot)
 {
     struct capstan_session *session = batch->session;
@@ -33,6 +41,8 @@ static int begin_create(struct batch *batch, struct batch_slot *slot)
     if (rc == 0)
         rc = cli_may_insert(session, &name, cli_deadline(session), name.text,
                             &dir);
+    if (rc == 0 && is_in_way(slot, &dir, ACL_KIND_DEFAULT))
+        rc = -EAGAIN;
     if (rc == 0)
         rc = cli_inherit(session, &dir, INODE_FILE,
                          cli_mode(file->layout.mode, CLI_MODE_FILE),
@@ -89,6 +99,8 @@ static int end_predecessor(struct batch *batch, struct batch_slot *slot, int rc)
 
     if (rc != 0)
         return rc;
+    if (is_in_way(slot, &old->inode, ACL_KIND_ACCESS))
+        return -EAGAIN;
     slot->is_due = old->origin.len == 0 && old->inode.special != 0;
     return old->origin.len > 0 ? inherit(batch, slot) : 0;
 }

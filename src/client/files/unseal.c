@@ -78,9 +78,22 @@ static int copy_bytes(struct unseal *u, struct capstan_file *copy)
     return rc;
 }
 
+/* Copy the ACL. An empty value removes one that the copy has inherited. */
+static int copy_acl(struct unseal *u, uint64_t ino)
+{
+    size_t len = 0;
+    int rc = capstan_xattr_get(u->session, u->stat.ino, ACL_XATTR_ACCESS,
+                               u->buffer, ACL_BYTES_MAX, &len);
+
+    if (rc != 0 && rc != -ENODATA)
+        return rc == -ENOTSUP ? 0 : rc;
+    return capstan_xattr_set(u->session, ino, ACL_XATTR_ACCESS, u->buffer, len,
+                             0);
+}
+
 /*
- * Copy times, extended attributes, group, owner and mode. Owner and group are
- * copied where that is allowed; set-id bits only with both. The times come
+ * Copy times, extended attributes, group, owner, ACL and mode. Owner and group
+ * are copied where that is allowed; set-id bits only with both. The times come
  * first, so that the records of `capstan sync` stay untouched.
  */
 static int copy_attributes(struct unseal *u, uint64_t ino)
@@ -107,7 +120,8 @@ static int copy_attributes(struct unseal *u, uint64_t ino)
     else if (rc != 0)
         return rc;
     change.valid = CAPSTAN_SET_MODE;
-    return capstan_inode_setattr(u->session, ino, &change, NULL);
+    rc = copy_acl(u, ino);
+    return rc == 0 ? capstan_inode_setattr(u->session, ino, &change, NULL) : rc;
 }
 
 static int write_copy(struct unseal *u)

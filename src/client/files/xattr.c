@@ -214,7 +214,7 @@ static int copy_all(struct capstan_session *session, uint64_t from_ino,
         bool is_marked = is_touched && is_sync_record(name);
 
         if (strcmp(name, OWN_XATTR_WRITING) == 0 ||
-            (from_ino == to_ino && !is_marked))
+            capstan_xattr_is_acl(name) || (from_ino == to_ino && !is_marked))
             continue;
         rc = get(session, from_ino, name, value + 1, CAPSTAN_XATTR_MAX, &len);
         is_marked = is_marked && rc == 0 && len > 0 &&

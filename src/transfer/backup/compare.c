@@ -80,6 +80,7 @@ static const char *difference(const struct contents *contents,
 {
     const struct capstan_stat *saved = &entry->stat;
     bool is_directory = st->type == CAPSTAN_DIRECTORY;
+    struct acls acls;
 
     if (entry->flags & ENTRY_MISSING)
         return "the run has no version of it";
@@ -90,13 +91,15 @@ static const char *difference(const struct contents *contents,
                : st->mtime_ns != saved->mtime_ns
                    ? "has other bytes"
                    : "has other bytes, with the same size and mtime";
+    if ((*rc_out = entry_acls(entry->xattrs, &acls)) != 0)
+        return NULL;
     if (st->uid != saved->uid || st->gid != saved->gid ||
-        st->mode != saved->mode)
+        acls_floor(&acls, st->mode) != saved->mode)
         return "has another owner, group or mode";
     if (!is_directory && st->mtime_ns != saved->mtime_ns)
         return "has another mtime";
     *rc_out = compare_xattrs(contents->session, entry, st);
-    return *rc_out != 0 ? "has other extended attributes" : NULL;
+    return *rc_out != 0 ? "has other extended attributes or ACLs" : NULL;
 }
 
 /* Compare, count and report an entry. @return the inode of a directory, or 0. */

@@ -165,6 +165,26 @@ struct entry *entry_clone(const struct entry *entry, char *line)
     return adopt(clone, length);
 }
 
+int entry_acls(const char *xattrs, struct acls *acls)
+{
+    char *text = strdup(xattrs), *rest = text;
+    const char *name, *value;
+    size_t length;
+
+    acls->of[ACL_KIND_ACCESS].count = acls->of[ACL_KIND_DEFAULT].count = 0;
+    if (text == NULL)
+        return -ENOMEM;
+    while ((name = field_take(&rest, NULL)) != NULL &&
+           (value = field_take(&rest, &length)) != NULL) {
+        enum acl_kind kind = acl_kind_of(name, strlen(name));
+
+        if (kind != ACL_KINDS)
+            acl_decode(value, length, &acls->of[kind]);
+    }
+    free(text);
+    return 0;
+}
+
 bool entry_is_unchanged(const struct capstan_stat *a,
                         const struct capstan_stat *b)
 {

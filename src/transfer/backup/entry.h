@@ -11,7 +11,7 @@
 #ifndef CAPSTAN_TRANSFER_BACKUP_ENTRY_H
 #define CAPSTAN_TRANSFER_BACKUP_ENTRY_H
 
-#include <capstan/namespace.h>
+#include "transfer/fs/acls.h"
 
 #define ENTRY_LINE_MAX (1u << 17)
 #define ENTRY_HOLES_MAX 1000
@@ -29,7 +29,9 @@ enum entry_flags {
 
 struct entry {
     const char *path;
-    struct capstan_stat stat; /* a directory's size is its number of names */
+    /* A directory's size is its number of names. Under an access ACL the mode is
+     * its floor, since release 0.5 restores by the mode. */
+    struct capstan_stat stat;
     uint64_t parent;          /* the inode of its directory; 0 for the root */
     unsigned flags;
     uint32_t crc;
@@ -64,6 +66,9 @@ bool entry_decode(char *line, struct entry *entry_out);
 /** Copy an entry with its texts. @param line  scratch, as for entry_encode().
  *  @return the copy, to be freed; NULL without memory. */
 struct entry *entry_clone(const struct entry *entry, char *line);
+
+/** Find the ACLs among encoded extended attributes. @return 0 or -ENOMEM. */
+int entry_acls(const char *xattrs, struct acls *acls_out);
 
 /** True if the stats show the same inode, with no change in between. */
 bool entry_is_unchanged(const struct capstan_stat *a,

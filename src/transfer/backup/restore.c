@@ -52,17 +52,24 @@ static bool sweep(struct capstan_session *session, uint64_t ino)
 /*
  * True if an existing directory gives nobody more rights than the saved one. The
  * caller has chosen the top, so that may have any owner and writers if everyone
- * could list the saved root.
+ * could list the saved root. Another ACL than the saved one may give its mask's
+ * rights to anybody.
  */
-static bool may_merge(const struct entry *entry, const struct capstan_stat *now)
+static bool may_merge(const struct entry *entry, const struct capstan_stat *now,
+                      const struct acl *saved_acl, const struct acl *acl)
 {
     const struct capstan_stat *old = &entry->stat;
-    uint32_t granted = now->gid == old->gid
+    uint32_t granted = now->gid == old->gid && acl->count == 0
                            ? old->mode & 077
                            : (old->mode & old->mode >> 3 & 07) * 011;
 
     if (entry->parent == 0 && (old->mode & 055) == 055)
         return true;
+    if (acl->count > 0 && now->gid == old->gid &&
+        acl->count == saved_acl->count &&
+        memcmp(acl->entries, saved_acl->entries,
+               acl->count * sizeof(*acl->entries)) == 0)
+        granted = now->mode & 077;
     if (old->mode & ~now->mode & S_ISVTX)
         granted &= ~022u;
     return (now->uid == old->uid || now->uid == geteuid() || now->uid == 0) &&
@@ -73,16 +80,29 @@ static int check_rights(struct backup *backup, const char *path,
                         const struct entry *entry,
                         const struct capstan_stat *now)
 {
-    if (entry == NULL || may_merge(entry, now))
+    const struct side_entry there = {{backup->session}, path, *now};
+    struct acls saved, acls = {{{.count = 0}}};
+    int rc;
+
+    if (entry == NULL)
+        return 0;
+    if ((rc = entry_acls(entry->xattrs, &saved)) != 0 ||
+        ((now->mode & 077) != 0 && (rc = acls_read(&there, &acls)) != 0)) {
+        backup_fail(backup, backup->session, path, rc);
+        return -1;
+    }
+    if (may_merge(entry, now, &saved.of[ACL_KIND_ACCESS],
+                  &acls.of[ACL_KIND_ACCESS]))
         return 0;
     backup_report(
         backup, BACKUP_FAILED, path,
         "not restored: this directory (%" PRIu32 ":%" PRIu32 ", mode %04" PRIo32
         ") gives more rights than the saved one (%" PRIu32 ":%" PRIu32
-        ", mode %04" PRIo32 "); give it that owner and mode, or restore "
+        ", mode %04" PRIo32 "); give it that owner and mode%s, or restore "
         "into a new directory with --to",
         now->uid, now->gid, now->mode, entry->stat.uid, entry->stat.gid,
-        entry->stat.mode);
+        entry->stat.mode,
+        acls.of[ACL_KIND_ACCESS].count > 0 ? " and no ACL" : "");
     return -1;
 }
 
@@ -104,6 +124,13 @@ static int enter(struct backup *backup, uint64_t parent, const char *path,
         if (made == 0 || made == -EEXIST)
             rc = capstan_lookup_at(session, parent, name, CAPSTAN_LOOKUP_QUICK,
                                    st);
+        if (made == 0 && rc == 0 && !is_unfinished(st) && st->uid == geteuid())
+            rc =
+                capstan_inode_setattr(/* a default ACL has limited the mode */
+                                      session, st->ino,
+                                      &(struct capstan_change){
+                                          CAPSTAN_SET_MODE, .mode = UNFINISHED},
+                                      st);
     }
     if (rc != 0)
         backup_fail(backup, session, path, rc);

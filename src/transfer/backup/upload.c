@@ -166,6 +166,7 @@ int upload_describe(struct capstan_session *session, struct upload *upload)
     const struct capstan_stat *st = &upload->stat;
     struct entry entry = ENTRY_INIT;
     struct capstan_tier_stat tier;
+    struct acls acls;
     size_t length = 0;
     int rc = 0;
 
@@ -185,6 +186,8 @@ int upload_describe(struct capstan_session *session, struct upload *upload)
         entry.xattrs = upload->known->xattrs;
     else if (rc == 0 && !upload->lacks_xattrs)
         rc = upload_read_xattrs(session, st->ino, xattrs);
+    if (rc == 0 && (rc = entry_acls(entry.xattrs, &acls)) == 0)
+        entry.stat.mode = acls_floor(&acls, st->mode);
     free(upload->entry);
     upload->entry = rc == 0 ? entry_clone(&entry, line) : NULL;
     return rc == 0 && upload->entry == NULL ? -ENOMEM : rc;

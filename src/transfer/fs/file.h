@@ -102,8 +102,8 @@ int output_create_new(struct output *out, const struct side *side,
 
 /**
  * Create a file as cp(1) does: a symbolic link is followed, and the new file
- * inherits mode, owner, layout and extended attributes of an existing one. If a
- * rename cannot replace that, it is overwritten in place, with a warning on
+ * inherits mode, ACL, owner, layout and extended attributes of an existing one.
+ * If a rename cannot replace that, it is overwritten in place, with a warning on
  * stderr.
  *
  * @param size  of the new file; UINT64_MAX: not known.

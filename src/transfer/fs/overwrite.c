@@ -25,6 +25,7 @@
 #include <capstan/inode.h>
 #include <capstan/upkeep.h>
 
+#include "transfer/fs/acls.h"
 #include "transfer/fs/fs.h"
 #include "console/tool.h"
 
@@ -215,8 +216,7 @@ static void sweep_beside(const struct old_file *old, bool is_by_age)
     memcpy(last, parent, sizeof(last));
 }
 
-/* Copy the extended attributes, which include access lists. Those that only
- * user 0 may set are left out. */
+/* Copy the extended attributes. Those that only user 0 may set are left out. */
 static void inherit_xattrs_here(const struct old_file *old, int fd)
 {
     char names[XATTR_LIST_MAX], value[XATTR_SIZE_MAX];
@@ -225,16 +225,33 @@ static void inherit_xattrs_here(const struct old_file *old, int fd)
     for (ssize_t at = 0; at < total; at += (ssize_t)strlen(names + at) + 1) {
         ssize_t len = getxattr(old->path, names + at, value, sizeof(value));
 
-        if (len >= 0 && strcmp(names + at, "security.capability") != 0)
+        if (len >= 0 && strcmp(names + at, "security.capability") != 0 &&
+            strcmp(names + at, ACL_XATTR_ACCESS) != 0)
             fsetxattr(fd, names + at, value, (size_t)len, 0);
     }
 }
 
-/* Give a local file the old one's owner, extended attributes and mode.
+/* Give a successor the old file's ACL, or none. @param mode_out  goes with it. */
+static int inherit_acl(const struct old_file *old, int fd, uint64_t ino,
+                       uint32_t *mode_out)
+{
+    const struct side_target to = {old->side->session, old->path, fd, ino,
+                                   NULL};
+    struct acls acls;
+    int rc = acls_read(&(struct side_entry){*old->side, old->path, old->stat},
+                       &acls);
+
+    *mode_out = old->stat.mode & 0777;
+    return rc == 0 ? acls_write(&acls, &to, CAPSTAN_FILE, mode_out) : rc;
+}
+
+/* Give a local file the old one's owner, extended attributes, ACL and mode.
  * @return 0, -EPERM (the owner cannot be kept), or another failure. */
 static int inherit_here(const struct old_file *old, int fd)
 {
     struct stat st;
+    uint32_t mode;
+    int rc;
 
     if (fstat(fd, &st) != 0)
         return -errno;
@@ -242,8 +259,9 @@ static int inherit_here(const struct old_file *old, int fd)
         fchown(fd, old->stat.uid, old->stat.gid) != 0 && !old->is_sealed)
         return -EPERM;
     inherit_xattrs_here(old, fd);
-    fchmod(fd, old->stat.mode & 0777); /* not every file system has modes */
-    return 0;
+    if ((rc = inherit_acl(old, fd, 0, &mode)) == 0)
+        fchmod(fd, mode); /* not every file system has modes */
+    return rc;
 }
 
 /* As inherit_here(), for a file in the cluster. */
@@ -252,21 +270,17 @@ static int inherit_there(const struct old_file *old,
 {
     uint64_t ino = made->ino;
     struct capstan_session *session = old->side->session;
-    struct capstan_change change = {.valid = CAPSTAN_SET_UID | CAPSTAN_SET_GID |
-                                             CAPSTAN_SET_MODE,
-                                    .mode = old->stat.mode & 0777,
+    struct capstan_change change = {.valid = CAPSTAN_SET_UID | CAPSTAN_SET_GID,
                                     .uid = old->stat.uid,
                                     .gid = old->stat.gid};
     int rc = capstan_inherit_xattrs(session, old->stat.ino, ino);
 
-    if (rc != 0 || (made->uid == change.uid && made->gid == change.gid &&
-                    made->mode == change.mode))
-        return rc;
-    rc = capstan_inode_setattr(session, ino, &change, NULL);
+    if (rc == 0 && (made->uid != change.uid || made->gid != change.gid))
+        rc = capstan_inode_setattr(session, ino, &change, NULL);
+    if (rc == 0 || (rc == -EPERM && old->is_sealed))
+        rc = inherit_acl(old, -1, ino, &change.mode);
     change.valid = CAPSTAN_SET_MODE;
-    return rc == -EPERM && old->is_sealed
-               ? capstan_inode_setattr(session, ino, &change, NULL)
-               : rc;
+    return rc == 0 ? capstan_inode_setattr(session, ino, &change, NULL) : rc;
 }
 
 /* Drop the old file from the page cache, so that the successor can reuse its
@@ -292,8 +306,7 @@ static int create_successor(struct output *out, const struct old_file *old,
         layout.stripe_size = old->stat.stripe_size;
         layout.width = old->stat.width;
     }
-    layout.mode =
-        is_remote ? (old->stat.mode & 0777) | 0200 | CAPSTAN_MODE_EXACT : 0600;
+    layout.mode = 0600 | CAPSTAN_MODE_EXACT;
     rc = output_create(out, old->side, old->path, &layout);
     if (rc != 0)
         return rc;

@@ -2,7 +2,7 @@
 /*
  * The order matters. A change of the owner clears set-ID bits and capabilities,
  * so it comes first. Extended attributes need the right to write, which the
- * mode may take away.
+ * ACL and the mode may take away.
  */
 #include "transfer/fs/preserve.h"
 
@@ -18,20 +18,13 @@
 #include "base/clock.h"
 #include "base/own_xattrs.h"
 #include "console/tool.h"
+#include "transfer/fs/acls.h"
 
 #define OWNER (CAPSTAN_SET_UID | CAPSTAN_SET_GID)
 #define TIMES (CAPSTAN_SET_ATIME | CAPSTAN_SET_MTIME)
 
-/* The copy. An open one is changed by descriptor or number: it may have no name
- * yet, and somebody else may replace a name. */
-struct target {
-    struct capstan_session *session;
-    const char *path;
-    int fd;       /* -1 if it is not open on this machine */
-    uint64_t ino; /* 0 if it is not open in the cluster */
-};
-
-static int change_here(const struct target *to, const struct capstan_change *c)
+static int change_here(const struct side_target *to,
+                       const struct capstan_change *c)
 {
     const struct timespec times[] = {clock_timespec(c->atime_ns),
                                      clock_timespec(c->mtime_ns)};
@@ -51,7 +44,7 @@ static int change_here(const struct target *to, const struct capstan_change *c)
     return rc == 0 ? 0 : -errno;
 }
 
-static int change(const struct target *to, const struct capstan_stat *st,
+static int change(const struct side_target *to, const struct capstan_stat *st,
                   unsigned valid)
 {
     const struct capstan_change wanted = {.valid = valid,
@@ -94,41 +87,10 @@ static int list_xattrs(const struct side_entry *from, char *names,
     return length >= 0 || errno == ENOTSUP ? 0 : -errno;
 }
 
-/* @param value  XATTR_SIZE_MAX bytes. */
-static int get_xattr(const struct side_entry *from, const char *name,
-                     char *value, size_t *length_out)
-{
-    ssize_t length;
-
-    if (from->side.session != NULL)
-        return capstan_xattr_get(from->side.session, from->stat.ino, name,
-                                 value, XATTR_SIZE_MAX, length_out);
-    length = (from->stat.type == CAPSTAN_SYMLINK ? lgetxattr : getxattr)(
-        from->path, name, value, XATTR_SIZE_MAX);
-    *length_out = (size_t)length;
-    return length >= 0 ? 0 : -errno;
-}
-
-static int set_xattr(const struct target *to, const char *name,
-                     const char *value, size_t length)
-{
-    uint64_t ino = to->ino;
-    int rc = 0;
-
-    if (to->session == NULL) {
-        rc = to->fd >= 0 ? fsetxattr(to->fd, name, value, length, 0)
-                         : lsetxattr(to->path, name, value, length, 0);
-        return rc == 0 ? 0 : -errno;
-    }
-    if (ino == 0)
-        rc = capstan_resolve(to->session, to->path, CAPSTAN_NOFOLLOW, &ino);
-    return rc == 0 ? capstan_xattr_set(to->session, ino, name, value, length, 0)
-                   : rc;
-}
-
 /* Those that only user 0 may set, such as SELinux's labels, are left out without
  * a warning: each file has them. */
-static int copy_xattrs(const struct side_entry *from, const struct target *to)
+static int copy_xattrs(const struct side_entry *from,
+                       const struct side_target *to)
 {
     char names[XATTR_LIST_MAX], value[XATTR_SIZE_MAX];
     size_t total, length;
@@ -143,8 +105,11 @@ static int copy_xattrs(const struct side_entry *from, const struct target *to)
                 name);
             continue;
         }
-        if ((rc = get_xattr(from, name, value, &length)) == 0)
-            rc = set_xattr(to, name, value, length);
+        if (acl_kind_of(name, strlen(name)) != ACL_KINDS)
+            continue;
+        rc = side_xattr_get(from, name, value, sizeof(value), &length);
+        if (rc == 0)
+            rc = side_xattr_set(to, name, value, length);
         if (rc == -ENOTSUP || rc == -E2BIG || rc == -ENOSPC || rc == -ERANGE ||
             rc == -EACCES)
             tool_error(to->path, "warning: attribute %s is not kept: %s", name,
@@ -156,10 +121,11 @@ static int copy_xattrs(const struct side_entry *from, const struct target *to)
     return rc;
 }
 
-static int apply(const struct preserve *preserve, const struct target *to)
+static int apply(const struct preserve *preserve, const struct side_target *to)
 {
     struct capstan_stat st = preserve->source.stat;
     int rc = change(to, &st, OWNER);
+    struct acls acls;
 
     if (is_refused(rc)) {
         if (!preserve->keeps_whole_mode)
@@ -170,6 +136,10 @@ static int apply(const struct preserve *preserve, const struct target *to)
         return rc;
     if (preserve->is_archive && (rc = copy_xattrs(&preserve->source, to)) != 0)
         return rc;
+    if ((rc = acls_read(&preserve->source, &acls)) != 0 ||
+        (rc = acls_write(&acls, to, st.type, &st.mode)) != 0)
+        return rc;
+    st.mode &= preserve->source.stat.mode; /* a clone may have narrowed it */
     return change(
         to, &st, st.type == CAPSTAN_SYMLINK ? TIMES : TIMES | CAPSTAN_SET_MODE);
 }
@@ -177,7 +147,8 @@ static int apply(const struct preserve *preserve, const struct target *to)
 int preserve_path(const struct preserve *preserve, const struct side *side,
                   const char *path)
 {
-    return apply(preserve, &(struct target){side->session, path, -1, 0});
+    return apply(preserve,
+                 &(struct side_target){side->session, path, -1, 0, NULL});
 }
 
 int preserve_output(const struct preserve *preserve, const struct output *out)
@@ -186,17 +157,19 @@ int preserve_output(const struct preserve *preserve, const struct output *out)
 
     if (!output_is_regular(out))
         return 0;
-    return apply(
-        preserve,
-        &(struct target){file->side.session, out->path, file->fd,
-                         file->remote ? capstan_file_ino(file->remote) : 0});
+    return apply(preserve,
+                 &(struct side_target){
+                     file->side.session, out->path, file->fd,
+                     file->remote ? capstan_file_ino(file->remote) : 0, NULL});
 }
 
 bool preserve_needs_xattrs(const struct preserve *preserve)
 {
     char names[XATTR_LIST_MAX];
+    struct acls acls;
     size_t total;
 
-    return preserve->is_archive &&
-           (list_xattrs(&preserve->source, names, &total) != 0 || total > 0);
+    return preserve->is_archive
+               ? list_xattrs(&preserve->source, names, &total) != 0 || total > 0
+               : acls_read(&preserve->source, &acls) != 0 || acls_exist(&acls);
 }

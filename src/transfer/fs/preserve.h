@@ -18,8 +18,8 @@ struct preserve {
 };
 
 /**
- * Set owner and group, extended attributes, mode and times. Of a symbolic link,
- * its own are set.
+ * Set owner and group, extended attributes, ACLs, mode and times. Of a symbolic
+ * link, its own are set.
  *
  * If owner or group cannot be kept, that is no failure, but the copy gets no
  * set-ID bits. An extended attribute for which the destination has
@@ -32,7 +32,7 @@ int preserve_path(const struct preserve *preserve, const struct side *side,
  *  left as they are. */
 int preserve_output(const struct preserve *preserve, const struct output *out);
 
-/** False only if there are surely no extended attributes to copy. */
+/** False only if there are surely no extended attributes or ACLs to copy. */
 bool preserve_needs_xattrs(const struct preserve *preserve);
 
 #endif

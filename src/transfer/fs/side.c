@@ -10,9 +10,11 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include <capstan/error.h>
+#include <capstan/inode.h>
 
 #include "base/clock.h"
 #include "transfer/fs/fs.h"
@@ -224,6 +226,36 @@ int side_chmod(const struct side *side, const char *path, uint32_t mode)
     if (side->session != NULL)
         return capstan_setattr(side->session, path, 0, &change);
     return result(chmod(path, mode));
+}
+
+int side_xattr_get(const struct side_entry *from, const char *name, void *value,
+                   size_t room, size_t *length_out)
+{
+    ssize_t length;
+
+    if (from->side.session != NULL)
+        return capstan_xattr_get(from->side.session, from->stat.ino, name,
+                                 value, room, length_out);
+    length = (from->stat.type == CAPSTAN_SYMLINK ? lgetxattr : getxattr)(
+        from->path, name, value, room);
+    *length_out = (size_t)length;
+    return length >= 0 ? 0 : -errno;
+}
+
+int side_xattr_set(const struct side_target *to, const char *name,
+                   const void *value, size_t length)
+{
+    uint64_t ino = to->ino;
+    int rc = 0;
+
+    if (to->session == NULL)
+        return result(to->fd >= 0
+                          ? fsetxattr(to->fd, name, value, length, 0)
+                          : lsetxattr(to->path, name, value, length, 0));
+    if (ino == 0)
+        rc = capstan_resolve(to->session, to->path, CAPSTAN_NOFOLLOW, &ino);
+    return rc == 0 ? capstan_xattr_set(to->session, ino, name, value, length, 0)
+                   : rc;
 }
 
 int side_unlink(const struct side *side, const char *path)

@@ -28,6 +28,16 @@ struct side_entry {
     struct capstan_stat stat;
 };
 
+/* A copy that gets attributes. An open one is changed by descriptor or number: it
+ * may have no name yet, and somebody else may replace a name. */
+struct side_target {
+    struct capstan_session *session;
+    const char *path;
+    int fd;           /* -1 if it is not open on this machine */
+    uint64_t ino;     /* 0 if it is not open in the cluster */
+    const char *name; /* for messages, if `path` is temporary; else NULL */
+};
+
 /** On this machine, `rdev` is the device that a file lies on, unless the file is
  *  a device itself.
  *  @param is_followed  what a last symbolic link leads to is meant. */
@@ -63,6 +73,11 @@ int side_mknod(const struct side *side, const char *path,
                const struct capstan_stat *stat_buf);
 
 int side_chmod(const struct side *side, const char *path, uint32_t mode);
+
+int side_xattr_get(const struct side_entry *from, const char *name, void *value,
+                   size_t room, size_t *length_out);
+int side_xattr_set(const struct side_target *to, const char *name,
+                   const void *value, size_t length);
 int side_unlink(const struct side *side, const char *path);
 int side_rmdir(const struct side *side, const char *path);
 
