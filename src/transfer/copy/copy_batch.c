@@ -199,8 +199,8 @@ bool copy_batch_stage(struct copier *copier, struct copy *const *copies,
     for (size_t i = 0; i < count; i++) {
         struct capstan_batch_file *file = add(&all->to, to, copies[i]->to);
 
-        if (all->from.files[i].rc != 0 || tool_interrupted() ||
-            (to->overwrites && to->session == NULL))
+        if (all->from.files[i].rc != 0 || copies[i]->is_alone ||
+            tool_interrupted() || (to->overwrites && to->session == NULL))
             file->rc = -EAGAIN;
         else if (file->rc == 0 && (copies[i]->is_free || !to->overwrites))
             file->rc = BATCH_WAITING; /* the rename will tell */

@@ -2,7 +2,9 @@
 #include "transfer/fs/acls.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "console/tool.h"
 
@@ -85,4 +87,49 @@ int acls_write(const struct acls *acls, const struct side_target *to,
     *mode = rc > 0 ? (*mode & ~0777u) | acl_mode(&acls->of[ACL_KIND_ACCESS])
                    : acls_floor(acls, *mode);
     return rc < 0 ? rc : 0;
+}
+
+int acls_give(const struct acls *acls, const struct side *side,
+              const char *path, const struct fs_entry *entry)
+{
+    uint32_t mode = entry->mode;
+    struct capstan_stat st;
+    int rc = side_stat(side, path, false, &st);
+
+    if (rc == 0)
+        rc = acls_write(
+            acls,
+            &(struct side_target){side->session, path, -1, st.ino, entry->key},
+            st.type, &mode);
+    if (rc == 0 && st.type == CAPSTAN_DIRECTORY)
+        mode |= S_IRWXU | (st.mode & S_ISGID);
+    return rc != 0 || st.type == CAPSTAN_SYMLINK ? rc
+                                                 : side_chmod(side, path, mode);
+}
+
+void acls_format(const struct acls *acls, char text[ACLS_TEXT_MAX])
+{
+    uint8_t bytes[ACL_BYTES_MAX];
+
+    *text = '\0';
+    for (unsigned kind = 0; acls_exist(acls) && kind < ACL_KINDS; kind++) {
+        size_t length = acl_encode(&acls->of[kind], bytes);
+
+        text = stpcpy(text, kind > 0 ? "," : "");
+        for (size_t i = 0; i < length; i++)
+            text += snprintf(text, 3, "%02x", bytes[i]);
+    }
+}
+
+void acls_parse(const char *text, struct acls *acls)
+{
+    for (unsigned kind = 0; kind < ACL_KINDS; kind++) {
+        size_t digits = strspn(text, "0123456789abcdef"), length = 0;
+        uint8_t bytes[ACL_BYTES_MAX];
+
+        for (; length < digits / 2 && length < sizeof(bytes); length++)
+            sscanf(text + 2 * length, "%2hhx", &bytes[length]);
+        acl_decode(bytes, length, &acls->of[kind]);
+        text += digits + (text[digits] == ',');
+    }
 }

@@ -15,6 +15,8 @@
 #include "base/acl.h"
 #include "transfer/fs/fs.h"
 
+#define ACLS_TEXT_MAX (4 * ACL_BYTES_MAX + 2)
+
 struct acls {
     struct acl of[ACL_KINDS];
 };
@@ -37,5 +39,14 @@ uint32_t acls_floor(const struct acls *acls, uint32_t mode);
  */
 int acls_write(const struct acls *acls, const struct side_target *to,
                enum capstan_type type, uint32_t *mode_inout);
+
+/** Set these ACLs and the entry's mode. A directory keeps its set-group-ID bit, and gets
+ *  all rights for its owner. */
+int acls_give(const struct acls *acls, const struct side *side,
+              const char *path, const struct fs_entry *entry);
+
+/** Write both ACLs in hexadecimal, with a comma between them; "" for none. */
+void acls_format(const struct acls *acls, char text[ACLS_TEXT_MAX]);
+void acls_parse(const char *text, struct acls *acls_out);
 
 #endif

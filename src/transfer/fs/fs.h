@@ -33,6 +33,7 @@ enum fs_type { FS_DIRECTORY, FS_FILE, FS_SYMLINK, FS_SPECIAL };
 struct fs_entry {
     const char *key;
     const char *text; /* a link's target, an object's ETag, or "" */
+    const char *acls; /* from a manifest, as acls_format(); else NULL */
     enum fs_type type;
     /* Set only by the directory driver. With is_followed, stat() and read()
      * follow symbolic links. */

@@ -601,6 +601,7 @@ static int compare_files(struct comparison *c)
         return leave_unchanged(c->sync, c->item);
     c->item->is_open = c->marks.is_open && !publish_is_log(c->inside.key);
     c->item->is_crowded = c->marks.is_crowded;
+    c->item->lacks_acl = c->is_export && c->marks.lacks_acl;
     if (rc == 0 && !is_inside_as_recorded(c))
         rc = capstan_tier_stat(c->worker->session, c->inside.ino, &tier);
     if (rc != 0 && rc != -EACCES && rc != -ENOENT && rc != -ESTALE)

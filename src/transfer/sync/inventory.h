@@ -57,6 +57,7 @@ struct item {
     enum item_hold hold;
     bool is_open;        /* a program rewrites it */
     bool is_crowded;     /* as struct record_marks says */
+    bool lacks_acl;      /* the same, in an export */
     bool is_pinned;      /* the imported file that it replaces */
     bool has_gap;        /* a directory: a name in it cannot be read */
     bool is_needed;      /* a directory that is to be made */

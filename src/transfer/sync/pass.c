@@ -69,11 +69,9 @@ static int worker_create(void *ctx, struct capstan_session *session,
     struct sync *sync = pass->sync;
 
     if (worker != NULL) {
-        *worker = worker_of(pass, session,
-                            sync->import ? NULL : reopen(sync->from, session),
+        *worker = worker_of(pass, session, reopen(sync->from, session),
                             reopen(sync->to, session));
-        if ((worker->from != NULL || sync->import != NULL) &&
-            worker->to != NULL)
+        if (worker->from != NULL && worker->to != NULL)
             return 0;
     }
     tool_error("sync", "%s", strerror(ENOMEM));
@@ -290,17 +288,17 @@ static void mark_needed(struct pass *pass)
 
 static int make_directory(struct pass *pass, struct item *item)
 {
-    struct fs_entry entry = item->entry;
     struct sync *sync = pass->sync;
 
     if (item->there == NULL && !sync->to->ops->is_flat &&
         !sync->options.is_dry) {
-        entry.size = inventory_count_in(pass->source,
-                                        (size_t)(item - pass->source->items));
-        if (sync->to->ops->make(sync->to, &entry) != 0)
-            return sync_fail(sync, sync->to);
+        size_t names = inventory_count_in(pass->source,
+                                          (size_t)(item - pass->source->items));
+
+        if (transfer_make_directory(&pass->self, item, names) != 0)
+            return -1;
         if (sync->import != NULL &&
-            sync->import->make(sync, sync->session, sync->to, item) != 0)
+            sync->import->make(sync, sync->session, sync->to, item, NULL) != 0)
             return -1;
     }
     item->state = ITEM_DONE;
@@ -413,8 +411,9 @@ static int list_destination(struct pass *pass)
         if (!sync->from->ops->is_flat && sync->only == NULL &&
             !sync->is_missing && sync->from->ops->stat(sync->from, &top) != 0)
             return sync_fail(sync, sync->from);
-        top.size = inventory_count_in(pass->source, pass->source->count);
-        rc = to->ops->make(to, &top);
+        return transfer_make_directory(
+            &pass->self, &(struct item){.entry = top, .parent = SIZE_MAX},
+            inventory_count_in(pass->source, pass->source->count));
     }
     return rc == 0 ? 0 : sync_fail(sync, to);
 }

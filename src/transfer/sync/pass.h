@@ -26,6 +26,8 @@ struct worker {
     struct capstan_session *session;
     struct fs *from, *to;
     struct copier copier;
+    size_t acl_parent; /* the directory that find_acls() read last; 0: none */
+    bool has_default_acl; /* that directory has one */
 };
 
 /** Do one job.
@@ -119,7 +121,11 @@ void transfer_init(struct transfer *transfer, struct item *item);
 int transfer_stage(struct worker *worker, struct transfer *transfer);
 
 /** Prepare a transfer for copy_batch_stage(), in place of transfer_stage(). */
-void transfer_join_batch(const struct pass *pass, struct transfer *transfer);
+void transfer_join_batch(struct worker *worker, struct transfer *transfer);
+
+/** Make the copy of a directory, with its ACLs. @return 0 or -1. */
+int transfer_make_directory(struct worker *worker, const struct item *item,
+                            uint64_t names);
 
 /** Check that the destination is as it was listed. @return 0 or -1. */
 int transfer_check(struct worker *worker, const struct transfer *transfer);

@@ -499,7 +499,7 @@ static int copy_batch(struct worker *worker, void **jobs, size_t count)
     for (size_t i = 0; transfers != NULL && i < count; i++) {
         steps[i] = jobs[i];
         transfer_init(&transfers[i], steps[i]->item);
-        transfer_join_batch(worker->pass, &transfers[i]);
+        transfer_join_batch(worker, &transfers[i]);
         copies[i] = &transfers[i].copy;
     }
     if (transfers == NULL || !copy_batch_stage(copier, copies, count)) {

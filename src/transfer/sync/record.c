@@ -15,6 +15,7 @@
 #include <capstan/inode.h>
 
 #include "base/clock.h"
+#include "base/acl.h"
 #include "base/hash.h"
 #include "base/own_xattrs.h"
 
@@ -136,10 +137,11 @@ int record_read(struct capstan_session *session, uint64_t ino, const char *path,
     size_t total = 0, others = 0, len;
     int rc = capstan_xattr_list(session, ino, names, sizeof(names), &total);
 
-    *marks = (struct record_marks){.has_record = false};
+    *marks = (struct record_marks){.lacks_acl = rc == 0};
     name_record(path, own);
     for (const char *name = names; name < names + total;
          name += strlen(name) + 1) {
+        marks->lacks_acl &= strcmp(name, ACL_XATTR_ACCESS) != 0;
         marks->is_open |= strcmp(name, OWN_XATTR_WRITING) == 0;
         if (strcmp(name, own) == 0)
             found = own;

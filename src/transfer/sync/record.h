@@ -40,6 +40,7 @@ struct record_marks {
     bool has_record;
     bool is_open;    /* a program rewrites the file */
     bool is_crowded; /* one more record would be too many */
+    bool lacks_acl;  /* false: not known */
 };
 
 /** Read a file's record for one outside path.

@@ -14,6 +14,7 @@
 
 #include "console/json.h"
 #include "console/progress.h"
+#include "transfer/fs/acls.h"
 #include "transfer/sync/inventory.h"
 #include "transfer/sync/patterns.h"
 #include "transfer/trees/workers.h"
@@ -80,9 +81,11 @@ struct sync_importer {
      *  unless that is ITEM_COPY. */
     int (*compare)(struct sync *sync, struct capstan_session *session,
                    struct fs *to, struct item *item);
-    /** Make a file, link or directory; count a file or link. */
+    /** Make a file, link or directory; count a file or link.
+     *  @param acls  those that a file must get; NULL: it inherits any. */
     int (*make)(struct sync *sync, struct capstan_session *session,
-                struct fs *to, const struct item *item);
+                struct fs *to, const struct item *item,
+                const struct acls *acls);
     /** Decide whether --delete may remove this file of the destination.
      *  @return 1 (yes), 0 or -1. */
     int (*may_delete)(struct sync *sync, const struct item *there);

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Adds the parts of a sync to the copy of a file (transfer/copy): its record,
+ * Adds the parts of a sync to the copy of a file (transfer/copy): its ACL and record,
  * reports of overwrites and conflicts, --verify, and the counts.
  */
 #include <errno.h>
+#include <string.h>
 #include <unistd.h>
 
 #include <capstan/inode.h>
@@ -72,6 +73,96 @@ static int record_ahead(struct worker *worker, struct transfer *transfer)
     return write_record(worker, transfer, ino);
 }
 
+/* Read the ACLs of an entry, or with ino 0 those of whatever has its key. */
+static int read_acls(struct fs *repo, const struct fs_entry *entry,
+                     struct acls *acls)
+{
+    char path[PATH_MAX];
+    struct side_entry from = {{repo->session}, path, {.ino = entry->ino}};
+    int rc = fs_path(repo, entry->key, path);
+
+    from.stat.mode = entry->mode;
+    from.stat.type = entry->type == FS_FILE ? CAPSTAN_FILE : CAPSTAN_DIRECTORY;
+    if (rc == 0 && entry->ino == 0 && repo->session != NULL)
+        rc = capstan_resolve(repo->session, path, 0, &from.stat.ino);
+    if (rc == 0)
+        rc = acls_read(&from, acls);
+    return rc == 0 ? 0
+                   : fs_fail(repo, rc, entry->key, "%s",
+                             side_cause(&from.side, rc));
+}
+
+/*
+ * Find the ACLs of an item's copy. One without any must not inherit the default
+ * ACL that was copied with its directory, and one from an archive none at all.
+ * @return 1: the copy gets exactly these; 0: it inherits; -1: see *failed_out.
+ */
+static int find_acls(struct worker *worker, const struct item *item,
+                     struct acls *acls, struct fs **failed_out)
+{
+    const struct fs_entry *entry = &item->entry;
+    struct fs *repo = entry->acls != NULL ? worker->to : worker->from;
+    size_t parent = 2 * (item->parent + 1) + (entry->acls != NULL);
+    char key[PATH_MAX];
+
+    *failed_out = repo;
+    if (repo->ops->is_flat || worker->to->ops->is_flat ||
+        entry->type == FS_SYMLINK || (*entry->key == '\0' && entry->ino == 0))
+        return 0;
+    if (worker->acl_parent != parent) {
+        tool_path(key, "%.*s.", (int)(basename(entry->key) - entry->key),
+                  entry->key);
+        if (read_acls(repo, &(struct fs_entry){.key = key}, acls) != 0)
+            return -1;
+        worker->acl_parent = parent;
+        worker->has_default_acl = acls->of[ACL_KIND_DEFAULT].count > 0;
+    }
+    if (entry->acls != NULL || item->lacks_acl)
+        acls_parse(item->lacks_acl ? "" : entry->acls, acls);
+    else if (read_acls(repo, entry, acls) != 0)
+        return -1;
+    return worker->has_default_acl || acls_exist(acls);
+}
+
+/* As find_acls(), but print and count a failure. */
+static int get_acls(struct worker *worker, const struct item *item,
+                    struct acls *acls)
+{
+    struct fs *failed;
+    int rc = find_acls(worker, item, acls, &failed);
+
+    return rc < 0 ? sync_fail(worker->pass->sync, failed) : rc;
+}
+
+static int give_acls(struct worker *worker, const struct fs_entry *entry,
+                     const struct acls *acls, const char *path)
+{
+    const struct side side = {worker->to->session};
+    int rc = acls_give(acls, &side, path, entry);
+
+    if (rc != 0)
+        fs_fail(worker->to, rc, entry->key, "%s", side_cause(&side, rc));
+    return rc == 0 ? 0 : sync_fail(worker->pass->sync, worker->to);
+}
+
+int transfer_make_directory(struct worker *worker, const struct item *item,
+                            uint64_t names)
+{
+    struct fs_entry entry = item->entry;
+    char path[PATH_MAX];
+    struct acls acls;
+    int is_exact = get_acls(worker, item, &acls);
+
+    if (is_exact < 0)
+        return -1;
+    entry.size = names;
+    entry.mode = is_exact ? acls_floor(&acls, entry.mode) : entry.mode;
+    if (worker->to->ops->make(worker->to, &entry) != 0 ||
+        fs_path(worker->to, entry.key, path) != 0)
+        return sync_fail(worker->pass->sync, worker->to);
+    return is_exact ? give_acls(worker, &entry, &acls, path) : 0;
+}
+
 void transfer_init(struct transfer *transfer, struct item *item)
 {
     *transfer = (struct transfer){
@@ -91,10 +182,15 @@ static void begin(const struct pass *pass, struct transfer *transfer)
         .is_racy = *entry->text == '\0' && file_time_is_racy(entry->mtime_ns)};
 }
 
-void transfer_join_batch(const struct pass *pass, struct transfer *transfer)
+void transfer_join_batch(struct worker *worker, struct transfer *transfer)
 {
+    const struct pass *pass = worker->pass;
     char path[PASS_PATH_MAX];
+    struct acls acls;
+    struct fs *failed;
 
+    transfer->copy.is_alone =
+        find_acls(worker, transfer->item, &acls, &failed) != 0;
     begin(pass, transfer);
     fill_record(transfer);
     pass_outside_path(pass, transfer->copy.to, path);
@@ -106,14 +202,26 @@ void transfer_join_batch(const struct pass *pass, struct transfer *transfer)
 int transfer_stage(struct worker *worker, struct transfer *transfer)
 {
     struct sync *sync = worker->pass->sync;
-    int rc;
+    struct acls acls;
+    int is_exact, rc;
 
     if (sync->import != NULL || transfer->copy.from.type != FS_FILE)
         return 0;
+    if ((is_exact = get_acls(worker, transfer->item, &acls)) < 0)
+        return -EIO;
+    if (is_exact) /* it is private until it has them */
+        transfer->copy.from.mode = 0600;
     begin(worker->pass, transfer);
     rc = copy_stage(&worker->copier, &transfer->copy);
-    if (rc == 0)
-        return record_ahead(worker, transfer) == 0 ? 0 : -EIO;
+    if (rc == 0) {
+        const struct output *out = transfer->copy.out.state;
+
+        rc = record_ahead(worker, transfer);
+        if (rc == 0 && is_exact)
+            rc = give_acls(worker, &transfer->item->entry, &acls,
+                           out->temporary);
+        return rc == 0 ? 0 : -EIO;
+    }
     sync_fail(sync, worker->copier.failed);
     return worker->copier.failed == worker->from ? rc : -EIO;
 }
@@ -200,6 +308,17 @@ static bool is_there_already(struct fs *to, const struct fs_entry *entry)
            now.size == entry->size && now.mtime_ns == entry->mtime_ns;
 }
 
+static int import(struct worker *worker, const struct item *item)
+{
+    struct sync *sync = worker->pass->sync;
+    struct acls acls;
+    int is_exact = get_acls(worker, item, &acls);
+
+    return is_exact < 0 ? -1
+                        : sync->import->make(sync, worker->session, worker->to,
+                                             item, is_exact ? &acls : NULL);
+}
+
 int transfer_commit(struct worker *worker, struct transfer *transfer)
 {
     struct sync *sync = worker->pass->sync;
@@ -212,7 +331,7 @@ int transfer_commit(struct worker *worker, struct transfer *transfer)
     if (sync->options.is_dry)
         transfer_tell_loss(sync, copy);
     else if (sync->import != NULL)
-        return sync->import->make(sync, worker->session, worker->to, item);
+        return import(worker, item);
     else if ((rc = copy_publish(&worker->copier, copy)) == 0 &&
              copy->from.type == FS_FILE)
         return transfer_conclude(worker, transfer);

@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/mem.h"
+#include "transfer/fs/acls.h"
 #include "transfer/fs/identity.h"
 #include "transfer/fs/walk.h"
 #include "console/show.h"
@@ -239,8 +240,26 @@ static struct manifest_entry entry_of(const char *real,
                                    .mtime_ns = st->mtime_ns};
 }
 
-static void describe_file(struct tier_walk *run, const struct tier_item *job,
-                          const struct capstan_tier_stat *st)
+/* Add an entry to the manifest, with its ACLs. @return 0, or -1 (said). */
+static int add_entry(struct tier_walk *run, const struct side_entry *from,
+                     struct manifest_entry entry)
+{
+    char text[ACLS_TEXT_MAX];
+    struct acls acls;
+    int rc = acls_read(from, &acls);
+
+    if (rc != 0)
+        return side_fail(&from->side, from->path, rc);
+    acls_format(&acls, text);
+    entry.acls = text;
+    entry.mode = acls_floor(&acls, entry.mode);
+    manifest_add(&run->manifest, &entry);
+    return 0;
+}
+
+static int describe_file(struct tier_walk *run, struct capstan_session *session,
+                         const struct tier_item *job,
+                         const struct capstan_tier_stat *st)
 {
     struct manifest_entry entry = entry_of(job->real, &job->stat);
     char etag[CAPSTAN_VERSION_MAX];
@@ -250,7 +269,8 @@ static void describe_file(struct tier_walk *run, const struct tier_item *job,
     entry.etag = etag;
     entry.size = st->size;
     entry.crc = st->origin.crc;
-    manifest_add(&run->manifest, &entry);
+    return add_entry(run, &(struct side_entry){{session}, job->path, job->stat},
+                     entry);
 }
 
 /* Apply the action to one file. @param st  kept up to date. */
@@ -284,8 +304,9 @@ static enum outcome do_job(struct tier_walk *run,
         return FAILED;
     }
     if (is_in_archive(task, st) &&
-        (outcome == DONE || job->stat.ctime_ns >= task->described_ns))
-        describe_file(run, job, st);
+        (outcome == DONE || job->stat.ctime_ns >= task->described_ns) &&
+        describe_file(run, session, job, st) != 0)
+        return FAILED;
     return outcome;
 }
 
@@ -390,9 +411,14 @@ static int describe(struct tier_walk *run, const char *real)
     target[len] = '\0';
     entry = entry_of(real, &st);
     entry.text = target;
-    if (st.type == CAPSTAN_DIRECTORY ||
-        (st.type == CAPSTAN_SYMLINK && st.ctime_ns >= run->task->described_ns))
-        manifest_add(&run->manifest, &entry);
+    if ((st.type == CAPSTAN_DIRECTORY ||
+         (st.type == CAPSTAN_SYMLINK &&
+          st.ctime_ns >= run->task->described_ns)) &&
+        add_entry(run, &(struct side_entry){{run->session}, real, st}, entry) !=
+            0) {
+        run->task->failed++;
+        return -1;
+    }
     return 0;
 }
 

@@ -23,6 +23,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/utf8.h"
+#include "transfer/fs/acls.h"
 #include "transfer/fs/directory.h"
 #include "transfer/copy/copy.h"
 #include "console/tool.h"
@@ -66,6 +67,19 @@ static uint64_t cluster_of(const struct archive *archive)
     return cluster.digest;
 }
 
+/* Stat an inode, and limit its mode to what its ACL gives: objects get none. */
+static int stat_floor(struct capstan_session *session, uint64_t ino,
+                      struct capstan_stat *st)
+{
+    struct acls acls;
+    int rc = capstan_inode_stat(session, ino, st);
+
+    if (rc == 0 &&
+        (rc = acls_read(&(struct side_entry){{session}, "", *st}, &acls)) == 0)
+        st->mode = acls_floor(&acls, st->mode);
+    return rc;
+}
+
 /* The mode for an archive's directory. Users who may enter the directory in the
  * cluster may use its counterpart, as far as the umask allows; others must not
  * see its files there either. */
@@ -81,8 +95,10 @@ static uint32_t directory_mode(const struct archive *archive, const char *path,
     while (depth-- > 0 && *end != '\0')
         end = strchrnul(end + 1, '/');
     tool_path(own, "%.*s", (int)(end - path), path);
-    return capstan_stat(archive->session, own, &st) == 0 ? (st.mode & 011) * 7
-                                                         : 0;
+    return capstan_resolve(archive->session, own, 0, &st.ino) == 0 &&
+                   stat_floor(archive->session, st.ino, &st) == 0
+               ? (st.mode & 011) * 7
+               : 0;
 }
 
 /* Make the directories of a key; a symbolic link among them is refused.
@@ -395,7 +411,7 @@ static int upload_sealed(struct upload *upload, uint64_t ino)
         return fail_in_repository(upload);
     if (capstan_access(archive->session, upload->path, R_OK) == -EACCES ||
         capstan_seal(archive->session, ino) != 0 ||
-        capstan_inode_stat(archive->session, ino, &st) != 0)
+        stat_floor(archive->session, ino, &st) != 0)
         return fail_in_cluster(upload);
     upload->entry = directory_entry(upload->path + 1, &st, false);
     upload->entry.mode = (st.mode & 0664) | 0400;

@@ -394,7 +394,9 @@ static int find_hard_links(const struct archive_listing *listing)
         first = &firsts[(const struct held *)name->object - listing->held];
         if (*first == NULL)
             *first = name;
-        else if ((*first)->entry.mode == name->entry.mode)
+        else if ((*first)->entry.mode == name->entry.mode &&
+                 (!name->is_described || !(*first)->is_described ||
+                  strcmp((*first)->entry.acls, name->entry.acls) == 0))
             name->first = (*first)->first = *first;
     }
     free(firsts);
@@ -415,6 +417,7 @@ static int show(const struct archive_listing *listing,
             listing->ctx,
             &(struct fs_entry){.key = from->path,
                                .text = from->text,
+                               .acls = from->acls,
                                .type = from->type,
                                .mode = from->mode & 0777,
                                .size = from->size,

@@ -34,6 +34,10 @@ const char manifest_readme[] =
     "  6. the file's CRC32C, in hexadecimal digits\n"
     "  7. the file's object below ARCHIVE, or the link's target\n"
     "  8. the object's ETag, in S3\n"
+    "  9. only with ACLs: the attributes system.posix_acl_access and _default, "
+    "in\n"
+    "     hexadecimal and with a comma between. The mode then grants no more "
+    "than they.\n"
     "\n"
     "%XX stands for the byte XX. Files with the same object are hard links. "
     "The last\n"
@@ -73,7 +77,9 @@ static char *line_of(const struct manifest_entry *entry)
             TYPES[entry->type], entry->mode, entry->mtime_ns, entry->size,
             entry->crc);
     print_field(out, entry->text, '\t');
-    print_field(out, entry->etag, '\n');
+    print_field(out, entry->etag, *entry->acls != '\0' ? '\t' : '\n');
+    if (*entry->acls != '\0')
+        print_field(out, entry->acls, '\n');
     return close_stream(out, &line);
 }
 
@@ -159,7 +165,8 @@ static bool decode_line(char *line, struct manifest_entry *entry)
         .size = strtoull(fields[4], NULL, 10),
         .crc = (uint32_t)strtoul(fields[5], NULL, 16),
         .text = fields[6],
-        .etag = fields[7]};
+        .etag = fields[7],
+        .acls = line != NULL ? take_field(&line) : ""};
     return fs_key_is_valid(entry->path) && strlen(entry->path) < PATH_MAX;
 }
 

@@ -22,6 +22,7 @@ struct manifest_entry {
     const char *path; /* in the cluster, without its first slash */
     const char *text; /* a file's object, a link's target, or "" */
     const char *etag; /* with which the object was read back, or "" */
+    const char *acls; /* as acls_format(); the mode is then their floor */
     enum fs_type type;
     uint32_t mode, crc;
     uint64_t size;
