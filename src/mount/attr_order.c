@@ -42,17 +42,21 @@ bool attr_order_admit(struct attr_order *order, struct fuse_session *fuse,
     pthread_mutex_t *lock = &order->locks[index % ATTR_ORDER_LOCKS];
     struct attr_slot *slot = &order->slots[index];
     uint64_t digest = digest_of(stat);
-    bool is_known, is_late = false;
+    bool is_known, is_needed, is_late = false;
 
     pthread_mutex_lock(lock);
     is_known = slot->ino == stat->ino;
+    is_needed =
+        reply == ATTR_FOR_GETATTR ||
+        (reply == ATTR_FOR_LOOKUP && is_known && slot->uid != stat->uid);
     if (!is_known || slot->digest != digest) {
         is_late = is_known && slot->change > mark;
         if (!is_late)
-            *slot = (struct attr_slot){stat->ino, digest, ++order->nchanges,
+            *slot = (struct attr_slot){stat->ino, digest, stat->uid,
+                                       ++order->nchanges,
                                        is_known || reply == ATTR_FOR_OPEN};
     }
-    if (!is_late && slot->has_rivals && reply != ATTR_FOR_GETATTR) {
+    if (!is_late && slot->has_rivals && !is_needed) {
         fuse_lowlevel_notify_inval_inode(fuse, stat->ino, -1, 0);
         slot->has_rivals = false;
     }

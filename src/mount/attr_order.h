@@ -9,7 +9,8 @@
  * So replies leave in the order of their content: one that was overtaken is fetched
  * again. And the first lookup or opening after a change invalidates the kernel's
  * attributes, which also voids all replies that are on their way. That happens only
- * once for a change, since it voids right replies too.
+ * once for a change, since it voids right replies too. A lookup that brings a new
+ * owner leaves it to the next: the kernel lets only the owner that it knows set an ACL.
  *
  * Threads  any.
  * Failure  a file can lose its slot to another one, and counts as unchanged then.
@@ -35,6 +36,7 @@ struct attr_order {
     struct attr_slot {
         uint64_t ino;
         uint64_t digest; /* of the last reply's attributes */
+        uint32_t uid;    /* the owner among them */
         uint64_t change; /* by nchanges, when the digest was set */
         bool
             has_rivals; /* replies with an earlier digest may be on their way */

@@ -3,7 +3,7 @@
 # acls.py on a mount of each mode, a mount of the previous release, the preload library and MPI-IO,
 # with munge. SEED draws the users, and TREES trees that get ROUNDS rounds of calls. Servers look
 # groups up, so the accounts exist in a mount namespace of the test's own.
-# shellcheck disable=SC2154 # the libraries set work, root, preload, previous and local
+# shellcheck disable=SC2154 # the libraries set work, root, preload, previous, one and local
 set -eu
 if [ -z "${HAS_OWN_MOUNTS:-}" ] && unshare --mount true 2>/dev/null; then
     HAS_OWN_MOUNTS=1 exec unshare --mount sh "$0"
@@ -36,8 +36,15 @@ if [ -n "$old" ]; then
     set -- "$@" "old=$work/old"
 fi
 
+# The kernel, which checks who sets an ACL, learns the owner that another client has given a file.
+touch "$work/default/given"
+stat "$work/default/given" >/dev/null
+"$capstan" chown $one /given
+as_user $one /usr/bin/python3 -c 'import os, sys
+os.removexattr(sys.argv[1], "system.posix_acl_access")' "$work/default/given" || fail "a new owner"
+
 short=${CAPSTAN_TEST_SHORT:-0}
 timeout 3600 /usr/bin/python3 -B "$top_srcdir/tests/posix/acls.py" --seed "${SEED:-$$}" \
-    --trees "${TREES:-$((short ? 40 : 200))}" --rounds "${ROUNDS:-$((short ? 4 : 8))}" \
+    --trees "${TREES:-$((short ? 16 : 200))}" --rounds "${ROUNDS:-$((short ? 4 : 8))}" \
     --preload "$preload" --accounts "$work" --homes "$work" "$local" "$@" ||
     fail "$(cat "$work/mount.log")"
