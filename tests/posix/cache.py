@@ -260,6 +260,9 @@ def a_listing_of_attributes_costs_one_request_a_file() -> None:
     os.mkdir(one("many"))
     for number in range(200):
         os.mknod(one(f"many/{number}"))
+    sizes = ["find", two("many"), "-printf", "%s"]
+    assert counted("names_ops", lambda: subprocess.check_output(sizes)) < 300
+    time.sleep(2.2)  # ls also asks for each ACL, which is cached once the changes are 2 s old
     assert counted("names_ops", lambda: subprocess.check_output(["ls", "-l", two("many")])) < 300
 
 
