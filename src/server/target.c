@@ -274,6 +274,7 @@ static int open_names(struct srv_target *target,
                      self->directory) >= (int)sizeof(directory))
             return -ENAMETOOLONG;
         config.kv_config.directory = directory;
+        config.is_in_memory = obj_is_in_memory(self->directory);
     }
     rc = reply_cache_create(&target->replies);
     if (rc != 0)

@@ -349,6 +349,8 @@ bool names_batch_hurry(struct names_batch *batch, struct names_queue *queue)
     }
     if (rc != 0)
         fail_all(queue, rc);
+    else
+        sync_batch(batch, queue);
     note_seen(batch, queue);
     return true;
 }

@@ -91,6 +91,7 @@ struct names_exec_config {
     unsigned skipped_opens; /* for names_skip_numbers() */
     struct names_restore *restore; /* for names_follow_restore(); or NULL */
     unsigned level_new;     /* as in struct names_role */
+    bool is_in_memory;      /* no write or sync waits for a device */
     bool is_raw; /* a store and no names: of the above only kv and kv_config
                     count, and run() gets NULL and works on names_exec.kv */
 };

@@ -18,6 +18,7 @@
  * To the thread goes what may take long; what wants another sync, unless nothing
  * is left to sync; what memory could not answer; changes, while data are on the
  * move: the kernel makes a writer wait when there is much to be written back.
+ * A store on tmpfs waits for neither, so all that is short runs right here.
  *
  * Possible failure modes are those of a batch (batch.c).
  *
@@ -45,6 +46,7 @@ struct threaded_exec {
     struct names_syncer *syncer; /* or NULL */
     pthread_t thread;
     int event_fd;
+    bool is_in_memory;
     struct names_queue fresh; /* the reactor's: submitted since the last poll */
     unsigned nthere;          /* the reactor's: given to the thread */
     atomic_bool has_ended; /* a hint, so that an idle poll takes no lock */
@@ -129,7 +131,9 @@ static int threaded_create(const struct names_exec_config *config,
     rc = names_batch_open(&self->batch, config, &self->exec);
     if (rc != 0)
         goto err_fd;
-    self->batch.has_syncer = self->batch.kv->can_sync_beside && !config->is_raw;
+    self->is_in_memory = config->is_in_memory;
+    self->batch.has_syncer = self->batch.kv->can_sync_beside && !config->is_raw &&
+                             !config->is_in_memory;
     if (self->batch.has_syncer)
         rc = names_syncer_start(&self->batch, self->event_fd, &self->syncer);
     if (rc == 0)
@@ -186,22 +190,27 @@ static void hand_over(struct threaded_exec *self)
     pthread_mutex_unlock(&self->mutex);
 }
 
+static bool may_wait_for_device(const struct threaded_exec *self)
+{
+    bool has_writes = names_queue_has_writes(&self->fresh);
+
+    if (has_writes && self->exec.is_moving)
+        return true;
+    for (const struct names_op *op = self->fresh.head; op != NULL; op = op->next)
+        if (op->wants_sync && (op->is_write || self->syncer == NULL) &&
+            (has_writes || names_batch_unsynced(&self->batch) > 0))
+            return true;
+    return false;
+}
+
 static bool may_run_here(const struct threaded_exec *self)
 {
-    const struct names_op *op;
-    bool has_writes;
-
     if (self->nthere > 0 || self->exec.queued > NAMES_BATCH_MAX)
         return false;
-    has_writes = names_queue_has_writes(&self->fresh);
-    if (has_writes && self->exec.is_moving)
-        return false;
-    for (op = self->fresh.head; op != NULL; op = op->next)
-        if (!op->is_short ||
-            (op->wants_sync && (op->is_write || self->syncer == NULL) &&
-             (has_writes || names_batch_unsynced(&self->batch) > 0)))
+    for (const struct names_op *op = self->fresh.head; op != NULL; op = op->next)
+        if (!op->is_short)
             return false;
-    return true;
+    return self->is_in_memory || !may_wait_for_device(self);
 }
 
 static void note_counts(struct threaded_exec *self)

@@ -525,6 +525,8 @@ static void start_sync(struct files_store *store, struct obj_io *io)
     op->changed = shard_of(store, io)->changed;
     if (op->file->fd >= 0 && is_removed(op->file))
         end_op(store, io, -EIO);
+    else if (store->is_memory) /* tmpfs has nothing to flush */
+        end_op(store, io, 0);
     else if (op->file->fd >= 0 && store->syncs.may_group)
         obj_line_add(&store->syncs.waiting, io);
     else
