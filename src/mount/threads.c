@@ -4,7 +4,7 @@
  * Mostly there is one, so a lone program meets the same thread and session each
  * time, and wakes no other. Programs ask again sooner than a thread wakes up: the
  * reader looks for the next request a while before it sleeps, if that has paid of
- * late (base/spin.h).
+ * late (base/spin.h), and no other thread is at work that could use the processor.
  *
  * Other threads rest on an epoll descriptor. The device is part of that only while
  * there is no reader: a request that comes then wakes one of them.
@@ -173,9 +173,11 @@ static void rest(struct member *member)
     pool->resting--;
 }
 
-static void become_reader(struct member *member)
+/* @return true if no other thread is at work. */
+static bool become_reader(struct member *member)
 {
     struct thread_pool *pool = member->face.pool;
+    bool is_alone;
 
     pthread_mutex_lock(&pool->lock);
     pool->readers -= member->is_reader;
@@ -185,8 +187,10 @@ static void become_reader(struct member *member)
         rest(member);
     pool->readers++;
     member->is_reader = true;
+    is_alone = pool->resting + 1 == pool->count;
     arm(pool, false);
     pthread_mutex_unlock(&pool->lock);
+    return is_alone;
 }
 
 /* @return true: there is a request. */
@@ -273,8 +277,7 @@ static void serve(struct member *member)
     int rc;
 
     while (!fuse_session_exited(pool->fuse)) {
-        become_reader(member);
-        if (spin_begin(&member->spin))
+        if (become_reader(member) && spin_begin(&member->spin))
             spin_end(&member->spin, spin_for_request(pool));
         member->is_waiting = true;
         rc = fuse_session_receive_buf(pool->fuse, &member->buf);
