@@ -369,7 +369,8 @@ static void ad_layout(struct adio_file *file, struct adio_layout *layout_out)
         .written_by = ad_written_by, .layout = ad_layout,                      \
         .ireadlist = adc_ireadlist, .iwritelist = adc_iwritelist,              \
         .submit = adc_submit, .drain = adc_drain,                              \
-        .test = adc_test, .idle = adc_idle, .is_inherited = adc_is_inherited,  \
+        .test = adc_test, .idle = adc_idle, .sleep = adc_sleep,                \
+        .is_inherited = adc_is_inherited,                                      \
         .lock = adc_lock, .unlock = adc_unlock,                                \
         .pointer_step = adc_pointer_step,                                      \
         .pointer_drop = adc_pointer_drop, .finalize = adc_finalize,            \

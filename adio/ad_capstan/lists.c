@@ -123,7 +123,7 @@ int adc_submit(struct adio_file *file, enum coll_verb verb,
     io->ctx = ctx;
     *io_out = io;
     __atomic_add_fetch(&io->opened->nsubmitted, 1, __ATOMIC_RELAXED);
-    capstan_background_submit(adc_background(), &io->transfer);
+    capstan_background_submit(adc_background_thread(), &io->transfer);
     return 0;
 }
 
@@ -178,6 +178,14 @@ int adc_test(struct adio_file *file, struct adio_io **io_p, bool *done_out,
     free(io->text);
     free(io);
     return rc;
+}
+
+/* Other threads cannot use the sessions meanwhile, so then it is short. */
+void adc_sleep(struct adio_file *file)
+{
+    adc_enter();
+    capstan_session_wait(adc_session(file), adc_is_alone() ? ADC_SLEEP_US : ADC_IDLE_US);
+    adc_leave();
 }
 
 void adc_idle(struct adio_file *file)

@@ -123,7 +123,7 @@ int adc_igather(struct multifile_piece *pieces, size_t count, bool *is_taken,
         free(gather);
         return rc;
     }
-    capstan_background_wake(adc_background());
+    capstan_background_wake(adc_background_thread());
     *gather_out = gather;
     return 0;
 }

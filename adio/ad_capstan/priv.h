@@ -15,6 +15,7 @@
 #include <capstan/background.h>
 #include <capstan/file.h>
 
+#define ADC_SLEEP_US 10000 /* a timer beyond the kernel's next tick costs less */
 #define ADC_IDLE_US 100 /* longest wait between two tests of a request */
 
 /* An open file of this driver; driver_data points to it. */
@@ -40,6 +41,10 @@ static inline struct capstan_session *adc_session(struct adio_file *file)
 
 void adc_enter(void);
 void adc_leave(void);
+/** True if no second thread has needed the sessions, the background's included. */
+bool adc_is_alone(void);
+/** As adc_background(), for a call that may start its thread. */
+struct capstan_background *adc_background_thread(void);
 void adc_finalize(void);
 void adc_progress(void);
 
@@ -87,6 +92,7 @@ void adc_drain(struct adio_file *file);
 int adc_test(struct adio_file *file, struct adio_io **io_p, bool *done_out,
              uint64_t *bytes_out, struct adio_error *error);
 void adc_idle(struct adio_file *file);
+void adc_sleep(struct adio_file *file);
 
 /* --- locks.c --- */
 

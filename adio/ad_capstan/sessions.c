@@ -37,6 +37,7 @@ static struct {
     struct link
         *inherited; /* the sessions of parents, for their cluster files */
     unsigned forks;
+    unsigned nthreads; /* atomic; that have needed the sessions */
 } shared = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 bool adio_has_background(void)
@@ -120,11 +121,34 @@ void adio_step_in_background(adio_step_fn *step)
             found == step)
             break;
     }
-    capstan_background_wake(adc_background());
+    capstan_background_wake(adc_background_thread());
+}
+
+static void count_thread(void)
+{
+    __atomic_add_fetch(&shared.nthreads, 1, __ATOMIC_RELAXED);
+}
+
+bool adc_is_alone(void)
+{
+    return __atomic_load_n(&shared.nthreads, __ATOMIC_RELAXED) == 1;
+}
+
+struct capstan_background *adc_background_thread(void)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+    pthread_once(&once, count_thread);
+    return adc_background();
 }
 
 void adc_enter(void)
 {
+    static _Thread_local bool is_counted;
+
+    if (!is_counted)
+        count_thread();
+    is_counted = true;
     capstan_background_lock(adc_background());
 }
 

@@ -39,6 +39,9 @@ int adio_move(struct adio_file *file, enum coll_verb verb,
         rc = file->driver->test(file, &io, &is_done, bytes_out, error);
         if (is_done)
             return rc;
-        file->driver->idle(file);
+        if (file->driver->sleep != NULL)
+            file->driver->sleep(file);
+        else
+            file->driver->idle(file);
     }
 }
