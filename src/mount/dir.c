@@ -18,11 +18,12 @@
 #include <assert.h>
 #include <errno.h>
 #include <pthread.h>
+#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 
-#define BATCH 512u
-#define NAMES_ROOM (64u << 10) /* of the names of a batch */
+#define BATCH 4096u /* each batch asks all further targets anew */
+#define NAMES_ROOM (256u << 10) /* of the names of a batch */
 #define NAME_ROOM 256u
 
 /* The two that the library does not list. */
@@ -44,7 +45,7 @@ struct open_dir {
     size_t count;
     size_t next; /* the item behind the one that was last told */
     size_t names_len;
-    struct item items[BATCH];
+    struct item items[BATCH]; /* these two are touched only as they fill */
     char names[NAMES_ROOM];
 };
 
@@ -57,7 +58,7 @@ static void op_opendir(fuse_req_t req, fuse_ino_t node,
                        struct fuse_file_info *info)
 {
     uint64_t ino = fs_ino(req, node);
-    struct open_dir *dir = mem_calloc(1, sizeof(*dir));
+    struct open_dir *dir = mem_grow(NULL, 1, sizeof(*dir));
     struct capstan_session *session = fs_enter(req);
     struct capstan_dir *listing;
     struct capstan_stat stat;
@@ -71,6 +72,7 @@ static void op_opendir(fuse_req_t req, fuse_ino_t node,
         return;
     }
     capstan_dir_close(&listing);
+    memset(dir, 0, offsetof(struct open_dir, items));
     dir->ino = dir->parent = ino;
     if (capstan_lookup_at(session, ino, "..", CAPSTAN_LOOKUP_QUICK, &stat) == 0)
         dir->parent = stat.ino;

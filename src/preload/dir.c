@@ -21,7 +21,7 @@
 
 #define MAGIC_FD ((int)0x9ca95742)
 #define MAGIC 0x6b51c0de42a7d319ull
-#define BATCH 128u
+#define BATCH 4096u /* each batch asks all further targets anew */
 
 /* What the library does not list. */
 enum { AT_START, AT_DOT, AT_DOTDOT };
@@ -35,7 +35,7 @@ struct stream {
     bool is_end;     /* nothing follows the batch */
     unsigned count;
     unsigned next;
-    struct dirent entries[BATCH];
+    struct dirent entries[]; /* BATCH; memory is touched only as they fill */
 };
 
 static struct stream *ours(DIR *dir)
@@ -50,14 +50,13 @@ static struct stream *ours(DIR *dir)
 
 static DIR *new_stream(int fd, uint64_t ino)
 {
-    struct stream *stream = mem_calloc(1, sizeof(*stream));
+    struct stream *stream =
+        mem_grow(NULL, 1, sizeof(*stream) + BATCH * sizeof(*stream->entries));
 
     if (stream == NULL)
         return NULL;
-    stream->magic_fd = MAGIC_FD;
-    stream->magic = MAGIC;
-    stream->fd = fd;
-    stream->ino = ino;
+    *stream = (struct stream){
+        .magic_fd = MAGIC_FD, .magic = MAGIC, .fd = fd, .ino = ino};
     return (DIR *)stream;
 }
 
