@@ -547,6 +547,14 @@ static void take_text(struct rpc_call *call, const uint8_t *body, uint32_t len)
     call->text[len] = '\0';
 }
 
+/* A step that locks a name is "busy" while mounts confirm a recall, which takes
+ * one round trip. */
+static bool is_locking_step(unsigned opcode)
+{
+    return opcode == PROTO_OP_freeze || opcode == PROTO_OP_entry_lock ||
+           opcode == PROTO_OP_entry_lock_for;
+}
+
 /* "Busy, later": the call waits alone, longer each time. */
 static void put_off(struct rpc_link *link, struct rpc_call *call)
 {
@@ -554,6 +562,8 @@ static void put_off(struct rpc_link *link, struct rpc_call *call)
 
     if (wait_ns > RPC_BUSY_MAX_NS)
         wait_ns = RPC_BUSY_MAX_NS;
+    if (is_locking_step(call->opcode) && call->nbusy < 4)
+        wait_ns = NS_PER_MS << call->nbusy;
     call->nbusy++;
     call->is_sent = false;
     link->has_unsent = true;
