@@ -184,7 +184,8 @@ int adc_test(struct adio_file *file, struct adio_io **io_p, bool *done_out,
 void adc_sleep(struct adio_file *file)
 {
     adc_enter();
-    capstan_session_wait(adc_session(file), adc_is_alone() ? ADC_SLEEP_US : ADC_IDLE_US);
+    capstan_session_wait(adc_session(file),
+                         adc_is_alone() ? ADC_SLEEP_US : ADC_IDLE_US);
     adc_leave();
 }
 

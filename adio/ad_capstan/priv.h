@@ -15,7 +15,8 @@
 #include <capstan/background.h>
 #include <capstan/file.h>
 
-#define ADC_SLEEP_US 10000 /* a timer beyond the kernel's next tick costs less */
+#define ADC_SLEEP_US                                                           \
+    10000               /* a timer beyond the kernel's next tick costs less */
 #define ADC_IDLE_US 100 /* longest wait between two tests of a request */
 
 /* An open file of this driver; driver_data points to it. */

@@ -115,10 +115,11 @@ static int check_key(const struct cluster_source *source,
     while (at + len < end && isxdigit((unsigned char)at[len]))
         len++;
     if (len != AUTH_KEY_SIZE - 1)
-        return cluster_refuse(source, "auth",
-                              "the servers' key has %zu hexadecimal digits, not "
-                              "64: `capstan secret --key` prints its line",
-                              len);
+        return cluster_refuse(
+            source, "auth",
+            "the servers' key has %zu hexadecimal digits, not "
+            "64: `capstan secret --key` prints its line",
+            len);
     memcpy(key_out, at, len);
     return 0;
 }

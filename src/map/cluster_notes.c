@@ -111,10 +111,10 @@ static void write_deployment(FILE *out, const struct cluster_deployment *record)
 
 static bool is_note(const char *line)
 {
-    static const char *const all[] = {
-        DEPLOYMENT, WARNING,  COPIES,  ROUND_ROBIN, ETCD_PORT,
-        ETCD_HOSTS, RESTORED, LEAVING, NOTE_CODING, NOTE_SLICES,
-        CLUSTER_KEY_NOTE};
+    static const char *const all[] = {DEPLOYMENT,  WARNING,         COPIES,
+                                      ROUND_ROBIN, ETCD_PORT,       ETCD_HOSTS,
+                                      RESTORED,    LEAVING,         NOTE_CODING,
+                                      NOTE_SLICES, CLUSTER_KEY_NOTE};
 
     for (size_t i = 0; i < sizeof(all) / sizeof(*all); i++)
         if (behind(line, all[i]) != NULL)

@@ -15,7 +15,7 @@
 #include "proto/proto.h"
 
 #define PROTO_RECORD_SIZE 72u
-#define PROTO_USER_TABLES 2u /* from this table on, the index is a uid, */
+#define PROTO_USER_TABLES 2u    /* from this table on, the index is a uid, */
 #define PROTO_GROUP_TABLES 4u   /* but in these two a gid, */
 #define PROTO_PROJECT_TABLES 6u /* and in these two a project's */
 #define PROTO_TABLE_WITNESS 0x7769746eu /* servers' own: server/witness.h */
@@ -48,7 +48,9 @@ enum { PROTO_INODE_DIR = 1, PROTO_INODE_STRIPED = 2, PROTO_INODE_NAMELESS = 4 };
  * that is not full is the last. */
 #define PROTO_RANGE_SIZE 16u
 #define PROTO_REFUSED_PAGES 1024u
-#define PROTO_REFUSED_GROUP (UINT64_MAX << 32) /* | a gid, instead of an inode */
-#define PROTO_RECORD_REFUSED ((uint64_t)0x72656675u << 32) /* | a page's number */
+#define PROTO_REFUSED_GROUP                                                    \
+    (UINT64_MAX << 32) /* | a gid, instead of an inode */
+#define PROTO_RECORD_REFUSED                                                   \
+    ((uint64_t)0x72656675u << 32) /* | a page's number */
 
 #endif

@@ -49,14 +49,14 @@ enum more_kind {
     MORE_MAP_INCARNATION = 24, /* u64: of the first map (incarnations.h) */
     MORE_INCARNATION = 25,     /* u64: of this target; an answer: ours */
     MORE_CHALLENGE = 46,
-    MORE_CHALLENGE_PROOF = 47,      /* as MORE_PROOF, of a bond with a challenge */
+    MORE_CHALLENGE_PROOF = 47, /* as MORE_PROOF, of a bond with a challenge */
     MORE_CHALLENGE_CREDENTIAL = 48, /* as MORE_CREDENTIAL, likewise */
     MORE_SIGNATURE = 49,            /* the answer to that credential */
     MORE_KEY = 50, /* an answer: the servers' key, from level 3 on */
 };
 
 #define PROOF_KIND(bond) ((bond).challenge ? MORE_CHALLENGE_PROOF : MORE_PROOF)
-#define CREDENTIAL_KIND(bond) \
+#define CREDENTIAL_KIND(bond)                                                  \
     ((bond).challenge ? MORE_CHALLENGE_CREDENTIAL : MORE_CREDENTIAL)
 
 /* What servers of all releases say to a caller without a record that they know. */
@@ -200,7 +200,8 @@ static struct auth_bond caller_bond(const struct rpc_link *link,
 
     challenge_make(link, challenge);
     return (struct auth_bond){.cluster = rpc->config.cluster->id,
-                              .challenge = link->has_challenged ? challenge : NULL,
+                              .challenge =
+                                  link->has_challenged ? challenge : NULL,
                               .client = link->client,
                               .session = link->session,
                               .name = link->name,
@@ -315,11 +316,13 @@ static bool is_server_proven(const struct rpc_link *link,
             auth_is_signed(rpc->server_key, &bond, record.data));
 }
 
-bool join_is_unknown(const struct rpc_link *link, const uint8_t *said, size_t len)
+bool join_is_unknown(const struct rpc_link *link, const uint8_t *said,
+                     size_t len)
 {
     char text[PROTO_TEXT_MAX];
-    int own_len = snprintf(text, sizeof(text), LACKS_PROOF,
-                           auth_kind_name(link->rpc->config.cluster->auth.kind));
+    int own_len =
+        snprintf(text, sizeof(text), LACKS_PROOF,
+                 auth_kind_name(link->rpc->config.cluster->auth.kind));
 
     return link->has_challenged && len == (size_t)own_len &&
            memcmp(said, text, len) == 0;
@@ -384,7 +387,8 @@ static const struct auth_challenge *challenge_of(const struct proto_bytes *more)
 {
     struct proto_bytes record;
 
-    if (!more_find(more, MORE_CHALLENGE, sizeof(struct auth_challenge), &record))
+    if (!more_find(more, MORE_CHALLENGE, sizeof(struct auth_challenge),
+                   &record))
         return NULL;
     return (const struct auth_challenge *)record.data;
 }
@@ -468,12 +472,14 @@ static bool acts_for_others(const struct cluster_auth *auth, uint32_t uid)
 
 /* Refuse a caller that has called another address. @return true if refused. */
 static bool is_relayed(struct rpc *rpc, const struct proto_header *to,
-                       struct rpc_session *session, const struct proto_bytes *more)
+                       struct rpc_session *session,
+                       const struct proto_bytes *more)
 {
     char text[PROTO_TEXT_MAX];
     int rc = 0;
 
-    if (challenge_of(more) != NULL && rpc->config.cluster->auth.kind != AUTH_NONE)
+    if (challenge_of(more) != NULL &&
+        rpc->config.cluster->auth.kind != AUTH_NONE)
         rc = challenge_check(rpc->own, challenge_of(more), text);
     if (rc != 0)
         refuse(rpc, to, session, rc, text);
@@ -684,7 +690,8 @@ static void checked(void *ctx, uint64_t id, int rc, const struct cred *user,
     more = (struct proto_bytes){kept, session->join_more_len};
     session->join_more = NULL;
     if (rc == 0)
-        become(rpc, &to, session, &more, user, acts_for_others(auth, user->uid));
+        become(rpc, &to, session, &more, user,
+               acts_for_others(auth, user->uid));
     else
         refuse(rpc, &to, session, rc, text);
     free(kept);

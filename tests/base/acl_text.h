@@ -32,9 +32,10 @@ static inline struct acl_value acl_value_of(const char *text)
                        : *text == 'g' ? 4
                        : *text == 'm' ? 16
                                       : 32;
+        const char *number = strchr(text, ':') + 1;
         char *end;
-        uint32_t id = (uint32_t)strtoul(text + 2, &end, 10);
-        int is_named = end != text + 2;
+        uint32_t id = (uint32_t)strtoul(number, &end, 10);
+        int is_named = end != number;
 
         acl_value_put(&value, tag << is_named, 2);
         acl_value_put(&value, (uint32_t)strtoul(end + 1, &end, 10), 2);

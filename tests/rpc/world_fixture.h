@@ -49,7 +49,8 @@ struct world {
     struct server server;
     struct net *net;
     struct rpc *client;
-    const struct auth_secret *secret; /* these two for the server's next start */
+    const struct auth_secret
+        *secret; /* these two for the server's next start */
     unsigned level;
 };
 

@@ -569,7 +569,8 @@ int main(int argc, char **argv)
     if (argc > 1)
         count = argc > 2 ? strtoull(argv[2], NULL, 0) : 1;
     is_verbose = count == 1;
-    at_quick_exit(kit_stop);
+    if (at_quick_exit(kit_stop) != 0)
+        return 1;
     setvbuf(stdout, NULL, _IOLBF, 0);
     if (!is_verbose)
         setenv("CAPSTAN_LOG", "error", 0);

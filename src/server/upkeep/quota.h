@@ -21,7 +21,7 @@
 struct quota {
     size_t len;
     uint8_t users[PROTO_ENTRIES_MAX]; /* as they travel */
-    uint8_t *ranges; /* the same; the target frees them */
+    uint8_t *ranges;                  /* the same; the target frees them */
     size_t ranges_len, ranges_room;
 };
 

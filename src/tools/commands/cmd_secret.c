@@ -46,7 +46,8 @@ static int print_derived(const char *name, bool is_password)
     struct auth_signer signer;
 
     if (auth_secret_read(name, &secret, text) != 0)
-        return tool_fail_command(is_password ? "--etcd-password" : "--key", "%s", text);
+        return tool_fail_command(is_password ? "--etcd-password" : "--key",
+                                 "%s", text);
     auth_etcd_password(&secret, password);
     auth_signer_init(&signer, &secret);
     printf("%s%s\n", is_password ? "" : CLUSTER_KEY_NOTE,
@@ -65,7 +66,8 @@ int cmd_secret(const struct tool_command *command, int argc, char **argv)
         {0, "etcd-password", NULL,
          "make nothing: print the password of root in that etcd", OPTION_FLAG,
          &is_password, 0, 0},
-        {0, "key", NULL, "make nothing: print the cluster file's line with the servers' key",
+        {0, "key", NULL,
+         "make nothing: print the cluster file's line with the servers' key",
          OPTION_FLAG, &is_key, 0, 0},
         OPTIONS_END};
     char path[PATH_MAX];

@@ -93,9 +93,12 @@ static int finish(const struct upgrade *upgrade)
     puts("The upgrade is finished: servers of the previous release cannot come "
          "back.");
     if (secret != NULL &&
-        !strstr(capstan_session_map(upgrade->session, &version), CLUSTER_KEY_NOTE))
-        printf("Clients check servers from their first call on if their cluster file "
-               "has this command's line:\n  -> capstan secret --key '%s'\n", secret);
+        !strstr(capstan_session_map(upgrade->session, &version),
+                CLUSTER_KEY_NOTE))
+        printf("Clients check servers from their first call on if their "
+               "cluster file "
+               "has this command's line:\n  -> capstan secret --key '%s'\n",
+               secret);
     return TOOL_OK;
 }
 

@@ -32,7 +32,7 @@ struct entry {
     /* A directory's size is its number of names. Under an access ACL the mode is
      * its floor, since release 0.5 restores by the mode. */
     struct capstan_stat stat;
-    uint64_t parent;          /* the inode of its directory; 0 for the root */
+    uint64_t parent; /* the inode of its directory; 0 for the root */
     unsigned flags;
     uint32_t crc;
     uint64_t object, offset; /* where its bytes lie; object 0: nowhere */

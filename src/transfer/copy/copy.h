@@ -32,7 +32,7 @@ struct copy {
     const struct fs_entry *there; /* the existing file; NULL: none */
     const void *bytes;            /* not NULL: the source, in memory */
     const struct preserve *kept;  /* the attributes to give, or NULL */
-    bool is_free; /* with `overwrites`: the name is likely free */
+    bool is_free;  /* with `overwrites`: the name is likely free */
     bool is_alone; /* a batch gives -EAGAIN for it */
     /* In a batch: an extended attribute for the file in the cluster */
     const char *xattr_name, *xattr_value;

@@ -167,7 +167,7 @@ bool preserve_needs_xattrs(const struct preserve *preserve)
 {
     char names[XATTR_LIST_MAX];
     struct acls acls;
-    size_t total;
+    size_t total = 0;
 
     return preserve->is_archive
                ? list_xattrs(&preserve->source, names, &total) != 0 || total > 0

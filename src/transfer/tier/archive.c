@@ -87,7 +87,7 @@ static uint32_t directory_mode(const struct archive *archive, const char *path,
                                unsigned depth)
 {
     const char *end = path;
-    struct capstan_stat st;
+    struct capstan_stat st = {0};
     char own[PATH_MAX];
 
     if (path == NULL || depth == 0)
