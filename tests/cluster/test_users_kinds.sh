@@ -39,5 +39,5 @@ refused "Permission denied" as_user $one "$capstan" get /all/file "$work/two/no"
 sed "s/^auth: none/auth: secret/; /^secret:/d; /^auth:/a secret: $work/two/secret" \
     "$root/cluster.yaml" >"$own"
 chmod 600 "$work/two/secret"
-refused "the server does not know the cluster's secret" \
+refused "does not know the cluster's secret" \
     as_user $two "$capstan" ls --cluster "$own" /
