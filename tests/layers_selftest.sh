@@ -65,7 +65,7 @@ include '"server/server.h"' | finds layers src/client/x.c
 include '"client/session.h"' | finds layers src/server/x.c
 include '"rpc/rpc.h"' | finds layers src/tools/x.c
 include '"tools/commands/a.h"' | finds layers src/transfer/fs/x.c
-include '"doubles/net/sim.h"' | finds layers src/net/x.c
+include '"doubles/net/sim.h"' | finds layers src/net/doubled.c
 include '"admin/deploy/a.h"' | finds layers src/admin/status/x.c
 include '"client/session.h"' | finds layers adio/ad_capstan/x.c
 include '<capstan/file.h>' | finds layers adio/common/x.c
