@@ -562,7 +562,7 @@ static void put_off(struct rpc_link *link, struct rpc_call *call)
 
     if (wait_ns > RPC_BUSY_MAX_NS)
         wait_ns = RPC_BUSY_MAX_NS;
-    if (is_locking_step(call->opcode) && call->nbusy < 4)
+    if (is_locking_step(call->opcode) && call->nbusy < 9) /* to 256 ms */
         wait_ns = NS_PER_MS << call->nbusy;
     call->nbusy++;
     call->is_sent = false;
