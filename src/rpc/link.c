@@ -562,8 +562,10 @@ static void put_off(struct rpc_link *link, struct rpc_call *call)
 
     if (wait_ns > RPC_BUSY_MAX_NS)
         wait_ns = RPC_BUSY_MAX_NS;
-    if (is_locking_step(call->opcode) && call->nbusy < 9) /* to 256 ms */
+    if (is_locking_step(call->opcode) && call->nbusy < 4)
         wait_ns = NS_PER_MS << call->nbusy;
+    else if (is_locking_step(call->opcode) && call->nbusy < 9)
+        wait_ns = RPC_BUSY_NS << (call->nbusy - 3); /* then as others begin */
     call->nbusy++;
     call->is_sent = false;
     link->has_unsent = true;
