@@ -11,6 +11,7 @@
 #include "tools/commands/commands.h"
 
 #include <capstan/batch.h>
+#include <capstan/inode.h>
 #include <capstan/tier.h>
 
 #include <errno.h>
@@ -81,6 +82,23 @@ int capstan_stat(struct capstan_session *session, const char *path,
                  struct capstan_stat *stat_out)
 {
     *stat_out = stat_of(strrchr(path, '/') + 1);
+    return request();
+}
+
+/* Nothing has an ACL. */
+int capstan_xattr_get(struct capstan_session *session, uint64_t ino,
+                      const char *name, void *value, size_t room,
+                      size_t *len_out)
+{
+    int rc = request();
+
+    return rc != 0 ? rc : -ENODATA;
+}
+
+int capstan_xattr_set(struct capstan_session *session, uint64_t ino,
+                      const char *name, const void *value, size_t len,
+                      unsigned flags)
+{
     return request();
 }
 
