@@ -7,7 +7,7 @@
  * creations (files) with -EDQUOT, until a later scan finds the user below it.
  *
  * A group or a project (a directory with all below it) is refused new files at
- * either limit, and writes to its files at the limit of bytes, whoever asks.
+ * either limit, and writes to its files at the limit of bytes, for all users.
  *
  * Limits, results and settings are records at the first target. Only users that
  * may act for others change or scan anything. Others read the records that
