@@ -177,15 +177,6 @@ struct auth_driver {
 
 extern const struct auth_driver auth_munge;
 
-/* Simulated driver: accepts the identity that auth_sim_be() has set. */
-extern const struct auth_driver auth_sim;
-
-/**
- * Set the identity that auth_sim's encode() uses from now on; it is copied.
- * With NULL, encode() fails with -EACCES.
- */
-void auth_sim_be(const struct cred *identity);
-
 /* Base of every driver's checker, which embeds it first. */
 struct auth_checker {
     const struct auth_driver *driver;

@@ -28,24 +28,6 @@ const struct clock *clock_real(void)
     return &real;
 }
 
-static uint64_t virtual_now(const struct clock *clock)
-{
-    return ((const struct clock_virtual *)clock)->now_ns;
-}
-
-void clock_virtual_init(struct clock_virtual *clock)
-{
-    clock->clock.now_ns = virtual_now;
-    clock->clock.wall_ns = virtual_now;
-    clock->now_ns = NS_PER_SEC;
-}
-
-void clock_virtual_set(struct clock_virtual *clock, uint64_t now_ns)
-{
-    if (now_ns > clock->now_ns)
-        clock->now_ns = now_ns;
-}
-
 int64_t clock_stamp(const struct timespec *time)
 {
     const int64_t per_sec = (int64_t)NS_PER_SEC;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Time: one ops table, real (CLOCK_BOOTTIME: it counts what a machine
- * sleeps, and leases end then) or virtual (moved by hand).
+ * sleeps, and leases end then) or, in tests, virtual (moved by hand).
  *
  * Units    nanoseconds since an arbitrary start; never goes back. wall_ns is
  *          nanoseconds since the epoch, for time stamps of files only.
@@ -25,18 +25,6 @@ struct clock {
 
 /** The machine's clock. Static; never ends. */
 const struct clock *clock_real(void);
-
-/** A clock that stands still until moved. */
-struct clock_virtual {
-    struct clock clock; /* first: a pointer to it is a pointer to this */
-    uint64_t now_ns;
-};
-
-/** Start a virtual clock at 1 s. */
-void clock_virtual_init(struct clock_virtual *clock);
-
-/** Move a virtual clock to now_ns; a time in the past is ignored. */
-void clock_virtual_set(struct clock_virtual *clock, uint64_t now_ns);
 
 /** A time stamp in nanoseconds; one that 64 bits do not hold (before 1678, after
  *  2261) becomes the nearest that they do. */

@@ -14,7 +14,7 @@
 #define TEXTS_MAX 16
 
 struct tally {
-    size_t pictures, texts, readmes, others;
+    size_t pictures, texts, others;
 };
 
 struct census {
@@ -41,7 +41,6 @@ static void count_in(struct tally *tally, enum filetype type)
 {
     tally->pictures += type == FILETYPE_PICTURE;
     tally->texts += type == FILETYPE_TEXT;
-    tally->readmes += type == FILETYPE_README;
     tally->others += type > FILETYPE_TEXT && type < FILETYPE_PICTURE;
 }
 

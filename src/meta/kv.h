@@ -25,6 +25,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 #define KV_KEY_MAX 512
 #define KV_VALUE_MAX 65536
@@ -69,7 +70,18 @@ struct kv {
 };
 
 extern const struct kv_driver kv_rocksdb;
-extern const struct kv_driver kv_mem;
+
+/** Compare two keys. @return below, equal to or above 0. */
+static inline int kv_compare(const void *a, size_t a_len, const void *b,
+                             size_t b_len)
+{
+    size_t common = a_len < b_len ? a_len : b_len;
+    int order = common == 0 ? 0 : memcmp(a, b, common);
+
+    if (order != 0)
+        return order;
+    return (a_len > b_len) - (a_len < b_len);
+}
 
 /** @return 0, -EIO/-EBUSY (logged: damaged, or in use by another process). */
 static inline int kv_open(const struct kv_driver *driver,
@@ -177,34 +189,5 @@ static inline int kv_sync_beside(struct kv *kv)
 {
     return kv->driver->sync_beside(kv);
 }
-
-/* The simulated device below kv_mem; outlives the stores opened on it. */
-struct kv_mem_disk;
-
-int kv_mem_disk_create(struct kv_mem_disk **disk_out);
-void kv_mem_disk_destroy(struct kv_mem_disk **disk_p);
-
-/** Give a new disk what another one has committed. @return 0 or -ENOMEM. */
-int kv_mem_disk_copy(const struct kv_mem_disk *from, struct kv_mem_disk *to);
-
-/** Lose power: commits after the last sync are lost from some point on
- *  (a log is cut at its end: a seeded prefix of them survives). */
-void kv_mem_disk_power_loss(struct kv_mem_disk *disk, uint64_t seed);
-
-/** Do two hold the same pairs? */
-bool kv_mem_disk_is_same(const struct kv_mem_disk *a,
-                         const struct kv_mem_disk *b);
-
-/** Let n more commits succeed, then fail one with -code; -1: off. */
-void kv_mem_disk_fault(struct kv_mem_disk *disk, int n, int code);
-
-/** The same, but that commit happens, and only says that it did not. */
-void kv_mem_disk_lie(struct kv_mem_disk *disk, int n, int code);
-
-/** Let every kv_sync() fail with -code; 0: off. */
-void kv_mem_disk_sync_fault(struct kv_mem_disk *disk, int code);
-
-/** Of what is done in a hurry, let each n-th read or commit miss; 0: none. */
-void kv_mem_disk_miss(struct kv_mem_disk *disk, unsigned n);
 
 #endif

@@ -45,7 +45,6 @@
 #include "base/mem.h"
 #include "meta/kv_cache.h"
 #include "meta/kv_mark.h"
-#include "meta/pairs_mem.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -634,7 +633,7 @@ static int rocks_each(struct kv *kv, const void *from, size_t from_len,
         return -EINVAL;
     if (rocks->db == NULL)
         return -EIO;
-    if (pairs_compare(from, from_len, prefix, prefix_len) < 0) {
+    if (kv_compare(from, from_len, prefix, prefix_len) < 0) {
         from = prefix;
         from_len = prefix_len;
     }

@@ -177,7 +177,6 @@ struct net {
 };
 
 extern const struct net_driver net_real;
-extern const struct net_driver net_sim;
 
 /* Without the shortcut on one machine: for net_real and for tests. */
 extern const struct net_driver net_tcp;

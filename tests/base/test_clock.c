@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "base/clock.c"
 
+#include "doubles/clock.h"
 #include "tests/base/unit.h"
 
 static void test_real_clock_never_goes_back(void)

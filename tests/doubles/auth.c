@@ -4,6 +4,7 @@
  * hash. Checks finish at once, on the calling thread.
  */
 #include "auth/checker.h"
+#include "doubles/auth.h"
 
 #include <errno.h>
 #include <stdio.h>

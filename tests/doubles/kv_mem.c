@@ -15,11 +15,11 @@
  * want of memory: a commit takes what it needs before it changes anything, and
  * a commit that failed has dropped its transaction.
  */
-#include "meta/kv.h"
+#include "doubles/kv_mem.h"
 
 #include "base/mem.h"
 #include "base/rng.h"
-#include "meta/pairs_mem.h"
+#include "doubles/pairs_mem.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -272,8 +272,7 @@ static const struct pair *step(const struct pairs *lower, size_t *lower_at,
     if (low == NULL || high == NULL)
         order = low == NULL ? 1 : -1;
     else
-        order =
-            pairs_compare(low->bytes, low->key_len, high->bytes, high->key_len);
+        order = kv_compare(low->bytes, low->key_len, high->bytes, high->key_len);
     *lower_at += low != NULL && order <= 0;
     *upper_at += high != NULL && order >= 0;
     return order < 0 ? low : high;
@@ -299,7 +298,7 @@ static int mem_each(struct kv *kv, const void *from, size_t from_len,
 
     if (misses(mem))
         return kv_miss(kv);
-    if (pairs_compare(from, from_len, prefix, prefix_len) < 0) {
+    if (kv_compare(from, from_len, prefix, prefix_len) < 0) {
         from = prefix;
         from_len = prefix_len;
     }

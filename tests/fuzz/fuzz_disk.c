@@ -11,6 +11,8 @@
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/rng.h"
+#include "doubles/clock.h"
+#include "doubles/store/obj_mem.h"
 #include "meta/names_record.h"
 #include "store/obj.h"
 #include "store/sums/format.h"

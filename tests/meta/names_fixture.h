@@ -7,6 +7,7 @@
 #ifndef TESTS_META_NAMES_FIXTURE_H
 #define TESTS_META_NAMES_FIXTURE_H
 
+#include "doubles/kv_mem.h"
 #include "meta/names_private.h"
 #include "tests/base/unit.h"
 

@@ -2,6 +2,7 @@
 /*
  * Counters of open files: steps, generations, expiry, the bound, restarts.
  */
+#include "doubles/clock.h"
 #include "meta/names_upkeep.h"
 #include "tests/meta/names_fixture.h"
 

@@ -5,12 +5,12 @@
 #include "meta/names_key.c"
 
 #include "base/rng.h"
-#include "meta/pairs_mem.h"
+#include "meta/kv.h"
 #include "tests/base/unit.h"
 
 static int order_of(const struct names_key *a, const struct names_key *b)
 {
-    int order = pairs_compare(a->bytes, a->len, b->bytes, b->len);
+    int order = kv_compare(a->bytes, a->len, b->bytes, b->len);
 
     return (order > 0) - (order < 0);
 }

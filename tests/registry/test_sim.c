@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
+#include "doubles/clock.h"
 #include "doubles/registry.h"
 
 #include "base/rng.h"

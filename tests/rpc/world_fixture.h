@@ -7,6 +7,7 @@
 
 #include "base/err.h"
 #include "base/rng.h"
+#include "doubles/auth.h"
 #include "doubles/net/sim.h"
 #include "proto/counters.h"
 #include "proto/status.h"

@@ -10,7 +10,9 @@
 #define CAPSTAN_TESTS_SERVER_KIT_H
 
 #include "base/clock.h"
+#include "doubles/kv_mem.h"
 #include "doubles/net/sim.h"
+#include "doubles/store/obj_mem.h"
 #include "rpc/rpc.h"
 #include "server/target.h"
 

@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/rng.h"
+#include "doubles/kv_mem.h"
 #include "server/names/exec.h"
 #include "server/names/reply_cache.h"
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "sim/sim_cluster.h"
 
+#include "doubles/auth.h"
 #include "map/slices.h"
 #include "server/copies/copies.h"
 #include "server/server.h"

@@ -14,8 +14,10 @@
 #include "base/clock.h"
 #include "base/rng.h"
 #include "client/cli.h"
+#include "doubles/kv_mem.h"
 #include "doubles/net/sim.h"
 #include "doubles/registry.h"
+#include "doubles/store/obj_mem.h"
 #include "server/copies/record/record.h"
 #include "server/target.h"
 

@@ -9,6 +9,8 @@
 #include "store/sums/sums.h"
 
 #include "base/rng.h"
+#include "doubles/clock.h"
+#include "doubles/store/obj_mem.h"
 #include "tests/store/obj_contract.h"
 
 #define INO 0x00010000000002cdull /* of the object of most tests */

@@ -18,11 +18,13 @@
 #ifndef CAPSTAN_DOUBLES_NET_SIM_H
 #define CAPSTAN_DOUBLES_NET_SIM_H
 
-#include "base/clock.h"
+#include "doubles/clock.h"
 #include "net/net.h"
 
 #include <stdbool.h>
 #include <stdint.h>
+
+extern const struct net_driver net_sim;
 
 struct net_sim_fabric;
 

@@ -18,8 +18,7 @@
  * Loss of power and faults follow from seeds and counts alone. mtime counts
  * the changes of the device unless it has been given a clock.
  */
-#include "store/obj.h"
-#include "store/obj_list.h"
+#include "doubles/store/obj_mem.h"
 
 #include "base/clock.h"
 #include "base/hash.h"
@@ -27,6 +26,7 @@
 #include "base/rng.h"
 #include "doubles/store/image.h"
 #include "doubles/store/journal.h"
+#include "doubles/store/obj_list.h"
 #include "store/packs/slot.h"
 
 #include <assert.h>

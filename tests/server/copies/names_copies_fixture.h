@@ -7,6 +7,8 @@
 #ifndef TESTS_SERVER_NAMES_COPIES_FIXTURE_H
 #define TESTS_SERVER_NAMES_COPIES_FIXTURE_H
 
+#include "doubles/kv_mem.h"
+
 #include "base/unit.h"
 
 /* The gate with a hole that a test may open. */

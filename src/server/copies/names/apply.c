@@ -13,7 +13,7 @@
 
 #include "base/err.h"
 #include "base/mem.h"
-#include "meta/pairs_mem.h"
+#include "meta/kv.h"
 #include "server/copies/names/part.h"
 
 #include <stdatomic.h>
@@ -96,7 +96,7 @@ static int catch_up(struct walk *walk, const void *key, size_t key_len)
     int order = -1;
 
     while (walk->pair.kind == PART_PAIR) {
-        order = pairs_compare(walk->pair.key, walk->pair.key_len, key, key_len);
+        order = kv_compare(walk->pair.key, walk->pair.key_len, key, key_len);
         if (order >= 0)
             return order;
         if (!part_next(&walk->pairs, &walk->pair))

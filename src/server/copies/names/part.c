@@ -4,7 +4,7 @@
 #include "base/crc32c.h"
 #include "base/err.h"
 #include "base/mem.h"
-#include "meta/pairs_mem.h"
+#include "meta/kv.h"
 
 #include <assert.h>
 #include <endian.h>
@@ -164,8 +164,8 @@ static bool fits(const struct part_record *record,
     case PART_RANGE:
         return record->value_len == 0;
     case PART_PAIR:
-        return is_in_range && pairs_compare(before->key, before->key_len,
-                                            record->key, record->key_len) < 0;
+        return is_in_range && kv_compare(before->key, before->key_len,
+                                         record->key, record->key_len) < 0;
     case PART_END:
         return is_in_range && record->key_len == 0 && record->value_len == 0;
     }

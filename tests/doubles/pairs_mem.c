@@ -5,23 +5,14 @@
  *
  * The only failure mode is want of memory.
  */
-#include "meta/pairs_mem.h"
+#include "doubles/pairs_mem.h"
 
 #include "base/mem.h"
+#include "meta/kv.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <string.h>
-
-int pairs_compare(const void *a, size_t a_len, const void *b, size_t b_len)
-{
-    size_t common = a_len < b_len ? a_len : b_len;
-    int order = common == 0 ? 0 : memcmp(a, b, common);
-
-    if (order != 0)
-        return order;
-    return (a_len > b_len) - (a_len < b_len);
-}
 
 struct pair *pair_create(const void *key, size_t key_len, const void *value,
                          size_t value_len)
@@ -47,7 +38,7 @@ size_t pairs_slot(const struct pairs *pairs, const void *key, size_t key_len)
         size_t middle = (low + high) / 2;
         const struct pair *pair = pairs->list[middle];
 
-        if (pairs_compare(pair->bytes, pair->key_len, key, key_len) < 0)
+        if (kv_compare(pair->bytes, pair->key_len, key, key_len) < 0)
             low = middle + 1;
         else
             high = middle;
@@ -63,7 +54,7 @@ static bool is_at(const struct pairs *pairs, size_t slot, const void *key,
     if (slot == pairs->n)
         return false;
     pair = pairs->list[slot];
-    return pairs_compare(pair->bytes, pair->key_len, key, key_len) == 0;
+    return kv_compare(pair->bytes, pair->key_len, key, key_len) == 0;
 }
 
 struct pair *pairs_find(const struct pairs *pairs, const void *key,

@@ -7,8 +7,8 @@
  * Threads  one owner thread.
  * Failure  -ENOMEM, with the set as it was.
  */
-#ifndef CAPSTAN_META_PAIRS_MEM_H
-#define CAPSTAN_META_PAIRS_MEM_H
+#ifndef CAPSTAN_DOUBLES_PAIRS_MEM_H
+#define CAPSTAN_DOUBLES_PAIRS_MEM_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -25,9 +25,6 @@ struct pairs {
     size_t n;
     size_t room;
 };
-
-/** Compare two keys. @return below, equal to or above 0. */
-int pairs_compare(const void *a, size_t a_len, const void *b, size_t b_len);
 
 /** A new pair; value NULL makes a tombstone. @return NULL: no memory. */
 struct pair *pair_create(const void *key, size_t key_len, const void *value,

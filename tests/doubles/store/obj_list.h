@@ -4,8 +4,8 @@
  *
  * Threads  none of its own.
  */
-#ifndef CAPSTAN_STORE_OBJ_LIST_H
-#define CAPSTAN_STORE_OBJ_LIST_H
+#ifndef CAPSTAN_DOUBLES_STORE_OBJ_LIST_H
+#define CAPSTAN_DOUBLES_STORE_OBJ_LIST_H
 
 #include <stdint.h>
 
