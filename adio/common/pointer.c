@@ -11,26 +11,16 @@
 #include "adio/common/pointer.h"
 
 #include "base/clock.h"
+#include "base/rng.h"
 
 #include <errno.h>
-#include <sys/random.h>
-
-static uint64_t random_handle(void)
-{
-    uint64_t handle = 0;
-
-    while (handle == 0)
-        if (getrandom(&handle, sizeof(handle), 0) != (ssize_t)sizeof(handle))
-            handle = 0;
-    return handle;
-}
 
 /* With MPI_MODE_APPEND all pointers start at the end (MPI-3.1, 13.2.1); the
  * view is one of bytes yet. */
 void pointer_choose(struct adio_file *file, struct pointer_start *start_out,
                     struct adio_error *error)
 {
-    *start_out = (struct pointer_start){.handle = random_handle()};
+    *start_out = (struct pointer_start){.handle = rng_id()};
     if ((file->amode & MPI_MODE_APPEND) != 0)
         file->driver->get_size(file, &start_out->at, error);
 }

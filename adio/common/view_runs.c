@@ -21,6 +21,7 @@
 #include "adio/common/view.h"
 
 #include "base/mem.h"
+#include "base/number.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -116,11 +117,6 @@ static void side_advance(struct side *side, uint64_t bytes)
     side->base += (uint64_t)side->extent;
 }
 
-static uint64_t smaller(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 /* Make a run a vector of up to count blocks. */
 static void run_spread(struct run *run, uint64_t count, uint64_t stride,
                        int64_t mem_stride)
@@ -136,28 +132,28 @@ static struct run next_run(const struct side *file, const struct side *mem,
                            uint64_t left)
 {
     const struct flat_vec *fv = side_vec(file), *mv = side_vec(mem);
-    uint64_t length = smaller(side_rest(file), side_rest(mem));
+    uint64_t length = least(side_rest(file), side_rest(mem));
     struct run run = {
         .offset = side_place(file),
         .mem = side_place(mem),
-        .length = smaller(length, left),
+        .length = least(length, left),
         .count = 1,
     };
     uint64_t most = left / run.length;
-    uint64_t fblocks = smaller(side_blocks(file), most);
-    uint64_t mblocks = smaller(side_blocks(mem), most);
+    uint64_t fblocks = least(side_blocks(file), most);
+    uint64_t mblocks = least(side_blocks(mem), most);
 
     if (run.length < length)
         return run;
     if (fv->length == length && mv->length == length && fblocks > 0 &&
         mblocks > 0)
-        run_spread(&run, smaller(fblocks, mblocks), (uint64_t)fv->stride,
+        run_spread(&run, least(fblocks, mblocks), (uint64_t)fv->stride,
                    mv->stride);
     else if (fv->length == length && fblocks > 0)
-        run_spread(&run, smaller(fblocks, side_rest(mem) / length),
+        run_spread(&run, least(fblocks, side_rest(mem) / length),
                    (uint64_t)fv->stride, (int64_t)length);
     else if (mv->length == length && mblocks > 0)
-        run_spread(&run, smaller(mblocks, side_rest(file) / length), length,
+        run_spread(&run, least(mblocks, side_rest(file) / length), length,
                    mv->stride);
     return run;
 }

@@ -13,6 +13,7 @@
 
 #include "adio/coll/coll.h"
 #include "base/mem.h"
+#include "base/number.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -44,11 +45,6 @@ struct gpu_stage {
     struct adio_error error;
 };
 
-static uint64_t smaller(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 /* Take the next whole blocks, or part of one, of at most `room` bytes. */
 static struct run take(const struct run_list *list, struct cursor *at,
                        uint64_t room)
@@ -59,12 +55,12 @@ static struct run take(const struct run_list *list, struct cursor *at,
     struct run part = {
         .offset = run->offset + block * run->stride + skip,
         .mem = run->mem + block * (uint64_t)run->mem_stride + skip,
-        .length = smaller(run->length - skip, room),
+        .length = least(run->length - skip, room),
         .count = 1,
     };
 
     if (part.length == run->length)
-        part.count = smaller(run->count - block, room / run->length);
+        part.count = least(run->count - block, room / run->length);
     if (part.count > 1) {
         part.stride = run->stride;
         part.mem_stride = run->mem_stride;
@@ -119,7 +115,7 @@ static bool make_room(struct gpu_stage *stage, struct chunk *chunk)
     struct run_list *list = &chunk->list;
 
     if (chunk->host == NULL)
-        chunk->host = mem_pages(smaller(stage->chunk_bytes, stage->list.bytes));
+        chunk->host = mem_pages(least(stage->chunk_bytes, stage->list.bytes));
     return chunk->host != NULL &&
            mem_reserve(&list->runs, &list->room, list->nruns + 1,
                        sizeof(*list->runs)) == 0;

@@ -11,6 +11,7 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/random.h>
 
 struct rng {
     uint64_t state;
@@ -44,6 +45,17 @@ static inline uint64_t rng_below(struct rng *rng, uint64_t bound)
 static inline bool rng_chance(struct rng *rng, unsigned percent)
 {
     return rng_below(rng, 100) < percent;
+}
+
+/** A number for an id: from the kernel, not from a seed, and never 0. */
+static inline uint64_t rng_id(void)
+{
+    uint64_t id = 0;
+
+    while (id == 0)
+        if (getrandom(&id, sizeof(id), 0) != (ssize_t)sizeof(id))
+            id = 0;
+    return id;
 }
 
 #endif

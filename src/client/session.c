@@ -16,6 +16,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/own_cluster.h"
+#include "base/rng.h"
 #include "client/background/transfers.h"
 #include "client/io/silent.h"
 #include "client/files/file.h"
@@ -34,22 +35,11 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
-#include <sys/random.h>
 #include <unistd.h>
 
 #define NODES_MAX 8 /* that the choice of our address looks at */
 
 static __thread char open_error[CLUSTER_TEXT_MAX + CAPSTAN_ERROR_TEXT_MAX];
-
-static uint64_t random_client(void)
-{
-    uint64_t id = 0;
-
-    while (id == 0)
-        if (getrandom(&id, sizeof(id), 0) != (ssize_t)sizeof(id))
-            id = 0;
-    return id;
-}
 
 /* The first few nodes of the cluster, each once if they are neighbours. */
 static unsigned list_nodes(const struct cluster *cluster,
@@ -126,7 +116,7 @@ static int open_rpc(struct capstan_session *session,
         .net = session->net,
         .clock = config->clock,
         .cluster = config->cluster,
-        .client = config->client != 0 ? config->client : random_client(),
+        .client = config->client != 0 ? config->client : rng_id(),
         .auth = config->auth,
         .follow = cli_follow,
         .follow_ctx = session,

@@ -23,6 +23,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/number.h"
 #include "mount/leases.h"
 
 #include <capstan/mount.h>
@@ -63,11 +64,6 @@ struct locked_file {
 static uint64_t now(void)
 {
     return clock_now(clock_real());
-}
-
-static uint64_t least(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
 }
 
 static void finish(struct lock_request *request, int rc)

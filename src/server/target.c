@@ -19,6 +19,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/numa_pin.h"
+#include "base/number.h"
 #include "base/rng.h"
 #include "map/slices.h"
 #include "proto/records.h"
@@ -757,11 +758,6 @@ int srv_target_poll(struct srv_target *target)
     n = turn(target);
     rpc_set_burst(target->rpc, false);
     return n;
-}
-
-static uint64_t least(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
 }
 
 uint64_t srv_target_next_timer(const struct srv_target *target)

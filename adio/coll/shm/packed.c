@@ -13,6 +13,7 @@
 #include "adio/coll/shm/packed.h"
 
 #include "base/copy.h"
+#include "base/number.h"
 
 #include <string.h>
 
@@ -26,11 +27,6 @@ static void advance(const struct coll_list *mine, struct packed_place *place,
         return;
     place->cursor.run++;
     place->cursor.done = 0;
-}
-
-static uint64_t least(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
 }
 
 static void seek(const struct coll_list *mine, struct packed_place *place,

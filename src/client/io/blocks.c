@@ -22,6 +22,7 @@
 #include "client/io/blocks.h"
 
 #include "base/copy.h"
+#include "base/number.h"
 #include "client/io/open_file.h"
 
 #include <stdlib.h>
@@ -51,11 +52,6 @@ struct block {
     } leases[LAYOUT_WIDTH_MAX]; /* by column */
     char memory[];
 };
-
-static uint64_t least(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
 
 static void count_used(const struct block *block, uint64_t bytes)
 {

@@ -21,6 +21,7 @@
 #include "client/io/readahead.h"
 
 #include "base/mem.h"
+#include "base/number.h"
 #include "client/io/blocks.h"
 
 #include <utlist.h>
@@ -55,11 +56,6 @@ struct readahead {
     bool is_varied;          /* the last two reads differ in length */
     struct stream streams[STREAMS];
 };
-
-static uint64_t least(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
 
 /*
  * Patterns.

@@ -6,6 +6,8 @@
  */
 #include "loader/plan/prefetch.h"
 
+#include "base/number.h"
+
 /* Return the position of the first file of a step's window. */
 static uint64_t position_of(const struct plan *plan, uint64_t step)
 {
@@ -62,11 +64,6 @@ bool prefetch_next(struct prefetch *prefetch, const struct plan *plan,
         }
     }
     return false;
-}
-
-static uint64_t least(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
 }
 
 /*

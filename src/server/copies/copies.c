@@ -17,6 +17,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/number.h"
 #include "server/copies/data/forward.h"
 #include "server/copies/fills/fill.h"
 #include "server/server.h"
@@ -175,11 +176,6 @@ int copies_poll(struct copies *copies, uint64_t now)
         if (is_asked(copies, i))
             n += peer_poll(&copies->peers[i], now);
     return copies->is_deposed ? n : n + handover_poll(copies, now);
-}
-
-static uint64_t least(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
 }
 
 uint64_t copies_next_timer(const struct copies *copies)

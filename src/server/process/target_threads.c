@@ -24,7 +24,6 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
 #include <utlist.h>
@@ -65,17 +64,6 @@ struct target_thread {
     uint64_t wait_ns;          /* after it could not be opened */
     struct target_thread *next;
 };
-
-static uint64_t random_number(void)
-{
-    uint64_t number;
-
-    do {
-        while (getrandom(&number, sizeof(number), 0) != sizeof(number))
-            ;
-    } while (number == 0);
-    return number;
-}
 
 int host_read_secret(struct host *host, const struct cluster *cluster)
 {
@@ -231,9 +219,9 @@ static int open_target(struct target_thread *thread)
         .is_file_ignored = &host->is_file_ignored,
         .upkeep = &thread->host->upkeep,
         .has_witnesses = thread->self->slice_state == SLICE_NONE,
-        .boot = random_number(),
+        .boot = rng_id(),
         .machine = machine_of(thread),
-        .client = random_number(),
+        .client = rng_id(),
         .secret = thread->map->auth.kind != AUTH_NONE ? &host->secret : NULL,
         .memory = memory_of(thread),
         /* Objects get a quarter, names and the rest an eighth. */

@@ -18,8 +18,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#define ROOM_MIN 64u
-
 /*
  * Numbers.
  */
@@ -46,17 +44,8 @@ static bool has_at(const struct listing_part *part, size_t at, uint64_t ino)
 
 static int make_room(struct listing_part *part)
 {
-    size_t room = part->room > 0 ? 2 * part->room : ROOM_MIN;
-    uint64_t *inos;
-
-    if (part->count < part->room)
-        return 0;
-    inos = mem_grow(part->inos, room, sizeof(*inos));
-    if (inos == NULL)
-        return -ENOMEM;
-    part->inos = inos;
-    part->room = room;
-    return 0;
+    return mem_reserve(&part->inos, &part->room, part->count + 1,
+                       sizeof(*part->inos));
 }
 
 static int compare(const void *a, const void *b)

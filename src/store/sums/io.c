@@ -24,6 +24,7 @@
 
 #include "base/crc32c.h"
 #include "base/err.h"
+#include "base/number.h"
 
 #include <endian.h>
 #include <string.h>
@@ -43,11 +44,6 @@ static uint64_t round_down(uint64_t offset)
 static uint64_t round_up(uint64_t offset)
 {
     return round_down(offset + SUMS_BLOCK - 1);
-}
-
-static uint64_t least(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
 }
 
 bool check_blocks(struct sum_op *op, uint64_t first, const char *bytes,
