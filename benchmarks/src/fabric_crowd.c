@@ -19,8 +19,8 @@
  */
 #include "benchmarks/src/fabric.h"
 
-#include "base/copy.h"
 #include "base/crc32c.h"
+#include "benchmarks/src/past_caches.h"
 
 #include <sched.h>
 #include <signal.h>

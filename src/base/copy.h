@@ -33,10 +33,4 @@ static inline void copy_bytes(void *to, const void *from, size_t length)
         memcpy(to, from, length);
 }
 
-/** As memcpy(3), past the caches where the processor can: an ordinary store
- *  fetches the line that it overwrites, and drives out another. For pieces from
- *  about 32 KiB on, of copies of which nothing would stay in a cache anyway:
- *  pieces of some hundred bytes take five times as long as by memcpy(3). */
-void copy_past_caches(void *to, const void *from, size_t length);
-
 #endif

@@ -4,6 +4,7 @@
  */
 #include "base/copy.c"
 
+#include "benchmarks/src/past_caches.h"
 #include "tests/base/unit.h"
 
 #define ROOM (3 * 4096)
