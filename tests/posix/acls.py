@@ -230,8 +230,7 @@ class Tree:
             return draw.choice(calls or [("open", f"{directories[-1]}/f0", os.O_RDONLY)])
         calls += [("access", path, draw.randrange(8)), ("access", path, draw.randrange(8)),
                   ("touch", path), ("getxattr", path, draw.choice([*ACL_NAMES, "user.note"]))]
-        if not info.st_mode & stat.S_ISVTX:  # there Linux, unlike Capstan, wants the owner
-            calls += [("setxattr", path, "user.note", b"x")]
+        calls += [("setxattr", path, "user.note", b"x")]
         if path in directories:
             calls += [("listdir", path)] * 2
         else:

@@ -13,10 +13,12 @@
  * those clients also get for a missing ACL); what POSIX gives for permissions.
  */
 #include "base/err.h"
+#include "base/own_xattrs.h"
 #include "server/names/acls.h"
 
 #include <assert.h>
 #include <string.h>
+#include <sys/stat.h>
 
 static_assert(NAMES_XATTR_MAX == PROTO_XATTR_MAX &&
                   NAMES_XATTRS_MAX == PROTO_XATTRS_MAX &&
@@ -50,6 +52,10 @@ static int check(struct names *names, const struct cred *cred,
     if (is_in(name, "user.")) {
         if (inode->type != INODE_FILE && inode->type != INODE_DIR)
             return is_write ? -EPERM : -ENODATA;
+        /* As Linux, but whoever may sync into a directory may note that. */
+        if (is_write && inode->type == INODE_DIR && (inode->mode & S_ISVTX) &&
+            !cred_owns(cred, inode) && !is_in(name, OWN_XATTR))
+            return -EPERM;
         return acls_may(names, cred, inode, is_write ? CRED_WRITE : CRED_READ);
     }
     if (is_in(name, "trusted."))
