@@ -47,7 +47,7 @@ src/transfer/copy   base console transfer/fs transfer/copy capstan
 src/transfer/trees  base console transfer/fs transfer/copy transfer/trees capstan
 src/dataset         base console loader/format transfer/fs transfer/copy dataset capstan
 src/admin/placement base auth map registry console admin/placement capstan
-src/admin/status    base map registry console admin/placement agents/upkeep admin/status capstan
+src/admin/status    base map registry console admin/placement admin/status capstan
 src/admin/deploy    base auth map registry console admin/placement admin/status admin/deploy capstan
 src/admin/save      base map registry console admin/placement admin/save capstan
 src/admin/ec        base map console transfer/fs transfer/trees admin/placement admin/status admin/deploy admin/ec capstan

@@ -4,7 +4,9 @@
  */
 #include "console/show.h"
 
+#include <inttypes.h>
 #include <stdio.h>
+#include <time.h>
 
 static const struct {
     const char *name;
@@ -81,4 +83,24 @@ void show_json(struct json *json, const char *path, const struct capstan_stat *s
     json_open(json, NULL, '{');
     show_json_members(json, path, stat_buf);
     json_close(json, '}');
+}
+
+const char *show_date(uint64_t time, char *text)
+{
+    time_t seconds = (time_t)time;
+    struct tm parts = {0};
+
+    gmtime_r(&seconds, &parts);
+    return strftime(text, 32, "%F %T UTC", &parts) > 0 ? text : "?";
+}
+
+const char *show_duration(uint64_t seconds, char *text)
+{
+    static const unsigned unit_seconds[] = {86400, 3600, 60, 1};
+    size_t i = 0;
+
+    while (seconds % unit_seconds[i] != 0)
+        i++;
+    snprintf(text, 32, "%" PRIu64 "%c", seconds / unit_seconds[i], "dhms"[i]);
+    return seconds == SHOW_NEVER ? "never" : text;
 }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Names and attributes, for people and for scripts.
+ * Names, attributes and times, for people and for scripts.
  *
- * Units    -
+ * Units    seconds; times count from 1970.
  * Threads  one.
  * Failure  none here; ferror(stdout) tells at the end.
  */
@@ -15,6 +15,8 @@
 
 #include "console/json.h"
 
+#define SHOW_NEVER UINT32_MAX /* a duration without end */
+
 /** "file", "directory", ... */
 const char *show_type(enum capstan_type type);
 
@@ -23,6 +25,11 @@ void show_mode(char *text, const struct capstan_stat *stat_buf);
 
 /** Print a name; on a terminal without what could steer it. */
 void show_name(const char *name, bool is_tty);
+
+/** Format a time as "2026-03-01 12:00:00 UTC", or a duration as "30m" or
+ *  "never". @return text, 32 bytes. */
+const char *show_date(uint64_t time, char *text);
+const char *show_duration(uint64_t seconds, char *text);
 
 /** All attributes, as an object. */
 void show_json(struct json *json, const char *path,

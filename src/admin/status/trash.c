@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "admin/status/trash.h"
 
-#include "console/progress.h"
 #include "admin/status/look.h"
-#include "agents/upkeep/upkeep.h"
+#include "console/progress.h"
+#include "console/show.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -61,11 +61,11 @@ void trash_print(const struct trash_summary *trash)
     if (trash->seconds == 0)
         printf("trash: off");
     else
-        printf("trash: keeps %s", upkeep_duration(trash->seconds, text));
+        printf("trash: keeps %s", show_duration(trash->seconds, text));
     progress_size(size, (double)trash->bytes);
     if (trash->since != 0)
         printf("; %s in %" PRIu64 " file%s, back to %s%s", size, trash->files,
-               trash->files == 1 ? "" : "s", upkeep_date(trash->since, text),
+               trash->files == 1 ? "" : "s", show_date(trash->since, text),
                trash->is_cut ? " (older files went for lack of room)" : "");
     else if (trash->seconds != 0)
         printf("; empty");

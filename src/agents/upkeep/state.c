@@ -51,26 +51,6 @@ int upkeep_put(struct capstan_session *session, uint32_t index, uint64_t value)
     return capstan_records_put(session, &record, 1);
 }
 
-const char *upkeep_date(uint64_t time, char *text)
-{
-    time_t seconds = (time_t)time;
-    struct tm parts = {0};
-
-    gmtime_r(&seconds, &parts);
-    return strftime(text, 32, "%F %T UTC", &parts) > 0 ? text : "?";
-}
-
-const char *upkeep_duration(uint64_t seconds, char *text)
-{
-    static const unsigned unit_seconds[] = {86400, 3600, 60, 1};
-    size_t i = 0;
-
-    while (seconds % unit_seconds[i] != 0)
-        i++;
-    snprintf(text, 32, "%" PRIu64 "%c", seconds / unit_seconds[i], "dhms"[i]);
-    return seconds == UPKEEP_NEVER ? "never" : text;
-}
-
 static const char *hold_text(const struct upkeep_state *state)
 {
     switch (state->values[UPKEEP_REPAIR_HELD][0]) {
@@ -101,11 +81,11 @@ static void print_scrub(const struct upkeep_state *state)
     else
         printf("scrub: ended %s: %s, %" PRIu64 " blocks mended, %" PRIu64
                " damaged%s",
-               upkeep_date(ended[SCRUB_TIME], text), size, ended[SCRUB_MENDED],
+               show_date(ended[SCRUB_TIME], text), size, ended[SCRUB_MENDED],
                ended[SCRUB_DAMAGED],
                ended[SCRUB_DAMAGED] > 0 ? " (capstan scrub names them)" : "");
     if (began[1] != 0)
-        printf("; under way since %s", upkeep_date(began[0], text));
+        printf("; under way since %s", show_date(began[0], text));
     putchar('\n');
 }
 
@@ -119,7 +99,7 @@ static void print_backup(const char *what, const uint64_t *values)
     progress_size(size, (double)values[BACKUP_VALUE_BYTES]);
     printf("%s: %.1f hours old (%s): %" PRIu64 " files, %s", what,
            now > begun ? (double)(now - begun) / 3600 : 0,
-           upkeep_date(begun, date), values[BACKUP_VALUE_FILES], size);
+           show_date(begun, date), values[BACKUP_VALUE_FILES], size);
     if (values[BACKUP_VALUE_CHANGING] > 0)
         printf("; %" PRIu64 " kept changing", values[BACKUP_VALUE_CHANGING]);
     putchar('\n');
@@ -136,14 +116,14 @@ void upkeep_print(const struct upkeep_state *state, bool has_copies)
     if (state->values[UPKEEP_PAUSED][0] != 0)
         printf("upkeep: PAUSED since %s: no scrub, and lost copies stay lost; "
                "capstan upkeep resume\n",
-               upkeep_date(state->values[UPKEEP_PAUSED][0], text));
+               show_date(state->values[UPKEEP_PAUSED][0], text));
     else if (has_copies && after == UPKEEP_NEVER)
         puts("lost copies: are not made anew (--repair-after 0)");
     else if (has_copies && hold_text(state) != NULL)
         printf("lost copies: WAIT: %s\n", hold_text(state));
     else if (has_copies)
         printf("lost copies: made anew after %s%s\n",
-               upkeep_duration(after, text),
+               show_duration(after, text),
                after > REPAIR_DISK_SEC ? ", or 2m if their server runs" : "");
 }
 

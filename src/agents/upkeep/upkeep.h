@@ -19,9 +19,10 @@
 #include <capstan/upkeep.h>
 
 #include "console/json.h"
+#include "console/show.h"
 #include "console/tool.h"
 
-#define UPKEEP_NEVER UINT32_MAX /* a period that the user has set to 0 */
+#define UPKEEP_NEVER SHOW_NEVER /* a period that the user has set to 0 */
 
 /* Further records of the state table. A setting that is 0 has its default. */
 enum upkeep_record {
@@ -85,12 +86,6 @@ int upkeep_put(struct capstan_session *session, uint32_t index, uint64_t value);
 /** Print the state: on stdout, or as the member "upkeep" of an open object. */
 void upkeep_print(const struct upkeep_state *state, bool has_copies);
 void upkeep_add_json(struct json *json, const struct upkeep_state *state);
-
-/** Format a time as "2026-03-01 12:00:00 UTC", or a duration as "30m" or
- *  "never".
- *  @return text, 32 bytes. */
-const char *upkeep_date(uint64_t time, char *text);
-const char *upkeep_duration(uint64_t seconds, char *text);
 
 /* The copies that earlier calls of repair_look() have found away. */
 struct absences {

@@ -108,8 +108,8 @@ static void show_kind(struct capstan_session *session, struct json *json,
     }
 }
 
-static void show_json(struct capstan_session *session, const uint64_t *scan,
-                      const struct listed *listed, bool is_all)
+static void print_json(struct capstan_session *session, const uint64_t *scan,
+                       const struct listed *listed, bool is_all)
 {
     struct json json;
 
@@ -141,14 +141,14 @@ static int show(struct capstan_session *session,
             rc = capstan_quota_list(session, kind, which->id, &listed[kind].all,
                                     &listed[kind].count);
     if (rc == 0 && is_json) {
-        show_json(session, scan, listed, is_all);
+        print_json(session, scan, listed, is_all);
     } else if (rc == 0) {
         for (size_t kind = 0; kind < KINDS; kind++)
             show_kind(session, NULL, &listed[kind], is_all);
         if (!is_all && listed[which->kind].count == 0)
             printf("this %s has no limit\n", words[which->kind].name);
         if (scan[0] != 0)
-            printf("as of the scan of %s\n", upkeep_date(scan[0], date));
+            printf("as of the scan of %s\n", show_date(scan[0], date));
         else
             puts("nothing is counted yet; an administrator's `capstan quota "
                  "scan` counts");

@@ -98,7 +98,7 @@ static void print_entry(struct undelete *undelete,
 
     if (undelete->options.action == CAPSTAN_TRASH_LIST)
         printf("%s  %-8s %-8s %016" PRIx64 " %12" PRIu64 "  ",
-               upkeep_date(entry->removed_ns / NS_PER_SEC, date),
+               show_date(entry->removed_ns / NS_PER_SEC, date),
                entry->is_replaced ? "replaced" : "removed",
                user_name(undelete, entry->user), entry->ino, entry->size);
     else

@@ -76,14 +76,14 @@ static void show(const struct upkeep_state *state, uint64_t trash, bool is_json)
     progress_size(rate, (double)state->values[UPKEEP_SCRUB_RATE][0]);
     printf(
         "repair after %s; scrub every %s, %s a second; quota scan every %s\n",
-        upkeep_duration(state->values[UPKEEP_REPAIR_AFTER][0], repair),
-        upkeep_duration(state->values[UPKEEP_SCRUB_EVERY][0], scrub), rate,
-        upkeep_duration(state->values[UPKEEP_QUOTA_EVERY][0], quota));
+        show_duration(state->values[UPKEEP_REPAIR_AFTER][0], repair),
+        show_duration(state->values[UPKEEP_SCRUB_EVERY][0], scrub), rate,
+        show_duration(state->values[UPKEEP_QUOTA_EVERY][0], quota));
     progress_size(rate, (double)state->values[UPKEEP_REPAIR_RATE][0]);
     if (state->values[UPKEEP_REPAIR_RATE][0] != 0)
         printf("repair: at most %s a second for each copy\n", rate);
     if (trash != 0)
-        printf("trash: keeps %s\n", upkeep_duration(trash, repair));
+        printf("trash: keeps %s\n", show_duration(trash, repair));
     else
         puts("trash: off");
     upkeep_print(state, state->values[UPKEEP_REPAIR_HELD][0] != REPAIR_FREE);

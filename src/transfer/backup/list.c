@@ -85,7 +85,7 @@ static int print_entry(void *ctx, const struct entry *entry, uint64_t position)
     show_mode(mode, &st);
     printf("%s %5" PRIu32 " %5" PRIu32 " %12" PRIu64 " %s ", mode, st.uid,
            st.gid, st.size,
-           upkeep_date((uint64_t)(st.mtime_ns / (int64_t)NS_PER_SEC), date));
+           show_date((uint64_t)(st.mtime_ns / (int64_t)NS_PER_SEC), date));
     show_name(entry->path, printer->is_tty);
     puts(entry->flags & ENTRY_MISSING  ? " (missing)"
          : entry->flags & ENTRY_OLDER  ? " (of an earlier run)"
