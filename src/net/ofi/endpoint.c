@@ -271,7 +271,6 @@ static int ofi_resolve(struct net *base, const char *node, const char *service,
     size_t room = *len_inout;
     int rc;
 
-    ofi_lib_enter(net->lib);
     if (net->is_announced)
         return ofi_announce_ask(net, node, service, name, len_inout);
     rc = ofi_info_resolve(net, node, service, name, len_inout);

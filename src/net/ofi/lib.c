@@ -33,7 +33,6 @@
 #include "config.h"
 
 #include <dlfcn.h>
-#include <locale.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -57,8 +56,7 @@ typedef int setenv_fn(const char *name, const char *value, int overwrite);
 struct loaded {
     struct ofi_lib lib;
     bool is_tried;
-    char error[NET_WHY_MAX];         /* "": it is there */
-    locale_t (*uselocale)(locale_t); /* of a private copy's C library */
+    char error[NET_WHY_MAX]; /* "": it is there */
 };
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
@@ -173,7 +171,7 @@ static bool configure_private(void *handle, struct loaded *loaded)
     int (*clear)(void), (*put)(char *);
     setenv_fn *set;
 
-    if (!find(handle, "uselocale", "", &loaded->uselocale) ||
+    if (!find(handle, "uselocale", "", &loaded->lib.uselocale) ||
         !find(handle, "clearenv", "", &clear) ||
         !find(handle, "putenv", "", &put) || !find(handle, "setenv", "", &set))
         return false;
@@ -292,16 +290,4 @@ const struct ofi_lib *ofi_lib_get(const struct net_config *config)
     }
     ofi_lib_enter(&loaded->lib);
     return &loaded->lib;
-}
-
-/*
- * Set up a private C library's tables for <ctype.h> in this thread. It does
- * that by itself only in the thread that loads it.
- */
-void ofi_lib_enter(const struct ofi_lib *lib)
-{
-    const struct loaded *loaded = (const struct loaded *)lib;
-
-    if (loaded->uselocale != NULL)
-        loaded->uselocale(LC_GLOBAL_LOCALE);
 }

@@ -137,9 +137,9 @@ int ofi_mr_reg(struct net *base, void *memory, size_t len,
 
 void ofi_mr_dereg(struct net *base, struct net_mr *mr)
 {
-    (void)base;
     if (mr == NULL)
         return;
+    (void)ofi_of(base);
     *mr->link = mr->next;
     if (mr->next != NULL)
         mr->next->link = mr->link;

@@ -30,6 +30,7 @@
 #include "net/line.h"
 #include "net/real.h"
 
+#include <locale.h>
 #include <signal.h>
 
 #include <rdma/fabric.h>
@@ -129,6 +130,8 @@ struct ofi_lib {
     int (*fabric)(struct fi_fabric_attr *attr, struct fid_fabric **fabric,
                   void *context);
     const char *(*strerror)(int errnum);
+    locale_t (*uselocale)(
+        locale_t); /* of a private copy's C library, or NULL */
 };
 
 struct ofi_net {
@@ -181,8 +184,21 @@ struct ofi_net {
     struct ofi_peer *waiting; /* peers whose line is not empty */
 };
 
+/**
+ * Set up a private C library's tables for <ctype.h> in this thread. It does
+ * that by itself only in the thread that loads it, and crashes without them.
+ */
+static inline void ofi_lib_enter(const struct ofi_lib *lib)
+{
+    if (lib != NULL && lib->uselocale != NULL)
+        lib->uselocale(LC_GLOBAL_LOCALE);
+}
+
+/** Begin an operation of the driver. Any thread can be new to libfabric, and a
+ *  send or a poll can connect, which compares names. */
 static inline struct ofi_net *ofi_of(const struct net *net)
 {
+    ofi_lib_enter(((const struct ofi_net *)net)->lib);
     return (struct ofi_net *)net;
 }
 
@@ -271,9 +287,6 @@ int ofi_register(struct ofi_net *net, const void *memory, size_t len,
  * @return it, for the life of the process, or NULL (net_explain()).
  */
 const struct ofi_lib *ofi_lib_get(const struct net_config *config);
-
-/** Set a private libfabric's locale in this thread, for look-ups and opens. */
-void ofi_lib_enter(const struct ofi_lib *lib);
 
 /* --- signals.c --- */
 
