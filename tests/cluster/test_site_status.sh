@@ -78,6 +78,9 @@ admin h1 0 "" "sudo capstan target edit"
 for id in 1 2; do
     admin h3 0 "" "capstan target add-copy $id --server h$((3 - id)) --no-wait"
 done
+for id in 1 2; do # status is also well until the servers have read the new map
+    soon_on h3 "h$((3 - id))           in sync" "capstan target show $id"
+done
 soon_on h3 "" "capstan status --json"
 ! grep "promote" "$HOSTS_STATE"/h?.disk/capstan.log || fail "a log advises promote"
 
