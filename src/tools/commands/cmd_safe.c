@@ -129,11 +129,11 @@ static bool is_server(const struct question *question, const char *name)
  */
 
 /* Hand over the targets whose primaries stop.
- * @return TOOL_OK, or TOOL_FAILED after a message. */
+ * @return 0, or as capstan_copy_lead(), with the session's text. */
 static int hand_over(struct question *question)
 {
     const struct capstan_copy *heir;
-    char object[32];
+    int rc;
 
     for (size_t i = 0; i < question->count; i++) {
         struct capstan_copies *all = &question->list[i];
@@ -146,17 +146,26 @@ static int hand_over(struct question *question)
             !safety_stops(&question->stop, leader->server))
             continue;
         heir = safety_heir(&question->stop, question->list, question->count, i);
-        if (capstan_copy_lead(question->session, all->target, heir->copy, 0) !=
-            0) {
-            snprintf(object, sizeof(object), "target %u", all->target);
-            tool_session_error(question->session, object);
-            return TOOL_FAILED;
-        }
+        rc = capstan_copy_lead(question->session, all->target, heir->copy, 0);
+        if (rc != 0)
+            return rc;
         leader->state = CAPSTAN_COPY_SYNCED;
         all->copies[heir - all->copies].state = CAPSTAN_COPY_SERVES;
         question->moved++;
     }
-    return TOOL_OK;
+    return 0;
+}
+
+int safe_judge_handover(const struct capstan_session *session, int rc,
+                        const char *server, char *why, size_t why_size)
+{
+    if (rc == -EINVAL) {
+        snprintf(why, why_size, "%s", capstan_session_error(session));
+        return 1;
+    }
+    if (rc != 0)
+        tool_session_error(session, server);
+    return rc != 0 ? -1 : 0;
 }
 
 /* True if a copy on a stopping server is not back in sync. */
@@ -248,8 +257,9 @@ static int run(struct question *question, bool is_handover, bool is_json)
                  COPIES_ETCD_FULL " -> " COPIES_ETCD_ROOM);
     if (ec_judge_stop(question->session, &question->stop, false, safety) != 0)
         return tool_fail_command("safe-to-stop", "%s", strerror(ENOMEM));
-    if (safety->count == 0 && is_handover && hand_over(question) != TOOL_OK)
-        return TOOL_FAILED;
+    if (safety->count == 0 && is_handover && hand_over(question) != 0)
+        return tool_fail_command("safe-to-stop", "%s",
+                                 capstan_session_error(question->session));
     if (question->moved > 0 && settle(question) == 0)
         safety_assess(&question->stop, question->list, question->count,
                       question->members, question->nmembers, safety);
@@ -332,11 +342,12 @@ int safe_to_restart(struct capstan_session *session, const char *server,
     } else if (question.safety.count > 0) {
         snprintf(why, why_size, "%s", question.safety.reasons[0]);
         rc = 1;
-    } else if (hand_over(&question) != TOOL_OK) {
-        rc = -1;
-    } else if (question.moved > 0) {
-        settle(&question);
+    } else {
+        rc = safe_judge_handover(session, hand_over(&question), server, why,
+                                 why_size);
     }
+    if (rc == 0 && question.moved > 0)
+        settle(&question);
     free(question.list);
     free(question.members);
     return rc < 0 ? -1 : rc;

@@ -106,10 +106,16 @@ static int finish(const struct upgrade *upgrade)
  * Servers.
  */
 
-/* Test a condition of the cluster.
+/* The restart of one server. */
+struct turn {
+    struct capstan_session *session;
+    const char *server;
+    struct capstan_copies *before; /* the copies of each target */
+};
+
+/* Take a step of a turn, if the cluster is ready for it.
  * @return 0; 1: not yet, for the reason in `why`; -1. */
-typedef int look_fn(struct capstan_session *session, const char *server,
-                    char *why, size_t why_size);
+typedef int step_fn(const struct turn *turn, char *why, size_t why_size);
 
 /* Ask for the copies of each target.
  * @return a list that the caller frees; NULL after a message. */
@@ -175,34 +181,41 @@ static int is_back(struct capstan_session *session, const char *server,
     return rc;
 }
 
-/* Give the restarted server its former primary roles back; otherwise the last
- * server would serve nothing.
- * @param before  the copies before the restart. */
-static int hand_back(struct capstan_session *session,
-                     const struct capstan_copies *before, const char *server)
+static int hand_over(const struct turn *turn, char *why, size_t why_size)
 {
-    for (size_t i = 0; i < capstan_target_count(session); i++) {
-        const struct capstan_copy *copy = copy_on(&before[i], server);
-
-        if (before[i].count > 1 && copy != NULL && copy->leads &&
-            capstan_copy_lead(session, before[i].target, copy->copy, 0) != 0) {
-            tool_session_error(session, server);
-            return -1;
-        }
-    }
-    return 0;
+    return safe_to_restart(turn->session, turn->server, why, why_size);
 }
 
-/* Repeat look() until it succeeds or the time is up. Reasons that last for more
- * than a few seconds are printed, each once. */
-static int wait_until(const struct upgrade *upgrade, look_fn *look,
-                      const char *server)
+/* Give the restarted server its former primary roles back; otherwise the last
+ * server would serve nothing. */
+static int hand_back(const struct turn *turn, char *why, size_t why_size)
 {
+    struct capstan_session *session = turn->session;
+    int rc = is_back(session, turn->server, why, why_size);
+
+    for (size_t i = 0; rc == 0 && i < capstan_target_count(session); i++) {
+        const struct capstan_copies *all = &turn->before[i];
+        const struct capstan_copy *copy = copy_on(all, turn->server);
+
+        if (all->count > 1 && copy != NULL && copy->leads)
+            rc = safe_judge_handover(
+                session, capstan_copy_lead(session, all->target, copy->copy, 0),
+                turn->server, why, why_size);
+    }
+    return rc;
+}
+
+/* Repeat step() until it succeeds or the time is up. Reasons that last for more
+ * than a few seconds are printed, each once. */
+static int wait_until(const struct upgrade *upgrade, step_fn *step,
+                      const struct turn *turn)
+{
+    const char *server = turn->server;
     uint64_t begun_ns = tool_now_ns();
     char why[WHY_MAX], said[WHY_MAX] = "";
     int rc;
 
-    while ((rc = look(upgrade->session, server, why, sizeof(why))) > 0) {
+    while ((rc = step(turn, why, sizeof(why))) > 0) {
         uint64_t seconds = (tool_now_ns() - begun_ns) / 1000000000u;
 
         if (tool_interrupted() || seconds >= upgrade->wait_sec)
@@ -222,14 +235,13 @@ static int wait_until(const struct upgrade *upgrade, look_fn *look,
 static int restart(const struct upgrade *upgrade, const struct restart *how,
                    unsigned number, const char *server)
 {
-    struct capstan_copies *before = ask_copies(upgrade->session);
-    bool is_done = before != NULL &&
-                   wait_until(upgrade, safe_to_restart, server) == 0 &&
+    struct turn turn = {upgrade->session, server, ask_copies(upgrade->session)};
+    bool is_done = turn.before != NULL &&
+                   wait_until(upgrade, hand_over, &turn) == 0 &&
                    !tool_interrupted() && restart_server(how, number) == 0 &&
-                   wait_until(upgrade, is_back, server) == 0 &&
-                   hand_back(upgrade->session, before, server) == 0;
+                   wait_until(upgrade, hand_back, &turn) == 0;
 
-    free(before);
+    free(turn.before);
     if (is_done && !upgrade->is_json)
         printf("%s: restarted\n", server);
     fflush(stdout);

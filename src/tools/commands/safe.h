@@ -19,4 +19,11 @@
 int safe_to_restart(struct capstan_session *session, const char *server,
                     char *why, size_t why_size);
 
+/**
+ * Turn a code of capstan_copy_lead() into one of safe_to_restart(). A copy that
+ * its primary calls in sync can still refuse to take over, until etcd lists it.
+ */
+int safe_judge_handover(const struct capstan_session *session, int rc,
+                        const char *server, char *why, size_t why_size);
+
 #endif
