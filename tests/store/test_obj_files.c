@@ -268,7 +268,7 @@ static void test_a_walk_reads_a_directory_once(void)
 /* A number that there is no memory for is found in the directory. */
 static void test_lists_survive_failing_allocations(void)
 {
-    enum { N = 64 }; /* that there is room for at first */
+    enum { N = 48 }; /* that mem_reserve() has room for at first */
     struct obj_store *store = fixture_open();
     uint64_t ino = INO, inos[2];
     unsigned count;
