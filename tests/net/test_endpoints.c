@@ -55,8 +55,10 @@ static size_t resident(void)
 
 #ifdef __SANITIZE_THREAD__ /* notes several bytes for each that is used */
 #define MEMORY_MAX (160u << 20)
+#define IS_SANITIZED 1
 #else
 #define MEMORY_MAX (40u << 20)
+#define IS_SANITIZED UNIT_IS_ASAN
 #endif
 
 /* Left to itself, tcp;ofi_rxm fills 68 MiB. */
@@ -66,7 +68,7 @@ static void test_endpoint_takes_little_memory(void)
 
     CU_ASSERT_EQUAL_FATAL(kit_open(&a, provider, NULL, 4), 0);
     if (strncmp(provider, "tcp", 3) == 0)
-        CU_ASSERT(resident() - before < MEMORY_MAX);
+        CU_ASSERT(resident() < before + MEMORY_MAX);
     net_close(a.net);
 }
 
@@ -437,8 +439,8 @@ static void test_buffers_that_are_not_needed_are_not_touched(void)
         CU_ASSERT_FATAL(kit_until(&a, &b, &b.nreceived, i + 1));
         CU_ASSERT_FATAL(kit_until(&a, &b, &call.nended, 1));
     }
-    if (strcmp(provider, "capstan-tcp") == 0 && !UNIT_IS_ASAN)
-        CU_ASSERT(resident() - before < RECEIVES * sizeof(bytes) / 2);
+    if (strcmp(provider, "capstan-tcp") == 0 && !IS_SANITIZED)
+        CU_ASSERT(resident() < before + RECEIVES * sizeof(bytes) / 2);
     close_both();
 }
 
