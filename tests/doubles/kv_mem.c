@@ -39,6 +39,7 @@ struct kv_mem_disk {
     int fault_code;
     bool is_lie;         /* the commit that fails has happened */
     int sync_fault;      /* code of every sync, or 0 */
+    int each_fault;      /* code of every kv_each(), or 0 */
     unsigned miss_every; /* of what is done in a hurry; 0: nothing */
     unsigned hurried;
     bool is_open;
@@ -296,6 +297,8 @@ static int mem_each(struct kv *kv, const void *from, size_t from_len,
     const struct pair *pair;
     size_t lower_at, upper_at;
 
+    if (mem->disk->each_fault != 0)
+        return -mem->disk->each_fault;
     if (misses(mem))
         return kv_miss(kv);
     if (kv_compare(from, from_len, prefix, prefix_len) < 0) {
@@ -468,6 +471,11 @@ void kv_mem_disk_lie(struct kv_mem_disk *disk, int n, int code)
 void kv_mem_disk_sync_fault(struct kv_mem_disk *disk, int code)
 {
     disk->sync_fault = code;
+}
+
+void kv_mem_disk_each_fault(struct kv_mem_disk *disk, int code)
+{
+    disk->each_fault = code;
 }
 
 void kv_mem_disk_miss(struct kv_mem_disk *disk, unsigned n)

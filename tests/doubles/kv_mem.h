@@ -35,6 +35,9 @@ void kv_mem_disk_lie(struct kv_mem_disk *disk, int n, int code);
 /** Let every kv_sync() fail with -code; 0: off. */
 void kv_mem_disk_sync_fault(struct kv_mem_disk *disk, int code);
 
+/** Let every kv_each() fail with -code; 0: off. */
+void kv_mem_disk_each_fault(struct kv_mem_disk *disk, int code);
+
 /** Of what is done in a hurry, let each n-th read or commit miss; 0: none. */
 void kv_mem_disk_miss(struct kv_mem_disk *disk, unsigned n);
 

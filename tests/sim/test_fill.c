@@ -286,6 +286,30 @@ static void test_copy_ahead_is_set_back(struct sim_cluster *sim,
     require(nahead > 0, "no copy was ever ahead", 0);
 }
 
+/* The primary cannot read its names. It tries again with each beacon, and not
+ * with each round trip, which would flood its log. */
+static void test_failed_fill_pauses(struct sim_cluster *sim)
+{
+    const uint64_t for_ns = 10 * NS_PER_SEC;
+    const struct copies *copies;
+    uint64_t tries;
+
+    sim_stop(sim, 0); /* so that its log does not reach back to no names */
+    sim_run(sim, for_ns);
+    await_whole(sim);
+    copies = sim->servers[0].target->copies;
+    tries = copies->nfaults;
+    kv_mem_disk_each_fault(sim->servers[0].names, EIO);
+    sim_device_loss(sim, BACKUP);
+    sim_run(sim, for_ns);
+    tries = copies->nfaults - tries;
+    kv_mem_disk_each_fault(sim->servers[0].names, 0);
+    require(tries > 2, "a failed fill is not tried again", (long long)tries);
+    require(tries <= for_ns / COPY_BEACON_NS + 2, "a failed fill has no pause",
+            (long long)tries);
+    require_equal(sim);
+}
+
 int main(void)
 {
     static struct sim_cluster sim;
@@ -306,6 +330,7 @@ int main(void)
     test_zeros_replace_old_bytes(&sim, bytes);
     test_cut_bytes_stay_away(&sim, bytes);
     test_next_object_is_whole(&sim, bytes);
+    test_failed_fill_pauses(&sim);
     test_copy_ahead_is_set_back(&sim, bytes);
     sim_fini(&sim);
     return 0;

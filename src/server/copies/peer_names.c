@@ -6,7 +6,7 @@
  * Possible failure modes are: a call fails (the peer leaves); the peer refuses
  * the part, because its names are not where the log believed (it leaves, and
  * joins again from where they are); the log cannot fill it (the same, from
- * nothing).
+ * nothing, and after a pause).
  */
 #include "server/copies/peer.h"
 
@@ -106,6 +106,8 @@ int peer_names_poll(struct peer *peer)
     if (rc != 0) {
         note_refusal(peer, (struct names_position){.is_partial = true});
         peer_leave(peer, err_text(rc));
+        /* A disk that has just failed would fail again. */
+        peer->control.due_ns = peer->control.sent_ns + COPY_BEACON_NS;
         return 1;
     }
     if (peer->names.state == PEER_NAMES_SENDING ||
