@@ -130,8 +130,8 @@ struct ofi_lib {
     int (*fabric)(struct fi_fabric_attr *attr, struct fid_fabric **fabric,
                   void *context);
     const char *(*strerror)(int errnum);
-    locale_t (*uselocale)(
-        locale_t); /* of a private copy's C library, or NULL */
+    /* Of a private copy's C library, or NULL. */
+    locale_t (*uselocale)(locale_t);
 };
 
 struct ofi_net {
