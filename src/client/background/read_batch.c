@@ -105,7 +105,8 @@ static void hand_back(struct read_batch *batch, read_batch_fn *leave)
     free(batch);
 }
 
-void read_batches_send(struct read_batches *batches, read_batch_fn *leave)
+void read_batches_send(struct read_batches *batches, unsigned least,
+                       read_batch_fn *leave)
 {
     struct read_batch *oldest = NULL, *batch, *next;
 
@@ -114,8 +115,9 @@ void read_batches_send(struct read_batches *batches, read_batch_fn *leave)
     batches->open = NULL;
     LL_FOREACH_SAFE (oldest, batch, next) {
         batch->sent_ns = now_of(batch);
-        if (batch->count > 1 && cli_gather_attempt(batch->pieces, batch->count,
-                                                   NULL, &batch->gather) == 0)
+        if (batch->count >= least &&
+            cli_gather_attempt(batch->pieces, batch->count, NULL,
+                               &batch->gather) == 0)
             LL_PREPEND(batches->sent, batch);
         else
             hand_back(batch, leave);

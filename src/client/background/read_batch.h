@@ -34,8 +34,9 @@ typedef void read_batch_fn(struct capstan_transfer *transfer, int rc,
 bool read_batches_add(struct read_batches *batches,
                       struct capstan_transfer *transfer);
 
-/** Send the open batches. A read that is alone is handed back. */
-void read_batches_send(struct read_batches *batches, read_batch_fn *leave);
+/** Send the open batches. Those of fewer than `least` reads are handed back. */
+void read_batches_send(struct read_batches *batches, unsigned least,
+                       read_batch_fn *leave);
 
 /** End the batches that are done. @return how many. */
 int read_batches_end(struct read_batches *batches, read_batch_fn *leave);

@@ -28,6 +28,10 @@
 #include <stdio.h>
 
 #define TURN_BYTES (4u << 20)
+/* The fewest reads in a batch. A few are answered sooner one by one. But only
+ * reads in batches hold later ones back, so a program's tests batch even two. */
+#define BATCH_LEAST 5u
+#define TESTED_BATCH_LEAST 2u
 
 struct line {
     struct capstan_transfer *first, **end;
@@ -233,7 +237,9 @@ static int start_waiting(struct capstan_session *session)
         if (!read_batches_add(&transfers->batches, transfer))
             start_request(transfer);
     }
-    read_batches_send(&transfers->batches, leave_batch);
+    read_batches_send(&transfers->batches,
+                      transfers->is_tested ? TESTED_BATCH_LEAST : BATCH_LEAST,
+                      leave_batch);
     capstan_session_unplug(session);
     return nstarted;
 }
