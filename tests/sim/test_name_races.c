@@ -3,7 +3,7 @@
  * Clients of a simulated cluster race on a few names, and each history must be
  * linearizable (history.h). Seeds differ in the number of targets, and in
  * whether messages get lost and servers are killed. In some, the clients are mounts with
- * grants.
+ * grants. First, changes race that a mount's grant holds back after their first run.
  *
  *     test_name_races [SEED [COUNT]]
  */
@@ -160,6 +160,106 @@ static bool run_seed(uint64_t seed)
     return is_right;
 }
 
+static void require(bool is_so, const char *what)
+{
+    if (is_so)
+        return;
+    printf("FAIL: parked changes: %s\n", what);
+    exit(EXIT_FAILURE);
+}
+
+static void move(struct capstan_session *session, unsigned from_dir,
+                 const char *from, unsigned to_dir, const char *to)
+{
+    require(capstan_rename_at(session, dirs[0][from_dir], from, dirs[0][to_dir],
+                              to, 0) == 0,
+            "a rename fails");
+}
+
+static void move_b_away(struct capstan_session *session)
+{
+    move(session, 0, "b", 1, "b");
+}
+
+static void replace_b(struct capstan_session *session)
+{
+    move(session, 1, "a", 0, "b");
+}
+
+static void bring_a(struct capstan_session *session)
+{
+    move(session, 1, "b", 0, "a");
+}
+
+/* Open a file, or make it. It must have `size` bytes, and gets one more. */
+static void append(struct capstan_session *session, const char *name,
+                   uint64_t size)
+{
+    struct capstan_file *file;
+    struct capstan_stat stat;
+    size_t done;
+
+    require(capstan_create_at(session, dirs[0][0], name,
+                              CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_CREATE, NULL,
+                              &file, &stat) == 0,
+            "a create fails");
+    require(stat.size == size, "a file that was there counts as new");
+    require(capstan_file_write(file, size, "x", 1, &done) == 0 &&
+                capstan_file_close(&file) == 0,
+            "a write fails");
+}
+
+static void append_to_a(struct capstan_session *session)
+{
+    append(session, "a", 1);
+}
+
+/* Both change the first directory, whose grant a stalled mount has. So the second
+ * sees the names as they were in its first run, and the first's work in its next. */
+static void park_both(program_fn *first, program_fn *second)
+{
+    uint64_t nparked = sim_counter(&sim, COUNTER_changes_parked);
+    struct capstan_stat stat;
+
+    sim_run(&sim, 10 * NS_PER_SEC); /* until grants are given again */
+
+    for (unsigned i = 0; i < 2; i++) { /* the first makes the mount known */
+        require(capstan_lookup_at(sim.clients[0], dirs[0][0], "c",
+                                  CAPSTAN_LOOKUP_QUICK, &stat) == -ENOENT,
+                "a look-up finds what is not there");
+        sim_run(&sim, 10 * NS_PER_MS);
+    }
+    program_stall(HISTORY_CLIENTS, 50 * NS_PER_MS);
+    program_start(&sim, 1, first);
+    sim_run(&sim, 10 * NS_PER_MS);
+    program_start(&sim, 2, second);
+    program_join(1);
+    program_join(2);
+    require(sim_counter(&sim, COUNTER_changes_parked) >= nparked + 2,
+            "they were not parked");
+}
+
+static void test_first_runs_leave_nothing(void)
+{
+    char text[AUDIT_TEXT_MAX];
+
+    sim_init(&sim, &(struct sim_config){.seed = 1,
+                                        .ntargets = 1,
+                                        .nclients = 2 * HISTORY_CLIENTS,
+                                        .timeout_ms = 600000});
+    mounts_add(&sim, 0, 1, HISTORY_CLIENTS, 1 << 20);
+    make_dirs();
+    append(sim.clients[1], "b", 0);
+    require(create(sim.clients[1], dirs[0][1], "a") == 0, "a create fails");
+    park_both(move_b_away, replace_b);
+    park_both(bring_a, append_to_a);
+    mounts_stop();
+    sim_run(&sim, 30 * NS_PER_SEC);
+    require(audit_names(&sim, text), text);
+    sim_fini(&sim);
+    require(mounts_free() == 0, "a change has passed a grant");
+}
+
 int main(int argc, char **argv)
 {
     uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 10) : 1;
@@ -167,6 +267,7 @@ int main(int argc, char **argv)
 
     if (argc > 2)
         count = strtoull(argv[2], NULL, 10);
+    test_first_runs_leave_nothing();
     printf("%llu seeds from %llu\n", (unsigned long long)count,
            (unsigned long long)first);
     for (uint64_t seed = first; seed < first + count; seed++)

@@ -58,6 +58,7 @@ struct change_task {
     union proto_rep rep;
     enum change_state state;
     struct names_intent intent; /* its texts lie below */
+    struct names_intent asked;  /* as it was before BEGIN */
     char texts[2][NAME_LEN_MAX];
     unsigned rename_flags;
     uint64_t holder; /* the caller, whose own leases on entries need no wait */

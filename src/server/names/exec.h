@@ -49,7 +49,9 @@ struct names_op {
     bool is_short;   /* a few look-ups: run() may be called on the reactor. If
                         they cannot be answered from memory, what it did is
                         taken back and it is called once more, on the thread */
-    bool is_repeatable; /* not short, but run() may be called again as well */
+    bool is_repeatable; /* not short, but run() may be called again as well.
+                           Others may change the names between two calls, so
+                           neither kind may keep what an earlier call found */
     const struct rpc_request *request; /* that it serves; or NULL */
     int rc;
     uint64_t recalled; /* the executor's: the subject that it waits for; or 0 */

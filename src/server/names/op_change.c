@@ -173,11 +173,20 @@ static void submit_step(struct change_task *task, names_run_fn *run,
     names_exec_submit(task->target->exec, &task->op);
 }
 
+/* Drop all that an earlier run has found out: the names may differ by now. */
+static void start_afresh(struct change_task *task)
+{
+    task->intent = task->asked;
+    task->rep = (union proto_rep){0};
+    task->orphan = 0;
+    task->is_void = false;
+}
+
 static void run_begin(struct names_op *op, struct names *names)
 {
     struct change_task *task = (struct change_task *)op;
 
-    task->is_void = false; /* this may run twice */
+    start_afresh(task);
     op->rc = reply_recall(names, &task->key, &task->rep);
     task->is_over = op->rc == 0;
     if (op->rc == -ENOENT && task->over_quota != NULL)
@@ -203,6 +212,7 @@ static void begun(struct names_op *op)
 
 static void enter_begin(struct change_task *task)
 {
+    task->asked = task->intent;
     submit_step(task, run_begin, begun, false);
 }
 

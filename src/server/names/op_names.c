@@ -85,10 +85,23 @@ void names_task_finish(struct names_op *op)
     answer((struct names_task *)op, op->rc);
 }
 
+/* Drop all that an earlier run has found out: the names may differ by now. */
+static void start_afresh(struct names_task *task)
+{
+    if (task->has_run)
+        task->rep = task->first_rep;
+    else
+        task->first_rep = task->rep;
+    task->has_run = true;
+    task->text = NULL;
+    task->is_fresh = false;
+}
+
 static void run_plan(struct names_op *op, struct names *names)
 {
     struct names_task *task = (struct names_task *)op;
 
+    start_afresh(task);
     task->run(op, names);
     if (op->rc == 0)
         acls_note_rights(task, names);
@@ -107,7 +120,7 @@ struct names_task *names_task_take(struct srv_target *target,
     task->stat = (struct obj_io){.verb = OBJ_STAT};
     task->rep = (union proto_rep){0};
     task->text = NULL;
-    task->is_fresh = false;
+    task->has_run = false;
     task->over_quota =
         quota_refuses_name(&target->quota, request, user_of(request));
     task->run = plan->run;

@@ -19,6 +19,8 @@ struct names_task {
     struct rpc_request *request;
     names_run_fn *run; /* the plan's */
     union proto_rep rep;
+    union proto_rep first_rep; /* as the first run found it, if has_run */
+    bool has_run;
     struct obj_io stat;
     const char *text; /* with a failure: more words, or NULL */
     const char *over_quota; /* why it may make no file, or NULL */
