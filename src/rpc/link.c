@@ -470,6 +470,10 @@ static int poll_link(struct rpc_link *link, uint64_t now, bool check_timers)
         moved += link_timers(link, now);
     if (link->calls == NULL)
         return moved;
+    /* After giving up, calls fail at once, but only while the cause is recent:
+     * the server may have started since. */
+    if (link->state == LINK_IDLE && now >= link->tried_ns + RPC_FIRST_NS)
+        link->unreached = 0;
     if (link->unreached != 0 && link_give_up(link, now))
         return moved + 1;
     switch (link->state) {
