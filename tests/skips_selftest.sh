@@ -34,7 +34,7 @@ is_accepted() {
     shift
     run_test "$test" 77 "$@"
     read -r test reason <"$dir/skips" || fail "the skip of $test is not recorded"
-    skip_is_listed "$lib/skips" "$test" "$reason"
+    skip_is_listed "$lib/skips.txt" "$test" "$reason"
 }
 
 accepted() {

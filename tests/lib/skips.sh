@@ -4,7 +4,7 @@
 #
 #   skip_reason LOG                  print why it was skipped: its last line that begins with
 #                                    "skipped: ", or else the last line that it printed
-#   skip_is_listed LIST TEST REASON  true if the list (tests/lib/skips) accepts this skip
+#   skip_is_listed LIST TEST REASON  true if the list (skips.txt) accepts this skip
 #   parts_left_out LOG               print the parts that it names by "left out: ", each once
 
 skip_reason() {
