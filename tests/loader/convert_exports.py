@@ -56,20 +56,20 @@ def by_excel(rng: random.Random, rows: Rows) -> Export:
 
 def by_pandas(rng: random.Random, rows: Rows) -> Export:
     frame, form = pandas.DataFrame(rows), rng.choice(["csv", "tsv", "jsonl", "json", "table"])
+    delimiter = "," if form == "csv" else "\t"
     if form == "table":
         text = frame.to_json(orient="table", index=False, indent=rng.choice([0, 2]))
     elif "json" in form:
         text = frame.to_json(orient="records", lines=form == "jsonl" and rng.random() < 0.7,
                              force_ascii=rng.random() < 0.5)
     else:
-        text = frame.to_csv(sep="," if form == "csv" else "\t", index=False,
+        text = frame.to_csv(sep=delimiter, index=False,
                             header=rng.random() < 0.8, lineterminator=rng.choice(["\n", "\r\n"]),
                             quoting=rng.choice([csv.QUOTE_MINIMAL, csv.QUOTE_NONNUMERIC]))
         if rng.random() < 0.3:  # to_csv(mode="a")
-            text = "".join(own.to_csv(sep="," if form == "csv" else "\t", index=False)
-                           for own in (frame[:2], frame[2:]))
+            text = "".join(own.to_csv(sep=delimiter, index=False) for own in (frame[:2], frame[2:]))
     options = {"table": [["--field", "data"]], "jsonl": [["--json", "array"]]}.get(
-        form, [["--names", ",".join(NAMES)], ["--quotes", "doubled"]])
+        form, [["--names", ",".join(NAMES)], ["--quotes", "doubled"], ["--delimiter", delimiter]])
     return "a." + form.replace("table", "json"), text.encode(), options
 
 
@@ -85,7 +85,7 @@ def by_spark(rng: random.Random, rows: Rows) -> Export:
     lines = [NAMES, *(row.values() for row in rows)][rng.randrange(2):]
     text = "".join(",".join(cell(str(value)) for value in line) + "\n" for line in lines)
     return SPARK_NAME + ".csv", text.encode(), [["--names", ",".join(NAMES)],
-                                                ["--quotes", "backslash"]]
+                                                ["--quotes", "backslash"], ["--delimiter", ","]]
 
 
 def by_windows(rng: random.Random, rows: Rows) -> Export:
