@@ -46,6 +46,15 @@ def counted(name: str, job: Callable[[], object]) -> int:
     return counter(name) - before - (before - first)
 
 
+def wait_for_grants() -> None:
+    """Removed files are freed 10 s later, which revokes the grants of their neighbours."""
+    deadline = time.monotonic() + 300
+    while counter("orphans") > 0:
+        assert time.monotonic() < deadline, "removed files are not freed"
+        time.sleep(0.5)
+    time.sleep(QUIET_SEC)
+
+
 def check_repeated(what: str, job: Callable[[], object]) -> None:
     """Leases last a second, so each further second costs a request for each target."""
     def timed() -> None:
@@ -55,7 +64,7 @@ def check_repeated(what: str, job: Callable[[], object]) -> None:
         seconds = int(time.monotonic() - began)
 
     seconds = 0
-    time.sleep(QUIET_SEC)
+    wait_for_grants()
     first = counted("requests", job)
     excess = []
     for _ in range(2):  # the kernel may reclaim the pages that one of them needs
@@ -113,7 +122,7 @@ def attributes_come_in_pages() -> None:
     for i in range(1000):
         with open(f"{DEFAULT}/many/{i}", "wb") as file:
             file.write(bytes(i))
-    time.sleep(QUIET_SEC)
+    wait_for_grants()
     sizes: list[int] = []
     count = counted("requests", lambda: sizes.extend(
         os.stat(f"{CACHED}/many/{i}").st_size for i in range(1000)))
