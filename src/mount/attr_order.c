@@ -34,32 +34,85 @@ static uint64_t digest_of(const struct capstan_stat *stat)
     return digest ^ ((uint64_t)stat->mode << 32 | stat->nlink);
 }
 
+static struct attr_slot *lock_slot(struct attr_order *order, uint64_t ino)
+{
+    size_t index = hash_ino(ino) % ATTR_ORDER_SLOTS;
+
+    pthread_mutex_lock(&order->locks[index % ATTR_ORDER_LOCKS]);
+    return &order->slots[index];
+}
+
+static void unlock_slot(struct attr_order *order, const struct attr_slot *slot)
+{
+    size_t index = (size_t)(slot - order->slots);
+
+    pthread_mutex_unlock(&order->locks[index % ATTR_ORDER_LOCKS]);
+}
+
+static void void_rivals(struct attr_slot *slot, struct fuse_session *fuse)
+{
+    fuse_lowlevel_notify_inval_inode(fuse, slot->ino, -1, 0);
+    slot->has_rivals = false;
+}
+
 bool attr_order_admit(struct attr_order *order, struct fuse_session *fuse,
                       uint64_t mark, const struct capstan_stat *stat,
                       enum attr_reply reply)
 {
-    size_t index = hash_ino(stat->ino) % ATTR_ORDER_SLOTS;
-    pthread_mutex_t *lock = &order->locks[index % ATTR_ORDER_LOCKS];
-    struct attr_slot *slot = &order->slots[index];
     uint64_t digest = digest_of(stat);
-    bool is_known, is_needed, is_late = false;
+    struct attr_slot *slot = lock_slot(order, stat->ino);
+    bool is_known = slot->ino == stat->ino;
+    bool is_changed = !is_known || slot->digest != digest;
+    bool is_needed = reply == ATTR_FOR_GETATTR ||
+                     (reply == ATTR_FOR_LOOKUP && is_known &&
+                      (slot->uid != stat->uid || slot->nlink == 0));
 
-    pthread_mutex_lock(lock);
-    is_known = slot->ino == stat->ino;
-    is_needed =
-        reply == ATTR_FOR_GETATTR ||
-        (reply == ATTR_FOR_LOOKUP && is_known && slot->uid != stat->uid);
-    if (!is_known || slot->digest != digest) {
-        is_late = is_known && slot->change > mark;
-        if (!is_late)
-            *slot = (struct attr_slot){stat->ino, digest, stat->uid,
-                                       ++order->nchanges,
+    if (is_known && is_changed && slot->change > mark) {
+        unlock_slot(order, slot);
+        return false;
+    }
+    if (is_changed)
+        *slot = (struct attr_slot){.ino = stat->ino,
+                                   .digest = digest,
+                                   .uid = stat->uid,
+                                   .nlink = is_known ? slot->nlink : 0,
+                                   .change = ++order->nchanges,
+                                   .has_rivals =
                                        is_known || reply == ATTR_FOR_OPEN};
-    }
-    if (!is_late && slot->has_rivals && !is_needed) {
-        fuse_lowlevel_notify_inval_inode(fuse, stat->ino, -1, 0);
-        slot->has_rivals = false;
-    }
-    pthread_mutex_unlock(lock);
-    return !is_late;
+    if (slot->nlink > stat->nlink)
+        slot->nlink = stat->nlink;
+    if (slot->has_rivals && !is_needed)
+        void_rivals(slot, fuse);
+    else if (reply != ATTR_FOR_OPEN)
+        slot->nlink = stat->nlink;
+    unlock_slot(order, slot);
+    return true;
+}
+
+void attr_order_open(struct attr_order *order, struct fuse_session *fuse,
+                     uint64_t ino)
+{
+    struct attr_slot *slot = lock_slot(order, ino);
+
+    if (slot->ino == ino && slot->has_rivals)
+        void_rivals(slot, fuse);
+    unlock_slot(order, slot);
+}
+
+void attr_order_link(struct attr_order *order, uint64_t node, uint32_t nlink)
+{
+    struct attr_slot *slot = lock_slot(order, node);
+
+    if (slot->ino == node)
+        slot->nlink = nlink;
+    unlock_slot(order, slot);
+}
+
+void attr_order_unlink(struct attr_order *order, uint64_t node)
+{
+    struct attr_slot *slot = lock_slot(order, node);
+
+    if (slot->ino == node && slot->nlink > 0)
+        slot->nlink--;
+    unlock_slot(order, slot);
 }

@@ -9,8 +9,12 @@
  * So replies leave in the order of their content: one that was overtaken is fetched
  * again. And the first lookup or opening after a change invalidates the kernel's
  * attributes, which also voids all replies that are on their way. That happens only
- * once for a change, since it voids right replies too. A lookup that brings a new
- * owner leaves it to the next: the kernel lets only the owner that it knows set an ACL.
+ * once for a change, since it voids right replies too.
+ *
+ * A lookup that the kernel needs leaves that to the next lookup or opening. It needs a
+ * new owner, since it lets only the owner that it knows set an ACL. And it needs the
+ * count of links if its own may be 0: it counts down by itself, also from a count that
+ * lacks another client's links, and refuses link(2) at 0.
  *
  * Threads  any.
  * Failure  a file can lose its slot to another one, and counts as unchanged then.
@@ -37,6 +41,7 @@ struct attr_order {
         uint64_t ino;
         uint64_t digest; /* of the last reply's attributes */
         uint32_t uid;    /* the owner among them */
+        uint32_t nlink;  /* as the kernel counts, or less */
         uint64_t change; /* by nchanges, when the digest was set */
         bool
             has_rivals; /* replies with an earlier digest may be on their way */
@@ -63,5 +68,15 @@ static inline uint64_t attr_order_mark(struct attr_order *order)
 bool attr_order_admit(struct attr_order *order, struct fuse_session *fuse,
                       uint64_t mark, const struct capstan_stat *stat,
                       enum attr_reply reply);
+
+/** Void the replies that an opening's lookup had to leave. */
+void attr_order_open(struct attr_order *order, struct fuse_session *fuse,
+                     uint64_t ino);
+
+/** Note the count of links that the kernel gets in the reply to link(2). */
+void attr_order_link(struct attr_order *order, uint64_t node, uint32_t nlink);
+
+/** Note that the kernel takes a link from this node. 0 stands for none. */
+void attr_order_unlink(struct attr_order *order, uint64_t node);
 
 #endif

@@ -187,8 +187,10 @@ static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *info)
     if (rc == -EPERM)
         log_warn("inode %#llx is sealed; `capstan unseal` makes it writable",
                  (unsigned long long)ino);
-    if (rc == 0)
+    if (rc == 0) {
         opened(info)->is_announced = is_announced;
+        attr_order_open(&fs_of(req)->attr_order, fs_of(req)->fuse, ino);
+    }
     if (rc != 0)
         fs_reply(req, rc);
     else if (reply_open(req, info))

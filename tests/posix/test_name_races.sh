@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # Names are linearizable on two mounts and under the preload library: name_races, with SEEDS
 # seeds from FIRST on. A local directory goes first, to show that the model is Linux's.
-# Then queues of files and of directories, whose workers are on both mounts.
+# Then hard links of both mounts, and queues of files and of directories, whose workers are on both.
 # shellcheck disable=SC2154 # the libraries set work and preload
 set -eu
 [ ! -w /dev/shm ] || export TMPDIR=/dev/shm
@@ -40,6 +40,8 @@ under="env LD_PRELOAD=$preload"
 race preloaded $((seeds * 2)) -- /capstan
 
 for mode in default cached; do
+    timeout 600 python3 "$top_srcdir/tests/posix/links.py" "$work/$mode.1/$mode.links" \
+        "$work/$mode.2/$mode.links" || fail "links on $mode mounts"
     [ $mode = default ] || [ -z "${CAPSTAN_TEST_SHORT-}" ] ||
         { echo "left out of a short run: queues on $mode mounts"; continue; }
     timeout 600 python3 "$top_srcdir/tests/posix/queues.py" "$work/$mode.1/$mode.queues" \

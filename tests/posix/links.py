@@ -1,0 +1,47 @@
+# SPDX-License-Identifier: BSD-3-Clause
+"""Hard links that two clients make and remove: links.py ONE TWO
+
+ONE and TWO are the paths of one new directory on two mounts. Linux counts links by
+itself, and refuses a new one if its count is 0.
+"""
+
+import os
+import sys
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+
+ONE, TWO = sys.argv[1:]
+
+
+def alone(call: Callable[..., object], *paths: str) -> None:
+    """Call in a new thread, whose lookups get no alias from earlier ones."""
+    with ThreadPoolExecutor(1) as pool:
+        pool.submit(call, *paths).result()
+
+
+def replace(path: str) -> None:
+    os.mknod(f"{path}.new")
+    os.rename(f"{path}.new", path)
+
+
+def append(path: str) -> None:
+    with open(path, "ab") as file:
+        file.write(b"x")
+
+
+def the_name_that_is_left_can_be_linked(remove: Callable[[str], None]) -> None:
+    name = remove.__name__
+    os.mknod(f"{ONE}/{name}")
+    alone(os.stat, f"{ONE}/{name}")
+    for turn in range(3):
+        alone(os.link, f"{TWO}/{name}", f"{TWO}/{name}.{turn}")
+        alone(remove, f"{ONE}/{name}.{turn}")
+        alone(append, f"{TWO}/{name}")
+    alone(os.link, f"{ONE}/{name}", f"{ONE}/{name}.last")
+    seen = os.stat(f"{ONE}/{name}")
+    assert (seen.st_nlink, seen.st_size) == (2, 3), seen
+
+
+os.mkdir(ONE)
+the_name_that_is_left_can_be_linked(os.unlink)
+the_name_that_is_left_can_be_linked(replace)
