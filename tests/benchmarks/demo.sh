@@ -1,7 +1,8 @@
 #!/bin/sh
 # SPDX-License-Identifier: BSD-3-Clause
 # benchmarks/demo as a user runs it, but small: the table has its rows, what left
-# the servers is plausible, and nothing stays behind, also after an interrupt.
+# the servers is plausible, and nothing stays behind, also after an interrupt. The
+# user's default cluster stays the same.
 set -eu
 
 demo=$top_srcdir/benchmarks/demo
@@ -24,7 +25,15 @@ fail() {
 clean() {
     left=$(find "$dir" -mindepth 1 -maxdepth 1 -name 'capstan-*')
     [ -z "$left" ] || fail "$1 left $left"
+    [ "$(readlink "$HOME/.capstan/cluster.yaml")" = "$default" ] ||
+        fail "$1 changed the user's default cluster"
 }
+
+# The link that `capstan up --root $dir/own` makes.
+default=$dir/own/./cluster.yaml
+export HOME="$dir/home"
+mkdir -p "$HOME/.capstan"
+ln -s "$default" "$HOME/.capstan/cluster.yaml"
 
 mkdir "$dir/tree"
 i=0

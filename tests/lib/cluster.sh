@@ -8,7 +8,7 @@
 #   cluster_counter NAME    a counter, summed over all targets
 #
 # The servers are stopped when the shell ends, however it ends (jobs.sh), unless
-# cluster_keep is 1.
+# cluster_keep is 1. Only a cluster that is kept becomes the user's default one in ~/.capstan.
 
 cluster_keep=0
 
@@ -31,7 +31,7 @@ cluster_up() {
     if [ "$cluster_keep" = 1 ]; then
         (unset TMPDIR SLURM_JOB_ID; jobs_run capstan up --root "$root" "$@") || return 1
     else
-        (unset SLURM_JOB_ID; jobs_run capstan up --root "$root" "$@") || return 1
+        (unset SLURM_JOB_ID; HOME=$jobs_tmp jobs_run capstan up --root "$root" "$@") || return 1
     fi
     cluster_env "$root"
 }
