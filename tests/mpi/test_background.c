@@ -314,23 +314,27 @@ static void end_all(enum kind kind)
     }
 }
 
-/* Check that the last shared read has taken its bytes from the servers once. */
+/* Check that a round of shared reads has taken its bytes from the servers once.
+ * Each rank may complete them in another order, so only totals can be added. */
 static void check_read_once(void)
 {
+    static unsigned long long wanted;
     char value[MPI_MAX_INFO_VAL + 1];
     unsigned long long bytes;
     MPI_Info info;
     int is_there;
 
     OK(MPI_File_get_info(shared, &info));
-    OK(MPI_Info_get(info, "capstan_last_bytes_storage", MPI_MAX_INFO_VAL, value,
-                    &is_there));
+    OK(MPI_Info_get(info, "capstan_total_bytes_storage", MPI_MAX_INFO_VAL,
+                    value, &is_there));
     CHECK(is_there);
     OK(MPI_Info_free(&info));
     bytes = strtoull(value, NULL, 10);
     OK(MPI_Allreduce(MPI_IN_PLACE, &bytes, 1, MPI_UNSIGNED_LONG_LONG, MPI_SUM,
                      MPI_COMM_WORLD));
-    CHECK(bytes <= calls[ncalls - 1].length);
+    for (int i = 0; i < ncalls; i++)
+        wanted += length_there(&calls[i]);
+    CHECK(bytes == wanted);
 }
 
 static void play(enum kind kind, const char *takeover)
