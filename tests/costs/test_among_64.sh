@@ -32,7 +32,7 @@ at_most() {
 trap '"$capstan" down --root "$work/root" >/dev/null 2>&1; rm -rf "$work"' EXIT
 trap 'exit 130' HUP INT TERM
 export CAPSTAN_NO_SHORTCUT=1
-timeout 60 "$capstan" up --root "$work/root" --servers 1 --targets 2 \
+HOME=$work timeout 60 "$capstan" up --root "$work/root" --servers 1 --targets 2 \
     >"$work/up.log" 2>&1 || fail "up: $(cat "$work/up.log")"
 eval "$("$capstan" env --root "$work/root")"
 mpi 1 "$program" fill || fail "writes"

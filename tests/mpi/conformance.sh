@@ -32,7 +32,7 @@ trap 'exit 1' HUP INT TERM
 # start_servers: once.
 start_servers() {
     [ -d "$root" ] && return 0
-    timeout 120 "$capstan" up --root "$root" --servers 2 >"$work/up" 2>&1 ||
+    HOME=$work timeout 120 "$capstan" up --root "$root" --servers 2 >"$work/up" 2>&1 ||
         { cat "$work/up" >&2; exit 1; }
     eval "$("$capstan" env --root "$root" 2>/dev/null)"
 }

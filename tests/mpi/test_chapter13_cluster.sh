@@ -10,7 +10,7 @@ finish() {
 trap finish EXIT
 trap 'exit 130' HUP INT TERM
 
-timeout 60 "$capstan" up --root "$dir/root" --servers 2 >"$dir/up.log" 2>&1 ||
+HOME=$dir timeout 60 "$capstan" up --root "$dir/root" --servers 2 >"$dir/up.log" 2>&1 ||
     { cat "$dir/up.log"; exit 1; }
 # Ranks beyond the cores starve each other, and the servers, for long: other numbers
 # of ranks are left to the tests without servers.

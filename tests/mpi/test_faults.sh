@@ -85,7 +85,7 @@ END
 cluster_start() {
     CAPSTAN_SERVER=$top_builddir/tests/cluster/fault_server
     export CAPSTAN_SERVER
-    timeout 120 "$top_builddir/src/tools/capstan" up --root "$root" \
+    HOME=$work timeout 120 "$top_builddir/src/tools/capstan" up --root "$root" \
         --servers 2 --targets 1 --stripe-size 65536 >"$work/out" 2>&1 ||
         fail "capstan up"
     eval "$("$top_builddir/src/tools/capstan" env --root "$root")"

@@ -16,6 +16,6 @@ mpi 3 "$program" "$files" "$hip" hip6 long || exit 1
 
 trap '"$capstan" down --root "$work/root" >/dev/null 2>&1; rm -rf "$work"' EXIT
 trap 'exit 1' HUP INT TERM
-timeout 120 "$capstan" up --root "$work/root" >"$work/up" 2>&1 || { cat "$work/up"; exit 1; }
+HOME=$work timeout 120 "$capstan" up --root "$work/root" >"$work/up" 2>&1 || { cat "$work/up"; exit 1; }
 eval "$("$capstan" env --root "$work/root")"
 CAPSTAN_TIMEOUT_MS=120000 mpi 2 "$program" capstan:/ "$cuda" cuda long

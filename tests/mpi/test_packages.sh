@@ -52,7 +52,7 @@ run "$files" reopen
 if [ -z "$CAPSTAN_TEST_PREFIX" ] && [ -x "$capstan" ]; then
     : "${CAPSTAN_TIMEOUT_MS:=120000}"
     export CAPSTAN_TIMEOUT_MS
-    timeout 60 "$capstan" up --root "$work/root" --servers 2 \
+    HOME=$work timeout 60 "$capstan" up --root "$work/root" --servers 2 \
         >"$work/up" 2>&1 || { cat "$work/up"; exit 1; }
     eval "$("$capstan" env --root "$work/root")"
     run capstan:/ no-reopen

@@ -29,7 +29,7 @@ under_valgrind() {
 }
 
 [ -f "$theirs" ] || theirs=''
-timeout 60 "$capstan" up --root "$root" --servers 1 >"$work/up" 2>&1 ||
+HOME=$work timeout 60 "$capstan" up --root "$root" --servers 1 >"$work/up" 2>&1 ||
     { cat "$work/up" >&2; exit 1; }
 : "${CAPSTAN_TIMEOUT_MS:=120000}"
 export CAPSTAN_TIMEOUT_MS
