@@ -19,9 +19,12 @@ loads=
 
 # start_job old|new
 start_job() {
+    # Two mpiruns that start together can fail to make the session directory that they share.
+    mkdir "$work/tmp-$1"
     # shellcheck disable=SC2016
     "$hosts" run h4 sh -c '. "$top_srcdir/tests/released/mixed.sh"; root=$1; shift; as "$@"' \
-        sh "$root" "$1" "$MPIRUN" --oversubscribe --bind-to none -n 2 /usr/bin/python3 \
+        sh "$root" "$1" env TMPDIR="$work/tmp-$1" \
+        "$MPIRUN" --oversubscribe --bind-to none -n 2 /usr/bin/python3 \
         "$top_srcdir/tests/released/upgrade_load.py" "job-$1" "$work" \
         >"$work/job-$1.log" 2>&1 </dev/null &
     loads="$loads $!"
