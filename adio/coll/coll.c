@@ -20,6 +20,7 @@
 #include "adio/coll/coll.h"
 
 #include "adio/coll/ahead.h"
+#include "adio/coll/alone.h"
 #include "adio/coll/classify.h"
 #include "adio/coll/core/combine.h"
 #include "adio/coll/direct.h"
@@ -177,6 +178,7 @@ void coll_start(struct adio_file *file, enum coll_verb verb,
     else
         set_up(op, runs, nruns);
     coll_classify_start(op);
+    coll_alone_start(op);
     if (op->state == COLL_AHEAD && file->caller != ADIO_BLOCKING)
         coll_direct_start(op);
     enqueue(op->context, op);
@@ -216,7 +218,10 @@ bool coll_step(struct coll_op *op)
         return op->state == COLL_OVER;
     context->is_stepping = true;
     coll_ring_look(context);
-    while (op->state != COLL_OVER && context->head != NULL) {
+    coll_alone_step(op);
+    while (op->state != COLL_OVER && op->company == COLL_TOGETHER) {
+        if (context->head->company == COLL_UNDECIDED)
+            break; /* its own steps decide it */
         advance(context->head);
         if (context->head->state != COLL_OVER)
             break;
@@ -233,6 +238,11 @@ bool coll_awaits_others(const struct coll_op *op)
 
     return head == NULL || head->io != NULL || head->state == COLL_CLASSIFY ||
            head->state == COLL_AGREE;
+}
+
+bool coll_ends_alone(const struct coll_op *op)
+{
+    return op->company == COLL_ALONE;
 }
 
 static void explain(struct coll_op *op)
@@ -257,6 +267,7 @@ int coll_finish(struct coll_op **op_p, uint64_t *bytes_out,
     int code = op->error.code;
 
     assert(op->state == COLL_OVER);
+    coll_alone_finish(op);
     explain(op);
     *bytes_out = op->bytes;
     *error = op->error;

@@ -44,6 +44,10 @@ bool coll_step(struct coll_op *op);
  *  exchanges no data that frequent steps would speed up. */
 bool coll_awaits_others(const struct coll_op *op);
 
+/** True once it is known that the operation needs no more steps of other ranks.
+ *  Each rank then gets its own error (alone.h). */
+bool coll_ends_alone(const struct coll_op *op);
+
 /**
  * End an operation that is over, and free it.
  *

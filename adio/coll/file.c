@@ -163,6 +163,7 @@ void coll_rest(struct adio_file *file)
     PMPI_Comm_set_errhandler(context->comm, MPI_ERRORS_ARE_FATAL);
     context->windows = (struct coll_windows){0};
     context->plan.is_set = false;
+    context->peers = (struct coll_peers){0};
     memset(context->history, 0, sizeof(context->history));
 }
 

@@ -258,6 +258,13 @@ enum adio_strategy {
     ADIO_STRATEGY_INDEPENDENT, /* collective buffering switched off */
 };
 
+/* How the ranks end a nonblocking collective: adio/coll/alone.h. */
+enum adio_ending {
+    ADIO_END_TOGETHER,       /* a rank is stepped in whichever call it blocks */
+    ADIO_END_ALONE_IF_APART, /* only waits and tests step it */
+    ADIO_END_ALONE,          /* the same, and ranks never exchange bytes */
+};
+
 struct adio_hints {
     uint32_t cb_nodes;       /* aggregators wanted; 0: choose */
     uint32_t cb_buffer_size; /* bytes of one round's buffer */
@@ -278,6 +285,7 @@ struct adio_hints {
     bool is_writing_behind; /* capstan_write_behind */
     enum adio_toggle map_reads; /* capstan_map_reads: the same */
     bool is_traced;             /* CAPSTAN_TRACE */
+    enum adio_ending ending;    /* what rank 0's MPI allows */
 };
 
 /* What the last collective did and why: printed by MPI_File_get_info. */

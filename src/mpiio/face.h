@@ -80,6 +80,7 @@ struct face_shell {
     int (*push_type)(struct flat *flat, MPI_Datatype type); /* a faster way */
     void (*changed)(MPI_File fh, bool is_collective); /* face_info_changed() */
     const char *(*host)(MPI_Comm comm, int rank);
+    enum adio_ending (*ending)(void); /* NULL: ADIO_END_TOGETHER */
     /** NULL: the MPI has checked. The communicator returns its errors. */
     bool (*is_committed)(MPI_Datatype type, MPI_Comm comm);
 };
@@ -373,7 +374,7 @@ bool face_is_same(const struct adio_file *adio, long long number);
 int face_check_sequential(const struct adio_file *adio, const char *what,
                           struct adio_error *error);
 
-/** Take part in a collective that this rank cannot start. */
+/** Take part in a nonblocking collective that this rank cannot start. */
 int face_rw_all_fail(MPI_File fh, const struct face_rw *rw,
                      const struct adio_error *local);
 
@@ -397,6 +398,12 @@ int face_progress(void);
 
 /** Is anything under way? */
 bool face_is_busy(void);
+
+/** True if a call is under way that only face_progress() advances. */
+bool face_needs_steps(void);
+
+/** True if the background's thread may call MPI, and so steps collectives. */
+bool face_thread_may_step(void);
 
 /* multifile.c */
 extern const struct multifile_ops face_multifile;

@@ -65,6 +65,8 @@ static void gather_hints(MPI_Comm comm, void *info, struct adio_hints *hints)
     pthread_mutex_unlock(&face_process.lock);
     face_take_info(hints, info);
     hints_settle(hints);
+    if (face_process.shell->ending != NULL)
+        hints->ending = face_process.shell->ending();
 }
 
 static struct face_file *face_new(struct adio_error *error, const char *path)

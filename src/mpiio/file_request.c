@@ -63,6 +63,7 @@ struct face_pending {
 static pthread_mutex_t pending_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct face_pending *first; /* changed under that lock */
 static struct face_pending **end = &first;
+static unsigned nlisted;           /* atomic */
 static struct face_pending *ended; /* a stack; atomic */
 static unsigned nopen;             /* calls whose requests are not complete; atomic */
 
@@ -162,6 +163,7 @@ static struct face_pending *take_ended(void)
 
 static void unlist(struct face_pending **link)
 {
+    __atomic_sub_fetch(&nlisted, 1, __ATOMIC_RELAXED);
     *link = (*link)->next;
     if (*link == NULL)
         end = link;
@@ -215,6 +217,11 @@ bool face_is_busy(void)
            face_multifile_is_busy();
 }
 
+bool face_needs_steps(void)
+{
+    return __atomic_load_n(&nlisted, __ATOMIC_RELAXED) > 0;
+}
+
 /* Step the listed calls in the background's thread, as adio_step_fn. */
 static uint32_t step_in_background(void)
 {
@@ -261,7 +268,7 @@ static bool ask_thread_level(void)
            PMPI_Comm_free_keyval(&keyval) == MPI_SUCCESS;
 }
 
-static bool thread_may_step(void)
+bool face_thread_may_step(void)
 {
     if (__atomic_load_n(&thread_level, __ATOMIC_ACQUIRE) == THREAD_UNASKED &&
         adio_has_world()) {
@@ -283,8 +290,9 @@ static void append(struct face_pending *pending)
     pthread_mutex_lock(&pending_lock);
     *end = pending;
     end = &pending->next;
+    __atomic_add_fetch(&nlisted, 1, __ATOMIC_RELAXED);
     pthread_mutex_unlock(&pending_lock);
-    if (needs_steps && thread_may_step())
+    if (needs_steps && face_thread_may_step())
         adio_step_in_background(step_in_background);
 }
 
@@ -417,7 +425,7 @@ static int start(MPI_File fh, const struct face_rw *rw, start_fn *how,
         request_out != NULL ? pending_new(fh, rw, request_out) : NULL;
     struct face_file *face = face_of(fh);
     enum adio_caller caller =
-        how == start_all && thread_may_step() ? ADIO_THREADED : ADIO_UNATTENDED;
+        how == start_all && face_thread_may_step() ? ADIO_THREADED : ADIO_UNATTENDED;
 
     if (pending == NULL)
         return refuse(fh, rw, how == start_all && !face->adio->is_atomic,

@@ -299,7 +299,9 @@ int face_rw_all_fail(MPI_File fh, const struct face_rw *rw,
 
     face_drain(face);
     pthread_mutex_lock(&face->lock);
+    face->adio->caller = ADIO_UNATTENDED; /* as on the other ranks */
     move_together(face->adio, rw->verb, &nothing, local, &bytes, &error);
+    face->adio->caller = ADIO_BLOCKING;
     pthread_mutex_unlock(&face->lock);
     return face_code(&error);
 }

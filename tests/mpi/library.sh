@@ -12,6 +12,7 @@
 #   conform_beside_tools SEEDS  the same with profiling tools before and behind
 #   background_model           the model test of nonblocking calls at both thread levels, and
 #                              that of deferred writes
+#   blocked_peers romio|all    these collectives end while peers block, on one node and on three
 #   exceptions MPICXX          the bindings for C++ throw theirs
 #   open_without_library       a job in which rank 1 lacks it ends, and says so
 
@@ -112,6 +113,14 @@ background_model() {
     done
     build behind "$src/test_write_behind.c" -L"$client" -Wl,-rpath,"$client" -lcapstan -ldl
     run 2 "$work/behind" "capstan:/behind$seed-" $seed 30
+}
+
+blocked_peers() {
+    build blocked_peers "$src/test_blocked_peers.c"
+    run 3 "$work/blocked_peers" capstan:/ "$1"
+    run 3 env CAPSTAN_NODE_RANKS=1 "$work/blocked_peers" capstan:/ "$1"
+    run 2 env CAPSTAN_BACKGROUND=0 MPIR_CVAR_DEFAULT_THREAD_LEVEL=MPI_THREAD_MULTIPLE \
+        "$work/blocked_peers" capstan:/ "$1"
 }
 
 exceptions() {

@@ -38,6 +38,7 @@ for prefix in "$openmpi" "$mpich"; do
     MPIR_CVAR_DEFAULT_THREAD_LEVEL=MPI_THREAD_MULTIPLE \
         run 3 "$work/library" capstan:/ "$work/local" barrier
     background_model
+    blocked_peers all
     build sessions "$src/test_sessions.c"
     run 2 "$work/sessions" capstan:/sessions
     run 2 "$work/sessions" capstan:/sessions outlive

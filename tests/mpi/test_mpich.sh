@@ -67,6 +67,8 @@ build requests "$src/test_requests.c" -L"$libs" -Wl,-rpath,"$libs" -lcapstan_mpi
 LD_PRELOAD=$work/yield.so run 2 "$work/requests" capstan:/ 100
 open_without_library
 background_model
+blocked_peers romio
+run 3 "$work/blocked_peers" "$work/" romio
 
 if command -v gfortran >/dev/null; then
     mpifort.mpich -o "$work/fortran" "$src/test_fortran.f90" -J "$work" ||

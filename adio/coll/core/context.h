@@ -52,6 +52,14 @@ struct coll_history {
     unsigned nunfit; /* nonblocking ones that were not, in all */
 };
 
+/* Where peers may still move bytes of operations that this rank has ended alone. */
+struct coll_peers {
+    uint64_t nalone; /* such operations so far */
+    struct coll_hull {
+        uint64_t begin, end;
+    } moving[2][2]; /* by coll_verb; below and above this rank's bytes */
+};
+
 /*
  * The requests that aggregators got in the last two-phase operation. If all
  * ranks repeat theirs, the exchange of requests is skipped.
@@ -94,6 +102,7 @@ struct coll_context {
     struct coll_windows windows;
     struct coll_plan plan;
     struct coll_history history[2]; /* by coll_verb */
+    struct coll_peers peers;
     struct coll_asked asked;
     struct coll_ring *ring; /* NULL: ranks of several nodes, or one rank */
     bool is_traced;

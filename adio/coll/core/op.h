@@ -33,6 +33,9 @@ enum coll_state {
     COLL_OVER,
 };
 
+/* Whether an operation needs steps of other ranks: alone.h. */
+enum coll_company { COLL_TOGETHER, COLL_UNDECIDED, COLL_ALONE };
+
 /* Long lists are moved in passes, one part of the file after the other, so that
  * memory does not grow with them. */
 struct coll_passes {
@@ -56,6 +59,12 @@ struct coll_op {
     struct coll_op *next; /* started after this one on the same file */
     enum coll_verb verb;
     enum coll_state state;
+    enum coll_company company;
+    struct {
+        uint64_t nbefore;        /* context->peers.nalone at the start */
+        uint64_t below, above;   /* the neighbours' end and begin */
+        MPI_Request requests[5]; /* the summaries, and those two both ways */
+    } alone;
     bool is_entered; /* the state has done its first step */
     uint64_t since;  /* when the state began, for the trace */
     struct adio_error error;

@@ -66,6 +66,8 @@ uint64_t coll_summary_describe(struct coll_summary *sum,
     sum->asking = sum->bytes > 0;
     sum->hash = rng_mix(shape ^ sum->begin);
     sum->is_alike = sum->is_ordered = true;
+    sum->first_begin = sum->begin;
+    sum->last_byte = sum->end > 0 ? sum->end - 1 : 0;
     return shape;
 }
 
@@ -98,6 +100,9 @@ static void combine(const struct coll_summary *left, struct coll_summary *right)
     both.asking += right->asking;
     if (right->failing < both.failing)
         both.failing = right->failing;
+    both.is_interleaved = left->is_interleaved || right->is_interleaved ||
+                          right->first_begin < left->last_byte;
+    both.last_byte = right->last_byte;
     *right = both;
 }
 

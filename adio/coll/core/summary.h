@@ -37,6 +37,10 @@ struct coll_summary {
     uint64_t is_tangled; /* a rank's own runs interleave or overlap */
     uint64_t is_same;    /* every rank asks for what it asked for last time */
     uint64_t failing;    /* lowest rank with an error, or COLL_NOBODY */
+    /* ROMIO's test: some rank begins before its lower neighbour's last byte. */
+    uint64_t is_interleaved;
+    uint64_t first_begin; /* the lowest rank's begin */
+    uint64_t last_byte;   /* the highest rank's; 0 if it asks for nothing */
     /* The lowest rank's values win, so ranks with other hints agree. */
     uint64_t strategy;
     uint64_t toggle;

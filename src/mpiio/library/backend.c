@@ -80,6 +80,7 @@ static const struct face_shell shell = {
     .complete = request_complete,
     .wake = progress_wake,
     .idle = progress_idle,
+    .ending = progress_ending,
     .take_info = take_info,
     .is_committed = is_committed,
 };

@@ -86,6 +86,9 @@ void progress_init(void);
 void progress_wake(void);
 void progress_idle(void);
 
+/** Tell how ranks must end nonblocking collectives so that none hangs. */
+enum adio_ending progress_ending(void);
+
 /** True if waiting callers must now call face_progress() themselves. */
 bool progress_needs_polls(void);
 
