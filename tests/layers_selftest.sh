@@ -6,7 +6,7 @@ set -eu
 
 script=$top_srcdir/tests/layers.sh
 dir=$(mktemp -d)
-trap 'rm -rf "$dir"' EXIT
+trap 'rm -rf --one-file-system "$dir"' EXIT
 trap 'exit 1' HUP INT TERM
 
 spdx='/* SPDX-License-Identifier: BSD-3-Clause */'

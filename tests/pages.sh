@@ -11,7 +11,7 @@
 set -eu
 
 dir=$(mktemp -d)
-trap 'rm -rf "$dir"' EXIT
+trap 'rm -rf --one-file-system "$dir"' EXIT
 trap 'exit 1' HUP INT TERM
 
 check_links() {

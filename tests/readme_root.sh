@@ -56,7 +56,7 @@ make_root() {
 }
 
 copy_sources() {
-    rm -rf "${root:?}$sources"
+    rm -rf --one-file-system "${root:?}$sources"
     mkdir "$root$sources"
     git -C "$top" ls-files -z | tar -C "$top" --null -T - -c | tar -C "$root$sources" -x
     chroot "$root" chown -R somebody: "$sources"

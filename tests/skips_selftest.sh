@@ -9,7 +9,7 @@ driver=$top_srcdir/src/build/aux/test-driver
 # shellcheck source=tests/lib/skips.sh
 . "$lib/skips.sh"
 dir=$(mktemp -d)
-trap 'rm -rf "$dir"' EXIT
+trap 'rm -rf --one-file-system "$dir"' EXIT
 trap 'exit 1' HUP INT TERM
 
 fail() {

@@ -142,5 +142,5 @@ system_up() {
 
 system_down() {
     "$hosts" down
-    rm -rf "$data"
+    rm -rf --one-file-system "$data"
 }

@@ -35,6 +35,11 @@ def run(*command: object, check: bool = True, **how: Any) -> str:
     return str(done.stdout)
 
 
+def remove_tree(directory: pathlib.Path) -> None:
+    """Remove a work directory, but nothing on a mount that is left in it."""
+    subprocess.run(["rm", "-rf", "--one-file-system", directory], check=False)
+
+
 class Gluster:
     """A volume of as many bricks as Capstan has servers, distributed. GlusterFS
     takes no loopback address for a brick, so it lives in a network namespace
@@ -141,7 +146,7 @@ def main() -> int:
         print(f"gluster: {cause}", file=sys.stderr)
         return 77
     finally:
-        shutil.rmtree(work, ignore_errors=True)
+        remove_tree(work)
 
 
 if __name__ == "__main__":

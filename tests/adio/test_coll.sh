@@ -6,7 +6,7 @@
 seed=${TEST_COLL_SEED:-$(date +%s)}
 rounds=${TEST_COLL_ROUNDS:-$((${CAPSTAN_TEST_SHORT:-0} ? 2 : 4))}
 dir=$(mktemp -d) || exit 99
-trap 'rm -rf "$dir"' EXIT
+trap 'rm -rf --one-file-system "$dir"' EXIT
 export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1
 export OMPI_MCA_mpi_yield_when_idle=1
 status=0

@@ -4,7 +4,7 @@
 set -eu
 
 dir=$(mktemp -d)
-trap 'rm -rf "$dir"' EXIT
+trap 'rm -rf --one-file-system "$dir"' EXIT
 trap 'exit 1' HUP INT TERM
 
 command -v etcd >/dev/null || { echo "etcd is not installed"; exit 77; }

@@ -14,7 +14,7 @@ fi
 dir=$(mktemp -d)
 TMPDIR=$dir
 export TMPDIR
-trap 'rm -rf "$dir"' EXIT
+trap 'rm -rf --one-file-system "$dir"' EXIT
 trap 'exit 1' HUP INT TERM
 
 fail() {

@@ -24,7 +24,7 @@ if ! as_root unshare --net --uts --ipc --mount --pid --fork true; then
     exit 77
 fi
 dir=$(mktemp -d)
-trap 'rm -rf "$dir"' EXIT
+trap 'rm -rf --one-file-system "$dir"' EXIT
 trap 'exit 1' HUP INT TERM
 
 fail() {

@@ -9,7 +9,7 @@ if [ ! -x "$top_builddir/src/tools/capstan" ]; then
     exit 77
 fi
 dir=$(mktemp -d)
-trap 'rm -rf "$dir"' EXIT
+trap 'rm -rf --one-file-system "$dir"' EXIT
 trap 'exit 1' HUP INT TERM
 before=$(find /dev/shm -maxdepth 1 -name 'limits-*' | wc -l)
 

@@ -10,7 +10,7 @@ pack="$top_builddir/src/tools/capstan pack --format raw"
 load=$top_builddir/benchmarks/load
 
 dir=$(mktemp -d)
-trap 'rm -rf "$dir"' EXIT
+trap 'rm -rf --one-file-system "$dir"' EXIT
 trap 'exit 1' HUP INT TERM
 
 fail() {

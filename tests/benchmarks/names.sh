@@ -6,7 +6,7 @@ set -eu
 
 load=$top_builddir/benchmarks/names_load
 dir=$(mktemp -d)
-trap 'rm -rf "$dir"' EXIT
+trap 'rm -rf --one-file-system "$dir"' EXIT
 trap 'exit 1' HUP INT TERM
 
 fail() {

@@ -4,7 +4,7 @@
 set -eu
 
 dir=$(mktemp -d)
-trap 'rm -rf "$dir"' EXIT
+trap 'rm -rf --one-file-system "$dir"' EXIT
 trap 'exit 1' HUP INT TERM
 
 bash "$top_srcdir/benchmarks/stalled" --clients 8 --build "$top_builddir" --json "$dir/stalled"

@@ -12,7 +12,7 @@ top=$(cd "$top_srcdir" && pwd)
 # shellcheck source=tests/lib/mpi.sh
 . "$top/tests/lib/mpi.sh"
 dir=$(mktemp -d)
-trap 'rm -rf "$dir"' EXIT
+trap 'rm -rf --one-file-system "$dir"' EXIT
 trap 'exit 1' HUP INT TERM
 
 fail() {

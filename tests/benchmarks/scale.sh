@@ -8,7 +8,7 @@ set -eu
 
 sim=$top_builddir/benchmarks/scale_sim
 dir=$(mktemp -d)
-trap 'rm -rf "$dir"' EXIT
+trap 'rm -rf --one-file-system "$dir"' EXIT
 trap 'exit 1' HUP INT TERM
 
 "$sim" servers=4 ranks=256 pieces=64 operations=20 device_iops=10000 \

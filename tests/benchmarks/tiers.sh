@@ -4,7 +4,7 @@
 set -eu
 
 dir=$(mktemp -d)
-trap 'rm -rf "$dir"' EXIT
+trap 'rm -rf --one-file-system "$dir"' EXIT
 trap 'exit 1' HUP INT TERM
 
 python3 -B "$top_srcdir/benchmarks/tiers" --quick --tenfold --build "$top_builddir" \

@@ -25,7 +25,7 @@ root=$work/root
 end() {
     [ -z "$background" ] || kill "$background" 2>/dev/null
     [ ! -d "$root" ] || "$capstan" down --root "$root" >/dev/null 2>&1
-    rm -rf "$work"
+    rm -rf --one-file-system "$work"
 }
 background=
 trap end EXIT

@@ -17,7 +17,7 @@ printf '127.0.0.1 localhost\n127.0.1.1 own\n' >"$work/hosts"
 hostname own && mount --bind "$work/hosts" /etc/hosts || skip "/etc/hosts cannot be covered"
 
 pids=
-trap 'kill $pids; wait; rm -rf "$work"' EXIT
+trap 'kill $pids; wait; rm -rf --one-file-system "$work"' EXIT
 
 mkdir -p "$root/s1" "$root/s2"
 cat >"$work/earlier.yaml" <<END

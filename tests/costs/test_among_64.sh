@@ -29,7 +29,7 @@ at_most() {
         fail "$(cat "$work/$1")"
 }
 
-trap '"$capstan" down --root "$work/root" >/dev/null 2>&1; rm -rf "$work"' EXIT
+trap '"$capstan" down --root "$work/root" >/dev/null 2>&1; rm -rf --one-file-system "$work"' EXIT
 trap 'exit 130' HUP INT TERM
 export CAPSTAN_NO_SHORTCUT=1
 HOME=$work timeout 60 "$capstan" up --root "$work/root" --servers 1 --targets 2 \

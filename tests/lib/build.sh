@@ -4,28 +4,60 @@
 # with $top set to the repository's top.
 #
 #   build_cores                   how many jobs to give make
-#   build_configure DIR [ARG...]  make DIR a build tree, unless it is one of the
-#                                 same arguments and of the same makefiles
+#   build_configure DIR [ARG...]  make DIR a build tree. One that is there keeps its
+#                                 options, and gets these too
 #   build_make DIR [ARG...]       make there
 #
-# Each is quiet but for errors of the tools it runs.
+# Each is quiet but for errors of the tools it runs. None removes a file: users keep
+# their own in build/, and README mounts a cluster there.
 
 build_cores() {
     nproc 2>/dev/null || echo 2
 }
 
-# What a build tree was made from. make does not notice when an archive's parts
-# change their place, so after a change here a tree starts anew.
-build_stamp() {
-    printf '%s\n' "$*"
-    (cd "$top" && find . \( -name build -o -name 'build-*' \) ! -path './src/*' \
-        -prune -o \( -name '*.am' -o -name configure.ac -o -name capstan.m4 -o -name mpi.m4 \) \
-        -print | LC_ALL=C sort | xargs cksum)
+build_makefiles_sum() {
+    (cd "$top" && find configure.ac Makefile.am adio benchmarks include src tests -xdev \
+        \( -name '*.a[cm]' -o -name capstan.m4 -o -name mpi.m4 \) |
+        LC_ALL=C sort | xargs cat | cksum)
+}
+
+# build_outdate DIR: have make compile everything again. It notices neither new flags, nor
+# that an archive's parts have changed their place.
+build_outdate() {
+    local part
+    for part in "$1"/{adio,benchmarks,src,tests}; do
+        [ ! -d "$part" ] ||
+            find "$part" -xdev \( -name '*.o' -o -name '*.lo' \) -exec touch -h -d @0 {} + ||
+            return 1
+    done
+}
+
+# build_options DIR: those that it was configured with, one a line.
+build_options() {
+    [ ! -x "$1/config.status" ] || eval "printf '%s\n' $("$1/config.status" --config)"
+}
+
+# build_run_configure DIR [ARG...]: with the tree's own options, and then these.
+build_run_configure() {
+    local dir=$1 kept before
+    shift
+    mapfile -t kept < <(build_options "$dir" | grep -vxF -f <(printf '%s\n' '' "$@"))
+    before=$(cksum "$dir/Makefile" 2>/dev/null) || true
+    (mkdir -p "$dir" && cd "$dir" && "$top/configure" "${kept[@]}" "$@") || return 1
+    [ "$(cksum "$dir/Makefile")" = "$before" ] || build_outdate "$dir" || return 1
+    { echo "$*"; build_options "$dir"; } >"$dir/.configured"
+}
+
+# build_is_configured DIR [ARG...]
+build_is_configured() {
+    local dir=$1
+    shift
+    [ -f "$dir/Makefile" ] || return 1
+    [ $# = 0 ] || { echo "$*"; build_options "$dir"; } | cmp -s - "$dir/.configured"
 }
 
 build_configure() {
-    local dir=$1 stamp
-    shift
+    local dir=$1 sum
     if [ -f "$top/config.status" ]; then
         echo "build: $top is configured in place; run 'make distclean' there" >&2
         return 1
@@ -34,16 +66,13 @@ build_configure() {
         [ "$top/configure.ac" -nt "$top/configure" ]; then
         "$top/autogen.sh" || return 1
     fi
-    stamp=$(build_stamp "$@")
-    if [ -f "$dir/Makefile" ] &&
-        [ "$(cat "$dir/.configured" 2>/dev/null)" = "$stamp" ]; then
-        return 0
+    build_is_configured "$@" || build_run_configure "$@" || return 1
+    sum=$(build_makefiles_sum)
+    if [ -f "$dir/.makefiles" ] && [ "$(cat "$dir/.makefiles")" != "$sum" ]; then
+        build_outdate "$dir" || return 1
     fi
-    mkdir -p "$dir" || return 1
-    find "$dir" -mindepth 1 -maxdepth 1 ! -name logs -exec rm -rf {} + ||
-        return 1
-    (cd "$dir" && "$top/configure" "$@") || return 1
-    printf '%s\n' "$stamp" >"$dir/.configured"
+    echo "$sum" >"$dir/.makefiles"
+    make -s -C "$dir" Makefile
 }
 
 build_make() {

@@ -49,7 +49,7 @@ conda_create() (
     shift
     exec 9>"$conda_root/lock" && flock -w "$conda_seconds" 9 || exit 1
     [ ! -e "$prefix/.whole" ] || exit 0
-    rm -rf "$prefix"
+    rm -rf --one-file-system "$prefix"
     timeout --foreground -k 10 "$conda_seconds" micromamba create --quiet --yes \
         --root-prefix "$conda_root/mamba" --prefix "$prefix" \
         --override-channels -c conda-forge "$@" >"$prefix.log" 2>&1 </dev/null &&

@@ -109,5 +109,5 @@ jobs_fini() {
         kill -TERM "${strays[@]}" 2>/dev/null
         jobs_wait_gone 5 "${strays[@]}" || kill -KILL "${strays[@]}" 2>/dev/null
     fi
-    rm -rf "$jobs_tmp"
+    rm -rf --one-file-system "$jobs_tmp"
 }

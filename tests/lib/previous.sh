@@ -31,7 +31,7 @@ level_of() {
 previous_make() (
     exec 9>"$previous.lock" && flock 9 || exit 1
     [ ! -e "$previous/.whole" ] || exit 0
-    rm -rf "$previous" && mkdir -p "$previous/build" || exit 1
+    rm -rf --one-file-system "$previous" && mkdir -p "$previous/build" || exit 1
     git -C "$1" archive "$previous_commit" | tar -x -C "$previous" || exit 1
     unset MAKEFLAGS MFLAGS MAKELEVEL
     cd "$previous" && ./autogen.sh && cd build &&

@@ -3,7 +3,7 @@
 # line, has waited for every step, and nothing stays mounted.
 # A short name: Python's worker processes put sockets below, and 107 bytes are the limit.
 work=$(mktemp -d "${TMPDIR:-/tmp}/t.XXXXXX") || exit 99
-trap 'rm -rf "$work"' EXIT
+trap 'rm -rf --one-file-system "$work"' EXIT
 
 TMPDIR=$work timeout 300 bash "$top_srcdir/benchmarks/training" --quick \
     --workload cosmoflow --build "$top_builddir" --json "$work/rows" \

@@ -24,7 +24,7 @@ bad=0
 
 clean() {
     [ ! -d "$root" ] || "$capstan" down --root "$root" >/dev/null 2>&1 || :
-    rm -rf "$work"
+    rm -rf --one-file-system "$work"
 }
 trap clean EXIT
 trap 'exit 1' HUP INT TERM

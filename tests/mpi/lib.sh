@@ -15,7 +15,7 @@ export OMPI_MCA_mpi_yield_when_idle=1
 unset ROMIO_HINTS CAPSTAN_REPORT OMPI_MCA_opal_mca_base_component_path
 
 work=$(mktemp -d "${TMPDIR:-/tmp}/capstan-mpi.XXXXXX") || exit 99
-trap 'rm -rf "$work"' EXIT
+trap 'rm -rf --one-file-system "$work"' EXIT
 
 if [ -n "$CAPSTAN_TEST_PREFIX" ]; then
     files=$CAPSTAN_TEST_PREFIX

@@ -5,7 +5,7 @@ capstan=$top_builddir/src/tools/capstan
 
 finish() {
     "$capstan" down --root "$dir/root" >/dev/null 2>&1
-    rm -rf "$dir"
+    rm -rf --one-file-system "$dir"
 }
 trap finish EXIT
 trap 'exit 130' HUP INT TERM
@@ -22,7 +22,7 @@ CAPSTAN_TEST_REQUESTS=300 CAPSTAN_TEST_PREFIX=capstan:/ sh "$top_srcdir/tests/mp
     exit 1
 export CAPSTAN_TEST_PREFIX=capstan:/
 . "$top_srcdir/tests/mpi/lib.sh"
-trap 'rm -rf "$work"; finish' EXIT
+trap 'rm -rf --one-file-system "$work"; finish' EXIT
 each "$top_builddir/tests/mpi/test_basics" "$files"
 # The other ways between processes of one machine.
 ranks=2

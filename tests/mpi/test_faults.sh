@@ -17,7 +17,7 @@ root=$work/root
 clean() {
     [ ! -d "$root" ] || "$top_builddir/src/tools/capstan" down --root "$root" \
         >/dev/null 2>&1 || :
-    rm -rf "$work"
+    rm -rf --one-file-system "$work"
 }
 trap clean EXIT
 trap 'exit 1' HUP INT TERM

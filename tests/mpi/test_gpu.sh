@@ -14,7 +14,7 @@ mpi 1 "$program" "$files" "$cuda" pool || exit 1
 mpi 1 "$program" "$files" "$hip" hip5 || exit 1
 mpi 3 "$program" "$files" "$hip" hip6 long || exit 1
 
-trap '"$capstan" down --root "$work/root" >/dev/null 2>&1; rm -rf "$work"' EXIT
+trap '"$capstan" down --root "$work/root" >/dev/null 2>&1; rm -rf --one-file-system "$work"' EXIT
 trap 'exit 1' HUP INT TERM
 HOME=$work timeout 120 "$capstan" up --root "$work/root" >"$work/up" 2>&1 || { cat "$work/up"; exit 1; }
 eval "$("$capstan" env --root "$work/root")"

@@ -11,7 +11,7 @@ ran=0
 clean() {
     [ ! -d "$work/root" ] ||
         "$capstan" down --root "$work/root" >/dev/null 2>&1 || :
-    rm -rf "$work"
+    rm -rf --one-file-system "$work"
 }
 trap clean EXIT
 trap 'exit 130' HUP INT TERM

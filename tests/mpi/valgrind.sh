@@ -15,7 +15,7 @@ command -v valgrind >/dev/null || skip "no valgrind"
 theirs=/usr/share/openmpi/openmpi-valgrind.supp
 capstan=$top_builddir/src/tools/capstan
 root=$work/root
-trap '"$capstan" down --root "$root" >/dev/null 2>&1; rm -rf "$work"' EXIT
+trap '"$capstan" down --root "$root" >/dev/null 2>&1; rm -rf --one-file-system "$work"' EXIT
 
 # under_valgrind RANKS PROGRAM PREFIX: fails if a rank's log is not empty.
 under_valgrind() {

@@ -30,6 +30,9 @@ say() {
 [ "$(id -u)" = 0 ] || skip "only root makes the namespaces and roots of this test"
 state=$(realpath -m "${PACKAGES_STATE:-$top/build/packages}")
 mkdir -p "$state"
+[ -e "$state/.packages" ] || [ -z "$(ls -A "$state")" ] ||
+    fail "$state has files of others: name an empty directory by PACKAGES_STATE"
+touch "$state/.packages"
 export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1 XZ_OPT=-0 PACKAGES_STATE=$state
 unset CAPSTAN_CLUSTER CAPSTAN_ROOT SLURM_JOB_ID
 
@@ -115,7 +118,7 @@ make_tarball() {
     stamp="$(git -C "$top" ls-tree HEAD | grep -v 'tests$' | cksum) ${toolchain[*]}"
     tarball=$state/client.tar.gz
     [ "$(cat "$tarball.stamp" 2>/dev/null)" != "$stamp" ] || return 0
-    rm -rf "$clone" "$tarball.stamp"
+    rm -rf --one-file-system "$clone" "$tarball.stamp"
     git clone --quiet --depth 1 "file://$top" "$clone"
     # Debian's libfabric only tells the versions of its functions.
     fabric="$(pkg-config --variable=libdir libfabric)/libfabric.so -Wl,--allow-shlib-undefined"
@@ -124,7 +127,7 @@ make_tarball() {
             FABRIC_CFLAGS="-I$state/rhel8" FABRIC_LIBS="$fabric")
     build_make "$clone/build" tarball
     mv "$clone"/build/capstan-client-*.tar.gz "$tarball"
-    rm -rf "$clone"
+    rm -rf --one-file-system "$clone"
     echo "$stamp" >"$tarball.stamp"
 }
 
@@ -136,7 +139,7 @@ make_packages() {
     stamp=$(cd "$top" && find adio include src README -type f ! -name '*~' | sort | xargs cksum | cksum)
     [ "$(cat "$dir/stamp" 2>/dev/null)" != "$stamp" ] || return 0
     make -s -C "$state/build-native" "$1"
-    rm -rf "$dir"
+    rm -rf --one-file-system "$dir"
     mkdir "$dir"
     mv "$state"/build-native/*."$1" "$dir"
     echo "$stamp" >"$dir/stamp"

@@ -16,7 +16,7 @@ find_local() {
             [ "$type" = "${wanted:-$type}" ] || continue
             local=$(mktemp -d "$place/capstan-acl.XXXXXX") || continue
             if setfacl -m u:1:r "$local" && setfacl -b "$local" && setfacl -k "$local"; then
-                trap 'chmod -R u+rwx "$local"; rm -rf "$local"; '"$1" EXIT
+                trap 'chmod -R u+rwx "$local"; rm -rf --one-file-system "$local"; '"$1" EXIT
                 chmod 755 "$local"
                 echo "the local file system is $type, at $place"
                 return

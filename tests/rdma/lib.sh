@@ -26,7 +26,7 @@ data_bytes=3500000
 
 guest_prepare() {
     work=$(mktemp -d) || exit 1
-    trap 'rm -rf "$work"' EXIT
+    trap 'rm -rf --one-file-system "$work"' EXIT
     trap 'exit 1' HUP INT TERM
     export GUEST_STATE=${GUEST_STATE:-$work/state} GUEST_CPUS=${GUEST_CPUS:-1}
 }

@@ -7,7 +7,7 @@
 set -eu
 capstan=$(realpath "$top_builddir/src/tools/capstan")
 work=$(mktemp -d)
-trap '"$capstan" down --root "$work/root" >/dev/null 2>&1; rm -rf "$work"' EXIT
+trap '"$capstan" down --root "$work/root" >/dev/null 2>&1; rm -rf --one-file-system "$work"' EXIT
 trap 'exit 1' HUP INT TERM
 export HOME=$work CAPSTAN_CLUSTER=$work/root/cluster.yaml
 unset SLURM_JOB_ID

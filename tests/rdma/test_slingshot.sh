@@ -11,7 +11,7 @@ stand_in=$(realpath "$top_srcdir/tests/net/ofi/cxi_stand_in.c")
 work=$(mktemp -d)
 export HOME=$work CAPSTAN_ROOT=$work/root CAPSTAN_CLUSTER=$work/root/cluster.yaml
 trap '"$capstan" umount "$work/mnt" 2>/dev/null || :; "$capstan" down >/dev/null 2>&1
-    rm -rf "$work"' EXIT
+    rm -rf --one-file-system "$work"' EXIT
 trap 'exit 1' HUP INT TERM
 unset SLURM_JOB_ID
 cd "$work"

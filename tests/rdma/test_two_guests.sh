@@ -195,7 +195,7 @@ while [ ! -S "$GUEST_CABLE" ] && kill -0 $leader 2>/dev/null; do sleep 0.2; done
 [ -S "$GUEST_CABLE" ] || { wait $leader; exit; }
 guest_run second "$(realpath "$GUEST_STATE/hosts")" "$GUEST_SHARE" &
 other=$!
-trap 'kill $leader $other 2>/dev/null; wait; rm -rf "$work"' EXIT
+trap 'kill $leader $other 2>/dev/null; wait; rm -rf --one-file-system "$work"' EXIT
 # Neither waits for one that has ended.
 wait -n -p ended $leader $other
 status=$?

@@ -12,7 +12,7 @@ grep -q '^MICROHTTPD_LIBS = .*-lmicrohttpd' "$top_builddir/Makefile" || {
 }
 dir=$(mktemp -d)
 pid=
-trap 'test -z "$pid" || kill "$pid" 2>/dev/null; rm -rf "$dir"' EXIT
+trap 'test -z "$pid" || kill "$pid" 2>/dev/null; rm -rf --one-file-system "$dir"' EXIT
 trap 'exit 1' HUP INT TERM
 
 fail()

@@ -7,7 +7,7 @@ set -u
 server=$top_builddir/src/server/capstan-server
 dir=$(mktemp -d) || exit 1
 pid=
-trap 'test -n "$pid" && kill -9 "$pid" 2>/dev/null; rm -rf "$dir"' EXIT
+trap 'test -n "$pid" && kill -9 "$pid" 2>/dev/null; rm -rf --one-file-system "$dir"' EXIT
 
 fail()
 {

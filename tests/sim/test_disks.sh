@@ -8,7 +8,7 @@ program=$top_builddir/tests/sim/test_copies
 seeds=1000
 [ -z "${CAPSTAN_TEST_SHORT-}" ] || seeds=80
 dir=$(mktemp -d)
-trap 'rm -rf "$dir"' EXIT
+trap 'rm -rf --one-file-system "$dir"' EXIT
 
 fail() {
     tail -n 30 "$dir/out"

@@ -27,7 +27,7 @@ clean() {
         [ ! -d "$started" ] ||
             "$capstan" down --root "$started" >/dev/null 2>&1 || :
     done
-    rm -rf "$dir"
+    rm -rf --one-file-system "$dir"
 }
 trap clean EXIT
 trap 'exit 1' HUP INT TERM

@@ -12,7 +12,7 @@ capstan=$top_builddir/src/tools/capstan
     exit 77
 }
 dir=$(mktemp -d)
-trap 'rm -rf "$dir"' EXIT
+trap 'rm -rf --one-file-system "$dir"' EXIT
 trap 'exit 1' HUP INT TERM
 cd "$dir"
 
