@@ -30,17 +30,11 @@ CLEANFILES =
 mca_LTLIBRARIES =
 pkginclude_HEADERS =
 
-# A test that takes more than TEST_SECONDS hangs, and has failed. Then a script stops its
-# servers, as soon as the command ends that it waits for: two minutes at most.
-#
-# Each has a session of its own, for Linux shares processors fairly between these
-# (sched_autogroup). MPI ranks that wait give their part away all the time, and would
-# stand still beside tests that compute.
 TEST_EXTENSIONS = .sh
-LOG_COMPILER = setsid --wait timeout --kill-after=150 "$${TEST_SECONDS:-600}"
+LOG_COMPILER = sh $(top_srcdir)/tests/lib/driver.sh
 SH_LOG_COMPILER = $(LOG_COMPILER) $(SHELL)
 AM_TESTS_ENVIRONMENT = \
-	top_srcdir='$(abs_top_srcdir)'; export top_srcdir; \
+	top_srcdir=`cd '$(abs_top_srcdir)' && pwd`; export top_srcdir; \
 	top_builddir='$(abs_top_builddir)'; export top_builddir; \
 	MPIRUN='$(MPIRUN)'; export MPIRUN;
 

@@ -3,7 +3,7 @@
 # The collective engine at 1, 2, 4 and 7 ranks, then at 7 as if every three were
 # a node, and at 4 with a node each. TEST_COLL_SEED and TEST_COLL_ROUNDS repeat or lengthen a run.
 : "${MPIRUN:=mpirun}" "${top_builddir:=.}"
-seed=${TEST_COLL_SEED:-$(date +%s)}
+seed=${TEST_COLL_SEED:-${CAPSTAN_SEED:-$$}}
 rounds=${TEST_COLL_ROUNDS:-$((${CAPSTAN_TEST_SHORT:-0} ? 2 : 4))}
 dir=$(mktemp -d) || exit 99
 trap 'rm -rf --one-file-system "$dir"' EXIT

@@ -7,7 +7,7 @@
 cluster_up --servers 2 --targets 1 --stripe-size 65536
 : "${CAPSTAN_TIMEOUT_MS:=60000}"
 export CAPSTAN_TIMEOUT_MS
-seed=${TEST_COLL_SEED:-$(date +%s)}
+seed=${TEST_COLL_SEED:-${CAPSTAN_SEED:-$$}}
 for n in ${TEST_COLL_RANKS:-4}; do
     mpi "$n" "$top_builddir/tests/adio/test_coll" "$seed" \
         "${TEST_COLL_ROUNDS:-1}" capstan:/coll ||

@@ -165,8 +165,8 @@ static uint64_t test_seed(void)
 {
     uint64_t seed = 20240611;
 
-    if (getenv("CAPSTAN_TEST_SEED") != NULL)
-        seed = strtoull(getenv("CAPSTAN_TEST_SEED"), NULL, 0);
+    if (getenv("CAPSTAN_SEED") != NULL)
+        seed = strtoull(getenv("CAPSTAN_SEED"), NULL, 0);
     printf("seed %llu ", (unsigned long long)seed);
     return seed;
 }

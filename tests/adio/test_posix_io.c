@@ -129,8 +129,8 @@ static struct rng seeded(void)
     uint64_t seed = 20261127;
     struct rng rng;
 
-    if (getenv("CAPSTAN_TEST_SEED") != NULL)
-        seed = strtoull(getenv("CAPSTAN_TEST_SEED"), NULL, 0);
+    if (getenv("CAPSTAN_SEED") != NULL)
+        seed = strtoull(getenv("CAPSTAN_SEED"), NULL, 0);
     printf("seed %llu ", (unsigned long long)seed);
     rng_init(&rng, seed);
     return rng;

@@ -310,8 +310,8 @@ static void test_random_accesses_match_brute_force(void)
     uint64_t seed = 20240612;
     struct rng rng;
 
-    if (getenv("CAPSTAN_TEST_SEED") != NULL)
-        seed = strtoull(getenv("CAPSTAN_TEST_SEED"), NULL, 0);
+    if (getenv("CAPSTAN_SEED") != NULL)
+        seed = strtoull(getenv("CAPSTAN_SEED"), NULL, 0);
     printf("seed %llu ", (unsigned long long)seed);
     rng_init(&rng, seed);
     for (int i = 0; i < 5000; i++)

@@ -8,6 +8,8 @@
 #ifndef TESTS_BASE_UNIT_H
 #define TESTS_BASE_UNIT_H
 
+#include "seed.h"
+
 #include <CUnit/Basic.h>
 
 #include <ftw.h>
@@ -64,21 +66,6 @@ static inline int unit_run(const char *suite_name,
 
 #define UNIT_MAIN(suite_name, tests)                                           \
     unit_run(suite_name, tests, sizeof(tests) / sizeof((tests)[0]))
-
-static inline uint64_t unit_seed(void)
-{
-    const char *wanted = getenv("CAPSTAN_SEED");
-    struct timespec now;
-    uint64_t seed;
-
-    clock_gettime(CLOCK_REALTIME, &now);
-    seed = wanted != NULL
-               ? strtoull(wanted, NULL, 0)
-               : (uint64_t)now.tv_sec * 1000000000u + (uint64_t)now.tv_nsec;
-    printf("CAPSTAN_SEED=%llu ", (unsigned long long)seed);
-    fflush(stdout);
-    return seed;
-}
 
 /* path: room for 256 bytes. */
 static inline void unit_tempdir_make(char path[256])

@@ -78,7 +78,7 @@ gives 0 "" mv /old/f0 /new/moved
 gives 0 "" mv /new/f1 /old/moved
 mount_up "$work/mount"
 mkdir "$work/oracle"
-"$top_builddir/tests/posix/model" "$work/mount" "$work/oracle" $$ 1 300 || fail "model, seed $$"
+"$top_builddir/tests/posix/model" "$work/mount" "$work/oracle" ${CAPSTAN_SEED:-$$} 1 300 || fail "model, seed ${CAPSTAN_SEED:-$$}"
 gives 0 "" umount "$work/mount"
 
 gives 0 "" down

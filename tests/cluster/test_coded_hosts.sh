@@ -9,7 +9,7 @@
 . "$top_srcdir/tests/cluster/hosts.sh"
 need etcd python3
 
-seed=${CODED_SEED:-$$}
+seed=${CODED_SEED:-${CAPSTAN_SEED:-$$}}
 pairs=${CODED_PAIRS:-$((${CAPSTAN_TEST_SHORT:-0} ? 2 : 45))}
 root=$HOSTS_STATE/disk/root
 shards=10 record=20000 records=400 batch=100

@@ -11,7 +11,7 @@
 command -v etcd >/dev/null || skip "no etcd (Debian: apt install etcd-server)"
 
 rounds=${COPIES_ROUNDS:-1}
-seed=${COPIES_SEED:-$$}
+seed=${COPIES_SEED:-${CAPSTAN_SEED:-$$}}
 faults=${COPIES_FAULTS:-"disks empty kill cut part freeze boot hand again all device etcd agreement"}
 logs=${COPIES_LOGS:-$work/logs}
 root="$HOSTS_STATE/disk/root"

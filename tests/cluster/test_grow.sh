@@ -46,7 +46,7 @@ start_loads() {
             "$3" "$2/mount" /dev/shm/oracle "$seed" 1 200
             seed=$((seed + 1))
             sleep 0.5
-        done' sh $$ "$work" "$top_builddir/tests/posix/model" >"$work/model" 2>&1 </dev/null &
+        done' sh ${CAPSTAN_SEED:-$$} "$work" "$top_builddir/tests/posix/model" >"$work/model" 2>&1 </dev/null &
     loads="$loads $!"
     unset CAPSTAN_CLUSTER
 }
@@ -107,7 +107,7 @@ whole() {
 hosts_up 5
 mkdir "$work/mount"
 head -c $((144 << 20)) /dev/urandom >"$work/data"
-echo "seed $$"
+echo "seed ${CAPSTAN_SEED:-$$}"
 for copies in ${GROW_COPIES:-$counts}; do
     admin 0 "2 servers, 12 targets" up --hosts h1,h2 --agent "$hosts agent" --copies "$copies" \
         --wait 100

@@ -3,7 +3,7 @@
 # twentieth as many requests. A file that is not sealed takes one more for each lease that has
 # ended, so that bound follows from the job's time. Shuffled rows move hardly more than their bytes.
 # shellcheck shell=sh disable=SC2154 # the libraries set work and capstan
-[ ! -w /dev/shm ] || export TMPDIR=/dev/shm
+export TMPDIR="${CAPSTAN_TEST_MEMORY:-/dev/shm}"
 . "$top_srcdir/tests/cluster/lib.sh"
 
 flags=$(pkg-config --cflags --libs hdf5-openmpi 2>/dev/null) ||

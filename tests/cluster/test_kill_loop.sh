@@ -8,7 +8,7 @@
 . "$top_srcdir/tests/cluster/lib.sh"
 
 rounds=${KILL_ROUNDS:-4}
-seed=${KILL_SEED:-$$}
+seed=${KILL_SEED:-${CAPSTAN_SEED:-$$}}
 program=$top_builddir/tests/cluster/kill_load
 echo "seed $seed"
 cluster_up --servers 2 --targets 2 --stripe-size 65536

@@ -38,7 +38,7 @@ if ! command -v etcd >/dev/null || ! /usr/bin/python3 -c 'import mpi4py'; then
     exit 77
 fi
 links_up 3 3 2 --copies 2
-seed=$((RANDOM + 1))
+seed=${CAPSTAN_SEED:-$$}
 echo "conformance from seed $seed"
 mpi_run 5 300 "$build/tests/mpi/conformance" --start "$seed" \
     --seeds "${LINKS_SEEDS:-10}" capstan:/conformance

@@ -6,7 +6,7 @@
 . "$top_srcdir/tests/cluster/lib.sh"
 
 program=$top_builddir/tests/cluster/readahead
-seed=${CAPSTAN_SEED:-$(date +%s)}
+seed=${CAPSTAN_SEED:-$$}
 echo "CAPSTAN_SEED=$seed"
 export CAPSTAN_NO_SHORTCUT=1 # as from another machine
 

@@ -57,6 +57,7 @@ as_user $two "$capstan" top --by user --rounds 1 | grep -q "only your own" || fa
 # Threads of two jobs read at once, so that the mount queues and joins their reads.
 cat >"$work/job.py" <<'END'
 import os, random, sys, threading, time
+random.seed(os.getenv("CAPSTAN_SEED"))
 
 path, count = sys.argv[1], int(sys.argv[2])
 fd = os.open(path, os.O_RDWR | os.O_CREAT)

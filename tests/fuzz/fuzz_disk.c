@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/rng.h"
+#include "base/seed.h"
 #include "doubles/clock.h"
 #include "doubles/store/obj_mem.h"
 #include "meta/names_record.h"
@@ -21,7 +22,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #define VALUE_MAX 600
 #define OBJECT 40000
@@ -234,7 +234,7 @@ int main(int argc, char **argv)
     uint64_t rounds = argc > 2 ? strtoull(argv[2], NULL, 0) : ROUNDS;
 
     if (first == 0)
-        first = (uint64_t)time(NULL) * 100000;
+        first = unit_seed() * 100000;
     setenv("CAPSTAN_LOG", "error", 0); /* each damaged header is warned of */
     clock_virtual_init(&now);
     printf("seeds %llu .. %llu\n", (unsigned long long)first,

@@ -9,6 +9,7 @@
  *     fuzz_server [SEED [COUNT]]    rounds SEED .. SEED + COUNT - 1
  */
 #include "base/rng.h"
+#include "base/seed.h"
 #include "proto/status.h"
 #include "server/data/data.h"
 #include "server/kit.h"
@@ -16,7 +17,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #define ROUNDS 40
 #define MESSAGES 300
@@ -614,7 +614,7 @@ int main(int argc, char **argv)
     if (f == NULL)
         return 1;
     if (first == 0)
-        first = (uint64_t)time(NULL) * 1000;
+        first = unit_seed() * 1000;
     printf("seeds %llu .. %llu\n", (unsigned long long)first,
            (unsigned long long)(first + count - 1));
     fflush(stdout);

@@ -14,7 +14,7 @@
 # CAPSTAN_TEST_CONDA does so for `torch`.
 
 CONDA_DEFAULT="torch tables"
-conda_root=${XDG_CACHE_HOME:-$HOME/.cache}/capstan/conda
+conda_root=${XDG_CACHE_HOME:-${CAPSTAN_TEST_HOME:-$HOME}/.cache}/capstan/conda
 conda_seconds=400 # within a test's own limit
 conda_toolchain="gcc_impl_linux-64=11 isa-l yaml xxhash libsodium jansson libnuma libfuse3"
 
@@ -50,6 +50,7 @@ conda_create() (
     exec 9>"$conda_root/lock" && flock -w "$conda_seconds" 9 || exit 1
     [ ! -e "$prefix/.whole" ] || exit 0
     rm -rf --one-file-system "$prefix"
+    export HOME="${CAPSTAN_TEST_HOME:-$HOME}" # has the settings of mirrors
     timeout --foreground -k 10 "$conda_seconds" micromamba create --quiet --yes \
         --root-prefix "$conda_root/mamba" --prefix "$prefix" \
         --override-channels -c conda-forge "$@" >"$prefix.log" 2>&1 </dev/null &&

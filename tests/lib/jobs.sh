@@ -13,7 +13,7 @@
 # On exit, also by SIGHUP, SIGINT or SIGTERM, the running jobs' groups are ended,
 # the at-end commands run, strays are ended and the directory is removed. Only
 # processes are ended that descend from this one: those of the job's group, and
-# those which inherited a TMPDIR that nobody else has.
+# those which inherited a TMPDIR that nobody else has, or one below it.
 
 jobs_tmp=
 jobs_pid=
@@ -69,8 +69,7 @@ jobs_strays() {
     for entry in /proc/[0-9]*; do
         pid=${entry#/proc/}
         [ "$pid" != $$ ] && [ "$pid" != "$BASHPID" ] || continue
-        if tr '\0' '\n' 2>/dev/null <"$entry/environ" |
-            grep -qxF "TMPDIR=$jobs_tmp"; then
+        if grep -qszF "TMPDIR=$jobs_tmp" "$entry/environ"; then
             printf '%s\n' "$pid"
         fi
     done 2>/dev/null

@@ -55,7 +55,7 @@ previous_build() {
     [ -z "$previous" ] || return 0
     previous_lacks="release $2 is not built with CAPSTAN_TEST_SHORT: it waits for tests/run --full"
     echo "$EARLIER_RELEASES" | grep -qF "$2" || return 77
-    previous=${XDG_CACHE_HOME:-$HOME/.cache}/capstan/released/$2
+    previous=${XDG_CACHE_HOME:-${CAPSTAN_TEST_HOME:-$HOME}/.cache}/capstan/released/$2
     previous_lacks="release $2 is built from git's history, which this tree lacks"
     [ -e "$1/.git" ] && git -C "$1" cat-file -e "$previous_commit" 2>/dev/null || return 77
     previous_lacks="release $2 does not build: see $previous.log"

@@ -71,7 +71,7 @@ def test_a_dropped_tail_loses_nothing() -> None:
 
 
 def test_sources_go_on_with_other_weights() -> None:
-    seed = int(os.environ.get("SEED", time.time()))
+    seed = int(os.getenv("SEED") or os.getenv("CAPSTAN_SEED") or time.time())
     print("seed", seed)
     rng = random.Random(seed)
     for workers in 0, 0, 0, 2:

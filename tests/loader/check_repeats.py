@@ -88,7 +88,7 @@ def datasets() -> Iterator[None]:
 
 @datasets()
 def test_repeats_resume_in_order() -> None:
-    first = int(os.environ.get("SEED", time.time()))
+    first = int(os.getenv("SEED") or os.getenv("CAPSTAN_SEED") or time.time())
     for seed in range(first, first + int(os.environ.get("DRAWS", 4))):
         rng = random.Random(seed)
         epochs = rng.choice([1, 1, 2])

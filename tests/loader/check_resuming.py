@@ -342,7 +342,7 @@ def run_draws(seeds: list[int]) -> None:
 
 
 def test_random_jobs_resume_exactly() -> None:
-    first = int(os.environ.get("SEED", time.time()))
+    first = int(os.getenv("SEED") or os.getenv("CAPSTAN_SEED") or time.time())
     count = int(os.environ.get("DRAWS", 12))
     for name, size in SIZES.items():
         pack(name, size)

@@ -157,7 +157,7 @@ def test_random_trees_come_back_equal() -> None:
                 print(f"SEED={first} DRAWS={count}: tree {seed} on {size} ranks", flush=True)
                 raise
 
-    first = int(os.environ.get("SEED", time.time())) % (1 << 31)
+    first = int(os.getenv("SEED") or os.getenv("CAPSTAN_SEED") or time.time()) % (1 << 31)
     count = int(os.environ.get("DRAWS", 10))
     for size in 1, 2, 3:
         on_ranks(size, run)

@@ -21,7 +21,7 @@ full) pairs="1:2 2:4 4:7 7:1" ;;
 *) fail "MATRIX=$MATRIX: quick or full" ;;
 esac
 pairs=${MATRIX_PAIRS:-$pairs}
-seed=${MATRIX_SEED:-$$}
+seed=${MATRIX_SEED:-${CAPSTAN_SEED:-$$}}
 echo "MATRIX_SEED=$seed"
 formats="tar tfrecord raw records"
 if [ -z "$MATRIX_IO" ]; then

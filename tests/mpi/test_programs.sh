@@ -12,5 +12,5 @@ export ROMIO_HINTS="$work/hints"
 for strategy in share direct two_phase independent; do
     printf '%s\n' "capstan_strategy $strategy" "cb_buffer_size 4096" \
         "cb_nodes 2" >"$ROMIO_HINTS"
-    each "$bin/test_views" "$files" $$
+    each "$bin/test_views" "$files" ${CAPSTAN_SEED:-$$}
 done

@@ -8,7 +8,7 @@ set -eu
 if [ -z "${HAS_OWN_MOUNTS:-}" ] && unshare --mount true 2>/dev/null; then
     HAS_OWN_MOUNTS=1 exec unshare --mount sh "$0"
 fi
-[ ! -w /dev/shm ] || export TMPDIR=/dev/shm
+export TMPDIR="${CAPSTAN_TEST_MEMORY:-/dev/shm}"
 . "$top_srcdir/tests/lib/previous.sh"
 old=
 previous_build "$top_srcdir" "$PREVIOUS_RELEASE" && old=$previous/build/src/tools/capstan ||
@@ -44,7 +44,7 @@ as_user $one /usr/bin/python3 -c 'import os, sys
 os.removexattr(sys.argv[1], "system.posix_acl_access")' "$work/default/given" || fail "a new owner"
 
 short=${CAPSTAN_TEST_SHORT:-0}
-timeout 3600 /usr/bin/python3 -B "$top_srcdir/tests/posix/acls.py" --seed "${SEED:-$$}" \
+timeout 3600 /usr/bin/python3 -B "$top_srcdir/tests/posix/acls.py" --seed "${SEED:-${CAPSTAN_SEED:-$$}}" \
     --trees "${TREES:-$((short ? 16 : 200))}" --rounds "${ROUNDS:-$((short ? 4 : 8))}" \
     --preload "$preload" --accounts "$work" --homes "$work" "$local" "$@" ||
     fail "$(cat "$work/mount.log")"

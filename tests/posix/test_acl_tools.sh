@@ -4,7 +4,7 @@
 # The same commands in a local directory give what is expected.
 # shellcheck disable=SC2154,SC2016 # the libraries set work and local; inner shells expand
 set -eu
-[ ! -w /dev/shm ] || export TMPDIR=/dev/shm
+export TMPDIR="${CAPSTAN_TEST_MEMORY:-/dev/shm}"
 . "$top_srcdir/tests/posix/lib.sh"
 . "$top_srcdir/tests/posix/acl_lib.sh"
 

@@ -5,12 +5,12 @@
 # With COPIES=2 the other copies take over from the servers that cache.py kills.
 # shellcheck disable=SC2154 # the libraries set work, root and capstan
 set -eu
-[ ! -w /dev/shm ] || export TMPDIR=/dev/shm
+export TMPDIR="${CAPSTAN_TEST_MEMORY:-/dev/shm}"
 . "$top_srcdir/tests/posix/lib.sh"
 
 need_fuse
 need python3
-seed=${SEED:-$$}
+seed=${SEED:-${CAPSTAN_SEED:-$$}}
 cluster_up --servers $((${COPIES:-1} + 1)) --copies "${COPIES:-1}" --stripe-size 65536
 mkdir "$work/oracle"
 for way in ${WAYS:-default close-to-open}; do

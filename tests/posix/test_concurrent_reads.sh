@@ -10,7 +10,7 @@ set -eu
 need python3
 program=$top_builddir/tests/posix/concurrent_reads
 cluster_up --servers 2 --stripe-size 65536
-preloaded "$program" /capstan/file "$work/local" "${SEED:-$$}" || fail "the preload library"
+preloaded "$program" /capstan/file "$work/local" "${SEED:-${CAPSTAN_SEED:-$$}}" || fail "the preload library"
 
 # overtakes FILE BYTES STRIPE RUN...: of 40 threads, the half whose stripe is on a running server
 # ends first
@@ -36,7 +36,7 @@ need_fuse
 mount_up "$work/default"
 mount_up "$work/cached" --close-to-open
 for mnt in "$work/default" "$work/cached"; do
-    timeout 120 "$program" "$mnt/file" "$work/local" "${SEED:-$$}" || fail "$mnt"
+    timeout 120 "$program" "$mnt/file" "$work/local" "${SEED:-${CAPSTAN_SEED:-$$}}" || fail "$mnt"
 done
 
 # A file's time is the latest of its stripes', which a write to another stripe may leave as it is.

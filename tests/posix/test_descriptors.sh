@@ -8,7 +8,7 @@ set -eu
 
 need python3
 program=$top_builddir/tests/posix/descriptors
-seed=${SEED:-$$}
+seed=${SEED:-${CAPSTAN_SEED:-$$}}
 generations=${GENERATIONS:-$((${CAPSTAN_TEST_SHORT:-0} ? 2 : 6))}
 echo "seed $seed"
 

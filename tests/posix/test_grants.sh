@@ -4,7 +4,7 @@
 # hold grants on one tree.
 # shellcheck disable=SC2154 # the libraries set work, root, capstan and previous
 set -eu
-[ ! -w /dev/shm ] || export TMPDIR=/dev/shm
+export TMPDIR="${CAPSTAN_TEST_MEMORY:-/dev/shm}"
 . "$top_srcdir/tests/lib/previous.sh"
 olds=
 for release in "$PREVIOUS_RELEASE" "$OLDEST_RELEASE"; do

@@ -4,7 +4,7 @@
 # to end, so they run side by side, on a cluster each.
 # shellcheck disable=SC2154 # the libraries set work, root and capstan
 set -eu
-[ ! -w /dev/shm ] || export TMPDIR=/dev/shm
+export TMPDIR="${CAPSTAN_TEST_MEMORY:-/dev/shm}"
 . "$top_srcdir/tests/posix/lib.sh"
 need_fuse
 /usr/bin/python3 -c 'import h5py' 2>/dev/null || skip "no h5py"

@@ -5,7 +5,7 @@
 # wait for leases, so they run side by side. ONE (--close-to-open) and TWO (none) are the
 # options of the two mounts that share SQLite's file.
 set -eu
-[ ! -w /dev/shm ] || export TMPDIR=/dev/shm
+export TMPDIR="${CAPSTAN_TEST_MEMORY:-/dev/shm}"
 . "$top_srcdir/tests/posix/lib.sh"
 need_fuse
 need etcd

@@ -5,7 +5,7 @@
 # process on one mount, and the servers keep their files in memory: it is answers
 # that are compared here, and closing a file waits for the device.
 set -eu
-[ ! -w /dev/shm ] || export TMPDIR=/dev/shm
+export TMPDIR="${CAPSTAN_TEST_MEMORY:-/dev/shm}"
 . "$top_srcdir/tests/posix/lib.sh"
 CAPSTAN_TEST_TIMEOUT=3600
 

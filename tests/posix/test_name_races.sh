@@ -5,12 +5,12 @@
 # Then hard links of both mounts, and queues of files and of directories, whose workers are on both.
 # shellcheck disable=SC2154 # the libraries set work and preload
 set -eu
-[ ! -w /dev/shm ] || export TMPDIR=/dev/shm
+export TMPDIR="${CAPSTAN_TEST_MEMORY:-/dev/shm}"
 . "$top_srcdir/tests/posix/lib.sh"
 
 need_fuse
 need python3
-first=${FIRST:-$$}
+first=${FIRST:-${CAPSTAN_SEED:-$$}}
 seeds=${SEEDS:-$((${CAPSTAN_TEST_SHORT:-0} ? 1 : 10))}
 
 # race NAME COUNT OPTIONS WAY...: in a new directory of that name

@@ -5,7 +5,7 @@
 # ONLY names the steps to draw. Steps of other users need root.
 # shellcheck disable=SC2154 # the libraries set work, root, preload and capstan
 set -eu
-[ ! -w /dev/shm ] || export TMPDIR=/dev/shm
+export TMPDIR="${CAPSTAN_TEST_MEMORY:-/dev/shm}"
 . "$top_srcdir/tests/posix/lib.sh"
 
 need_fuse
@@ -24,6 +24,6 @@ for step in ${ONLY-}; do
     set -- --only "$step" "$@"
 done
 VIEWS_CAPSTAN=$capstan CAPSTAN_ROOT=$root PYTHONDONTWRITEBYTECODE=1 timeout 3600 /usr/bin/python3 \
-    "$top_srcdir/tests/posix/views.py" --first "${FIRST:-$$}" --steps "${STEPS:-40}" \
+    "$top_srcdir/tests/posix/views.py" --first "${FIRST:-${CAPSTAN_SEED:-$$}}" --steps "${STEPS:-40}" \
     --seeds "${SEEDS:-$((${CAPSTAN_TEST_SHORT:-0} ? 3 : 10))}" --preload "$preload" \
     "$work/oracle" "$@" || fail "$(cat "$work/mount.log")"

@@ -9,13 +9,13 @@
 #
 # MIXED_SEEDS: of each model (4; 20 without CAPSTAN_TEST_SHORT).
 . "$top_srcdir/tests/released/mixed.sh"
-[ ! -w /dev/shm ] || export TMPDIR=/dev/shm
+export TMPDIR="${CAPSTAN_TEST_MEMORY:-/dev/shm}"
 . "$top_srcdir/tests/posix/lib.sh"
 need_fuse
 /usr/bin/python3 -c 'import mpi4py, numpy' 2>/dev/null || skip "no mpi4py, or no numpy"
 
 seeds=${MIXED_SEEDS:-$((${CAPSTAN_TEST_SHORT:-0} ? 4 : 20))}
-first=$(($$ % 10000))
+first=$((${CAPSTAN_SEED:-$$} % 10000))
 model=$top_builddir/tests/posix/model
 conformance=$top_builddir/tests/mpi/conformance
 echo "from seed $first"

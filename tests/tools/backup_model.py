@@ -7,7 +7,7 @@
 
 Each restored file must be a version that existed during its run, unless the run names
 it, and then an older one. A file that existed throughout the run must be there.
-CAPSTAN_TEST_SEED repeats the draws.
+CAPSTAN_SEED repeats the draws.
 """
 import calendar
 import hashlib
@@ -114,7 +114,7 @@ class Load:
 
 
 def load() -> None:
-    seed = int(os.environ.get("CAPSTAN_TEST_SEED", time.time_ns() % 10**9))
+    seed = int(os.environ.get("CAPSTAN_SEED", time.time_ns() % 10**9))
     print("seed", seed, flush=True)
     draw = random.Random(seed)
     work, ends, seconds = Load(draw), [], 1.5

@@ -7,7 +7,7 @@ set -eu
 if [ -z "${HAS_OWN_MOUNTS:-}" ] && unshare --mount true 2>/dev/null; then
     HAS_OWN_MOUNTS=1 exec unshare --mount sh "$0"
 fi
-[ ! -w /dev/shm ] || export TMPDIR=/dev/shm
+export TMPDIR="${CAPSTAN_TEST_MEMORY:-/dev/shm}"
 . "$top_srcdir/tests/lib/previous.sh"
 old=
 previous_build "$top_srcdir" "$PREVIOUS_RELEASE" && old=$previous/build/src/tools/capstan ||

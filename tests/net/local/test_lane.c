@@ -6,6 +6,7 @@
  */
 #include "base/err.h"
 #include "base/rng.h"
+#include "base/seed.h"
 #include "net/local/local.h"
 #include "tests/net/kit.h"
 
@@ -83,12 +84,11 @@ static void test_messages_of_all_lengths_pass_in_order(void)
     enum { N = 2000 };
     static char bytes[KIT_MESSAGE_MAX];
     struct kit_call call;
-    uint64_t peer = open_both(), seed = clock_wall(clock_real());
+    uint64_t peer = open_both(), seed = unit_seed();
     struct rng rng;
     unsigned nwrong = 0;
     size_t len;
 
-    printf("seed %llu ", (unsigned long long)seed);
     rng_init(&rng, seed);
     CU_ASSERT_PTR_NOT_NULL(peer_of(&a, peer)->lane);
     for (uint32_t i = 0; i < N; i++) {
@@ -271,14 +271,13 @@ static void test_no_message_is_slept_through(void)
 {
     enum { N = 20000 };
     static struct sleeper sleeper;
-    uint64_t seed = clock_wall(clock_real()), by_lane, by_provider;
+    uint64_t seed = unit_seed(), by_lane, by_provider;
     bool is_woken = true;
     struct kit_call call;
     struct kit_end c;
     pthread_t thread;
     struct rng rng;
 
-    printf("seed %llu ", (unsigned long long)seed);
     rng_init(&rng, seed);
     rng_init(&sleeper.rng, seed + 1);
     by_lane = open_both();

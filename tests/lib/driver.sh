@@ -1,0 +1,37 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# Runs one test for `make check`:  sh driver.sh COMMAND...
+#
+# The test gets these variables. The directories are its own, and are removed after it.
+#
+#   HOME                 empty. CAPSTAN_TEST_HOME names the user's, for caches of downloads
+#   TMPDIR               MPI's launchers keep their session directories there too
+#   CAPSTAN_TEST_MEMORY  a TMPDIR in /dev/shm, or TMPDIR itself where that has little room
+#   CAPSTAN_SEED         drawn unless it is set; the first line of the log has it
+#
+# A test that takes more than TEST_SECONDS hangs, and has failed. Then a script stops its
+# servers, as soon as the command ends that it waits for: two minutes at most.
+#
+# Each has a session of its own, for Linux shares processors fairly between these
+# (sched_autogroup). MPI ranks that wait give their part away all the time, and would
+# stand still beside tests that compute.
+memory_min_kib=2097152
+
+# The name is short, because the path of a socket has at most 107 bytes.
+own=$(mktemp -d "${TMPDIR:-/tmp}/t.XXXXXX") || exit 99
+memory=$own
+trap 'rm -rf --one-file-system "$own" "$memory"' EXIT
+trap 'exit 99' HUP INT TERM
+if [ -w /dev/shm ] && [ "$(df -k --output=avail /dev/shm | tail -n 1)" -ge $memory_min_kib ]; then
+    memory=$(mktemp -d /dev/shm/test.XXXXXX) || exit 99
+fi
+# Tests run programs as other users.
+mkdir -m 700 "$own/home" && chmod 1777 "$own" "$memory" || exit 99
+
+export CAPSTAN_TEST_HOME="${CAPSTAN_TEST_HOME:-$HOME}" CAPSTAN_TEST_MEMORY="$memory"
+export HOME="$own/home" TMPDIR="$own" CAPSTAN_SEED="${CAPSTAN_SEED:-$$}"
+# A site's session directories, and the cluster of README's `capstan env`.
+unset OMPI_MCA_orte_tmpdir_base PRTE_MCA_prte_tmpdir_base PMIX_SERVER_TMPDIR \
+    CAPSTAN_CLUSTER CAPSTAN_ROOT OMPI_MCA_io_capstan_cluster
+
+echo "CAPSTAN_SEED=$CAPSTAN_SEED"
+setsid --wait timeout --kill-after=150 "${TEST_SECONDS:-600}" "$@"
