@@ -91,6 +91,33 @@ static inline void unit_tempdir_remove(const char *path)
     nftw(path, unit_remove_one, 16, FTW_DEPTH | FTW_PHYS);
 }
 
+/* Write a file of /proc: an id that maps to itself. */
+static inline bool unit_map_id(const char *path, unsigned id)
+{
+    FILE *file = fopen(path, "we");
+
+    if (file == NULL)
+        return false;
+    fprintf(file, "%u %u 1", id, id);
+    return fclose(file) == 0;
+}
+
+/* A user without ids in the namespace can create no file on its mounts. */
+static inline bool unit_enter_user_namespace(void)
+{
+    unsigned uid = geteuid(), gid = getegid();
+    FILE *groups;
+
+    if (unshare(CLONE_NEWUSER | CLONE_NEWNS) != 0)
+        return false;
+    groups = fopen("/proc/self/setgroups", "we");
+    if (groups == NULL)
+        return false;
+    fputs("deny", groups);
+    return fclose(groups) == 0 && unit_map_id("/proc/self/uid_map", uid) &&
+           unit_map_id("/proc/self/gid_map", gid);
+}
+
 /*
  * Mount a file system of so many bytes ("4m") that nobody else sees, as root or
  * in a user namespace; a test that calls this comes last in its program.
@@ -103,8 +130,7 @@ static inline bool unit_tiny_fs_mount(const char *path, const char *size)
 
     snprintf(options, sizeof(options), "size=%s,mode=700", size);
     if (mkdir(path, 0700) == 0 &&
-        (unshare(CLONE_NEWNS) == 0 ||
-         unshare(CLONE_NEWUSER | CLONE_NEWNS) == 0) &&
+        (unshare(CLONE_NEWNS) == 0 || unit_enter_user_namespace()) &&
         mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL) == 0 &&
         mount("tiny", path, "tmpfs", 0, options) == 0)
         return true;

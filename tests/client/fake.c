@@ -758,6 +758,8 @@ struct fake *fake_create(unsigned ntargets, const struct net_sim_config *odds)
     config.cluster = fake->cluster;
     if (cli_session_create(&config, &fake->session, text) != 0)
         abort();
+    /* These targets give every inode to root. */
+    capstan_session_set_cred(fake->session, &(struct capstan_cred){.uid = 0});
     return fake;
 }
 

@@ -749,6 +749,9 @@ static void make_client(struct sim_cluster *sim, unsigned index,
     config.client += SIM_CLIENTS_MAX * sim->changes;
     users[index] = *user;
     must(cli_session_create(&config, &sim->clients[index], text), "client");
+    /* The process's own ids would change the messages, and so a seed's faults. */
+    capstan_session_set_cred(sim->clients[index],
+                             &(struct capstan_cred){.uid = user->uid});
 }
 
 void sim_client_be_cred(struct sim_cluster *sim, unsigned index,

@@ -52,6 +52,8 @@ gives 0 '8 copied' backup "$work/all"
 refused 'Permission denied' as_user $one "$capstan" backup --list "$work/all"
 
 # A full repository names the way out, which needs no room.
+unshare -m true 2>/dev/null ||
+    { echo "left out: a full repository, whose mount needs CAP_SYS_ADMIN"; exit 0; }
 mkdir "$work/disk"
 # shellcheck disable=SC2016
 unshare -m sh -exc 'capstan=$1 work=$2

@@ -33,7 +33,7 @@ void capstan_target_info(const struct capstan_session *session, size_t index,
     (void)session;
     *target_out = (struct capstan_target){
         (uint16_t)(index + 1), index == 0 ? "s1" : "s2", "127.0.0.1",
-        index == 0 ? "1" : "2", index == 0 ? "/" : "/none"};
+        index == 0 ? "1" : "2", index == 0 ? "/tmp" : "/none"};
 }
 
 /* Of each target there is one. */

@@ -548,6 +548,12 @@ static void test_death_frees_lanes(void)
     net_close(a.net);
 }
 
+/* A lane takes its peer's wake-up descriptor so. Containers refuse the call. */
+static bool can_take_descriptors(void)
+{
+    return syscall(SYS_pidfd_getfd, -1, 0, 0) < 0 && errno == EBADF;
+}
+
 int main(int argc, char **argv)
 {
     CU_TestInfo tests[] = {
@@ -577,7 +583,8 @@ int main(int argc, char **argv)
         printf("skipped: fabric provider %s is not available\n", PROVIDER);
         return 77;
     }
-    if (kit_open(&a, PROVIDER, NULL, 1) != 0 || net_of(&a)->wake_fd < 0) {
+    if (!can_take_descriptors() || kit_open(&a, PROVIDER, NULL, 1) != 0 ||
+        net_of(&a)->wake_fd < 0) {
         printf("skipped: no lanes between processes here\n");
         return 77;
     }

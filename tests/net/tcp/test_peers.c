@@ -375,6 +375,8 @@ static void test_another_user_is_not_served_by_shm(void)
     net_close(end.net);
 }
 
+#define NO_NAMESPACE 77 /* exit status of a child that may not make one */
+
 /* A network of one host whose outgoing connections get one of two ports. */
 static int enter_small_net(unsigned first)
 {
@@ -404,8 +406,9 @@ static int call_own_port(void)
     char text[] = "hello", service[8];
     uint64_t peer;
 
-    if (enter_small_net(40000) != 0 ||
-        kit_open(&end, "capstan-tcp", NULL, 8) != 0 ||
+    if (enter_small_net(40000) != 0)
+        return errno == EPERM || errno == EROFS ? NO_NAMESPACE : 1;
+    if (kit_open(&end, "capstan-tcp", NULL, 8) != 0 ||
         net_name(end.net, &name, &len) != 0)
         return 1;
     snprintf(service, sizeof(service), "%u", ntohs(name.sin_port) ^ 1u);
@@ -421,14 +424,14 @@ static void test_nobody_is_connected_to_himself(void)
     int status = -1;
     pid_t child;
 
-    if (geteuid() != 0) {
-        printf("left out: another user, who needs root ... ");
-        return;
-    }
     child = fork();
     if (child == 0)
         _exit(call_own_port());
     CU_ASSERT_EQUAL_FATAL(waitpid(child, &status, 0), child);
+    if (WIFEXITED(status) && WEXITSTATUS(status) == NO_NAMESPACE) {
+        printf("left out: a network namespace, which needs CAP_SYS_ADMIN ... ");
+        return;
+    }
     CU_ASSERT_EQUAL(status, 0);
 }
 
