@@ -44,14 +44,15 @@ for count in $ranks; do
     [ "$count" != 7 ] || [ -z "${CAPSTAN_TEST_SHORT-}" ] || continue
     model "$count" single && model "$count" multiple || fail "$count ranks"
 done
-finds CAPSTAN_BACKGROUND=0 'does not go on in the background'
-finds PLANT=early 'memcmp\|has_arrived\|count == length\|does not go on'
+finds CAPSTAN_BACKGROUND=0 'does not go on in the background: no thread runs'
+finds PLANT=early 'memcmp\|has_arrived\|count == length'
 finds PLANT=mute 'kind == REFUSED\|how >= 3'
 
 anew --servers 2 --targets 1 --provider 'tcp;ofi_rxm'
 model 2 single && model 2 multiple || fail "over libfabric"
 
-command -v etcd >/dev/null || skip "no etcd for the takeovers (Debian: etcd-server)"
+command -v etcd >/dev/null ||
+    { echo "left out: takeovers, which need etcd (Debian: etcd-server)"; exit 0; }
 anew --servers 3 --targets 1 --copies 3
 model 2 single "kill -9 $(server_pid s1)" || fail "a takeover"
 if [ -z "${CAPSTAN_TEST_SHORT-}" ]; then

@@ -247,7 +247,8 @@ static void interrupt(enum kind kind)
         stand_still(20);
     else if (how < 5)
         OK(MPI_File_get_size(file, &size));
-    if (how % 2 == 0)
+    /* A planted fault must fail a comparison, and not outlast a pause. */
+    if (how % 2 == 0 && getenv("PLANT") == NULL)
         compute(kind);
 }
 

@@ -12,7 +12,6 @@
  */
 #include "patience.h"
 
-#include <glob.h>
 #include <signal.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -25,36 +24,6 @@
 struct mpi_test test;
 
 static unsigned char bytes[BYTES];
-
-/* Read a line of the thread's status in /proc. @return false: there is no thread. */
-static bool read_status(const char *format, unsigned long long *value_out)
-{
-    bool is_found = false;
-    char line[256];
-    glob_t found;
-
-    CHECK(glob("/proc/self/task/*/status", 0, NULL, &found) == 0);
-    for (size_t i = 0; i < found.gl_pathc && !is_found; i++) {
-        FILE *status = fopen(found.gl_pathv[i], "re");
-
-        if (status == NULL)
-            continue;
-        is_found = fgets(line, sizeof(line), status) != NULL &&
-                   strcmp(line, "Name:\tcapstan-io\n") == 0;
-        while (is_found && fgets(line, sizeof(line), status) != NULL)
-            sscanf(line, format, value_out);
-        fclose(status);
-    }
-    globfree(&found);
-    return is_found;
-}
-
-static bool has_thread(void)
-{
-    unsigned long long ignored;
-
-    return read_status("Pid: %llu", &ignored);
-}
 
 static void check_that_it_rests(void)
 {

@@ -4,9 +4,13 @@
 Usage: grants.py CAPSTAN WORK, where WORK has the mounts default, cached, many.* and old.*
 """
 import contextlib
+import ctypes
 import glob
 import json
+import mmap
 import os
+import pathlib
+import resource
 import shutil
 import signal
 import subprocess
@@ -55,8 +59,28 @@ def wait_for_grants() -> None:
     time.sleep(QUIET_SEC)
 
 
-def check_repeated(what: str, job: Callable[[], object]) -> None:
-    """Leases last a second, so each further second costs a request for each target."""
+@contextlib.contextmanager
+def pages_locked(tree: str) -> Iterator[bool]:
+    """Keep the kernel from reclaiming the files' pages. A mount can still drop them."""
+    mlock = ctypes.CDLL(None).mlock
+    mlock.argtypes = ctypes.c_void_p, ctypes.c_size_t
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    with contextlib.ExitStack() as stack:
+        is_locked = True
+        for path in pathlib.Path(tree).rglob("*"):
+            if path.is_file() and path.stat().st_size > 0:
+                with path.open("rb") as file:
+                    pages = mmap.mmap(file.fileno(), 0, mmap.MAP_PRIVATE, mmap.PROT_READ)
+                stack.enter_context(pages)
+                is_locked &= mlock(numpy.frombuffer(pages, "B").ctypes.data, len(pages)) == 0
+        yield is_locked
+
+
+def count_repeated(what: str, job: Callable[[], object]) -> tuple[int, int]:
+    """Return the requests of a job whose leases have ended, and the reads among them.
+
+    Leases last a second. Each further second costs a request for each target, which is deducted.
+    """
     def timed() -> None:
         nonlocal seconds
         began = time.monotonic()
@@ -64,15 +88,26 @@ def check_repeated(what: str, job: Callable[[], object]) -> None:
         seconds = int(time.monotonic() - began)
 
     seconds = 0
+    time.sleep(1.1)
+    before = counter("reads")
+    requests = counted("requests", timed)
+    reads = counter("reads") - before
+    print(f"{what}: {requests} requests in {seconds} s, {reads} of them reads")
+    return requests - TARGETS * seconds, reads
+
+
+def check_repeated(what: str, tree: str, job: Callable[[], object]) -> None:
+    """The kernel may reclaim pages at any time, so reads count only while they are locked."""
     wait_for_grants()
-    first = counted("requests", job)
-    excess = []
-    for _ in range(2):  # the kernel may reclaim the pages that one of them needs
-        time.sleep(1.1)
-        again = counted("requests", timed)
-        print(f"{what}: {first} requests, then {again}")
-        excess.append(again - TARGETS * seconds)
-    assert min(excess) <= 30, what
+    print(f"{what}: {counted('requests', job)} requests")
+    requests, reads = count_repeated(f"{what}, again", job)
+    assert requests - reads <= 30, what
+    with pages_locked(tree) as is_locked:
+        if is_locked:
+            requests, _ = count_repeated(f"{what}, with locked pages", job)
+            assert requests <= 30, what
+        else:
+            print(f"left out: the reads of {what}, which need more locked memory")
 
 
 def second_import_is_cheap() -> None:
@@ -82,7 +117,8 @@ def second_import_is_cheap() -> None:
         entry.stat()
     script = (f"import sys; sys.path.insert(0, '{CACHED}/python'); import numpy;"
               f"assert numpy.__file__.startswith('{CACHED}')")
-    check_repeated("import numpy", lambda: run(sys.executable, "-B", "-c", script))
+    check_repeated("import numpy", f"{CACHED}/python",
+                   lambda: run(sys.executable, "-B", "-c", script))
 
 
 def second_status_is_cheap() -> None:
@@ -95,7 +131,7 @@ def second_status_is_cheap() -> None:
     time.sleep(1)  # git reads files again that are as young as its index
     for command in (["init", "-q"], ["add", "."], ["commit", "-qm", "All"], ["status"]):
         run(*git, *command)
-    check_repeated("git status", lambda: run(*git, "status"))
+    check_repeated("git status", f"{CACHED}/tree", lambda: run(*git, "status"))
     with open(f"{DEFAULT}/tree/0/0/0.c", "a") as file:
         file.write("more\n")
     assert run(*git, "status", "--short") == b" M 0/0/0.c\n"
