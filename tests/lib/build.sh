@@ -6,6 +6,7 @@
 #   build_cores                   how many jobs to give make
 #   build_configure DIR [ARG...]  make DIR a build tree. One that is there keeps its
 #                                 options, and gets these too
+#   build_configure_strict DIR    the same with -Werror, and for MPICH if it is there
 #   build_make DIR [ARG...]       make there
 #
 # Each is quiet but for errors of the tools it runs. None removes a file: users keep
@@ -73,6 +74,12 @@ build_configure() {
     fi
     echo "$sum" >"$dir/.makefiles"
     make -s -C "$dir" Makefile
+}
+
+build_configure_strict() {
+    local mpich=()
+    ! command -v mpicc.mpich >/dev/null || mpich=(--with-mpi=mpicc.mpich)
+    build_configure "$1" --enable-werror "${mpich[@]}"
 }
 
 build_make() {

@@ -1,20 +1,26 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # shellcheck shell=bash
-# Install the packages of Debian 12 or 13 that are missing:
+# Install the packages of Debian or Ubuntu that are missing:
 #
 #     bash tests/lib/deps.sh [GROUP...]
 #
-# Always those that Capstan is built and run with; none of them is a service. Groups:
+# Always those that Capstan is built and run with, which also serve plain tests/run; none of
+# them is a service. Groups:
 #
 #   deb        for `make deb`
 #   training   for the benchmarks of the loader
 #   tiers      for benchmarks/tiers
-#   tests      for tests/run; with deb and training
+#   tests      for tests/run --long; with deb and training
 #   full       for tests/run --full; with all above
 #
 # Scripts source this file and call `deps_install [GROUP...]`. It says what it does, and
-# nothing if no package is missing. Root, or sudo, is needed only when one is. Where there
-# is no apt nothing is installed: configure then names each thing that it does not find.
+# nothing if no package is missing. Root, or sudo, is needed only when one is.
+#
+# It fails before it installs anything if apt's libraries are older than configure wants.
+# Without apt, and without a group where apt cannot be used, it goes on if the build has
+# all that it needs, and otherwise lists what is lacking.
+
+deps_top=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 
 DEPS_BUILD=(
     autoconf automake libtool pkg-config gcc libc6-dev make xz-utils
@@ -25,20 +31,21 @@ DEPS_BUILD=(
     liburing-dev librocksdb-dev libblkid-dev libmicrohttpd-dev libfuse3-dev fuse3
     # README's example and benchmarks/demo
     python3 python3-mpi4py
+    # tests/run
+    libcunit1-dev procps
 )
 
 DEPS_DEB=(build-essential debhelper dh-python libmpich-dev libhdf5-mpich-dev)
 
-DEPS_TRAINING=(python3-numpy python3-torch python3-sklearn python3-pil iproute2 procps
-    bubblewrap)
+DEPS_TRAINING=(python3-numpy python3-torch python3-sklearn python3-pil iproute2 bubblewrap)
 
 DEPS_TIERS=(rclone time python3-numpy)
 
 DEPS_TESTS=(
     # the second build, with sanitizers
     clang libclang-rt-dev llvm
-    # unit tests, MPI programs in Fortran, HDF5 and PnetCDF over MPI-IO
-    libcunit1-dev gfortran libpnetcdf-dev python3-h5py-mpi
+    # MPI programs in Fortran, HDF5 and PnetCDF over MPI-IO
+    gfortran libpnetcdf-dev python3-h5py-mpi
     # the same under MPICH; mpicc and mpirun stay Open MPI's, by Debian's priorities
     mpich
     # users, copies, cut links
@@ -109,10 +116,61 @@ deps_root() {
 
 # deps_known PACKAGE...: do the package lists on this machine have them all?
 deps_known() {
-    local package
-    for package in "$@"; do
-        apt-cache show --no-all-versions "$package" >/dev/null 2>&1 || return 1
+    [ "$(apt-cache show --no-all-versions "$@" 2>/dev/null | grep -c '^Package: ')" -ge $# ]
+}
+
+# Print "MODULE VERSION PACKAGE" for each library that configure wants and would not find.
+deps_unmet_libraries() {
+    local module least package
+    cat "$deps_top/configure.ac" "$deps_top/src/build/m4/capstan.m4" |
+        sed -n 's/.*CAPSTAN_PKG(\[[A-Z0-9]*\], \[\(.*\) >= \([0-9.]*\)\], \[\([^]]*\)\]).*/\1 \2 \3/p' |
+        while read -r module least package; do
+            pkg-config --exists "$module >= $least" 2>/dev/null || echo "$module $least $package"
+        done
+}
+
+# Print a line for each library of which apt has no release that is new enough.
+deps_too_old() {
+    local module least package offered
+    deps_unmet_libraries | while read -r module least package; do
+        offered=$(LC_ALL=C apt-cache policy "$package" | sed -n 's/^ *Candidate: \([0-9]\)/\1/p')
+        dpkg --compare-versions "${offered#*:}" ge "$least" ||
+            echo "$module $least or newer; apt has ${offered:-no release} of $package"
     done
+}
+
+# Print a line for each thing without which the build fails.
+deps_lacking() {
+    local name programs=("${CC:-cc}" make pkg-config "${MPICC:-mpicc}" mpirun python3)
+    [ -x "$deps_top/configure" ] || programs+=(autoconf automake libtoolize)
+    for name in "${programs[@]}"; do
+        command -v "${name%% *}" >/dev/null || echo "the program $name"
+    done
+    deps_unmet_libraries | sed 's/ \([^ ]*\)$/ or newer, with its headers (Debian: \1)/'
+    for name in numa.h:libnuma-dev uthash.h:uthash-dev; do
+        # shellcheck disable=SC2086
+        ${CC:-cc} ${CPPFLAGS-} -E -include "${name%:*}" -x c /dev/null >/dev/null 2>&1 ||
+            echo "the header ${name%:*} (Debian: ${name#*:})"
+    done
+}
+
+# deps_refuse CAUSE LINES: fail with these, if there are any.
+deps_refuse() {
+    [ -n "$2" ] || return 0
+    {
+        echo "deps: $1. Capstan needs:"
+        sed 's/^/    /' <<<"$2"
+        echo "Debian 12 and 13 and Ubuntu 24.04 have them. PKG_CONFIG_PATH names your own builds."
+    } >&2
+    return 1
+}
+
+deps_have_apt() {
+    command -v apt-get >/dev/null && command -v dpkg-query >/dev/null
+}
+
+deps_have_root() {
+    [ "$(id -u)" = 0 ] || { command -v sudo >/dev/null && deps_root true; }
 }
 
 deps_update() {
@@ -126,16 +184,13 @@ deps_get() {
         -o DPkg::Lock::Timeout=300 install -y --no-install-recommends "$@" >/dev/null
 }
 
-# deps_add PACKAGE...: install those that are missing.
+# deps_add PACKAGE...: install those that are missing. Status 3: apt's libraries are too old.
 deps_add() {
     local missing
-    if ! command -v apt-get >/dev/null || ! command -v dpkg-query >/dev/null; then
-        echo "deps: not a Debian system; configure will name what is missing"
-        return 0
-    fi
+    deps_have_apt || return 0
     mapfile -t missing < <(deps_missing "$@")
     [ "${#missing[@]}" -gt 0 ] || return 0
-    if [ "$(id -u)" != 0 ] && ! command -v sudo >/dev/null; then
+    if ! deps_have_root; then
         echo "deps: neither root nor sudo; as root, run:" >&2
         echo "  apt-get install ${missing[*]}" >&2
         return 1
@@ -143,6 +198,7 @@ deps_add() {
     if ! deps_known "${missing[@]}"; then
         deps_update || return 1
     fi
+    deps_refuse "this system's libraries are too old" "$(deps_too_old)" || return 3
     echo "deps: apt-get install ${missing[*]}"
     deps_get "${missing[@]}" && return 0
     echo "deps: that failed; once more with fresh package lists"
@@ -150,10 +206,14 @@ deps_add() {
 }
 
 deps_install() {
-    local packages
+    local packages rc=0 cause="the installed packages are not enough"
     packages=$(deps_list "$@") || return
     # shellcheck disable=SC2086
-    deps_add $packages
+    deps_add $packages || rc=$?
+    [ "$rc" != 3 ] && { [ "$rc" = 0 ] || [ $# = 0 ]; } || return 1
+    deps_have_apt || cause="there is no apt, so nothing is installed"
+    deps_refuse "$cause" "$(deps_lacking)" || return 1
+    [ "$rc" = 0 ] || echo "deps: the build can do without these packages"
 }
 
 [ "${BASH_SOURCE[0]}" != "$0" ] || deps_install "$@"

@@ -15,7 +15,7 @@ make_sysroot() {
     packages=$(deps_list | grep -e '-dev$' | grep -v mpi | xargs)
     [ "$(cat "$sysroot/packages" 2>/dev/null)" != "$packages" ] || return 0
     rm -rf --one-file-system "$sysroot"
-    mmdebstrap --quiet --variant=extract --architectures=arm64 --include="$packages libcunit1-dev" \
+    mmdebstrap --quiet --variant=extract --architectures=arm64 --include="$packages" \
         "$(. /etc/os-release && echo "$VERSION_CODENAME")" "$sysroot"
     find "$sysroot" -type l -lname '/*' | while read -r link; do
         ln -sfnr "$sysroot$(readlink "$link")" "$link"
