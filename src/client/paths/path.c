@@ -133,6 +133,15 @@ static int go_up(struct walk *walk)
     return rc;
 }
 
+/* Check the right to search the walk's directory. A removed one has no names. */
+static int may_search(const struct walk *walk)
+{
+    struct capstan_session *session = walk->session;
+    int rc = cli_may_search(session, walk->dir, walk->deadline_ns, walk->what);
+
+    return rc == -ESTALE ? fail(walk, -ENOENT) : rc;
+}
+
 /* Step into a name that is not the last. The first lease on it is short, so
  * that a command which ends at once holds up no rename for long. */
 static int go_down(struct walk *walk, const char *text, size_t len)
@@ -141,7 +150,7 @@ static int go_down(struct walk *walk, const char *text, size_t len)
     struct cli_name name = {.parent = walk->dir, .text = text, .len = len};
     struct cli_found found = {.want = 0};
     struct cli_dir dir;
-    int rc = cli_may_search(session, walk->dir, walk->deadline_ns, walk->what);
+    int rc = may_search(walk);
 
     if (rc != 0)
         return rc;
@@ -179,9 +188,7 @@ static int set_last(const struct walk *walk, const char *text, size_t len,
     name->len = len;
     name->is_slashed = text[len] == '/';
     name->is_cached = walk->is_cached;
-    return len > 0 ? cli_may_search(walk->session, walk->dir,
-                                    walk->deadline_ns, walk->what)
-                   : 0;
+    return len > 0 ? may_search(walk) : 0;
 }
 
 static bool is_dots(const char *text, size_t len)
