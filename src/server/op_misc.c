@@ -198,6 +198,7 @@ static void take_sums(struct srv_target *target)
     struct obj_stats stats;
 
     obj_stats(target->objects, &stats);
+    value[COUNTER_device_bytes_read] = stats.bytes_read;
     value[COUNTER_sums_mismatches] = stats.mismatches;
     value[COUNTER_sums_mended] = stats.mended;
     if (target->copies != NULL)

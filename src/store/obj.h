@@ -118,6 +118,9 @@ struct obj_io {
      * object is not as long as when it was sealed. */
     uint8_t state_out;
     uint32_t turn; /* sums.h, MARK; WRITE: of a fetch, or 0 */
+    /* sums.h, WRITE: NULL, or called once `memory` has the extent's present bytes,
+     * to change some of them. Others wait for its blocks meanwhile. */
+    obj_done_fn *patch;
     obj_done_fn *done;
     int64_t result;
     uint64_t bad_offset;   /* sums.h, -ERR_CORRUPT: of the block */
@@ -147,6 +150,7 @@ static inline uint64_t obj_next_data(const struct obj_io *io)
 
 /* What a store with sums counts since it was opened, and of now. */
 struct obj_stats {
+    uint64_t bytes_read;     /* of data, for reads and for partial writes */
     uint64_t mismatches;     /* blocks that did not fit their sum, and stay so */
     uint64_t mended;         /* blocks put right from another place */
     uint64_t bytes_resummed; /* of stale regions */

@@ -51,6 +51,8 @@ struct slot;
 struct slot_extent {
     struct obj_io io; /* first */
     struct slot *slot;
+    uint32_t packed_at; /* sieve.h: where its pieces begin in the slot */
+    uint32_t first_record, nrecords;
 };
 
 struct slot_move {
@@ -96,6 +98,8 @@ struct slot {
     struct slot *next;         /* in the free list or the line of the put-off */
     bool is_put_off;
     bool has_margins; /* no two extents share a page of the memory */
+    bool is_sieving;  /* sieve.h, as the next two */
+    uint32_t nrecords, images_end;
     struct slot_extent extents[SLOT_EXTENTS_MAX];
     struct slot_move moves[SLOT_MOVES_MAX];
 };

@@ -58,19 +58,21 @@ bool fragments_next(struct fragments *fragments, struct fragment *out)
         rc = pieces_next(&fragments->pieces, piece);
         assert(rc == 0); /* as it was when they were gathered */
     }
-    if (fragments->in_extent == io->length) {
+    if (!slot->is_sieving && fragments->in_extent == io->length) {
         io = &slot->extents[++fragments->extent].io;
         fragments->in_extent = 0;
     }
-    assert(piece->object == io->offset + fragments->in_extent);
+    assert(slot->is_sieving ||
+           piece->object == io->offset + fragments->in_extent);
     length = PROTO_FRAGMENT - piece->object % PROTO_FRAGMENT;
     if (length > piece->length)
         length = piece->length;
     out->object = piece->object;
     out->length = (uint32_t)length;
     out->number = fragments->number++;
-    out->memory = (char *)io->memory + fragments->in_extent;
-    out->extent = io;
+    out->memory = (slot->is_sieving ? slot->memory : (char *)io->memory) +
+                  fragments->in_extent;
+    out->extent = slot->is_sieving ? NULL : io;
     piece->object += length;
     piece->length -= length;
     fragments->in_extent += length;
@@ -96,7 +98,7 @@ void slot_place_sums(struct slot *slot)
     uint32_t *at = slot->sums;
     struct obj_io *io;
 
-    for (unsigned i = 0; i < slot->nextents; i++) {
+    for (unsigned i = 0; i < slot->nextents && !slot->is_sieving; i++) {
         io = &slot->extents[i].io;
         io->sums = at;
         at += block_of(io->offset + io->length - 1) - block_of(io->offset) + 1;
@@ -108,7 +110,7 @@ static bool ends_whole_block(const struct fragment *fragment)
 {
     uint64_t end = fragment->object + fragment->length;
 
-    return end % PROTO_FRAGMENT == 0 &&
+    return end % PROTO_FRAGMENT == 0 && fragment->extent != NULL &&
            end - PROTO_FRAGMENT >= fragment->extent->offset;
 }
 
@@ -174,8 +176,9 @@ static bool take_sum(struct job *job, const struct fragment *fragment,
                      uint32_t *crc_out)
 {
     const struct obj_io *io = fragment->extent;
-    uint64_t end = fragment->object + fragment->length - io->offset;
-    bool is_there = io->result >= 0 && end <= (uint64_t)io->result;
+    uint64_t end = fragment->object + fragment->length;
+    bool is_there = io != NULL && io->result >= 0 &&
+                    end - io->offset <= (uint64_t)io->result;
 
     if (is_there && fragment->length == PROTO_FRAGMENT) {
         *crc_out = *sum_of(fragment);

@@ -21,7 +21,7 @@ struct fragment {
     uint32_t length;             /* 1 .. PROTO_FRAGMENT */
     uint32_t number;             /* of the job's */
     char *memory;                /* in the slot */
-    const struct obj_io *extent; /* that it is part of */
+    const struct obj_io *extent; /* that it is part of; NULL if sieved */
 };
 
 struct fragments {

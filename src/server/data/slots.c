@@ -15,6 +15,7 @@
 #include "base/err.h"
 #include "server/data/data.h"
 #include "server/data/fragments.h"
+#include "server/data/sieve.h"
 #include "server/server.h"
 
 #include <assert.h>
@@ -88,6 +89,7 @@ static void add_extent(struct slot *slot, const struct piece *piece)
     extent->io.memory = slot->job->is_in_place ? (void *)slot->job->source
                                                : slot->memory + slot->fill;
     extent->io.sums = NULL;
+    extent->io.patch = NULL;
     extent->io.turn = slot->job->turn;
     extent->io.is_compared_later = slot->job->is_compared_later;
     extent->io.is_unchecked = slot->job->is_unchecked;
@@ -143,6 +145,21 @@ static uint32_t take(struct slot *slot, const struct piece *piece)
     return room;
 }
 
+/* As take(), for a sieving slot. */
+static uint32_t take_sieved(struct slot *slot, const struct piece *piece)
+{
+    bool is_inline = slot->job->is_inline;
+    bool is_new = !is_inline && !continues_move(slot, piece);
+
+    if ((is_new && slot->nmoves == SLOT_MOVES_MAX) || !sieve_take(slot, piece))
+        return 0;
+    if (is_new)
+        add_move(slot, piece);
+    if (!is_inline)
+        slot->moves[slot->nmoves - 1].length += (uint32_t)piece->length;
+    return (uint32_t)piece->length;
+}
+
 /* @return true when job->piece is set. */
 static bool next_piece(struct job *job)
 {
@@ -166,7 +183,7 @@ static void consume(struct slot *slot, uint32_t taken)
     struct job *job = slot->job;
 
     if (job->source != NULL) {
-        if (!job->is_in_place)
+        if (!job->is_in_place || slot->is_sieving)
             memcpy(slot->memory + slot->fill, job->source, taken);
         job->source += taken;
     }
@@ -190,7 +207,10 @@ bool slot_gather(struct slot *slot)
     if (job->has_sums)
         fragments_mark(slot);
     while (next_piece(job)) {
-        taken = take(slot, &job->piece);
+        if (slot->nextents == 0)
+            sieve_start(slot);
+        taken = slot->is_sieving ? take_sieved(slot, &job->piece)
+                                 : take(slot, &job->piece);
         if (taken == 0)
             break;
         consume(slot, taken);
@@ -225,20 +245,29 @@ static void extent_done(struct obj_io *io)
     else if (io->verb == OBJ_READ && (uint64_t)io->result < io->length)
         memset((char *)io->memory + io->result, 0,
                io->length - (size_t)io->result); /* cut short meanwhile */
+    if (slot->is_sieving && io->verb == OBJ_READ && job->rc == 0)
+        sieve_copy(io);
     if (--slot->waiting == 0)
         slot_go_on(slot);
 }
 
+static uint64_t extents_bytes(const struct slot *slot)
+{
+    uint64_t bytes = 0;
+
+    for (unsigned i = 0; i < slot->nextents; i++)
+        bytes += slot->extents[i].io.length;
+    return bytes;
+}
+
+/* The store counts what it reads. */
 static void count_extents(const struct slot *slot)
 {
     struct srv_target *target = slot->job->target;
     bool is_write = slot->job->verb == OBJ_WRITE;
 
-    for (unsigned i = 0; i < slot->nextents; i++)
-        srv_count(target,
-                  is_write ? COUNTER_device_bytes_written
-                           : COUNTER_device_bytes_read,
-                  slot->extents[i].io.length);
+    if (is_write)
+        srv_count(target, COUNTER_device_bytes_written, extents_bytes(slot));
     srv_count(target, is_write ? COUNTER_write_extents : COUNTER_read_extents,
               slot->nextents);
 }
@@ -256,7 +285,8 @@ void slot_start_extents(struct slot *slot)
         slot_put_off(slot);
         return;
     }
-    if (is_write && !space_take(&target->space, slot->fill,
+    if (is_write && !space_take(&target->space,
+                               slot->is_sieving ? extents_bytes(slot) : slot->fill,
                                clock_now(target->clock))) {
         job_fail(slot->job, space_code(&target->space), NULL);
         slot_go_on(slot);

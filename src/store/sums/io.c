@@ -13,7 +13,8 @@
  * The happy path of a write: blocks that keep some of their bytes are read and
  * compared first, unless the bytes that they lose are known to be zeros; the
  * sums of all blocks as they will be are computed; the caller's bytes are
- * written as they are; the sums are noted.
+ * written as they are; the sums are noted. A write with a patch reads its whole
+ * extent first.
  *
  * Where something does not fit or cannot be read, the span's blocks are taken
  * one by one, by way of the bounce buffer (mend.c).
@@ -84,6 +85,7 @@ static void get(struct sum_op *op, uint64_t offset, uint64_t end, char *memory)
     io->offset = offset;
     io->length = end - offset;
     io->memory = memory;
+    op->store->stats.bytes_read += io->length;
     store_submit(op->store, io);
 }
 
@@ -150,6 +152,7 @@ static void plan_read(const struct sum_op *op, struct read_plan *plan)
 }
 
 static void read_span(struct sum_op *op);
+static void write_patched(struct sum_op *op);
 
 /* The sums of whole blocks, for a caller who compares. @return where the blocks
  * that are left begin. */
@@ -268,7 +271,8 @@ static void start_reads(struct sum_op *op)
         op->transfers[i].io.length = 0;
     op->step = read_check;
     if (plan.is_bounced) {
-        op->takes_riders = plan.past - plan.first == SUMS_BLOCK;
+        op->takes_riders =
+            op->user->verb == OBJ_READ && plan.past - plan.first == SUMS_BLOCK;
         get(op, plan.first, plan.past, op->bounce);
         return;
     }
@@ -289,6 +293,8 @@ static void read_span(struct sum_op *op)
     op->step = read_span;
     if (op->rc != 0)
         fail(op);
+    else if (op->at == op->end && op->user->verb == OBJ_WRITE)
+        write_patched(op);
     else if (op->at == op->end)
         op_end(op, (int64_t)(op->end - op->user->offset));
     else if (next_span(op))
@@ -539,6 +545,18 @@ static void write_span(struct sum_op *op)
     }
 }
 
+/* The bytes that the object has of the extent, up to op->end, are in memory. */
+static void write_patched(struct sum_op *op)
+{
+    uint64_t end = op->user->offset + op->user->length;
+
+    memset(memory_at(op, op->end), 0, end - op->end);
+    op->user->patch(op->user);
+    op->at = op->user->offset;
+    op->end = end;
+    write_span(op);
+}
+
 void write_start(struct sum_op *op)
 {
     if (op->user->is_repair) {
@@ -548,5 +566,10 @@ void write_start(struct sum_op *op)
     op->at = op->user->offset;
     op->end = op->at + op->user->length;
     op->object->writes++;
-    write_span(op);
+    if (op->user->patch == NULL) {
+        write_span(op);
+        return;
+    }
+    op->end = greatest(op->at, least(op->end, op->object->size));
+    read_span(op);
 }

@@ -87,7 +87,7 @@ bool writes_join(struct sum_op *op, bool keeps_block)
     put_bytes(op, op, block);
     for (other = op->next; other != NULL; other = other->next)
         if (other->user->verb == OBJ_WRITE && !other->user->is_repair &&
-            !other->is_active && other != task &&
+            other->user->patch == NULL && !other->is_active && other != task &&
             other->user->turn == op->user->turn &&
             is_within(other->user, block))
             join(op, other, block);
