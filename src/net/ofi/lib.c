@@ -18,8 +18,8 @@
  *    child use, and have no call that forgets them;
  *  - one with soft RoCE, which needs a variable that the program's MPI must not
  *    see;
- *  - one with threads that wants shared receive queues, since it cannot set the
- *    variables for them.
+ *  - one with threads that wants shared receive queues, since its MPI may have
+ *    started libfabric without the variables for them.
  *
  * Possible failure modes are: no such library, a version of a function that it
  * does not have, no namespace left for a copy. It stays loaded for the life of
@@ -125,6 +125,38 @@ static void take_less_memory(setenv_fn *set)
     set(RXM_RECEIVES, RXM_RECEIVES_COUNT, 0);
 }
 
+/*
+ * As setenv() without overwriting, beside threads that may call getenv(). They go
+ * on reading the old array, which setenv() could free.
+ */
+static int add_variable(const char *name, const char *value, int overwrite)
+{
+    static struct added {
+        struct added *before; /* nothing here is ever freed */
+        char text[64];
+        char *variables[];
+    } *last;
+    struct added *added;
+    char **old = environ;
+    size_t n = 0;
+
+    if (getenv(name) != NULL)
+        return 0;
+    while (old != NULL && old[n] != NULL)
+        n++;
+    added = calloc(1, sizeof(*added) + (n + 2) * sizeof(*old));
+    if (added == NULL)
+        return -1;
+    snprintf(added->text, sizeof(added->text), "%s=%s", name, value);
+    added->variables[n] = added->text;
+    while (n-- > 0)
+        added->variables[n] = old[n];
+    added->before = last;
+    last = added;
+    __atomic_store_n(&environ, added->variables, __ATOMIC_RELEASE);
+    return 0;
+}
+
 static bool has_software_device(void)
 {
     struct rdma_port ports[RDMA_PORTS_MAX];
@@ -192,8 +224,8 @@ static void load(struct loaded *loaded)
 
     if (name == NULL || name[0] == '\0')
         name = LIBRARY;
-    if (!is_private && __libc_single_threaded) /* else setenv() is unsafe */
-        take_less_memory(setenv);
+    if (!is_private)
+        take_less_memory(__libc_single_threaded ? setenv : add_variable);
     ofi_signals_keep(&kept);
     handle = is_private ? dlmopen(LM_ID_NEWLM, name, RTLD_NOW | RTLD_LOCAL)
                         : dlopen(name, RTLD_NOW | RTLD_LOCAL);

@@ -12,11 +12,11 @@
 #include "base/unit.h"
 
 #include <dlfcn.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/single_threaded.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -148,14 +148,28 @@ static int share_buffers(void)
 {
     struct net *net;
 
-    if (!__libc_single_threaded)
-        return 0; /* ThreadSanitizer has a thread in children */
     unsetenv(SHARED);
     unsetenv(RECEIVES);
     if (open_endpoint(&net) != 0)
         return 2;
     net_close(net);
     return is_set(SHARED, "1") && is_set(RECEIVES, "1024") ? 0 : 3;
+}
+
+static void *do_nothing(void *unused)
+{
+    return NULL;
+}
+
+/* As in an MPI program, where setenv() is unsafe. */
+static int share_beside_threads(void)
+{
+    pthread_t thread;
+
+    if (pthread_create(&thread, NULL, do_nothing, NULL) != 0)
+        return 1;
+    pthread_join(thread, NULL);
+    return share_buffers();
 }
 
 /* 1024 for each connection would be 16 MiB for each. */
@@ -174,6 +188,7 @@ static int keep_own_buffers(void)
 static void test_connections_share_few_buffers(void)
 {
     see_apart(share_buffers);
+    see_apart(share_beside_threads);
 }
 
 static void test_users_settings_stay(void)
