@@ -47,6 +47,13 @@ struct capstan_cluster {
 void capstan_session_cluster(const struct capstan_session *session,
                              struct capstan_cluster *cluster_out);
 
+/** The same from a cluster file (NULL: the default one), without a network.
+ *  @param file_out  that file's absolute path, for a later session; free() it.
+ *  @return 0, or the code with which capstan_session_open() would refuse it. */
+int capstan_cluster_identify(const char *cluster_file,
+                             struct capstan_cluster *cluster_out,
+                             char **file_out);
+
 /** How callers prove who they are, as the cluster file says: "none", "secret" or
  *  "munge". */
 const char *capstan_session_auth(const struct capstan_session *session);

@@ -152,6 +152,24 @@ void capstan_pass_tell(struct capstan_session *session, uint64_t ino,
 /** Show it from now on. @return 0, -EINVAL (not such a text). */
 int capstan_pass_take(struct capstan_session *session, const char *text);
 
+/*
+ * An open file, as another process of the same user and release may open it, on
+ * any host of the same architecture. No server is asked, and the file need not have
+ * its name any more. Copy it as bytes.
+ */
+struct capstan_handle {
+    uint64_t opaque[64];
+};
+
+void capstan_file_handle(const struct capstan_file *file,
+                         struct capstan_handle *handle_out);
+
+/** Open it for the same access. @param path  for messages.
+ *  @return 0, -EINVAL (no handle of this cluster and release), -ENOMEM. */
+int capstan_handle_open(struct capstan_session *session, const char *path,
+                        const struct capstan_handle *handle,
+                        struct capstan_file **file_out);
+
 /** Make a file and open it; with neither EXCL nor an obstacle, open what is
  *  there. @param layout  its mode counts. @return 0, -EEXIST (EXCL), and as
  *  capstan_inode_open(). */

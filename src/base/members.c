@@ -90,9 +90,9 @@ uint64_t members_digest(const struct members *members)
 /* Find the next id whose membership equals `is_in`; TARGETS_MAX if none. */
 static unsigned next(const struct members *members, unsigned from, bool is_in)
 {
-    while (from < TARGETS_MAX && members_has(members, from) != is_in)
+    while (from / 8 < members->len && members_has(members, from) != is_in)
         from++;
-    return from;
+    return is_in && from / 8 >= members->len ? TARGETS_MAX : from;
 }
 
 /* Format targets as "1-4, 7". A long list is cut, and ends with its count. */

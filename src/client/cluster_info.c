@@ -9,6 +9,7 @@
  * counters or more; those that both know are told.
  */
 #include "client/session/call.h"
+#include "client/seek.h"
 
 #include "base/mem.h"
 #include "proto/counters.h"
@@ -55,14 +56,36 @@ void capstan_target_primary(const struct capstan_session *session, size_t index,
         describe(copy, target_out);
 }
 
-void capstan_session_cluster(const struct capstan_session *session,
-                             struct capstan_cluster *cluster_out)
+static void identify(const struct members *members,
+                     struct capstan_cluster *cluster_out)
 {
-    const struct members *members = &session->cluster->members;
-
     static_assert(sizeof(cluster_out->text) >= MEMBERS_TEXT_MAX, "room");
     cluster_out->digest = members_digest(members);
     members_text(members, cluster_out->text);
+}
+
+void capstan_session_cluster(const struct capstan_session *session,
+                             struct capstan_cluster *cluster_out)
+{
+    identify(&session->cluster->members, cluster_out);
+}
+
+int capstan_cluster_identify(const char *cluster_file,
+                             struct capstan_cluster *cluster_out,
+                             char **file_out)
+{
+    char text[CLUSTER_TEXT_MAX], *file = cli_seek_path(cluster_file);
+    struct cluster *cluster;
+    int rc = file != NULL ? cluster_load(file, &cluster, text) : -ENOMEM;
+
+    if (rc != 0) {
+        free(file);
+        return rc;
+    }
+    identify(&cluster->members, cluster_out);
+    cluster_destroy(&cluster);
+    *file_out = file;
+    return 0;
 }
 
 const char *capstan_session_auth(const struct capstan_session *session)

@@ -28,18 +28,27 @@ struct cli_seek {
     struct cluster *found;
 };
 
+char *cli_seek_path(const char *file)
+{
+    char path[PATH_MAX], cwd[PATH_MAX] = "", *whole;
+
+    cluster_path(file, path);
+    if (path[0] != '/' && getcwd(cwd, sizeof(cwd)) == NULL)
+        cwd[0] = '\0';
+    if (asprintf(&whole, "%s%s%s", cwd, cwd[0] ? "/" : "", path) < 0)
+        return NULL;
+    return whole;
+}
+
 struct cli_seek *cli_seek_create(const char *file,
                                  const struct auth_secret *secret)
 {
     struct cli_seek *seek = mem_calloc(1, sizeof(*seek));
-    char path[PATH_MAX], cwd[PATH_MAX] = "";
 
     if (seek == NULL)
         return NULL;
-    cluster_path(file, path);
-    if (path[0] != '/' && getcwd(cwd, sizeof(cwd)) == NULL)
-        cwd[0] = '\0';
-    if (asprintf(&seek->file, "%s%s%s", cwd, cwd[0] ? "/" : "", path) < 0) {
+    seek->file = cli_seek_path(file);
+    if (seek->file == NULL) {
         free(seek);
         return NULL;
     }

@@ -29,6 +29,10 @@ struct cli_seek *cli_seek_create(const char *file,
  */
 void cli_seek_destroy(struct cli_seek **seek_p, bool is_ours);
 
+/** Return the absolute path of a cluster file, or for NULL of the default one.
+ *  The caller frees it. @return NULL without memory. */
+char *cli_seek_path(const char *file);
+
 rpc_seek_fn cli_seek;
 
 #endif

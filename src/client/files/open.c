@@ -14,6 +14,7 @@
 
 #include "base/mem.h"
 #include "base/own_xattrs.h"
+#include "base/release.h"
 #include "client/files/names.h"
 #include "client/files/unseal.h"
 #include "client/io/blocks.h"
@@ -22,6 +23,7 @@
 
 #include <capstan/inode.h>
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <utlist.h>
@@ -459,4 +461,55 @@ int capstan_opened_open(struct capstan_session *session,
 {
     flags &= CAPSTAN_OPEN_READ | CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_NOSYNC;
     return open_known(session, "inode", &opened->inode, flags, 0, file_out);
+}
+
+/* The contents of a struct capstan_handle. */
+struct handle {
+    uint64_t cluster;
+    uint32_t release;
+    uint32_t flags;
+    bool is_set_id;
+    char pass[CAPSTAN_PASS_MAX];
+    struct inode inode;
+};
+
+static_assert(sizeof(struct handle) <= sizeof(struct capstan_handle), "room");
+
+void capstan_file_handle(const struct capstan_file *file,
+                         struct capstan_handle *handle_out)
+{
+    struct handle handle;
+
+    memset(&handle, 0, sizeof(handle));
+    handle.cluster = file->session->cluster->id;
+    handle.release = release_number();
+    handle.flags = file->flags &
+                   (CAPSTAN_OPEN_READ | CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_NOSYNC);
+    handle.is_set_id = file->is_set_id;
+    handle.inode = file->inode;
+    capstan_pass_tell(file->session, file->inode.ino, handle.flags, handle.pass);
+    memset(handle_out, 0, sizeof(*handle_out));
+    memcpy(handle_out, &handle, sizeof(handle));
+}
+
+int capstan_handle_open(struct capstan_session *session, const char *path,
+                        const struct capstan_handle *handle,
+                        struct capstan_file **file_out)
+{
+    struct handle known;
+    int rc;
+
+    memcpy(&known, handle, sizeof(known));
+    if (known.release != release_number() ||
+        known.cluster != session->cluster->id ||
+        known.inode.layout.width > LAYOUT_WIDTH_MAX ||
+        known.pass[CAPSTAN_PASS_MAX - 1] != '\0')
+        return cli_fail(session, -EINVAL,
+                        "%s: no handle of this cluster and release", path);
+    rc = capstan_pass_take(session, known.pass);
+    if (rc == 0)
+        rc = open_known(session, path, &known.inode, known.flags, 0, file_out);
+    if (rc == 0)
+        (*file_out)->is_set_id = known.is_set_id;
+    return rc;
 }
