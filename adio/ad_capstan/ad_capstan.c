@@ -6,13 +6,15 @@
  * of a cluster share it, and it stays until finalize(), since finding a fabric
  * takes longer than reading many a file. Lists of runs go to the library as they
  * are. A path of the machine that lies on a mount is one in the cluster that is
- * mounted there.
+ * mounted there. A rank that leaves its bytes to its node's leaders opens neither
+ * session nor file: it keeps rank 0's handle until it needs them.
  *
  * Possible failure modes are the library's: its code and its text, which names
  * path, server and cause, become the adio error.
  */
 #include "adio/ad_capstan/priv.h"
 
+#include "base/crc32c.h"
 #include "base/mem.h"
 #include "base/own_xattrs.h"
 
@@ -60,7 +62,6 @@ static int place_of(find_fn *find, const char *path,
 static int prepare_at(find_fn *find, const char *path,
                       struct adio_place *place_out, struct adio_error *error)
 {
-    struct capstan_session *session;
     struct capstan_cluster cluster;
     struct capstan_place place;
     int rc = place_of(find, path, &place, error);
@@ -68,9 +69,8 @@ static int prepare_at(find_fn *find, const char *path,
     if (rc != 0)
         return rc;
     adc_enter();
-    rc = adc_session_need(path, place.cluster_file, &session, error);
+    rc = adc_identify(path, place.cluster_file, &cluster, error);
     if (rc == 0) {
-        capstan_session_cluster(session, &cluster);
         place_out->digest = cluster.digest;
         snprintf(place_out->text, sizeof(place_out->text), "%s", cluster.text);
     }
@@ -88,6 +88,29 @@ static int ad_prepare_mounted(const char *path, struct adio_place *place_out,
                               struct adio_error *error)
 {
     return prepare_at(capstan_place_find, path, place_out, error);
+}
+
+static void connect_at(find_fn *find, const char *path)
+{
+    struct capstan_session *session;
+    struct adio_error ignored;
+    struct capstan_place place;
+
+    if (place_of(find, path, &place, &ignored) != 0)
+        return;
+    adc_enter();
+    adc_session_need(path, place.cluster_file, &session, &ignored);
+    adc_leave();
+}
+
+static void ad_connect(const char *path)
+{
+    connect_at(NULL, path);
+}
+
+static void ad_connect_mounted(const char *path)
+{
+    connect_at(capstan_place_find, path);
 }
 
 static unsigned open_flags(unsigned flags)
@@ -151,6 +174,44 @@ static int open_at(struct adc_opened *opened, const struct capstan_place *place,
     return rc;
 }
 
+static_assert(sizeof(struct adc_handle) <= sizeof(struct adio_handle), "room");
+
+static void ad_share(struct adio_file *file, struct adio_handle *handle_out)
+{
+    const struct adc_opened *opened = file->driver_data;
+    struct adc_handle handle = {.name = opened->name};
+    struct capstan_file_layout layout;
+
+    adc_enter();
+    capstan_file_handle(opened->file, &handle.file);
+    capstan_file_layout(opened->file, &layout);
+    adc_leave();
+    handle.stripe_size = layout.stripe_size;
+    handle.width = layout.width;
+    memcpy(handle_out, &handle, sizeof(handle));
+}
+
+/* Keep rank 0's handle, if the same user has named the same path.
+ * @return false: this rank must open the file itself. */
+static bool defer(struct adc_opened *opened, const struct capstan_place *place,
+                  const struct adio_create *create)
+{
+    struct adc_handle handle;
+
+    opened->name = (uint64_t)geteuid() << 32 |
+                   crc32c(0, place->path, strlen(place->path));
+    if (create == NULL || create->handle == NULL)
+        return false;
+    memcpy(&handle, create->handle, sizeof(handle));
+    if (handle.name == opened->name)
+        opened->deferred = mem_calloc(1, sizeof(*opened->deferred));
+    if (opened->deferred == NULL)
+        return false;
+    *opened->deferred = (struct adc_deferred){handle, *place};
+    opened->forks = adc_forks();
+    return true;
+}
+
 /* Servers do not know that a mount is read-only. @return 0 or -EROFS. */
 static int check_writable(const struct capstan_place *place, const char *path,
                           struct adio_error *error)
@@ -189,7 +250,7 @@ static int open_any(find_fn *find, struct adio_file *file, const char *path,
     rc = place_of(find, path, &place, error);
     if (rc == 0 && (flags & ADIO_WRITE))
         rc = check_writable(&place, path, error);
-    if (rc == 0)
+    if (rc == 0 && !defer(opened, &place, create))
         rc = open_at(opened, &place, path, open_flags(flags), &layout, error);
     if (rc == 0 && (flags & ADIO_WRITE) && place.cluster_file[0] != '\0')
         opened->mount_path = realpath(path, NULL);
@@ -219,9 +280,10 @@ static int ad_close(struct adio_file *file, struct adio_error *error)
     int rc;
 
     adc_enter();
-    rc = capstan_file_close(&opened->file);
+    rc = adc_is_deferred(file) ? 0 : capstan_file_close(&opened->file);
     rc = adc_leave_with(file, adc_is_inherited(file) ? 0 : rc, error);
     file->driver_data = NULL;
+    free(opened->deferred);
     free(opened->mount_path);
     free(opened);
     return rc;
@@ -303,7 +365,8 @@ static int ad_get_size(struct adio_file *file, uint64_t *size_out,
 static int ad_resize(struct adio_file *file, uint64_t size,
                      struct adio_error *error)
 {
-    adc_enter();
+    if (adc_enter_file(file, COLL_WRITE, error) != 0)
+        return error->code;
     return adc_leave_with(
         file, capstan_file_truncate(adc_file(file), size), error);
 }
@@ -311,7 +374,8 @@ static int ad_resize(struct adio_file *file, uint64_t size,
 static int ad_allocate(struct adio_file *file, uint64_t size,
                        struct adio_error *error)
 {
-    adc_enter();
+    if (adc_enter_file(file, COLL_WRITE, error) != 0)
+        return error->code;
     return adc_leave_with(
         file, capstan_file_allocate(adc_file(file), 0, size, 0), error);
 }
@@ -321,7 +385,8 @@ static int ad_flush(struct adio_file *file, struct adio_error *error)
     int rc;
 
     adc_enter();
-    rc = adc_leave_with(file, capstan_file_sync(adc_file(file)), error);
+    rc = adc_is_deferred(file) ? 0 : capstan_file_sync(adc_file(file));
+    adc_leave_with(file, rc, error);
     refresh_mount(file);
     return rc;
 }
@@ -331,7 +396,8 @@ static_assert(ADIO_WRITTEN_WORDS == CAPSTAN_UNSYNCED_WORDS, "word for word");
 static void ad_written(struct adio_file *file, struct adio_written *written_out)
 {
     adc_enter();
-    capstan_unsynced_take(adc_file(file), written_out->word);
+    if (!adc_is_deferred(file))
+        capstan_unsynced_take(adc_file(file), written_out->word);
     adc_leave();
     if (file->rank != 0) /* rank 0 does it in ad_flush() */
         refresh_mount(file);
@@ -347,10 +413,16 @@ static void ad_written_by(struct adio_file *file,
 
 static void ad_layout(struct adio_file *file, struct adio_layout *layout_out)
 {
+    const struct adc_opened *opened = file->driver_data;
     struct capstan_file_layout layout;
 
     adc_enter();
-    capstan_file_layout(adc_file(file), &layout);
+    if (adc_is_deferred(file)) {
+        layout.stripe_size = opened->deferred->handle.stripe_size;
+        layout.width = (uint16_t)opened->deferred->handle.width;
+    } else {
+        capstan_file_layout(opened->file, &layout);
+    }
     adc_leave();
     layout_out->stripe_size = layout.stripe_size;
     layout_out->width = layout.width;
@@ -359,7 +431,7 @@ static void ad_layout(struct adio_file *file, struct adio_layout *layout_out)
     layout_out->large_piece = LARGE_PIECE;
 }
 
-#define DRIVER(open_, delete_, prepare_, open_many_, prefetch_)                \
+#define DRIVER(open_, delete_, prepare_, open_many_, prefetch_, connect_)      \
     {                                                                          \
         .name = "capstan",                                                     \
         .features = ADIO_FEATURE_SHARED_POINTER | ADIO_FEATURE_FLUSH_ALL,      \
@@ -377,13 +449,14 @@ static void ad_layout(struct adio_file *file, struct adio_layout *layout_out)
         .open_many = open_many_, .igather = adc_igather,                       \
         .test_gather = adc_test_gather, .progress = adc_progress,              \
         .source_of = adc_source_of,                                            \
-        .prefetch = prefetch_,                                                 \
+        .prefetch = prefetch_, .connect = connect_, .share = ad_share,         \
     }
 
 const struct adio_driver *ad_capstan(void)
 {
     static const struct adio_driver driver =
-        DRIVER(ad_open, ad_delete, ad_prepare, adc_open_many, ad_prefetch);
+        DRIVER(ad_open, ad_delete, ad_prepare, adc_open_many, ad_prefetch,
+               ad_connect);
 
     return &driver;
 }
@@ -394,7 +467,7 @@ const struct adio_driver *ad_capstan_mounted(const char *path, bool is_name)
 {
     static const struct adio_driver driver =
         DRIVER(ad_open_mounted, ad_delete_mounted, ad_prepare_mounted, NULL,
-               ad_prefetch_mounted);
+               ad_prefetch_mounted, ad_connect_mounted);
     struct capstan_place place;
 
     if ((is_name ? capstan_place_find_name : capstan_place_find)(path,

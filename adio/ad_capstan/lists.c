@@ -8,6 +8,7 @@
 #include "base/mem.h"
 
 #include <errno.h>
+#include <sched.h>
 #include <string.h>
 
 struct adio_io {
@@ -105,7 +106,7 @@ int adc_submit(struct adio_file *file, enum coll_verb verb,
 {
     struct adio_io *io;
 
-    if (adc_is_inherited(file)) {
+    if (adc_is_inherited(file) || adc_is_deferred(file)) {
         if (adc_enter_file(file, verb, error) != 0)
             return error->code;
         adc_leave();
@@ -191,6 +192,10 @@ void adc_sleep(struct adio_file *file)
 
 void adc_idle(struct adio_file *file)
 {
+    if (adc_is_deferred(file)) {
+        sched_yield();
+        return;
+    }
     adc_enter();
     capstan_session_wait(adc_session(file), ADC_IDLE_US);
     adc_leave();

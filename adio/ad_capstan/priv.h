@@ -13,16 +13,34 @@
 #include "adio/common/adio.h"
 
 #include <capstan/background.h>
+#include <capstan/cluster.h>
 #include <capstan/file.h>
+#include <capstan/inode.h>
+#include <capstan/place.h>
 
 #define ADC_SLEEP_US                                                           \
     10000               /* a timer beyond the kernel's next tick costs less */
 #define ADC_IDLE_US 100 /* longest wait between two tests of a request */
 
+/* The contents of a struct adio_handle. */
+struct adc_handle {
+    struct capstan_handle file;
+    uint64_t name; /* as in struct adc_opened */
+    uint32_t stripe_size, width;
+};
+
+/* A file that this rank opens when it first needs it. */
+struct adc_deferred {
+    struct adc_handle handle;
+    struct capstan_place place;
+};
+
 /* An open file of this driver; driver_data points to it. */
 struct adc_opened {
     struct capstan_file *file;
     struct capstan_session *session;
+    struct adc_deferred *deferred; /* atomic; if set, the last two are NULL */
+    uint64_t name;                 /* a hash of the user and the path */
     char *mount_path;    /* of a file that is written past a mount; else NULL */
     unsigned nsubmitted; /* transfers that have not ended; atomic */
     unsigned forks;      /* adc_forks() when it was opened */
@@ -36,6 +54,12 @@ static inline struct capstan_file *adc_file(struct adio_file *file)
 static inline struct capstan_session *adc_session(struct adio_file *file)
 {
     return ((struct adc_opened *)file->driver_data)->session;
+}
+
+static inline bool adc_is_deferred(struct adio_file *file)
+{
+    return __atomic_load_n(&((struct adc_opened *)file->driver_data)->deferred,
+                           __ATOMIC_ACQUIRE) != NULL;
 }
 
 /* --- sessions.c --- */
@@ -53,13 +77,18 @@ void adc_progress(void);
 unsigned adc_forks(void);
 bool adc_is_inherited(struct adio_file *file);
 
-/** As adc_enter(), to use a file. A child of fork opens its parent's file again, to
- *  read it. @return 0, or a code with the error set and the lock released. */
+/** As adc_enter(), to use a file. It opens a deferred file, and in a child of fork
+ *  its parent's file again, to read it.
+ *  @return 0, or a code with the error set and the lock released. */
 int adc_enter_file(struct adio_file *file, enum coll_verb verb,
                    struct adio_error *error);
 
 /** Return the background of the sessions, which is made on first use. */
 struct capstan_background *adc_background(void);
+
+/** Tell which cluster a file names, without opening a session for it; locked. */
+int adc_identify(const char *path, const char *cluster_file,
+                 struct capstan_cluster *cluster_out, struct adio_error *error);
 
 /** Get this process's session with a cluster, opened on first use; locked. */
 int adc_session_need(const char *path, const char *cluster_file,

@@ -25,7 +25,9 @@
  */
 struct link {
     struct link *next;
-    struct capstan_session *session;
+    struct capstan_session *session; /* NULL until it is needed */
+    struct capstan_cluster cluster;  /* without one: as its file has said */
+    char *found; /* that file, wherever the program has gone since; or NULL */
     char cluster_file[]; /* "": the default */
 };
 
@@ -187,49 +189,82 @@ int adc_leave_with(struct adio_file *file, int code, struct adio_error *error)
     return code;
 }
 
-static struct link *new_link(const char *cluster_file)
+/* Find a cluster's link, or add it. @return NULL without memory. */
+static struct link *link_of(const char *cluster_file)
 {
-    struct link *link = mem_calloc(1, sizeof(*link) + strlen(cluster_file) + 1);
+    struct link *link = shared.links;
 
+    while (link != NULL && strcmp(link->cluster_file, cluster_file) != 0)
+        link = link->next;
     if (link != NULL)
-        memcpy(link->cluster_file, cluster_file, strlen(cluster_file) + 1);
+        return link;
+    link = mem_calloc(1, sizeof(*link) + strlen(cluster_file) + 1);
+    if (link == NULL)
+        return NULL;
+    memcpy(link->cluster_file, cluster_file, strlen(cluster_file) + 1);
+    LL_PREPEND(shared.links, link);
     return link;
+}
+
+static const char *file_of(const struct link *link)
+{
+    if (link->found != NULL)
+        return link->found;
+    return link->cluster_file[0] != '\0' ? link->cluster_file : NULL;
+}
+
+static int open_session(struct link *link, const char *path,
+                        struct adio_error *error)
+{
+    struct capstan_options options = CAPSTAN_OPTIONS_INIT;
+    int rc;
+
+    options.cluster_file = file_of(link);
+    rc = capstan_session_open(&options, &link->session);
+    if (rc != 0)
+        return adc_fail_in(NULL, path, rc, error);
+    rc = capstan_background_add(adc_background(), link->session);
+    if (rc == 0)
+        return 0;
+    capstan_session_close(&link->session);
+    return adio_error_set(error, rc, "%s: session", path);
 }
 
 int adc_session_need(const char *path, const char *cluster_file,
                      struct capstan_session **session_out,
                      struct adio_error *error)
 {
-    struct capstan_options options = CAPSTAN_OPTIONS_INIT;
-    struct link *link = shared.links;
+    struct link *link = link_of(cluster_file);
     int rc = -ENOMEM;
 
-    while (link != NULL && strcmp(link->cluster_file, cluster_file) != 0)
-        link = link->next;
-    if (link == NULL) {
-        link = new_link(cluster_file);
-        if (link == NULL) {
-            adio_error_set(error, rc, "%s: session", path);
-            return rc;
-        }
-        if (*cluster_file != '\0')
-            options.cluster_file = link->cluster_file;
-        rc = capstan_session_open(&options, &link->session);
-        if (rc != 0) {
-            free(link);
-            return adc_fail_in(NULL, path, rc, error);
-        }
-        rc = capstan_background_add(adc_background(), link->session);
-        if (rc != 0) {
-            capstan_session_close(&link->session);
-            free(link);
-            return adio_error_set(error, rc, "%s: session", path);
-        }
-        link->next = shared.links;
-        shared.links = link;
+    if (link == NULL)
+        adio_error_set(error, rc, "%s: session", path);
+    else
+        rc = link->session != NULL ? 0 : open_session(link, path, error);
+    if (rc == 0)
+        *session_out = link->session;
+    return rc;
+}
+
+/* If the file cannot be read, the attempt at a session says why. */
+int adc_identify(const char *path, const char *cluster_file,
+                 struct capstan_cluster *cluster_out, struct adio_error *error)
+{
+    struct link *link = link_of(cluster_file);
+    struct capstan_session *session;
+    int rc;
+
+    if (link != NULL && link->session == NULL &&
+        (link->found != NULL ||
+         capstan_cluster_identify(file_of(link), &link->cluster,
+                                  &link->found) == 0)) {
+        *cluster_out = link->cluster;
+        return 0;
     }
-    *session_out = link->session;
-    return 0;
+    rc = adc_session_need(path, cluster_file, &session, error);
+    if (rc == 0)
+        capstan_session_cluster(session, cluster_out);
+    return rc;
 }
 
 unsigned adc_forks(void)
@@ -270,18 +305,40 @@ static int inherit(struct adio_file *file, struct adio_error *error)
     return 0;
 }
 
+/* Open a file by rank 0's handle. Locked. */
+static int open_deferred(struct adio_file *file, struct adio_error *error)
+{
+    struct adc_opened *opened = file->driver_data;
+    struct adc_deferred *deferred = opened->deferred;
+    struct capstan_session *session;
+    int rc = adc_session_need(file->path, deferred->place.cluster_file,
+                              &session, error);
+
+    if (rc != 0)
+        return rc;
+    rc = capstan_handle_open(session, deferred->place.path,
+                             &deferred->handle.file, &opened->file);
+    if (rc != 0)
+        return adc_fail_in(session, file->path, rc, error);
+    opened->session = session;
+    __atomic_store_n(&opened->deferred, NULL, __ATOMIC_RELEASE);
+    free(deferred);
+    return 0;
+}
+
 int adc_enter_file(struct adio_file *file, enum coll_verb verb,
                    struct adio_error *error)
 {
     int rc = 0;
 
     adc_enter();
-    if (adc_is_inherited(file))
-        rc = verb == COLL_READ
-                 ? inherit(file, error)
-                 : adc_fail_with(
-                       "a child of fork can only read its parent's files",
-                       file->path, -EPERM, error);
+    if (adc_is_inherited(file) && verb == COLL_WRITE)
+        rc = adc_fail_with("a child of fork can only read its parent's files",
+                           file->path, -EPERM, error);
+    else if (adc_is_deferred(file))
+        rc = open_deferred(file, error);
+    else if (adc_is_inherited(file))
+        rc = inherit(file, error);
     if (rc != 0)
         adc_leave();
     return rc;
@@ -294,6 +351,7 @@ void adc_finalize(void)
         struct link *link = shared.links;
 
         shared.links = link->next;
+        free(link->found);
         free(link);
     }
 }

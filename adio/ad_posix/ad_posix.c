@@ -194,6 +194,18 @@ static int posix_flush(struct adio_file *file, struct adio_error *error)
     return adio_error_set(error, -errno, "%s: sync", file->path);
 }
 
+/* NFS and its like trust their cached size and pages until the next open. */
+static void posix_refresh(struct adio_file *file)
+{
+    struct statx st;
+
+    if (posix_of(file)->fs != POSIX_FS_ANYWHERE)
+        return;
+    statx(fd_of(file), "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC,
+          STATX_SIZE | STATX_MTIME, &st);
+    posix_fadvise(fd_of(file), 0, 0, POSIX_FADV_DONTNEED);
+}
+
 static int start_io(struct adio_file *file, bool is_write,
                     const struct run *runs, size_t nruns,
                     struct adio_io **io_out, struct adio_error *error)
@@ -351,6 +363,7 @@ const struct adio_driver *ad_posix(void)
         .resize = posix_resize,
         .allocate = posix_allocate,
         .flush = posix_flush,
+        .refresh = posix_refresh,
         .layout = posix_layout,
         .ireadlist = posix_ireadlist,
         .iwritelist = posix_iwritelist,

@@ -50,8 +50,9 @@ bool coll_ahead_is_expected(const struct coll_op *op)
 static bool has_large_pieces(const struct coll_op *op,
                              const struct coll_summary *sum)
 {
-    bool is_remote_read =
-        op->verb == COLL_READ && op->context->nodes.nnodes > 1;
+    const struct coll_nodes *nodes = &op->context->nodes;
+    bool is_remote_read = op->verb == COLL_READ && nodes->nnodes > 1 &&
+                          nodes->nnodes == nodes->size;
 
     return sum->blocks == 0 ||
            sum->bytes / sum->blocks >=

@@ -11,9 +11,9 @@
  *      twice, else share;
  *   6. the rest: two-phase.
  *
- * On one node 3 goes through shared memory (stream.c), and so does 6 when
- * the ranks together want every byte of a range; or each rank writes a part of
- * what all write (cover.c).
+ * Two-phase begins within each node, whose ranks unite their lists. The nodes'
+ * lists are then classified in turn: their leaders go straight to storage, or
+ * exchange with aggregators. On one node, 3 takes that way too.
  *
  * Possible failure modes: none of its own. A wrong guess costs time, never
  * correctness: each strategy is right for every access.
@@ -23,9 +23,8 @@
 #include "adio/coll/ahead.h"
 #include "adio/coll/core/combine.h"
 #include "adio/coll/core/memory.h"
-#include "adio/coll/shm/cover.h"
-#include "adio/coll/shm/overlap.h"
-#include "adio/coll/shm/ring.h"
+#include "adio/coll/shm/stream.h"
+#include "adio/coll/shm/unite.h"
 #include "adio/coll/twophase/exchange.h"
 
 #include <stdio.h>
@@ -34,6 +33,8 @@
 #define LARGE_DEFAULT (64u << 10) /* bytes a block, on average */
 #define RING_WRITE_PIECE (64u << 10)
 #define BUFFER_DEFAULT (16u << 20)
+#define READERS_MAX 8 /* lists that may make storage read one page */
+#define PAGES_FEW 64  /* storage is done with them before an exchange would be */
 
 static void describe_hints(const struct adio_file *file, enum coll_verb verb,
                            struct coll_summary *sum)
@@ -79,11 +80,33 @@ static bool is_large(const struct coll_summary *all)
     return all->bytes / all->blocks >= all->large_piece;
 }
 
+/* True if all ranks share one ring. */
+static bool is_one_node(const struct coll_op *op)
+{
+    return op->context->ring != NULL && op->context->nodes.nnodes == 1;
+}
+
+/* True if the nodes can unite their lists, and each may reach storage. */
+static bool may_unite(const struct coll_op *op)
+{
+    const struct coll_nodes *nodes = &op->context->nodes;
+
+    for (int i = 0; nodes->listed != NULL && i < nodes->nnodes; i++)
+        if (nodes->nodes[i].limit == 0)
+            return false;
+    return op->context->ring != NULL && !op->all.is_tangled;
+}
+
+static bool has_followers(const struct coll_op *op)
+{
+    return op->context->nodes.nnodes < op->file->size && may_unite(op);
+}
+
 /* Writes into a local page cache wait for each other: many small ones of
  * several ranks do so longer than a copy into the ring takes. */
 static bool is_sooner_through_ring(const struct coll_op *op)
 {
-    return op->verb == COLL_WRITE && op->context->ring != NULL &&
+    return op->verb == COLL_WRITE && is_one_node(op) &&
            op->all.blocks > op->all.asking &&
            op->all.bytes / op->all.blocks < RING_WRITE_PIECE &&
            coll_has_no_holes(&op->all);
@@ -99,21 +122,55 @@ static bool is_cheap(const struct coll_op *op)
            !is_sooner_through_ring(op);
 }
 
-/* Between nodes a hop loads the links, which are the limit. On one node the
- * ring makes it cheap, but needs a range without holes. */
+static bool has_pieces_of(const struct coll_summary *sum, uint64_t least)
+{
+    return least > 0 && sum->bytes / sum->blocks >= least;
+}
+
+/*
+ * True if lists cost storage less than a hop between nodes would cost the links.
+ * Storage pays for each piece, and for each page of each list. Aggregators can
+ * save neither where each list has most of its range to itself.
+ */
+static bool is_cheaper_than_link(const struct coll_summary *sum,
+                                 enum coll_verb verb)
+{
+    bool is_mostly_alone = sum->hulls / 5 <= (sum->end - sum->begin) / 4;
+
+    if (is_large(sum) || has_pieces_of(sum, sum->listed_piece) ||
+        (is_mostly_alone && sum->pages > 2 * sum->asking))
+        return true;
+    if (sum->remote_piece > 0 && sum->pages <= PAGES_FEW)
+        return true;
+    return verb == COLL_READ && has_pieces_of(sum, sum->remote_piece) &&
+           sum->pages - sum->asking <= READERS_MAX * sum->bytes / COLL_PAGE;
+}
+
+/* True if ranks had better move their own lists. The ring is a cheap hop. */
 static bool is_cheaper_than_hop(const struct coll_op *op)
 {
     const struct coll_summary *all = &op->all;
     bool is_remote = op->context->nodes.nnodes > 1;
-    bool is_read = op->verb == COLL_READ;
-    uint64_t least = is_remote && is_read && all->remote_piece > 0
-                         ? all->remote_piece
-                         : all->listed_piece;
 
-    if (is_large(all))
+    if (is_remote && !has_followers(op))
+        return is_cheaper_than_link(all, op->verb);
+    return is_large(all) ||
+           (has_pieces_of(all, all->listed_piece) &&
+            (is_remote || (op->verb == COLL_READ && !coll_has_no_holes(all))));
+}
+
+/* True if the nodes' leaders go straight to storage with such lists. */
+static bool needs_no_exchange(const struct coll_op *op,
+                              const struct coll_summary *nodes)
+{
+    uint64_t nnodes = (uint64_t)op->context->nodes.nnodes;
+    bool is_apart = coll_is_disjoint(&op->all) || coll_is_disjoint(nodes);
+
+    if (nnodes == 1 || nodes->bytes == 0)
         return true;
-    return least > 0 && all->bytes / all->blocks >= least &&
-           (is_remote || (is_read && !coll_has_no_holes(all)));
+    if (op->all.cb_nodes != 0 && op->all.cb_nodes < nnodes)
+        return false;
+    return is_apart && is_cheaper_than_link(nodes, op->verb);
 }
 
 static enum coll_state first_state(struct coll_op *op)
@@ -145,14 +202,22 @@ static const char *how_mixed(const struct coll_summary *all)
     return "ranks interleave";
 }
 
-/* Ranks of one node need no messages where there are no holes, or the same ones
- * for all. */
-enum coll_state coll_classify_way(struct coll_op *op)
+/*
+ * A rank that is alone on its node needs the ring only to pack its memory. Large
+ * pieces that overlap unevenly do without it: the nodes' steps would differ, and
+ * storage would move such bytes for each node.
+ */
+static enum coll_state in_two_phases(struct coll_op *op)
 {
-    if (op->context->ring != NULL &&
-        (coll_has_no_holes(&op->all) || coll_is_one_list(op)))
-        return coll_cover_is_possible(op) ? COLL_COVER : COLL_STREAM;
-    return first_state(op);
+    const struct coll_summary *all = &op->all;
+    bool is_packing = coll_is_scattered(all) && may_unite(op) &&
+                      needs_no_exchange(op, all);
+    bool is_uneven = !is_one_node(op) && is_large(all) && !all->is_alike &&
+                     !coll_is_disjoint(all);
+
+    coll_explain(op, ADIO_STRATEGY_TWO_PHASE, how_mixed(all));
+    return (has_followers(op) && !is_uneven) || is_packing ? COLL_UNITE
+                                                           : COLL_REQUEST;
 }
 
 /* The next operation may be the same again, or the next of many: each rank then
@@ -169,17 +234,17 @@ static enum coll_state choose_for_lists(struct coll_op *op)
 
     if (coll_is_disjoint(all))
         return remembered(op, chosen(op, ADIO_STRATEGY_DIRECT, COLL_WHY_APART));
-    if (coll_ring_apart(op) == COLL_APART)
-        return chosen(op, ADIO_STRATEGY_DIRECT, COLL_WHY_APART);
-    if (op->verb == COLL_READ &&
-        (op->context->ring == NULL || !coll_has_no_holes(all)))
-        chosen(op, ADIO_STRATEGY_SHARE,
-               "ranks overlap, and one that wants a byte reads it");
-    else if (!all->is_alike && all->bytes <= all->end - all->begin)
+    if (op->verb == COLL_READ && !(is_one_node(op) && coll_has_no_holes(all))) {
+        enum coll_state first =
+            chosen(op, ADIO_STRATEGY_SHARE,
+                   "ranks overlap, and one that wants a byte reads it");
+
+        op->is_probing = is_one_node(op);
+        return op->is_probing ? COLL_UNITE : first;
+    }
+    if (!all->is_alike && all->bytes <= all->end - all->begin)
         return chosen(op, ADIO_STRATEGY_DIRECT, "lists are cheap here");
-    else
-        chosen(op, ADIO_STRATEGY_TWO_PHASE, how_mixed(all));
-    return coll_classify_way(op);
+    return in_two_phases(op);
 }
 
 static enum coll_state choose_by_access(struct coll_op *op, bool may_direct)
@@ -188,10 +253,11 @@ static enum coll_state choose_by_access(struct coll_op *op, bool may_direct)
 
     if (coll_is_one_list(op) && op->file->size > 1) {
         chosen(op, ADIO_STRATEGY_SHARE, "all ranks read the same");
-        return coll_classify_way(op);
+        return is_one_node(op) ? COLL_UNITE : first_state(op);
     }
     if (may_direct && op->file->size == 1)
         return chosen(op, ADIO_STRATEGY_DIRECT, "one rank only");
+    may_direct = may_direct && !coll_is_scattered(all);
     if (may_direct && all->is_ordered && !all->is_tangled && is_large(all))
         return remembered(op, chosen(op, ADIO_STRATEGY_DIRECT,
                                      "ranks are disjoint, in large pieces"));
@@ -201,8 +267,7 @@ static enum coll_state choose_by_access(struct coll_op *op, bool may_direct)
                        "ranks are disjoint, in pieces that are cheap here"));
     if (may_direct && !all->is_tangled && is_cheaper_than_hop(op))
         return choose_for_lists(op);
-    chosen(op, ADIO_STRATEGY_TWO_PHASE, how_mixed(all));
-    return coll_classify_way(op);
+    return in_two_phases(op);
 }
 
 static enum coll_state choose(struct coll_op *op)
@@ -243,12 +308,10 @@ static bool is_same_realm(const struct coll_op *op)
 
 static bool is_combined(struct coll_op *op)
 {
-    if (op->context->ring != NULL)
-        return coll_ring_combine(op);
     return coll_combine(
         op, &(struct coll_words){&op->local, &op->all, 1,
                                  op->context->summary_type,
-                                 op->context->combine});
+                                 op->context->combine, NULL});
 }
 
 enum coll_state coll_classify_step(struct coll_op *op)
@@ -292,4 +355,20 @@ enum coll_state coll_classify_step(struct coll_op *op)
         return COLL_AGREE; /* this rank's part is done */
     op->bytes = 0;
     return next;
+}
+
+enum coll_state coll_classify_nodes_step(struct coll_op *op)
+{
+    const struct coll_summary *nodes = &op->stream->nodes;
+
+    if (!coll_unite(op))
+        return COLL_UNITE;
+    if (op->is_probing && nodes->bytes < op->all.bytes)
+        return COLL_REQUEST;
+    if (op->is_probing) {
+        op->explain.aggregators = 0;
+        return chosen(op, ADIO_STRATEGY_DIRECT, COLL_WHY_APART);
+    }
+    return !has_followers(op) || needs_no_exchange(op, nodes) ? COLL_STREAM
+                                                              : COLL_LEADERS;
 }

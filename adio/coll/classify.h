@@ -18,10 +18,7 @@ void coll_classify_start(struct coll_op *op);
 /** The step of COLL_CLASSIFY: combine all summaries, and choose a strategy. */
 enum coll_state coll_classify_step(struct coll_op *op);
 
-/**
- * Return the first state of a chosen share or two-phase strategy: COLL_COVER or
- * COLL_STREAM if a node's ring can serve it, else one that uses messages.
- */
-enum coll_state coll_classify_way(struct coll_op *op);
+/** The step of COLL_UNITE: choose how the nodes' united lists reach storage. */
+enum coll_state coll_classify_nodes_step(struct coll_op *op);
 
 #endif

@@ -3,7 +3,9 @@
  * The life of a collective operation. The happy path:
  *
  *   1. CLASSIFY  one Allreduce tells every rank what all ask for;
- *   2. DIRECT, SHARE or MOVE carry it out, the last two after preparations;
+ *   2. DIRECT or SHARE move large pieces. Small ones are joined within each node
+ *      (UNITE), and go through its ring (STREAM, LEADERS). Without shared
+ *      memory, all ranks exchange them with aggregators (MOVE);
  *   3. AGREE     one Allreduce tells whether anybody failed;
  *   4. OVER.
  *
@@ -24,9 +26,9 @@
 #include "adio/coll/classify.h"
 #include "adio/coll/core/combine.h"
 #include "adio/coll/direct.h"
+#include "adio/coll/leaders.h"
 #include "adio/coll/op_pool.h"
 #include "adio/coll/share/share.h"
-#include "adio/coll/shm/cover.h"
 #include "adio/coll/shm/stream.h"
 #include "adio/coll/takeover.h"
 #include "adio/coll/twophase/aggregator.h"
@@ -36,23 +38,20 @@
 
 #include <assert.h>
 #include <stdlib.h>
+#include <string.h>
 
 static bool is_agreed(struct coll_op *op)
 {
-    if (op->context->ring != NULL)
-        return coll_ring_agree(op);
     return coll_combine(
         op, &(struct coll_words){op->agree_local, op->agree_all,
-                                 COLL_AGREE_WORDS, MPI_INT64_T, MPI_MAX});
+                                 COLL_AGREE_WORDS, MPI_INT64_T, MPI_MAX, NULL});
 }
 
-/* Some rank failed at what others can do too. */
-static enum coll_state make_good(struct coll_op *op)
+static enum coll_state next_pass(struct coll_op *op)
 {
-    if (!op->is_covering)
-        return COLL_TAKEOVER;
-    coll_cover_undo(op);
-    return coll_classify_way(op);
+    if (coll_stream_goes_on(op))
+        return COLL_UNITE;
+    return coll_twophase_goes_on(op) ? COLL_REQUEST : COLL_OVER;
 }
 
 static enum coll_state agree_step(struct coll_op *op)
@@ -72,9 +71,9 @@ static enum coll_state agree_step(struct coll_op *op)
         return COLL_AGREE;
     op->explain.rounds = (uint32_t)op->agree_all[1];
     if (op->agree_all[0] == 0 && op->agree_all[2] == 0)
-        return coll_twophase_goes_on(op) ? COLL_REQUEST : COLL_OVER;
+        return next_pass(op);
     if (op->agree_all[2] != 0)
-        return make_good(op);
+        return COLL_TAKEOVER;
     op->failing = size - (int)op->agree_all[0];
     return COLL_TEXT;
 }
@@ -96,22 +95,24 @@ static const struct {
     unsigned next; /* states that may follow */
 } states[] = {
     [COLL_CLASSIFY] = {coll_classify_step, TRACE_CLASSIFY,
-                       TO(TEXT) | TO(DIRECT) | TO(COVER) |
-                           TO(STREAM) | TO(READY) | TO(REQUEST) | TO(AGREE) |
-                           TO(OVER)},
+                       TO(TEXT) | TO(DIRECT) | TO(UNITE) | TO(READY) |
+                           TO(REQUEST) | TO(AGREE) | TO(OVER)},
     [COLL_AHEAD] = {coll_ahead_step, TRACE_AHEAD, TO(CLASSIFY)},
     [COLL_DIRECT] = {coll_direct_step, TRACE_DIRECT, TO(AGREE)},
     [COLL_ASSIGN] = {coll_assign_step, TRACE_ASSIGN, TO(READY)},
     [COLL_READY] = {coll_ready_step, TRACE_READY,
                     TO(SHARE) | TO(DIRECT) | TO(REQUEST) | TO(MOVE)},
     [COLL_SHARE] = {coll_share_step, TRACE_SHARE, TO(AGREE)},
-    [COLL_COVER] = {coll_cover_step, TRACE_COVER, TO(AGREE)},
-    [COLL_STREAM] = {coll_stream_step, TRACE_STREAM, TO(AGREE) | TO(OVER)},
+    [COLL_UNITE] = {coll_classify_nodes_step, TRACE_UNITE,
+                    TO(STREAM) | TO(LEADERS) | TO(DIRECT) | TO(REQUEST)},
+    [COLL_STREAM] = {coll_stream_step, TRACE_STREAM,
+                     TO(UNITE) | TO(AGREE) | TO(OVER)},
+    [COLL_LEADERS] = {coll_leaders_step, TRACE_LEADERS, TO(AGREE)},
     [COLL_REQUEST] = {coll_request_step, TRACE_REQUEST, TO(MOVE) | TO(ASSIGN)},
     [COLL_MOVE] = {coll_move_step, TRACE_MOVE, TO(AGREE)},
     [COLL_AGREE] = {agree_step, TRACE_AGREE,
-                    TO(COVER) | TO(STREAM) | TO(READY) | TO(REQUEST) |
-                        TO(TAKEOVER) | TO(TEXT) | TO(OVER)},
+                    TO(UNITE) | TO(REQUEST) | TO(TAKEOVER) | TO(TEXT) |
+                        TO(OVER)},
     [COLL_TAKEOVER] = {coll_takeover_step, TRACE_TAKEOVER,
                        TO(REQUEST) | TO(TEXT)},
     [COLL_TEXT] = {text_step, TRACE_TEXT, TO(OVER)},
@@ -308,4 +309,22 @@ int coll_agree(struct adio_file *file, uint32_t *word_inout,
     *error_inout = op->error;
     coll_op_free(op);
     return error_inout->code;
+}
+
+void coll_or(struct adio_file *file, uint64_t *words_inout, int count)
+{
+    struct coll_op op = {.file = file, .context = file->coll};
+    struct coll_wait wait = {0};
+    struct adio_written mine;
+    struct coll_words words = {mine.word,    words_inout, count,
+                               MPI_UINT64_T, MPI_BOR,     NULL};
+
+    assert(op.context->head == NULL && count <= ADIO_WRITTEN_WORDS);
+    memcpy(mine.word, words_inout, (size_t)count * sizeof(*words_inout));
+    for (;; op.is_entered = true) {
+        coll_ring_look(op.context);
+        if (coll_combine(&op, &words))
+            return;
+        coll_wait(&op, &wait);
+    }
 }

@@ -89,6 +89,9 @@ int coll_move_in_order(struct adio_file *file, bool is_write,
 int coll_agree(struct adio_file *file, uint32_t *word_inout,
                struct adio_error *error_inout);
 
+/** OR together up to ADIO_WRITTEN_WORDS words of all ranks. As coll_agree(). */
+void coll_or(struct adio_file *file, uint64_t *words_inout, int count);
+
 /**
  * Have what collectives on this file need, at file->coll: what an earlier file
  * with the same communicator left there, or NULL to make it. Collective and
@@ -98,6 +101,12 @@ int coll_agree(struct adio_file *file, uint32_t *word_inout,
  * @return 0 or -ENOMEM, the same on all ranks; file->coll is NULL then.
  */
 int coll_prepare(struct adio_file *file);
+
+/** True if this rank usually moves the bytes that its node has united. */
+bool coll_is_leader(const struct adio_file *file);
+
+/** True if ranks share a node, so that some may be no leaders. */
+bool coll_has_followers(const struct adio_file *file);
 
 /** Two words in memory that all ranks share, or NULL: they share none. */
 int64_t *coll_shared_words(const struct adio_file *file);

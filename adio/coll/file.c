@@ -9,8 +9,8 @@
  */
 #include "adio/coll/coll.h"
 
+#include "adio/coll/core/ring.h"
 #include "adio/coll/op_pool.h"
-#include "adio/coll/shm/ring.h"
 #include "adio/coll/twophase/exchange.h"
 #include "adio/common/world.h"
 #include "base/mem.h"
@@ -90,6 +90,80 @@ static double time_round_trip(const struct coll_context *context)
     return (PMPI_Wtime() - begin_s) / doublings;
 }
 
+static void rest(struct coll_context *context)
+{
+    coll_buffers_free(context);
+    coll_exchange_forget(context);
+    coll_op_free_rested(context);
+    PMPI_Comm_set_errhandler(context->comm, MPI_ERRORS_ARE_FATAL);
+    context->windows = (struct coll_windows){0};
+    context->plan.is_set = false;
+    context->peers = (struct coll_peers){0};
+    memset(context->history, 0, sizeof(context->history));
+    if (context->leaders != NULL)
+        rest(context->leaders);
+}
+
+/* Free a context that rests, or NULL. Collective. */
+static void destroy(struct coll_context *context)
+{
+    if (context == NULL)
+        return;
+    destroy(context->leaders);
+    PMPI_Type_free(&context->run_type);
+    PMPI_Type_free(&context->summary_type);
+    PMPI_Op_free(&context->combine);
+    PMPI_Comm_free(&context->comm);
+    coll_nodes_fini(&context->nodes);
+    coll_ring_free(&context->ring);
+    free(context->spare);
+    free(context);
+}
+
+/* Give the nodes' first leaders their context. @return false without memory. */
+static bool join_leaders(struct coll_context *context, bool is_leader)
+{
+    const struct coll_nodes *nodes = &context->nodes;
+    MPI_Comm comm;
+
+    if (nodes->size == nodes->nnodes)
+        return true;
+    PMPI_Comm_split(context->comm, is_leader ? 0 : MPI_UNDEFINED, nodes->here,
+                    &comm);
+    if (!is_leader)
+        return true;
+    context->leaders = create(comm);
+    PMPI_Comm_free(&comm);
+    if (context->leaders == NULL)
+        return false;
+    context->leaders->round_trip_s = context->round_trip_s;
+    return coll_nodes_init_leaders(&context->leaders->nodes, nodes) == 0;
+}
+
+/* Give every node its ring, or none. */
+static void make_rings(struct coll_context *context)
+{
+    MPI_Comm local;
+    unsigned place;
+    int rank;
+
+    PMPI_Comm_rank(context->comm, &rank);
+    place = coll_nodes_place(&context->nodes, rank);
+    if (context->nodes.nnodes == 1) {
+        context->ring = coll_ring_create(context->comm, place);
+        return;
+    }
+    PMPI_Comm_split(context->comm, context->nodes.here, rank, &local);
+    context->ring = coll_ring_create(local, place);
+    PMPI_Comm_free(&local);
+    if (all_have(context->comm,
+                 join_leaders(context, place == 0) && context->ring != NULL))
+        return;
+    coll_ring_free(&context->ring);
+    destroy(context->leaders);
+    context->leaders = NULL;
+}
+
 /* Find the nodes and their aggregators, again if cb_config_list has changed. */
 static int find_nodes(struct coll_context *context, const char *list)
 {
@@ -105,10 +179,10 @@ static int find_nodes(struct coll_context *context, const char *list)
         return -ENOMEM;
     }
     snprintf(context->list, sizeof(context->list), "%s", list);
-    if (is_first && context->nodes.nnodes == 1)
-        context->ring = coll_ring_create(context->comm);
-    else if (is_first)
+    if (is_first && context->nodes.nnodes > 1)
         context->round_trip_s = time_round_trip(context);
+    if (is_first && context->nodes.size > 1)
+        make_rings(context);
     return 0;
 }
 
@@ -128,7 +202,7 @@ int coll_prepare(struct adio_file *file)
     if (file->hints.cb_nodes > coll_nodes_most(&context->nodes))
         file->hints.cb_nodes = coll_nodes_most(&context->nodes);
     context->is_traced = file->hints.is_traced;
-    if (context->is_traced)
+    if (context->is_traced && context->trace == NULL)
         context->trace = coll_trace_create();
     return 0;
 }
@@ -137,7 +211,25 @@ int64_t *coll_shared_words(const struct adio_file *file)
 {
     const struct coll_context *context = file->coll;
 
-    return context->ring != NULL ? context->ring->shared->words : NULL;
+    return context->ring != NULL && context->nodes.nnodes == 1
+               ? context->ring->shared->words
+               : NULL;
+}
+
+bool coll_has_followers(const struct adio_file *file)
+{
+    const struct coll_context *context = file->coll;
+
+    return context->ring != NULL && context->nodes.nnodes < file->size;
+}
+
+bool coll_is_leader(const struct adio_file *file)
+{
+    const struct coll_context *context = file->coll;
+
+    return context->ring == NULL ||
+           context->ring->leader <
+               coll_nodes_leaders(&context->nodes, context->nodes.here, false);
 }
 
 uint32_t coll_aggregators(const struct adio_file *file, uint32_t wanted,
@@ -157,14 +249,7 @@ void coll_rest(struct adio_file *file)
     if (context->is_traced)
         coll_trace_finish(&context->trace, context->comm, file->display);
     context->is_traced = false;
-    coll_buffers_free(context);
-    coll_exchange_forget(context);
-    coll_op_free_rested(context);
-    PMPI_Comm_set_errhandler(context->comm, MPI_ERRORS_ARE_FATAL);
-    context->windows = (struct coll_windows){0};
-    context->plan.is_set = false;
-    context->peers = (struct coll_peers){0};
-    memset(context->history, 0, sizeof(context->history));
+    rest(context);
 }
 
 void coll_forget(struct adio_file *file)
@@ -175,12 +260,5 @@ void coll_forget(struct adio_file *file)
         return;
     coll_rest(file);
     file->coll = NULL;
-    PMPI_Type_free(&context->run_type);
-    PMPI_Type_free(&context->summary_type);
-    PMPI_Op_free(&context->combine);
-    PMPI_Comm_free(&context->comm);
-    coll_nodes_fini(&context->nodes);
-    coll_ring_free(&context->ring);
-    free(context->spare);
-    free(context);
+    destroy(context);
 }

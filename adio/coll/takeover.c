@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Takeover: when the storage of an aggregator, or of a reader of a share, has
+ * Takeover: when the storage of a leader, an aggregator or a share's reader has
  * failed, other ranks move what is missing, once. The happy path:
  *
  *   1. AGREE has told all ranks which rank failed. Of a write it has told the
@@ -18,6 +18,7 @@
 #include "adio/coll/takeover.h"
 
 #include "adio/coll/share/share.h"
+#include "adio/coll/shm/stream.h"
 #include "adio/coll/twophase/aggregator.h"
 #include "adio/coll/twophase/client.h"
 
@@ -26,6 +27,9 @@ static int list_missing(struct coll_op *op, uint64_t lost,
 {
     size_t first = 0;
 
+    if (op->is_streamed)
+        return coll_clip_all(op->mine.runs, op->mine.n, &first, lost,
+                             UINT64_MAX, out);
     if (op->verb == COLL_WRITE)
         return coll_clip_all(op->mine.runs, op->mine.n, &first, lost,
                              op->passes.hi, out);
@@ -50,7 +54,7 @@ static void begin_again(struct coll_op *op, uint64_t lost)
     if (op->passes.n == 0)
         op->passes.n = 1;
     op->is_second_try = true;
-    op->is_asked = false;
+    op->is_asked = op->is_streamed = false;
     op->failed = (struct adio_error){0};
     coll_agg_restart(op);
 }
@@ -63,9 +67,12 @@ enum coll_state coll_takeover_step(struct coll_op *op)
 
     if (lost < op->passes.lo)
         lost = op->passes.lo;
+    if (op->is_streamed)
+        lost = op->stream->reached;
     if (op->verb == COLL_WRITE && op->bytes > coll_bytes_below(&op->mine, lost))
         op->bytes = coll_bytes_below(&op->mine, lost);
-    if (op->agree_all[0] == 0 && !op->is_second_try && op->file->size > 1) {
+    if (op->agree_all[0] == 0 && !op->is_second_try && op->file->size > 1 &&
+        op->file != &op->context->file) { /* leaders leave it to their job */
         begin_again(op, lost);
         return COLL_REQUEST;
     }

@@ -21,7 +21,7 @@
 #include "adio/coll/wait.h"
 
 #include "adio/coll/core/op.h"
-#include "adio/coll/shm/ring.h"
+#include "adio/coll/core/ring.h"
 
 #include <sched.h>
 #include <time.h>
@@ -31,6 +31,7 @@
 #define POLLS_ALONE 2000
 #define NAP_NS 20000
 #define DOZE_US 1000      /* in a blocking call */
+#define DOZE_LONG_US 10000 /* once all ranks are known to be in that call */
 #define DOZE_SHORT_US 100 /* where other messages may be waited for as well */
 #define WAITING_NS 20000  /* of processor time, between two steps */
 
@@ -67,7 +68,7 @@ void coll_wait(struct coll_op *op, struct coll_wait *wait)
         sched_yield();
     else if (op->context->is_at_ring) {
         let_mpi_progress(op);
-        coll_ring_doze(op->context, DOZE_US);
+        coll_ring_doze(op->context, op->is_streamed ? DOZE_LONG_US : DOZE_US);
     } else
         nanosleep(&nap, NULL);
 }

@@ -77,11 +77,18 @@ struct adio_written {
 /* Which way the bytes of an access go. */
 enum coll_verb { COLL_READ, COLL_WRITE };
 
+/* A file that rank 0 has opened, in its driver's words. */
+struct adio_handle {
+    uint64_t word[68];
+};
+
 /* What the engine wants of a new file; 0: the driver's default. */
 struct adio_create {
     uint32_t mode;            /* permission bits, less the umask; 0: 0666 */
     uint32_t striping_unit;   /* hint */
     uint32_t striping_factor; /* hint */
+    /* If set, this rank need not reach storage before it uses the file. */
+    const struct adio_handle *handle;
 };
 
 /* A lock, held or wanted. The caller's; handle is the driver's. */
@@ -138,6 +145,8 @@ struct adio_driver {
     int (*allocate)(struct adio_file *file, uint64_t size,
                     struct adio_error *error);
     int (*flush)(struct adio_file *file, struct adio_error *error);
+    /** Drop what this host has cached of the file; NULL: it is never stale. */
+    void (*refresh)(struct adio_file *file);
     /** FLUSH_ALL: hand over what rank 0 has to know of this rank's writes when
      *  it flushes; this rank forgets it. written_out is all 0. */
     void (*written)(struct adio_file *file, struct adio_written *written_out);
@@ -192,6 +201,10 @@ struct adio_driver {
      * drivers that would gain nothing.
      */
 
+    /** Get ready to reach a path's storage. The open reports what fails. */
+    void (*connect)(const char *path);
+    /** Describe an open file for other ranks. Goes with connect. */
+    void (*share)(struct adio_file *file, struct adio_handle *handle_out);
     /** As ireadlist or iwritelist, but the transfer runs to its end in the
      *  background. *io_out is set before `ended`, which may be NULL, is called. */
     int (*submit)(struct adio_file *file, enum coll_verb verb,

@@ -106,8 +106,15 @@ static void side_advance(struct side *side, uint64_t bytes)
     const struct flat_vec *vec = side_vec(side);
 
     side->within += bytes;
-    side->block += side->within / vec->length;
-    side->within %= vec->length;
+    if (side->within < vec->length)
+        return;
+    if (side->within == (vec->count - side->block) * vec->length) {
+        side->block = vec->count; /* the usual case needs no division */
+        side->within = 0;
+    } else {
+        side->block += side->within / vec->length;
+        side->within %= vec->length;
+    }
     if (side->block < vec->count)
         return;
     side->block = 0;

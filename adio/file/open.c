@@ -9,7 +9,8 @@
  *   2. rank 0 tells its hints, and how it went where it opens the file first:
  * so a directory sees one create and MPI_MODE_EXCL one winner, and a pipe,
  *      whose open may wait for its other end, is opened in turn;
- *   3. all open what is there, and agree on how it went.
+ *   3. all open what is there, and agree on how it went. A rank that is no leader
+ *      of its node only keeps rank 0's handle, if the driver has one.
  *
  * The first file on a communicator makes a duplicate of it, and what the
  * collective engine needs.
@@ -58,6 +59,7 @@ struct opening {
     struct adio_hints hints;
     struct pointer_start pointer;
     uint64_t pipe;
+    struct adio_handle handle;
     struct adio_error error;
 };
 
@@ -227,30 +229,48 @@ static void leave(struct adio_file *file)
 }
 
 static void open_here(struct adio_file *file, unsigned flags,
-                      struct adio_error *error)
+                      const struct adio_handle *handle, struct adio_error *error)
 {
     struct adio_create create = {
         .striping_unit = file->hints.striping_unit,
         .striping_factor = file->hints.striping_factor,
+        .handle = handle,
     };
 
     file->is_open =
         file->driver->open(file, file->path, flags, &create, error) == 0;
 }
 
+/* True if some ranks take rank 0's handle. */
+static bool is_shared(const struct adio_file *file)
+{
+    return file->driver->share != NULL && coll_has_followers(file);
+}
+
+/* As adio_agree(), but each node agrees first. */
+static int agree(struct adio_file *file, struct adio_error *error_inout)
+{
+    uint64_t any = error_inout->code != 0;
+
+    coll_or(file, &any, 1);
+    return any ? adio_agree(file->comm, error_inout) : 0;
+}
+
 /* Rank 0 opens first what may have to be created or unsealed, is opened in turn,
- * or whose size all have to know. */
+ * or whose size or handle others have to know. */
 static void open_first(struct adio_file *file, unsigned flags,
                        struct opening *opening)
 {
     bool is_unsealing = file->hints.is_unsealing && (flags & ADIO_WRITE) != 0;
     bool is_first =
-        is_unsealing || (flags & ADIO_CREATE) != 0 ||
+        is_unsealing || is_shared(file) || (flags & ADIO_CREATE) != 0 ||
         (file->amode & (MPI_MODE_SEQUENTIAL | MPI_MODE_APPEND)) != 0;
 
     if (is_first)
-        open_here(file, flags | (is_unsealing ? ADIO_UNSEAL : 0),
+        open_here(file, flags | (is_unsealing ? ADIO_UNSEAL : 0), NULL,
                   &opening->error);
+    if (opening->error.code == 0 && is_shared(file))
+        file->driver->share(file, &opening->handle);
     if (opening->error.code == 0)
         pointer_choose(file, &opening->pointer, &opening->error);
     opening->hints = file->hints;
@@ -273,6 +293,18 @@ static int name_host(struct adio_file *file, struct adio_error *error)
     return adio_agree(file->comm, error);
 }
 
+/* Find the nodes at a communicator's first file, and let their leaders connect
+ * side by side. */
+static int prepare_first(struct adio_file *file)
+{
+    adio_share_hints(file);
+    if (coll_prepare(file) != 0)
+        return -ENOMEM;
+    if (file->driver->connect != NULL && coll_is_leader(file))
+        file->driver->connect(file->path);
+    return 0;
+}
+
 static int open_together(struct adio_file *file, struct adio_error *error)
 {
     struct adio_error agreed;
@@ -280,6 +312,8 @@ static int open_together(struct adio_file *file, struct adio_error *error)
     unsigned flags = open_flags(file->amode);
     struct opening opening = {0};
 
+    if (file->coll == NULL && prepare_first(file) != 0)
+        return adio_error_set(error, -ENOMEM, "%s: open", file->display);
     if (file->rank == 0)
         open_first(file, flags, &opening);
     PMPI_Bcast(&opening, (int)sizeof(opening), MPI_BYTE, 0, file->comm);
@@ -294,9 +328,10 @@ static int open_together(struct adio_file *file, struct adio_error *error)
     }
     pointer_open(file, &opening.pointer, coll_shared_words(file));
     if (!file->is_open)
-        open_here(file, flags & ~(unsigned)(ADIO_CREATE | ADIO_EXCL), error);
+        open_here(file, flags & ~(unsigned)(ADIO_CREATE | ADIO_EXCL),
+                  coll_is_leader(file) ? NULL : &opening.handle, error);
     agreed = *error;
-    return adio_agree(file->comm, &agreed) != 0 ? name_host(file, error) : 0;
+    return agree(file, &agreed) != 0 ? name_host(file, error) : 0;
 }
 
 int adio_open(const struct adio_driver *driver, MPI_Comm comm,
@@ -359,33 +394,31 @@ void adio_forget_written(struct adio_file *file)
 /* Rank 0 flushes for all, and learns what they wrote. */
 static void gather_written(struct adio_file *file)
 {
-    struct adio_written mine = {{0}}, all = {{0}};
+    struct adio_written all = {{0}};
 
     if (!flushes_for_all(file) || file->size == 1)
         return;
-    file->driver->written(file, &mine);
-    PMPI_Reduce(mine.word, all.word, ADIO_WRITTEN_WORDS, MPI_UINT64_T, MPI_BOR,
-                0, file->comm);
+    file->driver->written(file, &all);
+    coll_or(file, all.word, ADIO_WRITTEN_WORDS);
     if (file->rank == 0)
         file->driver->written_by(file, &all);
 }
 
 int adio_sync(struct adio_file *file, struct adio_error *error)
 {
-    int mine = (file->is_dirty ? DIRTY : 0) |
-               (file->pointer.is_used ? POINTER_USED : 0) |
-               (error->code != 0 ? FAILED : 0);
+    uint64_t any = (file->is_dirty ? DIRTY : 0) |
+                   (file->pointer.is_used ? POINTER_USED : 0) |
+                   (error->code != 0 ? FAILED : 0);
     struct adio_error flushed = {0};
-    int any = 0;
 
-    PMPI_Allreduce(&mine, &any, 1, MPI_INT, MPI_BOR, file->comm);
+    coll_or(file, &any, 1);
     file->pointer.is_used = (any & POINTER_USED) != 0;
     if ((any & DIRTY) == 0)
         return (any & FAILED) != 0 ? adio_agree(file->comm, error) : 0;
     gather_written(file);
     if (file->rank == 0 || !flushes_for_all(file))
         file->driver->flush(file, &flushed);
-    file->is_dirty = adio_agree(file->comm, &flushed) != 0;
+    file->is_dirty = agree(file, &flushed) != 0;
     if ((any & FAILED) != 0)
         return adio_agree(file->comm, error);
     *error = flushed;
@@ -416,7 +449,7 @@ int adio_close(struct adio_file **file_p, struct adio_error *error)
             *error = later;
     }
     if (must_agree(file))
-        adio_agree(file->comm, error);
+        agree(file, error);
     leave(file);
     file_free(file);
     return error->code;

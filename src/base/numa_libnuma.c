@@ -108,6 +108,19 @@ int numa_node_of_thread(void)
     return cpu < 0 || !has_numa() ? -1 : numa_node_of_cpu(cpu);
 }
 
+/* numa_tonode_memory() would print its failures, and bind strictly. */
+void numa_prefer_here(void *pages, size_t size_bytes)
+{
+    int node = numa_node_of_thread();
+    struct bitmask *mask;
+
+    if (node < 0)
+        return;
+    mask = numa_bitmask_setbit(numa_allocate_nodemask(), (unsigned)node);
+    mbind(pages, size_bytes, MPOL_PREFERRED, mask->maskp, mask->size + 1, 0);
+    numa_bitmask_free(mask);
+}
+
 int numa_node_of_memory(const void *memory)
 {
     int node;

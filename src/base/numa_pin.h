@@ -9,6 +9,8 @@
 #ifndef CAPSTAN_BASE_NUMA_PIN_H
 #define CAPSTAN_BASE_NUMA_PIN_H
 
+#include <stddef.h>
+
 /** The node of the block device below a path, from /sys, or -1. */
 int numa_node_of_path(const char *path);
 
@@ -20,6 +22,9 @@ int numa_pin_thread(int node);
 
 /** The node that this thread runs on just now, or -1. */
 int numa_node_of_thread(void);
+
+/** Prefer this thread's node for untouched pages, whichever process touches them. */
+void numa_prefer_here(void *pages, size_t size_bytes);
 
 /** The node that a page in use lies on, or -1. */
 int numa_node_of_memory(const void *memory);

@@ -648,16 +648,6 @@ static void test_config_list_names_hosts_and_counts(void)
     free(nodes.listed);
 }
 
-static void choose_driver(const char *path)
-{
-    static const char prefix[] = "capstan:";
-    bool is_capstan = strncmp(path, prefix, strlen(prefix)) == 0;
-
-    test.driver = is_capstan ? ad_capstan() : ad_posix();
-    snprintf(test.path, sizeof(test.path), "%s",
-             is_capstan ? path + strlen(prefix) : path);
-}
-
 /* No end in sight: say where this rank stands. */
 static void on_alarm(int number)
 {

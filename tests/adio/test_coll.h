@@ -57,8 +57,12 @@ extern struct fault fault;
 /** test.driver with `fault` in front. */
 const struct adio_driver *fault_driver(void);
 
+/** Set test.driver and test.path by a path, with or without "capstan:". */
+void choose_driver(const char *path);
+
 /** A file opened on all ranks; hints may be changed between operations. */
 void file_open(struct adio_file *file);
+void file_open_on(struct adio_file *file, MPI_Comm comm);
 void file_close(struct adio_file *file);
 
 /** The byte at an offset of a version of the file. */

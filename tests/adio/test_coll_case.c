@@ -7,16 +7,31 @@
 #include <stdlib.h>
 #include <string.h>
 
+void choose_driver(const char *path)
+{
+    static const char prefix[] = "capstan:";
+    bool is_capstan = strncmp(path, prefix, strlen(prefix)) == 0;
+
+    test.driver = is_capstan ? ad_capstan() : ad_posix();
+    snprintf(test.path, sizeof(test.path), "%s",
+             is_capstan ? path + strlen(prefix) : path);
+}
+
 void file_open(struct adio_file *file)
+{
+    file_open_on(file, MPI_COMM_WORLD);
+}
+
+void file_open_on(struct adio_file *file, MPI_Comm comm)
 {
     struct adio_error error;
 
     memset(file, 0, sizeof(*file));
     file->driver = fault_driver();
     file->path = file->display = test.path;
-    MPI_Comm_dup(MPI_COMM_WORLD, &file->comm);
-    file->rank = test.rank;
-    file->size = test.size;
+    MPI_Comm_dup(comm, &file->comm);
+    MPI_Comm_rank(comm, &file->rank);
+    MPI_Comm_size(comm, &file->size);
     if (file->driver->open(file, test.path, ADIO_READ | ADIO_WRITE, NULL,
                            &error) != 0) {
         fprintf(stderr, "%s\n", error.text);

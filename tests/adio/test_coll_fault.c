@@ -376,6 +376,8 @@ void test_faults(uint64_t seed)
     file_open(&file);
     fail_prepare(&file);
     fail_before(&file);
+    fail_somewhere(&file, COLL_WRITE, ROWS); /* the ring has found no memory */
+    coll_forget(&file);
     for (int strategy = 0; strategy <= ADIO_STRATEGY_INDEPENDENT; strategy++) {
         file.hints.strategy = (enum adio_strategy)strategy;
         file.hints.cb_buffer_size = 20000;

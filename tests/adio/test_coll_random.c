@@ -100,6 +100,15 @@ static void choose_hints(struct adio_file *file, struct rng *common)
     }
 }
 
+/* True if nodes of several ranks may have met a shared byte in different steps. */
+static bool has_common_steps(const struct adio_file *file)
+{
+    return nodes_here() > 1 && nodes_here() < (unsigned)test.size &&
+           file->hints.strategy == ADIO_STRATEGY_AUTOMATIC &&
+           file->explain.strategy == ADIO_STRATEGY_TWO_PHASE &&
+           file->explain.rounds > 1;
+}
+
 /* Share and two-phase promise that a byte leaves storage once. */
 static void check_storage(const struct adio_file *file,
                           const struct access *access, uint64_t size)
@@ -113,6 +122,8 @@ static void check_storage(const struct adio_file *file,
     /* A share that is given up has begun its first reads, which are repeated. */
     if (strstr(file->explain.why, "too many different overlaps") != NULL)
         CHECK(moved >= wanted && moved <= 2 * wanted);
+    else if (has_common_steps(file))
+        CHECK(moved >= wanted && moved <= nodes_here() * wanted);
     else if (file->explain.strategy == ADIO_STRATEGY_SHARE ||
              file->explain.strategy == ADIO_STRATEGY_TWO_PHASE)
         CHECK(moved == wanted);

@@ -14,7 +14,7 @@
  */
 #include "test_coll.h"
 
-#include "adio/coll/shm/ring.h"
+#include "adio/coll/core/ring.h"
 #include "base/mem.h"
 
 #include <stdlib.h>

@@ -4,7 +4,7 @@
  * the numbers that rank 0 tells: in containers, processes have numbers of their
  * own. Here rank 0 takes itself for rank 1.
  */
-#include "adio/coll/shm/ring.h"
+#include "adio/coll/core/ring.h"
 
 #include <stdio.h>
 #include <sys/mman.h>
@@ -48,7 +48,7 @@ int main(int argc, char **argv)
 
     MPI_Init(&argc, &argv);
     MPI_Comm_rank(MPI_COMM_WORLD, &rank);
-    ring = coll_ring_create(MPI_COMM_WORLD);
+    ring = coll_ring_create(MPI_COMM_WORLD, (unsigned)rank);
     CHECK(ring != NULL);
     coll_ring_free(&ring);
 
@@ -58,7 +58,7 @@ int main(int argc, char **argv)
         taken_for = pid;
     else
         own = open_own();
-    ring = coll_ring_create(MPI_COMM_WORLD);
+    ring = coll_ring_create(MPI_COMM_WORLD, (unsigned)rank);
     taken_for = 0;
     CHECK(ring == NULL);
     CHECK(own < 0 || lseek(own, 0, SEEK_DATA) < 0);

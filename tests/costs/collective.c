@@ -39,12 +39,11 @@ static void must(bool is_so, const char *what)
     MPI_Abort(MPI_COMM_WORLD, 1);
 }
 
-/* Windows follow the time that transfers take, and counts must not. */
-unsigned __wrap_coll_window_size(const struct coll_window *window);
-
-unsigned __wrap_coll_window_size(const struct coll_window *window)
+/* Windows and rounds follow the time that transfers take, and counts must not. This
+ * takes the place of MPI's clock. */
+double PMPI_Wtime(void)
 {
-    return window->limits.least;
+    return 0;
 }
 
 /* --- The storage: a local file that says that it is striped --- */

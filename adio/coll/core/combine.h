@@ -1,8 +1,12 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A nonblocking Allreduce of a few words. Up to COLL_FEW_RANKS use an Allgather
- * and reduce locally, because Open MPI's Iallreduce is a reduction followed by
- * a broadcast: twice the latency of the network.
+ * A nonblocking Allreduce of a few words: within each node on shared boards,
+ * and then between the nodes' first leaders. Operands are combined in the order
+ * of the nodes, and of the ranks within a node.
+ *
+ * Up to COLL_FEW_RANKS leaders use an Allgather and reduce locally, because Open
+ * MPI's Iallreduce is a reduction followed by a broadcast: twice the latency of
+ * the network. Without shared memory, every rank takes part as a leader does.
  *
  * Units    words of 64 bits.
  * Threads  as coll.h; one operation of a file at a time.
@@ -13,17 +17,19 @@
 
 #include "adio/coll/core/op.h"
 
-/** The operands: `count` elements, no larger than a struct coll_summary. */
+/** The operands: `count` elements, no larger than a struct coll_board. */
 struct coll_words {
     const void *local;
     void *all_out; /* set when all have come */
     int count;
     MPI_Datatype type;
     MPI_Op how; /* associative; need not be commutative */
+    /* Optional. The node's last rank to come revises the node's operand. */
+    void (*revise)(struct coll_op *op, void *node_inout);
 };
 
 /**
- * Advance the reduction. The first call in a state starts it, on op->request.
+ * Advance the reduction. The first call in a state starts it.
  * @return true once the words of all ranks are combined.
  */
 bool coll_combine(struct coll_op *op, const struct coll_words *words);

@@ -19,7 +19,7 @@
 
 struct coll_exchange; /* twophase/exchange.h */
 struct coll_op;       /* op.h */
-struct coll_ring;     /* shm/ring.h */
+struct coll_ring;     /* ring.h */
 
 /* Tags on the engine's own communicator. */
 enum coll_tag {
@@ -79,6 +79,14 @@ struct coll_windows {
     struct coll_window rounds[2]; /* two-phase, by coll_verb */
 };
 
+/* An operand of a reduction (combine.h). */
+struct coll_board {
+    union {
+        struct coll_summary summary;
+        struct adio_written written;
+    };
+};
+
 #define COLL_FEW_RANKS 16              /* combine.h */
 #define COLL_BUFFERS_MAX TRACE_BUFFERS /* rounds of an aggregator under way */
 
@@ -95,16 +103,22 @@ struct coll_context {
     bool is_stepping; /* MPI calls of a step may call back into coll_step() */
     bool is_at_ring;  /* the last step ended waiting for an event there */
     bool is_near;     /* which will not take long */
-    struct coll_summary told[COLL_FEW_RANKS]; /* combine.c: of each rank */
+    struct coll_board told[COLL_FEW_RANKS]; /* operands of an Allgather */
     char *buffers[COLL_BUFFERS_MAX]; /* of an aggregator, kept for the next */
     uint64_t buffer_size;
     double round_trip_s; /* between nodes, on idle links; roughly */
+    double round_rate;   /* bytes a second of this rank's last rounds, or 0 */
     struct coll_windows windows;
     struct coll_plan plan;
     struct coll_history history[2]; /* by coll_verb */
     struct coll_peers peers;
     struct coll_asked asked;
-    struct coll_ring *ring; /* NULL: ranks of several nodes, or one rank */
+    struct coll_ring *ring; /* NULL on all ranks or none */
+    /* On a node's first leader: the context of all nodes' first leaders. NULL if
+     * there is one node, or one rank on each. */
+    struct coll_context *leaders;
+    struct adio_file
+        file; /* in that context: the file as the leaders have it */
     bool is_traced;
     struct coll_trace *trace; /* may be NULL all the same: no memory */
     struct coll_op *rested;   /* has all it needs to begin again, or NULL */

@@ -9,6 +9,7 @@
 #include "adio/coll/core/nodes.h"
 
 #include "adio/common/hints.h"
+#include "adio/common/world.h"
 #include "base/env.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -21,6 +22,7 @@
 
 #define SPREAD_BYTES (1u << 20) /* one aggregator more for each of these */
 #define SINGLE_NODE_MAX 4       /* aggregators chosen on a single node */
+#define LEADER_CORES 8          /* one leader more for each of these */
 
 void coll_nodes_candidates(const int *numa, int n, int nic, int *out)
 {
@@ -73,6 +75,10 @@ static int describe_node(struct coll_nodes *nodes, MPI_Comm local, int rank,
         coll_nodes_candidates(numa, n, numa_node_of_nic(), chosen);
         for (int i = 0; i < NODE_CANDIDATES; i++)
             node->candidates[i] = nodes->locals[chosen[i]];
+        node->domains = 1;
+        while (node->domains < NODE_CANDIDATES &&
+               numa[chosen[node->domains]] != numa[chosen[0]])
+            node->domains++;
     }
     free(all);
     free(numa);
@@ -117,8 +123,8 @@ static MPI_Comm split_by_node(MPI_Comm comm)
     PMPI_Comm_split_type(comm, MPI_COMM_TYPE_SHARED, 0, MPI_INFO_NULL, &local);
     if (n == 0)
         return local;
-    PMPI_Comm_rank(local, &rank);
-    PMPI_Comm_split(local, rank / n, rank, &part);
+    PMPI_Comm_rank(adio_has_world() ? MPI_COMM_WORLD : local, &rank);
+    PMPI_Comm_split(local, rank / n, 0, &part);
     PMPI_Comm_free(&local);
     return part;
 }
@@ -160,6 +166,29 @@ int coll_nodes_init(struct coll_nodes *nodes, MPI_Comm comm, const char *list)
     return rc;
 }
 
+int coll_nodes_init_leaders(struct coll_nodes *leaders,
+                            const struct coll_nodes *nodes)
+{
+    *leaders = (struct coll_nodes){
+        .size = nodes->nnodes,
+        .nnodes = nodes->nnodes,
+        .cores = nodes->cores,
+        .here = nodes->here,
+        .ranks_here = 1,
+        .locals = mem_calloc(1, sizeof(*leaders->locals)),
+        .nodes = mem_calloc((size_t)nodes->nnodes, sizeof(*leaders->nodes)),
+    };
+    if (leaders->locals == NULL || leaders->nodes == NULL)
+        return -ENOMEM;
+    *leaders->locals = nodes->here;
+    for (int i = 0; i < nodes->nnodes; i++) {
+        leaders->nodes[i] = (struct coll_node){1, 1, 1, {0}};
+        for (int c = 0; c < NODE_CANDIDATES; c++)
+            leaders->nodes[i].candidates[c] = i;
+    }
+    return 0;
+}
+
 int coll_nodes_list(struct coll_nodes *nodes)
 {
     size_t room = (size_t)nodes->nnodes * NODE_CANDIDATES;
@@ -191,6 +220,29 @@ void coll_nodes_fini(struct coll_nodes *nodes)
 static uint32_t least(uint32_t a, uint32_t b)
 {
     return a < b ? a : b;
+}
+
+unsigned coll_nodes_place(const struct coll_nodes *nodes, int rank)
+{
+    unsigned place = 0;
+
+    while (place < NODE_CANDIDATES &&
+           nodes->nodes[nodes->here].candidates[place] != rank)
+        place++;
+    return place;
+}
+
+unsigned coll_nodes_leaders(const struct coll_nodes *nodes, int node,
+                            bool is_copying)
+{
+    uint32_t domains = (uint32_t)nodes->nodes[node].domains;
+    uint32_t cores = (uint32_t)nodes->cores;
+    uint32_t n = is_copying ? cores : (cores - 1) / LEADER_CORES + 1;
+
+    if (nodes->nnodes == 1) /* servers may be near, and as fast as memory */
+        n *= 2;
+    n = (n + domains - 1) / domains * domains;
+    return least(least(n, NODE_CANDIDATES), (uint32_t)nodes->nodes[node].ranks);
 }
 
 /* coll_nodes_rank() never names a rank twice below. */

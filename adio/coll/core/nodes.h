@@ -14,7 +14,8 @@
  * network card, so that aggregators sit near it and do not share one memory.
  *
  * CAPSTAN_NODE_RANKS=n pretends that every n ranks of a machine are a node of
- * their own: to test on one machine what happens between several.
+ * their own: to test on one machine what happens between several. It counts the
+ * ranks of MPI_COMM_WORLD, so a reordered communicator mixes its nodes.
  *
  * Units    ranks of the communicator that coll_nodes_init() was given.
  * Threads  read-only once made.
@@ -24,6 +25,7 @@
 #define CAPSTAN_ADIO_COLL_NODES_H
 
 #include <mpi.h>
+#include <stdbool.h>
 #include <stdint.h>
 
 #define NODE_CANDIDATES 8
@@ -31,6 +33,7 @@
 struct coll_node {
     int32_t ranks; /* on this node */
     int32_t limit; /* of cb_config_list: ranks that may serve */
+    int32_t domains; /* NUMA nodes that its candidates run on */
     int32_t candidates[NODE_CANDIDATES];
 };
 
@@ -51,6 +54,22 @@ struct coll_nodes {
  *  all ranks; "" or one that leaves nobody: none. */
 int coll_nodes_init(struct coll_nodes *nodes, MPI_Comm comm, const char *list);
 void coll_nodes_fini(struct coll_nodes *nodes);
+
+/** Describe a job that has one rank on each of these nodes. Local.
+ *  @return 0 or -ENOMEM. */
+int coll_nodes_init_leaders(struct coll_nodes *leaders,
+                            const struct coll_nodes *nodes);
+
+/** Return a rank's first place among this node's candidates, or NODE_CANDIDATES. */
+unsigned coll_nodes_place(const struct coll_nodes *nodes, int rank);
+
+/**
+ * Count the candidates that move a node's bytes: one for each NUMA node, and more
+ * with many cores.
+ * @param is_copying  a transfer keeps its rank's core busy, as a page cache does.
+ */
+unsigned coll_nodes_leaders(const struct coll_nodes *nodes, int node,
+                            bool is_copying);
 
 /** List who serves by the limits of nodes. @return 0 or -ENOMEM. */
 int coll_nodes_list(struct coll_nodes *nodes);

@@ -23,8 +23,9 @@ enum coll_state {
     COLL_ASSIGN,   /* share/share.h */
     COLL_READY,
     COLL_SHARE,
-    COLL_COVER,   /* shm/cover.h */
+    COLL_UNITE,   /* shm/unite.h */
     COLL_STREAM,  /* shm/stream.h */
+    COLL_LEADERS, /* leaders.h */
     COLL_REQUEST, /* twophase/twophase.h */
     COLL_MOVE,
     COLL_AGREE, /* all ranks learn whether any has failed */
@@ -88,10 +89,9 @@ struct coll_op {
     bool is_shared;           /* this pass began as a share */
     bool is_asked;            /* as the last time: no exchange */
     bool is_exchanged;        /* aggregators know what is wanted */
-    bool is_met;              /* CLASSIFY was at the ring */
-    bool is_covering;         /* each has written its part of what all write */
-    bool is_undone;           /* which failed: not again */
-    struct run part;          /* COVER: what this rank writes of it */
+    bool is_probing;          /* UNITE only looks for overlaps */
+    bool is_streamed;         /* through the nodes' rings, until a takeover */
+    struct coll_op *inner;    /* the leaders' operation under way, or NULL */
     struct coll_passes passes;
     int failing;        /* whose text TEXT brings */
     int avoided;        /* in the second try: the rank that failed, */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A split cuts each run at the borders between owners: pieces in file order,
- * then sorted by owner, then melted together again, so that an owner of every
+ * A split cuts each run at the borders between owners, and appends the pieces to
+ * their owners' lists. There they melt together again, so that an owner of every
  * fourth stripe is sent one vector and not a list of stripes.
  *
  * Possible failure modes: no memory.
@@ -11,17 +11,7 @@
 #include "base/mem.h"
 
 #include <errno.h>
-
-struct piece {
-    uint32_t owner;
-    struct run run;
-};
-
-struct pieces {
-    struct piece *all;
-    size_t n;
-    size_t room;
-};
+#include <string.h>
 
 static uint64_t round_up(uint64_t n, uint64_t to)
 {
@@ -66,91 +56,68 @@ uint32_t coll_realm_owner(const struct coll_realm *realm, uint64_t offset,
     return (uint32_t)(unit % realm->owners);
 }
 
-static int add_piece(struct pieces *pieces, uint32_t owner,
-                     const struct run *run)
+/* A split under way. */
+struct split {
+    const struct coll_realm *realm;
+    struct coll_parts *parts;
+    size_t room;
+    uint64_t lo, hi;        /* these bytes of the file go to */
+    struct coll_list *list; /* this list */
+};
+
+/* Find the list of an offset's owner, or add it. @return 0 or -ENOMEM. */
+static int turn_to(struct split *split, uint64_t offset)
 {
-    if (mem_reserve(&pieces->all, &pieces->room, pieces->n + 1,
-                    sizeof(*pieces->all)) != 0)
-        return -ENOMEM;
-    pieces->all[pieces->n++] = (struct piece){owner, *run};
+    uint32_t owner = coll_realm_owner(split->realm, offset, &split->hi);
+    struct coll_parts *parts = split->parts;
+    size_t at = 0, past = parts->n;
+
+    while (at < past) {
+        size_t mid = at + (past - at) / 2;
+
+        if (parts->parts[mid].owner < owner)
+            at = mid + 1;
+        else
+            past = mid;
+    }
+    if (at == parts->n || parts->parts[at].owner != owner) {
+        if (mem_reserve(&parts->parts, &split->room, parts->n + 1,
+                        sizeof(*parts->parts)) != 0)
+            return -ENOMEM;
+        memmove(&parts->parts[at + 1], &parts->parts[at],
+                (parts->n++ - at) * sizeof(*parts->parts));
+        parts->parts[at] = (struct coll_part){.owner = owner};
+    }
+    split->lo = offset;
+    split->list = &parts->parts[at].list;
     return 0;
 }
 
-/* Cut one run at the borders; `cut` is scratch. */
-static int cut_run(const struct coll_realm *realm, const struct run *run,
-                   struct coll_list *cut, struct pieces *pieces)
+static int split_run(struct split *split, const struct run *run)
 {
-    uint64_t at = run->offset;
-    uint64_t end;
-    uint32_t owner;
-    size_t i;
-    int rc = 0;
+    for (uint64_t at = run->offset;; at = coll_run_next(run, split->hi)) {
+        int rc = at < split->lo || at >= split->hi ? turn_to(split, at) : 0;
 
-    while (at < run_end(run) && rc == 0) {
-        owner = coll_realm_owner(realm, at, &end);
-        cut->n = 0;
-        rc = coll_clip(run, at, end, cut);
-        for (i = 0; i < cut->n && rc == 0; i++)
-            rc = add_piece(pieces, owner, &cut->runs[i]);
-        at = coll_run_next(run, end);
-    }
-    return rc;
-}
-
-static int by_owner(const void *a, const void *b)
-{
-    const struct piece *x = a;
-    const struct piece *y = b;
-
-    if (x->owner != y->owner)
-        return x->owner < y->owner ? -1 : 1;
-    if (x->run.offset != y->run.offset)
-        return x->run.offset < y->run.offset ? -1 : 1;
-    return (x->run.mem > y->run.mem) - (x->run.mem < y->run.mem);
-}
-
-static int make_parts(const struct pieces *pieces, struct coll_parts *out)
-{
-    size_t i, n = 0;
-    int rc;
-
-    for (i = 0; i < pieces->n; i++)
-        n += i == 0 || pieces->all[i].owner != pieces->all[i - 1].owner;
-    *out = (struct coll_parts){0};
-    if (n == 0)
-        return 0;
-    out->parts = mem_calloc(n, sizeof(*out->parts));
-    if (out->parts == NULL)
-        return -ENOMEM;
-    for (i = 0; i < pieces->n; i++) {
-        if (i == 0 || pieces->all[i].owner != pieces->all[i - 1].owner)
-            out->parts[out->n++].owner = pieces->all[i].owner;
-        rc = coll_list_push(&out->parts[out->n - 1].list, &pieces->all[i].run);
-        if (rc != 0) {
-            coll_parts_fini(out);
+        if (rc == 0)
+            rc = coll_clip(run, at, split->hi, split->list);
+        if (rc != 0 || run_end(run) <= split->hi)
             return rc;
-        }
     }
-    return 0;
 }
 
 int coll_realm_split(const struct coll_realm *realm, const struct run *runs,
                      size_t n, struct coll_parts *out)
 {
-    struct pieces pieces = {0};
-    struct coll_list cut = {0};
-    size_t i;
+    struct split split = {.realm = realm, .parts = out};
     int rc = 0;
 
-    for (i = 0; i < n && rc == 0; i++)
-        rc = cut_run(realm, &runs[i], &cut, &pieces);
-    if (rc == 0) {
-        if (pieces.n > 1)
-            qsort(pieces.all, pieces.n, sizeof(*pieces.all), by_owner);
-        rc = make_parts(&pieces, out);
-    }
-    coll_list_fini(&cut);
-    free(pieces.all);
+    *out = (struct coll_parts){0};
+    for (size_t i = 0; i < n && rc == 0; i++)
+        rc = split_run(&split, &runs[i]);
+    if (rc != 0)
+        coll_parts_fini(out);
+    for (size_t i = 0; i < out->n; i++)
+        coll_list_sort(&out->parts[i].list); /* tangled runs need that */
     return rc;
 }
 

@@ -289,8 +289,8 @@ static int clip_block(const struct run *run, uint64_t block, uint64_t lo,
     return push_part(out, run, block, from, to - from);
 }
 
-int coll_clip(const struct run *run, uint64_t lo, uint64_t hi,
-              struct coll_list *out)
+static int cut(const struct run *run, uint64_t lo, uint64_t hi,
+               struct coll_list *out)
 {
     uint64_t first = first_block_after(run, lo);
     uint64_t after = blocks_before(run, hi);
@@ -312,6 +312,13 @@ int coll_clip(const struct run *run, uint64_t lo, uint64_t hi,
     if (rc == 0 && cuts_last)
         rc = clip_block(run, after, lo, hi, out);
     return rc;
+}
+
+int coll_clip(const struct run *run, uint64_t lo, uint64_t hi,
+              struct coll_list *out)
+{
+    return run->offset >= lo && run_end(run) <= hi ? coll_list_push(out, run)
+                                                   : cut(run, lo, hi, out);
 }
 
 int coll_clip_all(const struct run *runs, size_t n, size_t *first_inout,
@@ -407,11 +414,11 @@ static uint64_t hash_from(const struct coll_list *list, uint64_t origin)
 
     for (size_t i = 0; i < list->n; i++) {
         const struct run *run = &list->runs[i];
+        uint64_t form = rng_mix(run->length); /* need not wait for `hash` */
 
-        hash = rng_mix(hash ^ (run->offset - origin));
-        hash = rng_mix(hash ^ run->length);
-        hash = rng_mix(hash ^ run->stride);
-        hash = rng_mix(hash ^ run->count);
+        if (run->count > 1)
+            form = rng_mix(rng_mix(form ^ run->stride) ^ run->count);
+        hash = rng_mix(hash ^ (run->offset - origin)) + form;
     }
     return hash;
 }

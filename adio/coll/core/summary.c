@@ -9,9 +9,11 @@
  */
 #include "adio/coll/core/summary.h"
 
+#include "base/number.h"
 #include "base/rng.h"
 
 #define SEAMS_MAX (1u << 20)
+#define SCATTERED_COPY 1024 /* bytes: storage spends longer on naming less */
 
 /*
  * Compute a run's part of a sum that tells whether the blocks of all ranks
@@ -42,28 +44,58 @@ bool coll_has_no_holes(const struct coll_summary *all)
     return all->longest == all->end - all->begin || is_tiled(all);
 }
 
+bool coll_is_scattered(const struct coll_summary *sum)
+{
+    return sum->copies > 16 * sum->blocks &&
+           sum->bytes / sum->copies < SCATTERED_COPY;
+}
+
+static uint64_t pages_of(const struct run *run)
+{
+    if (run->count > 1 && run->stride - run->length >= COLL_PAGE)
+        return run->count * ((run->length + COLL_PAGE - 1) / COLL_PAGE);
+    return (run_end(run) - 1) / COLL_PAGE - run->offset / COLL_PAGE + 1;
+}
+
+void coll_summary_clear(struct coll_summary *sum)
+{
+    sum->begin = sum->reach = UINT64_MAX;
+    sum->end = sum->bytes = sum->blocks = sum->copies = sum->pages = 0;
+    sum->hulls = sum->most = sum->asking = sum->seams = sum->longest = 0;
+    sum->is_ordered = true;
+}
+
+void coll_summary_add(struct coll_summary *sum, const struct run *run)
+{
+    struct run file = *run;
+
+    if (file.stride == file.length) { /* only memory has gaps */
+        file.length *= file.count;
+        file.count = 1;
+    }
+    sum->copies += run->count;
+    sum->blocks += file.count - (sum->asking && file.offset == sum->end);
+    sum->pages += pages_of(&file) -
+                  (file.offset / COLL_PAGE == (sum->end - 1) / COLL_PAGE);
+    sum->begin = least(sum->begin, file.offset);
+    sum->end = greatest(sum->end, run_end(&file));
+    sum->hulls = sum->end - sum->begin;
+    sum->most = sum->bytes += run_bytes(&file);
+    sum->longest = greatest(sum->longest, file.length);
+    /* Where counting seams would cost more than it may save: no sum. */
+    sum->seams += file.count <= SEAMS_MAX ? seams_of(&file) : 1;
+    sum->asking = 1;
+}
+
 uint64_t coll_summary_describe(struct coll_summary *sum,
                                const struct coll_list *mine)
 {
     uint64_t shape = coll_list_shape(mine);
 
-    sum->begin = UINT64_MAX;
-    for (size_t i = 0; i < mine->n; i++) {
-        const struct run *run = &mine->runs[i];
-
-        if (run->offset < sum->begin)
-            sum->begin = run->offset;
-        if (run_end(run) > sum->end)
-            sum->end = run_end(run);
-        sum->bytes += run_bytes(run);
-        sum->blocks += run->count;
-        if (run->length > sum->longest)
-            sum->longest = run->length;
-        /* Where counting seams would cost more than it may save: no sum. */
-        sum->seams += run->count <= SEAMS_MAX ? seams_of(run) : 1;
-    }
+    coll_summary_clear(sum);
+    for (size_t i = 0; i < mine->n; i++)
+        coll_summary_add(sum, &mine->runs[i]);
     sum->runs = mine->n;
-    sum->asking = sum->bytes > 0;
     sum->hash = rng_mix(shape ^ sum->begin);
     sum->is_alike = sum->is_ordered = true;
     sum->first_begin = sum->begin;
@@ -92,6 +124,11 @@ static void combine(const struct coll_summary *left, struct coll_summary *right)
         both.end = right->end;
     both.bytes += right->bytes;
     both.blocks += right->blocks;
+    both.copies += right->copies;
+    both.pages += right->pages;
+    both.hulls += right->hulls;
+    both.most = greatest(both.most, right->most);
+    both.reach = least(both.reach, right->reach);
     both.seams += right->seams;
     if (right->runs > both.runs)
         both.runs = right->runs;

@@ -15,6 +15,7 @@
 #include <mpi.h>
 
 #define COLL_NOBODY UINT64_MAX
+#define COLL_PAGE 4096 /* storage reads, sums and writes whole pages */
 
 /*
  * The result of one Allreduce over all ranks. Every field is 64 bits wide, so
@@ -24,7 +25,12 @@ struct coll_summary {
     uint64_t begin; /* hull of the requested bytes; begin > end: none */
     uint64_t end;
     uint64_t bytes;
-    uint64_t blocks;
+    uint64_t blocks;     /* pieces of the file */
+    uint64_t copies;     /* pieces that are whole in memory too */
+    uint64_t pages;      /* that each rank touches, added up */
+    uint64_t hulls;      /* the lengths of the ranks' hulls, added up */
+    uint64_t most;       /* bytes of any rank */
+    uint64_t reach;      /* from this offset on, some bytes are left out */
     uint64_t runs;       /* the most of any rank */
     uint64_t asking;     /* ranks that ask for anything */
     uint64_t hash;       /* of the runs */
@@ -54,6 +60,12 @@ struct coll_summary {
     uint64_t remote_piece;
 };
 
+/** Forget the bytes, but not the hints or the layout. */
+void coll_summary_clear(struct coll_summary *sum);
+
+/** Add the next run of a list. */
+void coll_summary_add(struct coll_summary *sum, const struct run *run);
+
 /** Fill in the summary of one rank's runs. @return their coll_list_shape(). */
 uint64_t coll_summary_describe(struct coll_summary *sum,
                                const struct coll_list *mine);
@@ -64,6 +76,9 @@ void coll_summary_combine(void *left, void *right_inout, int *len,
 
 /** True if one block spans the whole range, or all blocks tile it exactly. */
 bool coll_has_no_holes(const struct coll_summary *all);
+
+/** True if memory cuts the file's pieces into crumbs, which must be packed. */
+bool coll_is_scattered(const struct coll_summary *sum);
 
 /** True if the summary alone proves that no byte is accessed twice. */
 bool coll_is_disjoint(const struct coll_summary *all);

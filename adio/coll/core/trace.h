@@ -23,11 +23,12 @@
     X(CLASSIFY, "classify")                                                    \
     X(AHEAD, "ahead")                                                          \
     X(DIRECT, "direct")                                                        \
-    X(COVER, "cover")                                                          \
+    X(UNITE, "unite")                                                          \
     X(ASSIGN, "assign")                                                        \
     X(READY, "ready")                                                          \
     X(SHARE, "share")                                                          \
     X(STREAM, "stream")                                                        \
+    X(LEADERS, "leaders")                                                      \
     X(REQUEST, "exchange")                                                     \
     X(MOVE, "move")                                                            \
     X(AGREE, "agree")                                                          \

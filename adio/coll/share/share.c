@@ -79,7 +79,7 @@ enum coll_state coll_ready_step(struct coll_op *op)
     if (!share->is_combined)
         share->is_combined = coll_combine(
             op, &(struct coll_words){share->local, share->all, SHARE_WORDS,
-                                     MPI_INT64_T, MPI_MAX});
+                                     MPI_INT64_T, MPI_MAX, NULL});
     if (!share->is_combined)
         return COLL_READY;
     if (share->all[SHARE_REFUSED]) {

@@ -22,11 +22,15 @@
 #include "adio/coll/twophase/client.h"
 
 #include "base/mem.h"
+#include "base/number.h"
 
 #include <errno.h>
 
 #define ROUNDS_WANTED 64
 #define ROUND_MIN (128u << 10)
+#define ROUNDS_MIN 4            /* so that storage and ranks overlap */
+#define ROUND_S 0.004           /* a shorter round is mostly its messages */
+#define MESSAGE_MIN (16u << 10) /* of a client in a round, on average */
 #define SLOTS_MIN 2
 
 int coll_agg_create(struct coll_agg **agg_out)
@@ -143,16 +147,25 @@ static void open_window(struct coll_op *op)
                                                   .patience = 1});
 }
 
-/* Between nodes storage and ranks take turns on one link, unless rounds overlap. */
+/*
+ * Choose the size of rounds. Between nodes storage and ranks take turns on one
+ * link, unless rounds overlap. So slow links want many rounds, while fast ones and
+ * many clients want few messages.
+ */
 static uint64_t round_bytes(const struct coll_op *op)
 {
-    uint64_t bytes = op->agg->space.bytes / ROUNDS_WANTED / ROUND_MIN * ROUND_MIN;
+    const struct coll_agg *agg = op->agg;
+    uint64_t worth = greatest((uint64_t)(op->context->round_rate * ROUND_S),
+                              agg->nclients * MESSAGE_MIN);
+    uint64_t most = greatest(least(worth, agg->space.bytes / ROUNDS_MIN),
+                             agg->space.bytes / ROUNDS_WANTED);
+    uint64_t bytes = ROUND_MIN;
 
-    if (op->context->nodes.nnodes == 1 || bytes > op->all.buffer_size)
+    if (op->context->nodes.nnodes == 1)
         return op->all.buffer_size;
-    if (bytes < ROUND_MIN)
-        bytes = ROUND_MIN < op->all.buffer_size ? ROUND_MIN : op->all.buffer_size;
-    return bytes;
+    while (2 * bytes <= most) /* few sizes, since a window starts anew with each */
+        bytes *= 2;
+    return least(bytes, op->all.buffer_size);
 }
 
 static int make_buffers(struct coll_op *op)
@@ -180,6 +193,7 @@ void coll_agg_start(struct coll_op *op)
 
     if (op->exchange->requests.n == 0)
         return;
+    agg->began_s = PMPI_Wtime();
     op->explain.takeovers += op->is_second_try;
     if (take_clients(op) != 0)
         return;
@@ -266,10 +280,14 @@ static void measure(struct coll_op *op, const struct agg_slot *slot)
 {
     const struct coll_agg *agg = op->agg;
     uint64_t left = agg->space.bytes - slot->origin;
+    double now_s = PMPI_Wtime();
 
     coll_window_measure(window_of(op), &slot->start,
-                        left < agg->buffer_size ? left : agg->buffer_size,
-                        PMPI_Wtime());
+                        least(left, agg->buffer_size), now_s);
+    if (left <= agg->buffer_size && agg->nrounds >= ROUNDS_MIN &&
+        now_s > agg->began_s)
+        op->context->round_rate =
+            (double)agg->space.bytes / (now_s - agg->began_s);
 }
 
 /* Storage has ended a slot's io. */

@@ -52,6 +52,7 @@ struct coll_agg {
     struct coll_union set;
     uint64_t buffer_size;
     uint64_t nrounds;
+    double began_s;
     uint64_t next_round; /* to begin */
     uint64_t next_out;   /* READ: to deliver */
     struct agg_slot slots[COLL_BUFFERS_MAX];

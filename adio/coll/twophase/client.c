@@ -204,9 +204,11 @@ static void take_round(struct coll_op *op, size_t i)
     if (peer->round.code != 0)
         return;
     place->round = peer->round;
-    peer->left -= cut(client, peer, peer->round.hi);
+    place->bytes = cut(client, peer, peer->round.hi);
+    peer->left -= place->bytes;
     peer->reached = peer->round.hi;
-    place->bytes = cut(client, peer, peer->round.valid);
+    if (peer->round.valid < peer->round.hi)
+        place->bytes = cut(client, peer, peer->round.valid);
     op->bytes += place->bytes;
     if (place->bytes > 0 && place->round.route.from != COLL_SPARED) {
         coll_memory_make(&client->scratch,

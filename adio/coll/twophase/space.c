@@ -21,7 +21,7 @@ static int add_segment(struct coll_space *space, uint64_t begin, uint64_t end)
     struct coll_segment *last =
         space->n > 0 ? &space->segments[space->n - 1] : NULL;
 
-    if (last != NULL && begin >= last->begin && begin <= last->end) {
+    if (last != NULL && begin >= last->begin && begin <= last->end + GAP_MAX) {
         if (end > last->end)
             last->end = end;
         return 0;

@@ -1,0 +1,113 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The memory that the ranks of a node share: a board for each rank's part of a
+ * reduction, the ranks' runs and their union, and a ring of slots for data.
+ *
+ * Some ranks of the node are its leaders, and move the slots to or from storage.
+ * They take turns by NUMA node, from that of the network card on, and slot i lies
+ * near leader i. The first leader also speaks for the node to other nodes.
+ *
+ * Units    bytes.
+ * Threads  as coll.h; between ranks by atomics.
+ * Failure  it cannot be made: all ranks go on by messages.
+ */
+#ifndef CAPSTAN_ADIO_COLL_RING_H
+#define CAPSTAN_ADIO_COLL_RING_H
+
+#include "adio/coll/core/op.h"
+#include "adio/coll/core/segments.h"
+
+/* Slots take half of the default cb_buffer_size, runs and segments a quarter
+ * each. A smaller hint uses less of all three. */
+#define RING_SLOTS NODE_CANDIDATES
+#define RING_SLOT_BYTES (1u << 20)
+#define RING_RUNS (128u << 10)
+#define RING_SEGMENTS (256u << 10)
+
+/*
+ * The state of a slot. Counts never fall during a stream: slot k serves step k,
+ * k + slots, k + 2 slots ..., and the u-th use (from 0) is over when `copied`
+ * is (u + 1) * ranks (READ) or `moved` is step + 1 (WRITE).
+ */
+struct ring_slot {
+    uint64_t copied; /* ranks that have copied, over all uses */
+    uint64_t moved;  /* step + 1 that storage is done with */
+    uint64_t bytes;  /* READ: of that step, before the file's end */
+} __attribute__((aligned(64)));
+
+struct ring_control {
+    uint64_t is_failed;
+    struct ring_slot slots[RING_SLOTS];
+};
+
+/* Stream n uses controls[n % 2], and the first rank clears the other one. */
+struct ring_shared {
+    /* An idle rank dozes on `nevents` (a futex) after counting itself
+     * in; whatever may give it work adds an event, and wakes if any doze. */
+    uint32_t nevents;
+    uint32_t ndozing;
+    int64_t words[2];   /* of the file: its shared pointer */
+    uint64_t narrived;  /* ranks, over all meetings */
+    uint64_t ngathered; /* meetings with a result in `node` */
+    uint64_t nmet;      /* meetings with a result in `all` */
+    struct coll_board node, all;
+    struct ring_control controls[2];
+    uint64_t nsegments;
+    uint64_t reach; /* the segments hold the node's bytes below this offset */
+    struct segment segments[RING_SEGMENTS + 1];
+    struct coll_wire_run runs[RING_RUNS];
+    char data[RING_SLOTS * RING_SLOT_BYTES] __attribute__((aligned(65536)));
+    struct coll_board boards[]; /* one for each rank */
+};
+
+struct coll_ring {
+    struct ring_shared *shared;
+    unsigned ranks;  /* of the node */
+    unsigned rank;   /* within the node */
+    unsigned leader; /* this rank's number as a leader; RING_SLOTS: none */
+    uint64_t nstreams;
+    uint64_t nmeetings;
+    bool is_leading; /* this rank has a reduction with other nodes under way */
+    bool is_moving;  /* it moves slots in the present stream */
+    uint32_t nseen;  /* events before the present step */
+    struct segment_source sources[]; /* scratch: one for each rank */
+};
+
+/* The ranks that an event wakes. */
+enum ring_audience { RING_LEADERS = 1, RING_OTHERS = 2, RING_ALL = 3 };
+
+/**
+ * Make the ring for the ranks of one node. Collective, blocking.
+ * @param leader  this rank's number among the leaders, or RING_SLOTS.
+ * @return NULL on all ranks if one cannot have it.
+ */
+struct coll_ring *coll_ring_create(MPI_Comm comm, unsigned leader);
+void coll_ring_free(struct coll_ring **ring_p);
+
+/** Something has happened that other ranks may wait for. */
+void coll_ring_event(struct coll_ring *ring, enum ring_audience audience);
+
+/** A step begins: what happens at the ring from now on is news. */
+void coll_ring_look(struct coll_context *context);
+
+/** Sleep until something happens at the ring, or has since the last step began,
+ *  at most so long. */
+void coll_ring_doze(struct coll_context *context, unsigned most_us);
+
+static inline uint64_t ring_load(const uint64_t *word)
+{
+    return __atomic_load_n(word, __ATOMIC_ACQUIRE);
+}
+
+static inline void ring_store(uint64_t *word, uint64_t value)
+{
+    __atomic_store_n(word, value, __ATOMIC_RELEASE);
+}
+
+/** Count this rank in. @return the new count. */
+static inline uint64_t ring_count(uint64_t *word)
+{
+    return __atomic_add_fetch(word, 1, __ATOMIC_ACQ_REL);
+}
+
+#endif
