@@ -8,7 +8,9 @@
  */
 #include "face.h"
 
+#include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -22,12 +24,35 @@ static bool has_scheme(const char *path)
     return length > 1 && path[length] == ':';
 }
 
+static bool begins_with(const char *path, const char *prefix)
+{
+    return strncmp(path, prefix, strlen(prefix)) == 0;
+}
+
+/* True if a relative name lies below a prefix. The working directory is known only
+ * without its symbolic links, so the prefix is tried in that form too. */
+static bool leads_below(const char *path, const char *prefix)
+{
+    const char *slash = strrchr(path, '/');
+    const char *name = slash != NULL ? slash + 1 : path;
+    char whole[2 * PATH_MAX], real[PATH_MAX];
+
+    snprintf(whole, sizeof(whole), "%.*s.", (int)(name - path), path);
+    if (realpath(whole, real) == NULL)
+        return false;
+    snprintf(whole, sizeof(whole), "%s/%s", real[1] != '\0' ? real : "", name);
+    return begins_with(whole, prefix) ||
+           (realpath(prefix, real) != NULL && begins_with(whole, real) &&
+            whole[strlen(real)] == '/');
+}
+
 static bool is_posix(const char *path)
 {
     const char *prefix = face_process.posix_prefix;
 
     return prefix != NULL && *prefix != '\0' &&
-           strncmp(path, prefix, strlen(prefix)) == 0;
+           (begins_with(path, prefix) ||
+            (*path != '/' && *prefix == '/' && leads_below(path, prefix)));
 }
 
 /* Are all local files ours? A mount is not local. */

@@ -138,6 +138,8 @@ int face_sync(MPI_File fh)
     pthread_mutex_lock(&face->lock);
     if ((face->adio->amode & MPI_MODE_RDONLY) == 0)
         adio_sync(face->adio, &error);
+    if (face->adio->driver->refresh != NULL)
+        face->adio->driver->refresh(face->adio);
     pthread_mutex_unlock(&face->lock);
     return face_code(&error);
 }

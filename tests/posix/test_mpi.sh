@@ -97,6 +97,21 @@ if [ -w /dev/fuse ]; then
     mount_up "$work/cached" --close-to-open
     mpi 2 "$top_builddir/tests/posix/mpi_file" write "$work/cached/f" one \
         watch "$work/cached/f" two >"$work/out" 2>&1 || fail "a cache: $(cat "$work/out")"
+    # The POSIX driver, by relative names, on mounts that cache as NFS does.
+    mount_up "$work/cached2" --close-to-open
+    (cd "$work" && mpi 2 -x OMPI_MCA_io_capstan_posix_prefix="$work/cached" /usr/bin/python3 -c '
+from mpi4py import MPI
+world = MPI.COMM_WORLD
+file = MPI.File.Open(world, ["cached/f", "./cached2/f"][world.rank], MPI.MODE_RDWR)
+assert file.info["capstan_driver"] == "posix"
+for text in b"abc", b"def", b"longer":
+    if world.rank == 0:
+        file.Write_at(0, text)
+    file.Sync(), world.Barrier(), file.Sync()
+    seen = bytearray(len(text))
+    file.Read_at(0, seen)
+    assert world.allgather(seen) == [text, text], seen
+file.Close()') >"$work/out" 2>&1 || fail "sync, barrier and sync: $(cat "$work/out")"
     mount_up "$work/ro" -o ro
     for job in "write $work/ro/f x" "write $work/ro/new x" "delete $work/ro/f"; do
         # shellcheck disable=SC2086 # a list of words
