@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: BSD-3-Clause
-"""The table of the scripts `everyday`, `hdf5_jobs` and `io500`, whose heads name the variables.
+"""The table of the scripts below, whose heads name the variables.
 
-    filesystems.py everyday|hdf5_jobs|io500 FILE
+    filesystems.py everyday|hdf5_jobs|kernels|io500 FILE
 
-FILE has lines of JOB FIGURE SYSTEM. Of several figures the median counts. The first system is
+FILE has lines of JOB FIGURE SYSTEM. Of several figures the median counts, and of a system
+that has several engines, as in SYSTEM@ENGINE, the lowest median. The first system is
 compared with the best peer.
 """
 import json
@@ -23,8 +24,12 @@ def load(path: str) -> Figures:
         for line in file:
             job, figure, system = line.rstrip("\n").split(" ", 2)
             turns.setdefault(job, {}).setdefault(system, []).append(float(figure))
-    return {job: {system: statistics.median(figures) for system, figures in row.items()}
-            for job, row in turns.items()}
+    medians: Figures = {job: {} for job in turns}
+    for job, row in turns.items():
+        for name, figures in row.items():
+            system, median = name.split("@")[0], statistics.median(figures)
+            medians[job][system] = min(median, medians[job].get(system, median))
+    return medians
 
 
 def multiples(figures: Figures, systems: list[str], are_rates: bool) -> dict[str, float]:
@@ -60,7 +65,7 @@ def main(benchmark: str, path: str) -> bool:
                        "rates" if are_rates else "seconds": figures}, file, indent=1)
     if are_rates or not ratios:
         return True
-    if benchmark == "hdf5_jobs" and "local" in systems[1:]:
+    if benchmark in ("hdf5_jobs", "kernels") and "local" in systems[1:]:
         is_near = is_near_local(figures, systems[0])
         if not is_near or not set(systems) & set(PEERS):
             return is_near

@@ -11,6 +11,7 @@
 #   on HOST COMMAND...
 #
 # Variables: MOUNT, options for `capstan mount` of the system capstan; MBIT, to slow the links;
+# UP, options for `capstan up`;
 # WARM, GiB of memory that a virtual machine is to keep from its host (warm_memory.py).
 # Needs root and iproute2, and for the peers: moosefs-master moosefs-chunkserver
 # moosefs-client; ceph-mon ceph-osd ceph-mds ceph-fuse; glusterfs-server.
@@ -44,7 +45,8 @@ start_local() { for h in h3 h4; do on $h mount --bind "$data" "$mnt"; done; }
 start_capstan() {
     local capstan=$1/build/src/tools/capstan h
     shift
-    on h3 "$capstan" up --hosts h1,h2 --agent "$hosts agent" --root "$data"
+    # shellcheck disable=SC2086
+    on h3 "$capstan" up --hosts h1,h2 --agent "$hosts agent" --root "$data" ${UP:-}
     for h in h3 h4; do on $h "$capstan" mount "$@" "$mnt"; done
 }
 

@@ -24,37 +24,37 @@ def rate(value):
 def demo_row(row):
     info = row["info"]
     collective = row["mode"] == "collective"
-    wanted = "one rank" if row["group"] == 1 else f"{row['group']} ranks"
+    work = "samples" if row["group"] == 1 else "shared samples"
+    if row["compute_ms"]:
+        work = f"samples, {row['compute_ms']} ms"
+    if row["slice_bytes"]:
+        work = f"{row['slice_bytes']} B slices"
     return [
-        row["storage"],
+        work,
         row["mode"],
-        wanted,
-        str(row["compute_ms"] or "-"),
-        f"{row['seconds']:.2f}",
-        rate(row["samples_per_s"]),
-        rate(row["mib_per_s"]),
-        big(row.get("bytes_left")),
-        big(row["bytes"]),
         info.get("capstan_last_strategy", "-") if collective else "-",
-        info.get("capstan_last_rounds", "-") if collective else "-",
+        row["path"],
+        f"{row['seconds']:.2f}",
+        rate(row["mib_per_s"]),
+        *("-" if row[key] is None else rate(row[key] / 2**20)
+          for key in ("bytes_read", "bytes_left", "bytes")),
     ]
 
 
-DEMO_HEAD = ["storage", "reads", "a sample goes to", "compute ms", "time s",
-             "samples/s", "MiB/s", "bytes left servers", "bytes reached ranks",
-             "strategy", "rounds"]
+DEMO_HEAD = ["ranks read", "calls", "strategy", "through", "time s", "MiB/s",
+             "disk MiB", "sent MiB", "used MiB"]
 
 
 def demo_summary(rows: list[dict]) -> str:
-    """Say in two sentences what Capstan's rows show."""
-    ours = [row for row in rows if row["storage"] == "capstan"]
-    shared = [row for row in ours if row["mode"] == "collective"][-1]
-    blocking, ahead = (row for row in ours if row["compute_ms"])
-    return (f"In collective reads, each byte that left a server reached "
+    """Say in a few sentences what Capstan's rows show."""
+    _, _, shared, blocking, ahead, alone, together = rows[:7]
+    return (f"Shared samples: each byte that left a server reached "
             f"{shared['bytes'] / shared['bytes_left']:.1f} ranks.\n"
-            f"With {ahead['compute_ms']} ms of computation in each step, the job took "
-            f"{blocking['seconds']:.2f} s by blocking reads, and {ahead['seconds']:.2f} s "
-            f"by nonblocking ones, which go on meanwhile.")
+            f"With {ahead['compute_ms']} ms of computation in each step, blocking reads took "
+            f"{blocking['seconds']:.2f} s, and nonblocking ones {ahead['seconds']:.2f} s.\n"
+            f"Slices: the servers read each byte {alone['bytes_read'] / alone['bytes']:.1f} times "
+            f"for independent calls, and {together['bytes_read'] / together['bytes']:.1f} for "
+            f"collective ones.")
 
 
 def ior_key(row):

@@ -210,6 +210,7 @@ static void usage(void)
           "  --batch N   samples a step over all ranks (default 256)\n"
           "  --epochs N  (default 1)\n"
           "  --group N   groups of N ranks want the same samples (default 1)\n"
+          "  --slice N   instead of batches, deal out each shard in slices of N bytes\n"
           "  --seed N    of the shuffle (default 1)\n",
           stderr);
 }
@@ -245,6 +246,7 @@ static int parse(int argc, char **argv, struct load_options *options)
         {"epochs", required_argument, NULL, 'e'},
         {"group", required_argument, NULL, 'g'},
         {"seed", required_argument, NULL, 's'},
+        {"slice", required_argument, NULL, 'l'},
         {NULL, 0, NULL, 0},
     };
     int c;
@@ -269,10 +271,15 @@ static int parse(int argc, char **argv, struct load_options *options)
         case 's':
             options->seed = number(optarg, 0, UINT64_MAX);
             break;
+        case 'l':
+            options->slice_bytes = (uint32_t)number(optarg, 1, 1 << 20);
+            break;
         default:
             return -1;
         }
     }
+    if (options->slice_bytes > 0 && options->mode == LOAD_NONBLOCKING)
+        load_die("--slice goes with independent or collective reads");
     options->dataset = argv[optind];
     return argc - optind == 1 ? 0 : -1;
 }
@@ -294,7 +301,11 @@ int main(int argc, char **argv)
         return 2;
     }
     load_data_open(&data, options.dataset);
-    run_epochs(&options, &data, &result);
+    if (options.slice_bytes == 0)
+        run_epochs(&options, &data, &result);
+    else
+        for (uint64_t i = 0; i < options.epochs * data.index.nfiles; i++)
+            load_slices(&options, &data, (uint32_t)(i % data.index.nfiles), &result);
     result.bytes = data.bytes;
     result.reads = data.reads;
     load_report(&options, &data, &result);

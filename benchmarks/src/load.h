@@ -29,6 +29,7 @@ struct load_options {
     uint64_t seed;
     uint32_t group;
     uint32_t compute_us; /* of each step */
+    uint32_t slice_bytes; /* 0: ranks read whole samples */
 };
 
 /* Where a sample lies: a row of the index, and the file that it is of. */
@@ -90,6 +91,10 @@ void load_read_wait(struct load_batch *batch);
  *  holds index.shards booleans, alike on all ranks. Collective. */
 void load_read_collective(struct load_data *data, struct load_batch *batch,
                           const unsigned char *touched);
+
+/** Read and check one shard, dealt out in slices. Collective. */
+void load_slices(const struct load_options *options, struct load_data *data,
+                 uint32_t shard, struct load_result *result);
 
 /** Sum every sample of the batch and compare with the index. */
 void load_verify(const struct load_batch *batch);

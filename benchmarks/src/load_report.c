@@ -74,6 +74,7 @@ static void print_line(const struct load_options *options, const uint64_t *sums,
            load_mode_names[options->mode], ranks, options->group,
            (unsigned long long)options->batch,
            (unsigned long long)options->epochs, options->compute_us / 1000);
+    printf("\"slice_bytes\": %u, ", options->slice_bytes);
     printf("\"samples\": %llu, \"bytes\": %llu, \"reads\": %llu, "
            "\"seconds\": %.6f, \"samples_per_s\": %.1f, \"mib_per_s\": %.1f, "
            "\"info\": ",

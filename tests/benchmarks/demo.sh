@@ -49,8 +49,10 @@ clean "the demo"
 python3 - "$dir/json" <<'END'
 import json, sys
 rows = json.load(open(sys.argv[1]))["rows"]
-assert len(rows) == 16, len(rows)
-assert sum(row["compute_ms"] > 0 for row in rows) == 4, rows
+assert len(rows) == 8, len(rows)
+assert sum(row["compute_ms"] > 0 for row in rows) == 2, rows
+assert [row["path"] for row in rows if row["info"].get("capstan_last_strategy") == "two_phase"] \
+    == ["same host", "libfabric"], rows
 size = sum(i * i * 40 + 1 for i in range(50))
 for row in rows:
     assert row["samples"] == 100 * row["group"], row
