@@ -212,6 +212,12 @@ int capstan_file_lock_appends(struct capstan_file *file,
 int capstan_file_append_locked(struct capstan_file *file, const void *memory,
                                size_t length);
 
+/** Write bytes that a program takes for written, such as a mapping's. No quota
+ *  refuses them, except at servers up to release 0.6.
+ *  @return as capstan_file_write(). */
+int capstan_file_write_back(struct capstan_file *file, uint64_t offset,
+                            const void *memory, size_t length);
+
 /*
  * These calls serve a thread that keeps requests in flight, and takes new ones
  * from other threads:

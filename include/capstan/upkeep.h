@@ -130,7 +130,7 @@ int capstan_quota_limit(struct capstan_session *session,
 int capstan_quota_path(struct capstan_session *session, uint64_t ino,
                        char path[CAPSTAN_QUOTA_PATH_MAX]);
 
-/** Ask whether a quota refuses the caller's writes to a file that the caller
+/** Ask whether a quota refuses the caller new room in a file that the caller
  *  may write. Changes nothing. @return 0, -EDQUOT, or another failure. */
 int capstan_quota_check(struct capstan_session *session, uint64_t ino);
 

@@ -146,6 +146,7 @@ struct capstan_session {
     struct capstan_fetch *fetches;    /* of a mover */
     struct cli_call *asks;            /* its FETCH_WAIT, one a target; or NULL */
     bool is_nowait;                   /* reads do not wait for absent files */
+    bool is_writing_back;             /* in capstan_file_write_back() */
     bool (*is_stopped)(void);         /* ends such a wait; may be NULL */
     uint64_t next_lock;               /* and of claims */
     uint64_t started;                 /* calls so far */

@@ -21,10 +21,12 @@
 #include "base/mem.h"
 
 #include <capstan/cache.h>
+#include <capstan/mount.h>
 #include <capstan/tier.h>
 
 #include <errno.h>
 #include <fcntl.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "base/own_xattrs.h"
@@ -254,7 +256,7 @@ static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
 static int sync_file(fuse_req_t req, struct open_file *open_file)
 {
     struct capstan_file *file;
-    int rc = usable_file(open_file, &file);
+    int delayed, rc = usable_file(open_file, &file);
 
     worker_busy();
     /* what is written from here on is not in it */
@@ -264,8 +266,8 @@ static int sync_file(fuse_req_t req, struct open_file *open_file)
         rc = capstan_file_sync(file);
     if (rc != 0 && rc != -ESTALE)
         open_file->is_dirty = true;
-    if (behind_error(open_file) != 0)
-        return behind_error(open_file);
+    if ((delayed = behind_error(open_file)) != 0)
+        return delayed;
     return rc == -ESTALE ? 0 : rc; /* removed: there is nothing to keep */
 }
 
@@ -336,7 +338,7 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
     int rc = usable_file(open_file, &file);
 
     fs_changed(fs);
-    if (rc == 0)
+    if (rc == 0 && !info->writepage)
         rc = behind_error(open_file);
     if (rc == 0 && may_wait(fs, open_file, info)) {
         set_id_drop(req, open_file);
@@ -346,7 +348,9 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
     }
     if (rc == 0) {
         begin_write(req, open_file);
-        if ((info->flags & O_APPEND) && !info->writepage)
+        if (info->writepage)
+            rc = capstan_file_write_back(file, (uint64_t)offset, data, size);
+        else if (info->flags & O_APPEND)
             rc = append_write(&fs->appends, file, data, size, &hold);
         else
             rc = capstan_file_write(file, (uint64_t)offset, data, size, &done);
@@ -354,6 +358,12 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
     if (rc == 0 && must_sync(open_file, info))
         rc = sync_file(req, open_file);
     fs_changed(fs); /* a lookup meanwhile may have missed the write */
+    if (rc != 0 && info->writepage)
+        log_error("inode %#llx: %zu mapped bytes at %lld were not written: %s",
+                  (unsigned long long)ino, size, (long long)offset,
+                  strerror(capstan_errno(rc)));
+    if (rc == -EDQUOT)
+        behind_note_quota(fs->behind, fs_writer(req).uid);
     if (rc != 0) {
         pages_spoil(fs, ino);
         fs_reply(req, rc);

@@ -18,6 +18,8 @@
 #include "base/rng.h"
 #include "mount/open.h"
 
+#include <capstan/mount.h>
+
 #include <errno.h>
 #include <pthread.h>
 #include <string.h>
@@ -34,6 +36,7 @@
 #define DELAY_NS (NS_PER_SEC / 10)
 #define RETRY_NS (5 * NS_PER_SEC) /* for the timer's session */
 #define SLOTS 1024u
+#define QUOTA_NS (60 * NS_PER_SEC)
 
 struct buffer {
     struct buffer *next;
@@ -71,7 +74,8 @@ struct behind {
         atomic_uint buffers;
         atomic_uint_fast64_t ended; /* the count above, after its last one */
     } slots[SLOTS];
-    pthread_mutex_t lock; /* guards the rest */
+    atomic_uint_fast64_t unbuffered_ns[SLOTS]; /* until when, by uid */
+    pthread_mutex_t lock;                      /* guards the rest */
     pthread_cond_t due;
     struct behind_file *files;
     struct buffer *spares;
@@ -211,11 +215,17 @@ static bool overlaps_older(const struct behind_file *file,
     return false;
 }
 
+void behind_note_quota(struct behind *behind, uint32_t uid)
+{
+    if (behind != NULL)
+        behind->unbuffered_ns[uid % SLOTS] = now() + QUOTA_NS;
+}
+
 /*
  * Write a buffer to the servers. The timer's thread opens the file for this
  * write alone.
  */
-static int write_out(struct capstan_session *session,
+static int write_out(struct behind *behind, struct capstan_session *session,
                      const struct buffer *buffer)
 {
     struct open_file *writer = buffer->writer;
@@ -236,6 +246,12 @@ static int write_out(struct capstan_session *session,
     if (rc == 0)
         rc = capstan_file_write(file, buffer->offset, buffer->data,
                                 buffer->length, &done);
+    if (rc == -EDQUOT) {
+        behind_note_quota(behind, buffer->cred.uid);
+        writer->behind.has_met_quota = true;
+        rc = capstan_file_write_back(file, buffer->offset, buffer->data,
+                                     buffer->length);
+    }
     if (rc != 0)
         log_error("inode %#llx: %zu bytes at %llu were not written: %s",
                   (unsigned long long)writer->ino, buffer->length,
@@ -262,7 +278,7 @@ static void send_buffer(struct behind *behind, struct capstan_session *session,
     while (overlaps_older(file, buffer))
         pthread_cond_wait(&file->sent, &file->lock);
     pthread_mutex_unlock(&file->lock);
-    rc = write_out(session, buffer);
+    rc = write_out(behind, session, buffer);
     if (rc != 0)
         pages_spoil(behind->fs, file->ino);
     pthread_mutex_lock(&file->lock);
@@ -465,7 +481,8 @@ bool behind_write(fuse_req_t req, struct open_file *writer, const char *data,
                           .data = data,
                           .size = size,
                           .offset = offset};
-    bool has_room = file != NULL && size <= BUFFER_SIZE;
+    bool has_room = file != NULL && size <= BUFFER_SIZE &&
+                    now() >= behind->unbuffered_ns[write.cred.uid % SLOTS];
 
     for (unsigned i = 0; has_room && i < PER_WRITE; i++)
         has_room = (write.spares[i] = buffer_get(behind)) != NULL;
@@ -491,7 +508,7 @@ void behind_open(struct behind *behind, struct open_file *writer)
     if (file == NULL)
         return;
     pthread_mutex_lock(&file->lock);
-    writer->behind = (struct behind_open){file, file->failures};
+    writer->behind = (struct behind_open){file, file->failures, false};
     pthread_mutex_unlock(&file->lock);
 }
 
@@ -504,7 +521,7 @@ void behind_close(struct behind *behind, struct open_file *writer)
     writer->behind.file = NULL;
 }
 
-int behind_error(const struct open_file *writer)
+int behind_error(struct open_file *writer)
 {
     struct behind_file *file = writer->behind.file;
     int rc;
@@ -514,6 +531,8 @@ int behind_error(const struct open_file *writer)
     pthread_mutex_lock(&file->lock);
     rc = file->failures != writer->behind.failures ? file->error : 0;
     pthread_mutex_unlock(&file->lock);
+    if (rc == 0 && atomic_exchange(&writer->behind.has_met_quota, false))
+        rc = -EDQUOT;
     return rc;
 }
 

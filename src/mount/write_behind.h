@@ -16,6 +16,8 @@
  * Failure  a write that fails after its answer is logged. Its error stays with
  *          all openings for writing that the file has at that time: each later
  *          write, fsync and close of theirs returns it.
+ *          A write that meets a quota is written all the same. Its opening gets
+ *          -EDQUOT once, and may then overwrite, as a rollback does.
  */
 #ifndef CAPSTAN_MOUNT_BEHIND_H
 #define CAPSTAN_MOUNT_BEHIND_H
@@ -27,7 +29,8 @@ struct open_file;
 /* Part of an open file. Zero: its writes are not buffered. */
 struct behind_open {
     struct behind_file *file;
-    uint64_t failures; /* of the file, before this opening */
+    uint64_t failures;         /* of the file, before this opening */
+    atomic_bool has_met_quota; /* and the program has not heard of it */
 };
 
 /**
@@ -66,7 +69,10 @@ void behind_drain_all(struct behind *behind);
 bool behind_is_empty(struct behind *behind);
 
 /** Return the error of a write that failed since this opening began, or 0. */
-int behind_error(const struct open_file *file);
+int behind_error(struct open_file *file);
+
+/** A quota has refused this user: buffer none of the user's writes for a minute. */
+void behind_note_quota(struct behind *behind, uint32_t uid);
 
 /**
  * Take a mark for behind_is_newer(). Callers that learn the inode from the

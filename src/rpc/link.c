@@ -192,6 +192,8 @@ static int send_call(struct rpc_link *link, struct rpc_call *call,
     call->is_resent |= call->tries > call->nbusy;
     if (call->is_resent && link_has_feature(link, PROTO_FEATURE_resends))
         header.flags |= PROTO_FLAG_RESENT;
+    if (call->is_write_back && link_has_feature(link, PROTO_FEATURE_write_back))
+        header.flags |= PROTO_FLAG_WRITE_BACK;
     header.epoch = call->user;
     if (link_has_feature(link, PROTO_FEATURE_load))
         header.epoch |= (uint64_t)call->job << 32;

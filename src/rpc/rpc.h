@@ -65,6 +65,7 @@ struct rpc_call {
     uint16_t opcode;
     uint32_t user;              /* on whose behalf; servers may refuse that */
     uint32_t job;               /* Slurm's, or 0 */
+    bool is_write_back;         /* PROTO_FLAG_WRITE_BACK */
     const union proto_req *req; /* or a pointer to the one member, cast */
     uint64_t deadline_ns; /* a client's moves on while its server makes progress */
     rpc_done_fn *done;
@@ -156,6 +157,7 @@ struct rpc_request {
     union proto_req body; /* byte fields live until rpc_reply() */
     uint32_t user;        /* on whose behalf, as the caller says */
     uint32_t job;         /* Slurm's, as the caller says; or 0 */
+    bool is_write_back;   /* PROTO_FLAG_WRITE_BACK */
     uint64_t features;    /* the caller's: proto/features.h */
     uint64_t holder;      /* of its leases on entries: the client or its mount */
     /* Who the caller is; NULL: one who may act for others. Lives as long. */

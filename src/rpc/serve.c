@@ -313,6 +313,7 @@ static bool serve_session(struct rpc *rpc, struct rpc_session *session,
     request->passes = body + header->body;
     request->replying = NULL;
     request->is_granted = false;
+    request->is_write_back = (header->flags & PROTO_FLAG_WRITE_BACK) != 0;
     request->judged_ino = 0;
     request->session = session;
     request->session_id = session->id;

@@ -24,6 +24,7 @@
 #include "server/target.h"
 #include "server/tier/fetch_queue.h"
 #include "server/trash/trash.h"
+#include "server/upkeep/quota_room.h"
 #include "server/witness.h"
 
 #include <assert.h>
@@ -149,6 +150,15 @@ void op_handle(struct srv_target *target, struct rpc_request *request)
         handlers[request->opcode](target, request);
 }
 
+static void serve(struct srv_target *target, struct rpc_request *request)
+{
+    if (target->adopt != NULL && request->opcode != PROTO_OP_origin)
+        adopt_refuse(target->adopt, request);
+    else if (!witness_refuse(target->witness, request) &&
+             !loss_refuse(target->loss, request))
+        op_handle(target, request);
+}
+
 void op_dispatch(void *ctx, struct rpc_request *request)
 {
     struct srv_target *target = ctx;
@@ -167,13 +177,12 @@ void op_dispatch(void *ctx, struct rpc_request *request)
         rc = level_admit(request, text);
     if (rc == 0 && target->quota.len + target->quota.ranges_len > 0)
         rc = quota_admit(&target->quota, request, user_of(request), text);
-    if (rc != 0)
+    if (rc == -EDQUOT)
+        quota_room_check(target, request, text, serve);
+    else if (rc != 0)
         rpc_reply(request, rc, NULL, text);
-    else if (target->adopt != NULL && request->opcode != PROTO_OP_origin)
-        adopt_refuse(target->adopt, request);
-    else if (!witness_refuse(target->witness, request) &&
-             !loss_refuse(target->loss, request))
-        op_handle(target, request);
+    else
+        serve(target, request);
 }
 
 void op_ping(struct srv_target *target, struct rpc_request *request)

@@ -112,6 +112,7 @@ struct obj_io {
     bool has_margins;
     bool finds_data;  /* READ, of a driver: set data_out */
     bool finds_reserved; /* STAT, of a driver: set reserved_out */
+    bool finds_hole;  /* STAT, of a driver: set data_out */
     bool wants_state; /* sums.h, STAT: read the header, if that takes it */
     uint8_t mark;     /* MARK: enum obj_mark */
     /* sums.h: enum obj_state. Open also if the header was not read, or if the
@@ -128,7 +129,8 @@ struct obj_io {
     uint64_t mtime_ns_out; /* STAT */
     uint64_t allocated_out; /* STAT, unless is_size_only: bytes of the device */
     /* finds_data: from the extent's end up to here are holes. A driver that does
-     * not know leaves it alone. */
+     * not know leaves it alone. finds_hole: from `offset` up to here, bytes have
+     * their storage. */
     uint64_t data_out;
     /* finds_reserved: the first range from `offset` on whose storage was reserved
      * and is not all written. A driver that does not know leaves it alone. */

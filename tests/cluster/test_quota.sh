@@ -83,7 +83,8 @@ import sys
 file = MPI.File.Open(MPI.COMM_WORLD, sys.argv[1], MPI.MODE_RDWR)
 data = bytearray(1 << 20)
 at = MPI.COMM_WORLD.rank * len(data)
-for call, arguments in ((file.Write_at, (at, data)), (file.Write_at_all, (at, data)),
+new = at + (1 << 23)
+for call, arguments in ((file.Write_at, (new, data)), (file.Write_at_all, (new, data)),
                         (file.Preallocate, (1 << 24,))):
     try:
         call(*arguments)
@@ -92,6 +93,7 @@ for call, arguments in ((file.Write_at, (at, data)), (file.Write_at_all, (at, da
         assert error.Get_error_class() == MPI.ERR_QUOTA, (call.__name__, error)
 file.Read_at_all(at, data)
 assert data == open(sys.argv[2], "rb").read()[at:at + len(data)]
+file.Write_at_all(at, data)
 file.Close()
 END
 for python in ${CAPSTAN_TEST_PYTHON:-python3 /usr/bin/python3} none; do

@@ -79,14 +79,23 @@ grep -q "^/a b/inner .*writes, new files" "$work/said" || fail "not shown: $(cat
 is_full() {
     refused "capstan quota --directory" as_user $one "$capstan" put "$work/data" "/a b/inner/new"
     refused "Disk quota exceeded" as_user $two dd if="$work/data" of="$mnt/a b/inner/deep/two" \
-        bs=1M conv=notrunc,fsync
+        bs=1M seek=1 conv=notrunc,fsync
     refused "Disk quota exceeded" preloaded dd if="$work/data" of="/capstan/a b/inner/deep/two" \
-        bs=1M conv=notrunc
+        bs=1M seek=1 conv=notrunc
     as_user $one cp "$work/data" "$mnt/a b/beside" && rm "$mnt/a b/beside" || fail "beside it"
 }
 is_full
 refused "Disk quota exceeded" as_user $one "$capstan" put "$work/data" "/a b/one"
 cmp "$work/data" "$mnt/a b/one" || fail "a refused put takes the old file"
+
+# A user sees the full project, and its path also below a directory that cannot be listed.
+holds "[q['bytes_limit'] for q in it['directories'] if q['refuses_writes']] == [2 << 20]" \
+    as_user $one "$capstan" quota || fail "a user sees $(cat "$work/said")"
+chmod 733 "$mnt/a b"
+says "/a b/inner " as_user $one "$capstan" quota --directory "/a b/inner/deep" &&
+    says "/a b/inner " as_user $one env -C "$mnt/a b/inner/deep" "$capstan" quota ||
+    fail "a user sees $(cat "$work/said")"
+chmod 777 "$mnt/a b"
 refused "Disk quota exceeded" mv "$mnt/other/three" "$mnt/a b/inner"
 refused "Disk quota exceeded" "$capstan" clone /other "/a b/inner/clone"
 kill -9 "$(server_pid s1)" "$(server_pid s2)"
@@ -115,5 +124,9 @@ refused "group has reached" as_user $one "$capstan" put "$work/data" /other/new
 refused "Disk quota exceeded" as_user $one touch "$mnt/other/new"
 refused "Disk quota exceeded" as_user $one fallocate -l 2M "$mnt/other/three"
 as_user $one touch "$mnt/a b/mine" || fail "another group is refused"
+for which in "" "--group $two"; do
+    holds "[q['gid'] for q in it['groups']] == [$two]" as_user $one "$capstan" quota $which ||
+        fail "a guest sees $(cat "$work/said")"
+done
 quota remove --group $two
 at_last as_user $one touch "$mnt/other/new"

@@ -150,9 +150,13 @@ static void test_at_the_limit_of_bytes_all_but_writing_goes_on(void)
     CU_ASSERT(owns(ALICE, 8, 1));
     CU_ASSERT_EQUAL(write_at(alice, "/d/a", 8 * BLOCK, 1), 0);
     CU_ASSERT(owns(ALICE, 9, 1));
-    for (unsigned i = 0; i < TARGETS; i++)
-        CU_ASSERT_EQUAL(capstan_file_write(file, i * BLOCK, "none", 4, &done),
-                        -EDQUOT);
+    for (unsigned i = 0; i < TARGETS; i++) {
+        CU_ASSERT_EQUAL(capstan_file_write(file, i * BLOCK, "some", 4, &done),
+                        0);
+        CU_ASSERT_EQUAL(
+            capstan_file_write(file, (9 + i) * BLOCK, "none", 4, &done),
+            -EDQUOT);
+    }
     CU_ASSERT_PTR_NOT_NULL(
         strstr(capstan_session_error(alice), "capstan quota"));
     CU_ASSERT_EQUAL(capstan_file_allocate(file, 0, 100 * BLOCK, 0), -EDQUOT);
@@ -219,8 +223,10 @@ static void test_absent_files_take_no_bytes_and_can_be_fetched(void)
 
 static void expect_on_all_targets(int rc)
 {
+    static uint64_t block = 100; /* each write takes a new one */
+
     for (unsigned i = 0; i < TARGETS; i++)
-        CU_ASSERT_EQUAL(write_at(alice, "/d/a", i * BLOCK, 1), rc);
+        CU_ASSERT_EQUAL(write_at(alice, "/d/a", ++block * BLOCK, 1), rc);
 }
 
 static void test_limits_outlast_lost_power_and_lost_devices(void)

@@ -212,8 +212,7 @@ static void probe(const struct name_seen *name)
     }
     CU_ASSERT_EQUAL(capstan_quota_check(root, name->stat.ino), expected);
     if (size > 0)
-        CU_ASSERT_EQUAL(write_at(root, name->path, size - BLOCK, BLOCK),
-                        expected);
+        OK(write_at(root, name->path, size - BLOCK, BLOCK));
     if (name->is_refused)
         REFUSED(write_at(root, name->path, size + BLOCK, BLOCK));
 }
@@ -324,7 +323,7 @@ static void test_a_limit_follows_its_directory_and_ends_with_it(void)
     sim_fini(&sim);
 }
 
-static void test_a_full_group_gets_no_files_and_only_members_see_it(void)
+static void test_a_full_group_gets_no_files_and_everybody_sees_it(void)
 {
     const struct capstan_change shared = {.valid = CAPSTAN_SET_GID |
                                                    CAPSTAN_SET_MODE,
@@ -334,6 +333,9 @@ static void test_a_full_group_gets_no_files_and_only_members_see_it(void)
     start((struct sim_config){.seed = 3, .ntargets = 3});
     OK(capstan_setattr(root, "/p", 0, &shared));
     limit(GROUP, ALICE, 0, 2);
+    CU_ASSERT_EQUAL(count_quotas(alice, GROUP, ALICE), 1);
+    CU_ASSERT_EQUAL(count_quotas(bob, GROUP, ALICE), -EPERM);
+    CU_ASSERT_EQUAL(count_quotas(bob, GROUP, CAPSTAN_QUOTA_ALL), 0);
     OK(write_at(bob, "/p/a", 0, 1));
     OK(capstan_quota_scan(root));
     REFUSED(write_at(alice, "/q/a", 0, 0));
@@ -343,8 +345,8 @@ static void test_a_full_group_gets_no_files_and_only_members_see_it(void)
     OK(write_at(bob, "/p/a", 0, BLOCK));
     OK(write_at(bob, "/q/b", 0, BLOCK));
     CU_ASSERT_EQUAL(count_quotas(alice, GROUP, ALICE), 1);
-    CU_ASSERT_EQUAL(count_quotas(bob, GROUP, ALICE), -EPERM);
-    CU_ASSERT_EQUAL(count_quotas(bob, GROUP, CAPSTAN_QUOTA_ALL), 0);
+    CU_ASSERT_EQUAL(count_quotas(bob, GROUP, ALICE), 1);
+    CU_ASSERT_EQUAL(count_quotas(bob, GROUP, CAPSTAN_QUOTA_ALL), 1);
     CU_ASSERT_EQUAL(
         capstan_quota_limit(
             alice, &(struct capstan_quota){.kind = GROUP, .id = ALICE}),
@@ -379,8 +381,10 @@ static void test_absent_files_of_a_full_project_can_be_fetched(void)
 
 static void expect_on_all_targets(int rc)
 {
+    static uint64_t block = 100; /* each write takes a new one */
+
     for (unsigned i = 0; i < 3; i++)
-        CU_ASSERT_EQUAL(write_at(alice, "/p/a", i * BLOCK, 1), rc);
+        CU_ASSERT_EQUAL(write_at(alice, "/p/a", ++block * BLOCK, 1), rc);
     CU_ASSERT_EQUAL(write_at(alice, "/p/new", 0, 0), rc);
     OK(write_at(alice, "/q/a", 0, 3 * BLOCK));
 }
@@ -464,7 +468,7 @@ int main(void)
         UNIT_TEST(test_random_trees_count_and_refuse_as_a_walk_says),
         UNIT_TEST(test_a_full_project_lets_files_go_but_not_come),
         UNIT_TEST(test_a_limit_follows_its_directory_and_ends_with_it),
-        UNIT_TEST(test_a_full_group_gets_no_files_and_only_members_see_it),
+        UNIT_TEST(test_a_full_group_gets_no_files_and_everybody_sees_it),
         UNIT_TEST(test_absent_files_of_a_full_project_can_be_fetched),
         UNIT_TEST(test_refusals_outlast_takeovers_and_lost_power),
         UNIT_TEST(test_ranges_fill_several_pages_and_shrink_again),

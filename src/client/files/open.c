@@ -228,11 +228,24 @@ static void keep_ahead(const struct open_args *args)
         blocks_put(args->file, found->data, found->data_len);
 }
 
+/* Refuse to drop a file's bytes if a quota may then refuse the new ones. */
+static int check_quota(struct capstan_session *session, struct capstan_file *file)
+{
+    uint64_t size;
+    int rc = cli_check_quota(session, file->inode.ino, file->path);
+
+    if (rc == -EDQUOT && capstan_file_size(file, &size) == 0 && size == 0)
+        return 0;
+    return rc == -EDQUOT || rc == -ETIMEDOUT ? rc : 0;
+}
+
 /* A file whose attributes cannot be set is emptied all the same. */
 static int empty(struct capstan_session *session, struct capstan_file *file)
 {
-    int rc = 0;
+    int rc = check_quota(session, file);
 
+    if (rc != 0)
+        return rc;
     if (file->flags & CAPSTAN_OPEN_ANNOUNCE) {
         rc = capstan_xattr_set(session, file->inode.ino, OWN_XATTR_WRITING, "", 0,
                                0);

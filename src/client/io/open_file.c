@@ -61,6 +61,16 @@ int cli_touch(struct capstan_session *session, uint64_t ino,
     return 0;
 }
 
+/* Servers judge an allocation of no bytes as they do a write of new ones. */
+int cli_check_quota(struct capstan_session *session, uint64_t ino,
+                    const char *what)
+{
+    struct cli_call call = {.opcode = PROTO_OP_obj_allocate,
+                            .req.obj_allocate = {.ino = ino, .keeps_size = 1}};
+
+    return cli_ask_home(session, ino, &call, what);
+}
+
 void cli_set_id_drop(struct capstan_file *file)
 {
     struct inode inode; /* the layout is minded elsewhere */

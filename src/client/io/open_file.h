@@ -57,6 +57,9 @@ bool cli_columns_step(struct capstan_session *session, struct cli_call *call,
 int cli_touch(struct capstan_session *session, uint64_t ino,
               uint64_t deadline_ns, const char *what, struct inode *inode_out);
 
+/** As capstan_quota_check(). */
+int cli_check_quota(struct capstan_session *session, uint64_t ino, const char *what);
+
 /** This user is about to change a file that others may run as its owner: they
  *  may not any more. What fails is tried again at the next write. */
 void cli_set_id_drop(struct capstan_file *file);

@@ -478,3 +478,15 @@ int capstan_file_write(struct capstan_file *file, uint64_t offset,
     return one_extent(file, offset, (void *)(uintptr_t)memory, length, true,
                       done_out);
 }
+
+int capstan_file_write_back(struct capstan_file *file, uint64_t offset,
+                            const void *memory, size_t length)
+{
+    size_t done;
+    int rc;
+
+    file->session->is_writing_back = true;
+    rc = capstan_file_write(file, offset, memory, length, &done);
+    file->session->is_writing_back = false;
+    return rc;
+}

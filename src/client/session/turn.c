@@ -219,6 +219,7 @@ void cli_rpc_start_for(struct capstan_session *session, struct rpc_call *call,
     session->started++;
     call->user = cli_shows_passes(session) ? session->cred.uid : caller->user;
     call->job = caller->job;
+    call->is_write_back = session->is_writing_back;
     rpc_call_start(session->rpc, call);
     if (session->will_ask != NULL) /* while the server works */
         session->will_ask();

@@ -9,6 +9,7 @@
 #include "base/hash.h"
 #include "base/level.h"
 #include "base/mem.h"
+#include "client/io/open_file.h"
 #include "proto/records.h"
 
 #include <assert.h>
@@ -259,12 +260,9 @@ int capstan_quota_path(struct capstan_session *session, uint64_t ino,
     return rc;
 }
 
-/* Servers judge an allocation of no bytes as they do a write. */
 int capstan_quota_check(struct capstan_session *session, uint64_t ino)
 {
-    struct cli_call call = {.opcode = PROTO_OP_obj_allocate,
-                            .req.obj_allocate = {.ino = ino, .keeps_size = 1}};
     int rc = cli_enter(session);
 
-    return rc != 0 ? rc : cli_ask_home(session, ino, &call, "write");
+    return rc != 0 ? rc : cli_check_quota(session, ino, "write");
 }

@@ -49,6 +49,10 @@ static void run_use(struct names_op *op, struct names *names)
         op->rc = inode->type == INODE_DIR ? -EISDIR : -EINVAL;
     if (op->rc == 0 && inode->state != INODE_WRITABLE)
         op->rc = -ERR_SEALED;
+    if (op->rc == 0 && !inode->layout.is_striped && task->over_quota != NULL) {
+        op->rc = -EDQUOT;
+        task->text = task->over_quota;
+    }
     if (op->rc == 0)
         op->rc = use(names, inode, count_of(task));
 }

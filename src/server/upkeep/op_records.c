@@ -5,7 +5,8 @@
  * OVER_QUOTA and QUOTA_REFUSE: the lists of quota.h.
  *
  * Of the tables of users and groups an ordinary user gets their own records
- * alone, and -EPERM for asking after another's.
+ * alone, and -EPERM for asking after another's. But a full group refuses its
+ * guests too, so everybody sees it.
  */
 #include "meta/names_key.h"
 #include "proto/wire.h"
@@ -52,10 +53,34 @@ static bool may_see(const struct rpc_request *request, uint64_t number)
                : (uint32_t)number == request->caller->cred.uid;
 }
 
+struct record_page {
+    struct names_task *task;
+    struct names *names;
+};
+
+static bool is_of_group(uint64_t number)
+{
+    return (number >> 32) - PROTO_GROUP_TABLES < 2;
+}
+
+/* This asks the records, because the lists of quota.h are the reactor's. */
+static bool is_group_full(struct names *names, uint32_t gid)
+{
+    struct names_wanted limit = {.number =
+                                     (uint64_t)PROTO_GROUP_TABLES << 32 | gid};
+    struct names_wanted used = {.number = limit.number + (1ull << 32)};
+
+    return names_upkeep_get(names, &limit) == 0 &&
+           names_upkeep_get(names, &used) == 0 &&
+           ((limit.values[0] != 0 && used.values[0] >= limit.values[0]) ||
+            (limit.values[1] != 0 && used.values[1] >= limit.values[1]));
+}
+
 static bool add_record(void *ctx, const void *key, size_t key_len,
                        const void *value, size_t value_len)
 {
-    struct names_task *task = ctx;
+    const struct record_page *page = ctx;
+    struct names_task *task = page->task;
     struct proto_rep_record_get *rep = &task->rep.record_get;
     struct wire_out out = {task->data + rep->records.len,
                            task->data + sizeof(task->data)};
@@ -66,7 +91,8 @@ static bool add_record(void *ctx, const void *key, size_t key_len,
     number = names_key_number_at(key, 1);
     if (number > task->request->body.record_get.last)
         return false;
-    if (!may_see(task->request, number))
+    if (!may_see(task->request, number) &&
+        !(is_of_group(number) && is_group_full(page->names, (uint32_t)number)))
         return true;
     rep->is_end =
         wire_put_u64(&out, number) && wire_put_bytes(&out, value, value_len);
@@ -80,7 +106,7 @@ static void run_get(struct names_op *op, struct names *names)
 
     task->rep.record_get = (struct proto_rep_record_get){1, {task->data, 0}};
     op->rc = names_upkeep_each(names, task->request->body.record_get.first,
-                               add_record, task);
+                               add_record, &(struct record_page){task, names});
 }
 
 void op_record_get(struct srv_target *target, struct rpc_request *request)
@@ -88,7 +114,9 @@ void op_record_get(struct srv_target *target, struct rpc_request *request)
     static const struct names_plan plan = {.run = run_get};
     const struct proto_req_record_get *req = &request->body.record_get;
 
-    if (req->first == req->last && !may_see(request, req->first))
+    if (req->first == req->last && !may_see(request, req->first) &&
+        !(is_of_group(req->first) &&
+          quota_refuses_group(&target->quota, (uint32_t)req->first)))
         rpc_reply(request, -EPERM, NULL,
                   "only administrators see the quota of another user or group");
     else

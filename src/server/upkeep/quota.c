@@ -14,6 +14,9 @@
 #define PROJECT_TEXT                                                           \
     "the project has reached a limit that `capstan quota --directory DIR` "    \
     "shows: " REMEDY
+#define FILE_TEXT                                                              \
+    "the file's project or group has reached a limit that `capstan quota` "    \
+    "shows: " REMEDY
 
 static int compare(const void *key, const void *user)
 {
@@ -47,6 +50,11 @@ static bool is_listed(const struct quota *quota, uint64_t ino)
                    PROTO_RANGE_SIZE, compare_range) != NULL;
 }
 
+bool quota_refuses_group(const struct quota *quota, uint32_t gid)
+{
+    return is_listed(quota, PROTO_REFUSED_GROUP | gid);
+}
+
 int quota_set_page(struct quota *quota, uint32_t page, const void *ranges,
                    size_t len)
 {
@@ -78,7 +86,7 @@ static const char *refuses_inode(const struct quota *quota, uint64_t parent,
     if (is_over(quota, uid, PROTO_OVER_FILES))
         return "the user has reached the limit of files that `capstan quota` "
                "shows: " REMEDY;
-    if (is_listed(quota, PROTO_REFUSED_GROUP | gid))
+    if (quota_refuses_group(quota, gid))
         return "the new file's group has reached a limit that `capstan quota` "
                "shows: " REMEDY;
     return is_listed(quota, parent) ? PROJECT_TEXT : NULL;
@@ -98,6 +106,11 @@ const char *quota_refuses_name(const struct quota *quota,
         return refuses_inode(quota, req->mkdir.parent, uid, req->mkdir.gid);
     case PROTO_OP_make:
         return refuses_inode(quota, req->make.parent, uid, req->make.gid);
+    case PROTO_OP_set_striped: /* only its home has an unstriped file listed */
+    case PROTO_OP_use_columns:
+        return !request->is_write_back && is_listed(quota, req->set_striped.ino)
+                   ? FILE_TEXT
+                   : NULL;
     case PROTO_OP_link:
         return is_listed(quota, req->link.parent) ? PROJECT_TEXT : NULL;
     case PROTO_OP_rename: /* within a project and out of it, it goes on */
@@ -119,9 +132,10 @@ const char *quota_refuses_name(const struct quota *quota,
 static bool takes_space(const struct rpc_request *request)
 {
     if (request->opcode == PROTO_OP_obj_truncate)
-        return request->body.obj_truncate.how == PROTO_ALLOCATE;
+        return request->body.obj_truncate.how == PROTO_ALLOCATE ||
+               request->body.obj_truncate.how == PROTO_RESIZE;
     if (request->opcode == PROTO_OP_write)
-        return request->body.write.turn == 0;
+        return request->body.write.turn == 0 && !request->is_write_back;
     return request->opcode == PROTO_OP_obj_allocate;
 }
 
@@ -132,15 +146,10 @@ int quota_admit(const struct quota *quota, const struct rpc_request *request,
                        request->opcode == PROTO_OP_undelete_dir;
 
     /* All these requests begin with the number of their file or directory. */
-    if ((is_undelete || takes_space(request) ||
-         request->opcode == PROTO_OP_set_striped ||
-         request->opcode == PROTO_OP_use_columns) &&
+    if ((is_undelete || takes_space(request)) &&
         is_listed(quota, request->body.write.ino)) {
         snprintf(text, PROTO_TEXT_MAX, "%s",
-                 is_undelete
-                     ? PROJECT_TEXT
-                     : "the file's project or group has reached a limit "
-                       "that `capstan quota` shows: " REMEDY);
+                 is_undelete ? PROJECT_TEXT : FILE_TEXT);
         return -EDQUOT;
     }
     if (is_undelete &&

@@ -10,6 +10,7 @@
 #include <linux/magic.h>
 #include <sys/ioctl.h>
 #include <sys/vfs.h>
+#include <unistd.h>
 
 #define EXTENTS 64u /* of one call */
 
@@ -64,4 +65,24 @@ struct obj_range reserved_find(int fd, uint64_t offset)
     while (has_more && found.to == 0)
         has_more = search(fd, &offset, &found);
     return found;
+}
+
+/* SEEK_HOLE takes reserved ranges for holes, and tmpfs shows them only in st_blocks.
+ * While ext4 writes a file's last block, the rest of that block looks reserved. */
+uint64_t reserved_find_hole(int fd, const struct stat *st, uint64_t offset)
+{
+    uint64_t size = (uint64_t)st->st_size;
+    struct obj_range reserved;
+    off_t hole;
+
+    if (offset < size && (uint64_t)st->st_blocks * 512 >= size)
+        return size;
+    hole = lseek(fd, (off_t)offset, SEEK_HOLE);
+    if (hole > 0 && (uint64_t)hole > offset)
+        return (uint64_t)hole;
+    reserved = reserved_find(fd, offset);
+    if (reserved.to > size && reserved.to - size < (uint64_t)st->st_blksize)
+        reserved.to = size;
+    return reserved.from == offset && reserved.to > offset ? reserved.to
+                                                           : offset;
 }

@@ -11,10 +11,16 @@
 
 #include "store/obj.h"
 
+#include <sys/stat.h>
+
 /**
  * Return the first reserved range from `offset` on, also beyond the file's end.
  * It includes written blocks that follow it without a hole.
  */
 struct obj_range reserved_find(int fd, uint64_t offset);
+
+/** Return the end of the bytes from `offset` on that are written or reserved;
+ *  `offset` if there are none. */
+uint64_t reserved_find_hole(int fd, const struct stat *st, uint64_t offset);
 
 #endif

@@ -313,6 +313,8 @@ static void start_stat(struct files_store *store, struct obj_io *io)
                        (uint64_t)st.st_mtim.tv_nsec;
     if (io->finds_reserved)
         io->reserved_out = reserved_find(file->fd, io->offset);
+    if (io->finds_hole)
+        io->data_out = reserved_find_hole(file->fd, &st, io->offset);
     end_op(store, io, 0);
 }
 

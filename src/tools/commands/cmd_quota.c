@@ -11,6 +11,7 @@
 #include "tools/commands/commands.h"
 
 #include <capstan/namespace.h>
+#include <capstan/place.h>
 
 #include <errno.h>
 #include <grp.h>
@@ -32,11 +33,26 @@ static const struct {
 struct listed {
     struct capstan_quota *all;
     size_t count;
+    const char *near; /* a path in the cluster that may lie in these projects */
 };
+
+/* Look for a project at and above a path. That takes no right to list directories. */
+static bool find_above(struct capstan_session *session, const char *near,
+                       uint64_t ino, char name[CAPSTAN_QUOTA_PATH_MAX])
+{
+    uint64_t found;
+
+    tool_path(name, "%s", near);
+    for (char *slash; (slash = strrchr(name, '/')) != NULL; *slash = '\0')
+        if (slash[1] != '\0' &&
+            capstan_resolve(session, name, 0, &found) == 0 && found == ino)
+            return true;
+    return false;
+}
 
 /* Name a quota, by its number if need be. @return as capstan_quota_path(). */
 static int find_name(struct capstan_session *session,
-                     const struct capstan_quota *quota,
+                     const struct capstan_quota *quota, const char *near,
                      char name[CAPSTAN_QUOTA_PATH_MAX])
 {
     const struct passwd *user =
@@ -46,7 +62,8 @@ static int find_name(struct capstan_session *session,
     int rc = 0;
 
     if (quota->kind == CAPSTAN_QUOTA_PROJECT &&
-        (rc = capstan_quota_path(session, quota->id, name)) == 0)
+        ((rc = capstan_quota_path(session, quota->id, name)) == 0 ||
+         find_above(session, near, quota->id, name)))
         return 0;
     if (user != NULL || group != NULL)
         tool_path(name, "%s", user != NULL ? user->pw_name : group->gr_name);
@@ -89,23 +106,33 @@ static void show_quota(struct json *json, const struct capstan_quota *quota,
 }
 
 /* Show the quotas of one kind. A list of all leaves out the directories that
- * the caller cannot reach. */
+ * the caller cannot reach, unless they are full, and so may refuse the caller. */
 static void show_kind(struct capstan_session *session, struct json *json,
                       const struct listed *listed, bool is_all)
 {
     char name[CAPSTAN_QUOTA_PATH_MAX];
-    bool has_heading = json != NULL;
+    bool has_heading = json != NULL, lacks_name = false;
 
     for (size_t i = 0; i < listed->count; i++) {
-        if (find_name(session, &listed->all[i], name) == -EACCES && is_all)
-            continue;
+        const struct capstan_quota *quota = &listed->all[i];
+
+        if (find_name(session, quota, listed->near, name) == -EACCES &&
+            is_all) {
+            if (!capstan_quota_is_reached(quota, BYTES) &&
+                !capstan_quota_is_reached(quota, FILES))
+                continue;
+            lacks_name = true;
+        }
         if (!has_heading)
             printf("%-16s %10s %10s %10s %10s  refused\n",
                    words[listed->all->kind].name, "bytes", "limit", "files",
                    "limit");
         has_heading = true;
-        show_quota(json, &listed->all[i], name);
+        show_quota(json, quota, name);
     }
+    if (lacks_name && json == NULL)
+        puts("`capstan quota --directory DIR` names the projects that contain "
+             "DIR");
 }
 
 static void print_json(struct capstan_session *session, const uint64_t *scan,
@@ -127,15 +154,21 @@ static void print_json(struct capstan_session *session, const uint64_t *scan,
 }
 
 static int show(struct capstan_session *session,
-                const struct capstan_quota *which, bool is_json)
+                const struct capstan_quota *which, const char *directory,
+                bool is_json)
 {
     bool is_all = which->id == CAPSTAN_QUOTA_ALL;
     struct listed listed[KINDS] = {{0}};
     struct upkeep_state state = {{{0}}};
     const uint64_t *scan = state.values[CAPSTAN_STATE_SCAN];
     char date[32];
+    struct capstan_place here = {.path = ""};
     int rc = upkeep_read(session, &state);
 
+    if (directory == NULL)
+        capstan_place_find(".", &here);
+    listed[CAPSTAN_QUOTA_PROJECT].near =
+        directory != NULL ? tool_remote(directory) : here.path;
     for (unsigned kind = 0; rc == 0 && kind < KINDS; kind++)
         if (is_all || kind == which->kind)
             rc = capstan_quota_list(session, kind, which->id, &listed[kind].all,
@@ -229,7 +262,7 @@ static int find_directory(struct capstan_session *session, const char *path,
 }
 
 static int run(struct capstan_session *session, const char *order,
-               struct capstan_quota *quota, bool is_json)
+               struct capstan_quota *quota, const char *directory, bool is_json)
 {
     int rc = 0;
 
@@ -240,7 +273,7 @@ static int run(struct capstan_session *session, const char *order,
     else if (strcmp(order, "show") != 0)
         rc = set(session, quota);
     if (rc == 0)
-        rc = show(session, quota, is_json);
+        rc = show(session, quota, directory, is_json);
     if (rc != 0)
         tool_session_error(session, "quota");
     return rc == 0 ? TOOL_OK : TOOL_FAILED;
@@ -290,7 +323,7 @@ int cmd_quota(const struct tool_command *command, int argc, char **argv)
     if (quota.kind == CAPSTAN_QUOTA_PROJECT)
         rc = find_directory(session, names[quota.kind], &quota.id);
     if (rc == TOOL_OK)
-        rc = run(session, order, &quota, is_json);
+        rc = run(session, order, &quota, names[CAPSTAN_QUOTA_PROJECT], is_json);
     capstan_session_close(&session);
     return rc;
 }

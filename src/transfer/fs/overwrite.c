@@ -337,7 +337,7 @@ static int replace(struct output *out, const struct old_file *old,
                            : "is in a directory that may not be written";
         output_discard(out);
     }
-    /* Servers would truncate the file, and then refuse the new bytes. */
+    /* The open would refuse too, but only after the warning. */
     if (old->side->session != NULL &&
         capstan_quota_check(old->side->session, old->stat.ino) == -EDQUOT)
         return -EDQUOT;

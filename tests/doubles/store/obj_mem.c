@@ -175,6 +175,10 @@ static int64_t do_stat(struct obj_mem_disk *disk, struct obj_io *io)
     io->size_out = object == NULL ? 0 : object->size;
     io->mtime_ns_out = object == NULL ? 0 : object->mtime_ns;
     io->allocated_out = object == NULL ? 0 : object->npages * IMAGE_PAGE;
+    for (uint64_t at = io->offset; io->finds_hole && image_byte(object, at);) {
+        at += IMAGE_PAGE - at % IMAGE_PAGE;
+        io->data_out = at < io->size_out ? at : io->size_out;
+    }
     return 0;
 }
 
