@@ -15,6 +15,7 @@
  */
 #include "mount/channel.h"
 #include "mount/leases.h"
+#include "mount/log_relay.h"
 #include "mount/open.h"
 #include "mount/point.h"
 #include "mount/read.h"
@@ -45,6 +46,7 @@ struct mount_options {
     const char *cluster;
     const char *log;
     int log_fd; /* -1: none */
+    struct log_relay relay; /* without a log_fd */
     uint32_t timeout_ms;
     const char *for_kernel; /* for the kernel; may be NULL */
     double cache_sec;          /* negative: by the mode */
@@ -117,7 +119,7 @@ static int start_watch(struct mount_options *given)
 }
 
 /* Let go of the terminal, and tell the parent that the mount is there. */
-static void settle(const struct mount_options *given, int ready)
+static void settle(struct mount_options *given, int ready)
 {
     int fd;
 
@@ -130,6 +132,8 @@ static void settle(const struct mount_options *given, int ready)
     }
     if (given->log_fd >= 0)
         fd = given->log_fd;
+    else if (log_relay_start(&given->relay, given->point) == 0)
+        fd = -1;
     if (fd >= 0)
         dup2(fd, STDERR_FILENO);
     (void)!write(ready, "", 1);
@@ -284,6 +288,7 @@ static int serve_all(struct mount_options *given, int ready)
     recent_fini(&fs.recent);
     attr_order_fini(&fs.attr_order);
     capstan_grants_destroy(&fs.grants);
+    log_relay_stop(&given->relay);
     return rc;
 }
 

@@ -12,7 +12,9 @@
 #include <capstan/mount.h>
 
 #include <errno.h>
+#include <fcntl.h>
 #include <string.h>
+#include <unistd.h>
 
 #define REMADE_DEPTH_MAX 32u /* of directories that were removed together */
 
@@ -167,6 +169,34 @@ static void op_symlink(fuse_req_t req, const char *text, fuse_ino_t parent,
     reply_made(req, rc, &(struct node_name){parent, name}, &stat);
 }
 
+static bool are_links_protected(void)
+{
+    int fd = open("/proc/sys/fs/protected_hardlinks", O_RDONLY | O_CLOEXEC);
+    char value = '1';
+
+    if (fd >= 0) {
+        (void)!read(fd, &value, 1);
+        close(fd);
+    }
+    return value != '0';
+}
+
+/* With fs.protected_hardlinks, a link to another user's file needs the rights to read
+ * and write it. The kernel checks its type and set-ID bits, and leaves these to us. */
+static int check_link(fuse_req_t req, uint64_t ino)
+{
+    uid_t uid = fuse_req_ctx(req)->uid;
+    struct capstan_stat stat;
+    int rc = uid != 0 ? capstan_inode_access(fs_enter(req), ino, R_OK | W_OK) : 0;
+
+    if (rc != -EACCES)
+        return rc;
+    if (!are_links_protected())
+        return 0;
+    rc = capstan_inode_stat(fs_enter(req), ino, &stat);
+    return rc == 0 && stat.uid != uid ? -EPERM : rc;
+}
+
 static void op_link(fuse_req_t req, fuse_ino_t node, fuse_ino_t parent,
                     const char *name)
 {
@@ -175,7 +205,9 @@ static void op_link(fuse_req_t req, fuse_ino_t node, fuse_ino_t parent,
     int rc;
 
     behind_drain(fs_of(req)->behind, ino);
-    rc = capstan_link_at(fs_enter_change(req), ino, dir, name, &stat);
+    rc = check_link(req, ino);
+    if (rc == 0)
+        rc = capstan_link_at(fs_enter_change(req), ino, dir, name, &stat);
     if (rc == 0)
         attr_order_link(&fs_of(req)->attr_order, node, stat.nlink);
     reply_made(req, rc, &(struct node_name){parent, name}, &stat);

@@ -165,7 +165,6 @@ static void give_answer(struct grant_target *target, struct cli_call *call,
                                       read->name.len, inode->ino),
                       read->lease_ms, call->granted.began_ns);
     call->rpc.epoch = target->epoch;
-    call->granted.is_covered = true;
     end(call, rc, &rep);
 }
 
@@ -179,7 +178,6 @@ static bool answer_call(struct capstan_session *session, struct cli_call *call)
     const struct grant_answer *answer = NULL;
     struct grant_target *target;
 
-    granted->is_covered = false;
     if (call->place != 0 || cli_shows_passes(session) ||
         !grant_read_wrap(call->opcode, &call->req, &granted->read) ||
         granted->read.name.len > NAME_LEN_MAX)
@@ -289,8 +287,6 @@ static void store(struct capstan_grants *grants, struct cli_call *call,
 
     if (rc == 0 && read->opcode == PROTO_OP_lookup_leased)
         reply.len -= (uint32_t)sizeof(rep->lookup_leased.lease_ms);
-    call->granted.is_covered =
-        wrapped->flags & (found != 0 ? GRANT_HAS_FOUND : GRANT_HAS_SUBJECT);
     if (found != 0 && (wrapped->flags & GRANT_HAS_FOUND))
         store_found(grants, call, &reply, found);
     if (!(wrapped->flags & GRANT_HAS_SUBJECT) ||

@@ -4,7 +4,8 @@
  * most often is kept there too; else GETATTR at its home follows.
  *
  * Permissions of directories are judged here, from attributes that are at most
- * CLI_DIRS_TTL_NS old and always those that this session itself has set; user 0
+ * CLI_DIRS_TTL_NS old and always those that this session itself has set. A
+ * mount's are current. User 0
  * and a caller that has judged already cost no question.
  *
  * Possible failure modes are: an inode number whose target is not in the
@@ -23,13 +24,12 @@
 struct take_args {
     struct capstan_session *session;
     struct cli_found *found;
-    const struct cli_call *call;
 };
 
-/* Under a grant the mount's cache is asked each time, since that is recalled. */
+/* A mount asks each time: its cache, which is recalled, or else the server. */
 static uint64_t attrs_until_ns(const struct take_args *args)
 {
-    return args->call->granted.is_covered
+    return args->session->grants != NULL
                ? 0
                : clock_now(args->session->clock) + CLI_DIRS_TTL_NS;
 }
@@ -67,7 +67,7 @@ static int take_reply(void *ctx, const union proto_rep *reply)
 int cli_getattr(struct capstan_session *session, uint64_t ino,
                 uint64_t deadline_ns, const char *what, struct cli_found *found)
 {
-    struct take_args args = {session, found, NULL};
+    struct take_args args = {session, found};
     struct cli_call call = {
         .target = cli_home(session, ino),
         .opcode = PROTO_OP_getattr,
@@ -77,7 +77,6 @@ int cli_getattr(struct capstan_session *session, uint64_t ino,
         .take_ctx = &args,
     };
 
-    args.call = &call;
     if (cluster_target(session->cluster, call.target) == NULL)
         return cli_fail(session, -ESTALE, "%s: inode %016llx", what,
                         (unsigned long long)ino);
@@ -134,7 +133,7 @@ static int look_once(struct capstan_session *session,
                      const char *what, struct cli_found *found,
                      uint64_t *lost_out)
 {
-    struct take_args args = {session, found, NULL};
+    struct take_args args = {session, found};
     struct cli_call call = {
         .target = cli_name_owner(session, name),
         .opcode = PROTO_OP_lookup,
@@ -145,7 +144,6 @@ static int look_once(struct capstan_session *session,
     };
     int rc;
 
-    args.call = &call;
     rc = call_lookup(session, &call, deadline_ns, found);
     if (call.rpc.opcode == PROTO_OP_grant_read)
         cli_grants_prefetch(session, &call, deadline_ns);

@@ -38,7 +38,6 @@ struct cli_call {
         struct proto_req_grant_read read;
         uint64_t began_ns;
         uint64_t nchanges;
-        bool is_covered; /* a grant covers the inode in its answer */
         bool is_new; /* the cache has not known its name, and may keep it */
     } granted;
 };

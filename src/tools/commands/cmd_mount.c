@@ -146,7 +146,7 @@ int cmd_mount(const struct tool_command *command, int argc, char **argv)
          "refuse the locks of flock and fcntl, which else hold between all "
          "mounts",
          OPTION_FLAG, &wish.has_no_locks, 0, 0},
-        {0, "log", "FILE", "where the daemon's messages go (nowhere)",
+        {0, "log", "FILE", "where the daemon's messages go (syslog)",
          OPTION_TEXT, &wish.log, 0, 0},
         TOOL_PLACE_OPTIONS(&wish.place),
         OPTIONS_END};
