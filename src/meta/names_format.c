@@ -36,6 +36,7 @@
 #include <string.h>
 
 #define COUNTER_JUMP ((uint64_t)1 << 24)
+#define UNGRANTED_RECORD ((uint64_t)0x756e6772u << 32)
 #define COUNTER_MAX (((uint64_t)1 << 48) - 1)
 
 static int put_counter(struct names *names, uint64_t next)
@@ -232,6 +233,36 @@ int names_follow_restore(struct names *names, struct names_restore *restore)
     kept[1] = htole64(restore->generation);
     rc = names_put(names, &key, kept, sizeof(kept));
     return commit(names, rc == 0 ? move_counter(names, restore->skip) : rc);
+}
+
+/* The mark is the inode counter, which each open of any release moves on. */
+int names_ungranted_put(struct names *names, bool is_ungranted)
+{
+    struct names_key key = names_key_number(NAMES_UPKEEP, UNGRANTED_RECORD);
+    const uint64_t values[NAMES_SEED_SIZE / 8] = {htole64(names->next)};
+
+    return is_ungranted ? names_put(names, &key, values, sizeof(values))
+                        : names_del(names, &key);
+}
+
+int names_ungranted_renew(struct names *names, bool is_new, bool *is_ungranted_out)
+{
+    struct names_key key = names_key_number(NAMES_UPKEEP, UNGRANTED_RECORD);
+    uint64_t kept[NAMES_SEED_SIZE / 8] = {0};
+    size_t len;
+    int rc = kv_begin(names->kv);
+
+    if (rc != 0)
+        return rc;
+    rc = names_get(names, &key, kept, sizeof(kept), &len);
+    if (rc != 0 && rc != -ENOENT)
+        return commit(names, rc);
+    *is_ungranted_out =
+        is_new || (rc == 0 && (names->next - le64toh(kept[0])) / COUNTER_JUMP == 1);
+    if (*is_ungranted_out)
+        return commit(names, names_ungranted_put(names, true));
+    kv_rollback(names->kv);
+    return 0;
 }
 
 int names_level_get(struct names *names, unsigned *level_out)

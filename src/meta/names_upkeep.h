@@ -25,6 +25,7 @@ struct names_upkeep {
     size_t len;
     bool has_begun;  /* record 0 is there */
     bool has_leases; /* mounts may hold some, which the last server gave them */
+    bool is_ungranted; /* as names_ungranted_renew() has found */
     struct names_wanted *wanted;
     unsigned nwanted;
     uint64_t first;   /* `each` visits the records from this number on */
@@ -93,6 +94,19 @@ int names_leases_put(struct names *names, bool has_leases);
  */
 int names_upkeep_each(struct names *names, uint64_t first, kv_each_fn *each,
                       void *ctx);
+
+/*
+ * A store is marked as *ungranted* while no mount can hold a grant of its target. The
+ * mark counts only at the very next open, because release 0.6 grants without
+ * removing it.
+ */
+
+/** Set or remove the mark, in the open transaction. */
+int names_ungranted_put(struct names *names, bool is_ungranted);
+
+/** Renew a mark that counts, or mark a new store, in a transaction of its own. */
+int names_ungranted_renew(struct names *names, bool is_new,
+                          bool *is_ungranted_out);
 
 /*
  * A target's *uptime* is the time for which it has been served, by monotonic

@@ -288,7 +288,7 @@ static int open_names(struct srv_target *target,
         return rc;
     target->level = target->exec->standing.level;
     target->incarnation = restore.incarnation;
-    rc = op_grants_init(target, op_handle);
+    rc = op_grants_init(target, upkeep.is_ungranted, op_handle);
     if (rc != 0)
         return rc;
     mounts_init(target, upkeep.has_leases);

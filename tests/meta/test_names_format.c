@@ -288,6 +288,30 @@ static void test_numbers_are_skipped_once_for_each_restore(void)
     fixture_stop();
 }
 
+static bool reopens_ungranted(void)
+{
+    bool is_ungranted = false;
+
+    fixture_commit();
+    fixture_reopen();
+    kv_rollback(fixture.kv);
+    CU_ASSERT_EQUAL(names_ungranted_renew(fixture.names, false, &is_ungranted), 0);
+    CU_ASSERT_EQUAL_FATAL(kv_begin(fixture.kv), 0);
+    return is_ungranted;
+}
+
+static void test_an_open_by_release_0_6_voids_the_ungranted_mark(void)
+{
+    fixture_start();
+    CU_ASSERT_FALSE(reopens_ungranted());
+    CU_ASSERT_EQUAL(names_ungranted_put(fixture.names, true), 0);
+    CU_ASSERT(reopens_ungranted());
+    CU_ASSERT(reopens_ungranted());
+    fixture_reopen();
+    CU_ASSERT_FALSE(reopens_ungranted());
+    fixture_stop();
+}
+
 int main(void)
 {
     static const struct unit_test tests[] = {
@@ -302,6 +326,7 @@ int main(void)
         UNIT_TEST(test_last_number_is_the_last),
         UNIT_TEST(test_numbers_are_new_after_loss_of_power),
         UNIT_TEST(test_numbers_are_skipped_once_for_each_restore),
+        UNIT_TEST(test_an_open_by_release_0_6_voids_the_ungranted_mark),
         UNIT_TEST(test_create_survives_failures),
     };
 

@@ -13,6 +13,7 @@
 #include "client/grants/cache.h"
 #include "server/mounts/grants.h"
 #include "server/names/entry_leases.h"
+#include "server/server.h"
 #include "sim/mounts.h"
 
 #include <capstan/cache.h>
@@ -478,6 +479,41 @@ static bool is_found(enum fault planted)
     return false;
 }
 
+static bool restart_holds_changes(void)
+{
+    sim_run(&sim, 5 * NS_PER_SEC);
+    sim_kill(&sim, 0);
+    while (sim.servers[0].target == NULL)
+        sim_run(&sim, NS_PER_MS);
+    return grants_are_active(sim.servers[0].target->grants);
+}
+
+/* Only the restart after a mount's visit waits for a lease. */
+static bool holds_only_after_mounts(void)
+{
+    struct capstan_stat stat;
+    bool is_right;
+
+    sim_init(&sim, &(struct sim_config){.seed = 1,
+                                        .ntargets = 1,
+                                        .nclients = 2,
+                                        .stripe_size = STRIPE});
+    is_right = !restart_holds_changes();
+    is_right &= !restart_holds_changes();
+    mounts_add(&sim, 0, 1, 1, 1 << 20);
+    is_right &= capstan_stat(sim.clients[0], "/", &stat) == 0;
+    sim_run(&sim, NS_PER_SEC);
+    mounts_stop();
+    is_right &= restart_holds_changes();
+    is_right &= !restart_holds_changes();
+    sim_fini(&sim);
+    mounts_free();
+    if (!is_right)
+        puts(
+            "FAIL: a restart holds changes without need, or not after a mount");
+    return is_right;
+}
+
 int main(int argc, char **argv)
 {
     uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 10) : 1;
@@ -494,6 +530,7 @@ int main(int argc, char **argv)
            (unsigned long long)ncached, (unsigned long long)nreads);
     if (argc > 1)
         return !is_right;
+    is_right &= holds_only_after_mounts();
     for (enum fault planted = SOUND + 1; planted < FAULTS; planted++)
         is_right &= is_found(planted);
     return !is_right || ncached < nreads / 10;

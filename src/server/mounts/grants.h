@@ -8,7 +8,8 @@
  * confirmed that number, or until the lease that it then had is over.
  *
  * The table is in memory. So a target that begins to serve holds all changes back
- * for one lease. A full table revokes its oldest keys.
+ * for one lease, unless its names say that no mount can hold one (meta/names_upkeep.h).
+ * A full table revokes its oldest keys.
  *
  * Units    nanoseconds.
  * Threads  the reactor and the names thread; one mutex guards the table.

@@ -7,6 +7,7 @@
 #include "server/mounts/op_grants.h"
 
 #include "base/mem.h"
+#include "meta/names_upkeep.h"
 #include "proto/status.h"
 #include "proto/wire.h"
 #include "server/mounts/grants.h"
@@ -28,6 +29,9 @@ struct op_grants {
     uint8_t reply[PROTO_WRAPPED_MAX];
     union proto_rep wrapped;
     op_fn *handle;
+    struct names_op marking;
+    bool may_be_marked; /* the names, as ungranted */
+    bool is_mark_due;   /* once former leases are over, unless a mount comes */
     unsigned nparked, parked_max;
     struct parked_change parked[];
 };
@@ -60,14 +64,13 @@ static bool is_active(void *ctx)
     return grants_are_active(((struct srv_target *)ctx)->grants);
 }
 
-int op_grants_init(struct srv_target *target, op_fn *handle)
+int op_grants_init(struct srv_target *target, bool is_ungranted, op_fn *handle)
 {
     const struct grants_config config = {
         .clock = target->clock,
         .seed = target->config.boot ^ target->config.client,
         .grants_max = target->config.limits.grants_max,
-        .has_former =
-            target->level >= LEVEL_3 && !target->exec->standing.is_new};
+        .has_former = target->level >= LEVEL_3 && !is_ungranted};
     unsigned most = target->config.limits.requests_max / 4;
 
     target->grants = grants_create(&config);
@@ -76,6 +79,8 @@ int op_grants_init(struct srv_target *target, op_fn *handle)
     if (target->grants == NULL || target->op_grants == NULL)
         return -ENOMEM;
     target->op_grants->handle = handle;
+    target->op_grants->may_be_marked = is_ungranted;
+    target->op_grants->is_mark_due = config.has_former;
     target->op_grants->parked_max = most;
     target->exec->guard =
         (struct names_guard){is_active, may_change, park_op, target};
@@ -145,16 +150,63 @@ static void run_confirm(struct names_op *op, struct names *names)
                             (uint64_t *)task->data, &task->rep.grant_confirm);
 }
 
+static void run_first_confirm(struct names_op *op, struct names *names)
+{
+    op->rc = names_ungranted_put(names, false);
+    if (op->rc == 0)
+        run_confirm(op, names);
+}
+
+static void first_confirmed(struct names_op *op)
+{
+    struct srv_target *target = ((struct names_task *)op)->target;
+
+    if (op->rc == 0 && !target->is_closing)
+        target->op_grants->may_be_marked = false;
+    names_task_finish(op);
+}
+
+/* No mount learns a token before the mark is durably gone. */
 void op_grant_confirm(struct srv_target *target, struct rpc_request *request)
 {
     static const struct names_plan plan = {.run = run_confirm,
                                            .is_short = true};
+    static const struct names_plan first = {.run = run_first_confirm,
+                                            .done = first_confirmed,
+                                            .is_write = true,
+                                            .wants_sync = true};
 
+    target->op_grants->is_mark_due = false;
     if (target->level < LEVEL_3)
         rpc_reply(request, -ENOTSUP, NULL,
                   "grants need `capstan upgrade finish`");
     else
-        names_task_submit(target, request, &plan);
+        names_task_submit(target, request,
+                          target->op_grants->may_be_marked ? &first : &plan);
+}
+
+static void run_mark(struct names_op *op, struct names *names)
+{
+    op->rc = names_ungranted_put(names, true);
+}
+
+/* A mark that is lost only makes the next start wait. */
+static void marked(struct names_op *op)
+{
+}
+
+static int mark_if_due(struct srv_target *target)
+{
+    struct op_grants *state = target->op_grants;
+
+    if (!state->is_mark_due || grants_are_active(target->grants))
+        return 0;
+    state->is_mark_due = false;
+    state->may_be_marked = true;
+    state->marking =
+        (struct names_op){.run = run_mark, .done = marked, .is_write = true};
+    names_exec_submit(target->exec, &state->marking);
+    return 1;
 }
 
 /*
@@ -227,5 +279,5 @@ int op_grants_poll(struct srv_target *target, uint64_t now)
     target->has_new_parked = false;
     nsent = grants_send_recalls(target->grants, target->rpc);
     srv_count(target, COUNTER_recalls, (uint64_t)nsent);
-    return nsent + resume(target);
+    return nsent + resume(target) + mark_if_due(target);
 }

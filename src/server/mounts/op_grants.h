@@ -20,7 +20,7 @@
  * @param handle  serves a request that has waited.
  * @return 0 or -ENOMEM.
  */
-int op_grants_init(struct srv_target *target, op_fn *handle);
+int op_grants_init(struct srv_target *target, bool is_ungranted, op_fn *handle);
 void op_grants_fini(struct srv_target *target);
 
 /** Turn a GRANT_READ into the read inside it, whose answer is wrapped again.

@@ -103,6 +103,9 @@ static int open_names(struct names_batch *batch,
         rc = names_uptime_start(batch->names, config->clock);
     if (rc == 0 && config->upkeep != NULL)
         rc = names_upkeep_load(batch->names, config->upkeep);
+    if (rc == 0 && config->upkeep != NULL)
+        rc = names_ungranted_renew(batch->names, standing_out->is_new,
+                                   &config->upkeep->is_ungranted);
     if (rc != 0)
         names_destroy(&batch->names);
     return rc;
