@@ -18,6 +18,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #define BYTES (8u << 20) /* half of them on each target */
 #define STRIPE (1u << 20)
@@ -287,11 +288,14 @@ static void test_copy_ahead_is_set_back(struct sim_cluster *sim,
 }
 
 /* The primary cannot read its names. It tries again with each beacon, and not
- * with each round trip, which would flood its log. */
+ * with each round trip, and does not log each try. */
 static void test_failed_fill_pauses(struct sim_cluster *sim)
 {
     const uint64_t for_ns = 10 * NS_PER_SEC;
     const struct copies *copies;
+    FILE *log = tmpfile();
+    int saved = dup(STDERR_FILENO), nlogged = 0;
+    char line[1024];
     uint64_t tries;
 
     sim_stop(sim, 0); /* so that its log does not reach back to no names */
@@ -300,8 +304,16 @@ static void test_failed_fill_pauses(struct sim_cluster *sim)
     copies = sim->servers[0].target->copies;
     tries = copies->nfaults;
     kv_mem_disk_each_fault(sim->servers[0].names, EIO);
+    require(log != NULL && dup2(fileno(log), STDERR_FILENO) >= 0, "no log", 0);
     sim_device_loss(sim, BACKUP);
     sim_run(sim, for_ns);
+    dup2(saved, STDERR_FILENO);
+    close(saved);
+    for (rewind(log); fgets(line, sizeof(line), log) != NULL;
+         fputs(line, stderr))
+        nlogged++;
+    fclose(log);
+    require(nlogged <= 6, "each try of a failed fill is logged", nlogged);
     tries = copies->nfaults - tries;
     kv_mem_disk_each_fault(sim->servers[0].names, 0);
     require(tries > 2, "a failed fill is not tried again", (long long)tries);

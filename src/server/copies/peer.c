@@ -14,6 +14,7 @@
 #include "server/copies/peer.h"
 
 #include "base/err.h"
+#include "base/hash.h"
 #include "base/log.h"
 #include "proto/wire.h"
 #include "server/copies/copies.h"
@@ -27,6 +28,7 @@
 #define STOP_NS                                                                \
     (1500 * NS_PER_MS) /* for the other servers of a cluster that stops */
 #define FULL_NS (60 * NS_PER_SEC) /* until a full device may have room */
+#define QUIET_NS (60 * NS_PER_SEC)
 
 static void enter(struct peer *peer, enum peer_state next);
 
@@ -161,6 +163,20 @@ static void end_fill(struct peer *peer)
  * Leaving.
  */
 
+/* A fill that keeps failing for one cause is logged once a minute. */
+static bool is_news(struct peer *peer, const char *why)
+{
+    uint64_t hash = hash_name(0, why, strcspn(why, ":")),
+             now = now_of(peer->copies);
+
+    if (peer->state != PEER_SYNCED && hash == peer->cause_hash &&
+        now < peer->quiet_ns)
+        return false;
+    peer->cause_hash = hash;
+    peer->quiet_ns = now + QUIET_NS;
+    return true;
+}
+
 void peer_leave(struct peer *peer, const char *why)
 {
     struct copies *copies = peer->copies;
@@ -171,7 +187,7 @@ void peer_leave(struct peer *peer, const char *why)
     if (lacks_names)
         log_info("target %u: the copy on server %s lacks names", peer->self->id,
                  peer->self->server->name);
-    else
+    else if (is_news(peer, why))
         log_warn("target %u: the copy on server %s left: %s", peer->self->id,
                  peer->self->server->name, why);
     enter(peer, PEER_AWAY);

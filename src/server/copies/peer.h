@@ -97,8 +97,10 @@ struct peer {
 
     uint64_t heard_ns; /* when the last beacon that it answered was sent */
     uint64_t
-        expect_ns;    /* after the primary's start it stays listed until then */
-    uint64_t full_ns; /* its device was full: it does not join before then */
+        expect_ns; /* after the primary's start it stays listed until then */
+    uint64_t cause_hash,
+        quiet_ns;        /* its last logged leave, not repeated until then */
+    uint64_t full_ns;    /* its device was full: it does not join before then */
     uint64_t space_free; /* as it last said */
 
     struct peer_control control;

@@ -32,6 +32,7 @@
 #include "server/server.h"
 #include "store/packs/slot.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #define CHECK_MAX (64u << 20)  /* bytes, for one piece */
@@ -562,9 +563,11 @@ static void looked(struct obj_io *io)
         return;
     }
     if (io->result < 0) {
-        log_error("object %016llx cannot be copied: %s",
-                  (unsigned long long)io->ino, err_text((int)io->result));
-        peer_leave(fill->peer, "an object cannot be read here");
+        char why[PROTO_TEXT_MAX];
+
+        snprintf(why, sizeof(why), "an object cannot be read here: %016llx: %s",
+                 (unsigned long long)io->ino, err_text((int)io->result));
+        peer_leave(fill->peer, why);
         return;
     }
     stages[step->item->stage].take(step);

@@ -107,8 +107,10 @@ static void end_step(struct names_op *op)
     if (copy == NULL)
         return; /* it has left */
     copy->failure = op->rc;
-    if (op->rc != 0)
+    if (op->rc != 0 && op->rc != step->log->logged_failure) {
         log_error("names: cannot fill a copy: %s", err_text(op->rc));
+        step->log->logged_failure = op->rc;
+    }
     memcpy(copy->from, step->from, step->from_len);
     copy->from_len = step->from_len;
 }

@@ -58,6 +58,7 @@ struct names_log {
     uint64_t nparts;
     uint64_t sync_wanted; /* copies are to sync up to this batch */
     struct names_step step;
+    int logged_failure; /* the last error of a fill, which is not logged again */
 };
 
 /** Move newly committed batches from the feed into the log. */
