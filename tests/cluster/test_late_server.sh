@@ -15,3 +15,9 @@ chmod +x "$work/capstan-server"
 export LATE_SERVER="$top_builddir/src/server/capstan-server" CAPSTAN_SERVER="$work/capstan-server"
 TEST_UP_SECONDS=60 cluster_up --servers 1
 gives 0 "" mkdir /reached
+
+# A wait that expires names its cause and its option.
+gives 0 "" down --root "$root"
+sed -i 's/^sleep 7/while sleep 0.1; do :; done/' "$work/capstan-server"
+set +e
+gives 1 "--wait is over, and the server is still starting" up --root "$root" --wait 1

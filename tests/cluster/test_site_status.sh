@@ -77,8 +77,9 @@ edit 's/^servers:/defaults: {fill_mib_s: 1}\n&/'
 admin h1 0 "" "sudo capstan target edit"
 for id in 1 2; do
     admin h3 0 "" "capstan target add-copy $id --server h$((3 - id)) --no-wait"
+    admin h3 0 "" "! capstan status | grep 'all is well' || capstan target show $id | grep 'in sync'"
 done
-for id in 1 2; do # status is also well until the servers have read the new map
+for id in 1 2; do
     soon_on h3 "h$((3 - id))           in sync" "capstan target show $id"
 done
 soon_on h3 "" "capstan status --json"

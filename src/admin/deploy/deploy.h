@@ -149,6 +149,9 @@ int deploy_check_child(const char *root, const char *name, pid_t *pid);
 int deploy_wait_ready(const char *root, unsigned server, pid_t *pid,
                       uint64_t deadline_ns);
 
+/** Say that the wait for a running server of this host is over, and how far it is. */
+void deploy_say_late(const char *root, unsigned server);
+
 /** Stop these servers: SIGTERM, after wait_sec SIGKILL. Pid files go too.
  *  @return 0, or -1 if one is still there. */
 int deploy_stop(const char *root, const bool *servers, unsigned count,

@@ -408,6 +408,17 @@ int deploy_check_child(const char *root, const char *name, pid_t *pid)
     return -1;
 }
 
+void deploy_say_late(const char *root, unsigned server)
+{
+    char name[DEPLOY_NAME_MAX];
+
+    snprintf(name, sizeof(name), "s%u", server);
+    tool_error(name, "the time of --wait is over, and the server %s; try a longer --wait",
+               deploy_process_has_said(root, name, " ready: ")
+                   ? "has started, but does not serve yet"
+                   : "is still starting, as on a busy host or a slow disk");
+}
+
 int deploy_wait_ready(const char *root, unsigned server, pid_t *pid,
                       uint64_t deadline_ns)
 {
@@ -419,8 +430,10 @@ int deploy_wait_ready(const char *root, unsigned server, pid_t *pid,
         if ((rc = deploy_check_child(root, name, pid)) != 0)
             return rc;
         if (tool_interrupted() || tool_now_ns() > deadline_ns) {
-            tool_error(name, tool_interrupted() ? "interrupted"
-                                                : "the server is not ready");
+            if (tool_interrupted())
+                tool_error(name, "interrupted");
+            else
+                deploy_say_late(root, server);
             deploy_process_show_log(root, name);
             return -1;
         }

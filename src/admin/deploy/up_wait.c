@@ -78,6 +78,10 @@ static void show_log(const struct up *up, const char *name)
 
     sscanf(name, "s%u", &server);
     snprintf(own, sizeof(own), "s%u", server);
+    if (tool_now_ns() >= up->deadline_ns && up->hosts.count == 0)
+        deploy_say_late(up->root, server);
+    else if (tool_now_ns() >= up->deadline_ns)
+        tool_error(own, "the time of --wait is over");
     if (up->hosts.count == 0)
         deploy_process_show_log(up->root, own);
     else if (hosts_of_server(&up->hosts, server) != HOSTS_NONE)

@@ -4,12 +4,17 @@
  */
 #include "admin/placement/move.h"
 
+#include <stdlib.h>
+#include <string.h>
 #include <time.h>
+
+#include <capstan/map.h>
 
 #include "console/progress.h"
 #include "console/tool.h"
 
 #define TURN_NS 300000000
+#define MAP_NS 5000000000u /* for servers to read a new map */
 #define PARTS 1000u
 
 static unsigned count_in(const struct moves *moves, enum move_state state)
@@ -56,6 +61,28 @@ static bool is_over(const struct moves *moves)
     return false;
 }
 
+/* True if a target answers with another map than the command's. */
+static bool lacks_map(const struct moves *moves, uint16_t target)
+{
+    char *text = NULL;
+    bool lacks = capstan_target_map(moves->map->session, target, &text) == 0 &&
+                 strcmp(text, moves->map->cluster->text) != 0;
+
+    free(text);
+    return lacks;
+}
+
+/* `capstan status` asks the targets, so it shows a move only once they know of it. */
+static void await_map(const struct moves *moves)
+{
+    uint64_t until_ns = tool_now_ns() + MAP_NS;
+
+    for (unsigned i = 0; i < moves->count; i++)
+        while (moves->list[i].state == MOVE_WAITS && tool_now_ns() < until_ns &&
+               !tool_interrupted() && lacks_map(moves, moves->list[i].target))
+            nanosleep(&(struct timespec){0, TURN_NS / 6}, NULL);
+}
+
 static int run(struct moves *moves)
 {
     const struct timespec pause = {0, TURN_NS};
@@ -77,6 +104,7 @@ static int run(struct moves *moves)
         show_progress(moves);
         if (moves->is_left && count_in(moves, MOVE_WAITS) > 0 &&
             count_in(moves, MOVE_BEGINS) == 0) {
+            await_map(moves);
             moves_say_waits(
                 moves, "the same command does what is left, and waits for it");
             return TOOL_OK;
