@@ -221,8 +221,8 @@ int capstan_xattr_remove(struct capstan_session *session, uint64_t ino,
 
 /** Copy those that may be read and set to a file that is going to replace the
  *  one that has them. If that one was imported, its successor remembers from
- *  where, for `capstan sync`. The ACL is left out, like the mode: a caller that
- *  copies the mode must copy the ACL too, or the group gets the mask's rights. */
+ *  where, for `capstan sync`. The ACL is left out, like the mode: see
+ *  capstan_rights_inherit(). */
 int capstan_inherit_xattrs(struct capstan_session *session, uint64_t from_ino,
                            uint64_t to_ino);
 

@@ -16,6 +16,7 @@
 #include "client/cli.h"
 #include "client/files/names.h"
 
+#include <capstan/rights.h>
 #include <capstan/tier.h>
 
 #include <errno.h>
@@ -78,50 +79,35 @@ static int copy_bytes(struct unseal *u, struct capstan_file *copy)
     return rc;
 }
 
-/* Copy the ACL. An empty value removes one that the copy has inherited. */
-static int copy_acl(struct unseal *u, uint64_t ino)
+static int copy_rights(struct unseal *u, uint64_t ino)
 {
-    size_t len = 0;
+    const struct capstan_rights_target to = {.session = u->session, .ino = ino};
+    struct capstan_rights rights = {
+        u->stat.uid, u->stat.gid, u->stat.mode, {{u->buffer, 0}}};
+    struct capstan_rights_result result;
     int rc = capstan_xattr_get(u->session, u->stat.ino, ACL_XATTR_ACCESS,
-                               u->buffer, ACL_BYTES_MAX, &len);
+                               u->buffer, ACL_BYTES_MAX, &rights.acls[0].len);
 
-    if (rc != 0 && rc != -ENODATA)
-        return rc == -ENOTSUP ? 0 : rc;
-    return capstan_xattr_set(u->session, ino, ACL_XATTR_ACCESS, u->buffer, len,
-                             0);
+    if (rc != 0 && rc != -ENODATA && rc != -ENOTSUP)
+        return rc;
+    return capstan_rights_give(&to, &rights, CAPSTAN_RIGHTS_OWNER, &result);
 }
 
 /*
- * Copy times, extended attributes, group, owner, ACL and mode. Owner and group
- * are copied where that is allowed; set-id bits only with both. The times come
- * first, so that the records of `capstan sync` stay untouched.
+ * Copy times, extended attributes and rights. The times come first, so that the
+ * records of `capstan sync` stay untouched.
  */
 static int copy_attributes(struct unseal *u, uint64_t ino)
 {
     struct capstan_change change = {.valid =
                                         CAPSTAN_SET_ATIME | CAPSTAN_SET_MTIME,
-                                    .mode = u->stat.mode,
-                                    .uid = u->stat.uid,
-                                    .gid = u->stat.gid,
                                     .atime_ns = u->stat.atime_ns,
                                     .mtime_ns = u->stat.mtime_ns};
     int rc = capstan_inode_setattr(u->session, ino, &change, NULL);
 
     if (rc == 0)
         rc = cli_inherit_xattrs(u->session, u->stat.ino, ino, u->is_emptied);
-    change.valid = CAPSTAN_SET_GID;
-    if (rc == 0)
-        rc = capstan_inode_setattr(u->session, ino, &change, NULL);
-    change.valid = CAPSTAN_SET_UID;
-    if (rc == 0)
-        rc = capstan_inode_setattr(u->session, ino, &change, NULL);
-    if (rc == -EPERM)
-        change.mode &= 0777;
-    else if (rc != 0)
-        return rc;
-    change.valid = CAPSTAN_SET_MODE;
-    rc = copy_acl(u, ino);
-    return rc == 0 ? capstan_inode_setattr(u->session, ino, &change, NULL) : rc;
+    return rc == 0 ? copy_rights(u, ino) : rc;
 }
 
 static int write_copy(struct unseal *u)

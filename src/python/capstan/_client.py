@@ -70,6 +70,16 @@ class _Place(ctypes.Structure):
     _fields_ = [("path", ctypes.c_char * 4200), ("cluster_file", ctypes.c_char * 4200)]
 
 
+class _Layout(ctypes.Structure):
+    _fields_ = [("stripe_size", ctypes.c_uint32), ("width", ctypes.c_uint16),
+                ("mode", ctypes.c_uint32)]
+
+
+class _RightsTarget(ctypes.Structure):
+    _fields_ = [("session", _pointer), ("path", ctypes.c_char_p), ("fd", ctypes.c_int),
+                ("ino", ctypes.c_uint64)]
+
+
 def _load() -> ctypes.CDLL:
     library = _find.load("libcapstan.so.0")
     text, size, u64 = ctypes.c_char_p, ctypes.c_size_t, ctypes.c_uint64
@@ -109,6 +119,8 @@ def _load() -> ctypes.CDLL:
             ("rmdir", ctypes.c_int, [_pointer, text]),
             ("unlink", ctypes.c_int, [_pointer, text]),
             ("rename", ctypes.c_int, [_pointer, text, text, ctypes.c_uint]),
+            ("file_ino", u64, [_pointer]),
+            ("rights_inherit", ctypes.c_int, [out(_RightsTarget), text]),
             ("place_find", ctypes.c_int, [text, out(_Place)]),
             ("dir_open", ctypes.c_int, [_pointer, text, out(_pointer)]),
             ("dir_read", ctypes.c_int, [_pointer, out(_Dirent)]),
@@ -161,6 +173,12 @@ class Session:
         found = Stat()
         self.call("stat" if follow else "lstat", path, found)
         return found
+
+    def is_file(self, path: str) -> bool:
+        try:
+            return TYPES.get(self.stat(path).type) == "file"
+        except FileNotFoundError:
+            return False
 
     def find_mounted(self, local: str | os.PathLike) -> str | None:
         """The cluster's name for a path on a mount; None: it is not on one."""
@@ -238,9 +256,11 @@ class File(io.RawIOBase):
     """An open file of a cluster, without buffers: io.BufferedReader and
     io.BufferedWriter give it some. `mode` as for open(); "c+" is "r+" of a file that is
     made if it is missing, and unsealed if it is sealed. A child of fork can read its parent's
-    files, but not write them."""
+    files, but not write them. A new file gets the rights of the file that it `replaces`, if that
+    exists."""
 
-    def __init__(self, path: str | os.PathLike, mode: str = "rb") -> None:
+    def __init__(self, path: str | os.PathLike, mode: str = "rb",
+                 replaces: str | None = None) -> None:
         super().__init__()
         kind = mode.replace("b", "")
         flags = {"r": READ, "r+": READ | WRITE, "w": WRITE | CREATE | TRUNCATE,
@@ -253,9 +273,24 @@ class File(io.RawIOBase):
         self.name, self.mode = strip(path), mode
         self._flags, self._appends, self._at = flags, kind[0] == "a", 0
         self._session = session()
-        self._session.call("file_open", self.name, flags, None, self._handle)
+        if replaces is not None and self._session.is_file(strip(replaces)):
+            self._create_successor(strip(replaces))
+        else:
+            self._session.call("file_open", self.name, flags, None, self._handle)
         if self._appends:
             self._at = self.size()
+
+    def _create_successor(self, old: str) -> None:
+        own = self._session
+        with own.lock:
+            own.call("file_open", self.name, self._flags | EXCL,
+                     ctypes.byref(_Layout(mode=0o600)), self._handle)
+            target = _RightsTarget(own.handle, ino=own.library.capstan_file_ino(self._handle))
+            try:
+                own.check(own.library.capstan_rights_inherit(target, os.fsencode(old)), old)
+            except OSError:
+                own.call("unlink", self.name)
+                raise
 
     def _inherit(self) -> None:
         """Open the parent's file in this process, whatever its name is by now."""
@@ -417,10 +452,28 @@ class FileSet:
             self._close_oldest(len(self._handles) - self._limit)
 
 
+def create_successor(path: str, old: str) -> Any:
+    """Creates a file that is to be renamed to `old`, here or in the cluster. If that exists, the
+    new file gets its owner, group, ACL and mode, or else rights that are no wider."""
+    if is_remote(path):
+        return open_file(path, "x+b", replaces=old)
+    if not os.path.isfile(old):
+        return open(path, "x+b")
+    inherit = _load().capstan_rights_inherit
+    file = open(path, "x+b", opener=lambda name, flags: os.open(name, flags, 0o600))
+    rc = inherit(_RightsTarget(fd=file.fileno()), os.fsencode(old))
+    if rc != 0:
+        file.close()
+        os.unlink(path)
+        raise OSError(-rc, os.strerror(-rc), old)
+    return file
+
+
 def open_file(path: str | os.PathLike, mode: str = "rb",
-              buffer_size: int = 1 << 20, kind: type[File] = File) -> Any:
+              buffer_size: int = 1 << 20, kind: type[File] = File,
+              replaces: str | None = None) -> Any:
     """As open() in binary mode: a file with buffers."""
-    raw = kind(path, mode)
+    raw = kind(path, mode, replaces)
     if raw.readable() and raw.writable():
         return io.BufferedRandom(raw, buffer_size)
     if raw.writable():

@@ -106,7 +106,8 @@ class Writer(io.BufferedIOBase):
                 raise FileExistsError(errno.EEXIST, os.strerror(errno.EEXIST), path)
             self._aside = f"{path}.{secrets.token_hex(4)}.part"
             mode = "x" + mode[1:]
-        self._file = _client.open_file(self._aside or path, mode, block_size, _readahead.File)
+        self._file = _client.open_file(self._aside or path, mode, block_size, _readahead.File,
+                                       replaces=path if self._aside else None)
         self.raw = self._file.raw
 
     def __reduce__(self) -> Any:

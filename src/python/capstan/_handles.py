@@ -10,7 +10,6 @@ import os
 import posixpath
 import re
 import shutil
-import tempfile
 from typing import Any, Iterator
 
 import numpy
@@ -73,16 +72,18 @@ def _open_to_write(path: str, flags: int) -> int:
         if error.errno != errno.EPERM or not os.path.isfile(path):
             raise
     path = os.path.realpath(path)
-    fd, copy = tempfile.mkstemp(prefix=".capstan-unseal-", dir=os.path.dirname(path))
-    try:
-        shutil.copy(path, copy)
-        os.fsync(fd)
-        os.replace(copy, path)
-    except BaseException:
-        os.close(fd)
-        os.unlink(copy)
-        raise
-    return fd
+    copy = f"{os.path.dirname(path)}/.capstan-unseal-{os.urandom(6).hex()}"
+    with open(path, "rb") as sealed, _client.create_successor(copy, path) as file:
+        try:
+            shutil.copyfileobj(sealed, file, 1 << 20)
+            file.flush()
+            os.fsync(file.fileno())
+            os.replace(copy, path)
+        except BaseException:
+            os.unlink(copy)
+            raise
+        file.seek(0)
+        return os.dup(file.fileno())
 
 
 class Handle:

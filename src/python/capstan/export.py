@@ -169,8 +169,7 @@ def _write_torch(file: Any, source: _Source) -> None:
 def _replacing(path: str) -> Iterator[Any]:
     """A file that gets this name, durable, if the block ends well."""
     partial, is_remote = f"{path}.partial-{os.urandom(4).hex()}", _client.is_remote(path)
-    file: Any = _client.open_file(partial, "xb") if is_remote else open(partial, "xb")
-    with file:
+    with _client.create_successor(partial, path) as file:
         try:
             yield file
             file.flush()

@@ -185,6 +185,14 @@ int entry_acls(const char *xattrs, struct acls *acls)
     return 0;
 }
 
+int entry_rights(const struct entry *entry, struct rights *rights)
+{
+    rights->uid = entry->stat.uid;
+    rights->gid = entry->stat.gid;
+    rights->mode = entry->stat.mode;
+    return entry_acls(entry->xattrs, &rights->acls);
+}
+
 bool entry_is_unchanged(const struct capstan_stat *a,
                         const struct capstan_stat *b)
 {

@@ -70,6 +70,9 @@ struct entry *entry_clone(const struct entry *entry, char *line);
 /** Find the ACLs among encoded extended attributes. @return 0 or -ENOMEM. */
 int entry_acls(const char *xattrs, struct acls *acls_out);
 
+/** Find all rights of an entry. @return 0 or -ENOMEM. */
+int entry_rights(const struct entry *entry, struct rights *rights_out);
+
 /** True if the stats show the same inode, with no change in between. */
 bool entry_is_unchanged(const struct capstan_stat *a,
                         const struct capstan_stat *b);

@@ -21,8 +21,7 @@ struct restore {
 };
 
 /** Give an inode the entry's attributes, owner, mode, times, seal and origin.
- *  Users who may not give files away keep them, without setuid and setgid.
- *  In another group, only the rights stay that both group and others had.
+ *  Users who may not give files away keep them, as capstan/rights.h says.
  *  @return 0, or a code of the library. */
 int restore_attributes(struct capstan_session *session,
                        const struct entry *entry, uint64_t ino);

@@ -84,54 +84,18 @@ static struct capstan_change change_of(const struct entry *entry)
         .mtime_ns = st->mtime_ns};
 }
 
-static int set_owner_and_mode(struct capstan_session *session,
-                              const struct entry *entry, uint64_t ino,
-                              bool *has_group_out)
-{
-    struct capstan_change change = change_of(entry);
-    int rc = capstan_inode_setattr(session, ino, &change, NULL);
-
-    *has_group_out = true;
-    if (rc == -EPERM) {
-        const struct capstan_change group = {CAPSTAN_SET_GID,
-                                             .gid = change.gid};
-        uint32_t common = change.mode & change.mode >> 3 & 07;
-
-        *has_group_out = capstan_inode_setattr(session, ino, &group, NULL) == 0;
-        if (!*has_group_out)
-            change.mode = (change.mode & ~077u) | common * 011;
-        change.valid &= ~(unsigned)SET_OWNER;
-        change.mode &= ~SET_ID;
-    } else if (rc == 0 &&
-               (change.mode & SET_ID)) { /* a new owner clears them */
-        change.valid = CAPSTAN_SET_MODE;
-    } else {
-        return rc;
-    }
-    return capstan_inode_setattr(session, ino, &change, NULL);
-}
-
-/* Remove inherited ACLs while the inode is private. The saved ones come last: the
- * saved mode is their floor, and would narrow the mask. */
-static int set_rights(struct capstan_session *session,
-                      const struct entry *entry, uint64_t ino)
+static int set_rights_and_times(struct capstan_session *session,
+                                const struct entry *entry, uint64_t ino)
 {
     const struct side_target to = {session, entry->path, -1, ino, NULL};
-    struct acls acls = {{{.count = 0}}};
-    uint32_t mode = 0;
-    bool has_group;
-    int rc = acls_write(&acls, &to, entry->stat.type, &mode);
+    struct capstan_change times = change_of(entry);
+    struct rights rights;
+    int rc = entry_rights(entry, &rights);
 
+    times.valid = SET_TIMES;
     if (rc == 0)
-        rc = set_owner_and_mode(session, entry, ino, &has_group);
-    if (rc != 0 || (rc = entry_acls(entry->xattrs, &acls)) != 0 ||
-        !acls_exist(&acls))
-        return rc;
-    if (has_group)
-        return acls_write(&acls, &to, entry->stat.type, &mode);
-    tool_error(entry->path,
-               "warning: ACLs are not kept, since the group is not");
-    return 0;
+        rc = capstan_inode_setattr(session, ino, &times, NULL);
+    return rc == 0 ? acls_give(&rights, &to, CAPSTAN_RIGHTS_OWNER) : rc;
 }
 
 static void origin_of_entry(const struct entry *entry,
@@ -154,7 +118,7 @@ int restore_attributes(struct capstan_session *session,
     int rc = set_xattrs(session, entry, ino);
 
     if (rc == 0)
-        rc = set_rights(session, entry, ino);
+        rc = set_rights_and_times(session, entry, ino);
     if (rc == 0 && is_present && (entry->flags & ENTRY_SEALED))
         rc = capstan_seal(session, ino);
     if (rc == 0 && is_present && *entry->repository != '\0') {

@@ -107,7 +107,11 @@ static bool describe_overwrite(struct copier *copier, const struct copy *copy,
     const struct origin_victim victim = origin_victim_of(copy->to, true, old);
 
     if (old->ino != 0) {
-        file->layout.mode = (old->mode & 0777) | CAPSTAN_MODE_EXACT;
+        /* Until it has its group, group and others get what both had. */
+        uint32_t common = kept == NULL ? old->mode & old->mode >> 3 & 07 : 0;
+
+        file->layout.mode =
+            (old->mode & 0700) | common * 011 | CAPSTAN_MODE_EXACT;
         file->change = change_to(old, SET_OWNER_AND_MODE);
     }
     if (old->ino != 0 && file->layout.stripe_size == 0 &&

@@ -2,10 +2,13 @@
 #include "transfer/fs/acls.h"
 
 #include <errno.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
+#include "base/umask.h"
 #include "console/tool.h"
 
 static unsigned kinds_of(enum capstan_type type)
@@ -61,50 +64,83 @@ uint32_t acls_floor(const struct acls *acls, uint32_t mode)
     return access->count > 0 ? mode & (~0777u | acl_floor(access)) : mode;
 }
 
-/* An empty value removes an ACL. @return 1 if the ACL is set, 0, or a code. */
-static int write_one(const struct acl *acl, enum acl_kind kind,
-                     const struct side_target *to)
+int acls_read_rights(const struct side_entry *from, struct rights *rights)
 {
-    uint8_t bytes[ACL_BYTES_MAX] = {0};
-    size_t length = acl_encode(acl, bytes);
-    int rc = side_xattr_set(to, acl_xattr_name(kind), bytes, length);
+    rights->uid = from->stat.uid;
+    rights->gid = from->stat.gid;
+    rights->mode = from->stat.mode;
+    return acls_read(from, &rights->acls);
+}
 
-    if (length > 0 &&
-        (rc == -ENOTSUP || rc == -E2BIG || rc == -ENOSPC || rc == -EINVAL)) {
-        warn(to->name != NULL ? to->name : to->path, kind, rc);
-        rc = side_xattr_set(to, acl_xattr_name(kind), bytes, length = 0);
+static void warn_of_losses(const char *name,
+                           const struct capstan_rights_result *result)
+{
+    static atomic_flag has_warned = ATOMIC_FLAG_INIT;
+
+    for (unsigned kind = 0; kind < ACL_KINDS; kind++)
+        if (result->acl_errors[kind] != 0)
+            warn(name, kind, result->acl_errors[kind]);
+    if (result->is_narrowed && !atomic_flag_test_and_set(&has_warned))
+        tool_error(name,
+                   "warning: its group or owner is not kept, so it gives fewer "
+                   "rights; further such files are not named");
+}
+
+int acls_give(const struct rights *rights, const struct side_target *to,
+              unsigned flags)
+{
+    const struct capstan_rights_target target = {to->session, to->path, to->fd,
+                                                 to->ino};
+    struct capstan_rights given = {
+        .uid = rights->uid, .gid = rights->gid, .mode = rights->mode};
+    uint8_t bytes[ACL_KINDS][ACL_BYTES_MAX];
+    struct capstan_rights_result result;
+    int rc;
+
+    for (unsigned kind = 0; kind < ACL_KINDS; kind++) {
+        given.acls[kind].len = acl_encode(&rights->acls.of[kind], bytes[kind]);
+        given.acls[kind].value = bytes[kind];
     }
-    return rc == 0 ? length > 0 : rc == -ENOTSUP || rc == -ENODATA ? 0 : rc;
-}
-
-int acls_write(const struct acls *acls, const struct side_target *to,
-               enum capstan_type type, uint32_t *mode)
-{
-    int rc = 0;
-
-    for (unsigned kind = kinds_of(type); rc >= 0 && kind-- > 0;)
-        rc = write_one(&acls->of[kind], kind, to);
-    *mode = rc > 0 ? (*mode & ~0777u) | acl_mode(&acls->of[ACL_KIND_ACCESS])
-                   : acls_floor(acls, *mode);
-    return rc < 0 ? rc : 0;
-}
-
-int acls_give(const struct acls *acls, const struct side *side,
-              const char *path, const struct fs_entry *entry)
-{
-    uint32_t mode = entry->mode;
-    struct capstan_stat st;
-    int rc = side_stat(side, path, false, &st);
-
+    rc = capstan_rights_give(&target, &given, flags & ~ACLS_NEEDS_IDS, &result);
+    if (rc == 0 && (flags & ACLS_NEEDS_IDS) && !result.has_ids)
+        return -EPERM;
     if (rc == 0)
-        rc = acls_write(
-            acls,
-            &(struct side_target){side->session, path, -1, st.ino, entry->key},
-            st.type, &mode);
-    if (rc == 0 && st.type == CAPSTAN_DIRECTORY)
-        mode |= S_IRWXU | (st.mode & S_ISGID);
-    return rc != 0 || st.type == CAPSTAN_SYMLINK ? rc
-                                                 : side_chmod(side, path, mode);
+        warn_of_losses(to->name != NULL && *to->name != '\0' ? to->name
+                                                             : to->path,
+                       &result);
+    return rc;
+}
+
+int acls_find_heritage(struct fs *repo, const char *key,
+                       struct heritage *heritage)
+{
+    char path[PATH_MAX], *slash;
+    struct side_entry dir = {.side = {repo->session}};
+    struct acl acl = {.count = 0};
+    int rc = fs_path(repo, key, path);
+
+    if (rc != 0)
+        return rc;
+    do {
+        if ((slash = strrchr(path, '/')) != NULL)
+            *slash = '\0';
+        dir.path = slash == NULL ? "." : slash == path ? "/" : path;
+        rc = side_stat(&dir.side, dir.path, true, &dir.stat);
+    } while ((rc == -ENOENT || rc == -ENOTDIR) && dir.path == path);
+    if (rc != 0 || (rc = read_one(&dir, ACL_KIND_DEFAULT, &acl)) != 0)
+        return fs_fail(repo, rc, key, "%s", side_cause(&dir.side, rc));
+    heritage->is_set_gid = (dir.stat.mode & S_ISGID) != 0;
+    heritage->gid = heritage->is_set_gid ? dir.stat.gid : getegid();
+    heritage->umask = umask_read();
+    heritage->has_default_acl = acl.count > 0;
+    return 0;
+}
+
+bool acls_would_widen(const struct rights *rights, uint32_t gid)
+{
+    struct rights moved = *rights;
+
+    return rights_move(&moved, geteuid(), gid);
 }
 
 void acls_format(const struct acls *acls, char text[ACLS_TEXT_MAX])

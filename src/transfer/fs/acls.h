@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Carries the ACLs of a file or directory to its copy.
+ * Carries the ACLs of a file or directory to its copy, with its other rights.
  *
  * Under an access ACL, a mode's group bits are the mask, and would grant too
  * much without it. A copy that cannot have the ACL gets its floor (base/acl.h).
@@ -12,14 +12,12 @@
 #ifndef CAPSTAN_TRANSFER_FS_ACLS_H
 #define CAPSTAN_TRANSFER_FS_ACLS_H
 
-#include "base/acl.h"
+#include <capstan/rights.h>
+
+#include "base/rights.h"
 #include "transfer/fs/fs.h"
 
 #define ACLS_TEXT_MAX (4 * ACL_BYTES_MAX + 2)
-
-struct acls {
-    struct acl of[ACL_KINDS];
-};
 
 /** Read the ACLs of `from`. A file that has gone has none. */
 int acls_read(const struct side_entry *from, struct acls *acls_out);
@@ -33,17 +31,29 @@ static inline bool acls_exist(const struct acls *acls)
 /** Limit a mode to the floor of the access ACL, if there is one. */
 uint32_t acls_floor(const struct acls *acls, uint32_t mode);
 
-/**
- * Set these ACLs, and remove those that `to` has or has inherited.
- * @param mode_inout  gets the permission bits that go with the result.
- */
-int acls_write(const struct acls *acls, const struct side_target *to,
-               enum capstan_type type, uint32_t *mode_inout);
+/** Read the ACLs of `from`, and take the other rights from its stat. */
+int acls_read_rights(const struct side_entry *from, struct rights *rights_out);
 
-/** Set these ACLs and the entry's mode. A directory keeps its set-group-ID bit, and gets
- *  all rights for its owner. */
-int acls_give(const struct acls *acls, const struct side *side,
-              const char *path, const struct fs_entry *entry);
+#define ACLS_NEEDS_IDS 0x100u /* -EPERM unless owner and group can be kept */
+
+/** Call capstan_rights_give(), and warn of what is lost.
+ *  @param flags  its own, and ACLS_NEEDS_IDS. */
+int acls_give(const struct rights *rights, const struct side_target *to,
+              unsigned flags);
+
+/* What a directory hands to a file that the caller makes in it. */
+struct heritage {
+    uint32_t gid, umask;
+    bool is_set_gid, has_default_acl;
+};
+
+/** Look at the directory of a key, or at the nearest one above that exists.
+ *  @return 0, or a code with the repository's text. */
+int acls_find_heritage(struct fs *repo, const char *key,
+                       struct heritage *heritage_out);
+
+/** True if somebody would gain a right if the caller had them with this group. */
+bool acls_would_widen(const struct rights *rights, uint32_t gid);
 
 /** Write both ACLs in hexadecimal, with a comma between them; "" for none. */
 void acls_format(const struct acls *acls, char text[ACLS_TEXT_MAX]);

@@ -40,21 +40,24 @@ static int check(struct directory *dir, int rc, const char *key)
 struct fs_entry directory_entry(const char *key, const struct capstan_stat *st,
                                 bool is_followed)
 {
-    return (struct fs_entry){.key = key,
-                             .text = "",
-                             .type = st->type == CAPSTAN_FILE ? FS_FILE
-                                     : st->type == CAPSTAN_DIRECTORY
-                                         ? FS_DIRECTORY
-                                     : st->type == CAPSTAN_SYMLINK ? FS_SYMLINK
-                                                                   : FS_SPECIAL,
-                             .mode = st->mode & 0777,
-                             .token = st->token,
-                             .size = st->size,
-                             .ino = st->ino,
-                             .atime_ns = st->atime_ns,
-                             .mtime_ns = st->mtime_ns,
-                             .ctime_ns = st->ctime_ns,
-                             .is_followed = is_followed};
+    return (struct fs_entry){
+        .key = key,
+        .text = "",
+        .type = st->type == CAPSTAN_FILE        ? FS_FILE
+                : st->type == CAPSTAN_DIRECTORY ? FS_DIRECTORY
+                : st->type == CAPSTAN_SYMLINK   ? FS_SYMLINK
+                                                : FS_SPECIAL,
+        .mode = st->mode & 0777,
+        .dir_bits = st->type == CAPSTAN_DIRECTORY ? st->mode & 03000 : 0,
+        .uid = st->uid,
+        .gid = st->gid,
+        .token = st->token,
+        .size = st->size,
+        .ino = st->ino,
+        .atime_ns = st->atime_ns,
+        .mtime_ns = st->mtime_ns,
+        .ctime_ns = st->ctime_ns,
+        .is_followed = is_followed};
 }
 
 struct lister {

@@ -107,7 +107,8 @@ static int check_writable(struct old_file *old)
     struct capstan_file *file;
     int rc = 0;
 
-    if (st->nlink == 1 && st->uid == geteuid() && (st->mode & 0200) != 0)
+    if (st->nlink == 1 && st->uid == geteuid() && (st->mode & 0200) != 0 &&
+        (st->gid == getegid() || group_member(st->gid)))
         return 0;
     if (old->side->session != NULL) {
         rc = capstan_file_open(old->side->session, old->path,
@@ -231,56 +232,25 @@ static void inherit_xattrs_here(const struct old_file *old, int fd)
     }
 }
 
-/* Give a successor the old file's ACL, or none. @param mode_out  goes with it. */
-static int inherit_acl(const struct old_file *old, int fd, uint64_t ino,
-                       uint32_t *mode_out)
+/* Give a successor the old file's extended attributes and rights.
+ * @return 0, -EPERM (owner or group cannot be kept), or another failure. */
+static int inherit(const struct old_file *old, const struct output *out)
 {
-    const struct side_target to = {old->side->session, old->path, fd, ino,
-                                   NULL};
-    struct acls acls;
-    int rc = acls_read(&(struct side_entry){*old->side, old->path, old->stat},
-                       &acls);
+    const struct side_target to = {old->side->session, old->path, out->file.fd,
+                                   out->stat.ino, NULL};
+    struct rights rights;
+    int rc = acls_read_rights(
+        &(struct side_entry){*old->side, old->path, old->stat}, &rights);
 
-    *mode_out = old->stat.mode & 0777;
-    return rc == 0 ? acls_write(&acls, &to, CAPSTAN_FILE, mode_out) : rc;
-}
-
-/* Give a local file the old one's owner, extended attributes, ACL and mode.
- * @return 0, -EPERM (the owner cannot be kept), or another failure. */
-static int inherit_here(const struct old_file *old, int fd)
-{
-    struct stat st;
-    uint32_t mode;
-    int rc;
-
-    if (fstat(fd, &st) != 0)
-        return -errno;
-    if ((st.st_uid != old->stat.uid || st.st_gid != old->stat.gid) &&
-        fchown(fd, old->stat.uid, old->stat.gid) != 0 && !old->is_sealed)
-        return -EPERM;
-    inherit_xattrs_here(old, fd);
-    if ((rc = inherit_acl(old, fd, 0, &mode)) == 0)
-        fchmod(fd, mode); /* not every file system has modes */
-    return rc;
-}
-
-/* As inherit_here(), for a file in the cluster. */
-static int inherit_there(const struct old_file *old,
-                         const struct capstan_stat *made)
-{
-    uint64_t ino = made->ino;
-    struct capstan_session *session = old->side->session;
-    struct capstan_change change = {.valid = CAPSTAN_SET_UID | CAPSTAN_SET_GID,
-                                    .uid = old->stat.uid,
-                                    .gid = old->stat.gid};
-    int rc = capstan_inherit_xattrs(session, old->stat.ino, ino);
-
-    if (rc == 0 && (made->uid != change.uid || made->gid != change.gid))
-        rc = capstan_inode_setattr(session, ino, &change, NULL);
-    if (rc == 0 || (rc == -EPERM && old->is_sealed))
-        rc = inherit_acl(old, -1, ino, &change.mode);
-    change.valid = CAPSTAN_SET_MODE;
-    return rc == 0 ? capstan_inode_setattr(session, ino, &change, NULL) : rc;
+    if (rc == 0 && to.session != NULL)
+        rc = capstan_inherit_xattrs(to.session, old->stat.ino, to.ino);
+    else if (rc == 0)
+        inherit_xattrs_here(old, to.fd);
+    rights.mode &= 0777;
+    return rc != 0 ? rc
+                   : acls_give(&rights, &to,
+                               CAPSTAN_RIGHTS_OWNER |
+                                   (old->is_sealed ? 0 : ACLS_NEEDS_IDS));
 }
 
 /* Drop the old file from the page cache, so that the successor can reuse its
@@ -312,8 +282,7 @@ static int create_successor(struct output *out, const struct old_file *old,
         return rc;
     if (!is_remote && !old->is_sealed && old->stat.size >= LARGE)
         drop_pages(old);
-    return is_remote ? inherit_there(old, &out->stat)
-                     : inherit_here(old, out->file.fd);
+    return inherit(old, out);
 }
 
 static int replace(struct output *out, const struct old_file *old,

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The order matters. A change of the owner clears set-ID bits and capabilities,
- * so it comes first. Extended attributes need the right to write, which the
- * ACL and the mode may take away.
+ * The order matters. Extended attributes need the right to write, which the ACL and
+ * the mode may take away. But a change of the owner clears capabilities, so those
+ * come after the rights.
  */
 #include "transfer/fs/preserve.h"
 
@@ -20,52 +20,28 @@
 #include "console/tool.h"
 #include "transfer/fs/acls.h"
 
-#define OWNER (CAPSTAN_SET_UID | CAPSTAN_SET_GID)
-#define TIMES (CAPSTAN_SET_ATIME | CAPSTAN_SET_MTIME)
+#define CAPABILITIES "security.capability"
 
-static int change_here(const struct side_target *to,
-                       const struct capstan_change *c)
+static int set_times(const struct side_target *to,
+                     const struct capstan_stat *st)
 {
-    const struct timespec times[] = {clock_timespec(c->atime_ns),
-                                     clock_timespec(c->mtime_ns)};
-    uid_t uid = c->valid & CAPSTAN_SET_UID ? c->uid : (uid_t)-1;
-    bool is_open = to->fd >= 0;
-    int rc = 0;
-
-    if (c->valid & OWNER)
-        rc = is_open ? fchown(to->fd, uid, c->gid)
-                     : lchown(to->path, uid, c->gid);
-    if (rc == 0 && (c->valid & CAPSTAN_SET_MODE))
-        rc = is_open ? fchmod(to->fd, c->mode) : chmod(to->path, c->mode);
-    if (rc == 0 && (c->valid & TIMES))
-        rc = is_open
-                 ? futimens(to->fd, times)
-                 : utimensat(AT_FDCWD, to->path, times, AT_SYMLINK_NOFOLLOW);
-    return rc == 0 ? 0 : -errno;
-}
-
-static int change(const struct side_target *to, const struct capstan_stat *st,
-                  unsigned valid)
-{
-    const struct capstan_change wanted = {.valid = valid,
-                                          .mode = st->mode,
-                                          .uid = st->uid,
-                                          .gid = st->gid,
+    const struct timespec times[] = {clock_timespec(st->atime_ns),
+                                     clock_timespec(st->mtime_ns)};
+    const struct capstan_change wanted = {.valid = CAPSTAN_SET_ATIME |
+                                                   CAPSTAN_SET_MTIME,
                                           .atime_ns = st->atime_ns,
                                           .mtime_ns = st->mtime_ns};
 
     if (to->session == NULL)
-        return change_here(to, &wanted);
+        return (to->fd >= 0 ? futimens(to->fd, times)
+                            : utimensat(AT_FDCWD, to->path, times,
+                                        AT_SYMLINK_NOFOLLOW)) == 0
+                   ? 0
+                   : -errno;
     return to->ino != 0
                ? capstan_inode_setattr(to->session, to->ino, &wanted, NULL)
                : capstan_setattr(to->session, to->path, CAPSTAN_NOFOLLOW,
                                  &wanted);
-}
-
-/* EINVAL is for an ID that this user namespace does not map. */
-static bool is_refused(int rc)
-{
-    return rc == -EPERM || rc == -EINVAL;
 }
 
 /* @param names  XATTR_LIST_MAX bytes. */
@@ -89,59 +65,64 @@ static int list_xattrs(const struct side_entry *from, char *names,
 
 /* Those that only user 0 may set, such as SELinux's labels, are left out without
  * a warning: each file has them. */
-static int copy_xattrs(const struct side_entry *from,
-                       const struct side_target *to)
+static int copy_xattr(const struct side_entry *from,
+                      const struct side_target *to, const char *name)
 {
-    char names[XATTR_LIST_MAX], value[XATTR_SIZE_MAX];
-    size_t total, length;
+    char value[XATTR_SIZE_MAX];
+    size_t length;
+    int rc = side_xattr_get(from, name, value, sizeof(value), &length);
+
+    if (rc == 0)
+        rc = side_xattr_set(to, name, value, length);
+    if (rc == -ENOTSUP || rc == -E2BIG || rc == -ENOSPC || rc == -ERANGE ||
+        rc == -EACCES)
+        tool_error(to->path, "warning: attribute %s is not kept: %s", name,
+                   strerror(-rc));
+    else if (rc != -EPERM && rc != -ENODATA)
+        return rc;
+    return 0;
+}
+
+/* Copy all but ACLs and capabilities. */
+static int copy_xattrs(const struct side_entry *from,
+                       const struct side_target *to, bool *has_capabilities_out)
+{
+    char names[XATTR_LIST_MAX];
+    size_t total;
     int rc = list_xattrs(from, names, &total);
 
     for (const char *name = names; rc == 0 && name < names + total;
-         name += strlen(name) + 1) {
-        if (strncmp(name, OWN_XATTR, strlen(OWN_XATTR)) == 0) {
+         name += strlen(name) + 1)
+        if (strncmp(name, OWN_XATTR, strlen(OWN_XATTR)) == 0)
             tool_error(
                 to->path,
                 "warning: attribute %s is not kept: the name is reserved",
                 name);
-            continue;
-        }
-        if (acl_kind_of(name, strlen(name)) != ACL_KINDS)
-            continue;
-        rc = side_xattr_get(from, name, value, sizeof(value), &length);
-        if (rc == 0)
-            rc = side_xattr_set(to, name, value, length);
-        if (rc == -ENOTSUP || rc == -E2BIG || rc == -ENOSPC || rc == -ERANGE ||
-            rc == -EACCES)
-            tool_error(to->path, "warning: attribute %s is not kept: %s", name,
-                       strerror(-rc));
-        else if (rc != -EPERM && rc != -ENODATA)
-            continue;
-        rc = 0;
-    }
+        else if (strcmp(name, CAPABILITIES) == 0)
+            *has_capabilities_out = true;
+        else if (acl_kind_of(name, strlen(name)) == ACL_KINDS)
+            rc = copy_xattr(from, to, name);
     return rc;
 }
 
 static int apply(const struct preserve *preserve, const struct side_target *to)
 {
-    struct capstan_stat st = preserve->source.stat;
-    int rc = change(to, &st, OWNER);
-    struct acls acls;
+    const struct side_entry *from = &preserve->source;
+    struct rights rights = {.mode = 0};
+    struct acl *access = &rights.acls.of[ACL_KIND_ACCESS];
+    bool has_capabilities = false;
+    int rc =
+        preserve->is_archive ? copy_xattrs(from, to, &has_capabilities) : 0;
 
-    if (is_refused(rc)) {
-        if (!preserve->keeps_whole_mode)
-            st.mode &= st.type == CAPSTAN_DIRECTORY ? 01777 : 0777;
-        rc = change(to, &st, CAPSTAN_SET_GID);
-    }
-    if (rc != 0 && !is_refused(rc))
+    if (rc != 0 || (rc = acls_read_rights(from, &rights)) != 0)
         return rc;
-    if (preserve->is_archive && (rc = copy_xattrs(&preserve->source, to)) != 0)
-        return rc;
-    if ((rc = acls_read(&preserve->source, &acls)) != 0 ||
-        (rc = acls_write(&acls, to, st.type, &st.mode)) != 0)
-        return rc;
-    st.mode &= preserve->source.stat.mode; /* a clone may have narrowed it */
-    return change(
-        to, &st, st.type == CAPSTAN_SYMLINK ? TIMES : TIMES | CAPSTAN_SET_MODE);
+    if (access->count > 0) /* a clone may have narrowed the mode */
+        acl_chmod(access, acl_mode(access) & rights.mode);
+    rc = acls_give(&rights, to,
+                   CAPSTAN_RIGHTS_OWNER | CAPSTAN_RIGHTS_ANY_SET_GID);
+    if (rc == 0 && has_capabilities)
+        rc = copy_xattr(from, to, CAPABILITIES);
+    return rc == 0 ? set_times(to, &from->stat) : rc;
 }
 
 int preserve_path(const struct preserve *preserve, const struct side *side,

@@ -13,16 +13,15 @@
 
 struct preserve {
     struct side_entry source;
-    bool is_archive;       /* `cp -a`: the extended attributes too */
-    bool keeps_whole_mode; /* also for another owner: a clone's directories */
+    bool is_archive; /* `cp -a`: the extended attributes too */
 };
 
 /**
  * Set owner and group, extended attributes, ACLs, mode and times. Of a symbolic
  * link, its own are set.
  *
- * If owner or group cannot be kept, that is no failure, but the copy gets no
- * set-ID bits. An extended attribute for which the destination has
+ * If owner or group cannot be kept, that is no failure, but the copy may get
+ * fewer rights (capstan/rights.h). An extended attribute for which the destination has
  * no support or no room is left out, with a warning on stderr.
  */
 int preserve_path(const struct preserve *preserve, const struct side *side,

@@ -47,8 +47,8 @@ struct arrival {
     struct capstan_session *session;
     struct fs *to;
     const struct item *item;
-    struct archive_name *name; /* NULL: it is of no archive */
-    const struct acls *acls;   /* NULL: it inherits any */
+    struct archive_name *name;        /* NULL: it is of no archive */
+    const struct sync_rights *rights; /* NULL: those of a new file */
     struct capstan_origin origin;
     uint64_t ino; /* not 0: of its hard link; then its own */
 };
@@ -89,7 +89,7 @@ static int make_name(struct arrival *file, const char *path)
     const struct fs_entry *entry = &file->item->entry;
     bool is_exact =
         entry->mode == 0 || (file->name && file->name->is_described);
-    uint32_t mode = file->acls != NULL ? 0600 : entry->mode;
+    uint32_t mode = file->rights != NULL ? 0600 : entry->mode;
     const struct capstan_import import = {
         mode | (is_exact ? CAPSTAN_MODE_EXACT : 0), entry->size,
         entry->mtime_ns, &file->origin};
@@ -106,8 +106,11 @@ static int make_name(struct arrival *file, const char *path)
         rc = capstan_link_at(file->session, file->ino, dir, name, &st);
     else if (rc == 0)
         rc = capstan_import_at(file->session, dir, name, &import, &st);
-    if (rc == 0 && file->ino == 0 && file->acls != NULL)
-        rc = acls_give(file->acls, &(struct side){file->session}, path, entry);
+    if (rc == 0 && file->ino == 0 && file->rights != NULL)
+        rc = acls_give(
+            &file->rights->rights,
+            &(struct side_target){file->session, path, -1, st.ino, entry->key},
+            file->rights->flags);
     if (rc != 0)
         return rc;
     file->ino = st.ino;
@@ -148,10 +151,10 @@ static int make_file(struct sync *sync, struct arrival *file)
                 strerror(ENAMETOOLONG));
         return sync_fail(sync, file->to);
     }
-    rc =
-        item->there == NULL && item->entry.type == FS_FILE && file->acls == NULL
-            ? make_name(file, path)
-            : replace(file, temporary, path);
+    rc = item->there == NULL && item->entry.type == FS_FILE &&
+                 file->rights == NULL
+             ? make_name(file, path)
+             : replace(file, temporary, path);
     if (rc != 0 && rc != -EEXIST) /* a user or another import was quicker */
         return fail(sync, file, rc);
     progress_add(&sync->progress, 1);
@@ -331,14 +334,15 @@ static int mark_directory(struct import *import, struct arrival *file)
 }
 
 static int make(struct sync *sync, struct capstan_session *session,
-                struct fs *to, const struct item *item, const struct acls *acls)
+                struct fs *to, const struct item *item,
+                const struct sync_rights *rights)
 {
     struct import *import = (struct import *)sync;
     struct arrival file = arrival_of(import, session, to, item);
     struct archive_name *first = file.name != NULL ? file.name->first : NULL;
     int rc;
 
-    file.acls = acls;
+    file.rights = rights;
     if (item->entry.type == FS_DIRECTORY)
         return mark_directory(import, &file);
     if (item->entry.type == FS_FILE && find_origin(sync, &file) != 0)
@@ -481,11 +485,11 @@ static int restore_directories(const struct import *import,
 
     for (size_t i = import->tree.count; i-- > 0 && !tool_interrupted();) {
         const struct archive_name *name = &import->tree.names[i];
-        struct capstan_change change = {.valid = CAPSTAN_SET_MODE |
-                                                 CAPSTAN_SET_MTIME,
-                                        .mode = name->entry.mode,
+        struct capstan_change change = {.valid = CAPSTAN_SET_MTIME,
                                         .mtime_ns = name->entry.mtime_ns};
-        struct acls acls;
+        struct rights rights = {.uid = name->entry.uid,
+                                .gid = name->entry.gid,
+                                .mode = name->entry.mode};
         uint64_t ino;
         int rc;
 
@@ -498,11 +502,11 @@ static int restore_directories(const struct import *import,
         rc = capstan_resolve(session, path, CAPSTAN_NOFOLLOW, &ino);
         if (rc == 0)
             rc = capstan_xattr_remove(session, ino, UNFINISHED);
-        acls_parse(name->entry.acls, &acls);
-        if (rc == 0 && acls_exist(&acls))
-            rc = acls_write(&acls,
-                            &(struct side_target){session, path, -1, ino, NULL},
-                            CAPSTAN_DIRECTORY, &change.mode);
+        acls_parse(name->entry.acls, &rights.acls);
+        if (rc == 0)
+            rc = acls_give(&rights,
+                           &(struct side_target){session, path, -1, ino, NULL},
+                           0);
         if (rc == 0)
             rc = capstan_inode_setattr(session, ino, &change, NULL);
         if (rc != 0 && rc != -ENOENT && rc != -ENODATA && rc != -EPERM &&

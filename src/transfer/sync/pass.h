@@ -26,8 +26,10 @@ struct worker {
     struct capstan_session *session;
     struct fs *from, *to;
     struct copier copier;
-    size_t acl_parent; /* the directory that find_acls() read last; 0: none */
-    bool has_default_acl; /* that directory has one */
+    struct parent {    /* the last directory that was looked at, on each side */
+        size_t number; /* its item's index plus 2; 0: none */
+        struct heritage heritage;
+    } parents[2];
 };
 
 /** Do one job.

@@ -73,6 +73,12 @@ struct sync_counts {
 
 struct sync;
 
+/* The arguments of acls_give() for a copy. */
+struct sync_rights {
+    struct rights rights;
+    unsigned flags;
+};
+
 /* The operations with which `capstan import` makes absent files instead of
  * copies. Each takes a worker's session and its own `to`; on failure it prints
  * and counts the error, and returns -1. */
@@ -82,10 +88,10 @@ struct sync_importer {
     int (*compare)(struct sync *sync, struct capstan_session *session,
                    struct fs *to, struct item *item);
     /** Make a file, link or directory; count a file or link.
-     *  @param acls  those that a file must get; NULL: it inherits any. */
+     *  @param rights  those that a file must get; NULL: those of a new file. */
     int (*make)(struct sync *sync, struct capstan_session *session,
                 struct fs *to, const struct item *item,
-                const struct acls *acls);
+                const struct sync_rights *rights);
     /** Decide whether --delete may remove this file of the destination.
      *  @return 1 (yes), 0 or -1. */
     int (*may_delete)(struct sync *sync, const struct item *there);

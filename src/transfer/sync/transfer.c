@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Adds the parts of a sync to the copy of a file (transfer/copy): its ACL and record,
+ * Adds the parts of a sync to the copy of a file (transfer/copy): its rights and record,
  * reports of overwrites and conflicts, --verify, and the counts.
  */
 #include <errno.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <capstan/inode.h>
@@ -73,75 +74,134 @@ static int record_ahead(struct worker *worker, struct transfer *transfer)
     return write_record(worker, transfer, ino);
 }
 
-/* Read the ACLs of an entry, or with ino 0 those of whatever has its key. */
-static int read_acls(struct fs *repo, const struct fs_entry *entry,
-                     struct acls *acls)
+/*
+ * Rights.
+ */
+
+static int read_rights(struct fs *repo, const struct item *item,
+                       struct rights *rights)
 {
+    const struct fs_entry *entry = &item->entry;
     char path[PATH_MAX];
     struct side_entry from = {{repo->session}, path, {.ino = entry->ino}};
-    int rc = fs_path(repo, entry->key, path);
+    int rc = 0;
 
-    from.stat.mode = entry->mode;
+    rights->uid = entry->uid;
+    rights->gid = entry->gid;
+    rights->mode = from.stat.mode = entry->mode | entry->dir_bits;
     from.stat.type = entry->type == FS_FILE ? CAPSTAN_FILE : CAPSTAN_DIRECTORY;
-    if (rc == 0 && entry->ino == 0 && repo->session != NULL)
-        rc = capstan_resolve(repo->session, path, 0, &from.stat.ino);
-    if (rc == 0)
-        rc = acls_read(&from, acls);
+    if (entry->acls != NULL || item->lacks_acl)
+        acls_parse(item->lacks_acl ? "" : entry->acls, &rights->acls);
+    else if ((rc = fs_path(repo, entry->key, path)) == 0)
+        rc = acls_read(&from, &rights->acls);
     return rc == 0 ? 0
                    : fs_fail(repo, rc, entry->key, "%s",
                              side_cause(&from.side, rc));
 }
 
-/*
- * Find the ACLs of an item's copy. One without any must not inherit the default
- * ACL that was copied with its directory, and one from an archive none at all.
- * @return 1: the copy gets exactly these; 0: it inherits; -1: see *failed_out.
- */
-static int find_acls(struct worker *worker, const struct item *item,
-                     struct acls *acls, struct fs **failed_out)
+/* Look at an item's directory on one side. @return NULL: that side has failed. */
+static const struct heritage *parent_of(struct worker *worker, struct fs *repo,
+                                        const struct item *item)
 {
-    const struct fs_entry *entry = &item->entry;
-    struct fs *repo = entry->acls != NULL ? worker->to : worker->from;
-    size_t parent = 2 * (item->parent + 1) + (entry->acls != NULL);
-    char key[PATH_MAX];
+    struct parent *parent = &worker->parents[repo == worker->to];
+    bool is_top = *item->entry.key == '\0'; /* its copy is yet to be made */
 
-    *failed_out = repo;
-    if (repo->ops->is_flat || worker->to->ops->is_flat ||
-        entry->type == FS_SYMLINK || (*entry->key == '\0' && entry->ino == 0))
-        return 0;
-    if (worker->acl_parent != parent) {
-        tool_path(key, "%.*s.", (int)(basename(entry->key) - entry->key),
-                  entry->key);
-        if (read_acls(repo, &(struct fs_entry){.key = key}, acls) != 0)
-            return -1;
-        worker->acl_parent = parent;
-        worker->has_default_acl = acls->of[ACL_KIND_DEFAULT].count > 0;
-    }
-    if (entry->acls != NULL || item->lacks_acl)
-        acls_parse(item->lacks_acl ? "" : entry->acls, acls);
-    else if (read_acls(repo, entry, acls) != 0)
-        return -1;
-    return worker->has_default_acl || acls_exist(acls);
+    if ((is_top || parent->number != item->parent + 2) &&
+        acls_find_heritage(repo, item->entry.key, &parent->heritage) != 0)
+        return NULL;
+    parent->number = is_top ? 0 : item->parent + 2;
+    return &parent->heritage;
 }
 
-/* As find_acls(), but print and count a failure. */
-static int get_acls(struct worker *worker, const struct item *item,
-                    struct acls *acls)
+/* True if a new file of the caller's would not do for these rights. */
+static bool differs(const struct fs_entry *entry, const struct rights *rights,
+                    const struct heritage *there)
 {
-    struct fs *failed;
-    int rc = find_acls(worker, item, acls, &failed);
+    return acls_would_widen(rights, there->gid) ||
+           (entry->type == FS_DIRECTORY &&
+            (entry->dir_bits != (there->is_set_gid ? S_ISGID : 0) ||
+             (there->is_set_gid && there->gid != entry->gid)));
+}
+
+/*
+ * Decide for a source without ACLs. It must not inherit what was copied with its
+ * directory, but takes the default ACL or group that the destination has of its own.
+ */
+static int judge_plain(struct worker *worker, const struct item *item,
+                       struct rights *rights, struct fs **failed_out)
+{
+    const struct heritage *here, *there;
+
+    if ((here = parent_of(worker, *failed_out = worker->from, item)) == NULL)
+        return -1;
+    if (here->has_default_acl)
+        return 1;
+    if ((there = parent_of(worker, *failed_out = worker->to, item)) == NULL)
+        return -1;
+    if (there->has_default_acl ||
+        (there->is_set_gid && !(here->is_set_gid && here->gid == there->gid)))
+        return 0;
+    rights->mode &= ~there->umask;
+    return differs(&item->entry, rights, there);
+}
+
+/*
+ * Find the rights of an item's copy. An object of S3 has none, and takes those of
+ * the file that it replaces. A file of an archive inherits nothing.
+ * @return 1: the copy must be given these; 0: it is made as any new file;
+ *         -1: see *failed_out.
+ */
+static int find_rights(struct worker *worker, const struct item *item,
+                       struct sync_rights *found, struct fs **failed_out)
+{
+    const struct fs_entry *entry = &item->entry;
+    const struct heritage *there;
+
+    if (worker->to->ops->is_flat || entry->type == FS_SYMLINK ||
+        (*entry->key == '\0' && entry->ino == 0))
+        return 0;
+    if (worker->from->ops->is_flat && entry->acls == NULL) {
+        if (entry->type != FS_FILE || item->there == NULL ||
+            item->there->entry.type != FS_FILE)
+            return 0;
+        found->flags = CAPSTAN_RIGHTS_OWNER;
+        return read_rights(*failed_out = worker->to, item->there,
+                           &found->rights) == 0
+                   ? 1
+                   : -1;
+    }
+    found->flags = CAPSTAN_RIGHTS_FILLABLE;
+    if (read_rights(*failed_out = worker->from, item, &found->rights) != 0)
+        return -1;
+    if (acls_exist(&found->rights.acls))
+        return 1;
+    if (entry->acls == NULL)
+        return judge_plain(worker, item, &found->rights, failed_out);
+    if ((there = parent_of(worker, *failed_out = worker->to, item)) == NULL)
+        return -1;
+    return there->has_default_acl || differs(entry, &found->rights, there);
+}
+
+/* As find_rights(), but print and count a failure. */
+static int get_rights(struct worker *worker, const struct item *item,
+                      struct sync_rights *found)
+{
+    struct fs *failed = NULL;
+    int rc = find_rights(worker, item, found, &failed);
 
     return rc < 0 ? sync_fail(worker->pass->sync, failed) : rc;
 }
 
-static int give_acls(struct worker *worker, const struct fs_entry *entry,
-                     const struct acls *acls, const char *path)
+static int give_rights(struct worker *worker, const char *key,
+                       const struct sync_rights *found, const char *path)
 {
     const struct side side = {worker->to->session};
-    int rc = acls_give(acls, &side, path, entry);
+    int rc = acls_give(&found->rights,
+                       &(struct side_target){side.session, path, -1, 0, key},
+                       found->flags);
 
     if (rc != 0)
-        fs_fail(worker->to, rc, entry->key, "%s", side_cause(&side, rc));
+        fs_fail(worker->to, rc, key, "%s", side_cause(&side, rc));
     return rc == 0 ? 0 : sync_fail(worker->pass->sync, worker->to);
 }
 
@@ -149,19 +209,23 @@ int transfer_make_directory(struct worker *worker, const struct item *item,
                             uint64_t names)
 {
     struct fs_entry entry = item->entry;
+    struct sync_rights rights;
     char path[PATH_MAX];
-    struct acls acls;
-    int is_exact = get_acls(worker, item, &acls);
+    int is_exact = get_rights(worker, item, &rights);
 
     if (is_exact < 0)
         return -1;
     entry.size = names;
-    entry.mode = is_exact ? acls_floor(&acls, entry.mode) : entry.mode;
+    entry.mode = is_exact ? 0700 : entry.mode;
     if (worker->to->ops->make(worker->to, &entry) != 0 ||
         fs_path(worker->to, entry.key, path) != 0)
         return sync_fail(worker->pass->sync, worker->to);
-    return is_exact ? give_acls(worker, &entry, &acls, path) : 0;
+    return is_exact ? give_rights(worker, entry.key, &rights, path) : 0;
 }
+
+/*
+ * Files.
+ */
 
 void transfer_init(struct transfer *transfer, struct item *item)
 {
@@ -186,11 +250,11 @@ void transfer_join_batch(struct worker *worker, struct transfer *transfer)
 {
     const struct pass *pass = worker->pass;
     char path[PASS_PATH_MAX];
-    struct acls acls;
+    struct sync_rights rights;
     struct fs *failed;
 
     transfer->copy.is_alone =
-        find_acls(worker, transfer->item, &acls, &failed) != 0;
+        find_rights(worker, transfer->item, &rights, &failed) != 0;
     begin(pass, transfer);
     fill_record(transfer);
     pass_outside_path(pass, transfer->copy.to, path);
@@ -202,12 +266,12 @@ void transfer_join_batch(struct worker *worker, struct transfer *transfer)
 int transfer_stage(struct worker *worker, struct transfer *transfer)
 {
     struct sync *sync = worker->pass->sync;
-    struct acls acls;
+    struct sync_rights rights;
     int is_exact, rc;
 
     if (sync->import != NULL || transfer->copy.from.type != FS_FILE)
         return 0;
-    if ((is_exact = get_acls(worker, transfer->item, &acls)) < 0)
+    if ((is_exact = get_rights(worker, transfer->item, &rights)) < 0)
         return -EIO;
     if (is_exact) /* it is private until it has them */
         transfer->copy.from.mode = 0600;
@@ -218,8 +282,8 @@ int transfer_stage(struct worker *worker, struct transfer *transfer)
 
         rc = record_ahead(worker, transfer);
         if (rc == 0 && is_exact)
-            rc = give_acls(worker, &transfer->item->entry, &acls,
-                           out->temporary);
+            rc =
+                give_rights(worker, transfer->copy.to, &rights, out->temporary);
         return rc == 0 ? 0 : -EIO;
     }
     sync_fail(sync, worker->copier.failed);
@@ -311,12 +375,12 @@ static bool is_there_already(struct fs *to, const struct fs_entry *entry)
 static int import(struct worker *worker, const struct item *item)
 {
     struct sync *sync = worker->pass->sync;
-    struct acls acls;
-    int is_exact = get_acls(worker, item, &acls);
+    struct sync_rights rights;
+    int is_exact = get_rights(worker, item, &rights);
 
     return is_exact < 0 ? -1
                         : sync->import->make(sync, worker->session, worker->to,
-                                             item, is_exact ? &acls : NULL);
+                                             item, is_exact ? &rights : NULL);
 }
 
 int transfer_commit(struct worker *worker, struct transfer *transfer)

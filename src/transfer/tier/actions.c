@@ -236,6 +236,8 @@ static struct manifest_entry entry_of(const char *real,
                                                ? FS_SYMLINK
                                                : FS_DIRECTORY,
                                    .mode = st->mode,
+                                   .uid = st->uid,
+                                   .gid = st->gid,
                                    .size = st->size,
                                    .mtime_ns = st->mtime_ns};
 }

@@ -80,25 +80,75 @@ static int stat_floor(struct capstan_session *session, uint64_t ino,
     return rc;
 }
 
-/* The mode for an archive's directory. Users who may enter the directory in the
- * cluster may use its counterpart, as far as the umask allows; others must not
- * see its files there either. */
-static uint32_t directory_mode(const struct archive *archive, const char *path,
-                               unsigned depth)
+/*
+ * Find the rights of an object or directory in a directory repository. One that is
+ * set-group-ID or has a default ACL decides by itself who shares the archive.
+ * @return 1: create it private, and call give_rights(); 0: its mode will do; a code.
+ */
+static int find_rights(struct fs *repo, const char *key,
+                       const struct fs_entry *entry, struct rights *rights)
+{
+    struct heritage there;
+    int rc;
+
+    if (repo->ops->is_flat)
+        return 0;
+    if ((rc = acls_find_heritage(repo, key, &there)) != 0)
+        return rc;
+    *rights = (struct rights){.uid = entry->uid,
+                              .gid = entry->gid,
+                              .mode = entry->mode & ~there.umask};
+    return !there.is_set_gid && !there.has_default_acl &&
+           acls_would_widen(rights, there.gid);
+}
+
+static int give_rights(struct fs *repo, const char *key, const char *path,
+                       const struct rights *rights)
+{
+    int rc =
+        acls_give(rights, &(struct side_target){NULL, path, -1, 0, key}, 0);
+
+    return rc == 0 ? 0 : fs_fail(repo, rc, key, "%s", strerror(-rc));
+}
+
+/* Set mode and group of an archive's directory. Users who may enter the directory
+ * in the cluster may use its counterpart, as far as the umask allows; others must
+ * not see its files there either. */
+static void describe_directory(const struct archive *archive, const char *path,
+                               unsigned depth, struct fs_entry *entry)
 {
     const char *end = path;
     struct capstan_stat st = {0};
     char own[PATH_MAX];
 
+    entry->mode = 0777;
+    entry->gid = getegid();
     if (path == NULL || depth == 0)
-        return 0777;
+        return;
     while (depth-- > 0 && *end != '\0')
         end = strchrnul(end + 1, '/');
     tool_path(own, "%.*s", (int)(end - path), path);
-    return capstan_resolve(archive->session, own, 0, &st.ino) == 0 &&
-                   stat_floor(archive->session, st.ino, &st) == 0
-               ? (st.mode & 011) * 7
-               : 0;
+    if (capstan_resolve(archive->session, own, 0, &st.ino) != 0 ||
+        stat_floor(archive->session, st.ino, &st) != 0)
+        st.mode = 0;
+    entry->mode = 0700 | (st.mode & 011) * 7;
+    if ((st.mode & 011) != 011)
+        entry->gid = st.gid;
+}
+
+static int make_directory(struct fs *repo, struct fs_entry entry)
+{
+    struct rights rights;
+    char path[PATH_MAX];
+    int rc = find_rights(repo, entry.key, &entry, &rights);
+
+    if (rc <= 0)
+        return rc < 0 ? rc : repo->ops->make(repo, &entry);
+    entry.mode = 0700;
+    if ((rc = repo->ops->make(repo, &entry)) != 0 ||
+        (rc = fs_path(repo, entry.key, path)) != 0)
+        return rc;
+    return give_rights(repo, entry.key, path, &rights);
 }
 
 /* Make the directories of a key; a symbolic link among them is refused.
@@ -117,8 +167,8 @@ static int make_directories(const struct archive *archive, char *key,
 
         *end = '\0';
         if ((rc = repo->ops->stat(repo, &entry)) == -ENOENT) {
-            entry.mode = directory_mode(archive, path, depth);
-            if ((rc = repo->ops->make(repo, &entry)) == 0)
+            describe_directory(archive, path, depth, &entry);
+            if ((rc = make_directory(repo, entry)) == 0)
                 rc = repo->ops->stat(repo, &entry);
         }
         if (rc == 0 && entry.type != FS_DIRECTORY)
@@ -295,11 +345,33 @@ static int fail_in_file(const struct upload *upload)
     return IN_CLUSTER;
 }
 
+/* As copy_file(), with the object's rights. */
+static int copy_object(struct copier *copier, struct copy *copy)
+{
+    struct rights rights;
+    int rc = find_rights(copier->to, copy->to, &copy->from, &rights);
+
+    copier->failed = copier->to;
+    if (rc <= 0)
+        return rc < 0 ? rc : copy_file(copier, copy);
+    copy->from.mode = 0600;
+    if ((rc = copy_stage(copier, copy)) == 0) {
+        const struct output *out = copy->out.state;
+
+        copier->failed = copier->to;
+        rc = give_rights(copier->to, copy->to, out->temporary, &rights);
+    }
+    if (rc == 0)
+        rc = copy_publish(copier, copy);
+    copy_discard(copier, copy);
+    return rc;
+}
+
 static int send_bytes(struct upload *upload)
 {
     struct copy copy = {.from = upload->entry, .to = upload->key};
     struct fs *repo = upload->archive->repo;
-    int rc = copy_file(&upload->copier, &copy);
+    int rc = copy_object(&upload->copier, &copy);
 
     upload->crc = copy.crc;
     if (rc != 0 && (upload->copier.failed != repo || rc == -ECANCELED))

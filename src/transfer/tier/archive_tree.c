@@ -292,6 +292,8 @@ static int add_undescribed(struct archive_listing *listing, const char *path,
                                                  .etag = "",
                                                  .type = object->type,
                                                  .mode = object->mode,
+                                                 .uid = object->uid,
+                                                 .gid = object->gid,
                                                  .size = object->size,
                                                  .mtime_ns = object->mtime_ns},
                                        .rank = RANK_KEY,
@@ -396,7 +398,8 @@ static int find_hard_links(const struct archive_listing *listing)
             *first = name;
         else if ((*first)->entry.mode == name->entry.mode &&
                  (!name->is_described || !(*first)->is_described ||
-                  strcmp((*first)->entry.acls, name->entry.acls) == 0))
+                  ((*first)->entry.gid == name->entry.gid &&
+                   strcmp((*first)->entry.acls, name->entry.acls) == 0)))
             name->first = (*first)->first = *first;
     }
     free(firsts);
@@ -415,14 +418,18 @@ static int show(const struct archive_listing *listing,
     if (from->type != FS_FILE || (object != NULL && object->size == from->size))
         return listing->found(
             listing->ctx,
-            &(struct fs_entry){.key = from->path,
-                               .text = from->text,
-                               .acls = from->acls,
-                               .type = from->type,
-                               .mode = from->mode & 0777,
-                               .size = from->size,
-                               .mtime_ns = from->mtime_ns,
-                               .is_cold = object != NULL && object->is_cold});
+            &(struct fs_entry){
+                .key = from->path,
+                .text = from->text,
+                .acls = from->acls,
+                .type = from->type,
+                .mode = from->mode & 0777,
+                .dir_bits = from->type == FS_DIRECTORY ? from->mode & 03000 : 0,
+                .uid = from->uid,
+                .gid = from->gid,
+                .size = from->size,
+                .mtime_ns = from->mtime_ns,
+                .is_cold = object != NULL && object->is_cold});
     fs_fail(repo, -ESTALE, from->text, "%s, so there is no %.400s",
             object == NULL ? "is gone" : "has another size", from->path);
     repo->pass_over(repo->pass_over_ctx, repo, from->path);

@@ -8,6 +8,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "base/rights.h"
 
 #define HEAD "capstan manifest 1\n"
 #define END "end %08" PRIx32 "\n"
@@ -34,10 +35,11 @@ const char manifest_readme[] =
     "  6. the file's CRC32C, in hexadecimal digits\n"
     "  7. the file's object below ARCHIVE, or the link's target\n"
     "  8. the object's ETag, in S3\n"
-    "  9. only with ACLs: the attributes system.posix_acl_access and _default, "
+    "  9. empty, or ACLs: the attributes system.posix_acl_access and _default, "
     "in\n"
     "     hexadecimal and with a comma between. The mode then grants no more "
     "than they.\n"
+    "  10. the numbers of owner and group, with a colon between\n"
     "\n"
     "%XX stands for the byte XX. Files with the same object are hard links. "
     "The last\n"
@@ -77,9 +79,9 @@ static char *line_of(const struct manifest_entry *entry)
             TYPES[entry->type], entry->mode, entry->mtime_ns, entry->size,
             entry->crc);
     print_field(out, entry->text, '\t');
-    print_field(out, entry->etag, *entry->acls != '\0' ? '\t' : '\n');
-    if (*entry->acls != '\0')
-        print_field(out, entry->acls, '\n');
+    print_field(out, entry->etag, '\t');
+    print_field(out, entry->acls, '\t');
+    fprintf(out, "%" PRIu32 ":%" PRIu32 "\n", entry->uid, entry->gid);
     return close_stream(out, &line);
 }
 
@@ -167,6 +169,9 @@ static bool decode_line(char *line, struct manifest_entry *entry)
         .text = fields[6],
         .etag = fields[7],
         .acls = line != NULL ? take_field(&line) : ""};
+    if (line == NULL ||
+        sscanf(line, "%" SCNu32 ":%" SCNu32, &entry->uid, &entry->gid) != 2)
+        entry->uid = entry->gid = RIGHTS_NO_ID;
     return fs_key_is_valid(entry->path) && strlen(entry->path) < PATH_MAX;
 }
 

@@ -25,6 +25,7 @@ struct manifest_entry {
     const char *acls; /* as acls_format(); the mode is then their floor */
     enum fs_type type;
     uint32_t mode, crc;
+    uint32_t uid, gid; /* RIGHTS_NO_ID up to release 0.6 */
     uint64_t size;
     int64_t mtime_ns;
 };

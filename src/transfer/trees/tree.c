@@ -154,9 +154,7 @@ static int keep(const struct tree *tree, const char *from,
                 const struct capstan_stat *stat_buf, const char *to)
 {
     const struct preserve preserve = {.source = {tree->from, from, *stat_buf},
-                                      .is_archive = tree->wish->is_archive,
-                                      .keeps_whole_mode =
-                                          tree->wish->is_linked};
+                                      .is_archive = tree->wish->is_archive};
 
     return preserve_path(&preserve, &tree->to, to);
 }

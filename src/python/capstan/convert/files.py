@@ -140,7 +140,7 @@ def create(path: str, work: str) -> Iterator[Output]:
     """A file that lies in `work` until it is whole and on the device."""
     temporary = f"{work}/{secrets.token_hex(8)}.tmp"
     with trying("write", path):
-        file = open_file(temporary, "x+b")
+        file = _client.create_successor(temporary, path)
     try:
         yield Output(path, file)
         with trying("write", path):
