@@ -103,28 +103,25 @@ static uint32_t plain_mode(const struct inode *dir)
     return (inode_mode(dir) & ~others) | (dir->mode & others);
 }
 
-/* True if `old` may be restored into `now`, which has its name: same owner and
- * no wider access, or the caller's own directory under the option `to`. An
- * access ACL counts as wider unless it is the same. */
-static bool may_merge(const struct trash_walk *walk,
-                      const struct cli_trash_dir *removed,
-                      const struct inode *now)
+/* Check that a directory may be restored into `now`, which has its name: same owner
+ * and no wider access, or the caller's own directory under the option `to`. It is not
+ * inlined, since its callers recurse. @return 0, -EEXIST, or a call's code. */
+static __attribute__((noinline)) int check_merge(const struct trash_walk *walk,
+                                                 struct cli_trash_dir *removed,
+                                                 const struct inode *now)
 {
-    const struct inode *old = &removed->inode;
-    uint32_t granted = plain_mode(old) & S_IRWXO;
+    struct cli_trash_dir there = {.ino = now->ino, .inode = *now};
+    struct rights had, has;
+    int rc;
 
     if (now->type != INODE_DIR)
-        return false;
+        return -EEXIST;
     if (walk->options->to != NULL && now->uid == walk->session->cred.uid)
-        return true;
-    if (inode_has_acl(now, ACL_KIND_ACCESS))
-        return now->uid == old->uid && now->gid == old->gid &&
-               cli_trash_acls_hash(cli_attrs_acls(walk->session->dirs, now)) ==
-                   removed->acls_hash &&
-               inode_has_acls(old);
-    granted |= now->gid == old->gid ? plain_mode(old) & S_IRWXG : granted << 3;
-    return now->uid == old->uid &&
-           (inode_mode(now) & (S_IRWXG | S_IRWXO) & ~granted) == 0;
+        return 0;
+    if ((rc = cli_trash_dir_rights(walk->session, removed, &had)) != 0 ||
+        (rc = cli_trash_dir_rights(walk->session, &there, &has)) != 0)
+        return rc;
+    return has.uid == had.uid && rights_are_within(&has, &had) ? 0 : -EEXIST;
 }
 
 /* Use the existing directory of this name as `dest`. One remade from the
@@ -135,10 +132,8 @@ static int adopt(struct trash_walk *walk, struct trash_place *place)
     struct inode now;
     int rc = look_up(walk->session, place->parent->dest, place->name, &now);
 
-    if (rc != 0)
+    if (rc != 0 || (rc = check_merge(walk, &place->dir, &now)) != 0)
         return rc;
-    if (!may_merge(walk, &place->dir, &now))
-        return -EEXIST;
     place->dest = now.ino;
     place->is_remade = now.atime_ns == old->atime_ns;
     return 0;
@@ -154,11 +149,14 @@ int trash_find_dest(struct trash_walk *walk, struct trash_place *place)
 
 /* Prepare the MKDIR that copies a directory that was never removed. An ordinary
  * user will own the copy, and must be able to fill it. */
-static void copy_init(const struct capstan_session *session,
-                      const struct trash_place *place, struct cli_call *call)
+static __attribute__((noinline)) void
+copy_init(const struct capstan_session *session,
+          const struct trash_place *place, struct cli_call *call)
 {
     const struct inode *old = &place->dir.inode;
     struct proto_req_mkdir *req = &call->req.mkdir;
+    struct rights rights = {
+        .uid = old->uid, .gid = old->gid, .mode = plain_mode(old)};
 
     *call = (struct cli_call){.target = capstan_name_target(
                                   session, place->parent->dest, place->name),
@@ -172,11 +170,11 @@ static void copy_init(const struct capstan_session *session,
     if (cli_is_free(session))
         return;
     req->uid = session->cred.uid;
-    req->mode |= S_IRWXU;
-    if (!cred_is_in_group(&session->cred, old->gid)) {
+    if (!cred_is_in_group(&session->cred, old->gid))
         req->gid = session->cred.gid;
-        req->mode &= ~(uint32_t)(S_IRWXG | S_ISGID);
-    }
+    rights_move(&rights, req->uid, req->gid);
+    req->mode =
+        (rights.mode | S_IRWXU) & (req->gid == old->gid ? 07777 : 01777);
 }
 
 static int make(struct trash_walk *walk, struct trash_place *place)

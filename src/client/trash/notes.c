@@ -24,7 +24,7 @@ static void stat_init(const struct capstan_session *session, uint64_t dir,
 /* A user sees a directory's trash with read and search permission, and write
  * permission or ownership. Servers enforce it for ordinary users. */
 static void weigh(const struct cred *cred, struct proto_bytes acls,
-                  struct cli_trash_dir *dir)
+                  struct cli_trash_dir *dir, struct acl *access_out)
 {
     const struct inode *inode = &dir->inode;
     unsigned more = cred_owns(cred, inode) ? CRED_EXEC : CRED_EXEC | CRED_WRITE;
@@ -32,12 +32,14 @@ static void weigh(const struct cred *cred, struct proto_bytes acls,
     dir->may_see =
         acl_pair_may(cred, inode, acls.data, acls.len, more) == 0 &&
         acl_pair_may(cred, inode, acls.data, acls.len, CRED_READ) == 0;
-    dir->acls_hash = cli_trash_acls_hash(acls);
+    if (access_out != NULL)
+        acl_pair_decode(acls.data, acls.len, ACL_KIND_ACCESS, access_out);
 }
 
 struct removed {
     const struct cred *cred;
     struct cli_trash_dir *entry;
+    struct acl *access; /* or NULL */
 };
 
 static int take_removed(void *ctx, const union proto_rep *rep)
@@ -45,14 +47,15 @@ static int take_removed(void *ctx, const union proto_rep *rep)
     const struct removed *removed = ctx;
 
     removed->entry->inode = rep->trash_stat.inode;
-    weigh(removed->cred, rep->trash_stat.xattrs, removed->entry);
+    weigh(removed->cred, rep->trash_stat.xattrs, removed->entry,
+          removed->access);
     return 0;
 }
 
 static int stat_removed(struct capstan_session *session, uint64_t dir,
-                        struct cli_trash_dir *entry)
+                        struct cli_trash_dir *entry, struct acl *access_out)
 {
-    struct removed removed = {&session->cred, entry};
+    struct removed removed = {&session->cred, entry, access_out};
     struct cli_call call;
 
     stat_init(session, dir, entry->ino, entry->removed_ns, &call);
@@ -68,36 +71,54 @@ int cli_trash_stat(struct capstan_session *session, uint64_t dir, uint64_t ino,
                    uint64_t removed_ns, struct inode *inode_out)
 {
     struct cli_trash_dir entry = {.ino = ino, .removed_ns = removed_ns};
-    int rc = stat_removed(session, dir, &entry);
+    int rc = stat_removed(session, dir, &entry, NULL);
 
     if (rc == 0)
         *inode_out = entry.inode;
     return rc;
 }
 
-int cli_trash_dir_refresh(struct capstan_session *session,
-                          struct cli_trash_dir *dir)
+static int read_dir(struct capstan_session *session, struct cli_trash_dir *dir,
+                    struct acl *access_out)
 {
     uint64_t now = clock_now(session->clock);
     int rc;
 
-    if (now < dir->fresh_until_ns)
-        return 0;
     if (dir->removed_ns == 0) {
         cli_attrs_forget(session->dirs, dir->ino);
         rc = cli_dir_attrs(session, dir->ino, cli_deadline(session), "trash",
                            &dir->inode);
         if (rc == 0)
             weigh(&session->cred, cli_attrs_acls(session->dirs, &dir->inode),
-                  dir);
+                  dir, access_out);
     } else {
         rc = cli_trash_dir_refresh(session, dir->parent);
         if (rc == 0)
-            rc = stat_removed(session, dir->parent->ino, dir);
+            rc = stat_removed(session, dir->parent->ino, dir, access_out);
     }
     if (rc == 0)
         dir->fresh_until_ns = now + FRESH_NS;
     return rc;
+}
+
+int cli_trash_dir_refresh(struct capstan_session *session,
+                          struct cli_trash_dir *dir)
+{
+    return clock_now(session->clock) < dir->fresh_until_ns
+               ? 0
+               : read_dir(session, dir, NULL);
+}
+
+int cli_trash_dir_rights(struct capstan_session *session,
+                         struct cli_trash_dir *dir, struct rights *rights)
+{
+    const struct inode *inode = &dir->inode;
+
+    *rights = (struct rights){
+        .uid = inode->uid, .gid = inode->gid, .mode = inode_mode(inode)};
+    return inode_has_acl(inode, ACL_KIND_ACCESS)
+               ? read_dir(session, dir, &rights->acls.of[ACL_KIND_ACCESS])
+               : 0;
 }
 
 /* Make room for `need` items of this size. */

@@ -9,7 +9,7 @@
 #ifndef CAPSTAN_CLIENT_TRASH_NOTES_H
 #define CAPSTAN_CLIENT_TRASH_NOTES_H
 
-#include "base/hash.h"
+#include "base/rights.h"
 #include "client/paths/lookup.h"
 #include "proto/trash.h"
 
@@ -43,14 +43,13 @@ struct cli_trash_dir {
     uint64_t removed_ns;     /* 0: it is not removed */
     uint64_t fresh_until_ns; /* of these attributes, and of their pass */
     struct inode inode;
-    bool may_see;       /* the user may see its trash */
-    uint64_t acls_hash; /* cli_trash_acls_hash() */
+    bool may_see; /* the user may see its trash */
 };
 
-static inline uint64_t cli_trash_acls_hash(struct proto_bytes acls)
-{
-    return acls.len > 0 ? hash_name(0, (const char *)acls.data, acls.len) : 0;
-}
+/** Read a directory's rights, without its default ACL.
+ *  @return as cli_trash_dir_refresh(). */
+int cli_trash_dir_rights(struct capstan_session *session,
+                         struct cli_trash_dir *dir, struct rights *rights_out);
 
 /** Read a directory's attributes, unless they are fresh. Servers want a pass
  *  of less than a minute, so call it before each request on the directory.

@@ -11,6 +11,7 @@
 
 #include "base/clock.h"
 #include "base/hash.h"
+#include "base/mem.h"
 #include "base/mountinfo.h"
 #include "transfer/backup/scan.h"
 #include "agents/upkeep/upkeep.h"
@@ -91,6 +92,24 @@ static void tell_cluster(struct backup *backup, const struct run_head *head,
                    capstan_session_error(backup->session));
 }
 
+static int add_quotas(struct backup *backup, struct run_head *head,
+                      enum capstan_quota_kind kind)
+{
+    size_t count, room = head->nquotas;
+    struct capstan_quota *all;
+    int rc;
+
+    if (capstan_quota_list(backup->session, kind, CAPSTAN_QUOTA_ALL, &all,
+                           &count) != 0)
+        return stop_in_cluster(backup);
+    rc = mem_reserve(&head->quotas, &room, room + count + 1, sizeof(*all));
+    for (size_t i = 0; rc == 0 && i < count; i++)
+        if (quota_has_limits(&all[i]))
+            head->quotas[head->nquotas++] = all[i];
+    free(all);
+    return backup_check_local(backup, rc);
+}
+
 static int prepare(struct backup *backup, struct run_head *head,
                    uint64_t now_ns)
 {
@@ -106,10 +125,10 @@ static int prepare(struct backup *backup, struct run_head *head,
     head->trees = options->paths;
     head->ntrees = options->npaths;
     if (head->trees[0][1] == '\0' &&
-        capstan_records_get(backup->session, CAPSTAN_TABLE_LIMITS,
-                            CAPSTAN_RECORD_ALL, &head->quotas, &head->nquotas))
-        return stop_in_cluster(backup);
-    return 0;
+        (add_quotas(backup, head, CAPSTAN_QUOTA_USER) != 0 ||
+         add_quotas(backup, head, CAPSTAN_QUOTA_GROUP) != 0))
+        return -ECANCELED;
+    return add_quotas(backup, head, CAPSTAN_QUOTA_PROJECT);
 }
 
 void backup_create(struct backup *backup)
@@ -118,8 +137,10 @@ void backup_create(struct backup *backup)
     uint64_t now_ns = clock_wall(clock_real());
     struct mountinfo mount;
 
-    if (prepare(backup, &manifest.head, now_ns) != 0)
+    if (prepare(backup, &manifest.head, now_ns) != 0) {
+        free(manifest.head.quotas);
         return;
+    }
     if (!backup->repo->ops->is_flat &&
         mountinfo_find(backup->repo->top, &mount) &&
         strcmp(mount.type, MOUNTINFO_CAPSTAN) == 0)

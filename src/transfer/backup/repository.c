@@ -24,6 +24,10 @@
     X(changing)                                                                \
     X(failed)
 
+/* The words of a head, by enum capstan_quota_kind. */
+static const char *const quota_words[] = {"quota", "group_quota",
+                                          "directory_quota"};
+
 static const char readme[] =
     "This is a repository of `capstan backup`. Its option --list shows the "
     "runs,\nand --restore brings one back. Capstan's disk-format.md describes "
@@ -328,9 +332,9 @@ int run_put_head(struct fs *repo, const char *run, const struct run_head *head)
         fprintf(out, "tree\t%s\n", field);
     }
     for (size_t i = 0; i < head->nquotas; i++)
-        fprintf(out, "quota\t%" PRIu32 " %" PRIu64 " %" PRIu64 "\t\n",
-                head->quotas[i].index, head->quotas[i].values[0],
-                head->quotas[i].values[1]);
+        fprintf(out, "%s\t%" PRIu64 " %" PRIu64 " %" PRIu64 "\t\n",
+                quota_words[head->quotas[i].kind], head->quotas[i].id,
+                head->quotas[i].limit[0], head->quotas[i].limit[1]);
     fprintf(out, "%*s", RUN_SPARE, "");
     rc = ferror(out);
     run_key(run, RUN_HEAD, 0, key);
@@ -389,13 +393,15 @@ static void take_head_line(struct run_head *head, char *line)
 #undef X
     if (strcmp(word, "tree") == 0)
         head->trees[head->ntrees++] = value;
-    if (strcmp(word, "quota") == 0) {
-        struct capstan_record *quota = &head->quotas[head->nquotas++];
+    for (unsigned kind = 0; kind <= CAPSTAN_QUOTA_PROJECT; kind++)
+        if (strcmp(word, quota_words[kind]) == 0) {
+            struct capstan_quota *quota = &head->quotas[head->nquotas++];
 
-        quota->index = (uint32_t)strtoul(value, &value, 10);
-        quota->values[0] = strtoull(value, &value, 10);
-        quota->values[1] = strtoull(value, &value, 10);
-    }
+            quota->kind = kind;
+            quota->id = strtoull(value, &value, 10);
+            quota->limit[0] = strtoull(value, &value, 10);
+            quota->limit[1] = strtoull(value, &value, 10);
+        }
 }
 
 int run_read_head(struct fs *repo, struct backup_run *run)

@@ -37,9 +37,15 @@ struct run_head {
     uint64_t parts, files, bytes, changing, failed;
     char **trees;
     size_t ntrees;
-    struct capstan_record *quotas;
+    struct capstan_quota *quotas;
     size_t nquotas;
 };
+
+static inline bool quota_has_limits(const struct capstan_quota *quota)
+{
+    return quota->limit[CAPSTAN_QUOTA_BYTES] != 0 ||
+           quota->limit[CAPSTAN_QUOTA_FILES] != 0;
+}
 
 struct backup_run {
     char name[RUN_NAME_LEN + 1];

@@ -18,6 +18,9 @@
 #include <unistd.h>
 
 #include <capstan/inode.h>
+#include <capstan/upgrade.h>
+
+#include "base/level.h"
 
 #define UNFINISHED 01700u
 
@@ -52,28 +55,15 @@ static bool sweep(struct capstan_session *session, uint64_t ino)
 /*
  * True if an existing directory gives nobody more rights than the saved one. The
  * caller has chosen the top, so that may have any owner and writers if everyone
- * could list the saved root. Another ACL than the saved one may give its mask's
- * rights to anybody.
+ * could list the saved root.
  */
-static bool may_merge(const struct entry *entry, const struct capstan_stat *now,
-                      const struct acl *saved_acl, const struct acl *acl)
+static bool may_merge(const struct entry *entry, const struct rights *now,
+                      const struct rights *saved)
 {
-    const struct capstan_stat *old = &entry->stat;
-    uint32_t granted = now->gid == old->gid && acl->count == 0
-                           ? old->mode & 077
-                           : (old->mode & old->mode >> 3 & 07) * 011;
-
-    if (entry->parent == 0 && (old->mode & 055) == 055)
+    if (entry->parent == 0 && (entry->stat.mode & 055) == 055)
         return true;
-    if (acl->count > 0 && now->gid == old->gid &&
-        acl->count == saved_acl->count &&
-        memcmp(acl->entries, saved_acl->entries,
-               acl->count * sizeof(*acl->entries)) == 0)
-        granted = now->mode & 077;
-    if (old->mode & ~now->mode & S_ISVTX)
-        granted &= ~022u;
-    return (now->uid == old->uid || now->uid == geteuid() || now->uid == 0) &&
-           (now->mode & 077 & ~granted) == 0;
+    return (now->uid == saved->uid || now->uid == geteuid() || now->uid == 0) &&
+           rights_are_within(now, saved);
 }
 
 static int check_rights(struct backup *backup, const char *path,
@@ -81,18 +71,17 @@ static int check_rights(struct backup *backup, const char *path,
                         const struct capstan_stat *now)
 {
     const struct side_entry there = {{backup->session}, path, *now};
-    struct acls saved, acls = {{{.count = 0}}};
+    struct rights saved, rights;
     int rc;
 
     if (entry == NULL)
         return 0;
-    if ((rc = entry_acls(entry->xattrs, &saved)) != 0 ||
-        ((now->mode & 077) != 0 && (rc = acls_read(&there, &acls)) != 0)) {
+    if ((rc = entry_rights(entry, &saved)) != 0 ||
+        (rc = acls_read_rights(&there, &rights)) != 0) {
         backup_fail(backup, backup->session, path, rc);
         return -1;
     }
-    if (may_merge(entry, now, &saved.of[ACL_KIND_ACCESS],
-                  &acls.of[ACL_KIND_ACCESS]))
+    if (may_merge(entry, &rights, &saved))
         return 0;
     backup_report(
         backup, BACKUP_FAILED, path,
@@ -102,7 +91,7 @@ static int check_rights(struct backup *backup, const char *path,
         "into a new directory with --to",
         now->uid, now->gid, now->mode, entry->stat.uid, entry->stat.gid,
         entry->stat.mode,
-        acls.of[ACL_KIND_ACCESS].count > 0 ? " and no ACL" : "");
+        rights.acls.of[ACL_KIND_ACCESS].count > 0 ? " and no ACL" : "");
     return -1;
 }
 
@@ -194,6 +183,16 @@ static void make_directories(struct restore *restore)
                 : parent != 0 &&
                       enter(backup, parent, entry->path, entry, &st) == 0) {
             item->object = is_new || is_unfinished(&st) ? st.ino : 0;
+            if (item->object != 0)
+                backup_check_local(
+                    backup,
+                    hashmap_put(&restore->made, entry->stat.ino, st.ino));
+            else if (entry->parent != 0 &&
+                     restore_compare_acls(restore, backup->session, entry,
+                                          &st) > 0)
+                tool_error(
+                    entry->path,
+                    "warning: it keeps its ACLs, which are not the saved ones");
             backup_check_local(backup, hashmap_put(&restore->directories,
                                                    entry->stat.ino, st.ino));
         }
@@ -221,33 +220,76 @@ static void finish_directories(const struct selection *selection)
     }
 }
 
-/* Restore the users' quotas; only --overwrite replaces existing ones. */
-static void set_quotas(struct backup *backup, const struct run_head *head)
+/* Only --overwrite replaces existing limits. */
+static int set_quota(struct backup *backup, const struct capstan_quota *quota)
 {
+    static const char *const kinds[] = {"user", "group", "directory"};
+    char name[CAPSTAN_QUOTA_PATH_MAX];
+    struct capstan_quota *old;
+    size_t count;
+    int rc = capstan_quota_list(backup->session, quota->kind, quota->id, &old,
+                                &count);
+
+    if (rc != 0)
+        return rc;
+    if (count == 0 || old->id != quota->id || !quota_has_limits(old) ||
+        backup->options.is_overwriting) {
+        rc = capstan_quota_limit(backup->session, quota);
+    } else if (memcmp(old->limit, quota->limit, sizeof(old->limit)) != 0) {
+        if (quota->kind != CAPSTAN_QUOTA_PROJECT ||
+            capstan_quota_path(backup->session, quota->id, name) != 0)
+            tool_path(name, "%" PRIu64, quota->id);
+        backup_report(
+            backup, BACKUP_FAILED, "",
+            "the quota of %s %.400s: not restored: the %s has another; "
+            "--overwrite replaces it",
+            kinds[quota->kind], name, kinds[quota->kind]);
+    }
+    free(old);
+    return rc;
+}
+
+/* A whole cluster gets all limits back, and a part those of its new directories. */
+static void set_quotas(struct restore *restore, const struct run_head *head)
+{
+    struct backup *backup = restore->selection.backup;
+    bool is_whole =
+        head->trees[0][1] == '\0' &&
+        (backup->options.npaths == 0 || backup->options.paths[0][1] == '\0');
+    bool has_any = false;
     int rc = 0;
 
     for (size_t i = 0; rc == 0 && i < head->nquotas; i++) {
-        const struct capstan_record *quota = &head->quotas[i];
-        struct capstan_record *old = NULL;
-        size_t count = 0;
+        struct capstan_quota quota = head->quotas[i];
+        bool is_project = quota.kind == CAPSTAN_QUOTA_PROJECT;
 
-        rc = capstan_records_get(backup->session, CAPSTAN_TABLE_LIMITS,
-                                 quota->index, &old, &count);
-        if (rc == 0 && (count == 0 || backup->options.is_overwriting))
-            rc = capstan_quota_set(backup->session, quota->index,
-                                   quota->values[0], quota->values[1]);
-        else if (rc == 0 &&
-                 memcmp(old->values, quota->values, sizeof(old->values)) != 0)
-            backup_report(backup, BACKUP_FAILED, "",
-                          "the quota of user %" PRIu32 ": not restored: the "
-                          "user has another; --overwrite replaces it",
-                          quota->index);
-        free(old);
+        if (is_project)
+            quota.id = hashmap_get(
+                is_whole ? &restore->directories : &restore->made, quota.id);
+        if (is_project ? quota.id == 0 : !is_whole)
+            continue;
+        has_any = true;
+        rc = set_quota(backup, &quota);
     }
-    if (rc == 0 && head->nquotas > 0)
+    if (rc == 0 && has_any)
         rc = capstan_quota_scan(backup->session);
-    if (rc != 0)
+    if (!is_whole && (rc == -EPERM || rc == -ENOTSUP))
+        tool_error("quotas",
+                   "warning: the limits of directories are not restored: %s",
+                   capstan_session_error(backup->session));
+    else if (rc != 0)
         backup_fail(backup, backup->session, "quotas", rc);
+}
+
+static bool takes_acls(struct capstan_session *session)
+{
+    struct capstan_releases *all = NULL;
+    bool takes =
+        capstan_releases_ask(session, CAPSTAN_RELEASES_QUICK, &all) != 0 ||
+        all->level_least >= LEVEL_3;
+
+    capstan_releases_free(&all);
+    return takes;
 }
 
 static void restore_run(struct backup *backup, struct backup_run *run)
@@ -263,14 +305,14 @@ static void restore_run(struct backup *backup, struct backup_run *run)
         selection_check(&restore.selection) == 0) {
         const struct pool_ops ops = restore_ops(&restore);
 
+        restore.takes_acls = takes_acls(backup->session);
         make_directories(&restore);
         restore_find_links(&restore);
         selection_work(&restore.selection, &ops);
         finish_directories(&restore.selection);
     }
-    if (!backup_is_stopped(backup) && options->to == NULL &&
-        (options->npaths == 0 || options->paths[0][1] == '\0'))
-        set_quotas(backup, &run->head);
+    if (!backup_is_stopped(backup) && options->to == NULL)
+        set_quotas(&restore, &run->head);
     if (!backup_is_stopped(backup) && run->head.failed > 0) {
         backup_report(backup, BACKUP_CHANGING, run->name,
                       "is incomplete: %" PRIu64 " files or directories could "
@@ -285,6 +327,7 @@ static void restore_run(struct backup *backup, struct backup_run *run)
                    "`capstan mover --background REPOSITORY` fetches them");
     selection_fini(&restore.selection);
     hashmap_fini(&restore.directories);
+    hashmap_fini(&restore.made);
     hashmap_fini(&restore.linked);
 }
 

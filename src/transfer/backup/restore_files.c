@@ -222,6 +222,45 @@ static int compare(struct restorer *r, size_t i)
                : rc;
 }
 
+int restore_compare_acls(const struct restore *restore,
+                         struct capstan_session *session,
+                         const struct entry *entry,
+                         const struct capstan_stat *now)
+{
+    struct rights saved;
+    struct acls acls;
+    int rc;
+
+    if (!restore->takes_acls)
+        return 0;
+    if ((rc = entry_rights(entry, &saved)) != 0 ||
+        (rc = acls_read(&(struct side_entry){{session}, entry->path, *now},
+                        &acls)) != 0)
+        return rc;
+    rights_move(&saved, now->uid, now->gid);
+    for (unsigned kind = 0; kind < ACL_KINDS; kind++)
+        rc |= !rights_same_acl(&acls.of[kind], &saved.acls.of[kind]);
+    return rc;
+}
+
+/* Count a file that has the saved bytes. */
+static int leave_same(struct restorer *r, size_t i)
+{
+    int rc = restore_compare_acls(r->restore, r->session, r->entries[i],
+                                  &r->files[i].stat);
+
+    if (rc < 0)
+        return fail(r, i, rc);
+    note_unchanged(r, i);
+    if (rc == 0)
+        r->backup->counts[BACKUP_UNCHANGED]++;
+    else
+        backup_report(r->backup, BACKUP_FAILED, r->entries[i]->path,
+                      "not restored: it has another ACL than the saved one; "
+                      "--overwrite replaces the file");
+    return ENDED;
+}
+
 /* Return 0 to restore a looked-up name; ENDED if unchanged or in conflict. */
 static int judge(struct restorer *r, size_t i)
 {
@@ -233,11 +272,8 @@ static int judge(struct restorer *r, size_t i)
         return 0;
     if ((rc = compare(r, i)) < 0)
         return fail(r, i, rc);
-    if (rc == SAME) {
-        note_unchanged(r, i);
-        r->backup->counts[BACKUP_UNCHANGED]++;
-        return ENDED;
-    }
+    if (rc == SAME)
+        return leave_same(r, i);
     r->is_lost[i] = rc == DAMAGED;
     if ((r->is_lost[i] || r->backup->options.is_overwriting) &&
         st->type != CAPSTAN_DIRECTORY) {
