@@ -130,3 +130,21 @@ for which in "" "--group $two"; do
 done
 quota remove --group $two
 at_last as_user $one touch "$mnt/other/new"
+
+# A backup keeps the limits. A restored tree gets those of its directories.
+has_limits() {
+    holds "[(q.get('gid') or q['directory'], q['bytes_limit'], q['files_limit'])
+            for q in it['groups'] + it['directories']] == [$1]" "$capstan" quota ||
+        fail "not $1: $(cat "$work/said")"
+}
+quota set --group $two --files 50
+gives 0 "" backup "$work/backup"
+rm -r "$mnt/a b" || fail "rm -r"
+quota remove --group $two
+gives 0 "" backup --restore "$work/backup" "/a b"
+has_limits "('/a b', 10 << 20, 100)"
+quota set --directory "/a b" --files 200
+gives 1 "quota of directory /a b: not restored" backup --restore "$work/backup"
+has_limits "($two, 0, 50), ('/a b', 10 << 20, 200)"
+gives 0 "" backup --restore --overwrite "$work/backup"
+has_limits "($two, 0, 50), ('/a b', 10 << 20, 100)"

@@ -4,7 +4,7 @@
 if [ -z "${HAS_OWN_MOUNTS:-}" ] && unshare --mount true 2>/dev/null; then
     HAS_OWN_MOUNTS=1 exec unshare --mount sh "$0"
 fi
-unset TMPDIR # it may lie below /dev
+case ${TMPDIR:-} in /dev/*) unset TMPDIR ;; esac
 . "$top_srcdir/tests/posix/lib.sh"
 [ -n "${HAS_OWN_MOUNTS:-}" ] || skip "no mount namespace"
 need_fuse

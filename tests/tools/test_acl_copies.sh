@@ -142,6 +142,9 @@ cap backup --compare --to /in/restored "$local/backup"
 setfacl -m u:1004:r "$mnt/in/restored/t/guest"
 says 1 'guest: has other extended attributes or ACLs' \
     backup --compare --to /in/restored "$local/backup"
+says 1 'guest: not restored: it has another ACL' backup --restore --to /in/restored "$local/backup"
+cap backup --restore --overwrite --to /in/restored "$local/backup" /t/guest
+same_rights tree "$mnt/in/restored/t"
 
 # A directory is refused if its ACL, or the lack of one, gives more than the saved one.
 guests=$mnt/in/restored/t/guests
@@ -165,6 +168,35 @@ mkdir "$mnt/strict"
 setfacl -d --set u::rx,g::-,o::- "$mnt/strict"
 cap backup --restore --to /strict/r "$local/second"
 same_rights "$mnt/u" "$mnt/strict/r/u"
+
+# Names come back below narrower rights, and not below wider ones.
+mkdir "$mnt/team"
+saved=u::rwx,u:1001:rx,u:1002:-,g::rwx,g:9000:rx,o::-
+setfacl --set $saved "$mnt/team"
+echo result >"$mnt/team/f"
+cap backup "$local/team" /team
+while read -r status change; do
+    setfacl --set $saved "$mnt/team"
+    echo result >"$mnt/team/f"
+    rm -r "$mnt/team"
+    mkdir "$mnt/team"
+    setfacl --set $saved $change "$mnt/team"
+    for way in "undelete /team" "backup --restore $local/team /team/f"; do
+        says "$status" '' $way
+        rm "$mnt/team/f" 2>/dev/null && found=0 || found=1
+        [ $found = "$status" ] || fail "$way, after setfacl $change"
+    done
+done <<END
+0 -x u:1001
+0 -x g:9000
+0 -m m::rx
+0 -m u:1001:x,u:1003:-
+0 -m d:u:1001:r
+1 -x u:1002
+1 -m u:1001:rwx
+1 -m g:9001:x
+1 -m o::x
+END
 echo "ok: backup"
 
 # --- the trash, clones and archives -------------------------------------------------------

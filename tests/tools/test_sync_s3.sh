@@ -14,6 +14,17 @@ url='s3://bucket/pre fix'
 s3_round_trip "$url"
 grep -q continuation-token "$s3/log" || fail "there was only one page"
 
+# An object has no rights, so the file that it replaces keeps its own.
+cap mkdir /own
+for text in first another; do
+    echo $text | cap put - /own/f
+    cap sync capstan:/own s3://bucket/own
+    cap sync s3://bucket/own capstan:/private
+    [ $text != first ] || cap chmod 600 /private/f
+done
+[ "$(cap get /private/f -)" = another ] && cap ls -l /private | grep -q '^-rw-------' ||
+    fail "a private file: $(cap ls -l /private)"
+
 # --- HTTPS and credentials ------------------------------------------------------
 export AWS_ENDPOINT_URL_S3="https://127.0.0.1:$secure_port"
 refuses 1 certificate sync "$url" capstan:/tree

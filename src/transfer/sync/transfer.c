@@ -216,7 +216,7 @@ int transfer_make_directory(struct worker *worker, const struct item *item,
     if (is_exact < 0)
         return -1;
     entry.size = names;
-    entry.mode = is_exact ? 0700 : entry.mode;
+    entry.mode = is_exact ? 0700 : entry.mode | (entry.dir_bits & S_ISVTX);
     if (worker->to->ops->make(worker->to, &entry) != 0 ||
         fs_path(worker->to, entry.key, path) != 0)
         return sync_fail(worker->pass->sync, worker->to);
