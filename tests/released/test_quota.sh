@@ -35,7 +35,7 @@ for what in "--directory /project" "--group $(id -g)"; do
     capstan=$old
     gives 0 "" quota scan
     gives 1 "Disk quota exceeded" put "$work/data" /project/b
-    dd if="$work/data" of="$work/mnt/project/a" bs=1M seek=1 bs=1M conv=notrunc,fsync 2>"$work/said" &&
+    dd if="$work/data" of="$work/mnt/project/a" bs=1M seek=1 conv=notrunc,fsync 2>"$work/said" &&
         fail "$what: an old mount writes"
     grep -q "Disk quota exceeded" "$work/said" || fail "$what: $(cat "$work/said")"
     [ "$what" != "--directory /project" ] || gives 0 "" put "$work/data" /other/a
