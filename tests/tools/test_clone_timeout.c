@@ -12,6 +12,7 @@
 
 #include <capstan/batch.h>
 #include <capstan/inode.h>
+#include <capstan/rights.h>
 #include <capstan/tier.h>
 
 #include <errno.h>
@@ -95,10 +96,11 @@ int capstan_xattr_get(struct capstan_session *session, uint64_t ino,
     return rc != 0 ? rc : -ENODATA;
 }
 
-int capstan_xattr_set(struct capstan_session *session, uint64_t ino,
-                      const char *name, const void *value, size_t len,
-                      unsigned flags)
+int capstan_rights_give(const struct capstan_rights_target *target,
+                        const struct capstan_rights *rights, unsigned flags,
+                        struct capstan_rights_result *result_out)
 {
+    *result_out = (struct capstan_rights_result){.has_ids = true};
     return request();
 }
 
