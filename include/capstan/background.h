@@ -24,6 +24,7 @@
  * Units    bytes, microseconds.
  * Threads  any. Every other call on an added session or its files needs the lock.
  *          A child of fork has no thread, and its transfers fail with -EPERM.
+ *          A fork waits, for up to 10 s, until the thread has ended its turn.
  * Failure  a transfer cannot fail to start: its callback gets every error.
  */
 #ifndef CAPSTAN_BACKGROUND_H

@@ -14,12 +14,17 @@
  * A sleeping thread is woken by an eventfd: for a new transfer, and when another
  * thread has turned a session, since that may have taken the event or set a timer.
  *
+ * A fork waits until the thread is between two turns. The child then inherits no
+ * lock from it, whichever libraries its steps and callbacks call.
+ *
  * Possible failure modes are: no thread or no eventfd can be made. A submit then
- * starts its transfer at once, and tests move it on.
+ * starts its transfer at once, and tests move it on. A callback may wait for the
+ * thread that forks, so a fork waits for at most FORK_WAIT_S.
  */
 #include "base/fd.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "client/background/affinity.h"
 #include "client/background/transfers.h"
 #include "client/io/open_file.h"
 
@@ -38,6 +43,7 @@
 #define BURST_NS (2 * NS_PER_MS) /* submits hold each other back for so long */
 #define FDS_MAX 16u              /* further sessions are polled */
 #define POLL_US 100u
+#define FORK_WAIT_S 10
 #define FOREVER UINT32_MAX
 
 enum thread_state { THREAD_AWAKE, THREAD_IN_NET, THREAD_IDLE };
@@ -71,14 +77,37 @@ struct capstan_background {
 static atomic_uint forks;
 static _Thread_local bool is_the_thread;
 
-static void count_fork(void)
+/* Threads read-lock this for each turn, and a fork write-locks it. */
+static pthread_rwlock_t turns =
+    PTHREAD_RWLOCK_WRITER_NONRECURSIVE_INITIALIZER_NP;
+static _Thread_local bool has_stopped_turns;
+
+static void before_fork(void)
 {
+    struct timespec until;
+
+    clock_gettime(CLOCK_REALTIME, &until);
+    until.tv_sec += FORK_WAIT_S;
+    has_stopped_turns =
+        !is_the_thread && pthread_rwlock_timedwrlock(&turns, &until) == 0;
+}
+
+static void in_parent(void)
+{
+    if (has_stopped_turns)
+        pthread_rwlock_unlock(&turns);
+}
+
+static void in_child(void)
+{
+    in_parent();
+    turns = (pthread_rwlock_t)PTHREAD_RWLOCK_WRITER_NONRECURSIVE_INITIALIZER_NP;
     forks++;
 }
 
 static void watch_forks(void)
 {
-    pthread_atfork(NULL, NULL, count_fork);
+    pthread_atfork(before_fork, in_parent, in_child);
 }
 
 /* True in a child of fork, where the locks may be held by a thread that is gone. */
@@ -166,7 +195,7 @@ static void sleep_on(struct capstan_background *background, struct sleep *sleep)
         eventfd_read(background->wake_fd, &count);
 }
 
-/* Turn the sessions once, and sleep if nothing moved. Gives up the lock. */
+/* Turn the sessions once, and sleep if nothing moved. Gives up both locks. */
 static void drive(struct capstan_background *background, uint32_t step_us)
 {
     struct sleep sleep = {.nfds = 1, .for_us = step_us > 0 ? step_us : FOREVER};
@@ -179,6 +208,7 @@ static void drive(struct capstan_background *background, uint32_t step_us)
         background->state = is_busy ? THREAD_IN_NET : THREAD_IDLE;
     }
     pthread_mutex_unlock(&background->lock);
+    pthread_rwlock_unlock(&turns);
     if (!has_moved)
         sleep_on(background, &sleep);
 }
@@ -204,12 +234,16 @@ static void *run(void *ctx)
 
         if (background->is_stopping)
             return NULL;
+        pthread_rwlock_rdlock(&turns);
         step_us = options->step != NULL ? options->step(options->ctx) : 0;
         if (is_program_away(background) &&
             pthread_mutex_trylock(&background->lock) == 0) {
             drive(background, step_us);
             nap_ns = AWAY_NS;
-        } else if (had_news || step_us > 0 || GET(background->is_busy)) {
+            continue;
+        }
+        pthread_rwlock_unlock(&turns);
+        if (had_news || step_us > 0 || GET(background->is_busy)) {
             nanosleep(&(struct timespec){.tv_nsec = (long)nap_ns}, NULL);
             nap_ns = 2 * nap_ns < NAP_MAX_NS ? 2 * nap_ns : NAP_MAX_NS;
         } else {
@@ -240,6 +274,8 @@ static int start_thread(struct capstan_background *background)
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     if (rc != 0)
         close(background->wake_fd);
+    else
+        cli_affinity_widen(background->thread);
     background->has_thread = rc == 0;
     return rc;
 }
