@@ -179,7 +179,7 @@ static_assert(sizeof(struct adc_handle) <= sizeof(struct adio_handle), "room");
 static void ad_share(struct adio_file *file, struct adio_handle *handle_out)
 {
     const struct adc_opened *opened = file->driver_data;
-    struct adc_handle handle = {.name = opened->name};
+    struct adc_handle handle = {.name = opened->name, .inode = file->inode};
     struct capstan_file_layout layout;
 
     adc_enter();
@@ -254,11 +254,14 @@ static int open_any(find_fn *find, struct adio_file *file, const char *path,
         rc = open_at(opened, &place, path, open_flags(flags), &layout, error);
     if (rc == 0 && (flags & ADIO_WRITE) && place.cluster_file[0] != '\0')
         opened->mount_path = realpath(path, NULL);
-    if (rc == 0)
-        file->driver_data = opened;
-    else
+    if (rc != 0) {
         free(opened);
-    return rc;
+        return rc;
+    }
+    file->driver_data = opened;
+    file->inode = opened->deferred != NULL ? opened->deferred->handle.inode
+                                           : capstan_file_ino(opened->file);
+    return 0;
 }
 
 static int ad_open(struct adio_file *file, const char *path, unsigned flags,

@@ -26,6 +26,7 @@
 struct adc_handle {
     struct capstan_handle file;
     uint64_t name; /* as in struct adc_opened */
+    uint64_t inode;
     uint32_t stripe_size, width;
 };
 

@@ -299,6 +299,7 @@ struct adio_hints {
     enum adio_toggle map_reads; /* capstan_map_reads: the same */
     bool is_traced;             /* CAPSTAN_TRACE */
     enum adio_ending ending;    /* what rank 0's MPI allows */
+    bool has_gpu;               /* rank 0 had loaded a GPU's library at the open */
 };
 
 /* What the last collective did and why: printed by MPI_File_get_info. */
@@ -348,6 +349,7 @@ enum adio_caller {
 struct adio_file {
     const struct adio_driver *driver;
     void *driver_data;
+    uint64_t inode; /* in its cluster; 0 for a local file */
     char *path;    /* as given to the driver */
     char *display; /* as the user said it: for messages */
     MPI_Comm comm; /* our own duplicate */

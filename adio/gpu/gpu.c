@@ -91,7 +91,7 @@ struct hip_attributes {
 /* The calls are written under the lock, before their flag is set. */
 static struct {
     pthread_mutex_t lock;
-    unsigned long long nloaded; /* objects at the last search; atomic */
+    unsigned long long nloaded; /* objects at the last search */
     bool has_cuda, has_hip;     /* atomic */
 #define X(result, name, parameters) result(*name) parameters;
     CUDA_CALLS(X)
@@ -158,17 +158,40 @@ static void bind_libraries(void)
     dlerror();
 }
 
+static void lock_libraries(void)
+{
+    pthread_mutex_lock(&lib.lock);
+}
+
+static void unlock_libraries(void)
+{
+    pthread_mutex_unlock(&lib.lock);
+}
+
+/* A child must not inherit the lock that dl_iterate_phdr() takes in every access.
+ * Handlers that are registered first lock last, when the background's thread rests. */
+static void __attribute__((constructor)) watch_forks(void)
+{
+    pthread_atfork(lock_libraries, unlock_libraries, unlock_libraries);
+}
+
 static void notice_libraries(void)
 {
     unsigned long long nloaded = 0;
 
+    lock_libraries();
     dl_iterate_phdr(count_objects, &nloaded);
-    if (nloaded == __atomic_load_n(&lib.nloaded, __ATOMIC_ACQUIRE))
-        return;
-    pthread_mutex_lock(&lib.lock);
-    bind_libraries();
-    __atomic_store_n(&lib.nloaded, nloaded, __ATOMIC_RELEASE);
-    pthread_mutex_unlock(&lib.lock);
+    if (nloaded != lib.nloaded)
+        bind_libraries();
+    lib.nloaded = nloaded;
+    unlock_libraries();
+}
+
+bool gpu_is_loaded(void)
+{
+    notice_libraries();
+    return __atomic_load_n(&lib.has_cuda, __ATOMIC_ACQUIRE) ||
+           __atomic_load_n(&lib.has_hip, __ATOMIC_ACQUIRE);
 }
 
 static void set_range(struct gpu_memory *memory, uint64_t address,

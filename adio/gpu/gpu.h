@@ -20,6 +20,9 @@ struct gpu_memory {
     uint64_t begin, end; /* its addresses; all, if the vendor does not tell */
 };
 
+/** True if the program has loaded the library of CUDA or ROCm. */
+bool gpu_is_loaded(void);
+
 /**
  * True if the address is GPU memory; *memory_out is then its allocation. Pinned
  * host memory does not count. Managed memory counts with CUDA; with HIP, all

@@ -100,9 +100,11 @@
     X(Session_init, 1)                                                         \
     X(Session_finalize, 1)
 
-/* The same by their whole names, for functions of MPICH alone. Its bindings for C++
- * and Fortran make error handlers with these. */
-#define MPICH_CALLS(X)                                                         \
+/* The same by their whole names, for the functions by which Fortran's bindings, and
+ * MPICH's for C++, make error handlers. */
+#define BINDING_CALLS(X)                                                       \
+    X(mpi_file_create_errhandler_, 1)                                          \
+    X(mpi_file_create_errhandler_f08_, 1)                                      \
     X(MPIX_File_create_errhandler_x, 1)                                        \
     X(MPII_Errhandler_set_cxx, 0)
 
@@ -115,7 +117,7 @@ enum call {
 #undef X
             CALL_File_get_type_extent_c,
 #define X(name, loads) CALL_##name,
-    OTHER_CALLS(X) MPICH_CALLS(X)
+    OTHER_CALLS(X) BINDING_CALLS(X)
 #undef X
         NCALLS
 };
@@ -139,7 +141,7 @@ struct backend {
 
 /* libcapstan_mpi_NAME.so exports this backend_fn. Any
  * change above takes a new name. */
-#define BACKEND_SYMBOL "capstan_mpi_backend_3"
+#define BACKEND_SYMBOL "capstan_mpi_backend_4"
 typedef const struct backend *backend_fn(void);
 
 #endif

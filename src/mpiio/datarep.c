@@ -161,8 +161,8 @@ static int make_file_type(const struct face_rep *rep, MPI_Datatype type,
 
     if (rc != 0)
         return rc;
-    rc = parts.combiner == MPI_COMBINER_NAMED ? leaf(rep, type, type_out)
-                                              : rebuild(rep, &parts, type_out);
+    rc = datatype_is_predefined(type) ? leaf(rep, type, type_out)
+                                      : rebuild(rep, &parts, type_out);
     datatype_parts_fini(&parts);
     return rc;
 }

@@ -19,6 +19,7 @@
 #include "base/mem.h"
 
 #include <assert.h>
+#include <float.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -75,6 +76,28 @@ static const struct {
     {MPI_2INTEGER, {SWAP_OF(4, 2)}},
 };
 
+/* The item of a type of MPI_Type_create_f90_*. Its numbers have the sizes that the
+ * standard gives them in the file (MPI-3.1, 17.1.9). A real of 16 bytes is a long
+ * double if that has its precision. @return false: the type is a named one. */
+static bool find_f90_item(MPI_Datatype type, struct item *item)
+{
+    int nints, naddrs, ntypes, combiner, ints[2];
+    MPI_Datatype no_type;
+    MPI_Aint no_address;
+
+    PMPI_Type_get_envelope(type, &nints, &naddrs, &ntypes, &combiner);
+    if (combiner == MPI_COMBINER_NAMED)
+        return false;
+    PMPI_Type_get_contents(type, nints, 0, 0, ints, &no_address, &no_type);
+    item->count = combiner == MPI_COMBINER_F90_COMPLEX ? 2 : 1;
+    item->native = item->file = (uint8_t)(datatype_size(type) / item->count);
+    item->change = combiner != MPI_COMBINER_F90_INTEGER && item->file == 16 &&
+                           ints[0] <= LDBL_DIG
+                       ? QUAD
+                       : SWAP;
+    return true;
+}
+
 /* The one or two items of a predefined type. @return false: it has none. */
 static bool find_items(MPI_Datatype type, struct item items[2])
 {
@@ -86,6 +109,8 @@ static bool find_items(MPI_Datatype type, struct item items[2])
             memcpy(items, specials[i].items, 2 * sizeof(*items));
             return true;
         }
+    if (find_f90_item(type, items))
+        return true;
     if (size != 1 && size != 2 && size != 4 && size != 8)
         return false;
     items[0] = (struct item){SWAP, (uint8_t)size, (uint8_t)size, 1};
@@ -174,7 +199,7 @@ static int push_type(struct signature *sig, MPI_Datatype type, uint64_t times)
 
     if (rc != 0)
         return rc;
-    rc = parts.combiner == MPI_COMBINER_NAMED
+    rc = datatype_is_predefined(type)
              ? push_predefined(&inner, type)
              : push_derived(&inner, type, &parts);
     if (rc == 0)

@@ -127,22 +127,29 @@ struct face_stage {
     struct face_rw rw; /* its type is retained */
 };
 
+enum face_split_state {
+    FACE_SPLIT_RUNNING,
+    FACE_SPLIT_ALONE, /* other ranks need no more steps of this one */
+    FACE_SPLIT_OVER,
+};
+
 /* A split collective that was begun: its end finds the result here. */
 struct face_split {
     bool is_active;
     enum coll_verb verb;
     enum face_where where;
-    const void *buf;
-    int code;
-    MPI_Status status;
+    enum face_split_state state; /* atomic; when it is over, the rest is set */
+    uint64_t bytes;
+    struct adio_error error;
 };
 
-/* The deferred writes of a file: file_behind.c. */
+/* The deferred writes of a file, under the lock of file_behind.c. */
 struct face_behind {
     struct behind_batch *ring[FACE_BEHIND_BATCHES]; /* each NULL until needed */
     unsigned open;           /* the batch that takes the next write */
     bool has_grown;          /* since the thread's last tick */
-    bool is_listed;          /* it has batches */
+    bool has_written;        /* a transfer has ended since the handle's last call */
+    bool is_listed;          /* it has batches, or has lost one */
     struct adio_error error; /* the first; it stays */
     struct face_file *prev, *next;
 };
@@ -160,8 +167,11 @@ struct face_file {
     struct face_stage stage;    /* of the current call */
     struct face_split split;
     struct face_behind behind;
+    bool is_connected; /* for deferred writes */
     unsigned npending; /* nonblocking calls under way; atomic */
+    bool is_told;      /* of a failure, since its last write; atomic */
     /* Under face_process.lock: */
+    struct face_file *prev, *next;
     struct face_failure *failures; /* of requests that the program still has */
     struct adio_error dropped;     /* the first of a request that it has freed */
     struct face_shown {
@@ -182,6 +192,14 @@ static inline void face_info_changed(MPI_File fh, bool is_collective)
     if (face_process.shell->changed != NULL)
         face_process.shell->changed(fh, is_collective);
 }
+
+/* callers.c */
+
+/** Return "HDF5" or "PnetCDF" if the current call comes from there, else NULL. */
+const char *face_calling_format(void);
+
+/** True if a buffer may be gone when its call returns: with Fortran or mpi4py. */
+bool face_may_get_temporaries(void);
 
 /* drivers.c */
 
@@ -223,19 +241,30 @@ void face_codes_forget(void);
  *  -FACE_TYPE (a constructor that is not known here). */
 int face_flatten(MPI_Datatype type, struct flat **flat_out);
 
-/* file_behind.c; all under the file's lock */
+/* file_behind.c; those with a file under its lock */
+
+/** Hints have changed: turn capstan_write_behind off where it is not safe. */
+void face_behind_check(struct face_file *face);
+
+/** Send the deferred writes of all files, and defer none until the second call. */
+void face_behind_hold(void);
+void face_behind_resume(bool is_child);
 
 /** Copy a blocking write of this rank alone, to send it later.
  *  @return false: the caller must write it. */
 bool face_behind_take(struct face_file *face, const struct run_list *list);
 
-/** Wait until the servers have all deferred writes. If one was ever lost, that
- *  becomes the error, unless it is set. @return error->code. */
+/** Wait until the servers have the process's deferred writes to this file, through
+ *  any handle. If one of this handle was ever lost, that becomes the error, unless
+ *  it is set. @return error->code. */
 int face_behind_drain(struct face_file *face, struct adio_error *error);
 
 /** The same, but wait only if this access must come after a deferred write. */
 int face_behind_order(struct face_file *face, enum coll_verb verb,
                       const struct run_list *list, struct adio_error *error);
+
+/** Forget a drained file. */
+void face_behind_close(struct face_file *face);
 
 /* file_failure.c */
 
@@ -252,8 +281,23 @@ void face_failure_end(struct face_failure *failure, bool is_reported);
  *  a drain; code 0 if there is none. Not under the file's lock. */
 void face_failure_take(struct face_file *face, struct adio_error *error_out);
 
+/** Note the code that the program gets for a write, a request or a sync. */
+void face_failure_told(struct face_file *face, int code);
+
+/** End the process with a failure: data are lost, and no call can return that. */
+void face_fail_process(void) __attribute__((noreturn));
+
 /** Part the failures from a file that is being closed. */
 void face_failures_detach(struct face_file *face);
+
+/* file_fork.c */
+
+/** List a file from its open to its close. */
+void face_files_add(struct face_file *face);
+void face_files_remove(struct face_file *face);
+
+/** True if this process has a handle of the same file together with other ranks. */
+bool face_is_shared(const struct face_file *face);
 
 /* file_info.c */
 
@@ -287,7 +331,12 @@ int face_close(struct face_file *face, bool has_mpi);
 int face_sync(MPI_File fh);
 int face_delete(const char *path);
 
-/** MPI has ended: leave the clusters. */
+/** True unless a close has nothing to lose, or the program knows that its last write
+ *  or sync has failed. */
+bool face_expects_data(const struct face_file *face);
+
+/** MPI has ended: leave the clusters. If a file that the program left open has lost
+ *  data, this ends the process. */
 void face_fini(void);
 
 /** MPI has ended, and may begin anew: forget its keys and error codes. */
@@ -320,9 +369,10 @@ int face_rw_alone(MPI_File fh, const struct face_rw *rw, MPI_Status *status);
 /** By all ranks together. */
 int face_rw_all(MPI_File fh, const struct face_rw *rw, MPI_Status *status);
 
-/** By all ranks together, in two calls. */
-int face_rw_begin(MPI_File fh, const struct face_rw *rw);
-int face_rw_end(MPI_File fh, const struct face_rw *rw, MPI_Status *status);
+/** The same on a drained file, with its result not yet in MPI's form. */
+void face_rw_together(MPI_File fh, const struct face_rw *rw,
+                      uint64_t *bytes_out, struct adio_error *error);
+void face_set_status(MPI_Status *status, uint64_t bytes);
 
 /** The steps around a transfer: runs of a call, and what it leaves behind.
  *  Under the file's lock. @param chunk_bytes  for memory on a GPU. */
@@ -334,6 +384,16 @@ void face_rw_move(struct adio_file *adio, enum coll_verb verb,
                   struct adio_error *error);
 void face_rw_moved(struct face_file *face, const struct face_rw *rw,
                    const struct run_list *list, int code);
+
+/* file_split.c */
+
+/** By all ranks together, in two calls. */
+int face_rw_begin(MPI_File fh, const struct face_rw *rw);
+int face_rw_end(MPI_File fh, const struct face_rw *rw, MPI_Status *status);
+
+/** Copy the bytes of a write, and point its runs at the copy, which the caller frees.
+ *  @return NULL, with the runs unchanged, if they are too many. */
+void *face_split_copy(struct run_list *list);
 
 /* file_stage.c */
 
@@ -375,8 +435,8 @@ int face_check_sequential(const struct adio_file *adio, const char *what,
                           struct adio_error *error);
 
 /** Take part in a nonblocking collective that this rank cannot start. */
-int face_rw_all_fail(MPI_File fh, const struct face_rw *rw,
-                     const struct adio_error *local);
+void face_rw_all_fail(MPI_File fh, const struct face_rw *rw,
+                      struct adio_error *error_inout);
 
 /* file_request.c */
 
@@ -385,6 +445,14 @@ int face_rw_request(MPI_File fh, const struct face_rw *rw,
                     MPI_Request *request_out);
 int face_rw_all_request(MPI_File fh, const struct face_rw *rw,
                         MPI_Request *request_out);
+
+/** Start a collective whose result goes to the file's `split`.
+ *  @param is_temporary  the buffer may be gone when the program's call returns.
+ *  @return false if that call must therefore wait for the end. */
+bool face_split_start(MPI_File fh, const struct face_rw *rw, bool is_temporary);
+
+/** In a child of fork: forget the parent's calls. */
+void face_disown_pending(void);
 
 /** Wait until nothing is under way or deferred on a file. Not under its lock. */
 void face_drain(struct face_file *face);

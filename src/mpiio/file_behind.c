@@ -10,22 +10,28 @@
  *
  * Transfers end in any order, so no two deferred writes overlap. A write that
  * would overlap one drains the file first, as do reads, calls about the size, and
- * all collective calls (face_drain).
+ * all collective calls (face_drain). That holds across all handles that the process
+ * has of one inode: PnetCDF has two. A fork and exit() drain all files.
  *
- * Locks: the file's lock guards its batches. The thread holds list_lock, and only
- * tries a file's lock.
+ * HDF5 and PnetCDF take a write for visible to other ranks after a barrier, which
+ * we do not see. Nothing is deferred for a file that they share among ranks.
+ *
+ * Locks: one lock guards the batches of all files. It comes after a file's lock, and
+ * an access gives it up while it waits. The thread only tries it.
  *
  * Possible failure modes are: no memory, or the process has all its batches (the
  * write is not deferred); a transfer fails (its bytes are lost, so each later
- * access, sync and close of the handle fails); a child of fork inherits deferred
- * writes (they are its parent's to send, so its accesses fail).
+ * access, sync and close of the handle fails, or else exit() does).
  */
 #include "face.h"
 
 #include "base/clock.h"
+#include "base/env.h"
+#include "base/log.h"
 #include "base/mem.h"
 
 #include <string.h>
+#include <unistd.h>
 #include <utlist.h>
 
 #define SMALL_MAX (128u << 10) /* bytes of a write that is deferred */
@@ -33,18 +39,27 @@
 #define BATCH_RUNS 512u
 #define PROCESS_BATCHES 64u
 #define TICK_US 10000u
+#define NAP_US 100u
+#define TIMEOUT_MS 30000u /* of a session, by default */
 
 struct behind_batch {
     struct adio_io *io;  /* NULL: it is open, or empty */
+    uint64_t serial;     /* nopened, with its first write */
     uint64_t low, high;  /* all runs lie between these offsets */
     size_t nruns, bytes; /* each run is one block */
     struct run runs[BATCH_RUNS];
     uint8_t data[BATCH_BYTES];
 };
 
-static pthread_mutex_t list_lock = PTHREAD_MUTEX_INITIALIZER;
-static struct face_file *listed; /* the files that have batches */
-static unsigned nbatches;        /* of the process; atomic */
+/* It checks for errors, because a signal's handler may call exit() or fork(). */
+static pthread_mutex_t lock = PTHREAD_ERRORCHECK_MUTEX_INITIALIZER_NP;
+static struct face_file
+    *listed;              /* the files that have batches or have lost one */
+static unsigned nbatches; /* of the process */
+static uint64_t nopened;  /* batches so far */
+static bool is_exiting;
+static bool is_used; /* some write was deferred; atomic */
+static _Thread_local bool is_holding;
 
 static void keep_error(struct face_file *face, const struct adio_error *error)
 {
@@ -52,11 +67,6 @@ static void keep_error(struct face_file *face, const struct adio_error *error)
         face_refuse(&face->behind.error, error->code,
                     "a deferred write was lost (capstan_write_behind): %s",
                     error->text);
-}
-
-static bool is_inherited(struct face_file *face)
-{
-    return face->adio->driver->is_inherited(face->adio);
 }
 
 /* --- Batches --- */
@@ -93,26 +103,50 @@ static bool reap(struct face_file *face, struct behind_batch *batch)
     if (!is_done)
         return false;
     keep_error(face, &error);
-    adio->is_dirty = true; /* another thread may have synced meanwhile */
+    face->behind.has_written = true;
     batch->nruns = batch->bytes = 0;
     return true;
 }
 
-static void await(struct face_file *face, struct behind_batch *batch)
+/* Wait a little, without the lock. The caller has the file's lock. */
+static void idle(struct face_file *face)
 {
-    while (!reap(face, batch))
-        face->adio->driver->idle(face->adio);
+    pthread_mutex_unlock(&lock);
+    face->adio->driver->idle(face->adio);
+    pthread_mutex_lock(&lock);
 }
 
-/* Free a file's batches, which are empty. Under list_lock. */
-static void release(struct face_file *face)
+/* Send a file's batches. @return true if those up to a serial have arrived. */
+static bool flush(struct face_file *face, uint64_t serial)
+{
+    bool have_arrived = true;
+
+    send_open(face);
+    for (unsigned i = 0; i < FACE_BEHIND_BATCHES; i++) {
+        struct behind_batch *batch = face->behind.ring[i];
+
+        have_arrived &= reap(face, batch) || batch->serial > serial;
+    }
+    return have_arrived;
+}
+
+/* Free a file's batches, which are empty. */
+static void free_batches(struct face_file *face)
 {
     for (unsigned i = 0; i < FACE_BEHIND_BATCHES; i++) {
-        if (face->behind.ring[i] != NULL)
-            __atomic_sub_fetch(&nbatches, 1, __ATOMIC_RELAXED);
+        nbatches -= face->behind.ring[i] != NULL;
         free(face->behind.ring[i]);
         face->behind.ring[i] = NULL;
     }
+}
+
+/* Free them, and unlist the file unless exit() may have to report its error. */
+static void release(struct face_file *face, bool is_closing)
+{
+    free_batches(face);
+    if (!face->behind.is_listed ||
+        (face->behind.error.code != 0 && !is_closing))
+        return;
     DL_DELETE2(listed, face, behind.prev, behind.next);
     face->behind.is_listed = false;
 }
@@ -122,15 +156,11 @@ static void release(struct face_file *face)
 /* Send what a file has, or free its batches if it has been idle for a tick. */
 static void tick(struct face_file *face)
 {
-    struct face_behind *behind = &face->behind;
-    bool is_idle = !behind->has_grown;
-
-    behind->has_grown = false;
-    send_open(face);
-    for (unsigned i = 0; i < FACE_BEHIND_BATCHES && is_idle; i++)
-        is_idle = reap(face, behind->ring[i]);
-    if (is_idle)
-        release(face);
+    if (face->behind.has_grown)
+        send_open(face);
+    else if (flush(face, nopened))
+        release(face, false);
+    face->behind.has_grown = false;
 }
 
 /* As adio_step_fn. */
@@ -139,64 +169,119 @@ static uint32_t step_in_background(void)
     static uint64_t due_ns; /* 0: no tick is planned */
     uint64_t now = clock_now(clock_real());
     struct face_file *face, *next;
-    bool is_due = due_ns != 0 && now >= due_ns;
 
     if (now < due_ns)
         return (uint32_t)((due_ns - now) / NS_PER_US) + 1;
-    pthread_mutex_lock(&list_lock);
+    if (pthread_mutex_trylock(&lock) != 0)
+        return TICK_US / 10;
     DL_FOREACH_SAFE2 (listed, face, next, behind.next) {
-        if (!is_due || pthread_mutex_trylock(&face->lock) != 0)
-            continue;
-        if (!is_inherited(face))
+        if (due_ns != 0)
             tick(face);
-        pthread_mutex_unlock(&face->lock);
     }
-    due_ns = listed != NULL ? now + TICK_US * NS_PER_US : 0;
-    pthread_mutex_unlock(&list_lock);
+    due_ns = nbatches > 0 ? now + TICK_US * NS_PER_US : 0;
+    pthread_mutex_unlock(&lock);
     return due_ns != 0 ? TICK_US : 0;
 }
 
-static void lock_list(void)
+/* --- Fork and exit --- */
+
+/* Drain all files. A signal may have interrupted the holder of the sessions' lock,
+ * so this only tests, and gives up when every request must have timed out.
+ * @return false if it has given up. */
+static bool flush_all(void)
 {
-    pthread_mutex_lock(&list_lock);
+    uint64_t naps = 2 * env_number(ENV_TIMEOUT_MS, TIMEOUT_MS) * 1000 / NAP_US;
+    struct face_file *face;
+
+    DL_FOREACH2 (listed, face, behind.next)
+        send_open(face);
+    DL_FOREACH2 (listed, face, behind.next)
+        for (; !flush(face, nopened); usleep(NAP_US))
+            if (naps-- == 0)
+                return false;
+    return true;
 }
 
-static void unlock_list(void)
+void face_behind_hold(void)
 {
-    pthread_mutex_unlock(&list_lock);
+    is_holding = pthread_mutex_lock(&lock) == 0;
+    if (is_holding && listed != NULL)
+        flush_all();
 }
 
-/* A child must not inherit a file's lock from the middle of a tick. */
-static void watch_forks(void)
+void face_behind_resume(bool is_child)
 {
-    pthread_atfork(lock_list, unlock_list, unlock_list);
+    if (is_holding && !is_child)
+        pthread_mutex_unlock(&lock);
+    if (!is_child)
+        return;
+    lock = (pthread_mutex_t)PTHREAD_ERRORCHECK_MUTEX_INITIALIZER_NP;
+    while (listed != NULL)
+        release(listed, true);
 }
 
-static void enlist(struct face_file *face)
+/* Later handlers may still write, as HDF5's does. */
+static void at_exit(void)
 {
-    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    bool is_lost = pthread_mutex_lock(&lock) != 0 || !flush_all();
+    struct face_file *face;
 
-    pthread_once(&once, watch_forks);
-    lock_list();
-    DL_APPEND2(listed, face, behind.prev, behind.next);
-    unlock_list();
-    face->behind.is_listed = true;
-    adio_step_in_background(step_in_background);
+    if (is_lost && nbatches == 0)
+        return; /* a signal has interrupted a call that deferred nothing */
+    if (is_lost) {
+        log_error(
+            "exit: deferred writes could not be sent (capstan_write_behind)");
+        face_fail_process();
+    }
+    is_exiting = true;
+    DL_FOREACH2 (listed, face, behind.next)
+        if (face->behind.error.code != 0 && face_expects_data(face)) {
+            log_error("exit: %s", face->behind.error.text);
+            is_lost = true;
+        }
+    if (is_lost)
+        face_fail_process();
+    pthread_mutex_unlock(&lock);
 }
 
 /* --- Writes --- */
 
+void face_behind_check(struct face_file *face)
+{
+    static bool has_warned; /* atomic */
+    struct adio_file *adio = face->adio;
+    const char *format;
+
+    if (!adio->hints.is_writing_behind || adio->driver->submit == NULL ||
+        (adio->amode & MPI_MODE_RDONLY) != 0 || !face_is_shared(face) ||
+        (format = face_calling_format()) == NULL)
+        return;
+    adio->hints.is_writing_behind = false;
+    if (adio->rank == 0 && adio->size > 1 &&
+        !__atomic_exchange_n(&has_warned, true, __ATOMIC_RELAXED))
+        log_warn("%s: capstan_write_behind is ignored for files that %s shares "
+                 "among ranks",
+                 adio->display, format);
+}
+
+static void enlist(struct face_file *face)
+{
+    if (!__atomic_exchange_n(&is_used, true, __ATOMIC_RELAXED))
+        atexit(at_exit);
+    DL_APPEND2(listed, face, behind.prev, behind.next);
+    face->behind.is_listed = true;
+    adio_step_in_background(step_in_background);
+}
+
 /* @return NULL if the process has all its batches, or no memory. */
 static struct behind_batch *batch_create(void)
 {
-    struct behind_batch *batch = NULL;
+    struct behind_batch *batch =
+        nbatches < PROCESS_BATCHES ? mem_grow(NULL, 1, sizeof(*batch)) : NULL;
 
-    if (__atomic_add_fetch(&nbatches, 1, __ATOMIC_RELAXED) <= PROCESS_BATCHES)
-        batch = mem_grow(NULL, 1, sizeof(*batch));
     if (batch != NULL)
         memset(batch, 0, offsetof(struct behind_batch, runs));
-    else
-        __atomic_sub_fetch(&nbatches, 1, __ATOMIC_RELAXED);
+    nbatches += batch != NULL;
     return batch;
 }
 
@@ -210,7 +295,10 @@ static struct behind_batch *find_room(struct face_file *face, uint64_t bytes,
     if (batch != NULL && (batch->bytes + bytes > BATCH_BYTES ||
                           batch->nruns + blocks > BATCH_RUNS))
         send_open(face);
-    await(face, behind->ring[behind->open]);
+    while (!reap(face, behind->ring[behind->open]))
+        idle(face);
+    if (is_exiting)
+        return NULL;
     if (behind->ring[behind->open] == NULL)
         behind->ring[behind->open] = batch_create();
     return behind->ring[behind->open];
@@ -224,6 +312,8 @@ static void add_block(struct behind_batch *batch, uint64_t offset,
 
     memcpy(copy, (const void *)(uintptr_t)mem, length);
     batch->bytes += length;
+    if (is_first)
+        batch->serial = ++nopened;
     if (!is_first && run_end(&batch->runs[batch->nruns - 1]) == offset)
         batch->runs[batch->nruns - 1].length += length;
     else
@@ -237,30 +327,40 @@ static void add_block(struct behind_batch *batch, uint64_t offset,
         batch->high = offset + length;
 }
 
-bool face_behind_take(struct face_file *face, const struct run_list *list)
+static void add_runs(struct behind_batch *batch, const struct run_list *list)
 {
-    const struct adio_file *adio = face->adio;
-    struct behind_batch *batch;
-    uint64_t blocks = 0;
-
-    if (!adio->hints.is_writing_behind || adio->is_atomic || list->nruns == 0 ||
-        list->bytes > SMALL_MAX || adio->driver->submit == NULL ||
-        is_inherited(face))
-        return false;
-    for (size_t i = 0; i < list->nruns; i++)
-        blocks += list->runs[i].count;
-    batch = blocks <= BATCH_RUNS ? find_room(face, list->bytes, blocks) : NULL;
-    if (batch == NULL)
-        return false;
     for (const struct run *run = list->runs; run < list->runs + list->nruns;
          run++)
         for (uint64_t i = 0; i < run->count; i++)
             add_block(batch, run->offset + i * run->stride, run->length,
                       run->mem + i * (uint64_t)run->mem_stride);
-    face->behind.has_grown = true;
-    if (!face->behind.is_listed)
-        enlist(face);
-    return true;
+}
+
+bool face_behind_take(struct face_file *face, const struct run_list *list)
+{
+    struct adio_file *adio = face->adio;
+    struct behind_batch *batch;
+    uint64_t blocks = 0;
+
+    if (!adio->hints.is_writing_behind || adio->is_atomic || list->nruns == 0 ||
+        list->bytes > SMALL_MAX || adio->driver->submit == NULL ||
+        adio->driver->is_inherited(adio))
+        return false;
+    for (size_t i = 0; i < list->nruns; i++)
+        blocks += list->runs[i].count;
+    if (!face->is_connected) /* not in a handler of fork or exit, which may send it */
+        adio->driver->connect(adio->path);
+    face->is_connected = true;
+    pthread_mutex_lock(&lock);
+    batch = blocks <= BATCH_RUNS ? find_room(face, list->bytes, blocks) : NULL;
+    if (batch != NULL) {
+        add_runs(batch, list);
+        face->behind.has_grown = true;
+        if (!face->behind.is_listed)
+            enlist(face);
+    }
+    pthread_mutex_unlock(&lock);
+    return batch != NULL;
 }
 
 /* --- Order --- */
@@ -276,57 +376,70 @@ static bool has_bytes(const struct behind_batch *batch, uint64_t low,
     return false;
 }
 
-/* True if a deferred write has bytes between two offsets. */
-static bool is_deferred(const struct face_file *face, uint64_t low,
-                        uint64_t high)
+/* True if a write overlaps a deferred one of this handle. */
+static bool overlaps(const struct face_file *face, const struct run_list *list)
 {
-    for (unsigned i = 0; i < FACE_BEHIND_BATCHES; i++)
-        if (has_bytes(face->behind.ring[i], low, high))
-            return true;
+    for (size_t k = 0; k < list->nruns; k++)
+        for (unsigned i = 0; i < FACE_BEHIND_BATCHES; i++)
+            if (has_bytes(face->behind.ring[i], list->runs[k].offset,
+                          run_end(&list->runs[k])))
+                return true;
     return false;
 }
 
+/* Files of two clusters may have one number, which costs only a needless drain. */
+static bool is_same_file(const struct face_file *a, const struct face_file *b)
+{
+    return a->adio->inode == b->adio->inode;
+}
+
+/* Writes that other threads defer meanwhile are not waited for. */
 static void drain(struct face_file *face)
 {
-    if (is_inherited(face)) {
-        if (is_deferred(face, 0, UINT64_MAX))
-            face_refuse(
-                &face->behind.error, -EPERM,
-                "%s: the parent had deferred writes when it forked: call "
-                "MPI_File_sync before fork",
-                face->adio->display);
-    } else {
-        send_open(face);
-        for (unsigned i = 0; i < FACE_BEHIND_BATCHES; i++)
-            await(face, face->behind.ring[i]);
+    for (uint64_t serial = nopened;; idle(face)) {
+        bool have_arrived = true;
+        struct face_file *other;
+
+        DL_FOREACH2 (listed, other, behind.next)
+            if (is_same_file(face, other))
+                have_arrived &= flush(other, serial);
+        if (have_arrived)
+            break;
     }
-    lock_list();
-    release(face);
-    unlock_list();
-}
-
-static int report(const struct face_file *face, struct adio_error *error)
-{
-    if (face->behind.error.code != 0 && error->code == 0)
-        *error = face->behind.error;
-    return error->code;
-}
-
-int face_behind_drain(struct face_file *face, struct adio_error *error)
-{
-    if (face->behind.is_listed)
-        drain(face);
-    return report(face, error);
+    release(face, false);
 }
 
 int face_behind_order(struct face_file *face, enum coll_verb verb,
                       const struct run_list *list, struct adio_error *error)
 {
-    bool must_drain = verb == COLL_READ;
+    struct face_file *other;
 
-    for (size_t i = 0; i < list->nruns && face->behind.is_listed && !must_drain;
-         i++)
-        must_drain =
-            is_deferred(face, list->runs[i].offset, run_end(&list->runs[i]));
-    return must_drain ? face_behind_drain(face, error) : report(face, error);
+    if (!__atomic_load_n(&is_used, __ATOMIC_RELAXED))
+        return error->code;
+    pthread_mutex_lock(&lock);
+    DL_FOREACH2 (listed, other, behind.next)
+        if (is_same_file(face, other) &&
+            (verb == COLL_READ || overlaps(other, list)))
+            break;
+    if (other != NULL)
+        drain(face);
+    /* Another thread may have synced while the transfer was under way. */
+    face->adio->is_dirty |= face->behind.has_written;
+    face->behind.has_written = false;
+    if (face->behind.error.code != 0 && error->code == 0)
+        *error = face->behind.error;
+    pthread_mutex_unlock(&lock);
+    return error->code;
+}
+
+int face_behind_drain(struct face_file *face, struct adio_error *error)
+{
+    return face_behind_order(face, COLL_READ, &(struct run_list){0}, error);
+}
+
+void face_behind_close(struct face_file *face)
+{
+    pthread_mutex_lock(&lock);
+    release(face, true);
+    pthread_mutex_unlock(&lock);
 }

@@ -11,6 +11,8 @@
 #include "base/log.h"
 #include "base/mem.h"
 
+#include <stdio.h>
+#include <unistd.h>
 #include <utlist.h>
 
 struct face_failure {
@@ -50,7 +52,9 @@ void face_failure_end(struct face_failure *failure, bool is_reported)
     pthread_mutex_lock(&face_process.lock);
     if (failure->face != NULL)
         DL_DELETE(failure->face->failures, failure);
-    if (!is_reported && failure->face != NULL)
+    if (is_reported && failure->face != NULL)
+        face_failure_told(failure->face, failure->error.code);
+    else if (!is_reported && failure->face != NULL)
         drop(failure->face, &failure->error);
     else if (!is_reported)
         log_error("a request that was freed after its file's close: %s",
@@ -68,6 +72,20 @@ void face_failure_take(struct face_file *face, struct adio_error *error_out)
     pthread_mutex_lock(&face->lock);
     face_behind_drain(face, error_out);
     pthread_mutex_unlock(&face->lock);
+}
+
+/* A refused argument says nothing about the file's data. */
+void face_failure_told(struct face_file *face, int code)
+{
+    if (-code < FACE_AMODE || -code > FACE_ROUNDS)
+        __atomic_store_n(&face->is_told, code != 0, __ATOMIC_RELAXED);
+}
+
+/* Not by exit(), which may be the caller. */
+void face_fail_process(void)
+{
+    fflush(NULL);
+    _exit(EXIT_FAILURE);
 }
 
 void face_failures_detach(struct face_file *face)

@@ -30,6 +30,7 @@ void face_share_info(MPI_File fh, void *info)
         hints_settle(&adio->hints);
     }
     adio_share_hints(adio);
+    face_behind_check(face_of(fh));
     face_info_changed(fh, false);
 }
 

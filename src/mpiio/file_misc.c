@@ -65,6 +65,7 @@ static int resize(MPI_File fh, const char *what, MPI_Offset size,
         adio->is_dirty = true;
         if (adio_agree(adio->comm, &error) == 0 && size == 0 && !is_allocation)
             adio_forget_written(adio);
+        face_failure_told(face, error.code);
     }
     pthread_mutex_unlock(&face->lock);
     return face_code(&error);

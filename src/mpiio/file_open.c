@@ -14,12 +14,13 @@
  *   a component returns, and few programs look;
  * - the program forgot to close: the shell closes in MPI_Finalize, when nobody
  *   may communicate any more; the file is then closed by each rank alone, which
- *   says so itself if that fails.
+ *   says so itself if that fails, and ends with a failure.
  */
 #include "face.h"
 
 #include "adio/file/comms.h"
 #include "adio/common/explain.h"
+#include "adio/gpu/gpu.h"
 #include "base/log.h"
 #include "base/mem.h"
 
@@ -32,6 +33,8 @@
 struct face_process face_process = {.lock = PTHREAD_MUTEX_INITIALIZER,
                                     .type_keyval = MPI_KEYVAL_INVALID,
                                     .meet_keyval = MPI_KEYVAL_INVALID};
+
+static bool has_lost_data; /* in a close after the end of MPI */
 
 /* MPI-3.1, 13.2.1. */
 static void check_amode(const char *path, int amode, struct adio_error *error)
@@ -65,6 +68,7 @@ static void gather_hints(MPI_Comm comm, void *info, struct adio_hints *hints)
     pthread_mutex_unlock(&face_process.lock);
     face_take_info(hints, info);
     hints_settle(hints);
+    hints->has_gpu = gpu_is_loaded();
     if (face_process.shell->ending != NULL)
         hints->ending = face_process.shell->ending();
 }
@@ -109,6 +113,10 @@ int face_open(MPI_Comm comm, const char *path, int amode,
     const char *rest;
 
     driver = face_driver(path, &rest);
+    if ((amode & MPI_MODE_APPEND) != 0) { /* it asks for the size */
+        face_behind_hold();
+        face_behind_resume(false);
+    }
     face_meet(comm, path, face_way(path));
     face = face_new(&error, path);
     if (error.code == 0)
@@ -124,6 +132,8 @@ int face_open(MPI_Comm comm, const char *path, int amode,
     }
     assert(face_out != NULL);
     face->adio = adio;
+    face_files_add(face);
+    face_behind_check(face);
     *face_out = face;
     return MPI_SUCCESS;
 }
@@ -140,6 +150,7 @@ int face_sync(MPI_File fh)
         adio_sync(face->adio, &error);
     if (face->adio->driver->refresh != NULL)
         face->adio->driver->refresh(face->adio);
+    face_failure_told(face, error.code);
     pthread_mutex_unlock(&face->lock);
     return face_code(&error);
 }
@@ -150,6 +161,9 @@ static int close_together(struct face_file *face)
     int rank = face->adio->rank;
 
     face_failure_take(face, &error);
+    face_behind_close(face);
+    if (error.code == 0 && face->split.is_active)
+        error = face->split.error;
     if (face->adio->hints.is_reporting)
         explain_report(face->adio);
     if (adio_close(&face->adio, &error) != 0 && rank == 0)
@@ -157,22 +171,32 @@ static int close_together(struct face_file *face)
     return face_code(&error);
 }
 
+bool face_expects_data(const struct face_file *face)
+{
+    return (face->adio->amode & (MPI_MODE_RDONLY | MPI_MODE_DELETE_ON_CLOSE)) == 0 &&
+           !__atomic_load_n(&face->is_told, __ATOMIC_RELAXED);
+}
+
 static void close_alone(struct face_file *face)
 {
-    struct adio_error error = {0};
+    struct adio_error errors[2] = {{0}};
+    bool expects_data = face_expects_data(face);
 
-    face_failure_take(face, &error);
-    if (error.code != 0)
-        log_error("close in MPI_Finalize: %s", error.text);
-    adio_abandon(&face->adio, &error);
-    if (error.code != 0)
-        log_error("close in MPI_Finalize: %s", error.text);
+    face_failure_take(face, &errors[0]);
+    face_behind_close(face);
+    adio_abandon(&face->adio, &errors[1]);
+    for (int i = 0; i < 2; i++)
+        if (errors[i].code != 0) {
+            log_error("close in MPI_Finalize: %s", errors[i].text);
+            has_lost_data |= expects_data;
+        }
 }
 
 int face_close(struct face_file *face, bool has_mpi)
 {
     int code = MPI_SUCCESS;
 
+    face_files_remove(face);
     if (!has_mpi) {
         face_forget_pending(face);
         face_failures_detach(face);
@@ -210,4 +234,6 @@ void face_forget_handles(void)
 void face_fini(void)
 {
     ad_capstan()->finalize();
+    if (has_lost_data)
+        face_fail_process();
 }

@@ -52,7 +52,9 @@ struct face_pending {
     struct adio_io *io;
     struct adio_error error;
     uint64_t bytes;
-    void *request; /* the shell's */
+    void *request; /* the shell's; NULL for a split collective */
+    void *copy;    /* of a temporary buffer, or NULL */
+    bool is_temporary;
     bool is_over;  /* the last step has ended it */
     bool is_exchanging; /* or has left it moving data between ranks */
     bool is_submitted;
@@ -104,6 +106,9 @@ static bool step(struct face_pending *pending, bool may_doze)
     pending->is_exchanging =
         pending->op != NULL && !coll_awaits_others(pending->op);
     face->adio->caller = ADIO_BLOCKING;
+    if (pending->request == NULL && pending->op != NULL &&
+        coll_ends_alone(pending->op))
+        __atomic_store_n(&face->split.state, FACE_SPLIT_ALONE, __ATOMIC_RELEASE);
     if (!pending->is_over && may_doze)
         coll_wait_in_mpi(pending->op, &pending->wait);
     pthread_mutex_unlock(&face->lock);
@@ -117,9 +122,16 @@ static void complete(struct face_pending *pending)
 
     face_stage_end(face, &pending->stage, &pending->bytes, error);
     run_list_fini(&pending->list);
-    face_process.shell->complete(
-        pending->request, pending->bytes, face_code(error),
-        error->code != 0 ? face_failure_create(face, error) : NULL);
+    if (pending->request != NULL) {
+        face_process.shell->complete(
+            pending->request, pending->bytes, face_code(error),
+            error->code != 0 ? face_failure_create(face, error) : NULL);
+    } else {
+        face->split.bytes = pending->bytes;
+        face->split.error = *error;
+        __atomic_store_n(&face->split.state, FACE_SPLIT_OVER, __ATOMIC_RELEASE);
+    }
+    free(pending->copy);
     free(pending);
     __atomic_sub_fetch(&nopen, 1, __ATOMIC_RELAXED);
     __atomic_sub_fetch(&face->npending, 1, __ATOMIC_ACQ_REL);
@@ -316,6 +328,7 @@ static void forget(struct face_pending *pending)
         face_failure_end(face_failure_create(pending->face, &pending->error),
                          false);
     run_list_fini(&pending->list);
+    free(pending->copy);
     free(pending);
     __atomic_sub_fetch(&nopen, 1, __ATOMIC_RELAXED);
 }
@@ -347,6 +360,19 @@ void face_forget_pending(struct face_file *face)
     pthread_mutex_unlock(&pending_lock);
 }
 
+void face_disown_pending(void)
+{
+    if (pthread_mutex_trylock(&pending_lock) == 0)
+        pthread_mutex_unlock(&pending_lock);
+    else
+        pthread_mutex_init(&pending_lock, NULL);
+    first = ended = NULL;
+    end = &first;
+    nlisted = nopen = 0;
+    thread_level = THREAD_FORBIDDEN;
+}
+
+/* @param request_out  NULL for a split collective. */
 static struct face_pending *pending_new(MPI_File fh, const struct face_rw *rw,
                                         MPI_Request *request_out)
 {
@@ -357,6 +383,8 @@ static struct face_pending *pending_new(MPI_File fh, const struct face_rw *rw,
     pending->fh = fh;
     pending->face = face_of(fh);
     pending->verb = rw->verb;
+    if (request_out == NULL)
+        return pending;
     pending->request = face_process.shell->request(fh, request_out);
     if (pending->request != NULL)
         return pending;
@@ -415,28 +443,41 @@ static int refuse(MPI_File fh, const struct face_rw *rw, bool is_collective,
         adio_error_set(&error, -ENOMEM, "%s: request", path);
     else
         face_refuse(&error, -FACE_ARG, "%s: the place for the request is NULL", path);
-    return is_collective ? face_rw_all_fail(fh, rw, &error) : face_code(&error);
+    if (is_collective)
+        face_rw_all_fail(fh, rw, &error);
+    return face_code(&error);
 }
 
-static int start(MPI_File fh, const struct face_rw *rw, start_fn *how,
-                 MPI_Request *request_out)
+/* Part a prepared access from a temporary buffer. @return false: it needs it. */
+static bool leave_buffer(struct face_pending *pending)
 {
-    struct face_pending *pending =
-        request_out != NULL ? pending_new(fh, rw, request_out) : NULL;
-    struct face_file *face = face_of(fh);
-    enum adio_caller caller =
-        how == start_all && face_thread_may_step() ? ADIO_THREADED : ADIO_UNATTENDED;
+    if (pending->verb == COLL_READ || pending->stage.gpu != NULL)
+        return false;
+    if (pending->stage.memory != NULL)
+        return true;
+    pending->copy = face_split_copy(&pending->list);
+    return pending->copy != NULL;
+}
 
-    if (pending == NULL)
-        return refuse(fh, rw, how == start_all && !face->adio->is_atomic,
-                      request_out != NULL);
+/* Start a call, which may be over and freed on return. @return as face_split_start(). */
+static bool launch(struct face_pending *pending, const struct face_rw *rw,
+                   start_fn *how)
+{
+    struct face_file *face = pending->face;
+    bool is_threaded = how == start_all && face_thread_may_step();
+    bool may_return;
+
     pthread_mutex_lock(&face->lock);
     if (how == start_all)
         face_behind_drain(face, &pending->error);
     /* Rounds that start later would have no common order on all ranks. */
     face_rw_prepare(face, rw, how == start_all ? UINT64_MAX : GPU_CHUNK_BYTES,
                     &pending->list, &pending->stage, &pending->error);
-    face->adio->caller = caller;
+    may_return = !pending->is_temporary || leave_buffer(pending);
+    if (rw->verb == COLL_WRITE)
+        face_failure_told(face, 0);
+    face->adio->caller =
+        is_threaded || !may_return ? ADIO_THREADED : ADIO_UNATTENDED;
     how(pending, face->adio);
     face->adio->caller = ADIO_BLOCKING;
     face_rw_moved(face, rw, &pending->list, pending->error.code);
@@ -449,7 +490,36 @@ static int start(MPI_File fh, const struct face_rw *rw, start_fn *how,
     else
         append(pending);
     face_process.shell->wake();
+    return may_return;
+}
+
+static int start(MPI_File fh, const struct face_rw *rw, start_fn *how,
+                 MPI_Request *request_out)
+{
+    struct face_pending *pending =
+        request_out != NULL ? pending_new(fh, rw, request_out) : NULL;
+
+    if (pending == NULL)
+        return refuse(fh, rw, how == start_all && !face_of(fh)->adio->is_atomic,
+                      request_out != NULL);
+    launch(pending, rw, how);
     return MPI_SUCCESS;
+}
+
+bool face_split_start(MPI_File fh, const struct face_rw *rw, bool is_temporary)
+{
+    struct face_pending *pending = pending_new(fh, rw, NULL);
+    struct face_file *face = face_of(fh);
+
+    if (pending != NULL) {
+        pending->is_temporary = is_temporary;
+        return launch(pending, rw, start_all);
+    }
+    adio_error_set(&face->split.error, -ENOMEM, "%s: split collective",
+                   face->adio->display);
+    face_rw_all_fail(fh, rw, &face->split.error);
+    face->split.state = FACE_SPLIT_OVER;
+    return true;
 }
 
 int face_rw_request(MPI_File fh, const struct face_rw *rw,

@@ -173,15 +173,20 @@ void face_rw_moved(struct face_file *face, const struct face_rw *rw,
         adio->position += list->bytes / adio->view->etype_size;
 }
 
-/* After the transfer: pointer, dirt, status, and the memory of a long list. */
-static void settle(struct face_file *face, const struct face_rw *rw,
-                   uint64_t bytes, int code, MPI_Status *status)
+void face_set_status(MPI_Status *status, uint64_t bytes)
 {
-    face_rw_moved(face, rw, &face->list, code);
     if (is_wanted(status)) {
         PMPI_Status_set_elements_x(status, MPI_BYTE, (MPI_Count)bytes);
         PMPI_Status_set_cancelled(status, 0);
     }
+}
+
+/* After the transfer: pointer, dirt, and the memory of a long list. */
+static void settle(struct face_file *face, const struct face_rw *rw, int code)
+{
+    face_rw_moved(face, rw, &face->list, code);
+    if (rw->verb == COLL_WRITE)
+        face_failure_told(face, code);
     if (face->list.room > LIST_ROOM_KEPT)
         run_list_fini(&face->list);
 }
@@ -235,8 +240,9 @@ int face_rw_alone(MPI_File fh, const struct face_rw *rw, MPI_Status *status)
         face_rw_move(face->adio, rw->verb, &face->list, &bytes, &error);
     }
     face_stage_end(face, &face->stage, &bytes, &error);
-    settle(face, rw, bytes, error.code, status);
+    settle(face, rw, error.code);
     pthread_mutex_unlock(&face->lock);
+    face_set_status(status, bytes);
     return face_code(&error);
 }
 
@@ -259,100 +265,48 @@ static int move_in_rounds(struct face_file *face, enum coll_verb verb,
                             error);
 }
 
-/* Under the lock. */
-static int rw_all(MPI_File fh, const struct face_rw *rw, MPI_Status *status)
+void face_rw_together(MPI_File fh, const struct face_rw *rw,
+                      uint64_t *bytes_out, struct adio_error *error)
 {
     struct face_file *face = face_of(fh);
-    struct adio_error local = {0}, error = {0};
-    uint64_t bytes = 0;
+    struct adio_error local = {0};
     int rc;
 
+    pthread_mutex_lock(&face->lock);
     face_rw_prepare(face, rw, GPU_ROUND_BYTES, &face->list, &face->stage,
                     &local);
-    rc = move_in_rounds(face, rw->verb, &local, &bytes, &error);
-    face_stage_end(face, &face->stage, &bytes, &error);
-    settle(face, rw, bytes, rc, status);
+    rc = move_in_rounds(face, rw->verb, &local, bytes_out, error);
+    face_stage_end(face, &face->stage, bytes_out, error);
+    settle(face, rw, rc);
     face_info_changed(fh, true);
-    return face_code(&error);
+    pthread_mutex_unlock(&face->lock);
 }
 
 /* MPI_File_read_at_all() and the other blocking collectives begin here. */
 int face_rw_all(MPI_File fh, const struct face_rw *rw, MPI_Status *status)
 {
-    struct face_file *face = face_of(fh);
-    int code;
+    struct adio_error error = {0};
+    uint64_t bytes = 0;
 
-    face_drain(face);
-    pthread_mutex_lock(&face->lock);
-    code = rw_all(fh, rw, status);
-    pthread_mutex_unlock(&face->lock);
-    return code;
+    face_drain(face_of(fh));
+    face_rw_together(fh, rw, &bytes, &error);
+    face_set_status(status, bytes);
+    return face_code(&error);
 }
 
-int face_rw_all_fail(MPI_File fh, const struct face_rw *rw,
-                     const struct adio_error *local)
+void face_rw_all_fail(MPI_File fh, const struct face_rw *rw,
+                      struct adio_error *error_inout)
 {
     struct face_file *face = face_of(fh);
-    struct adio_error error = {0};
+    struct adio_error local = *error_inout;
     const struct run_list nothing = {0};
     uint64_t bytes;
 
     face_drain(face);
     pthread_mutex_lock(&face->lock);
+    find_start(face, rw, 0, &local); /* collective, if the access is ordered */
     face->adio->caller = ADIO_UNATTENDED; /* as on the other ranks */
-    move_together(face->adio, rw->verb, &nothing, local, &bytes, &error);
+    move_together(face->adio, rw->verb, &nothing, &local, &bytes, error_inout);
     face->adio->caller = ADIO_BLOCKING;
     pthread_mutex_unlock(&face->lock);
-    return face_code(&error);
-}
-
-int face_rw_begin(MPI_File fh, const struct face_rw *rw)
-{
-    struct face_file *face = face_of(fh);
-    struct adio_error error = {0};
-
-    face_drain(face);
-    pthread_mutex_lock(&face->lock);
-    if (face->split.is_active) {
-        face_refuse(&error, -FACE_ARG,
-                    "%s: a split collective is active already",
-                    face->adio->display);
-    } else {
-        face->split.code = rw_all(fh, rw, &face->split.status);
-        face->split.verb = rw->verb;
-        face->split.where = rw->where;
-        face->split.buf = rw->buf;
-        face->split.is_active = true;
-    }
-    pthread_mutex_unlock(&face->lock);
-    return face_code(&error);
-}
-
-/* Is it the end of what was begun? */
-static bool is_split_of(const struct face_split *split,
-                        const struct face_rw *rw)
-{
-    return split->is_active && split->verb == rw->verb &&
-           split->where == rw->where && split->buf == rw->buf;
-}
-
-int face_rw_end(MPI_File fh, const struct face_rw *rw, MPI_Status *status)
-{
-    struct face_file *face = face_of(fh);
-    struct adio_error error = {0};
-    int code = MPI_SUCCESS;
-
-    pthread_mutex_lock(&face->lock);
-    if (!is_split_of(&face->split, rw)) {
-        face_refuse(&error, -FACE_ARG,
-                    "%s: no such split collective with this buffer is active",
-                    face->adio->display);
-    } else {
-        face->split.is_active = false;
-        code = face->split.code;
-        if (is_wanted(status))
-            *status = face->split.status;
-    }
-    pthread_mutex_unlock(&face->lock);
-    return error.code != 0 ? face_code(&error) : code;
 }

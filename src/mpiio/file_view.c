@@ -17,6 +17,7 @@
 #include "datatype.h"
 
 #include "adio/common/pointer.h"
+#include "base/open_mpi.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -59,6 +60,20 @@ static int forms_make(const struct face_rep *rep, MPI_Datatype etype,
     return rc;
 }
 
+/* The standard names no class for displacements that go back or overlap. Programs
+ * get that of their MPI: Open MPI's MPI_ERR_TYPE, or ROMIO's MPI_ERR_IO. */
+static int displacement_error(void)
+{
+    return open_mpi_is_loaded() ? -FACE_TYPE : -EIO;
+}
+
+static bool has_whole_etypes(const struct forms *forms)
+{
+    uint64_t size = datatype_size(forms->etype);
+
+    return size > 0 && datatype_size(forms->filetype) % size == 0;
+}
+
 static int make_view(const char *path, MPI_Offset disp,
                      const struct forms *forms, struct adio_view **view_out,
                      struct adio_error *error)
@@ -78,7 +93,10 @@ static int make_view(const char *path, MPI_Offset disp,
         flat_put(&flat);
     }
     if (rc == -EINVAL || rc == -FACE_TYPE)
-        face_refuse(error, -FACE_TYPE,
+        face_refuse(error,
+                    rc == -EINVAL && has_whole_etypes(forms)
+                        ? displacement_error()
+                        : -FACE_TYPE,
                     "%s: set view: filetype is not made of whole etypes at "
                     "displacements that never go back",
                     path);
@@ -114,7 +132,7 @@ static void make_in_rep(struct face_file *face, MPI_Offset disp,
     }
     if (make_view(path, disp, &forms, view_out, error) == 0 &&
         (face->adio->amode & MPI_MODE_RDONLY) == 0 && view_overlaps(*view_out))
-        face_refuse(error, -FACE_TYPE,
+        face_refuse(error, displacement_error(),
                     "%s: set view: blocks of the filetype overlap, which only a "
                     "file opened RDONLY allows",
                     path);

@@ -40,8 +40,7 @@
 #define SLOT_END(name, CONST, verb_, where_)                                   \
     static int file_##name(MPI_File fh, CONST void *buf, MPI_Status *status)   \
     {                                                                          \
-        struct face_rw rw = {                                                  \
-            .verb = verb_, .where = where_, .buf = (void *)buf};               \
+        struct face_rw rw = {.verb = verb_, .where = where_};                  \
                                                                                \
         return face_rw_end(fh, &rw, status);                                   \
     }

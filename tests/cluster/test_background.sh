@@ -36,6 +36,9 @@ for switch in 1 0; do
         [ "$(wc -c <"$work/left")" = 8388608 ] &&
         cmp -n 4194304 "$work/left" "$work/left" 0 4194304 || fail "MPI_Finalize lost a write"
 done
+mpi 1 --bind-to none env OMP_PROC_BIND=true OMP_PLACES=threads \
+    TEST_CPUS="$(env -u OMP_NUM_THREADS nproc)" "$bin/test_thread" capstan:/openmp- ||
+    fail "the thread beside OpenMP"
 model 2 single || fail "on one machine"
 
 # From here on, ranks and servers use the network, as on different hosts.
@@ -45,7 +48,7 @@ for count in $ranks; do
     model "$count" single && model "$count" multiple || fail "$count ranks"
 done
 finds CAPSTAN_BACKGROUND=0 'does not go on in the background: no thread runs'
-finds PLANT=early 'memcmp\|has_arrived\|count == length'
+finds PLANT=early 'memcmp\|has_arrived\|count == length\|kind == REFUSED\|how >= 3'
 finds PLANT=mute 'kind == REFUSED\|how >= 3'
 
 anew --servers 2 --targets 1 --provider 'tcp;ofi_rxm'

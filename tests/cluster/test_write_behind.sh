@@ -25,6 +25,13 @@ CAPSTAN_BACKGROUND=0 model 2 || fail "without the thread"
 export CAPSTAN_NO_SHORTCUT=1
 model 3 || fail "with the thread"
 
+for switch in 0 1; do
+    OMPI_MCA_orte_allowed_exit_without_sync=1 CAPSTAN_BACKGROUND=$switch model 1 exit &&
+        [ "$("$capstan" get "/$seed-exit" - | tr -cd e | wc -c)" = 8192 ] || fail "exit() lost a write"
+done
+! OMPI_MCA_orte_allowed_exit_without_sync=1 model 1 exit_lost >"$work/out" 2>&1 &&
+    grep -aq 'exit: a deferred write was lost' "$work/out" || fail "exit() hides a lost write"
+
 for call in $plants; do
     ! model 1 "$call" >"$work/out" 2>&1 || fail "a drain that $call leaves out is not found"
     grep -aq "bytes differ after $call\$" "$work/out" || fail "$call: $(cat "$work/out")"

@@ -2,6 +2,7 @@
 /* Loops of uthash and utlist, as cppcheck understands them. */
 #define HASH_ITER(hh, head, el, tmp)                                           \
     for ((el) = (head); (el) != NULL; (el) = (el)->hh.next)
+#define DL_FOREACH2(head, at, next) for (at = head; at; at = at->next)
 #define DL_FOREACH(head, el)                                                   \
     for ((el) = (head); (el) != NULL; (el) = (el)->next)
 #define DL_FOREACH_SAFE(head, el, tmp)                                         \

@@ -13,6 +13,7 @@
 #   background_model           the model test of nonblocking calls at both thread levels, and
 #                              that of deferred writes
 #   blocked_peers romio|all    these collectives end while peers block, on one node and on three
+#   fortran MPIFORT            the programs in Fortran
 #   exceptions MPICXX          the bindings for C++ throw theirs
 #   open_without_library       a job in which rank 1 lacks it ends, and says so
 
@@ -121,6 +122,13 @@ blocked_peers() {
     run 3 env CAPSTAN_NODE_RANKS=1 "$work/blocked_peers" capstan:/ "$1"
     run 2 env CAPSTAN_BACKGROUND=0 MPIR_CVAR_DEFAULT_THREAD_LEVEL=MPI_THREAD_MULTIPLE \
         "$work/blocked_peers" capstan:/ "$1"
+}
+
+fortran() {
+    for name in fortran sections; do
+        "$1" -o "$work/$name" "$src/test_$name.f90" -J "$work" || fail "test_$name.f90 does not build"
+        run 2 "$work/$name" capstan:/
+    done
 }
 
 exceptions() {

@@ -62,6 +62,13 @@ static inline void test_fail(const char *file, int line, const char *what)
         }                                                                      \
     } while (0)
 
+/* The class for a filetype that goes back or overlaps: that of the MPI's own engine. */
+#ifdef OPEN_MPI
+#define ERR_DISPLACEMENTS MPI_ERR_TYPE
+#else
+#define ERR_DISPLACEMENTS MPI_ERR_IO
+#endif
+
 /* The path of a file of this test; static, one at a time. */
 static inline char *test_path(const char *name)
 {

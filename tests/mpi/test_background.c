@@ -8,10 +8,13 @@
  * accesses of one kind, is interrupted, and ends them:
  *
  *   kinds          small and large reads, also of holes and beyond the end; writes;
- *                  disjoint collectives; shared collective reads; refused writes
+ *                  disjoint collectives; shared collective reads; refused writes.
+ *                  Collectives are nonblocking or split.
  *   interruptions  none; a pause without MPI until the bytes have arrived; blocking
- *                  calls; a rank that is stopped; once, the command TAKEOVER
- *   ends           MPI_Waitall, MPI_Wait, MPI_Testany, MPI_Request_free
+ *                  calls; a rank that is stopped; children of fork that read; once, the
+ *                  command TAKEOVER
+ *   ends           MPI_Waitall, MPI_Wait, MPI_Testany, MPI_Request_free; at times on
+ *                  one rank first, while its peers block in MPI_Barrier or MPI_Recv
  *
  * A session of libcapstan is the second party, which sees writes arrive. PLANT=early
  * or PLANT=mute plants a fault below the MPI-IO, which the test must find.
@@ -34,7 +37,15 @@
 #define RANKS_MAX 8
 #define CALLS_MAX 300
 #define COLLECTIVES_MAX 3
+#define CHILDREN 4
 #define UNTOUCHED 0xEE /* in buffers; no write has this byte */
+
+/* Whether the MPI advances a shared read in a rank that blocks, at any thread level. */
+#if defined(MPICH_NUMVERSION) && MPICH_NUMVERSION < 40300000
+#define STEPS_BLOCKED_RANKS false
+#else
+#define STEPS_BLOCKED_RANKS true
+#endif
 
 struct mpi_test test;
 
@@ -56,6 +67,7 @@ static size_t image_size;
 static struct call calls[CALLS_MAX];
 static MPI_Request requests[CALLS_MAX];
 static int ncalls;
+static bool is_split; /* this round */
 
 /* --- Planted faults --- */
 
@@ -144,7 +156,7 @@ static void plan_independent(int rank, bool is_write)
 
 static void plan_collective(enum kind kind)
 {
-    uint64_t count = 1 + rng_below(&rng, COLLECTIVES_MAX);
+    uint64_t count = is_split ? 1 : 1 + rng_below(&rng, COLLECTIVES_MAX);
     size_t share = REGION / COLLECTIVES_MAX;
 
     for (size_t i = 0; i < count; i++) {
@@ -158,12 +170,23 @@ static void plan_collective(enum kind kind)
     }
 }
 
+static MPI_File handle_of(enum kind kind)
+{
+    return kind == READ_SAME ? shared : file;
+}
+
 static void start(enum kind kind, const struct call *call, MPI_Request *request)
 {
     MPI_Offset at = (MPI_Offset)call->offset;
     int length = (int)call->length;
 
-    if (kind == READS)
+    if (is_split && kind == WRITE_ALL)
+        OK(MPI_File_write_at_all_begin(file, at, call->memory, length,
+                                       MPI_BYTE));
+    else if (is_split)
+        OK(MPI_File_read_at_all_begin(handle_of(kind), at, call->memory, length,
+                                      MPI_BYTE));
+    else if (kind == READS)
         OK(MPI_File_iread_at(file, at, call->memory, length, MPI_BYTE,
                              request));
     else if (kind == WRITES || kind == REFUSED)
@@ -173,8 +196,8 @@ static void start(enum kind kind, const struct call *call, MPI_Request *request)
         OK(MPI_File_iwrite_at_all(file, at, call->memory, length, MPI_BYTE,
                                   request));
     else
-        OK(MPI_File_iread_at_all(kind == READ_ALL ? file : shared, at,
-                                 call->memory, length, MPI_BYTE, request));
+        OK(MPI_File_iread_at_all(handle_of(kind), at, call->memory, length,
+                                 MPI_BYTE, request));
 }
 
 static bool is_write(enum kind kind)
@@ -182,10 +205,16 @@ static bool is_write(enum kind kind)
     return kind == WRITES || kind == WRITE_ALL;
 }
 
+static bool is_collective(enum kind kind)
+{
+    return kind == READ_ALL || kind == WRITE_ALL || kind == READ_SAME;
+}
+
 static void start_all(enum kind kind)
 {
     ncalls = 0;
-    if (kind == READ_ALL || kind == WRITE_ALL || kind == READ_SAME)
+    is_split = is_collective(kind) && rng_chance(&rng, 35);
+    if (is_collective(kind))
         plan_collective(kind);
     else
         for (int rank = 0; rank < test.size; rank++)
@@ -235,6 +264,32 @@ static void stand_still(unsigned ms)
     CHECK(waitpid(child, &status, 0) == child && status == 0);
 }
 
+/* Read in a child of fork. Bytes that are being written may be old or new. */
+static bool can_read(enum kind kind)
+{
+    size_t at = calls[0].offset, length = length_there(&calls[0]);
+
+    alarm(120);
+    return MPI_File_read_at(handle_of(kind), (MPI_Offset)at, seen, (int)length,
+                            MPI_BYTE, MPI_STATUS_IGNORE) == MPI_SUCCESS &&
+           (is_write(kind) || memcmp(seen, image + at, length) == 0);
+}
+
+static void fork_readers(enum kind kind)
+{
+    pid_t children[CHILDREN];
+    int status;
+
+    for (int i = 0; i < CHILDREN; i++) {
+        children[i] = fork();
+        CHECK(children[i] >= 0);
+        if (children[i] == 0)
+            _exit(!can_read(kind));
+    }
+    for (int i = 0; i < CHILDREN; i++)
+        CHECK(waitpid(children[i], &status, 0) == children[i] && status == 0);
+}
+
 static void interrupt(enum kind kind)
 {
     uint64_t how = rng_below(&rng, 20),
@@ -247,6 +302,8 @@ static void interrupt(enum kind kind)
         stand_still(20);
     else if (how < 5)
         OK(MPI_File_get_size(file, &size));
+    else if (how < (is_collective(kind) ? 14 : 7))
+        fork_readers(kind);
     /* A planted fault must fail a comparison, and not outlast a pause. */
     if (how % 2 == 0 && getenv("PLANT") == NULL)
         compute(kind);
@@ -288,7 +345,12 @@ static void end_all(enum kind kind)
     uint64_t how = rng_below(&rng, kind == WRITES || kind == REFUSED ? 6 : 3);
     int code, index, flag;
 
-    if (how >= 3) {
+    if (is_split) { /* the address counts for nothing */
+        code = kind == WRITE_ALL
+                   ? MPI_File_write_at_all_end(file, seen, statuses)
+                   : MPI_File_read_at_all_end(handle_of(kind), seen, statuses);
+        check_call(kind, 0, code, statuses);
+    } else if (how >= 3) {
         free_all(how == 3);
     } else if (how == 0 && kind != REFUSED) {
         OK(MPI_Waitall(ncalls, requests, statuses));
@@ -313,6 +375,32 @@ static void end_all(enum kind kind)
         CHECK(kind != WRITES || has_arrived(&calls[i]));
         free(calls[i].memory);
     }
+}
+
+/* Block until rank `first` has come. */
+static void meet(int first, bool is_barrier)
+{
+    if (is_barrier)
+        OK(MPI_Barrier(MPI_COMM_WORLD));
+    else if (test.rank != first)
+        OK(MPI_Recv(NULL, 0, MPI_BYTE, first, 0, MPI_COMM_WORLD,
+                    MPI_STATUS_IGNORE));
+    else
+        for (int i = 1; i < test.size; i++)
+            OK(MPI_Send(NULL, 0, MPI_BYTE, (first + i) % test.size, 0,
+                        MPI_COMM_WORLD));
+}
+
+static void end_beside_blocked_peers(enum kind kind)
+{
+    int first = (int)rng_below(&rng, (unsigned)test.size);
+    bool is_barrier = rng_chance(&rng, 50);
+
+    if (test.rank != first)
+        meet(first, is_barrier);
+    end_all(kind);
+    if (test.rank == first)
+        meet(first, is_barrier);
 }
 
 /* Check that a round of shared reads has taken its bytes from the servers once.
@@ -346,7 +434,11 @@ static void play(enum kind kind, const char *takeover)
     if (takeover != NULL)
         compute(kind);
     interrupt(kind);
-    end_all(kind);
+    if (is_collective(kind) && rng_chance(&rng, 50) &&
+        (kind != READ_SAME || is_split || is_multiple || STEPS_BLOCKED_RANKS))
+        end_beside_blocked_peers(kind);
+    else
+        end_all(kind);
     if (kind == READ_SAME && is_multiple)
         check_read_once();
     OK(MPI_Barrier(MPI_COMM_WORLD));

@@ -294,7 +294,7 @@ static void test_views_are_given_back(void)
                                           "native", MPI_INFO_NULL));
     OK(MPI_Type_indexed(2, blocks, starts, MPI_INT, &vector));
     OK(MPI_Type_commit(&vector));
-    FAILS(MPI_ERR_TYPE,
+    FAILS(ERR_DISPLACEMENTS,
           MPI_File_set_view(file, 0, MPI_INT, vector, "native", MPI_INFO_NULL));
     MPI_Type_free(&vector);
     OK(MPI_File_get_view(file, &disp, &etype, &filetype, datarep));
@@ -427,8 +427,8 @@ static void test_split_collectives(void)
 
     OK(MPI_File_write_at_all_begin(file, 4 * test.rank, &number, 1, MPI_INT));
     FAILS(MPI_ERR_ARG, MPI_File_write_all_begin(file, &back, 1, MPI_INT));
-    FAILS(MPI_ERR_ARG, MPI_File_write_at_all_end(file, &back, &status));
-    OK(MPI_File_write_at_all_end(file, &number, &status));
+    FAILS(MPI_ERR_ARG, MPI_File_read_at_all_end(file, &number, &status));
+    OK(MPI_File_write_at_all_end(file, &back, &status)); /* any address will do */
     MPI_Get_count(&status, MPI_INT, &count);
     CHECK(count == 1);
     FAILS(MPI_ERR_ARG, MPI_File_write_at_all_end(file, &number, &status));

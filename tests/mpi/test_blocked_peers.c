@@ -4,7 +4,7 @@
  *
  *     test_blocked_peers PREFIX romio|all
  *
- * With `romio`, only the accesses are made that ROMIO finishes: a local PREFIX under
+ * With `romio`, only the nonblocking accesses are made that ROMIO finishes: a local PREFIX under
  * MPICH shows that it does.
  */
 #include "mpi_test.h"
@@ -76,7 +76,20 @@ static void wait_around_meeting(MPI_Request *request, int first)
     OK(MPI_Barrier(MPI_COMM_WORLD));
 }
 
-static void write_and_read(const struct access *access, int first)
+static void split_around_meeting(MPI_File file, MPI_Offset at, int length,
+                                 int first)
+{
+    OK(MPI_File_write_at_all_begin(file, at, out, length, MPI_BYTE));
+    if (test.rank != first)
+        meet(first);
+    OK(MPI_File_write_at_all_end(file, out, MPI_STATUS_IGNORE));
+    if (test.rank == first)
+        meet(first);
+    OK(MPI_File_read_at_all(file, at, in, length, MPI_BYTE, MPI_STATUS_IGNORE));
+}
+
+static void write_and_read(const struct access *access, int first,
+                           bool is_split)
 {
     static int serial;
     MPI_File file = open_file(access->key, access->value);
@@ -87,10 +100,14 @@ static void write_and_read(const struct access *access, int first)
     serial++;
     for (int i = 0; i < length; i++)
         out[i] = (char)((at + i + serial) % 127);
-    OK(MPI_File_iwrite_at_all(file, at, out, length, MPI_BYTE, &request));
-    wait_around_meeting(&request, first);
-    OK(MPI_File_iread_at_all(file, at, in, length, MPI_BYTE, &request));
-    wait_around_meeting(&request, first);
+    if (is_split) {
+        split_around_meeting(file, at, length, first);
+    } else {
+        OK(MPI_File_iwrite_at_all(file, at, out, length, MPI_BYTE, &request));
+        wait_around_meeting(&request, first);
+        OK(MPI_File_iread_at_all(file, at, in, length, MPI_BYTE, &request));
+        wait_around_meeting(&request, first);
+    }
     CHECK(memcmp(in, out, (size_t)length) == 0);
     OK(MPI_File_close(&file));
 }
@@ -124,12 +141,13 @@ int main(int argc, char **argv)
     test_start(&argc, &argv);
     CHECK(argc == 3 && test.size > 1);
     for (size_t i = 0; i < sizeof(accesses) / sizeof(*accesses); i++) {
-        if (!accesses[i].is_romios && strcmp(argv[2], "all") != 0)
-            continue;
         if (test.rank == 0)
             fprintf(stderr, "%s\n", accesses[i].name);
-        write_and_read(&accesses[i], 0);
-        write_and_read(&accesses[i], 1);
+        write_and_read(&accesses[i], (int)i % 2, true);
+        if (!accesses[i].is_romios && strcmp(argv[2], "all") != 0)
+            continue;
+        write_and_read(&accesses[i], 0, false);
+        write_and_read(&accesses[i], 1, false);
     }
     test_no_rank_overtakes();
     return MPI_Finalize();

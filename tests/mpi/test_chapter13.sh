@@ -11,5 +11,3 @@ done
 mpi 2 "$top_builddir/tests/mpi/test_modes" "$files" || exit 1
 each "$top_builddir/tests/mpi/test_requests" "$files" \
     "${CAPSTAN_TEST_REQUESTS:-1500}"
-# Without the others, registering a representation is ours alone.
-OMPI_MCA_io=capstan mpi 2 "$top_builddir/tests/mpi/test_datarep" "$files"

@@ -2,11 +2,11 @@
 /*
  * Files whose last flush fails, for test_close.sh, below fault_preload.so:
  *
- *     test_close PREFIX handled|returned|fatal|forgotten
+ *     test_close PREFIX handled|synced|returned|fatal|forgotten
  *
  * The last word says what the program does about errors: a handler of its own
- * must hear of the class once on each rank; forgotten leaves the close to
- * MPI_Finalize.
+ * must hear of the class once on each rank; synced gets the error from a sync;
+ * forgotten leaves the close to MPI_Finalize.
  */
 #include "tests/mpi/fault_preload.h"
 #include "mpi_test.h"
@@ -55,8 +55,11 @@ int main(int argc, char **argv)
         OK(MPI_File_write_at(file, 0, &byte, 1, MPI_BYTE, MPI_STATUS_IGNORE));
     MPI_Barrier(MPI_COMM_WORLD);
     arm("full", ENOSPC);
+    if (strcmp(what, "synced") == 0)
+        FAILS(MPI_ERR_NO_SPACE, MPI_File_sync(file));
     if (strcmp(what, "forgotten") != 0)
         MPI_File_close(&file);
+    fputs("the program goes on\n", stderr);
     CHECK(strcmp(what, "fatal") != 0);
     CHECK(nheard == (strcmp(what, "handled") == 0));
     CHECK(nheard == 0 || heard == MPI_ERR_NO_SPACE);

@@ -59,6 +59,29 @@ static void check_form(MPI_Datatype type, const void *value, size_t size,
     OK(MPI_File_close(&file));
 }
 
+static void test_fortran_90_kinds(void)
+{
+    static const unsigned char quad[16] = {0x3f, 0xff, 0x80};
+    static const long double extended = 1.5L;
+    MPI_Datatype type;
+
+    OK(MPI_Type_create_f90_integer(4, &type));
+    check_form(type, &(short){0x0102}, 2, (unsigned char[]){1, 2}, 2);
+    OK(MPI_Type_create_f90_integer(15, &type));
+    check_form(type, &(long long){3}, 8, (unsigned char[]){[7] = 3}, 8);
+    OK(MPI_Type_create_f90_real(MPI_UNDEFINED, 100, &type));
+    check_form(type, &(double){-2}, 8, (unsigned char[8]){0xc0}, 8);
+    OK(MPI_Type_create_f90_complex(6, MPI_UNDEFINED, &type));
+    check_form(type, (float[]){1, -2}, 8,
+               (unsigned char[8]){0x3f, 0x80, 0, 0, 0xc0}, 8);
+#ifdef OPEN_MPI /* MPICH has no such kind */
+    OK(MPI_Type_create_f90_real(18, MPI_UNDEFINED, &type));
+    check_form(type, &extended, 10, quad, 16);
+#else
+    (void)quad, (void)extended;
+#endif
+}
+
 static void test_forms_are_the_standards(void)
 {
     static const struct {
@@ -237,7 +260,7 @@ static int own_read(void *user, MPI_Datatype type, int count, void *file,
     return type == MPI_INT ? MPI_SUCCESS : MPI_ERR_TYPE;
 }
 
-static void test_own_representations(bool is_alone)
+static void test_own_representations(void)
 {
     static int calls;
     MPI_File file = open_file("own");
@@ -250,12 +273,9 @@ static void test_own_representations(bool is_alone)
     long long raw = 0;
     MPI_Aint extent;
 
-    /* Other components of Open MPI are asked too, and may say no. */
-    CHECK(!is_alone || rc == MPI_SUCCESS);
-    if (is_alone)
-        FAILS(MPI_ERR_DUP_DATAREP,
-              MPI_Register_datarep("own", own_read, own_write, own_extent,
-                                   &calls));
+    OK(rc);
+    FAILS(MPI_ERR_DUP_DATAREP,
+          MPI_Register_datarep("own", own_read, own_write, own_extent, &calls));
     view(file, MPI_INT, MPI_INT, "own");
     OK(MPI_File_get_view(file, &disp, &etype, &type, name));
     CHECK(strcmp(name, "own") == 0);
@@ -277,14 +297,13 @@ static void test_own_representations(bool is_alone)
 
 int main(int argc, char **argv)
 {
-    const char *io = getenv("OMPI_MCA_io");
-
     test_start(&argc, &argv);
     test_forms_are_the_standards();
+    test_fortran_90_kinds();
     test_views_scale();
     test_structs_and_short_reads();
     test_what_does_not_fit_is_an_error();
-    test_own_representations(io != NULL && strcmp(io, "capstan") == 0);
+    test_own_representations();
     MPI_Finalize();
     return 0;
 }

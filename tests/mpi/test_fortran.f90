@@ -1,8 +1,22 @@
 ! SPDX-License-Identifier: BSD-3-Clause
 ! A Fortran program: views, collective, shared-pointer, nonblocking and split
 ! calls, sizes and statuses, through the same component.
+module heard_f08
+    use mpi_f08
+    implicit none
+    type(MPI_File) :: heard_file
+contains
+    subroutine hear(file, code)
+        type(MPI_File) :: file
+        integer :: code
+
+        heard_file = file
+    end subroutine hear
+end module heard_f08
+
 program test_fortran
     use mpi_f08
+    use heard_f08
     implicit none
     integer, parameter :: n = 100
     integer :: rank, size, ierror, i, count, mine(n), got(n), int_size, length
@@ -16,6 +30,7 @@ program test_fortran
     type(MPI_Status) :: status
     type(MPI_Request) :: request
     type(MPI_Datatype) :: column
+    type(MPI_Errhandler) :: handler
 
     call MPI_Init()
     call MPI_Comm_rank(MPI_COMM_WORLD, rank)
@@ -70,6 +85,10 @@ program test_fortran
     got = 0
     call MPI_File_read_at_all(file, at, got, n, MPI_INTEGER, status)
     call check(all(got == mine), 'write_ordered: data')
+    call MPI_File_create_errhandler(hear, handler)
+    call MPI_File_set_errhandler(file, handler)
+    call MPI_File_seek(file, -1_MPI_OFFSET_KIND, MPI_SEEK_CUR, ierror)
+    call check(heard_file == file, 'the handler got another file')
     call MPI_File_close(file)
     call MPI_Barrier(MPI_COMM_WORLD)
     if (rank == 0) call MPI_File_delete(path, MPI_INFO_NULL)

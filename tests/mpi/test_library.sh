@@ -21,8 +21,6 @@ done
 for engine in ompio ^ompio; do
     OMPI_MCA_io=$engine open_without_library
 done
-"$(dirname "$MPICC")/mpifort" -o "$work/fortran" "$src/test_fortran.f90" -J "$work" ||
-    fail "test_fortran.f90 does not build"
-run 2 "$work/fortran" capstan:/
+fortran "$(dirname "$MPICC")/mpifort"
 run 2 /usr/bin/python3 "$src/test_mpi4py.py" capstan:/
 run 2 /usr/bin/python3 "$src/test_h5py.py" capstan:/

@@ -131,7 +131,7 @@ static void test_only_readers_may_see_a_byte_twice(void)
     MPI_Type_vector(9, 2, 1, MPI_INT, &types[1]);
     for (int i = 0; i < 2; i++) {
         MPI_Type_commit(&types[i]);
-        FAILS(MPI_ERR_TYPE,
+        FAILS(ERR_DISPLACEMENTS,
               set_view(writer, MPI_INT, test.rank == 0 ? types[i] : MPI_INT));
         OK(set_view(reader, MPI_INT, types[i]));
         MPI_Type_free(&types[i]);

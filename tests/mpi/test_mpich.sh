@@ -71,9 +71,7 @@ blocked_peers romio
 run 3 "$work/blocked_peers" "$work/" romio
 
 if command -v gfortran >/dev/null; then
-    mpifort.mpich -o "$work/fortran" "$src/test_fortran.f90" -J "$work" ||
-        fail "test_fortran.f90 does not build"
-    run 2 "$work/fortran" capstan:/
+    fortran mpifort.mpich
 else
     echo "left out: Fortran (Debian: gfortran)"
 fi

@@ -24,6 +24,8 @@ build() {
         command -v gfortran >/dev/null && { cat "$work/log"; exit 1; }
         missing="$missing gfortran"
     }
+    [ -n "$missing" ] ||
+        "$mpifort" -o "$work/sections-program" "$src/test_sections.f90" -J "$work" || exit 1
     if pkg-config --exists pnetcdf 2>/dev/null; then
         # shellcheck disable=SC2046
         "$MPICC" -std=gnu11 -I"$src" "$src/test_pnetcdf.c" -o "$work/pnetcdf-program" \
@@ -43,6 +45,7 @@ build() {
 # run PREFIX REOPEN
 run() {
     [ ! -x "$work/fortran-program" ] || { each "$work/fortran-program" "$1"; ran=1; }
+    [ ! -x "$work/sections-program" ] || mpi 2 "$work/sections-program" "$1" || exit 1
     [ ! -x "$work/pnetcdf-program" ] || { each "$work/pnetcdf-program" "$1" "$2"; ran=1; }
     [ "$python" = none ] || { each "$python" "$src/test_h5py.py" "$1"; ran=1; }
 }

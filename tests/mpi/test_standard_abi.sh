@@ -25,6 +25,7 @@ for mpicc in mpicc_abi mpicc; do
     run 1 "$work/library" capstan:/ "$work/local"
     build mistakes "$src/test_mistakes.c"
     run 2 "$work/mistakes" capstan:/
+    blocked_peers all
     conform_beside_tools 3
 done
 exceptions "$bin/mpicxx"

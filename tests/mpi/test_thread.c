@@ -12,6 +12,9 @@
  */
 #include "patience.h"
 
+#include <dlfcn.h>
+#include <pthread.h>
+#include <sched.h>
 #include <signal.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -24,6 +27,7 @@
 struct mpi_test test;
 
 static unsigned char bytes[BYTES];
+static _Atomic bool is_read_enough;
 
 static void check_that_it_rests(void)
 {
@@ -81,6 +85,47 @@ static void fork_beside_writes(MPI_File file)
     }
 }
 
+static void *keep_reading(void *file)
+{
+    static unsigned char seen[BYTES];
+
+    while (!is_read_enough)
+        OK(MPI_File_read_at(file, 0, seen, BYTES, MPI_BYTE, MPI_STATUS_IGNORE));
+    return NULL;
+}
+
+/* The same while another thread of the program is in a call on the file. */
+static void fork_beside_a_reader(MPI_File file)
+{
+    pthread_t reader;
+    int status;
+
+    CHECK(pthread_create(&reader, NULL, keep_reading, file) == 0);
+    for (int i = 0; i < 5; i++) {
+        usleep(2000);
+        if (fork() == 0) {
+            alarm(120);
+            _exit(!can_only_read(file, false));
+        }
+        CHECK(wait(&status) > 0 && status == 0);
+    }
+    is_read_enough = true;
+    CHECK(pthread_join(reader, NULL) == 0);
+}
+
+/* TEST_CPUS is the number of CPUs that the process was started with. */
+static void check_its_cpus(const char *wanted)
+{
+    unsigned long long thread = 0;
+    cpu_set_t cpus;
+
+    CHECK(sched_getaffinity(0, sizeof(cpus), &cpus) == 0);
+    CHECK(CPU_COUNT(&cpus) == 1); /* OpenMP has bound the program */
+    CHECK(read_status("Pid: %llu", &thread));
+    CHECK(sched_getaffinity((pid_t)thread, sizeof(cpus), &cpus) == 0);
+    CHECK(CPU_COUNT(&cpus) == atoi(wanted));
+}
+
 static void read_many(MPI_File file)
 {
     static MPI_Request requests[MANY];
@@ -110,11 +155,14 @@ static void live(bool is_on)
                             MPI_STATUS_IGNORE));
     CHECK(!has_thread());
     fork_beside_writes(file);
+    fork_beside_a_reader(file);
     if (is_on) {
         read_many(file);
         check_that_it_rests();
     }
     CHECK(has_thread() == is_on);
+    if (getenv("TEST_CPUS") != NULL)
+        check_its_cpus(getenv("TEST_CPUS"));
     OK(MPI_File_iwrite_at(file, BYTES, bytes, BYTES, MPI_BYTE, &request));
     OK(MPI_Request_free(&request));
 }
@@ -157,6 +205,8 @@ int main(int argc, char **argv)
     const char *background = getenv("CAPSTAN_BACKGROUND");
     time_t begun;
 
+    if (getenv("TEST_CPUS") != NULL)
+        CHECK(dlopen("libgomp.so.1", RTLD_NOW | RTLD_LOCAL) != NULL);
     test_start(&argc, &argv);
     if (argc > 2)
         prefetch(argv[2]);

@@ -5,13 +5,15 @@
  *     test_write_behind capstan:/PREFIX SEED ROUNDS [CALL]
  *
  * All ranks draw the same rounds, and keep the whole file in memory. In a round each
- * rank makes small writes to its region, and then one of the calls that must drain.
- * Behind that call, a session of libcapstan must see the rank's whole region.
+ * rank makes small writes to its region through two handles, and then one of the calls
+ * that must drain. Behind it, a session of libcapstan must see the rank's whole region.
  *
  * With CALL, a drain is left out: in rounds of that call, transfers are reported as
  * done and never made. The test must then fail, and name the call.
  *
  * Without it, further tests follow: requests, memory, errors and forks.
+ *
+ * A CALL of `exit` or `exit_lost` only writes, and calls exit() without MPI_Finalize.
  */
 #include "patience.h"
 
@@ -33,7 +35,8 @@
 struct mpi_test test;
 
 static struct rng rng;
-static MPI_File file;
+static MPI_File file;  /* takes the call that must drain */
+static MPI_File other; /* a second handle, which takes some of the writes */
 static struct capstan_file *witness;
 static MPI_Info hint;
 static unsigned char image[RANKS_MAX * REGION], seen[REGION], buffer[2 * LARGE];
@@ -86,7 +89,8 @@ static void change(int rank, size_t offset, size_t length)
 }
 
 /* Write a range of the image from a buffer that is overwritten at once. */
-static void write_small(size_t offset, size_t length, bool is_strided)
+static void write_small(size_t offset, size_t length, bool is_strided,
+                        MPI_File to)
 {
     MPI_Datatype type;
     MPI_Status status;
@@ -96,7 +100,7 @@ static void write_small(size_t offset, size_t length, bool is_strided)
         buffer[i * (1 + is_strided)] = image[offset + i];
     OK(MPI_Type_vector((int)length, 1, 1 + is_strided, MPI_BYTE, &type));
     OK(MPI_Type_commit(&type));
-    OK(MPI_File_write_at(file, (MPI_Offset)offset, buffer, 1, type, &status));
+    OK(MPI_File_write_at(to, (MPI_Offset)offset, buffer, 1, type, &status));
     OK(MPI_Get_count(&status, type, &count));
     CHECK(count == 1);
     OK(MPI_Type_free(&type));
@@ -117,10 +121,11 @@ static void write_burst(int rank)
     while (count-- > 0) {
         size_t length = 1 + rng_below(&rng, limit);
         bool is_strided = length < 700 && rng_chance(&rng, 5);
+        MPI_File to = rng_chance(&rng, 30) ? other : file;
 
         change(rank, region_of(rank) + at, length);
         if (rank == test.rank)
-            write_small(region_of(rank) + at, length, is_strided);
+            write_small(region_of(rank) + at, length, is_strided, to);
         at = order == 2 ? rng_below(&rng, room)
                         : (at + length + order * rng_below(&rng, 100)) % room;
     }
@@ -295,7 +300,7 @@ static bool set_atomicity(void)
 
     OK(MPI_File_set_atomicity(file, 1));
     overwrite(3);
-    write_small(lasts[test.rank] + 1, 2, false);
+    write_small(lasts[test.rank] + 1, 2, false, file);
     is_right = has_arrived();
     OK(MPI_File_set_atomicity(file, 0));
     return is_right;
@@ -347,6 +352,7 @@ static void run_model(unsigned rounds)
     struct capstan_session *session;
 
     file = open_file(MPI_COMM_WORLD, "model", hint);
+    other = open_file(MPI_COMM_SELF, "model", hint);
     CHECK(capstan_session_open(NULL, &session) == 0);
     CHECK(capstan_file_open(session, strchr(test_path("model"), '/'),
                             CAPSTAN_OPEN_READ, NULL, &witness) == 0);
@@ -364,6 +370,7 @@ static void run_model(unsigned rounds)
         OK(MPI_Barrier(MPI_COMM_WORLD));
     }
     capstan_session_close(&session);
+    OK(MPI_File_close(&other));
     OK(MPI_File_close(&file));
 }
 
@@ -420,48 +427,35 @@ static void test_many_files_share_a_bound(void)
 static void test_a_lone_write_leaves(void)
 {
     MPI_File writer = open_file(MPI_COMM_SELF, "lone", hint);
-    MPI_File reader = open_file(MPI_COMM_SELF, "lone", MPI_INFO_NULL);
+    struct capstan_session *session;
 
-    for (MPI_Offset end = PIECE, size = 0; end <= 3 * PIECE; end += PIECE) {
-        write_piece(writer, (size_t)size);
+    CHECK(capstan_session_open(NULL, &session) == 0);
+    CHECK(capstan_file_open(session, strchr(test_path("lone"), '/'),
+                            CAPSTAN_OPEN_READ, NULL, &witness) == 0);
+    for (uint64_t end = PIECE, size = 0; end <= 3 * PIECE; end += PIECE) {
+        write_piece(writer, size);
         for (time_t begun = time(NULL); size < end;) {
             be_patient(begun, "a write does not leave in the background");
-            OK(MPI_File_get_size(reader, &size));
+            CHECK(capstan_file_size(witness, &size) == 0);
         }
         usleep(30000); /* its batch is freed */
     }
-    OK(MPI_File_close(&reader));
+    capstan_session_close(&session);
     OK(MPI_File_close(&writer));
-}
-
-/* Run in a child: 0 if it reads the first piece, 1 if it is told to sync. */
-static int read_in_child(MPI_File inherited)
-{
-    char text[MPI_MAX_ERROR_STRING];
-    int status, length, rc;
-    pid_t child = fork();
-
-    if (child == 0) {
-        rc = MPI_File_read_at(inherited, 0, seen, PIECE, MPI_BYTE,
-                              MPI_STATUS_IGNORE);
-        if (rc == MPI_SUCCESS)
-            _exit(memcmp(seen, image, PIECE) == 0 ? 0 : 2);
-        MPI_Error_string(rc, text, &length);
-        _exit(strstr(text, "call MPI_File_sync before fork") != NULL ? 1 : 2);
-    }
-    CHECK(waitpid(child, &status, 0) == child && WIFEXITED(status));
-    return WEXITSTATUS(status);
 }
 
 static void test_a_child_reads_nothing_stale(void)
 {
     MPI_File forked = open_file(MPI_COMM_SELF, "forked", hint);
+    int status;
 
     memset(image, 'f', PIECE);
     write_piece(forked, 0);
-    CHECK(read_in_child(forked) <= 1);
-    OK(MPI_File_sync(forked));
-    CHECK(read_in_child(forked) == 0);
+    if (fork() == 0)
+        _exit(MPI_File_read_at(forked, 0, seen, PIECE, MPI_BYTE,
+                               MPI_STATUS_IGNORE) != MPI_SUCCESS ||
+              memcmp(seen, image, PIECE) != 0);
+    CHECK(wait(&status) > 0 && status == 0);
     OK(MPI_File_close(&forked));
 }
 
@@ -520,6 +514,22 @@ static void test_an_error_stays(void)
     CHECK(is_handled);
 }
 
+static MPI_File unclosed;
+
+static void write_last_piece(void)
+{
+    write_piece(unclosed, PIECE);
+}
+
+static void write_and_exit(bool is_lost)
+{
+    unclosed = open_file(MPI_COMM_SELF, "exit", hint);
+    memset(image, 'e', 2 * PIECE);
+    atexit(write_last_piece); /* it runs after Capstan's handler */
+    write_piece(unclosed, is_lost ? (size_t)1 << 62 : 0);
+    exit(0);
+}
+
 int main(int argc, char **argv)
 {
     const char *background = getenv("CAPSTAN_BACKGROUND");
@@ -532,6 +542,8 @@ int main(int argc, char **argv)
         printf("seed %s, %d ranks\n", argv[2], test.size);
     OK(MPI_Info_create(&hint));
     OK(MPI_Info_set(hint, "capstan_write_behind", "true"));
+    if (planted != NULL && strncmp(planted, "exit", 4) == 0)
+        write_and_exit(strcmp(planted, "exit_lost") == 0);
     run_model((unsigned)atoi(argv[3]));
     if (planted == NULL)
         test_an_error_stays();

@@ -22,6 +22,7 @@
 #include <dlfcn.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 /* NULL under another version of Open MPI, which may keep this library loaded. */
 FACE_EXPORT const struct multifile_ops *mca_io_capstan_component_multifile_4;
@@ -128,6 +129,35 @@ static int register_datarep(const char *name,
                                 .state = state});
 }
 
+static int accept_datarep(const char *name,
+                          MPI_Datarep_conversion_function *read_fn,
+                          MPI_Datarep_conversion_function *write_fn,
+                          MPI_Datarep_extent_function *extent_fn, void *state)
+{
+    return OMPI_SUCCESS;
+}
+
+/*
+ * MPI_Register_datarep fails if any component refuses, and OMPIO and ROMIO refuse
+ * all conversions. So they are not asked, and refuse a view with the name instead.
+ * Open MPI has loaded all components before it opens one.
+ */
+static int open_component(void)
+{
+    mca_base_component_list_item_t *item;
+
+    OPAL_LIST_FOREACH(item, &ompi_io_base_framework.framework_components,
+                      mca_base_component_list_item_t)
+    {
+        const char *name = item->cli_component->mca_component_name;
+
+        if (strcmp(name, "ompio") == 0 || strncmp(name, "romio", 5) == 0)
+            ((compat_component *)item->cli_component)->io_register_datarep =
+                accept_datarep;
+    }
+    return OMPI_SUCCESS;
+}
+
 static int delete_query(const char *path, opal_info_t *info,
                         struct mca_io_base_delete_t **data_out,
                         bool *usable_out, int *priority_out)
@@ -161,6 +191,7 @@ FACE_EXPORT compat_component mca_io_capstan_component = {
             .mca_component_minor_version = 1,
             .mca_component_release_version = 0,
             .mca_register_component_params = register_parameters,
+            .mca_open_component = open_component,
             .mca_close_component = close_component,
         },
     .io_data = {.param_field = MCA_BASE_METADATA_PARAM_CHECKPOINT},

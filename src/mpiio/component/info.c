@@ -64,6 +64,7 @@ static compat_info_text hear(opal_infosubscriber_t *subscriber,
         face->adio->hints = tried;
     else
         value = refuse(face, key, value);
+    face_behind_check(face);
     pthread_mutex_unlock(&face->lock);
     return value;
 }

@@ -19,6 +19,7 @@
 #include "ompi/errhandler/errhandler.h"
 #include "ompi/file/file.h"
 #include "ompi/info/info.h"
+#include "ompi/mca/io/base/base.h"
 #include "ompi/mca/io/io.h"
 #include "ompi/mca/mca.h"
 #include "ompi/proc/proc.h"

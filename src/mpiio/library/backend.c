@@ -371,15 +371,15 @@ static const struct backend backend = {
     .files_end = handles + HANDLES_MAX,
     .calls = {[CALL_File_get_type_extent_c] = (call_fn *)face_get_type_extent,
               COUNT_CALLS(COUNTED) FILE_CALLS(CHECKED) OTHER_CALLS(OTHER)
-                  MPICH_CALLS(OTHER)},
+                  BINDING_CALLS(OTHER)},
     .check = check,
     .raise = raise_error,
     .multifile = &face_multifile,
 };
 
-FACE_EXPORT backend_fn capstan_mpi_backend_3;
+FACE_EXPORT backend_fn capstan_mpi_backend_4;
 
-const struct backend *capstan_mpi_backend_3(void)
+const struct backend *capstan_mpi_backend_4(void)
 {
     const char *verbose = PARAMETER("verbose"), *cluster = PARAMETER("cluster");
     const char *prefix = PARAMETER("posix_prefix");

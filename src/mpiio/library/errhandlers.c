@@ -9,7 +9,7 @@
  * A handler may throw an exception of C++: no lock is held while it runs.
  *
  * Possible failure modes are: a handler's function was not recorded, for want of
- * memory, or because Open MPI's Fortran and C++ make them past us. The MPI then
+ * memory, or because Open MPI's C++ bindings make it past us. The MPI then
  * calls it for a file of its own, and the handler gets that file's handle.
  */
 #include "library.h"
@@ -19,6 +19,14 @@
 
 #define CXX_KIND_FILE 1 /* of MPICH's MPIR_Call_errhandler_function() */
 
+#ifdef MPI_ABI_VERSION
+#define HANDLER_FROM_FORTRAN PMPI_Errhandler_fromint
+#define FILE_TO_FORTRAN PMPI_File_toint
+#else
+#define HANDLER_FROM_FORTRAN PMPI_Errhandler_f2c
+#define FILE_TO_FORTRAN PMPI_File_c2f
+#endif
+
 /* How to call a handler. Without any function it is not known. */
 struct callback {
     MPI_Errhandler handler;
@@ -26,6 +34,7 @@ struct callback {
     handler_of_cxx_fn *cxx_caller; /* if set, it calls function */
     handler_with_state_fn *function_with_state;
     void *state;
+    handler_of_fortran_fn *function_of_fortran;
 };
 
 /* Guards the callbacks, the files' handlers, and that of MPI_FILE_NULL. */
@@ -117,6 +126,21 @@ int library_File_create_errhandler(NEXT(File_create_errhandler),
     return code;
 }
 
+void library_mpi_file_create_errhandler_(create_in_fortran_fn *next,
+                                         handler_of_fortran_fn *function,
+                                         int *handler_out, int *code_out)
+{
+    int code = MPI_ERR_UNSUPPORTED_OPERATION;
+
+    if (next != NULL)
+        next(function, handler_out, &code);
+    if (code == MPI_SUCCESS)
+        record((struct callback){.handler = HANDLER_FROM_FORTRAN(*handler_out),
+                                 .function_of_fortran = function});
+    if (code_out != NULL)
+        *code_out = code;
+}
+
 int library_MPIX_File_create_errhandler_x(create_with_state_fn *next,
                                           handler_with_state_fn *function,
                                           void (*destroy)(void *), void *state,
@@ -197,6 +221,8 @@ static int call(const struct callback *callback, MPI_File fh, int code)
 
     if (callback->function_with_state != NULL) {
         callback->function_with_state(fh, code, callback->state);
+    } else if (callback->function_of_fortran != NULL) {
+        callback->function_of_fortran(&(int){FILE_TO_FORTRAN(fh)}, &code);
     } else if (callback->cxx_caller != NULL) {
         callback->cxx_caller(CXX_KIND_FILE, &fh, &code, callback->function);
     } else if (callback->function != NULL) {

@@ -61,6 +61,16 @@ int library_File_create_errhandler(NEXT(File_create_errhandler),
                                    MPI_File_errhandler_function *function,
                                    MPI_Errhandler *handler_out);
 
+/* Fortran's handles are integers, also in mpi_f08, where `code_out` may be NULL. */
+typedef void handler_of_fortran_fn(int *file, int *code);
+typedef void create_in_fortran_fn(handler_of_fortran_fn *function,
+                                  int *handler_out, int *code_out);
+void library_mpi_file_create_errhandler_(create_in_fortran_fn *next,
+                                         handler_of_fortran_fn *function,
+                                         int *handler_out, int *code_out);
+#define library_mpi_file_create_errhandler_f08_                                \
+    library_mpi_file_create_errhandler_
+
 /* How MPICH 5 calls a handler of C++ or Fortran, and how MPICH 4 calls one of C++. */
 typedef void handler_with_state_fn(MPI_File fh, int code, void *state);
 typedef void handler_of_cxx_fn(int kind, void *handle, int *code,
