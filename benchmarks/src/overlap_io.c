@@ -3,18 +3,22 @@
  * The program of benchmarks/overlap: how much of a nonblocking access is hidden
  * behind a step that calls no MPI?
  *
- *     overlap_io FILE WAY single|multiple MIB
+ *     overlap_io FILE WAY single|multiple MIB CORES
  *
- * Each rank moves MIB with a wait at once, and again with a sleep of three times
- * that before the wait. Rank 0 prints both times inside MPI, of the slowest rank.
+ * Each rank moves MIB with a wait at once, and again with a step of three times
+ * that before the wait. With CORES 0 the step is a sleep. Otherwise the rank is bound
+ * to so many CPUs, and computes for that much processor time. Rank 0 prints what both
+ * accesses cost the slowest rank: its time inside MPI, and the delay of its computation.
  *
  * Possible failures: MPI's, which end the job.
  */
 #include <mpi.h>
+#include <sched.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #define CALLS_MAX 512
@@ -34,7 +38,7 @@ static const struct way {
     {0},
 };
 
-static int rank, total;
+static int rank, total, cores;
 static char *memory;
 
 static void start(MPI_File file, const struct way *way, int i,
@@ -53,6 +57,43 @@ static void start(MPI_File file, const struct way *way, int i,
             file, at, part, size, MPI_BYTE, request);
 }
 
+/* Keep the first `cores` CPUs. @return false: there are fewer. */
+static bool bind_rank(void)
+{
+    cpu_set_t cpus;
+
+    if (sched_getaffinity(0, sizeof(cpus), &cpus) != 0)
+        return false;
+    for (size_t cpu = CPU_SETSIZE; cpu-- > 0 && CPU_COUNT(&cpus) > cores;)
+        CPU_CLR(cpu, &cpus);
+    return CPU_COUNT(&cpus) == cores &&
+           sched_setaffinity(0, sizeof(cpus), &cpus) == 0;
+}
+
+static double processor_s(void)
+{
+    struct timespec now;
+
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &now);
+    return (double)now.tv_sec + (double)now.tv_nsec / 1e9;
+}
+
+/* @return the time that the step would have taken without the access. */
+static double take_step(double step_s)
+{
+    double begun_s = cores > 0 ? processor_s() : MPI_Wtime();
+    volatile double x = 0.3;
+
+    if (cores == 0) {
+        usleep((useconds_t)(step_s * 1e6));
+        return MPI_Wtime() - begun_s;
+    }
+    while (processor_s() - begun_s < step_s)
+        for (int i = 0; i < 20000; i++)
+            x = 3.9 * x * (1 - x);
+    return processor_s() - begun_s;
+}
+
 static double seconds_inside(MPI_File file, const struct way *way,
                              double step_s)
 {
@@ -63,9 +104,7 @@ static double seconds_inside(MPI_File file, const struct way *way,
     took_s = -MPI_Wtime();
     for (int i = 0; i < way->ncalls; i++)
         start(file, way, i, &requests[i]);
-    took_s += MPI_Wtime();
-    usleep((useconds_t)(step_s * 1e6));
-    took_s -= MPI_Wtime();
+    took_s -= take_step(step_s);
     MPI_Waitall(way->ncalls, requests, MPI_STATUSES_IGNORE);
     took_s += MPI_Wtime();
     MPI_Allreduce(MPI_IN_PLACE, &took_s, 1, MPI_DOUBLE, MPI_MAX,
@@ -80,13 +119,18 @@ int main(int argc, char **argv)
     MPI_File file;
     int level;
 
-    while (argc == 5 && way->name != NULL && strcmp(way->name, argv[2]) != 0)
+    while (argc == 6 && way->name != NULL && strcmp(way->name, argv[2]) != 0)
         way++;
-    total = argc == 5 && atoi(argv[4]) < 2048 ? atoi(argv[4]) << 20 : 0;
+    total = argc == 6 && atoi(argv[4]) < 2048 ? atoi(argv[4]) << 20 : 0;
     if (way->name == NULL || total <= 0 ||
         (memory = malloc((size_t)total)) == NULL) {
-        fputs("usage: overlap_io FILE WAY single|multiple MIB\n", stderr);
+        fputs("usage: overlap_io FILE WAY single|multiple MIB CORES\n", stderr);
         return 2;
+    }
+    cores = atoi(argv[5]);
+    if (cores != 0 && !bind_rank()) {
+        fprintf(stderr, "overlap_io: cannot bind the rank to %d CPUs\n", cores);
+        return 1;
     }
     memset(memory, 1, (size_t)total);
     MPI_Init_thread(&argc, &argv,
