@@ -140,6 +140,29 @@ static void test_only_readers_may_see_a_byte_twice(void)
     OK(MPI_File_close(&writer));
 }
 
+/* A displacement is negative, goes back, or lies within the block before it. */
+static void test_bad_displacements_have_the_mpis_class(void)
+{
+    MPI_File writer = open_file(CREATE), reader = open_file(MPI_MODE_RDONLY);
+    int places[][2] = {{-2, 2}, {3, 0}, {0, 1}};
+
+    for (int i = 0; i < 6; i++) {
+        bool overlaps = i / 2 == 2;
+        MPI_Datatype type, etype;
+
+        MPI_Type_indexed(2, (int[]){overlaps ? 3 : 1, 1}, places[i / 2],
+                         MPI_INT, &type);
+        MPI_Type_commit(&type);
+        etype = i % 2 ? type : MPI_INT;
+        FAILS(ERR_DISPLACEMENTS, set_view(writer, etype, type));
+        FAILS(overlaps ? MPI_SUCCESS : ERR_DISPLACEMENTS,
+              set_view(reader, etype, type));
+        MPI_Type_free(&type);
+    }
+    OK(MPI_File_close(&reader));
+    OK(MPI_File_close(&writer));
+}
+
 static void test_types_must_be_committed(void)
 {
     MPI_File file = open_file(CREATE);
@@ -189,6 +212,7 @@ int main(int argc, char **argv)
     test_results_need_a_place();
     test_null_on_one_rank_fails_all();
     test_only_readers_may_see_a_byte_twice();
+    test_bad_displacements_have_the_mpis_class();
     test_types_must_be_committed();
     test_a_handler_may_change_the_code();
     return MPI_Finalize();
