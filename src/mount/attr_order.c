@@ -49,10 +49,10 @@ static void unlock_slot(struct attr_order *order, const struct attr_slot *slot)
     pthread_mutex_unlock(&order->locks[index % ATTR_ORDER_LOCKS]);
 }
 
-static void void_rivals(struct attr_slot *slot, struct fuse_session *fuse)
+static void invalidate_attrs(struct attr_slot *slot, struct fuse_session *fuse)
 {
     fuse_lowlevel_notify_inval_inode(fuse, slot->ino, -1, 0);
-    slot->has_rivals = false;
+    slot->has_stale = false;
 }
 
 bool attr_order_admit(struct attr_order *order, struct fuse_session *fuse,
@@ -72,17 +72,17 @@ bool attr_order_admit(struct attr_order *order, struct fuse_session *fuse,
         return false;
     }
     if (is_changed)
-        *slot = (struct attr_slot){.ino = stat->ino,
-                                   .digest = digest,
-                                   .uid = stat->uid,
-                                   .nlink = is_known ? slot->nlink : 0,
-                                   .change = ++order->nchanges,
-                                   .has_rivals =
-                                       is_known || reply == ATTR_FOR_OPEN};
+        *slot =
+            (struct attr_slot){.ino = stat->ino,
+                               .digest = digest,
+                               .uid = stat->uid,
+                               .nlink = is_known ? slot->nlink : 0,
+                               .change = ++order->nchanges,
+                               .has_stale = is_known || reply == ATTR_FOR_OPEN};
     if (slot->nlink > stat->nlink)
         slot->nlink = stat->nlink;
-    if (slot->has_rivals && !is_needed)
-        void_rivals(slot, fuse);
+    if (slot->has_stale && !is_needed)
+        invalidate_attrs(slot, fuse);
     else if (reply != ATTR_FOR_OPEN)
         slot->nlink = stat->nlink;
     unlock_slot(order, slot);
@@ -94,8 +94,8 @@ void attr_order_open(struct attr_order *order, struct fuse_session *fuse,
 {
     struct attr_slot *slot = lock_slot(order, ino);
 
-    if (slot->ino == ino && slot->has_rivals)
-        void_rivals(slot, fuse);
+    if (slot->ino == ino && slot->has_stale)
+        invalidate_attrs(slot, fuse);
     unlock_slot(order, slot);
 }
 

@@ -43,8 +43,7 @@ struct attr_order {
         uint32_t uid;    /* the owner among them */
         uint32_t nlink;  /* as the kernel counts, or less */
         uint64_t change; /* by nchanges, when the digest was set */
-        bool
-            has_rivals; /* replies with an earlier digest may be on their way */
+        bool has_stale;  /* older replies may be on their way */
     } *slots;
 };
 

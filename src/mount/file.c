@@ -10,7 +10,7 @@
  * Possible failure modes are the library's; a read beyond the end is short.
  */
 #include "mount/channel.h"
-#include "mount/lock.h"
+#include "mount/lock_ops.h"
 #include "mount/open.h"
 #include "mount/read.h"
 #include "mount/set_id.h"

@@ -35,7 +35,7 @@ struct leases {
     const struct capstan_options *options;
     pthread_t thread;
     /* The thread's. */
-    struct locked_files locked;   /* with its session */
+    struct lock_leases locked;    /* with its session */
     struct lock_request *granted; /* they wait for their files' versions */
     struct capstan_lease_call *open_call;
     uint64_t open_ns; /* when to name the open files again */
@@ -113,7 +113,7 @@ static bool take_arrived(struct leases *leases, uint64_t until_ns)
     if (arrived != NULL)
         need_session(leases);
     DL_FOREACH_SAFE (arrived, request, next)
-        locked_add(&leases->locked, request);
+        lock_leases_add(&leases->locked, request);
     return end_ns == 0 ||
            (leases->locked.files != NULL && clock_now(clock_real()) < end_ns);
 }
@@ -177,7 +177,7 @@ static void *serve(void *ctx)
     while (take_arrived(leases, until_ns)) {
         bool has_calls = false;
 
-        until_ns = locked_step(&leases->locked, &has_calls);
+        until_ns = lock_leases_step(&leases->locked, &has_calls);
         end_grants(leases, clock_now(clock_real()));
         name_open_files(leases, clock_now(clock_real()));
         if (leases->open_ns < until_ns)
@@ -188,7 +188,7 @@ static void *serve(void *ctx)
         }
     }
     end_grants(leases, UINT64_MAX);
-    locked_fini(&leases->locked);
+    lock_leases_fini(&leases->locked);
     capstan_lease_call_cancel(&leases->open_call);
     capstan_session_close(&leases->locked.session);
     return NULL;

@@ -11,7 +11,7 @@
 #ifndef CAPSTAN_MOUNT_LEASES_H
 #define CAPSTAN_MOUNT_LEASES_H
 
-#include "mount/locked.h"
+#include "mount/lock_leases.h"
 
 /** Start the thread, and set fs->leases. @param options  borrowed.
  *  @return 0, -ENOMEM or -EAGAIN. */

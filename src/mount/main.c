@@ -176,16 +176,16 @@ static int serve(struct mount_options *given, struct fuse_fs *fs, int ready)
 {
     struct capstan_options options = {given->cluster, given->timeout_ms};
     struct fuse_session *fuse;
-    struct capstan_session *keeper;
+    struct capstan_session *listener;
     struct recalls *recalls = NULL;
     struct thread_pool *pool;
     int rc = EXIT_FAILURE;
 
-    if (join_cluster(&options, fs, &keeper) != 0)
+    if (join_cluster(&options, fs, &listener) != 0)
         return rc;
     fuse = new_session(given, fs);
     if (fuse == NULL)
-        goto end_keeper;
+        goto end_listener;
     if (channel_mount(fuse, given->point) != 0)
         goto end_session;
     point_device(given->point, given->device);
@@ -201,7 +201,7 @@ static int serve(struct mount_options *given, struct fuse_fs *fs, int ready)
         fs->behind = behind_create(fs, &options);
     if (fs->reads == NULL || fs->pages == NULL ||
         (fs->is_close_to_open && fs->behind == NULL) ||
-        leases_start(fs, &options) != 0 || recalls_start(&keeper, &recalls) != 0) {
+        leases_start(fs, &options) != 0 || recalls_start(&listener, &recalls) != 0) {
         fail("mount", strerror(ENOMEM));
         goto end_mount;
     }
@@ -220,8 +220,8 @@ end_mount:
     fuse_session_unmount(fuse);
 end_session:
     fuse_session_destroy(fuse);
-end_keeper:
-    capstan_session_close(&keeper);
+end_listener:
+    capstan_session_close(&listener);
     return rc;
 }
 

@@ -22,7 +22,7 @@
 #include "server/limits.h"
 #include "server/notify.h"
 #include "server/process/follower.h"
-#include "server/process/keeper.h"
+#include "server/process/child.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -243,9 +243,9 @@ static void attend(struct follower_thread *self, const sigset_t *signals)
     const struct cluster_server *server =
         cluster_server(host->cluster, host->name);
     const struct timespec second = {1, 0};
-    struct keeper keeper = {.file = self->follower.map.file,
+    struct srv_child keeper = {.file = self->follower.map.file,
                             .server = host->name};
-    struct keeper coder = {
+    struct srv_child coder = {
         .file = keeper.file, .server = keeper.server, .is_coder = true};
     int number;
 
@@ -256,11 +256,11 @@ static void attend(struct follower_thread *self, const sigset_t *signals)
     start_following(self);
     notify_ready();
     while ((number = sigtimedwait(signals, NULL, &second)) < 0) {
-        keeper_tend(&keeper, atomic_load(&host->upkeep));
-        keeper_tend(&coder, host->has_slices ? UPKEEP_BEGUN : 0);
+        srv_child_supervise(&keeper, atomic_load(&host->upkeep));
+        srv_child_supervise(&coder, host->has_slices ? UPKEEP_BEGUN : 0);
     }
-    keeper_tend(&keeper, 0);
-    keeper_tend(&coder, 0);
+    srv_child_supervise(&keeper, 0);
+    srv_child_supervise(&coder, 0);
     log_info("stopping: %s", strsignal(number));
     stop_following(self);
 }

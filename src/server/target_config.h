@@ -37,8 +37,8 @@ struct srv_target_config {
     const atomic_uint *etcd_state;      /* or NULL */
     const atomic_uint *etcd_outages;    /* as in struct host; or NULL */
     const atomic_bool *is_file_ignored; /* the same */
-    atomic_uint *upkeep;       /* that sum, or NULL: process/keeper.h */
-    const struct clock *clock; /* borrowed */
+    atomic_uint *upkeep;                /* that sum, or NULL: process/child.h */
+    const struct clock *clock;          /* borrowed */
     const struct net_driver *net;
     const struct obj_driver *objects;
     const struct kv_driver *names;

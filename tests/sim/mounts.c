@@ -12,7 +12,7 @@
 
 static struct {
     struct capstan_grants *grants;
-    unsigned keeper;
+    unsigned listener;
 } mounts[SIM_CLIENTS_MAX];
 static const struct sim_cluster *world;
 static unsigned nmounts, nstale;
@@ -31,7 +31,7 @@ static void adopt(struct capstan_session *session)
 }
 
 void mounts_add(struct sim_cluster *sim, unsigned first, unsigned count,
-                unsigned keeper, size_t cache_bytes)
+                unsigned listener, size_t cache_bytes)
 {
     if (capstan_grants_create(cache_bytes, &mounts[nmounts].grants) != 0)
         abort();
@@ -39,17 +39,17 @@ void mounts_add(struct sim_cluster *sim, unsigned first, unsigned count,
     is_stopping = false;
     for (unsigned i = first; i < first + count; i++)
         adopt(sim->clients[i]);
-    adopt(sim->clients[keeper]);
-    capstan_session_keep_grants(sim->clients[keeper], -1);
-    mounts[nmounts++].keeper = keeper;
-    program_start(sim, keeper, keep);
+    adopt(sim->clients[listener]);
+    capstan_session_keep_grants(sim->clients[listener], -1);
+    mounts[nmounts++].listener = listener;
+    program_start(sim, listener, keep);
 }
 
 void mounts_stop(void)
 {
     is_stopping = true;
     for (unsigned i = 0; i < nmounts; i++)
-        program_join(mounts[i].keeper);
+        program_join(mounts[i].listener);
 }
 
 unsigned mounts_free(void)

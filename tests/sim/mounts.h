@@ -13,11 +13,11 @@
 
 #include "sim/programs.h"
 
-/** Make a mount of `count` new clients from `first` on, and run its keeper on another. */
+/** Make a mount of `count` new clients from `first` on, and run its listener on another. */
 void mounts_add(struct sim_cluster *sim, unsigned first, unsigned count,
-                unsigned keeper, size_t cache_bytes);
+                unsigned listener, size_t cache_bytes);
 
-/** End the keepers. */
+/** End the listeners. */
 void mounts_stop(void);
 
 /** Free the caches, after sim_fini(). @return how often one was found stale. */

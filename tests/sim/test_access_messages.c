@@ -100,7 +100,7 @@ static int ask(uint16_t opcode, const union proto_req *req, uint32_t user)
 }
 
 /* Targets that do not keep the name or inode answer ESTALE. */
-static int ask_keeper(uint16_t opcode, const union proto_req *req)
+static int ask_home(uint16_t opcode, const union proto_req *req)
 {
     int rc = -ESTALE;
 
@@ -277,7 +277,7 @@ static unsigned inline_bytes(const char *path, uint8_t may, bool is_checked)
     union proto_req req = {.getattr = {hand_finds(path), 100, may, stated}};
     unsigned bytes;
 
-    ask_keeper(PROTO_OP_getattr, &req);
+    ask_home(PROTO_OP_getattr, &req);
     bytes = hand.rep.getattr.data.len;
     req.lookup = (struct proto_req_lookup){
         ino_of("/open"),
@@ -285,7 +285,7 @@ static unsigned inline_bytes(const char *path, uint8_t may, bool is_checked)
         100,
         may,
         stated};
-    ask_keeper(PROTO_OP_lookup, &req);
+    ask_home(PROTO_OP_lookup, &req);
     return bytes + hand.rep.lookup.data.len;
 }
 
@@ -381,11 +381,11 @@ static void test_users_make_no_devices(void)
                                        .text = {(const uint8_t *)"disk", 4},
                                        .type = INODE_BLOCK,
                                        .mode = 0666};
-    CU_ASSERT_EQUAL(ask_keeper(PROTO_OP_make, &req), -EPERM);
+    CU_ASSERT_EQUAL(ask_home(PROTO_OP_make, &req), -EPERM);
     req.make.type = INODE_CHAR;
-    CU_ASSERT_EQUAL(ask_keeper(PROTO_OP_make, &req), -EPERM);
+    CU_ASSERT_EQUAL(ask_home(PROTO_OP_make, &req), -EPERM);
     req.make.type = INODE_FIFO;
-    CU_ASSERT_EQUAL(ask_keeper(PROTO_OP_make, &req), 0);
+    CU_ASSERT_EQUAL(ask_home(PROTO_OP_make, &req), 0);
     hand_close();
     stop();
 }
@@ -401,7 +401,7 @@ static void test_users_make_no_set_gid_programs_of_other_groups(void)
     req.create = (struct proto_req_create){.parent = hand_finds("/open"),
                                            .text = {(const uint8_t *)"sh", 2},
                                            .mode = 02755};
-    CU_ASSERT_EQUAL(ask_keeper(PROTO_OP_create, &req), 0);
+    CU_ASSERT_EQUAL(ask_home(PROTO_OP_create, &req), 0);
     CU_ASSERT_EQUAL(hand.rep.create.inode.gid, OWNER);
     CU_ASSERT_EQUAL(hand.rep.create.inode.mode, 0755);
     hand_close();
@@ -419,7 +419,7 @@ static void test_a_repeated_request_brings_back_no_old_rights(void)
         req.mkdir = (struct proto_req_mkdir){.parent = hand_finds("/open"),
                                              .text = {(const uint8_t *)"d", 1},
                                              .mode = 0700};
-        CU_ASSERT_EQUAL(ask_keeper(PROTO_OP_mkdir, &req), 0);
+        CU_ASSERT_EQUAL(ask_home(PROTO_OP_mkdir, &req), 0);
         CU_ASSERT_EQUAL(hand.rep.mkdir.inode.uid, round == 0 ? OTHER : OWNER);
         hand_close();
         give("/open/d", 0700);
@@ -469,14 +469,14 @@ static void test_only_its_owner_moves_a_file(void)
     for (uint8_t what = 0; what <= PROTO_FETCH_PUT_BACK; what++) {
         req.fetch_step = (struct proto_req_fetch_step){
             .ino = stat.ino, .turn = 1, .what = what};
-        CU_ASSERT_EQUAL(ask_keeper(PROTO_OP_fetch_step, &req), -EPERM);
+        CU_ASSERT_EQUAL(ask_home(PROTO_OP_fetch_step, &req), -EPERM);
     }
     for (uint8_t mark = 0; mark < PROTO_MARK_NOTHING; mark++) {
         req.obj_state = (struct proto_req_obj_state){stat.ino, mark, 2, 0};
-        CU_ASSERT_EQUAL(ask_keeper(PROTO_OP_obj_state, &req), -EACCES);
+        CU_ASSERT_EQUAL(ask_home(PROTO_OP_obj_state, &req), -EACCES);
     }
     req.write = (struct proto_req_write){.ino = stat.ino, .turn = 1};
-    CU_ASSERT_EQUAL(ask_keeper(PROTO_OP_write, &req), -EACCES);
+    CU_ASSERT_EQUAL(ask_home(PROTO_OP_write, &req), -EACCES);
     CU_ASSERT_EQUAL(capstan_fetch_write(fetch, "abcdef", 6), 0);
     CU_ASSERT_EQUAL(capstan_fetch_end(&fetch, NULL), 0);
 

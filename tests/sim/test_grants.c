@@ -5,7 +5,7 @@
  * Two mounts and a plain client work on *counters*: sizes, owners, attributes and names
  * that only ever go up, with one writer at a time. A read must not give less than any
  * client had seen or written when it began. Seeds differ in lost messages, stopped
- * keepers, kills, takeovers, timeouts and the sizes of the tables. Planted faults must
+ * listeners, kills, takeovers, timeouts and the sizes of the tables. Planted faults must
  * be found.
  *
  *     test_grants [SEED [COUNT]]
@@ -22,9 +22,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define WORKERS 4u /* 0 and 1 are one mount, 2 another, 3 none */
-#define KEEPER 4u  /* and the next */
-#define SETS 2u    /* of counters */
+#define WORKERS 4u  /* 0 and 1 are one mount, 2 another, 3 none */
+#define LISTENER 4u /* and the next */
+#define SETS 2u     /* of counters */
 #define STEPS 250u
 #define STRIPE 4096u
 #define GROWTH 1500u /* bytes for each count of a size */
@@ -407,7 +407,7 @@ static void make_trouble(void)
 
     switch (rng_below(&sim.rng, 6)) {
     case 0:
-        program_stall(KEEPER + (unsigned)rng_below(&sim.rng, 2),
+        program_stall(LISTENER + (unsigned)rng_below(&sim.rng, 2),
                       rng_below(&sim.rng, 3 * NS_PER_SEC));
         break;
     case 1:
@@ -443,8 +443,8 @@ static bool run_seed(void)
                  .duplicate_percent = is_rough ? 2 : 0,
                  .reorder_percent = is_rough ? 5 : 0,
                  .stripe_size = STRIPE});
-    mounts_add(&sim, 0, 2, KEEPER, seed % 7 == 0 ? 3000 : 1 << 20);
-    mounts_add(&sim, 2, 1, KEEPER + 1, 1 << 20);
+    mounts_add(&sim, 0, 2, LISTENER, seed % 7 == 0 ? 3000 : 1 << 20);
+    mounts_add(&sim, 2, 1, LISTENER + 1, 1 << 20);
     for (unsigned i = 0; i < SETS * KINDS; i++)
         make_counter(i);
     for (unsigned i = 0; i < WORKERS; i++) {

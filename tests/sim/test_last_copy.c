@@ -247,7 +247,7 @@ static void check_coded(const struct kept_file *file)
 }
 
 /* Check the round's last run, or a new one, or both. */
-static void judge_runs(void)
+static void verify_runs(void)
 {
     uint64_t which = draw(4);
 
@@ -531,7 +531,7 @@ static void run_seed(uint64_t seed)
             round_lost();
         ec_scrub();
         settle();
-        judge_runs();
+        verify_runs();
         judge();
     }
     finish();

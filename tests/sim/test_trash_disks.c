@@ -153,7 +153,7 @@ static int read_all(const char *path)
     return rc;
 }
 
-static void judge_live(struct slot *slot)
+static void verify_live(struct slot *slot)
 {
     size_t size = 0;
 
@@ -378,7 +378,7 @@ static void take_step(void)
     else
         faults[draw(sizeof(faults) / sizeof(*faults))]();
     for (struct slot *slot = run.slots; slot < run.slots + NAMES; slot++)
-        judge_live(slot);
+        verify_live(slot);
 }
 
 static bool run_seed(uint64_t seed)

@@ -165,7 +165,7 @@ static unsigned count_walked(const struct walked *walked, uint64_t ino,
     return count;
 }
 
-static void judge_file(const struct file *file, uint64_t began_ns)
+static void verify_file(const struct file *file, uint64_t began_ns)
 {
     uint64_t ino = file->ino, now = run.sim.clock.now_ns;
     bool is_purge = run.walked.options.action == CAPSTAN_TRASH_PURGE;
@@ -331,7 +331,7 @@ static void take_step(void)
     look(&run.after);
     take_true_times(&run.after, began_ns);
     for (unsigned i = 1; i <= run.nfiles; i++)
-        judge_file(&run.files[i], began_ns);
+        verify_file(&run.files[i], began_ns);
     run.before = run.after;
 }
 

@@ -318,7 +318,7 @@ struct stopping {
     uint64_t files; /* that could not be read */
 };
 
-static int judge_file(void *ctx, const struct capstan_ec_file *file)
+static int count_unreadable(void *ctx, const struct capstan_ec_file *file)
 {
     struct stopping *stopping = ctx;
     unsigned missing = ec_count_missing(&stopping->targets, file), stopped = 0;
@@ -338,7 +338,7 @@ static int judge_file(void *ctx, const struct capstan_ec_file *file)
     return 0;
 }
 
-int ec_judge_stop(struct capstan_session *session,
+int ec_check_stop(struct capstan_session *session,
                   const struct safety_stop *stop, bool is_restart,
                   struct safety *safety)
 {
@@ -348,7 +348,7 @@ int ec_judge_stop(struct capstan_session *session,
 
     if (rc == 0 && stopping.targets.map->nslice_targets > 0 &&
         safety->count < SAFETY_REASONS_MAX) {
-        if (ec_list_all(session, CAPSTAN_EC_ALL, &totals, judge_file,
+        if (ec_list_all(session, CAPSTAN_EC_ALL, &totals, count_unreadable,
                         &stopping) != 0)
             snprintf(safety->reasons[safety->count++], COPIES_TEXT_MAX,
                      "the coded files are not known: %.400s",

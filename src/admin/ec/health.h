@@ -49,7 +49,7 @@ void ec_health_add(struct json *json, const struct ec_health *health);
  * @param is_restart  ignore files for which no wait would change that.
  * @return 0 or -ENOMEM.
  */
-int ec_judge_stop(struct capstan_session *session,
+int ec_check_stop(struct capstan_session *session,
                   const struct safety_stop *stop, bool is_restart,
                   struct safety *safety);
 

@@ -146,8 +146,8 @@ static bool is_superseded(const struct ec_targets *targets,
 }
 
 /* Return a slice target's next state: lost if long away, active if back. */
-static enum slice_state judge(struct look *look,
-                              const struct cluster_target *target)
+static enum slice_state next_state(struct look *look,
+                                   const struct cluster_target *target)
 {
     uint64_t seconds = seconds_away(look, target->id);
 
@@ -168,14 +168,14 @@ static enum slice_state judge(struct look *look,
     return target->slice_state;
 }
 
-static void judge_all(struct look *look)
+static void update_states(struct look *look)
 {
     const struct cluster *map = look->targets.map;
     bool has_lost = false;
 
     for (unsigned i = 0; i < map->nslice_targets; i++) {
         const struct cluster_target *target = &map->slice_targets[i];
-        enum slice_state next = judge(look, target);
+        enum slice_state next = next_state(look, target);
 
         has_lost |= next == SLICE_LOST;
         if (next != target->slice_state &&
@@ -203,7 +203,7 @@ void slices_look(struct capstan_session *session,
     if (rc == 0 && absences->since_ns != NULL &&
         shared_map_read(&look.map) == 0 &&
         ec_targets_ask(session, &look.targets) == 0)
-        judge_all(&look);
+        update_states(&look);
     else
         slices_forget(absences);
     ec_targets_fini(&look.targets);

@@ -4,7 +4,7 @@
  * (slices.c), scrub, scan for quotas, and erasure coding (coder.c).
  *
  * One process does all but the coding, `capstan upkeep run` (keeper.c). The
- * server that serves the first target starts it (server/process/keeper.h), so
+ * server that serves the first target starts it (server/process/child.h), so
  * it moves with that target. Settings and progress are records there
  * (capstan/upkeep.h). Every step is safe if a second keeper does it too, as
  * after a failover.

@@ -47,9 +47,9 @@ static int send_repair(struct check *check, uint16_t target,
 }
 
 static struct proto_bytes text_of(const struct check *check,
-                                  const struct thing *thing)
+                                  const struct scan_item *item)
 {
-    const char *text = check->texts + thing->text;
+    const char *text = check->texts + item->text;
 
     return (struct proto_bytes){(const uint8_t *)text, (uint32_t)strlen(text)};
 }
@@ -64,7 +64,7 @@ static int lost_and_found(struct check *check, uint64_t *dir_out)
 }
 
 /* A name for what has none; then the inode hears how many it has. */
-static int rename_lost(struct check *check, const struct thing *inode)
+static int rename_lost(struct check *check, const struct scan_item *inode)
 {
     struct capstan_session *session = check->session;
     char text[32];
@@ -94,10 +94,10 @@ static int rename_lost(struct check *check, const struct thing *inode)
 }
 
 /* Its owner is not known: it becomes the caller's. */
-static int revive_directory(struct check *check, const struct thing *dir)
+static int revive_directory(struct check *check, const struct scan_item *dir)
 {
     size_t n;
-    const struct thing *entry = cli_check_find(check, 'e', dir->a, &n);
+    const struct scan_item *entry = cli_check_find(check, 'e', dir->a, &n);
     const struct proto_req_repair req = {.what = PROTO_REPAIR_DIRECTORY,
                                          .a = dir->a,
                                          .b = entry != NULL ? entry->a : INO_ROOT,
@@ -107,7 +107,7 @@ static int revive_directory(struct check *check, const struct thing *dir)
     return rc == 0 && entry == NULL ? rename_lost(check, dir) : rc;
 }
 
-static int free_stray(struct check *check, const struct thing *object)
+static int free_stray(struct check *check, const struct scan_item *object)
 {
     struct cli_call call = {.target = object->target,
                             .opcode = PROTO_OP_obj_destroy,
@@ -119,7 +119,7 @@ static int free_stray(struct check *check, const struct thing *object)
 }
 
 /* A slice whose home cannot read its file's record is no stray. */
-static int free_stray_slice(struct check *check, const struct thing *slice)
+static int free_stray_slice(struct check *check, const struct scan_item *slice)
 {
     struct capstan_ec_file file;
 
@@ -131,22 +131,22 @@ static int free_stray_slice(struct check *check, const struct thing *slice)
 /* @return 0: it is right now; else it is not. */
 static int repair(struct check *check, const struct suspect *suspect)
 {
-    const struct thing *thing = &suspect->thing;
-    struct proto_req_repair req = {.a = thing->a, .b = thing->b};
+    const struct scan_item *item = &suspect->item;
+    struct proto_req_repair req = {.a = item->a, .b = item->b};
 
     switch (suspect->kind) {
     case CAPSTAN_PROBLEM_DANGLING:
         req.what = PROTO_REPAIR_ENTRY;
-        req.text = text_of(check, thing);
+        req.text = text_of(check, item);
         break;
     case CAPSTAN_PROBLEM_LOST:
-        return rename_lost(check, thing);
+        return rename_lost(check, item);
     case CAPSTAN_PROBLEM_DIRECTORY:
-        return revive_directory(check, thing);
+        return revive_directory(check, item);
     case CAPSTAN_PROBLEM_STRAY:
-        return free_stray(check, thing);
+        return free_stray(check, item);
     case CAPSTAN_PROBLEM_STRAY_SLICE:
-        return free_stray_slice(check, thing);
+        return free_stray_slice(check, item);
     case CAPSTAN_PROBLEM_NLINK:
         req.what = PROTO_REPAIR_NLINK;
         req.n = (uint32_t)suspect->wanted;
@@ -163,19 +163,19 @@ static int repair(struct check *check, const struct suspect *suspect)
         break;
     case CAPSTAN_PROBLEM_LOCKED:
         req.what = PROTO_REPAIR_LOCK;
-        req.text = text_of(check, thing);
+        req.text = text_of(check, item);
         break;
     case CAPSTAN_PROBLEM_SLICE:
-        return capstan_ec_replace(check->session, thing->b, true);
+        return capstan_ec_replace(check->session, item->b, true);
     case CAPSTAN_PROBLEM_SEALING:
-        return capstan_seal(check->session, thing->a);
+        return capstan_seal(check->session, item->a);
     case CAPSTAN_PROBLEM_UNSEALED:
     case CAPSTAN_PROBLEM_LEFTOVER:
-        return cli_tier_repair(check->session, thing->a);
+        return cli_tier_repair(check->session, item->a);
     default:
         return -ENOTSUP;
     }
-    return send_repair(check, thing->target, &req);
+    return send_repair(check, item->target, &req);
 }
 
 /*
@@ -193,10 +193,10 @@ static const struct {
 static int suspect_order(const void *one, const void *two)
 {
     const struct suspect *a = one, *b = two;
-    const uint64_t x[] = {a->kind,    a->thing.target, a->thing.a,
-                          a->thing.b, a->thing.n,      a->wanted};
-    const uint64_t y[] = {b->kind,    b->thing.target, b->thing.a,
-                          b->thing.b, b->thing.n,      b->wanted};
+    const uint64_t x[] = {a->kind,   a->item.target, a->item.a,
+                          a->item.b, a->item.n,      a->wanted};
+    const uint64_t y[] = {b->kind,   b->item.target, b->item.a,
+                          b->item.b, b->item.n,      b->wanted};
 
     for (size_t i = 0; i < sizeof(x) / sizeof(x[0]); i++)
         if (x[i] != y[i])
@@ -249,25 +249,25 @@ static bool prepend(struct told *told, const char *name)
 }
 
 /* From the file up to the root, or to an inode without a name. */
-static void find_path(const struct check *check, const struct thing *thing,
+static void find_path(const struct check *check, const struct scan_item *item,
                       struct told *told)
 {
-    uint64_t ino = thing->a;
+    uint64_t ino = item->a;
     char number[32];
     size_t n;
 
     told->path = told->room + sizeof(told->room) - 1;
-    if (thing->kind == 'e' || thing->kind == 'p')
-        prepend(told, check->texts + thing->text);
-    else if (thing->kind == 'm' || thing->kind == 'o' ||
+    if (item->kind == 'e' || item->kind == 'p')
+        prepend(told, check->texts + item->text);
+    else if (item->kind == 'm' || item->kind == 'o' ||
              (!cli_check_has(check, 'a', ino) && !cli_check_has(check, 'e', ino) &&
-              thing->kind != KIND_PARENT) ||
+              item->kind != KIND_PARENT) ||
              cli_check_has(check, 'o', ino))
         return;
-    while (ino != INO_ROOT && (thing = cli_check_find(check, 'e', ino, &n)) != NULL) {
-        if (!prepend(told, check->texts + thing->text))
+    while (ino != INO_ROOT && (item = cli_check_find(check, 'e', ino, &n)) != NULL) {
+        if (!prepend(told, check->texts + item->text))
             return;
-        ino = thing->a;
+        ino = item->a;
     }
     snprintf(number, sizeof(number), "lost+found/#%016llx", (unsigned long long)ino);
     if (ino != INO_ROOT)
@@ -278,20 +278,20 @@ static void find_path(const struct check *check, const struct thing *thing,
 
 static void tell(struct check *check, const struct suspect *suspect)
 {
-    const struct thing *thing = &suspect->thing;
-    bool is_entry = thing->kind == 'e' || thing->kind == 'p';
+    const struct scan_item *item = &suspect->item;
+    bool is_entry = item->kind == 'e' || item->kind == 'p';
     struct told told = {.room = ""};
 
     told.problem = (struct capstan_problem){
         .kind = suspect->kind,
         .name = kinds[suspect->kind].name,
         .prose = kinds[suspect->kind].prose,
-        .target = thing->target,
-        .ino = thing->kind == 'p' ? 0 : number_of(thing),
-        .dir = is_entry ? thing->a : 0,
-        .text = check->texts + thing->text,
+        .target = item->target,
+        .ino = item->kind == 'p' ? 0 : number_of(item),
+        .dir = is_entry ? item->a : 0,
+        .text = check->texts + item->text,
     };
-    find_path(check, thing, &told);
+    find_path(check, item, &told);
     if (check->options->is_repair)
         told.problem.is_repaired = repair(check, suspect) == 0;
     check->counts.problems++;
@@ -368,7 +368,7 @@ int capstan_check_with(struct capstan_session *session,
     rc = run(&check);
     free(check.suspects);
     free(check.before);
-    free(check.things);
+    free(check.items);
     free(check.texts);
     if (rc == -ENOMEM)
         return cli_fail(session, rc, "check");

@@ -22,19 +22,19 @@ static int keep(struct check *check, uint16_t target,
                 const struct proto_check *record)
 {
     size_t len = record->text.len;
-    struct thing *thing;
-    int rc = mem_reserve(&check->things, &check->room, check->nthings + 1,
-                         sizeof(*check->things));
+    struct scan_item *item;
+    int rc = mem_reserve(&check->items, &check->room, check->nitems + 1,
+                         sizeof(*check->items));
 
     if (rc == 0)
         rc = mem_reserve(&check->texts, &check->texts_room,
                          check->texts_len + len + 1, 1);
     if (rc != 0)
         return rc;
-    thing = &check->things[check->nthings++];
-    *thing = (struct thing){record->kind, record->type,    record->state,
-                            target,       record->n,       record->a,
-                            record->b,    check->texts_len};
+    item = &check->items[check->nitems++];
+    *item = (struct scan_item){record->kind, record->type,    record->state,
+                               target,       record->n,       record->a,
+                               record->b,    check->texts_len};
     if (len > 0)
         memcpy(check->texts + check->texts_len, record->text.data, len);
     check->texts[check->texts_len + len] = '\0';
@@ -86,7 +86,7 @@ static int collect_kind(struct check *check, uint8_t kind)
         if (cli_call(session, &call, cli_deadline(session)) != 0)
             return cli_call_fail(session, &call, "check");
         if (check->options->progress != NULL)
-            check->options->progress(check->options->ctx, check->nthings);
+            check->options->progress(check->options->ctx, check->nitems);
     }
     return 0;
 }
@@ -119,7 +119,7 @@ static int collect(struct check *check)
     const struct cluster *cluster = check->session->cluster;
     int rc = 0;
 
-    check->nthings = check->texts_len = 0;
+    check->nitems = check->texts_len = 0;
     for (unsigned i = 0; rc == 0 && i < cluster->ntargets; i++) {
         check->target = cluster->target_ids[i];
         for (const char *kind = "eafmpo"; rc == 0 && *kind != '\0'; kind++)
@@ -140,7 +140,7 @@ static int collect(struct check *check)
 
 static int order(const void *a, const void *b)
 {
-    const struct thing *x = a, *y = b;
+    const struct scan_item *x = a, *y = b;
     uint64_t m = number_of(x), n = number_of(y);
 
     if (x->kind != y->kind)
@@ -148,27 +148,27 @@ static int order(const void *a, const void *b)
     return m < n ? -1 : m > n;
 }
 
-const struct thing *cli_check_find(const struct check *check, uint8_t kind,
-                                   uint64_t number, size_t *n_out)
+const struct scan_item *cli_check_find(const struct check *check, uint8_t kind,
+                                       uint64_t number, size_t *n_out)
 {
     size_t low = 0, high = check->nsorted, middle;
-    const struct thing *thing;
+    const struct scan_item *item;
 
     while (low < high) {
         middle = low + (high - low) / 2;
-        thing = &check->things[middle];
-        if (thing->kind < kind ||
-            (thing->kind == kind && number_of(thing) < number))
+        item = &check->items[middle];
+        if (item->kind < kind ||
+            (item->kind == kind && number_of(item) < number))
             low = middle + 1;
         else
             high = middle;
     }
     for (*n_out = 0; low + *n_out < check->nsorted; ++*n_out) {
-        thing = &check->things[low + *n_out];
-        if (thing->kind != kind || number_of(thing) != number)
+        item = &check->items[low + *n_out];
+        if (item->kind != kind || number_of(item) != number)
             break;
     }
-    return *n_out > 0 ? &check->things[low] : NULL;
+    return *n_out > 0 ? &check->items[low] : NULL;
 }
 
 bool cli_check_has(const struct check *check, uint8_t kind, uint64_t number)
@@ -180,9 +180,9 @@ bool cli_check_has(const struct check *check, uint8_t kind, uint64_t number)
 
 static void sort(struct check *check)
 {
-    if (check->nthings > 0)
-        qsort(check->things, check->nthings, sizeof(*check->things), order);
-    check->nsorted = check->nthings;
+    if (check->nitems > 0)
+        qsort(check->items, check->nitems, sizeof(*check->items), order);
+    check->nsorted = check->nitems;
 }
 
 /*
@@ -194,7 +194,7 @@ static void sort(struct check *check)
 static bool has_object(const struct check *check, uint64_t ino, uint32_t target)
 {
     size_t n;
-    const struct thing *object =
+    const struct scan_item *object =
         cli_check_find(check, PROTO_CHECK_OBJECT, ino, &n);
 
     while (n > 0 && object[n - 1].target != target)
@@ -238,7 +238,7 @@ static int collect_unlisted(struct check *check, uint16_t home)
 }
 
 /* A lost object has its former size, or none. */
-static int probe(struct check *check, struct thing *columns, unsigned n,
+static int probe(struct check *check, struct scan_item *columns, unsigned n,
                  struct cli_call *calls)
 {
     struct capstan_session *session = check->session;
@@ -271,19 +271,19 @@ static int find_lost_objects(struct check *check)
     int rc = calls != NULL ? 0 : -ENOMEM;
 
     for (unsigned i = 0; rc == 0 && i < cluster->ntargets; i++) {
-        size_t at = check->nthings, kept = at;
+        size_t at = check->nitems, kept = at;
 
         rc = collect_unlisted(check, cluster->target_ids[i]);
-        for (size_t k = at; rc == 0 && k < check->nthings; k += PROBES)
-            rc = probe(check, &check->things[k],
-                       check->nthings - k < PROBES
-                           ? (unsigned)(check->nthings - k)
-                           : PROBES,
-                       calls);
-        for (; at < check->nthings; at++)
-            if (check->things[at].state != 0)
-                check->things[kept++] = check->things[at];
-        check->nthings = kept;
+        for (size_t k = at; rc == 0 && k < check->nitems; k += PROBES)
+            rc =
+                probe(check, &check->items[k],
+                      check->nitems - k < PROBES ? (unsigned)(check->nitems - k)
+                                                 : PROBES,
+                      calls);
+        for (; at < check->nitems; at++)
+            if (check->items[at].state != 0)
+                check->items[kept++] = check->items[at];
+        check->nitems = kept;
     }
     free(calls);
     return rc;
@@ -297,12 +297,12 @@ static int find_lost_objects(struct check *check)
 static bool own_slice(struct check *check, const struct capstan_slice *slice)
 {
     size_t n;
-    const struct thing *found =
+    const struct scan_item *found =
         cli_check_find(check, KIND_SLICE, slice->object, &n);
 
     for (; n > 0; n--, found++)
         if (found->target == slice->target) {
-            check->things[found - check->things].n = 1;
+            check->items[found - check->items].n = 1;
             return found->state == 0 && slice->state != CAPSTAN_SLICE_LOST;
         }
     return false;
@@ -350,17 +350,17 @@ static int find_missing_slices(struct check *check)
  */
 
 static void suspect(struct check *check, enum capstan_problem_kind kind,
-                    const struct thing *thing, uint64_t wanted)
+                    const struct scan_item *item, uint64_t wanted)
 {
     if (check->rc == 0)
         check->rc = mem_reserve(&check->suspects, &check->suspects_room,
                                 check->nsuspects + 1, sizeof(*check->suspects));
     if (check->rc == 0)
         check->suspects[check->nsuspects++] =
-            (struct suspect){kind, *thing, wanted};
+            (struct suspect){kind, *item, wanted};
 }
 
-static void judge_entry(struct check *check, const struct thing *entry)
+static void examine_entry(struct check *check, const struct scan_item *entry)
 {
     check->counts.entries++;
     if (!cli_check_has(check, 'a', entry->b) &&
@@ -369,7 +369,7 @@ static void judge_entry(struct check *check, const struct thing *entry)
 }
 
 /* Its home and its columns are asked now; one that is gone by now is right. */
-static void judge_sealed(struct check *check, const struct thing *inode)
+static void examine_sealed(struct check *check, const struct scan_item *inode)
 {
     struct cli_verdict verdict;
     int rc = check->rc != 0
@@ -382,16 +382,17 @@ static void judge_sealed(struct check *check, const struct thing *inode)
         check->rc = rc;
 }
 
-static void judge_inode(struct check *check, const struct thing *inode)
+static void examine_inode(struct check *check, const struct scan_item *inode)
 {
     size_t names;
-    const struct thing *entry = cli_check_find(check, 'e', inode->a, &names);
+    const struct scan_item *entry =
+        cli_check_find(check, 'e', inode->a, &names);
 
     check->counts.inodes++;
     if (inode->state == PROTO_CHECK_LAYOUT)
         suspect(check, CAPSTAN_PROBLEM_LAYOUT, inode, 0);
     if (inode->state == PROTO_CHECK_SEALED && inode->n > 0)
-        judge_sealed(check, inode);
+        examine_sealed(check, inode);
     if (inode->a == INO_ROOT)
         return;
     if (names == 0 && !cli_check_has(check, 'o', inode->a))
@@ -425,17 +426,17 @@ static int tally_order(const void *a, const void *b)
 static int make_tallies(const struct check *check, struct tally **tallies_out,
                         size_t *n_out)
 {
-    struct tally *tallies = mem_calloc(check->nthings + 1, sizeof(*tallies));
+    struct tally *tallies = mem_calloc(check->nitems + 1, sizeof(*tallies));
     size_t i, n = 0, used = 0;
 
     if (tallies == NULL)
         return -ENOMEM;
-    for (i = 0; i < check->nthings; i++) {
-        const struct thing *thing = &check->things[i];
+    for (i = 0; i < check->nitems; i++) {
+        const struct scan_item *item = &check->items[i];
 
-        if (thing->kind == 'e')
-            tallies[n++] = (struct tally){thing->a, thing->target, 1,
-                                          thing->type == INODE_DIR};
+        if (item->kind == 'e')
+            tallies[n++] = (struct tally){item->a, item->target, 1,
+                                          item->type == INODE_DIR};
     }
     qsort(tallies, n, sizeof(*tallies), tally_order);
     for (i = 0; i < n; i++) {
@@ -469,8 +470,8 @@ static int find_lost_directories(struct check *check,
     return rc;
 }
 
-static void judge_dir(struct check *check, const struct thing *dir,
-                      const struct tally *tallies, size_t ntallies)
+static void examine_dir(struct check *check, const struct scan_item *dir,
+                        const struct tally *tallies, size_t ntallies)
 {
     struct tally key = {.dir = dir->a, .target = dir->target};
     const struct tally *tally =
@@ -486,7 +487,7 @@ static void judge_dir(struct check *check, const struct thing *dir,
 
 /* Objects are listed when all records are: so those of a file that was removed
  * meanwhile have an orphan, or are gone. */
-static void judge_object(struct check *check, const struct thing *object)
+static void examine_object(struct check *check, const struct scan_item *object)
 {
     if (object->state == PROTO_CHECK_SUMS)
         suspect(check, CAPSTAN_PROBLEM_SUMS, object, 0);
@@ -505,58 +506,57 @@ static void judge_object(struct check *check, const struct thing *object)
         suspect(check, CAPSTAN_PROBLEM_STRAY, object, 0);
 }
 
-static void judge_thing(struct check *check, const struct thing *thing,
-                        const struct tally *tallies, size_t ntallies)
+static void examine_item(struct check *check, const struct scan_item *item,
+                         const struct tally *tallies, size_t ntallies)
 {
-    if (thing->state == PROTO_CHECK_DAMAGED) {
-        suspect(check, CAPSTAN_PROBLEM_DAMAGED, thing, 0);
+    if (item->state == PROTO_CHECK_DAMAGED) {
+        suspect(check, CAPSTAN_PROBLEM_DAMAGED, item, 0);
         return;
     }
-    switch (thing->kind) {
+    switch (item->kind) {
     case 'e':
-        judge_entry(check, thing);
+        examine_entry(check, item);
         break;
     case 'a':
-        judge_inode(check, thing);
+        examine_inode(check, item);
         break;
     case 'f':
-        judge_dir(check, thing, tallies, ntallies);
+        examine_dir(check, item, tallies, ntallies);
         break;
     case 'm':
-        suspect(check, CAPSTAN_PROBLEM_UNSETTLED, thing, 0);
+        suspect(check, CAPSTAN_PROBLEM_UNSETTLED, item, 0);
         break;
     case 'p':
-        if (!cli_check_has(check, 'm', thing->b))
-            suspect(check, CAPSTAN_PROBLEM_LOCKED, thing, 0);
+        if (!cli_check_has(check, 'm', item->b))
+            suspect(check, CAPSTAN_PROBLEM_LOCKED, item, 0);
         break;
     case 'o': /* one that is held open has its inode */
-        if (!cli_check_has(check, 'a', thing->a))
-            suspect(check, CAPSTAN_PROBLEM_ORPHAN, thing, 0);
+        if (!cli_check_has(check, 'a', item->a))
+            suspect(check, CAPSTAN_PROBLEM_ORPHAN, item, 0);
         break;
     case PROTO_CHECK_OBJECT:
     case KIND_UNLISTED:
-        judge_object(check, thing);
+        examine_object(check, item);
         break;
     case KIND_SLICE:
-        if (thing->n == 0 && thing->a != 0 &&
-            !cli_check_has(check, 'o', thing->a))
-            suspect(check, CAPSTAN_PROBLEM_STRAY_SLICE, thing, 0);
+        if (item->n == 0 && item->a != 0 && !cli_check_has(check, 'o', item->a))
+            suspect(check, CAPSTAN_PROBLEM_STRAY_SLICE, item, 0);
         break;
     case KIND_SILENT:
         suspect(check, CAPSTAN_PROBLEM_SILENT,
-                &(struct thing){.kind = KIND_SILENT,
-                                .target = thing->target,
-                                .text = thing->text},
+                &(struct scan_item){.kind = KIND_SILENT,
+                                    .target = item->target,
+                                    .text = item->text},
                 0);
         break;
     case KIND_MISSING:
-        suspect(check, CAPSTAN_PROBLEM_SLICE, thing, 0);
+        suspect(check, CAPSTAN_PROBLEM_SLICE, item, 0);
         break;
     case KIND_UNREADABLE:
-        suspect(check, CAPSTAN_PROBLEM_UNREADABLE, thing, 0);
+        suspect(check, CAPSTAN_PROBLEM_UNREADABLE, item, 0);
         break;
     case KIND_PARENT:
-        suspect(check, CAPSTAN_PROBLEM_DIRECTORY, thing, 0);
+        suspect(check, CAPSTAN_PROBLEM_DIRECTORY, item, 0);
         break;
     default:
         break;
@@ -580,12 +580,12 @@ int cli_check_compare(struct check *check)
     if (rc != 0)
         return rc;
     check->rc = find_lost_directories(check, tallies, ntallies);
-    if (check->nthings > check->nsorted)
+    if (check->nitems > check->nsorted)
         sort(check);
     check->counts.entries = check->counts.inodes = 0;
     check->nsuspects = 0;
-    for (size_t i = 0; i < check->nthings; i++)
-        judge_thing(check, &check->things[i], tallies, ntallies);
+    for (size_t i = 0; i < check->nitems; i++)
+        examine_item(check, &check->items[i], tallies, ntallies);
     free(tallies);
     return check->rc;
 }

@@ -10,7 +10,7 @@
 
 #include "client/paths/lookup.h"
 
-/* Things that no target lists. */
+/* Items that no target lists. */
 #define KIND_UNLISTED 'u'   /* a column that a file uses, without an object */
 #define KIND_PARENT 'P'     /* a directory that has entries */
 #define KIND_SILENT 'Z'     /* a slice target */
@@ -19,8 +19,8 @@
 /* An object of a slice target; n is 1 once a file has named it. */
 #define KIND_SLICE 'S'
 
-/* One record, with its text behind the texts' offset. */
-struct thing {
+/* One record of a target's scan: an entry, an inode, an object and so on. */
+struct scan_item {
     uint8_t kind;
     uint8_t type;
     uint8_t state;
@@ -32,7 +32,7 @@ struct thing {
 
 struct suspect {
     enum capstan_problem_kind kind;
-    struct thing thing;
+    struct scan_item item;
     uint64_t wanted;
 };
 
@@ -42,11 +42,11 @@ struct check {
     unsigned flags;
     struct capstan_check_counts counts;
     uint64_t deadline_ns;
-    struct thing *things;
-    size_t nthings, room;
+    struct scan_item *items;
+    size_t nitems, room;
     char *texts;
     size_t texts_len, texts_room;
-    size_t nsorted; /* things are sorted by kind, then number */
+    size_t nsorted; /* items are sorted by kind, then number */
     struct suspect *suspects, *before; /* the latter are sorted */
     size_t nsuspects, suspects_room, nbefore;
     int rc;          /* of the comparison */
@@ -56,19 +56,19 @@ struct check {
     bool is_end;
 };
 
-/* What things are found by: entries by the inode they stand for. */
-static inline uint64_t number_of(const struct thing *thing)
+/* Return the key of an item. That of an entry is the inode which it names. */
+static inline uint64_t number_of(const struct scan_item *item)
 {
-    return thing->kind == 'e' ? thing->b : thing->a;
+    return item->kind == 'e' ? item->b : item->a;
 }
 
 /** Collect the records, and list the suspects among them. */
 int cli_check_compare(struct check *check);
 
-/** Return the first thing of a kind with a number, or NULL.
+/** Return the first item of a kind with a number, or NULL.
  *  @param n_out  how many there are. */
-const struct thing *cli_check_find(const struct check *check, uint8_t kind,
-                                   uint64_t number, size_t *n_out);
+const struct scan_item *cli_check_find(const struct check *check, uint8_t kind,
+                                       uint64_t number, size_t *n_out);
 
 bool cli_check_has(const struct check *check, uint8_t kind, uint64_t number);
 

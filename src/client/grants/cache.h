@@ -36,7 +36,7 @@ struct grant_target {
     uint64_t doubt_ns; /* its end; 0: the target has not answered since */
     bool wants_confirm;
     bool is_confirming;
-    struct rpc_call confirm; /* the keeper's, as these two are */
+    struct rpc_call confirm; /* the listener's, as these two are */
     struct proto_req_grant_confirm confirm_req;
     uint8_t *confirm_bytes;
     struct lent_entry { /* leases that the kernel has got from the cache */
@@ -76,8 +76,8 @@ struct grant_answer {
 struct capstan_grants {
     pthread_mutex_t lock; /* guards all */
     size_t bytes, bytes_max;
-    int event_fd;  /* wakes the keeper; -1: nothing does */
-    bool has_work; /* for the keeper */
+    int event_fd;  /* wakes the listener; -1: nothing does */
+    bool has_work; /* for the listener */
     unsigned nconfirming;
     uint64_t lease_ns; /* the latest of all targets' */
     struct grant_target *targets;
@@ -130,15 +130,15 @@ void cache_revoke(struct capstan_grants *grants, uint16_t target, uint64_t key);
 /** Forget all of a target. */
 void cache_revoke_all(struct capstan_grants *grants, uint16_t target);
 
-/** Have the keeper send GRANT_CONFIRM to a target. */
-void keeper_call(struct capstan_grants *grants, struct grant_target *target);
+/** Have the listener send GRANT_CONFIRM to a target. */
+void listener_call(struct capstan_grants *grants, struct grant_target *target);
 
-/** Wake the keeper's thread. */
-void keeper_wake(const struct capstan_grants *grants);
+/** Wake the listener's thread. */
+void listener_wake(const struct capstan_grants *grants);
 
 /** Lend the kernel a lease on an entry, within the target's.
  *  @return its length in milliseconds; 0: none. */
-unsigned keeper_lend(struct grant_target *target, uint64_t key, unsigned ms,
-                     uint64_t now);
+unsigned listener_lend(struct grant_target *target, uint64_t key, unsigned ms,
+                       uint64_t now);
 
 #endif

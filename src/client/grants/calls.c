@@ -84,7 +84,7 @@ static void on_recalled(void *ctx, uint16_t id)
     pthread_mutex_lock(&grants->lock);
     target = cache_target(grants, id);
     if (target != NULL)
-        keeper_call(grants, target);
+        listener_call(grants, target);
     pthread_mutex_unlock(&grants->lock);
 }
 
@@ -159,7 +159,7 @@ static void give_answer(struct grant_target *target, struct cli_call *call,
         rep.lookup_leased.lease_ms =
             inode->type != INODE_DIR && inode->type != INODE_SYMLINK
                 ? 0
-                : (uint16_t)keeper_lend(
+                : (uint16_t)listener_lend(
                       target,
                       grant_entry_key(read->ino, (const char *)read->name.data,
                                       read->name.len, inode->ino),
@@ -325,7 +325,7 @@ static void extend_lease(struct capstan_grants *grants,
     if (until_ns > target->lease_ns)
         target->lease_ns = until_ns;
     if (grants->lease_ns <= now)
-        keeper_wake(grants); /* to listen for recalls */
+        listener_wake(grants); /* to listen for recalls */
     if (until_ns > grants->lease_ns)
         grants->lease_ns = until_ns;
 }
@@ -339,7 +339,7 @@ static void take_grant(struct capstan_session *session, struct cli_call *call,
     uint64_t now = clock_now(session->clock);
 
     if (wrapped->flags & GRANT_WANTS_CONFIRM)
-        keeper_call(grants, target);
+        listener_call(grants, target);
     if (wrapped->token == 0 || wrapped->token != target->token)
         return;
     target->epoch = call->rpc.epoch;

@@ -33,7 +33,7 @@ struct holder {
     uint64_t id; /* key */
     UT_hash_handle hh;
     uint64_t token;
-    uint64_t keeper; /* the client that takes its recalls */
+    uint64_t listener; /* the client that takes its recalls */
     uint64_t lease_ns;
     uint64_t nrevoked, nconfirmed;
     uint64_t recall_ns; /* when the next RECALL is due */
@@ -294,7 +294,7 @@ int grants_send_recalls(struct grants *grants, struct rpc *rpc)
             continue;
         }
         if (now >= holder->recall_ns) {
-            rpc_send_recall(rpc, holder->keeper);
+            rpc_send_recall(rpc, holder->listener);
             holder->recall_ns = now + REPEAT_NS < holder->lease_ns
                                     ? now + REPEAT_NS
                                     : holder->lease_ns;
@@ -385,7 +385,7 @@ void grants_begin_read(struct grants *grants, struct rpc_request *request,
         rep->token = holder->token;
         rep->number = holder->nrevoked;
         if (read->known == holder->nrevoked &&
-            rpc_client_peer(request->rpc, holder->keeper, &peer)) {
+            rpc_client_peer(request->rpc, holder->listener, &peer)) {
             holder->lease_ns = now + LEASE_NS;
             rep->flags = GRANT_HAS_LEASE;
         }
@@ -485,7 +485,7 @@ int grants_confirm(struct grants *grants, const struct rpc_request *request,
     is_known = req->token == holder->token && req->known <= holder->nrevoked;
     if (is_known && req->known > holder->nconfirmed)
         holder->nconfirmed = req->known;
-    holder->keeper = request->client;
+    holder->listener = request->client;
     *rep = (struct proto_rep_grant_confirm){
         .token = holder->token,
         .number = holder->nrevoked,

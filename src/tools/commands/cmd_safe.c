@@ -156,8 +156,8 @@ static int hand_over(struct question *question)
     return 0;
 }
 
-int safe_judge_handover(const struct capstan_session *session, int rc,
-                        const char *server, char *why, size_t why_size)
+int safe_handover_result(const struct capstan_session *session, int rc,
+                         const char *server, char *why, size_t why_size)
 {
     if (rc == -EINVAL) {
         snprintf(why, why_size, "%s", capstan_session_error(session));
@@ -255,7 +255,7 @@ static int run(struct question *question, bool is_handover, bool is_json)
     if (question->is_etcd_full && safety->count < SAFETY_REASONS_MAX)
         snprintf(safety->reasons[safety->count++], COPIES_TEXT_MAX,
                  COPIES_ETCD_FULL " -> " COPIES_ETCD_ROOM);
-    if (ec_judge_stop(question->session, &question->stop, false, safety) != 0)
+    if (ec_check_stop(question->session, &question->stop, false, safety) != 0)
         return tool_fail_command("safe-to-stop", "%s", strerror(ENOMEM));
     if (safety->count == 0 && is_handover && hand_over(question) != 0)
         return tool_fail_command("safe-to-stop", "%s",
@@ -335,7 +335,7 @@ int safe_to_restart(struct capstan_session *session, const char *server,
     int rc = assess_restart(&question);
 
     if (rc == 0)
-        rc = ec_judge_stop(session, &question.stop, true, &question.safety);
+        rc = ec_check_stop(session, &question.stop, true, &question.safety);
 
     if (rc != 0) {
         tool_error(server, "%s", capstan_strerror(rc));
@@ -343,8 +343,8 @@ int safe_to_restart(struct capstan_session *session, const char *server,
         snprintf(why, why_size, "%s", question.safety.reasons[0]);
         rc = 1;
     } else {
-        rc = safe_judge_handover(session, hand_over(&question), server, why,
-                                 why_size);
+        rc = safe_handover_result(session, hand_over(&question), server, why,
+                                  why_size);
     }
     if (rc == 0 && question.moved > 0)
         settle(&question);

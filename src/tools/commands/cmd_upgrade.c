@@ -198,7 +198,7 @@ static int hand_back(const struct turn *turn, char *why, size_t why_size)
         const struct capstan_copy *copy = copy_on(all, turn->server);
 
         if (all->count > 1 && copy != NULL && copy->leads)
-            rc = safe_judge_handover(
+            rc = safe_handover_result(
                 session, capstan_copy_lead(session, all->target, copy->copy, 0),
                 turn->server, why, why_size);
     }

@@ -23,7 +23,7 @@ int safe_to_restart(struct capstan_session *session, const char *server,
  * Turn a code of capstan_copy_lead() into one of safe_to_restart(). A copy that
  * its primary calls in sync can still refuse to take over, until etcd lists it.
  */
-int safe_judge_handover(const struct capstan_session *session, int rc,
-                        const char *server, char *why, size_t why_size);
+int safe_handover_result(const struct capstan_session *session, int rc,
+                         const char *server, char *why, size_t why_size);
 
 #endif

@@ -262,7 +262,7 @@ static int leave_same(struct restorer *r, size_t i)
 }
 
 /* Return 0 to restore a looked-up name; ENDED if unchanged or in conflict. */
-static int judge(struct restorer *r, size_t i)
+static int check_existing(struct restorer *r, size_t i)
 {
     const struct entry *entry = r->entries[i];
     struct capstan_stat *st = &r->files[i].stat;
@@ -536,7 +536,7 @@ static int work_many(void *ctx, struct capstan_session *session, void *state,
         begin(r, i);
     capstan_batch_lookup(session, r->files, r->count);
     for (size_t i = 0; i < r->count; i++)
-        r->files[i].rc = judge(r, i);
+        r->files[i].rc = check_existing(r, i);
     stage(r);
     publish(r);
     for (size_t i = 0; i < r->count; i++)

@@ -127,8 +127,8 @@ static bool differs(const struct fs_entry *entry, const struct rights *rights,
  * Decide for a source without ACLs. It must not inherit what was copied with its
  * directory, but takes the default ACL or group that the destination has of its own.
  */
-static int judge_plain(struct worker *worker, const struct item *item,
-                       struct rights *rights, struct fs **failed_out)
+static int choose_plain_rights(struct worker *worker, const struct item *item,
+                               struct rights *rights, struct fs **failed_out)
 {
     const struct heritage *here, *there;
 
@@ -176,7 +176,7 @@ static int find_rights(struct worker *worker, const struct item *item,
     if (acls_exist(&found->rights.acls))
         return 1;
     if (entry->acls == NULL)
-        return judge_plain(worker, item, &found->rights, failed_out);
+        return choose_plain_rights(worker, item, &found->rights, failed_out);
     if ((there = parent_of(worker, *failed_out = worker->to, item)) == NULL)
         return -1;
     return there->has_default_acl || differs(entry, &found->rights, there);

@@ -11,8 +11,8 @@
  * Threads  the thread of leases (leases.h), but for what a field says.
  * Failure  each request is answered, with an errno if need be.
  */
-#ifndef CAPSTAN_MOUNT_LOCKED_H
-#define CAPSTAN_MOUNT_LOCKED_H
+#ifndef CAPSTAN_MOUNT_LOCK_LEASES_H
+#define CAPSTAN_MOUNT_LOCK_LEASES_H
 
 #include "mount/fs.h"
 #include "mount/lock_table.h"
@@ -58,7 +58,7 @@ struct lock_user {
 };
 
 /* All files with locks or lock requests. Empty if zeroed except for `fs`. */
-struct locked_files {
+struct lock_leases {
     struct fuse_fs *fs;
     struct capstan_session *session; /* borrowed; NULL: there is none */
     struct locked_file *files;
@@ -66,7 +66,7 @@ struct locked_files {
 };
 
 /** Queue a request, and take it: it is answered and freed later. */
-void locked_add(struct locked_files *all, struct lock_request *request);
+void lock_leases_add(struct lock_leases *all, struct lock_request *request);
 
 /**
  * Handle replies, and serve the requests and lease renewals that are due.
@@ -74,9 +74,9 @@ void locked_add(struct locked_files *all, struct lock_request *request);
  * @param has_calls_out  set to true if calls are under way.
  * @return the latest time for the next call.
  */
-uint64_t locked_step(struct locked_files *all, bool *has_calls_out);
+uint64_t lock_leases_step(struct lock_leases *all, bool *has_calls_out);
 
 /** Cancel all calls, and fail all requests. */
-void locked_fini(struct locked_files *all);
+void lock_leases_fini(struct lock_leases *all);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * flock(2) and fcntl(2) locks: the thread pool hands them to the thread of leases
- * (locked.h). A mount with --no-locks refuses them.
+ * (lock_leases.h). A mount with --no-locks refuses them.
  *
  * The kernel keeps none of them itself. A process's locks end with FLUSH, and
  * those of an open file description with RELEASE.
@@ -12,7 +12,7 @@
  * that. They are only compared for equality. A write in the same tick as the first
  * look would not show, but the lock has kept writers out for a whole lease after it.
  */
-#include "mount/lock.h"
+#include "mount/lock_ops.h"
 
 #include "base/clock.h"
 #include "base/hash.h"

@@ -13,12 +13,12 @@
  *
  * Possible failure modes are: a lease that could not be renewed, or that the
  * home no longer knows (readers' shared locks of flock(2) are taken again, and
- * lock.c checks the file; otherwise all locks of the file are lost, and the open
+ * lock_ops.c checks the file; otherwise all locks of the file are lost, and the open
  * files that held them fail with EIO); a home that does not answer a new lock
  * (ENOLCK); a cluster whose upgrade is not finished (locks hold within this mount
  * only).
  */
-#include "mount/locked.h"
+#include "mount/lock_leases.h"
 
 #include "base/clock.h"
 #include "base/log.h"
@@ -214,7 +214,7 @@ static struct capstan_range_lock public_lock(const struct file_lock *lock)
  * Start a call to the file's home.
  * @param request  waits for the call; NULL: none. It is answered on failure.
  */
-static void start_call(struct locked_files *all, struct locked_file *file,
+static void start_call(struct lock_leases *all, struct locked_file *file,
                        enum capstan_locks_how how, struct lock_request *request)
 {
     struct capstan_range_lock locks[CAPSTAN_LOCKS_MAX];
@@ -236,7 +236,7 @@ static void start_call(struct locked_files *all, struct locked_file *file,
 }
 
 /* Apply a request to the table, and answer it once the home knows. */
-static void apply(struct locked_files *all, struct locked_file *file,
+static void apply(struct lock_leases *all, struct locked_file *file,
                   struct lock_request *request)
 {
     int rc = change_table(file, request);
@@ -289,7 +289,7 @@ static void renewed(struct locked_file *file)
     tell_users(file, file->until_ns);
 }
 
-static void go_local(struct locked_files *all, struct locked_file *file)
+static void go_local(struct lock_leases *all, struct locked_file *file)
 {
     if (!all->has_warned)
         log_warn("locks hold within this mount only, until the cluster's "
@@ -299,7 +299,7 @@ static void go_local(struct locked_files *all, struct locked_file *file)
 }
 
 /* Handle the answer to a call that asked for a lock, or tested for one. */
-static void take_verdict(struct locked_files *all, struct locked_file *file,
+static void take_verdict(struct lock_leases *all, struct locked_file *file,
                          struct lock_request *request, int rc,
                          const struct capstan_range_lock *theirs)
 {
@@ -341,7 +341,7 @@ static void take_unawaited(struct locked_file *file, int rc,
     file->renew_ns = now() + (rc == 0 ? 0 : RETRY_MAX_NS);
 }
 
-static void take_answer(struct locked_files *all, struct locked_file *file)
+static void take_answer(struct lock_leases *all, struct locked_file *file)
 {
     struct lock_request *request = file->current;
     struct capstan_range_lock conflict = {0};
@@ -375,7 +375,7 @@ static void take_answer(struct locked_files *all, struct locked_file *file)
  * Requests.
  */
 
-static const struct lock_request *waiter_of(const struct locked_files *all,
+static const struct lock_request *waiter_of(const struct lock_leases *all,
                                             uint64_t owner)
 {
     const struct lock_request *request;
@@ -390,7 +390,7 @@ static const struct lock_request *waiter_of(const struct locked_files *all,
 }
 
 /* True if waiting would deadlock among the programs of this mount. */
-static bool would_deadlock(const struct locked_files *all,
+static bool would_deadlock(const struct lock_leases *all,
                            const struct lock_request *request)
 {
     const struct lock_request *waiter = request;
@@ -403,7 +403,7 @@ static bool would_deadlock(const struct locked_files *all,
     return false;
 }
 
-static void ask(struct locked_files *all, struct locked_file *file,
+static void ask(struct lock_leases *all, struct locked_file *file,
                 struct lock_request *request)
 {
     const struct held_lock *held =
@@ -432,7 +432,7 @@ static bool is_release(const struct lock_request *request)
     return request->verb != LOCK_SET && request->verb != LOCK_TEST;
 }
 
-static void serve(struct locked_files *all, struct locked_file *file,
+static void serve(struct lock_leases *all, struct locked_file *file,
                   struct lock_request *request)
 {
     if (is_release(request))
@@ -485,7 +485,7 @@ static void end_closing(struct locked_file *file)
  * Serve a file's due requests until one needs a call to the home.
  * @return when the next request is due.
  */
-static uint64_t serve_queue(struct locked_files *all, struct locked_file *file)
+static uint64_t serve_queue(struct lock_leases *all, struct locked_file *file)
 {
     struct lock_request *request;
     uint64_t at = now(), next_ns;
@@ -507,7 +507,7 @@ static uint64_t serve_queue(struct locked_files *all, struct locked_file *file)
     return UINT64_MAX;
 }
 
-static uint64_t step_file(struct locked_files *all, struct locked_file *file,
+static uint64_t step_file(struct lock_leases *all, struct locked_file *file,
                           uint64_t at)
 {
     uint64_t next_ns = UINT64_MAX;
@@ -528,14 +528,14 @@ static uint64_t step_file(struct locked_files *all, struct locked_file *file,
     return file->closing_ns != 0 ? least(next_ns, file->closing_ns) : next_ns;
 }
 
-static void file_free(struct locked_files *all, struct locked_file *file)
+static void file_free(struct lock_leases *all, struct locked_file *file)
 {
     HASH_DELETE(hh, all->files, file);
     free(file->table.locks);
     free(file);
 }
 
-uint64_t locked_step(struct locked_files *all, bool *has_calls_out)
+uint64_t lock_leases_step(struct lock_leases *all, bool *has_calls_out)
 {
     struct locked_file *file, *next;
     uint64_t at = now(), next_ns = UINT64_MAX;
@@ -551,7 +551,7 @@ uint64_t locked_step(struct locked_files *all, bool *has_calls_out)
     return next_ns;
 }
 
-void locked_add(struct locked_files *all, struct lock_request *request)
+void lock_leases_add(struct lock_leases *all, struct lock_request *request)
 {
     struct locked_file *file;
 
@@ -576,7 +576,7 @@ void locked_add(struct locked_files *all, struct lock_request *request)
         finish(request, 0);
 }
 
-void locked_fini(struct locked_files *all)
+void lock_leases_fini(struct lock_leases *all)
 {
     struct lock_request *request, *next_request;
     struct locked_file *file, *next;

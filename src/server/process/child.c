@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-#include "server/process/keeper.h"
+#include "server/process/child.h"
 
 #include "base/err.h"
 #include "base/log.h"
@@ -36,7 +36,7 @@ static void find_program(char *path)
 }
 
 /* Spawn the keeper or coder. No fork(2): memory may be registered for RDMA. */
-static int spawn(struct keeper *keeper)
+static int spawn(struct srv_child *child)
 {
     char path[PATH_MAX], pid[16], upkeep[] = "upkeep", run[8];
     char option[] = "--cluster", rest[] = "--", file[PATH_MAX], server[256];
@@ -47,9 +47,9 @@ static int spawn(struct keeper *keeper)
     int rc;
 
     find_program(path);
-    snprintf(run, sizeof(run), "%s", keeper->is_coder ? "code" : "run");
-    snprintf(file, sizeof(file), "%s", keeper->file);
-    snprintf(server, sizeof(server), "%s", keeper->server);
+    snprintf(run, sizeof(run), "%s", child->is_coder ? "code" : "run");
+    snprintf(file, sizeof(file), "%s", child->file);
+    snprintf(server, sizeof(server), "%s", child->server);
     snprintf(pid, sizeof(pid), "%d", (int)getpid());
     sigemptyset(&none);
     posix_spawnattr_init(&attributes);
@@ -58,46 +58,45 @@ static int spawn(struct keeper *keeper)
     posix_spawn_file_actions_init(&actions);
     rc = posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1);
     if (rc == 0)
-        rc = posix_spawnp(&keeper->pid, path, &actions, &attributes, words,
+        rc = posix_spawnp(&child->pid, path, &actions, &attributes, words,
                           environ);
     posix_spawn_file_actions_destroy(&actions);
     posix_spawnattr_destroy(&attributes);
     return -rc;
 }
 
-static void fail(struct keeper *keeper, const char *why)
+static void fail(struct srv_child *child, const char *why)
 {
-    keeper->pid = 0;
-    keeper->run_s = 0;
-    keeper->wait_s = 1u << keeper->failures;
-    keeper->failures += keeper->failures < DOUBLINGS_MAX;
+    child->pid = 0;
+    child->run_s = 0;
+    child->wait_s = 1u << child->failures;
+    child->failures += child->failures < DOUBLINGS_MAX;
     log_warn("`capstan upkeep %s: %s; the next try is in %u s",
-             keeper->is_coder
-                 ? "code`, which codes files and rebuilds slices"
-                 : "run`, which scrubs, scans for quotas and makes "
-                   "lost copies anew",
-             why, (unsigned)keeper->wait_s);
+             child->is_coder ? "code`, which codes files and rebuilds slices"
+                             : "run`, which scrubs, scans for quotas and makes "
+                               "lost copies anew",
+             why, (unsigned)child->wait_s);
 }
 
-void keeper_tend(struct keeper *keeper, unsigned sign)
+void srv_child_supervise(struct srv_child *child, unsigned sign)
 {
     int rc;
 
-    if (keeper->pid != 0 && ++keeper->run_s > FIRST_S)
-        keeper->failures = 0;
-    keeper->here_s = sign != 0 ? keeper->here_s + 1 : 0;
-    if (keeper->pid != 0 && sign == 0) {
-        kill(keeper->pid, SIGKILL); /* it keeps nothing */
-        waitpid(keeper->pid, NULL, 0);
-        keeper->pid = 0;
-    } else if (keeper->pid != 0) {
-        if (waitpid(keeper->pid, NULL, WNOHANG) != 0)
-            fail(keeper, "it has ended");
-    } else if (keeper->wait_s > 0) {
-        keeper->wait_s--;
-    } else if (sign >= UPKEEP_BEGUN || keeper->here_s > FIRST_S) {
-        rc = spawn(keeper);
+    if (child->pid != 0 && ++child->run_s > FIRST_S)
+        child->failures = 0;
+    child->here_s = sign != 0 ? child->here_s + 1 : 0;
+    if (child->pid != 0 && sign == 0) {
+        kill(child->pid, SIGKILL); /* it keeps nothing */
+        waitpid(child->pid, NULL, 0);
+        child->pid = 0;
+    } else if (child->pid != 0) {
+        if (waitpid(child->pid, NULL, WNOHANG) != 0)
+            fail(child, "it has ended");
+    } else if (child->wait_s > 0) {
+        child->wait_s--;
+    } else if (sign >= UPKEEP_BEGUN || child->here_s > FIRST_S) {
+        rc = spawn(child);
         if (rc != 0)
-            fail(keeper, err_text(rc));
+            fail(child, err_text(rc));
     }
 }

@@ -6,8 +6,8 @@
  * Threads  any worker.
  * Failure  as each call says.
  */
-#ifndef CAPSTAN_MOUNT_LOCK_H
-#define CAPSTAN_MOUNT_LOCK_H
+#ifndef CAPSTAN_MOUNT_LOCK_OPS_H
+#define CAPSTAN_MOUNT_LOCK_OPS_H
 
 #include "mount/open.h"
 

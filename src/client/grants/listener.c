@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The keeper is the session of a mount that takes its recalls.
+ * The listener is the session of a mount that takes its recalls.
  *
  * The happy path: RECALL comes. GRANT_CONFIRM fetches the revoked keys, their answers
  * are dropped, and a second GRANT_CONFIRM says so. That one also names the leases on
@@ -21,23 +21,23 @@
 #define LISTEN_NS                                                              \
     (NS_PER_SEC / 4) /* leases end a little later at the targets */
 
-void keeper_wake(const struct capstan_grants *grants)
+void listener_wake(const struct capstan_grants *grants)
 {
     if (grants->event_fd >= 0)
         eventfd_write(grants->event_fd, 1);
 }
 
-void keeper_call(struct capstan_grants *grants, struct grant_target *target)
+void listener_call(struct capstan_grants *grants, struct grant_target *target)
 {
     target->wants_confirm = true;
     if (!grants->has_work && !target->is_confirming) {
         grants->has_work = true;
-        keeper_wake(grants);
+        listener_wake(grants);
     }
 }
 
-unsigned keeper_lend(struct grant_target *target, uint64_t key, unsigned ms,
-                     uint64_t now)
+unsigned listener_lend(struct grant_target *target, uint64_t key, unsigned ms,
+                       uint64_t now)
 {
     uint64_t left_ms = (target->lease_ns - now) / NS_PER_MS;
     struct lent_entry *lent;

@@ -13,15 +13,15 @@
  * Threads  the process's first; the child ends with that thread.
  * Failure  logged; a keeper that cannot start, or ends, is started again later.
  */
-#ifndef CAPSTAN_SERVER_KEEPER_H
-#define CAPSTAN_SERVER_KEEPER_H
+#ifndef CAPSTAN_SERVER_CHILD_H
+#define CAPSTAN_SERVER_CHILD_H
 
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 
 /* The supervisor's state. Zero it, then set `file` and `server`. */
-struct keeper {
+struct srv_child {
     const char *file; /* of the cluster */
     const char *server;
     bool is_coder;
@@ -36,6 +36,6 @@ struct keeper {
  * Start, restart or kill the child. Call once a second, and with 0 at exit.
  * @param sign  the sum of the targets' UPKEEP_*.
  */
-void keeper_tend(struct keeper *keeper, unsigned sign);
+void srv_child_supervise(struct srv_child *child, unsigned sign);
 
 #endif
