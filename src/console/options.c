@@ -52,7 +52,8 @@ static void print_help(const struct tool_command *command,
                                     0,
                                     0};
 
-    printf("Usage: capstan %s [OPTION]... %s\n\n%c%s.\n\nOptions:\n",
+    printf("Usage: capstan %s [OPTION]... %s\n\n%c%s.\n\n"
+           "Options (defaults in parentheses):\n",
            command->name, command->operands, command->summary[0] - 'a' + 'A',
            command->summary + 1);
     for (; rows->name != NULL; rows++)

@@ -55,7 +55,7 @@ struct tool_place {
          OPTION_TEXT, &(place)->root,                                          \
          0,           0},                                                      \
     {                                                                          \
-        0, "timeout", "SECONDS", "longest time for one request", OPTION_SIZE,  \
+        0, "timeout", "SECONDS", "timeout of each request", OPTION_SIZE,       \
             &(place)->timeout_sec, 1, 86400                                    \
     }
 

@@ -30,26 +30,22 @@ struct filter_options {
 };
 
 /** Rows for an options table (options.h). */
-#define FILTER_OPTIONS(opts)                                                    \
-    {0,                                                                         \
-     "keep",                                                                    \
-     "COMMAND",                                                                 \
-     "store a sample only if COMMAND, with it as input, ends with 0",           \
-     OPTION_TEXT,                                                               \
-     &(opts)->keep,                                                             \
-     0,                                                                         \
-     0},                                                                        \
-        {0,           "field",                                                  \
-         "EXT",       "of samples of several files: the one that commands get", \
-         OPTION_TEXT, &(opts)->field,                                           \
-         0,           0},                                                       \
-        {0,           "jobs",                                                   \
-         "N",         "commands at a time (as many as processors)",             \
-         OPTION_SIZE, &(opts)->jobs,                                            \
-         1,           1024},                                                    \
-        {0,           "filters",                                                \
-         "FD,...",    "sockets of capstan.pack() of Python",                    \
-         OPTION_TEXT, &(opts)->sockets,                                         \
+#define FILTER_OPTIONS(opts)                                                   \
+    {0,           "keep",                                                      \
+     "COMMAND",   "pipe each sample to COMMAND, and keep it if that succeeds", \
+     OPTION_TEXT, &(opts)->keep,                                               \
+     0,           0},                                                          \
+        {0,           "field",                                                 \
+         "EXT",       "extension of the member of a sample that commands get", \
+         OPTION_TEXT, &(opts)->field,                                          \
+         0,           0},                                                      \
+        {0,           "jobs",                                                  \
+         "N",         "commands at a time (as many as processors)",            \
+         OPTION_SIZE, &(opts)->jobs,                                           \
+         1,           1024},                                                   \
+        {0,           "filters",                                               \
+         "FD,...",    "internal: the sockets of Python's capstan.pack()",      \
+         OPTION_TEXT, &(opts)->sockets,                                        \
          0,           0}
 
 struct filter_file {

@@ -130,18 +130,23 @@ void cluster_path(const char *path, char *found)
 
 int cluster_load(const char *path, struct cluster **cluster_out, char *text)
 {
+    static const char remedy[] = "`capstan up` starts your own cluster";
+    const char *exported = env_text(ENV_CLUSTER);
     char found[PATH_MAX];
     int rc;
 
-    if (path != NULL)
-        return load(path, cluster_out, text);
-    cluster_path(NULL, found);
-    rc = load(found, cluster_out, text);
-    if (rc == -ENOENT && strcmp(found, CLUSTER_FILE_SYSTEM) == 0)
+    cluster_path(path, found);
+    rc = load(path != NULL ? path : found, cluster_out, text);
+    if (rc != -ENOENT)
+        return rc;
+    if (exported != NULL && strcmp(found, exported) == 0)
+        snprintf(text + strlen(text), CLUSTER_TEXT_MAX - strlen(text),
+                 " (CAPSTAN_CLUSTER names it); %s", remedy);
+    else if (path == NULL && strcmp(found, CLUSTER_FILE_SYSTEM) == 0)
         snprintf(text, CLUSTER_TEXT_MAX,
                  "no cluster file: CAPSTAN_CLUSTER is not set, and neither "
-                 "~/.capstan/cluster.yaml nor %s exists",
-                 CLUSTER_FILE_SYSTEM);
+                 "~/.capstan/cluster.yaml nor %s exists; %s",
+                 CLUSTER_FILE_SYSTEM, remedy);
     return rc;
 }
 

@@ -16,8 +16,13 @@
 
 int channel_mount(struct fuse_session *fuse, const char *point)
 {
-    if (fuse_session_mount(fuse, point) != 0)
+    if (fuse_session_mount(fuse, point) != 0) {
+        fprintf(stderr,
+                "capstan: %s: FUSE cannot mount it. The preload library needs "
+                "no FUSE: LD_PRELOAD=libcapstan_posix.so ls /capstan\n",
+                point);
         return -1;
+    }
     return direct_mmap_negotiate(fuse);
 }
 

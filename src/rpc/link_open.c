@@ -119,7 +119,10 @@ void link_say_unreached(const struct rpc_link *link, char *text, size_t size)
         snprintf(text, size, "host %s cannot be looked up now", node);
         break;
     case -ECONNREFUSED:
-        snprintf(text, size, "nothing listens on %s:%s", node, service);
+        snprintf(text, size, "nothing listens on %s:%s%s", node, service,
+                 link->rpc->config.cluster->deployment.cluster != 0
+                     ? "; `capstan up` starts the servers"
+                     : "");
         break;
     case -EMFILE:
         snprintf(text, size, "no descriptor is free of %u (ulimit -n)",

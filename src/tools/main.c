@@ -14,106 +14,194 @@
 #include "console/tool.h"
 #include "tools/commands/commands.h"
 
-static const struct tool_command commands[] = {
+static const struct tool_command own_commands[] = {
     {"up", "", "start a cluster on this machine, or on several", 0, 0, cmd_up},
     {"down", "", "stop the cluster that `up` started", 0, 0, cmd_down},
-    {"check", "", "tell what is wrong with a cluster's hosts and cluster file",
-     0, 0, cmd_check},
-    {"format", "DEVICE", "prepare a block device for a target", 1, 1,
-     cmd_format},
-    {"part", "", "do one host's part of `up` or `down`", 0, 0, cmd_part},
-    {"target",
-     "show|handover|promote|replace|add-copy|remove-copy ID [SERVER], drain "
-     "SERVER, cancel [ID], map, edit [FILE], add --total N",
-     "look at copies of targets, move them, say which one serves", 1, 3,
-     cmd_target},
-    {"server", "add|remove NAME", "add a server or a disk, or remove a server", 2,
-     2, cmd_server},
-    {"join", "[ETCD]", "write this host's cluster file, or make the host a server",
-     0, 1, cmd_join},
-    {"backup", "REPOSITORY [PATH...]",
-     "back files up while programs run, or restore them", 1, -1, cmd_backup},
-    {"save", "FILE", "save this host's directories of the stopped cluster",
-     1, 1, cmd_save},
-    {"restore", "[FILE]", "put back what `capstan save` has saved on this host", 0, 1,
-     cmd_restore},
-    {"balance", "", "move targets until servers are filled evenly", 0, 0,
-     cmd_balance},
-    {"safe-to-stop", "SERVER...",
-     "tell whether servers may stop now, and nothing stands still", 1, -1,
-     cmd_safe},
-    {"upgrade", "[servers [SERVER...] | finish]",
-     "show releases, restart servers in turn, or end the way back", 0, -1,
-     cmd_upgrade},
-    {"scrub", "", "compare every block with its checksum", 0, 0, cmd_scrub},
-    {"upkeep", "[pause|resume]",
-     "show or set when lost copies are made anew, and data are scrubbed", 0, 3,
-     cmd_upkeep},
-    {"quota", "[show|scan|set|remove [USER]]",
-     "show and limit what users, groups and projects store", 0, 2, cmd_quota},
-    {"secret", "[FILE]", "make the secret of a cluster's servers", 0, 1,
-     cmd_secret},
-    {"status", "", "show every target and its counters", 0, 0, cmd_status},
-    {"top", "", "watch the load of targets, users, jobs or hosts", 0, 0, cmd_top},
     {"env", "", "print shell exports for programs that use the cluster", 0, 0,
      cmd_env},
+    {.name = NULL},
+};
+
+static const struct tool_command file_commands[] = {
+    {"ls", "[PATH...]", "list directories and files", 0, -1, cmd_ls},
+    {"stat", "PATH", "show the attributes and layout of a file or directory", 1,
+     1, cmd_stat},
+    {"find", "[PATH...] [EXPRESSION]", "search for files", 0, -1, cmd_find},
+    {"du", "[PATH...]", "show the size of files and directory trees", 0, -1,
+     cmd_du},
+    {"df", "", "show the capacity and free space of the cluster", 0, 0, cmd_df},
     {"put", "LOCAL... REMOTE", "copy local files into the cluster", 2, -1,
      cmd_put},
     {"get", "REMOTE... LOCAL", "copy files out of the cluster", 2, -1, cmd_get},
     {"cp", "SOURCE... DEST", "copy into, out of or within the cluster", 2, -1,
      cmd_cp},
-    {"sync", "SOURCE DEST",
-     "copy what has changed, between the cluster and a directory or S3", 2, 2,
-     cmd_sync},
-    {"clone", "SOURCE DEST", "make a version of a tree that shares its files", 2,
-     2, cmd_clone},
-    {"seal", "PATH...", "make files unchangeable, so that mounts cache them", 1,
+    {"mv", "FROM... TO", "rename files and directories", 2, -1, cmd_mv},
+    {"rm", "PATH...", "remove files and directories", 0, -1, cmd_rm},
+    {"undelete", "PATH...", "restore removed files from the trash", 1, -1,
+     cmd_undelete},
+    {"mkdir", "PATH...", "make directories", 1, -1, cmd_mkdir},
+    {"chmod", "MODE PATH...", "change permissions", 2, -1, cmd_chmod},
+    {"chown", "USER[:GROUP] PATH...", "change the owner and group", 2, -1,
+     cmd_chown},
+    {"mount", "DIR", "mount the cluster, through FUSE", 1, 1, cmd_mount},
+    {"umount", "DIR", "unmount the cluster", 1, 1, cmd_umount},
+    {.name = NULL},
+};
+
+static const struct tool_command dataset_commands[] = {
+    {"pack", "DIR|LIST DATASET",
+     "pack small files into the shards of a dataset", 2, 2, cmd_pack},
+    {"index", "DIR [FILE...]", "index the samples in a dataset's files", 1, -1,
+     cmd_index},
+    {"clone", "SOURCE DEST", "snapshot a tree by sealing and sharing its files",
+     2, 2, cmd_clone},
+    {"seal", "PATH...", "make files immutable, so that mounts cache them", 1,
      -1, cmd_seal},
-    {"unseal", "PATH...", "replace sealed files by copies that can be written",
-     1, -1, cmd_unseal},
+    {"unseal", "PATH...", "replace sealed files with writable copies", 1, -1,
+     cmd_unseal},
     {"ec", "enable, encode|decode PATH..., status [PATH...]",
-     "keep large files in erasure-coded slices instead of copies", 1, -1, cmd_ec},
+     "erasure-code large files instead of replicating them", 1, -1, cmd_ec},
+    {.name = NULL},
+};
+
+static const struct tool_command tier_commands[] = {
+    {"sync", "SOURCE DEST", "copy changed files to or from a directory or S3",
+     2, 2, cmd_sync},
     {"import", "REPOSITORY DIR",
-     "show a directory or S3 prefix at once; bytes come at the first read", 2,
-     2, cmd_import},
+     "import a directory or S3 prefix, and fetch its data on demand", 2, 2,
+     cmd_import},
     {"tier", "archive|release|fetch|pin|unpin|status PATH...",
      "move files between the cluster and cheaper storage", 2, -1, cmd_tier},
     {"mover", "REPOSITORY", "fetch and release the files of a repository", 1, 1,
      cmd_mover},
-    {"ls", "[PATH...]", "list directories and files", 0, -1, cmd_ls},
-    {"stat", "PATH", "show all that is known of a file or directory", 1, 1,
-     cmd_stat},
-    {"mkdir", "PATH...", "make directories", 1, -1, cmd_mkdir},
-    {"chmod", "MODE PATH...", "change who may read, write and search", 2, -1,
-     cmd_chmod},
-    {"chown", "USER[:GROUP] PATH...", "change whose files are", 2, -1,
-     cmd_chown},
-    {"index", "DIR [FILE...]", "make the index of a dataset's files", 1, -1,
-     cmd_index},
-    {"pack", "DIR|LIST DATASET", "make a dataset of ordinary files", 2, 2,
-     cmd_pack},
-    {"mv", "FROM... TO", "rename files and directories", 2, -1, cmd_mv},
-    {"find", "[PATH...] [EXPRESSION]", "search directories", 0, -1, cmd_find},
-    {"du", "[PATH...]", "sum up the sizes of files", 0, -1, cmd_du},
-    {"df", "", "show the space of the cluster", 0, 0, cmd_df},
-    {"mount", "DIR", "show the cluster as a directory", 1, 1, cmd_mount},
-    {"umount", "DIR", "end a mount", 1, 1, cmd_umount},
-    {"rm", "PATH...", "remove files and directories", 0, -1, cmd_rm},
-    {"undelete", "PATH...", "restore removed files from the trash", 1, -1,
-     cmd_undelete},
-    {"fsck", "", "check the namespace; --repair puts it right", 0, 0, cmd_fsck},
+    {"backup", "REPOSITORY [PATH...]",
+     "back files up while programs run, or restore them", 1, -1, cmd_backup},
+    {"save", "FILE",
+     "archive this host's targets, while the cluster is stopped", 1, 1,
+     cmd_save},
+    {"restore", "[FILE]", "restore this host's targets from `capstan save`", 0,
+     1, cmd_restore},
+    {.name = NULL},
 };
 
-#define COMMANDS (sizeof(commands) / sizeof(commands[0]))
+static const struct tool_command health_commands[] = {
+    {"status", "", "show the health, capacity and load of the cluster", 0, 0,
+     cmd_status},
+    {"top", "", "watch throughput and IOPS by target, user, job or host", 0, 0,
+     cmd_top},
+    {"check", "", "check the cluster file, the hosts and the network", 0, 0,
+     cmd_check},
+    {"scrub", "", "verify all checksums, and repair damage from other copies",
+     0, 0, cmd_scrub},
+    {"fsck", "", "check or repair the namespace", 0, 0, cmd_fsck},
+    {"upkeep", "[pause|resume]",
+     "configure automatic repair, scrubs, quota scans and the trash", 0, 3,
+     cmd_upkeep},
+    {.name = NULL},
+};
 
+static const struct tool_command admin_commands[] = {
+    {"quota", "[show|scan|set|remove [USER]]",
+     "show or set the quotas of users, groups and projects", 0, 2, cmd_quota},
+    {"secret", "[FILE]", "create the secret for authentication", 0, 1,
+     cmd_secret},
+    {"format", "DEVICE", "prepare a block device for a target", 1, 1,
+     cmd_format},
+    {"join", "[ETCD]",
+     "write this host's cluster file, or make the host a server", 0, 1,
+     cmd_join},
+    {"server", "add|remove NAME", "add a server or a disk, or remove a server",
+     2, 2, cmd_server},
+    {"target",
+     "show|handover|promote|replace|add-copy|remove-copy ID [SERVER], drain "
+     "SERVER, cancel [ID], map, edit [FILE], add --total N",
+     "show, move, add or promote the copies of targets", 1, 3, cmd_target},
+    {"balance", "", "move targets until servers are filled evenly", 0, 0,
+     cmd_balance},
+    {"safe-to-stop", "SERVER...",
+     "check whether servers can stop without an outage", 1, -1, cmd_safe},
+    {"upgrade", "[servers [SERVER...] | finish]",
+     "show releases, do a rolling restart, or finish an upgrade", 0, -1,
+     cmd_upgrade},
+    {.name = NULL},
+};
+
+static const struct tool_command internal_commands[] = {
+    {"part", "", "do one host's part of `up` or `down`", 0, 0, cmd_part},
+    {.name = NULL},
+};
+
+static const struct {
+    const char *title; /* NULL: the help does not list this group */
+    const struct tool_command *commands;
+} groups[] = {
+    {"Running your own cluster", own_commands},
+    {"Files", file_commands},
+    {"Datasets and versions", dataset_commands},
+    {"Tiers and backups", tier_commands},
+    {"Monitoring and repair", health_commands},
+    {"Administration", admin_commands},
+    {NULL, internal_commands},
+};
+
+#define GROUPS (sizeof(groups) / sizeof(groups[0]))
+
+/* Bash's completion takes the indented lines for the commands. */
 static void print_usage(FILE *out)
 {
-    fputs("Usage: capstan COMMAND [OPTION]... [OPERAND]...\n\nCommands:\n",
-          out);
-    for (size_t i = 0; i < COMMANDS; i++)
-        if (commands[i].run != cmd_part) /* `up` runs it, nobody else */
-            fprintf(out, "  %-12s %s\n", commands[i].name, commands[i].summary);
-    fputs("\n'capstan COMMAND --help' says more; capstan(1) says all.\n", out);
+    fputs("Usage: capstan COMMAND [OPTION]... [OPERAND]...\n", out);
+    for (size_t i = 0; i < GROUPS; i++) {
+        const struct tool_command *command = groups[i].commands;
+
+        if (groups[i].title == NULL)
+            continue;
+        fprintf(out, "\n%s:\n", groups[i].title);
+        for (; command->name != NULL; command++)
+            fprintf(out, "  %-13s %s\n", command->name, command->summary);
+    }
+    fputs(
+        "\nHelp:\n"
+        "  help          list the commands, or the options of one\n"
+        "  version       print the release\n"
+        "\nCommands also take --help, and capstan(1) describes them in full.\n"
+        "The manual's page troubleshooting.md explains common errors.\n",
+        out);
+}
+
+/* Run the command that argv[0] names. */
+static int run_command(int argc, char **argv)
+{
+    for (size_t i = 0; i < GROUPS; i++) {
+        const struct tool_command *command = groups[i].commands;
+
+        for (; command->name != NULL; command++)
+            if (strcmp(command->name, argv[0]) == 0)
+                return command->run(command, argc, argv);
+    }
+    tool_error(argv[0], "no such command; try 'capstan --help'");
+    return TOOL_USAGE;
+}
+
+static bool is_help(const char *word)
+{
+    return strcmp(word, "help") == 0 || strcmp(word, "--help") == 0 ||
+           strcmp(word, "-h") == 0;
+}
+
+static bool is_version(const char *word)
+{
+    return strcmp(word, "version") == 0 || strcmp(word, "--version") == 0;
+}
+
+/* Print a command's help, or for NULL the list of commands. */
+static int print_help(char *name)
+{
+    char option[] = "--help";
+
+    if (name != NULL && !is_help(name) && !is_version(name))
+        return run_command(2, (char *[]){name, option, NULL});
+    print_usage(stdout);
+    return TOOL_OK;
 }
 
 /* Output that did not reach its file (a full disk) is a failure too. */
@@ -134,20 +222,14 @@ int main(int argc, char **argv)
      * that leaves half a file behind. */
     signal(SIGPIPE, SIG_IGN);
     env_check();
-    if (strcmp(name, "--help") == 0 || strcmp(name, "-h") == 0) {
-        print_usage(stdout);
-        return flushed(TOOL_OK);
-    }
-    if (strcmp(name, "--version") == 0) {
+    if (is_help(name))
+        return flushed(print_help(argv[2]));
+    if (is_version(name)) {
         puts(PACKAGE_STRING);
         return flushed(TOOL_OK);
     }
-    for (size_t i = 0; i < COMMANDS; i++)
-        if (strcmp(commands[i].name, name) == 0)
-            return flushed(commands[i].run(&commands[i], argc - 1, argv + 1));
-    if (*name == '\0')
-        print_usage(stderr);
-    else
-        tool_error(name, "no such command; try 'capstan --help'");
+    if (*name != '\0')
+        return flushed(run_command(argc - 1, argv + 1));
+    print_usage(stderr);
     return TOOL_USAGE;
 }

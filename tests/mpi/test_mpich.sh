@@ -31,7 +31,7 @@ ln -s mpiexec "$work/site/bin/mpicc_abi"
 
 # Of all libraries only Capstan's own come before those that a program names.
 (unset LD_LIBRARY_PATH && eval "$("$capstan" env)" &&
-    [ "${LD_LIBRARY_PATH#*:}" = "$LD_LIBRARY_PATH" ]) || fail "env: LD_LIBRARY_PATH"
+    [ "$(echo "$LD_LIBRARY_PATH" | tr : '\n' | grep -cv '/src/[a-z]*/\.libs$')" = 0 ]) || fail "env: LD_LIBRARY_PATH"
 
 # Tools that are preloaded stay before the library, and an MPI stays behind it.
 library=$(cd "$libs" && pwd -P)/libcapstan_mpi.so.0

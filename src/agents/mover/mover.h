@@ -30,24 +30,30 @@ struct mover_options {
      NULL,        "use no credentials, for a public bucket",                   \
      OPTION_FLAG, &(o)->how.is_anonymous,                                      \
      0,           0},                                                          \
-        {0,           "space",                                                 \
-         "SIZE",      "for files that can be released (90 % of the free)",     \
-         OPTION_SIZE, &(o)->space,                                             \
-         1,           UINT64_MAX / 4},                                         \
+        {0,                                                                    \
+         "space",                                                              \
+         "SIZE",                                                               \
+         "capacity for files that can be released (90 % of the free space)",   \
+         OPTION_SIZE,                                                          \
+         &(o)->space,                                                          \
+         1,                                                                    \
+         UINT64_MAX / 4},                                                      \
         {0,           "high",                                                  \
-         "PERCENT",   "release when so much of that space is used (90)",       \
+         "PERCENT",   "high watermark: start to release files (90)",           \
          OPTION_SIZE, &(o)->high,                                              \
          1,           100},                                                    \
-        {0,           "low",     "PERCENT", "and stop here (80)",              \
-         OPTION_SIZE, &(o)->low, 1,         100},                              \
+        {0,           "low",                                                   \
+         "PERCENT",   "low watermark: stop releasing files (80)",              \
+         OPTION_SIZE, &(o)->low,                                               \
+         1,           100},                                                    \
         {0,          "release-after",                                          \
-         "AGE",      "release what was not read for so long",                  \
+         "AGE",      "release files that were not read for AGE",               \
          OPTION_AGE, &(o)->release_after,                                      \
          1,          OPTION_AGE_MAX},                                          \
     {                                                                          \
         0, "keep-unread", "AGE",                                               \
-            "how long a fetched file waits for a read (1d)", OPTION_AGE,       \
-            &(o)->keep_unread, 1, OPTION_AGE_MAX                               \
+            "keep fetched files that are still unread for AGE (1d)",           \
+            OPTION_AGE, &(o)->keep_unread, 1, OPTION_AGE_MAX                   \
     }
 
 /** The options with which a mover opens a repository; they limit the wait for a

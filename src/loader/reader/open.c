@@ -137,7 +137,7 @@ static void say_how(struct note *note)
 {
     size_t length = strlen(note->text);
 
-    if (strstr(note->text, "no cluster file") != NULL)
+    if (strstr(note->text, "`capstan up`") != NULL) /* the cluster is missing */
         return;
     snprintf(note->text + length, sizeof(note->text) - length,
              "; `capstan index' makes the index of data that are there, "

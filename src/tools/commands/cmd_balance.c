@@ -162,9 +162,9 @@ int cmd_balance(const struct tool_command *command, int argc, char **argv)
     uint64_t at_once = BALANCE_AT_ONCE, rate = 0;
     struct output out = {.moves = 0};
     const struct option_row rows[] = {
-        {'n', "dry-run", NULL, "only tell what would move", OPTION_FLAG,
-         &out.is_dry, 0, 0},
-        {0, "rate", "SIZE", "bytes a second of all moves, at most (no limit)",
+        {'n', "dry-run", NULL, "only print the moves", OPTION_FLAG, &out.is_dry,
+         0, 0},
+        {0, "rate", "SIZE", "bandwidth of all moves, in bytes/s (no limit)",
          OPTION_SIZE, &rate, 1u << 20, UINT64_C(1) << 50},
         {0, "at-once", "N", "targets that move at the same time (8)",
          OPTION_SIZE, &at_once, 1, 1024},

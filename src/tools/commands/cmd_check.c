@@ -170,18 +170,17 @@ int cmd_check(const struct tool_command *command, int argc, char **argv)
                               .wait_sec = FABRIC_SECONDS};
     const struct option_row rows[] = {
         {0, "hosts", "NAME,...",
-         "look from these hosts too; all: from those of the servers",
+         "also check from these hosts; `all` means the servers' hosts",
          OPTION_TEXT, &opts.hosts, 0, 0},
-        {0, "agent", "COMMAND",
-         "runs a shell on a host, as for `capstan up` (srun in a Slurm job, "
-         "else ssh)",
+        {0, "agent", "COMMAND", "remote shell (srun in a Slurm job, else ssh)",
          OPTION_TEXT, &opts.agent, 0, 0},
         {0, "fabric", NULL,
-         "test and measure the network's provider instead, between those hosts",
+         "test the fabric between those hosts instead, and measure bandwidth "
+         "and latency",
          OPTION_FLAG, &opts.is_fabric, 0, 0},
-        {0, "provider", "NAME", "for --fabric (the cluster's)", OPTION_TEXT,
-         &opts.provider, 0, 0},
-        {0, "wait", "SECONDS", "how long --fabric may take (50)", OPTION_SIZE,
+        {0, "provider", "NAME", "provider for --fabric (the cluster's)",
+         OPTION_TEXT, &opts.provider, 0, 0},
+        {0, "wait", "SECONDS", "timeout of --fabric (50)", OPTION_SIZE,
          &opts.wait_sec, 20, 3600},
         {0, "json", NULL, "print JSON", OPTION_FLAG, &opts.is_json, 0, 0},
         TOOL_PLACE_OPTIONS(&opts.place),

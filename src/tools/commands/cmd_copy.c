@@ -128,7 +128,7 @@ static int run(struct tree_options *wish, char **operands, int count)
 
 #define RECURSIVE_OPTION(wish)                                                 \
     {                                                                          \
-        'r', "recursive", NULL, "copy directories with all below them",        \
+        'r', "recursive", NULL, "copy directories recursively",        \
             OPTION_FLAG, &(wish)->is_recursive, 0, 0                           \
     }
 #define JOBS_OPTION(wish)                                                      \
@@ -138,11 +138,11 @@ static int run(struct tree_options *wish, char **operands, int count)
     }
 #define LAYOUT_OPTIONS(wish)                                                   \
     {0,           "stripe-size",                                               \
-     "SIZE",      "of new files, a multiple of 4k (the cluster's default)",    \
+     "SIZE",      "stripe size of new files, a multiple of 4k (the cluster's)",    \
      OPTION_SIZE, &(wish)->stripe_size,                                        \
      4096,        1u << 30},                                                   \
     {                                                                          \
-        0, "width", "N", "targets of a new file (the cluster's default)",      \
+        0, "width", "N", "stripe count of new files (the cluster's)",      \
             OPTION_SIZE, &(wish)->width, 1, UINT16_MAX                         \
     }
 
@@ -200,9 +200,9 @@ int cmd_cp(const struct tool_command *command, int argc, char **argv)
         {'a', "archive", NULL,
          "as -rp, and keep hard links and extended attributes", OPTION_FLAG,
          &wish.is_archive, 0, 0},
-        {'L', "dereference", NULL, "copy what symbolic links lead to",
+        {'L', "dereference", NULL, "follow symbolic links",
          OPTION_FLAG, &wish.is_followed, 0, 0},
-        {'n', "no-clobber", NULL, "leave alone what is there already",
+        {'n', "no-clobber", NULL, "do not overwrite existing files",
          OPTION_FLAG, &wish.is_careful, 0, 0},
         JOBS_OPTION(&wish),
         LAYOUT_OPTIONS(&wish),

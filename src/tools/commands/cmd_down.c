@@ -145,10 +145,11 @@ int cmd_down(const struct tool_command *command, int argc, char **argv)
     uint64_t wait_sec = 10;
     const struct option_row rows[] = {
         {0, "root", "DIR",
-         "where it lives ($CAPSTAN_ROOT, else ~/.capstan/local)", OPTION_TEXT,
+         "directory of its data and logs ($CAPSTAN_ROOT, else "
+         "~/.capstan/local)", OPTION_TEXT,
          &option, 0, 0},
         {0, "purge", NULL, "delete its data too", OPTION_FLAG, &is_purge, 0, 0},
-        {0, "wait", "SECONDS", "how long before a server is killed (10)",
+        {0, "wait", "SECONDS", "kill servers that take longer to stop (10)",
          OPTION_SIZE, &wait_sec, 1, 3600},
         OPTIONS_END};
     char root[PATH_MAX];

@@ -48,16 +48,27 @@ static void print_export(const char *name, const char *value)
     puts("'");
 }
 
-/* The items of a list, except one, each after a colon. */
+static bool has_item(const char *list, const char *item, size_t length)
+{
+    while (*list != '\0') {
+        size_t n = strcspn(list, ":");
+
+        if (n == length && strncmp(list, item, n) == 0)
+            return true;
+        list += n + (list[n] == ':');
+    }
+    return false;
+}
+
+/* Print the items of a list that are not in `except`, each after a colon. */
 static void print_others(const char *list, const char *except)
 {
     char item[PATH_MAX];
-    size_t len = strlen(except);
 
     while (list != NULL && *list != '\0') {
         size_t n = strcspn(list, ":");
 
-        if (n > 0 && (n != len || strncmp(list, except, len) != 0)) {
+        if (n > 0 && !has_item(except, list, n)) {
             tool_path(item, "%.*s", (int)n, list);
             putchar(':');
             print_escaped(item);
@@ -66,7 +77,7 @@ static void print_others(const char *list, const char *except)
     }
 }
 
-/* Put a directory in front of a list variable, or move it there. The whole is
+/* Put directories in front of a list variable, or move them there. The whole is
  * always printed: libtool's wrapper may have put it into our environment only.
  */
 static void print_prepend(const char *name, const char *directory)
@@ -243,6 +254,19 @@ static void forget_system_libraries(void)
     free(kept);
 }
 
+/* Append the preload library's directory to libcapstan's, so that LD_PRELOAD needs
+ * no path. The two differ only in a build tree. */
+static void add_preload_directory(char *list)
+{
+    char joined[PATH_MAX], library[PATH_MAX];
+
+    tool_path(joined, "%s/../../posix/.libs/libcapstan_posix.so", list);
+    if (realpath(joined, library) == NULL)
+        return;
+    tool_path(joined, "%s:%s", list, dirname(library));
+    tool_path(list, "%s", joined);
+}
+
 /* The library that this program runs with must be the programs' too, unless
  * it lies where it was installed to, which the component knows. */
 static void print_library(void)
@@ -259,8 +283,10 @@ static void print_library(void)
         return;
     *slash = '\0';
     forget_system_libraries();
-    if (strcmp(path, TOOLS_LIBDIR) != 0)
-        print_prepend("LD_LIBRARY_PATH", path);
+    if (strcmp(path, TOOLS_LIBDIR) == 0)
+        return;
+    add_preload_directory(path);
+    print_prepend("LD_LIBRARY_PATH", path);
 }
 
 /* Print PATH with a directory before its item at `place`, which may be its end. */
@@ -366,7 +392,8 @@ int cmd_env(const struct tool_command *command, int argc, char **argv)
     const struct option_row rows[] = {
         TOOL_PLACE_OPTIONS(&place),
         {0, "mpi", "MPI",
-         "its mpirun, mpicc or directory, or mpich, openmpi (the first on PATH)",
+         "an MPI's mpirun, mpicc or prefix; or mpich, or openmpi (the first "
+         "on PATH)",
          OPTION_TEXT, &wanted, 0, 0},
         OPTIONS_END};
     struct which_mpi mpi;

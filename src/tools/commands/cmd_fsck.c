@@ -142,7 +142,7 @@ int cmd_fsck(const struct tool_command *command, int argc, char **argv)
 {
     struct wish wish = {.is_terminal = isatty(STDERR_FILENO) == 1};
     const struct option_row rows[] = {
-        {0, "repair", NULL, "put right what needs no guess", OPTION_FLAG,
+        {0, "repair", NULL, "repair the problems that have a safe fix", OPTION_FLAG,
          &wish.is_repair, 0, 0},
         {0, "free-stray", NULL, "with --repair: free data and slices of files that are gone",
          OPTION_FLAG, &wish.frees_stray, 0, 0},

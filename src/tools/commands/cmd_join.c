@@ -237,19 +237,20 @@ int cmd_join(const struct tool_command *command, int argc, char **argv)
 {
     struct join join = {.old = NULL};
     const struct option_row rows[] = {
-        {0, "directory", "DIR",
-         "become a server, whose copies are to lie there", OPTION_TEXT,
-         &join.server.directory, 0, 0},
-        {0, "name", "SERVER", "of the server (this host's)", OPTION_TEXT,
-         &join.server.server, 0, 0},
-        {0, "node", "ADDRESS", "where clients reach it (its name)", OPTION_TEXT,
+        {0, "directory", "DIR", "become a server with this data directory",
+         OPTION_TEXT, &join.server.directory, 0, 0},
+        {0, "name", "SERVER", "name of the server (the host's name)",
+         OPTION_TEXT, &join.server.server, 0, 0},
+        {0, "node", "ADDRESS", "the server's address (its name)", OPTION_TEXT,
          &join.server.node, 0, 0},
-        {0, "rdma", "ADDRESS", "of its card, where the others have one",
-         OPTION_TEXT, &join.server.rdma, 0, 0},
-        {0, "cluster-id", "ID", "which cluster, if etcd has several",
+        {0, "rdma", "ADDRESS",
+         "address of its RDMA card, if the cluster uses RDMA", OPTION_TEXT,
+         &join.server.rdma, 0, 0},
+        {0, "cluster-id", "ID", "the cluster to join, if etcd has several",
          OPTION_TEXT, &join.id, 0, 0},
-        {0, "cluster", "FILE", "the file to write; the secret lies beside it",
-         OPTION_TEXT, &join.place.cluster, 0, 0},
+        {0, "cluster", "FILE",
+         "cluster file to write, in the directory of the secret", OPTION_TEXT,
+         &join.place.cluster, 0, 0},
         OPTIONS_END};
     char ignored[CLUSTER_TEXT_MAX];
     int first, rc = options_parse_any(command, rows, argc, argv, &first);

@@ -218,9 +218,9 @@ int cmd_ls(const struct tool_command *command, int argc, char **argv)
 {
     struct list list = {.printed = 0};
     const struct option_row rows[] = {
-        {'l', "long", NULL, "mode, owner, group, size and time too",
+        {'l', "long", NULL, "also show mode, owner, group, size and time",
          OPTION_FLAG, &list.is_long, 0, 0},
-        {'R', "recursive", NULL, "directories below too", OPTION_FLAG,
+        {'R', "recursive", NULL, "list subdirectories recursively", OPTION_FLAG,
          &list.is_recursive, 0, 0},
         {0, "json", NULL, "print a JSON array", OPTION_FLAG, &list.is_json, 0,
          0},

@@ -3,6 +3,7 @@
  * capstan mount and umount: run capstan-fuse, the daemon of a mount, which does
  * the work and says what goes wrong.
  */
+#include <errno.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -67,7 +68,8 @@ static int true_cluster_file(const struct tool_place *place, char *path)
     tool_cluster_file(place, named);
     if (realpath(named, path) != NULL)
         return TOOL_OK;
-    tool_error(named, "%m");
+    tool_error(named, "%m%s",
+               errno == ENOENT ? "; `capstan up` starts your own cluster" : "");
     return TOOL_FAILED;
 }
 
@@ -121,15 +123,15 @@ int cmd_mount(const struct tool_command *command, int argc, char **argv)
 {
     struct up_options wish = {.cache_sec = NULL};
     const struct option_row rows[] = {
-        {'f', "foreground", NULL, "stay until it is unmounted", OPTION_FLAG,
+        {'f', "foreground", NULL, "run in the foreground until the unmount", OPTION_FLAG,
          &wish.is_foreground, 0, 0},
         {0, "close-to-open", NULL,
          "cache pages and write behind, as NFS does: an open sees what was "
          "written before a close",
          OPTION_FLAG, &wish.is_close_to_open, 0, 0},
         {0, "cache", "SECONDS",
-         "cache the attributes of open files so long, such as "
-         "0.5 (0; with --close-to-open 1)",
+         "attribute cache timeout for open files, such as 0.5 (0; with "
+         "--close-to-open 1)",
          OPTION_TEXT, &wish.cache_sec, 0, 0},
         {'o', "options", "LIST",
          "options of mount(8), with commas: ro, nosuid, noexec, dev, sync, their "
@@ -143,10 +145,9 @@ int cmd_mount(const struct tool_command *command, int argc, char **argv)
          "closing a written file does not wait for the device; fsync does",
          OPTION_FLAG, &wish.is_lazy, 0, 0},
         {0, "no-locks", NULL,
-         "refuse the locks of flock and fcntl, which else hold between all "
-         "mounts",
+         "refuse flock and fcntl locks, which otherwise hold across mounts",
          OPTION_FLAG, &wish.has_no_locks, 0, 0},
-        {0, "log", "FILE", "where the daemon's messages go (syslog)",
+        {0, "log", "FILE", "the daemon's log file (syslog)",
          OPTION_TEXT, &wish.log, 0, 0},
         TOOL_PLACE_OPTIONS(&wish.place),
         OPTIONS_END};

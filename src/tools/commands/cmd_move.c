@@ -173,7 +173,7 @@ int cmd_mv(const struct tool_command *command, int argc, char **argv)
     struct tool_place place = {.cluster = NULL};
     bool is_careful = false;
     const struct option_row rows[] = {{'n', "no-replace", NULL,
-                                       "fail rather than replace what is there",
+                                       "fail if the destination exists",
                                        OPTION_FLAG, &is_careful, 0, 0},
                                       TOOL_PLACE_OPTIONS(&place),
                                       OPTIONS_END};

@@ -124,10 +124,10 @@ int cmd_mkdir(const struct tool_command *command, int argc, char **argv)
          "make parents too; a directory that exists is fine", OPTION_FLAG,
          &has_parents, 0, 0},
         {0, "names", "N",
-         "expect so many names in it: more than 1500 spread over more targets",
+         "expected entries; more than 1500 are spread over more targets",
          OPTION_SIZE, &hint.own, 1, INT64_MAX},
         {0, "names-below", "N",
-         "the same for each directory that is made below it from now on",
+         "expected entries of each future subdirectory",
          OPTION_SIZE, &hint.below, 0, INT64_MAX},
         TOOL_PLACE_OPTIONS(&place),
         OPTIONS_END};
@@ -151,11 +151,11 @@ int cmd_rm(const struct tool_command *command, int argc, char **argv)
 {
     struct removal_options wish = {.is_guarded = true};
     const struct option_row rows[] = {
-        {'r', "recursive", NULL, "remove directories with all below them",
+        {'r', "recursive", NULL, "remove directories recursively",
          OPTION_FLAG, &wish.is_recursive, 0, 0},
-        {'f', "force", NULL, "a path that does not exist is fine", OPTION_FLAG,
+        {'f', "force", NULL, "ignore paths that do not exist", OPTION_FLAG,
          &wish.is_forced, 0, 0},
-        {'v', "verbose", NULL, "say what is removed", OPTION_FLAG,
+        {'v', "verbose", NULL, "print each removed path", OPTION_FLAG,
          &wish.is_verbose, 0, 0},
         {'j', "jobs", "N", "entries to remove at once with -r (4)", OPTION_SIZE,
          &wish.jobs, 1, POOL_JOBS_MAX},

@@ -112,7 +112,7 @@ int cmd_chmod(const struct tool_command *command, int argc, char **argv)
     struct tool_place place = {.cluster = NULL};
     struct owner owner = {.mask = umask_read()};
     const struct option_row rows[] = {{'R', "recursive", NULL,
-                                       "change what is below directories too",
+                                       "change directories recursively",
                                        OPTION_FLAG, &owner.is_recursive, 0, 0},
                                       TOOL_PLACE_OPTIONS(&place),
                                       OPTIONS_END};
@@ -204,7 +204,7 @@ int cmd_chown(const struct tool_command *command, int argc, char **argv)
     struct tool_place place = {.cluster = NULL};
     struct owner owner = {.mode = NULL};
     const struct option_row rows[] = {{'R', "recursive", NULL,
-                                       "change what is below directories too",
+                                       "change directories recursively",
                                        OPTION_FLAG, &owner.is_recursive, 0, 0},
                                       TOOL_PLACE_OPTIONS(&place),
                                       OPTIONS_END};

@@ -273,8 +273,8 @@ int cmd_safe(const struct tool_command *command, int argc, char **argv)
     bool is_handover = false, is_json = false;
     const struct option_row rows[] = {
         {0, "handover", NULL,
-         "if it is safe, have other servers serve their targets first",
-         OPTION_FLAG, &is_handover, 0, 0},
+         "if it is safe, hand their targets over to other servers", OPTION_FLAG,
+         &is_handover, 0, 0},
         {0, "json", NULL, "print JSON", OPTION_FLAG, &is_json, 0, 0},
         TOOL_PLACE_OPTIONS(&place),
         OPTIONS_END};

@@ -40,12 +40,12 @@ int cmd_save(const struct tool_command *command, int argc, char **argv)
 {
     struct tool_place place = {0};
     bool is_forced = false;
-    const struct option_row rows[] = {{0, "force", NULL,
-                                       "go on though directories are missing",
-                                       OPTION_FLAG, &is_forced, 0, 0},
-                                      {0, "cluster", "FILE", "the cluster file",
-                                       OPTION_TEXT, &place.cluster, 0, 0},
-                                      OPTIONS_END};
+    const struct option_row rows[] = {
+        {0, "force", NULL, "continue even if directories are missing",
+         OPTION_FLAG, &is_forced, 0, 0},
+        {0, "cluster", "FILE", "the cluster file", OPTION_TEXT, &place.cluster,
+         0, 0},
+        OPTIONS_END};
     char name[PATH_MAX], error[CLUSTER_TEXT_MAX];
     struct cluster *file, *stored;
     int first, rc = options_parse(command, rows, argc, argv, &first);

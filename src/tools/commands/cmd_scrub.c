@@ -199,7 +199,7 @@ int cmd_scrub(const struct tool_command *command, int argc, char **argv)
     struct options options = {0};
     const struct option_row rows[] = {
         {0, "json", NULL, "print JSON", OPTION_FLAG, &options.is_json, 0, 0},
-        {0, "rate", "SIZE", "read at most so many bytes a second of a target",
+        {0, "rate", "SIZE", "bandwidth limit for each target, in bytes/s",
          OPTION_SIZE, &options.rate, 1, INT64_MAX},
         {'q', "quiet", NULL, "show no progress", OPTION_FLAG, &options.is_quiet,
          0, 0},

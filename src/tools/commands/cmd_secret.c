@@ -61,13 +61,13 @@ int cmd_secret(const struct tool_command *command, int argc, char **argv)
     bool is_password = false, is_key = false;
     const struct option_row rows[] = {
         {0, "etcd", "HOST:PORT",
-         "make nothing: let only those who have the secret into this etcd",
+         "only turn on this etcd's authentication, with the secret",
          OPTION_TEXT, &etcd, 0, 0},
         {0, "etcd-password", NULL,
-         "make nothing: print the password of root in that etcd", OPTION_FLAG,
+         "only print the password of etcd's user root", OPTION_FLAG,
          &is_password, 0, 0},
         {0, "key", NULL,
-         "make nothing: print the cluster file's line with the servers' key",
+         "only print the cluster file's line with the servers' public key",
          OPTION_FLAG, &is_key, 0, 0},
         OPTIONS_END};
     char path[PATH_MAX];

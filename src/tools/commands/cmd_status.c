@@ -429,7 +429,7 @@ int cmd_status(const struct tool_command *command, int argc, char **argv)
     struct tool_place place = {.timeout_sec = TIMEOUT_SEC_DEFAULT};
     bool is_json = false, wants_all = false;
     const struct option_row rows[] = {
-        {'a', "all", NULL, "all counters of all targets", OPTION_FLAG,
+        {'a', "all", NULL, "show all counters of all targets", OPTION_FLAG,
          &wants_all, 0, 0},
         {0, "json", NULL, "print JSON", OPTION_FLAG, &is_json, 0, 0},
         TOOL_PLACE_OPTIONS(&place),

@@ -165,8 +165,8 @@ int cmd_target_add(int argc, char **argv)
          "the old targets are full: new directories do without them",
          OPTION_FLAG, &options.growth.closes, 0, 0},
         {0, "wait", "SECONDS",
-         "as of `capstan up`, if that made the cluster (30)", OPTION_SIZE,
-         &options.wait_sec, 1, 3600},
+         "timeout for the start, in a cluster of `capstan up` (30)",
+         OPTION_SIZE, &options.wait_sec, 1, 3600},
         TOOL_PLACE_OPTIONS(&place),
         OPTIONS_END};
     char file[PATH_MAX], root[PATH_MAX];

@@ -88,17 +88,19 @@ int cmd_tier(const struct tool_command *command, int argc, char **argv)
          OPTION_TEXT, &to, 0, 0},
         {0, "no-mover", NULL, "archive: start no mover", OPTION_FLAG,
          &has_no_mover, 0, 0},
-        {0, "older", "AGE", "only files that were not used for so long",
+        {0, "older", "AGE", "select only files that were not used for AGE",
          OPTION_AGE, &task.older, 1, OPTION_AGE_MAX},
-        {0, "force", NULL, "release: ask neither the repository nor the copies",
-         OPTION_FLAG, &task.is_forced, 0, 0},
-        {0, "anonymous", NULL, "release: use no credentials to ask",
-         OPTION_FLAG, &task.how.is_anonymous, 0, 0},
+        {0, "force", NULL,
+         "release: check neither the repository nor the copies", OPTION_FLAG,
+         &task.is_forced, 0, 0},
+        {0, "anonymous", NULL,
+         "release: check the repository without credentials", OPTION_FLAG,
+         &task.how.is_anonymous, 0, 0},
         FS_S3_OPTIONS(&task.how.s3),
         {'n', "dry-run", NULL, "list the files, and change nothing",
          OPTION_FLAG, &task.is_dry, 0, 0},
-        {'j', "jobs", "N", "files at once (8)", OPTION_SIZE, &task.jobs, 1,
-         POOL_JOBS_MAX},
+        {'j', "jobs", "N", "files to process at once (8)", OPTION_SIZE,
+         &task.jobs, 1, POOL_JOBS_MAX},
         {0, "json", NULL, "print JSON", OPTION_FLAG, &is_json, 0, 0},
         TOOL_PLACE_OPTIONS(&task.place),
         OPTIONS_END};
@@ -134,11 +136,13 @@ int cmd_tier(const struct tool_command *command, int argc, char **argv)
     {'j',         "jobs",     "N", "files to fetch at once (32)",              \
      OPTION_SIZE, &(o)->jobs, 1,   1024},                                      \
         {0,           "archive",                                               \
-         "DIR",       "seal and archive files below it that have aged",        \
+         "DIR",       "seal and archive old files below DIR",                  \
          OPTION_TEXT, &(o)->archive,                                           \
          0,           0},                                                      \
-        {0,          "archive-after",     "AGE", "that age",                   \
-         OPTION_AGE, &(o)->archive_after, 1,     OPTION_AGE_MAX},              \
+        {0,          "archive-after",                                          \
+         "AGE",      "age at which --archive takes a file",                    \
+         OPTION_AGE, &(o)->archive_after,                                      \
+         1,          OPTION_AGE_MAX},                                          \
         MOVER_OPTIONS(o), FS_S3_OPTIONS(&(o)->how.s3)
 
 int cmd_mover(const struct tool_command *command, int argc, char **argv)
@@ -149,11 +153,11 @@ int cmd_mover(const struct tool_command *command, int argc, char **argv)
     const struct option_row rows[] = {
         {0, "background", NULL, "run in the background, from now on",
          OPTION_FLAG, &is_background, 0, 0},
-        {0, "stop", NULL, "end the one in the background", OPTION_FLAG,
-         &is_stop, 0, 0},
+        {0, "stop", NULL, "stop the background mover", OPTION_FLAG, &is_stop, 0,
+         0},
         OWN_OPTIONS(&options),
         {0, "pid-file", "FILE",
-         "end when it names another process; --background passes it",
+         "exit when FILE names another process; --background passes it",
          OPTION_TEXT, &options.pid_file, 0, 0},
         TOOL_PLACE_OPTIONS(&options.place),
         OPTIONS_END};

@@ -215,13 +215,13 @@ int cmd_top(const struct tool_command *command, int argc, char **argv)
     uint64_t interval_sec = 1, rounds = 0;
     struct load_view view = {.nrows = 20};
     const struct option_row rows[] = {
-        {'i', "interval", "SECONDS", "between two looks (1)", OPTION_SIZE,
+        {'i', "interval", "SECONDS", "time between updates (1)", OPTION_SIZE,
          &interval_sec, 1, 3600},
-        {'n', "rounds", "N", "end after so many tables", OPTION_SIZE, &rounds,
+        {'n', "rounds", "N", "exit after N updates", OPTION_SIZE, &rounds,
          1, 1u << 30},
-        {0, "by", "user|job|host", "show the busiest of these, not targets",
+        {0, "by", "user|job|host", "show the busiest users, jobs or hosts instead of targets",
          OPTION_TEXT, &view.word, 0, 0},
-        {0, "rows", "N", "with --by: show so many (20)", OPTION_SIZE,
+        {0, "rows", "N", "with --by: rows to show (20)", OPTION_SIZE,
          &view.nrows, 1, 1u << 30},
         {0, "json", NULL, "with --by: print JSON", OPTION_FLAG, &view.is_json, 0, 0},
         TOOL_PLACE_OPTIONS(&place),

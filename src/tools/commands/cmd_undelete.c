@@ -249,10 +249,10 @@ int cmd_undelete(const struct tool_command *command, int argc, char **argv)
     const struct option_row rows[] = {
         {'l', "list", NULL, "only show every version of each name", OPTION_FLAG,
          &is_list, 0, 0},
-        {0, "since", "AGE", "only what was removed within this time",
+        {0, "since", "AGE", "select only files that were removed within AGE",
          OPTION_AGE, &age, 1, OPTION_AGE_MAX},
-        {0, "id", "ID", "only this version, as --list shows it", OPTION_TEXT,
-         &id, 0, 0},
+        {0, "id", "ID", "select one version, by its ID from --list",
+         OPTION_TEXT, &id, 0, 0},
         {0, "to", "DIR", "restore into DIR, which is made if it is missing",
          OPTION_TEXT, &options->to, 0, 0},
         {0, "purge", NULL, "destroy instead of restoring", OPTION_FLAG,

@@ -168,44 +168,45 @@ int cmd_up(const struct tool_command *command, int argc, char **argv)
     struct up_options options = {.wait_sec = 30};
     const struct option_row rows[] = {
         {0, "hosts", "NAME,...",
-         "start servers on these hosts, also more than before (in a Slurm job of several: its own)",
+         "start servers on these hosts, or add hosts (the nodes of the Slurm "
+         "job)",
          OPTION_TEXT, &options.hosts, 0, 0},
-        {0, "servers-each", "N", "server processes of each host (1)",
+        {0, "servers-each", "N", "server processes on each host (1)",
          OPTION_SIZE, &options.servers_each, 1, DEPLOY_HERE_MAX},
         {0, "agent", "COMMAND",
-         "runs a shell on a host, whose name and `sh` are appended (srun in a "
-         "Slurm job, else ssh)",
+         "remote shell, run as COMMAND HOST sh (srun in a Slurm job, else "
+         "ssh)",
          OPTION_TEXT, &options.agent, 0, 0},
-        {0, "servers", "N", "server processes, on this machine alone (1)",
+        {0, "servers", "N", "server processes of a cluster on this machine (1)",
          OPTION_SIZE, &options.servers, 1, DEPLOY_HERE_MAX},
         {0, "targets", "N",
          "targets of each server (1; with --hosts 4, and 12 in all at least)",
          OPTION_SIZE,
          &options.targets, 1, DEPLOY_TARGETS_MAX},
         {0, "copies", "N",
-         "of each target, on as many hosts, or servers of this machine (as it "
-         "was; a new cluster: 1)",
+         "replicas of each target, on different hosts or local servers "
+         "(unchanged; at first 1)",
          OPTION_SIZE, &options.copies, 1, DEPLOY_COPIES_MAX},
         {0, "etcd-hosts", "A,B,C",
-         "which have a member of etcd; a change restarts all (as it was; with "
-         "copies the first three)",
+         "hosts that run etcd; a change restarts all servers (unchanged; with "
+         "copies, the first three)",
          OPTION_TEXT, &options.etcd_hosts, 0, 0},
         {0, "root", "DIR",
-         "where it lives ($CAPSTAN_ROOT, else ~/.capstan/local)", OPTION_TEXT,
+         "directory of its data and logs ($CAPSTAN_ROOT, else "
+         "~/.capstan/local)", OPTION_TEXT,
          &options.root, 0, 0},
         {0, "provider", "NAME", "fabric provider (capstan-tcp)", OPTION_TEXT,
          &options.provider, 0, 0},
         {0, "rdma", "on|off",
-         "serve over RDMA beside TCP (as it was; a new cluster: if all hosts "
+         "serve over RDMA as well as TCP (unchanged; at first on if all hosts "
          "have a card)",
          OPTION_TEXT, &options.rdma, 0, 0},
         {0, "auth", "KIND",
-         "how users prove who they are: none, secret or munge (as it was; a "
-         "new cluster: secret)",
+         "authentication: none, secret or munge (unchanged; at first secret)",
          OPTION_TEXT, &options.auth, 0, 0},
-        {0, "stripe-size", "SIZE", "bytes, with k, M or G (1M)", OPTION_SIZE,
+        {0, "stripe-size", "SIZE", "default stripe size, with k, M or G (1M)", OPTION_SIZE,
          &options.stripe_size, 4096, 1u << 30},
-        {0, "wait", "SECONDS", "how long the targets may take to answer (30)",
+        {0, "wait", "SECONDS", "timeout for the start of the servers (30)",
          OPTION_SIZE, &options.wait_sec, 1, 3600},
         OPTIONS_END};
     int first, rc = options_parse(command, rows, argc, argv, &first);

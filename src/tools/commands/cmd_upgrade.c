@@ -378,7 +378,7 @@ int cmd_upgrade(const struct tool_command *command, int argc, char **argv)
          "servers: run this capstan-server, such as the previous release's",
          OPTION_TEXT, &upgrade.program, 0, 0},
         {0, "wait", "SECONDS",
-         "servers: how long copies may take to get in sync (600)", OPTION_SIZE,
+         "servers: timeout for copies to resynchronize (600)", OPTION_SIZE,
          &upgrade.wait_sec, 1, 7 * 86400},
         {0, "json", NULL, "print JSON", OPTION_FLAG, &upgrade.is_json, 0, 0},
         TOOL_PLACE_OPTIONS(&upgrade.place),

@@ -41,11 +41,11 @@ struct sync_options {
 /** Rows for an options table: what sync and import have in common. */
 #define SYNC_SELECTION_OPTIONS(options)                                        \
     {0,           "include",                                                   \
-     "PATTERN",   "take only the files that match",                            \
+     "PATTERN",   "include only the files that match",                         \
      OPTION_EACH, &(options)->patterns.option,                                 \
      0,           0},                                                          \
         {0,           "exclude",                                               \
-         "PATTERN",   "neither take nor delete what matches",                  \
+         "PATTERN",   "neither copy nor delete the files that match",          \
          OPTION_EACH, &(options)->patterns.option,                             \
          0,           0},                                                      \
         {0,           "exclude-from",                                          \
@@ -53,15 +53,15 @@ struct sync_options {
          OPTION_EACH, &(options)->patterns.option,                             \
          0,           0},                                                      \
         {0,           "files-from",                                            \
-         "FILE",      "take only the paths in FILE, one a line",               \
+         "FILE",      "include only the paths in FILE, one a line",            \
          OPTION_EACH, &(options)->patterns.option,                             \
          0,           0},                                                      \
         {0,           "max-delete",                                            \
-         "N",         "delete nothing if more than N files would go",          \
+         "N",         "delete nothing if that would remove more than N files", \
          OPTION_SIZE, &(options)->delete_max,                                  \
          0,           INT64_MAX},                                              \
         {'L',         "copy-links",                                            \
-         NULL,        "take what symbolic links lead to",                      \
+         NULL,        "follow symbolic links",                                 \
          OPTION_FLAG, &(options)->is_following,                                \
          0,           0}
 

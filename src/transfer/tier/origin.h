@@ -22,7 +22,7 @@
 /** Rows for an options table, of a struct fs_s3_options. */
 #define FS_S3_PAYER_OPTION(s3)                                                 \
     {0,           "requester-pays",                                            \
-     NULL,        "S3: accept the charges of such a bucket",                   \
+     NULL,        "S3: accept the charges of a Requester Pays bucket",         \
      OPTION_FLAG, &(s3)->is_requester_paying,                                  \
      0,           0}
 #define FS_S3_OPTIONS(s3)                                                      \
@@ -31,7 +31,7 @@
          "KIND",      "S3: encrypt new objects: AES256 or aws:kms",            \
          OPTION_TEXT, &(s3)->sse,                                              \
          0,           0},                                                      \
-        {0,           "sse-kms-key-id", "ID", "S3: with this key of KMS",      \
+        {0,           "sse-kms-key-id", "ID", "S3: encrypt with this KMS key", \
          OPTION_TEXT, &(s3)->kms_key,   0,    0}
 
 /** Make the name by which origins and movers know a repository: a URL without a
