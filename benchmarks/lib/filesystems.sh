@@ -10,12 +10,15 @@
 #   system_down
 #   on HOST COMMAND...
 #
-# Variables: MOUNT, options for `capstan mount` of the system capstan; MBIT, to slow the links;
-# UP, options for `capstan up`;
-# WARM, GiB of memory that a virtual machine is to keep from its host (warm_memory.py).
+# Options (lib/options.sh), or the variables of the same names in capitals:
+#   --mount OPTIONS   for `capstan mount` of the system capstan
+#   --up OPTIONS      for `capstan up`
+#   --mbit N          limit the links' bandwidth
+#   --warm GIB        memory that a virtual machine is to keep from its host (warm_memory.py)
+#
 # Needs root and iproute2, and for the peers: moosefs-master moosefs-chunkserver
 # moosefs-client; ceph-mon ceph-osd ceph-mds ceph-fuse; glusterfs-server.
-hosts=${tree:?}/tests/lib/hosts
+hosts=${tree:?}/tests/lib/hosts build=${build:-$tree/build}
 [ "$(id -u)" = 0 ] || { echo "${0##*/}: test hosts need root" >&2; exit 2; }
 work=$(mktemp -d)
 mount -t tmpfs -o size=12G,mode=755 tmpfs "$work"
@@ -42,8 +45,11 @@ installed_peers() {
 start_local() { for h in h3 h4; do on $h mount --bind "$data" "$mnt"; done; }
 
 # start_capstan TREE [OPTION...]
-start_capstan() {
-    local capstan=$1/build/src/tools/capstan h
+start_capstan() { start_build "$1/build" "${@:2}"; }
+
+# start_build BUILD [OPTION...]
+start_build() {
+    local capstan=$1/src/tools/capstan h
     shift
     # shellcheck disable=SC2086
     on h3 "$capstan" up --hosts h1,h2 --agent "$hosts agent" --root "$data" ${UP:-}
@@ -126,8 +132,8 @@ start_gluster() {
 start() {
     # shellcheck disable=SC2086
     case $1 in
-    capstan) start_capstan "$tree" ${MOUNT:-} ;;
-    close-to-open) start_capstan "$tree" --close-to-open ;;
+    capstan) start_build "$build" ${MOUNT:-} ;;
+    close-to-open) start_build "$build" --close-to-open ;;
     */*) start_capstan "$(cd "$1" && pwd)" ;;
     local | moosefs | cephfs | gluster | preload | mpi-io | fuse) "start_$1" ;;
     *) echo "no such system"; return 1 ;;
