@@ -28,7 +28,7 @@ language() {
 # files LANGUAGE [LIST]: those that are to be linted, which LIST does not have
 files() {
     local file
-    find adio benchmarks include src tests -type f ! -path '*/build/*' |
+    find adio benchmarks doc include src tests -type f ! -path '*/build/*' |
         LC_ALL=C sort |
         LC_ALL=C comm -23 - <(grep -v '^#' "${2:-tests/lib/unlinted}" | LC_ALL=C sort) |
         while read -r file; do

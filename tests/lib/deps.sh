@@ -8,9 +8,10 @@
 # them is a service. Groups:
 #
 #   deb        for `make deb`
+#   html       for `make html`
 #   training   for the benchmarks of the loader
 #   tiers      for benchmarks/tiers
-#   tests      for tests/run --long; with deb and training
+#   tests      for tests/run --long; with deb, html and training
 #   full       for tests/run --full; with all above
 #
 # Scripts source this file and call `deps_install [GROUP...]`. It says what it does, and
@@ -36,6 +37,9 @@ DEPS_BUILD=(
 )
 
 DEPS_DEB=(build-essential debhelper dh-python libmpich-dev libhdf5-mpich-dev)
+
+DEPS_HTML=(doxygen mandoc python3-sphinx python3-breathe python3-myst-parser
+    python3-sphinx-rtd-theme python3-numpy)
 
 DEPS_TRAINING=(python3-numpy python3-torch python3-sklearn python3-pil iproute2 bubblewrap)
 
@@ -83,11 +87,12 @@ deps_list() {
     for group in "$@"; do
         case $group in
         deb) packages+=("${DEPS_DEB[@]}") ;;
+        html) packages+=("${DEPS_HTML[@]}") ;;
         training) packages+=("${DEPS_TRAINING[@]}") ;;
         tiers) packages+=("${DEPS_TIERS[@]}") ;;
         full) packages+=("${DEPS_TIERS[@]}" "${DEPS_FULL[@]}") ;&
-        tests) packages+=("${DEPS_DEB[@]}" "${DEPS_TRAINING[@]}" "${DEPS_TESTS[@]}") ;;
-        *) echo "deps: '$group' is not one of deb, training, tiers, tests, full" >&2
+        tests) packages+=("${DEPS_DEB[@]}" "${DEPS_HTML[@]}" "${DEPS_TRAINING[@]}" "${DEPS_TESTS[@]}") ;;
+        *) echo "deps: '$group' is not one of deb, html, training, tiers, tests, full" >&2
             return 2 ;;
         esac
     done

@@ -4,9 +4,10 @@
 # and tests/loader/lib.sh.
 #
 #   follow PAGE [HEADING [N]]     run that example by sh -e; its output is in ./said
+#   follow_head FILE              the same for the commands at the head of an example
 #   stand_in NAME PROGRAM ARG...  make NAME a command that runs the program so
 
-cd "$work" && mkdir bin || exit 1
+cd "$work" && mkdir bin && cp "$top_srcdir"/doc/examples/*.* . || exit 1
 unset SLURM_JOB_ID
 export CAPSTAN_ROOT="$root"
 own_path=$PATH
@@ -25,6 +26,12 @@ follow() {
     example "$@" >steps || exit 1
     timeout 300 sh -e steps >said </dev/null || { cat said; fail "the example of $1"; }
     cat said
+    echo "ok: $1"
+}
+
+follow_head() {
+    sed -n 's/^ \*     //p' "$1" >steps
+    [ -s steps ] && timeout 300 sh -e steps >said </dev/null || fail "the commands of $1"
     echo "ok: $1"
 }
 

@@ -25,9 +25,8 @@ cluster_up
 follow doc/operations.md
 grep -qi "all is well" said || fail "the cluster is not well"
 
-example doc/mpi-io.md >hello.c || exit 1
-follow doc/mpi-io.md "" 2
-grep -Eqx ' *0 +1' said || fail "the ranks have not written their numbers"
+follow doc/mpi-io.md
+grep -qx '2 columns, 0 wrong values' said || fail "the ranks have not read their columns"
 
 lacks=
 if [ -w /dev/fuse ]; then

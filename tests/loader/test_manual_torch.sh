@@ -21,14 +21,22 @@ export CAPSTAN_JOIN_SECONDS=300 OMP_NUM_THREADS=1
 
 make_pictures 20 || fail "no pictures"
 mv images photos
-example doc/pytorch.md "" 2 >train.py || exit 1
 follow doc/pytorch.md
+
+# A job that stops within an epoch and resumes, on one rank, must learn the same.
+for steps in 7 20; do
+    timeout 300 torchrun --nproc_per_node 1 train.py capstan:///photos capstan:///resumed \
+        --steps $steps --save-every 7 >said || fail "train.py, to step $steps"
+done
+grep -q "step 14," said && ! grep "step 7," said || fail "train.py has not resumed"
 
 example doc/checkpoints.md >resume.py || exit 1
 "$python" - >said <<'END' || fail "the example of doc/checkpoints.md"
-import capstan.torch, runpy
+import capstan.torch, runpy, torch
 trained, _ = capstan.torch.load_checkpoint("capstan:///checkpoint")
-assert trained["weight"].shape == (10, 3072), trained
+resumed, step = capstan.torch.load_checkpoint("capstan:///resumed")
+assert trained["model"]["weight"].shape == (10, 3072) and step == 20, trained
+torch.testing.assert_close(resumed["model"], trained["model"])
 runpy.run_path("resume.py")
 END
 grep -x "resuming after epoch 3" said || fail "the checkpoint has not come back"

@@ -9,7 +9,6 @@
 . "$top_srcdir/tests/loader/manual.sh"
 
 cluster_up
-export LD_LIBRARY_PATH="$top_builddir/src/posix/.libs${LD_LIBRARY_PATH:+:$LD_LIBRARY_PATH}"
 follow doc/choosing.md "Ways to keep files"
 [ "$("$capstan" get /work/file -)" = result ] || fail "the file has not come back"
 
@@ -18,8 +17,7 @@ pkg-config --exists hdf5-openmpi && /usr/bin/python3 -c 'import h5py, mpi4py' ||
 [ -c /dev/fuse ] || skip "no /dev/fuse; the page on choosing is good"
 trap '"$capstan" umount "$work/mnt" 2>/dev/null; end' EXIT
 stand_in python3 /usr/bin/python3
-example doc/hdf5.md >rows.c || exit 1
-follow doc/hdf5.md "" 2
+follow doc/hdf5.md
 follow doc/hdf5.md "h5py with MPI"
 [ "$(grep -o '0, 1' said | wc -l)" = 2 ] || fail "the ranks have not read the rows"
 for way in 1 2; do

@@ -1,0 +1,73 @@
+# SPDX-License-Identifier: BSD-3-Clause
+"""Train a classifier on a folder of pictures, such as photos/cat/0001.jpg.
+
+    capstan pack photos capstan:///photos
+    torchrun --nproc_per_node 2 train.py capstan:///photos capstan:///checkpoint
+
+If the job is killed, the same command resumes at the last checkpoint, also within an
+epoch and on another number of ranks. `mpirun -n 2 python3 train.py ...` works too.
+"""
+import argparse
+import errno
+
+import capstan.torch
+import numpy
+import torch
+
+SIDE = 32  # pixels
+
+
+def decode(sample: capstan.Sample) -> tuple[torch.Tensor, int]:
+    picture = capstan.torch.image(sample).resize((SIDE, SIDE))
+    return torch.from_numpy(numpy.array(picture)).flatten() / 255, sample.label
+
+
+def resume(path: str, parts: dict) -> int:
+    """Load the checkpoint into the parts, and return its step, or 0 without one."""
+    try:
+        state, step = capstan.torch.load_checkpoint(path)
+    except capstan.Error as error:
+        if -error.code not in (errno.ENOENT, errno.ENODATA):  # no save has begun, or ended
+            raise
+        return 0
+    for name, part in parts.items():
+        part.load_state_dict(state[name])
+    return step
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("dataset")
+    parser.add_argument("checkpoint")
+    parser.add_argument("--batch", type=int, default=8, help="samples of all ranks in a step")
+    parser.add_argument("--steps", type=int, default=20, help="the step at which to stop")
+    parser.add_argument("--save-every", type=int, default=10, metavar="STEPS")
+    args = parser.parse_args()
+
+    capstan.torch.init_process_group()
+    torch.manual_seed(0)
+    data = capstan.torch.IterableDataset(args.dataset, transform=decode, batch=args.batch,
+                                         epochs=None, tail="drop")
+    model = torch.nn.Linear(3 * SIDE * SIDE, len(data.classes))
+    optimizer = torch.optim.SGD(model.parameters(), lr=0.001, momentum=0.9)
+    parts = {"model": model, "optimizer": optimizer, "data": data}
+    done = resume(args.checkpoint, parts)
+    parallel = torch.nn.parallel.DistributedDataParallel(model)
+
+    for step, (images, labels) in zip(range(done + 1, args.steps + 1), data):
+        optimizer.zero_grad()
+        loss = torch.nn.functional.cross_entropy(parallel(images), labels)
+        loss.backward()
+        optimizer.step()
+        if step % args.save_every == 0 or step == args.steps:
+            # All ranks save. The previous checkpoint stays until this one is durable.
+            state = {name: part.state_dict() for name, part in parts.items()}
+            capstan.save_checkpoint(args.checkpoint, state, meta=step)
+            if torch.distributed.get_rank() == 0:
+                print(f"saved step {step}, loss {loss.item():.3f}", flush=True)
+    data.close()
+    torch.distributed.destroy_process_group()
+
+
+if __name__ == "__main__":
+    main()
