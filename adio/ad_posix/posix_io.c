@@ -11,6 +11,11 @@
  *   3. the cursor advances by what was really moved, so a short transfer is
  *      resumed by simply going on.
  *
+ * Writers of one file take turns in the kernel. So ranks that write the same
+ * bytes write a part each, and pieces below 64 KiB without holes are gathered in
+ * shared memory and written in steps of 256 KiB. The rest is read into the
+ * processor's cache before the system call.
+ *
  * Possible failure modes: a read of 0 bytes is the end of the file: blocks at
  * or after it are skipped and not counted, blocks before it (a list need not be
  * in order) are still read. EINTR is repeated. A write that moves nothing

@@ -13,6 +13,8 @@
  * A wrong guess reads shared bytes more than once, so each one doubles the number
  * of disjoint accesses that must precede the next guess.
  *
+ * Moving first is allowed because MPI leaves the order of the ranks' writes open.
+ *
  * Possible failure modes: those of direct.c.
  */
 #include "adio/coll/ahead.h"

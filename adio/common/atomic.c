@@ -6,6 +6,12 @@
  * itself, in collectives too: each one's access is then one step in a single
  * order of all, which is what the standard asks.
  *
+ * One lock an access cannot deadlock, but interleaved accesses wait for each
+ * other. A grace period would delay the first access after each start of a
+ * server, so a holder repeats an access whose lock was lost. Writes that a
+ * stopped client sent before its lease ended may still arrive; to fence them off,
+ * requests would have to carry the lock's number.
+ *
  * Possible failure modes are: the lock cannot be had; the transfer fails (the
  * lock is given back all the same); the lock was lost during the transfer,
  * because its server restarted or this process stopped for longer than a lease

@@ -5,6 +5,13 @@
  * It is an Ed25519 pair (RFC 8032) whose seed is the keyed BLAKE2b hash of a
  * fixed string, so all servers of a cluster have the same, and nothing more is
  * stored. It signs only hashes of bonds.
+ *
+ * A credential of munge would name the servers' user, whose number differs
+ * between hosts and is unknown on clients. The cluster file names the key, since
+ * nothing else can tell a client before its first call that no server is too old
+ * for a proof. It is a comment, since earlier releases refuse unknown fields. A
+ * new secret needs a new line. A connection costs a signature and its check, but
+ * no round trip.
  */
 #include "auth/bond.h"
 

@@ -1,4 +1,11 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A rebuilt slice gets a fresh number. So a stale reader, a second worker or a
+ * restored disk can miss bytes but never confuse them, and nobody has to be told
+ * of a change. Slices that a restored disk brings back stay until an
+ * administrator frees them, since it may be their home that has gone back in
+ * time.
+ */
 #include "base/ec.h"
 
 #include "base/inode.h"

@@ -1,4 +1,12 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The change token is a digest of each column's size and time, so servers store
+ * nothing, and writes cost nothing. It is 0 for a file of one column whose mtime
+ * shows every write. Its 32 bits lie where struct capstan_stat had padding. A
+ * sync reads the record of each striped file, and a backup asks for the
+ * attributes of each that was written last. Both read such a file once more when
+ * it is sealed, or was last seen by 0.5.
+ */
 #include "base/inode.h"
 
 #include <errno.h>

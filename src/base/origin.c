@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Each origin stores its repository's name, because a clone outlives the
+ * directory that was imported.
+ */
 #include "base/origin.h"
 
 #include "base/hash.h"

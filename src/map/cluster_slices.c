@@ -6,6 +6,11 @@
  * Commands of 0.3 and 0.4 skip them too, and would remove a server that has
  * slices. They take the map from etcd, so there it has one more field, which
  * they refuse.
+ *
+ * They are comments because old clients refuse unknown fields, and also read the
+ * map where no server could convert it: in their cluster file, and in etcd.
+ * Clients of 0.5 need these very lines, so fields could only be a second copy. A
+ * tool that rewrites the YAML loses them.
  */
 #include "map/cluster_raw.h"
 

@@ -10,6 +10,9 @@
  * a backtrace from the innermost field outwards. They are caught and turned
  * into a field path. The line numbers in the backtrace are those of the event
  * before, so the line is looked up again (cluster_where.c).
+ *
+ * Each target has its own port in the file, so clients find it without asking.
+ * Ports that were counted from one base would fail where one is taken.
  */
 #include "map/cluster_raw.h"
 

@@ -13,6 +13,10 @@
  * Two changes that want each other's names must not both wait: the older one
  * (the lower id) waits, the younger one gives up.
  *
+ * Readers of the new name never wait. A read of the old one is repeated after 10
+ * ms, and waits for a failed target. A rename between targets that is refused
+ * takes the same locks and flushes as one that succeeds.
+ *
  * Possible failure modes are: a lock whose change is forgotten, which only a
  * lost device can leave behind (capstan fsck finds it).
  */

@@ -5,6 +5,11 @@
  * adds it to the state's totals. Expiry, eviction, a purge or an undelete
  * removes the record again.
  *
+ * The trash is no directory, so a removal takes no further step between targets,
+ * and old clients are protected too. Only `capstan undelete` shows it, by walking
+ * the existing tree for notes. A restored directory has a new number, because a
+ * kernel treats the old one as dead while a process is in it.
+ *
  * Possible failure modes are: a value that does not decode (-EIO; its place in
  * the queue stays).
  */

@@ -6,6 +6,10 @@
  *
  * Slurm uses the mount between the fork and the exec of a task, before the
  * environment has the job. So a new thread without one is read again sooner.
+ *
+ * That costs one thread for each caller and second, and up to six more in its
+ * first second. But not every site gives jobs cgroups, and Slurm 26.05 does not
+ * name them by the job's number.
  */
 #include "mount/jobs.h"
 

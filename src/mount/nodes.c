@@ -3,6 +3,11 @@
  * Directories and aliases have a record for as long as the kernel refers to them.
  * A directory's record has the name that the kernel's entry has. Other files need
  * no record.
+ *
+ * Invalidating a moved directory's old entry would need a lock that the caller
+ * may hold, and would leave an entry that is in use. Aliases cost a record for
+ * each directory that the kernel caches, and ".." keeps leading to the old parent
+ * for programs that were in the directory.
  */
 #include "mount/nodes.h"
 

@@ -6,6 +6,10 @@
  *
  * Buffers end at multiples of their size, where stripes end too.
  *
+ * With its writeback cache, the kernel would trust its own size and times of a
+ * file, and write whole pages over other nodes' bytes. So each write(2) is a
+ * request to the daemon, and one memcpy more.
+ *
  * Possible failure modes are: a write fails (see the header); all buffers are in
  * use (writes then wait for their servers); the timer's thread gets no session
  * (it tries again, and close and fsync do not depend on it).

@@ -16,6 +16,11 @@
  * HDF5 and PnetCDF take a write for visible to other ranks after a barrier, which
  * we do not see. Nothing is deferred for a file that they share among ranks.
  *
+ * For the same reason the hint is off by default. Recent releases of HDF5 would
+ * sync if romio_visibility_immediate were false, but each sync waits for the
+ * devices. A lost write fails its handle until the close, since a later sync that
+ * succeeded would hide the loss.
+ *
  * Locks: one lock guards the batches of all files. It comes after a file's lock, and
  * an access gives it up while it waits. The thread only tries it.
  *

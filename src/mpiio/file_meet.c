@@ -13,6 +13,8 @@
  * collective call: no time-out could tell them from others. An attribute of the
  * communicator spares later opens the calls.
  *
+ * Beside an engine that begins otherwise, such a job hangs.
+ *
  * Possible failure modes are:
  *  - another number comes out of one call, and the other never ends: so the
  *    MPI_Iallreduce is watched from within MPI's progress. The other engine stays

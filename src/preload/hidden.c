@@ -12,6 +12,11 @@
  * which close or replace the program's. The gate is no lock, because signal
  * handlers may call close(2).
  *
+ * They move to high numbers, and dup2 onto one of these fails. Giving them up
+ * would lose the files that were removed while open, and libfabric and libcurl
+ * cannot be told of a new number. A thread with its own descriptor table would
+ * cost each call two wake-ups.
+ *
  * Possible failure modes are: a thread stays in the gate, for it blocks or a
  * signal handler jumped away (the other group goes on after PATIENCE_NS).
  */

@@ -8,6 +8,10 @@
  *     length     if bit 1
  *     memory     if bit 2: zigzag of the distance from where memory ended
  *     count, stride, zigzag of mem_stride    if bit 0
+ *
+ * Runs have offsets of the file, so a vector of ten million blocks stays one run,
+ * and does not become one for each stripe. Servers must therefore know
+ * layout_map().
  */
 #include "proto/proto.h"
 

@@ -10,6 +10,11 @@
  * rpc_call.has_more) stays here, and those others are copied behind it. The
  * bundle leaves with its last message, when it is full, or at rpc_flush().
  *
+ * Nagle's algorithm would gather little, since an idle server answers the first
+ * request before the second is made. With bundles, a transfer may start a
+ * millisecond after its call. Each target gets its own, so few requests to many
+ * targets gain little.
+ *
  * Possible failure modes are: few large messages are free (bundles stay small,
  * since long answers need those); the connection has lost RMA writes meanwhile
  * (the answers that tell of them are dropped, and asked for again).

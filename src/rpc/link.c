@@ -7,6 +7,10 @@
  * order; an answer frees its slot and lets the next one go. Calls of
  * PROTO_PROMPT wait for each other alone.
  *
+ * Resends and deadlines are postponed while the server's RMA keeps moving bytes.
+ * A repeated read would lengthen the queue that made it late, and no other copy
+ * may answer. Over libfabric, only answers show progress.
+ *
  * Possible failure modes are: no answer for RPC_RESEND_NS (the link says HELLO
  * again, since a restarted server cannot answer what it does not know, and then
  * sends every call again under its old number); a lost connection (the same,

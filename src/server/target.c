@@ -10,6 +10,11 @@
  * One turn: rpc (which polls the net and calls handlers), names that have
  * ended, data that may go on, objects, timers. Nothing in it blocks.
  *
+ * After a restore, a target skips 2^36 to 2^37 inode numbers at random
+ * (restore_of()). A backup cannot know which were issued later, and may be
+ * restored twice. The chance that two restores issue the same numbers is about
+ * the files made after one, divided by 2^36.
+ *
  * Possible failure modes are those of the parts at create; each is undone in
  * reverse by srv_target_destroy(), which takes a half-made target.
  */

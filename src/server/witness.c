@@ -9,6 +9,9 @@
  * would catch up with the count of one that objects. They get the count once it
  * is durable.
  *
+ * Witnesses need no etcd, and their records are copied and moved with the names.
+ * In return, a new cluster serves only when all its servers have started once.
+ *
  * Possible failure modes are: a witness does not answer (asked again, for
  * ever); one knows another lineage, or a later start (the target is refused).
  */

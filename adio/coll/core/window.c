@@ -3,6 +3,18 @@
  * Each transfer that ends gives a rate: the bytes that ended while it was under
  * way, by the time that it took. The size moves towards what that rate asks for.
  *
+ * A rank has 2 to 64 chunks on their way to other nodes and 4 to 32 reads, and an
+ * aggregator has 2 to 16 rounds, of about 4 ms each at the rate of its last
+ * collective. Each number follows the rate times the shortest time that a
+ * transfer has taken. Within a chain, reads run only a little ahead of sends.
+ *
+ * A fixed number leaves fast links idle, or fills the queues of slow ones and
+ * starves a node's own reads. The first collective of an open file starts with
+ * the least numbers, and doubles them with each round trip. If a few transfers
+ * are much faster than the rest, as from a server on the rank's own host, the
+ * numbers stay small. The first open on a communicator takes two more Allreduces,
+ * to time a round trip.
+ *
  * Possible failure modes: none.
  */
 #include "adio/coll/core/window.h"

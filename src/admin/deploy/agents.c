@@ -4,6 +4,9 @@
  * input, and polls a second such file, its output, for the verdict. So there is
  * no pipe to feed, and an agent that outlives this program gets no SIGPIPE.
  *
+ * Arguments would not do: ssh gives them to the user's shell and srun does not,
+ * and everybody on a host could read the secret in them.
+ *
  * Possible failure modes are: the agent does not reach the host, the host has
  * no capstan, the script fails, nothing comes until the deadline. The script's
  * first line of output tells them apart.

@@ -13,6 +13,9 @@
  * Hosts are named in the cluster file by address. Debian's /etc/hosts leads a
  * host's own name to 127.0.1.1: a server that took its address from there could
  * not be reached from other hosts.
+ *
+ * So when a host gets another address, the next `up` gives all servers new ports,
+ * and clients must be started anew.
  */
 #include "admin/deploy/hosts.h"
 

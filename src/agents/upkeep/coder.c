@@ -4,6 +4,14 @@
  * thread and a session. The first takes only rebuilds and the files that readers
  * wait for, so that these never wait behind the coding of a large file.
  *
+ * Jobs are records at the file's home, so they survive restarts and takeovers,
+ * and no reactor computes parity. Each of the three workers asks its server's
+ * homes and a few others in turn, so all servers rebuild together, although one
+ * directory's files have at most eight homes. One file is coded at the rate of
+ * one host, and waits for the lease if its worker dies. A faulty server could use
+ * up the attempts of every order, so after a failure a worker keeps to its own
+ * homes for a minute.
+ *
  * Possible failure modes are those of the cluster. The file's home queues a
  * failed job again; the server's log has each new cause once.
  */

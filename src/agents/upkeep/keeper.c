@@ -7,6 +7,10 @@
  * Scrub takes one step on each target a turn, of one second's bytes, and stores
  * where it is. So it keeps its rate, and goes on after a restart.
  *
+ * The election of the first target's primary also chooses this one process, with
+ * or without etcd. As a client, it uses the commands' code. Without copies of
+ * that target, upkeep waits for its host.
+ *
  * Possible failure modes are those of the cluster. A job that fails is tried
  * again later; the server's log has each new cause once.
  */

@@ -6,6 +6,12 @@
  * begin the fetches; and OBJ_SYNC, OBJ_STATE and FETCH_STEP, which end them. A
  * file enters a round only if it has passed the one before.
  *
+ * Only prefetches go in batches, so no reader waits for a batch to fill, or for
+ * another file. A batch takes what is queued, and ends after 0.2 s. Files that
+ * are read one by one, or come from a slow repository, pay their own syncs. A
+ * read that blocks in the kernel holds the rest of its batch until their leases
+ * end.
+ *
  * Possible failure modes are those of a single fetch, for each file by itself;
  * but a target that does not answer is told nothing, and its leases run out.
  */

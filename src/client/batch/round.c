@@ -4,6 +4,12 @@
  * fills the window again. So requests leave in bursts, and each has the whole
  * timeout from its own start.
  *
+ * Batches consist of ordinary messages, four to six for a new file where one
+ * could do. So passes, quotas, copies and older servers need nothing new, and any
+ * failure can be left to the single call, which names its cause. Servers sync
+ * them by one syncfs(2), but only while the machine has few other dirty pages to
+ * wait for.
+ *
  * Possible failure modes are: a target does not answer (its other files fail at
  * once, and those of other targets go on); a target has lost power between a
  * change and its sync, which its epoch tells (-EIO).

@@ -14,6 +14,13 @@
  * after step 4 are the columns of a newly coded file emptied. Decoding is a fetch
  * (client/tier/fetch.c) whose bytes come from the slices.
  *
+ * Step 3 also finds a bad device and a wrong codec. With 8+2, coding thus moves
+ * 3.5 times a file's size, where 2.25 would do.
+ *
+ * A file that is decoded for an old client loses its slices. So it takes twice
+ * its size and not 3.25 times, and two forms never have to be kept whole.
+ * Meanwhile it survives only what its copies survive.
+ *
  * Possible failure modes are: any step fails (the caller tells the home, which
  * drops the drafts); a slice that is read turns out damaged (it is reported,
  * and another one is read).

@@ -7,6 +7,11 @@
  * syncs all names of its target, in every release. The root's number serves as
  * that object, because it has no bytes and needs no rights.
  *
+ * Each target has a log of its own, but programs count on the order of one
+ * journal. So such an fsync takes one more round trip, and waits for a silent
+ * target among these. A record ends after 10 s, since servers sync within a
+ * second.
+ *
  * Possible failure modes are: a target does not answer, or cannot sync. It stays
  * in the record then.
  */

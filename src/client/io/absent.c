@@ -1,4 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Readers of an absent file poll, and so learn of the fetch's end up to 250 ms
+ * late. A held request would close the session's window to that target for other
+ * files, and thousands of ranks would take all its request slots.
+ */
 #include "client/io/absent.h"
 
 #include "client/paths/lookup.h"

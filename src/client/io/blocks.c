@@ -9,6 +9,24 @@
  * A lease does not keep a file from growing. So no block tells where an unsealed
  * file ends: a read that reaches beyond the block's bytes asks the servers.
  *
+ * Most of a small read is two wake-ups, which a cached block of up to 1 MiB
+ * saves. The first read after a lease's 10 ms goes to the server, and renews the
+ * leases if the object's version is the same. Clocks need not agree: the client
+ * counts from before its request, and the server from when it takes it. A server
+ * that has just started delays changes for 10 ms, since it may have given leases
+ * before.
+ *
+ * A lease does not keep a file from growing. So a read that crosses the end of an
+ * unsealed file asks the servers, and only a sealed file's bytes come with its
+ * open.
+ *
+ * The cache takes 12 MiB a file and 32 MiB a session. Reads without a pattern
+ * move only their own bytes, and a misleading pattern costs at most an eighth
+ * more, plus 11 MiB. Lists and reads of over 256 KiB are not read ahead. Where a
+ * round trip takes more than 10 ms, only sealed files gain. A truncation takes 20
+ * to 40 ms, and closing a file whose server has died up to a second. A machine
+ * that is suspended during a lease may read old bytes for the rest of it.
+ *
  * Possible failure modes are:
  *
  * - Another client writes: the server refuses the lease, and the empty block stays

@@ -6,6 +6,10 @@
  * until all are answered. Then the registrations go, and single pieces, if there
  * are any, are read by ordinary requests.
  *
+ * A GATHER fails as a whole if an extent is short, damaged or refused, and each
+ * of its pieces then costs a READ. So holes, ends of files, mending and error
+ * texts stay in one place, and the server asks no object's size.
+ *
  * Possible failure modes are: a message fails (its pieces become single); a
  * message gets no answer in time (all others are cancelled, and nothing is tried
  * again); a single read fails (no more are started, those under way are waited

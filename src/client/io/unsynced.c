@@ -10,6 +10,10 @@
  * A slot counts changes in its lower half, so that a sync which meets others'
  * writes does not take what was written behind it for synced.
  *
+ * Epochs are NFS's write verifiers: a restarted server has nothing left to flush,
+ * and would report success. They cost 520 bytes for each opening for writing, and
+ * one MPI_Reduce for each sync.
+ *
  * Possible failure modes are: an answer with another epoch. The slot then says
  * LOST, until the file is cut to nothing or closed.
  */

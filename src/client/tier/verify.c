@@ -1,4 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A file that a mover has fetched is evicted even while a copy is away. No copy
+ * has better bytes than the repository, and readers of absent files would
+ * otherwise wait for room until the host is back.
+ */
 #include "client/tier/verify.h"
 
 #include "base/mem.h"

@@ -14,6 +14,10 @@
  *    inode is being removed, or is newer than the scan. Data slices count as
  *    their file; parity is free, as copies are.
  *
+ * Since no file stores its project, a limit can be put on any directory at once,
+ * renames never give EXDEV, and old clients are limited too. But a project at its
+ * limit of bytes must refuse new files, which no list has.
+ *
  * Possible failure modes are: a target that does not answer (the count fails);
  * a rename during the listings (this scan may count the file in both projects,
  * or in neither).

@@ -8,6 +8,9 @@
  * shows that the batch was read and that all have memory for it; the broadcast
  * follows. Each rank then compares the checksums for itself.
  *
+ * Collective reads would synchronize the ranks for each file. But MPI's broadcast
+ * may bring bytes into a node more than once.
+ *
  * Possible failures are: a rank of the group has failed. Nothing is sent then
  * unless some steps are good, and the agreement of all ranks tells its cause.
  */

@@ -15,6 +15,10 @@
  * Where the files would hold more descriptors than a batch may have, the list is
  * read in rounds, each of so many files.
  *
+ * The index's sum covers the whole way from the original file. Only a sample that
+ * differs is read again block by block, which mends it. Damage beside a sample,
+ * or in a stored checksum, waits for another read or for scrub.
+ *
  * Possible failures are: no memory, a file that cannot be opened, a read that
  * fails or is short. The first is noted, and no further round begins.
  */

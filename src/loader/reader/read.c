@@ -13,6 +13,9 @@
  * Samples that are put together of pieces (index.h) make the view finer, and
  * nothing else: it is one read of a file all the same.
  *
+ * A view may not change during a read, so each batch that is read ahead has its
+ * own handles. A batch costs two reductions (priv.h).
+ *
  * Possible failures are: no memory for a type, a view that is refused, a read
  * that fails or is short. They are noted, and the rank goes on with the rest,
  * for the others wait for it there.

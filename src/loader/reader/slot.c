@@ -10,6 +10,11 @@
  *   3. Open those files, unless they are, and start the reads (read.c).
  *   4. When all reads are over, check the sums that they have not.
  *
+ * One read and one agreement serve up to 8 MiB or 8,192 samples of a rank, since
+ * a request costs as much as many small samples. By default that takes up to 24
+ * MiB a rank. After a failure the steps are read again one by one, so that the
+ * error comes in the step that it concerns.
+ *
  * Possible failures: no memory, a file that cannot be opened, a read that fails
  * or is short, a wrong sum. A rank that fails in 1 or 2 takes part in 3 all the
  * same, with nothing to read. A failed read of several steps is repeated step by

@@ -6,6 +6,12 @@
  * table too. A registration has one key for both. A poll takes what lanes have,
  * and looks at the driver below unless it is likely to have nothing.
  *
+ * Processes that may access each other's memory use ring buffers in /dev/shm, 128
+ * KiB for each pair and direction, and process_vm_readv(2). TCP would copy each
+ * byte twice more. libfabric's shm checks no key, so a late answer could write
+ * into memory that the program has back; it also waits for dead peers, and must
+ * be polled. The provider must let us choose keys, which verbs does not.
+ *
  * Possible failure modes are: those of the driver below; no table (then the
  * driver below does it all).
  */

@@ -9,6 +9,8 @@
  * its old one. A server keeps the one at which it listens, and calls from a
  * second one from then on. Registrations belong to the domain and stay valid.
  *
+ * The caller's connections to other servers are then made anew too.
+ *
  * Possible failure modes are: the new port cannot be opened, as while the card
  * is down. It is tried again at the next look-up of a peer.
  */

@@ -8,6 +8,10 @@
  * receiver's RMA read then sends nothing, but takes the bytes that are on their
  * way. Consecutive reads share them, in whatever pieces.
  *
+ * This saves writes over 48 KiB a round trip. With longer messages instead,
+ * servers would need as many large buffers as requests. A server without a free
+ * buffer skips the bytes, and receives them twice.
+ *
  * Possible failure modes are:
  *  - no such read comes soon: the receiver has no buffer free, or reports an
  *    error. The bytes are skipped, so that the frames behind them get through,

@@ -4,6 +4,8 @@
 The loader hands over a whole block of memory, and samples are views of it. When the last view
 has gone, the block is given back in exchange for a later one. A program that keeps samples would
 pin a block with each, so only a few are out at a time; beyond them samples are copied.
+
+A copy of each sample would cost a fifth of loading it.
 """
 from __future__ import annotations
 

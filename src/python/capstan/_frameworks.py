@@ -4,6 +4,9 @@
 None tells the dataset, which sees only a DataLoader. So it looks for them among its
 callers. A worker that was forked has its parent's callers still. That takes names which
 are theirs to change: one that is missing is a warning, with what the program must do.
+
+Otherwise programs would silently train on wrong data: Lightning tells only samplers its epoch,
+and Accelerate divides one rank's samples among all ranks as if they were the whole dataset.
 """
 from __future__ import annotations
 

@@ -10,6 +10,9 @@
 
 Without MPI, ranks meet before each call (_gloo.py). A load whose ranks do not all come,
 or want different things, is done by each for itself. A save is an error then.
+
+The meeting takes a few round trips. It is needed because programs under torchrun load on one
+rank as often as on all, and nothing tells which.
 """
 from __future__ import annotations
 

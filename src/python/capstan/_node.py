@@ -8,6 +8,8 @@
     3. Each rank maps all of them privately: a page that it changes becomes its own.
 
 The memory is free when no rank has an array in it.
+
+So one array can keep up to 1 GiB. A copy for each rank would take longer than the read.
 """
 from __future__ import annotations
 

@@ -6,6 +6,14 @@
  * the page are marked, durably, and then the home's next page is due. After the
  * last page of all homes the record is removed.
  *
+ * A stale copy finds its losses by the sizes of files, since the times of inodes
+ * come from other hosts' clocks. It must look at all its objects for that.
+ *
+ * Objects are marked one by one. A limit of inode numbers would also fail old
+ * files that grow onto the target later, and a mark is copied, listed and removed
+ * with its object. That costs one pass over all inodes, and a look at the header
+ * for the size of an empty object.
+ *
  * Possible failure modes are: a call that fails (its step is repeated).
  */
 #include "server/check/loss.h"

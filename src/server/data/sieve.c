@@ -3,6 +3,10 @@
  * The first third of a sieving slot has the packed pieces, and from its end
  * downward a record for each. The images follow, each in pages of its own.
  *
+ * A client that filled the holes would need a lock, or would lose another
+ * writer's bytes. With sieving here, copies get whole blocks, and a write fails
+ * on a damaged block that no copy can mend.
+ *
  * Possible failure modes: none.
  */
 #include "server/data/sieve.h"

@@ -1,4 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A full target answers BUSY while movers make room: clients of every release
+ * repeat such a request, and movers poll the counters anyway. Where nothing can
+ * be released, the first ENOSPC comes 8 s late.
+ */
 #include "server/data/space.h"
 
 #include "base/log.h"

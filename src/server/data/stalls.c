@@ -3,6 +3,10 @@
  * Ten times a second, a check adds up what clients hold, so the data path keeps
  * no accounts. Only if they hold more than half of something does it count for
  * each of them, and ask the net about stalls.
+ *
+ * Only a reset can take a buffer back from the middle of a stream, and clients of
+ * every release repeat their requests after one. The bytes then travel twice, and
+ * other clients wait until the stall can be told from a slow link.
  */
 #include "server/data/stalls.h"
 

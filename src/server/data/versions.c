@@ -2,6 +2,9 @@
 /*
  * A set-associative table; a full set forgets its oldest version. A target whose
  * objects nobody caches has none, and its writes pay one comparison.
+ *
+ * Times could not serve as versions, since they are coarse and can be set. A
+ * stored counter would cost every write, and change the disk format.
  */
 #include "server/data/versions.h"
 

@@ -6,6 +6,11 @@
  * new record takes the place in its set that ends first. The leases of the old
  * one go to the set's overflow, which every new record inherits, so no lease is
  * ever forgotten.
+ *
+ * Checking the whole path at every call would double the cost of a create, and
+ * renames of directories are rare. Each session counts as a holder. So a command
+ * that fills a directory and then renames it, as `clone` does, uses paths that
+ * begin at that directory.
  */
 #include "server/names/entry_leases.h"
 

@@ -6,6 +6,10 @@
  * answer in the same transaction, so that a retry, also one that comes after a
  * restart, does not add twice.
  *
+ * A counter in memory would restart at 0, and ranks would overwrite each other. A
+ * window of MPI moves only while rank 0 is inside MPI. So each step pays for a
+ * commit; files that do not use their pointer pay nothing.
+ *
  * Possible failure modes are those of names_counter_step().
  */
 #include "base/clock.h"

@@ -6,6 +6,12 @@
  * The happy path: the names get the format version of the level, durably and on
  * all copies. The caller has asked every server whether it knows that level.
  *
+ * The level is no field of the cluster file: clients of 0.3 refuse unknown
+ * fields, a cluster may have no etcd, and the names already reach all copies. The
+ * previous release refuses a raised store without knowing of levels. Targets are
+ * raised one by one, so levels may differ for a while. A lone target whose
+ * directory is emptied begins at the highest level, like a new cluster.
+ *
  * Possible failure modes are: a level that this server does not know
  * (-ENOTSUP); a client that would look for the names of a wide directory on
  * other targets than they lie on (-ENOTSUP, with a text).

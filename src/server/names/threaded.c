@@ -20,6 +20,10 @@
  * move: the kernel makes a writer wait when there is much to be written back.
  * A store on tmpfs waits for neither, so all that is short runs right here.
  *
+ * Waking the thread costs several times a look-up, so the reactor does short work
+ * unless RocksDB would wait for the device; on tmpfs it also syncs the log. An
+ * operation may thus run twice, and must leave no trace outside its transaction.
+ *
  * Possible failure modes are those of a batch (batch.c).
  *
  * The lock: `mutex` guards given, ended and

@@ -3,6 +3,11 @@
  * The happy path of a start: choose between the file and the stored map, then
  * call map_look(). That reads the key's version; if it has changed, it reads
  * the value, parses it as a cluster file and compares.
+ *
+ * etcd has the text of a cluster file, so there is one format with one reader,
+ * which people can print and edit. Clients of 0.3 would refuse new fields, so a
+ * comment marks a server that is leaving, and a restore sets the version to the
+ * time.
  */
 #include "server/process/map.h"
 

@@ -9,6 +9,10 @@
  * soon. A file whose last record goes becomes an orphan for the reaper,
  * which keeps it while it is open.
  *
+ * Servers do this themselves, since writes must not depend on the keeper. Ages
+ * count by the target's uptime, so that a clock that jumps cannot empty the
+ * trash.
+ *
  * Possible failure modes are: a damaged record (it is logged and stays, and the
  * others go); a restart (the queues are on the device).
  */

@@ -6,6 +6,10 @@
  * whose inode is kept here is completed from its trash record, or left out if
  * the name has come back. For the others the client asks the home by TRASH_STAT.
  *
+ * Seeing removed names takes the right to remove them, since this target does not
+ * know the directory's mode at the removal. Otherwise, making a directory public
+ * would show all that was removed from it. Making it writable for others does so.
+ *
  * Possible failure modes are: a damaged record (its note is listed as kept
  * elsewhere, so that TRASH_STAT reports it); two requests for extended attributes
  * at once (busy, later).

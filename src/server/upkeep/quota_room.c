@@ -3,6 +3,10 @@
  * The happy path: the store tells how far the object has storage from the request's
  * first byte on. All further pieces lie in that range, and the request is served.
  *
+ * A mount's mapped pages and buffered writes pass every limit: the kernel does
+ * not ask a FUSE daemon before a page becomes dirty, and no program hears of a
+ * later error.
+ *
  * Possible failure modes are: a piece in a hole or beyond the end, or runs that are
  * malformed or endless (all are refused, before a byte is written).
  */

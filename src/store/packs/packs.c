@@ -10,6 +10,10 @@
  * durable in its file first, and then its slot is freed durably. Freeing the
  * last slot removes the pack.
  *
+ * A file for each object's sums would cost an inode, a block and two flushes. An
+ * extended attribute would be lost by tar and rsync -a, and the seal with it. If
+ * a loss of power takes an object, its slot stays, and the pack is never removed.
+ *
  * Possible failure modes are the engine's: the operation ends with the code,
  * and the part has its old or its new contents. The kernel reports a failed
  * write-back only once, and it may have been that of other slots. From then on

@@ -2,6 +2,11 @@
 /*
  * Header and list of boots are one sector of 512 bytes each, which a device
  * writes whole or not at all; a sum over it tells what nobody wrote so.
+ *
+ * Sums lie in a second file, and not in the name store. Regions that were being
+ * written are summed again after a crash, so writes cost no transaction, and a
+ * full or damaged name store takes no data with it. Each large object that lives
+ * longer than two seconds pays for that file.
  */
 #include "store/sums/format.h"
 

@@ -8,6 +8,8 @@
  * src/mpiio/.libs and the program itself in src/tools/.libs. A directory that a
  * list in the environment holds already is moved, not added, so the output may
  * be evaluated twice. PATH keeps its order.
+ *
+ * mca_base_env_list is not set, since mpirun would then refuse every -x.
  */
 #include <dlfcn.h>
 #include <libgen.h>

@@ -8,6 +8,10 @@
  *   3. List the runs again. If one is under way, stop: it may use any object.
  *      One that begins later can only learn of objects from the runs listed.
  *   4. Remove the objects that none of those names.
+ *
+ * A lock would have to be deleted, which Object Lock forbids, and would outlive a
+ * killed process. Without one, space does not return where some backup always
+ * runs.
  */
 #include <errno.h>
 

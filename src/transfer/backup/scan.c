@@ -5,6 +5,9 @@
  * still to come into one that is done. So further passes list the directories
  * that have changed, and add the names that are new. If the last pass still
  * sees changes, every directory of the previous run has to be accounted for.
+ *
+ * That costs up to three more stats of each directory. A name that moves during
+ * all four passes can still escape.
  */
 #include "transfer/backup/scan.h"
 

@@ -8,6 +8,13 @@
  * and tried again. In the end a file that has grown is saved up to its earlier
  * size, if those bytes read the same twice. Any other keeps the entry of the
  * previous run.
+ *
+ * Objects have random names: a key that is never used again cannot get other
+ * bytes, whatever happens to the cluster. So files cannot be read without the
+ * manifest, which is written in parts, for the next run to adopt after a kill. A
+ * file is unchanged if that has its inode, size, times and token; otherwise it is
+ * copied whole. An object of up to 512 small files stays while any run needs it,
+ * so a run copies them again once more than half of it is unused.
  */
 #include "transfer/backup/upload.h"
 

@@ -3,6 +3,10 @@
  * A record is a line: its flags, then size, time and ETag of its three
  * versions, and the change token. One that cannot be read counts as none; later
  * releases may add to its end.
+ *
+ * The attribute user.capstan.sync.* is the same for all hosts and users, goes
+ * with its file, and needs no place in a repository or a home directory. It costs
+ * a commit for each copied file.
  */
 #include "transfer/sync/record.h"
 

@@ -4,6 +4,10 @@
  * listing, which passes all others on. Then the held ones become names: by the
  * manifests, by their keys, or as they are. Of the names with one path the
  * highest rank is shown, if its directory is.
+ *
+ * Manifests are merged because people remove files once they are archived, and a
+ * rebuilt cluster cannot be told from the old one. So removed names come back,
+ * unless --manifest picks one run.
  */
 #include "transfer/tier/archive_tree.h"
 

@@ -1,5 +1,12 @@
 # SPDX-License-Identifier: BSD-3-Clause
-"""Finds the files that are data, their format, and their split."""
+"""Finds the files that are data, their format, and their split.
+
+A layout's own library is asked, since each imitation is a way to give wrong rows without an
+error. For the same reason, ambiguous files are refused until an option says how to read them.
+Only plain directories and state.json are read here: pyarrow.dataset drops the columns that the
+first file lacks, and needs fsspec in the cluster, and load_from_disk() maps every file on every
+rank, and copies them out of the cluster. A seeded test compares both with their libraries.
+"""
 from __future__ import annotations
 
 import argparse

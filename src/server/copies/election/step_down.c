@@ -12,6 +12,11 @@
  *
  * And a primary that has not been allowed to answer for a while sends clients
  * to the other copies, of which one may serve by now.
+ *
+ * A primary that has lost an object steps down, and does not fetch it: a fill is
+ * paced and outlasts crashes, and half of a fetched object would look newer than
+ * the whole one. That costs a takeover, and one message to each other copy at the
+ * first look at an empty object.
  */
 #include "server/copies/copies.h"
 

@@ -12,6 +12,8 @@
  *
  * Beacons share a connection with the fill's bytes. So a window limits the
  * bytes in flight to what arrives in a fraction of a lease.
+ *
+ * A repair does not yield, since one more failure loses data until it has ended.
  */
 #include "server/copies/fills/fill_private.h"
 

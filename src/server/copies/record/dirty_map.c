@@ -1,4 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A bitmap in each object's header would have to be read from all objects, and
+ * would miss removed ones. With this map, both copies read all of a changed
+ * object to compare digests, and everything after a loss of power.
+ */
 #include "server/copies/record/dirty_map.h"
 
 #include <string.h>

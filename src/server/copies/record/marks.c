@@ -1,4 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A copy asks the others before it serves, for a second at most. etcd gets the
+ * marks only with changes of the view and at orderly stops: it keeps every
+ * version of a key, and would fill up unless compacted.
+ */
 #include "server/copies/record/marks.h"
 
 #include "proto/wire.h"
