@@ -8,6 +8,8 @@
 #
 # Instructions are counted by callgrind, where there is one and the compiler is
 # the table's.
+# Messages, transfers, registrations and extents are exact. Allocations may not grow at all,
+# bytes by 2 %, and instructions by 5 %. A fall of over 10 % is reported too.
 . "$top_srcdir/tests/mpi/lib.sh"
 
 costs=$top_builddir/tests/costs

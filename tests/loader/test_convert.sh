@@ -2,6 +2,8 @@
 # python3 -m capstan.convert, with PyArrow, pandas and datasets from conda-forge.
 # CHECKS="NAME..." runs single checks, and CAPSTAN_SEED repeats a run. PARQUET_TESTING names a
 # checkout of apache/parquet-testing, whose files are then converted too.
+# TOPICS=layouts,exports runs only those. --full adds Delta Lake, Iceberg, DuckDB, and the
+# oldest libraries that are accepted.
 # shellcheck disable=SC2154
 # shellcheck source=tests/lib/conda.sh
 . "$top_srcdir/tests/lib/conda.sh"

@@ -2,6 +2,7 @@
 # Safetensors and checkpoints in C: written by some ranks, read by others, the same
 # file from Python and from C; writers killed at any time leave a whole one
 # (KILL_ROUNDS=1). Then what Python and PyTorch make of them.
+# TORCH_RANKS=7 takes other ranks, and CAPSTAN_TEST_TORCH=PYTHON another PyTorch.
 . "$top_srcdir/tests/cluster/lib.sh"
 . "$top_srcdir/tests/loader/lib.sh"
 

@@ -10,6 +10,14 @@
  * whatever prefix the implementation takes. Nothing here depends on which
  * implementation that is; what it does not support is counted and left out.
  *
+ * Writes of a step are disjoint, with sync-barrier-sync before others read them
+ * (MPI-3.1, 13.6.1). Bytes never written, and memory behind a short read's count,
+ * are undefined. The pointer moves by what was asked for (13.4.1); ROMIO moves it
+ * by what was read. MPI_SEEK_END is the first etype in the view behind the last
+ * byte of the file (13.1.1). Types that MPI_Pack sees otherwise than their
+ * constructor's definition are not used; Open MPI 4.1.4 and MPICH 4.0.2 have
+ * some. With MPICH, MPI_Get_elements is asked of basic types only.
+ *
  * Possible failure modes are: a fault (printed with seed, step, types and how
  * to repeat it; the next seed goes on; exit status 1); a step that does not end
  * (a message that names seed and step; 3) or a crash (the same; 4).

@@ -15,6 +15,12 @@
 # With -r a seed that crashes or does not end is noted in the report, and the
 # run goes on behind it. The end is a table of what was wrong: how often, at
 # which number of ranks, what, in which call.
+# Of Capstan it asks more than the standard: defined holes, visibility without a sync, and
+# interlaced tiles. For romio and ompio add -o "--timeout 10 --go-on --blocking
+# --no-shared", which keeps their known faults apart: wrong counts of short reads and an
+# error for a sync of a file opened RDONLY (both), heap corruption by filetypes with an
+# empty block (ROMIO 3.2.1), and nonblocking and split reads beyond the end that never
+# complete (OMPIO 4.1.4).
 . "$top_srcdir/tests/mpi/lib.sh"
 
 program=$top_builddir/tests/mpi/conformance

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # conda-forge's Open MPI 5 and MPICH: the conformance program and mpi4py, in a build
 # that is made as `capstan env` advises; and programs that do not use Capstan.
+# For a longer run, set CONDA_SEEDS=300.
 . "$top_srcdir/tests/lib/conda.sh"
 for name in openmpi mpich; do
     conda_env $name || { echo "skipped: $conda_lacks"; exit 77; }

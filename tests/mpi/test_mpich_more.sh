@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # test_mpich.sh with 300 seeds at 1, 2, 4 and 7 ranks; and with it the programs that
 # test the component, HDF5's build for MPICH, and the loader on HDF5 files.
+# For a longer run, set MPICH_SEEDS=1000 MPICH_RANKS=7.
 # shellcheck disable=SC2034,SC2154
 MPICH_MORE=1
 : "${MPICH_SEEDS:=300}" "${MPICH_RANKS:=1 2 4 7}" "${CAPSTAN_TEST_TIMEOUT:=3000}"

@@ -2,6 +2,7 @@
 # conda-forge's MPICH 5, by MPI-5's standard ABI (mpicc_abi) and by its own: the
 # conformance program, handles and handlers, in a build that is made as `capstan env`
 # advises.
+# For a longer run, set CONDA_SEEDS=300.
 . "$top_srcdir/tests/lib/conda.sh"
 conda_env mpich5 || { echo "skipped: $conda_lacks"; exit 77; }
 export CAPSTAN_TEST_CONDA_mpich5="$conda_prefix"

@@ -14,6 +14,11 @@
  * each seed does both and nothing else; with the word `disks`, only the second.
  * The word `rot` plays unnoticed damage alone (rot.h).
  * COPIES_FAULT=N plants a fault (planted.h), which some of 1,000 seeds find.
+ *
+ * It prints how often each fault has struck, and with `v` every step of a seed
+ * that fails. Growing and booting clusters use real directories below $TMPDIR;
+ * /dev/shm is fastest. Mounts of devices and clusters without etcd are not
+ * simulated.
  */
 #include "sim/commands.h"
 #include "sim/disks.h"
