@@ -1,4 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A proof is HMAC-SHA256 with the secret's key over the connection's `struct
+ * bond_head` and the name of the client's endpoint; a credential's payload is a
+ * hash of the same (auth/bond.h). So neither serves another connection.
+ */
 #include "auth/bond.h"
 
 #include <sodium.h>

@@ -6,6 +6,9 @@
  * Reads move on in the background, and whenever a thread is inside MPI, as those
  * of MPI_File do.
  *
+ * The loader reads through these calls because a shuffled batch has about one
+ * sample a file, and a session of its own would double a job's connections.
+ *
  * Possible failure modes are the drivers'.
  */
 #include "face.h"

@@ -9,6 +9,10 @@
  * the lowest score, and inherits that score but not the counts. So a caller
  * with more than 1/WAYS of its set's score keeps its row. Scores halve with
  * time, so that finished jobs make room.
+ *
+ * A row is u64 id, u64 age in ns, u32 user, u32 job, u64 operations, u64 bytes
+ * read, u64 bytes written, u8 length and the host's name. The counts grow for as
+ * long as the row keeps its id. Ordinary users get only their own rows.
  */
 #include "rpc/internal.h"
 

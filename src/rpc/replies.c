@@ -10,8 +10,11 @@
  * The happy path: replies_save() when the session ends; replies_restore() at
  * the client's next HELLO, or they are dropped after KEEP_NS.
  *
- * So any idle session may end, without a wait to learn whether its client is
+ * A server can thus end any idle session, without knowing whether its client is
  * dead. A live one then needs a new connection, HELLO and JOIN.
+ *
+ * A client that finds record 8 in JOIN's answer fails the PROTO_ONCE requests
+ * that it first sent before that time.
  *
  * Possible failure modes are: no room (the oldest go early, but none before
  * KEEP_MIN_NS: the session then has to stay); a client that comes back after

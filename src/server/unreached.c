@@ -1,4 +1,11 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A target that does not reach another one sends COPY_LEAD as a plea to its
+ * copies; they pass it on in the answer to a beacon (server/unreached.h). Its own
+ * beacons name the other target too, and a copy that reaches it says so. A change
+ * of names that waits for such a target is answered with BUSY and a text that has
+ * `PROTO_UNREACHED_TEXT` and its id.
+ */
 #include "server/unreached.h"
 
 #include "server/server.h"

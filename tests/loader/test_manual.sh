@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: BSD-3-Clause
-# The first examples of the manual's pages, as they stand there. doc/testing.md says where
-# those of the other pages run.
+# The first examples of the manual's pages, as they stand there.
 # shellcheck disable=SC2154
 # shellcheck source=tests/cluster/lib.sh
 . "$top_srcdir/tests/cluster/lib.sh"

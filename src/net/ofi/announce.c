@@ -13,6 +13,10 @@
  * Beside Capstan's TCP, which may listen at the same address and port, the card
  * travels by UDP. TCP is tried too, for peers of release 0.5.
  *
+ * A card has 144 bytes: "CAPFABR1", u32 format (FI_ADDR_*), u32 length, and 128
+ * bytes of which that many are the address. Callers first ask by UDP, at `rdma`
+ * and `service`, with a datagram of 144 bytes that begins with "CAPFABR?".
+ *
  * Possible failure modes are:
  *  - the service is taken (-EADDRINUSE), or the host is none of this machine's
  *    (-EINVAL);
@@ -41,7 +45,7 @@
 #define ASK_NS (200 * NS_PER_MS)
 #define NAP_MS 10
 
-/* The announcement that a caller receives (doc/protocol.md). */
+/* The announcement that a caller receives. */
 struct card {
     char magic[8];
     uint32_t format; /* FI_ADDR_* */

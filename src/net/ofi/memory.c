@@ -15,6 +15,9 @@
  * libfabric's own providers bypass it. The flag is in no installed header;
  * ofi_memory_is_cached() verifies that it works.
  *
+ * So each large access pays for a registration. Small, scattered and
+ * unregistrable memory is copied through buffers that stay pinned.
+ *
  * Possible failure modes are: a registration that the provider refuses, one
  * whose key is longer than 64 bits (-ENOTSUP), no memory.
  */

@@ -20,6 +20,12 @@
  * the user. With net.distrusts_ports each look-up draws both numbers anew, so that
  * whoever listens at one address cannot pass for us at another, or later.
  *
+ * The connecting side first sends its name, so that the other side sends by the
+ * same connection; until then no other frame is taken. A name is the address at
+ * which an endpoint listens and 8 random bytes that prove it: a `sockaddr_in`
+ * with the proof in its last 8 bytes, or a `sockaddr_in6` and the proof behind
+ * it.
+ *
  * Possible failure modes are: an unknown host name, an address that is none of
  * this machine's, a service that is no port, or no plain word for "shm".
  */

@@ -12,6 +12,9 @@
  * servers would need as many large buffers as requests. A server without a free
  * buffer skips the bytes, and receives them twice.
  *
+ * An offer has at least 32 KiB, in one frame. A read takes its bytes if it begins
+ * where the offer does, or where the last such read ended.
+ *
  * Possible failure modes are:
  *  - no such read comes soon: the receiver has no buffer free, or reports an
  *    error. The bytes are skipped, so that the frames behind them get through,

@@ -8,6 +8,14 @@
  * GATHER_UNCHECKED, which has the same fields, leaves the comparing to the client.
  * A target that reads past the page cache still needs whole blocks for that.
  *
+ * An extent is u64 inode, u64 offset in the object, u64 `mem` and u32 length; a
+ * request has at most 1,024. Ordinary users send up to 512 passes in a field of
+ * the request, one wherever the inode changes. The reply has a sum for each
+ * fragment if that is wanted. If an extent is not there in full the status is
+ * `AGAIN`; after that and any other refusal the client sends READs for those
+ * pieces. GATHER renews no pass: a client whose pass is two days old sends a
+ * READ.
+ *
  * Possible failure modes are those of READ, and an extent that is not there in
  * full (-EAGAIN). Each fails the whole request without naming the file: the
  * client then reads those files one by one.

@@ -10,6 +10,11 @@
  * Locks are in memory only. After a restart a holder finds at its next renewal
  * or at its unlock that the lock is gone (-ESTALE).
  *
+ * LOCK asks for a byte range under a number of the client's. If it is not granted
+ * within 5 s, the answer says so, and the client asks again under the same number
+ * and keeps its place. A lock ends 15 s after it was last granted, asked for or
+ * renewed, or with the server process (server/data/locks.h).
+ *
  * Possible failure modes are those of locks.h.
  */
 #include "base/err.h"

@@ -15,6 +15,11 @@
  * its slices. A step that changes slices or the inode is durable before it is
  * answered.
  *
+ * A job that fails is due again after 2 s, doubling to 256 s. An order is given
+ * up after four tries, and its last text stays in the record. A rebuild is never
+ * given up. Nor is a job that waits for a copy: with the feature `obj_verify`,
+ * its worker sends LATER with a text, and it is due again after 10 s.
+ *
  * Possible failure modes are: a worker stalls or dies (its lease ends, the next
  * claim drops its drafts, and its steps get -ESTALE); a job fails (it is due
  * again later; an order is given up after TRIES_MAX, a rebuild never); a job

@@ -10,6 +10,13 @@
  * window of MPI moves only while rank 0 is inside MPI. So each step pays for a
  * commit; files that do not use their pointer pay nothing.
  *
+ * COUNTER_STEP adds to a counter or sets it, and answers the value before. A
+ * counter is named by the inode and a random handle that the ranks of one
+ * collective open share. It begins at `start` with its first step, and again when
+ * a step has a higher `generation` (a new view); a lower one is STALE. A counter
+ * unused for seven days may be dropped, and a step of an older open that finds
+ * none is STALE.
+ *
  * Possible failure modes are those of names_counter_step().
  */
 #include "base/clock.h"

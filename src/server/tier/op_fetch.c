@@ -15,6 +15,15 @@
  * 3. The mover marks the columns with that turn, writes and seals them, and
  *    renews its lease meanwhile. Its last step makes the file present.
  *
+ * FETCH_CLAIM names no file. The home gives the oldest one for which a reader
+ * waits, whatever its size, and else the oldest prefetch of at most
+ * `ahead_bytes`. FETCH_STEP can put a file back into the queue.
+ *
+ * A mover sends FETCH_WAIT to all targets, which hold it for up to 0.9 s while
+ * they have no work. During a fetch it repeats that every 2 s, and renews its
+ * lease of 15 s by FETCH_STEP. It seals no column before all have synced in the
+ * epoch of its writes.
+ *
  * Possible failure modes are: a mover stalls, and another one claims (all that
  * the first does later is of an older turn: -ESTALE); the queue is lost in a
  * restart (a renewal puts its file back in); the file is removed or present by

@@ -1,4 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * QUOTA_REFUSE gives a target ranges of inode numbers: those with directories or
+ * striped files go to all targets, and the others to their home. A listed file
+ * gets DQUOT for writes and allocations of bytes that have no storage, and for
+ * becoming striped; a listed directory or group for new names.
+ */
 #include "server/upkeep/quota.h"
 
 #include "base/mem.h"

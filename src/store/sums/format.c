@@ -7,6 +7,14 @@
  * written are summed again after a crash, so writes cost no transaction, and a
  * full or damaged name store takes no data with it. Each large object that lives
  * longer than two seconds pays for that file.
+ *
+ * After an orderly end all sums and headers are written, then, if nothing failed,
+ * the boot is added to a list (`struct boots_sector`) in `objects/<shard of
+ * 0>/0000000000000000.sum`. The list holds until the operating system restarts.
+ * Without copies the server then syncs the file system and sets the list's
+ * `machine` to all ones, which holds for ever. With copies `machine` is the
+ * view's epoch, and the list holds on any copy, for the next term alone: it is
+ * xored with `rng_mix()` of the term that wrote it.
  */
 #include "store/sums/format.h"
 

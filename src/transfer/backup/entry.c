@@ -1,4 +1,34 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The format of a manifest.
+ *
+ * Parts and head are lines of fields. A tab ends each field, and `%xx` stands for
+ * `%` or a byte below 32. The last line is `end 1 CRC`: the format, and the
+ * CRC32C of all before it. The head has lines of a word and a value: `cluster`
+ * (its id), `parts`, `files`, `bytes`, `changing` and `failed`, all decimal; a
+ * `tree` for each path; `quota` with uid, bytes and files; and likewise
+ * `group_quota` with a gid, and `directory_quota` with an inode number. A part
+ * has a line for each name, and a directory comes before its subdirectories. The
+ * fields are:
+ *
+ * - path: absolute
+ * - text: a link's target; or the holes that a file's object leaves out, each as
+ *   `OFFSET+LENGTH,`
+ * - repository, key, version: of the origin, or empty
+ * - type, mode, uid, gid, size: `enum capstan_type`; the mode is octal, and under
+ *   an access ACL its floor; a directory's size is its number of names
+ * - atime, mtime, ctime, inode, parent's inode: hexadecimal; nanoseconds in two's
+ *   complement
+ * - links, device: the second is hexadecimal. Names with one inode and several
+ *   links are hard links.
+ * - flags: hexadecimal: 1 sealed, 2 absent, 4 pinned, 8 the origin has a CRC32C,
+ *   10 it is an archive, 20 the entry is an earlier run's, 40 the file could not
+ *   be copied, 80 only its beginning was
+ * - object, offset: hexadecimal, 0 for none; where the bytes begin in it
+ * - two CRC32Cs: hexadecimal: of the whole file, and the origin's
+ * - name, value, ...: the extended attributes, with the ACLs
+ * - change token: hexadecimal, without a tab behind it; left out if it is 0
+ */
 #include "transfer/backup/entry.h"
 
 #include <errno.h>

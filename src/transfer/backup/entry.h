@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * An entry of a backup's manifest: one name with all its attributes, and the
- * line that stands for it (doc/disk-format.md). A spool keeps lines in a
+ * line that stands for it (entry.c). A spool keeps lines in a
  * temporary file, so that an entry takes only a position in memory.
  *
  * Units    bytes, nanoseconds since the epoch.

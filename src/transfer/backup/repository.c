@@ -1,4 +1,14 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * An object has a file's bytes without its holes, or those of several files of up
+ * to 512 KiB. Its ID is a random u64 in hexadecimal, and XX its low byte.
+ *
+ * A run's NAME is its start in UTC, a hash of the cluster's id and the time of
+ * its creation, and a hash of the trees. Its marker's name has a hash of the
+ * host's name, and the process. N is above that of all runs that this one found.
+ * A run without a number is later than all that have one, and gets one from the
+ * next run. A run without a head is unfinished.
+ */
 #include "transfer/backup/repository.h"
 
 #include <errno.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The repository of backups (doc/disk-format.md). Only `usage` is ever replaced:
+ * The repository of backups. Only `usage` is ever replaced:
  *
  *     capstan-backup.txt     marks the repository
  *     objects/XX/ID          a large file, or a pack of small ones

@@ -5,6 +5,11 @@
  * name the object. Runs between them count as naming it too, which can only
  * keep an object longer. Finished runs never change, so an old file is still
  * right about the runs that it has.
+ *
+ * It has lines as entry.c's, with hexadecimal numbers. A finished run has NAME,
+ * its own span and `failed`. An object has `+ID` and a span for each series, that
+ * is, each cluster and set of trees. A span is three numbers of runs, of 20 bits
+ * each: the series' first run, and the first and last that name the object.
  */
 #include "transfer/backup/usage.h"
 

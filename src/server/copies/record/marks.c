@@ -3,6 +3,9 @@
  * A copy asks the others before it serves, for a second at most. etcd gets the
  * marks only with changes of the view and at orderly stops: it keeps every
  * version of a key, and would fill up unless compacted.
+ *
+ * Each message of the primary has a new *mark*, and the last one that the
+ * receiver has confirmed: a copy that is behind it knows that it is stale.
  */
 #include "server/copies/record/marks.h"
 
