@@ -14,6 +14,23 @@
 
 static double values[ROWS];
 
+/* Open a file on all ranks. Any error on it ends the job. */
+static MPI_File open_file(const char *path, int mode)
+{
+    char text[MPI_MAX_ERROR_STRING];
+    MPI_File file;
+    int length;
+    int rc = MPI_File_open(MPI_COMM_WORLD, path, mode, MPI_INFO_NULL, &file);
+
+    if (rc != MPI_SUCCESS) {
+        MPI_Error_string(rc, text, &length);
+        fprintf(stderr, "MPI_File_open: %s: %s\n", path, text);
+        MPI_Abort(MPI_COMM_WORLD, 1);
+    }
+    MPI_File_set_errhandler(file, MPI_ERRORS_ARE_FATAL);
+    return file;
+}
+
 /* Write this rank's contiguous part. Each element is its own index. */
 static void write_part(const char *path, int rank)
 {
@@ -21,8 +38,7 @@ static void write_part(const char *path, int rank)
 
     for (int i = 0; i < ROWS; i++)
         values[i] = (double)rank * ROWS + i;
-    MPI_File_open(MPI_COMM_WORLD, path, MPI_MODE_CREATE | MPI_MODE_WRONLY,
-                  MPI_INFO_NULL, &file);
+    file = open_file(path, MPI_MODE_CREATE | MPI_MODE_WRONLY);
     MPI_File_write_at_all(file, rank * sizeof(values), values, ROWS, MPI_DOUBLE,
                           MPI_STATUS_IGNORE);
     MPI_File_close(&file);
@@ -35,7 +51,7 @@ static void read_column(const char *path, int rank, int ranks)
 
     MPI_Type_vector(ROWS, 1, ranks, MPI_DOUBLE, &column);
     MPI_Type_commit(&column);
-    MPI_File_open(MPI_COMM_WORLD, path, MPI_MODE_RDONLY, MPI_INFO_NULL, &file);
+    file = open_file(path, MPI_MODE_RDONLY);
     MPI_File_set_view(file, rank * sizeof(double), MPI_DOUBLE, column, "native",
                       MPI_INFO_NULL);
     MPI_File_read_all(file, values, ROWS, MPI_DOUBLE, MPI_STATUS_IGNORE);
@@ -50,7 +66,6 @@ int main(int argc, char **argv)
     MPI_Init(&argc, &argv);
     MPI_Comm_rank(MPI_COMM_WORLD, &rank);
     MPI_Comm_size(MPI_COMM_WORLD, &ranks);
-    MPI_File_set_errhandler(MPI_FILE_NULL, MPI_ERRORS_ARE_FATAL);
     if (argc != 2) {
         fputs("usage: columns PATH\n", stderr);
         MPI_Abort(MPI_COMM_WORLD, 2);

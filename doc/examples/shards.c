@@ -17,12 +17,28 @@ struct shard {
     char *bytes;
 };
 
+/* Open a file on all ranks. Any error on it ends the job. */
+static MPI_File open_file(const char *path, int mode)
+{
+    char text[MPI_MAX_ERROR_STRING];
+    MPI_File file;
+    int length;
+    int rc = MPI_File_open(MPI_COMM_WORLD, path, mode, MPI_INFO_NULL, &file);
+
+    if (rc != MPI_SUCCESS) {
+        MPI_Error_string(rc, text, &length);
+        fprintf(stderr, "MPI_File_open: %s: %s\n", path, text);
+        MPI_Abort(MPI_COMM_WORLD, 1);
+    }
+    MPI_File_set_errhandler(file, MPI_ERRORS_ARE_FATAL);
+    return file;
+}
+
 static void start_reading(struct shard *shard, const char *path)
 {
     MPI_Offset size;
 
-    MPI_File_open(MPI_COMM_WORLD, path, MPI_MODE_RDONLY, MPI_INFO_NULL,
-                  &shard->file);
+    shard->file = open_file(path, MPI_MODE_RDONLY);
     MPI_File_get_size(shard->file, &size);
     shard->bytes = size < INT_MAX ? malloc(size + 1) : NULL;
     if (shard->bytes == NULL) {
@@ -64,7 +80,6 @@ int main(int argc, char **argv)
     /* At this level, shared reads also go on while the program computes. */
     MPI_Init_thread(&argc, &argv, MPI_THREAD_MULTIPLE, &provided);
     MPI_Comm_rank(MPI_COMM_WORLD, &rank);
-    MPI_File_set_errhandler(MPI_FILE_NULL, MPI_ERRORS_ARE_FATAL);
     if (argc < 2) {
         fputs("usage: shards PATH...\n", stderr);
         MPI_Abort(MPI_COMM_WORLD, 2);

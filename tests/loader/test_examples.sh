@@ -18,6 +18,8 @@ seq 1000000 >long # more than one buffer of cat.c
 capstan put long /dataset/shard-0 || fail "put"
 follow_head shards.c
 grep -x "1050000 lines in 2 shards" said || fail "shards.c has miscounted"
+mpi 1 ./shards /dataset/shard-0 2>said && fail "shards.c reads a path without the prefix"
+grep "MPI_File_open: /dataset/shard-0: " said || fail "shards.c names no cause"
 
 follow_head columns.c 2>report
 grep -x "2 columns, 0 wrong values" said || fail "columns.c: $(cat report)"
