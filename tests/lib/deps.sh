@@ -56,8 +56,6 @@ DEPS_TESTS=(
     munge etcd-server nftables sudo
     # how AWS's files are read
     python3-botocore
-    # delayed links
-    vde-switch vde-wirefilter
     # tests/lint.sh
     cppcheck clang-format-19 shellcheck flake8 mypy
     # instructions of operations

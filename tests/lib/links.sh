@@ -8,7 +8,7 @@
 #                    a client, and mpi_run puts RANKS ranks on each. Status 77: no hosts
 #   links_limit MBIT   slow each link, in each direction; 0: do not
 #   links_delay MS   hold each frame so long on a client's link; 0: do not. Status 77: no
-#                    wirefilter
+#                    taps, or no compiler
 #   links_rate MBIT    print the bytes a second that TCP carries on such a link
 #   links_each COMMAND...  run it on each client; without hosts, on this machine
 #   links_mount DIR, links_umount DIR    the cluster, likewise
