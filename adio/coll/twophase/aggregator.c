@@ -32,6 +32,9 @@
 #define ROUND_S 0.004           /* a shorter round is mostly its messages */
 #define MESSAGE_MIN (16u << 10) /* of a client in a round, on average */
 #define SLOTS_MIN 2
+/* In a write all aggregators queue at each client's link. One that drew back for
+ * the others' queues would end long after them. */
+#define WRITE_SLOTS_MIN 8
 
 int coll_agg_create(struct coll_agg **agg_out)
 {
@@ -132,6 +135,8 @@ static struct coll_window *window_of(const struct coll_op *op)
 static void open_window(struct coll_op *op)
 {
     struct coll_agg *agg = op->agg;
+    struct coll_window_limits limits = {
+        .unit_bytes = agg->buffer_size, .least = SLOTS_MIN, .patience = 1};
     uint64_t client_bytes = 2 * sizeof(MPI_Request) +
                             sizeof(struct coll_memory) + sizeof(struct agg_want);
     uint64_t n = SLOTS_MIN * op->all.buffer_size /
@@ -140,11 +145,10 @@ static void open_window(struct coll_op *op)
     if (n < SLOTS_MIN || op->context->nodes.nnodes == 1)
         n = SLOTS_MIN;
     agg->nslots_most = n < COLL_BUFFERS_MAX ? (unsigned)n : COLL_BUFFERS_MAX;
-    coll_window_open(window_of(op),
-                     &(struct coll_window_limits){.unit_bytes = agg->buffer_size,
-                                                  .least = SLOTS_MIN,
-                                                  .most = agg->nslots_most,
-                                                  .patience = 1});
+    limits.most = agg->nslots_most;
+    if (op->verb == COLL_WRITE)
+        limits.least = (unsigned)least(WRITE_SLOTS_MIN, limits.most);
+    coll_window_open(window_of(op), &limits);
 }
 
 /*
