@@ -6,6 +6,7 @@
 #include "adio/ad_capstan/priv.h"
 
 #include "base/mem.h"
+#include "base/number.h"
 
 #include <errno.h>
 #include <sched.h>
@@ -182,21 +183,21 @@ int adc_test(struct adio_file *file, struct adio_io **io_p, bool *done_out,
 }
 
 /* Other threads cannot use the sessions meanwhile, so then it is short. */
-void adc_sleep(struct adio_file *file)
+void adc_sleep(struct adio_file *file, uint32_t most_us)
 {
-    adc_enter();
-    capstan_session_wait(adc_session(file),
-                         adc_is_alone() ? ADC_SLEEP_US : ADC_IDLE_US);
-    adc_leave();
-}
+    uint64_t us = adc_is_alone() ? least(most_us, ADC_SLEEP_US) : 0;
 
-void adc_idle(struct adio_file *file)
-{
     if (adc_is_deferred(file)) {
         sched_yield();
         return;
     }
     adc_enter();
-    capstan_session_wait(adc_session(file), ADC_IDLE_US);
+    capstan_session_wait(adc_session(file),
+                         (uint32_t)greatest(us, ADC_IDLE_US));
     adc_leave();
+}
+
+void adc_idle(struct adio_file *file)
+{
+    adc_sleep(file, ADC_IDLE_US);
 }

@@ -123,7 +123,7 @@ void adc_drain(struct adio_file *file);
 int adc_test(struct adio_file *file, struct adio_io **io_p, bool *done_out,
              uint64_t *bytes_out, struct adio_error *error);
 void adc_idle(struct adio_file *file);
-void adc_sleep(struct adio_file *file);
+void adc_sleep(struct adio_file *file, uint32_t most_us);
 
 /* --- locks.c --- */
 

@@ -22,6 +22,7 @@
 
 #include "adio/coll/core/op.h"
 #include "adio/coll/core/ring.h"
+#include "base/number.h"
 
 #include <sched.h>
 #include <time.h>
@@ -29,7 +30,10 @@
 #define POLLS_CROWDED 8 /* more ranks than cores */
 #define POLLS_NEAR 200  /* a core is free, and the wait nearly over */
 #define POLLS_ALONE 2000
-#define NAP_NS 20000
+#define NAP_MIN_US 20
+#define NAP_MAX_US 1000
+#define NAP_BYTES 4096
+#define NAPS_MIN 256 /* a nap is at most this part of the wait so far */
 #define DOZE_US 1000      /* in a blocking call */
 #define DOZE_LONG_US 10000 /* once all ranks are known to be in that call */
 #define DOZE_SHORT_US 100 /* where other messages may be waited for as well */
@@ -44,6 +48,7 @@ static bool has_polled(const struct coll_op *op, struct coll_wait *wait)
     if (wait->state != (int)op->state) {
         wait->state = (int)op->state;
         wait->npolls = 0;
+        wait->began_s = 0;
     }
     return wait->npolls++ >= (is_crowded ? crowded : POLLS_ALONE);
 }
@@ -57,20 +62,46 @@ static void let_mpi_progress(const struct coll_op *op)
                 MPI_STATUS_IGNORE);
 }
 
+/*
+ * Choose the length of a nap: the time that a node would have needed for
+ * NAP_BYTES if the operation ended now. So fast links are polled often, while
+ * slow ones and late ranks cost little CPU.
+ */
+static uint32_t nap_us(const struct coll_op *op, struct coll_wait *wait)
+{
+    uint64_t bytes = op->state == COLL_CLASSIFY ? 0 : op->all.bytes;
+    uint64_t nnaps = bytes / (unsigned)op->context->nodes.nnodes / NAP_BYTES;
+    double now_s = PMPI_Wtime(), us;
+
+    if (wait->began_s == 0)
+        wait->began_s = now_s;
+    us = (now_s - wait->began_s) * 1e6 / (double)greatest(nnaps, NAPS_MIN);
+    if (us < NAP_MIN_US)
+        return NAP_MIN_US;
+    return us < NAP_MAX_US ? (uint32_t)us : NAP_MAX_US;
+}
+
+static void wait_for_storage(struct coll_op *op, struct coll_wait *wait)
+{
+    if (op->file->driver->sleep != NULL)
+        op->file->driver->sleep(op->file, nap_us(op, wait));
+    else
+        op->file->driver->idle(op->file);
+}
+
 void coll_wait(struct coll_op *op, struct coll_wait *wait)
 {
-    const struct timespec nap = {.tv_nsec = NAP_NS};
     bool has = has_polled(op, wait);
 
     if (op->io != NULL && !op->context->is_at_ring)
-        op->file->driver->idle(op->file);
+        wait_for_storage(op, wait);
     else if (!has)
         sched_yield();
     else if (op->context->is_at_ring) {
         let_mpi_progress(op);
         coll_ring_doze(op->context, op->is_streamed ? DOZE_LONG_US : DOZE_US);
     } else
-        nanosleep(&nap, NULL);
+        nanosleep(&(struct timespec){.tv_nsec = nap_us(op, wait) * 1000L}, NULL);
 }
 
 void coll_wait_in_mpi(struct coll_op *op, struct coll_wait *wait)

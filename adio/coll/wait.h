@@ -17,6 +17,7 @@ struct coll_op;
 struct coll_wait {
     int state;
     unsigned npolls;
+    double began_s;   /* MPI_Wtime() of the first nap in this state, or 0 */
     uint64_t used_ns; /* processor time of the thread, at the last step */
 };
 

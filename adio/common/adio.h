@@ -178,8 +178,8 @@ struct adio_driver {
                    size_t nruns);
     /** Wait a little for something to move on. */
     void (*idle)(struct adio_file *file);
-    /** The same for a caller that waits for this driver alone; it may take long. */
-    void (*sleep)(struct adio_file *file);
+    /** The same for a caller that needs nothing else for `most_us`. */
+    void (*sleep)(struct adio_file *file, uint32_t most_us);
 
     /** Wait for a lock on a byte range, and give it back.
      *  unlock is -ESTALE when the lock was lost meanwhile. */

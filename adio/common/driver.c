@@ -40,7 +40,7 @@ int adio_move(struct adio_file *file, enum coll_verb verb,
         if (is_done)
             return rc;
         if (file->driver->sleep != NULL)
-            file->driver->sleep(file);
+            file->driver->sleep(file, UINT32_MAX);
         else
             file->driver->idle(file);
     }
