@@ -50,6 +50,7 @@ static void stop(void)
 static void deal(struct rng *rng)
 {
     uint64_t scale = 4u << rng_below(rng, 10), at = rng_below(rng, SPAN / 4);
+    uint64_t longest = 5000u << rng_below(rng, 6);
     uint64_t left = 1 + rng_below(rng, PIECES_MAX);
 
     for (unsigned i = 0; i < CLIENTS; i++)
@@ -57,7 +58,7 @@ static void deal(struct rng *rng)
     for (uint64_t length; left-- > 0; at += length) {
         struct client *owner = &clients[rng_below(rng, CLIENTS)];
 
-        length = 1 + rng_below(rng, rng_chance(rng, 1) ? 10000 : scale);
+        length = 1 + rng_below(rng, rng_chance(rng, 1) ? longest : scale);
         if (at + length > SPAN)
             return;
         if (rng_chance(rng, 25))
@@ -133,11 +134,32 @@ static void test_a_list_costs_each_block_once(void)
     stop();
 }
 
+/* As in a land model, where a polar cap is one piece among many coasts. */
+static void test_few_long_pieces_leave_a_list_cheap(void)
+{
+    struct capstan_run *runs = clients->runs;
+    uint64_t bytes;
+    size_t n = 0;
+
+    start((struct sim_config){.seed = 1, .stripe_size = 1u << 20});
+    for (uint64_t at = 0; at < SPAN - 20000; at += runs[n++].length + 100)
+        runs[n] = (struct capstan_run){
+            at, n % 250 == 0 ? 17000 : 200 + n % 7, 0, 1, fresh + at, 0};
+    CU_ASSERT_EQUAL(capstan_file_writev(clients->file, runs, n, &bytes), 0);
+    CU_ASSERT_EQUAL(capstan_file_readv(clients->file, runs, n, &bytes), 0);
+    CU_ASSERT(sim_counter(&sim, COUNTER_rma_reads) < 16);
+    CU_ASSERT(sim_counter(&sim, COUNTER_rma_writes) < 16);
+    CU_ASSERT(sim_counter(&sim, COUNTER_write_extents) < 16);
+    CU_ASSERT(sim_counter(&sim, COUNTER_read_extents) < 16);
+    stop();
+}
+
 int main(void)
 {
     const struct unit_test tests[] = {
         UNIT_TEST(test_writers_of_one_block_keep_each_others_bytes),
         UNIT_TEST(test_a_list_costs_each_block_once),
+        UNIT_TEST(test_few_long_pieces_leave_a_list_cheap),
     };
 
     return UNIT_MAIN("sieving", tests);

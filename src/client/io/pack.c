@@ -22,14 +22,16 @@ static bool is_dense(const struct run *run)
 
 bool io_pack_pays(const struct run *runs, size_t nruns)
 {
-    uint64_t npieces = 0;
+    uint64_t npieces = 0, lengths = 0;
 
     for (size_t i = 0; i < nruns; i++) {
-        if (runs[i].length > IO_PACK_LENGTH_MAX)
-            return false;
-        npieces += is_dense(&runs[i]) ? 1 : runs[i].count;
+        uint64_t count = is_dense(&runs[i]) ? 1 : runs[i].count;
+
+        npieces += count;
+        lengths += count * runs[i].length;
     }
-    return npieces >= IO_PACK_PIECES_MIN;
+    return npieces >= IO_PACK_PIECES_MIN &&
+           lengths / npieces <= IO_PACK_LENGTH_MAX;
 }
 
 static int pin(struct capstan_session *session, struct io_bounce *bounce)

@@ -45,8 +45,7 @@ struct io_bounce {
     struct net_mr *mr;      /* of all of it, where memory is pinned */
 };
 
-/** Are these runs made of pieces so small and scattered that they are packed?
- */
+/** True if the pieces of these runs are scattered, and small on average. */
 bool io_pack_pays(const struct run *runs, size_t nruns);
 
 /** As io_memory_pin(). One buffer is pinned first, so that the limit always

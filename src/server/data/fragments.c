@@ -133,7 +133,7 @@ static bool check_fragment(struct job *job, const struct fragment *fragment)
         job_fail_corrupt(job, fragment->object, "on the way here");
         return false;
     }
-    if (fragment->length == PROTO_FRAGMENT)
+    if (fragment->extent != NULL && fragment->length == PROTO_FRAGMENT)
         *sum_of(fragment) = crc;
     else if (ends_whole_block(fragment))
         *sum_of(fragment) =

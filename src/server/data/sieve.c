@@ -39,6 +39,12 @@ static struct record *record_of(const struct slot *slot, uint32_t number)
     return (struct record *)(slot->memory + images_at(slot)) - 1 - number;
 }
 
+/* True if a piece is too long to be copied along with small neighbours. */
+static bool is_long(const struct slot *slot, const struct piece *piece)
+{
+    return piece->length > images_at(slot) / 4;
+}
+
 /* True if most of the next pieces are small, and follow a small hole. */
 static bool is_worthwhile(const struct job *job)
 {
@@ -49,9 +55,10 @@ static bool is_worthwhile(const struct job *job)
     for (unsigned i = 0; i < SAMPLE; i++) {
         uint64_t end = piece.object + piece.length;
 
-        if (pieces_next(&pieces, &piece) != 0 || piece.length >= PAGE)
+        if (pieces_next(&pieces, &piece) != 0)
             return false;
-        nholes += piece.object > end && piece.object - end < PAGE;
+        nholes += piece.length < PAGE && piece.object > end &&
+                  piece.object - end < PAGE;
     }
     return nholes > SAMPLE / 2;
 }
@@ -60,7 +67,7 @@ void sieve_start(struct slot *slot)
 {
     const struct job *job = slot->job;
 
-    slot->is_sieving = job->piece.length < PAGE &&
+    slot->is_sieving = !is_long(slot, &job->piece) &&
                        !job->pieces.config.has_extents &&
                        size_of(slot) >= BUFFER_MIN && is_worthwhile(job);
     if (!slot->is_sieving)
@@ -105,7 +112,7 @@ bool sieve_take(struct slot *slot, const struct piece *piece)
 
     if (hole >= PAGE)
         at = (slot->images_end + PAGE - 1) / PAGE * PAGE + piece->object % PAGE;
-    if (piece->length >= PAGE || at + piece->length > size_of(slot) ||
+    if (is_long(slot, piece) || at + piece->length > size_of(slot) ||
         slot->memory + slot->fill + piece->length > (char *)record ||
         (hole >= PAGE && slot->nextents == SLOT_EXTENTS_MAX))
         return false;
