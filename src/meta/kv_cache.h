@@ -22,9 +22,11 @@
 
 struct kv_cached {
     uint64_t generation; /* the slot counts while it equals the cache's */
+    uint64_t written; /* the last transaction that wrote a key of this slot */
+    uint32_t nputs;   /* pairs recorded here since its first such write */
     uint8_t key_len, value_len;
     bool is_missing;
-    char bytes[245]; /* key, then value */
+    char bytes[249]; /* key, then value */
 };
 
 /* Zero it, and call kv_cache_clear(), to initialize it. */
@@ -44,25 +46,22 @@ static inline struct kv_cached *kv_cache_slot(struct kv_cache *cache,
     return &cache->slots[hash_name(0, key, key_len) % KV_CACHE_SLOTS];
 }
 
-/** @return the key's slot, or NULL if the cache knows nothing of it. */
-static inline const struct kv_cached *
-kv_cache_find(struct kv_cache *cache, const void *key, size_t key_len)
+/** True if a key's slot tells its value, or that it is missing. */
+static inline bool kv_cache_has(const struct kv_cache *cache,
+                                const struct kv_cached *slot, const void *key,
+                                size_t key_len)
 {
-    const struct kv_cached *slot = kv_cache_slot(cache, key, key_len);
-
     return slot->generation == cache->generation && slot->key_len == key_len &&
-                   memcmp(slot->bytes, key, key_len) == 0
-               ? slot
-               : NULL;
+           memcmp(slot->bytes, key, key_len) == 0;
 }
 
 /** Record a key's value. @param value  NULL: the store lacks the key. */
-static inline void kv_cache_put(struct kv_cache *cache, const void *key,
+static inline void kv_cache_put(const struct kv_cache *cache,
+                                struct kv_cached *slot, const void *key,
                                 size_t key_len, const void *value,
                                 size_t value_len)
 {
-    struct kv_cached *slot = kv_cache_slot(cache, key, key_len);
-
+    slot->nputs++;
     slot->generation = 0;
     if (key_len == 0 || key_len + value_len > sizeof(slot->bytes))
         return;

@@ -2,11 +2,11 @@
 /*
  * The key-value store in RocksDB.
  *
- * The happy path: a transaction is a write batch with an index, so that reads
- * and iterators see its writes over the database. A commit is one write of the
- * batch: into the write-ahead log always (it survives kill -9), synced when
- * asked. kv_sync() syncs the log for all commits before it. A small cache
- * (kv_cache.h) shows recent pairs as the transaction sees them.
+ * The happy path: a transaction is a write batch. A small cache (kv_cache.h) shows
+ * recent pairs as the transaction sees them. The batch is indexed only for a read or
+ * an iteration that could otherwise miss one of its writes. A commit is one write of
+ * the batch: into the write-ahead log always (it survives kill -9), synced when
+ * asked. kv_sync() syncs the log for all commits before it.
  *
  * Possible failure modes are:
  *
@@ -78,10 +78,7 @@ struct kv_rocks {
     int lock_fd; /* the directory's, or -1 */
     rocksdb_options_t *options;
     rocksdb_readoptions_t *reads;
-    rocksdb_readoptions_t *hurried_reads;
     rocksdb_writeoptions_t *writes;
-    rocksdb_writeoptions_t *hurried_writes;
-    rocksdb_writeoptions_t *synced_writes;
     rocksdb_t *db;     /* NULL: a commit failed, to be opened anew */
     int refusal;       /* not 0: db is open for reading only, and why */
     uint64_t retry_ns; /* not to be opened anew before */
@@ -90,7 +87,10 @@ struct kv_rocks {
     pthread_mutex_t sync_lock, mark_lock;
     atomic_bool has_sync_failed; /* the owner is to open the database anew */
     struct kv_mark mark;
-    rocksdb_writebatch_wi_t *batch;
+    rocksdb_writebatch_wi_t *indexed; /* the transaction's earlier writes; mostly none */
+    rocksdb_writebatch_t *batch;      /* its later writes */
+    uint64_t kinds;       /* a bit for the first byte of each written key, modulo 64 */
+    uint64_t transaction; /* its number */
     bool is_begun;
     struct kv_cache cache;
 };
@@ -295,11 +295,9 @@ static void rocks_destroy(struct kv_rocks *rocks)
 
     close_database(rocks);
     kv_mark_close(&rocks->mark, is_orderly);
-    rocksdb_writebatch_wi_destroy(rocks->batch);
-    rocksdb_writeoptions_destroy(rocks->synced_writes);
-    rocksdb_writeoptions_destroy(rocks->hurried_writes);
+    rocksdb_writebatch_wi_destroy(rocks->indexed);
+    rocksdb_writebatch_destroy(rocks->batch);
     rocksdb_writeoptions_destroy(rocks->writes);
-    rocksdb_readoptions_destroy(rocks->hurried_reads);
     rocksdb_readoptions_destroy(rocks->reads);
     rocksdb_options_destroy(rocks->options);
     if (rocks->lock_fd >= 0)
@@ -328,14 +326,9 @@ static int rocks_open(const struct kv_config *config, struct kv **kv_out)
     kv_cache_clear(&rocks->cache);
     rocks->options = make_options(config->cache_bytes);
     rocks->reads = rocksdb_readoptions_create();
-    rocks->hurried_reads = rocksdb_readoptions_create();
-    rocksdb_readoptions_set_read_tier(rocks->hurried_reads, MEMORY_TIER);
     rocks->writes = rocksdb_writeoptions_create();
-    rocks->hurried_writes = rocksdb_writeoptions_create();
-    rocksdb_writeoptions_set_no_slowdown(rocks->hurried_writes, 1);
-    rocks->synced_writes = rocksdb_writeoptions_create();
-    rocksdb_writeoptions_set_sync(rocks->synced_writes, 1);
-    rocks->batch = rocksdb_writebatch_wi_create(0, 1);
+    rocks->indexed = rocksdb_writebatch_wi_create(0, 1);
+    rocks->batch = rocksdb_writebatch_create();
     rc = lock_directory(rocks);
     if (rc == 0)
         rc = check_mark(rocks, config->machine);
@@ -430,17 +423,37 @@ static int rocks_begin(struct kv *kv)
             return rc;
     }
     rocks->is_begun = true;
+    rocks->transaction++;
     return 0;
+}
+
+static void index_put(void *to, const char *key, size_t key_len, const char *value, size_t len)
+{
+    rocksdb_writebatch_wi_put(to, key, key_len, value, len);
+}
+
+static void index_delete(void *to, const char *key, size_t key_len)
+{
+    rocksdb_writebatch_wi_delete(to, key, key_len);
+}
+
+static rocksdb_writebatch_wi_t *index_writes(struct kv_rocks *rocks)
+{
+    rocksdb_writebatch_iterate(rocks->batch, rocks->indexed, index_put, index_delete);
+    rocksdb_writebatch_clear(rocks->batch);
+    return rocks->indexed;
 }
 
 static void rocks_rollback(struct kv *kv)
 {
     struct kv_rocks *rocks = rocks_of(kv);
 
-    if (rocksdb_writebatch_wi_count(rocks->batch) > 0) {
-        rocksdb_writebatch_wi_clear(rocks->batch);
+    if (rocks->kinds != 0)
         kv_cache_clear(&rocks->cache);
-    }
+    if (rocksdb_writebatch_wi_count(rocks->indexed) > 0)
+        rocksdb_writebatch_wi_clear(rocks->indexed);
+    rocksdb_writebatch_clear(rocks->batch);
+    rocks->kinds = 0;
     rocks->is_begun = false;
 }
 
@@ -451,27 +464,22 @@ static int rocks_commit(struct kv *kv, bool sync)
     int rc;
 
     assert(rocks->is_begun);
-    if (rocks->refusal != 0) {
+    if (rocks->refusal != 0 || (kv->is_hurried && sync)) {
         rocks_rollback(kv);
-        return rocks->refusal;
+        return rocks->refusal != 0 ? rocks->refusal : kv_miss(kv);
     }
-    if (kv->is_hurried && sync) {
-        rocks_rollback(kv);
-        return kv_miss(kv);
-    }
-    rocksdb_write_writebatch_wi(rocks->db,
-                                sync             ? rocks->synced_writes
-                                : kv->is_hurried ? rocks->hurried_writes
-                                                 : rocks->writes,
-                                rocks->batch, &error);
-    if (has_missed(rocks, error)) {
-        rocks_rollback(kv);
-        return -EAGAIN;
-    }
-    rc = take_error(rocks, "commit", error);
-    if (rc == 0) /* the cache stays */
-        rocksdb_writebatch_wi_clear(rocks->batch);
+    rocksdb_writeoptions_set_sync(rocks->writes, sync);
+    rocksdb_writeoptions_set_no_slowdown(rocks->writes, kv->is_hurried);
+    if (rocksdb_writebatch_wi_count(rocks->indexed) > 0)
+        rocksdb_write_writebatch_wi(rocks->db, rocks->writes, index_writes(rocks), &error);
+    else
+        rocksdb_write(rocks->db, rocks->writes, rocks->batch, &error);
+    if (error == NULL) /* the cache stays */
+        rocks->kinds = 0;
     rocks_rollback(kv);
+    if (has_missed(rocks, error))
+        return -EAGAIN;
+    rc = take_error(rocks, "commit", error);
     if (rc != 0)
         close_database(rocks);
     else
@@ -531,55 +539,69 @@ static int rocks_get(struct kv *kv, const void *key, size_t key_len,
                      void *value, size_t room, size_t *value_len_out)
 {
     struct kv_rocks *rocks = rocks_of(kv);
-    const struct kv_cached *cached = kv_cache_find(&rocks->cache, key, key_len);
+    struct kv_cached *cached = kv_cache_slot(&rocks->cache, key, key_len);
     char *error = NULL, *found;
     size_t found_len = 0;
     int rc;
 
     if (rocks->db == NULL)
         return -EIO;
-    if (cached != NULL)
+    if (kv_cache_has(&rocks->cache, cached, key, key_len))
         return copy_value(cached->is_missing ? NULL : cached->bytes + key_len,
                           cached->value_len, value, room, value_len_out);
-    found = rocksdb_writebatch_wi_get_from_batch_and_db(
-        rocks->batch, rocks->db,
-        kv->is_hurried ? rocks->hurried_reads : rocks->reads, key, key_len,
-        &found_len, &error);
+    rocksdb_readoptions_set_read_tier(rocks->reads, kv->is_hurried ? MEMORY_TIER : 0);
+    /* The slot may have lost a write of this transaction. */
+    if (cached->written == rocks->transaction && (cached->nputs > 1 || cached->generation == 0))
+        found = rocksdb_writebatch_wi_get_from_batch_and_db(
+            index_writes(rocks), rocks->db, rocks->reads, key, key_len, &found_len, &error);
+    else
+        found = rocksdb_get(rocks->db, rocks->reads, key, key_len, &found_len, &error);
     if (has_missed(rocks, error))
         return -EAGAIN;
-    rc = take_error(rocks, "get", error);
-    if (rc != 0)
+    if (take_error(rocks, "get", error) != 0)
         return -EIO;
-    kv_cache_put(&rocks->cache, key, key_len, found, found_len);
+    kv_cache_put(&rocks->cache, cached, key, key_len, found, found_len);
     rc = copy_value(found, found_len, value, room, value_len_out);
     rocksdb_free(found);
     return rc;
 }
 
-static int rocks_put(struct kv *kv, const void *key, size_t key_len,
-                     const void *value, size_t value_len)
+static uint64_t kinds_of(const unsigned char *prefix, size_t len)
 {
-    struct kv_rocks *rocks = rocks_of(kv);
+    return len > 0 ? 1ull << *prefix % 64 : UINT64_MAX;
+}
+
+/* @param value  NULL: delete the key. */
+static int write_pair(struct kv_rocks *rocks, const void *key, size_t key_len,
+                      const void *value, size_t value_len)
+{
+    struct kv_cached *slot;
 
     assert(rocks->is_begun);
     if (key_len > KV_KEY_MAX || value_len > KV_VALUE_MAX)
         return -EINVAL;
-    rocksdb_writebatch_wi_put(rocks->batch, key, key_len, value, value_len);
-    kv_cache_put(&rocks->cache, key, key_len, value_len > 0 ? value : "",
-                 value_len);
+    if (value != NULL)
+        rocksdb_writebatch_put(rocks->batch, key, key_len, value, value_len);
+    else
+        rocksdb_writebatch_delete(rocks->batch, key, key_len);
+    rocks->kinds |= kinds_of(key, key_len);
+    slot = kv_cache_slot(&rocks->cache, key, key_len);
+    if (slot->written != rocks->transaction)
+        slot->nputs = 0;
+    slot->written = rocks->transaction;
+    kv_cache_put(&rocks->cache, slot, key, key_len, value, value_len);
     return 0;
+}
+
+static int rocks_put(struct kv *kv, const void *key, size_t key_len,
+                     const void *value, size_t value_len)
+{
+    return write_pair(rocks_of(kv), key, key_len, value_len > 0 ? value : "", value_len);
 }
 
 static int rocks_del(struct kv *kv, const void *key, size_t key_len)
 {
-    struct kv_rocks *rocks = rocks_of(kv);
-
-    assert(rocks->is_begun);
-    if (key_len > KV_KEY_MAX)
-        return -EINVAL;
-    rocksdb_writebatch_wi_delete(rocks->batch, key, key_len);
-    kv_cache_put(&rocks->cache, key, key_len, NULL, 0);
-    return 0;
+    return write_pair(rocks_of(kv), key, key_len, NULL, 0);
 }
 
 /* The least key above every key with this prefix. @return its length; 0: there
@@ -643,8 +665,9 @@ static int rocks_each(struct kv *kv, const void *from, size_t from_len,
     end_len = end_of_prefix(prefix, prefix_len, end);
     if (end_len > 0)
         rocksdb_readoptions_set_iterate_upper_bound(reads, end, end_len);
-    at = rocksdb_writebatch_wi_create_iterator_with_base(
-        rocks->batch, rocksdb_create_iterator(rocks->db, reads));
+    at = rocksdb_create_iterator(rocks->db, reads);
+    if (rocks->kinds & kinds_of(prefix, prefix_len))
+        at = rocksdb_writebatch_wi_create_iterator_with_base(index_writes(rocks), at);
     rocksdb_iter_seek(at, from, from_len);
     visit(at, prefix, prefix_len, each, ctx);
     rocksdb_iter_get_error(at, &error);
