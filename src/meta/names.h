@@ -467,8 +467,9 @@ int names_reply_put(struct names *names, uint64_t client, uint64_t request,
 /** @return 0, -ENOENT or -EOVERFLOW (room too small). */
 int names_reply_get(struct names *names, uint64_t client, uint64_t request,
                     void *reply, size_t room, size_t *len_out);
-/** The client needs no answer below `floor` any more. */
-int names_reply_trim(struct names *names, uint64_t client, uint64_t floor);
+/** The client needs no answer below `floor` any more.
+ *  @param step  do nothing until the floor has moved by so much. */
+int names_reply_trim(struct names *names, uint64_t client, uint64_t floor, unsigned step);
 
 /*
  * Counters of open files: shared file pointers. One belongs to one collective

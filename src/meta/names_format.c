@@ -36,18 +36,29 @@
 #include <string.h>
 
 #define COUNTER_JUMP ((uint64_t)1 << 24)
+#define COUNTER_AHEAD 255u /* so one write reserves 256 numbers */
 #define UNGRANTED_RECORD ((uint64_t)0x756e6772u << 32)
 #define COUNTER_MAX (((uint64_t)1 << 48) - 1)
 
-static int put_counter(struct names *names, uint64_t next)
+/* @param ahead  a mask: the stored counter is rounded up by it. */
+static int put_counter_ahead(struct names *names, uint64_t next, uint64_t ahead)
 {
     struct names_key key = names_key_kind(NAMES_COUNTER);
     unsigned char value[8];
+    int rc;
 
-    if (ino_is_wide(next))
-        next = (next | (INO_WIDE - 1)) + 1;
-    names->next = next;
-    return names_put(names, &key, value, names_u64_encode(next, value));
+    names->next = ino_is_wide(next) ? (next | (INO_WIDE - 1)) + 1 : next;
+    next = names->next | (names->next <= COUNTER_MAX ? ahead : 0);
+    if (next == names->stored)
+        return 0;
+    rc = names_put(names, &key, value, names_u64_encode(next, value));
+    names->stored = rc == 0 ? next : 0;
+    return rc;
+}
+
+static int put_counter(struct names *names, uint64_t next)
+{
+    return put_counter_ahead(names, next, 0);
 }
 
 static int put_format(struct names *names, unsigned level)
@@ -304,6 +315,7 @@ void names_destroy(struct names **names_p)
 /* What is remembered must not claim less than the store holds. */
 void names_undone(struct names *names)
 {
+    names->stored = 0;
     names->may_lock = true;
     names->nchecks = 0;
     memset(names->ec_due_ns, 0, sizeof(names->ec_due_ns));
@@ -349,7 +361,7 @@ int names_issue(struct names *names, uint64_t *ino_out)
                   names->target);
         return -ENOSPC;
     }
-    rc = put_counter(names, n + 1);
+    rc = put_counter_ahead(names, n + 1, COUNTER_AHEAD);
     if (rc == 0)
         *ino_out = ino_make(names->target, n);
     return rc;

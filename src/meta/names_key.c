@@ -7,70 +7,10 @@
  */
 #include "meta/names_key.h"
 
-#include "base/hash.h"
-
-#include <assert.h>
 #include <ctype.h>
-#include <endian.h>
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
-
-struct names_key names_key_kind(enum names_kind kind)
-{
-    struct names_key key = {.len = 1};
-
-    key.bytes[0] = (unsigned char)kind;
-    return key;
-}
-
-static void append_number(struct names_key *key, uint64_t number)
-{
-    uint64_t big = htobe64(number);
-
-    memcpy(key->bytes + key->len, &big, sizeof(big));
-    key->len += sizeof(big);
-}
-
-struct names_key names_key_number(enum names_kind kind, uint64_t number)
-{
-    struct names_key key = names_key_kind(kind);
-
-    append_number(&key, number);
-    return key;
-}
-
-struct names_key names_key_numbers(enum names_kind kind, uint64_t first,
-                                   uint64_t second)
-{
-    struct names_key key = names_key_number(kind, first);
-
-    append_number(&key, second);
-    return key;
-}
-
-struct names_key names_key_name(enum names_kind kind, const struct name *name)
-{
-    struct names_key key = names_key_number(kind, name->parent);
-
-    assert(name->len <= NAME_LEN_MAX);
-    if (name->len > 0)
-        memcpy(key.bytes + key.len, name->text, name->len);
-    key.len += name->len;
-    return key;
-}
-
-struct names_key names_key_entry(const struct name *name)
-{
-    uint64_t hash = hash_name(name->parent, name->text, name->len);
-    struct names_key key =
-        names_key_numbers(NAMES_ENTRY, name->parent, hash_place(hash));
-
-    assert(name->len <= NAME_LEN_MAX);
-    memcpy(key.bytes + key.len, name->text, name->len);
-    key.len += name->len;
-    return key;
-}
 
 int names_key_entry_parse(const void *key, size_t len, struct name *name_out,
                           uint64_t *place_out)

@@ -9,7 +9,11 @@
 #ifndef CAPSTAN_META_NAMES_KEY_H
 #define CAPSTAN_META_NAMES_KEY_H
 
+#include "base/hash.h"
 #include "meta/names.h"
+
+#include <assert.h>
+#include <endian.h>
 
 #define NAMES_KEY_MAX (1 + 8 + 8 + NAME_LEN_MAX + 1) /* 1: to start behind one */
 #define NAMES_KEY_TEXT_MAX (4 * NAMES_KEY_MAX)
@@ -51,19 +55,44 @@ struct names_key {
     unsigned char bytes[NAMES_KEY_MAX];
 };
 
+/** A kind, `count` of two numbers, and a name unless that is NULL. Most of a key's room
+ *  is unused, so it is not zeroed. */
+static inline struct names_key names_key_of(enum names_kind kind, unsigned count, uint64_t first,
+                                            uint64_t second, const struct name *name)
+{
+    const uint64_t numbers[] = {htobe64(first), htobe64(second)};
+    struct names_key key;
+
+    key.bytes[0] = (unsigned char)kind;
+    memcpy(key.bytes + 1, numbers, sizeof(numbers));
+    key.len = 1 + 8 * count;
+    if (name != NULL && name->len > 0) {
+        assert(name->len <= NAME_LEN_MAX);
+        memcpy(key.bytes + key.len, name->text, name->len);
+        key.len += name->len;
+    }
+    return key;
+}
+
 /** The kind alone: a record of its own, or the prefix of all of that kind. */
-struct names_key names_key_kind(enum names_kind kind);
+#define names_key_kind(kind) names_key_of(kind, 0, 0, 0, NULL)
 
 /** The kind and one number, or two. */
-struct names_key names_key_number(enum names_kind kind, uint64_t number);
-struct names_key names_key_numbers(enum names_kind kind, uint64_t first,
-                                   uint64_t second);
+#define names_key_number(kind, number) names_key_of(kind, 1, number, 0, NULL)
+#define names_key_numbers(kind, first, second) names_key_of(kind, 2, first, second, NULL)
 
 /** The kind and a name that names_check() let pass, or its first bytes. */
-struct names_key names_key_name(enum names_kind kind, const struct name *name);
+static inline struct names_key names_key_name(enum names_kind kind, const struct name *name)
+{
+    return names_key_of(kind, 1, name->parent, 0, name);
+}
 
 /** The key of an entry: directory, place (hash_place()), name. */
-struct names_key names_key_entry(const struct name *name);
+static inline struct names_key names_key_entry(const struct name *name)
+{
+    return names_key_of(NAMES_ENTRY, 2, name->parent,
+                        hash_place(hash_name(name->parent, name->text, name->len)), name);
+}
 
 /**
  * Take the key of an entry apart.

@@ -31,6 +31,7 @@ struct names {
     uint64_t new_ino; /* made since names_watch(), so no cache has it; or 0 */
     uint16_t target;
     uint64_t next; /* counter of the inode number to be issued next */
+    uint64_t stored; /* the counter in the store, at or above that; 0: not known */
     unsigned ncounters; /* of open files: at most so many */
     bool is_counted;    /* they were counted since the start */
     bool has_root;      /* keeps the root directory's inode */

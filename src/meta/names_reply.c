@@ -17,7 +17,7 @@
 
 #include <errno.h>
 
-#define TRIM_AT_ONCE 64
+#define TRIM_AT_ONCE 128
 
 int names_reply_put(struct names *names, uint64_t client, uint64_t request,
                     const void *reply, size_t len)
@@ -82,16 +82,17 @@ static int trim_some(struct trim *trim, uint64_t client, uint64_t from)
     return rc;
 }
 
-int names_reply_trim(struct names *names, uint64_t client, uint64_t floor)
+int names_reply_trim(struct names *names, uint64_t client, uint64_t floor, unsigned step)
 {
-    struct trim trim = {.names = names, .floor = floor};
+    struct trim trim;
     struct names_trimmed *last =
         &names->trimmed[hash_ino(client) % NAMES_TRIMMED];
     uint64_t from = last->client == client ? last->floor : 0;
     int rc;
 
-    if (floor == from)
+    if (floor - from < step)
         return 0;
+    trim = (struct trim){.names = names, .floor = floor};
     do
         rc = trim_some(&trim, client, from);
     while (rc == 0 && trim.n == TRIM_AT_ONCE);

@@ -82,14 +82,14 @@ static void test_trim_stops_at_floor_and_client(void)
         if (request == 150)
             fixture_commit();
     }
-    CU_ASSERT_EQUAL(names_reply_trim(fixture.names, 2, 0), 0);
+    CU_ASSERT_EQUAL(names_reply_trim(fixture.names, 2, 0, 1), 0);
     CU_ASSERT(is_kept(2, 0));
-    CU_ASSERT_EQUAL(names_reply_trim(fixture.names, 2, 257), 0);
+    CU_ASSERT_EQUAL(names_reply_trim(fixture.names, 2, 257, 1), 0);
     for (uint64_t request = 0; request < 300; request++) {
         CU_ASSERT_EQUAL(is_kept(2, request), request >= 257);
         CU_ASSERT(is_kept(3, request));
     }
-    CU_ASSERT_EQUAL(names_reply_trim(fixture.names, 2, UINT64_MAX), 0);
+    CU_ASSERT_EQUAL(names_reply_trim(fixture.names, 2, UINT64_MAX, 1), 0);
     CU_ASSERT(!is_kept(2, 299));
     CU_ASSERT(is_kept(3, 0));
     fixture_stop();
@@ -102,12 +102,12 @@ static void test_trim_goes_with_its_transaction(void)
     keep(2, 5);
     keep(2, 50);
     fixture_commit();
-    CU_ASSERT_EQUAL(names_reply_trim(fixture.names, 2, 10), 0);
+    CU_ASSERT_EQUAL(names_reply_trim(fixture.names, 2, 10, 1), 0);
     kv_rollback(fixture.kv);
     names_undone(fixture.names);
     CU_ASSERT_EQUAL(kv_begin(fixture.kv), 0);
     CU_ASSERT(is_kept(2, 5));
-    CU_ASSERT_EQUAL(names_reply_trim(fixture.names, 2, 20), 0);
+    CU_ASSERT_EQUAL(names_reply_trim(fixture.names, 2, 20, 1), 0);
     CU_ASSERT(!is_kept(2, 5));
     CU_ASSERT(is_kept(2, 50));
     fixture_stop();
@@ -118,10 +118,10 @@ static void test_trim_goes_with_its_transaction(void)
 static void test_trim_begins_where_it_ended(void)
 {
     fixture_start();
-    CU_ASSERT_EQUAL(names_reply_trim(fixture.names, 2, 50), 0);
+    CU_ASSERT_EQUAL(names_reply_trim(fixture.names, 2, 50, 1), 0);
     keep(2, 7);
     keep(2, 60);
-    CU_ASSERT_EQUAL(names_reply_trim(fixture.names, 2, 100), 0);
+    CU_ASSERT_EQUAL(names_reply_trim(fixture.names, 2, 100, 1), 0);
     CU_ASSERT(is_kept(2, 7));
     CU_ASSERT(!is_kept(2, 60));
     fixture_stop();

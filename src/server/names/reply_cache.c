@@ -4,9 +4,7 @@
  * writes (client, number) -> (status, reply body).
  *
  * Dropping old answers costs a scan, so it is done when a client's floor has
- * moved by TRIM_STEP since the last time. What was dropped last is remembered
- * for RECENT_MAX clients in a direct-mapped table; a client that lost its place
- * is trimmed once more than needed.
+ * moved by TRIM_STEP since the last time.
  *
  * The last answers of a client that says goodbye are dropped in the transactions
  * of others. Those of a client that was killed stay.
@@ -14,25 +12,21 @@
 #include "server/names/reply_cache.h"
 
 #include "base/err.h"
-#include "base/hash.h"
 #include "base/mem.h"
 
 #include <stdatomic.h>
-#include <string.h>
 
-#define RECENT_MAX 1024
 #define DEPARTED_MAX 4096u
-#define TRIM_STEP 16
+#define TRIM_STEP 64
 #define STATUS_SIZE 4 /* bytes of the status before the body: 0 so far */
 
-struct recent {
+struct departed {
     uint64_t client;
     uint64_t floor;
 };
 
 struct reply_cache {
-    struct recent recent[RECENT_MAX];
-    struct recent departed[DEPARTED_MAX]; /* a ring, filled by the reactor */
+    struct departed departed[DEPARTED_MAX]; /* a ring, filled by the reactor */
     atomic_uint ndeparted, ntrimmed;
 };
 
@@ -59,14 +53,14 @@ void reply_cache_depart(struct reply_cache *cache, uint64_t client,
 
     if (n - atomic_load(&cache->ntrimmed) == DEPARTED_MAX)
         return;
-    cache->departed[n % DEPARTED_MAX] = (struct recent){client, floor};
+    cache->departed[n % DEPARTED_MAX] = (struct departed){client, floor};
     atomic_store(&cache->ndeparted, n + 1);
 }
 
 static int trim_departed(struct reply_cache *cache, struct names *names)
 {
     unsigned n = atomic_load(&cache->ntrimmed);
-    struct recent departed;
+    struct departed departed;
     int rc = 0;
 
     for (unsigned i = 0; rc == 0 && i < 2; i++) {
@@ -74,7 +68,7 @@ static int trim_departed(struct reply_cache *cache, struct names *names)
             break;
         departed = cache->departed[n % DEPARTED_MAX];
         atomic_store(&cache->ntrimmed, ++n);
-        rc = names_reply_trim(names, departed.client, departed.floor);
+        rc = names_reply_trim(names, departed.client, departed.floor, 1);
     }
     return rc;
 }
@@ -97,20 +91,6 @@ int reply_recall(struct names *names, const struct reply_key *key,
     return 0;
 }
 
-static int trim(struct reply_cache *cache, struct names *names,
-                const struct reply_key *key)
-{
-    struct recent *recent =
-        &cache->recent[hash_ino(key->client) % RECENT_MAX];
-
-    if (recent->client != key->client)
-        *recent = (struct recent){key->client, 0};
-    if (key->floor < recent->floor + TRIM_STEP)
-        return 0;
-    recent->floor = key->floor;
-    return names_reply_trim(names, key->client, key->floor);
-}
-
 int reply_keep(struct reply_cache *cache, struct names *names,
               const struct reply_key *key, const union proto_rep *rep)
 {
@@ -120,11 +100,11 @@ int reply_keep(struct reply_cache *cache, struct names *names,
 
     rc = proto_rep_encode(key->opcode, rep, kept + STATUS_SIZE,
                           sizeof(kept) - STATUS_SIZE, &len);
+    if (rc == 0) /* first: a scan costs more behind a write of its kind */
+        rc = names_reply_trim(names, key->client, key->floor, TRIM_STEP);
     if (rc == 0)
         rc = names_reply_put(names, key->client, key->number, kept,
                              STATUS_SIZE + len);
-    if (rc == 0)
-        rc = trim(cache, names, key);
     if (rc == 0)
         rc = trim_departed(cache, names);
     return rc;
