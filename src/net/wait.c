@@ -54,6 +54,9 @@ int net_wait_awake(struct net *net, const struct clock *clock,
     uint64_t spin_until_ns = now_ns + (is_spinning ? SPIN_NS : 0);
     int nhandled;
 
+    if (!is_spinning &&
+        now_ns < until_ns) /* this ends at once if there is work */
+        net_sleep(net, to_us(until_ns - now_ns));
     while ((nhandled = net_poll(net)) == 0) {
         now_ns = clock_now(clock);
         if (now_ns >= until_ns)

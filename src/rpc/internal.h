@@ -229,6 +229,7 @@ struct rpc {
     struct rpc_message_pool large;
     struct rpc_message *unsent; /* refused by the net with -EAGAIN */
     struct rpc_message *in_net; /* taken by the net, until their end */
+    unsigned nsent; /* of those, ended well in this poll */
     struct rpc_message *held;   /* answers that may not leave yet */
     unsigned nheld;
     struct rpc_message *bundles; /* of all links and sessions */

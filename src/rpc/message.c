@@ -150,6 +150,7 @@ static void on_sent(struct net_op *op, int rc)
     struct rpc_message *message = (struct rpc_message *)op;
 
     DL_DELETE(message->rpc->in_net, message);
+    message->rpc->nsent += rc == 0;
     sent(op, rc);
 }
 

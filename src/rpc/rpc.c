@@ -137,8 +137,12 @@ void rpc_receive(void *ctx, struct net *net, void *buffer, size_t len)
 
 int rpc_poll(struct rpc *rpc)
 {
-    int moved = net_poll(rpc->config.net);
+    int moved;
 
+    /* A message that has left needs no further turn before a sleep. */
+    rpc->nsent = 0;
+    moved = net_poll(rpc->config.net);
+    moved -= (int)rpc->nsent;
     if (rpc->unsent != NULL)
         moved += message_flush(rpc);
     if (rpc->held != NULL)

@@ -95,9 +95,9 @@ static int tcp_poll(struct net *base)
         tcp_flush_due(net);
         tcp_take_held(net);
         look(net, 0);
-        if (net->waiting != NULL)
-            tcp_peers_connect(net);
     }
+    if (net->waiting != NULL)
+        tcp_peers_connect(net);
     return nended + tell(net);
 }
 
