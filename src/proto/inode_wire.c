@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "proto/inode_wire.h"
 
-bool inode_put(struct wire_out *out, const struct inode *inode)
+bool inode_put(struct wire_out *restrict out, const struct inode *inode)
 {
     const struct layout *layout = &inode->layout;
     unsigned i;
@@ -29,7 +29,7 @@ bool inode_put(struct wire_out *out, const struct inode *inode)
            (wire_put_u64(out, inode->size) && wire_put_u32(out, inode->turn));
 }
 
-bool inode_get(struct wire_in *in, struct inode *inode)
+bool inode_get(struct wire_in *restrict in, struct inode *inode)
 {
     struct layout *layout = &inode->layout;
     uint8_t type, flags;

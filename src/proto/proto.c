@@ -44,11 +44,10 @@ unsigned proto_op_flags(unsigned opcode)
 /* The sum of a whole message, its own field taken as 0. */
 static uint32_t message_check(const uint8_t *at, size_t len)
 {
-    static const uint8_t zeros[4];
-    uint32_t crc = crc32c(0, at, CHECK_AT);
+    uint8_t head[CHECK_AT + 4] = {0};
 
-    crc = crc32c(crc, zeros, sizeof(zeros));
-    return crc32c(crc, at + CHECK_AT + 4, len - CHECK_AT - 4);
+    memcpy(head, at, CHECK_AT);
+    return crc32c(crc32c(0, head, sizeof(head)), at + sizeof(head), len - sizeof(head));
 }
 
 size_t proto_message_len(const uint8_t *at, size_t len)
@@ -80,13 +79,13 @@ void proto_header_encode(const struct proto_header *header, uint8_t *at)
     wire_put_u32(&out, 0);
     wire_put_u64(&out, header->epoch);
     assert(out.at == out.end);
-    wire_put_u32(&check, message_check(at, PROTO_HEADER_SIZE + header->body));
+    wire_put_u32(&check, crc32c(0, at, PROTO_HEADER_SIZE + header->body));
 }
 
 int proto_header_decode(const uint8_t *at, size_t len,
                         struct proto_header *header_out)
 {
-    struct wire_in in = {at, at + len};
+    struct wire_in in = {at, at + PROTO_HEADER_SIZE};
     struct proto_header *h = header_out;
 
     if (len < PROTO_HEADER_SIZE || len > PROTO_MESSAGE_MAX)

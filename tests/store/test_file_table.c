@@ -30,7 +30,7 @@ static void test_path_tells_shard_and_number(void)
     CU_ASSERT_EQUAL_FATAL(file_table_init(&table, 1, 1), 0);
     file = file_table_get(&table, 0x2cd, 0);
     snprintf(path, sizeof(path), "%02x/00000000000002cd", file_shard(0x2cd));
-    CU_ASSERT_STRING_EQUAL(file->path, path);
+    CU_ASSERT_STRING_EQUAL(file_path(file), path);
     file_table_put(&table, file);
     file_table_fini(&table);
 }

@@ -373,10 +373,11 @@ static struct job *take_job(struct data *data)
 static struct share *share_of(struct data *data, uint64_t client)
 {
     struct share *share, *empty = NULL;
-    size_t i;
+    size_t unseen = data->pool.nbuffers - data->nslots_free; /* held slots */
 
-    for (i = 0; i < data->pool.nbuffers; i++) {
+    for (size_t i = 0; i < data->pool.nbuffers && (unseen > 0 || empty == NULL); i++) {
         share = &data->shares[i];
+        unseen -= share->nslots;
         if (share->nslots > 0 && share->client == client)
             return share;
         if (share->nslots == 0 && empty == NULL)

@@ -114,7 +114,6 @@ static void join_quiet(struct file_table *table, struct file *file)
 static struct file *take_slot(struct file_table *table, uint64_t ino,
                               uint8_t part)
 {
-    static const char suffixes[FILE_PARTS][6] = {"", ".sum", ".pack"};
     struct file **bucket = bucket_of(table, ino, part);
     struct file *file = table->free;
 
@@ -126,11 +125,19 @@ static struct file *take_slot(struct file_table *table, uint64_t ino,
     file->fd = file->direct_fd = -1;
     file->is_absent = ino != 0 && *absent_of(table, ino, part) == ino;
     file->waiting_end = &file->waiting;
-    snprintf(file->path, sizeof(file->path), "%02x/%016llx%s", file_shard(ino),
-             (unsigned long long)ino, suffixes[part]);
     file->chain = *bucket;
     *bucket = file;
     return file;
+}
+
+const char *file_path(struct file *file)
+{
+    static const char suffixes[FILE_PARTS][6] = {"", ".sum", ".pack"};
+
+    if (file->path[0] == '\0')
+        snprintf(file->path, sizeof(file->path), "%02x/%016llx%s", file_shard(file->ino),
+                 (unsigned long long)file->ino, suffixes[file->part]);
+    return file->path;
 }
 
 void file_close(struct file_table *table, struct file *file)

@@ -116,4 +116,7 @@ void file_close(struct file_table *table, struct file *file);
 /** The shard directory of an inode number. */
 unsigned file_shard(uint64_t ino);
 
+/** Return the path, which is printed only when it is first needed. */
+const char *file_path(struct file *file);
+
 #endif

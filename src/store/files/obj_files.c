@@ -124,7 +124,7 @@ static void start_open(struct files_store *store, struct file *file)
     struct task task = {
         .kind = TASK_OPEN,
         .fd = store->dir_fd,
-        .path = file->path,
+        .path = file_path(file),
         .open_flags = O_CLOEXEC | (file->is_read_only ? O_RDONLY : O_RDWR) |
                       (file->is_foreign ? 0 : O_NOATIME),
         .tag = (uintptr_t)file | TAG_OPEN,

@@ -563,7 +563,7 @@ static void send_unlink(struct files_store *store, struct obj_io *io)
 {
     add_task(store, &(struct task){.kind = TASK_UNLINK,
                                    .fd = store->dir_fd,
-                                   .path = op_of(io)->file->path,
+                                   .path = file_path(op_of(io)->file),
                                    .tag = (uintptr_t)io});
 }
 
