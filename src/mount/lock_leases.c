@@ -24,6 +24,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/number.h"
+#include "base/table.h"
 #include "mount/leases.h"
 
 #include <capstan/mount.h>
@@ -31,9 +32,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
-
-#define HASH_NONFATAL_OOM 1
-#include <uthash.h>
 #include <utlist.h>
 
 #define RENEW_NS (2 * NS_PER_SEC)

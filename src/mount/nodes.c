@@ -14,6 +14,7 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/mem.h"
+#include "base/table.h"
 
 #include <capstan/inode.h>
 
@@ -21,9 +22,6 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
-
-#define HASH_NONFATAL_OOM 1
-#include <uthash.h>
 
 #define ALIAS_END (1ull << 48) /* inode numbers have a target in higher bits */
 #define THREAD_SETS 1024u

@@ -11,13 +11,11 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "base/table.h"
 
 #include <errno.h>
 #include <pthread.h>
 #include <string.h>
-
-#define HASH_NONFATAL_OOM 1
-#include <uthash.h>
 #include <utlist.h>
 
 #define NAME_MAX_LEN 255

@@ -21,6 +21,7 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "base/table.h"
 #include "mount/open.h"
 
 #include <capstan/cache.h>
@@ -29,9 +30,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
-
-#define HASH_NONFATAL_OOM 1
-#include <uthash.h>
 
 #define STAT_NS (NS_PER_SEC / 100) /* an opening's attributes serve so long */
 #define USE_NS NS_PER_SEC          /* between two notes to movers, for a file */

@@ -20,6 +20,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/rng.h"
+#include "base/table.h"
 #include "mount/open.h"
 
 #include <capstan/mount.h>
@@ -27,9 +28,6 @@
 #include <errno.h>
 #include <pthread.h>
 #include <string.h>
-
-#define HASH_NONFATAL_OOM 1
-#include <uthash.h>
 #include <utlist.h>
 
 #define BUFFER_SIZE WORKER_IO_MAX

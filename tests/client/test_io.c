@@ -557,7 +557,7 @@ static void test_every_failed_allocation_is_survived(void)
         if (rc == 0)
             CU_ASSERT_EQUAL(capstan_request_wait(&request, &n), 0);
     }
-    CU_ASSERT_EQUAL(failures, 5);
+    CU_ASSERT_EQUAL(failures, 3);
     CU_ASSERT_EQUAL(read_some(file, 0, out, sizeof(out)), sizeof(out));
     CU_ASSERT_EQUAL(memcmp(in, out, sizeof(in)), 0);
     finish(fake, &file);

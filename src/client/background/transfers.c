@@ -139,7 +139,6 @@ static void end_request(struct capstan_transfer *transfer)
 
     transfer->done(transfer, request->rc, io_request_bytes(request),
                    request->text);
-    free(request->runs);
     free(request);
 }
 

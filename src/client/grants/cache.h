@@ -14,13 +14,11 @@
 #include <capstan/mount.h>
 #pragma GCC visibility pop
 
+#include "base/table.h"
 #include "client/grants/grants.h"
 #include "proto/grants.h"
 
 #include <pthread.h>
-
-#define HASH_NONFATAL_OOM 1
-#include <uthash.h>
 
 #define GRANTS_CHANGE_SLOTS 4096u
 

@@ -90,7 +90,6 @@ static bool settle(struct block *block)
     else if (request->has_eof)
         block->eof = request->eof;
     count_used(block, request->total - least(request->total, request->moved));
-    free(request->runs);
     free(request);
     block->request = NULL;
     return true;

@@ -128,13 +128,11 @@ static void release(struct capstan_request *request)
     free(request->stripe);
     free(request->want);
     free(request->parts);
-    free(request->slab);
     request->size = NULL;
     request->stripe = NULL;
     request->want = NULL;
     request->parts = NULL;
     request->nparts = 0;
-    request->slab = NULL;
 }
 
 static enum io_state finish(struct capstan_request *request)
@@ -439,10 +437,8 @@ void io_request_unplan(struct capstan_request *request)
     restart(request);
     io_memory_fini(request->session->net, &request->memory);
     free(request->parts);
-    free(request->slab);
     request->parts = NULL;
     request->nparts = 0;
-    request->slab = NULL;
 }
 
 int io_request_replan(struct capstan_request *request, uint32_t stripe_size,
@@ -722,7 +718,6 @@ void cli_requests_abandon(struct capstan_session *session)
     {
         if (is_ours)
             finish(request);
-        free(request->runs);
         free(request);
     }
     session->requests = NULL;

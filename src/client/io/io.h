@@ -110,10 +110,9 @@ struct capstan_request {
     struct run portion;       /* the one being given to parts */
     uint64_t portion_columns; /* which have not had it */
 
-    struct io_part *parts;
+    struct io_part *parts; /* their runs and data follow them */
     unsigned nparts;
     unsigned nsent;
-    uint8_t *slab; /* the parts' runs and data */
     size_t runs_room;
     bool is_packed; /* parts take bounces while there are some */
     bool is_staged; /* and wait for one: its own memory is not registered */

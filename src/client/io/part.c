@@ -264,8 +264,11 @@ static bool is_message_for_all(const struct io_part *part)
 /* What rides in a write's message; empty: it is for the server to fetch. */
 static struct proto_bytes inline_data(const struct io_part *part)
 {
-    if (part->bytes <= PROTO_INLINE_MAX)
-        return gather(part, part->data);
+    if (part->bytes <= PROTO_INLINE_MAX) {
+        struct proto_bytes data = in_place(part);
+
+        return data.len > 0 ? data : gather(part, part->data);
+    }
     if (!is_message_for_all(part))
         return (struct proto_bytes){NULL, 0};
     if (part->bounce != NULL)

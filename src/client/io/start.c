@@ -26,6 +26,7 @@
 
 #define PARTS_PER_COLUMN 4u /* in flight to one target at most */
 #define PLUGGED_MAX (256u << 10) /* bytes: a longer transfer gains nothing */
+#define RUNS_MAX (PTRDIFF_MAX / sizeof(struct run))
 #define MASK_RUNS_MAX 16u   /* runs looked at to tell the columns */
 
 /* @return 0, or -EFBIG: beyond offset 2^63, or more bytes than that. */
@@ -57,9 +58,7 @@ static int copy_runs(struct capstan_request *request,
     size_t i;
     int rc;
 
-    request->runs = mem_calloc(nruns > 0 ? nruns : 1, sizeof(*request->runs));
-    if (request->runs == NULL)
-        return -ENOMEM;
+    request->runs = (struct run *)(request + 1);
     for (i = 0; i < nruns; i++) {
         if (runs[i].length == 0 || runs[i].count == 0)
             continue;
@@ -152,11 +151,11 @@ static int allocate_parts(struct capstan_request *request)
         return 0;
     packed_room = request->is_packed ? request->runs_room : 0;
     room = request->runs_room + packed_room + data_room + sums_room;
-    request->parts = mem_calloc(request->nparts, sizeof(*request->parts));
-    request->slab = mem_calloc(request->nparts, room);
-    if (request->parts == NULL || request->slab == NULL)
+    request->parts = mem_grow(NULL, request->nparts, sizeof(*part) + room);
+    if (request->parts == NULL)
         return -ENOMEM;
-    at = request->slab;
+    memset(request->parts, 0, request->nparts * sizeof(*part));
+    at = (uint8_t *)(request->parts + request->nparts);
     for (i = 0; i < request->nparts; i++) {
         part = &request->parts[i];
         part->request = request;
@@ -236,44 +235,42 @@ static void destroy(struct capstan_request *request)
 {
     io_memory_fini(request->session->net, &request->memory);
     free(request->parts);
-    free(request->slab);
-    free(request->runs);
     free(request);
 }
 
-/* Start `like` a given one. */
-static int begin(const struct capstan_request *like,
-                 const struct capstan_run *runs, size_t nruns,
-                 struct capstan_request **request_out)
+/* @param block  that a read fills; NULL: the request is the program's. */
+static int begin(struct capstan_file *file, const struct capstan_run *runs, size_t nruns,
+                 bool is_write, struct block *block, struct capstan_request **request_out)
 {
-    struct capstan_request *request = mem_calloc(1, sizeof(*request));
-    struct capstan_file *file = like->file;
-    const char *verb = like->is_write ? "write" : "read";
+    struct capstan_request *request = nruns > RUNS_MAX ? NULL
+        : mem_calloc(1, sizeof(*request) + nruns * sizeof(struct run));
+    const char *verb = is_write ? "write" : "read";
     int rc;
 
     if (request == NULL)
-        return cli_fail(like->session, -ENOMEM, "%s %s", verb, file->path);
-    request->session = like->session;
+        return cli_fail(file->session, -ENOMEM, "%s %s", verb, file->path);
+    request->session = file->session;
     request->file = file;
-    request->is_write = like->is_write;
-    request->block = like->block;
-    request->lease = like->lease;
-    request->began_ns = like->session->left_ns;
-    request->is_nowait = like->block != NULL || like->session->is_nowait;
+    request->is_write = is_write;
+    request->block = block;
+    if (block != NULL && !inode_is_sealed(&file->inode))
+        request->lease = PROTO_LEASE_NEEDED;
+    request->began_ns = file->session->left_ns;
+    request->is_nowait = block != NULL || file->session->is_nowait;
     rc = prepare(request, runs, nruns);
     if (rc != 0) {
         destroy(request);
-        return cli_fail(like->session, rc, "%s %s", verb, file->path);
+        return cli_fail(file->session, rc, "%s %s", verb, file->path);
     }
-    request->guard_ns = cli_deadline(like->session);
+    request->guard_ns = cli_deadline(file->session);
     request->is_ready = true;
     file->active++;
-    DL_APPEND(like->session->requests, request);
+    DL_APPEND(file->session->requests, request);
     *request_out = request;
-    request->turns_seen = like->session->turns;
-    if (like->session->is_plugged && like->block == NULL &&
+    request->turns_seen = file->session->turns;
+    if (file->session->is_plugged && block == NULL &&
         request->total <= PLUGGED_MAX)
-        request->plug = like->session->plugs;
+        request->plug = file->session->plugs;
     cli_request_begin(request);
     return 0;
 }
@@ -281,14 +278,7 @@ static int begin(const struct capstan_request *like,
 int cli_read_block(struct capstan_file *file, const struct capstan_run *run,
                    struct block *block, struct capstan_request **request_out)
 {
-    const struct capstan_request like = {
-        .session = file->session,
-        .file = file,
-        .block = block,
-        .lease = inode_is_sealed(&file->inode) ? PROTO_LEASE_NONE
-                                               : PROTO_LEASE_NEEDED};
-
-    return begin(&like, run, 1, request_out);
+    return begin(file, run, 1, false, block, request_out);
 }
 
 static int start(struct capstan_file *file, const struct capstan_run *runs,
@@ -296,8 +286,6 @@ static int start(struct capstan_file *file, const struct capstan_run *runs,
                  struct capstan_request **request_out)
 {
     struct capstan_session *session = file->session;
-    const struct capstan_request like = {
-        .session = session, .file = file, .is_write = is_write};
     const char *verb = is_write ? "write" : "read";
     int rc = cli_enter(session);
 
@@ -310,7 +298,7 @@ static int start(struct capstan_file *file, const struct capstan_run *runs,
         cli_set_id_drop(file);
     if (is_write)
         readahead_drop(session, file->inode.ino);
-    rc = begin(&like, runs, nruns, request_out);
+    rc = begin(file, runs, nruns, is_write, NULL, request_out);
     if (rc == 0 && !is_write)
         readahead_go_on(file);
     return rc;
@@ -348,7 +336,6 @@ static int end(struct capstan_request **request_p, uint64_t *bytes_out)
     else
         snprintf(request->session->error, sizeof(request->session->error), "%s",
                  request->text);
-    free(request->runs);
     free(request);
     *request_p = NULL;
     return rc;

@@ -132,47 +132,40 @@ bool cli_unsynced_home_lost(const struct capstan_unsynced *record,
  * or'ed with another has a bit that is set in both halves.
  */
 
+static uint32_t take(uint64_t *slot)
+{
+    return epoch_of(__atomic_exchange_n(slot, 0, __ATOMIC_RELAXED));
+}
+
 void capstan_unsynced_take(struct capstan_file *file,
                            uint64_t words_out[CAPSTAN_UNSYNCED_WORDS])
 {
     struct capstan_unsynced *record = file->unsynced;
 
     for (unsigned i = 0; i < CAPSTAN_UNSYNCED_WORDS; i++) {
-        uint32_t epoch = NONE;
+        uint32_t epoch = record != NULL ? take(&record->columns[i]) : NONE;
 
-        if (record != NULL)
-            epoch = epoch_of(
-                __atomic_exchange_n(&record->columns[i], 0, __ATOMIC_RELAXED));
         words_out[i] =
             epoch == NONE ? 0 : (uint64_t)epoch << 32 | (uint32_t)~epoch;
-    }
-}
-
-static void add_words(struct capstan_unsynced *record,
-                      const uint64_t words[CAPSTAN_UNSYNCED_WORDS])
-{
-    for (unsigned i = 0; i < CAPSTAN_UNSYNCED_WORDS; i++) {
-        uint32_t epoch = epoch_of(words[i]);
-
-        add(&record->columns[i],
-            (epoch & (uint32_t)words[i]) != 0 ? LOST : epoch, false);
     }
 }
 
 void capstan_unsynced_add(struct capstan_file *file,
                           const uint64_t words[CAPSTAN_UNSYNCED_WORDS])
 {
-    if (file->unsynced != NULL)
-        add_words(file->unsynced, words);
+    for (unsigned i = 0; file->unsynced != NULL && i < CAPSTAN_UNSYNCED_WORDS; i++) {
+        uint32_t epoch = epoch_of(words[i]);
+
+        add(&file->unsynced->columns[i],
+            (epoch & (uint32_t)words[i]) != 0 ? LOST : epoch, false);
+    }
 }
 
 void capstan_file_share(struct capstan_file *file,
                         struct capstan_unsynced *record)
 {
-    uint64_t words[CAPSTAN_UNSYNCED_WORDS];
-
-    capstan_unsynced_take(file, words);
-    add_words(record, words);
+    for (unsigned i = 0; file->unsynced != NULL && i < file->inode.layout.width; i++)
+        add(&record->columns[i], take(&file->unsynced->columns[i]), false);
     if (load(&record->home) == 0 && file->unsynced != NULL)
         cli_unsynced_seen(record, load(&file->unsynced->home));
     file->unsynced = record;

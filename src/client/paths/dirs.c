@@ -8,12 +8,10 @@
 #include "base/err.h"
 #include "base/hash.h"
 #include "base/mem.h"
+#include "base/table.h"
 #include "client/cli.h"
 
 #include <string.h>
-
-#define HASH_NONFATAL_OOM 1
-#include <uthash.h>
 
 #define HINTS 1024u
 

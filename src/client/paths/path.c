@@ -16,6 +16,7 @@
 #include "client/paths/path.h"
 
 #include "base/mem.h"
+#include "base/text.h"
 #include "client/paths/lookup.h"
 
 #include <stdio.h>
@@ -31,7 +32,7 @@ struct walk {
     bool is_cached;
     bool is_rooted; /* it has come from the root */
     unsigned depth; /* steps down that no ".." has undone */
-    char text[PATH_LEN_MAX + 1];
+    char *text;     /* PATH_LEN_MAX + 1 bytes */
 };
 
 uint16_t cli_name_owner(const struct capstan_session *session,
@@ -94,8 +95,8 @@ static int follow(struct walk *walk, const char *text, size_t len)
         walk->is_rooted = true;
     }
     snprintf(rest, sizeof(rest), "%s", walk->at);
-    if (snprintf(walk->text, sizeof(walk->text), "%s%s%s", from,
-                 rest[0] != '\0' ? "/" : "", rest) >= (int)sizeof(walk->text))
+    if (snprintf(walk->text, sizeof(rest), "%s%s%s", from,
+                 rest[0] != '\0' ? "/" : "", rest) >= (int)sizeof(rest))
         return fail(walk, -ENAMETOOLONG);
     walk->at = walk->text;
     return 0;
@@ -287,16 +288,16 @@ void cli_say_verb(struct capstan_session *session, const char *verb)
 {
     char text[CAPSTAN_ERROR_TEXT_MAX];
 
-    snprintf(text, sizeof(text), "%s %.400s", verb, session->error);
-    memcpy(session->error, text, sizeof(text));
+    TEXT_JOIN(text, verb, " ", session->error);
+    memcpy(session->error, text, strlen(text) + 1);
 }
 
 int cli_path_act(struct capstan_session *session, const char *verb,
                  const char *text, cli_name_fn *act, void *ctx)
 {
-    struct walk walk = {.session = session,
-                        .deadline_ns = cli_deadline(session),
-                        .what = text};
+    char rest[PATH_LEN_MAX + 1];
+    struct walk walk = {
+        .session = session, .deadline_ns = cli_deadline(session), .what = text, .text = rest};
     bool is_second = false;
     int rc = cli_enter(session);
 
@@ -321,8 +322,9 @@ int cli_path_parent(struct capstan_session *session, const char *text,
                     uint64_t deadline_ns, char room[NAME_LEN_MAX + 1],
                     struct cli_name *name_out)
 {
+    char rest[PATH_LEN_MAX + 1];
     struct walk walk = {
-        .session = session, .deadline_ns = deadline_ns, .what = text};
+        .session = session, .deadline_ns = deadline_ns, .what = text, .text = rest};
     int rc = start(&walk, text);
 
     if (rc == 0)

@@ -14,6 +14,7 @@
  */
 #include "client/session/call.h"
 
+#include "base/text.h"
 #include "proto/inherit.h"
 
 #include <string.h>
@@ -134,8 +135,9 @@ int cli_call_fail(struct capstan_session *session, const struct cli_call *call,
 {
     char target[CLI_TARGET_TEXT_MAX];
 
-    return cli_fail_said(session, call->rc, call->rpc.text, "%s: %s", what,
-                         cli_target_text(session, call->target, target));
+    TEXT_JOIN(session->error, what, ": ", cli_target_text(session, call->target, target), ": ",
+              err_text(call->rc), call->rpc.text[0] != '\0' ? ": " : "", call->rpc.text);
+    return call->rc;
 }
 
 int cli_ask(struct capstan_session *session, struct cli_call *call,

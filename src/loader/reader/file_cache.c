@@ -12,14 +12,12 @@
 #include "loader/reader/priv.h"
 
 #include "base/mem.h"
+#include "base/table.h"
 
 #include <dlfcn.h>
 #include <errno.h>
 #include <string.h>
 #include <sys/resource.h>
-
-#define HASH_NONFATAL_OOM 1
-#include <uthash.h>
 #include <utlist.h>
 
 #define FILES_MAX 65536u

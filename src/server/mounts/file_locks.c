@@ -2,14 +2,12 @@
 #include "server/mounts/file_locks.h"
 
 #include "base/mem.h"
+#include "base/table.h"
 #include "proto/file_locks.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-
-#define HASH_NONFATAL_OOM 1
-#include <uthash.h>
 #include <utlist.h>
 
 struct lock_set {

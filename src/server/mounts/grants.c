@@ -12,14 +12,12 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/rng.h"
+#include "base/table.h"
 
 #include <endian.h>
 #include <errno.h>
 #include <pthread.h>
 #include <stdatomic.h>
-
-#define HASH_NONFATAL_OOM 1
-#include <uthash.h>
 #include <utlist.h>
 
 #define LEASE_NS                                                               \

@@ -2,11 +2,9 @@
 #include "server/names/replaced.h"
 
 #include "base/mem.h"
+#include "base/table.h"
 
 #include <stdlib.h>
-
-#define HASH_NONFATAL_OOM 1
-#include <uthash.h>
 
 struct replaced_file {
     uint64_t ino;
