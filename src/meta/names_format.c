@@ -41,7 +41,7 @@
 #define COUNTER_MAX (((uint64_t)1 << 48) - 1)
 
 /* @param ahead  a mask: the stored counter is rounded up by it. */
-static int put_counter_ahead(struct names *names, uint64_t next, uint64_t ahead)
+static int put_counter(struct names *names, uint64_t next, uint64_t ahead)
 {
     struct names_key key = names_key_kind(NAMES_COUNTER);
     unsigned char value[8];
@@ -54,11 +54,6 @@ static int put_counter_ahead(struct names *names, uint64_t next, uint64_t ahead)
     rc = names_put(names, &key, value, names_u64_encode(next, value));
     names->stored = rc == 0 ? next : 0;
     return rc;
-}
-
-static int put_counter(struct names *names, uint64_t next)
-{
-    return put_counter_ahead(names, next, 0);
 }
 
 static int put_format(struct names *names, unsigned level)
@@ -87,7 +82,7 @@ static int make_new(struct names *names)
     rc = put_format(names, LEVEL_0);
     if (rc == 0) /* an empty list: names_members_check() fills it in */
         rc = names_members_put(names, &(struct members){0}, false);
-    return rc == 0 ? put_counter(names, 1) : rc;
+    return rc == 0 ? put_counter(names, 1, 0) : rc;
 }
 
 /* Read and check the format record. @return 0, -ENOENT, -EINVAL or -EIO. */
@@ -137,7 +132,7 @@ static int move_counter(struct names *names, uint64_t jump)
         return -EINVAL;
     }
     next = next + jump > COUNTER_MAX ? COUNTER_MAX + 1 : next + jump;
-    return put_counter(names, next);
+    return put_counter(names, next, 0);
 }
 
 static int leave_copies(struct names *names)
@@ -303,7 +298,7 @@ int names_begin_generation(struct names *names, unsigned generation)
 {
     uint64_t first = (uint64_t)generation << INO_GENERATION_SHIFT;
 
-    return names->next < first ? put_counter(names, first) : 0;
+    return names->next < first ? put_counter(names, first, 0) : 0;
 }
 
 void names_destroy(struct names **names_p)
@@ -316,16 +311,20 @@ void names_destroy(struct names **names_p)
 void names_undone(struct names *names)
 {
     names->stored = 0;
-    names->may_lock = true;
+    names->may_lock |= !names->was_unlocked;
     names->nchecks = 0;
     memset(names->ec_due_ns, 0, sizeof(names->ec_due_ns));
-    memset(names->trimmed, 0, sizeof(names->trimmed));
+    for (unsigned i = 0; i < NAMES_TRIMMED; i++)
+        if (names->trimmed[i].ncommits == names->ncommits)
+            names->trimmed[i].floor = names->trimmed[i].before;
     names->intents_next = names->settled_next = 0;
     memset(names->queue_from, 0, sizeof(names->queue_from));
 }
 
 void names_committed(struct names *names)
 {
+    names->ncommits++;
+    names->was_unlocked = !names->may_lock;
     if (names->intents_next != 0)
         names->intents_from = names->intents_next;
     if (names->settled_next != 0)
@@ -361,7 +360,7 @@ int names_issue(struct names *names, uint64_t *ino_out)
                   names->target);
         return -ENOSPC;
     }
-    rc = put_counter_ahead(names, n + 1, COUNTER_AHEAD);
+    rc = put_counter(names, n + 1, COUNTER_AHEAD);
     if (rc == 0)
         *ino_out = ino_make(names->target, n);
     return rc;
@@ -373,11 +372,11 @@ int names_issue_wide(struct names *names, unsigned width, uint64_t *ino_out)
     int rc = 0;
 
     if (names->next % 8 != 0)
-        rc = put_counter(names, (names->next | 7) + 1);
+        rc = put_counter(names, (names->next | 7) + 1, 0);
     if (rc == 0)
         rc = names_issue(names, &ino);
     if (rc == 0)
-        rc = put_counter(names, names->next + 7);
+        rc = put_counter(names, names->next + 7, 0);
     if (rc == 0)
         *ino_out = placement_wide_ino(ino, width);
     return rc;

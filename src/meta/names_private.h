@@ -22,6 +22,7 @@
 struct names_trimmed {
     uint64_t client;
     uint64_t floor;
+    uint64_t before, ncommits; /* the floor after so many commits, for a rollback */
 };
 
 struct names {
@@ -36,6 +37,8 @@ struct names {
     bool is_counted;    /* they were counted since the start */
     bool has_root;      /* keeps the root directory's inode */
     bool may_lock;      /* there may be locked names */
+    bool was_unlocked;  /* there were none at the last commit */
+    uint64_t ncommits;
     bool has_looked;    /* for locks, since the start */
     unsigned nchecks;   /* of locks, since that was last looked at */
     uint64_t ec_due_ns[EC_PRIORITIES];   /* of the first job; 0: not known */

@@ -96,7 +96,9 @@ int names_reply_trim(struct names *names, uint64_t client, uint64_t floor, unsig
     do
         rc = trim_some(&trim, client, from);
     while (rc == 0 && trim.n == TRIM_AT_ONCE);
+    if (last->client == client && last->ncommits == names->ncommits)
+        from = last->before;
     if (rc == 0)
-        *last = (struct names_trimmed){client, floor};
+        *last = (struct names_trimmed){client, floor, from, names->ncommits};
     return rc;
 }
