@@ -15,6 +15,7 @@
 
 #include "base/clock.h"
 #include "base/env.h"
+#include "base/text.h"
 #include "preload/real.h"
 
 #include <errno.h>
@@ -132,7 +133,7 @@ void px_guess_name(const struct px_way *way, char *name)
         open = px_get(way->dirfd);
     if (open != NULL)
         start = open->name;
-    snprintf(text, sizeof(text), "%s/%s", start, way->path);
+    TEXT_JOIN(text, start, "/", way->path);
     px_tidy(text);
     if (*text == '\0')
         memcpy(text, "/", 2);

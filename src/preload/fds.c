@@ -16,6 +16,7 @@
 #include "preload/preload.h"
 
 #include "base/mem.h"
+#include "base/text.h"
 #include "preload/real.h"
 #include "posix/read_queue.h"
 
@@ -116,7 +117,7 @@ static int close_file(struct px_open *open)
 
     if (open->file == NULL)
         return 0;
-    rc = px_enter(&session);
+    rc = px_enter_for(open, &session);
     if (rc != 0)
         return rc;
     rc = capstan_file_close(&open->file);
@@ -173,7 +174,7 @@ static int deny_access(int fd, int flags)
     char path[32];
     int denied, rc;
 
-    snprintf(path, sizeof(path), "/proc/self/fd/%d", fd);
+    TEXT_JOIN(path, "/proc/self/fd/", TEXT_NUMBER((unsigned)fd, 10));
     denied = px_real()->open(path, O_ACCMODE | O_CLOEXEC);
     if (denied < 0)
         return errno == ENOENT ? 0 : -errno;
@@ -187,9 +188,9 @@ static int make_fd(const struct px_open *open, int flags)
     char name[64 + CAPSTAN_PASS_MAX];
     int fd, rc = -EMFILE;
 
-    snprintf(name, sizeof(name), NAME_FORMAT "%s",
-             (unsigned long long)open->ino, (unsigned)open->flags,
-             (unsigned)open->is_directory, open->pass);
+    TEXT_JOIN(name, "capstan.", TEXT_NUMBER(open->ino, 16), ".",
+              TEXT_NUMBER((unsigned)open->flags, 16), open->is_directory ? ".1." : ".0.",
+              open->pass);
     fd = memfd_create(name, MFD_ALLOW_SEALING |
                                 (flags & O_CLOEXEC ? MFD_CLOEXEC : 0));
     if (fd < 0)

@@ -53,13 +53,10 @@ static unsigned open_flags(int flags)
     return ours;
 }
 
-static struct px_open *new_open(const struct px_way *way, int flags)
+static struct px_open *new_open(const char *name, int flags)
 {
-    char name[PX_PATH_MAX];
-    struct px_open *open;
+    struct px_open *open = mem_calloc(1, sizeof(*open) + strlen(name) + 1);
 
-    px_guess_name(way, name);
-    open = mem_calloc(1, sizeof(*open) + strlen(name) + 1);
     if (open == NULL)
         return NULL;
     open->users = 1;
@@ -135,25 +132,22 @@ int px_open(struct px_way *way, int flags, mode_t mode)
 {
     struct capstan_session *session;
     struct px_open *open;
+    char name[PX_PATH_MAX];
     int rc;
 
-    if (px_is_borrowed())
-        return -EAGAIN;
     if ((flags & O_TMPFILE) == O_TMPFILE)
         return -EOPNOTSUPP;
     if (way->is_fd)
         flags &= ~O_CREAT; /* it is there, with a name or without */
-    open = new_open(way, flags);
-    if (open == NULL)
-        return -ENOMEM;
+    px_guess_name(way, name);
     rc = px_enter_at(way, &session);
-    if (rc == 0) {
-        rc = open_any(session, way->path, open, mode);
-        if (rc == 0)
-            capstan_pass_tell(session, open->ino, attr_access(open->flags),
-                              open->pass);
-        px_leave();
-    }
+    if (rc != 0)
+        return px_is_borrowed() ? -EAGAIN : rc;
+    open = new_open(name, flags);
+    rc = open != NULL ? open_any(session, way->path, open, mode) : -ENOMEM;
+    if (rc == 0)
+        capstan_pass_tell(session, open->ino, attr_access(open->flags), open->pass);
+    px_leave();
     if (rc == 0)
         return px_fd_new(open, flags);
     free(open);
@@ -296,7 +290,7 @@ static long transfer_once(int fd, struct px_open *open, const struct iovec *iov,
     if (rc == 0 && (open->flags & O_ACCMODE) == wanted)
         rc = open->is_directory && !is_write ? -EISDIR : -EBADF;
     if (rc == 0)
-        rc = px_enter(&session);
+        rc = px_enter_for(is_write ? NULL : open, &session);
     if (rc != 0)
         return rc;
     rc = px_file(session, open, &file);

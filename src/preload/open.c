@@ -31,19 +31,17 @@ static bool has_mode(int flags)
     return (flags & O_CREAT) != 0 || (flags & O_TMPFILE) == O_TMPFILE;
 }
 
-/* How open(2) walks. Where a link leads to the prefix itself, the kernel would
+/* Begin as open(2) does. Where a link leads to the prefix itself, the kernel would
  * make a file there. */
-static unsigned how_of(int dir, const char *path, int flags)
+static void begin_open(struct px_way *way, int dir, const char *path, int flags)
 {
+    bool follows = !(flags & O_NOFOLLOW) && (flags & (O_CREAT | O_EXCL)) != (O_CREAT | O_EXCL);
     char text[2];
 
-    if ((flags & O_NOFOLLOW) ||
-        (flags & (O_CREAT | O_EXCL)) == (O_CREAT | O_EXCL))
-        return 0;
-    if (!(flags & O_CREAT) || path == NULL ||
-        px_real()->readlinkat(dir, path, text, sizeof(text)) < 0)
-        return PX_FOLLOW;
-    return PX_FOLLOW | PX_SURE;
+    px_begin(way, dir, path, follows ? PX_FOLLOW : 0);
+    if (follows && (flags & O_CREAT) && !way->is_ours && !way->is_known &&
+        px_real()->readlinkat(dir, way->path, text, sizeof(text)) >= 0)
+        px_begin(way, dir, path, PX_FOLLOW | PX_SURE);
 }
 
 static int open_at(int dir, const char *path, int flags, mode_t mode);
@@ -67,7 +65,7 @@ static int open_at(int dir, const char *path, int flags, mode_t mode)
     struct px_way way;
     long rc;
 
-    px_begin(&way, dir, path, how_of(dir, path, flags));
+    begin_open(&way, dir, path, flags);
     do
         rc = way.is_ours ? px_open(&way, flags, mode)
                          : px_code(PX_MAKE(

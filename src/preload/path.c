@@ -287,7 +287,7 @@ static void begin(struct px_way *way, int dirfd, const char *path)
     } else if (dirfd == AT_FDCWD ? px_cwd() != 0 : px_has(dirfd)) {
         enter_cluster(way, number_of(dirfd, is_empty), is_empty ? "." : path);
     }
-    if (way->is_ours && px_is_borrowed())
+    if (way->is_ours && strstr(way->path, "..") != NULL && px_is_borrowed())
         go_by_text(way);
     else if (!way->is_ours && !is_empty &&
              (path_state.hides || (way->how & PX_SURE) || has_name(path)))

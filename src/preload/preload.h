@@ -69,7 +69,11 @@ bool px_is_first_user(void);
 
 /** Take the session, opened when first needed. @return 0, or a code: nothing is
  *  taken. */
-int px_enter(struct capstan_session **session_out);
+#define px_enter(session_out) px_enter_for(NULL, session_out)
+
+/** The same, to read or close a file, for which the rights of its opening suffice. */
+struct px_open;
+int px_enter_for(const struct px_open *open, struct capstan_session **session_out);
 void px_leave(void);
 
 /** As px_enter(), to use way->path: a relative one then begins where it should,

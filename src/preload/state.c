@@ -31,6 +31,7 @@ static struct {
     uid_t first_uid;
     uid_t uid; /* whose rights it has */
     gid_t gid;
+    bool has_switched;  /* to other rights, ever */
     bool has_failed;    /* and said why */
     bool has_told_sealed;
     struct px_way *way; /* what the session is used for; or NULL */
@@ -90,10 +91,11 @@ static void follow_cred(void)
         return;
     state.uid = uid;
     state.gid = gid;
+    state.has_switched = true;
     capstan_session_set_cred(state.session, NULL);
 }
 
-int px_enter(struct capstan_session **session_out)
+int px_enter_for(const struct px_open *open, struct capstan_session **session_out)
 {
     int rc = 0;
 
@@ -105,7 +107,7 @@ int px_enter(struct capstan_session **session_out)
     pthread_mutex_lock(&state.lock);
     if (state.session == NULL)
         rc = open_session();
-    else
+    else if (open == NULL || open->file == NULL || state.has_switched)
         follow_cred();
     if (rc == 0) {
         *session_out = state.session;
