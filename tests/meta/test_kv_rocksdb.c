@@ -123,6 +123,62 @@ static void test_the_cache_shows_values_of_every_length(void)
     kv_close(kv);
 }
 
+/* An index would cost a create a seventh of its instructions. */
+static void test_writes_are_indexed_only_for_a_scan_of_their_kind(void)
+{
+    struct kv *kv = fixture_open();
+    bool has_any;
+    size_t len;
+    char found;
+
+    clear_all(kv);
+    CU_ASSERT_EQUAL_FATAL(kv_begin(kv), 0);
+    CU_ASSERT_EQUAL(kv_put(kv, "a1", 2, "x", 1), 0);
+    CU_ASSERT_EQUAL(kv_put(kv, "a2", 2, "y", 1), 0);
+    CU_ASSERT_EQUAL(kv_get(kv, "a1", 2, &found, 1, &len), 0);
+    CU_ASSERT_EQUAL(kv_get(kv, "a3", 2, &found, 1, &len), -ENOENT);
+    CU_ASSERT(kv_has_any(kv, "b", 1, &has_any) == 0 && !has_any);
+    CU_ASSERT_EQUAL(rocksdb_writebatch_wi_count(rocks_of(kv)->indexed), 0);
+    CU_ASSERT(kv_has_any(kv, "a", 1, &has_any) == 0 && has_any);
+    CU_ASSERT_EQUAL(kv_del(kv, "a1", 2), 0);
+    CU_ASSERT_EQUAL(kv_commit(kv, false), 0);
+    kv_cache_clear(&rocks_of(kv)->cache);
+    CU_ASSERT(has_one(kv, "a1", NULL) && has_one(kv, "a2", "y"));
+    clear_all(kv);
+    kv_close(kv);
+}
+
+/* Reads and writes push each other out of the cache, in transactions of any size. */
+static void test_reads_see_writes_that_the_cache_has_lost(void)
+{
+    static unsigned model[3 * KV_CACHE_SLOTS]; /* 0: missing */
+    struct kv *kv = fixture_open();
+    struct rng rng;
+
+    rng_init(&rng, unit_seed());
+    for (unsigned round = 0; round < 60; round++) {
+        CU_ASSERT_EQUAL_FATAL(kv_begin(kv), 0);
+        for (unsigned n = 2u << round % 12; n > 0; n--) {
+            unsigned key = (unsigned)rng_below(&rng, 3 * KV_CACHE_SLOTS), found = 0;
+            uint64_t what = rng_below(&rng, 4);
+            size_t len;
+
+            if (what < 2)
+                model[key] = what == 0 ? 0 : n;
+            if (what == 0)
+                kv_del(kv, &key, sizeof(key));
+            else if (what == 1)
+                kv_put(kv, &key, sizeof(key), &n, sizeof(n));
+            kv_get(kv, &key, sizeof(key), &found, sizeof(found), &len);
+            CU_ASSERT_EQUAL_FATAL(found, model[key]);
+        }
+        for (unsigned key = 0; round == 59 && key < 3 * KV_CACHE_SLOTS; key++)
+            kv_del(kv, &key, sizeof(key));
+        CU_ASSERT_EQUAL(kv_commit(kv, false), 0);
+    }
+    kv_close(kv);
+}
+
 static void test_no_directory_above_is_an_error(void)
 {
     struct kv_config config = {.directory = "/nonexistent/target/names"};
@@ -504,6 +560,8 @@ int main(void)
         UNIT_TEST(test_a_hurry_waits_for_no_device),
         UNIT_TEST(test_store_recovers_from_a_failed_commit),
         UNIT_TEST(test_the_cache_shows_values_of_every_length),
+        UNIT_TEST(test_writes_are_indexed_only_for_a_scan_of_their_kind),
+        UNIT_TEST(test_reads_see_writes_that_the_cache_has_lost),
         UNIT_TEST(test_no_directory_above_is_an_error),
         UNIT_TEST(test_damaged_files_are_an_error),
         UNIT_TEST(test_damage_is_refused_or_told_never_taken),

@@ -238,6 +238,32 @@ static void test_numbers_are_new_after_loss_of_power(void)
     fixture_stop();
 }
 
+static void test_the_stored_counter_is_ahead_and_seldom_written(void)
+{
+    struct names_key key = names_key_kind(NAMES_COUNTER);
+    uint64_t stored = 0, before = 0;
+    unsigned nwrites = 0;
+
+    fixture_start();
+    for (unsigned i = 0; i < 1000; i++) {
+        uint64_t ino = issue();
+
+        CU_ASSERT_EQUAL(names_get_u64(fixture.names, &key, &stored), 0);
+        CU_ASSERT(ino < ino_make(FIXTURE_TARGET, stored));
+        if (stored == before) {
+            fixture_commit();
+            continue;
+        }
+        nwrites++;
+        before = stored;
+        kv_rollback(fixture.kv); /* the next number must write it again */
+        names_undone(fixture.names);
+        CU_ASSERT_EQUAL_FATAL(kv_begin(fixture.kv), 0);
+    }
+    CU_ASSERT_EQUAL(nwrites, 4);
+    fixture_stop();
+}
+
 static void test_create_survives_failures(void)
 {
     struct names *names = NULL;
@@ -327,6 +353,7 @@ int main(void)
         UNIT_TEST(test_numbers_are_new_after_loss_of_power),
         UNIT_TEST(test_numbers_are_skipped_once_for_each_restore),
         UNIT_TEST(test_an_open_by_release_0_6_voids_the_ungranted_mark),
+        UNIT_TEST(test_the_stored_counter_is_ahead_and_seldom_written),
         UNIT_TEST(test_create_survives_failures),
     };
 

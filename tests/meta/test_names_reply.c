@@ -121,6 +121,15 @@ static void test_trim_begins_where_it_ended(void)
     CU_ASSERT_EQUAL(names_reply_trim(fixture.names, 2, 50, 1), 0);
     keep(2, 7);
     keep(2, 60);
+    fixture_commit();
+    names_committed(fixture.names);
+    CU_ASSERT_EQUAL(names_reply_trim(fixture.names, 2, 70, 1), 0);
+    CU_ASSERT_EQUAL(names_reply_trim(fixture.names, 2, 80, 1), 0);
+    kv_rollback(fixture.kv); /* back to 50, and no further */
+    names_undone(fixture.names);
+    CU_ASSERT_EQUAL(kv_begin(fixture.kv), 0);
+    CU_ASSERT_EQUAL(names_reply_trim(fixture.names, 2, 100, 64), 0);
+    CU_ASSERT(is_kept(2, 60));
     CU_ASSERT_EQUAL(names_reply_trim(fixture.names, 2, 100, 1), 0);
     CU_ASSERT(is_kept(2, 7));
     CU_ASSERT(!is_kept(2, 60));
