@@ -190,8 +190,8 @@ static void hand_over(struct threaded_exec *self)
     self->exec.queued = 0;
     pthread_mutex_lock(&self->mutex);
     names_queue_move(&self->fresh, &self->given, UINT32_MAX);
-    pthread_cond_signal(&self->is_queued);
     pthread_mutex_unlock(&self->mutex);
+    pthread_cond_signal(&self->is_queued);
 }
 
 static bool may_wait_for_device(const struct threaded_exec *self)
