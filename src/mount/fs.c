@@ -15,7 +15,6 @@
 #include <capstan/mount.h>
 
 #include <errno.h>
-#include <unistd.h>
 
 /* The kernel counts an entry's time in ticks, and from when its caller runs. */
 #define ORDER_TRIES 3u
@@ -84,8 +83,8 @@ struct capstan_cred fs_writer(fuse_req_t req)
 {
     const struct fuse_ctx *ctx = fuse_req_ctx(req);
 
-    return (struct capstan_cred){.uid = ctx->uid != 0 ? ctx->uid : geteuid(),
-                                 .gid = ctx->uid != 0 ? ctx->gid : getegid(),
+    return (struct capstan_cred){.uid = ctx->uid != 0 ? ctx->uid : fs_of(req)->uid,
+                                 .gid = ctx->uid != 0 ? ctx->gid : fs_of(req)->gid,
                                  .is_checked = true};
 }
 

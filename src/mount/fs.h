@@ -61,6 +61,7 @@ struct fuse_fs {
     struct opens *opens;
     struct reads *reads;
     bool is_close_to_open;
+    uint32_t uid, gid; /* the daemon's */
     bool is_shared;     /* other users may use the mount */
     const char *device; /* its number, as "0:52" */
     struct pages *pages;

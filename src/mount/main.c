@@ -262,7 +262,9 @@ static int serve_all(struct mount_options *given, int ready)
         given->cache_sec = given->is_close_to_open ? CLOSE_TO_OPEN_SEC : 0;
     fs.cache_sec = given->cache_sec;
     fs.is_close_to_open = given->is_close_to_open;
-    fs.is_shared = geteuid() == 0;
+    fs.uid = geteuid();
+    fs.gid = getegid();
+    fs.is_shared = fs.uid == 0;
     fs.has_pages = given->has_pages || given->is_close_to_open;
     fs.is_lazy = given->is_lazy;
     fs.is_dirsync = wants_dirsync(given->for_kernel);
