@@ -162,73 +162,26 @@ static bool get_field(struct wire_in *in, struct proto_bytes *bytes,
 PROTO_MSGS(X)
 #undef X
 
-/* Callers may pass the one struct instead of the union: members overlay. */
-#define DISPATCH(side)                                                         \
-    static bool put_##side(unsigned opcode, struct wire_out *out,              \
-                           const union proto_##side *msg)                      \
-    {                                                                          \
-        switch (opcode) {                                                      \
-            PROTO_MSGS(X)                                                      \
-        default:                                                               \
-            return false;                                                      \
-        }                                                                      \
-    }
-#define X(value, name, flags)                                                  \
-    case value:                                                                \
-        return put_req_##name(out, &msg->name);
-DISPATCH(req)
-#undef X
-#define X(value, name, flags)                                                  \
-    case value:                                                                \
-        return put_rep_##name(out, &msg->name);
-DISPATCH(rep)
-#undef X
-#undef DISPATCH
-#define DISPATCH(side)                                                         \
-    static bool get_##side(unsigned opcode, struct wire_in *in,                \
-                           union proto_##side *msg)                            \
-    {                                                                          \
-        switch (opcode) {                                                      \
-            PROTO_MSGS(X)                                                      \
-        default:                                                               \
-            return false;                                                      \
-        }                                                                      \
-    }
-#define X(value, name, flags)                                                  \
-    case value:                                                                \
-        return get_req_##name(in, &msg->name);
-DISPATCH(req)
-#undef X
-#define X(value, name, flags)                                                  \
-    case value:                                                                \
-        return get_rep_##name(in, &msg->name);
-DISPATCH(rep)
-#undef X
+static int end_put(const struct wire_out *out, const uint8_t *start, size_t *len_out)
+{
+    *len_out = (size_t)(out->at - start);
+    return 0;
+}
 
+/* Callers may pass the one struct instead of the union: members overlay. */
 int proto_req_encode(unsigned opcode, const union proto_req *req, uint8_t *at,
                      size_t room, size_t *len_out)
 {
     struct wire_out out = {at, at + room};
 
-    if (proto_op_name(opcode) == NULL)
-        return -ERR_PROTOCOL;
-    if (!put_req(opcode, &out, req))
-        return -EMSGSIZE;
-    *len_out = (size_t)(out.at - at);
-    return 0;
-}
-
-int proto_rep_encode(unsigned opcode, const union proto_rep *rep, uint8_t *at,
-                     size_t room, size_t *len_out)
-{
-    struct wire_out out = {at, at + room};
-
-    if (proto_op_name(opcode) == NULL)
-        return -ERR_PROTOCOL;
-    if (!put_rep(opcode, &out, rep))
-        return -EMSGSIZE;
-    *len_out = (size_t)(out.at - at);
-    return 0;
+    switch (opcode) {
+#define X(value, name, flags)                                                  \
+    case value:                                                                \
+        return put_req_##name(&out, &req->name) ? end_put(&out, at, len_out) : -EMSGSIZE;
+        PROTO_MSGS(X)
+#undef X
+    }
+    return -ERR_PROTOCOL;
 }
 
 int proto_req_decode(unsigned opcode, const uint8_t *at, size_t len,
@@ -236,9 +189,29 @@ int proto_req_decode(unsigned opcode, const uint8_t *at, size_t len,
 {
     struct wire_in in = {at, at + len};
 
-    if (!get_req(opcode, &in, req_out) || in.at != in.end)
-        return -ERR_PROTOCOL;
-    return 0;
+    switch (opcode) {
+#define X(value, name, flags)                                                  \
+    case value:                                                                \
+        return get_req_##name(&in, &req_out->name) && in.at == in.end ? 0 : -ERR_PROTOCOL;
+        PROTO_MSGS(X)
+#undef X
+    }
+    return -ERR_PROTOCOL;
+}
+
+int proto_rep_encode(unsigned opcode, const union proto_rep *rep, uint8_t *at,
+                     size_t room, size_t *len_out)
+{
+    struct wire_out out = {at, at + room};
+
+    switch (opcode) {
+#define X(value, name, flags)                                                  \
+    case value:                                                                \
+        return put_rep_##name(&out, &rep->name) ? end_put(&out, at, len_out) : -EMSGSIZE;
+        PROTO_MSGS(X)
+#undef X
+    }
+    return -ERR_PROTOCOL;
 }
 
 int proto_rep_decode(unsigned opcode, const uint8_t *at, size_t len,
@@ -246,7 +219,12 @@ int proto_rep_decode(unsigned opcode, const uint8_t *at, size_t len,
 {
     struct wire_in in = {at, at + len};
 
-    if (!get_rep(opcode, &in, rep_out) || in.at != in.end)
-        return -ERR_PROTOCOL;
-    return 0;
+    switch (opcode) {
+#define X(value, name, flags)                                                  \
+    case value:                                                                \
+        return get_rep_##name(&in, &rep_out->name) && in.at == in.end ? 0 : -ERR_PROTOCOL;
+        PROTO_MSGS(X)
+#undef X
+    }
+    return -ERR_PROTOCOL;
 }
