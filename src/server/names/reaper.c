@@ -33,6 +33,7 @@
 
 #include <stddef.h>
 #include <string.h>
+#include <utlist.h>
 
 #define REAPS_MAX 32
 #define KNOWN_MAX 4096u
@@ -86,6 +87,8 @@ struct reaper {
     bool sees_all;     /* this one */
     unsigned nfound;
     unsigned nactive;
+    unsigned nhere;       /* objects that this target is destroying */
+    struct names_op *due; /* wait for those, to be forgotten in one commit */
     uint64_t cursor; /* list orphans above this number */
     uint64_t total;  /* seen by a list */
     bool is_counted; /* how many there are, since the start */
@@ -515,10 +518,23 @@ static void asked(struct reap *reap, int rc)
     ask_column(reap);
 }
 
+static void forget_due(struct reaper *reaper)
+{
+    while (reaper->nhere == 0 && reaper->due != NULL && !reaper->target->is_closing) {
+        struct names_op *op = reaper->due;
+
+        reaper->due = op->next;
+        names_exec_submit(reaper->target->exec, op);
+    }
+}
+
 static void here_done(struct obj_io *io)
 {
-    asked((struct reap *)((char *)io - offsetof(struct reap, io)),
-          io->result < 0 ? (int)io->result : 0);
+    struct reap *reap = (struct reap *)((char *)io - offsetof(struct reap, io));
+
+    reap->reaper->nhere--;
+    asked(reap, io->result < 0 ? (int)io->result : 0);
+    forget_due(reap->reaper);
 }
 
 static void there_done(struct rpc_call *call, int rc,
@@ -531,6 +547,7 @@ static void ask_here(struct reap *reap)
 {
     reap->io = (struct obj_io){
         .verb = OBJ_DESTROY, .ino = reap->req.ino, .done = here_done};
+    reap->reaper->nhere++;
     obj_submit(reap->reaper->target->objects, &reap->io);
 }
 
@@ -572,7 +589,8 @@ static void ask_column(struct reap *reap)
                                      .done = forgotten,
                                      .is_write = true,
                                      .is_short = true};
-        names_exec_submit(target->exec, &reap->op);
+        LL_APPEND(reap->reaper->due, &reap->op);
+        forget_due(reap->reaper);
     }
 }
 
