@@ -94,16 +94,11 @@ int names_dir_reset(struct names *names, uint64_t dir_ino)
     return names_dir_put(names, dir_ino, &state);
 }
 
-static int put_frozen(struct names *names, uint64_t dir_ino,
+static int put_frozen(struct names *names, uint64_t dir_ino, struct names_dir_state *state,
                       enum names_frozen frozen)
 {
-    struct names_dir_state state;
-    int rc = names_dir_get(names, dir_ino, &state);
-
-    if (rc != 0)
-        return rc;
-    state.frozen = frozen;
-    return names_dir_put(names, dir_ino, &state);
+    state->frozen = frozen;
+    return names_dir_put(names, dir_ino, state);
 }
 
 struct first_entry {
@@ -149,7 +144,7 @@ int names_freeze(struct names *names, uint64_t dir_ino)
     if (rc != 0)
         return rc;
     return has_entry ? refuse_freeze(names, &prefix)
-                     : put_frozen(names, dir_ino, NAMES_BEING_REMOVED);
+                     : put_frozen(names, dir_ino, &state, NAMES_BEING_REMOVED);
 }
 
 int names_thaw(struct names *names, uint64_t dir_ino)
@@ -159,7 +154,7 @@ int names_thaw(struct names *names, uint64_t dir_ino)
 
     if (rc != 0 || state.frozen != NAMES_BEING_REMOVED)
         return rc; /* a tombstone stays */
-    return put_frozen(names, dir_ino, NAMES_ALIVE);
+    return put_frozen(names, dir_ino, &state, NAMES_ALIVE);
 }
 
 int names_bury(struct names *names, uint64_t dir_ino)
@@ -169,5 +164,5 @@ int names_bury(struct names *names, uint64_t dir_ino)
 
     if (rc != 0 || state.frozen == NAMES_GONE)
         return rc;
-    return put_frozen(names, dir_ino, NAMES_GONE);
+    return put_frozen(names, dir_ino, &state, NAMES_GONE);
 }

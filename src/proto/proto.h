@@ -437,4 +437,8 @@ int proto_entry_encode(const struct proto_entry *entry, uint8_t **at_p,
 int proto_entry_decode(const uint8_t **at_p, const uint8_t *end,
                        struct proto_entry *entry_out);
 
+/** Change these fields of the encoded entry between `at` and `end`. */
+void proto_entry_set_object(uint8_t *at, uint8_t *end, uint64_t size, uint64_t mtime_ns,
+                            bool is_away);
+
 #endif

@@ -170,6 +170,15 @@ int proto_entry_encode(const struct proto_entry *entry, uint8_t **at_p,
     return 0;
 }
 
+void proto_entry_set_object(uint8_t *at, uint8_t *end, uint64_t size, uint64_t mtime_ns,
+                            bool is_away)
+{
+    const uint64_t last[] = {htole64(size), htole64(mtime_ns)};
+
+    at[1 + at[0]] = is_away;
+    memcpy(end - sizeof(last), last, sizeof(last));
+}
+
 int proto_entry_decode(const uint8_t **at_p, const uint8_t *end,
                        struct proto_entry *entry_out)
 {

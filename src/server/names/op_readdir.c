@@ -17,16 +17,14 @@
 #include "server/mounts/grants.h"
 #include "server/server.h"
 
-#include <assert.h>
 #include <stdlib.h>
-#include <string.h>
 
 #define STATS_MAX 16 /* asked at once */
 
 struct listing_stat {
     struct obj_io io; /* first */
     struct listing *listing;
-    uint8_t *at; /* the entry */
+    uint8_t *at, *end; /* the entry */
 };
 
 struct listing {
@@ -127,28 +125,6 @@ static void finish(struct listing *listing, int rc)
     target->listings_free = listing;
 }
 
-/* Write size and time into an entry of the page; its text stays where it is. */
-static void set_size(struct listing *listing, uint8_t *at,
-                     const struct obj_io *io)
-{
-    const uint8_t *next = at;
-    uint8_t text[NAME_LEN_MAX];
-    struct proto_entry entry;
-    int rc;
-
-    rc = proto_entry_decode(&next, listing->fill, &entry);
-    assert(rc == 0);
-    memcpy(text, entry.text.data, entry.text.len);
-    entry.text.data = text;
-    if (io->result < 0 ||
-        (listing->request->is_granted && io->state_out == OBJ_ABSENT))
-        entry.is_away = true; /* a lookup will tell why */
-    entry.object_size = io->size_out;
-    entry.object_mtime_ns = io->mtime_ns_out;
-    rc = proto_entry_encode(&entry, &at, next);
-    assert(rc == 0);
-}
-
 static void ask_sizes(struct listing *listing);
 
 static void size_done(struct obj_io *io)
@@ -156,7 +132,10 @@ static void size_done(struct obj_io *io)
     struct listing_stat *stat = (struct listing_stat *)io;
     struct listing *listing = stat->listing;
 
-    set_size(listing, stat->at, io);
+    /* If the size is not known, a lookup will tell why. */
+    proto_entry_set_object(stat->at, stat->end, io->size_out, io->mtime_ns_out,
+                           io->result < 0 ||
+                               (listing->request->is_granted && io->state_out == OBJ_ABSENT));
     listing->stats_free[listing->nstats_free++] = stat;
     ask_sizes(listing);
 }
@@ -167,6 +146,7 @@ static void ask_size(struct listing *listing, uint8_t *at, uint64_t ino)
 
     stat->listing = listing;
     stat->at = at;
+    stat->end = listing->at;
     stat->io =
         (struct obj_io){.verb = OBJ_STAT, .ino = ino, .done = size_done};
     obj_submit(listing->target->objects, &stat->io);
