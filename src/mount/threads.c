@@ -59,7 +59,7 @@ struct member {
     struct fuse_buf buf;
     pthread_mutex_t lock; /* guards the two below */
     struct capstan_file **left;
-    size_t nleft;
+    atomic_size_t nleft; /* may be read without it */
 };
 
 struct thread_pool {
@@ -118,6 +118,8 @@ static void close_left(struct member *member)
     struct capstan_file **left;
     size_t nleft;
 
+    if (member->nleft == 0)
+        return;
     pthread_mutex_lock(&member->lock);
     left = member->left;
     nleft = member->nleft;
@@ -408,22 +410,12 @@ static int catch_wake(void)
     return sigaction(WAKE_SIGNAL, &action, NULL) == 0 ? 0 : -errno;
 }
 
-static bool has_left(struct member *member)
-{
-    bool has;
-
-    pthread_mutex_lock(&member->lock);
-    has = member->nleft > 0;
-    pthread_mutex_unlock(&member->lock);
-    return has;
-}
-
 /* @param first  those before it have ended. */
 static void wake(struct thread_pool *pool, unsigned first, bool is_all)
 {
     pthread_mutex_lock(&pool->lock);
     for (unsigned i = first; i < pool->count; i++)
-        if (pool->members[i].is_waiting && (is_all || has_left(&pool->members[i])))
+        if (pool->members[i].is_waiting && (is_all || pool->members[i].nleft > 0))
             pthread_kill(pool->members[i].thread, WAKE_SIGNAL);
     pthread_mutex_unlock(&pool->lock);
 }

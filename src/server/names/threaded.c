@@ -245,12 +245,13 @@ static int take_synced(struct threaded_exec *self)
     return names_gate_take(&self->gate, &self->exec, &synced);
 }
 
-/* The thread is idle: the batch is ours. */
-static int run_here(struct threaded_exec *self)
+static int begin_fresh(struct threaded_exec *self)
 {
     struct names_queue batch;
 
-    if (!names_batch_hurry(&self->batch, &self->fresh)) {
+    if (self->fresh.head == NULL)
+        return 0;
+    if (!may_run_here(self) || !names_batch_hurry(&self->batch, &self->fresh)) {
         hand_over(self);
         return 1;
     }
@@ -260,22 +261,12 @@ static int run_here(struct threaded_exec *self)
     return pass_on(self, &batch);
 }
 
-static int begin_fresh(struct threaded_exec *self)
-{
-    if (self->fresh.head == NULL)
-        return 0;
-    if (may_run_here(self))
-        return run_here(self);
-    hand_over(self);
-    return 1;
-}
-
 static int take_ended(struct threaded_exec *self)
 {
     struct names_queue ended;
     int n;
 
-    if (!atomic_exchange(&self->has_ended, false))
+    if (!self->has_ended || !atomic_exchange(&self->has_ended, false))
         return 0;
     names_queue_init(&ended);
     pthread_mutex_lock(&self->mutex);
