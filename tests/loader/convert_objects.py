@@ -109,6 +109,27 @@ def test_a_late_row_decides_the_types() -> None:
     assert [row["b"] for row in found[:-1]] == list(range(9000))
 
 
+def test_streams_give_the_rows_that_they_yield() -> None:
+    text, number = datasets.Value("string"), datasets.Value("float64")
+    for own, kind in ((["a", None, "b"], text), ([None, None, "b"], text), ([1, 1.5, 2], number),
+                      ([[1.5], [], None], datasets.Sequence(number)),
+                      ([{"x": None}, {"x": "a"}, {"x": "b"}], {"x": text})):
+        rows = [{"v": value} for value in own]
+        numbers = datasets.Dataset.from_dict({"i": [0, 1, 2]}).to_iterable_dataset()
+        for features in None, datasets.Features(v=kind):
+            made = datasets.IterableDataset.from_generator(lambda: iter(rows), features)
+            for source in made, made.filter(bool), made.take(3), numbers.map(
+                    lambda row: rows[row["i"]], remove_columns="i", features=features):
+                assert written(source) == list(source) == rows, (rows, features)
+
+
+def test_the_format_chooses_the_columns() -> None:
+    whole = datasets.Dataset.from_list(ROWS[:3])
+    for source in (whole.with_format(columns=["label", "n"]), whole.with_format("numpy", ["n"]),
+                   whole.with_format("numpy", ["n"], output_all_columns=True)):
+        assert written(source) == list(source), source.format
+
+
 def test_wrong_sources_leave_nothing() -> None:
     transformed = datasets.Dataset.from_list(ROWS[:1]).with_transform(dict)
     for source, says in (([*ROWS, {"n": "text"}], "no common type"),

@@ -202,3 +202,18 @@ def test_damaged_streams_are_named() -> None:
         refused("a.tgz", says="a.tgz: " + cause)
     write("a.tgz", gzip.compress(archive(range(50))[:2048]))
     convert("a.tgz", says="no end mark, and may be cut short: a.tgz")
+
+
+def test_labels_of_json_and_of_spaced_headers() -> None:
+    write("a.jsonl", '{"x": 5}\n{"label": 1, "stars": 4}\n{"label": "cat"}\n[1]\n')
+    write("b.json", '{"rows": [{"stars": 2}, {"stars": 3}]}')
+    write("c.csv", "text, label, stars\nfine, 1, 5\ndull, 0, 2\n")
+    for words, labels in (("a.jsonl", [None, 1, "cat", None]), ("c.csv", [1, 0]),
+                          ("--label stars a.jsonl", [None, 4, None, None]),
+                          ("--label stars --field rows b.json", [2, 3]),
+                          ("--label stars c.csv", [5, 2])):
+        convert(*words.split())
+        assert [sample.label for sample in samples()] == labels, words
+    refused("--label", "star", "a.jsonl", says="no key star")
+    convert("a.jsonl")
+    convert("--label", "stars", "a.jsonl", says="other files or options", status=1, keep=True)

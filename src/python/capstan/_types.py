@@ -3,7 +3,7 @@
 
     {"type": "<f4", "shape": [3, 32]}     numbers, as NumPy names them; -1: any number
     {"mds": {"column_names": [...], "column_encodings": [...], "column_sizes": [...]}}
-    {"json": {}}                          a line of JSON Lines
+    {"json": {}}                          a line of JSON Lines; {"label": KEY} may be inside
     {"type": ..., "label": {"type": ...}} numbers, followed by those of their label
     {"table": {"columns": [...]}}         a row that capstan.convert has stored: _rows.py
 
@@ -156,6 +156,13 @@ class Table(Type):
 class Json(Type):
     """Lines of JSON Lines."""
 
+    def __init__(self, description: dict[str, Any]):
+        self._label = description.get("label", "label")
+
+    def label_of(self, sample: Any) -> Any:
+        row = self.value(sample.array)
+        return row.get(self._label) if isinstance(row, dict) else None
+
     def value(self, array: numpy.ndarray) -> Any:
         return json.loads(array.tobytes(), strict=False)
 
@@ -269,7 +276,7 @@ def parse(text: bytes, find_classes: Callable[[], dict[str, int]]) -> Type:
     if "mds" in description:
         kind: Type = Columns(description["mds"])
     elif "json" in description:
-        kind = Json()
+        kind = Json(description["json"])
     elif "table" in description:
         kind = Table(description["table"])
     elif "label" in description:

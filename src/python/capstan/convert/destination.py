@@ -31,6 +31,7 @@ class Split(NamedTuple):
     table: dict | None  # as _rows.py has it
     origin: str  # for the summary
     parts: list[Part]
+    json_label: str | None = None  # the key that --label names
 
 
 def _classes(schema: pyarrow.Schema) -> dict[str, tuple[str, ...]]:
@@ -46,6 +47,9 @@ def describe(schema: pyarrow.Schema, label: str | None) -> dict:
     table: dict = {"columns": columns.columns_of(schema)}
     classes = _classes(schema)
     label = label or (next(iter(classes)) if len(classes) == 1 else "label")
+    for name in schema.names:  # a header may have spaces after its commas
+        if name.strip(' "') == label and label not in schema.names:
+            label = str(name)
     if label in schema.names:
         table["label"] = label
     if counts := collections.Counter(classes.get(label, ())):  # ImageNet has two cranes
@@ -65,13 +69,19 @@ def check_splits(splits: list[Split], schemas: dict[str, pyarrow.Schema], label:
         if re.search(r"^\.|[/\0]", split.name):
             raise Refused(f"{split.name!r} cannot be the name of a split's index")
     labels = {split.table["label"] for split in splits if split.table and "label" in split.table}
-    if label and not labels:
+    if label and not labels and not any(split.json_label for split in splits):
         raise Refused(f"there is no column {label} for the labels")
     for name in labels:
         paths = {own: path for path in schemas if (own := _classes(schemas[path]).get(name))}
         if len(paths) > 1:
             raise Refused(f"{excerpt(paths.values())}: the numbers in column {name} stand for "
                           "different classes. Give them one ClassLabel, or convert them separately")
+
+
+def _type_of(split: Split) -> dict | None:
+    if split.kind == "json":
+        return {"json": {"label": split.json_label} if split.json_label else {}}
+    return split.table and {"table": split.table}
 
 
 def _indexes(split: Split, splits: list[Split]) -> list[str]:
@@ -94,6 +104,8 @@ def print_summary(splits: list[Split], is_quiet: bool = False) -> None:
                          (f", of the classes {excerpt(classes)}" if classes else ""))
             first = [f"{name}=" + (text.strip("'") if kind[0] == "csv" else text)
                      for (name, kind), text in zip(kinds, first)]
+        elif split.json_label:
+            lines.append("label: " + split.json_label)
         if not is_quiet:
             print(*lines, "first: " + (", ".join(first) or "none"), sep="\n    ")
         for text, times in sum((collections.Counter(part.warnings) for part in split.parts),
@@ -159,7 +171,7 @@ class Destination:
             for name in _indexes(split, splits):
                 with self.output(name) as output:
                     shards.write_index(output, [part for part in split.parts if part.samples],
-                                       split.kind, split.table)
+                                       split.kind, _type_of(split))
                 sizes[name] = output.size
         with self.output(MANIFEST) as output:
             output.write(json.dumps({"plan": plan, "sizes": sizes}, indent=1).encode())

@@ -150,6 +150,23 @@ def _items_as_lines(stream: files.Stream, field: str | None) -> Iterator[bytes]:
     yield bytes(block)
 
 
+def check_label(sources: list[Source], surveys: dict[str, Survey], options: argparse.Namespace
+                ) -> None:
+    """Some row at the start of some file must have the key. Other rows may lack it."""
+    for source in sources:
+        with files.Stream(source.path, encoding=options.encoding) as stream:
+            try:
+                head = next(_items_as_lines(stream, options.field)
+                            if surveys[source.path].form == "array" else _lines(stream))
+                rows = (json.loads(own, strict=False) for own in head.splitlines() if own.strip())
+                if options.label in source.constants or \
+                        any(isinstance(row, dict) and options.label in row for row in rows):
+                    return
+            except (BadText, Refused, ValueError, RecursionError):  # convert() names the fault
+                return
+    raise Refused(f"the first rows have no key {options.label} for the labels")
+
+
 def _add_constants(block: bytes, source: Source) -> bytes:
     """They come first in each object, so that its own keys override them."""
     lines = [line for own in block.splitlines() if (line := own.lstrip(b"\xef\xbb\xbf \t"))]

@@ -24,10 +24,25 @@ def _is(value: object, module: str, *names: str) -> bool:
     return isinstance(value, tuple(getattr(sys.modules.get(module), name, ()) for name in names))
 
 
+def _tables_of_datasets(source) -> Iterator[pyarrow.Table]:
+    """datasets types each row of a Python stream by itself, and cannot join those that differ."""
+    from datasets.features.features import cast_to_python_objects
+    if _is(source, "datasets", "Dataset") or source._ex_iterable.iter_arrow:
+        yield from source.with_format("arrow").iter(hugging_face.BATCH_ROWS)
+    elif source.features:
+        rows = source.with_format("arrow").iter(1)
+        while tables := list(itertools.islice(rows, hugging_face.BATCH_ROWS)):
+            yield pyarrow.concat_tables(tables).combine_chunks()
+    else:
+        for batch in _batches_of_items(cast_to_python_objects(row, only_1d_for_numpy=True)
+                                       for row in source.with_format(None)):
+            yield pyarrow.Table.from_batches([batch])
+
+
 def _batches_of_datasets(source) -> Iterator[pyarrow.RecordBatch]:
     """Pictures and sounds that lie in files get their bytes."""
     from datasets.table import embed_table_storage
-    for table in source.with_format("arrow").iter(hugging_face.BATCH_ROWS):
+    for table in _tables_of_datasets(source):
         yield from embed_table_storage(table).to_batches()
 
 
@@ -50,6 +65,9 @@ def _as_reader(source) -> pyarrow.RecordBatchReader | None:
     """None: its types are not known before all is read."""
     if _is(source, "datasets", "Dataset") and source.format["type"] == "custom":
         raise Refused("the Dataset has a transform: iter() applies it, and with_format() drops it")
+    if _is(source, "datasets", "Dataset") and not source.format["output_all_columns"]:
+        source = source.select_columns([name for name in source.column_names
+                                        if name in source.format["columns"]])
     if _is(source, "datasets", "Dataset", "IterableDataset"):
         return source.features and pyarrow.RecordBatchReader.from_batches(
             source.features.arrow_schema, _batches_of_datasets(source))

@@ -102,14 +102,16 @@ class _Conversion:
         destination.check_splits([split for split, _ in self._splits], {
             path: own.schema for path, own in surveys.items() if own.schema}, options.label)
         self._tasks = [task for _, tasks in self._splits for task in tasks]
-        self._plan = _digest([(split.name, split.table, [f"{task.shard}.{task.digest}.part"
-                                                         for task in tasks])
+        self._plan = _digest([(split.name, split.table or split.json_label,
+                               [f"{task.shard}.{task.digest}.part" for task in tasks])
                               for split, tasks in self._splits])
 
     def _survey(self, found: list[Source]) -> dict[str, Survey]:
         options, whole, surveys = self._options, sum(source.size for source in found), {}
-        if (options.columns or options.label) and any(own.kind in ("json", "tar") for own in found):
-            raise Refused("--columns and --label go with Parquet, Arrow and CSV")
+        if options.columns and any(own.kind in ("json", "tar") for own in found):
+            raise Refused("--columns goes with Parquet, Arrow and CSV")
+        if options.label and any(own.kind == "tar" for own in found):
+            raise Refused("--label goes with Parquet, Arrow, CSV and JSON")
         size = options.shard_size or 1 << min(max(whole.bit_length() - 8, 23), 28)
         for i, answer in pool.run(lambda i, _: _READERS[found[i].kind].survey(
                 found[i], options, size), len(found), self._jobs):
@@ -121,6 +123,8 @@ class _Conversion:
             raise Refused("nothing was converted, because of " +
                           plural(len(found) - len(surveys), "file"))
         json_files.check_objects(surveys)
+        if options.label and all(own.kind == "json" for own in found):
+            json_files.check_label(found, surveys, options)
         return surveys
 
     def _plan_split(self, name: str, found: list[Source], surveys: dict[str, Survey]
@@ -138,7 +142,8 @@ class _Conversion:
                             f"shard-{_digest(name, source.name, span)[:12]}.{_SUFFIXES[kind]}",
                             _digest(shared, source[1:6], survey.form)) for span in survey.spans]
         origin = f" of {plural(len(found), 'file')}: {excerpt((own.name for own in found), 3)}"
-        return Split(name, kind, table, origin.rstrip(": "), []), tasks
+        label = options.label if kind == "json" else None
+        return Split(name, kind, table, origin.rstrip(": "), [], label), tasks
 
     def _own_tasks(self) -> list[_Task]:
         """The largest first, each for the rank that has least."""

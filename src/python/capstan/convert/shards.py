@@ -227,9 +227,8 @@ def _body(parts: list[Part], type_text: bytes) -> Iterator[bytes]:
     yield type_text
 
 
-def write_index(output: files.Output, parts: list[Part], kind: str, table: dict | None) -> None:
-    """`kind` is that of the sources, and `table` is as _rows.py has it."""
-    described = {"json": {}} if kind == "json" else table and {"table": table}
+def write_index(output: files.Output, parts: list[Part], kind: str, described: dict | None) -> None:
+    """`kind` is that of the sources, and `described` the samples' type, as _types.py has it."""
     type_text = json.dumps(described).encode() + b"\0" if described else b""
     output.write(bytes(_HEADER.size))
     crc = 0
