@@ -9,6 +9,7 @@ import warnings
 sys.modules["mpi4py"] = None  # type: ignore
 import check_classes  # noqa: E402
 import check_epochs  # noqa: E402
+import check_memory  # noqa: E402
 import check_mixtures  # noqa: E402
 import check_newcomers  # noqa: E402
 import check_repeats  # noqa: E402
@@ -23,8 +24,8 @@ if __name__ == "__main__":
     warnings.filterwarnings("ignore", category=DeprecationWarning)
     failed = []
     gc.freeze()
-    for module in (check_classes, check_epochs, check_mixtures, check_newcomers, check_repeats,
-                   check_resuming, check_states, check_trainers, check_values):
+    for module in (check_classes, check_epochs, check_memory, check_mixtures, check_newcomers,
+                   check_repeats, check_resuming, check_states, check_trainers, check_values):
         for name, check in list(vars(module).items()):
             if name.startswith("test_") and name in (sys.argv[1:] or [name]):
                 try:

@@ -3,6 +3,7 @@
 
 A process has one session, made when it is first needed, and so has a child that
 was forked: the parent's is not its to use. Calls of several threads take turns.
+So saves in the background, whose calls are long, have a second session.
 What fails is an OSError with the file's name, as for files of this machine.
 """
 from __future__ import annotations
@@ -145,6 +146,9 @@ class Session:
             raise OSError(self.library.capstan_errno(rc),
                           self.library.capstan_open_error().decode("utf-8", "replace"))
 
+    def is_inherited(self) -> bool:
+        return self not in list(_sessions.values())
+
     def check(self, rc: int, path: str) -> None:
         if rc == 0:
             return
@@ -212,25 +216,25 @@ class Session:
             yield name, stat
 
 
-_session: Session | None = None
+_sessions: dict[bool, Session] = {}
 _making = threading.Lock()
 
 
 def _forget() -> None:
-    global _session, _making
-    _session, _making = None, threading.Lock()
+    global _sessions, _making
+    _sessions, _making = {}, threading.Lock()
 
 
 os.register_at_fork(after_in_child=_forget)
 
 
-def session() -> Session:
+def session(is_background: bool = False) -> Session:
     """This process's."""
-    global _session
-    with _making:
-        if _session is None:
-            _session = Session()
-        return _session
+    if is_background not in _sessions:
+        with _making:
+            if is_background not in _sessions:
+                _sessions[is_background] = Session()
+    return _sessions[is_background]
 
 
 def is_remote(path: str | os.PathLike) -> bool:
@@ -260,7 +264,7 @@ class File(io.RawIOBase):
     exists."""
 
     def __init__(self, path: str | os.PathLike, mode: str = "rb",
-                 replaces: str | None = None) -> None:
+                 replaces: str | None = None, is_background: bool = False) -> None:
         super().__init__()
         kind = mode.replace("b", "")
         flags = {"r": READ, "r+": READ | WRITE, "w": WRITE | CREATE | TRUNCATE,
@@ -272,7 +276,7 @@ class File(io.RawIOBase):
         self._handle = _pointer()
         self.name, self.mode = strip(path), mode
         self._flags, self._appends, self._at = flags, kind[0] == "a", 0
-        self._session = session()
+        self._session = session(is_background)
         if replaces is not None and self._session.is_file(strip(replaces)):
             self._create_successor(strip(replaces))
         else:
@@ -308,7 +312,7 @@ class File(io.RawIOBase):
         """capstan_file_NAME()."""
         if self.closed:
             raise ValueError("I/O operation on closed file")
-        if self._session is not _session and self.readable():
+        if self._session.is_inherited() and self.readable():
             self._inherit()
         own, library = self._session, self._session.library
         while True:
@@ -394,7 +398,7 @@ class File(io.RawIOBase):
         if self.closed:
             return
         super().close()
-        if not self._handle or self._session is not _session:
+        if not self._handle or self._session.is_inherited():
             return  # it did not open, or is the parent's
         with self._session.lock:
             self._session.check(
@@ -412,7 +416,7 @@ class FileSet:
         self.opens = 0
 
     def __del__(self, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
-        if not is_finalizing() and self._handles and self._session is _session:
+        if not is_finalizing() and self._handles and not self._session.is_inherited():
             self._close_oldest(len(self._handles))
 
     def _close_oldest(self, count: int) -> None:

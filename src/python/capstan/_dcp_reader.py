@@ -1,15 +1,19 @@
 # SPDX-License-Identifier: BSD-3-Clause
 """StorageReader. Each rank reads the index by itself, and learns PyTorch's other ranks from
-the plans; in read_data() they read the tensors together."""
+the plans; in read_data() they read the tensors together.
+
+They read in rounds. A tensor that needs another type, layout or device passes through memory of
+its own, a piece at a time. Ranks with equal plans make equal rounds, and so share their reads."""
 from __future__ import annotations
 
 import base64
 import contextlib
 import dataclasses
 import errno
+import functools
 import io
 import pickle
-from typing import Any, NamedTuple
+from typing import Any, Callable, Iterator, NamedTuple
 
 import numpy
 import torch
@@ -20,6 +24,9 @@ from capstan._group import Group
 from capstan._lib import Error
 from capstan.safetensors import Model
 
+_STAGED = 32 << 20  # bytes of a piece at most; a round ends once it has as many
+_ROUND = 1 << 30  # the same for all its tensors, which a planner may allocate one by one
+
 
 class _Place(NamedTuple):
     """A tensor of a file, or a pickled object: then its shape is its length."""
@@ -28,6 +35,68 @@ class _Place(NamedTuple):
     shape: tuple[int, ...]
     offset: int
     is_object: bool
+
+
+class _Piece(NamedTuple):
+    box: _boxes.Box
+    size: int
+    is_staged: bool
+    finish: Callable[[], Any]  # when it has been read
+
+
+def _cut(tensor: torch.Tensor, start: list[int], most: int
+         ) -> Iterator[tuple[torch.Tensor, list[int]]]:
+    """Views of at most so many elements, each with its start."""
+    if tensor.numel() <= most:
+        yield tensor, start
+        return
+    axis, length = next((i, n) for i, n in enumerate(tensor.shape) if n > 1)
+    step = max(most // (tensor.numel() // length), 1)
+    for at in range(0, length, step):
+        yield from _cut(tensor.narrow(axis, at, min(step, length - at)),
+                        [n + at * (i == axis) for i, n in enumerate(start)], most)
+
+
+def _object_piece(place: _Place, item: Any, planner: Any) -> _Piece:
+    data = numpy.empty(place.shape, numpy.uint8)
+    return _Piece(_boxes.whole(place.offset, data), data.size, True,
+                  lambda: planner.load_bytes(item, io.BytesIO(data.tobytes())))
+
+
+def _tensor_pieces(place: _Place, item: Any, planner: Any) -> Iterator[_Piece]:
+    def piece(memory: torch.Tensor, at: list[int], finish: Callable[[], Any]) -> _Piece:
+        box = _boxes.Box(place.offset, itemsize, place.shape, at, memory.shape, memory.data_ptr())
+        return _Piece(box, memory.numel() * itemsize, memory is not target, finish)
+
+    def convert(view: torch.Tensor, memory: torch.Tensor) -> None:
+        view.copy_(memory)
+        if view is views[-1][0]:
+            planner.commit_tensor(item, target)
+
+    target, dtype = planner.resolve_tensor(item).detach(), _torch_type(place.dtype)
+    if tuple(target.shape) != tuple(item.lengths):
+        raise Error(-errno.EINVAL, f"{item.storage_index.fqn}: {item.lengths} for "
+                                   f"a tensor of {target.shape}")
+    itemsize = _dtypes.stored(place.dtype).itemsize
+    first = item.storage_index.offset or [0] * len(place.shape)
+    start = [a + b for a, b in zip(first, item.storage_offsets)]
+    if target.device.type == "cpu" and target.is_contiguous() and target.dtype == dtype:
+        yield piece(target, start, lambda: planner.commit_tensor(item, target))
+        return
+    # A subclass, such as a quantized tensor, may need all its values in one copy_().
+    views = list(_cut(target, start, _STAGED // itemsize)) if type(target) is torch.Tensor \
+        else [(target, start)]
+    for view, at in views:
+        memory = torch.empty(view.shape, dtype=dtype, device="cpu")
+        yield piece(memory, at, functools.partial(convert, view, memory))
+
+
+def _next_round(pieces: Iterator[_Piece]) -> list[_Piece]:
+    taken, size, staged = [], 0, 0
+    while size < _ROUND and staged < _STAGED and (piece := next(pieces, None)):
+        taken.append(piece)
+        size, staged = size + piece.size, staged + piece.size * piece.is_staged
+    return taken
 
 
 def _torch_type(kind):
@@ -141,52 +210,40 @@ class StorageReader(_dcp.Storage, _dcp.Reader):
                          _handles.identify(self._name))
         return met if isinstance(met, Group) else self._alone
 
-    def _prepare(self, plan, planner):
-        """What this rank wants: boxes of each file, and what to do with the memory."""
-        boxes, ends = [[] for _ in self._names], []
+    def _by_file(self, plan: Any) -> list[list[Any]]:
+        items: list[list[Any]] = [[] for _ in self._names]
         for item in plan.items:
+            items[self._places[item.storage_index.fqn].file].append(item)
+        return items
+
+    def _pieces(self, items: list[Any], planner: Any) -> Iterator[_Piece]:
+        for item in items:
             place = self._places[item.storage_index.fqn]
             if place.is_object:
-                data = numpy.empty(place.shape, numpy.uint8)
-                boxes[place.file].append(_boxes.whole(place.offset, data))
-                ends.append((planner.load_bytes, item, data, None))
-                continue
-            target = planner.resolve_tensor(item).detach()
-            memory = target
-            if target.device.type != "cpu" or not target.is_contiguous() or \
-                    target.dtype != _torch_type(place.dtype):
-                memory = torch.empty(target.shape, dtype=_torch_type(place.dtype), device="cpu")
-            first = item.storage_index.offset or [0] * len(place.shape)
-            start = [a + b for a, b in zip(first, item.storage_offsets)]
-            if tuple(target.shape) != tuple(item.lengths):
-                raise Error(-errno.EINVAL, f"{item.storage_index.fqn}: {item.lengths} for "
-                                           f"a tensor of {target.shape}")
-            boxes[place.file].append(_boxes.Box(
-                place.offset, memory.element_size(), place.shape, start, item.lengths,
-                memory.data_ptr()))
-            ends.append((planner.commit_tensor, item, memory, target))
-        return boxes, ends
+                yield _object_piece(place, item, planner)
+            else:
+                yield from _tensor_pieces(place, item, planner)
 
-    @staticmethod
-    def _finish(ends):
-        for call, item, memory, target in ends:
-            if target is None:
-                memory = io.BytesIO(memory.tobytes())
-            elif memory is not target:
-                target.copy_(memory)
-            call(item, memory if target is None else target)
+    def _read_round(self, file: Any, pieces: Iterator[_Piece]) -> bool:
+        """Collective. False: no rank has any piece left."""
+        taken = file.group.attempt(_next_round, pieces)
+        if not any(file.group.allgather(bool(taken))):
+            return False
+        file.move([piece.box for piece in taken], False)
+        if self._last is not None:
+            _commits.check_intact(file, self._last)
+        file.group.attempt(lambda: [piece.finish() for piece in taken])
+        return True
 
     def read_data(self, plan: Any, planner: Any) -> torch.futures.Future:
         group = self._meet(plan.storage_data)
         if self._directory is not None:
             _torch_directory.read(group, self._name, self._directory, plan.items, planner)
             return _dcp.done(None)
-        boxes, ends = group.attempt(self._prepare, plan, planner)
-        for name, wanted in zip(self._names, boxes):
-            if any(group.allgather(bool(wanted))):
+        for name, items in zip(self._names, group.attempt(self._by_file, plan)):
+            if any(group.allgather(bool(items))):
+                pieces = self._pieces(items, planner)
                 with _file.opened(group, name, self._info) as file:
-                    file.move(wanted, False)
-                    if self._last is not None:
-                        _commits.check_intact(file, self._last)
-        group.attempt(self._finish, ends)
+                    while self._read_round(file, pieces):
+                        pass
         return _dcp.done(None)

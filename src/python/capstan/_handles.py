@@ -10,6 +10,7 @@ import os
 import posixpath
 import re
 import shutil
+import threading
 from typing import Any, Iterator
 
 import numpy
@@ -95,7 +96,8 @@ class Handle:
         self._file: Any
         with trying("open", path):
             if self._is_remote:
-                self._file = _client.File(path, "c+" if is_writable else "r")
+                self._file = _client.File(path, "c+" if is_writable else "r", is_background=(
+                    is_writable and threading.current_thread() is not threading.main_thread()))
             else:
                 self._file = open(_local(path), "r+b" if is_writable else "rb", 0,
                                   opener=_open_to_write if is_writable else None)

@@ -14,6 +14,7 @@ from capstan._node import Node
 RUN = 256 << 20  # bytes that a rank reads at a time, unless one tensor has more
 RUN_SHARED = 1 << 30  # the same of a node
 GAP = 4096  # that is read with what is around it
+COPIED_PART = 32  # small tensors are copied out of a common buffer, up to this part of it
 
 
 class Region(NamedTuple):
@@ -45,16 +46,38 @@ def _read_run(file, begin, size, node):
         begin + offset, piece, node.is_alone))
 
 
+def _detach_small(views: list[numpy.ndarray]) -> list[numpy.ndarray]:
+    """Copy the smallest views of a buffer. Optimizers keep a loaded `step`, and drop the rest."""
+    found, room = list(views), sum(view.size for view in views) // COPIED_PART
+    for i in sorted(range(len(views)), key=lambda i: views[i].size):
+        room -= views[i].size
+        if room < 0:
+            break
+        found[i] = views[i].copy()
+    return found
+
+
+def _read_apart(file: Any, run: list[Region]) -> list[numpy.ndarray]:
+    rooms = file.group.attempt(lambda: [numpy.empty(region.end - region.begin, numpy.uint8)
+                                        for region in run])
+    file.move([_boxes.whole(region.begin, room) for region, room in zip(run, rooms)], False)
+    return rooms
+
+
+def _read_together(file: Any, run: list[Region], node: Node | None) -> list[numpy.ndarray]:
+    begin = run[0].begin
+    buffer = _read_run(file, begin, run[-1].end - begin, node)
+    return _detach_small([buffer[region.begin - begin:region.end - begin] for region in run])
+
+
 def read(file: Any, regions: Iterable[Region], node: Node | None
          ) -> Iterator[tuple[list[str], list[numpy.ndarray]]]:
     """The names and the bytes of some tensors after the other, in the file's order; in
     memory that the ranks of a node share, if it is given. Collective; the same regions
-    on all ranks. Views of one run keep all of it."""
+    on all ranks. With several ranks, a large tensor keeps the memory of its whole run."""
     for run in _runs(regions, RUN if node is None else RUN_SHARED):
-        begin, size = run[0].begin, run[-1].end - run[0].begin
-        buffer = _read_run(file, begin, size, node)
         yield [region.name for region in run], \
-            [buffer[region.begin - begin:region.end - begin] for region in run]
+            _read_apart(file, run) if file.group.size == 1 else _read_together(file, run, node)
 
 
 class Part(NamedTuple):
@@ -76,7 +99,9 @@ def read_parts(file: Any, parts: Iterable[Part], may_share: bool = True
     sizes = {part: part.itemsize * math.prod(part.lengths) for part in parts}
     node = Node.find(file.group) if may_share and not file.is_mpi else None
     if node is not None:
-        return node.fill_parts(sizes, fill)
+        found = node.fill_parts(sizes, fill)
+        shared = [part for part, data in found.items() if not data.flags.owndata]
+        return found | dict(zip(shared, _detach_small([found[part] for part in shared])))
     found = file.group.attempt(lambda: {part: numpy.empty(size, numpy.uint8)
                                         for part, size in sizes.items()})
     fill(found)

@@ -22,7 +22,7 @@ from capstan import _boxes, _handles, _ring, _shards
 from capstan._group import Group
 from capstan._lib import Error
 
-_ROUND = 1 << 30  # bytes that a rank holds at a time, unless items are larger
+_ROUND = 128 << 20  # bytes that a rank holds at a time, unless items are larger
 
 
 def find_metadata(path: str, rank: int) -> Any:
