@@ -4,7 +4,8 @@
  * with a lease and the object's version. Reads are copied from it while the leases
  * last. The first read after that goes to the server, and asks for a lease too. If
  * the version is the same, all blocks of that column are good again. So a renewal
- * costs no request of its own.
+ * costs no request of its own. A longer read renews with a single byte, and then
+ * takes its bytes from the block.
  *
  * A lease does not keep a file from growing. So no block tells where an unsealed
  * file ends: a read that reaches beyond the block's bytes asks the servers.
@@ -53,6 +54,7 @@
 #define FAILED_NS NS_PER_SEC
 #define WAIT_NS (NS_PER_SEC / 4) /* for a block on the read's own columns */
 #define CLOSE_NS NS_PER_SEC
+#define REREAD_MAX 4096u /* bytes that a renewal fetches a second time */
 
 struct block {
     struct block *prev, *next; /* of the session, the last used first */
@@ -64,6 +66,7 @@ struct block {
     enum block_kind kind;
     bool is_sealed;  /* the file, when the block was asked for */
     bool is_dropped; /* it only waits for its request to end */
+    char renewal;    /* the byte that start_renewal() reads */
     struct block_lease {
         uint64_t version; /* 0: unknown */
         uint64_t until_ns;
@@ -88,7 +91,7 @@ static bool settle(struct block *block)
     if (request->rc != 0)
         block->eof = 0;
     else if (request->has_eof)
-        block->eof = request->eof;
+        block->eof = least(block->eof, request->eof);
     count_used(block, request->total - least(request->total, request->moved));
     free(request);
     block->request = NULL;
@@ -292,6 +295,25 @@ static bool check_leases(struct block *block, uint64_t columns,
     return true;
 }
 
+/* Renew the expired lease of a piece's only column, once for each read. */
+static void start_renewal(struct block *block, const struct run *piece,
+                          const struct capstan_request *request)
+{
+    uint64_t columns = columns_of(block->file, piece);
+    const struct block_lease *lease = &block->leases[__builtin_ctzll(columns)];
+    const struct capstan_run byte = {.offset = piece->offset,
+                                     .length = 1,
+                                     .count = 1,
+                                     .memory = &block->renewal};
+
+    if ((columns & (columns - 1)) != 0 || lease->version == 0 ||
+        request->began_ns < lease->until_ns ||
+        request->began_ns <= block->sent_ns || run_end(piece) > block->eof)
+        return;
+    block->sent_ns = request->session->left_ns;
+    cli_read_block(block->file, &byte, block, &block->request);
+}
+
 /* Copy the first bytes of `rest` from a block, and advance it. */
 static enum blocks_answer take(struct block *block, struct run *rest,
                                struct capstan_request *request)
@@ -302,6 +324,8 @@ static enum blocks_answer take(struct block *block, struct run *rest,
 
     piece.length = least(rest->length, covered(block, rest->offset, &at));
     columns = columns_of(block->file, &piece);
+    if (request->total > REREAD_MAX && !block->is_sealed && settle(block))
+        start_renewal(block, &piece, request);
     if (!settle(block)) {
         bool needs_others = columns_of(block->file, &block->run) != columns;
 

@@ -28,6 +28,8 @@
 
 #define SMALL_MAX (BLOCK_BYTES / 4) /* longer reads come fast enough alone */
 #define TINY_MAX 4096u
+#define BUFFER_MIN (32u << 10) /* streams of such reads seldom step back */
+#define LONG_BYTES (BLOCK_BYTES / GROWTH) /* that a long stream has read */
 #define STRIDE_MAX ((uint64_t)1 << 32)
 #define RECORDS_MIN 3u /* at one stride, behind a first one */
 #define STREAMS 4u
@@ -65,6 +67,13 @@ static bool has_records(const struct readahead *ahead)
 {
     return ahead->nrecords >= RECORDS_MIN && ahead->stride >= ahead->length &&
            ahead->stride <= STRIDE_MAX;
+}
+
+/* Its blocks end with the stripes, so each needs one target and one lease. */
+static bool is_long_stream(const struct readahead *ahead)
+{
+    return ahead->length > TINY_MAX && ahead->pattern_bytes >= LONG_BYTES &&
+           (!has_records(ahead) || ahead->stride == ahead->length);
 }
 
 static void note_record(struct readahead *ahead, const struct run *run)
@@ -147,7 +156,7 @@ static bool fetch_ahead(struct capstan_file *file, uint64_t offset)
 
     if (count < 2)
         return false;
-    if (!has_records(ahead)) {
+    if (!has_records(ahead) || is_long_stream(ahead)) {
         run.length = least(run.length, BLOCK_BYTES - offset % BLOCK_BYTES);
     } else if (ahead->stride == ahead->length) {
         run.length = count * ahead->length;
@@ -214,6 +223,10 @@ bool readahead_note(struct capstan_file *file, const struct run *runs,
     if (has_records(ahead))
         blocks_drop_behind(file, ahead->offset + ahead->length);
     note(ahead, runs);
+    /* The next block reuses that memory while the processor still caches it. */
+    if (is_long_stream(ahead) && ahead->length >= BUFFER_MIN &&
+        runs->offset >= BLOCK_BYTES)
+        blocks_drop_behind(file, runs->offset - runs->offset % BLOCK_BYTES);
     forgive(&session->blocks.unused[BLOCK_AHEAD], runs);
     forgive(&session->blocks.unused[BLOCK_AROUND], runs);
     cover(file, runs);
