@@ -58,7 +58,7 @@ static void op_getattr(fuse_req_t req, fuse_ino_t node,
         fs_reply_attr(req, rc, &stat, info == NULL);
         return;
     }
-    attr_set(&attr, &stat);
+    attr_set(&attr, &stat, pages_io_size(fs, ino));
     fs_count_blocks(req, &stat, &attr);
     fuse_reply_attr(req, &attr, PAGES_ATTR_SEC);
 }

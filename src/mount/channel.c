@@ -3,14 +3,12 @@
 
 #include "mount/direct_mmap.h"
 
-#include <fcntl.h>
 #include <stdio.h>
 #include <unistd.h>
 
 /* Read-ahead of absent files counts while it waits, though it takes no thread.
  * At this limit the kernel holds back that of all other files. */
 #define MAX_BACKGROUND 512u
-#define READ_AHEAD_KB 4096 /* four reads at once, on as many targets */
 #define MINOR_MAX_PAGES 28u /* Linux 4.20: requests may be larger than this: */
 #define OLD_REQUEST_PAGES 32u
 
@@ -52,21 +50,4 @@ void channel_want(void *ctx, struct fuse_conn_info *conn)
         fs->appends.request_max = OLD_REQUEST_PAGES * (size_t)getpagesize();
     if (!fs->is_mmap_direct)
         fs->has_pages = true;
-}
-
-/* INIT can only lower the kernel's 128 KiB, and undoes what was set before. */
-void channel_read_ahead(const struct fuse_fs *fs)
-{
-    static atomic_bool is_set;
-    char path[64];
-    int fd;
-
-    if (atomic_exchange(&is_set, true))
-        return;
-    snprintf(path, sizeof(path), "/sys/class/bdi/%s/read_ahead_kb", fs->device);
-    fd = open(path, O_WRONLY | O_CLOEXEC);
-    if (fd < 0)
-        return;
-    dprintf(fd, "%d", READ_AHEAD_KB);
-    close(fd);
 }

@@ -16,8 +16,4 @@ int channel_mount(struct fuse_session *fuse, const char *point);
 /** What the mount wants of the kernel: the operation `init`. */
 void channel_want(void *ctx, struct fuse_conn_info *conn);
 
-/** Before an opening for the page cache is answered: the kernel is to read
- *  further ahead. Only root may tell it so. */
-void channel_read_ahead(const struct fuse_fs *fs);
-
 #endif

@@ -9,16 +9,15 @@
  *
  * Possible failure modes are the library's; a read beyond the end is short.
  */
-#include "mount/channel.h"
 #include "mount/lock_ops.h"
 #include "mount/open.h"
 #include "mount/read.h"
 #include "mount/set_id.h"
 #include "posix/attr.h"
-#include "posix/read_queue.h"
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/number.h"
 
 #include <capstan/cache.h>
 #include <capstan/mount.h>
@@ -48,7 +47,7 @@ static int usable_file(struct open_file *open_file, struct capstan_file **file_o
 /* @param was_open  the kernel has taken the answer to its opening. */
 static void end_open(struct fuse_fs *fs, struct open_file *file, bool was_open)
 {
-    read_queue_close(file->queued);
+    reads_close(fs->reads, file);
     behind_close(fs->behind, file);
     pages_close(fs, file, was_open);
     opens_end(fs->opens, file);
@@ -77,8 +76,6 @@ static int keep(fuse_req_t req, struct capstan_file *file,
     }
     if (open_file->flags & CAPSTAN_OPEN_WRITE)
         behind_open(fs->behind, open_file);
-    if (fs->is_close_to_open || open_file->pages.is_sealed)
-        channel_read_ahead(fs);
 #if FUSE_VERSION >= FUSE_MAKE_VERSION(3, 11) /* saves a request */
     /* closing then has no locks to end, and nothing to bring to the device */
     info->noflush = fs->has_no_locks && ((fs->is_lazy && fs->behind == NULL) ||
@@ -242,15 +239,21 @@ static void op_create(fuse_req_t req, fuse_ino_t parent, const char *name,
 static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
                     struct fuse_file_info *info)
 {
+    const struct file_read read = {.file = opened(info),
+                                   .offset = (uint64_t)offset,
+                                   .size = least(size, WORKER_IO_MAX),
+                                   .is_for_pages = info->lock_owner == 0};
     int rc = fs_locks_check(opened(info));
 
+    if (rc == 0 && advice_declines(fs_of(req), &read))
+        rc = -ECANCELED;
     if (rc != 0) {
         fs_reply(req, rc);
         return;
     }
     behind_drain(fs_of(req)->behind, ino);
     pages_read(req, opened(info), info);
-    fs_read(req, opened(info), (uint64_t)offset, size);
+    fs_read(req, &read);
 }
 
 static int sync_file(fuse_req_t req, struct open_file *open_file)

@@ -221,7 +221,7 @@ void fs_entry_set(struct fuse_fs *fs, struct fuse_entry_param *entry_out,
         .ino = stat->ino,
         .attr_timeout = attr_time(fs, stat),
     };
-    attr_set(&entry_out->attr, stat);
+    attr_set(&entry_out->attr, stat, pages_io_size(fs, stat->ino));
 }
 
 /* How long the kernel may keep the entry of a directory or a symbolic link. */
@@ -274,7 +274,7 @@ void fs_reply_attr(fuse_req_t req, int rc, const struct capstan_stat *stat,
         fs_reply(req, rc);
         return;
     }
-    attr_set(&attr, stat);
+    attr_set(&attr, stat, pages_io_size(fs_of(req), stat->ino));
     if (is_for_stat || attr_time(fs_of(req), stat) > 0)
         fs_count_blocks(req, stat, &attr);
     fuse_reply_attr(req, &attr, attr_time(fs_of(req), stat));

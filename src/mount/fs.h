@@ -63,7 +63,6 @@ struct fuse_fs {
     bool is_close_to_open;
     uint32_t uid, gid; /* the daemon's */
     bool is_shared;     /* other users may use the mount */
-    const char *device; /* its number, as "0:52" */
     struct pages *pages;
     struct behind *behind; /* NULL unless is_close_to_open */
     struct recent recent;

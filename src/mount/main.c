@@ -189,7 +189,6 @@ static int serve(struct mount_options *given, struct fuse_fs *fs, int ready)
     if (channel_mount(fuse, given->point) != 0)
         goto end_session;
     point_device(given->point, given->device);
-    fs->device = given->device;
     fs->fuse = fuse;
     if (start_watch(given) != 0) {
         fail("mount", "no thread for signals");

@@ -290,6 +290,8 @@ int pages_open(fuse_req_t req, struct open_file *file,
                               .flags = info->flags,
                               .is_fresh = source == PAGES_FRESH};
     uint64_t order = attr_order_mark(&fs->attr_order);
+    /* The kernel may have kept a reader's st_blksize. */
+    bool is_stale = fs->cache_sec > 0 && is_writer(file) && !opening.is_fresh;
     struct pages_node *node;
     int rc = opens_file(file, &opening.handle);
 
@@ -316,6 +318,8 @@ int pages_open(fuse_req_t req, struct open_file *file,
         (opening.stat.is_partial ||
          !attr_order_admit(&fs->attr_order, fs->fuse, order, &opening.stat,
                            ATTR_FOR_OPEN)))
+        is_stale = true;
+    if (is_stale)
         fuse_lowlevel_notify_inval_inode(fs->fuse, file->ino, -1, 0);
     return 0;
 }
@@ -453,6 +457,21 @@ bool pages_take_stat(struct fuse_fs *fs, uint64_t ino,
     return is_good;
 }
 
+enum attr_io_size pages_io_size(struct fuse_fs *fs, uint64_t ino)
+{
+    const struct pages_node *node = lock_node(fs->pages, ino);
+    enum attr_io_size size = ATTR_IO_DAEMON;
+
+    if (node != NULL && node->writers > 0) {
+        if (node->writers - node->updaters == node->opens)
+            size = ATTR_IO_WRITES;
+    } else if (fs->is_close_to_open || (node != NULL && node->is_kept)) {
+        size = ATTR_IO_PAGES;
+    }
+    pthread_mutex_unlock(&fs->pages->lock);
+    return size;
+}
+
 void pages_spoil(struct fuse_fs *fs, uint64_t ino)
 {
     struct pages_node *node = lock_node(fs->pages, ino);
@@ -478,7 +497,8 @@ static void run_drop(const struct page_drop *job)
 
     fuse_lowlevel_notify_inval_inode(job->fs->fuse, job->ino,
                                      (off_t)job->offset, 0);
-    job->then(job->ctx);
+    if (job->then != NULL)
+        job->then(job->ctx);
     pthread_mutex_lock(&pages->lock);
     pages->drops--;
     pthread_cond_signal(&pages->dropped);
@@ -507,25 +527,39 @@ static bool begin_drop(struct fuse_fs *fs, uint64_t ino)
     return is_needed;
 }
 
+static bool start_drop(const struct page_drop *job)
+{
+    struct page_drop *copy = mem_calloc(1, sizeof(*copy));
+    pthread_t thread;
+
+    if (copy != NULL)
+        *copy = *job;
+    if (copy != NULL && pthread_create(&thread, NULL, drop_thread, copy) == 0) {
+        pthread_detach(thread);
+        return true;
+    }
+    free(copy);
+    return false;
+}
+
 void pages_drop_then(struct fuse_fs *fs, uint64_t ino, uint64_t offset,
                      void (*then)(void *ctx), void *ctx)
 {
     const struct page_drop job = {fs, ino, offset, then, ctx};
-    struct page_drop *copy;
-    pthread_t thread;
 
-    if (!begin_drop(fs, ino)) {
+    if (!begin_drop(fs, ino))
         then(ctx);
+    else if (!start_drop(&job))
+        run_drop(&job);
+}
+
+void pages_drop_later(struct fuse_fs *fs, uint64_t ino)
+{
+    struct page_drop job = {.fs = fs, .ino = ino};
+
+    if (!begin_drop(fs, ino) || start_drop(&job))
         return;
-    }
-    copy = mem_calloc(1, sizeof(*copy));
-    if (copy != NULL)
-        *copy = job;
-    if (copy != NULL && pthread_create(&thread, NULL, drop_thread, copy) == 0) {
-        pthread_detach(thread);
-        return;
-    }
-    free(copy);
+    job.offset = PAGES_NONE;
     run_drop(&job);
 }
 

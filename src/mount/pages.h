@@ -18,6 +18,7 @@
 #define CAPSTAN_MOUNT_PAGES_H
 
 #include "mount/fs.h"
+#include "posix/attr.h"
 
 #define PAGES_ATTR_SEC 1.0 /* for the kernel's own look at a sealed file */
 
@@ -85,6 +86,9 @@ void pages_close(struct fuse_fs *fs, struct open_file *file, bool was_open);
 bool pages_take_stat(struct fuse_fs *fs, uint64_t ino,
                      struct capstan_stat *stat_out);
 
+/** Return the st_blksize that suits a file's present openings. */
+enum attr_io_size pages_io_size(struct fuse_fs *fs, uint64_t ino);
+
 /** Mark the pages as possibly wrong, so that the next opening drops them. */
 void pages_spoil(struct fuse_fs *fs, uint64_t ino);
 
@@ -98,6 +102,9 @@ void pages_drop_then(struct fuse_fs *fs, uint64_t ino, uint64_t offset,
                      void (*then)(void *ctx), void *ctx);
 
 #define PAGES_NONE UINT64_MAX /* as that offset: drop only the attributes */
+
+/** Drop all pages of a file, if a thread can be started. Never waits. */
+void pages_drop_later(struct fuse_fs *fs, uint64_t ino);
 
 /**
  * Return the version that a file's pages have, for a lock to compare. It is unknown

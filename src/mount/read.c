@@ -29,6 +29,7 @@ struct reads {
     atomic_bool has_failed; /* to start the queue */
     pthread_mutex_t lock;   /* for that start, and for files' `queued` */
     struct read_queue *queue;
+    struct streams *streams;
 };
 
 struct mount_read {
@@ -138,41 +139,53 @@ static int read_here(struct reads *reads, struct open_file *file,
     return rc;
 }
 
-void fs_read(fuse_req_t req, struct open_file *file, uint64_t offset,
-             size_t size)
+void fs_read(fuse_req_t req, const struct file_read *read)
 {
     struct reads *reads = fs_of(req)->reads;
     size_t done = 0;
-    int rc;
+    int rc = streams_read(reads->streams, read, &done);
 
-    if (size > WORKER_IO_MAX)
-        size = WORKER_IO_MAX;
-    if (size <= SMALL_MAX && reads->under_way > 0 && !reads->has_failed &&
-        enqueue(req, file, offset, size))
-        return;
-    rc = read_here(reads, file, offset, size, &done);
+    if (rc == -EAGAIN) {
+        if (read->size <= SMALL_MAX && reads->under_way > 0 &&
+            !reads->has_failed &&
+            enqueue(req, read->file, read->offset, read->size))
+            return;
+        rc = read_here(reads, read->file, read->offset, read->size, &done);
+    }
     if (rc == 0)
         fuse_reply_buf(req, worker_self()->buffer, done);
     else if (rc != -ENODATA)
         fs_reply(req, rc);
-    else if (!enqueue(req, file, offset, size))
+    else if (!enqueue(req, read->file, read->offset, read->size))
         fs_reply(req, -EIO);
+}
+
+void reads_close(struct reads *reads, struct open_file *file)
+{
+    streams_close(reads->streams, file);
+    read_queue_close(file->queued);
 }
 
 struct reads *reads_create(const struct capstan_options *options)
 {
     struct reads *reads = mem_calloc(1, sizeof(*reads));
 
-    if (reads != NULL)
-        *reads = (struct reads){.options = options,
-                                .lock = PTHREAD_MUTEX_INITIALIZER};
+    if (reads == NULL)
+        return NULL;
+    *reads = (struct reads){.options = options,
+                            .lock = PTHREAD_MUTEX_INITIALIZER,
+                            .streams = streams_create(options)};
+    if (reads->streams == NULL)
+        reads_destroy(&reads);
     return reads;
 }
 
 void reads_destroy(struct reads **reads_p)
 {
-    if (*reads_p != NULL)
-        read_queue_stop(&(*reads_p)->queue);
+    if (*reads_p == NULL)
+        return;
+    read_queue_stop(&(*reads_p)->queue);
+    streams_destroy(&(*reads_p)->streams);
     free(*reads_p);
     *reads_p = NULL;
 }

@@ -2,20 +2,19 @@
 /*
  * Serves FUSE READ requests, directly or through a shared read queue.
  *
- * A worker serves a lone read, or a large one, over its own
+ * Sequential reads have a session for each file (streams.h). Of the others, a
+ * worker serves a lone read, or a large one, over its own
  * session. Small reads that come while another is under way go to the read
  * queue (read_queue.h), and so do reads of absent files, which may wait for long.
  *
  * Units    bytes.
- * Threads  fs_read() any worker; the rest the main thread.
+ * Threads  any worker; create and destroy the main thread.
  * Failure  an errno for the program.
  */
 #ifndef CAPSTAN_MOUNT_READ_H
 #define CAPSTAN_MOUNT_READ_H
 
-#include "mount/fs.h"
-
-struct open_file;
+#include "mount/streams.h"
 
 /**
  * Create the state for reads; the queue starts on first use.
@@ -27,8 +26,10 @@ struct reads *reads_create(const struct capstan_options *options);
 /** Stop the queue and free, after the thread pool has ended. NULL is allowed. */
 void reads_destroy(struct reads **reads_p);
 
-/** Read, and answer the request, now or later. */
-void fs_read(fuse_req_t req, struct open_file *file, uint64_t offset,
-             size_t size);
+/** Read at most WORKER_IO_MAX, and answer the request, now or later. */
+void fs_read(fuse_req_t req, const struct file_read *read);
+
+/** Free what the reads of a file have left. */
+void reads_close(struct reads *reads, struct open_file *file);
 
 #endif

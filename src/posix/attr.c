@@ -14,8 +14,6 @@
 
 #define SECTOR 512u     /* of st_blocks */
 #define BLOCK 4096u     /* of statvfs */
-#define IO_SIZE 1048576 /* st_blksize: what is best read and written at once   \
-                         */
 #define NAME_LEN_MAX 255
 
 static const struct {
@@ -58,8 +56,11 @@ unsigned attr_access(int flags)
     }
 }
 
-void attr_set(struct stat *attr_out, const struct capstan_stat *stat)
+void attr_set(struct stat *attr_out, const struct capstan_stat *stat,
+              enum attr_io_size io_size)
 {
+    bool has_bytes = stat->type == CAPSTAN_FILE && stat->size > 0;
+
     *attr_out = (struct stat){
         .st_ino = stat->ino,
         .st_mode = attr_type(stat->type) | (stat->mode & 07777),
@@ -68,7 +69,7 @@ void attr_set(struct stat *attr_out, const struct capstan_stat *stat)
         .st_gid = stat->gid,
         .st_rdev = stat->rdev,
         .st_size = (off_t)stat->size,
-        .st_blksize = IO_SIZE,
+        .st_blksize = has_bytes ? io_size : ATTR_IO_WRITES,
         .st_blocks = (blkcnt_t)((stat->size + SECTOR - 1) / SECTOR),
         .st_atim = clock_timespec(stat->atime_ns),
         .st_mtim = clock_timespec(stat->mtime_ns),

@@ -15,6 +15,13 @@
 #include <capstan/inode.h>
 #include <capstan/namespace.h>
 
+/*
+ * The preload library asks a mount for this extended attribute, which is never
+ * stored. Only a mount that caches neither writes nor sizes has it: "1" with
+ * --lazy, else "0".
+ */
+#define ATTR_XATTR_DIRECT "user.capstan.direct"
+
 /** S_IFREG, S_IFDIR, ... */
 mode_t attr_type(enum capstan_type type);
 
@@ -24,7 +31,20 @@ enum capstan_type attr_type_of(mode_t mode);
 /** CAPSTAN_OPEN_READ and CAPSTAN_OPEN_WRITE, from the flags of open(2). */
 unsigned attr_access(int flags);
 
-void attr_set(struct stat *attr_out, const struct capstan_stat *stat);
+/*
+ * Values of st_blksize. Python and others make their buffers that large, and fill
+ * them after each seek. So it is as small as the cost of one call allows.
+ */
+enum attr_io_size {
+    ATTR_IO_PAGES = 4 << 10,   /* reads come from the page cache */
+    ATTR_IO_LIBRARY = 8 << 10, /* they come from the process's own read-ahead */
+    ATTR_IO_DAEMON = 64 << 10, /* each read is a request to the mount */
+    ATTR_IO_WRITES = 1 << 20,  /* each write is a request to a server */
+};
+
+/** @param io_size  for a file that has bytes; an empty one is to be written. */
+void attr_set(struct stat *attr_out, const struct capstan_stat *stat,
+              enum attr_io_size io_size);
 
 /** Ask for the space that is left at an inode: the cluster's, or that of the
  *  tightest project that contains a directory. @return as capstan_statfs(). */

@@ -47,11 +47,16 @@ static bool is_number(int fd)
     return fd >= 0 && fd < PX_FDS_MAX;
 }
 
-bool px_has(int fd)
+static bool is_listed(int fd)
 {
     return is_number(fd) &&
            atomic_load_explicit(&table.fds[fd], memory_order_relaxed) != NULL &&
            !px_is_inside();
+}
+
+bool px_has(int fd)
+{
+    return is_listed(fd) && !px_is_over_mount();
 }
 
 /* After "/proc/": is it this process? */
@@ -97,9 +102,14 @@ int px_fd_named(const char *path, const char **rest_out)
 
 struct px_open *px_get(int fd)
 {
+    return px_has(fd) ? px_get_listed(fd) : NULL;
+}
+
+struct px_open *px_get_listed(int fd)
+{
     struct px_open *open;
 
-    if (!px_has(fd))
+    if (!is_listed(fd))
         return NULL;
     pthread_mutex_lock(&table.lock);
     open = atomic_load(&table.fds[fd]);
@@ -216,22 +226,22 @@ int px_fd_new(struct px_open *open, int flags)
 
 void px_fd_copied(int fd, int new_fd)
 {
-    struct px_open *open = px_get(fd);
+    struct px_open *open = px_get_listed(fd);
 
-    if (open == NULL && !px_has(new_fd))
+    if (open == NULL && !is_listed(new_fd))
         return;
     if (open != NULL && !is_number(new_fd)) {
         px_put(open);
         return;
     }
     set(new_fd, open);
-    if (open != NULL)
+    if (px_has(new_fd))
         px_stdio_follow(new_fd);
 }
 
 void px_fd_closed(int fd)
 {
-    if (px_has(fd))
+    if (is_listed(fd))
         set(fd, NULL);
 }
 
@@ -252,8 +262,7 @@ long px_close(int fd, struct px_open *open)
     pthread_mutex_unlock(&table.lock);
     rc = is_last ? close_file(open) : 0;
     set(fd, NULL);
-    px_real()->close(fd);
-    return rc;
+    return px_real()->close(fd) != 0 && rc == 0 ? -errno : rc;
 }
 
 void px_forget_files(void)
@@ -267,6 +276,7 @@ void px_forget_files(void)
             continue;
         open->file = NULL;
         open->queued = NULL;
+        open->route = PX_UNDECIDED;
         pthread_mutex_init(&open->offset_lock, NULL);
     }
 }
@@ -286,13 +296,33 @@ void px_close_files(void)
     if (px_is_borrowed())
         return;
     for (int fd = 0; fd <= table.top; fd++) {
-        struct px_open *open = px_get(fd);
+        struct px_open *open = px_get_listed(fd);
 
         if (open == NULL)
             continue;
         close_file(open);
         px_put(open);
     }
+}
+
+/* A file that the session has yet to open. @return NULL without memory. */
+static struct px_open *new_unopened(uint64_t ino, int flags)
+{
+    struct px_open *open = mem_calloc(1, sizeof(*open) + 1);
+
+    if (open == NULL)
+        return NULL;
+    open->users = 1;
+    pthread_mutex_init(&open->offset_lock, NULL);
+    open->ino = ino;
+    open->flags = flags & ~(O_CREAT | O_EXCL | O_TRUNC);
+    return open;
+}
+
+void px_fd_list(int fd, uint64_t ino, int flags)
+{
+    if (is_number(fd))
+        set(fd, new_unopened(ino, flags));
 }
 
 /* Put a descriptor into the table if its memory file is one of ours. */
@@ -313,13 +343,9 @@ static bool adopt(int fd)
     if (sscanf(name, "/memfd:" NAME_FORMAT "%n", &ino, &flags, &is_directory,
                &pass) != 3)
         return false;
-    open = mem_calloc(1, sizeof(*open) + 1);
+    open = new_unopened(ino, (int)flags);
     if (open == NULL)
         return false;
-    open->users = 1;
-    pthread_mutex_init(&open->offset_lock, NULL);
-    open->ino = ino;
-    open->flags = (int)flags & ~(O_CREAT | O_EXCL | O_TRUNC);
     open->is_directory = is_directory != 0;
     if (pass > 0)
         sscanf(name + pass, "%95[0-9a-f]", open->pass);
@@ -331,7 +357,8 @@ bool px_fd_adopt(int fd, char name_out[32])
 {
     struct stat attr;
 
-    if (!is_number(fd) || px_is_inside() || px_real()->fstat(fd, &attr) != 0 ||
+    if (!is_number(fd) || px_is_inside() || px_is_over_mount() ||
+        px_real()->fstat(fd, &attr) != 0 ||
         !S_ISREG(attr.st_mode) || attr.st_nlink != 0 || attr.st_size != 0)
         return false;
     snprintf(name_out, 32, "/dev/fd/%d", fd);
@@ -340,18 +367,20 @@ bool px_fd_adopt(int fd, char name_out[32])
 
 /* Descriptors that are copies of one another share an offset, in the kernel,
  * but not a px_open; nothing is lost by that. */
-void px_fds_init(void)
+bool px_fds_init(void)
 {
     DIR *dir = px_real()->opendir("/proc/self/fd");
     struct dirent *entry;
+    bool has_any = false;
 
     table.pid = getpid();
     while (dir != NULL && (entry = px_real()->readdir(dir)) != NULL) {
         int fd = atoi(entry->d_name);
 
         if (entry->d_name[0] != '.' && is_number(fd))
-            adopt(fd);
+            has_any |= adopt(fd);
     }
     if (dir != NULL)
         px_real()->closedir(dir);
+    return has_any;
 }

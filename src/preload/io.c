@@ -33,7 +33,7 @@
 /* As with capstan mount --lazy. */
 static bool is_lazy(void)
 {
-    return env_switch(ENV_LAZY, false);
+    return env_switch(ENV_LAZY, false) || px_mount_is_lazy();
 }
 
 static unsigned open_flags(int flags)
@@ -159,11 +159,11 @@ static int open_again(struct capstan_session *session, struct px_open *open)
 {
     const struct capstan_cred cred = {
         .uid = geteuid(), .gid = getegid(), .is_checked = true};
+    unsigned flags = open_flags(open->flags & O_ACCMODE);
     int rc;
 
     capstan_session_set_cred(session, &cred);
-    rc = capstan_inode_open(session, open->ino, attr_access(open->flags),
-                            &open->file, NULL);
+    rc = capstan_inode_open(session, open->ino, flags, &open->file, NULL);
     capstan_session_set_cred(session, NULL);
     if (rc == 0)
         share(open);
@@ -409,8 +409,30 @@ long px_readv(int fd, struct px_open *open, const struct iovec *iov, int count)
     return transfer(fd, open, iov, count, 0, false);
 }
 
+/* Move the offset first, and in one step: the kernel may write there too. */
+static long write_beside_mount(int fd, struct px_open *open,
+                               const struct iovec *iov, int count)
+{
+    long rc = check_pieces(iov, count);
+    off_t len = 0, end;
+
+    if (rc != 0)
+        return rc;
+    for (int i = 0; i < count; i++)
+        len += (off_t)iov[i].iov_len;
+    end = px_real()->lseek(fd, len, SEEK_CUR);
+    if (end < 0)
+        return -errno;
+    rc = transfer(-1, open, iov, count, end - len, true);
+    if (rc < len)
+        px_real()->lseek(fd, (rc > 0 ? rc : 0) - len, SEEK_CUR);
+    return rc;
+}
+
 long px_writev(int fd, struct px_open *open, const struct iovec *iov, int count)
 {
+    if (px_is_over_mount())
+        return write_beside_mount(fd, open, iov, count);
     return transfer(fd, open, iov, count, 0, true);
 }
 
@@ -606,7 +628,7 @@ void *px_mmap(struct px_open *open, void *address, size_t len, int protection,
     long rc = 0;
 
     if ((flags & MAP_TYPE) != MAP_PRIVATE)
-        rc = -ENODEV;
+        rc = px_needs_mount("shared mappings", -ENODEV);
     else if ((open->flags & O_ACCMODE) == O_WRONLY)
         rc = -EACCES;
     else if (len == 0 || offset < 0 || offset % sysconf(_SC_PAGESIZE) != 0)

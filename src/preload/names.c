@@ -50,7 +50,7 @@ static long tell_stat(struct capstan_session *session, long rc,
                       const struct capstan_stat *stat, struct stat *attr_out)
 {
     if (rc == 0) {
-        attr_set(attr_out, stat);
+        attr_set(attr_out, stat, ATTR_IO_LIBRARY);
         attr_out->st_dev = DEVICE;
         attr_out->st_blocks = (blkcnt_t)capstan_stat_blocks(session, stat);
     }
@@ -83,6 +83,10 @@ long px_fstat(struct px_open *open, struct stat *attr_out)
     rc = capstan_inode_stat(session, open->ino, &stat);
     rc = tell_stat(session, rc, &stat, attr_out);
     px_leave();
+    if (rc == 0 && (open->flags & O_ACCMODE) == O_WRONLY)
+        attr_out->st_blksize = ATTR_IO_WRITES;
+    else if (rc == 0 && (open->flags & O_ACCMODE) == O_RDWR && stat.size > 0)
+        attr_out->st_blksize = ATTR_IO_DAEMON;
     return rc;
 }
 

@@ -32,7 +32,7 @@
 
 static struct {
     char prefix[256]; /* absolute, without a slash at the end */
-    size_t len;
+    size_t len;       /* 0: all paths are the kernel's */
     char true_name[PATH_MAX]; /* the same without symbolic links */
     bool hides;               /* the kernel has something there */
 } path_state;
@@ -375,7 +375,7 @@ static void find_true_name(void)
         path_state.true_name[0] = '\0';
 }
 
-void px_path_init(void)
+void px_path_init(bool is_heir)
 {
     const char *prefix = env_text(ENV_PREFIX);
 
@@ -390,5 +390,6 @@ void px_path_init(void)
     px_tidy(path_state.prefix);
     find_true_name();
     path_state.hides = px_real()->access(path_state.prefix, F_OK) == 0;
-    path_state.len = strlen(path_state.prefix);
+    if (is_heir || !path_state.hides || !px_mount_find(path_state.true_name))
+        path_state.len = strlen(path_state.prefix);
 }

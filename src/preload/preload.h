@@ -14,6 +14,8 @@
  * what it has inherited; and a call that is not wrapped gets EBADF, for the
  * memory file is open for neither reading nor writing.
  *
+ * Where the prefix is also a mount, no path or descriptor is ours: mounted.c.
+ *
  * Threads  any. The session is one, used under one lock; concurrent reads go
  *          past it (queue.c). A signal handler that
  *          comes while its own thread is in here is refused (-EDEADLK).
@@ -43,6 +45,9 @@
 #define PX_FDS_MAX 65536    /* descriptors that can be ours */
 #define PX_IO_MAX (1 << 30) /* bytes of one read or write; more is short */
 
+/* Over a mount: the way that the reads and writes of an open file take. */
+enum px_route { PX_UNDECIDED, PX_BY_MOUNT, PX_BY_SESSION };
+
 struct px_open {
     unsigned users; /* descriptors, and calls at work; by the table's lock */
     uint64_t ino;
@@ -53,6 +58,8 @@ struct px_open {
     _Atomic(struct capstan_opened *) opened; /* until the read queue takes it */
     _Atomic(struct queued_file *) queued; /* in the read queue; or NULL */
     pthread_mutex_t offset_lock; /* held by a call that moves the offset */
+    _Atomic(enum px_route) route;
+    atomic_uint small_calls;     /* while the route is undecided */
     char pass[CAPSTAN_PASS_MAX]; /* for servers, after exec */
     char name[]; /* of a directory, when it was opened; "" after exec */
 };
@@ -87,6 +94,9 @@ void px_forget_files(void);
 /** Set errno for a negative code. @return -1 then, else rc; errno is untouched.
  */
 long px_result(long rc, int saved_errno);
+
+/** Say once that a call needs a mount. @return rc. */
+long px_needs_mount(const char *what, long rc);
 
 /** Tell a new session what we have been given. The session's lock is held. */
 void px_show_passes(struct capstan_session *session);
@@ -138,7 +148,8 @@ struct px_way {
     char text[PX_PATH_MAX]; /* when it is not the program's own */
 };
 
-void px_path_init(void);
+/** @param is_heir  the process has inherited files or a directory of ours. */
+void px_path_init(bool is_heir);
 
 /** "/capstan", or what CAPSTAN_PREFIX says. */
 const char *px_prefix(void);
@@ -201,13 +212,19 @@ long px_true_name(uint64_t ino, char *name);
 
 /* --- fds.c -------------------------------------------------------- */
 
-/** Find out which descriptors were inherited over exec. */
-void px_fds_init(void);
+/** Find out which descriptors were inherited over exec. True if any were. */
+bool px_fds_init(void);
 
 /** The open file of a descriptor, with the caller as a user until px_put().
  *  NULL: not ours. */
 struct px_open *px_get(int fd);
 void px_put(struct px_open *open);
+
+/** As px_get(), also for the files that are listed over a mount. */
+struct px_open *px_get_listed(int fd);
+
+/** List a descriptor of the mount, if the table has room. */
+void px_fd_list(int fd, uint64_t ino, int flags);
 
 /** Is it ours? Cheap. */
 bool px_has(int fd);
@@ -237,6 +254,29 @@ void px_fds_closed(unsigned first, unsigned last);
 /** Is this a child that shares the memory of its parent (vfork)? Its table is
  *  the parent's, and is left alone. */
 bool px_is_borrowed(void);
+
+/* --- mounted.c ---------------------------------------------------- */
+
+/** Find out whether the prefix, by its true name, is a mount of our cluster. */
+bool px_mount_find(const char *prefix);
+bool px_is_over_mount(void);
+bool px_mount_is_lazy(void);
+
+/** The kernel has opened a file for the program. */
+void px_mount_opened(int fd, int flags);
+
+/** As px_get(), also for a file whose read or write is to go past the mount. */
+struct px_open *px_get_for_io(int fd, size_t len);
+
+/** Leave a file to the mount for good. Does nothing for any other descriptor. */
+void px_mount_hand_over(int fd);
+
+/** Sync what was written past the mount. */
+long px_mount_sync(int fd);
+
+/** Set st_blksize for a file that will be read past the mount. @return 0. */
+struct stat;
+long px_mount_fstat(int fd, struct stat *attr);
 
 /* --- hidden.c ----------------------------------------------------- */
 

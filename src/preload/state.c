@@ -202,6 +202,19 @@ long px_result(long rc, int saved_errno)
     return rc < 0 ? -1 : rc;
 }
 
+long px_needs_mount(const char *what, long rc)
+{
+    static atomic_bool has_told;
+
+    if (!atomic_exchange(&has_told, true)) {
+        is_inside = true; /* see px_set_stderr_closed() */
+        log_warn("%s need a mount below the preload library: run `capstan mount %s` "
+                 "first", what, px_prefix());
+        is_inside = false;
+    }
+    return rc;
+}
+
 uint32_t px_mode(mode_t mode)
 {
     return (mode & 07777) | CAPSTAN_MODE_UMASK(state.mask);
@@ -246,9 +259,8 @@ static void __attribute__((constructor)) start(void)
     mask = px_real()->umask(0);
     px_real()->umask(mask);
     px_set_umask(mask);
-    px_path_init();
     px_cwd_init();
-    px_fds_init();
+    px_path_init(px_fds_init() || px_cwd() != 0);
     px_stdio_init();
     pthread_atfork(before_fork, in_parent, in_child);
 }

@@ -11,6 +11,7 @@
  */
 #include "preload/preload.h"
 
+#include "posix/attr.h"
 #include "preload/real.h"
 
 #include <errno.h>
@@ -97,7 +98,8 @@ static FILE *stream_on(int fd, const char *mode)
         free(cookie);
         return NULL;
     }
-    setvbuf(cookie->stream, cookie->buffer, _IOFBF, BUFFER);
+    setvbuf(cookie->stream, cookie->buffer, _IOFBF,
+            *mode == 'r' && strchr(mode, '+') == NULL ? ATTR_IO_LIBRARY : BUFFER);
     remember(cookie);
     return cookie->stream;
 }
@@ -130,6 +132,8 @@ static int flags_of(const char *mode)
 
 PX_EXPORT FILE *fdopen(int fd, const char *mode)
 {
+    if (px_is_over_mount())
+        px_fd_closed(fd); /* fclose() will not tell us */
     if (!px_has(fd))
         return px_real()->fdopen(fd, mode);
     if (flags_of(mode) >= 0)
@@ -196,7 +200,7 @@ PX_EXPORT FILE *fopen(const char *path, const char *mode)
         rc = way.is_ours ? open_ours(&way, mode) : stream != NULL ? 0 : -errno;
     } while (px_leads_on(&way, &rc));
     if (stream != NULL && strcmp(path, "/proc/self/mountinfo") == 0 &&
-        strcmp(program_invocation_short_name, "df") == 0)
+        strcmp(program_invocation_short_name, "df") == 0 && !px_is_over_mount())
         stream = mounts_for_df(stream);
     if (px_result(rc, saved_errno) < 0 || !way.is_ours)
         return stream;

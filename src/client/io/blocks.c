@@ -329,6 +329,9 @@ static enum blocks_answer take(struct block *block, struct run *rest,
     if (!settle(block)) {
         bool needs_others = columns_of(block->file, &block->run) != columns;
 
+        if (session->will_ask !=
+            NULL) /* the block's request is this read's now */
+            session->will_ask();
         request->wait_ns =
             block->sent_ns + (needs_others ? PROTO_LEASE_NS : WAIT_NS);
         return session->left_ns < request->wait_ns ? BLOCKS_WAIT

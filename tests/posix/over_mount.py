@@ -1,0 +1,112 @@
+# SPDX-License-Identifier: BSD-3-Clause
+"""For test_over_mount.sh: over_mount.py WAY PREFIX OTHER_MOUNT."""
+from __future__ import annotations
+
+import ctypes
+import fcntl
+import mmap
+import os
+import random
+import shutil
+import subprocess
+import sys
+
+MIB = 1 << 20
+DATA = random.Random(1).randbytes(2 * MIB)
+unwrapped = ctypes.CDLL("libc.so.6")  # as direct system calls, these pass the library by
+way, prefix, other = sys.argv[1:]
+
+
+def written(name: str) -> int:
+    fd = os.open(name, os.O_RDWR | os.O_CREAT)
+    assert os.write(fd, DATA) == len(DATA)
+    return fd
+
+
+def contents(name: str) -> bytes:
+    with open(f"{other}/{way}/{name}", "rb") as file:
+        return file.read()
+
+
+def test_busy_files_go_past_the_mount() -> None:
+    """The kernel tells inotify of each read and write that it serves."""
+    fd, watch = written("busy"), unwrapped.inotify_init1(os.O_NONBLOCK)
+    assert unwrapped.inotify_add_watch(watch, b"busy", 3) >= 0  # IN_ACCESS | IN_MODIFY
+    assert os.write(fd, b"end") == 3 and os.pread(fd, 9, len(DATA)) == b"end"
+    has_events = unwrapped.read(watch, ctypes.create_string_buffer(999), 999) > 0
+    assert has_events == (way in ("local", "close-to-open"))
+    assert os.lseek(fd, 0, os.SEEK_END) == os.fstat(fd).st_size == len(DATA) + 3
+    os.unlink("busy")
+    os.fsync(fd)
+    assert os.pread(fd, len(DATA), 0) == DATA
+    os.close(fd)
+
+
+def test_mappings_agree_with_reads_and_writes() -> None:
+    fd, call = written("mapped"), ctypes.CDLL(None).mmap  # Python's mmap would ask for the size
+    call.restype = ctypes.POINTER(ctypes.c_char)
+    memory = call(None, ctypes.c_size_t(len(DATA)), mmap.PROT_READ | mmap.PROT_WRITE,
+                  mmap.MAP_SHARED, fd, ctypes.c_long(0))
+    assert memory[:len(DATA)] == DATA
+    for byte, own in (b"a", fd), (b"b", os.open("mapped", os.O_RDWR)):
+        os.pwrite(own, byte * MIB, 0)
+        assert memory[:MIB] == byte * MIB
+        memory[MIB] = byte
+        assert os.pread(own, MIB, MIB)[:1] == byte
+
+
+def test_locks_hold_on_another_mount() -> None:
+    def is_free(call: str) -> bool:
+        code = f"from fcntl import *; {call}(open('{other}/{way}/locked', 'r+'), LOCK_EX | LOCK_NB)"
+        said = subprocess.run([sys.executable, "-Sc", code], capture_output=True, text=True)
+        assert said.returncode == 0 or "BlockingIOError" in said.stderr, said
+        return said.returncode == 0
+
+    fd = written("locked")
+    for call in fcntl.flock, fcntl.lockf:
+        call(fd, fcntl.LOCK_EX)
+        assert not is_free(call.__name__)
+        call(fd, fcntl.LOCK_UN)
+        assert is_free(call.__name__)
+
+
+def test_direct_calls_find_the_same_files() -> None:
+    fd = written("temporary")
+    assert unwrapped.write(fd, b"a", 1) == os.write(fd, b"b") == 1
+    assert unwrapped.rename(b"temporary", b"final") == 0
+    os.lseek(fd, 0, os.SEEK_SET)
+    assert unwrapped.fcntl(fd, fcntl.F_SETFL, os.O_APPEND) == 0 and os.write(fd, b"c") == 1
+    assert unwrapped.close(fd) == 0
+    assert unwrapped.open(b"successor", os.O_RDWR | os.O_CREAT, 0o600) == fd
+    os.write(fd, bytes(MIB))
+    os.close(fd)
+    assert contents("final") == DATA + b"abc" and contents("successor") == bytes(MIB)
+
+
+def test_processes_share_an_offset() -> None:
+    fd = written("log")
+    child = os.fork()
+    for _ in range(300):
+        os.write(fd, b"p") if child else unwrapped.write(fd, b"c", 1)
+    if child == 0:
+        os._exit(os.write(fd, b"c" * MIB) != MIB)
+    assert os.waitpid(child, 0)[1] == 0
+    os.close(fd)
+    assert bytes(sorted(contents("log")[len(DATA):])) == b"c" * (300 + MIB) + b"p" * 300
+
+
+def test_programs_and_copies() -> None:
+    source, target = written("source"), os.open("copy", os.O_WRONLY | os.O_CREAT)
+    assert os.sendfile(target, source, MIB, 4096) == 4096
+    os.close(target)
+    assert contents("copy") == DATA[MIB:MIB + 4096]
+    if not os.statvfs(".").f_flag & os.ST_NOEXEC:
+        shutil.copy("/bin/echo", "echo")
+        assert subprocess.check_output(["./echo", "hello"]) == b"hello\n"
+
+
+os.mkdir(f"{prefix}/{way}")
+os.chdir(f"{prefix}/{way}")
+for name, test in list(globals().items()):
+    if name.startswith("test_"):
+        test()
