@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 """The table of the scripts below, whose heads name the variables.
 
-    filesystems.py everyday|hdf5_jobs|kernels|io500 FILE
+    filesystems.py everyday|hdf5_jobs|kernels|training_jobs|bytes|io500|mlperf FILE
 
 FILE has lines of JOB FIGURE SYSTEM. Of several figures the median counts, and of a system
 that has several engines, as in SYSTEM@ENGINE, the lowest median. The first system is
@@ -15,6 +15,7 @@ import sys
 from table import print_table
 
 PEERS = ("moosefs", "cephfs", "gluster")
+TITLES = {"io500": "phase", "mlperf": "MiB/s, or %", "bytes": "bytes over used"}  # no times
 Figures = dict[str, dict[str, float]]  # by job and system
 
 
@@ -50,12 +51,12 @@ def is_near_local(figures: Figures, system: str) -> bool:
 
 
 def main(benchmark: str, path: str) -> bool:
-    figures, are_rates = load(path), benchmark == "io500"
+    figures, are_rates = load(path), benchmark in ("io500", "mlperf")
     systems = list(dict.fromkeys(system for row in figures.values() for system in row))
     ratios = multiples(figures, systems, are_rates)
     columns = {**{name: {job: row[name] for job, row in figures.items() if name in row}
                   for name in systems}, **({"multiple": ratios} if ratios else {})}
-    print_table(["phase" if are_rates else "seconds", *columns],
+    print_table([TITLES.get(benchmark, "seconds"), *columns],
                 [[job, *(f"{column[job]:.3f}" if job in column else "-"
                          for column in columns.values())] for job in figures])
     if os.environ.get("JSON"):
@@ -63,7 +64,7 @@ def main(benchmark: str, path: str) -> bool:
             json.dump({"benchmark": benchmark, "mbit": int(os.environ.get("MBIT") or 0) or None,
                        "mount": os.environ.get("MOUNT", ""),
                        "rates" if are_rates else "seconds": figures}, file, indent=1)
-    if are_rates or not ratios:
+    if benchmark in TITLES or not ratios:
         return True
     if benchmark in ("hdf5_jobs", "kernels") and "local" in systems[1:]:
         is_near = is_near_local(figures, systems[0])

@@ -8,6 +8,7 @@
 #   system_up SYSTEM     a peer; capstan; close-to-open; local; or the path of another built
 #                        checkout, for its Capstan. Exits with 2 if it does not start
 #   system_down
+#   serve_from_disk DIR  later systems keep their data in $disk, a new directory there
 #   on HOST COMMAND...
 #
 # Options (lib/options.sh), or the variables of the same names in capitals:
@@ -22,9 +23,9 @@ hosts=${tree:?}/tests/lib/hosts build=${build:-$tree/build}
 [ "$(id -u)" = 0 ] || { echo "${0##*/}: test hosts need root" >&2; exit 2; }
 work=$(mktemp -d)
 mount -t tmpfs -o size=12G,mode=755 tmpfs "$work"
-data=$work/data mnt=$work/mnt
+data=$work/data mnt=$work/mnt disk=
 export HOME=$work HOSTS_STATE=$work/fs$$
-trap '"$hosts" down 2>/dev/null; umount -l "$work"; rmdir "$work"' EXIT
+trap '"$hosts" down 2>/dev/null; umount -l "$work"; rmdir "$work"; rm -rf --one-file-system "$disk"' EXIT
 trap 'exit 1' HUP INT TERM
 if [ -n "${WARM:-}" ]; then
     coproc warm { exec /usr/bin/python3 "${BASH_SOURCE[0]%/*}/warm_memory.py" "$WARM"; }
@@ -35,6 +36,11 @@ on() { "$hosts" run "$@"; }
 address() { awk -v name="$1" '$2 == name { print $1 }' "$HOSTS_STATE/hosts"; }
 until_ok() { for _ in $(seq 60); do "$@" && return; sleep 1; done; return 1; }
 has() { for program in "$@"; do command -v "$program" >/dev/null || return 1; done; }
+
+serve_from_disk() {
+    disk=$(mktemp -d -p "$(realpath "$1")")
+    data=$disk/data
+}
 
 installed_peers() {
     if has mfsmaster mfschunkserver mfsmount; then echo moosefs; fi
