@@ -20,7 +20,7 @@ export PATH="$conda_prefix/bin:${capstan%/*}:$PATH"
 export PRTE_MCA_rmaps_default_mapping_policy=:oversubscribe
 export workload="workload=unet3d_a100 ++workload.dataset.num_files_train=28
     ++workload.dataset.record_length_bytes=1048576 ++workload.dataset.record_length_bytes_stdev=0
-    ++workload.model.model_size=1000 ++workload.checkpoint.checkpoint_after_epoch=2
+    ++workload.model.model_size_bytes=1000 ++workload.checkpoint.checkpoint_after_epoch=2
     ++workload.reader.read_threads=1 ++workload.train.epochs=2
     ++workload.train.computation_time=0.01 ++workload.output.folder=results"
 quiet "DLIO" sh -e lines.sh
