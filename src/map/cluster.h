@@ -36,7 +36,7 @@
  *             service: "24001"     # port or name, one an endpoint
  *             directory: /nvme0/capstan
  *             device: /dev/nvme0n1 # optional: mounted there by the server
- *             buffered: false      # optional: past the page cache
+ *             buffered: false      # optional: all past the page cache, or none
  *         copies:                  # optional: of other servers' targets
  *           - id: 2
  *             service: "24002"
@@ -87,6 +87,7 @@ struct cluster_target {
     char *directory;
     char *device;     /* NULL: none to be mounted on the directory */
     bool is_buffered; /* through the page cache, not O_DIRECT: the default */
+    bool caches_all;  /* `buffered: true`: cold reads go through it too */
     const struct cluster_server *server; /* set when loaded */
     enum slice_state slice_state;
     unsigned host; /* of a slice target; those of one host fail together */
@@ -96,6 +97,8 @@ struct cluster_server {
     char *name;
     char *node;
     char *rdma;         /* where it listens too, by rdma_provider; or NULL */
+    char *cards;        /* more addresses beside `rdma`, or else beside `node`, with
+                           commas between; NULL: none. A comment has them. */
     char *metrics_node; /* where to tell metrics, loopback by default */
     char *metrics_port; /* NULL: nowhere */
     struct cluster_target *targets;
@@ -319,6 +322,7 @@ struct cluster_edit {
     unsigned skips;        /* without `service`: ports to leave out */
     uint32_t fill_mib_s;   /* while it replaces another; 0: no limit */
     const char *node, *rdma;
+    const char *cards;         /* NULL: they stay while those two do */
     const char *rdma_provider; /* with a new server; NULL: it stays */
     struct members_range range;
     uint64_t version;
@@ -354,6 +358,7 @@ struct cluster_editor {
     struct raw_cluster *raw;
     uint64_t version; /* the next one */
     unsigned removed; /* numbers of copies that these edits remove: bits */
+    const char *buffered; /* of the copy that they have removed last, or NULL */
 };
 
 /** @param cluster  borrowed until the end; NULL: a first map, of version 0. */

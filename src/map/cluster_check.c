@@ -173,6 +173,7 @@ static int check_target(const struct cluster_source *source,
     if (rc == 0 && raw->buffered != NULL)
         rc = cluster_truth(source, target_path(path, place, "buffered"),
                            raw->buffered, &target->is_buffered);
+    target->caches_all = raw->buffered != NULL && target->is_buffered;
     if (rc != 0 || raw->plan_memory == NULL)
         return rc;
     target_path(path, place, "plan_memory"); /* without effect */

@@ -197,6 +197,9 @@ int editor_remove_copy(struct cluster_editor *editor,
              ? cluster_list_add(&server->discards, &server->discards_count,
                                 entry.directory)
              : 0;
+    editor->buffered = entry.buffered == NULL     ? NULL
+                       : entry.buffered[0] == 't' ? "true"
+                                                  : "false";
     free_entry(&entry);
     forget_replaced(editor, edit);
     editor->removed |= 1u << edit->copy;
@@ -320,11 +323,30 @@ void editor_choose_service(const struct cluster_editor *editor,
     snprintf(service, 64, "%u", port);
 }
 
+/* Return `buffered` for a new copy: that of the one whose place it takes, else
+ * that of the target. @return NULL: the default. */
+static const char *inherit_buffered(const struct cluster_editor *editor,
+                                    const struct cluster_edit *edit,
+                                    const struct spot *spots, unsigned n)
+{
+    for (unsigned i = 0; i < n; i++) {
+        const struct raw_target *entry = entry_at(&spots[i]);
+
+        if (entry->copy != NULL &&
+            strtoul(entry->copy, NULL, 10) == edit->replaces)
+            return entry->buffered;
+    }
+    if (editor->removed != 0)
+        return editor->buffered;
+    return n > 0 ? entry_at(&spots[0])->buffered : NULL;
+}
+
 int editor_add_copy(struct cluster_editor *editor,
                     const struct cluster_edit *edit)
 {
     struct spot spots[COPIES_MAX + 1];
     unsigned n = find_all(editor, edit->target, spots);
+    const char *buffered = inherit_buffered(editor, edit, spots, n);
     char directory[ENTRY_TEXT_MAX], service[64];
     struct raw_target entry = {0};
     struct raw_server *server;
@@ -357,6 +379,8 @@ int editor_add_copy(struct cluster_editor *editor,
         rc = set_text(&entry.discards, "true");
     if (rc == 0 && edit->replaces != COPY_NONE && edit->fill_mib_s != 0)
         rc = set_number(&entry.fill_mib_s, edit->fill_mib_s);
+    if (rc == 0 && buffered != NULL)
+        rc = set_text(&entry.buffered, buffered);
     if (rc == 0)
         rc = set_text(&entry.service,
                       edit->service != NULL ? edit->service : service);

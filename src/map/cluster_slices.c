@@ -177,6 +177,7 @@ static int take_slice_target(const struct cluster_source *source,
 {
     struct cluster_target *target =
         &cluster->slice_targets[cluster->nslice_targets];
+    const struct cluster_target *first;
     const char *wrong = NULL;
 
     *target =
@@ -199,6 +200,11 @@ static int take_slice_target(const struct cluster_source *source,
     if (wrong != NULL)
         return cluster_refuse(source, "", "slice target %u of server %.64s: %s",
                               raw->id, raw->server, wrong);
+    first = cluster_entry(target->server, 0);
+    if (first != NULL) { /* the comment has no `buffered` of its own */
+        target->is_buffered = first->is_buffered;
+        target->caches_all = first->caches_all;
+    }
     raw->service = raw->directory = NULL;
     cluster->nslice_targets++;
     return give_to_server(cluster, target);

@@ -117,3 +117,13 @@ uint64_t srv_default_memory(void)
                            (uint64_t)sysconf(_SC_PAGESIZE)) /
            4;
 }
+
+/* Secondaries answer no reads, and a dataset is either coded or not. */
+uint64_t srv_page_cache_share(const struct cluster_target *target)
+{
+    unsigned sharers = target->slice_state != SLICE_NONE
+                           ? target->server->nslice_targets
+                           : target->server->targets_count;
+
+    return 4 * srv_default_memory() / (sharers > 0 ? sharers : 1);
+}

@@ -44,4 +44,7 @@ void srv_limits_derive(struct srv_limits *limits, uint64_t memory,
 /** A quarter of the machine's memory, or of the limit of our control group. */
 uint64_t srv_default_memory(void);
 
+/** Estimate how much of a target's data its server's page cache can hold. */
+uint64_t srv_page_cache_share(const struct cluster_target *target);
+
 #endif

@@ -165,6 +165,7 @@ static int open_objects(struct srv_target *target,
         .queue_depth = limits->queue_depth,
         .open_max = limits->open_objects,
         .is_direct = !self->is_buffered,
+        .cache_bytes = self->caches_all ? 0 : srv_page_cache_share(self),
         .disk = target->config.disk,
     };
     size_t rma_max = net_caps(target->net)->rma_max & ~(size_t)4095;

@@ -84,6 +84,9 @@ struct obj_io {
     uint64_t offset;
     size_t length;
     void *memory; /* READ, WRITE: best inside the registered pool */
+    /* READ, of a driver: NULL, or room for all blocks that the extent touches.
+     * `memory` may lie at its place in there. Lets a miss go past the cache. */
+    void *blocks;
     uint64_t spare; /* ALLOCATE */
     uint64_t mtime_ns; /* WRITE, TRUNCATE, ALLOCATE: the object's time of
                           modification afterwards; 0: now */
@@ -171,6 +174,9 @@ struct obj_config {
     unsigned queue_depth;  /* operations at the device at once */
     unsigned open_max;     /* obj_files: kept open while unused; 0: 4096 */
     bool is_direct; /* obj_files: past the page cache, what is aligned */
+    /* obj_files: what the page cache can hold of this store (files/cold.h);
+     * 0: cold reads go through it too */
+    uint64_t cache_bytes;
     void *pool;            /* obj_files: memory to register, or NULL */
     size_t pool_size;
     /* obj_files: this way to the device alone; NULL: io_uring, or threads where

@@ -61,7 +61,7 @@ DEPS_TESTS=(
     # instructions of operations
     valgrind strace
     # devices of files, formatted
-    e2fsprogs mount
+    e2fsprogs xfsprogs mount
     # files for pandas
     python3-fsspec python3-pandas
     # the wheel

@@ -1,7 +1,12 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "tests/store/sums_kit.h"
 
+#include "store/files/file_table.h"
 #include "store/packs/packs.h"
+
+#include <fcntl.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 struct obj_fixture obj_fixture;
 struct sums_kit kit = {.boot = 1, .machine = 77};
@@ -118,6 +123,41 @@ int64_t raw(enum obj_verb verb, uint8_t part, uint64_t offset, void *memory,
     while (io.ino != 0)
         obj_poll(kit.below);
     return io.result;
+}
+
+static int open_object(uint64_t ino)
+{
+    char path[512];
+
+    snprintf(path, sizeof(path), "%s/objects/%02x/%016llx", kit.directory,
+             file_shard(ino), (unsigned long long)ino);
+    return open(path, O_RDONLY);
+}
+
+void evict(uint64_t ino)
+{
+    int fd = open_object(ino);
+
+    if (fd < 0)
+        return;
+    posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+    close(fd);
+}
+
+unsigned cached_percent(uint64_t ino)
+{
+    int fd = open_object(ino);
+    size_t size = (size_t)lseek(fd, 0, SEEK_END), count = 0;
+    size_t npages = (size - 1) / (size_t)getpagesize() + 1;
+    void *map = mmap(NULL, size, PROT_READ, MAP_SHARED, fd, 0);
+    static unsigned char pages[8192];
+
+    CU_ASSERT_FATAL(npages <= sizeof(pages) && mincore(map, size, pages) == 0);
+    for (size_t i = 0; i < npages; i++)
+        count += pages[i] & 1;
+    munmap(map, size);
+    close(fd);
+    return (unsigned)(100 * count / npages);
 }
 
 void flip(uint8_t part, uint64_t offset, unsigned bit)

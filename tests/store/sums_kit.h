@@ -48,6 +48,12 @@ void ended(struct obj_io *io);
 int64_t raw(enum obj_verb verb, uint8_t part, uint64_t offset, void *memory,
             size_t length);
 
+/** Drop an object of over_files from the page cache, but for its dirty pages. */
+void evict(uint64_t ino);
+
+/** Return how many pages in 100 of such an object are cached, by mincore(2). */
+unsigned cached_percent(uint64_t ino);
+
 /** Turn a bit over there. */
 void flip(uint8_t part, uint64_t offset, unsigned bit);
 

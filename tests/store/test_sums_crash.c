@@ -2,16 +2,31 @@
 /*
  * Kills, losses of power and orderly ends of a checked store, from a seed.
  *
- *     test_sums_crash [SEED [COUNT]]   seeds SEED .. SEED + COUNT - 1
+ *     test_sums_crash [SEED [COUNT [REMOUNT]]]   seeds SEED .. SEED + COUNT - 1
+ *
+ * With REMOUNT, TMPDIR is the root of a file system that only this test uses. It
+ * is shut down without a flush, and that shell command brings it back.
  */
 #include "base/err.h"
+#include "base/number.h"
+#include "store/files/verbs.h"
 #include "tests/store/sums_kit.h"
 
+#include <fcntl.h>
 #include <string.h>
+#include <sys/ioctl.h>
+#include <unistd.h>
 
 #define CRASH_SEEDS 300
 #define CRASH_OBJECTS 5
-#define CRASH_BYTES 60000
+#define DISK_BYTES                                                             \
+    300000 /* of an object: enough to be read past the page cache */
+#define SHUTDOWN _IOR('X', 125, uint32_t) /* of ext4 and XFS */
+#define SHUTDOWN_NO_FLUSH 2
+
+static size_t crash_bytes = 60000;
+static const char *remount; /* NULL: the disk is simulated */
+static unsigned ndirect;    /* objects that were read past the page cache */
 
 /*
  * Crashes: operations at random, then a kill, a loss of power or an orderly
@@ -20,15 +35,15 @@
  */
 
 struct victim {
-    char bytes[CRASH_BYTES];
-    char is_sure[CRASH_BYTES]; /* durable, whatever comes */
+    char bytes[DISK_BYTES];
+    char is_sure[DISK_BYTES]; /* durable, whatever comes */
     uint64_t size;
     bool is_size_sure;
 };
 
 static uint64_t crash_ino; /* of the first; no number is ever used again */
 static struct victim victims[CRASH_OBJECTS];
-static char scratch[CRASH_BYTES];
+static char scratch[DISK_BYTES];
 
 static void require(bool is_so, uint64_t seed, const char *what)
 {
@@ -41,11 +56,11 @@ static void require(bool is_so, uint64_t seed, const char *what)
 /* New bytes, somewhere. @return how many. */
 static size_t change(struct victim *v, struct rng *rng, uint64_t *at_out)
 {
-    uint64_t at = rng_below(rng, CRASH_BYTES);
-    size_t n = 1 + rng_below(rng, rng_chance(rng, 60) ? 900 : CRASH_BYTES);
+    uint64_t at = rng_below(rng, crash_bytes);
+    size_t n = 1 + rng_below(rng, rng_chance(rng, 60) ? 900 : crash_bytes);
 
-    if (n > CRASH_BYTES - at)
-        n = CRASH_BYTES - at;
+    if (n > crash_bytes - at)
+        n = crash_bytes - at;
     random_bytes(rng, v->bytes + at, n);
     memset(v->is_sure + at, 0, n);
     if (at + n > v->size) {
@@ -69,7 +84,7 @@ static void crash_write(struct obj_store *store, struct rng *rng, unsigned i)
 
 static void all_is_sure(struct victim *v)
 {
-    memset(v->is_sure, 1, CRASH_BYTES);
+    memset(v->is_sure, 1, crash_bytes);
     v->is_size_sure = true;
 }
 
@@ -103,16 +118,54 @@ static void crash_sync_between(struct obj_store *store, struct rng *rng,
         require(ios[k].result == (int64_t)ios[k].length, 0, "sync between");
 }
 
+/* Reads of an evicted object and writes, all there at once. Each read sees the
+ * writes before it. */
+static void crash_cold_reads(struct obj_store *store, struct rng *rng,
+                             unsigned i)
+{
+    enum { IOS = 6, ROOM = (DISK_BYTES / 4096 + 2) * 4096 };
+    static _Alignas(4096) char memory[IOS][ROOM], wanted[IOS][ROOM];
+    struct victim *v = &victims[i];
+    struct obj_io ios[IOS];
+    uint64_t size = v->size;
+
+    evict(crash_ino + i);
+    for (unsigned k = 0; k < IOS; k++) {
+        struct obj_io *io = &ios[k];
+
+        *io = (struct obj_io){.ino = crash_ino + i, .done = note_end};
+        io->verb = size > 0 && rng_chance(rng, 65) ? OBJ_READ : OBJ_WRITE;
+        if (io->verb == OBJ_WRITE) {
+            io->length = change(v, rng, &io->offset);
+        } else {
+            io->offset = rng_below(rng, size);
+            io->length = least(1 + rng_below(rng, 50000), size - io->offset);
+            io->has_margins = rng_chance(rng, 50);
+            io->is_unchecked = rng_chance(rng, 50);
+        }
+        io->memory = memory[k] + io->offset % 4096;
+        memcpy(wanted[k], v->bytes + io->offset, io->length);
+        if (io->verb == OBJ_WRITE)
+            memcpy(io->memory, wanted[k], io->length);
+        obj_submit(store, io);
+    }
+    drain_to(store, 0);
+    for (unsigned k = 0; k < IOS; k++)
+        require(ios[k].result == (int64_t)ios[k].length &&
+                    memcmp(ios[k].memory, wanted[k], ios[k].length) == 0,
+                0, "reads beside writes");
+}
+
 static void crash_cut(struct obj_store *store, struct rng *rng, unsigned i)
 {
     struct victim *v = &victims[i];
-    uint64_t size = rng_below(rng, CRASH_BYTES);
+    uint64_t size = rng_below(rng, crash_bytes);
     uint64_t low = size < v->size ? size : v->size;
 
     require(do_io(store, OBJ_TRUNCATE, crash_ino + i, size, NULL, 0) == 0, 0,
             "cut");
-    memset(v->bytes + low, 0, CRASH_BYTES - low);
-    memset(v->is_sure + low, 0, CRASH_BYTES - low);
+    memset(v->bytes + low, 0, crash_bytes - low);
+    memset(v->is_sure + low, 0, crash_bytes - low);
     v->size = size;
     v->is_size_sure = false;
 }
@@ -121,7 +174,7 @@ static void crash_step(struct obj_store *store, struct rng *rng)
 {
     unsigned i = (unsigned)rng_below(rng, CRASH_OBJECTS);
     struct victim *v = &victims[i];
-    uint64_t what = rng_below(rng, 22);
+    uint64_t what = rng_below(rng, remount != NULL ? 32 : 23);
 
     if (what < 11) {
         crash_write(store, rng, i);
@@ -138,9 +191,11 @@ static void crash_step(struct obj_store *store, struct rng *rng)
                           kit.now.now_ns + rng_below(rng, 3 * NS_PER_SEC));
         for (uint64_t n = rng_below(rng, 12); n > 0; n--)
             obj_poll(store);
+    } else if (what >= 22) {
+        crash_cold_reads(store, rng, i);
     } else {
         require(do_io(store, OBJ_READ, crash_ino + i, 0, scratch,
-                      CRASH_BYTES) == (int64_t)v->size,
+                      crash_bytes) == (int64_t)v->size,
                 0, "read");
         require(memcmp(scratch, v->bytes, v->size) == 0, 0, "bytes");
     }
@@ -154,7 +209,7 @@ static void crash_judge(struct obj_store *store, uint64_t seed, bool is_power)
         int64_t got;
 
         memset(scratch, 0, sizeof(scratch));
-        got = do_io(store, OBJ_READ, crash_ino + i, 0, scratch, CRASH_BYTES);
+        got = do_io(store, OBJ_READ, crash_ino + i, 0, scratch, crash_bytes);
         if (got < 0)
             fprintf(stderr, "round of object %u: %s\n", i, err_text((int)got));
         require(got >= 0, seed, "a read fails");
@@ -164,12 +219,38 @@ static void crash_judge(struct obj_store *store, uint64_t seed, bool is_power)
             require((is_power && !v->is_sure[at]) ||
                         scratch[at] == v->bytes[at],
                     seed, "a byte that was durable");
-        memcpy(v->bytes, scratch, CRASH_BYTES);
+        memcpy(v->bytes, scratch, crash_bytes);
         v->size = (uint64_t)got;
         if (is_power) /* nothing is left that could be lost */
             all_is_sure(v);
     }
     require(stats_of(store).mismatches == 0, seed, "a mismatch");
+}
+
+/* Count the objects that are open with O_DIRECT. */
+static void count_direct(void)
+{
+    struct file_table *table = &((struct files_store *)kit.below)->table;
+
+    for (unsigned i = 0; i < CRASH_OBJECTS; i++) {
+        const struct file *file = file_table_find(table, crash_ino + i, 0);
+
+        ndirect += file != NULL && file->direct_fd >= 0;
+    }
+}
+
+static void cut_power(uint64_t seed)
+{
+    int fd = open(kit.directory, O_RDONLY);
+    uint32_t how = SHUTDOWN_NO_FLUSH;
+    struct stat own, outer;
+
+    require(fstat(fd, &own) == 0 && fstatat(fd, "../..", &outer, 0) == 0 &&
+                own.st_dev != outer.st_dev,
+            seed, "TMPDIR is no mount point");
+    require(ioctl(fd, SHUTDOWN, &how) == 0, seed, "shutdown");
+    close(fd);
+    require(system(remount) == 0, seed, remount);
 }
 
 static void crash_once(struct obj_mem_disk *disk, uint64_t seed)
@@ -185,14 +266,17 @@ static void crash_once(struct obj_mem_disk *disk, uint64_t seed)
 
         for (uint64_t n = rng_below(&rng, 40); n > 0; n--)
             crash_step(store, &rng);
+        if (remount != NULL)
+            count_direct();
         if (how == 0)
             end_orderly(store);
         else
             obj_close(store);
-        if (how == 2) {
+        if (how == 2 && remount != NULL)
+            cut_power(seed);
+        else if (how == 2)
             obj_mem_disk_power_loss(disk, rng_next(&rng));
-            kit.machine++;
-        }
+        kit.machine += how == 2;
         store = fixture_open();
         crash_judge(store, seed, how == 2);
     }
@@ -206,8 +290,10 @@ static void crash_many(uint64_t first, uint64_t count)
     kit_below = &packs_over_mem;
     for (uint64_t seed = first; seed < first + count; seed++) {
         kit.level = seed % 2; /* the sums have files, or slots */
+        obj_fixture.config.queue = seed % 3 == 0 ? &queue_threads : NULL;
         crash_once(obj_fixture.config.disk, seed);
     }
+    CU_ASSERT(remount == NULL || count < 10 || ndirect > 0);
 }
 
 static uint64_t crash_first, crash_count; /* from the command line, or 0 */
@@ -231,6 +317,12 @@ int main(int argc, char **argv)
     if (argc > 1) {
         crash_first = strtoull(argv[1], NULL, 0);
         crash_count = argc > 2 ? strtoull(argv[2], NULL, 0) : 1;
+    }
+    if (argc > 3) {
+        remount = argv[3];
+        crash_bytes = DISK_BYTES;
+        obj_fixture.driver = &over_files;
+        obj_fixture.config.cache_bytes = 64u << 20;
     }
     rc = UNIT_MAIN("sums_crash", tests);
     kit_fini();

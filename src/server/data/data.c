@@ -401,7 +401,6 @@ static struct slot *slot_get(struct data *data, struct job *job,
     slot->start = slot->fill = slot->bytes = 0;
     slot->nextents = slot->nmoves = slot->posted = slot->waiting = 0;
     slot->is_put_off = false;
-    slot->has_margins = true;
     slot->step = job->steps;
     job->nslots++;
     job->nunposted++;

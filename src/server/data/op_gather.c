@@ -6,7 +6,6 @@
  * extents go through slots as the pieces of a READ do. No size is asked for.
  *
  * GATHER_UNCHECKED, which has the same fields, leaves the comparing to the client.
- * A target that reads past the page cache still needs whole blocks for that.
  *
  * An extent is u64 inode, u64 offset in the object, u64 `mem` and u32 length; a
  * request has at most 1,024. Ordinary users send up to 512 passes in a field of
@@ -100,7 +99,7 @@ static void choose_checks(struct job *job, const struct rpc_request *request)
 {
     if (request->opcode == PROTO_OP_gather_unchecked) {
         job->is_compared_later = true;
-        job->is_unchecked = job->target->takes_any_memory;
+        job->is_unchecked = true;
     } else {
         job->has_sums = request->body.gather.wants_sums != 0;
         job->is_compared_later = job->has_sums;

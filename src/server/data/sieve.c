@@ -74,7 +74,6 @@ void sieve_start(struct slot *slot)
         return;
     slot->nrecords = 0;
     slot->images_end = images_at(slot);
-    slot->has_margins = true;
 }
 
 static void add_extent(struct slot *slot, uint64_t offset, uint32_t at)
@@ -86,6 +85,7 @@ static void add_extent(struct slot *slot, uint64_t offset, uint32_t at)
                .ino = job->ino,
                .offset = offset,
                .memory = slot->memory + at,
+               .has_margins = true,
                .turn = job->turn,
                .patch = job->verb == OBJ_WRITE ? sieve_copy : NULL},
         .packed_at = slot->fill,

@@ -55,12 +55,19 @@ static bool continues_move(const struct slot *slot, const struct piece *piece)
            last->at + last->length == slot->fill;
 }
 
+/* True if the last extent is a large read, which keeps its last page to itself. */
+static bool keeps_margin(const struct slot *slot)
+{
+    return slot->nextents > 0 && slot->job->verb == OBJ_READ &&
+           slot->extents[slot->nextents - 1].io.length >= ALIGN_MIN;
+}
+
 /* Is the extent of this piece to lie as in its pages, and alone in them? */
 static bool gets_pages(const struct slot *slot, const struct piece *piece)
 {
     return slot->fill == 0 ||
-           (!slot->job->is_inline && !slot->job->is_unchecked &&
-            piece->length >= ALIGN_MIN);
+           (!slot->job->is_inline &&
+            (piece->length >= ALIGN_MIN || keeps_margin(slot)));
 }
 
 /* Where a new extent would begin. */
@@ -74,13 +81,15 @@ static uint32_t place(const struct slot *slot, const struct piece *piece)
 
 static void add_extent(struct slot *slot, const struct piece *piece)
 {
-    struct slot_extent *extent = &slot->extents[slot->nextents++];
+    struct slot_extent *extent = &slot->extents[slot->nextents];
 
-    if (!gets_pages(slot, piece))
-        slot->has_margins = false;
+    extent->io.has_margins = gets_pages(slot, piece);
+    if (!extent->io.has_margins && slot->nextents > 0)
+        extent[-1].io.has_margins = false;
     if (slot->fill == 0)
         slot->start = place(slot, piece);
     slot->fill = place(slot, piece);
+    slot->nextents++;
     extent->slot = slot;
     extent->io.verb = slot->job->verb;
     extent->io.ino = ino_of(slot, piece);
@@ -298,7 +307,6 @@ void slot_start_extents(struct slot *slot)
     for (i = 0; i < slot->nextents; i++) {
         io = &slot->extents[i].io;
         io->done = extent_done;
-        io->has_margins = slot->has_margins;
         slot->extents[i].slot = slot;
         obj_submit(target->objects, io);
     }

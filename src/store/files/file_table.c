@@ -99,7 +99,7 @@ static void leave_quiet(struct file_table *table, struct file *file)
 {
     file->newer->older = file->older;
     file->older->newer = file->newer;
-    table->nquiet--;
+    table->nquiet -= 1u + (file->direct_fd >= 0);
 }
 
 static void join_quiet(struct file_table *table, struct file *file)
@@ -108,7 +108,7 @@ static void join_quiet(struct file_table *table, struct file *file)
     file->newer = &table->quiet;
     file->older->newer = file;
     file->newer->older = file;
-    table->nquiet++;
+    table->nquiet += 1u + (file->direct_fd >= 0);
 }
 
 static struct file *take_slot(struct file_table *table, uint64_t ino,

@@ -32,6 +32,9 @@ struct file {
     int direct_fd;          /* the same with O_DIRECT; -1: not opened */
     unsigned transfers;     /* so far, of those that the owner counts */
     uint64_t unwritten;     /* the owner's: bytes since it began a write-back */
+    uint64_t read_end;      /* cold.c: where the last read has ended */
+    bool is_cold; /* its last probe has missed, and no write has followed */
+    bool has_followed; /* cold.c: that read began where another had ended */
     unsigned registered;    /* the owner's: 1 for fd, 2 for direct_fd */
     bool is_busy;           /* the table's: got and not put */
     bool is_opening;        /* an open is under way */
@@ -58,7 +61,7 @@ struct file_table {
     struct file *free;
     uint64_t *absent;  /* [part][place by number]: an inode number, or 0 */
     struct file quiet; /* ring: .newer is the oldest, .older the newest */
-    unsigned nquiet;
+    unsigned nquiet;   /* descriptors of quiet files */
     unsigned quiet_max;
     unsigned quiet_room;                           /* slots for them */
     void (*closing)(void *ctx, struct file *file); /* NULL, or called before */

@@ -417,6 +417,15 @@ static bool syncs_new_names(int dir_fd)
             ioctl(dir_fd, FS_IOC_GETFLAGS, &flags) == 0 && (flags & FS_EXTENT_FL));
 }
 
+/* Others, as ZFS and overlayfs, cache where the kernel's counts do not look. */
+static bool shows_its_cache(int dir_fd)
+{
+    struct statfs fs;
+
+    return fstatfs(dir_fd, &fs) == 0 &&
+           (fs.f_type == XFS_SUPER_MAGIC || fs.f_type == EXT4_SUPER_MAGIC);
+}
+
 bool obj_is_in_memory(const char *directory)
 {
     int fd = open(directory, O_PATH | O_CLOEXEC);
@@ -497,7 +506,10 @@ static int files_open(const struct obj_config *config,
         quiet_max(1, config->open_max != 0 ? config->open_max : QUIET_DEFAULT));
     if (rc != 0)
         goto err_directory;
-    rc = open_device(store, config);
+    if (config->cache_bytes != 0 && shows_its_cache(store->dir_fd))
+        rc = cold_init(&store->cold, &store->table, config->cache_bytes);
+    if (rc == 0)
+        rc = open_device(store, config);
     if (rc != 0)
         goto err_table;
     store->nplaces = store->device->driver->places(
@@ -509,6 +521,7 @@ static int files_open(const struct obj_config *config,
     return 0;
 
 err_table:
+    cold_fini(&store->cold);
     file_table_fini(&store->table);
 err_directory:
     close(store->dir_fd);
@@ -526,6 +539,7 @@ static void files_close(struct obj_store *base)
         if (files_poll(base) == 0 && store->active > 0)
             poll(&wait, 1, CLOSE_POLL_MS);
     }
+    cold_fini(&store->cold);
     listing_fini(&store->listing);
     file_table_fini(&store->table); /* frees places in the queue */
     store->device->driver->destroy(store->device);

@@ -24,7 +24,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#define THREADS_MAX 8u /* what a device does at once */
+#define THREADS_MAX 128u /* an NVMe drive needs about so many reads at once */
 
 struct queued_task {
     struct task task;

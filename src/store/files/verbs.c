@@ -20,6 +20,7 @@
 #include "store/files/verbs.h"
 
 #include "base/log.h"
+#include "base/number.h"
 #include "store/files/reserved.h"
 
 #include <errno.h>
@@ -93,6 +94,7 @@ void end_op(struct files_store *store, struct obj_io *io, int64_t result)
         set_mtime(io);
     op_of(io)->file->running--;
     store->active--;
+    cold_note_end(&store->cold, io);
     io->result = result;
     log_first_error(store, io);
     obj_line_add(&store->ended, io);
@@ -201,6 +203,53 @@ static void send_transfer(struct files_store *store, struct obj_io *io)
     add_task(store, &task);
 }
 
+static bool wants_blocks(struct files_store *store, struct obj_io *io)
+{
+    struct file *file = op_of(io)->file;
+
+    return io->blocks != NULL && is_aligned(io->blocks, 0, 0) &&
+           store->has_direct && !store->is_memory &&
+           io->length < TRANSFER_MAX &&
+           (store->is_direct || cold_note_read(&store->cold, file, io)) &&
+           open_direct(store, file) >= 0;
+}
+
+/* Read all blocks that an extent touches, past the page cache. */
+static void send_blocks(struct files_store *store, struct obj_io *io)
+{
+    size_t head = io->offset % DIRECT_ALIGN;
+    size_t count = (head + io->length - 1) / DIRECT_ALIGN + 1;
+
+    op_of(io)->reads_blocks = true;
+    add_task(store,
+             &(struct task){.kind = TASK_READ,
+                            .fd = registered_file(store, op_of(io)->file, true),
+                            .is_direct = true,
+                            .memory = io->blocks,
+                            .length = count * DIRECT_ALIGN,
+                            .offset = io->offset - head,
+                            .tag = (uintptr_t)io});
+}
+
+/* Take the extent out of its blocks. @return the result of reading it alone. */
+static int take_blocks(struct files_store *store, struct obj_io *io, int result)
+{
+    int head = (int)(io->offset % DIRECT_ALIGN);
+    const char *from = (char *)io->blocks + head;
+
+    op_of(io)->reads_blocks = false;
+    if (result == -EINVAL) { /* the device's blocks are larger than ours */
+        store->has_direct = false;
+        return -EAGAIN;
+    }
+    if (result <= head)
+        return result < 0 ? result : 0;
+    result = (int)least((uint64_t)(result - head), io->length);
+    if (from != io->memory)
+        memcpy(io->memory, from, (size_t)result);
+    return result;
+}
+
 static void find_data(struct obj_io *io, int fd)
 {
     off_t at = lseek(fd, (off_t)(io->offset + io->length), SEEK_DATA);
@@ -221,6 +270,8 @@ static void start_transfer(struct files_store *store, struct obj_io *io)
         end_op(store, io, is_read ? 0 : -EFBIG);
     else if (!is_read && op_of(io)->file->is_read_only)
         end_op(store, io, -EROFS);
+    else if (is_read && wants_blocks(store, io))
+        send_blocks(store, io);
     else
         send_transfer(store, io);
 }
@@ -245,6 +296,7 @@ static void note_written(struct files_store *store, struct obj_io *io)
 {
     struct file *file = op_of(io)->file;
 
+    file->is_cold = false;
     if (io->length < LARGE_WRITE || file->skips_cache || store->is_direct ||
         store->is_memory)
         return;
@@ -264,6 +316,8 @@ static void end_transfer(struct files_store *store, struct obj_io *io,
 {
     struct files_op *op = op_of(io);
 
+    if (op->reads_blocks)
+        result = take_blocks(store, io, result);
     if (result == -EINVAL && op->file->skips_cache && !store->is_direct) {
         store->has_direct = false; /* its blocks are larger than DIRECT_ALIGN */
         result = op->retries == 0 ? -EAGAIN : result;

@@ -10,6 +10,7 @@
 #define CAPSTAN_STORE_VERBS_URING_H
 
 #include "store/obj_line.h"
+#include "store/files/cold.h"
 #include "store/files/file_table.h"
 #include "store/files/listing.h"
 #include "store/files/queue.h"
@@ -37,6 +38,7 @@ struct files_store {
     struct queue *device;
     struct file_table table;
     struct listing listing;
+    struct cold cold;
     unsigned nplaces; /* for registered files; two a file, or none */
     int dir_fd;       /* objects/ */
     unsigned depth;
@@ -64,6 +66,7 @@ struct __attribute__((may_alias)) files_op {
     unsigned retries;
     unsigned nsyncs; /* SYNC: under way */
     int rc;          /* SYNC: of those that have ended */
+    bool reads_blocks; /* READ: into io->blocks, past the page cache */
 };
 
 static_assert(sizeof(struct files_op) <= sizeof(((struct obj_io *)0)->driver),

@@ -8,7 +8,7 @@
  * operation's bounce buffer; each is compared with its sum. Where the caller's
  * memory has margins, all come at once. An unchecked read is one transfer of the
  * caller's bytes, and needs no sums; if the device fails it, it begins again as a
- * checked one.
+ * checked one. Sums that are not in memory are read beside the data.
  *
  * The happy path of a write: blocks that keep some of their bytes are read and
  * compared first, unless the bytes that they lose are known to be zeros; the
@@ -29,6 +29,9 @@
 
 #include <endian.h>
 #include <string.h>
+
+/* A smaller object is not worth the second open that a direct read takes. */
+#define DIRECT_OBJECT_MIN ((uint64_t)64 << 10)
 
 static const char zeros[SUMS_BLOCK];
 
@@ -78,6 +81,23 @@ static void pad_with_zeros(struct obj_io *io)
     memset((char *)io->memory + io->result, 0, io->length - (size_t)io->result);
 }
 
+/* Find room for the whole blocks of a transfer, for obj_io.blocks. A write has
+ * none: it needs the blocks that it reads in the page cache. */
+static void *find_blocks(const struct sum_op *op, const struct obj_io *io)
+{
+    uint64_t end = io->offset + io->length;
+
+    if (op->user->verb != OBJ_READ || op->object->size < DIRECT_OBJECT_MIN)
+        return NULL;
+    if (op->user->has_margins ||
+        ((uintptr_t)io->memory | io->offset | end) % SUMS_BLOCK == 0)
+        return (char *)io->memory - io->offset % SUMS_BLOCK;
+    if (io->offset == op->at && end == op->span_end &&
+        round_up(end) - round_down(io->offset) <= BOUNCE_SIZE)
+        return op->bounce; /* no other transfer needs it */
+    return NULL;
+}
+
 static void get(struct sum_op *op, uint64_t offset, uint64_t end, char *memory)
 {
     struct obj_io *io = op_transfer(op, OBJ_READ, 0);
@@ -85,6 +105,7 @@ static void get(struct sum_op *op, uint64_t offset, uint64_t end, char *memory)
     io->offset = offset;
     io->length = end - offset;
     io->memory = memory;
+    io->blocks = find_blocks(op, io);
     op->store->stats.bytes_read += io->length;
     store_submit(op->store, io);
 }
@@ -95,17 +116,18 @@ static char *memory_at(const struct sum_op *op, uint64_t offset)
     return (char *)op->user->memory + (offset - op->user->offset);
 }
 
-/* Begin the next span. @return false: it ended, or goes on later. */
-static bool next_span(struct sum_op *op)
+/* Pin the sums of the span at op->at. @return false: op->step runs later. */
+static bool want_unit(struct sum_op *op)
 {
-    uint64_t index = op->at / SUMS_UNIT_DATA;
+    return unit_want(op, op->object, op->at / SUMS_UNIT_DATA,
+                     op->user->verb == OBJ_READ ? UNIT_READ : UNIT_CHANGE);
+}
 
-    if (!unit_want(op, op->object, index,
-                   op->user->verb == OBJ_READ ? UNIT_READ : UNIT_CHANGE))
-        return false;
-    op->span_end = least(op->end, (index + 1) * SUMS_UNIT_DATA);
+static void begin_span(struct sum_op *op)
+{
+    op->span_end =
+        least(op->end, (op->at / SUMS_UNIT_DATA + 1) * SUMS_UNIT_DATA);
     op->size = op->object->size;
-    return true;
 }
 
 static void fail(struct sum_op *op)
@@ -262,14 +284,47 @@ static void read_check(struct sum_op *op)
     end_read(op);
 }
 
+/* Return the first error of a span's reads, or 0. */
+static int reads_code(const struct sum_op *op)
+{
+    for (unsigned i = 0; i < OP_TRANSFERS; i++)
+        if (op->transfers[i].io.length > 0 && op->transfers[i].io.result < 0)
+            return (int)op->transfers[i].io.result;
+    return 0;
+}
+
+static void take_sums(struct sum_op *op)
+{
+    op->step = take_sums;
+    if (op->rc != 0) {
+        fail(op);
+    } else if (op->unit != NULL || want_unit(op)) {
+        op->rc = reads_code(op);
+        read_check(op);
+    }
+}
+
+/* Go on when both data and sums have come. Failed data need their sums too, to
+ * be mended. */
+static void read_arrived(struct sum_op *op)
+{
+    if (--op->awaited > 0)
+        return;
+    if (reads_code(op) != 0)
+        op->rc = 0;
+    take_sums(op);
+}
+
 static void start_reads(struct sum_op *op)
 {
     struct read_plan plan;
 
+    op->step = read_arrived;
+    op->awaited = want_unit(op) ? 1 : 2;
+    begin_span(op);
     plan_read(op, &plan);
     for (unsigned i = 0; i < OP_TRANSFERS; i++)
         op->transfers[i].io.length = 0;
-    op->step = read_check;
     if (plan.is_bounced) {
         op->takes_riders =
             op->user->verb == OBJ_READ && plan.past - plan.first == SUMS_BLOCK;
@@ -290,14 +345,13 @@ static void start_reads(struct sum_op *op)
 
 static void read_span(struct sum_op *op)
 {
-    op->step = read_span;
     if (op->rc != 0)
         fail(op);
     else if (op->at == op->end && op->user->verb == OBJ_WRITE)
         write_patched(op);
     else if (op->at == op->end)
         op_end(op, (int64_t)(op->end - op->user->offset));
-    else if (next_span(op))
+    else
         start_reads(op);
 }
 
@@ -319,6 +373,7 @@ void read_start(struct sum_op *op)
         op_end(op, 0);
     } else if (op->user->is_unchecked) {
         op->step = end_unchecked;
+        op->span_end = op->end;
         get(op, op->at, op->end, op->user->memory);
     } else {
         read_span(op);
@@ -540,7 +595,8 @@ static void write_span(struct sum_op *op)
     } else if (op->at == op->end) {
         object_touched(op->store, op->object);
         op_end(op, (int64_t)op->user->length);
-    } else if (next_span(op)) {
+    } else if (want_unit(op)) {
+        begin_span(op);
         start_write(op);
     }
 }

@@ -177,6 +177,7 @@ struct sum_op {
     struct write_plan plan; /* WRITE: of the span */
     struct sum_mend mend;
     unsigned waiting;      /* transfers to end */
+    unsigned awaited;      /* READ: 2 while both data and sums are to come */
     sum_step_fn *step;     /* when they have, or when a wait is over */
     struct sum_transfer transfers[OP_TRANSFERS];
     char *bounce;                    /* BOUNCE_BLOCKS blocks */
