@@ -459,7 +459,7 @@ static void test_neighbours_in_memory_need_no_bounce_buffer(void)
             pieces[i].length -= gap;
         CU_ASSERT_EQUAL_FATAL(
             capstan_gather_start(reader(), pieces, 50, &gather), 0);
-        CU_ASSERT_EQUAL(gather->nbounces, gap);
+        CU_ASSERT_EQUAL(gather->messages->bounce != NULL, gap);
         CU_ASSERT_EQUAL(capstan_gather_wait(&gather), 0);
         CU_ASSERT_EQUAL(sim_counter(&sim, COUNTER_rma_writes) - moves, 1);
     }
@@ -579,6 +579,29 @@ static void test_start_survives_lack_of_memory(void)
     sim_fini(&sim);
 }
 
+static void test_a_gather_waits_for_the_bounce_buffers_of_others(void)
+{
+    struct io_bounce *held[IO_BOUNCES_MAX];
+    struct capstan_gather *gather;
+    uint64_t requests, before;
+
+    start((struct sim_config){.seed = 31, .pins_memory = true});
+    add_files(40, 1000);
+    open_all();
+    requests = read_and_compare(set_one_each(100));
+    for (unsigned i = 0; i < IO_BOUNCES_MAX; i++)
+        held[i] = io_bounce_take(reader());
+    before = reader()->started;
+    CU_ASSERT_EQUAL_FATAL(
+        capstan_gather_start(reader(), pieces, set_one_each(100), &gather), 0);
+    for (unsigned i = 0; i < IO_BOUNCES_MAX; i++)
+        io_bounce_put(reader(), held[i]);
+    CU_ASSERT_EQUAL(capstan_gather_wait(&gather), 0);
+    compare(nfiles);
+    CU_ASSERT_EQUAL(reader()->started - before, requests);
+    stop();
+}
+
 int main(void)
 {
     const struct unit_test tests[] = {
@@ -587,6 +610,7 @@ int main(void)
         UNIT_TEST(test_holes_ends_and_faults_are_as_for_reads),
         UNIT_TEST(test_only_large_gathers_pin_memory),
         UNIT_TEST(test_memory_that_cannot_be_pinned_is_staged),
+        UNIT_TEST(test_a_gather_waits_for_the_bounce_buffers_of_others),
         UNIT_TEST(test_damage_names_its_file),
         UNIT_TEST(test_a_known_sum_finds_damage_and_has_it_mended),
         UNIT_TEST(test_a_known_sum_is_the_only_one_compared),

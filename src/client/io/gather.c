@@ -95,7 +95,7 @@ static void step_messages(struct capstan_gather *gather)
 {
     unsigned nsent = 0; /* to the current target */
 
-    gather->has_news = false;
+    gather->has_news = gather->lacks_bounce = false;
     for (size_t i = 0; i < gather->nmessages; i++)
         if (gather->messages[i].state == GATHER_ANSWERED)
             collect_message(gather, &gather->messages[i]);
@@ -109,8 +109,10 @@ static void step_messages(struct capstan_gather *gather)
         if (i > 0 && message->chunks->target != message[-1].chunks->target)
             nsent = 0;
         if (message->state == GATHER_WAITING && nsent < MESSAGES_PER_TARGET &&
-            !gather_message_send(message))
+            !gather_message_send(message)) {
+            gather->lacks_bounce = true;
             return;
+        }
         nsent += message->state == GATHER_SENT;
     }
 }
@@ -170,8 +172,12 @@ static void finish(struct capstan_gather *gather)
 /* Advance a gather. @return true if it made progress. */
 static bool pump(struct capstan_gather *gather)
 {
-    bool has_moved = gather->has_news, is_waiting = false;
+    const struct capstan_session *session = gather->session;
+    bool has_moved, is_waiting = false;
 
+    gather->has_news |= gather->lacks_bounce &&
+                        (session->bounces != NULL || session->nbounces == 0);
+    has_moved = gather->has_news;
     while (gather->has_news)
         step_messages(gather);
     if (gather->nover < gather->nmessages)

@@ -81,7 +81,7 @@ struct capstan_gather {
     size_t nchunks;
     struct io_memory memory;
     bool is_staged;
-    unsigned nbounces;               /* that its messages hold */
+    bool lacks_bounce;               /* a message waits for a bounce buffer */
     struct gather_message *messages; /* by target */
     size_t nmessages;
     size_t nover;
@@ -115,7 +115,7 @@ static inline bool gather_is_packed(uint64_t nruns, uint64_t bytes)
 
 /**
  * Send a waiting message. If that fails, mark it as answered with the error.
- * @return false: it must wait for another message's bounce buffer.
+ * @return false: it must wait for a bounce buffer of the session.
  */
 bool gather_message_send(struct gather_message *message);
 

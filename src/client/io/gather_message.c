@@ -133,7 +133,6 @@ static void take_bounce(struct gather_message *message)
     if (gather->is_staged || (message->bytes <= IO_BOUNCE_BYTES &&
                               gather_is_packed(message->nruns, message->bytes)))
         message->bounce = io_bounce_take(gather->session);
-    gather->nbounces += message->bounce != NULL;
 }
 
 static int register_memory(struct gather_message *message)
@@ -143,7 +142,7 @@ static int register_memory(struct gather_message *message)
     int rc;
 
     if (message->bounce == NULL && message->gather->is_staged)
-        return -ENOMEM; /* single reads wait for the buffers of other requests */
+        return -ENOMEM; /* not even one buffer can be pinned */
     if (message->bounce == NULL) {
         message->req.span = message->span->high - message->span->low;
         rc = io_span_register(session->net, message->span, NET_REMOTE_WRITE,
@@ -205,7 +204,7 @@ bool gather_message_send(struct gather_message *message)
     int rc;
 
     take_bounce(message);
-    if (message->bounce == NULL && gather->is_staged && gather->nbounces > 0)
+    if (message->bounce == NULL && gather->is_staged && session->nbounces > 0)
         return false;
     rc = register_memory(message);
     if (rc == 0)
@@ -243,7 +242,6 @@ void gather_message_end(struct gather_message *message)
         io_bounce_revoke(session, message->bounce);
     else
         io_bounce_put(session, message->bounce);
-    message->gather->nbounces -= message->bounce != NULL;
     free(message->encoded);
     message->bounce_mr = NULL;
     message->bounce = NULL;
