@@ -34,6 +34,9 @@ enum {
     CU_POINTER_ATTRIBUTE_DEVICE_ORDINAL = 9,
     CU_POINTER_ATTRIBUTE_RANGE_START_ADDR = 11,
     CU_POINTER_ATTRIBUTE_RANGE_SIZE = 12,
+    STREAM_NON_BLOCKING = 1, /* these three are the same for both vendors */
+    EVENT_DISABLE_TIMING = 2,
+    HOST_REGISTER_PORTABLE = 1,
     HIP_MEMCPY_HOST_TO_DEVICE = 1,
     HIP_MEMCPY_DEVICE_TO_HOST = 2,
     HIP_VERSION_6 = 60000000, /* it changed hipMemoryTypeDevice from 1 to 2 */
@@ -88,15 +91,50 @@ struct hip_attributes {
     X(int, hipGetDevice, (int *))                                              \
     X(int, hipSetDevice, (int))
 
+/* X(field, CUDA's name, HIP's name, parameters). Without one of these calls, or of
+ * the next, copies take the default stream. */
+#define STREAM_CALLS(X)                                                        \
+    X(create, cuStreamCreate, hipStreamCreateWithFlags, (void **, unsigned))   \
+    X(destroy, cuStreamDestroy_v2, hipStreamDestroy, (void *))                 \
+    X(wait, cuStreamSynchronize, hipStreamSynchronize, (void *))               \
+    X(wait_event, cuStreamWaitEvent, hipStreamWaitEvent,                       \
+      (void *, void *, unsigned))                                              \
+    X(event_create, cuEventCreate, hipEventCreateWithFlags,                    \
+      (void **, unsigned))                                                     \
+    X(event_record, cuEventRecord, hipEventRecord, (void *, void *))           \
+    X(event_destroy, cuEventDestroy_v2, hipEventDestroy, (void *))
+#define CUDA_ASYNC_CALLS(X)                                                    \
+    X(int, cuMemcpyHtoDAsync_v2, (uint64_t, const void *, size_t, void *))     \
+    X(int, cuMemcpyDtoHAsync_v2, (void *, uint64_t, size_t, void *))           \
+    X(int, cuMemcpy2DAsync_v2, (const struct cuda_rows *, void *))
+#define HIP_ASYNC_CALLS(X)                                                     \
+    X(int, hipMemcpyAsync, (void *, const void *, size_t, int, void *))        \
+    X(int, hipMemcpy2DAsync,                                                   \
+      (void *, size_t, const void *, size_t, size_t, size_t, int, void *))
+
+typedef int pin_fn(void *host, size_t size, unsigned flags);
+
+/* The calls that both vendors have in the same form. */
+struct vendor {
+    bool has_streams;
+#define X(field, cuda, hip, parameters) int(*field) parameters;
+    STREAM_CALLS(X)
+#undef X
+    pin_fn *pin; /* or NULL */
+};
+
 /* The calls are written under the lock, before their flag is set. */
 static struct {
     pthread_mutex_t lock;
     unsigned long long nloaded; /* objects at the last search */
     bool has_cuda, has_hip;     /* atomic */
+    struct vendor cuda, hip;
 #define X(result, name, parameters) result(*name) parameters;
     CUDA_CALLS(X)
     HIP_CALLS(X)
     HIP_OPTIONAL_CALLS(X)
+    CUDA_ASYNC_CALLS(X)
+    HIP_ASYNC_CALLS(X)
 #undef X
 } lib = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
@@ -140,6 +178,10 @@ static void *find_library(const char *name)
     &&(lib.name = (result(*) parameters)dlsym(handle, #name)) != NULL
 #define BIND_OPTIONAL(result, name, parameters)                                \
     lib.name = (result(*) parameters)dlsym(handle, #name);
+#define BIND_CUDA(field, name, other, parameters)                              \
+    &&(lib.cuda.field = (int(*) parameters)dlsym(handle, #name)) != NULL
+#define BIND_HIP(field, other, name, parameters)                               \
+    &&(lib.hip.field = (int(*) parameters)dlsym(handle, #name)) != NULL
 
 static void bind_libraries(void)
 {
@@ -147,11 +189,16 @@ static void bind_libraries(void)
 
     if (!lib.has_cuda) {
         handle = find_library("libcuda.so");
+        lib.cuda.has_streams =
+            true STREAM_CALLS(BIND_CUDA) CUDA_ASYNC_CALLS(BIND);
+        lib.cuda.pin = (pin_fn *)dlsym(handle, "cuMemHostRegister_v2");
         __atomic_store_n(&lib.has_cuda, true CUDA_CALLS(BIND),
                          __ATOMIC_RELEASE);
     }
     if (!lib.has_hip) {
         handle = find_library("libamdhip64");
+        lib.hip.has_streams = true STREAM_CALLS(BIND_HIP) HIP_ASYNC_CALLS(BIND);
+        lib.hip.pin = (pin_fn *)dlsym(handle, "hipHostRegister");
         HIP_OPTIONAL_CALLS(BIND_OPTIONAL)
         __atomic_store_n(&lib.has_hip, true HIP_CALLS(BIND), __ATOMIC_RELEASE);
     }
@@ -290,26 +337,14 @@ bool gpu_find(uint64_t address, struct gpu_memory *memory_out)
             hip_find(address, memory_out));
 }
 
-static int cuda_copy(const struct run *run, void *host, bool is_to_gpu)
-{
-    struct cuda_side here = {
-        .memory_type = CU_MEMORYTYPE_HOST, .host = host, .pitch = run->length};
-    struct cuda_side there = {.memory_type = CU_MEMORYTYPE_DEVICE,
-                              .device = run->mem,
-                              .pitch = (size_t)run->mem_stride};
-    struct cuda_rows rows = {is_to_gpu ? here : there, is_to_gpu ? there : here,
-                             run->length, run->count};
+/* --- Calls on the memory's GPU --- */
 
-    if (run->count > 1)
-        return lib.cuMemcpy2DUnaligned_v2(&rows);
-    return is_to_gpu ? lib.cuMemcpyHtoD_v2(run->mem, host, run->length)
-                     : lib.cuMemcpyDtoH_v2(host, run->mem, run->length);
-}
+/* Work that needs the memory's GPU to be current. @return the vendor's code. */
+typedef int work_fn(const struct gpu_memory *memory, void *arg);
 
-/* Copy a run, or wait for copies if it is NULL, in the memory's CUDA context.
- * The calling thread may have no context, or that of another GPU. */
-static const char *cuda_call(const struct gpu_memory *memory,
-                             const struct run *run, void *host, bool is_to_gpu)
+/* The calling thread may have no context, or that of another GPU. */
+static const char *cuda_call(const struct gpu_memory *memory, work_fn *work,
+                             void *arg)
 {
     const char *name = "unknown error of CUDA";
     void *context = memory->context;
@@ -322,8 +357,7 @@ static const char *cuda_call(const struct gpu_memory *memory,
         goto out;
     rc = lib.cuCtxPushCurrent_v2(context);
     if (rc == 0) {
-        rc = run != NULL ? cuda_copy(run, host, is_to_gpu)
-                         : lib.cuStreamSynchronize(NULL);
+        rc = work(memory, arg);
         lib.cuCtxPopCurrent_v2(&context);
     }
     if (memory->context == NULL)
@@ -334,28 +368,9 @@ out:
     return lib.cuGetErrorName(rc, &name) == 0 ? name : "unknown error of CUDA";
 }
 
-static int hip_copy(const struct run *run, void *host, bool is_to_gpu)
-{
-    void *to = is_to_gpu ? (void *)run->mem : host;
-    void *from = is_to_gpu ? host : (void *)run->mem;
-    size_t pitch = (size_t)run->mem_stride;
-    int kind =
-        is_to_gpu ? HIP_MEMCPY_HOST_TO_DEVICE : HIP_MEMCPY_DEVICE_TO_HOST;
-
-    if (run->count == 1)
-        return lib.hipMemcpy(to, from, run->length, kind);
-    return lib.hipMemcpy2D(to, is_to_gpu ? pitch : run->length, from,
-                           is_to_gpu ? run->length : pitch, run->length,
-                           run->count, kind);
-}
-
-/*
- * Copy a run with HIP, on the memory's device. A copy runs in the null stream
- * of the thread's device, and a thread that has never chosen one, such as the
- * progress thread, has device 0.
- */
-static const char *hip_call(const struct gpu_memory *memory,
-                            const struct run *run, void *host, bool is_to_gpu)
+/* A thread that has never chosen a device, such as the progress thread, has 0. */
+static const char *hip_call(const struct gpu_memory *memory, work_fn *work,
+                            void *arg)
 {
     int before = memory->device, rc = 0;
 
@@ -365,18 +380,166 @@ static const char *hip_call(const struct gpu_memory *memory,
     if (rc == 0 && before != memory->device)
         rc = lib.hipSetDevice(memory->device);
     if (rc == 0)
-        rc = hip_copy(run, host, is_to_gpu);
+        rc = work(memory, arg);
     if (before != memory->device)
         lib.hipSetDevice(before);
-    return rc == 0 ? NULL : lib.hipGetErrorName(rc);
+    if (rc == 0)
+        return NULL;
+    lib.hipGetLastError(); /* the program must not take it for its own */
+    return lib.hipGetErrorName(rc);
+}
+
+static const char *call(const struct gpu_memory *memory, work_fn *work,
+                        void *arg)
+{
+    return (memory->is_hip ? hip_call : cuda_call)(memory, work, arg);
+}
+
+static const struct vendor *vendor_of(const struct gpu_memory *memory)
+{
+    return memory->is_hip ? &lib.hip : &lib.cuda;
+}
+
+/* --- Streams and pinned memory --- */
+
+/* Put a stream behind the default one, where a memset or a copy of the program's
+ * may still run although its call has returned. */
+static int follow_default(const struct vendor *vendor, void *stream)
+{
+    void *event;
+    int rc = vendor->event_create(&event, EVENT_DISABLE_TIMING);
+
+    if (rc != 0)
+        return rc;
+    rc = vendor->event_record(event, NULL);
+    if (rc == 0)
+        rc = vendor->wait_event(stream, event, 0);
+    vendor->event_destroy(event);
+    return rc;
+}
+
+static int open_stream(const struct gpu_memory *memory, void *stream_out)
+{
+    const struct vendor *vendor = vendor_of(memory);
+    void *stream;
+    int rc = vendor->create(&stream, STREAM_NON_BLOCKING);
+
+    if (rc != 0)
+        return rc;
+    rc = follow_default(vendor, stream);
+    if (rc == 0)
+        *(void **)stream_out = stream;
+    else
+        vendor->destroy(stream);
+    return rc;
+}
+
+void gpu_stream_open(struct gpu_memory *memory)
+{
+    if (vendor_of(memory)->has_streams)
+        call(memory, open_stream, &memory->stream);
+}
+
+static int close_stream(const struct gpu_memory *memory, void *unused)
+{
+    return vendor_of(memory)->destroy(memory->stream);
+}
+
+void gpu_stream_close(struct gpu_memory *memory)
+{
+    if (memory->stream != NULL)
+        call(memory, close_stream, NULL);
+    memory->stream = NULL;
+}
+
+/* In the default stream, only CUDA returns before the bytes have arrived. */
+static int wait_stream(const struct gpu_memory *memory, void *unused)
+{
+    if (memory->stream != NULL)
+        return vendor_of(memory)->wait(memory->stream);
+    return memory->is_hip ? 0 : lib.cuStreamSynchronize(NULL);
+}
+
+const char *gpu_wait(const struct gpu_memory *memory)
+{
+    return call(memory, wait_stream, NULL);
+}
+
+static int pin(const struct gpu_memory *memory, void *arg)
+{
+    const struct iovec *pages = arg;
+
+    return vendor_of(memory)->pin(pages->iov_base, pages->iov_len,
+                                  HOST_REGISTER_PORTABLE);
+}
+
+void gpu_pin(const struct gpu_memory *memory, void *host, uint64_t size)
+{
+    if (vendor_of(memory)->pin != NULL)
+        call(memory, pin, &(struct iovec){host, size});
+}
+
+/* --- Copies --- */
+
+struct copy {
+    const struct run *run;
+    void *host;
+    bool is_to_gpu;
+};
+
+static int cuda_copy(const struct gpu_memory *memory, void *arg)
+{
+    const struct copy *copy = arg;
+    const struct run *run = copy->run;
+    void *host = copy->host, *stream = memory->stream;
+    struct cuda_side here = {
+        .memory_type = CU_MEMORYTYPE_HOST, .host = host, .pitch = run->length};
+    struct cuda_side there = {.memory_type = CU_MEMORYTYPE_DEVICE,
+                              .device = run->mem,
+                              .pitch = (size_t)run->mem_stride};
+    struct cuda_rows rows = {copy->is_to_gpu ? here : there,
+                             copy->is_to_gpu ? there : here, run->length,
+                             run->count};
+
+    if (run->count > 1)
+        return stream != NULL ? lib.cuMemcpy2DAsync_v2(&rows, stream)
+                              : lib.cuMemcpy2DUnaligned_v2(&rows);
+    if (stream == NULL)
+        return copy->is_to_gpu
+                   ? lib.cuMemcpyHtoD_v2(run->mem, host, run->length)
+                   : lib.cuMemcpyDtoH_v2(host, run->mem, run->length);
+    return copy->is_to_gpu
+               ? lib.cuMemcpyHtoDAsync_v2(run->mem, host, run->length, stream)
+               : lib.cuMemcpyDtoHAsync_v2(host, run->mem, run->length, stream);
+}
+
+static int hip_copy(const struct gpu_memory *memory, void *arg)
+{
+    const struct copy *copy = arg;
+    const struct run *run = copy->run;
+    bool is_to_gpu = copy->is_to_gpu;
+    void *to = is_to_gpu ? (void *)run->mem : copy->host;
+    void *from = is_to_gpu ? copy->host : (void *)run->mem;
+    size_t to_pitch = is_to_gpu ? (size_t)run->mem_stride : run->length;
+    size_t from_pitch = is_to_gpu ? run->length : (size_t)run->mem_stride;
+    int kind =
+        is_to_gpu ? HIP_MEMCPY_HOST_TO_DEVICE : HIP_MEMCPY_DEVICE_TO_HOST;
+
+    if (memory->stream == NULL)
+        return run->count == 1 ? lib.hipMemcpy(to, from, run->length, kind)
+                               : lib.hipMemcpy2D(to, to_pitch, from, from_pitch,
+                                                 run->length, run->count, kind);
+    if (run->count == 1)
+        return lib.hipMemcpyAsync(to, from, run->length, kind, memory->stream);
+    return lib.hipMemcpy2DAsync(to, to_pitch, from, from_pitch, run->length,
+                                run->count, kind, memory->stream);
 }
 
 /*
  * Set *memory to the allocation that contains an address. If there is none, the
- * vendor's library will refuse the copy.
+ * vendor's library will refuse the copy. A stream serves one GPU only.
  */
-static const char *enter(struct gpu_memory *memory, uint64_t address,
-                         bool is_to_gpu)
+static const char *enter(struct gpu_memory *memory, uint64_t address)
 {
     struct gpu_memory next = *memory;
     const char *cause = NULL;
@@ -385,10 +548,12 @@ static const char *enter(struct gpu_memory *memory, uint64_t address,
         return NULL;
     if (!gpu_find(address, &next))
         set_range(&next, address, 0, 0);
-    if (is_to_gpu &&
-        (next.is_hip != memory->is_hip || next.context != memory->context ||
-         next.device != memory->device))
+    if (next.is_hip != memory->is_hip || next.context != memory->context ||
+        next.device != memory->device) {
         cause = gpu_wait(memory);
+        gpu_stream_close(memory);
+    }
+    next.stream = memory->stream;
     *memory = next;
     return cause;
 }
@@ -429,24 +594,13 @@ const char *gpu_copy(struct gpu_memory *memory_inout, const struct run *run,
         struct run part;
 
         cause = enter(memory_inout,
-                      run->mem + block * (uint64_t)run->mem_stride + skip,
-                      is_to_gpu);
+                      run->mem + block * (uint64_t)run->mem_stride + skip);
         if (cause != NULL)
             break;
         part = next_part(memory_inout, run, block, skip);
-        cause = memory_inout->is_hip
-                    ? hip_call(memory_inout, &part, packed, is_to_gpu)
-                    : cuda_call(memory_inout, &part, packed, is_to_gpu);
+        cause = call(memory_inout, memory_inout->is_hip ? hip_copy : cuda_copy,
+                     &(struct copy){&part, packed, is_to_gpu});
         done += run_bytes(&part);
     }
     return cause;
-}
-
-/*
- * Wait for CUDA, which returns from a copy out of pageable memory once it has
- * staged the bytes. HIP returns only when they have arrived.
- */
-const char *gpu_wait(const struct gpu_memory *memory)
-{
-    return memory->is_hip ? NULL : cuda_call(memory, NULL, NULL, true);
 }

@@ -17,6 +17,7 @@ struct gpu_memory {
     bool is_hip;
     void *context; /* CUDA's; NULL for memory of pools and of cuMemMap() */
     int device;
+    void *stream;        /* of gpu_stream_open(); NULL: the default one */
     uint64_t begin, end; /* its addresses; all, if the vendor does not tell */
 };
 
@@ -31,13 +32,23 @@ bool gpu_is_loaded(void);
 bool gpu_find(uint64_t address, struct gpu_memory *memory_out);
 
 /** Copy between the blocks of a run, at run->mem on the GPU, and packed host
- *  memory. The blocks may lie in several allocations and on several GPUs. After
- *  copies to the GPU call gpu_wait().
+ *  memory. The blocks may lie in several allocations and on several GPUs. The
+ *  copy has ended only after gpu_wait(), which must follow a failure too.
  *  @param memory_inout  the allocation that was used last. */
 const char *gpu_copy(struct gpu_memory *memory_inout, const struct run *run,
                      void *host, bool is_to_gpu);
 
-/** Wait until the copies to the GPU have arrived. */
+/** Wait until the copies have arrived. */
 const char *gpu_wait(const struct gpu_memory *memory);
+
+/**
+ * Give the following copies a stream of their own, if the vendor makes one. It
+ * waits for the work that the default stream has now, but not for later kernels.
+ */
+void gpu_stream_open(struct gpu_memory *memory);
+void gpu_stream_close(struct gpu_memory *memory);
+
+/** Pin host pages for all GPUs, for good. Copies work if that fails, too. */
+void gpu_pin(const struct gpu_memory *memory, void *host, uint64_t size);
 
 #endif

@@ -5,11 +5,11 @@
  * brought are the first ones of its chunk, and only those go to the GPU.
  *
  * Possible failure modes are: no memory; a copy or a transfer that fails. No
- * further chunk is started then, and the one under way is waited for.
+ * further chunk is started then, and those under way are waited for.
  */
 #include "gpu_stage.h"
 
-#include "gpu.h"
+#include "gpu_buffers.h"
 
 #include "adio/coll/coll.h"
 #include "base/mem.h"
@@ -17,6 +17,9 @@
 
 #include <errno.h>
 #include <stdio.h>
+
+#define CHUNKS 4u /* of an independent access; a collective has two */
+#define STREAM_MIN (64u << 10) /* fewer bytes are not worth making a stream */
 
 /* A place in a list of runs. */
 struct cursor {
@@ -28,7 +31,7 @@ struct chunk {
     struct cursor start;
     struct run_list list; /* over host */
     uint8_t *host;
-    bool is_cut;
+    struct adio_io *io; /* its transfer, in an independent access */
 };
 
 struct gpu_stage {
@@ -38,10 +41,11 @@ struct gpu_stage {
     struct run_list list; /* over the GPU's memory */
     struct cursor next;
     uint64_t chunk_bytes;
-    struct chunk chunks[2];
-    unsigned turn;      /* the chunk that is on its way */
-    struct adio_io *io; /* its transfer */
-    uint64_t bytes;     /* moved so far */
+    struct chunk chunks[CHUNKS];
+    unsigned turn;    /* the oldest chunk that is on its way */
+    unsigned nmoving; /* chunks with a transfer, from that one on */
+    uint64_t bytes;   /* moved so far */
+    bool has_gap;     /* a transfer has failed, so later ones do not count */
     struct adio_error error;
 };
 
@@ -77,7 +81,7 @@ static void copy(struct gpu_stage *stage, const struct chunk *chunk,
 {
     bool is_to_gpu = stage->verb == COLL_READ;
     struct cursor at = chunk->start;
-    const char *cause = NULL;
+    const char *cause = NULL, *late;
     struct run open = {0};
     uint64_t done = 0;
 
@@ -100,8 +104,8 @@ static void copy(struct gpu_stage *stage, const struct chunk *chunk,
     if (cause == NULL)
         cause = gpu_copy(&stage->memory, &open,
                          chunk->host + done - run_bytes(&open), is_to_gpu);
-    if (cause == NULL && is_to_gpu && bytes > 0)
-        cause = gpu_wait(&stage->memory);
+    late = bytes > 0 ? gpu_wait(&stage->memory) : NULL;
+    cause = cause != NULL ? cause : late;
     if (cause == NULL || stage->error.code != 0)
         return;
     stage->error.code = -EIO;
@@ -115,7 +119,8 @@ static bool make_room(struct gpu_stage *stage, struct chunk *chunk)
     struct run_list *list = &chunk->list;
 
     if (chunk->host == NULL)
-        chunk->host = mem_pages(least(stage->chunk_bytes, stage->list.bytes));
+        chunk->host = gpu_buffer_get(
+            &stage->memory, least(stage->chunk_bytes, stage->list.bytes));
     return chunk->host != NULL &&
            mem_reserve(&list->runs, &list->room, list->nruns + 1,
                        sizeof(*list->runs)) == 0;
@@ -128,7 +133,6 @@ static void cut(struct gpu_stage *stage, struct chunk *chunk)
     struct run_list *list = &chunk->list;
 
     chunk->start = stage->next;
-    chunk->is_cut = true;
     list->nruns = list->bytes = 0;
     while (stage->error.code == 0 && stage->next.index < stage->list.nruns &&
            list->bytes < stage->chunk_bytes) {
@@ -160,7 +164,6 @@ static void deliver(struct gpu_stage *stage, struct chunk *chunk,
         copy(stage, chunk, bytes);
     if (stage->verb == COLL_WRITE || stage->error.code == 0)
         stage->bytes += bytes;
-    chunk->is_cut = false;
 }
 
 bool gpu_stage_is_chunked(const struct gpu_stage *stage)
@@ -190,6 +193,8 @@ struct gpu_stage *gpu_stage_create(struct adio_file *adio, enum coll_verb verb,
     stage->chunk_bytes = chunk_bytes;
     stage->list = *list_inout;
     *list_inout = (struct run_list){.bytes = stage->list.bytes};
+    if (stage->list.bytes >= STREAM_MIN)
+        gpu_stream_open(&stage->memory);
     if (gpu_stage_is_chunked(stage))
         return stage;
     cut(stage, &stage->chunks[0]);
@@ -207,32 +212,52 @@ static void note(struct gpu_stage *stage, int rc, const struct adio_error *why)
         stage->error = *why;
 }
 
-bool gpu_stage_step(struct gpu_stage *stage, uint64_t *bytes_out,
-                    struct adio_error *error)
+/* Start the transfers of further chunks, as far as there are buffers. */
+static void start_chunks(struct gpu_stage *stage)
 {
-    const struct adio_driver *driver = stage->adio->driver;
-    struct chunk *now = &stage->chunks[stage->turn];
-    struct chunk *next = &stage->chunks[!stage->turn];
+    while (stage->nmoving < CHUNKS) {
+        struct chunk *chunk =
+            &stage->chunks[(stage->turn + stage->nmoving) % CHUNKS];
+        struct adio_error why = {0};
+        int rc;
+
+        cut(stage, chunk);
+        if (chunk->list.nruns == 0)
+            return;
+        rc = adio_start(stage->adio, stage->verb, chunk->list.runs,
+                        chunk->list.nruns, &chunk->io, &why);
+        note(stage, rc, &why);
+        stage->nmoving += rc == 0;
+    }
+}
+
+/* Deliver the oldest chunk. @return false: its transfer goes on. */
+static bool end_chunk(struct gpu_stage *stage)
+{
+    struct chunk *chunk = &stage->chunks[stage->turn];
     struct adio_error why = {0};
     bool is_over = true;
     uint64_t bytes = 0;
+    int rc = stage->adio->driver->test(stage->adio, &chunk->io, &is_over,
+                                       &bytes, &why);
 
-    if (!next->is_cut)
-        cut(stage, next);
-    if (stage->io != NULL)
-        note(stage,
-             driver->test(stage->adio, &stage->io, &is_over, &bytes, &why),
-             &why);
+    note(stage, rc, &why);
     if (!is_over)
         return false;
-    if (stage->error.code == 0 && next->list.nruns > 0)
-        note(stage,
-             adio_start(stage->adio, stage->verb, next->list.runs,
-                        next->list.nruns, &stage->io, &why),
-             &why);
-    deliver(stage, now, bytes);
-    stage->turn = !stage->turn;
-    if (stage->io != NULL)
+    deliver(stage, chunk, stage->has_gap ? 0 : bytes);
+    stage->has_gap |= rc != 0;
+    stage->turn = (stage->turn + 1) % CHUNKS;
+    stage->nmoving--;
+    return true;
+}
+
+bool gpu_stage_step(struct gpu_stage *stage, uint64_t *bytes_out,
+                    struct adio_error *error)
+{
+    start_chunks(stage);
+    for (unsigned n = stage->nmoving; n > 0 && end_chunk(stage); n--)
+        start_chunks(stage);
+    if (stage->nmoving > 0)
         return false;
     *bytes_out = stage->bytes;
     *error = stage->error;
@@ -309,9 +334,10 @@ void gpu_stage_end(struct gpu_stage **stage_p, uint64_t *bytes_inout,
         if (error->code == 0)
             *error = stage->error;
     }
-    for (int i = 0; i < 2; i++) {
+    gpu_stream_close(&stage->memory);
+    for (unsigned i = 0; i < CHUNKS; i++) {
         run_list_fini(&stage->chunks[i].list);
-        free(stage->chunks[i].host);
+        gpu_buffer_put(stage->chunks[i].host);
     }
     run_list_fini(&stage->list);
     free(stage);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Stages accesses to GPU memory through host memory, either whole or in chunks.
- * While one chunk moves to or from storage, the other is copied.
+ * While one chunk is copied, others move to or from storage.
  *
  * Units    bytes.
  * Threads  as the file.
@@ -38,7 +38,8 @@ struct gpu_stage *gpu_stage_create(struct adio_file *adio, enum coll_verb verb,
 bool gpu_stage_is_chunked(const struct gpu_stage *stage);
 
 /**
- * Advance a chunked independent access. Waits for copies, not for storage.
+ * Advance a chunked independent access. Waits for copies, not for storage,
+ * and calls no MPI.
  * @return true when it has ended; the outputs are set then.
  */
 bool gpu_stage_step(struct gpu_stage *stage, uint64_t *bytes_out,

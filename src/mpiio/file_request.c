@@ -10,7 +10,8 @@
  * - A transfer that the driver runs in the background puts itself on the stack of
  *   ended calls. So a test costs nothing for the transfers that go on.
  * - Collectives and all others are in a list, and are stepped. Under
- *   MPI_THREAD_MULTIPLE the background's thread steps them too.
+ *   MPI_THREAD_MULTIPLE the background's thread steps them too. Chunks for a GPU
+ *   need no MPI, so it steps those at any level.
  *
  * Collectives of other calls on the same file wait until the file has nothing
  * pending (face_drain), because another rank may sit in MPI_Wait for what only
@@ -243,9 +244,10 @@ static uint32_t step_in_background(void)
     is_background = true;
     if (pthread_mutex_trylock(&pending_lock) != 0)
         return pause_us;
-    for (struct face_pending *at = first;
-         at != NULL && thread_level == THREAD_ALLOWED; at = at->next) {
-        if (step(at, false))
+    for (struct face_pending *at = first; at != NULL; at = at->next) {
+        if ((thread_level != THREAD_ALLOWED &&
+             !gpu_stage_is_chunked(at->stage.gpu)) ||
+            step(at, false))
             continue;
         is_open = true;
         is_exchanging |= at->is_exchanging;
@@ -296,15 +298,16 @@ bool face_thread_may_step(void)
 
 static void append(struct face_pending *pending)
 {
-    bool needs_steps =
-        pending->op != NULL || gpu_stage_is_chunked(pending->stage.gpu);
+    bool is_collective = pending->op != NULL;
+    bool has_chunks = gpu_stage_is_chunked(pending->stage.gpu);
 
     pthread_mutex_lock(&pending_lock);
     *end = pending;
     end = &pending->next;
     __atomic_add_fetch(&nlisted, 1, __ATOMIC_RELAXED);
     pthread_mutex_unlock(&pending_lock);
-    if (needs_steps && face_thread_may_step())
+    if (is_collective ? face_thread_may_step()
+                      : has_chunks && adio_has_background())
         adio_step_in_background(step_in_background);
 }
 

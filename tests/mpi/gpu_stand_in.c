@@ -3,11 +3,13 @@
  * A stand-in for libcuda and libamdhip64, after cuda.h 13.2 and
  * hip_runtime_api.h 5.2 and 6. As theirs, its copies need a current context,
  * stay within the allocation, and take no pitch below the width. HIP's also fail
- * unless the allocation's device is current.
+ * unless the allocation's device is current. A stream copies only when it is
+ * waited for.
  */
 #include "gpu_stand_in.h"
 
 #include <stdint.h>
+#include <stdlib.h>
 #include <string.h>
 
 /* The vendors' headers have the prototypes. */
@@ -130,8 +132,143 @@ int cuMemcpy2DUnaligned_v2(const struct memcpy_2d *p)
     return INVALID_VALUE;
 }
 
+/* --- Streams, events and pinned memory, of both vendors --- */
+
+#define ALSO(name, as) __typeof__(as) name __attribute__((alias(#as)))
+
+struct stream {
+    bool follows_default;
+    size_t count;
+    struct memcpy_2d copies[4096];
+};
+
+static struct {
+    uintptr_t begin;
+    size_t size;
+} pinned[128];
+static unsigned npinned;
+
+int cuMemHostRegister_v2(void *host, size_t size, unsigned flags)
+{
+    if (flags != 1 || npinned == 128)
+        return INVALID_VALUE;
+    pinned[npinned].begin = (uintptr_t)host;
+    pinned[npinned++].size = size;
+    return 0;
+}
+ALSO(hipHostRegister, cuMemHostRegister_v2);
+
+int cuStreamCreate(struct stream **stream, unsigned flags)
+{
+    if (flags != 1 || (*stream = calloc(1, sizeof(**stream))) == NULL)
+        return INVALID_VALUE;
+    stand_in.nstreams++;
+    return 0;
+}
+ALSO(hipStreamCreateWithFlags, cuStreamCreate);
+
+int cuStreamDestroy_v2(struct stream *stream)
+{
+    stand_in.nstreams -= stream->count == 0;
+    free(stream);
+    return 0;
+}
+ALSO(hipStreamDestroy, cuStreamDestroy_v2);
+
+/* An event tells whether it was recorded in the default stream. */
+int cuEventCreate(bool **event, unsigned flags)
+{
+    stand_in.nevents++;
+    return (*event = calloc(1, sizeof(**event))) == NULL;
+}
+ALSO(hipEventCreateWithFlags, cuEventCreate);
+
+int cuEventRecord(bool *event, void *stream)
+{
+    *event = stream == NULL;
+    return 0;
+}
+ALSO(hipEventRecord, cuEventRecord);
+
+int cuEventDestroy_v2(bool *event)
+{
+    stand_in.nevents--;
+    free(event);
+    return 0;
+}
+ALSO(hipEventDestroy, cuEventDestroy_v2);
+
+int cuStreamWaitEvent(struct stream *stream, const bool *event, unsigned flags)
+{
+    stream->follows_default = *event;
+    return 0;
+}
+ALSO(hipStreamWaitEvent, cuStreamWaitEvent);
+
+int cuMemcpy2DAsync_v2(const struct memcpy_2d *p, struct stream *stream)
+{
+    if (!stream->follows_default || stream->count == 4096)
+        return INVALID_VALUE;
+    stream->copies[stream->count++] = *p;
+    return 0;
+}
+
+int hipMemcpy2DAsync(void *to, size_t to_pitch, void *from, size_t from_pitch,
+                     size_t width, size_t height, int kind, void *stream)
+{
+    const struct memcpy_2d p = {.src_type = kind,
+                                .src_host = from,
+                                .src_device = (uintptr_t)from,
+                                .src_pitch = from_pitch,
+                                .dst_type = 3 - kind,
+                                .dst_host = to,
+                                .dst_device = (uintptr_t)to,
+                                .dst_pitch = to_pitch,
+                                .width = width,
+                                .height = height};
+
+    return cuMemcpy2DAsync_v2(&p, stream);
+}
+
+int hipMemcpyAsync(void *to, void *from, size_t size, int kind, void *stream)
+{
+    return hipMemcpy2DAsync(to, size, from, size, size, 1, kind, stream);
+}
+
+int cuMemcpyHtoDAsync_v2(uint64_t to, void *from, size_t size, void *stream)
+{
+    return hipMemcpyAsync((void *)to, from, size, 1, stream);
+}
+
+int cuMemcpyDtoHAsync_v2(void *to, uint64_t from, size_t size, void *stream)
+{
+    return hipMemcpyAsync(to, (void *)from, size, 2, stream);
+}
+
+int hipStreamSynchronize(struct stream *stream)
+{
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < stream->count; i++) {
+        const struct memcpy_2d *p = &stream->copies[i];
+        void *host = p->src_type == 1 ? p->src_host : p->dst_host;
+
+        rc = cuMemcpy2DUnaligned_v2(p);
+        for (unsigned k = 0; k < npinned; k++)
+            if ((uintptr_t)host - pinned[k].begin < pinned[k].size)
+                stand_in.streamed += p->width * p->height;
+    }
+    stream->count = 0;
+    stand_in.is_in_flight = false;
+    return rc;
+}
+
+/* --- The rest of CUDA, and of HIP --- */
+
 int cuStreamSynchronize(void *stream)
 {
+    if (stream != NULL)
+        return hipStreamSynchronize(stream);
     if (stand_in.npushed == 0)
         return INVALID_CONTEXT;
     stand_in.is_in_flight = false;

@@ -23,6 +23,9 @@ struct stand_in {
     size_t ncopies;     /* so far */
     size_t largest_copy; /* bytes */
     bool is_in_flight;   /* CUDA: a copy to the GPU was not waited for */
+    _Atomic size_t
+        streamed; /* bytes that streams have moved, in pinned memory */
+    int nstreams, nevents;
     int npushed, nretained;
     int last_error, current_device; /* HIP's */
     bool is_started;                /* HIP's runtime: any call starts it */

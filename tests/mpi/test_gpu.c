@@ -14,6 +14,7 @@
 #include <dlfcn.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <unistd.h>
 
 #define MIB (1 << 20)
 #define SIZE (48 * MIB)
@@ -55,7 +56,7 @@ static int move(enum call call, bool is_write, MPI_Offset at, void *buf,
         rc = MPI_Wait(&request, &status);
     MPI_Get_elements_x(&status, MPI_BYTE, bytes_out);
     CHECK(gpu->npushed == 0 && gpu->nretained == 0 && gpu->last_error == 0);
-    CHECK(gpu->current_device == 0);
+    CHECK(gpu->current_device == 0 && gpu->nstreams == 0 && gpu->nevents == 0);
     CHECK(rc != MPI_SUCCESS || !gpu->is_in_flight);
     return rc;
 }
@@ -199,6 +200,25 @@ static void test_long_accesses_go_in_chunks(void)
     }
 }
 
+/* A write takes four chunks from the GPU before it waits for any. */
+static void test_chunks_move_while_the_program_is_away(bool is_write)
+{
+    MPI_Request request;
+
+    set_view(MIB);
+    gpu->streamed = 0;
+    OK(is_write ? MPI_File_iwrite_at(file, 0, gpu->device, 22 * MIB, MPI_BYTE,
+                                     &request)
+                : MPI_File_iread_at(file, 0, gpu->device, 22 * MIB, MPI_BYTE,
+                                    &request));
+    CHECK(!is_write || gpu->streamed >= 16 * MIB);
+    for (int i = 0; i < 12000 && gpu->streamed < 22 * MIB; i++)
+        usleep(10000);
+    CHECK(gpu->streamed == 22 * MIB);
+    OK(MPI_Wait(&request, MPI_STATUS_IGNORE));
+    settle();
+}
+
 static void test_failed_copy_is_an_error(enum call call, bool is_write,
                                          int bytes, int nth)
 {
@@ -246,6 +266,8 @@ int main(int argc, char **argv)
     test_failed_copy_is_an_error(ALL, true, 100, 1);
     if (argc > 4) {
         test_long_accesses_go_in_chunks();
+        test_chunks_move_while_the_program_is_away(true);
+        test_chunks_move_while_the_program_is_away(false);
         test_failed_copy_is_an_error(ALONE, true, 13 * MIB, 3);
         test_failed_copy_is_an_error(REQUEST, false, 13 * MIB, 2);
         test_failed_copy_is_an_error(ALL, false, 33 * MIB, 2);
