@@ -14,8 +14,10 @@ use() {
     # shellcheck source=/dev/null
     . /usr/share/lmod/lmod/init/bash
     PATH=/usr/sbin:/usr/bin
+    unset MANPATH
     ! command -v capstan || skip "a capstan is installed on this machine"
     eval "$(example doc/deploy.md "Modules and Spack" | sed -n "s|/opt/capstan|$native|; /^module/p")"
+    [[ :$MANPATH: == *::* ]] || fail "MANPATH hides the system's pages: $MANPATH"
     readme_job
     module help capstan 2>&1 | grep 'capstan env'
     python3 -c 'from capstan import Dataset'

@@ -148,7 +148,8 @@ getent passwd capstan >/dev/null ||
 %{_libdir}/libcapstan_loader.so.*
 
 %files mpich
-%{_libdir}/libcapstan_*_mpich12.so*
+# MPICH's library is libmpi.so.12, but libmpich.so.12 on Debian.
+%{_libdir}/libcapstan_*_mpi*12.so*
 
 %files devel
 %{_includedir}/capstan/

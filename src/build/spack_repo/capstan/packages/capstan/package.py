@@ -22,6 +22,7 @@ class Capstan(AutotoolsPackage):
     variant("mount", default=True, description="Build the FUSE daemon")
     variant("mpi", default=True, description="Build MPI-IO and the loader for MPI")
     variant("fabric", default=True, description="Use libfabric for RDMA")
+    variant("verbs", default=True, when="+fabric", description="InfiniBand and RoCE in libfabric")
     variant("munge", default=False, description="Authenticate users by an external munge")
 
     depends_on("c", type="build")
@@ -40,6 +41,7 @@ class Capstan(AutotoolsPackage):
     depends_on("uthash")
     depends_on("xxhash@0.8:")
     depends_on("libfabric@1.17:", when="+fabric")
+    depends_on("libfabric fabrics=rxm,tcp,verbs", when="+fabric+verbs")
     # Mounts need the host's fusermount3, which is setuid.
     depends_on("libfuse@3.10: ~utils", when="+mount")
     depends_on("libmicrohttpd@0.9.71:", when="+server")
