@@ -28,6 +28,7 @@
 #define ENV_TABLE(X)                                                           \
     X(BACKGROUND, SWITCH, 0, 1)                                                \
     X(BORROW, SWITCH, 0, 1)                                                    \
+    X(CARDS, TEXT, 0, 0)                                                       \
     X(CHECKSUMS, SWITCH, 0, 1)                                                 \
     X(CLUSTER, TEXT, 0, 0)                                                     \
     X(CWD, TEXT, 0, 0) /* the preload library's, for a program it executes */  \

@@ -11,11 +11,18 @@
 
 #include <stddef.h>
 
-/** The node of the block device below a path, from /sys, or -1. */
+/** The node of the block device below a path, from /sys; -1 also if its drives
+ *  lie on several. */
 int numa_node_of_path(const char *path);
 
 /** The node of the first network card that has one, fabrics first, or -1. */
 int numa_node_of_nic(void);
+
+/** The node of a network interface, or of an RDMA or Slingshot device, or -1. */
+int numa_node_of_card(const char *name);
+
+/** The node that this thread is bound to; -1 if it may run on several. */
+int numa_node_of_affinity(void);
 
 /** Run this thread, and take its memory, on a node. @return 0 or -ENOTSUP. */
 int numa_pin_thread(int node);

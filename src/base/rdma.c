@@ -43,6 +43,12 @@ bool rdma_is_verbs(const char *provider)
     return strncmp(provider, "verbs", 5) == 0;
 }
 
+bool rdma_has_ip_cards(const char *provider)
+{
+    return rdma_is_verbs(provider) ||
+           (!rdma_is_card(provider) && strcmp(provider, "shm") != 0);
+}
+
 bool rdma_is_card(const char *provider)
 {
     static const char *const cards[] = {"verbs", "efa", "cxi", "psm", "opx"};

@@ -51,6 +51,9 @@ bool rdma_is_verbs(const char *provider);
  */
 bool rdma_is_card(const char *provider);
 
+/** True if a provider tells a host's cards apart by their IP addresses. */
+bool rdma_has_ip_cards(const char *provider);
+
 /** List the ports, the fastest first. @return how many. */
 unsigned rdma_list_ports(struct rdma_port ports[RDMA_PORTS_MAX]);
 

@@ -80,12 +80,14 @@ static int open_net(struct capstan_session *session,
         .no_shortcut = env_is_set(ENV_NO_SHORTCUT),
         .rdma = {config->cluster->rdma_provider,
                  config->cluster->servers[0].rdma},
+        .cards = {NULL, cluster_cards, config->cluster, nic_turn()},
         .why = session->why_no_rdma,
     };
     int rc;
 
     if (net.rdma.provider != NULL && !env_switch(ENV_RDMA, true)) {
         net.rdma.provider = NULL;
+        net.cards.of_server = NULL;
         snprintf(net.why, NET_WHY_MAX, "CAPSTAN_RDMA is 0");
     }
     rc = net_open(config->net_driver, &net, &session->net);

@@ -166,8 +166,10 @@ int cluster_parse(const char *yaml, size_t len, const char *name,
              : -ENOMEM;
     if (rc == 0)
         rc = cluster_check(&source, raw, cluster);
-    if (rc == 0)
+    if (rc == 0) {
         memcpy(cluster->text, yaml, source.len);
+        rc = cluster_check_cards(&source, cluster);
+    }
     cluster_raw_destroy(&raw);
     if (rc != 0) {
         cluster_destroy(&cluster);
@@ -198,6 +200,7 @@ static void server_fini(struct cluster_server *server)
     free(server->name);
     free(server->node);
     free(server->rdma);
+    free(server->cards);
     free(server->metrics_node);
     free(server->metrics_port);
 }

@@ -97,8 +97,8 @@ struct cluster_server {
     char *name;
     char *node;
     char *rdma;         /* where it listens too, by rdma_provider; or NULL */
-    char *cards;        /* more addresses beside `rdma`, or else beside `node`, with
-                           commas between; NULL: none. A comment has them. */
+    char *cards; /* a list (base/nic.h) that begins with the address of `rdma`,
+                           or else of `node`; NULL: it has that one alone */
     char *metrics_node; /* where to tell metrics, loopback by default */
     char *metrics_port; /* NULL: nowhere */
     struct cluster_target *targets;
@@ -322,7 +322,7 @@ struct cluster_edit {
     unsigned skips;        /* without `service`: ports to leave out */
     uint32_t fill_mib_s;   /* while it replaces another; 0: no limit */
     const char *node, *rdma;
-    const char *cards;         /* NULL: they stay while those two do */
+    const char *cards;         /* of that address; NULL: they stay */
     const char *rdma_provider; /* with a new server; NULL: it stays */
     struct members_range range;
     uint64_t version;
@@ -442,6 +442,10 @@ bool cluster_is_same_node(const char *a, const char *b);
 
 /** Is a name or address this machine's? It may block. */
 bool cluster_is_own_node(const char *node);
+
+/** For net_config: return the cards of a map's server, or else its one address.
+ *  @return NULL: there are fewer servers. */
+const char *cluster_cards(const void *cluster, unsigned server);
 
 /** The server with this name, or NULL. */
 const struct cluster_server *cluster_server(const struct cluster *cluster,

@@ -120,6 +120,8 @@ static int add_server(struct cluster_editor *editor,
         rc = set_text(&server->node, edit->node);
     if (rc == 0)
         rc = set_text(&server->rdma, edit->rdma);
+    if (rc == 0)
+        rc = cluster_raw_cards_add(raw, edit);
     if (rc == 0 && edit->rdma_provider != NULL)
         rc = set_text(&raw->rdma_provider, edit->rdma_provider);
     return rc == 0 ? set_text(&server->directory, edit->directory) : rc;
@@ -143,6 +145,8 @@ static int set_address(struct raw_cluster *raw, struct raw_server *server,
 
     if (rc == 0)
         rc = set_text(&server->rdma, edit->rdma);
+    if (rc == 0)
+        rc = cluster_raw_cards_add(raw, edit);
     if (rc == 0 && edit->rdma == NULL)
         rc = set_text(&raw->rdma_provider, NULL);
     if (rc != 0 || edit->ports == NULL)

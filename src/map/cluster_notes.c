@@ -128,8 +128,11 @@ void cluster_notes_write(FILE *out, const struct raw_cluster *raw,
     if (raw->deployment.cluster != 0)
         write_deployment(out, &raw->deployment);
     for (; *old != '\0'; old = next_line(old))
-        if (*old == '#' && !is_note(old))
+        if (*old == '#' && !is_note(old) &&
+            !cluster_raw_cards_replace(raw, old))
             fprintf(out, "%.*s\n", (int)strcspn(old, "\n"), old);
+    for (unsigned i = 0; i < raw->cards_count; i++)
+        fprintf(out, "%s\n", raw->cards[i]);
     if (raw->key[0] != '\0')
         fprintf(out, CLUSTER_KEY_NOTE "%s\n", raw->key);
     if (raw->restored_from != 0)

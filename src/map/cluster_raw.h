@@ -23,6 +23,7 @@
 /* The comments of cluster_slices.c begin so. */
 #define NOTE_CODING "# erasure coding: "
 #define NOTE_SLICES "# slice target "
+#define NOTE_CARDS "# cards of " /* those of cluster_cards.c */
 
 struct raw_target {
     char *id;
@@ -88,6 +89,8 @@ struct raw_cluster {
     struct cluster_deployment deployment; /* for the writer: cluster_notes.c */
     uint64_t restored_from;               /* the same */
     char key[AUTH_KEY_SIZE];              /* the same */
+    char **cards;                         /* for the writer: new comments */
+    unsigned cards_count;
     struct cluster_coding coding;
     struct raw_slice_target *slice_targets;
     unsigned nslice_targets;
@@ -155,6 +158,17 @@ void cluster_deployment_read(const char *text, struct cluster_deployment *out);
 
 /** Write these comments, and people's own of `old`. */
 void cluster_notes_write(FILE *out, const struct raw_cluster *raw, const char *old);
+
+/** Give the servers their cards, from cluster->text. @return 0, -EINVAL, -ENOMEM. */
+int cluster_check_cards(const struct cluster_source *source,
+                        struct cluster *cluster);
+
+/** Add the comment for an edit's cards, if it has any. @return 0 or -ENOMEM. */
+int cluster_raw_cards_add(struct raw_cluster *raw,
+                          const struct cluster_edit *edit);
+
+/** True if such a new comment takes the place of this line. */
+bool cluster_raw_cards_replace(const struct raw_cluster *raw, const char *line);
 
 /** Read the comments on slice targets. @return 0, -EINVAL or -ENOMEM. */
 int cluster_raw_slices_read(const struct cluster_source *source, struct raw_cluster *raw);

@@ -259,6 +259,7 @@ void cluster_raw_destroy(struct raw_cluster **raw_p)
     for (unsigned i = 0; i < (*raw_p)->nslice_targets; i++)
         cluster_raw_slice_fini(&(*raw_p)->slice_targets[i]);
     free((*raw_p)->slice_targets);
+    cluster_list_clear(&(*raw_p)->cards, &(*raw_p)->cards_count);
     cyaml_free(&cyaml, &cluster_schema, *raw_p, 0);
     *raw_p = NULL;
 }

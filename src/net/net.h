@@ -8,7 +8,8 @@
  *   tcp/    TCP connections, for provider "capstan-tcp"; Unix sockets for "shm"
  *   ofi/    libfabric, for all other providers
  *   local/  in front of either: shared memory between processes of one machine
- *   dual.c  a server that listens on both
+ *   multi.c a server that listens on both, or on several cards of libfabric
+ *   cards.h which card an endpoint takes
  *
  * The happy path: net_open() makes an endpoint that listens; net_name() is the
  * blob by which others reach it; net_peer_add() turns a host and service, or
@@ -31,6 +32,7 @@
 #define CAPSTAN_NET_H
 
 #include "base/clock.h"
+#include "base/nic.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -39,7 +41,8 @@
 #define NET_NAME_MAX 128         /* bytes of an endpoint's name */
 #define NET_ANY_PORT "0"         /* service: let the system choose */
 #define NET_PEER_NONE UINT64_MAX /* no peer */
-#define NET_PEER_TCP (1ull << 62) /* set in the TCP peers of a dual endpoint */
+#define NET_PEER_TCP                                                           \
+    (1ull << 62) /* set in the TCP peers of a server with RDMA */
 #define NET_WHY_MAX 448           /* bytes of net_config.why */
 #define NET_OPS_MAX 1024u /* operations under way at one endpoint */
 
@@ -91,6 +94,16 @@ struct net_config {
         const char *provider; /* one of libfabric's; NULL: there is none */
         const char *node;     /* a server's own; a client's: some server's */
     } rdma;
+    /* Several cards (cards.h): of the second network, if there is one. */
+    struct {
+        const char
+            *own; /* a server's list, from its node's address on; or NULL */
+        /* Return a server's list or node; NULL behind the last. May be NULL. */
+        const char *(*of_server)(const void *map, unsigned index);
+        const void *map;
+        unsigned turn; /* for nic_choose() */
+    } cards;
+    struct nic card; /* net_real's choice, for its drivers; zeroed: none */
     char *why; /* NET_WHY_MAX bytes: why libfabric failed; NULL: log that */
 };
 
@@ -122,6 +135,10 @@ struct net_caps {
     size_t message_max;    /* as configured */
     size_t address_len;    /* of a name; a proof follows. 0: no proof */
     size_t rma_max;        /* bytes of one RMA */
+    struct nic card;       /* by which it calls; zeroed: as the routes lead */
+    bool may_change_card;  /* calls can take another one */
+    char listens
+        [NIC_LIST_BYTES]; /* the further cards at which a server listens */
 };
 
 /* Every slot is filled; a driver without an operation returns -ENOTSUP. */
@@ -217,8 +234,8 @@ static inline int net_name(struct net *net, void *name, size_t *len_inout)
     return net->driver->name_get(net, name, len_inout);
 }
 
-/** Make a peer of an endpoint's name. The bytes may come from outside; a dual
- *  endpoint must then get them during the callback for their message.
+/** Make a peer of an endpoint's name. The bytes may come from outside; a
+ *  server must then get them during the callback for their message.
  *  @return 0, -EINVAL (not a name) or -ENOMEM. */
 static inline int net_peer_insert(struct net *net, const void *name, size_t len,
                                   uint64_t *peer_out)

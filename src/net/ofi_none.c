@@ -29,3 +29,8 @@ int net_ofi_wait_fd(const struct net *net)
 {
     return -1;
 }
+
+bool net_ofi_has_parents_card(void)
+{
+    return false;
+}

@@ -8,6 +8,7 @@
 
 #include "base/env.h"
 #include "base/rdma.h"
+#include "net/cards.h"
 #include "net/local/local.h"
 
 #include <errno.h>
@@ -26,12 +27,12 @@ static bool is_sane(const struct net_config *config)
 /* Choose the driver: ours for "capstan-tcp" and "shm", else libfabric. */
 static const struct net_driver *find_driver(const char *provider)
 {
-    return strcmp(provider, "capstan-tcp") == 0 || strcmp(provider, "shm") == 0
+    return strcmp(provider, NET_TCP) == 0 || strcmp(provider, "shm") == 0
                ? &net_tcp
                : &net_ofi;
 }
 
-static int open_one(const struct net_config *config, struct net **net_out)
+int net_open_one(const struct net_config *config, struct net **net_out)
 {
     const struct net_driver *driver = find_driver(config->provider);
 
@@ -51,8 +52,8 @@ static bool lacks_slingshot(const char *provider)
 }
 
 /*
- * Open a client's RDMA endpoint on the card by which the route to the server
- * leaves. A host without a card does not load libfabric.
+ * Open a client's RDMA endpoint on its chosen card, or else on that by which the
+ * route to the server leaves. A host without a card does not load libfabric.
  */
 static int open_rdma_client(struct net_config config, struct net **net_out)
 {
@@ -69,7 +70,16 @@ static int open_rdma_client(struct net_config config, struct net **net_out)
         net_explain(&config, "%s", fault.text);
         return -ENODATA;
     }
-    if (!net_source_find(&config, source)) {
+    /* A private libfabric (ofi/lib.c) has run only over verbs. */
+    if (rdma_is_card(config.provider) && !rdma_is_verbs(config.provider) &&
+        net_ofi_has_parents_card()) {
+        net_explain(&config, "this process was forked from one with libfabric");
+        return -ENOTSUP;
+    }
+    net_cards_choose(&config);
+    if (config.card.address != 0) {
+        nic_text(config.card.address, source);
+    } else if (!net_source_find(&config, source)) {
         net_explain(&config, "no route to %s", config.rdma.node);
         return -EHOSTUNREACH;
     }
@@ -79,7 +89,21 @@ static int open_rdma_client(struct net_config config, struct net **net_out)
         return -EHOSTUNREACH;
     }
     config.node = source;
-    return open_one(&config, net_out);
+    return net_open_one(&config, net_out);
+}
+
+/* Open an endpoint in a cluster that has one network. */
+static int open_single(struct net_config config, struct net **net_out)
+{
+    bool is_fabric = find_driver(config.provider) == &net_ofi;
+    char source[NIC_TEXT_MAX];
+
+    if (is_fabric && config.cards.own != NULL)
+        return net_multi_open(NULL, &config, net_out);
+    net_cards_choose(&config);
+    if (config.card.address != 0 && config.node == NULL)
+        config.node = nic_text(config.card.address, source);
+    return net_open_one(&config, net_out);
 }
 
 static int real_open(const struct net_config *config, struct net **net_out)
@@ -89,14 +113,15 @@ static int real_open(const struct net_config *config, struct net **net_out)
     if (!is_sane(config))
         return -EINVAL;
     if (config->rdma.provider == NULL)
-        return open_one(config, net_out);
-    first.rdma.provider = NULL;
+        return open_single(*config, net_out);
+    first.rdma.provider = first.cards.own = NULL;
     second.provider = config->rdma.provider;
     second.node = config->rdma.node;
     if (net_is_server(config))
-        return net_dual_open(&first, &second, net_out);
-    return open_rdma_client(second, net_out) == 0 ? 0
-                                                  : open_one(&first, net_out);
+        return net_multi_open(&first, &second, net_out);
+    return open_rdma_client(second, net_out) == 0
+               ? 0
+               : net_open_one(&first, net_out);
 }
 
 const struct net_driver net_real = {.name = "real", .open = real_open};

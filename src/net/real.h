@@ -42,11 +42,20 @@ void net_explain(const struct net_config *config, const char *format, ...)
     "provider cxi: this process has no Slingshot network. Slurm gives one to " \
     "the steps of srun, and CAPSTAN_SLINGSHOT names a site's"
 
-/** Open a server's endpoint on two networks. @return as net_open(). */
-int net_dual_open(const struct net_config *tcp, const struct net_config *rdma,
-                  struct net **net_out);
+#define NET_TCP "capstan-tcp"
 
-/* The calls of net_ofi that a dual endpoint needs. */
+/** Open an endpoint of config->provider, with the shortcut unless that is off. */
+int net_open_one(const struct net_config *config, struct net **net_out);
+
+/** Open a server's endpoint on each of its cards of libfabric.
+ *  @param tcp  where it listens besides, or NULL. @return as net_open(). */
+int net_multi_open(const struct net_config *tcp,
+                   const struct net_config *fabric, struct net **net_out);
+
+/** True in a forked child whose libfabric may have the parent's card open. */
+bool net_ofi_has_parents_card(void);
+
+/* The calls of net_ofi that multi.c needs. */
 
 /** True if `buffer` is one of the endpoint's receive buffers. */
 bool net_ofi_has_buffer(const struct net *net, const void *buffer);

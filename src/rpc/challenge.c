@@ -32,7 +32,7 @@ static int check_node(const struct cluster_server *own, const char *node)
     return rc != 0 && own->rdma != NULL ? net_reaches(node, own->rdma) : rc;
 }
 
-int challenge_check(const struct cluster_target *own,
+int challenge_check(const struct cluster_target *own, const char *cards,
                     const struct auth_challenge *got, char text[PROTO_TEXT_MAX])
 {
     int rc = -EHOSTUNREACH;
@@ -40,7 +40,9 @@ int challenge_check(const struct cluster_target *own,
     if (got->node[sizeof(got->node) - 1] == '\0' &&
         strncmp(got->service, own->service, sizeof(got->service) - 1) == 0 &&
         (got->place == 0 || got->place == own->copy + 1))
-        rc = check_node(own->server, got->node);
+        rc = nic_list_has(cards, got->node)
+                 ? 0
+                 : check_node(own->server, got->node);
     snprintf(text, PROTO_TEXT_MAX,
              "the call came to %.48s:%.32s: it was relayed, or the cluster "
              "files differ",

@@ -126,6 +126,10 @@ struct rpc_link {
     uint64_t next_number;
     uint64_t hello_number; /* of the last HELLO or JOIN */
     uint64_t hello_first;  /* answers to HELLOs before are too old */
+    char card[NIC_TEXT_MAX]; /* the address that was called; "": the first */
+    uint8_t
+        card_tries[COPIES_MAX]; /* calls of each copy since its last answer */
+    bool has_untried_card;
     unsigned hello_tries;  /* without an answer, over this connection */
     unsigned nfull;        /* answers that the server has no room, in a row */
     uint64_t begun_ns;     /* to connect, after it was idle */
@@ -386,6 +390,8 @@ static inline const char *link_node(const struct rpc_link *link)
 {
     const struct cluster_server *server = link->target->server;
 
+    if (link->card[0] != '\0')
+        return link->card;
     return server->rdma != NULL && net_caps(link->rpc->config.net)->is_rdma
                ? server->rdma
                : server->node;
@@ -472,8 +478,9 @@ void map_serve(struct rpc *rpc, struct rpc_request *request);
 void challenge_make(const struct rpc_link *link, struct auth_challenge *out);
 /** Check that an authenticated caller has called this copy.
  *  @return 0; with a text -EACCES, or -ERR_BUSY while a name is looked up. */
-int challenge_check(const struct cluster_target *own,
-                    const struct auth_challenge *got, char text[PROTO_TEXT_MAX]);
+int challenge_check(const struct cluster_target *own, const char *cards,
+                    const struct auth_challenge *got,
+                    char text[PROTO_TEXT_MAX]);
 
 /* join.c */
 int join_init(struct rpc *rpc);

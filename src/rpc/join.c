@@ -480,7 +480,8 @@ static bool is_relayed(struct rpc *rpc, const struct proto_header *to,
 
     if (challenge_of(more) != NULL &&
         rpc->config.cluster->auth.kind != AUTH_NONE)
-        rc = challenge_check(rpc->own, challenge_of(more), text);
+        rc = challenge_check(rpc->own, net_caps(rpc->config.net)->listens,
+                             challenge_of(more), text);
     if (rc != 0)
         refuse(rpc, to, session, rc, text);
     return rc != 0;

@@ -19,10 +19,12 @@
 #include "base/err.h"
 #include "base/fd.h"
 #include "base/log.h"
+#include "net/cards.h"
 
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <utlist.h>
 
@@ -39,6 +41,7 @@ void link_drop_peer(struct rpc_link *link)
     if (link->list == &rpc->idle)
         link_enlist(link, NULL);
     link->peer = NET_PEER_NONE;
+    link->card[0] = '\0';
     link->connection++;
     link->has_challenged = false;
 }
@@ -175,7 +178,7 @@ bool link_give_up(struct rpc_link *link, uint64_t now)
     char text[PROTO_TEXT_MAX];
 
     if (link->has_joined || link->rpc->config.serve != NULL ||
-        (since != 0 && now - since > RPC_NEW_NS))
+        link->has_untried_card || (since != 0 && now - since > RPC_NEW_NS))
         return false;
     if ((link->unreached != -ENXIO || link->first != NULL) && now < until_ns) {
         rpc_timer_at(link->rpc, until_ns);
@@ -293,6 +296,22 @@ static void note_try(struct rpc_link *link)
     link->tried_ns = now;
 }
 
+/* Choose among the server's cards: another one after each call without an answer. */
+static void choose_card(struct rpc_link *link)
+{
+    const struct cluster_target *target = link->target;
+    unsigned tries = link->card_tries[target->copy % COPIES_MAX]++, nways = 1;
+
+    link->card[0] = '\0';
+    if (target->server->cards != NULL)
+        nways =
+            net_cards_route(link->rpc->config.net, target->server->cards,
+                            (unsigned)atoi(target->service), tries, link->card);
+    link->has_untried_card = tries + 1 < nways;
+    if (tries > 0 && tries < nways)
+        link->unreached = 0; /* that was another card */
+}
+
 static int resolve(struct rpc_link *link)
 {
     struct net *net = link->rpc->config.net;
@@ -316,8 +335,10 @@ static void dial(struct rpc_link *link)
     step_retry(link);
     link->state = LINK_HELLO;
     link->retry_ns = rpc_later(link->rpc, link->retry_step_ns);
-    if (link->peer == NET_PEER_NONE)
+    if (link->peer == NET_PEER_NONE) {
+        choose_card(link);
         rc = resolve(link);
+    }
     if (rc != 0 || !link_hello(link))
         log_debug("target %u: no HELLO now: %s", target->id, err_text(rc));
     if (rc == 0)
@@ -467,6 +488,7 @@ static bool may_have_moved(const struct rpc_link *link,
 static int take_answer(struct rpc_link *link, const struct proto_header *header,
                        int rc, const uint8_t *body, union proto_rep *rep)
 {
+    link->card_tries[link->target->copy % COPIES_MAX] = 0;
     if (rc == 0)
         rc = proto_status_code(header->status);
     if (rc == 0)

@@ -37,6 +37,6 @@ bool srv_is_reachable(const struct cluster *cluster,
                       const struct cluster_server *server)
 {
     return strcmp(cluster->provider, "shm") != 0 &&
-           (is_far(server->node) ||
+           (is_far(server->node) || server->cards != NULL ||
             (server->rdma != NULL && is_far(server->rdma)));
 }

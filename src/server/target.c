@@ -77,6 +77,16 @@ static size_t buffer_size(const struct srv_target *target,
                : 256u << 10;
 }
 
+static unsigned place_on_server(const struct cluster_target *self)
+{
+    unsigned i = 0;
+
+    while (i < cluster_entries(self->server) &&
+           cluster_entry(self->server, i) != self)
+        i++;
+    return i;
+}
+
 static int open_net(struct srv_target *target,
                     const struct cluster_target *self)
 {
@@ -85,6 +95,8 @@ static int open_net(struct srv_target *target,
         .provider = target->cluster->provider,
         .node = self->server->node,
         .rdma = {target->cluster->rdma_provider, self->server->rdma},
+        .cards = {self->server->cards, cluster_cards, target->cluster,
+                  place_on_server(self)},
         .service = self->service,
         .message_max = PROTO_MESSAGE_MAX,
         .receives = config->limits.requests_max +

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "map/cluster.c"
 #include "map/cluster_auth.c"
+#include "map/cluster_cards.c"
 #include "map/cluster_check.c"
 #include "map/cluster_copies.c"
 #include "map/cluster_generations.c"

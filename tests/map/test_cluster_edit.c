@@ -337,6 +337,52 @@ static void test_leaving_mark_outlasts_other_edits(void)
     cluster_destroy(&cluster);
 }
 
+static void test_buffered_follows_moves_and_repairs(void)
+{
+    struct cluster *cluster = parse(file);
+    const struct cluster_edit edits[] = {
+        {.target = 3, .server = "s1", .replaces = 0},
+        {.target = 3, .is_removal = true, .copy = 0},
+        {.target = 3, .server = "s2", .replaces = COPY_NONE},
+        {.target = 1, .server = "s3", .replaces = 0}};
+
+    apply(&cluster, edits, 1);
+    apply(&cluster, edits + 1, 2);
+    apply(&cluster, edits + 3, 1);
+    CU_ASSERT_FALSE(cluster_copy(cluster, 3, 1)->is_buffered);
+    CU_ASSERT_FALSE(cluster_copy(cluster, 3, 2)->is_buffered);
+    CU_ASSERT(cluster_copy(cluster, 1, 2)->is_buffered);
+    CU_ASSERT_FALSE(cluster_copy(cluster, 1, 2)->caches_all);
+    cluster_destroy(&cluster);
+}
+
+static void test_cards_belong_to_an_address(void)
+{
+    static const char *const wrong[] = {"", "10.0.0.2,", "10.0.0.2,ib0",
+                                        "10.1.0.2,10.0.0.2",
+                                        "10.0.0.2,10.0.0.2"};
+    struct cluster *cluster = parse(file);
+    struct cluster_edit edit = {
+        .kind = CLUSTER_EDIT_ADDRESS, .server = "s2", .node = "10.0.0.2"};
+
+    for (size_t i = 0; i < sizeof(wrong) / sizeof(*wrong); i++) {
+        edit.cards = wrong[i];
+        expect_refusal(&edit, "cards of 10.0.0.2");
+    }
+    edit.cards = "10.0.0.2,10.1.0.2";
+    apply(&cluster, &edit, 1);
+    edit.cards = "10.0.0.2, 10.2.0.2";
+    apply(&cluster, &edit, 1);
+    edit.cards = NULL;
+    apply(&cluster, &edit, 1);
+    CU_ASSERT_STRING_EQUAL(cluster_cards(cluster, 0), "10.0.0.1");
+    CU_ASSERT_STRING_EQUAL(cluster_cards(cluster, 1), "10.0.0.2,10.2.0.2");
+    edit.node = "10.0.0.20";
+    apply(&cluster, &edit, 1);
+    CU_ASSERT_PTR_NULL(cluster->servers[1].cards);
+    cluster_destroy(&cluster);
+}
+
 int main(void)
 {
     static const struct unit_test tests[] = {
@@ -351,6 +397,8 @@ int main(void)
         UNIT_TEST(test_of_two_maps_of_one_version_that_in_etcd_counts),
         UNIT_TEST(test_file_that_drops_a_copy_never_counts),
         UNIT_TEST(test_each_restore_outdoes_the_last_whatever_the_clock),
+        UNIT_TEST(test_buffered_follows_moves_and_repairs),
+        UNIT_TEST(test_cards_belong_to_an_address),
         UNIT_TEST(test_leaving_mark_outlasts_other_edits),
     };
 

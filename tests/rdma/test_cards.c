@@ -103,12 +103,38 @@ static void test_a_host_without_a_card_is_named(void)
     CU_ASSERT_STRING_EQUAL(why, "two: it is down");
 }
 
+static void test_further_cards_are_like_the_first(void)
+{
+    static const char *const forms[] = {
+        "link first a00000N ffffff00 mlx5/100000",
+        "link second a01000N ffffff00 mlx5/100000",
+        "link slow a02000N ffffff00 mlx5/1000",
+        "link public c000020N ffffff00 mlx5/100000",
+        "link apart a030N01 ffffff00 mlx5/100000",
+        "link twinN ac110001 ffffff00 mlx5/100000"};
+    struct hosts_host two[] = {{.address = "10.0.0.1"},
+                               {.address = "10.0.0.2"}};
+    struct hosts both = {.count = 2, .list = two};
+    static struct cards found[2];
+    char line[64];
+
+    for (unsigned i = 0; i < 2 * sizeof(forms) / sizeof(*forms); i++) {
+        strcpy(line, forms[i / 2]);
+        *strchr(line, 'N') = (char)('1' + i % 2);
+        cards_parse(&found[i % 2], line);
+    }
+    CU_ASSERT(cards_choose_further(&both, found));
+    CU_ASSERT_STRING_EQUAL(two[1].cards, "10.0.0.2,10.1.0.2");
+    CU_ASSERT_FALSE(cards_choose_further(&both, found));
+}
+
 int main(void)
 {
     static const struct unit_test tests[] = {
         UNIT_TEST(test_ports_are_found_with_their_addresses),
         UNIT_TEST(test_the_fastest_common_network_is_taken),
         UNIT_TEST(test_routed_cards_are_taken_where_names_lead_to_them),
+        UNIT_TEST(test_further_cards_are_like_the_first),
         UNIT_TEST(test_a_host_without_a_card_is_named),
     };
     char directory[] = "/tmp/capstan-cards-XXXXXX";

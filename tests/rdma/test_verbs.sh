@@ -18,10 +18,8 @@ case_up() {
     copies_by rdma
 }
 
-# With this variable programs share libfabric with their MPI, as on real cards.
 case_memory() {
-    FI_UNIVERSE_SIZE=32 buffers reused reused_unseen mapped read_only gap gather late \
-        forked
+    buffers reused reused_unseen mapped read_only gap gather late forked
 }
 
 case_pin_limit() {

@@ -82,9 +82,9 @@ case_many_files() {
         by_rdma 11000000 ranks python3 "$script"
 }
 
-# With this variable the parent uses the process's own libfabric, as on real cards.
+# Each worker loads a private libfabric.
 case_workers() {
-    FI_UNIVERSE_SIZE=32 with_env python3 "$top_srcdir/tests/rdma/workers.py"
+    with_env python3 "$top_srcdir/tests/rdma/workers.py"
 }
 
 case_limit() {
@@ -139,6 +139,17 @@ case_port_down() {
     ip link set card0 up && says "all is well" check && copies_by rdma && return $status
 }
 
+case_two_cards() {
+    local status=0
+    says "network: RDMA" up --targets 1 && down && ip link add card1 up mtu 9000 type dummy &&
+        ip address add 198.51.100.1/24 dev card1 && rdma link add rxe1 type rxe netdev card1 ||
+        return 1
+    echo "# cards of $GUEST_ADDRESS: $GUEST_ADDRESS,198.51.100.1" >>~/.capstan/local/cluster.yaml
+    up && LOCAL_RANK=0 copies_by rdma && LOCAL_RANK=1 GUEST_DEVICE=rxe1 copies_by rdma &&
+        ip link set card1 down && LOCAL_RANK=1 copies_by rdma || status=1
+    down --purge && rdma link delete rxe1 && ip link delete card1 && return $status
+}
+
 case_no_device() {
     says "network: RDMA" up && capstan put data / && down &&
         rdma link delete "$GUEST_DEVICE" &&
@@ -153,7 +164,7 @@ inside() {
     guest_enter
     run_cases with_server copy conformance collective mount forked late many_files \
         workers limit
-    run_cases without_servers fabric up_provider up_limit port_down no_device
+    run_cases without_servers fabric up_provider up_limit port_down two_cards no_device
     verdict
 }
 

@@ -276,12 +276,15 @@ static void test_only_the_own_address_and_copy_are_taken(void)
     char text[PROTO_TEXT_MAX];
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(*rows); i++)
-        CU_ASSERT_EQUAL(challenge_check(&own, &rows[i].challenge, text),
+        CU_ASSERT_EQUAL(challenge_check(&own, "", &rows[i].challenge, text),
                         rows[i].rc);
     memset(endless.node, '1', sizeof(endless.node));
-    CU_ASSERT_EQUAL(challenge_check(&own, &endless, text), -EACCES);
+    CU_ASSERT_EQUAL(challenge_check(&own, "", &endless, text), -EACCES);
+    CU_ASSERT_EQUAL(
+        challenge_check(&own, rows[3].challenge.node, &rows[3].challenge, text),
+        0);
     server.node = "0.0.0.0";
-    CU_ASSERT_EQUAL(challenge_check(&own, &rows[3].challenge, text), 0);
+    CU_ASSERT_EQUAL(challenge_check(&own, "", &rows[3].challenge, text), 0);
 }
 
 int main(int argc, char **argv)

@@ -177,8 +177,9 @@ static void expect_etcd(const struct deploy_shape *copied,
 
 static void test_members_of_etcd_keep_the_port_between_them(void)
 {
-    struct hosts_host list[] = {
-        {"a", "10.0.0.1", "", 0}, {"b", "fd00::2", "", 0}, {"c", "10.0.0.3", "", 0}};
+    struct hosts_host list[] = {{"a", "10.0.0.1", "", "", 0},
+                                {"b", "fd00::2", "", "", 0},
+                                {"c", "10.0.0.3", "", "", 0}};
     struct hosts hosts = {.count = 3, .each = 1, .root = "/r", .list = list};
     struct deploy_shape copied = shape;
     struct deploy_etcd etcd, again;
@@ -227,8 +228,9 @@ static void edit_file(void)
 
 static void test_members_that_move_get_a_port_in_an_edited_file_too(void)
 {
-    struct hosts_host list[] = {
-        {"a", "10.0.0.1", "", 0}, {"b", "10.0.0.2", "", 0}, {"c", "10.0.0.3", "", 0}};
+    struct hosts_host list[] = {{"a", "10.0.0.1", "", "", 0},
+                                {"b", "10.0.0.2", "", "", 0},
+                                {"c", "10.0.0.3", "", "", 0}};
     struct hosts hosts = {.count = 3, .each = 1, .root = "/r", .list = list};
     struct deploy_shape copied = shape;
     struct deploy_etcd etcd, again;
@@ -276,8 +278,9 @@ static void test_the_record_is_written_as_the_previous_release_reads_it(void)
         "# copies of each target: 2\n"
         "# ids of targets go round the servers\n"
         "# members of etcd reach each other at port ";
-    struct hosts_host list[] = {
-        {"a", "10.0.0.1", "", 0}, {"b", "10.0.0.2", "", 0}, {"c", "10.0.0.3", "", 0}};
+    struct hosts_host list[] = {{"a", "10.0.0.1", "", "", 0},
+                                {"b", "10.0.0.2", "", "", 0},
+                                {"c", "10.0.0.3", "", "", 0}};
     struct hosts hosts = {.count = 3, .each = 1, .root = "/r", .list = list};
     struct deploy_shape copied = shape;
 

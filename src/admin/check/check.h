@@ -36,6 +36,7 @@ struct check {
     uint64_t digest; /* of what the file says; 0: it cannot be used */
     char *nodes;     /* of its servers, with commas, or NULL */
     char why_tcp[CHECK_TEXT_MAX]; /* why this host's RDMA is unused; or "" */
+    char cards[2048]; /* lines on this host's cards, if it has a choice */
 };
 
 /** Add a fault; if it is listed already, add the current host to it. */
@@ -44,6 +45,13 @@ void check_add(struct check *check, const char *remedy, const char *format, ...)
 
 /** Check the cluster file, this host, and the servers' answers. */
 void check_here(struct check *check, uint32_t timeout_ms);
+
+struct cluster;
+
+/** Describe the cards among which programs here choose; one that is down is a
+ *  fault. */
+void check_cards(struct check *check, const struct capstan_session *session,
+                 const struct cluster *map);
 
 void check_fini(struct check *check);
 

@@ -17,6 +17,8 @@ void check_map(struct check *check, struct capstan_session *session,
     if (ignored_file_find(session, check->file, answers, check->targets,
                           &trouble))
         check_add(check, trouble.remedy, "%s", trouble.text);
+    if (map != NULL)
+        check_cards(check, session, map);
     for (unsigned i = 0; map != NULL && i < map->servers_count; i++) {
         struct check_server server = {.name = map->servers[i].name,
                                       .node = map->servers[i].node};

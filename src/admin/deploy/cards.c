@@ -12,6 +12,7 @@
 #include "console/tool.h"
 
 #define CARD_WORD "rdma card "
+#define LINK_WORD "link "
 #define WHY_WORD "rdma none "
 
 /* --- One host --- */
@@ -65,6 +66,18 @@ static bool add_ports(struct cards *cards, const struct rdma_port *ports,
     return cards->count > 0;
 }
 
+static void find_links(struct cards *cards)
+{
+    struct nics all;
+
+    nic_find_all(&all);
+    for (unsigned i = 0; i < all.count && cards->nlinks < 2 * CARDS_MAX; i++) {
+        cards->links[cards->nlinks].nic = all.list[i];
+        nic_kind(&all.list[i], cards->links[cards->nlinks].kind);
+        cards->nlinks += all.list[i].is_up;
+    }
+}
+
 void cards_find(const char *provider, unsigned targets, struct cards *cards_out)
 {
     struct rdma_port ports[RDMA_PORTS_MAX];
@@ -75,8 +88,13 @@ void cards_find(const char *provider, unsigned targets, struct cards *cards_out)
     if (rdma_check_port(NULL, &fault) && count > 0 &&
         add_ports(cards_out, ports, count, !rdma_is_verbs(provider), &fault) &&
         rdma_check_pinning(targets * RDMA_PIN_TARGET, &fault) &&
-        cards_check_library(&fault))
+        cards_check_library(&fault)) {
+        if (rdma_check_pinning(RDMA_PIN_TARGET * targets * cards_out->count,
+                               &fault))
+            find_links(cards_out);
         return;
+    }
+    find_links(cards_out);
     cards_out->count = 0;
     snprintf(cards_out->why, sizeof(cards_out->why), "%s -> %s", fault.text,
              fault.remedy);
@@ -87,14 +105,32 @@ void cards_print(const struct cards *cards, FILE *out)
     for (unsigned i = 0; i < cards->count; i++)
         fprintf(out, CARD_WORD "%s %u\n", cards->list[i].address,
                 cards->list[i].prefix_bits);
+    for (unsigned i = 0; cards->nlinks > 1 && i < cards->nlinks; i++)
+        fprintf(out, LINK_WORD "%s %x %x %s\n", cards->links[i].nic.name,
+                ntohl(cards->links[i].nic.address),
+                ntohl(cards->links[i].nic.mask), cards->links[i].kind);
     if (cards->count == 0)
         fprintf(out, WHY_WORD "%d %s\n", cards->has_device, cards->why);
+}
+
+static void parse_link(struct cards *cards, const char *line)
+{
+    struct cards_link link = {.nic.is_up = true};
+
+    if (cards->nlinks == 2 * CARDS_MAX ||
+        sscanf(line, LINK_WORD "%31s %x %x %47s", link.nic.name,
+               &link.nic.address, &link.nic.mask, link.kind) != 4)
+        return;
+    link.nic.address = htonl(link.nic.address);
+    link.nic.mask = htonl(link.nic.mask);
+    cards->links[cards->nlinks++] = link;
 }
 
 void cards_parse(struct cards *cards, const char *line)
 {
     int has_device = 0, len = 0;
 
+    parse_link(cards, line);
     if (cards->count < CARDS_MAX &&
         sscanf(line, CARD_WORD "%63[0-9a-f.:] %u",
                cards->list[cards->count].address,
@@ -171,6 +207,90 @@ bool cards_choose(struct deploy_shape *shape, struct hosts *hosts,
              "the hosts' cards share no IP network -> name the hosts by their "
              "cards' addresses");
     return false;
+}
+
+/* --- Further cards --- */
+
+static bool is_private(uint32_t address)
+{
+    uint32_t bits = ntohl(address);
+
+    return bits >> 24 == 10 || bits >> 20 == 0xac1 || bits >> 16 == 0xc0a8;
+}
+
+static const struct cards_link *first_link(const struct hosts_host *host,
+                                           const struct cards *cards)
+{
+    uint32_t address =
+        inet_addr(host->rdma[0] != '\0' ? host->rdma : host->address);
+
+    for (unsigned i = 0; i < cards->nlinks; i++)
+        if (cards->links[i].nic.address == address)
+            return &cards->links[i];
+    return NULL;
+}
+
+static bool is_like_first(const struct hosts_host *host,
+                          const struct cards *cards,
+                          const struct cards_link *link)
+{
+    const struct cards_link *first = first_link(host, cards);
+    bool has_transport = host->rdma[0] == '\0';
+
+    for (unsigned i = 0; i < cards->count; i++)
+        has_transport |= inet_addr(cards->list[i].address) == link->nic.address;
+    return first != NULL && has_transport &&
+           strcmp(link->kind, first->kind) == 0 &&
+           (link == first || strcmp(link->nic.name, first->nic.name) != 0) &&
+           (is_private(link->nic.address) || !is_private(first->nic.address));
+}
+
+/* True if all hosts have such a card in a link's network. An address that two
+ * hosts have, as a bridge for containers does, leads nowhere. */
+static bool is_shared(const struct hosts *hosts, const struct cards *cards,
+                      const struct cards_link *link)
+{
+    for (unsigned i = 0; i < hosts->count; i++) {
+        bool has = false;
+
+        for (unsigned n = 0; n < cards[i].nlinks; n++) {
+            const struct cards_link *other = &cards[i].links[n];
+
+            if (other != link && other->nic.address == link->nic.address)
+                return false;
+            has = has || (nic_reaches(&link->nic, other->nic.address) &&
+                          is_like_first(&hosts->list[i], &cards[i], other));
+        }
+        if (!has)
+            return false;
+    }
+    return true;
+}
+
+bool cards_choose_further(struct hosts *hosts, const struct cards *cards)
+{
+    bool has_changed = false;
+
+    for (unsigned i = 0; i < hosts->count; i++) {
+        struct hosts_host *host = &hosts->list[i];
+        const struct cards_link *first = first_link(host, &cards[i]);
+        char list[NIC_LIST_BYTES] = "";
+
+        if (first == NULL)
+            continue;
+        nic_list_add(list, first->nic.address);
+        for (const struct cards_link *at = cards[i].links;
+             at < cards[i].links + cards[i].nlinks; at++)
+            if (at != first && nic_is_wanted(&at->nic) &&
+                is_like_first(host, &cards[i], at) &&
+                is_shared(hosts, cards, at))
+                nic_list_add(list, at->nic.address);
+        if (strchr(list, ',') == NULL || strcmp(list, host->cards) == 0)
+            continue;
+        memcpy(host->cards, list, sizeof(list));
+        has_changed = true;
+    }
+    return has_changed;
 }
 
 void cards_drop(struct deploy_shape *shape, struct hosts *hosts)

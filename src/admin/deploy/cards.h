@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Finds each host's usable RDMA cards for `capstan up`, and chooses one address
- * for each host. The addresses are kept in the cluster file alone.
+ * for each host, and its further cards. The addresses are kept in the cluster file alone.
  *
  * Threads  one.
  * Failure  is described in a text; nothing is printed.
@@ -24,6 +24,11 @@ struct cards {
         char address[RDMA_ADDRESS_MAX];
         unsigned prefix_bits;
     } list[CARDS_MAX];
+    unsigned nlinks; /* interfaces that are up, with RDMA or without */
+    struct cards_link {
+        struct nic nic;
+        char kind[NIC_KIND_MAX];
+    } links[2 * CARDS_MAX];
     bool has_device;
     char why[CARDS_WHY_MAX / 2 + 32]; /* with count 0: cause and remedy */
 };
@@ -52,6 +57,13 @@ void cards_parse(struct cards *cards, const char *line);
  */
 bool cards_choose(struct deploy_shape *shape, struct hosts *hosts,
                   const struct cards *cards, char *why);
+
+/**
+ * Give each host the further cards that are like its first: of the same driver and
+ * speed, in a network where all hosts have one, and no more public.
+ * @return true if a host's cards have changed.
+ */
+bool cards_choose_further(struct hosts *hosts, const struct cards *cards);
 
 /** Clear the RDMA addresses of all hosts, so that the cluster uses TCP. */
 void cards_drop(struct deploy_shape *shape, struct hosts *hosts);

@@ -217,6 +217,9 @@ void cards_read(const char *root, struct deploy_shape *shape,
             rdma_is_verbs(shape->provider) ? server->node : server->rdma;
         unsigned host = host_of(hosts, number_of(map, server));
 
+        if (server->cards != NULL && host < hosts->count)
+            snprintf(hosts->list[host].cards, NIC_LIST_BYTES, "%s",
+                     server->cards);
         if (card != NULL && host != HOSTS_NONE && !shape->has_slingshot)
             snprintf(hosts->count > 0 ? hosts->list[host].rdma : shape->rdma,
                      RDMA_ADDRESS_MAX, "%s", card);
@@ -332,6 +335,17 @@ static void edit_etcd(struct cluster_editor *editor, const char *root,
                                                 .deployment = &record});
 }
 
+/* Return a host's cards, or NULL if they were found beside another address. */
+static const char *cards_beside(const struct hosts_host *host,
+                                const char *first)
+{
+    size_t len = strlen(first);
+
+    return strncmp(host->cards, first, len) == 0 && host->cards[len] == ','
+               ? host->cards
+               : NULL;
+}
+
 /* Set a server's addresses. With verbs as the provider, the card's address is
  * the node. */
 void deploy_server_address(const struct deploy_shape *shape, unsigned server,
@@ -348,6 +362,10 @@ void deploy_server_address(const struct deploy_shape *shape, unsigned server,
         edit->node = card;
     else if (card[0] != '\0')
         edit->rdma = card;
+    if (shape->hosts != NULL)
+        edit->cards =
+            cards_beside(&shape->hosts->list[host],
+                         edit->rdma != NULL ? edit->rdma : edit->node);
 }
 
 /* Find free ports: first etcd's, then `count` more. All hosts use the same. */

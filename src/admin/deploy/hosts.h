@@ -24,6 +24,7 @@
 #include <stdio.h>
 
 #include "admin/deploy/deploy.h"
+#include "base/nic.h"
 
 #define HOSTS_MAX 1024
 #define HOSTS_NAME_MAX 256
@@ -37,6 +38,7 @@ struct hosts_host {
     char name[HOSTS_NAME_MAX];       /* for the agent, with its user@ */
     char address[HOSTS_ADDRESS_MAX]; /* for servers and clients, as digits */
     char rdma[RDMA_ADDRESS_MAX];     /* of its card, or "": cards.h */
+    char cards[NIC_LIST_BYTES];      /* all that it serves on, or "" */
     unsigned skipped;                /* hosts before it that have left */
 };
 

@@ -25,6 +25,7 @@ struct up {
     bool has_shrunk;      /* as the option */
     bool is_made;         /* by this run */
     bool seeks_cards;     /* hosts report their cards at the start */
+    bool seeks_further;   /* the same, for cards_choose_further() */
     bool may_drop_rdma;   /* we chose it, not the user */
     char why_tcp[CARDS_WHY_MAX]; /* why an RDMA device is unused; or "" */
     struct cards cards[HOSTS_MAX];

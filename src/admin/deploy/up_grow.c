@@ -135,6 +135,8 @@ static int ask_cards(struct up *up, struct hosts *asked)
         return -1;
     if (has_rdma && !cards_choose(&up->shape, asked, up->cards, why))
         return tool_fail("RDMA", "%s", why);
+    if (up->hosts.list->cards[0] != '\0')
+        cards_choose_further(asked, up->cards);
     return 0;
 }
 

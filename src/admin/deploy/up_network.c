@@ -78,6 +78,7 @@ int up_choose_network(struct up *up, const struct up_options *options)
         return 0;
     if (check_rdma_option(up, options) != 0)
         return -1;
+    up->seeks_further = rdma_has_ip_cards(up->shape.provider);
     if (rdma_is_verbs(up->shape.provider) ||
         (options->rdma != NULL && strcmp(options->rdma, "on") == 0))
         return demand_cards(up);

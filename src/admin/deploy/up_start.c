@@ -98,7 +98,7 @@ static enum up_outcome start_parts(struct up *up, bool is_etcd_only)
     task.is_new_etcd = deploy_etcd_is_new(up->root);
     memset(up->answers, 0, sizeof(up->answers));
     memset(up->cards, 0, up->hosts.count * sizeof(*up->cards));
-    task.cards = up->seeks_cards ? up->cards : NULL;
+    task.cards = up->seeks_cards || up->seeks_further ? up->cards : NULL;
     up->missing = 0;
     rc = hosts_start(&task);
     if (rc < 0)
@@ -110,6 +110,17 @@ static enum up_outcome start_parts(struct up *up, bool is_etcd_only)
     return rc == 0 ? UP_ANSWERS : rc > 0 ? UP_IN_USE : UP_FAILED;
 }
 
+/* Use the cards that the hosts have reported. @return true if the map changes. */
+static bool take_cards(struct up *up)
+{
+    bool has_changed = up->seeks_cards && up_take_cards(up);
+
+    if (up->seeks_further)
+        has_changed |= cards_choose_further(&up->hosts, up->cards);
+    up->seeks_further = false;
+    return has_changed;
+}
+
 static enum up_outcome start_hosts(struct up *up)
 {
     enum up_outcome outcome = start_parts(up, false);
@@ -117,7 +128,7 @@ static enum up_outcome start_hosts(struct up *up)
 
     if (outcome != UP_ANSWERS)
         return outcome;
-    if (up->seeks_cards && up_take_cards(up)) {
+    if (take_cards(up)) {
         up->deadline_ns = tool_now_ns() + up->wait_ns;
         return UP_IN_USE;
     }

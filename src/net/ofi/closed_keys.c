@@ -129,6 +129,7 @@ static bool run_trial(const struct net_config *like, enum verdict *verdict_out)
     char why[NET_WHY_MAX];
     const struct net_config config = {.provider = like->provider,
                                       .node = like->node,
+                                      .cards.turn = like->cards.turn,
                                       .toward = like->toward,
                                       .toward_count = like->toward_count,
                                       .message_max = 64,

@@ -211,6 +211,8 @@ int ofi_open_unchecked(const struct net_config *config, struct net **net_out)
         return rc;
     }
     net->is_announced = config->is_announced || !ofi_info_has_ports(net->info);
+    net->caps.card = config->card;
+    ofi_provider_choose_card(net, config);
     see_limits(net, config);
     rc = pool_init(&net->pool, config->receives, config->message_max);
     if (rc == 0)

@@ -89,8 +89,9 @@ static int ask(const struct wish *wish, uint64_t order,
 
     if (hints == NULL)
         return -ENOMEM;
-    rc = wish->lib->getinfo(OFI_VERSION, wish->node, wish->service,
-                            is_any ? 0 : FI_SOURCE, hints, info_out);
+    rc = wish->lib->getinfo(ofi_provider_api(wish->lib), wish->node,
+                            wish->service, is_any ? 0 : FI_SOURCE, hints,
+                            info_out);
     free_hints(wish->lib, hints);
     return rc == -FI_ENOMEM ? -ENOMEM : rc;
 }
@@ -230,7 +231,8 @@ static int ask_provider(const struct ofi_net *net, const char *node,
     if (hints == NULL)
         return -ENOMEM;
     hints->addr_format = own->addr_format;
-    rc = net->lib->getinfo(OFI_VERSION, host, service, 0, hints, &info);
+    rc = net->lib->getinfo(ofi_provider_api(net->lib), host, service, 0, hints,
+                           &info);
     free_hints(net->lib, hints);
     if (rc != 0)
         return rc == -FI_ENOMEM ? -ENOMEM : -EHOSTUNREACH;

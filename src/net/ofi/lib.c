@@ -11,15 +11,14 @@
  * structures we were compiled with (configure saw which), and give the program
  * its signals back. CAPSTAN_FABRIC names another library.
  *
- * For a card, three kinds of process get a private copy of it and of all that it
- * links, by dlmopen(3), with an environment of its own:
+ * Two kinds of process cannot use a card through that library:
  *  - a forked child whose parent had loaded libfabric or librdmacm. They keep
  *    the parent's descriptors of the device, which the kernel does not let a
  *    child use, and have no call that forgets them;
- *  - one with soft RoCE, which needs a variable that the program's MPI must not
- *    see;
- *  - one with threads that wants shared receive queues, since its MPI may have
- *    started libfabric without the variables for them.
+ *  - one with soft RoCE whose MPI has loaded libfabric without a variable that
+ *    this device needs.
+ * Their last resort is a private copy of it and of all that it links, with a
+ * second C library (private.c).
  *
  * Possible failure modes are: no such library, a version of a function that it
  * does not have, no namespace left for a copy. It stays loaded for the life of
@@ -60,6 +59,7 @@ struct loaded {
 };
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+static pthread_once_t once = PTHREAD_ONCE_INIT;
 static struct loaded shared;
 static struct loaded *for_card; /* shared, or a private copy */
 static pid_t for_card_pid;      /* which has chosen it */
@@ -73,6 +73,7 @@ static const struct {
     {"fi_freeinfo", FI_FREEINFO_ABI, offsetof(struct ofi_lib, freeinfo)},
     {"fi_dupinfo", FI_DUPINFO_ABI, offsetof(struct ofi_lib, dupinfo)},
     {"fi_fabric", FI_FABRIC_ABI, offsetof(struct ofi_lib, fabric)},
+    {"fi_version", "", offsetof(struct ofi_lib, version)},
     {"fi_strerror", FI_STRERROR_ABI, offsetof(struct ofi_lib, strerror)},
 };
 
@@ -194,46 +195,48 @@ void net_prepare_server(const char *provider)
 
 /* --- Loading --- */
 
-/*
- * Give a private copy its own environment, and configure it. Its C library
- * starts with our array of variables, and would change that in place.
- */
-static bool configure_private(void *handle, struct loaded *loaded)
+static bool lacks_universe(const char *provider)
 {
-    int (*clear)(void), (*put)(char *);
-    setenv_fn *set;
-
-    if (!find(handle, "uselocale", "", &loaded->lib.uselocale) ||
-        !find(handle, "clearenv", "", &clear) ||
-        !find(handle, "putenv", "", &put) || !find(handle, "setenv", "", &set))
-        return false;
-    clear();
-    for (char **at = environ; at != NULL && *at != NULL; at++)
-        if (strchr(*at, '=') != NULL)
-            put(*at);
-    configure_verbs(set);
-    return true;
+    return rdma_is_verbs(provider) && getenv(UNIVERSE) == NULL &&
+           has_software_device();
 }
 
-static void load(struct loaded *loaded)
+static void *open_shared(const char *name, const char *provider)
 {
-    const char *name = secure_getenv(SET);
-    bool is_private = loaded != &shared;
+    setenv_fn *set = __libc_single_threaded ? setenv : add_variable;
+
+    take_less_memory(set);
+    if (lacks_universe(provider))
+        set(UNIVERSE, UNIVERSE_SOFTWARE, 0);
+    return dlopen(name, RTLD_NOW | RTLD_LOCAL);
+}
+
+static void *open_private(const char *name, struct ofi_libc *libc)
+{
+    if (!ofi_libc_open(libc))
+        return NULL;
+    configure_verbs(libc->setenv);
+    return dlmopen(libc->space, name, RTLD_NOW | RTLD_LOCAL);
+}
+
+static void load(struct loaded *loaded, const char *provider)
+{
+    const char *name = secure_getenv(SET), *cause;
     struct ofi_signals kept;
     void *handle;
 
     if (name == NULL || name[0] == '\0')
         name = LIBRARY;
-    if (!is_private)
-        take_less_memory(__libc_single_threaded ? setenv : add_variable);
     ofi_signals_keep(&kept);
-    handle = is_private ? dlmopen(LM_ID_NEWLM, name, RTLD_NOW | RTLD_LOCAL)
-                        : dlopen(name, RTLD_NOW | RTLD_LOCAL);
+    handle = loaded == &shared ? open_shared(name, provider)
+                               : open_private(name, &loaded->lib.libc);
     ofi_signals_restore(&kept);
     loaded->is_tried = true;
-    if (handle == NULL || !find_functions(handle, &loaded->lib) ||
-        (is_private && !configure_private(handle, loaded)))
-        snprintf(loaded->error, sizeof(loaded->error), "%s", dlerror());
+    if (handle != NULL && find_functions(handle, &loaded->lib))
+        return;
+    cause = dlerror();
+    snprintf(loaded->error, sizeof(loaded->error), "%s",
+             cause != NULL ? cause : "no thread keys are left for libfabric");
 }
 
 static bool is_forked(void)
@@ -264,15 +267,9 @@ static bool is_loaded(const char *name)
 /* True if a parent process, or its MPI, may have opened the device. */
 static bool has_inherited_device(void)
 {
-    return for_card != NULL ||
-           ((is_loaded("librdmacm.so.1") || is_loaded(LIBRARY)) && is_forked());
-}
-
-/* True if verbs needs variables that this process must not, or cannot, set. */
-static bool needs_own_variables(void)
-{
-    return (getenv(UNIVERSE) == NULL && has_software_device()) ||
-           (!__libc_single_threaded && wants_srq());
+    if (for_card != NULL)
+        return for_card_pid != getpid();
+    return (is_loaded("librdmacm.so.1") || is_loaded(LIBRARY)) && is_forked();
 }
 
 static struct loaded *choose_for_card(const char *provider)
@@ -283,7 +280,7 @@ static struct loaded *choose_for_card(const char *provider)
         return for_card;
     is_private =
         !is_configured && (has_inherited_device() ||
-                           (rdma_is_verbs(provider) && needs_own_variables()));
+                           (lacks_universe(provider) && is_loaded(LIBRARY)));
     for_card = is_private ? mem_calloc(1, sizeof(*for_card)) : &shared;
     for_card_pid = getpid();
     return for_card;
@@ -304,9 +301,19 @@ static void watch_forks(void)
     pthread_atfork(take_lock, drop_lock, drop_lock);
 }
 
+bool net_ofi_has_parents_card(void)
+{
+    bool has;
+
+    pthread_once(&once, watch_forks);
+    take_lock();
+    has = !is_configured && has_inherited_device();
+    drop_lock();
+    return has;
+}
+
 const struct ofi_lib *ofi_lib_get(const struct net_config *config)
 {
-    static pthread_once_t once = PTHREAD_ONCE_INIT;
     struct loaded *loaded;
 
     pthread_once(&once, watch_forks);
@@ -314,7 +321,7 @@ const struct ofi_lib *ofi_lib_get(const struct net_config *config)
     loaded = rdma_is_card(config->provider) ? choose_for_card(config->provider)
                                             : &shared;
     if (loaded != NULL && !loaded->is_tried)
-        load(loaded);
+        load(loaded, config->provider);
     drop_lock();
     if (loaded == NULL || loaded->error[0] != '\0') {
         net_explain(config, "%s", loaded != NULL ? loaded->error : "no memory");

@@ -30,7 +30,9 @@
 #include "net/line.h"
 #include "net/real.h"
 
+#include <dlfcn.h>
 #include <locale.h>
+#include <pthread.h>
 #include <signal.h>
 
 #include <rdma/fabric.h>
@@ -40,7 +42,6 @@
 #include <rdma/fi_errno.h>
 #include <rdma/fi_rma.h>
 
-#define OFI_VERSION FI_VERSION(1, 17)
 #define OFI_OPS_MAX NET_OPS_MAX
 #define OFI_SIGNALS 8 /* that a library of libfabric's takes */
 
@@ -130,8 +131,13 @@ struct ofi_lib {
     int (*fabric)(struct fi_fabric_attr *attr, struct fid_fabric **fabric,
                   void *context);
     const char *(*strerror)(int errnum);
-    /* Of a private copy's C library, or NULL. */
-    locale_t (*uselocale)(locale_t);
+    uint32_t (*version)(void);
+    struct ofi_libc {
+        locale_t (*uselocale)(locale_t); /* NULL: this is no private copy */
+        int (*setenv)(const char *name, const char *value, int overwrite);
+        Lmid_t space;
+        pthread_key_t first_key;
+    } libc;
 };
 
 struct ofi_net {
@@ -184,14 +190,26 @@ struct ofi_net {
     struct ofi_peer *waiting; /* peers whose line is not empty */
 };
 
+/** Load a second C library into a new namespace (private.c). */
+bool ofi_libc_open(struct ofi_libc *libc);
+
 /**
- * Set up a private C library's tables for <ctype.h> in this thread. It does
- * that by itself only in the thread that loads it, and crashes without them.
+ * Prepare this thread for calls into that library.
+ *
+ * The second library sets up its tables for <ctype.h> only in the thread that
+ * loads it. And the block for its keys must come from the program's malloc(),
+ * since the program's free() gets it when the thread ends.
  */
+static inline void ofi_libc_enter(const struct ofi_libc *libc)
+{
+    libc->uselocale(LC_GLOBAL_LOCALE);
+    pthread_setspecific(libc->first_key, libc);
+}
+
 static inline void ofi_lib_enter(const struct ofi_lib *lib)
 {
-    if (lib != NULL && lib->uselocale != NULL)
-        lib->uselocale(LC_GLOBAL_LOCALE);
+    if (lib != NULL && lib->libc.uselocale != NULL)
+        ofi_libc_enter(&lib->libc);
 }
 
 /** Begin an operation of the driver. Any thread can be new to libfabric, and a
@@ -213,6 +231,17 @@ static inline void ofi_end_later(struct ofi_net *net, struct net_op *op, int rc)
     ofi_start_of(op)->rc = rc;
     net_line_add(&net->ended, op);
 }
+
+/** Return the version of the API to ask a library for. */
+uint32_t ofi_provider_api(const struct ofi_lib *lib);
+
+/** False if the wait descriptor of the endpoint's provider can miss events. */
+bool ofi_provider_may_wait(const struct ofi_net *net);
+
+/** Move the offer of this endpoint's card to the head of net->info, where a
+ *  provider's cards have no IP addresses and all reach each other. */
+void ofi_provider_choose_card(struct ofi_net *net,
+                              const struct net_config *config);
 
 /* --- endpoint.c --- */
 

@@ -20,6 +20,7 @@
 #include "net/ofi/ofi.h"
 
 #include "base/env.h"
+#include "base/numa_pin.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -160,4 +161,73 @@ int ofi_provider_tune(struct ofi_net *net, const struct net_config *config)
                 "of keys, so closed ones would stay valid; "
                 "CAPSTAN_FABRIC can name a newer one");
     return -ENOTSUP;
+}
+
+/* Below API 1.18, efa emulates RMA on its first two kinds of card:
+ * efa_rdm_get_use_device_rdma(). The structures are the same in both. */
+uint32_t ofi_provider_api(const struct ofi_lib *lib)
+{
+    return lib->version() >= FI_VERSION(1, 18) ? FI_VERSION(1, 18)
+                                               : FI_VERSION(1, 17);
+}
+
+/* Before 2.1, cxi's fi_trywait() did not enable all interrupts. */
+bool ofi_provider_may_wait(const struct ofi_net *net)
+{
+    return strcmp(net->info->fabric_attr->prov_name, "cxi") != 0 ||
+           net->lib->version() >= FI_VERSION(2, 1);
+}
+
+/* --- Several cards --- */
+
+/* efa names a domain by its device and "-rdm". */
+static struct nic card_of(const struct fi_info *info)
+{
+    const char *name = info->domain_attr->name;
+    struct nic card = {.is_up = true};
+
+    snprintf(card.name, sizeof(card.name), "%.*s", (int)strcspn(name, "-"),
+             name);
+    card.numa = numa_node_of_card(card.name);
+    if (info->nic != NULL && info->nic->link_attr != NULL)
+        card.is_up = info->nic->link_attr->state != FI_LINK_DOWN;
+    return card;
+}
+
+/* True if an offer is the best of its card, and the launcher allows that card. */
+static bool is_candidate(const struct fi_info *first,
+                         const struct fi_info *info)
+{
+    const char *name = info->domain_attr->name;
+
+    while (strcmp(first->domain_attr->name, name) != 0)
+        first = first->next;
+    return first == info &&
+           (getenv("SLINGSHOT_DEVICES") == NULL || service_of(name) != NULL);
+}
+
+void ofi_provider_choose_card(struct ofi_net *net,
+                              const struct net_config *config)
+{
+    struct fi_info **links[NICS_MAX], *chosen;
+    struct nics cards = {.count = 0};
+    const struct nic *card;
+
+    if ((!is_provider(config, "cxi") && !is_provider(config, "efa")) ||
+        ofi_info_has_ports(net->info))
+        return;
+    for (struct fi_info **at = &net->info;
+         *at != NULL && cards.count < NICS_MAX; at = &(*at)->next)
+        if (is_candidate(net->info, *at)) {
+            links[cards.count] = at;
+            cards.list[cards.count++] = card_of(*at);
+        }
+    card = nic_choose(&cards, config->cards.turn);
+    if (card == NULL)
+        return;
+    net->caps.card = *card;
+    chosen = *links[card - cards.list];
+    *links[card - cards.list] = chosen->next;
+    chosen->next = net->info;
+    net->info = chosen;
 }

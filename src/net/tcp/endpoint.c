@@ -275,6 +275,8 @@ static void tcp_close(struct net *base)
     }
     if (net->listen_fd >= 0)
         close(net->listen_fd);
+    while (net->ncard_fds > 0)
+        close(net->card_fds[--net->ncard_fds]);
     if (net->epoll_fd >= 0)
         close(net->epoll_fd);
     pool_fini(&net->pool);
@@ -288,6 +290,8 @@ static void init(struct tcp_net *net, const struct net_config *config)
     net->caps = (struct net_caps){.send_after_write = true,
                                   .has_wait_fd = true,
                                   .takes_keys = true,
+                                  .card = config->card,
+                                  .may_change_card = true,
                                   .message_max = config->message_max,
                                   .rma_max = SIZE_MAX};
     net->clock = config->clock == NULL ? clock_real() : config->clock;
@@ -344,6 +348,8 @@ static int tcp_open(const struct net_config *config, struct net **net_out)
         rc = tcp_address_own(config, &net->name, &net->is_everywhere);
     if (rc == 0)
         rc = tcp_listen(net);
+    if (rc == 0 && config->cards.own != NULL)
+        rc = tcp_listen_further(net, config->cards.own);
     if (rc == 0)
         rc = tcp_address_prove(net);
     if (rc != 0) {

@@ -141,6 +141,62 @@ int tcp_listen(struct tcp_net *net)
     return 0;
 }
 
+/* A card that is down may get its address only later. */
+static int listen_at(struct tcp_net *net, uint32_t address)
+{
+    struct epoll_event event = {.events = EPOLLIN, .data.ptr = NULL};
+    struct tcp_name at = net->name;
+    int on = 1, fd;
+
+    fd =
+        fd_keep(socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
+    if (fd < 0)
+        return -errno;
+    net->card_fds[net->ncard_fds++] = fd;
+    allow_reuse(fd);
+    setsockopt(fd, IPPROTO_IP, IP_FREEBIND, &on, sizeof(on));
+    if (net->pacing[0] != '\0')
+        unpace(fd);
+    at.address.in.sin_addr.s_addr = address;
+    if (bind(fd, &at.address.any, at.len) != 0 || listen(fd, BACKLOG) != 0 ||
+        epoll_ctl(net->epoll_fd, EPOLL_CTL_ADD, fd, &event) != 0)
+        return -errno;
+    return 0;
+}
+
+int tcp_listen_further(struct tcp_net *net, const char *list)
+{
+    uint32_t all[NIC_LIST_MAX];
+    unsigned count = nic_list_parse(list, all);
+    int rc = 0;
+
+    if (net->name.address.any.sa_family != AF_INET)
+        return -EAFNOSUPPORT;
+    for (unsigned i = 1; rc == 0 && i < count; i++) {
+        rc = net->is_everywhere ? 0 : listen_at(net, all[i]);
+        nic_list_add(net->caps.listens, all[i]);
+    }
+    return rc;
+}
+
+/* Call from our card's address, by which the kernel chooses among cards of one
+ * network. After a failure it chooses by itself. */
+static void bind_to_card(const struct tcp_net *net, int fd,
+                         const struct tcp_name *to)
+{
+    const struct nic *card = &net->caps.card;
+    struct sockaddr_in from = {.sin_family = AF_INET,
+                               .sin_addr = {card->address}};
+    int on = 1;
+
+    if (to->address.any.sa_family != AF_INET ||
+        !nic_reaches(card, to->address.in.sin_addr.s_addr) || !nic_is_up(card))
+        return;
+    setsockopt(fd, IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, &on, sizeof(on));
+    if (bind(fd, (struct sockaddr *)&from, sizeof(from)) != 0)
+        log_debug("fabric: call from %s: %m", card->name);
+}
+
 /* --- Links --- */
 
 void tcp_link_watch(struct tcp_net *net, struct tcp_link *link, uint32_t events)
@@ -197,6 +253,7 @@ void tcp_call(struct tcp_net *net, struct tcp_peer *peer)
     }
     if (net->pacing[0] != '\0')
         unpace(fd);
+    bind_to_card(net, fd, name);
     if (connect(fd, &name->address.any, name->len) != 0 &&
         errno != EINPROGRESS) {
         peer->cause = -errno;
@@ -221,6 +278,8 @@ static void set_deaf(struct tcp_net *net, bool is_deaf)
         return;
     net->is_deaf = is_deaf;
     epoll_ctl(net->epoll_fd, EPOLL_CTL_MOD, net->listen_fd, &event);
+    for (unsigned i = 0; i < net->ncard_fds; i++)
+        epoll_ctl(net->epoll_fd, EPOLL_CTL_MOD, net->card_fds[i], &event);
 }
 
 static void pause_accepting(struct tcp_net *net, uint64_t for_ns)
@@ -236,7 +295,7 @@ static bool is_full(const struct tcp_net *net)
            fd_peers() > net->descriptors + net->descriptors / 16;
 }
 
-void tcp_accept(struct tcp_net *net)
+static void accept_at(struct tcp_net *net, int listen_fd)
 {
     struct tcp_link *link;
     int fd;
@@ -247,7 +306,7 @@ void tcp_accept(struct tcp_net *net)
             return;
         }
         fd = fd_keep(
-            accept4(net->listen_fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC));
+            accept4(listen_fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC));
         if (fd < 0)
             break;
         if (!is_allowed(net, fd)) {
@@ -264,6 +323,13 @@ void tcp_accept(struct tcp_net *net)
         log_warn("fabric: accept a connection: %m");
         pause_accepting(net, DEAF_NS);
     }
+}
+
+void tcp_accept(struct tcp_net *net)
+{
+    accept_at(net, net->listen_fd);
+    for (unsigned i = 0; i < net->ncard_fds; i++)
+        accept_at(net, net->card_fds[i]);
 }
 
 void tcp_accept_again(struct tcp_net *net)

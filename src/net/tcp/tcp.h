@@ -193,6 +193,8 @@ struct tcp_net {
     struct tcp_name address; /* the same without its number: told to others */
     uint64_t found_number;   /* in that peer's name: told to nobody */
     int listen_fd, epoll_fd;
+    int card_fds[NIC_LIST_MAX]; /* listen at a server's further cards */
+    unsigned ncard_fds;
     bool is_server;
     bool is_everywhere; /* listens at all addresses */
     bool is_deaf;       /* nobody can be accepted until then: */
@@ -288,6 +290,9 @@ int tcp_peers_tell(struct tcp_net *net);
 
 /** Listen at net->name, whose port may be 0. @return 0 or -errno. */
 int tcp_listen(struct tcp_net *net);
+
+/** Listen at all but the first address of a list too. @return 0 or -errno. */
+int tcp_listen_further(struct tcp_net *net, const char *list);
 
 /** Connect to a peer that has no link. It is usable when link->is_up. */
 void tcp_call(struct tcp_net *net, struct tcp_peer *peer);

@@ -108,6 +108,7 @@ static void print_text(const struct check *check)
                check->running, check->targets);
     if (check->count == 0 && check->why_tcp[0] != '\0')
         printf("programs here use TCP: %s\n", check->why_tcp);
+    fputs(check->cards, stdout);
 }
 
 static void print_json(const struct check *check)

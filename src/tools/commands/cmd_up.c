@@ -74,6 +74,9 @@ static void print_up(const struct up *up, bool was_up)
                    : "; clients without a card use TCP");
     else if (up->why_tcp[0] != '\0')
         printf("network: TCP, since %s\n", up->why_tcp);
+    if (up->hosts.count > 0 && up->hosts.list->cards[0] != '\0')
+        printf("cards of %s: %s\n", up->hosts.list->name,
+               up->hosts.list->cards);
 }
 
 /* Two members would be worse: either one's loss would end their majority. */

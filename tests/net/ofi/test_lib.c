@@ -6,7 +6,7 @@
  *
  * What a process has loaded stays, so each test has a process.
  */
-#include "net/net.h"
+#include "net/ofi/ofi.h"
 
 #include "base/clock.h"
 #include "base/unit.h"
@@ -217,6 +217,77 @@ static void test_signals_taken_when_others_loaded_it_are_given_back(void)
     see_apart(take_signals);
 }
 
+/* --- Forked children --- */
+
+/* This process is a forked one. */
+static int take_tcp(void)
+{
+    char why[NET_WHY_MAX] = "";
+    const struct net_config config = {.provider = NET_TCP,
+                                      .node = "127.0.0.1",
+                                      .rdma = {"efa", "127.0.0.1"},
+                                      .receives = 4,
+                                      .message_max = 4096,
+                                      .recv = on_recv,
+                                      .no_shortcut = true,
+                                      .why = why};
+    struct net *net;
+
+    if (dlopen(WHOLE, RTLD_NOW) == NULL ||
+        net_open(&net_real, &config, &net) != 0)
+        return 2;
+    return !net_caps(net)->is_rdma && strstr(why, "forked") != NULL ? 0 : 3;
+}
+
+static void test_a_child_takes_tcp_where_there_is_that(void)
+{
+    see_apart(take_tcp);
+}
+
+static __typeof__(pthread_key_create) *create_private;
+static __typeof__(pthread_setspecific) *set_private;
+
+/* Fill all keys that the second C library has. @return NULL if ours are intact. */
+static void *fill_keys(void *libc)
+{
+    pthread_key_t ours[80], key;
+    unsigned count = 0;
+
+    ofi_libc_enter(libc);
+    for (unsigned i = 0; i < 80; i++)
+        if (pthread_key_create(&ours[i], NULL) != 0 ||
+            pthread_setspecific(ours[i], libc) != 0)
+            return libc;
+    while (create_private(&key, NULL) == 0)
+        count += set_private(key, "theirs") == 0;
+    for (unsigned i = 0; i < 80; i++)
+        if (pthread_getspecific(ours[i]) != libc)
+            return libc;
+    return count >= 30 ? NULL : libc;
+}
+
+static int keep_keys_apart(void)
+{
+    struct ofi_libc libc;
+    pthread_t thread;
+    void *handle, *result;
+
+    if (!ofi_libc_open(&libc))
+        return 2;
+    handle = dlmopen(libc.space, "libpthread.so.0", RTLD_NOW);
+    create_private = dlsym(handle, "pthread_key_create");
+    set_private = dlsym(handle, "pthread_setspecific");
+    if (pthread_create(&thread, NULL, fill_keys, &libc) != 0)
+        return 3;
+    pthread_join(thread, &result);
+    return result == NULL ? 0 : 4;
+}
+
+static void test_a_private_copy_has_thread_keys_of_its_own(void)
+{
+    see_apart(keep_keys_apart);
+}
+
 int main(void)
 {
     static const struct unit_test tests[] = {
@@ -224,6 +295,8 @@ int main(void)
         UNIT_TEST(test_connections_share_few_buffers),
         UNIT_TEST(test_users_settings_stay),
         UNIT_TEST(test_signals_taken_when_others_loaded_it_are_given_back),
+        UNIT_TEST(test_a_child_takes_tcp_where_there_is_that),
+        UNIT_TEST(test_a_private_copy_has_thread_keys_of_its_own),
         UNIT_TEST(test_loaded_by_the_first_endpoint),
     };
 

@@ -83,11 +83,66 @@ static void test_psm3_has_one_job_key(void)
     ofi_provider_restore(&net);
 }
 
+static uint32_t release;
+
+static uint32_t tell_release(void)
+{
+    return release;
+}
+
+static void test_the_release_decides_on_api_and_waiting(void)
+{
+    static const struct ofi_lib lib = {.version = tell_release};
+    static char name[] = "cxi";
+    static struct fi_fabric_attr fabric = {.prov_name = name};
+
+    net.lib = &lib;
+    info.fabric_attr = &fabric;
+    release = FI_VERSION(1, 17);
+    CU_ASSERT_EQUAL(ofi_provider_api(&lib), release);
+    release = FI_VERSION(2, 0);
+    CU_ASSERT_EQUAL(ofi_provider_api(&lib), FI_VERSION(1, 18));
+    CU_ASSERT_FALSE(ofi_provider_may_wait(&net));
+    release = FI_VERSION(2, 1);
+    CU_ASSERT(ofi_provider_may_wait(&net));
+}
+
+/* Each card has two offers, and the second card is down. */
+static void test_ranks_spread_over_the_domains_that_are_up(void)
+{
+    static char names[][16] = {"one-rdm", "two-rdm", "three-rdm"};
+    struct fi_link_attr link = {.state = FI_LINK_DOWN};
+    struct fid_nic down = {.link_attr = &link};
+    struct fi_domain_attr domains[3];
+    struct fi_info offers[6];
+
+    unsetenv("SLINGSHOT_DEVICES");
+    for (unsigned turn = 0; turn < 4; turn++) {
+        struct ofi_net own = {.info = offers};
+        unsigned count = 0;
+
+        for (unsigned i = 0; i < 6; i++) {
+            domains[i % 3].name = names[i % 3];
+            offers[i] = (struct fi_info){.next = i < 5 ? &offers[i + 1] : NULL,
+                                         .domain_attr = &domains[i % 3],
+                                         .nic = i % 3 == 1 ? &down : NULL};
+        }
+        ofi_provider_choose_card(
+            &own, &(struct net_config){.provider = "efa", .cards.turn = turn});
+        CU_ASSERT_PTR_EQUAL(own.info, &offers[turn % 2 * 2]);
+        for (struct fi_info *at = own.info; at != NULL; at = at->next)
+            count++;
+        CU_ASSERT_EQUAL(count, 6);
+    }
+}
+
 int main(void)
 {
     static const struct unit_test tests[] = {
         UNIT_TEST(test_cxi_takes_the_network_of_the_job_or_the_site),
         UNIT_TEST(test_cxi_caches_no_keys_or_is_refused),
+        UNIT_TEST(test_the_release_decides_on_api_and_waiting),
+        UNIT_TEST(test_ranks_spread_over_the_domains_that_are_up),
         UNIT_TEST(test_psm3_has_one_job_key),
     };
 

@@ -1,0 +1,108 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# Hosts with two cards each, over TCP and libfabric: which card carries a program's bytes, as
+# the kernel counts them, also when cards are down or lie in one network.
+. "$top_srcdir/tests/cluster/hosts.sh"
+
+hosts_up 3
+"$hosts" cards 2
+root=$work/cards
+export CAPSTAN_CLUSTER="$root/cluster.yaml"
+head -c 4000000 /dev/urandom >"$work/data"
+
+up() {
+    on h1 0 "cards of h1: 10.213.8.1,10.213.9.1" "$capstan" up --root "$root" \
+        --agent "$hosts agent" --hosts h1,h2 --stripe-size 256k "$@"
+}
+
+# sent HOST N: bytes so far, by its ethN
+sent() {
+    "$hosts" run "$1" cat /proc/net/dev | awk -v name="eth$2:" '$1 == name { print $10 }'
+}
+
+# takes N VARIABLE...: a program on h3 writes by its ethN, and reads the same bytes back
+takes() {
+    card=$1 before=$(sent h3 "$1")
+    shift
+    rm -f "$work/back"
+    on h3 0 "" env "$@" "$capstan" put "$work/data" /
+    [ $(($(sent h3 "$card") - before)) -ge 4000000 ] || fail "$*: not by eth$card"
+    on h3 0 "" env "$@" "$capstan" get /data "$work/back"
+    cmp "$work/data" "$work/back" || fail "$*: other bytes"
+}
+
+is_up() {
+    "$hosts" run "$1" ip link show "eth$2" | grep -q 'state UP'
+}
+
+plug() {
+    "$hosts" link "$1" up "$2"
+    soon is_up "$1" "$2" || fail "eth$2 of $1 stays down"
+}
+
+choices() {
+    takes 0 LOCAL_RANK=0
+    takes 1 LOCAL_RANK=1
+    takes 1 LOCAL_RANK=0 CAPSTAN_CARDS=eth1
+    on h3 0 "card eth1, 10.213.9.3: this process takes it" env LOCAL_RANK=1 "$capstan" check
+    on h3 1 "none of 'eht1' is up" env CAPSTAN_CARDS=eht1 "$capstan" check
+    for n in 0 1; do
+        "$hosts" link h3 down $n
+        takes $((1 - n)) LOCAL_RANK=$n
+        [ $n = 0 ] || on h3 1 "card eth1 is down" "$capstan" check
+        plug h3 $n
+    done
+    # Older releases skip the comment.
+    grep -v '^# cards' "$CAPSTAN_CLUSTER" >"$work/old.yaml"
+    takes 0 LOCAL_RANK=1 CAPSTAN_CLUSTER="$work/old.yaml"
+}
+
+echo "libfabric"
+up --targets 1 --provider 'tcp;ofi_rxm'
+choices
+on h1 0 "" "$capstan" down --root "$root" --purge
+
+echo "targets spread the writes to their copies"
+need etcd
+up --targets 2 --copies 2 --provider 'tcp;ofi_rxm'
+copied=$(sent h1 1)
+on h3 0 "" env LOCAL_RANK=0 "$capstan" put "$work/data" /
+[ $(($(sent h1 1) - copied)) -ge 500000 ] || fail "no target calls by eth1"
+on h1 0 "" "$capstan" down --root "$root" --purge
+
+echo "TCP"
+up --targets 1
+choices
+
+echo "a server's card is down"
+"$hosts" link h2 down 1
+on h3 0 "" env LOCAL_RANK=1 "$capstan" get /data "$work/around"
+cmp "$work/data" "$work/around" || fail "other bytes"
+plug h2 1
+
+echo "a card goes down under a program"
+head -c 40000000 /dev/urandom >"$work/long"
+{
+    cat "$work/long"
+    "$hosts" link h3 down 1
+    cat "$work/data"
+} | LOCAL_RANK=1 timeout 300 "$hosts" run h3 "$capstan" put - /long || fail "no other card"
+on h3 0 "" "$capstan" get /long "$work/whole"
+cat "$work/long" "$work/data" | cmp - "$work/whole" || fail "other bytes"
+plug h3 1
+
+echo "the cards outlast a restart"
+on h1 0 "" "$capstan" down --root "$root"
+up --targets 1
+takes 1 LOCAL_RANK=1
+
+echo "two cards in one network need rules by source"
+ip -n "${HOSTS_STATE##*/}-switch" link set h3-1 master br0
+on h3 0 "" sh -ec 'ip address flush eth1; ip address add 10.213.8.33/24 dev eth1'
+takes 0 LOCAL_RANK=1
+if "$hosts" run h3 ip rule add from 10.213.8.33 table 7; then
+    on h3 0 "" sh -ec 'ip route add 10.213.8.0/24 dev eth1 table 7
+        echo 2 >/proc/sys/net/ipv4/conf/all/rp_filter'
+    takes 1 LOCAL_RANK=1
+else
+    echo "left out: this kernel has no routing rules"
+fi
