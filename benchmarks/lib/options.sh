@@ -26,6 +26,7 @@ options_set() {
         build=$(cd "$3" 2>/dev/null && pwd) || options_refuse "--build: $3 is no directory"
         options_has_build=yes
         return ;;
+    --beside) [ -d "$3" ] || options_refuse "--beside: $3 is no directory" ;;
     --json | --mount | --up) ;;
     *) [[ $3 =~ ^[1-9][0-9]*$ ]] || options_refuse "$1: '$3' is no positive number" ;;
     esac

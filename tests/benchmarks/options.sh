@@ -12,7 +12,8 @@ fail() {
     exit 1
 }
 
-for name in backup collective convert copies crowd datatypes demo digits ec everyday failover \
+for name in backup cards collective convert copies crowd datatypes demo device_rate \
+    digits ec everyday failover \
     figures growth hdf5_jobs ingest io500 ior limits links many_servers many_shards mdtest names \
     overlap peers quota random_reads repair sample_rate scale stalled store targets tiers \
     kernels mlperf training training_jobs trash trees weights costs; do
