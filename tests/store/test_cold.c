@@ -213,12 +213,13 @@ static void test_threads_keep_64_reads_under_way(void)
     queue_threads.send(queue);
     for (unsigned i = 64; i-- > 0;) {
         struct pollfd wait = {queue_threads.wait_fd(queue), POLLIN, 0};
-        uint64_t tag = i + 1;
+        uint64_t tag = UINT64_MAX;
 
         CU_ASSERT_FATAL(write(pipes[i][1], "x", 1) == 1 &&
                         poll(&wait, 1, 120000) == 1);
         queue_threads.reap(queue, note_tag, &tag);
-        CU_ASSERT(tag == i && got[i] == 'x');
+        CU_ASSERT_EQUAL(got[i], 'x');
+        CU_ASSERT_EQUAL(tag, i);
         close(pipes[i][0]);
         close(pipes[i][1]);
     }
