@@ -103,9 +103,9 @@ static void reply_direct(fuse_req_t req, size_t room)
     if (fs->is_close_to_open || fs->cache_sec > 0)
         fs_reply(req, -ENODATA);
     else if (room == 0)
-        fuse_reply_xattr(req, 1);
+        fuse_reply_xattr(req, 0);
     else
-        fuse_reply_buf(req, fs->is_lazy ? "1" : "0", 1);
+        fuse_reply_buf(req, NULL, 0);
 }
 
 static void op_getxattr(fuse_req_t req, fuse_ino_t node, const char *name,

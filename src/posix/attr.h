@@ -17,8 +17,7 @@
 
 /*
  * The preload library asks a mount for this extended attribute, which is never
- * stored. Only a mount that caches neither writes nor sizes has it: "1" with
- * --lazy, else "0".
+ * stored. Only a mount that caches neither writes nor sizes has it. It is empty.
  */
 #define ATTR_XATTR_DIRECT "user.capstan.direct"
 

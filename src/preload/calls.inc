@@ -28,20 +28,20 @@
 /* --- data ----------------------------------------------------------------- */
 IO(ssize_t, read, (int fd, void *data, size_t len), (fd, data, len),
    len, px_read(fd, open, data, len))
-IO(ssize_t, write, (int fd, const void *data, size_t len), (fd, data, len),
-   len, px_write(fd, open, data, len))
+FD(ssize_t, write, (int fd, const void *data, size_t len), (fd, data, len),
+   px_write(fd, open, data, len))
 IO(ssize_t, pread, (int fd, void *data, size_t len, off_t at),
    (fd, data, len, at), len, px_pread(open, data, len, at))
-IO(ssize_t, pwrite, (int fd, const void *data, size_t len, off_t at),
-   (fd, data, len, at), len, px_pwrite(open, data, len, at))
+FD(ssize_t, pwrite, (int fd, const void *data, size_t len, off_t at),
+   (fd, data, len, at), px_pwrite(open, data, len, at))
 IO(ssize_t, readv, (int fd, const struct iovec *iov, int count),
    (fd, iov, count), 0, px_readv(fd, open, iov, count))
-IO(ssize_t, writev, (int fd, const struct iovec *iov, int count),
-   (fd, iov, count), 0, px_writev(fd, open, iov, count))
+FD(ssize_t, writev, (int fd, const struct iovec *iov, int count),
+   (fd, iov, count), px_writev(fd, open, iov, count))
 IO(ssize_t, preadv, (int fd, const struct iovec *iov, int count, off_t at),
    (fd, iov, count, at), 0, px_preadv(open, iov, count, at))
-IO(ssize_t, pwritev, (int fd, const struct iovec *iov, int count, off_t at),
-   (fd, iov, count, at), 0, px_pwritev(open, iov, count, at))
+FD(ssize_t, pwritev, (int fd, const struct iovec *iov, int count, off_t at),
+   (fd, iov, count, at), px_pwritev(open, iov, count, at))
 FD(ssize_t, preadv2,
    (int fd, const struct iovec *iov, int count, off_t at, int flags),
    (fd, iov, count, at, flags),
@@ -56,9 +56,9 @@ FD(ssize_t, pwritev2,
               : px_pwritev(open, iov, count, at))
 FD(off_t, lseek, (int fd, off_t at, int whence), (fd, at, whence),
    px_lseek(fd, open, at, whence))
-BOTH(int, fsync, (int fd), (fd), px_fsync(open), px_mount_sync(fd))
-BOTH(int, fdatasync, (int fd), (fd), px_fsync(open), px_mount_sync(fd))
-BOTH(int, syncfs, (int fd), (fd), px_fsync(open), px_mount_sync(fd))
+FD(int, fsync, (int fd), (fd), px_fsync(open))
+FD(int, fdatasync, (int fd), (fd), px_fsync(open))
+FD(int, syncfs, (int fd), (fd), px_fsync(open))
 FD(int, sync_file_range, (int fd, off_t at, off_t len, unsigned flags),
    (fd, at, len, flags), px_fsync(open))
 FD(int, ftruncate, (int fd, off_t size), (fd, size), px_ftruncate(open, size))

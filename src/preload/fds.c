@@ -315,6 +315,7 @@ static struct px_open *new_unopened(uint64_t ino, int flags)
     open->users = 1;
     pthread_mutex_init(&open->offset_lock, NULL);
     open->ino = ino;
+    open->forks = px_forks();
     open->flags = flags & ~(O_CREAT | O_EXCL | O_TRUNC);
     return open;
 }

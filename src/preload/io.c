@@ -33,7 +33,7 @@
 /* As with capstan mount --lazy. */
 static bool is_lazy(void)
 {
-    return env_switch(ENV_LAZY, false) || px_mount_is_lazy();
+    return env_switch(ENV_LAZY, false);
 }
 
 static unsigned open_flags(int flags)
@@ -406,33 +406,14 @@ static long transfer(int fd, struct px_open *open, const struct iovec *iov,
 
 long px_readv(int fd, struct px_open *open, const struct iovec *iov, int count)
 {
+    /* Only the kernel moves an offset atomically for several processes. */
+    if (px_is_over_mount() && open->forks != px_forks())
+        return px_code(px_real()->readv(fd, iov, count));
     return transfer(fd, open, iov, count, 0, false);
-}
-
-/* Move the offset first, and in one step: the kernel may write there too. */
-static long write_beside_mount(int fd, struct px_open *open,
-                               const struct iovec *iov, int count)
-{
-    long rc = check_pieces(iov, count);
-    off_t len = 0, end;
-
-    if (rc != 0)
-        return rc;
-    for (int i = 0; i < count; i++)
-        len += (off_t)iov[i].iov_len;
-    end = px_real()->lseek(fd, len, SEEK_CUR);
-    if (end < 0)
-        return -errno;
-    rc = transfer(-1, open, iov, count, end - len, true);
-    if (rc < len)
-        px_real()->lseek(fd, (rc > 0 ? rc : 0) - len, SEEK_CUR);
-    return rc;
 }
 
 long px_writev(int fd, struct px_open *open, const struct iovec *iov, int count)
 {
-    if (px_is_over_mount())
-        return write_beside_mount(fd, open, iov, count);
     return transfer(fd, open, iov, count, 0, true);
 }
 

@@ -4,8 +4,10 @@
  *
  * The happy path: all paths and descriptors are the kernel's, so mappings,
  * locks, execution and direct system calls work as on any mount. The table of
- * descriptors only lists the open files of that mount. Once one of them proves
- * busy, its reads and writes go through the process's session, past the mount.
+ * descriptors only lists the files of that mount that are open for reading alone.
+ * Once one of them proves busy, its reads go through the process's session, past
+ * the mount. Writes never do: the kernel would append by an old size, and another
+ * process's mapping would write old pages back over them.
  *
  * The mount goes on serving the files that it caches, and those that this
  * process has mapped or locked: it keeps their pages right, and knows whether
@@ -16,7 +18,7 @@
  * - The library cannot open a file: the mount serves it.
  *
  * - A descriptor is closed or changed by a call that is not wrapped. So each
- *   read and write first asks the kernel what the number stands for.
+ *   read first asks the kernel what the number stands for.
  */
 #include "preload/preload.h"
 
@@ -36,13 +38,12 @@
 #define LARGE_BYTES (1u << 20)
 #define HANDED_SLOTS 65521u /* a prime */
 
-enum mount_mode { MODE_UNKNOWN, MODE_CACHING, MODE_DIRECT, MODE_LAZY };
+enum mount_mode { MODE_UNKNOWN, MODE_CACHING, MODE_DIRECT };
 
 static struct {
     bool is_prefix;
     unsigned major, minor;
     _Atomic(enum mount_mode) mode;
-    atomic_bool was_bypassed; /* for writing: the kernel's sizes may be old */
     /* By inode number. A collision only leaves another file to the mount. */
     atomic_bool is_handed_over[HANDED_SLOTS];
 } mount;
@@ -50,11 +51,6 @@ static struct {
 bool px_is_over_mount(void)
 {
     return mount.is_prefix;
-}
-
-bool px_mount_is_lazy(void)
-{
-    return mount.mode == MODE_LAZY;
 }
 
 /* A job's own cluster may hide the site's mount. */
@@ -102,14 +98,10 @@ static uint64_t ino_of(int fd)
 
 static enum mount_mode mode_of(int fd)
 {
-    char is_lazy = 0;
-
-    if (mount.mode != MODE_UNKNOWN)
-        return mount.mode;
-    if (px_real()->fgetxattr(fd, ATTR_XATTR_DIRECT, &is_lazy, 1) != 1)
-        mount.mode = MODE_CACHING;
-    else
-        mount.mode = is_lazy == '1' ? MODE_LAZY : MODE_DIRECT;
+    if (mount.mode == MODE_UNKNOWN)
+        mount.mode = px_real()->fgetxattr(fd, ATTR_XATTR_DIRECT, NULL, 0) >= 0
+                         ? MODE_DIRECT
+                         : MODE_CACHING;
     return mount.mode;
 }
 
@@ -118,8 +110,7 @@ void px_mount_opened(int fd, int flags)
     uint64_t ino;
 
     if (px_is_inside() || mount.mode == MODE_CACHING ||
-        (flags & (O_PATH | O_APPEND | O_DIRECTORY)) ||
-        (flags & O_ACCMODE) == O_ACCMODE)
+        (flags & (O_PATH | O_DIRECTORY | O_ACCMODE)) != O_RDONLY)
         return;
     ino = ino_of(fd);
     if (ino != 0 && !px_is_borrowed())
@@ -129,12 +120,10 @@ void px_mount_opened(int fd, int flags)
 /* True if the descriptor is as it was listed, and not handed over. */
 static bool may_bypass(int fd, const struct px_open *open)
 {
-    const int checked = O_ACCMODE | O_APPEND | O_PATH | O_SYNC;
-
     return open->route != PX_BY_MOUNT &&
            !mount.is_handed_over[open->ino % HANDED_SLOTS] &&
            ino_of(fd) == open->ino &&
-           ((px_real()->fcntl(fd, F_GETFL) ^ open->flags) & checked) == 0 &&
+           (px_real()->fcntl(fd, F_GETFL) & (O_ACCMODE | O_PATH)) == O_RDONLY &&
            !px_is_borrowed() && mode_of(fd) != MODE_CACHING;
 }
 
@@ -147,8 +136,6 @@ static enum px_route choose_route(struct px_open *open)
         return PX_BY_MOUNT;
     is_sealed = capstan_file_state(file) >= CAPSTAN_SEALED;
     px_leave();
-    if ((open->flags & O_ACCMODE) != O_RDONLY)
-        mount.was_bypassed = true;
     return is_sealed ? PX_BY_MOUNT : PX_BY_SESSION;
 }
 
@@ -180,25 +167,9 @@ struct px_open *px_get_for_io(int fd, size_t len)
 void px_mount_hand_over(int fd)
 {
     uint64_t ino = mount.is_prefix && !px_is_inside() ? ino_of(fd) : 0;
-    struct stat attr = {0};
 
     if (ino != 0)
         mount.is_handed_over[ino % HANDED_SLOTS] = true;
-    if (ino != 0 && mount.was_bypassed)
-        px_real()->fstat(fd, &attr);
-}
-
-long px_mount_sync(int fd)
-{
-    struct px_open *open = px_get_listed(fd);
-    long rc = 0;
-
-    if (open == NULL)
-        return 0;
-    if (open->route == PX_BY_SESSION && ino_of(fd) == open->ino)
-        rc = px_fsync(open);
-    px_put(open);
-    return rc;
 }
 
 long px_mount_fstat(int fd, struct stat *attr)
@@ -208,7 +179,7 @@ long px_mount_fstat(int fd, struct stat *attr)
     if (open == NULL)
         return 0;
     if (attr->st_blksize == ATTR_IO_DAEMON && attr->st_size >= LARGE_BYTES &&
-        (open->flags & O_ACCMODE) == O_RDONLY && may_bypass(fd, open))
+        may_bypass(fd, open))
         attr->st_blksize = ATTR_IO_LIBRARY;
     px_put(open);
     return 0;

@@ -45,7 +45,7 @@
 #define PX_FDS_MAX 65536    /* descriptors that can be ours */
 #define PX_IO_MAX (1 << 30) /* bytes of one read or write; more is short */
 
-/* Over a mount: the way that the reads and writes of an open file take. */
+/* Over a mount: the way that the reads of an open file take. */
 enum px_route { PX_UNDECIDED, PX_BY_MOUNT, PX_BY_SESSION };
 
 struct px_open {
@@ -60,6 +60,7 @@ struct px_open {
     pthread_mutex_t offset_lock; /* held by a call that moves the offset */
     _Atomic(enum px_route) route;
     atomic_uint small_calls;     /* while the route is undecided */
+    unsigned forks;              /* px_forks() when it was listed */
     char pass[CAPSTAN_PASS_MAX]; /* for servers, after exec */
     char name[]; /* of a directory, when it was opened; "" after exec */
 };
@@ -94,6 +95,9 @@ void px_forget_files(void);
 /** Set errno for a negative code. @return -1 then, else rc; errno is untouched.
  */
 long px_result(long rc, int saved_errno);
+
+/** Count the forks of this process, with those that led to it. */
+unsigned px_forks(void);
 
 /** Say once that a call needs a mount. @return rc. */
 long px_needs_mount(const char *what, long rc);
@@ -260,19 +264,15 @@ bool px_is_borrowed(void);
 /** Find out whether the prefix, by its true name, is a mount of our cluster. */
 bool px_mount_find(const char *prefix);
 bool px_is_over_mount(void);
-bool px_mount_is_lazy(void);
 
 /** The kernel has opened a file for the program. */
 void px_mount_opened(int fd, int flags);
 
-/** As px_get(), also for a file whose read or write is to go past the mount. */
+/** As px_get(), also for a file whose read is to go past the mount. */
 struct px_open *px_get_for_io(int fd, size_t len);
 
 /** Leave a file to the mount for good. Does nothing for any other descriptor. */
 void px_mount_hand_over(int fd);
-
-/** Sync what was written past the mount. */
-long px_mount_sync(int fd);
 
 /** Set st_blksize for a file that will be read past the mount. @return 0. */
 struct stat;

@@ -29,10 +29,13 @@ def contents(name: str) -> bytes:
 
 
 def test_busy_files_go_past_the_mount() -> None:
-    """The kernel tells inotify of each read and write that it serves."""
-    fd, watch = written("busy"), unwrapped.inotify_init1(os.O_NONBLOCK)
-    assert unwrapped.inotify_add_watch(watch, b"busy", 3) >= 0  # IN_ACCESS | IN_MODIFY
-    assert os.write(fd, b"end") == 3 and os.pread(fd, 9, len(DATA)) == b"end"
+    """The kernel tells inotify of each read that it serves."""
+    writer, watch = written("busy"), unwrapped.inotify_init1(os.O_NONBLOCK)
+    fd = os.open("busy", os.O_RDONLY)
+    assert unwrapped.inotify_add_watch(watch, b"busy", 1) >= 0  # IN_ACCESS
+    assert os.read(fd, len(DATA)) == DATA
+    assert os.write(writer, b"end") == 3 and os.pread(fd, 9, len(DATA)) == b"end"
+    os.close(writer)
     has_events = unwrapped.read(watch, ctypes.create_string_buffer(999), 999) > 0
     assert has_events == (way in ("local", "close-to-open"))
     assert os.lseek(fd, 0, os.SEEK_END) == os.fstat(fd).st_size == len(DATA) + 3
@@ -93,6 +96,31 @@ def test_processes_share_an_offset() -> None:
     assert os.waitpid(child, 0)[1] == 0
     os.close(fd)
     assert bytes(sorted(contents("log")[len(DATA):])) == b"c" * (300 + MIB) + b"p" * 300
+
+
+def test_forked_readers_get_each_byte_once() -> None:
+    os.close(written("queue"))
+    fd, (counts, told) = os.open("queue", os.O_RDONLY), os.pipe()
+    os.read(fd, MIB)
+    child = os.fork()
+    count = sum(map(len, iter(lambda: os.read(fd, 512), b"")))
+    if child == 0:
+        os._exit(os.write(told, b"%d" % count) == 0)
+    assert os.waitpid(child, 0)[1] == 0 and count + int(os.read(counts, 99)) == MIB
+
+
+def test_the_kernel_knows_of_each_write() -> None:
+    fd = written("known")
+    os.pwritev(fd, [b"end"], 0, os.RWF_APPEND)
+    code = ("import mmap; file = open('known', 'r+b'); pages = mmap.mmap(file.fileno(), 9); "
+            "pages[:1] = b'm'; print(flush=True); input(); pages.flush()")
+    with subprocess.Popen([sys.executable, "-Sc", code], stdin=subprocess.PIPE,
+                          stdout=subprocess.PIPE) as mapper:
+        assert mapper.stdout and mapper.stdout.readline()
+        os.pwrite(fd, b"w", 1)
+        mapper.communicate(b"\n")
+    os.close(fd)
+    assert contents("known") == b"mw" + DATA[2:] + b"end"
 
 
 def test_programs_and_copies() -> None:
