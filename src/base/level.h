@@ -14,7 +14,7 @@ enum level {
     LEVEL_0, /* release 0.3 */
     LEVEL_1, /* release 0.4: wide directories, used columns, leases of mounts, packs */
     LEVEL_2, /* release 0.5 */
-    LEVEL_3, /* release 0.6 */
+    LEVEL_3, /* releases 0.6 and 0.7 */
     LEVEL_MAX = LEVEL_3,
 };
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "mount/attr_order.h"
 
+#include "base/clock.h"
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/rng.h"
@@ -9,8 +10,11 @@
 #include <errno.h>
 #include <stdlib.h>
 
-int attr_order_init(struct attr_order *order)
+#define REPLY_NS NS_PER_SEC /* a caller has taken its reply by then */
+
+int attr_order_init(struct attr_order *order, bool is_cached)
 {
+    order->is_cached = is_cached;
     for (unsigned i = 0; i < ATTR_ORDER_LOCKS; i++)
         pthread_mutex_init(&order->locks[i], NULL);
     order->slots = mem_calloc(ATTR_ORDER_SLOTS, sizeof(*order->slots));
@@ -52,7 +56,7 @@ static void unlock_slot(struct attr_order *order, const struct attr_slot *slot)
 static void invalidate_attrs(struct attr_slot *slot, struct fuse_session *fuse)
 {
     fuse_lowlevel_notify_inval_inode(fuse, slot->ino, -1, 0);
-    slot->has_stale = false;
+    slot->has_stale = slot->is_urgent = false;
 }
 
 bool attr_order_admit(struct attr_order *order, struct fuse_session *fuse,
@@ -61,6 +65,7 @@ bool attr_order_admit(struct attr_order *order, struct fuse_session *fuse,
 {
     uint64_t digest = digest_of(stat);
     struct attr_slot *slot = lock_slot(order, stat->ino);
+    uint64_t now = order->is_cached ? clock_now(clock_real()) : 0;
     bool is_known = slot->ino == stat->ino;
     bool is_changed = !is_known || slot->digest != digest;
     bool is_needed = reply == ATTR_FOR_GETATTR ||
@@ -78,10 +83,14 @@ bool attr_order_admit(struct attr_order *order, struct fuse_session *fuse,
                                .uid = stat->uid,
                                .nlink = is_known ? slot->nlink : 0,
                                .change = ++order->nchanges,
-                               .has_stale = is_known || reply == ATTR_FOR_OPEN};
+                               .has_stale = is_known || reply == ATTR_FOR_OPEN,
+                               .is_urgent = is_known && order->is_cached &&
+                                            now < slot->reply_ns + REPLY_NS};
+    slot->reply_ns = now;
     if (slot->nlink > stat->nlink)
         slot->nlink = stat->nlink;
-    if (slot->has_stale && !is_needed)
+    if (reply == ATTR_FOR_OPEN ? slot->has_stale
+                               : slot->is_urgent && !is_needed)
         invalidate_attrs(slot, fuse);
     else if (reply != ATTR_FOR_OPEN)
         slot->nlink = stat->nlink;

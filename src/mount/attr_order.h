@@ -7,9 +7,13 @@
  * the other caller seeks and reads by an old size.
  *
  * So replies leave in the order of their content: one that was overtaken is fetched
- * again. And the first lookup or opening after a change invalidates the kernel's
- * attributes, which also voids all replies that are on their way. That happens only
- * once for a change, since it voids right replies too.
+ * again. And the first opening after a change invalidates the kernel's attributes,
+ * which also voids all replies that are on their way. That happens only once for a
+ * change, since it voids right replies too. The opening's lookup has set the size
+ * by then, which mappings and sendfile(2) use without asking.
+ *
+ * If the kernel caches attributes, stat(2) would show an old reply too. There a lookup
+ * invalidates them, and so voids itself, if the change came soon after a reply.
  *
  * A lookup that the kernel needs leaves that to the next lookup or opening. It needs a
  * new owner, since it lets only the owner that it knows set an ACL. And it needs the
@@ -36,14 +40,17 @@ struct fuse_session;
 
 struct attr_order {
     _Atomic uint64_t nchanges;
+    bool is_cached; /* the kernel keeps attributes for a while */
     pthread_mutex_t locks[ATTR_ORDER_LOCKS];
     struct attr_slot {
         uint64_t ino;
-        uint64_t digest; /* of the last reply's attributes */
-        uint32_t uid;    /* the owner among them */
-        uint32_t nlink;  /* as the kernel counts, or less */
-        uint64_t change; /* by nchanges, when the digest was set */
-        bool has_stale;  /* older replies may be on their way */
+        uint64_t digest;   /* of the last reply's attributes */
+        uint32_t uid;      /* the owner among them */
+        uint32_t nlink;    /* as the kernel counts, or less */
+        uint64_t change;   /* by nchanges, when the digest was set */
+        uint64_t reply_ns; /* time of the last reply, if is_cached */
+        bool has_stale;    /* older replies may be on their way */
+        bool is_urgent;    /* the kernel may cache one of those */
     } *slots;
 };
 
@@ -54,7 +61,7 @@ enum attr_reply {
 };
 
 /** @return 0 or -ENOMEM. */
-int attr_order_init(struct attr_order *order);
+int attr_order_init(struct attr_order *order, bool is_cached);
 void attr_order_fini(struct attr_order *order);
 
 /** Return a mark, before attributes are fetched. 0 stands for an unknown time. */

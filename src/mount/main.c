@@ -273,7 +273,8 @@ static int serve_all(struct mount_options *given, int ready)
         return fail("mount", strerror(errno));
     fs.nodes = nodes_create();
     if (fs.nodes == NULL || capstan_grants_create(CACHE_BYTES, &fs.grants) != 0 ||
-        attr_order_init(&fs.attr_order) != 0 || opens_create(&fs.opens) != 0) {
+        attr_order_init(&fs.attr_order, fs.cache_sec > 0) != 0 ||
+        opens_create(&fs.opens) != 0) {
         free(fs.attr_order.slots);
         capstan_grants_destroy(&fs.grants);
         nodes_destroy(&fs.nodes);

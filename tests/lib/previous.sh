@@ -9,21 +9,23 @@
 #   level_of RELEASE               print the highest level that it knows
 #
 # They stay in ${XDG_CACHE_HOME:-~/.cache}/capstan/released. CAPSTAN_TEST_PREVIOUS,
-# CAPSTAN_TEST_0_4 and CAPSTAN_TEST_OLDEST name built trees instead.
+# CAPSTAN_TEST_0_6, CAPSTAN_TEST_0_4 and CAPSTAN_TEST_OLDEST name built trees instead.
 
-THIS_RELEASE=0.6.0
-PREVIOUS_RELEASE=0.5.0
+THIS_RELEASE=0.7.0
+LEVEL_RELEASE=0.6.0 # the first that knows this release's level
+PREVIOUS_RELEASE=0.5.0 # the last of a lower level
 OLDEST_RELEASE=0.3.0 # whose clients work with this release's servers
 # RELEASE_BEFORE_0_5 knows neither erasure coding, nor the trash, nor etcd behind TLS.
 if [ "${CAPSTAN_TEST_SHORT:-0}" = 1 ]; then
     EARLIER_RELEASES="$PREVIOUS_RELEASE $OLDEST_RELEASE"
     RELEASE_BEFORE_0_5=$OLDEST_RELEASE
 else
-    EARLIER_RELEASES="$PREVIOUS_RELEASE 0.4.0 $OLDEST_RELEASE"
+    EARLIER_RELEASES="$LEVEL_RELEASE $PREVIOUS_RELEASE 0.4.0 $OLDEST_RELEASE"
     RELEASE_BEFORE_0_5=0.4.0
 fi
 
 level_of() {
+    [ "$1" != "$THIS_RELEASE" ] || set -- "$LEVEL_RELEASE"
     echo $(($(echo "$1" | cut -d . -f 2) - 3))
 }
 
@@ -41,6 +43,9 @@ previous_make() (
 
 previous_build() {
     case $2 in
+    0.6.0)
+        previous=${CAPSTAN_TEST_0_6:-}
+        previous_commit=75d7c49797ff639bda0c1047ccc2dbe1d2b17d1f ;;
     "$PREVIOUS_RELEASE")
         previous=${CAPSTAN_TEST_PREVIOUS:-}
         previous_commit=8a0c708ee3a302275e452a536ce38adde06623cc ;;

@@ -247,6 +247,20 @@ def old_replies_displace_no_new_ones() -> None:
                 assert seen == size, (reader, seen, size)
 
 
+def an_opening_has_the_new_size() -> None:
+    """Mappings, sendfile(2) and RWF_APPEND go by the kernel's size, and do not ask."""
+    for reader in f"{WORK}/many.1", CACHED:
+        with open(f"{DEFAULT}/grown", "w+b", buffering=0) as log:
+            os.close(os.open(f"{reader}/grown", os.O_RDONLY))
+            log.write(b"x" * 9000)
+            time.sleep(1.1 if reader == CACHED else 0)
+            fd = os.open(f"{reader}/grown", os.O_RDWR)
+            os.pwritev(fd, [b"z"], 0, os.RWF_APPEND)
+            os.close(fd)
+            assert os.pread(log.fileno(), 10000, 0) == b"x" * 9000 + b"z", reader
+        os.unlink(f"{DEFAULT}/grown")
+
+
 def a_links_attributes_are_current() -> None:
     os.symlink("nowhere", f"{DEFAULT}/link")
     for seconds in 1000, 2000, 3000:
@@ -270,5 +284,5 @@ def a_stopped_mount_is_passed() -> None:
 for check in (a_create_is_one_request, second_import_is_cheap, second_status_is_cheap,
               attributes_come_in_pages, old_clients_cause_recalls, many_mounts_answer,
               old_replies_displace_no_new_ones, a_links_attributes_are_current,
-              a_stopped_mount_is_passed):
+              an_opening_has_the_new_size, a_stopped_mount_is_passed):
     check()

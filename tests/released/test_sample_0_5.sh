@@ -58,7 +58,7 @@ if [ -n "$previous" ]; then
     capstan=old all_in_sync
     gives 0 "Servers of release 0.5.0: " upgrade
     ! grep "Servers of release $THIS_RELEASE" "$work/said" || fail "a new server is left"
-    old undelete /new/s5 && old get /new/s5 - | cmp - "$work/new" || fail "what 0.6 has stored"
+    old undelete /new/s5 && old get /new/s5 - | cmp - "$work/new" || fail "the new file"
     old fsck || fail "the fsck of 0.5"
     gives 1 "still runs release 0.5.0" upgrade finish
     gives 0 "" down --root "$root"

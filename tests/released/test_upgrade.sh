@@ -114,7 +114,7 @@ else
 fi
 
 upgrade 0 "Servers of release $release: s1, s2, s3" servers
-says "capstan upgrade finish"
+[ "$old_level" = "$new_level" ] || says "capstan upgrade finish"
 goes_on "on the new servers"
 upgrade 0 "\"level\": $old_level" --json
 [ "$old_level" -ge 1 ] ||
@@ -133,15 +133,19 @@ upgrade 1 "server s2 still runs release $OLD_RELEASE" finish
 upgrade 0 "Servers of release $release: s1, s2, s3" servers
 
 upgrade 0 "The upgrade is finished" finish
-says "capstan secret --key"
+[ "$old_level" -ge 3 ] || says "capstan secret --key"
 upgrade 0 '"is_upgrading": false' --json
 says "\"level\": $new_level"
 on h4 0 "" "$capstan" mkdir --root "$root" --names 100000 /wide
 goes_on "after the finish"
 
-upgrade 1 "the cluster needs $THIS_RELEASE or later" servers --program "$old_server" s2
+[ "$old_level" = "$new_level" ] ||
+    upgrade 1 "the cluster needs $LEVEL_RELEASE or later" servers --program "$old_server" s2
 upgrade 1 "is no capstan-server" servers --program /bin/true
-if [ "${CAPSTAN_TEST_SHORT:-0}" != 1 ]; then
+if [ "$old_level" = "$new_level" ]; then
+    upgrade 0 "Servers of release $OLD_RELEASE: s2" servers --program "$old_server" s2
+    goes_on "after a server has gone back within the level"
+elif [ "${CAPSTAN_TEST_SHORT:-0}" != 1 ]; then
     on h4 0 "" "$capstan" safe-to-stop --root "$root" --handover s2
     on h2 0 "" "$capstan" part --root "$root" --restart 2 --program "$old_server"
     upgrade 1 "s2: does not answer" # it gives no proof

@@ -83,6 +83,7 @@ static int show(const struct upgrade *upgrade)
 static int finish(const struct upgrade *upgrade)
 {
     const char *secret = capstan_session_secret(upgrade->session);
+    char oldest[RELEASE_TEXT_MAX];
     uint64_t version;
 
     if (capstan_upgrade_finish(upgrade->session) != 0)
@@ -90,8 +91,8 @@ static int finish(const struct upgrade *upgrade)
                                  capstan_session_error(upgrade->session));
     if (upgrade->is_json)
         return show(upgrade);
-    puts("The upgrade is finished: servers of the previous release cannot come "
-         "back.");
+    printf("The upgrade is finished: servers older than %s cannot come back.\n",
+           release_text(level_release(LEVEL_MAX), oldest));
     if (secret != NULL &&
         !strstr(capstan_session_map(upgrade->session, &version),
                 CLUSTER_KEY_NOTE))

@@ -1,0 +1,31 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# A cluster of version 0.6 (commit 75d7c497, disk format 6) opens whole: three servers, two copies,
+# ACLs, limits of a directory and a group, and a backup. The map in etcd names /srv/sample and
+# fixed ports, so the test has its own mounts and network.
+if [ -z "$IS_UNSHARED" ]; then
+    [ "$(id -u)" = 0 ] || as_root=--map-root-user
+    unshare $as_root --mount --net true ||
+        { echo "skipped: no mount and network namespaces here"; exit 77; }
+    IS_UNSHARED=1 exec unshare $as_root --mount --net sh "$0"
+fi
+sample=$top_srcdir/tests/released/sample-0.6
+. "$top_srcdir/tests/released/samples.sh"
+root=/srv/sample/cluster
+need getfacl
+unpack_at_srv
+
+cluster_up
+all_in_sync
+gives 0 '"level": 3' upgrade --json
+is_whole "after the first start"
+changes_copies 3
+gives 0 "" quota
+cat "$work/said"
+gives 0 "" backup --verify /srv/sample/backup
+if [ "$(awk '{ print $3; exit }' /proc/self/uid_map)" -gt 51004 ]; then
+    mount_up "$work/mnt"
+    (cd "$work/mnt" && sed -n 's/^# file: //p' "$sample/acls" | xargs getfacl -n) |
+        diff "$sample/acls" - || fail "other ACLs"
+else
+    echo "left out: the ACLs, since this namespace lacks their users"
+fi
