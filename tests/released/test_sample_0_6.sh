@@ -20,7 +20,8 @@ gives 0 '"level": 3' upgrade --json
 is_whole "after the first start"
 changes_copies 3
 gives 0 "" quota
-cat "$work/said"
+grep -qE '^51003 .* 1000' "$work/said" || fail "the group's limit"
+grep -qE '^/project .* 100.0 MiB' "$work/said" || fail "the directory's limit"
 gives 0 "" backup --verify /srv/sample/backup
 if [ "$(awk '{ print $3; exit }' /proc/self/uid_map)" -gt 51004 ]; then
     mount_up "$work/mnt"

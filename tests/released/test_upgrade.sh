@@ -79,6 +79,10 @@ says() {
     grep -qE -- "$1" "$work/said" || fail "'$1' is not said: $(cat "$work/said")"
 }
 
+raises_level() {
+    [ "$old_level" != "$new_level" ]
+}
+
 kill_server() {
     kill -KILL "$(cat "$HOSTS_STATE/h$1.disk/root/s$1.pid")" || fail "s$1 does not run"
 }
@@ -91,15 +95,19 @@ start_job new
 start_mount
 goes_on "on the old servers"
 upgrade 0 "Servers of release $OLD_RELEASE: s1, s2, s3"
-upgrade 1 "server s1 still runs release $OLD_RELEASE" finish
+! raises_level || upgrade 1 "server s1 still runs release $OLD_RELEASE" finish
 
 upgrade 0 "Servers of release $release: s1" servers s1
 goes_on "with one new server"
-on h4 0 "The upgrade is not finished" "$capstan" status --root "$root"
+if raises_level; then
+    on h4 0 "The upgrade is not finished" "$capstan" status --root "$root"
+    says "capstan upgrade servers"
+else
+    on h4 0 "" "$capstan" status --root "$root"
+fi
 says "^Servers of release $OLD_RELEASE: s2, s3$"
 says "^Clients of release $OLD_RELEASE on: ([0-9.]*\.4|(.*, )?h4.*)$"
 says "^Clients of release $release on: (.*, )?h4"
-says "capstan upgrade servers"
 [ "$old_level" -ge 1 ] || on h4 1 "" "$capstan" mkdir --root "$root" --names 100000 /wide
 
 if [ "${CAPSTAN_TEST_SHORT:-0}" != 1 ]; then
@@ -114,7 +122,7 @@ else
 fi
 
 upgrade 0 "Servers of release $release: s1, s2, s3" servers
-[ "$old_level" = "$new_level" ] || says "capstan upgrade finish"
+! raises_level || says "capstan upgrade finish"
 goes_on "on the new servers"
 upgrade 0 "\"level\": $old_level" --json
 [ "$old_level" -ge 1 ] ||
@@ -129,7 +137,7 @@ for target in 1 2 3 4 5 6 7 8 9; do
     fi
 done
 goes_on "after a server has gone back, and serves all that it has"
-upgrade 1 "server s2 still runs release $OLD_RELEASE" finish
+! raises_level || upgrade 1 "server s2 still runs release $OLD_RELEASE" finish
 upgrade 0 "Servers of release $release: s1, s2, s3" servers
 
 upgrade 0 "The upgrade is finished" finish
@@ -139,10 +147,10 @@ says "\"level\": $new_level"
 on h4 0 "" "$capstan" mkdir --root "$root" --names 100000 /wide
 goes_on "after the finish"
 
-[ "$old_level" = "$new_level" ] ||
+! raises_level ||
     upgrade 1 "the cluster needs $LEVEL_RELEASE or later" servers --program "$old_server" s2
 upgrade 1 "is no capstan-server" servers --program /bin/true
-if [ "$old_level" = "$new_level" ]; then
+if ! raises_level; then
     upgrade 0 "Servers of release $OLD_RELEASE: s2" servers --program "$old_server" s2
     goes_on "after a server has gone back within the level"
 elif [ "${CAPSTAN_TEST_SHORT:-0}" != 1 ]; then
