@@ -6,8 +6,11 @@
 #include "base/rng.h"
 #include "client/cli.h"
 #include "client/files/file.h"
+#include "proto/counters.h"
 #include "sim/audit.h"
 #include "tests/base/unit.h"
+
+#include <capstan/cluster.h>
 
 #include <string.h>
 
@@ -103,6 +106,35 @@ static void test_a_write_takes_the_columns_that_it_reaches(void)
     stop();
 }
 
+static uint64_t commits_at_home(const struct capstan_file *file)
+{
+    struct capstan_counter counters[PROTO_COUNTERS_MAX];
+    size_t count;
+
+    CU_ASSERT_EQUAL_FATAL(
+        capstan_target_counters(sim.clients[0], file->inode.layout.targets[0],
+                                counters, PROTO_COUNTERS_MAX, &count),
+        0);
+    return counters[COUNTER_names_commits].value;
+}
+
+static void test_columns_that_are_in_use_cost_no_commit(void)
+{
+    struct capstan_file *files[2];
+
+    start(1, 0);
+    for (unsigned i = 0; i < 2; i++)
+        files[i] = open_file(i);
+    for (unsigned i = 0; i < 2; i++) {
+        uint64_t before = commits_at_home(files[i]);
+
+        write_byte(files[i], 9 * STRIPE, 1);
+        CU_ASSERT_EQUAL(commits_at_home(files[i]) - before, i == 0);
+        CU_ASSERT_EQUAL(capstan_file_close(&files[i]), 0);
+    }
+    stop();
+}
+
 /* Each client changes the file by a layout that the other has outdated. */
 static void change_by_turns(struct rng *rng)
 {
@@ -179,6 +211,7 @@ int main(void)
     static const struct unit_test tests[] = {
         UNIT_TEST(test_columns_grow_in_three_steps),
         UNIT_TEST(test_a_write_takes_the_columns_that_it_reaches),
+        UNIT_TEST(test_columns_that_are_in_use_cost_no_commit),
         UNIT_TEST(test_sparse_changes_are_all_seen),
         UNIT_TEST(test_a_listing_can_do_without_sizes),
     };

@@ -44,7 +44,7 @@ typedef void names_done_fn(struct names_op *op);
 struct names_op {
     names_run_fn *run;
     names_done_fn *done;
-    bool is_write;   /* run() may write */
+    bool is_write;   /* run() may write; it can set this to what it did */
     bool wants_sync; /* end only when all so far would survive power loss */
     bool is_short;   /* a few look-ups: run() may be called on the reactor. If
                         they cannot be answered from memory, what it did is

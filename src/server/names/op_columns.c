@@ -28,13 +28,16 @@ static unsigned count_of(const struct names_task *task)
                : LAYOUT_WIDTH_MAX;
 }
 
+static bool has_columns(const struct layout *layout, unsigned count)
+{
+    return layout->is_striped && (layout->used == 0 || count <= layout->used);
+}
+
 static int use(struct names *names, struct inode *inode, unsigned count)
 {
-    struct layout *layout = &inode->layout;
-
-    if (layout->is_striped && (layout->used == 0 || count <= layout->used))
+    if (has_columns(&inode->layout, count))
         return 0;
-    layout_use(layout, count);
+    layout_use(&inode->layout, count);
     return names_inode_put(names, inode);
 }
 
@@ -53,7 +56,9 @@ static void run_use(struct names_op *op, struct names *names)
         op->rc = -EDQUOT;
         task->text = task->over_quota;
     }
-    if (op->rc == 0)
+    /* Each handle of a new file asks. An empty commit would cost each a flush. */
+    op->is_write = op->rc == 0 && !has_columns(&inode->layout, count_of(task));
+    if (op->is_write)
         op->rc = use(names, inode, count_of(task));
 }
 
