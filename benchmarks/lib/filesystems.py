@@ -5,12 +5,13 @@
 
 FILE has lines of JOB FIGURE SYSTEM. Of several figures the median counts, and of a system
 that has several engines, as in SYSTEM@ENGINE, the lowest median. The first system is
-compared with the best peer.
+compared with the best peer. After several turns, its least and its greatest figure are too.
 """
 import json
 import os
 import statistics
 import sys
+from typing import Callable
 
 from table import print_table
 
@@ -19,18 +20,18 @@ TITLES = {"io500": "phase", "mlperf": "MiB/s, or %", "bytes": "bytes over used"}
 Figures = dict[str, dict[str, float]]  # by job and system
 
 
-def load(path: str) -> Figures:
+def load(path: str, pick: Callable[[list[float]], float] = statistics.median) -> Figures:
     turns: dict[str, dict[str, list[float]]] = {}
     with open(path, encoding="utf-8") as file:
         for line in file:
             job, figure, system = line.rstrip("\n").split(" ", 2)
             turns.setdefault(job, {}).setdefault(system, []).append(float(figure))
-    medians: Figures = {job: {} for job in turns}
+    picked: Figures = {job: {} for job in turns}
     for job, row in turns.items():
         for name, figures in row.items():
-            system, median = name.split("@")[0], statistics.median(figures)
-            medians[job][system] = min(median, medians[job].get(system, median))
-    return medians
+            system, figure = name.split("@")[0], pick(figures)
+            picked[job][system] = min(figure, picked[job].get(system, figure))
+    return picked
 
 
 def multiples(figures: Figures, systems: list[str], are_rates: bool) -> dict[str, float]:
@@ -41,6 +42,14 @@ def multiples(figures: Figures, systems: list[str], are_rates: bool) -> dict[str
         if best and systems[0] in row:
             result[job] = row[systems[0]] / best
     return result
+
+
+def spread(path: str, systems: list[str], are_rates: bool) -> dict[str, dict[str, float]]:
+    figures, first = load(path), systems[0]
+    ends = {"least": load(path, min), "most": load(path, max)}
+    return {name: multiples({job: row | {first: end[job][first]} for job, row in figures.items()
+                             if first in row}, systems, are_rates)
+            for name, end in ends.items() if end != figures}
 
 
 def is_near_local(figures: Figures, system: str) -> bool:
@@ -56,6 +65,8 @@ def main(benchmark: str, path: str) -> bool:
     ratios = multiples(figures, systems, are_rates)
     columns = {**{name: {job: row[name] for job, row in figures.items() if name in row}
                   for name in systems}, **({"multiple": ratios} if ratios else {})}
+    if ratios:
+        columns |= spread(path, systems, are_rates)
     print_table([TITLES.get(benchmark, "seconds"), *columns],
                 [[job, *(f"{column[job]:.3f}" if job in column else "-"
                          for column in columns.values())] for job in figures])
