@@ -26,6 +26,27 @@ static size_t size_of(const struct coll_words *words)
     return (size_t)size * (size_t)words->count;
 }
 
+/* Do what MPI_Reduce_local does. Open MPI 5 crashes in that call if the program
+ * has only sessions, and so no MPI_COMM_SELF. */
+static void reduce_pair(const struct coll_words *words, const void *left,
+                        void *right_inout)
+{
+    const int64_t *in = left;
+    int64_t *inout = right_inout;
+    int count = words->count;
+
+    if (words->how == MPI_MAX) {
+        for (int i = 0; i < count; i++)
+            inout[i] = in[i] > inout[i] ? in[i] : inout[i];
+    } else if (words->how == MPI_BOR) {
+        for (int i = 0; i < count; i++)
+            inout[i] |= in[i];
+    } else {
+        coll_summary_combine((void *)(uintptr_t)left, right_inout, &count,
+                             NULL);
+    }
+}
+
 /* Combine n operands that lie `stride` bytes apart. */
 static void reduce(const struct coll_words *words, const void *first,
                    size_t stride, size_t n, void *out)
@@ -35,7 +56,7 @@ static void reduce(const struct coll_words *words, const void *first,
     memcpy(out, at, size_of(words));
     while (at != first) {
         at -= stride;
-        PMPI_Reduce_local(at, out, words->count, words->type, words->how);
+        reduce_pair(words, at, out);
     }
 }
 

@@ -23,7 +23,7 @@ struct coll_words {
     void *all_out; /* set when all have come */
     int count;
     MPI_Datatype type;
-    MPI_Op how; /* associative; need not be commutative */
+    MPI_Op how; /* MPI_MAX of int64_t, MPI_BOR, or the context's `combine` */
     /* Optional. The node's last rank to come revises the node's operand. */
     void (*revise)(struct coll_op *op, void *node_inout);
 };
