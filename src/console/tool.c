@@ -11,6 +11,7 @@
 
 #include <capstan/tier.h>
 
+#include <errno.h>
 #include <limits.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -75,6 +76,19 @@ void tool_cluster_file(const struct tool_place *place, char *path)
     }
     if (!own_cluster_find(path))
         tool_path(path, "/etc/capstan/cluster.yaml");
+}
+
+void tool_cluster_file_error(const char *path)
+{
+    const char *exported = env_text(ENV_CLUSTER);
+
+    if (errno != ENOENT)
+        tool_error(path, "%m");
+    else
+        tool_error(path, "%m%s; `capstan up` starts your own cluster",
+                   exported != NULL && strcmp(path, exported) == 0
+                       ? " (CAPSTAN_CLUSTER names it): correct or unset that"
+                       : "");
 }
 
 int tool_session_open(const struct tool_place *place,

@@ -84,6 +84,9 @@ int tool_session_open(const struct tool_place *place,
  *  @param path  PATH_MAX bytes. */
 void tool_cluster_file(const struct tool_place *place, char *path);
 
+/** Print errno for a cluster file, and the remedy if it is missing. */
+void tool_cluster_file_error(const char *path);
+
 /** Strip "capstan:" from a remote path. Borrows it. */
 const char *tool_remote(const char *path);
 

@@ -141,7 +141,8 @@ int cluster_load(const char *path, struct cluster **cluster_out, char *text)
         return rc;
     if (exported != NULL && strcmp(found, exported) == 0)
         snprintf(text + strlen(text), CLUSTER_TEXT_MAX - strlen(text),
-                 " (CAPSTAN_CLUSTER names it); %s", remedy);
+                 " (CAPSTAN_CLUSTER names it): correct or unset that; %s",
+                 remedy);
     else if (path == NULL && strcmp(found, CLUSTER_FILE_SYSTEM) == 0)
         snprintf(text, CLUSTER_TEXT_MAX,
                  "no cluster file: CAPSTAN_CLUSTER is not set, and neither "

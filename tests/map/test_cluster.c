@@ -600,7 +600,8 @@ static void test_files_are_found_in_their_order(void)
     CU_ASSERT_EQUAL(cluster_load(NULL, &cluster, text), -ENOENT);
     CU_ASSERT_STRING_EQUAL(
         text, "cluster file /nowhere/cluster.yaml: No such file or directory "
-              "(CAPSTAN_CLUSTER names it); `capstan up` starts your own cluster");
+              "(CAPSTAN_CLUSTER names it): correct or unset that; "
+              "`capstan up` starts your own cluster");
 
     setenv("CAPSTAN_CLUSTER", directory, 1);
     CU_ASSERT_EQUAL(cluster_load(NULL, &cluster, text), -EINVAL);

@@ -35,6 +35,7 @@ done
 
 if [ ! -e /etc/capstan/cluster.yaml ]; then
     gives 1 '`capstan up`' mount "$work"
+    gives 1 '`capstan up`' check
     gives 1 '`capstan up`' ls
     is_listed "no cluster file"
 fi
@@ -45,6 +46,15 @@ capstan mkdir /first || fail "mkdir"
 [ "$(LD_PRELOAD=libcapstan_posix.so ls /capstan)" = first ] || fail "the preload library by name"
 (before=$LD_LIBRARY_PATH && eval "$(capstan env)" && [ "$LD_LIBRARY_PATH" = "$before" ]) ||
     fail "a second capstan env changes LD_LIBRARY_PATH"
+
+(
+    export CAPSTAN_CLUSTER="$work/purged/cluster.yaml"
+    gives 1 "unset that" ls
+    gives 1 "unset that" mount "$work"
+    gives 0 "unset that" env
+    unset CAPSTAN_CLUSTER
+    gives 0 first ls
+) || exit 1
 
 mkdir "$work/mnt"
 if unshare -m true 2>/dev/null; then

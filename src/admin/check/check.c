@@ -362,16 +362,17 @@ static void look_at_all(struct look *look)
 static void add_open_error(struct check *check)
 {
     const char *text = capstan_open_error();
+    const char *remedy =
+        "capstan-cluster(5) tells what it needs; it is the same on all hosts";
 
     if (strncmp(text, "fabric verbs", 12) == 0 &&
         !check_rdma_host(check, NULL, RDMA_PIN_SESSION))
         return;
-    check_add(check,
-              strstr(text, "secret") != NULL
-                  ? "`capstan secret` makes one: copy it to all servers"
-                  : "capstan-cluster(5) tells what it needs; it is the same on "
-                    "all hosts",
-              "%s", text);
+    if (access(check->file, F_OK) != 0 && errno == ENOENT)
+        remedy = "copy your site's file to all hosts, or run `capstan up`";
+    else if (strstr(text, "secret") != NULL)
+        remedy = "`capstan secret` makes one: copy it to all servers";
+    check_add(check, remedy, "%s", text);
 }
 
 void check_here(struct check *check, uint32_t timeout_ms)

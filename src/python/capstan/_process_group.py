@@ -44,8 +44,8 @@ def init_process_group(backend: str | None = None, **options: Any) -> None:
         comm = _ranks.communicator()
         if comm is None:
             raise Error(-errno.ENOTCONN, (
-                f"{size} ranks have no way to meet: start them by torchrun, or by the mpirun "
-                "of mpi4py's MPI, or set MASTER_ADDR and MASTER_PORT"))
+                f"{size} ranks have no way to meet: start them by torchrun, or install "
+                "mpi4py and use its MPI's mpirun, or set MASTER_ADDR and MASTER_PORT"))
         options["store"] = _store_by_mpi(comm)
     dist.init_process_group(backend or ("nccl" if torch.cuda.is_available() else "gloo"),
                             rank=rank, world_size=size, **options)

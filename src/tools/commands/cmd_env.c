@@ -374,7 +374,7 @@ static void print_cluster(const struct tool_place *place)
         deploy_root(NULL, root) == 0)
         tool_path(cluster, "%s/cluster.yaml", root);
     if (realpath(cluster, file) == NULL) {
-        tool_error(cluster, "%m (`capstan up` makes one)");
+        tool_cluster_file_error(cluster);
         tool_path(file, "%s", cluster);
     }
     print_export("CAPSTAN_CLUSTER", file);

@@ -3,7 +3,6 @@
  * capstan mount and umount: run capstan-fuse, the daemon of a mount, which does
  * the work and says what goes wrong.
  */
-#include <errno.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -68,8 +67,7 @@ static int true_cluster_file(const struct tool_place *place, char *path)
     tool_cluster_file(place, named);
     if (realpath(named, path) != NULL)
         return TOOL_OK;
-    tool_error(named, "%m%s",
-               errno == ENOENT ? "; `capstan up` starts your own cluster" : "");
+    tool_cluster_file_error(named);
     return TOOL_FAILED;
 }
 
