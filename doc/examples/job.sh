@@ -6,7 +6,8 @@
 #
 #     sbatch job.sh
 #
-# Outside Slurm, `sh job.sh` does the same on this machine.
+# Outside Slurm, `sh job.sh` does the same on this machine. The last `capstan up` sets
+# your default cluster, so repeat yours afterwards.
 set -e
 
 # The job's directory on each node. It is named here, so that an inherited CAPSTAN_ROOT

@@ -2,10 +2,11 @@
 """Train a classifier on a folder of pictures, such as photos/cat/0001.jpg.
 
     capstan pack photos capstan:///photos
-    torchrun --nproc_per_node 2 train.py capstan:///photos capstan:///checkpoint
+    mpirun -n 2 python3 train.py capstan:///photos capstan:///checkpoint
 
 If the job is killed, the same command resumes at the last checkpoint, also within an
-epoch and on another number of ranks. `mpirun -n 2 python3 train.py ...` works too.
+epoch and on another number of ranks. `torchrun --nproc_per_node 2 train.py ...` works too,
+and needs no mpi4py, but Debian 12's torchrun fails with any program.
 """
 import argparse
 import errno
@@ -52,6 +53,8 @@ def main() -> None:
     optimizer = torch.optim.SGD(model.parameters(), lr=0.001, momentum=0.9)
     parts = {"model": model, "optimizer": optimizer, "data": data}
     done = resume(args.checkpoint, parts)
+    if done and torch.distributed.get_rank() == 0:
+        print(f"resuming after step {done} of {args.steps}", flush=True)
     parallel = torch.nn.parallel.DistributedDataParallel(model)
 
     for step, (images, labels) in zip(range(done + 1, args.steps + 1), data):
