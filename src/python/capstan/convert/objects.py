@@ -27,10 +27,13 @@ def _is(value: object, module: str, *names: str) -> bool:
 def _tables_of_datasets(source) -> Iterator[pyarrow.Table]:
     """datasets types each row of a Python stream by itself, and cannot join those that differ."""
     from datasets.features.features import cast_to_python_objects
+    from datasets.table import table_cast
     if _is(source, "datasets", "Dataset") or source._ex_iterable.iter_arrow:
         yield from source.with_format("arrow").iter(hugging_face.BATCH_ROWS)
     elif source.features:
-        rows = source.with_format("arrow").iter(1)
+        schema = source.features.arrow_schema  # which datasets 3.2 does not apply
+        rows = (row if row.schema == schema else table_cast(row, schema)
+                for row in source.with_format("arrow").iter(1))
         while tables := list(itertools.islice(rows, hugging_face.BATCH_ROWS)):
             yield pyarrow.concat_tables(tables).combine_chunks()
     else:
