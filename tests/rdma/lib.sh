@@ -46,6 +46,7 @@ guest_environment() {
     # MPI's own messages keep off the RDMA device.
     export OMPI_MCA_pml=ob1 OMPI_MCA_btl=self,vader,tcp OMPI_MCA_osc=sm,pt2pt
     export OMPI_MCA_mpi_yield_when_idle=1
+    unset CAPSTAN_TEST_MEMORY # a guest has its own /dev/shm
 }
 
 guest_enter() {
