@@ -63,7 +63,9 @@ new_cluster() {
 }
 
 backup_model() {
-    inside python3 -B "$top_srcdir/tests/tools/backup_model.py" load "$capstan" "$1" "$work"
+    # The model limits each of its 30 backups.
+    CAPSTAN_TEST_TIMEOUT=1800 \
+        inside python3 -B "$top_srcdir/tests/tools/backup_model.py" load "$capstan" "$1" "$work"
     new_cluster --servers 3 --targets 1
     python3 -B "$top_srcdir/tests/tools/backup_model.py" check "$capstan" "$1" "$work" ||
         fail "the model"
