@@ -401,6 +401,27 @@ def allow_exact_modes(before: Picture, wanted: Picture, got: Picture) -> None:
                 gnu["mode"] = got[path]["mode"]
 
 
+def source_groups(command: Command) -> dict[str, set[int]]:
+    """For each name that -p may write, the groups of its sources."""
+    groups = collections.defaultdict(set)
+    for source, to in all_pairs(command) if command.has("pa") else []:
+        if os.path.exists(source):
+            groups[os.path.relpath(os.path.realpath(to))].add(os.stat(source).st_gid)
+    return groups
+
+
+def allow_narrowing(groups: dict[str, set[int]], wanted: Picture, got: Picture) -> None:
+    """If a copy lacks its source's group, group and others get what both had."""
+    moved = {
+        gnu["is"] for path, gnu in wanted.items() if groups.get(path, set()) - {gnu["owner"][1]}
+    }
+    for path, gnu in wanted.items():
+        mode = int(gnu["mode"], 8)
+        narrow = mode & ~0o077 | (mode >> 3 & mode & 7) * 0o011
+        if gnu["is"] in moved and path in got and (int(got[path]["mode"], 8) ^ narrow) & 0o077 == 0:
+            gnu["mode"] = oct(narrow)
+
+
 def judge(command: Command, gnu: str, before: Picture, wanted: Picture, got: Picture) -> list[str]:
     if command.name == "mv" or not re.search("into itself|hard link .* to directory", gnu):
         allow_successors(before, wanted, got, len(command.sources) > 1)
@@ -429,7 +450,7 @@ def try_seed(seed: int, capstan: str, mount: str, work: str, users: list[int]) -
     command = draw_command(rng, world, users)
     while is_listed_difference(command) or is_undefined(command):
         command = draw_command(rng, world, users)
-    is_runaway = runs_away(command)
+    is_runaway, groups = runs_away(command), source_groups(command)
     os.chdir(work)
     os.makedirs(f"{mount}/{seed}/far")
     os.mkdir(own_root)
@@ -438,7 +459,10 @@ def try_seed(seed: int, capstan: str, mount: str, work: str, users: list[int]) -
     before = picture(gnu_root)
     wanted, gnu = (1, "(into itself)\n") if is_runaway else run_gnu(gnu_root, command)
     status, own = run_own(capstan, own_root, f"/{seed}", command)
-    wrong = judge(command, gnu, before, picture(gnu_root), picture(own_root))
+    gnu_after, own_after = picture(gnu_root), picture(own_root)
+    if "so it gives fewer rights" in own:
+        allow_narrowing(groups, gnu_after, own_after)
+    wrong = judge(command, gnu, before, gnu_after, own_after)
     wrong += [f"the status is {status}, not {wanted}"] if status != wanted else []
     if wrong:
         print(f"seed {seed}: user {command.user}, umask {command.umask:03o}")
