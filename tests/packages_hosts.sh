@@ -126,6 +126,16 @@ rounds() {
     [ "$(grep -c good $home/job.log)" -ge "$1" ]
 }
 
+# MPI_File_close ends the job if a host was lost with writes that it had not synced.
+is_aborted() {
+    grep -q "close: .* started anew after changes that had not been synced" $home/job.log &&
+        grep -q "the job ends, because" $home/job.log
+}
+
+rounds_or_abort() {
+    rounds "$1" || is_aborted
+}
+
 # disturbed WHAT: lose it while ranks write and read; they go on when it is back
 disturbed() {
     local job
@@ -135,9 +145,16 @@ disturbed() {
     job=$!
     until_true rounds 1 || fail "ranks do nothing"
     "$1"
-    until_true rounds $(($(grep -c good $home/job.log) + 2)) || fail "ranks do not go on"
+    until_true rounds_or_abort $(($(grep -c good $home/job.log) + 2)) ||
+        fail "ranks do not go on"
     touch $home/stop
-    wait "$job" || fail "the job failed"
+    if ! wait "$job"; then
+        [ "$1" = host ] && is_aborted || fail "the job failed"
+        ! grep ^shared_file: $home/job.log || fail "more than the close has failed"
+        echo "the job is told of unsynced writes, and writes its files anew"
+        user h3 'mpirun -H h3:2,h4:2 ./shared_file capstan:/data/shared' >$home/job.log 2>&1 ||
+            fail "the files cannot be written anew"
+    fi
     tail -n 1 $home/job.log
 }
 disturbed cable
