@@ -312,6 +312,25 @@ static void choose_card(struct rpc_link *link)
         link->unreached = 0; /* that was another card */
 }
 
+/*
+ * A session is bound to the name in its HELLO, and our proof covers the present
+ * one. So answers to an earlier name, which shared memory still delivers, are void.
+ */
+static int update_name(struct rpc_link *link)
+{
+    uint8_t name[sizeof(link->name)];
+    size_t len = sizeof(name);
+    int rc = net_name(link->rpc->config.net, name, &len);
+
+    if (rc != 0)
+        return rc;
+    if (len != link->name_len || memcmp(name, link->name, len) != 0)
+        link->hello_first = link->hello_number + 1;
+    memcpy(link->name, name, len);
+    link->name_len = len;
+    return 0;
+}
+
 static int resolve(struct rpc_link *link)
 {
     struct net *net = link->rpc->config.net;
@@ -321,8 +340,7 @@ static int resolve(struct rpc_link *link)
     link->rpc->nconnected += rc == 0;
     link->placed = rc == 0 ? net_placed(net, link->peer) : 0;
     link->first_breaks = rc == 0 ? net_breaks(net, link->peer) : 0;
-    link->name_len = sizeof(link->name);
-    return rc != 0 ? rc : net_name(net, link->name, &link->name_len);
+    return rc != 0 ? rc : update_name(link);
 }
 
 static void dial(struct rpc_link *link)
