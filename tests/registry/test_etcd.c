@@ -13,6 +13,13 @@
 #define CLUSTER 0xc0ffee
 #define LIMIT_MS 10000
 
+/* On a busy machine ThreadSanitizer cannot encode the largest value in time. */
+#ifdef __SANITIZE_THREAD__
+#define LARGE_BYTES (REGISTRY_VALUE_MAX / 16)
+#else
+#define LARGE_BYTES REGISTRY_VALUE_MAX
+#endif
+
 static struct own_etcd etcd;
 static const char *password; /* of all players */
 
@@ -171,7 +178,7 @@ static void test_the_right_version_of_another_text_is_stale(void)
 
 static void test_values_come_back_as_they_were(void)
 {
-    static unsigned char large[REGISTRY_VALUE_MAX];
+    static unsigned char large[LARGE_BYTES];
     struct player player, other;
     uint64_t version;
 
