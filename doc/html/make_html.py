@@ -66,7 +66,7 @@ def gather_manual(source: Path) -> None:
     for file in [*TOP.glob("doc/*.svg"), HERE / "python.rst"]:
         shutil.copyfile(file, source / file.name)
     for page in TOP.glob("doc/*.md"):
-        text = page.read_text().replace("](../README)", "](index.md)")
+        text = page.read_text()
         (source / page.name).write_text(re.sub(r"(\]\(examples/[^)]*)", r"\1.rst", text))
     readme = re.sub(r"(.*)\n-+\n\n((?:    doc/.*\n)+)", link_pages, (TOP / "README").read_text())
     (source / "index.md").write_text(f"{readme}\n{menu('Reference', ['c', 'python', 'man/*'])}")
