@@ -131,6 +131,12 @@ command -v promtool >/dev/null || {
     echo "SKIPPED: no promtool (Debian: prometheus); all else is as it should be"
     exit 77
 }
-sed 1d "$dir/plain.log" | promtool check metrics >"$dir/tool.log" 2>&1 || fail "promtool check metrics"
+# Status 3 means remarks on style. Two released names draw one each, and dashboards use them.
+sed 1d "$dir/plain.log" | promtool check metrics >"$dir/tool.log" 2>&1 || [ $? = 3 ] ||
+    fail "promtool check metrics"
+if grep -qv -e '^capstan_inodes_total .*"_total" suffix$' \
+    -e '^capstan_slowest_ms .*abbreviated units$' "$dir/tool.log"; then
+    fail "promtool has remarks on the metrics"
+fi
 promtool check rules "$dir/rules.yml" >"$dir/tool.log" 2>&1 || fail "promtool check rules"
 echo "all as it should be"
