@@ -255,6 +255,8 @@ static bool is_taken(const struct raw_cluster *raw, const char *node,
 {
     const char *colon;
 
+    if (port == raw->deployment.etcd_port)
+        return true;
     for (unsigned i = 0; i < raw->etcd_count; i++) {
         colon = strrchr(raw->etcd[i], ':');
         if (colon != NULL && strtoul(colon + 1, NULL, 10) == port)

@@ -1,16 +1,22 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Adds targets to a cluster. Each goes to the disk that has the fewest so far,
- * and gets as many copies as all old targets have, on other hosts.
+ * and gets as many copies as all old targets have, on other hosts. Its port
+ * follows the highest in the map, unless a program of this machine has that.
  */
-#include "map/cluster.h"
+#include "map/cluster_edit.h"
 
 #include "base/mem.h"
 
 #include <errno.h>
+#include <netinet/in.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#define SKIPS_MAX 1000u /* ports in use, one after the other */
 
 struct disk {
     const struct cluster_server *server;
@@ -139,6 +145,51 @@ static int plan(struct grower *grower, const struct cluster_growth *growth,
     return 0;
 }
 
+/* True if the service is a port that is bound on an address of this machine. */
+static bool is_bound_here(const char *service)
+{
+    struct sockaddr_in address = {
+        .sin_family = AF_INET,
+        .sin_port = htons((uint16_t)strtoul(service, NULL, 10))};
+    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    bool is_bound;
+
+    if (fd < 0)
+        return false;
+    is_bound = bind(fd, (struct sockaddr *)&address, sizeof(address)) != 0 &&
+               errno == EADDRINUSE;
+    close(fd);
+    return is_bound;
+}
+
+static void skip_bound_ports(struct cluster_editor *editor,
+                             struct cluster_edit *edit)
+{
+    const struct raw_server *server = find_server(editor, edit->server);
+    char service[64];
+
+    do
+        editor_choose_service(editor, server, edit, service);
+    while (is_bound_here(service) && ++edit->skips < SKIPS_MAX);
+}
+
+static int apply_plan(struct grower *grower, char **next_out, char *text)
+{
+    struct cluster_editor editor;
+    int rc;
+
+    cluster_editor_init(&editor, grower->cluster);
+    for (unsigned i = 0; editor.rc == 0 && i < grower->nedits; i++) {
+        if (grower->edits[i].server != NULL)
+            skip_bound_ports(&editor, &grower->edits[i]);
+        cluster_editor_apply(&editor, &grower->edits[i]);
+    }
+    rc = cluster_editor_finish(&editor, next_out);
+    if (rc != 0)
+        memcpy(text, editor.text, CLUSTER_TEXT_MAX);
+    return rc;
+}
+
 /* Return why the requested growth is impossible, or NULL if it is possible. */
 static const char *find_obstacle(const struct cluster *cluster,
                                  const struct cluster_growth *growth)
@@ -185,7 +236,7 @@ int cluster_grow(const struct cluster *cluster,
     if (grower.disks != NULL && grower.hosts != NULL && grower.edits != NULL)
         rc = plan(&grower, growth, text);
     if (rc == 0)
-        rc = cluster_edit(cluster, grower.edits, grower.nedits, next_out, text);
+        rc = apply_plan(&grower, next_out, text);
     free(grower.disks);
     free(grower.hosts);
     free(grower.edits);

@@ -11,7 +11,12 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
+
+#include "base/mem.h"
+
+#define ACCESS_ACL "system.posix_acl_access"
 
 static int write_all(int fd, const char *text)
 {
@@ -28,19 +33,48 @@ static int write_all(int fd, const char *text)
     return fsync(fd) == 0 ? 0 : -errno;
 }
 
+/* Copy a file's ACL. If it has none, remove the one that `fd` has inherited. */
+static int copy_acl(const char *path, int fd)
+{
+    char *acl = mem_calloc(1, XATTR_SIZE_MAX);
+    ssize_t len;
+    int rc;
+
+    if (acl == NULL)
+        return -ENOMEM;
+    len = getxattr(path, ACCESS_ACL, acl, XATTR_SIZE_MAX);
+    if (len >= 0)
+        rc = fsetxattr(fd, ACCESS_ACL, acl, (size_t)len, 0);
+    else
+        rc = errno == ENODATA ? fremovexattr(fd, ACCESS_ACL) : -1;
+    rc = rc == 0 || errno == ENODATA || errno == ENOTSUP ? 0 : -errno;
+    free(acl);
+    return rc;
+}
+
+/* A user who may not keep the owner may still keep the group. */
+static int copy_rights(const char *path, int fd)
+{
+    struct stat old;
+
+    if (stat(path, &old) != 0)
+        return 0;
+    if (fchown(fd, old.st_uid, old.st_gid) != 0 &&
+        (errno != EPERM || fchown(fd, (uid_t)-1, old.st_gid) != 0) &&
+        errno != EPERM)
+        return -errno;
+    return fchmod(fd, old.st_mode & 0777) == 0 ? copy_acl(path, fd) : -errno;
+}
+
 static int write_next(const char *next, const char *path, const char *text)
 {
     int fd =
         open(next, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0666);
-    struct stat old;
-    int rc = 0;
+    int rc;
 
     if (fd < 0)
         return -errno;
-    if (stat(path, &old) == 0 &&
-        ((fchown(fd, old.st_uid, old.st_gid) != 0 && errno != EPERM) ||
-         fchmod(fd, old.st_mode & 0777) != 0))
-        rc = -errno;
+    rc = copy_rights(path, fd);
     if (rc == 0)
         rc = write_all(fd, text);
     close(fd);
