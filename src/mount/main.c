@@ -10,8 +10,8 @@
  *
  * Possible failure modes are: a cluster that cannot be reached (nothing is
  * mounted); a mount point that is none; no /dev/fuse (libfuse says so); a
- * signal while programs have files open (the mount is detached, their calls
- * fail).
+ * signal while programs use the mount (it stays, since they would go on to write
+ * into the directory below it).
  */
 #include "mount/channel.h"
 #include "mount/leases.h"
@@ -87,18 +87,39 @@ static int join_cluster(const struct capstan_options *options, struct fuse_fs *f
     return rc;
 }
 
-/* A signal detaches the mount; the thread pool then ends by itself. The second one
- * ends the process whatever still goes on. */
+/* Block signals before any thread starts. Batch systems warn all processes of a job,
+ * which then saves through the mount. So SIGUSR1, SIGUSR2 and the signals that were
+ * ignored at the start stay pending, whatever handlers a library may install. */
+static void block_signals(struct mount_options *given)
+{
+    static const int endings[] = {SIGINT, SIGTERM, SIGHUP};
+    struct sigaction action;
+    sigset_t blocked;
+
+    sigemptyset(&given->signals);
+    sigemptyset(&blocked);
+    sigaddset(&blocked, SIGUSR1);
+    sigaddset(&blocked, SIGUSR2);
+    for (size_t i = 0; i < sizeof(endings) / sizeof(endings[0]); i++) {
+        sigaction(endings[i], NULL, &action);
+        sigaddset(action.sa_handler == SIG_IGN ? &blocked : &given->signals, endings[i]);
+    }
+    pthread_sigmask(SIG_BLOCK, &blocked, NULL);
+}
+
+/* A signal unmounts, unless the mount is busy; the thread pool then ends by itself.
+ * The second one ends the process too, and leaves a busy mount dead. */
 static void *watch_signals(void *ctx)
 {
     const struct mount_options *given = ctx;
     int number;
 
-    if (sigwait(&given->signals, &number) == 0)
-        point_clear_own(given->point, given->device);
-    if (sigwait(&given->signals, &number) == 0)
-        _exit(EXIT_FAILURE);
-    return NULL;
+    sigwait(&given->signals, &number);
+    if (point_unmount_own(given->point, given->device) != 0)
+        fail(given->point, "stays mounted; another signal ends its daemon");
+    sigwait(&given->signals, &number);
+    point_unmount_own(given->point, given->device);
+    _exit(EXIT_FAILURE);
 }
 
 static int start_watch(struct mount_options *given)
@@ -106,10 +127,6 @@ static int start_watch(struct mount_options *given)
     pthread_t thread;
     int rc;
 
-    sigemptyset(&given->signals);
-    sigaddset(&given->signals, SIGINT);
-    sigaddset(&given->signals, SIGTERM);
-    sigaddset(&given->signals, SIGHUP);
     signal(SIGPIPE, SIG_IGN);
     pthread_sigmask(SIG_BLOCK, &given->signals, NULL);
     rc = pthread_create(&thread, NULL, watch_signals, given);
@@ -441,6 +458,7 @@ int main(int argc, char **argv)
     if (given.is_umount)
         return point_unmount(argv[optind], WAIT_SEC) == 0 ? EXIT_SUCCESS
                                                           : EXIT_FAILURE;
+    block_signals(&given);
     fd_raise_limit();
     return do_mount(&given, argv, optind);
 }

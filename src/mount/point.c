@@ -146,12 +146,12 @@ int point_clear(const char *path)
     return take_away(path, true);
 }
 
-int point_clear_own(const char *path, const char *device)
+int point_unmount_own(const char *path, const char *device)
 {
     char now[POINT_DEVICE_MAX];
 
     return point_device(path, now) && strcmp(now, device) == 0
-               ? take_away(path, true)
+               ? take_away(path, false)
                : 0;
 }
 

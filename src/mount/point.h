@@ -38,8 +38,8 @@ int point_clear(const char *path);
 #define POINT_DEVICE_MAX 24
 bool point_device(const char *path, char *device);
 
-/** Take a mount away, in use or not, but none that has come after it. */
-int point_clear_own(const char *path, const char *device);
+/** Unmount, but no mount that has come after this one. @return 0 or -1 (busy). */
+int point_unmount_own(const char *path, const char *device);
 
 /**
  * Unmount, and wait until the daemon has ended; not while it serves copies of
