@@ -9,6 +9,9 @@
  * count. Deregistration takes the key away, then waits until no user is left:
  * after that nobody touches the memory.
  *
+ * A client allows no access to memory that a file backs (backing.h). The driver
+ * below then moves the bytes, and the client itself waits for its page faults.
+ *
  * Possible failure modes are: the key is gone or too narrow (-EACCES), the
  * process is gone (-ERR_LINK), an initiator that was killed while it was a user
  * (deregistration waits DRAIN_NS, far longer than any copy, and goes on).
@@ -40,15 +43,33 @@ uint64_t local_key(struct local_net *net)
     return 0;
 }
 
-void local_publish(struct local_table *table, uint64_t key, const void *memory,
+static void withhold_if_file(const struct local_net *net, struct local_entry *entry)
+{
+    if (net->backing.is_open &&
+        backing_has_file(&net->backing, entry->base, entry->base + entry->len))
+        entry->access = 0;
+}
+
+void local_withhold_files(struct local_net *net)
+{
+    if (net->is_server || net->backing.is_open)
+        return;
+    backing_open(&net->backing);
+    for (unsigned i = 0; i < LOCAL_KEYS_MAX; i++)
+        if (atomic_load(&net->table->entries[i].key) != 0)
+            withhold_if_file(net, &net->table->entries[i]);
+}
+
+void local_publish(struct local_net *net, uint64_t key, const void *memory,
                    size_t len, uint64_t addr, unsigned access)
 {
-    struct local_entry *entry = &table->entries[key % LOCAL_KEYS_MAX];
+    struct local_entry *entry = &net->table->entries[key % LOCAL_KEYS_MAX];
 
     entry->access = access;
     entry->addr = addr;
     entry->base = (uint64_t)(uintptr_t)memory;
     entry->len = len;
+    withhold_if_file(net, entry);
     atomic_store(&entry->key, key);
 }
 

@@ -164,7 +164,7 @@ static int local_mr_reg(struct net *base, void *memory, size_t len,
     if (rc != 0 || net->table == NULL || access == NET_LOCAL)
         return rc;
     net_mr_remote(net->below, *mr_out, &remote);
-    local_publish(net->table, key, memory, len, remote.addr, access);
+    local_publish(net, key, memory, len, remote.addr, access);
     return 0;
 }
 
@@ -288,6 +288,7 @@ static void local_close(struct net *base)
         net->below->driver->close(net->below);
     local_lanes_close(net);
     local_peers_free(net);
+    backing_close(&net->backing);
     free(net);
 }
 

@@ -10,6 +10,7 @@
  *   table.c     the file by which an endpoint shows itself
  *   lane.c      messages
  *   copy.c      RMA
+ *   backing.c   which memory peers must not copy
  *
  * Units    bytes, nanoseconds.
  * Threads  one owner thread an endpoint.
@@ -21,6 +22,7 @@
 #include "base/pool.h"
 #include "base/spin.h"
 #include "net/line.h"
+#include "net/local/backing.h"
 #include "net/real.h"
 
 #include <stdatomic.h>
@@ -85,6 +87,7 @@ struct local_net {
     size_t address_len;
     struct local_table *table; /* shows us to peers on this machine, or NULL */
     int lock_fd;               /* held while this endpoint lives */
+    struct backing backing;    /* open once a client has a peer here */
     struct net_keys keys;
     unsigned next_entry;             /* of the table, for a registration */
     int wake_fd;                     /* wakes us; -1: no lanes */
@@ -165,9 +168,9 @@ int local_tell(struct local_net *net);
 struct local_entry {
     _Atomic uint64_t key; /* 0: free */
     _Atomic uint32_t users;
-    uint32_t access;
-    uint64_t addr; /* of the first byte, as peers say it */
-    uint64_t base; /* of the first byte, in the owner's memory */
+    _Atomic uint32_t access; /* 0: the driver below must move the bytes */
+    uint64_t addr;           /* of the first byte, as peers say it */
+    uint64_t base;           /* of the first byte, in the owner's memory */
     uint64_t len;
 };
 
@@ -241,8 +244,11 @@ void local_lanes_wake(struct local_net *net);
 uint64_t local_key(struct local_net *net);
 
 /** Enter memory in the table, so that local peers can access it by its key. */
-void local_publish(struct local_table *table, uint64_t key, const void *memory,
+void local_publish(struct local_net *net, uint64_t key, const void *memory,
                    size_t len, uint64_t addr, unsigned access);
+
+/** Keep peers out of a client's memory that files back, from now on. */
+void local_withhold_files(struct local_net *net);
 
 /** Revoke a key, if it is present. On return no peer uses the memory. */
 void local_revoke(struct local_table *table, uint64_t key,

@@ -166,6 +166,8 @@ static void look_for_table(struct local_net *net, struct local_peer *peer)
     else if (peer->rest_ns < REST_MAX_NS)
         peer->rest_ns = 2 * peer->rest_ns + CHECK_NS;
     peer->next_check_ns += peer->rest_ns;
+    if (peer->table != NULL)
+        local_withhold_files(net);
 }
 
 /* Detach a dead peer, and schedule its report to the owner. */
