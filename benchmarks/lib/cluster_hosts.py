@@ -29,8 +29,10 @@ class ClusterHosts:
         host.run("mount", "-t", "tmpfs", "tmpfs", self.root)
 
     def capstan(self, command: str, *words: object, check: bool = True) -> str:
-        """From a machine beside the hosts. No user's default is changed."""
-        return run("nsenter", "-t", self.hosts.switch.pid, "--net", "env",
+        """From a machine beside the hosts. No user's default is changed, and the servers
+        get no higher priority than a peer's."""
+        return run("nsenter", "-t", self.hosts.switch.pid, "--net",
+                   "setpriv", "--bounding-set=-sys_nice", "env",
                    f"HOME={self.root.parent}", self.tool, command, "--root",
                    self.root, *words, check=check)
 

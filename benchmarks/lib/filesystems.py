@@ -1,93 +1,126 @@
 # SPDX-License-Identifier: BSD-3-Clause
-"""The table of the scripts below, whose heads name the variables.
+"""The tables of the benchmarks that compare file systems, whose heads name the variables.
 
-    filesystems.py everyday|hdf5_jobs|kernels|training_jobs|bytes|io500|mlperf FILE
+    filesystems.py BENCHMARK FILE
 
-FILE has lines of JOB FIGURE SYSTEM. Of several figures the median counts, and of a system
-that has several engines, as in SYSTEM@ENGINE, the lowest median. The first system is
-compared with the best peer. After several turns, its least and its greatest figure are too.
+FILE has lines of JOB FIGURE SYSTEM, one for each turn. The median counts, and of a system that has
+several engines, as in SYSTEM@ENGINE, the lowest median. A line of JOB:NAME is a count that goes with
+the job's figure. The first system is compared with the best peer.
 """
 import json
 import os
-import statistics
+import pathlib
 import sys
-from typing import Callable
+from statistics import geometric_mean, median
 
 from table import print_table
 
-PEERS = ("moosefs", "cephfs", "gluster")
-TITLES = {"io500": "phase", "mlperf": "MiB/s, or %", "bytes": "bytes over used"}  # no times
-Figures = dict[str, dict[str, float]]  # by job and system
+PEERS = ("moosefs", "cephfs", "gluster", "gluster-cached")
+RATES = {"io500": "phase", "mlperf": "MiB/s, or %", "random_reads": "reads a second",
+         "names": "calls a second"}
+Turns = dict[str, dict[str, list[float]]]  # by job and system
 
 
-def load(path: str, pick: Callable[[list[float]], float] = statistics.median) -> Figures:
-    turns: dict[str, dict[str, list[float]]] = {}
-    with open(path, encoding="utf-8") as file:
-        for line in file:
-            job, figure, system = line.rstrip("\n").split(" ", 2)
-            turns.setdefault(job, {}).setdefault(system, []).append(float(figure))
-    picked: Figures = {job: {} for job in turns}
-    for job, row in turns.items():
-        for name, figures in row.items():
-            system, figure = name.split("@")[0], pick(figures)
-            picked[job][system] = min(figure, picked[job].get(system, figure))
-    return picked
+def load(path: pathlib.Path) -> Turns:
+    turns: Turns = {}
+    for line in path.read_text(encoding="utf-8").splitlines():
+        job, figure, system = line.split(" ", 2)
+        turns.setdefault(job, {}).setdefault(system, []).append(float(figure))
+    return turns
 
 
-def multiples(figures: Figures, systems: list[str], are_rates: bool) -> dict[str, float]:
+def select(turns: Turns, count: str = "") -> Turns:
+    """The figures of each system's fastest engine, or one of the counts that go with them."""
+    return {job: {name.split("@")[0]: turns[f"{job}:{count}" if count else job][name]
+                  for name in sorted(row, key=lambda name: -median(row[name]))}
+            for job, row in turns.items() if ":" not in job}
+
+
+def multiples(figures: Turns, systems: list[str], are_rates: bool) -> dict[str, float]:
     others = [system for system in systems[1:] if system in PEERS] or systems[1:]
     result = {}
     for job, row in figures.items():
-        best = (max if are_rates else min)((row[name] for name in others if name in row), default=0)
+        medians = [median(row[name]) for name in others if name in row]
+        best = (max if are_rates else min)(medians, default=0)
         if best and systems[0] in row:
-            result[job] = row[systems[0]] / best
+            result[job] = median(row[systems[0]]) / best
     return result
 
 
-def spread(path: str, systems: list[str], are_rates: bool) -> dict[str, dict[str, float]]:
-    figures, first = load(path), systems[0]
-    ends = {"least": load(path, min), "most": load(path, max)}
-    return {name: multiples({job: row | {first: end[job][first]} for job, row in figures.items()
-                             if first in row}, systems, are_rates)
-            for name, end in ends.items() if end != figures}
+def number(value: float) -> str:
+    return f"{value:,.{0 if value >= 100 else 1 if value >= 10 else 2 if value >= 0.1 else 3}f}"
 
 
-def is_near_local(figures: Figures, system: str) -> bool:
-    mean = statistics.geometric_mean(multiples(figures, [system, "local"], False).values())
-    mean_max = float(os.environ.get("LOCAL", 2))
-    print(f"times local files: mean {mean:.2f}; want {mean_max}")
-    return mean <= mean_max
+def cell(values: list[float], turns: int = 0) -> str:
+    """The median and the spread, and the number of turns if some have failed."""
+    if not values:
+        return "-"
+    spread = f" ({number(min(values))}-{number(max(values))})" if len(values) > 1 else ""
+    lack = f", {len(values)} of {turns} turns" if len(values) < turns else ""
+    return number(median(values)) + spread + lack
 
 
-def main(benchmark: str, path: str) -> bool:
-    figures, are_rates = load(path), benchmark in ("io500", "mlperf")
-    systems = list(dict.fromkeys(system for row in figures.values() for system in row))
+def rows(figures: Turns, systems: list[str], are_rates: bool, turns: int) -> list[list[str]]:
     ratios = multiples(figures, systems, are_rates)
-    columns = {**{name: {job: row[name] for job, row in figures.items() if name in row}
-                  for name in systems}, **({"multiple": ratios} if ratios else {})}
-    if ratios:
-        columns |= spread(path, systems, are_rates)
-    print_table([TITLES.get(benchmark, "seconds"), *columns],
-                [[job, *(f"{column[job]:.3f}" if job in column else "-"
-                         for column in columns.values())] for job in figures])
-    if os.environ.get("JSON"):
-        with open(os.environ["JSON"], "w", encoding="utf-8") as file:
-            json.dump({"benchmark": benchmark, "mbit": int(os.environ.get("MBIT") or 0) or None,
-                       "mount": os.environ.get("MOUNT", ""),
-                       "rates" if are_rates else "seconds": figures}, file, indent=1)
-    if benchmark in TITLES or not ratios:
+    return [[job, *(cell(row.get(system, []), turns) for system in systems),
+             f"{ratios[job]:.2f}" if job in ratios else "-"] for job, row in figures.items()]
+
+
+def is_near_fuse(figures: Turns, systems: list[str]) -> bool:
+    wanted = {"capstan": os.environ.get("WANT", 0.4), "preload": os.environ.get("WANT_PRELOAD", 0.6)}
+    many = {job: row for job, row in figures.items() if job != "one"}
+    shares = {system: min(multiples(many, [system, "fuse"], True).values(), default=0)
+              for system in systems if system != "fuse"}
+    for system, share in shares.items():
+        print(f"{system}: {share:.2f} of FUSE alone")
+    return all(share >= float(wanted.get(system, 0)) for system, share in shares.items())
+
+
+def is_fast(benchmark: str, figures: Turns, systems: list[str]) -> bool:
+    if "fuse" in systems:
+        return is_near_fuse(figures, systems)
+    ratios, is_near = multiples(figures, systems, False), True
+    if benchmark in RATES or benchmark == "bytes" or not ratios:
         return True
     if benchmark in ("hdf5_jobs", "kernels") and "local" in systems[1:]:
-        is_near = is_near_local(figures, systems[0])
-        if not is_near or not set(systems) & set(PEERS):
+        mean = geometric_mean(multiples(figures, [systems[0], "local"], False).values())
+        mean_max = float(os.environ.get("LOCAL", 2))
+        print(f"times local files: mean {mean:.2f}; want {mean_max}")
+        is_near = mean <= mean_max
+        if not set(systems) & set(PEERS):
             return is_near
-    worst = max(ratios, key=ratios.__getitem__)
-    mean = statistics.geometric_mean(ratios.values())
+    worst, mean = max(ratios, key=ratios.__getitem__), geometric_mean(ratios.values())
     worst_max, mean_max = float(os.environ.get("WORST", 1.25)), float(os.environ.get("MEAN", 0.6))
     print(f"times the best peer: worst {ratios[worst]:.2f} ({worst}), mean {mean:.2f}; "
           f"want {worst_max} and {mean_max}")
-    return ratios[worst] <= worst_max and mean <= mean_max
+    return is_near and ratios[worst] <= worst_max and mean <= mean_max
+
+
+def lines_of(path: pathlib.Path) -> list[str]:
+    return path.read_text(encoding="utf-8").splitlines() if path.exists() else []
+
+
+def main(benchmark: str, path: pathlib.Path) -> bool:
+    turns, are_rates, timed = load(path), benchmark in RATES, int(os.environ.get("TURNS", 0))
+    figures, terms = select(turns), lines_of(path.with_name("terms"))
+    systems = lines_of(path.with_name("systems")) or list(
+        dict.fromkeys(name.split("@")[0] for row in turns.values() for name in row))
+    for count in dict.fromkeys(job.split(":")[1] for job in turns if ":" in job):
+        print_table([count, *systems, "multiple"], rows(select(turns, count), systems, False, 0))
+        print()
+    print_table([RATES.get(benchmark, "seconds"), *systems, "multiple"],
+                rows(figures, systems, are_rates, timed))
+    print("Medians (least-most).", *terms, sep="\n")
+    if os.environ.get("JSON"):
+        medians = {job: {system: median(row[system]) for system in systems if system in row}
+                   for job, row in figures.items()}
+        pathlib.Path(os.environ["JSON"]).write_text(json.dumps(
+            {"benchmark": benchmark, "mbit": int(os.environ.get("MBIT") or 0) or None,
+             "mount": os.environ.get("MOUNT", ""), "terms": terms, "systems": systems,
+             "timed": timed, "rates" if are_rates else "seconds": medians, "turns": turns},
+            indent=1), encoding="utf-8")
+    return is_fast(benchmark, figures, systems)
 
 
 if __name__ == "__main__":
-    sys.exit(not main(*sys.argv[1:]))
+    sys.exit(not main(sys.argv[1], pathlib.Path(sys.argv[2])))

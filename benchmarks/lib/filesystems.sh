@@ -1,12 +1,13 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # shellcheck shell=bash
-# File systems on test hosts, for the scripts `everyday`, `hdf5_jobs` and `io500`, which source this
-# and set `tree`. h1 and h2 serve from memory; h3 and h4 mount at $mnt. Each system has its default
-# settings and one copy.
+# File systems on test hosts, for scripts that set `tree`; turns.sh compares them. h1 and h2 serve from
+# memory; h3 and h4 mount at $mnt. Each system keeps one copy. No daemon may raise its priority:
+# root's capstan-server would take nice -10, and MooseFS -19. MooseFS has no trash, and GlusterFS gets
+# the groups of settings in GLUSTER_GROUPS. All other settings are the defaults.
 #
 #   installed_peers      prints those of moosefs, cephfs and gluster that are installed
-#   system_up SYSTEM     a peer; capstan; close-to-open; local; or the path of another built
-#                        checkout, for its Capstan. Exits with 2 if it does not start
+#   system_up SYSTEM     a peer; capstan; close-to-open; libfabric; local; or the path of another
+#                        built checkout, for its Capstan. Exits with 2 if it does not start
 #   system_down
 #   serve_from_disk DIR  later systems keep their data in $disk, a new directory there
 #   on HOST COMMAND...
@@ -15,30 +16,33 @@
 #   --mount OPTIONS   for `capstan mount` of the system capstan
 #   --up OPTIONS      for `capstan up`
 #   --mbit N          limit the links' bandwidth
-#   --warm GIB        memory that a virtual machine is to keep from its host (warm_memory.py)
+#   --warm GIB        memory that a virtual machine is to keep from its host (warm_memory.py);
+#                     with turns.sh 6, or a third of what is available
 #
 # Needs root and iproute2, and for the peers: moosefs-master moosefs-chunkserver
 # moosefs-client; ceph-mon ceph-osd ceph-mds ceph-fuse; glusterfs-server.
 hosts=${tree:?}/tests/lib/hosts build=${build:-$tree/build}
 [ "$(id -u)" = 0 ] || { echo "${0##*/}: test hosts need root" >&2; exit 2; }
 work=$(mktemp -d)
-mount -t tmpfs -o size=12G,mode=755 tmpfs "$work"
+mount -t tmpfs -o size=75%,mode=755 tmpfs "$work"
 data=$work/data mnt=$work/mnt disk=
 export HOME=$work HOSTS_STATE=$work/fs$$
-trap '"$hosts" down 2>/dev/null; umount -l "$work"; rmdir "$work"; rm -rf --one-file-system "$disk"' EXIT
+trap 'for HOSTS_STATE in "$HOSTS_STATE" "$work/fs$$"-*; do "$hosts" down 2>/dev/null; done
+    umount -l "$work"; rmdir "$work"; rm -rf --one-file-system "$disk"' EXIT
 trap 'exit 1' HUP INT TERM
-if [ -n "${WARM:-}" ]; then
+if [ "${WARM:-0}" != 0 ]; then
     coproc warm { exec /usr/bin/python3 "${BASH_SOURCE[0]%/*}/warm_memory.py" "$WARM"; }
     read -r _ <&"${warm[0]}"
 fi
 
-on() { "$hosts" run "$@"; }
+on() { setpriv --bounding-set=-sys_nice "$hosts" run "$@"; }
 address() { awk -v name="$1" '$2 == name { print $1 }' "$HOSTS_STATE/hosts"; }
 until_ok() { for _ in $(seq 60); do "$@" && return; sleep 1; done; return 1; }
 has() { for program in "$@"; do command -v "$program" >/dev/null || return 1; done; }
 
 serve_from_disk() {
     disk=$(mktemp -d -p "$(realpath "$1")")
+    chmod 755 "$disk"
     data=$disk/data
 }
 
@@ -124,24 +128,38 @@ END
 }
 
 start_gluster() {
-    local h dir
+    local h dir group
     for h in h1 h2; do
         for dir in /var/lib/glusterd /var/log/glusterfs /run; do on $h mount -t tmpfs tmpfs $dir; done
+        tar -C /var/lib/glusterd -c groups | on $h tar -C /var/lib/glusterd -x
         on $h glusterd
     done
     until_ok on h1 gluster peer probe "$(address h2)"
     until_ok on h1 gluster --mode=script volume create v "$(address h1):$data/1" "$(address h2):$data/2" force
+    for group in ${GLUSTER_GROUPS:-}; do on h1 gluster --mode=script volume set v group "$group"; done
     on h1 gluster volume start v
     for h in h3 h4; do on $h glusterfs -l "$data/$h.log" -s "$(address h1)" --volfile-id v "$mnt"; done
+}
+
+# build_of SYSTEM: prints its build tree, if it is Capstan
+build_of() {
+    case $1 in
+    capstan | close-to-open | cached | libfabric | preload | mpi-io | sealed | plug-ins | posix | library)
+        echo "$build" ;;
+    */*) realpath -m "$1/build" ;;
+    esac
 }
 
 start() {
     # shellcheck disable=SC2086
     case $1 in
-    capstan) start_build "$build" ${MOUNT:-} ;;
+    capstan | preload | mpi-io | sealed | plug-ins) start_build "$build" ${MOUNT:-} ;;
+    libfabric) UP="${UP:-} --provider tcp;ofi_rxm" start capstan ;;
     close-to-open) start_build "$build" --close-to-open ;;
+    cached) start_build "$build" --cache 1 --lazy ;;
+    gluster-cached) GLUSTER_GROUPS="metadata-cache nl-cache" start_gluster ;;
     */*) start_capstan "$(cd "$1" && pwd)" ;;
-    local | moosefs | cephfs | gluster | preload | mpi-io | fuse) "start_$1" ;;
+    local | moosefs | cephfs | gluster | fuse | posix | library) "start_$1" ;;
     *) echo "no such system"; return 1 ;;
     esac
 }
@@ -149,8 +167,8 @@ start() {
 system_up() {
     mkdir -p "$data" "$mnt"
     "$hosts" up 4 >/dev/null
-    ( set -e; start "$1" ) >"$work/log" 2>&1 </dev/null &
-    wait $! || { echo "$1 does not start: $(tail -n 3 "$work/log")" >&2; exit 2; }
+    ( set -e; start "$1" ) >"$HOME/log" 2>&1 </dev/null &
+    wait $! || { echo "$1 does not start: $(tail -n 3 "$HOME/log")" >&2; exit 2; }
     [ -z "${MBIT:-}" ] || "$hosts" limit "$MBIT"
 }
 

@@ -45,11 +45,12 @@ def main() -> None:
     for line in pathlib.Path(sys.argv[1]).read_text(encoding="utf-8").splitlines():
         turn = json.loads(line)
         turns.setdefault((turn["pattern"], turn["way"]), []).append(turn)
-    rows = [summarize(same, settings) for same in turns.values()]
+    rows = [summarize(same[-settings["turns"]:], settings) for same in turns.values()]
     print_table(["pattern", "way", "strategy", "time s", "share of the links",
                  "a host receives", "sends"], [cells(row) for row in rows])
     print("Medians (least-most). Receives, sends: the most of any host, in times the "
           "bytes that its ranks want.")
+    print(f"The ways alternate, for 1 untimed turn and {settings['turns']} timed ones.")
     if sys.argv[2]:
         pathlib.Path(sys.argv[2]).write_text(json.dumps(
             {"benchmark": "links", **settings, "rows": rows}, indent=1) + "\n",

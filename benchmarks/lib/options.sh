@@ -27,7 +27,8 @@ options_set() {
         options_has_build=yes
         return ;;
     --beside) [ -d "$3" ] || options_refuse "--beside: $3 is no directory" ;;
-    --json | --mount | --up) ;;
+    --json | --mount | --up | --patterns) ;;
+    --warm) [[ $3 =~ ^[0-9]+$ ]] || options_refuse "$1: '$3' is no number" ;;
     *) [[ $3 =~ ^[1-9][0-9]*$ ]] || options_refuse "$1: '$3' is no positive number" ;;
     esac
     export "$2=$3"

@@ -1,13 +1,12 @@
 # SPDX-License-Identifier: BSD-3-Clause
 """What training programs do with files, for the script `training_jobs`.
 
-    training_jobs.py write DIRECTORY    on one host
-    training_jobs.py read DIRECTORY     then on another
+    training_jobs.py write DIRECTORY TURN    on one host; turn 0 also makes the inputs
+    training_jobs.py read DIRECTORY TURN     then on another
 
-Prints a line for each job and turn: NAME SECONDS BYTES_ON_THE_LINK/BYTES_USED. What is read is
+Prints each job's seconds, and the bytes on the link over those that it uses. What is read is
 compared, by samples.
 """
-import contextlib
 import io
 import multiprocessing
 import os
@@ -24,7 +23,6 @@ import safetensors.torch
 import torch
 
 MIB = 1 << 20
-TURNS = int(os.environ.get("TURNS", 3))
 SHRINK = int(os.environ.get("SHRINK", 1))
 WORKERS = 2
 VOLUMES, VOLUME = 6, 40_000_000 // SHRINK
@@ -63,18 +61,13 @@ def link_bytes() -> int:
     return int(counts[0]) + int(counts[8])
 
 
-def timed(name: str, job: Callable[[], int], prepare: Callable[[], None]) -> None:
+def timed(name: str, job: Callable[[], int]) -> None:
     """job() returns the bytes that it has used."""
-    for _ in range(TURNS):
-        prepare()
-        before, start = link_bytes(), time.monotonic()
-        used = job()
-        print(name, time.monotonic() - start, (link_bytes() - before) / used, flush=True)
-
-
-def remove(name: str) -> None:
-    with contextlib.suppress(FileNotFoundError):
-        os.unlink(f"{place}/{name}")
+    drop_pages()
+    before, start = link_bytes(), time.monotonic()
+    used = job()
+    print(f"{name} {time.monotonic() - start:.5f}")
+    print(f"{name}:moved/used {(link_bytes() - before) / used:.3f}", flush=True)
 
 
 def drop_pages() -> None:
@@ -161,15 +154,16 @@ def columns() -> int:
 
 def write() -> None:
     def save() -> int:
-        with open(f"{place}/state.pt", "wb") as file:
+        with open(f"{place}/{turn}.pt", "wb") as file:
             torch.save(state, file)
             file.flush()
             os.fsync(file.fileno())
         return LAYERS * LAYER
 
-    make_inputs()
+    if turn == "0":
+        make_inputs()
     state = model(LAYERS)
-    timed("torch.save", save, lambda: remove("state.pt"))
+    timed("torch.save", save)
 
 
 def read() -> None:
@@ -177,15 +171,17 @@ def read() -> None:
         for name, job, count in (("npz", volume, VOLUMES),
                                  ("shards-256k", shard_by_blocks, SHARDS),
                                  ("shards-tarfile", shard_by_tarfile, SHARDS)):
-            timed(name, lambda: sum(pool.map(job, range(count), 1)), drop_pages)
-    timed("memmap", windows, drop_pages)
-    timed("seek-read", records, drop_pages)
+            timed(name, lambda: sum(pool.map(job, range(count), 1)))
+    timed("memmap", windows)
+    timed("seek-read", records)
     into = {name: tensor.zero_() for name, tensor in model(LAYERS // 2).items()}
-    timed("safetensors", lambda: weights(into), drop_pages)
-    timed("parquet", columns, drop_pages)
-    timed("torch.load", lambda: check_model(torch.load(f"{place}/state.pt"), LAYERS), drop_pages)
+    timed("safetensors", lambda: weights(into))
+    timed("parquet", columns)
+    timed("torch.load", lambda: check_model(torch.load(f"{place}/{turn}.pt"), LAYERS))
 
 
 if __name__ == "__main__":
-    what, place = sys.argv[1:]
+    what, place, turn = sys.argv[1:]
+    torch.save(model(1), first := io.BytesIO())  # The first calls import modules.
+    torch.load(io.BytesIO(first.getvalue()))
     {"write": write, "read": read}[what]()

@@ -3,7 +3,7 @@
  * The most that a mount can do: a FUSE file system with one file, `file`, that
  * answers from its memory.
  *
- *   fuse_alone DIRECTORY
+ *   fuse_alone [-o OPTIONS] DIRECTORY
  */
 #define FUSE_USE_VERSION 35
 #include <errno.h>
@@ -53,10 +53,10 @@ int main(int count, char **words)
                                     .lookup = look_up,
                                     .getattr = get_attributes,
                                     .read = read_bytes};
-    struct fuse_args arguments = FUSE_ARGS_INIT(1, words);
+    struct fuse_args arguments = FUSE_ARGS_INIT(count - 1, words);
     struct fuse_session *session =
         fuse_session_new(&arguments, &ops, sizeof ops, NULL);
 
-    return fuse_session_mount(session, words[1]) || fuse_daemonize(0) ||
+    return fuse_session_mount(session, words[count - 1]) || fuse_daemonize(0) ||
            fuse_session_loop(session);
 }

@@ -47,7 +47,7 @@ links_up() {
     mapfile -t links_clients < <(seq -f h%g $((servers + 1)) $((servers + clients)))
     # shellcheck disable=SC2317
     capstan() {
-        "$links_hosts" run "${links_clients[0]}" "$build/src/tools/capstan" "$@"
+        setpriv --bounding-set=-sys_nice "$links_hosts" run "${links_clients[0]}" "$build/src/tools/capstan" "$@"
     }
     links_write_mpirun "$ranks"
     cluster_up "$jobs_tmp/cluster" --hosts "$(seq -s, -f h%g "$servers")" \
