@@ -84,7 +84,7 @@ benchmarks     base proto net rpc store adio benchmarks loader loader/format loa
 
 # Header or directory of headers, then the files that may include it.
 vendors='
-rdma/          src/net/ofi/ benchmarks/src/fabric_raw[.]c tests/net/ofi/(undead_keys|cxi_stand_in)[.]c
+rdma/          src/net/ofi/ tests/net/ofi/(undead_keys|cxi_stand_in)[.]c
 liburing.h     src/store/files/queue_uring[.]c
 rocksdb/       src/meta/kv_rocksdb[.]c
 numa.h         src/base/numa

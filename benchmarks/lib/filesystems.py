@@ -4,8 +4,8 @@
     filesystems.py BENCHMARK FILE
 
 FILE has lines of JOB FIGURE SYSTEM, one for each turn. The median counts, and of a system that has
-several engines, as in SYSTEM@ENGINE, the lowest median. A line of JOB:NAME is a count that goes with
-the job's figure. The first system is compared with the best peer.
+several engines, as in SYSTEM@ENGINE, the lowest median. A line of JOB:NAME is a count that goes
+with the job's figure. The first system is compared with the best peer.
 """
 import json
 import os
@@ -16,8 +16,7 @@ from statistics import geometric_mean, median
 from table import print_table
 
 PEERS = ("moosefs", "cephfs", "gluster", "gluster-cached")
-RATES = {"io500": "phase", "mlperf": "MiB/s, or %", "random_reads": "reads a second",
-         "names": "calls a second"}
+RATES = {"io500": "phase", "mlperf": "MiB/s, or %", "random_reads": "reads a second"}
 Turns = dict[str, dict[str, list[float]]]  # by job and system
 
 
@@ -67,7 +66,8 @@ def rows(figures: Turns, systems: list[str], are_rates: bool, turns: int) -> lis
 
 
 def is_near_fuse(figures: Turns, systems: list[str]) -> bool:
-    wanted = {"capstan": os.environ.get("WANT", 0.4), "preload": os.environ.get("WANT_PRELOAD", 0.6)}
+    wanted = {"capstan": os.environ.get("WANT", 0.4),
+              "preload": os.environ.get("WANT_PRELOAD", 0.6)}
     many = {job: row for job, row in figures.items() if job != "one"}
     shares = {system: min(multiples(many, [system, "fuse"], True).values(), default=0)
               for system in systems if system != "fuse"}

@@ -22,7 +22,7 @@ from lib.cluster_hosts import ClusterHosts, Way
 from lib.gluster import Missing
 from lib.gluster_hosts import GlusterHosts
 from lib.hosts import Host, Hosts
-from lib.peers_load import LARGE, ROWS, VERBS, Figure, run_pass, speed_key
+from lib.peers_load import LARGE, ROWS, VERBS, Figure, rotated, run_pass, speed_key
 from lib.ranks import launch
 
 GIB = 1 << 30
@@ -185,7 +185,7 @@ class BetweenHosts:
                 figures += [{**found, "row": "tcp", "face": "tcp", "engine": "",
                              "turn": turn} for found in self.tcp.measure(1)]
             for row in self.args.rows:
-                for face, storage in self.storages.items():
+                for face, storage in rotated(self.storages.items(), turn):
                     for engine, way in storage.ways().items():
                         figures += [{**found, "turn": turn} for found in
                                     self.measure_row(face, engine, way, row)]

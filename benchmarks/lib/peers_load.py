@@ -2,10 +2,11 @@
 """The rows of benchmarks/peers, and the programs that make them: IOR, or
 benchmarks/peers_io with the same calls."""
 import argparse
+import collections
 import json
 import pathlib
 import tempfile
-from typing import Any, Callable
+from typing import Any, Callable, Iterable
 
 from lib.ranks import launch
 
@@ -22,7 +23,18 @@ ROWS: dict[str, tuple[str, int, int, list[str]]] = {
     "small": ("4 KiB", SMALL, 16384, []),
     "random": ("4 KiB reads at random /s", SMALL, 16384, ["-z"]),
 }
+IOR_ROWS = {"small-collective": ("4 KiB, collective", SMALL, 1024, ["-c"]),
+            **{f"{row}-files": (f"{ROWS[row][0]}, a file a rank", *ROWS[row][1:3], ["-F"])
+               for row in ("small", "hard", "large")}}
+ROWS.update(IOR_ROWS)
 VERBS = ("read", "write")
+
+
+def rotated(items: Iterable[Any], turn: int) -> list[Any]:
+    """Another one goes first in each turn."""
+    order = collections.deque(items)
+    order.rotate(-turn)
+    return list(order)
 
 
 def speed_key(row: str, verb: str) -> str:

@@ -2,14 +2,13 @@
 # SPDX-License-Identifier: BSD-3-Clause
 """Print the rows of a benchmark as one table, or as one JSON document.
 
-usage: table.py demo|ior|datatypes table|json FILE
+usage: table.py demo|datatypes table|json FILE
        table.py demo summary FILE
 
 FILE holds one JSON object a line. A table has one line a row, columns aligned,
 numbers to the right; a value that a row does not have is a dash.
 """
 import json
-import statistics
 import sys
 
 
@@ -57,26 +56,6 @@ def demo_summary(rows: list[dict]) -> str:
             f"collective ones.")
 
 
-def ior_key(row):
-    return (row["ranks"], row["access"], row["files"], row["transfer"])
-
-
-def ior_rows(rows):
-    """One line for all repeats of a shape: medians."""
-    shapes = {}
-    for row in rows:
-        shapes.setdefault(ior_key(row), []).append(row)
-    for key, repeats in shapes.items():
-        write = statistics.median(r["write_mib_s"] for r in repeats)
-        read = statistics.median(r["read_mib_s"] for r in repeats)
-        yield [str(key[0]), key[1], key[2], big(key[3]), rate(write),
-               rate(read), str(len(repeats))]
-
-
-IOR_HEAD = ["ranks", "access", "files", "transfer B", "write MiB/s",
-            "read MiB/s", "median of"]
-
-
 def datatypes_row(row):
     """Of a piece where it grows with them: nanoseconds, bytes."""
     def per_piece(key):
@@ -114,7 +93,7 @@ def print_table(head: list[str], lines: list[list[str]]) -> None:
 
 def main():
     if len(sys.argv) != 4 or \
-            sys.argv[1] not in ("demo", "ior", "datatypes") or \
+            sys.argv[1] not in ("demo", "datatypes") or \
             sys.argv[2] not in ("table", "json", "summary"):
         sys.exit(__doc__)
     with open(sys.argv[3], encoding="utf-8") as file:
@@ -127,10 +106,8 @@ def main():
         print(demo_summary(rows))
     elif sys.argv[1] == "demo":
         print_table(DEMO_HEAD, [demo_row(row) for row in rows])
-    elif sys.argv[1] == "datatypes":
-        print_table(DATATYPES_HEAD, [datatypes_row(row) for row in rows])
     else:
-        print_table(IOR_HEAD, list(ior_rows(rows)))
+        print_table(DATATYPES_HEAD, [datatypes_row(row) for row in rows])
 
 
 if __name__ == "__main__":

@@ -4,7 +4,6 @@
  */
 #include "base/copy.c"
 
-#include "benchmarks/src/past_caches.h"
 #include "tests/base/unit.h"
 
 #define ROOM (3 * 4096)
@@ -39,7 +38,6 @@ static void check(void (*copy)(void *, const void *, size_t))
 
 static void test_copies_what_it_was_given(void)
 {
-    check(copy_past_caches);
     check(copy_by_lines);
     check(copy_bytes);
 }

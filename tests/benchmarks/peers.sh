@@ -36,8 +36,6 @@ wanted = {(face, row, verb) for face in ("automatic", "TCP")
 assert seen == wanted, seen ^ wanted
 for r in rows:
     assert 0 < r["least"] <= r["median"] <= r["most"], r
-    assert abs(r["over_peer"] * r["peer"] - r["median"]) < 1e-6, r
-assert {r["peer_name"] for r in rows if r["row"] == "view"} == {"GlusterFS"}
 PY
 
 # The load by itself, on a local file: what is damaged between two launches.

@@ -11,6 +11,6 @@ python3 -B "$top_srcdir/benchmarks/trees" --quick --build "$top_builddir" \
     --beside "$top_builddir" --json "$dir/figures"
 python3 - "$dir/figures" <<'END'
 import json, sys
-found = json.load(open(sys.argv[1]))["figures"]
-assert [len(found[part]) for part in found] == [10, 44], found
+found = json.load(open(sys.argv[1]))
+assert len(found["this"]) == len(found["beside"]) == 2 * (5 + 22), found
 END

@@ -24,6 +24,7 @@ conda_packages() {
         echo python=3.12 pip numpy pillow openmpi=5 mpi4py pytorch-cpu=2.13 lightning=2.6 \
             torchdata=0.11 accelerate=1 transformers=5 safetensors ;;
     tables) echo python=3.12 numpy pillow pyarrow pandas datasets pyyaml ;;
+    training_jobs) echo python=3.12 numpy pytorch-cpu=2.13 safetensors pyarrow ;;
     least_tables) echo python=3.9 numpy pillow pyarrow=15 pandas datasets=3.2 pyyaml ;;
     delta) echo python=3.12 numpy pyarrow deltalake python-duckdb ;;
     iceberg) echo python=3.13 numpy pyarrow pyiceberg sqlalchemy ;;

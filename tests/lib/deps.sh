@@ -77,7 +77,7 @@ DEPS_TESTS=(
 # No openssh-server: it would open the machine to others. Where it is, clusters by ssh
 # are tested.
 DEPS_FULL=(slurmctld slurmd slurm-client lintian mmdebstrap debootstrap etcd-client
-    radosgw ceph-mon ceph-osd)
+    radosgw ceph-mon ceph-osd fio)
 
 # deps_list [GROUP...]: print their packages.
 deps_list() {
