@@ -38,13 +38,15 @@ from __future__ import annotations
 import errno
 import itertools
 import json
+import math
+import os
 import struct
 import zlib
-from typing import Any, Iterable, NamedTuple, Sequence
+from typing import Any, Iterable, Iterator, NamedTuple, Sequence
 
 import numpy
 
-from capstan import _boxes, _dtypes, _file
+from capstan import _boxes, _client, _dtypes, _file, _replicas
 from capstan._group import Group
 from capstan._lib import Error
 
@@ -155,6 +157,18 @@ class Part(NamedTuple):
     def box(self) -> tuple[tuple[int, ...], tuple[int, ...]]:
         return tuple(self.start), tuple(self.lengths)
 
+    def cut(self, index: tuple[slice, ...]) -> Part:
+        """A box within this part, in the same memory."""
+        lengths = [one.stop - one.start for one in index]
+        if lengths == list(self.lengths):
+            return self
+        data = self.data.detach() if hasattr(self.data, "detach") else numpy.asarray(self.data)
+        return Part([at + one.start for at, one in zip(self.start, index)], lengths, data[index])
+
+
+# {ranks: (name, box) of the parts that exactly those ranks have with equal values}
+Holders = dict[tuple[int, ...], list[tuple[str, Any]]]
+
 
 class Given(NamedTuple):
     """A tensor, and what this rank has of it."""
@@ -210,15 +224,41 @@ def merge(described: Iterable[tuple[int, dict[str, Any]]]
     return entries, owners
 
 
-class Table:
-    """The tensors of all ranks: `entries`, and `mine`, the parts that this rank is to
-    write: of equal ones the first rank's. Collective."""
+def _is_one_file(group: Group, path: Any) -> bool:
+    """True if all ranks surely reach the same file, which a local path does not promise."""
+    name = os.fsdecode(path)
+    return len(set(group.allgather(name))) == 1 and _client.is_remote(name)
 
-    def __init__(self, group: Group, own: dict[str, Given]):
+
+class Table:
+    """The tensors of all ranks: `entries`, and `mine`, the parts that this rank is to write.
+    The `holders` of a part share it; any other is written by the first rank that gives it.
+    Collective."""
+
+    def __init__(self, group: Group, path: Any, own: dict[str, Given], holders: Holders):
         self.entries, owners = group.attempt(merge, [
             (ranks[0], tensors) for ranks, tensors in group.allgather_distinct(describe(own))])
-        self.mine = [(name, part) for name, given in own.items() for part in given.parts
-                     if owners.get(name, {}).get(part.box()) == group.rank]
+        parts = {(name, part.box()): part for name, given in own.items() for part in given.parts}
+        self.mine: list[tuple[str, Part]] = []
+        if _is_one_file(group, path):
+            self.mine = group.attempt(list, self._deal(parts, holders, group.nodes(), group.rank))
+        self.mine += [(name, part) for (name, box), part in parts.items()
+                      if owners.get(name, {}).get(box) == group.rank]
+
+    def _deal(self, parts: dict[Any, Part], holders: Holders, nodes: list[int],
+              rank: int) -> Iterator[tuple[str, Part]]:
+        """Take the replicated parts out of `parts`, and yield this rank's share of them."""
+        for ranks, keys in holders.items():
+            row = [(name, parts.pop((name, box)),
+                    _dtypes.stored(self.entries[name]["dtype"]).itemsize or 1)
+                   for name, box in sorted(set(keys))]
+            edges = [0, *itertools.accumulate(math.prod(part.lengths) * itemsize
+                                              for _, part, itemsize in row)]
+            share = _replicas.share(edges[-1], ranks, nodes, rank)
+            for at, (name, part, itemsize) in zip(edges, row):
+                for index in _replicas.boxes(part.lengths, (share.start - at) // itemsize,
+                                             (share.stop - at) // itemsize):
+                    yield name, part.cut(index)
 
     def take(self, must_copy: bool = False) -> None:
         """Have this rank's parts as arrays."""

@@ -150,8 +150,9 @@ class StorageWriter(_dcp.Storage, _dcp.Writer):
             raise Error(-errno.EINVAL, f"{self._name}: comm has {group.size} ranks, and this is "
                         f"PyTorch's rank {self._rank}: leave comm out")
         own, objects = group.attempt(_give, plan, planner)
-        renamed = _set_apart(group, own, objects)
-        table = _commits.Table(group, own)
+        differing, holders = _per_rank.compare(group, own)
+        renamed = _set_apart(group, own, differing, objects)
+        table = _commits.Table(group, self._name, own, holders)
         said = [value for _, value in group.allgather_distinct(
             (objects, renamed, plan.planner_data))]
         planner_data = plan.planner_data
@@ -175,12 +176,12 @@ def _give(plan: Any, planner: Any) -> tuple[dict[str, _commits.Given], list[str]
     return own, objects
 
 
-def _set_apart(group: Group, own: dict[str, _commits.Given], objects: list[str]
-               ) -> list[tuple[str, int]]:
+def _set_apart(group: Group, own: dict[str, _commits.Given], differing: dict[str, bool],
+               objects: list[str]) -> list[tuple[str, int]]:
     """Without a coordinator PyTorch keeps each rank's value of a name, such as the state of
     its random numbers. Rename those that differ from the first rank's, and return their
     names and this rank. Collective."""
     rank = group.rank if _join.torch_world() is None else _dcp.torch_rank()
-    renamed = _per_rank.set_apart(group, own, rank)
+    renamed = group.attempt(_per_rank.set_apart, own, differing, rank)
     objects += [_per_rank.own_name(name, rank) for name in renamed if name in objects]
     return [(name, rank) for name in renamed]

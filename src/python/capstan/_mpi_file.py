@@ -10,6 +10,9 @@ and delivers it.
     2. Ranks tell each other how much they want of each window.
     3. A window gets the first step in which no rank that wants it is busy with an
        earlier one. So ranks that want the same meet, and others do not wait.
+
+Writers of contiguous boxes need not meet. If they did, each would wait for its neighbour in
+the file, with which it shares a window.
 """
 from __future__ import annotations
 
@@ -42,7 +45,7 @@ def _plan(wanted):
     return steps
 
 
-def _plan_together(comm, runs):
+def _plan_together(comm, runs, is_write, is_strided):
     """This rank's runs, step by step. Collective; as many steps on all ranks."""
     end = int((runs.at + runs.size).max()) if len(runs.at) else 0
     end = comm.allreduce(end, MPI.MAX)
@@ -54,9 +57,14 @@ def _plan_together(comm, runs):
     numpy.add.at(own, window, runs.size)
     wanted = numpy.empty((comm.size, len(own)), "i8")
     comm.Allgather(own, wanted)
-    steps = _plan(wanted)
+    if not is_write or comm.allreduce(is_strided, MPI.LOR):
+        steps = _plan(wanted)
+        last = steps.max()
+    else:
+        each = (wanted.cumsum(axis=1) - wanted) // STEP
+        steps, last = each[comm.rank], each[wanted > 0].max()
     order = numpy.argsort(steps[window], kind="stable")
-    edges = numpy.searchsorted(steps[window][order], numpy.arange(steps.max() + 2))
+    edges = numpy.searchsorted(steps[window][order], numpy.arange(last + 2))
     return [runs.take(order[begin:end]) for begin, end in zip(edges, edges[1:])]
 
 
@@ -152,8 +160,9 @@ class MpiFile:
                          piece)
 
     def move(self, boxes: Iterable[_boxes.Box], is_write: bool) -> None:
+        boxes = list(boxes)
         runs = self.group.attempt(_boxes.collect, boxes)
-        for step in _plan_together(self.group.comm, runs):
+        for step in _plan_together(self.group.comm, runs, is_write, len(runs.at) > len(boxes)):
             self.group.attempt(_move_step, self._file, step, is_write, self.path)
         self.group.attempt(self._file.Set_view, 0, MPI.BYTE, MPI.BYTE)
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import collections
 import errno
 import zlib
-from typing import Any
+from typing import Any, NamedTuple
 
 from capstan import _commits, _dtypes
 from capstan._group import Group
@@ -32,30 +32,39 @@ def _keyed(own: dict[str, _commits.Given]) -> list[tuple[Any, _commits.Given, _c
              given, part) for name, given in own.items() for part in given.parts]
 
 
-def differing(group: Group, own: dict[str, _commits.Given]) -> dict[str, bool]:
-    """This rank's tensors of which a lower rank gives other values, each with whether this
-    rank has all of it. Collective."""
+class Comparison(NamedTuple):
+    """This rank's tensors beside those of the first rank that gives them."""
+    differing: dict[str, bool]  # each with whether this rank has all of it
+    holders: _commits.Holders  # of the equal ones
+
+
+def compare(group: Group, own: dict[str, _commits.Given]) -> Comparison:
+    """Compare the checksums of the tensors that several ranks give. Collective."""
     counts: dict[Any, int] = collections.Counter()
     for ranks, keys in group.allgather_distinct([key for key, _, _ in _keyed(own)]):
         for key in keys:
             counts[key] += len(ranks)
     sums = group.attempt(_sums, own, counts)
-    first = {key: value for _, other in reversed(group.allgather_distinct(sums))
-             for key, value in other.items()}
-    return {name: box is None for name, box in sums if sums[name, box] != first[name, box]}
+    said = group.allgather_distinct(sums)
+    first = {key: value for _, other in reversed(said) for key, value in other.items()}
+    alike = collections.defaultdict(list)
+    for key, _, part in _keyed(own):
+        if key in sums and sums[key] == first[key]:
+            alike[tuple(i for i, (_, other) in enumerate(said)
+                        if other.get(key) == first[key])].append((key[0], part.box()))
+    return Comparison(
+        {name: box is None for name, box in sums if sums[name, box] != first[name, box]},
+        {tuple(rank for i in places for rank in said[i][0]): keys
+         for places, keys in alike.items()})
 
 
-def set_apart(group: Group, own: dict[str, _commits.Given], rank: int) -> list[str]:
-    """Rename this rank's tensors that differ, and return their old names. Collective."""
-    def rename() -> None:
-        for name, is_whole in found.items():
-            if not is_whole:
-                raise Error(-errno.EINVAL, f"{name}: two ranks give other values for one part")
-            own[own_name(name, rank)] = own.pop(name)
-
-    found = differing(group, own)
-    group.attempt(rename)
-    return list(found)
+def set_apart(own: dict[str, _commits.Given], differing: dict[str, bool], rank: int) -> list[str]:
+    """Rename this rank's tensors that differ, and return their old names."""
+    for name, is_whole in differing.items():
+        if not is_whole:
+            raise Error(-errno.EINVAL, f"{name}: two ranks give other values for one part")
+        own[own_name(name, rank)] = own.pop(name)
+    return list(differing)
 
 
 def make_patch(first: Any, tree: Any, place: tuple[int, ...] = ()) -> list[Any]:

@@ -79,7 +79,8 @@ def _index_trees(tree: Any) -> dict[str, Any]:
     return {"tree": plain} if plain == tree else {"tree": plain, "state": tree}
 
 
-def _keep_each(group: Group, tree: Any, given: dict[str, _commits.Given]) -> dict[str, Any]:
+def _keep_each(group: Group, tree: Any, given: dict[str, _commits.Given],
+               differing: dict[str, bool]) -> dict[str, Any]:
     """Rename the tensors that differ, and return what the index says of ranks. Collective."""
     def check_names() -> None:
         for rank, (names, _) in enumerate(said):
@@ -87,7 +88,7 @@ def _keep_each(group: Group, tree: Any, given: dict[str, _commits.Given]) -> dic
                 raise Error(-errno.EINVAL, f"{name}: per_rank=True needs this name for itself")
 
     first, taken = group.broadcast(tree), set(given)
-    said = group.allgather((_per_rank.set_apart(group, given, group.rank),
+    said = group.allgather((group.attempt(_per_rank.set_apart, given, differing, group.rank),
                             _per_rank.make_patch(first, tree)))
     group.attempt(check_names)
     return {**_index_trees(first), "per_rank": {
@@ -95,13 +96,12 @@ def _keep_each(group: Group, tree: Any, given: dict[str, _commits.Given]) -> dic
         "own": [[name, rank] for rank, (names, _) in enumerate(said) for name in names]}}
 
 
-def _keep_first(group: Group, path: Any, tree: Any, given: dict[str, _commits.Given],
+def _keep_first(group: Group, path: Any, tree: Any, differing: dict[str, bool],
                 must_warn: bool) -> dict[str, Any]:
     lost: list[str] = []
     tree = _tree.unite([other for _, other in group.allgather_distinct(tree)], lost)
     if must_warn:
-        lost += [name for _, names in group.allgather_distinct(_per_rank.differing(group, given))
-                 for name in names]
+        lost += [name for _, names in group.allgather_distinct(differing) for name in names]
         lost = list(dict.fromkeys(lost))
     if must_warn and lost:
         warnings.warn(
@@ -163,7 +163,8 @@ def save_checkpoint(path: str | os.PathLike, tensors: Mapping[Any, Any], comm: A
              gives them. What would not come back equal is refused.
     per_rank where ranks give different values under one name: True saves each rank's, for
              as many ranks to load; False the first rank's; None that too, with a warning.
-             Unless it is False, each rank sums the tensors that others give too.
+             Unless it is False, each rank sums the tensors that others give too, and
+             ranks share the writing of equal ones to a cluster.
     comm     and info: as for load_safetensors()
     meta     a value without tensors; rank 0's.
     wait     False: return when the tensors are copied, a Saving, and write in a thread;
@@ -177,10 +178,12 @@ def save_checkpoint(path: str | os.PathLike, tensors: Mapping[Any, Any], comm: A
     group = _join.to_save(comm, path)
     meta = group.broadcast(group.attempt(_tree.pack_meta, meta if group.rank == 0 else None))
     tree, given, values = group.attempt(_pack, tensors)
+    differing, holders = _per_rank.compare(group, given) if per_rank or per_rank is None else \
+        _per_rank.Comparison({}, {})
     more = {**meta, **_index_ties(group, values), **(
-        _keep_each(group, tree, given) if per_rank else
-        _keep_first(group, path, tree, given, per_rank is None))}
-    table = _commits.Table(group, given)
+        _keep_each(group, tree, given, differing) if per_rank else
+        _keep_first(group, path, tree, differing, per_rank is None))}
+    table = _commits.Table(group, path, given, holders)
     own = None if wait else group.for_thread()
     group.attempt(table.take, own is not None)
     if wait:
