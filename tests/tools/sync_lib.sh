@@ -9,6 +9,7 @@
 #   same DIR DIR                  names, bytes and files' times are equal
 #   with NAME=VALUE COMMAND...    run it with this variable
 #   without_privileges            from now on modes bind $capstan, also for user 0
+#   faults_library                compile repository_preload.c to $work/faults.so
 #   s3_up                         start s3_server.py in $s3; sets AWS's variables
 #   seaweedfs_up                  start it from $conda_prefix, after loopback_only
 #   faults LINE...                its next faults; those before must have struck
@@ -91,6 +92,11 @@ without_privileges() {
 faults() {
     [ ! -s "$s3/faults" ] || fail "faults that did not strike: $(cat "$s3/faults")"
     [ $# = 0 ] || printf '%s\n' "$@" >"$s3/faults"
+}
+
+faults_library() {
+    ${CC:-cc} -D_GNU_SOURCE -shared -fPIC "$top_srcdir/tests/tools/repository_preload.c" \
+        -o "$work/faults.so" || fail "no library of faults"
 }
 
 s3_up() {

@@ -143,7 +143,7 @@ static void test_a_shell_reads_text_as_it_is(void)
                     0);
     CU_ASSERT_STRING_EQUAL(agent.verdict, "done 7");
     read_said(&agent, said);
-    snprintf(want, sizeof(want), "%s%s\n", GREETING, text);
+    snprintf(want, sizeof(want), "%s%s\n", AGENTS_ALIVE "\n", text);
     CU_ASSERT_EQUAL(strncmp(said, want, strlen(want)), 0);
     agent_fini(&agent);
 }

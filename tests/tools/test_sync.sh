@@ -90,12 +90,13 @@ same "$tree" "$out"
 cat >"$work/agent" <<'END'
 #!/bin/sh
 [ "$1" != lost ] || exit 255
-cd / && env -i PATH="$PATH" "$2" | tee "${0%/*}/host-$1"
+cd / && env -i PATH="$PATH" "$2" | tee -a "${0%/*}/host-$1"
 END
 chmod +x "$work/agent"
 cd "$work"
 syncs '12 0 0' --hosts one,two --agent "$work/agent" tree capstan:/spread
-awk '$3 ~ /^[0-9]+$/ { hosts += $3 > 0; files += $3 }
+awk '$3 ~ /^[0-9]+$/ && NF == 4 { hosts += $3 > 0; files += $3 }
+    NF == 5 && $4 == 0 && !ranges++ { files++ } # the large one
     END { exit !(hosts == 2 && files == 11) }' host-one host-two ||
     fail "the hosts have not shared the files: $(cat host-one host-two)"
 refuses 0 'this host copies the rest' sync --hosts one,lost --agent "$work/agent" \

@@ -14,10 +14,13 @@
 #include "admin/deploy/agents.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/sendfile.h>
+#include <sys/socket.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -26,7 +29,7 @@
 #include "console/progress.h"
 #include "console/tool.h"
 
-#define GREETING AGENTS_VERDICT "here\n"
+#define START_SILENCES 4   /* times silence_ns, until the first output */
 #define SAID_MAX 4000      /* the end of it tells why */
 #define END_NS 2000000000u /* for an agent to end, before SIGKILL */
 #define COMMAND_MAX 2048
@@ -102,16 +105,19 @@ static const char *const step_variables[] = {
 
 /* Start the agent. It is detached, so that an interrupt from the terminal
  * reaches only us, and it can outlive us. */
-static int start(struct agent *agent, const char *command)
+static int start(struct agent *agent, const char *command, int in, int out)
 {
+    char line[COMMAND_MAX];
     const struct process shell = {
-        .argv = PROCESS_WORDS("/bin/sh", "-c", command, agent->host, "sh"),
+        .argv = PROCESS_WORDS("/bin/sh", "-c", line, agent->host, "sh"),
         .variables = step_variables,
-        .in = fileno(agent->script),
-        .out = agent->said_fd,
-        .err = agent->said_fd,
+        .in = in,
+        .out = out,
+        .err = out,
         .is_detached = true};
 
+    snprintf(line, sizeof(line), "exec %s \"$0\" \"$@\"", command);
+    agent->heard_ns = tool_now_ns();
     if (fflush(agent->script) != 0 ||
         lseek(fileno(agent->script), 0, SEEK_SET) != 0)
         return tool_fail(agent->host, "no script for it: %m");
@@ -120,6 +126,26 @@ static int start(struct agent *agent, const char *command)
     tool_error(agent->host, "no agent for it: %s", strerror(-agent->pid));
     agent->pid = 0;
     return -1;
+}
+
+int agent_connect(struct agent *agent, const char *command)
+{
+    long length = ftell(agent->script);
+    int ends[2], rc;
+
+    if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0)
+        return tool_fail(agent->host, "no agent for it: %m");
+    close(agent->said_fd);
+    agent->said_fd = ends[0];
+    if (fflush(agent->script) == 0 &&
+        fcntl(ends[0], F_SETFL, O_NONBLOCK) == 0 &&
+        sendfile(ends[0], fileno(agent->script), &(off_t){0}, (size_t)length) ==
+            length)
+        rc = start(agent, command, ends[1], ends[1]);
+    else
+        rc = tool_fail(agent->host, "its script cannot be sent");
+    close(ends[1]);
+    return rc;
 }
 
 /* Read the end of the agent's output. @param text  SAID_MAX + 1 bytes. */
@@ -150,7 +176,27 @@ void agent_tell_lines(const struct agent *agent, agent_line_fn *tell, void *ctx)
         fclose(said);
 }
 
-/* True if the agent has ended, or has printed its verdict. */
+static bool is_silent(struct agent *agent)
+{
+    uint64_t bytes = (uint64_t)lseek(agent->said_fd, 0, SEEK_CUR);
+
+    if (bytes != agent->heard_bytes)
+        agent->heard_ns = tool_now_ns();
+    agent->heard_bytes = bytes;
+    return agent->silence_ns != 0 &&
+           tool_now_ns() - agent->heard_ns >
+               agent->silence_ns * (bytes == 0 ? START_SILENCES : 1);
+}
+
+static void note_progress(struct agent *agent, uint64_t done_bytes)
+{
+    if (agent->progress == NULL || done_bytes <= agent->done_bytes)
+        return;
+    progress_add(agent->progress, done_bytes - agent->done_bytes);
+    agent->done_bytes = done_bytes;
+}
+
+/* True if the agent has ended, has printed its verdict, or is silent. */
 static bool is_done(struct agent *agent)
 {
     /* Check for the end first: the output is complete then. */
@@ -165,11 +211,13 @@ static bool is_done(struct agent *agent)
          line = end) {
         line += strlen(AGENTS_VERDICT);
         end = line + strcspn(line, "\r\n");
-        if (*end != '\0' && strncmp(line, "here", 4) != 0)
+        if (strncmp(line, "here", 4) == 0)
+            note_progress(agent, strtoull(line + 4, NULL, 10));
+        else if (*end != '\0')
             snprintf(agent->verdict, sizeof(agent->verdict), "%.*s",
                      (int)(end - line), line);
     }
-    return has_ended || agent->verdict[0] != '\0';
+    return has_ended || agent->verdict[0] != '\0' || is_silent(agent);
 }
 
 void agent_end(struct agent *agent)
@@ -200,7 +248,7 @@ static unsigned print_said(const struct agent *agent, bool *has_begun_out)
     for (; *line != '\0'; line = next) {
         next = line + strcspn(line, "\n");
         next += *next == '\n';
-        if (strncmp(line, GREETING, strlen(GREETING)) == 0) {
+        if (strncmp(line, AGENTS_ALIVE, strlen(AGENTS_ALIVE)) == 0) {
             *has_begun_out = true;
             continue;
         }
@@ -224,6 +272,8 @@ static void print_failure(struct agent *agent, const char *command,
                    "%s: `%s %s true` must work here, and ask nothing",
                    is_late ? "no answer in time" : "not reached", command,
                    agent->host);
+    else if (is_late && agent->silence_ns != 0)
+        tool_error(agent->host, "does not answer");
     else if (is_late)
         tool_error(agent->host, "not done in time; --wait allows for more");
     else if (WIFEXITED(agent->status) &&
@@ -252,6 +302,7 @@ static void wait_all(struct agent *agents, unsigned count, uint64_t deadline_ns,
     unsigned done = 0, n;
 
     progress_start_count(&progress, noun);
+    progress.is_shown &= count > 0 && agents->progress == NULL;
     while (done < count && tool_now_ns() < deadline_ns &&
            (is_kept || !tool_interrupted())) {
         n = count_done(agents, count);
@@ -266,12 +317,11 @@ static void wait_all(struct agent *agents, unsigned count, uint64_t deadline_ns,
 int agents_run(const char *command, struct agent *agents, unsigned count,
                uint64_t deadline_ns, const char *noun, bool is_kept)
 {
-    char line[COMMAND_MAX];
     int rc = 0;
 
-    snprintf(line, sizeof(line), "exec %s \"$0\" \"$@\"", command);
     for (unsigned i = 0; i < count; i++)
-        if (start(&agents[i], line) != 0)
+        if (start(&agents[i], command, fileno(agents[i].script),
+                  agents[i].said_fd) != 0)
             rc = -1;
     wait_all(agents, count, deadline_ns, noun, is_kept);
     for (unsigned i = 0; i < count; i++) {

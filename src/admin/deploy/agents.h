@@ -20,6 +20,8 @@
 #include <sys/types.h>
 
 #define AGENTS_VERDICT "capstan part: "
+/* Begins a line that is only a sign of life; the bytes done may follow. */
+#define AGENTS_ALIVE AGENTS_VERDICT "here"
 #define AGENTS_VERDICT_MAX 64
 
 struct agent {
@@ -30,6 +32,10 @@ struct agent {
     pid_t pid;
     int status;      /* of wait(2), once pid is 0 */
     bool is_reached; /* its script has begun, and was not cut short */
+    /* The caller may set these two, for a script that gives signs of life. */
+    uint64_t silence_ns; /* after which it is given up; longer at its start */
+    struct progress *progress;
+    uint64_t heard_ns, heard_bytes, done_bytes;
 };
 
 /** Set up an agent; the caller writes the rest of the script to agent->script.
@@ -37,6 +43,11 @@ struct agent {
 int agent_init(struct agent *agent, const char *host);
 
 void agent_fini(struct agent *agent);
+
+/** Start an agent for a dialogue: `said_fd` becomes a socket to its standard
+ *  streams. Write to it only once the script's last command has answered.
+ *  @return 0 or -1. */
+int agent_connect(struct agent *agent, const char *command);
 
 /** Kill the agent's process group, if it still runs, and wait for its end. */
 void agent_end(struct agent *agent);

@@ -13,19 +13,6 @@
 
 #define PIECE (1u << 30) /* bytes a collective: MPI counts in int */
 
-uint32_t crc32_ieee(uint32_t crc, const void *bytes, size_t length)
-{
-    const unsigned char *at = bytes;
-
-    crc = ~crc;
-    for (size_t i = 0; i < length; i++) {
-        crc ^= at[i];
-        for (int bit = 0; bit < 8; bit++)
-            crc = crc >> 1 ^ (0xedb88320u & -(crc & 1));
-    }
-    return ~crc;
-}
-
 /* Types of safetensors and their bytes. */
 static const struct {
     char name[CAPSTAN_TENSOR_TYPE_MAX];
@@ -90,18 +77,6 @@ int tensors_move(MPI_Comm comm, MPI_File file, bool is_write, uint64_t offset,
     return note_agree(note, comm);
 }
 
-static bool record_decode(struct commit_record *record)
-{
-    uint32_t crc = crc32_ieee(0, record, offsetof(struct commit_record, crc));
-
-    record->generation = le64toh(record->generation);
-    record->at = le64toh(record->at);
-    record->length = le64toh(record->length);
-    record->index_crc = le32toh(record->index_crc);
-    return memcmp(record->magic, "CAPCKPT1", 8) == 0 &&
-           le32toh(record->crc) == crc;
-}
-
 /* "begin" of the index: where its data do. */
 static uint64_t begin_of(const char *index, size_t length)
 {
@@ -148,11 +123,8 @@ static int read_records(MPI_Comm comm, MPI_File file, const char *path,
 
     if (tensors_move(comm, file, false, 0, bytes, sizeof(bytes), path, note))
         return note->code;
-    for (unsigned i = 0; i < 2; i++) {
-        memcpy(&records[i], bytes + i * CHECKPOINT_RECORD, sizeof(records[i]));
-        if (!record_decode(&records[i]))
-            records[i] = (struct commit_record){.generation = 0};
-    }
+    for (size_t i = 0; i < 2; i++)
+        records[i] = commit_record_decode(bytes + i * CHECKPOINT_RECORD);
     return 0;
 }
 

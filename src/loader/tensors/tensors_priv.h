@@ -2,37 +2,18 @@
 /*
  * Files of tensors, from inside: what reading and saving share.
  *
- *     0      commit record A: "CAPCKPT1", u64 generation, u64 index offset, u64
- *            index length, u32 CRC32 of the index, u32 CRC32 of what is before
- *            it, CHECKPOINT_ERASES
- *     4096   commit record B, the same
- *     8192   data
- *
  * Threads  as capstan/tensors.h.
  * Failure  struct note: the first one stays.
  */
 #ifndef CAPSTAN_LOADER_TENSORS_PRIV_H
 #define CAPSTAN_LOADER_TENSORS_PRIV_H
 
+#include "base/commit_record.h"
 #include "loader/reader/priv.h"
 
-#define CHECKPOINT_RECORD 4096u
-#define CHECKPOINT_BEGIN (2 * CHECKPOINT_RECORD)
-/* The writer erases a record before it overwrites that record's data. */
-#define CHECKPOINT_ERASES 'R'
 #define CHECKPOINT_ALIGN 4096u
 #define TENSORS_INDEX_MAX (100u << 20) /* as safetensors' own library has it   \
                                         */
-
-struct commit_record {
-    char magic[8];
-    uint64_t generation;
-    uint64_t at; /* of the index */
-    uint64_t length;
-    uint32_t index_crc;
-    uint32_t crc;
-    char erases;
-} __attribute__((packed));
 
 /* The last complete checkpoint of a file. */
 struct commit {
@@ -42,9 +23,6 @@ struct commit {
     uint64_t begin; /* of its data */
     char *index;    /* ended with free(3) */
 };
-
-/** The CRC32 of zlib, PNG and Ethernet. */
-uint32_t crc32_ieee(uint32_t crc, const void *bytes, size_t length);
 
 /** Move bytes at an offset on all ranks, each its own number; all take part.
  *  Collective. @return note->code. */

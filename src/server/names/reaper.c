@@ -547,6 +547,8 @@ static void ask_here(struct reap *reap)
 {
     reap->io = (struct obj_io){
         .verb = OBJ_DESTROY, .ino = reap->req.ino, .done = here_done};
+    /* A reader of the nameless file must be able to tell that parts are gone. */
+    versions_drop(&reap->reaper->target->data->versions, reap->req.ino);
     reap->reaper->nhere++;
     obj_submit(reap->reaper->target->objects, &reap->io);
 }

@@ -11,7 +11,7 @@
 #include "transfer/fs/directory.h"
 #include "admin/deploy/agents.h"
 #include "console/options.h"
-#include "transfer/sync/sync.h"
+#include "transfer/sync/helpers.h"
 #include "transfer/tier/origin.h"
 #include "tools/commands/commands.h"
 
@@ -48,12 +48,15 @@ static int check_options(struct sync_options *options, const char *share)
     if (options->is_watching && !options->is_from_cluster)
         return tool_fail_usage(
             "--watch", "only exports: SOURCE must begin with 'capstan:'");
-    if (options->is_watching && (options->is_dry || options->hosts != NULL))
-        return tool_fail_usage("--watch",
-                               "not together with --dry-run or --hosts");
+    if (options->is_watching && options->is_dry)
+        return tool_fail_usage("--watch", "not together with --dry-run");
+    if (options->has_all_hosts && options->hosts != NULL)
+        return tool_fail_usage("--all-hosts", "not together with --hosts");
     if (options->agent != NULL && options->hosts == NULL)
         return tool_fail_usage("--agent", "only together with --hosts");
-    if (share != NULL &&
+    options->is_helper = share != NULL && strcmp(share, HELPER_SHARE) == 0;
+    options->shares = options->is_helper;
+    if (share != NULL && !options->is_helper &&
         (sscanf(share, "%9u/%9u", &options->share, &options->shares) != 2 ||
          options->share >= options->shares))
         return tool_fail_usage("--share", "must be I/N, with I below N");
@@ -101,6 +104,23 @@ static void print_summary(struct sync *sync, bool is_complete)
     }
 }
 
+static int run_passes(struct sync *sync, int ready_fd)
+{
+    const struct sync_options *options = &sync->options;
+
+    if (options->is_helper)
+        return helper_serve(sync);
+    if (!options->is_dry && options->shares == 0 &&
+        (journal_replay(options->is_from_cluster ? sync->to : sync->from) !=
+             0 ||
+         helpers_create(sync) != 0))
+        return -1;
+    if (options->is_watching)
+        return sync_watch(sync, ready_fd);
+    return sync->helpers != NULL ? sync_spread(sync)
+                                 : sync_once(sync, SYNC_ALL);
+}
+
 static int run_opened(struct sync *sync, int ready_fd)
 {
     const struct sync_options *options = &sync->options;
@@ -110,18 +130,16 @@ static int run_opened(struct sync *sync, int ready_fd)
         progress_start_count(&sync->progress, "files");
     else
         progress_start(&sync->progress, 0);
-    sync->progress.is_shown &= !options->is_dry;
+    sync->progress.is_shown &= !options->is_dry && !options->is_watching;
     json_init(&sync->json, stdout);
     if (options->is_json && options->is_dry) {
         json_open(&sync->json, NULL, '{');
         json_open(&sync->json, "changes", '[');
     }
-    if (options->is_watching)
-        rc = sync_watch(sync, ready_fd);
-    else if (options->hosts != NULL && !options->is_dry)
-        rc = sync_spread(sync);
-    else
-        rc = sync_once(sync, SYNC_ALL);
+    rc = report_start(sync) == 0 ? run_passes(sync, ready_fd) : -1;
+    report_end_pass(sync, true, rc == 0);
+    report_stop(sync);
+    helpers_destroy(sync);
     if (sync->progress.is_drawn)
         progress_stop(&sync->progress);
     if (sync->counts.outward_links > 0 && sync->import == NULL)
@@ -197,6 +215,8 @@ int cmd_sync(const struct tool_command *command, int argc, char **argv)
          OPTION_SIZE, &options->jobs, 1, POOL_JOBS_MAX},
         {0, "hosts", "NAMES", "let these hosts copy the files", OPTION_TEXT,
          &options->hosts, 0, 0},
+        {0, "all-hosts", NULL, "let the hosts of `capstan up` copy the files",
+         OPTION_FLAG, &options->has_all_hosts, 0, 0},
         {0, "agent", "COMMAND", "remote shell (srun in a Slurm job, else ssh)",
          OPTION_TEXT, &options->agent, 0, 0},
         {0, "share", "I/N", "do one host's part; --hosts passes it",
@@ -206,6 +226,10 @@ int cmd_sync(const struct tool_command *command, int argc, char **argv)
         FS_S3_OPTIONS(&options->s3),
         {0, "json", NULL, "print the summary as JSON", OPTION_FLAG,
          &options->is_json, 0, 0},
+        {0, "progress", NULL, "show progress also without a terminal",
+         OPTION_FLAG, &options->shows_progress, 0, 0},
+        {0, "report", "FILE", "append a line of JSON to FILE for each pass",
+         OPTION_TEXT, &options->report, 0, 0},
         TOOL_PLACE_OPTIONS(&options->place),
         OPTIONS_END};
     int first, ready_fd = -1,
@@ -221,6 +245,7 @@ int cmd_sync(const struct tool_command *command, int argc, char **argv)
          (options->is_watching && (ready_fd = sync_detach()) < 0)))
         rc = TOOL_FAILED;
     if (rc == OPTIONS_RUN) {
+        sync_ignore_signals(options);
         tool_catch_interrupts();
         rc = sync_command(&sync, ready_fd);
     }

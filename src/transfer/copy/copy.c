@@ -42,6 +42,7 @@ struct ring {
     bool may_be_sparse; /* holes could be kept, and no zeros were seen yet */
     size_t started, moved, ended;
     struct fs_io slots[DEPTH];
+    struct fs_io reads[DEPTH]; /* the parts of the slots that are read */
 };
 
 void copier_fini(struct copier *copier)
@@ -83,12 +84,19 @@ static bool may_start(const struct ring *ring)
 static void skip_hole(struct ring *ring)
 {
     struct copier *copier = ring->copier;
+    const struct fs_commit *commit = &ring->copy->commit;
     uint64_t length;
 
-    if (copier->from->session != NULL && !ring->is_in_zeros)
+    if (ring->offset > 0 && ring->offset < commit->begin)
+        length = commit->begin - ring->offset;
+    else if (commit->end != 0 && ring->offset >= commit->end)
+        length = ring->limit - 1 - ring->offset;
+    else if (commit->end == 0 &&
+             (copier->from->session == NULL || ring->is_in_zeros))
+        length = directory_skip_hole(copier->from, ring->offset, ring->limit) -
+                 ring->offset;
+    else
         return;
-    length = directory_skip_hole(copier->from, ring->offset, ring->limit) -
-             ring->offset;
     if (copier->filter != NULL)
         length -= length % ring->chunk;
     if (copier->progress != NULL)
@@ -100,7 +108,7 @@ static void skip_hole(struct ring *ring)
 static int start_read(struct ring *ring)
 {
     size_t index = ring->started % ring->depth;
-    struct fs_io *slot = &ring->slots[index];
+    struct fs_io *slot = &ring->slots[index], *part = &ring->reads[index];
     struct copier *copier = ring->copier;
     struct copy *copy = ring->copy;
     int rc = 0;
@@ -112,8 +120,11 @@ static int start_read(struct ring *ring)
     slot->bytes = copy->bytes != NULL
                       ? (char *)(uintptr_t)copy->bytes + slot->offset
                       : copier->buffers + index * ring->chunk;
+    *part = fs_commit_clip(&copy->commit, slot);
     if (copy->bytes == NULL)
-        rc = copier->from->ops->read(copier->from, &copy->from, slot);
+        rc = copier->from->ops->read(copier->from, &copy->from, part);
+    if (copy->commit.end == 0)
+        slot->length = part->length;
     ring->offset += slot->length;
     ring->is_over = slot->length < ring->chunk || ring->offset == ring->limit;
     ring->started++;
@@ -128,8 +139,12 @@ static int end_read(struct ring *ring, struct fs_io *slot)
 {
     struct fs *from = ring->copier->from;
     const struct fs_entry *entry = &ring->copy->from;
-    int rc = from->ops->wait(from, entry->key, slot);
+    struct fs_io *part = &ring->reads[slot - ring->slots];
+    size_t asked = part->length;
+    int rc = from->ops->wait(from, entry->key, part);
 
+    fs_commit_fill(&ring->copy->commit, slot);
+    slot->length -= asked - part->length;
     ring->is_over |= slot->length < ring->chunk;
     if (rc != 0 || from->reads_any_version)
         return rc;
@@ -137,7 +152,7 @@ static int end_read(struct ring *ring, struct fs_io *slot)
         return fs_fail_changed(from, entry->key);
     return slot->offset + slot->length == ring->limit ||
                    (ring->moved + 1) % ring->depth == 0
-               ? from->ops->check(from, entry)
+               ? fs_commit_check(from, entry, &ring->copy->commit)
                : 0;
 }
 
@@ -196,7 +211,7 @@ static int step(struct ring *ring)
         size_t last = (ring->started - 1) % ring->depth;
 
         /* Start as many reads as possible before waiting for one. */
-        if (rc != 0 || (ring->slots[last].request != NULL && may_start(ring)))
+        if (rc != 0 || (ring->reads[last].request != NULL && may_start(ring)))
             return rc;
     }
     if (ring->moved < ring->started)
@@ -222,8 +237,10 @@ static int move_all(struct ring *ring)
                 copier, copier->to,
                 fs_fail(copier->to, -ECANCELED, ring->copy->to, "interrupted"));
     }
-    for (size_t i = 0; i < DEPTH; i++)
+    for (size_t i = 0; i < DEPTH; i++) {
+        file_wait(&ring->reads[i]);
         file_wait(&ring->slots[i]);
+    }
     return rc;
 }
 
@@ -252,6 +269,7 @@ static int create(struct copier *copier, struct copy *copy)
         .layout = copy_layout(copier, copy),
         .guard = origins_hold_old,
         .guard_ctx = &copier->guard,
+        .is_sparse = copy->commit.end != 0 && !to->ops->is_flat,
         .kept = copy->kept};
     *copier->guard.cause = '\0';
     rc = to->ops->create(to, &copy->out);
@@ -260,7 +278,9 @@ static int create(struct copier *copier, struct copy *copy)
     return blame(copier, to, rc);
 }
 
-int copy_stage(struct copier *copier, struct copy *copy)
+/* Set up a ring for the whole file, with its buffers. */
+static int ring_init(struct ring *ring_out, struct copier *copier,
+                     struct copy *copy)
 {
     struct fs *from = copy->bytes == NULL ? copier->from : NULL,
               *to = copier->to;
@@ -272,20 +292,61 @@ int copy_stage(struct copier *copier, struct copy *copy)
         .depth = is_flat ? 1 : DEPTH,
         .limit = copy->from.size,
         .may_be_sparse = copier->from != NULL && !copier->from->ops->is_flat &&
-                         !to->ops->is_flat && copier->filter == NULL};
+                         !to->ops->is_flat && copier->filter == NULL &&
+                         copy->commit.end == 0};
     size_t size = ring.chunk * ring.depth;
-    int rc = 0;
 
     if (from != NULL && !from->reads_any_version && ring.limit < size)
         size = (size_t)ring.limit + 1;
     if (from != NULL && copier_reserve(copier, size) != 0)
         return blame(copier, to,
                      fs_fail(to, -ENOMEM, copy->to, "%s", strerror(ENOMEM)));
-    if (from != NULL)
+    *ring_out = ring;
+    return 0;
+}
+
+int copy_range(struct copier *copier, struct copy *copy, uint64_t offset,
+               uint64_t end)
+{
+    struct ring ring = {.copier = NULL};
+    int rc = ring_init(&ring, copier, copy);
+
+    ring.offset = ring.moved_to = offset;
+    ring.limit = end;
+    ring.may_be_sparse = false;
+    return rc == 0 ? move_all(&ring) : rc;
+}
+
+/* Create the output, and have the bytes moved by the delegate or the ring. */
+static int fill(struct ring *ring)
+{
+    struct copier *copier = ring->copier;
+    struct copy *copy = ring->copy;
+    int rc;
+
+    while ((rc = create(copier, copy)) == 0) {
+        if (copier->delegate == NULL || copier->is_summing || copy->is_local ||
+            copy->bytes != NULL ||
+            (rc = copier->delegate(copier, copy)) == COPY_HERE)
+            return move_all(ring);
+        if (rc != COPY_AGAIN)
+            break;
+        copy_discard(copier, copy);
+    }
+    return rc;
+}
+
+int copy_stage(struct copier *copier, struct copy *copy)
+{
+    struct fs *from = copy->bytes == NULL ? copier->from : NULL,
+              *to = copier->to;
+    struct ring ring = {.copier = NULL};
+    int rc = ring_init(&ring, copier, copy);
+
+    if (rc == 0 && from != NULL)
         rc = blame(copier, from,
                    from->ops->open(from, &copy->from, &ring.limit));
-    if (rc == 0 && (rc = create(copier, copy)) == 0 &&
-        (rc = move_all(&ring)) == 0) {
+    if (rc == 0 && (rc = fill(&ring)) == 0) {
         copy->out.mtime_ns =
             copy->from.mtime_ns; /* reading tells an object's */
         rc = blame(copier, to, to->ops->finish(to, &copy->out));

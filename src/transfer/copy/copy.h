@@ -21,7 +21,7 @@
 #ifndef CAPSTAN_TRANSFER_COPY_COPY_H
 #define CAPSTAN_TRANSFER_COPY_COPY_H
 
-#include "transfer/fs/fs.h"
+#include "transfer/fs/commit.h"
 #include "transfer/copy/origins.h"
 #include "console/progress.h"
 
@@ -32,13 +32,17 @@ struct copy {
     const struct fs_entry *there; /* the existing file; NULL: none */
     const void *bytes;            /* not NULL: the source, in memory */
     const struct preserve *kept;  /* the attributes to give, or NULL */
-    bool is_free;  /* with `overwrites`: the name is likely free */
-    bool is_alone; /* a batch gives -EAGAIN for it */
+    bool is_free;            /* with `overwrites`: the name is likely free */
+    bool is_alone;           /* a batch gives -EAGAIN for it */
+    bool is_local;           /* it is not offered to delegate() */
+    struct fs_commit commit; /* the part of the source that is copied */
     /* In a batch: an extended attribute for the file in the cluster */
     const char *xattr_name, *xattr_value;
     uint32_t crc; /* with is_summing, once it is staged */
     struct fs_output out;
 };
+
+enum { COPY_HERE = 1, COPY_AGAIN };
 
 /* The caller sets the fields above `failed`, and zeroes the rest. */
 struct copier {
@@ -57,6 +61,10 @@ struct copier {
      *  @return 0; FS_SKIP to leave it out, and then it must lower the offsets
      *  of the later ones; or a code that fails the copy. */
     int (*filter)(void *ctx, struct fs_io *chunk);
+    /** Have others move the bytes between the open files; may be NULL.
+     *  @return 0; COPY_HERE if it has done nothing; COPY_AGAIN to be called with
+     *  a new output; or a code that fails the copy. */
+    int (*delegate)(struct copier *copier, struct copy *copy);
     void *ctx;
     struct fs *failed;
     char *buffers;
@@ -70,6 +78,10 @@ void copier_fini(struct copier *copier);
 int copier_reserve(struct copier *copier, size_t size);
 
 int copy_stage(struct copier *copier, struct copy *copy);
+
+/** Copy a range between files that the caller has opened. */
+int copy_range(struct copier *copier, struct copy *copy, uint64_t offset,
+               uint64_t end);
 
 /** Give a staged copy its name.
  *  @return -EEXIST: the destination is no longer `there`. */

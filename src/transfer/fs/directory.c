@@ -12,6 +12,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include <capstan/cache.h>
 #include <capstan/inode.h>
 
 #include "base/mem.h"
@@ -187,7 +188,7 @@ static int directory_open_file(struct fs *repo, const struct fs_entry *entry,
     directory_release(repo);
     if (is_stream(repo, entry->key))
         rc = file_adopt(STDIN_FILENO, &dir->reading);
-    else if (entry->is_opened_by_ino)
+    else if (entry->is_opened_by_ino || entry->is_held)
         rc = capstan_inode_open(repo->session, entry->ino, CAPSTAN_OPEN_READ,
                                 &dir->reading.remote, NULL);
     else
@@ -228,12 +229,32 @@ bool directory_takes_holes(const struct fs_output *out)
     return output_is_regular(out->state);
 }
 
+struct side_file *directory_source(struct fs *repo)
+{
+    return &((struct directory *)repo)->reading;
+}
+
 uint64_t directory_skip_hole(struct fs *repo, uint64_t offset, uint64_t size)
 {
     struct directory *dir = (struct directory *)repo;
 
     dir->reading.side = dir->side;
     return holes_skip(&dir->reading, offset, size);
+}
+
+/* A removed file whose lease has ended loses its columns one by one. They read as
+ * zeros then, which size and time need not show. */
+static int stat_held(struct directory *dir, const struct fs_entry *entry,
+                     struct capstan_stat *st)
+{
+    uint64_t version;
+    int rc = capstan_file_version(dir->reading.remote, &version, st);
+
+    return rc == 0 && st->nlink == 0 &&
+                   (version != entry->version ||
+                    version == CAPSTAN_VERSION_UNKNOWN)
+               ? -ESTALE
+               : rc;
 }
 
 static int directory_check(struct fs *repo, const struct fs_entry *entry)
@@ -245,7 +266,8 @@ static int directory_check(struct fs *repo, const struct fs_entry *entry)
 
     if (rc != 0 || entry->is_opened_by_ino)
         return rc;
-    rc = repo->session != NULL
+    rc = entry->is_held ? stat_held(dir, entry, &st)
+         : repo->session != NULL
              ? side_stat(&dir->side, path, entry->is_followed, &st)
              : side_fstat(dir->reading.fd, &st);
     if (rc == 0) {

@@ -28,6 +28,9 @@ bool directory_is_sparse(struct fs *repo, const struct fs_entry *entry);
 /** True if a new file can have holes, which a stream or a device cannot. */
 bool directory_takes_holes(const struct fs_output *out);
 
+/** The file that is open for reading; release() closes it. */
+struct side_file *directory_source(struct fs *repo);
+
 /** holes_skip() for the file that is open. */
 uint64_t directory_skip_hole(struct fs *repo, uint64_t offset, uint64_t size);
 

@@ -24,6 +24,7 @@
 
 #define FS_ERROR_MAX (PATH_MAX + 512)
 #define FS_ETAG_MAX 128
+#define FS_PART_MAX (FS_ETAG_MAX + 80) /* the XML for a part of an upload */
 #define FS_S3 "s3://"
 #define FS_MANIFESTS ".capstan-archive" /* see transfer/tier/manifest.h */
 #define FS_TEMPORARY ".capstan-sync-"   /* how temporary names begin */
@@ -50,6 +51,8 @@ struct fs_entry {
     /* In the cluster: open() goes by `ino`, and check() does nothing. So the
      * file must be sealed, or the caller must look for changes. */
     bool is_opened_by_ino;
+    bool is_held;     /* in the cluster: open() and check() go by `ino` */
+    uint64_t version; /* then as capstan_file_version(), while it had a name */
 };
 
 /* A new file. */
@@ -182,6 +185,18 @@ struct fs *fs_s3_open(const char *url, const struct fs_options *options,
 /** Open another handle of an S3 repository, to be closed before `repo`.
  *  @return NULL without memory. */
 struct fs *fs_s3_clone(const struct fs *repo);
+
+/** Name a new file's upload for other processes; NULL if it has no parts. */
+const char *fs_s3_upload(const struct fs_output *out);
+
+/** In place of create(): prepare to write one part of another's upload. */
+int fs_s3_join(struct fs *repo, struct fs_output *out, const char *upload);
+
+/** In place of discard(). @param part_out  FS_PART_MAX bytes. */
+void fs_s3_leave(struct fs_output *out, char *part_out);
+
+/** In place of write(): add the next part, as fs_s3_leave() has told it. */
+int fs_s3_add_part(struct fs *repo, struct fs_output *out, const char *part);
 
 /** Get the endpoint that AWS's variables and files configure now; "AWS" for
  *  Amazon's own.

@@ -20,7 +20,6 @@
 #define BUCKET_MAX 255
 #define ID_MAX 2048 /* of an upload, or of a listing's next page */
 #define PAGES_MAX 10000000
-#define PART_XML_MAX (S3_ETAG_MAX + 80)
 
 struct s3 {
     struct fs repo; /* first */
@@ -339,7 +338,7 @@ static int put_part(struct s3 *s3, struct fs_output *out, uint64_t offset,
                     const void *bytes, size_t length)
 {
     uint64_t number = offset / fs_chunk_size(out->size) + 1;
-    char query[S3_QUERY_MAX], xml[PART_XML_MAX];
+    char query[S3_QUERY_MAX], xml[FS_PART_MAX];
     const struct upload *up = out->state;
     int rc;
 
@@ -367,6 +366,38 @@ static int s3_write(struct fs *repo, struct fs_output *out, struct fs_io *io)
                         io->length);
     memcpy(up->bytes, io->bytes, io->length);
     return 0;
+}
+
+const char *fs_s3_upload(const struct fs_output *out)
+{
+    return ((const struct upload *)out->state)->query;
+}
+
+int fs_s3_join(struct fs *repo, struct fs_output *out, const char *upload)
+{
+    struct upload *up = out->state =
+        mem_calloc(1, sizeof(*up) + strlen(upload) + 1);
+
+    if (up == NULL)
+        return no_memory(repo, out->key);
+    up->query = memcpy(up->bytes, upload, strlen(upload) + 1);
+    return 0;
+}
+
+void fs_s3_leave(struct fs_output *out, char *part_out)
+{
+    struct upload *up = out->state;
+
+    snprintf(part_out, FS_PART_MAX, "%.*s", (int)up->parts_len,
+             up->parts != NULL ? up->parts : "");
+    free(up->parts);
+    free(up);
+    out->state = NULL;
+}
+
+int fs_s3_add_part(struct fs *repo, struct fs_output *out, const char *part)
+{
+    return add_xml((struct s3 *)repo, out, part);
 }
 
 static int s3_finish(struct fs *repo, struct fs_output *out)

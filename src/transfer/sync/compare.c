@@ -361,19 +361,25 @@ static bool is_outside_as_before(const struct comparison *c)
            is_outside(c, &c->record.replaced);
 }
 
-/* Compare both files by checksum. @return 1: the same, 0: different, or -1. */
+/* Compare both files by checksum; checkpoint files by their last commits.
+ * @return 1: the same, 0: different, or -1. */
 static int compare_bytes(struct comparison *c)
 {
-    struct fs_entry from = c->item->entry, to = c->item->there->entry;
-    uint32_t from_sum = 0, to_sum = 0;
+    struct fs *inside = c->is_export ? c->worker->from : c->worker->to;
+    struct fs_entry in = c->inside, out = c->outside;
+    uint32_t in_sum = 0, out_sum = 0;
+    struct fs_commit commit;
 
-    if (to.type != FS_FILE || from.size != to.size)
+    if (c->item->there->entry.type != FS_FILE || in.size != out.size)
         return 0;
-    if (fs_stream(c->worker->from, &from, fs_sum_chunk, &from_sum) != 0)
-        return sync_fail(c->sync, c->worker->from);
-    if (fs_stream(c->worker->to, &to, fs_sum_chunk, &to_sum) != 0)
-        return sync_fail(c->sync, c->worker->to);
-    return from_sum == to_sum;
+    commit = fs_commit_find(inside, &in, false);
+    if (fs_commit_sum(inside, &in, &commit, &in_sum) != 0)
+        return sync_fail(c->sync, inside);
+    if (commit.end != 0)
+        commit = fs_commit_find(outside_of(c), &out, false);
+    if (fs_commit_sum(outside_of(c), &out, &commit, &out_sum) != 0)
+        return sync_fail(c->sync, outside_of(c));
+    return in_sum == out_sum;
 }
 
 /* Write a sync record that both files are equal, and count them unchanged.
@@ -633,12 +639,17 @@ static int compare_files(struct comparison *c)
 }
 
 /* Fail a replacement while a program is rewriting the file. --watch waits for
- * the program instead. */
+ * the program instead. A checkpoint file's first save counts as such a rewrite. */
 static int check_closed(const struct comparison *c)
 {
     const struct sync_options *options = &c->sync->options;
     struct item *item = c->item;
 
+    if (item->state == ITEM_COPY && c->is_export &&
+        c->outside.size > CHECKPOINT_BEGIN &&
+        fs_commit_is_pending(c->worker->from, &c->inside))
+        item->is_open |=
+            fs_commit_find(c->worker->to, &c->outside, false).end != 0;
     if (item->state != ITEM_COPY || !item->is_open || item->there == NULL ||
         options->is_watching || options->is_overwriting)
         return 0;

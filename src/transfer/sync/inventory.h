@@ -18,6 +18,7 @@ enum item_state {
     ITEM_DUE,     /* to be compared; in a destination: to be deleted */
     ITEM_COPY,    /* to be copied */
     ITEM_WAITING, /* --watch: it has just changed, or is held back */
+    ITEM_LATER,   /* --watch: a newer checkpoint goes first */
     ITEM_FAILED,
     ITEM_LEFT, /* left out on purpose */
     ITEM_DONE, /* in a destination: it stays */
@@ -40,6 +41,9 @@ struct item_history {
     uint16_t open_looks; /* since it was first found open; 0: it is not */
     int64_t opened_ns;   /* its time then */
     bool is_growing;     /* fast, as a log does not */
+    bool is_replaced;    /* the name has had another version */
+    bool is_rewritten;   /* one of its inodes has changed in place */
+    uint64_t generation; /* the last exported commit of a checkpoint file */
     bool has_exported;
     struct file_version exported; /* as it then was in the destination */
 };
@@ -54,6 +58,7 @@ struct item {
                                  directories */
     struct item *obstacle;    /* the destination's otherwise */
     const char *loss;         /* not NULL: say this when `there` is replaced */
+    struct held *held;        /* see hold.h; may be NULL */
     enum item_hold hold;
     bool is_open;        /* a program rewrites it */
     bool is_crowded;     /* as struct record_marks says */

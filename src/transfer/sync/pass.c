@@ -20,15 +20,18 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "admin/deploy/hosts.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "transfer/fs/directory.h"
 #include "transfer/fs/side.h"
 #include "transfer/fs/walk.h"
+#include "transfer/sync/helpers.h"
+#include "transfer/sync/hold.h"
+#include "transfer/sync/watch.h"
 #include "transfer/tier/origin.h"
 
-/* Open another handle of the same repository. @return NULL without memory. */
-static struct fs *reopen(const struct fs *repo, struct capstan_session *session)
+struct fs *pass_reopen(const struct fs *repo, struct capstan_session *session)
 {
     return repo->ops->is_flat ? fs_s3_clone(repo)
                               : directory_open(repo->session ? session : NULL,
@@ -57,6 +60,7 @@ static struct worker worker_of(struct pass *pass,
             .is_summing = sync->options.is_verifying,
             .is_forced = sync->options.is_overwriting,
             .announce = transfer_tell_loss,
+            .delegate = sync->helpers != NULL ? helpers_copy : NULL,
             .ctx = sync}};
 }
 
@@ -69,8 +73,8 @@ static int worker_create(void *ctx, struct capstan_session *session,
     struct sync *sync = pass->sync;
 
     if (worker != NULL) {
-        *worker = worker_of(pass, session, reopen(sync->from, session),
-                            reopen(sync->to, session));
+        *worker = worker_of(pass, session, pass_reopen(sync->from, session),
+                            pass_reopen(sync->to, session));
         if (worker->from != NULL && worker->to != NULL)
             return 0;
     }
@@ -125,15 +129,24 @@ static int work_many(void *ctx, struct capstan_session *session,
     return -1;
 }
 
+/* The number of workers. Helpers need enough files under way to stay busy. */
+static unsigned count_workers(const struct sync *sync)
+{
+    const struct hosts *hosts = helpers_hosts(sync);
+    unsigned count =
+        (unsigned)sync->options.jobs + (hosts != NULL ? 2 * hosts->count : 0);
+
+    return count < POOL_JOBS_MAX ? count : POOL_JOBS_MAX;
+}
+
 void pass_add(struct pass *pass, pass_job_fn *job_fn, void *job)
 {
     struct sync *sync = pass->sync;
 
     if (pass->work != job_fn)
         pass->work = job_fn;
-    if (pass->pool != NULL ||
-        pool_start(&pass->ops, (unsigned)sync->options.jobs, sync->session,
-                   &pass->pool) == 0) {
+    if (pass->pool != NULL || pool_start(&pass->ops, count_workers(sync),
+                                         sync->session, &pass->pool) == 0) {
         pool_add(pass->pool, job);
         return;
     }
@@ -171,8 +184,8 @@ static void refuse(struct pass *pass, struct item *item, const char *cause)
     pass->is_failed = true;
 }
 
-/* True if this host copies the item, with --hosts. Bad names, conflicts and
- * markers are left to the controlling host. */
+/* True if this host copies the item, with --hosts. Bad names, conflicts, large
+ * files and markers are left to the controlling host. */
 static bool is_of_share(const struct sync *sync, const struct item *item)
 {
     const char *key = item->entry.key;
@@ -180,7 +193,8 @@ static bool is_of_share(const struct sync *sync, const struct item *item)
     return item->entry.type == FS_FILE && fs_key_is_valid(key) &&
            crc32c(0, key, strlen(key)) % 65521 % sync->options.shares ==
                sync->options.share &&
-           !publish_is_marker(key) && item->obstacle == NULL &&
+           !sync_is_large(sync, &item->entry) && !publish_is_marker(key) &&
+           item->obstacle == NULL &&
            (item->there == NULL || item->there->entry.type == FS_FILE);
 }
 
@@ -205,7 +219,9 @@ static void match(struct pass *pass, struct item *item)
 
     item->there = there;
     item->obstacle = inventory_find_kind(&pass->there, key, !is_directory);
-    item->hold = HOLD_NOTHING;
+    if (item->state != ITEM_FAILED) /* in an earlier pass over this listing */
+        item->hold = HOLD_NOTHING;
+    pass->is_incomplete |= item->state == ITEM_FAILED;
     item->loss = NULL;
     item->may_be_renamed = false;
     if (there != NULL && !is_second(pass, item))
@@ -430,6 +446,22 @@ static void name_outside(struct pass *pass)
         *pass->outside = '\0';
 }
 
+/* Choose what --watch exports in this pass, and hold it. @return 0 or -1. */
+static int select_watched(struct pass *pass)
+{
+    struct watch *watch = pass->sync->watch;
+
+    if (settle_all(pass) != 0)
+        return -1;
+    watch->has_put_off = watch->is_newest_first && newest_put_off_older(pass);
+    if (watch->is_last)
+        return 0;
+    hold_take(pass->sync, ITEM_COPY);
+    if (watch->is_outrun)
+        hold_snapshot(pass);
+    return 0;
+}
+
 static void run(struct pass *pass, enum sync_extent extent)
 {
     struct sync *sync = pass->sync;
@@ -445,7 +477,7 @@ static void run(struct pass *pass, enum sync_extent extent)
         pass->is_failed |= compare_mark_renamed(pass) != 0;
         visit_all(pass);
     }
-    if (sync->options.is_watching && settle_all(pass) != 0) {
+    if (sync->options.is_watching && select_watched(pass) != 0) {
         pass->is_failed = true;
         return;
     }
@@ -458,6 +490,8 @@ static void run(struct pass *pass, enum sync_extent extent)
     if (extent != SYNC_ALL || sync_is_stopped(sync))
         return;
     pass->is_failed |= publish_all(pass) != 0;
+    if (sync->report.file != NULL)
+        newest_note_exported(pass);
     if (pass->is_deleting && !pass->is_failed && !pass->is_incomplete &&
         sync->counts.failed == sync->failed_before && !sync_is_stopped(sync))
         pass->is_failed |= delete_rest(pass) != 0;

@@ -5,7 +5,10 @@
  *     pass.c       matches the two listings, and makes directories
  *     compare.c    classifies a file: unchanged, to be copied, or in conflict
  *     settle.c     holds back files that a program may still be writing
+ *     newest.c     puts off older checkpoints
+ *     hold.c       keeps the listed versions during their export
  *     publish.c    gives the copies their names in order
+ *     journal.c    lets a later sync finish those renames
  *     transfer.c   records and counts what transfer/copy copies
  *     delete.c     --delete and its guards
  *     overlap.c    refuses sides that lie inside each other
@@ -59,6 +62,9 @@ struct pass {
         *batching; /* of its jobs; changed between waits */
 };
 
+/** Open another handle of the same repository. @return NULL without memory. */
+struct fs *pass_reopen(const struct fs *repo, struct capstan_session *session);
+
 /** Queue a job for the workers. All jobs until pass_wait() must be of one
  *  kind. */
 void pass_add(struct pass *pass, pass_job_fn *work, void *job);
@@ -92,11 +98,36 @@ int compare_conflict(struct worker *worker, struct item *item,
  *  @return 0 or -1. */
 int settle_all(struct pass *pass);
 
+/** Make ITEM_LATER of the checkpoints before the newest. @return true if any. */
+bool newest_put_off_older(struct pass *pass);
+
+/** The step of the checkpoint beside it that a pointer names; 0: none. */
+uint64_t newest_target(struct sync *sync, const struct inventory *all,
+                       struct item *pointer);
+
+/** Note the newest checkpoint that is exported, for --report. */
+void newest_note_exported(struct pass *pass);
+
+/** Begin a journal of renames. @return NULL if there can be none. */
+FILE *journal_create(struct fs *repo);
+
+/** Add a staged copy. @return false: only copy_publish() may rename it. */
+bool journal_add(FILE *journal, struct copier *copier, const struct copy *copy);
+
+/** Make the journal valid and durable, if there is room for it. */
+void journal_commit(FILE *journal, struct fs *repo);
+
+/** Remove and close the journal. NULL is allowed. */
+void journal_remove(FILE *journal, struct fs *repo);
+
 /** Copy all items that are ITEM_COPY. @return 0 or -1. */
 int publish_all(struct pass *pass);
 
 /** True for a name with which programs declare a checkpoint complete. */
 bool publish_is_marker(const char *key);
+
+/** True for a marker that names one of the checkpoints beside it. */
+bool publish_is_pointer(const char *key);
 
 /** True if the item replaces an existing one, and is not a log. */
 bool publish_is_rewrite(const struct item *item);
@@ -106,6 +137,9 @@ bool publish_is_log(const char *key);
  *  program appends to it. Unlike a log, it may be data: half of it never
  *  replaces a whole one. */
 bool publish_is_table(const char *key);
+
+/** True for a table that is surely no marker, as DONE.txt may be. */
+bool publish_is_rows(const char *key);
 
 /* An item that is being copied. */
 struct transfer {

@@ -25,6 +25,7 @@
 #include "base/mem.h"
 #include "transfer/fs/batch.h"
 #include "transfer/sync/pass.h"
+#include "transfer/sync/watch.h"
 
 #define NONE SIZE_MAX
 #define STAGED_MAX 4096 /* files that wait for a marker's removal */
@@ -60,6 +61,7 @@ struct queue {
     size_t count;
     struct folder *folders; /* by the indices of the source's items */
     bool is_strict;
+    FILE *journal;
     pthread_mutex_t lock; /* over what changes in steps and folders, and: */
     pthread_cond_t has_ended;
     size_t ended;   /* all before it have */
@@ -92,6 +94,13 @@ bool publish_is_marker(const char *key)
     return has_name(key, names);
 }
 
+bool publish_is_pointer(const char *key)
+{
+    static const char *const names[] = {"latest*", "checkpoint", NULL};
+
+    return has_name(key, names);
+}
+
 bool publish_is_log(const char *key)
 {
     static const char *const names[] = {"*.log",   "*.log.[0-9]*",
@@ -112,6 +121,11 @@ bool publish_is_table(const char *key)
 
     return has_name(key, names) && !has_name(key, shards) &&
            !publish_is_marker(key);
+}
+
+bool publish_is_rows(const char *key)
+{
+    return publish_is_table(key) && fnmatch("*.txt", key, 0) != 0;
 }
 
 bool publish_is_rewrite(const struct item *item)
@@ -251,7 +265,10 @@ static void plan(struct step *step)
     }
     for (; folder != NULL; folder = above(step->queue, folder)) {
         folder->count++;
-        folder->rewrites += is_rewrite;
+        /* Metrics are no reason to take a checkpoint away for a moment. */
+        folder->rewrites +=
+            is_rewrite &&
+            !(options->is_watching && publish_is_rows(step->item->entry.key));
     }
 }
 
@@ -342,14 +359,15 @@ static bool is_after_markers(const struct step *step)
 }
 
 /* True if a file that changed during its copy belongs to no checkpoint: a log,
- * or a new file that is younger than all markers or, with --watch, has gone. */
+ * or a new file that is younger than all markers or, in the last pass of
+ * --watch, has gone. */
 static bool is_no_part(struct worker *worker, const struct step *step)
 {
     struct fs_entry now = step->item->entry;
 
     if (publish_is_log(now.key) || publish_is_table(now.key))
         return true;
-    if (publish_is_rewrite(step->item))
+    if (publish_is_rewrite(step->item) || step->queue->is_strict)
         return false;
     return worker->pass->sync->options.is_watching
                ? worker->from->ops->stat(worker->from, &now) == -ENOENT
@@ -360,9 +378,13 @@ static bool is_no_part(struct worker *worker, const struct step *step)
  * again must not stop the export for ever. */
 static void handle_failure(struct worker *worker, struct step *step, int code)
 {
-    if (code == -ESTALE && is_no_part(worker, step))
+    if (code == -ESTALE && is_no_part(worker, step)) {
         step->item->hold = HOLD_NOTHING;
-    else if (code != -EACCES && step->item->history.failures < PATIENCE)
+        return;
+    }
+    if (code == -ESTALE && step->item->held != NULL)
+        worker->pass->sync->watch->is_outrun = true;
+    if (code != -EACCES && step->item->history.failures < PATIENCE)
         step->item->hold = HOLD_ALL;
 }
 
@@ -559,9 +581,32 @@ static size_t staging_end(const struct queue *queue, size_t first)
     return behind;
 }
 
+/* List the renames that follow in a journal, if all their files are staged. */
+static void write_journal(struct queue *queue, size_t first, size_t behind)
+{
+    struct worker *self = &queue->pass->self;
+    bool is_whole = false;
+
+    for (size_t i = first; i < queue->count; i++)
+        if (queue->steps[i].must_withdraw && !queue->steps[i].is_over)
+            is_whole = i < behind;
+    is_whole = is_whole && (queue->journal = journal_create(self->to)) != NULL;
+    for (size_t i = first; is_whole && i < behind; i++) {
+        const struct step *step = &queue->steps[i];
+
+        if (step->is_over)
+            continue;
+        is_whole =
+            !is_held(step) && step->transfer != NULL &&
+            journal_add(queue->journal, &self->copier, &step->transfer->copy);
+    }
+    if (is_whole)
+        journal_commit(queue->journal, self->to);
+}
+
 /* Delete the destination's markers that will be rewritten, youngest first, as
  * it was written last. Where one has to stay, freeze its directory. */
-static void withdraw_markers(struct queue *queue)
+static void withdraw_markers(struct queue *queue, size_t first, size_t behind)
 {
     for (size_t i = 0; i < queue->count; i++) {
         struct step *step = &queue->steps[i];
@@ -569,6 +614,7 @@ static void withdraw_markers(struct queue *queue)
         if (step->must_withdraw && (step->is_over || is_held(step)))
             folder_of(step)->is_frozen = true;
     }
+    write_journal(queue, first, behind);
     for (size_t i = queue->count; i-- > 0;) {
         struct step *step = &queue->steps[i];
 
@@ -629,8 +675,9 @@ static void run(struct queue *queue)
     if (behind > first) {
         run_steps(queue, copy_job, 0, first);
         run_steps(queue, stage_job, first, behind);
-        withdraw_markers(queue);
+        withdraw_markers(queue, first, behind);
         commit_staged(queue, first, behind);
+        journal_remove(queue->journal, queue->pass->self.to);
     }
     run_steps(queue, copy_job, 0, queue->count);
     discard_staged(queue);

@@ -3,13 +3,18 @@
  * Counts and reports the events of a sync, from any of its threads.
  */
 #include <errno.h>
+#include <inttypes.h>
 #include <stdarg.h>
 #include <unistd.h>
 
+#include "admin/deploy/agents.h"
+#include "base/clock.h"
+#include "base/utf8.h"
 #include "console/show.h"
 #include "transfer/sync/sync.h"
 
 #define FAILURES_IN_A_ROW_MAX 32
+#define PROGRESS_SEC 10
 
 void sync_count(struct sync *sync, enum sync_event event,
                 const struct fs_entry *entry)
@@ -93,4 +98,102 @@ bool sync_is_stopped(struct sync *sync)
     is_stopped = sync->failures_in_a_row >= FAILURES_IN_A_ROW_MAX;
     pthread_mutex_unlock(&sync->lock);
     return is_stopped || tool_interrupted();
+}
+
+static void tick(struct sync *sync)
+{
+    const struct sync_options *options = &sync->options;
+    struct progress *progress = &sync->progress;
+    char done[16], rate[16], total[20] = " of ";
+    uint64_t sec;
+
+    pthread_mutex_lock(&progress->lock);
+    sec = (tool_now_ns() - progress->start_ns) / NS_PER_SEC;
+    if (!options->shows_progress) {
+        printf(AGENTS_ALIVE " %" PRIu64 "\n", progress->done);
+        fflush(stdout);
+    } else if (sync->report.start_ns != 0 && !progress->is_shown && sec > 0 &&
+               sec % PROGRESS_SEC == 0) {
+        progress_size(done, (double)progress->done);
+        progress_size(rate, (double)progress->done / (double)sec);
+        progress_size(total + 4, (double)progress->total);
+        tool_error(options->destination, "%s%s copied in %" PRIu64 " s, %s/s",
+                   done, progress->total > progress->done ? total : "", sec,
+                   rate);
+    }
+    pthread_mutex_unlock(&progress->lock);
+}
+
+static void *tick_each_second(void *arg)
+{
+    struct sync *sync = arg;
+    struct timespec due;
+
+    for (;; tick(sync)) {
+        clock_gettime(CLOCK_MONOTONIC, &due);
+        due.tv_sec++;
+        if (sem_clockwait(&sync->report.has_ended, CLOCK_MONOTONIC, &due) == 0)
+            return NULL;
+    }
+}
+
+int report_start(struct sync *sync)
+{
+    const struct sync_options *options = &sync->options;
+    struct sync_report *report = &sync->report;
+
+    if (options->report != NULL &&
+        (report->file = fopen(options->report, "ae")) == NULL)
+        return tool_fail(options->report, "%m");
+    report->start_ns = tool_now_ns();
+    sem_init(&report->has_ended, 0, 0);
+    report->has_ticker =
+        (options->shows_progress || options->shares > 0) &&
+        pthread_create(&report->ticker, NULL, tick_each_second, sync) == 0;
+    return 0;
+}
+
+void report_stop(struct sync *sync)
+{
+    if (sync->report.has_ticker) {
+        sem_post(&sync->report.has_ended);
+        pthread_join(sync->report.ticker, NULL);
+    }
+    if (sync->report.file != NULL)
+        fclose(sync->report.file);
+}
+
+void report_begin_pass(struct sync *sync)
+{
+    sync->report.before = sync->counts;
+    pthread_mutex_lock(&sync->progress.lock);
+    sync->progress.done = sync->progress.total = 0;
+    sync->progress.start_ns = sync->report.start_ns = tool_now_ns();
+    pthread_mutex_unlock(&sync->progress.lock);
+}
+
+void report_end_pass(struct sync *sync, bool is_last, bool is_complete)
+{
+    struct sync_report *report = &sync->report;
+    const struct sync_counts *now = &sync->counts, *before = &report->before;
+    uint64_t ms = (tool_now_ns() - report->start_ns) / NS_PER_MS;
+    bool has_checkpoint = *report->checkpoint != '\0';
+
+    pthread_mutex_lock(&sync->progress.lock);
+    report->start_ns = 0;
+    pthread_mutex_unlock(&sync->progress.lock);
+    if (report->file == NULL ||
+        (sync_is_looking(sync) && is_complete && now->copied == before->copied))
+        return;
+    fprintf(report->file,
+            "{\"files\": %" PRIu64 ", \"bytes\": %" PRIu64
+            ", \"seconds\": %" PRIu64 ".%03" PRIu64 ", \"failed\": %" PRIu64
+            ", \"last\": %s, \"complete\": %s, \"checkpoint\": %s",
+            now->copied - before->copied, now->bytes - before->bytes, ms / 1000,
+            ms % 1000, now->failed - before->failed, is_last ? "true" : "false",
+            is_complete ? "true" : "false", has_checkpoint ? "\"" : "null");
+    utf8_print_json(report->file, report->checkpoint);
+    fputs(has_checkpoint ? "\"}\n" : "}\n", report->file);
+    if (fflush(report->file) != 0)
+        tool_error(sync->options.report, "%m");
 }

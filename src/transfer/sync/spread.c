@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * capstan sync --hosts. This host makes the directories; each of the hosts
- * lists both sides and copies the files whose names hash to it; then an
- * ordinary pass here copies what a host has left, and deletes.
+ * lists both sides and copies the small files whose names hash to it; then an
+ * ordinary pass here copies the rest, with their helpers, and deletes.
  *
  * AWS's variables travel in the script that the agent's shell reads, and so in
  * no command line.
@@ -16,7 +16,16 @@
 #include "base/umask.h"
 #include "admin/deploy/agents.h"
 #include "admin/deploy/hosts.h"
-#include "transfer/sync/sync.h"
+#include "transfer/sync/helpers.h"
+
+#define SMALL_MAX (1u << 20)
+
+bool sync_is_large(const struct sync *sync, const struct fs_entry *entry)
+{
+    return !sync->options.is_verifying &&
+           entry->size >
+               (sync->to->ops->is_flat ? fs_chunk_size(0) : SMALL_MAX);
+}
 
 static void write_variables(FILE *script)
 {
@@ -60,15 +69,21 @@ static void write_options(FILE *script, const struct sync_options *options)
             options->is_updating ? " --update" : "",
             options->is_overwriting ? " --overwrite" : "",
             options->s3.is_requester_paying ? " --requester-pays" : "");
+    if (options->may_miss)
+        write_word(script, "--if-exists");
     write_option(script, "--sse", options->s3.sse);
     write_option(script, "--sse-kms-key-id", options->s3.kms_key);
-    for (size_t i = 0; i < options->patterns.count; i++) {
-        const struct pattern *rule = &options->patterns.rules[i];
+}
+
+static void write_patterns(FILE *script, const struct patterns *patterns)
+{
+    for (size_t i = 0; i < patterns->count; i++) {
+        const struct pattern *rule = &patterns->rules[i];
 
         write_option(script, rule->is_include ? "--include" : "--exclude",
                      rule->text);
     }
-    if (options->patterns.has_list)
+    if (patterns->has_list)
         write_option(script, "--files-from", "-");
 }
 
@@ -80,32 +95,61 @@ static void write_input(FILE *script, const struct patterns *patterns)
     fputs(patterns->has_list ? "END\n" : "", script);
 }
 
-static void write_script(FILE *script, const struct sync *sync, unsigned share,
-                         unsigned shares)
+/* Write the command up to its patterns and operands. */
+static void write_command(FILE *script, const struct sync *sync)
 {
     const struct sync_options *options = &sync->options;
     const struct fs *outside = options->is_from_cluster ? sync->to : sync->from;
-    const char *names[] = {options->source, options->destination};
     char file[PATH_MAX];
 
-    if (outside->ops->is_flat)
+    if (outside->ops->is_flat && helpers_hosts(sync) != NULL)
         write_variables(script);
     fprintf(script, "umask %03o\n", (unsigned)umask_read());
     hosts_write_program(script, "sync");
-    fprintf(script, " --share %u/%u --jobs %" PRIu64, share, shares,
-            options->jobs);
+    fprintf(script, " --jobs %" PRIu64, options->jobs);
     write_options(script, options);
     if (options->place.timeout_sec != 0)
         fprintf(script, " --timeout %" PRIu64, options->place.timeout_sec);
     fputs(" --cluster", script);
     tool_cluster_file(&options->place, file);
     write_path(script, file);
-    for (int i = 0; i < 2; i++)
-        if (outside->ops->is_flat || options->is_from_cluster == (i == 0))
-            write_word(script, names[i]);
-        else
-            write_path(script, names[i]);
-    write_input(script, &options->patterns);
+}
+
+static void write_side(FILE *script, const struct fs *side)
+{
+    const char *top = *side->top != '\0' ? side->top : "/";
+
+    if (side->session != NULL) {
+        fputs(" capstan:", script);
+        agent_quote(script, top);
+    } else if (side->ops->is_flat) {
+        write_word(script, top);
+    } else {
+        write_path(script, top);
+    }
+}
+
+static void write_script(FILE *script, const struct sync *sync, unsigned share,
+                         unsigned shares)
+{
+    write_command(script, sync);
+    fprintf(script, " --share %u/%u", share, shares);
+    write_patterns(script, &sync->options.patterns);
+    write_side(script, sync->from);
+    write_side(script, sync->to);
+    write_input(script, &sync->options.patterns);
+}
+
+void spread_write_helper(FILE *script, const struct sync *sync)
+{
+    write_command(script, sync);
+    write_option(script, "--share", HELPER_SHARE);
+    write_side(script, sync->from);
+    if (helpers_hosts(sync) != NULL)
+        write_side(script, sync->to);
+    else /* snapshots need no destination */
+        write_word(script, "/dev/null");
+    fputc('\n', script);
 }
 
 /* Run each host's share. @return 0, or -1 if a host has not done all of it. */
@@ -120,8 +164,11 @@ static int run_hosts(struct sync *sync, const struct hosts *hosts)
         return -1;
     }
     for (; n < hosts->count && agent_init(&agents[n], hosts->list[n].name) == 0;
-         n++)
+         n++) {
         write_script(agents[n].script, sync, n, hosts->count);
+        agents[n].silence_ns = HELPER_SILENCE_NS;
+        agents[n].progress = &sync->progress;
+    }
     if (n == hosts->count)
         rc = agents_run(hosts_agent(hosts), agents, n, UINT64_MAX, "hosts done",
                         false);
@@ -136,26 +183,34 @@ static int run_hosts(struct sync *sync, const struct hosts *hosts)
         agent_fini(&agents[i]);
     }
     free(agents);
+    progress_more(&sync->progress, sync->progress.done);
     return rc;
+}
+
+static bool needs_shares(const struct sync *sync,
+                         const struct inventory *source)
+{
+    for (size_t i = 0; sync->only == NULL && i < source->count; i++)
+        if (source->items[i].entry.type == FS_FILE &&
+            !sync_is_large(sync, &source->items[i].entry))
+            return true;
+    return false;
 }
 
 int sync_spread(struct sync *sync)
 {
-    struct hosts hosts = {0};
+    struct inventory source = {.count = 0};
+    int rc = sync_list(sync, &source);
+    bool has_shares = rc == 0 && needs_shares(sync, &source) &&
+                      (rc = sync_pass(sync, &source, SYNC_OUTLINE)) == 0;
     uint64_t copied;
-    int rc;
 
-    if (hosts_parse(sync->options.hosts, &hosts) != 0)
-        return -1;
-    snprintf(hosts.agent, sizeof(hosts.agent), "%s",
-             sync->options.agent != NULL ? sync->options.agent : "");
-    rc = sync_once(sync, SYNC_OUTLINE);
-    if (rc == 0 && sync->only == NULL && run_hosts(sync, &hosts) == 0)
+    inventory_fini(&source);
+    if (has_shares && run_hosts(sync, helpers_hosts(sync)) == 0)
         sync->is_compared = true;
-    else if (rc == 0 && sync->only == NULL && !tool_interrupted())
+    else if (has_shares && !tool_interrupted())
         tool_error("--hosts",
                    "not all have finished; this host copies the rest");
-    hosts_destroy(&hosts);
     if (rc != 0 || tool_interrupted())
         return -1;
     copied = sync->counts.copied;

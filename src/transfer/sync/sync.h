@@ -3,7 +3,7 @@
  * capstan sync: copies changed files between the cluster and a directory or S3.
  * A pass (pass.h) compares both listings with each other and with the records
  * of the last sync (record.h). --watch repeats passes (watch.c); --hosts runs
- * parts of one on other hosts (spread.c).
+ * parts of one on other hosts (spread.c, helpers.h).
  *
  * Units    bytes.
  * Threads  the caller's, and workers during a pass.
@@ -11,6 +11,8 @@
  */
 #ifndef CAPSTAN_TRANSFER_SYNC_SYNC_H
 #define CAPSTAN_TRANSFER_SYNC_SYNC_H
+
+#include <semaphore.h>
 
 #include "console/json.h"
 #include "console/progress.h"
@@ -22,7 +24,7 @@
 struct sync_options {
     struct tool_place place;
     const char *source, *destination; /* as typed */
-    const char *hosts, *agent;
+    const char *hosts, *agent, *report;
     uint64_t jobs;
     uint64_t delete_max; /* UINT64_MAX: no limit */
     struct patterns patterns;
@@ -30,6 +32,7 @@ struct sync_options {
     bool is_from_cluster;
     bool is_dry, is_json, is_deleting, is_verifying, is_anonymous, is_watching;
     bool is_following, is_updating, is_overwriting, may_miss;
+    bool has_all_hosts, is_helper, shows_progress;
     struct fs_s3_options s3;
 };
 
@@ -97,6 +100,18 @@ struct sync_importer {
     int (*may_delete)(struct sync *sync, const struct item *there);
 };
 
+/* The state of --report and --progress. */
+struct sync_report {
+    FILE *file;
+    struct sync_counts before; /* the counts when the pass began */
+    uint64_t start_ns;
+    char checkpoint[PATH_MAX]; /* the newest that is exported; "": none */
+    int64_t checkpoint_ns;
+    pthread_t ticker;
+    sem_t has_ended;
+    bool has_ticker;
+};
+
 struct sync {
     struct sync_options options;
     const struct sync_importer *import; /* NULL: files are copied */
@@ -108,11 +123,13 @@ struct sync {
     bool is_compared;  /* --verify: other hosts have verified */
     bool is_missing;   /* the source is missing, with --if-exists */
     uint64_t unread,
-        unread_said;        /* parts of the source that cannot be listed */
-    uint64_t failed_before; /* failures before this pass */
-    struct watch *watch;    /* --watch, once it has passed its checks */
-    bool has_objected;      /* --delete was refused in the pass before */
-    bool is_behind;         /* the previous pass was incomplete */
+        unread_said;         /* parts of the source that cannot be listed */
+    uint64_t failed_before;  /* failures before this pass */
+    struct watch *watch;     /* --watch, once it has passed its checks */
+    bool has_objected;       /* --delete was refused in the pass before */
+    bool is_behind;          /* the previous pass was incomplete */
+    struct helpers *helpers; /* NULL: there are no other hosts */
+    struct sync_report report;
     struct progress progress;
     pthread_mutex_t lock; /* over the rest */
     struct sync_counts counts;
@@ -143,6 +160,24 @@ int sync_fail(struct sync *sync, const struct fs *repo);
 /** True after an interrupt, or after so many failures in a row that the other
  *  files would fail too. */
 bool sync_is_stopped(struct sync *sync);
+
+/** Open --report, and start the lines of --progress, or the signs of life of
+ *  --share. @return 0 or -1; report_stop() follows in either case. */
+int report_start(struct sync *sync);
+void report_stop(struct sync *sync);
+
+void report_begin_pass(struct sync *sync);
+
+/** Append a line to --report. */
+void report_end_pass(struct sync *sync, bool is_last, bool is_complete);
+
+/** Finish the renames of an export to this directory that was killed.
+ *  @return 0 or -1. */
+int journal_replay(struct fs *repo);
+
+/** Ignore the signals that a job's program is meant to get, as far as the
+ *  options call for it. Call it before tool_catch_interrupts(). */
+void sync_ignore_signals(const struct sync_options *options);
 
 /** List the source. @return 0 or -1. */
 int sync_list(struct sync *sync, struct inventory *source_out);
@@ -175,6 +210,9 @@ bool sync_is_looking(const struct sync *sync);
 /** Open both sides, do what the options say, and print the summary.
  *  @param ready_fd  for --watch. @return the exit status. */
 int sync_command(struct sync *sync, int ready_fd);
+
+/** True if --hosts leaves a file to the helpers, rather than to one share. */
+bool sync_is_large(const struct sync *sync, const struct fs_entry *entry);
 
 /** Run a pass in which the hosts of --hosts copy the files. @return 0 or -1. */
 int sync_spread(struct sync *sync);

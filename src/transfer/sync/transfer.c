@@ -11,7 +11,8 @@
 #include <capstan/inode.h>
 
 #include "base/clock.h"
-#include "transfer/sync/pass.h"
+#include "transfer/fs/batch.h"
+#include "transfer/sync/hold.h"
 
 #define TICK_NS 20000000 /* of file systems whose times have fractions */
 
@@ -263,6 +264,27 @@ void transfer_join_batch(struct worker *worker, struct transfer *transfer)
     transfer->copy.xattr_value = transfer->text.value;
 }
 
+/* Stage the version that is held, and of a checkpoint file the last commit. */
+static int stage_export(struct worker *worker, struct transfer *transfer)
+{
+    const struct held *held = transfer->item->held;
+    struct copy *copy = &transfer->copy;
+    const struct fs_entry listed = copy->from;
+    int rc;
+
+    if (held != NULL) {
+        copy->from = held->source;
+        copy->from.mode = listed.mode;
+        copy->commit = held->commit;
+        copy->bytes = held->bytes;
+    }
+    if (copy->commit.end == 0 && listed.size > BATCH_FILE_MAX)
+        copy->commit = fs_commit_find(worker->from, &copy->from, false);
+    rc = copy_stage(&worker->copier, copy);
+    copy->from = listed;
+    return rc;
+}
+
 int transfer_stage(struct worker *worker, struct transfer *transfer)
 {
     struct sync *sync = worker->pass->sync;
@@ -276,7 +298,9 @@ int transfer_stage(struct worker *worker, struct transfer *transfer)
     if (is_exact) /* it is private until it has them */
         transfer->copy.from.mode = 0600;
     begin(worker->pass, transfer);
-    rc = copy_stage(&worker->copier, &transfer->copy);
+    rc = transfer->record.is_export
+             ? stage_export(worker, transfer)
+             : copy_stage(&worker->copier, &transfer->copy);
     if (rc == 0) {
         const struct output *out = transfer->copy.out.state;
 
@@ -285,6 +309,15 @@ int transfer_stage(struct worker *worker, struct transfer *transfer)
             rc =
                 give_rights(worker, transfer->copy.to, &rights, out->temporary);
         return rc == 0 ? 0 : -EIO;
+    }
+    /* A job that brings its results back may have its own log among them. */
+    if (rc == -ESTALE && !transfer->record.is_export &&
+        sync->options.may_miss && publish_is_log(transfer->copy.to)) {
+        sync_tell(sync, worker->from, transfer->copy.to,
+                  "skipped: a log that is being written");
+        sync_count(sync, SYNC_SKIPPED, &transfer->item->entry);
+        transfer->item->state = ITEM_LEFT;
+        return rc;
     }
     sync_fail(sync, worker->copier.failed);
     return worker->copier.failed == worker->from ? rc : -EIO;
@@ -346,6 +379,8 @@ int transfer_conclude(struct worker *worker, struct transfer *transfer)
 
     back.text = copy->out.etag;
     item->history.has_exported = true;
+    item->history.generation =
+        commit_record_decode(copy->commit.record).generation;
     item->history.exported = file_version_of(&back);
     if (*back.text != '\0') {
         transfer->record.outside = item->history.exported;
@@ -358,7 +393,10 @@ int transfer_conclude(struct worker *worker, struct transfer *transfer)
         (to->ops->stat(to, &back) != 0 ||
          fs_verify(to, &back, copy->from.size, copy->crc) != 0))
         return sync_fail(sync, to);
-    sync_count(sync, SYNC_COPIED, &item->entry);
+    back = item->entry;
+    if (copy->commit.end != 0 && !to->ops->is_flat)
+        back.size = CHECKPOINT_BEGIN + copy->commit.end - copy->commit.begin;
+    sync_count(sync, SYNC_COPIED, &back);
     return 0;
 }
 

@@ -3,22 +3,28 @@
  * capstan sync --watch. The source is listed every two seconds. A file has
  * rested when two listings in a row agree on it; so no clocks are compared.
  * settle.c says which of those are exported. The destination is listed only
- * when there is something to do.
+ * when there is something to do. A pass holds its files (hold.h), so it ends
+ * however often the program saves, and the next one takes the newest again.
  */
 #include "transfer/sync/watch.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/mem.h"
+#include "base/own_cluster.h"
 #include "transfer/sync/exports.h"
-#include "transfer/sync/pass.h"
+#include "transfer/sync/helpers.h"
+#include "transfer/sync/hold.h"
 
 #define QUIET_MS 2000
 #define TICK_MS 50
+#define SHORT_PASS_NS (500 * NS_PER_MS)
 #define RETRY_LOOKS 5 /* after a failure */
 #define LOST_MAX 1024
 #define FAST_GROWTH (1 << 20) /* bytes a look */
@@ -48,6 +54,17 @@ int sync_detach(void)
         close(null_fd);
     }
     return ends[1];
+}
+
+void sync_ignore_signals(const struct sync_options *options)
+{
+    if (!options->is_watching && options->shares == 0)
+        return;
+    signal(SIGUSR1, SIG_IGN);
+    signal(SIGUSR2, SIG_IGN);
+    if (options->is_helper ||
+        (options->is_watching && own_cluster_job() != NULL))
+        signal(SIGTERM, SIG_IGN);
 }
 
 bool sync_is_looking(const struct sync *sync)
@@ -89,6 +106,8 @@ static void carry_over(const struct sync *sync, const struct item *old,
     if (item->entry.type == FS_DIRECTORY)
         return;
     item->state = ITEM_WAITING;
+    history->is_replaced = old != NULL;
+    history->is_rewritten |= old != NULL && old->entry.ino == item->entry.ino;
     history->changes =
         old != NULL && !is_over(old) ? one_more(history->changes) : 1;
     history->streak = one_more(history->streak);
@@ -137,23 +156,115 @@ static int note_losses(struct watch *watch, const struct inventory *now)
     return 0;
 }
 
+/* Make the markers above a file wait that has gone without being exported: the
+ * program may be in the middle of removing their checkpoint. */
+static void doubt_markers(const struct watch *watch,
+                          const struct inventory *now, bool *has_loss)
+{
+    const struct inventory *known = &watch->known;
+
+    for (size_t i = known->count; i-- > 0;)
+        has_loss[known->items[i].parent] |= has_loss[i];
+    for (size_t i = 0; i < known->count; i++) {
+        const char *key = known->items[i].entry.key;
+        struct item *marker;
+
+        if (has_loss[known->items[i].parent] && publish_is_marker(key) &&
+            !publish_is_pointer(key) &&
+            (marker = inventory_find_kind(now, key, false)) != NULL &&
+            marker->state == ITEM_DUE)
+            marker->state = ITEM_WAITING;
+    }
+}
+
+/* Note the versions that have gone without being exported.
+ * @return 0 or -ENOMEM. */
+static int note_misses(struct watch *watch, const struct inventory *now)
+{
+    bool *has_loss = mem_calloc(watch->known.count + 1, sizeof(bool));
+    bool has_missed = false;
+
+    if (has_loss == NULL)
+        return -ENOMEM;
+    for (size_t i = 0; i < watch->known.count; i++) {
+        const struct item *old = &watch->known.items[i], *item;
+        const char *key = old->entry.key;
+
+        if (old->entry.type == FS_DIRECTORY ||
+            (is_over(old) && old->history.rests > 0) || fs_is_temporary(key) ||
+            publish_is_log(key) || publish_is_rows(key))
+            continue;
+        item = inventory_find(now, key);
+        has_loss[i] = item == NULL && !is_over(old);
+        has_missed |= old->history.rests == 0 &&
+                      (item == NULL || item->state == ITEM_WAITING);
+    }
+    watch->misses = has_missed ? watch->misses + 1 : 0;
+    doubt_markers(watch, now, has_loss);
+    free(has_loss);
+    return 0;
+}
+
 static int list(struct sync *sync, struct watch *watch)
 {
     struct inventory now = {.count = 0};
 
     if (sync_list(sync, &now) != 0)
         return -1;
-    if (note_losses(watch, &now) != 0) {
+    for (size_t i = 0; i < now.count; i++)
+        carry_over(sync, inventory_find(&watch->known, now.items[i].entry.key),
+                   &now.items[i]);
+    if (note_losses(watch, &now) != 0 || note_misses(watch, &now) != 0) {
         tool_error("--watch", "%s", strerror(ENOMEM));
         inventory_fini(&now);
         return -1;
     }
-    for (size_t i = 0; i < now.count; i++)
-        carry_over(sync, inventory_find(&watch->known, now.items[i].entry.key),
-                   &now.items[i]);
+    watch->is_behind |= watch->has_lost && sync->options.is_deleting;
     inventory_fini(&watch->known);
     watch->known = now;
     return 0;
+}
+
+/* Export the due files, the newest checkpoint first. After a long export, older
+ * ones wait for the next look, which may find a newer one. @return 0 or -1. */
+static int export_due(struct sync *sync, struct watch *watch)
+{
+    uint64_t start_ns = tool_now_ns();
+    int rc;
+
+    watch->is_newest_first = true;
+    watch->has_put_off = false;
+    rc = sync_pass(sync, &watch->known, SYNC_ALL);
+    if (!watch->has_put_off || watch->is_hurried ||
+        (!watch->is_last && rc == 0 &&
+         tool_now_ns() - start_ns > SHORT_PASS_NS))
+        return rc;
+    report_end_pass(sync, false, rc == 0);
+    report_begin_pass(sync);
+    for (size_t i = 0; i < watch->known.count; i++) {
+        struct item *item = &watch->known.items[i];
+
+        if (item->state == ITEM_LATER)
+            item->state = ITEM_DUE;
+    }
+    watch->is_newest_first = false;
+    return sync_pass(sync, &watch->known, SYNC_ALL) | rc;
+}
+
+static void run_pass(struct sync *sync, struct watch *watch)
+{
+    int rc;
+
+    report_begin_pass(sync);
+    rc = export_due(sync, watch);
+    report_end_pass(sync, false, rc == 0);
+    hold_release(sync);
+    watch->is_behind =
+        rc != 0 || (sync->is_behind && sync->options.is_deleting);
+    if (rc != 0)
+        watch->looks_since_failure = 0;
+    if (helpers_hosts(sync) != NULL || watch->is_outrun)
+        helpers_start(sync);
 }
 
 static void look(struct sync *sync, struct watch *watch)
@@ -173,12 +284,14 @@ static void look(struct sync *sync, struct watch *watch)
                   (is_retry || item->history.rests <= 1);
         watch->is_behind |= item->state == ITEM_DUE;
     }
-    watch->is_behind |= watch->has_lost && sync->options.is_deleting;
     watch->is_unreachable = rc != 0;
     if (rc == 0 && (is_due || (watch->is_behind && is_retry))) {
-        rc = sync_pass(sync, &watch->known, SYNC_ALL);
-        watch->is_behind =
-            rc != 0 || (sync->is_behind && sync->options.is_deleting);
+        uint64_t start_ns = tool_now_ns();
+
+        run_pass(sync, watch);
+        /* Files that were saved meanwhile shall have rested at the next look. */
+        if (tool_now_ns() - start_ns > QUIET_MS * NS_PER_MS)
+            watch->is_unreachable = (rc = list(sync, watch)) != 0;
     }
     if (rc != 0)
         watch->looks_since_failure = 0;
@@ -193,6 +306,7 @@ static int last_pass(struct sync *sync, struct watch *watch)
                                         .bytes = sync->counts.bytes,
                                         .deleted = sync->counts.deleted};
     sync->unread_said = 0;
+    report_begin_pass(sync);
     if (list(sync, watch) != 0)
         return -1;
     for (size_t i = 0; i < watch->known.count; i++) {
@@ -200,10 +314,7 @@ static int last_pass(struct sync *sync, struct watch *watch)
         watch->known.items[i].history.failures = 0;
     }
     sync->counts.failed += sync->unread;
-    return sync_pass(sync, &watch->known, SYNC_ALL) == 0 &&
-                   sync->counts.failed == 0
-               ? 0
-               : -1;
+    return export_due(sync, watch) == 0 && sync->counts.failed == 0 ? 0 : -1;
 }
 
 /* Sleep until the next listing. @return false: it is time to end. */
@@ -216,6 +327,24 @@ static bool rest(const struct export_record *record)
         usleep(TICK_MS * 1000);
     }
     return false;
+}
+
+static void look_until_end(struct sync *sync,
+                           const struct export_record *record)
+{
+    struct watch *watch = sync->watch;
+    bool is_on = true;
+
+    while (is_on) {
+        look(sync, watch);
+        watch->is_hurried = watch->misses >= WATCH_HURRY_LOOKS &&
+                            !watch->is_unreachable && hurry_begin(sync);
+        is_on = rest(record);
+        if (is_on && watch->is_hurried && hurry_end(sync))
+            run_pass(sync, watch);
+        hold_release(sync);
+        watch->is_hurried = false;
+    }
 }
 
 int sync_watch(struct sync *sync, int ready_fd)
@@ -235,11 +364,13 @@ int sync_watch(struct sync *sync, int ready_fd)
     if (write(ready_fd, "", 1) != 1)
         tool_error("--watch", "its command has ended: %m");
     close(ready_fd);
-    sync->progress.is_shown = false;
+    /* A job that is being ended can start no more steps, so start them now. */
+    if (helpers_hosts(sync) != NULL)
+        helpers_start(sync);
     sync->watch = &watch;
-    do
-        look(sync, &watch);
-    while (rest(&record));
+    report_end_pass(sync, false, true);
+    look_until_end(sync, &record);
+    report_begin_pass(sync);
     rc = tool_interrupted() ? -1 : last_pass(sync, &watch);
     sync->watch = NULL;
     inventory_fini(&watch.known);
