@@ -96,18 +96,6 @@ static void reply_refreshed(void *req)
     fs_reply(req, -ENODATA);
 }
 
-static void reply_direct(fuse_req_t req, size_t room)
-{
-    const struct fuse_fs *fs = fs_of(req);
-
-    if (fs->is_close_to_open || fs->cache_sec > 0)
-        fs_reply(req, -ENODATA);
-    else if (room == 0)
-        fuse_reply_xattr(req, 0);
-    else
-        fuse_reply_buf(req, NULL, 0);
-}
-
 static void op_getxattr(fuse_req_t req, fuse_ino_t node, const char *name,
                         size_t room)
 {
@@ -116,8 +104,6 @@ static void op_getxattr(fuse_req_t req, fuse_ino_t node, const char *name,
 
     if (strcmp(name, OWN_XATTR_REFRESH) == 0)
         pages_drop_then(fs_of(req), ino, 0, reply_refreshed, req);
-    else if (strcmp(name, ATTR_XATTR_DIRECT) == 0)
-        reply_direct(req, room);
     else if ((lack == PAGES_LACKS_CAPS && strcmp(name, XATTR_CAPS) == 0) ||
              (lack == PAGES_LACKS_XATTRS &&
               strncmp(name, SECURITY, strlen(SECURITY)) == 0))

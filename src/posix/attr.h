@@ -15,12 +15,6 @@
 #include <capstan/inode.h>
 #include <capstan/namespace.h>
 
-/*
- * The preload library asks a mount for this extended attribute, which is never
- * stored. Only a mount that caches neither writes nor sizes has it. It is empty.
- */
-#define ATTR_XATTR_DIRECT "user.capstan.direct"
-
 /** S_IFREG, S_IFDIR, ... */
 mode_t attr_type(enum capstan_type type);
 

@@ -7,10 +7,6 @@
  *       how the path is walked (enum px_how); what we do sees `way`
  *   FD(result, name, parameters, arguments, what we do)
  *       what we do sees `open`, the file behind `fd`
- *   IO(result, name, parameters, arguments, bytes if known, what we do)
- *       as FD, also for a file that goes past the mount below the library
- *   BOTH(result, name, parameters, arguments, what we do, what we add)
- *       as FD; over a mount, what we add follows the kernel's success
  *   MAKE(name, parameters, arguments)
  *       returns a new descriptor, which is hidden if it is the library's
  *   HAND(result, name, parameters)
@@ -20,26 +16,21 @@
  *       the same function by another name
  */
 
-#ifndef IO
-#define IO FD
-#define BOTH FD
-#endif
-
 /* --- data ----------------------------------------------------------------- */
-IO(ssize_t, read, (int fd, void *data, size_t len), (fd, data, len),
-   len, px_read(fd, open, data, len))
+FD(ssize_t, read, (int fd, void *data, size_t len), (fd, data, len),
+   px_read(fd, open, data, len))
 FD(ssize_t, write, (int fd, const void *data, size_t len), (fd, data, len),
    px_write(fd, open, data, len))
-IO(ssize_t, pread, (int fd, void *data, size_t len, off_t at),
-   (fd, data, len, at), len, px_pread(open, data, len, at))
+FD(ssize_t, pread, (int fd, void *data, size_t len, off_t at),
+   (fd, data, len, at), px_pread(open, data, len, at))
 FD(ssize_t, pwrite, (int fd, const void *data, size_t len, off_t at),
    (fd, data, len, at), px_pwrite(open, data, len, at))
-IO(ssize_t, readv, (int fd, const struct iovec *iov, int count),
-   (fd, iov, count), 0, px_readv(fd, open, iov, count))
+FD(ssize_t, readv, (int fd, const struct iovec *iov, int count),
+   (fd, iov, count), px_readv(fd, open, iov, count))
 FD(ssize_t, writev, (int fd, const struct iovec *iov, int count),
    (fd, iov, count), px_writev(fd, open, iov, count))
-IO(ssize_t, preadv, (int fd, const struct iovec *iov, int count, off_t at),
-   (fd, iov, count, at), 0, px_preadv(open, iov, count, at))
+FD(ssize_t, preadv, (int fd, const struct iovec *iov, int count, off_t at),
+   (fd, iov, count, at), px_preadv(open, iov, count, at))
 FD(ssize_t, pwritev, (int fd, const struct iovec *iov, int count, off_t at),
    (fd, iov, count, at), px_pwritev(open, iov, count, at))
 FD(ssize_t, preadv2,
@@ -65,10 +56,10 @@ FD(int, ftruncate, (int fd, off_t size), (fd, size), px_ftruncate(open, size))
 FD(int, fallocate, (int fd, int mode, off_t at, off_t len), (fd, mode, at, len),
    px_fallocate(open, mode, at, len))
 FD(ssize_t, readahead, (int fd, off_t at, size_t len), (fd, at, len), 0)
-BOTH(int, flock, (int fd, int operation), (fd, operation),
-     px_needs_mount("locks", -ENOSYS), (px_mount_hand_over(fd), 0))
-BOTH(int, lockf, (int fd, int command, off_t len), (fd, command, len),
-     px_needs_mount("locks", -ENOSYS), (px_mount_hand_over(fd), 0))
+FD(int, flock, (int fd, int operation), (fd, operation),
+   px_needs_mount("locks", -ENOSYS))
+FD(int, lockf, (int fd, int command, off_t len), (fd, command, len),
+   px_needs_mount("locks", -ENOSYS))
 ALIAS(pread64, pread)
 ALIAS(pwrite64, pwrite)
 ALIAS(preadv64, preadv)
@@ -84,8 +75,7 @@ ALIAS(__write, write)
 ALIAS(__lseek, lseek)
 
 /* --- attributes of descriptors -------------------------------------------- */
-BOTH(int, fstat, (int fd, struct stat *attr), (fd, attr), px_fstat(open, attr),
-     px_mount_fstat(fd, attr))
+FD(int, fstat, (int fd, struct stat *attr), (fd, attr), px_fstat(open, attr))
 FD(int, fchmod, (int fd, mode_t mode), (fd, mode), px_chmod(NULL, open, mode))
 FD(int, fchown, (int fd, uid_t uid, gid_t gid), (fd, uid, gid),
    px_chown(NULL, open, uid, gid))
@@ -315,5 +305,3 @@ HAND(int, posix_spawnp,
      (pid_t * pid, const char *file, const posix_spawn_file_actions_t *actions,
       const posix_spawnattr_t *attr, char *const argv[], char *const env[]))
 
-#undef IO
-#undef BOTH

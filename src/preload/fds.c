@@ -47,16 +47,11 @@ static bool is_number(int fd)
     return fd >= 0 && fd < PX_FDS_MAX;
 }
 
-static bool is_listed(int fd)
+bool px_has(int fd)
 {
     return is_number(fd) &&
            atomic_load_explicit(&table.fds[fd], memory_order_relaxed) != NULL &&
            !px_is_inside();
-}
-
-bool px_has(int fd)
-{
-    return is_listed(fd) && !px_is_over_mount();
 }
 
 /* After "/proc/": is it this process? */
@@ -102,14 +97,9 @@ int px_fd_named(const char *path, const char **rest_out)
 
 struct px_open *px_get(int fd)
 {
-    return px_has(fd) ? px_get_listed(fd) : NULL;
-}
-
-struct px_open *px_get_listed(int fd)
-{
     struct px_open *open;
 
-    if (!is_listed(fd))
+    if (!px_has(fd))
         return NULL;
     pthread_mutex_lock(&table.lock);
     open = atomic_load(&table.fds[fd]);
@@ -226,9 +216,9 @@ int px_fd_new(struct px_open *open, int flags)
 
 void px_fd_copied(int fd, int new_fd)
 {
-    struct px_open *open = px_get_listed(fd);
+    struct px_open *open = px_get(fd);
 
-    if (open == NULL && !is_listed(new_fd))
+    if (open == NULL && !px_has(new_fd))
         return;
     if (open != NULL && !is_number(new_fd)) {
         px_put(open);
@@ -241,7 +231,7 @@ void px_fd_copied(int fd, int new_fd)
 
 void px_fd_closed(int fd)
 {
-    if (is_listed(fd))
+    if (px_has(fd))
         set(fd, NULL);
 }
 
@@ -276,7 +266,6 @@ void px_forget_files(void)
             continue;
         open->file = NULL;
         open->queued = NULL;
-        open->route = PX_UNDECIDED;
         pthread_mutex_init(&open->offset_lock, NULL);
     }
 }
@@ -296,7 +285,7 @@ void px_close_files(void)
     if (px_is_borrowed())
         return;
     for (int fd = 0; fd <= table.top; fd++) {
-        struct px_open *open = px_get_listed(fd);
+        struct px_open *open = px_get(fd);
 
         if (open == NULL)
             continue;
@@ -315,15 +304,8 @@ static struct px_open *new_unopened(uint64_t ino, int flags)
     open->users = 1;
     pthread_mutex_init(&open->offset_lock, NULL);
     open->ino = ino;
-    open->forks = px_forks();
     open->flags = flags & ~(O_CREAT | O_EXCL | O_TRUNC);
     return open;
-}
-
-void px_fd_list(int fd, uint64_t ino, int flags)
-{
-    if (is_number(fd))
-        set(fd, new_unopened(ino, flags));
 }
 
 /* Put a descriptor into the table if its memory file is one of ours. */

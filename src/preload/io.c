@@ -406,9 +406,6 @@ static long transfer(int fd, struct px_open *open, const struct iovec *iov,
 
 long px_readv(int fd, struct px_open *open, const struct iovec *iov, int count)
 {
-    /* Only the kernel moves an offset atomically for several processes. */
-    if (px_is_over_mount() && open->forks != px_forks())
-        return px_code(px_real()->readv(fd, iov, count));
     return transfer(fd, open, iov, count, 0, false);
 }
 

@@ -52,8 +52,6 @@ static long open_behind(int fd, int flags)
     char name[32];
     long rc;
 
-    if (px_is_over_mount())
-        px_mount_opened(fd, flags);
     if (!px_fd_adopt(fd, name))
         return fd;
     rc = px_code(open_at(AT_FDCWD, name, flags & ~(O_CREAT | O_NOFOLLOW), 0));
@@ -283,9 +281,6 @@ PX_EXPORT int fcntl(int fd, int command, ...)
     fd = px_visible(fd);
     if (command == F_DUPFD || command == F_DUPFD_CLOEXEC)
         return copied(fd, PX_MAKE(px_real()->fcntl(fd, command, argument)));
-    if (command == F_SETLK || command == F_SETLKW || command == F_OFD_SETLK ||
-        command == F_OFD_SETLKW)
-        px_mount_hand_over(fd);
     if (!px_has(fd))
         return px_real()->fcntl(fd, command, argument);
     switch (command) {
@@ -334,8 +329,7 @@ static void let_go(unsigned first, unsigned last)
 
 PX_EXPORT int close(int fd)
 {
-    struct px_open *open =
-        px_is_over_mount() && is_program() ? px_get_listed(fd) : px_get(fd);
+    struct px_open *open = px_get(fd);
     int saved_errno = errno;
     long rc;
 
@@ -377,8 +371,6 @@ PX_EXPORT void *mmap(void *address, size_t len, int protection, int flags,
     struct px_open *open = flags & MAP_ANONYMOUS ? NULL : px_get(fd);
     void *memory;
 
-    if (!(flags & MAP_ANONYMOUS))
-        px_mount_hand_over(fd);
     if (open == NULL)
         return px_real()->mmap(address, len, protection, flags, fd, at);
     memory = px_mmap(open, address, len, protection, flags, at);

@@ -45,9 +45,6 @@
 #define PX_FDS_MAX 65536    /* descriptors that can be ours */
 #define PX_IO_MAX (1 << 30) /* bytes of one read or write; more is short */
 
-/* Over a mount: the way that the reads of an open file take. */
-enum px_route { PX_UNDECIDED, PX_BY_MOUNT, PX_BY_SESSION };
-
 struct px_open {
     unsigned users; /* descriptors, and calls at work; by the table's lock */
     uint64_t ino;
@@ -58,9 +55,6 @@ struct px_open {
     _Atomic(struct capstan_opened *) opened; /* until the read queue takes it */
     _Atomic(struct queued_file *) queued; /* in the read queue; or NULL */
     pthread_mutex_t offset_lock; /* held by a call that moves the offset */
-    _Atomic(enum px_route) route;
-    atomic_uint small_calls;     /* while the route is undecided */
-    unsigned forks;              /* px_forks() when it was listed */
     char pass[CAPSTAN_PASS_MAX]; /* for servers, after exec */
     char name[]; /* of a directory, when it was opened; "" after exec */
 };
@@ -95,9 +89,6 @@ void px_forget_files(void);
 /** Set errno for a negative code. @return -1 then, else rc; errno is untouched.
  */
 long px_result(long rc, int saved_errno);
-
-/** Count the forks of this process, with those that led to it. */
-unsigned px_forks(void);
 
 /** Say once that a call needs a mount. @return rc. */
 long px_needs_mount(const char *what, long rc);
@@ -224,12 +215,6 @@ bool px_fds_init(void);
 struct px_open *px_get(int fd);
 void px_put(struct px_open *open);
 
-/** As px_get(), also for the files that are listed over a mount. */
-struct px_open *px_get_listed(int fd);
-
-/** List a descriptor of the mount, if the table has room. */
-void px_fd_list(int fd, uint64_t ino, int flags);
-
 /** Is it ours? Cheap. */
 bool px_has(int fd);
 
@@ -261,22 +246,9 @@ bool px_is_borrowed(void);
 
 /* --- mounted.c ---------------------------------------------------- */
 
-/** Find out whether the prefix, by its true name, is a mount of our cluster. */
+/** Find out whether the prefix, by its true name, lies on a mount of our cluster. */
 bool px_mount_find(const char *prefix);
 bool px_is_over_mount(void);
-
-/** The kernel has opened a file for the program. */
-void px_mount_opened(int fd, int flags);
-
-/** As px_get(), also for a file whose read is to go past the mount. */
-struct px_open *px_get_for_io(int fd, size_t len);
-
-/** Leave a file to the mount for good. Does nothing for any other descriptor. */
-void px_mount_hand_over(int fd);
-
-/** Set st_blksize for a file that will be read past the mount. @return 0. */
-struct stat;
-long px_mount_fstat(int fd, struct stat *attr);
 
 /* --- hidden.c ----------------------------------------------------- */
 

@@ -36,7 +36,6 @@ static struct {
     bool has_told_sealed;
     struct px_way *way; /* what the session is used for; or NULL */
     mode_t mask;
-    atomic_uint forks;
 } state = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 /* A child inherits its parent's. */
@@ -226,14 +225,8 @@ void px_set_umask(mode_t mask)
     state.mask = mask & 0777;
 }
 
-unsigned px_forks(void)
-{
-    return state.forks;
-}
-
 static void before_fork(void)
 {
-    state.forks++;
     pthread_mutex_lock(&state.lock);
     px_closing_begin();
 }

@@ -132,8 +132,6 @@ static int flags_of(const char *mode)
 
 PX_EXPORT FILE *fdopen(int fd, const char *mode)
 {
-    if (px_is_over_mount())
-        px_fd_closed(fd); /* fclose() will not tell us */
     if (!px_has(fd))
         return px_real()->fdopen(fd, mode);
     if (flags_of(mode) >= 0)

@@ -184,7 +184,6 @@ PX_EXPORT ssize_t copy_file_range(int in, off_t *in_at, int out, off_t *out_at,
 {
     int saved_errno = errno;
 
-    px_mount_hand_over(in);
     if (!px_has(in) && !px_has(out))
         return px_real()->copy_file_range(in, in_at, out, out_at, len, flags);
     return px_result(flags != 0 ? -EINVAL
@@ -196,7 +195,6 @@ PX_EXPORT ssize_t sendfile(int out, int in, off_t *at, size_t len)
 {
     int saved_errno = errno;
 
-    px_mount_hand_over(in);
     if (!px_has(in) && !px_has(out))
         return px_real()->sendfile(out, in, at, len);
     return px_result(px_copy(in, at, out, NULL, len), saved_errno);
@@ -205,7 +203,6 @@ PX_EXPORT ssize_t sendfile(int out, int in, off_t *at, size_t len)
 PX_EXPORT ssize_t splice(int in, off_t *in_at, int out, off_t *out_at,
                          size_t len, unsigned flags)
 {
-    px_mount_hand_over(in);
     if (!px_has(in) && !px_has(out))
         return px_real()->splice(in, in_at, out, out_at, len, flags);
     return px_result(-EINVAL, 0);

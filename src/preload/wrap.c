@@ -39,10 +39,10 @@ static long px_remove(struct px_way *way)
         } while (px_leads_on(&way, &rc));                                      \
         return (result)px_result(rc, saved_errno);                             \
     }
-#define BY_FD(result, name, parameters, arguments, get, ours, added)           \
+#define FD(result, name, parameters, arguments, ours)                          \
     PX_EXPORT result name parameters                                           \
     {                                                                          \
-        struct px_open *open = (get);                                          \
+        struct px_open *open = px_get(fd);                                     \
         int saved_errno = errno;                                               \
         long rc;                                                               \
                                                                                \
@@ -52,16 +52,8 @@ static long px_remove(struct px_way *way)
             return (result)px_result(rc, saved_errno);                         \
         }                                                                      \
         fd = px_visible(fd);                                                   \
-        rc = px_real()->name arguments;                                        \
-        return (result)(added);                                                \
+        return px_real()->name arguments;                                      \
     }
-#define FD(result, name, parameters, arguments, ours)                          \
-    BY_FD(result, name, parameters, arguments, px_get(fd), ours, rc)
-#define IO(result, name, parameters, arguments, len, ours)                     \
-    BY_FD(result, name, parameters, arguments, px_get_for_io(fd, len), ours, rc)
-#define BOTH(result, name, parameters, arguments, ours, added)                 \
-    BY_FD(result, name, parameters, arguments, px_get(fd), ours,               \
-          rc == 0 && px_is_over_mount() ? px_result(added, saved_errno) : rc)
 #define MAKE(name, parameters, arguments)                                      \
     PX_EXPORT int name parameters                                              \
     {                                                                          \

@@ -28,7 +28,7 @@ def contents(name: str) -> bytes:
         return file.read()
 
 
-def test_busy_files_go_past_the_mount() -> None:
+def test_the_mount_serves_reads() -> None:
     """The kernel tells inotify of each read that it serves."""
     writer, watch = written("busy"), unwrapped.inotify_init1(os.O_NONBLOCK)
     fd = os.open("busy", os.O_RDONLY)
@@ -37,7 +37,7 @@ def test_busy_files_go_past_the_mount() -> None:
     assert os.write(writer, b"end") == 3 and os.pread(fd, 9, len(DATA)) == b"end"
     os.close(writer)
     has_events = unwrapped.read(watch, ctypes.create_string_buffer(999), 999) > 0
-    assert has_events == (way in ("local", "close-to-open"))
+    assert has_events
     assert os.lseek(fd, 0, os.SEEK_END) == os.fstat(fd).st_size == len(DATA) + 3
     os.unlink("busy")
     os.fsync(fd)
@@ -107,6 +107,17 @@ def test_forked_readers_get_each_byte_once() -> None:
     if child == 0:
         os._exit(os.write(told, b"%d" % count) == 0)
     assert os.waitpid(child, 0)[1] == 0 and count + int(os.read(counts, 99)) == MIB
+
+
+def test_spawned_readers_get_each_byte_once() -> None:
+    os.close(written("records"))
+    fd = os.open("records", os.O_RDONLY)
+    os.read(fd, MIB)
+    with subprocess.Popen(["sh", "-c", "echo; dd status=none | wc -c"], stdin=fd,
+                          stdout=subprocess.PIPE) as child:
+        assert child.stdout and child.stdout.readline()
+        count = sum(map(len, iter(lambda: os.read(fd, 512), b"")))
+        assert count + int(child.stdout.read()) == MIB
 
 
 def test_the_kernel_knows_of_each_write() -> None:

@@ -26,6 +26,20 @@ for way in default close-to-open pages lazy; do
     seed=$((seed + 1000))
 done
 
+# The prefix shows one directory of the cluster.
+mkdir "$work/other/part" "$work/bound"
+echo outside >"$work/other/name"
+echo inside >"$work/other/part/name"
+[ "$(CAPSTAN_PREFIX=$work/other/part preloaded cat "$work/other/part/name")" = inside ] ||
+    fail "a prefix inside a mount leads to another file"
+if unshare -m true 2>/dev/null; then
+    [ "$(unshare -m sh -c 'mount --bind "$1" "$2" && CAPSTAN_PREFIX=$2 LD_PRELOAD=$3 cat "$2/name"' \
+        - "$work/other/part" "$work/bound" "$preload")" = inside ] ||
+        fail "a directory that is bound at the prefix leads to another file"
+else
+    echo "left out: bind mounts, which need root"
+fi
+
 # A job's own cluster hides the mount of another.
 sed 's/^\(cluster\|id\): .*/\1: 0123456789abcdef/' "$root/cluster.yaml" >"$work/another.yaml"
 CAPSTAN_CLUSTER=$work/another.yaml preloaded ls "$work/lazy/lazy" 2>"$work/out" &&
