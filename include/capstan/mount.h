@@ -98,6 +98,28 @@ void capstan_session_keep_grants(struct capstan_session *session, int event_fd);
 /** False if that session need not be advanced until its eventfd is written. */
 bool capstan_session_expects_recalls(const struct capstan_session *session);
 
+/**
+ * Have `ended` called before inodes change that grants may cover, whether by another
+ * client or by these sessions. It runs in any of their threads, and must not call
+ * the library. A `count` of 0 stands for all inodes.
+ */
+void capstan_grants_on_end(struct capstan_grants *grants,
+                           void (*ended)(void *ctx, uint64_t first,
+                                         uint64_t count),
+                           void *ctx);
+
+/**
+ * Find out whether grants cover a file's version and attributes. Asks no server.
+ *
+ * @param margin_ns  a lease with less time left is renewed by the next call.
+ * @param spare_ns_out  for so long, and the margin, `ended` precedes each change of
+ *                      the file. It is always set; 0 promises nothing.
+ * @return 0, also while a target is still getting to know the mount; -ENOENT; or
+ *         -ENOTSUP if this session gets no grants.
+ */
+int capstan_file_granted(struct capstan_file *file, uint64_t margin_ns,
+                         uint64_t *spare_ns_out);
+
 /*
  * In sessions that use grants, lookups and changes add this to a directory's mode
  * if its ACL keeps somebody from a search that the mode seems to allow.
@@ -180,6 +202,11 @@ int capstan_version_start(struct capstan_session *session, uint64_t ino,
                           uint64_t *version_out,
                           struct capstan_lease_call **call_out);
 
+/** The same for its size. */
+int capstan_size_start(struct capstan_session *session, uint64_t ino,
+                       uint64_t *size_out,
+                       struct capstan_lease_call **call_out);
+
 /**
  * Test whether a call has ended. If so, free it and set *call_p to NULL. The
  * caller must advance the session itself.
@@ -217,6 +244,10 @@ int capstan_file_append_locked(struct capstan_file *file, const void *memory,
  *  @return as capstan_file_write(). */
 int capstan_file_write_back(struct capstan_file *file, uint64_t offset,
                             const void *memory, size_t length);
+
+/** The same for a list of runs. */
+int capstan_file_writev_back(struct capstan_file *file,
+                             const struct capstan_run *runs, size_t nruns);
 
 /*
  * These calls serve a thread that keeps requests in flight, and takes new ones

@@ -6,7 +6,9 @@
 
 #include "base/clock.h"
 #include "posix/attr.h"
+#include "mount/refresh.h"
 #include "mount/set_id.h"
+#include "mount/twins.h"
 
 #include <errno.h>
 
@@ -39,19 +41,23 @@ static void op_getattr(fuse_req_t req, fuse_ino_t node,
     struct fuse_fs *fs = fs_of(req);
     struct open_file *file = info != NULL ? (void *)(uintptr_t)info->fh : NULL;
     struct capstan_stat stat;
-    uint64_t order = attr_order_mark(&fs->attr_order);
+    uint64_t order = attr_order_mark(&fs->attr_order), changes = fs->changes;
     struct stat attr;
     int rc = 0;
 
     behind_drain(fs->behind, ino);
-    if (file != NULL && pages_need_check(fs, file))
-        rc = pages_check(req, file, &stat);
-    else if (take_stat(req, ino, info, &stat))
+    if (file != NULL && pages_need_check(fs, file)) {
+        refresh_for_read(req, file);
+        return;
+    }
+    if (take_stat(req, ino, info, &stat))
         order = 0;
     else
         rc = capstan_inode_stat(fs_enter(req), ino, &stat);
-    if (rc == 0)
+    if (rc == 0) {
         fs_order(req, order, &stat, ATTR_FOR_GETATTR);
+        refresh_readers(fs, &stat, changes);
+    }
     if (rc == -ESTALE && keep_removed(&fs->keep, ino, &stat))
         rc = 0;
     if (rc != 0 || fs->cache_sec > 0 || !is_for_sealed_read(info)) {
@@ -140,6 +146,10 @@ static void op_setattr(fuse_req_t req, fuse_ino_t node, struct stat *attr,
     if (rc == -EPERM)
         rc = apply_for_writer(req, ino, info, &change, &stat);
     fs_changed(fs_of(req));
+    if (rc == 0)
+        twins_note_size(fs_of(req)->twins, ino, stat.size, true);
+    if (rc == 0 && (change.valid & CAPSTAN_SET_SIZE))
+        refresh_note_cut(fs_of(req), ino);
     if (rc == 0 && (stat.mode & (S_ISUID | S_ISGID)))
         opens_mark_set_id(fs_of(req)->opens, ino);
     if (rc == 0 && stat.type == CAPSTAN_DIRECTORY)

@@ -3,9 +3,8 @@
  * Hooks libfuse's reads and writes to add a flag to the answer to INIT, which
  * is the first request; all others pass through unseen.
  *
- * Possible failure modes are: a kernel that does not offer the flag. Then files
- * are read through the page cache, which is emptied when a file is opened and
- * when its time or size has changed since the kernel last looked.
+ * Possible failure modes are: a kernel that does not offer the flag. Then the
+ * mount behaves as with --pages.
  */
 #include "mount/direct_mmap.h"
 

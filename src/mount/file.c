@@ -13,6 +13,7 @@
 #include "mount/open.h"
 #include "mount/read.h"
 #include "mount/set_id.h"
+#include "mount/twins.h"
 #include "posix/attr.h"
 
 #include "base/log.h"
@@ -245,8 +246,6 @@ static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
                                    .is_for_pages = info->lock_owner == 0};
     int rc = fs_locks_check(opened(info));
 
-    if (rc == 0 && advice_declines(fs_of(req), &read))
-        rc = -ECANCELED;
     if (rc != 0) {
         fs_reply(req, rc);
         return;
@@ -330,11 +329,20 @@ static bool must_sync(const struct open_file *file,
            (!file->pages.is_cached || (info->flags & O_DIRECT));
 }
 
+/* A write(2) through the page cache has changed its pages already. */
+static int fill_twins(struct fuse_fs *fs, const struct page_bytes *bytes)
+{
+    uint64_t ticket = twins_begin(fs->twins, bytes);
+
+    return ticket != 0 ? twins_fill(fs->twins, bytes, ticket) : 0;
+}
+
 static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
                      size_t size, off_t offset, struct fuse_file_info *info)
 {
     struct open_file *open_file = opened(info);
     struct fuse_fs *fs = fs_of(req);
+    const struct page_bytes bytes = {ino, (uint64_t)offset, size, data};
     struct append_hold *hold = NULL;
     struct capstan_file *file;
     size_t done = size;
@@ -343,6 +351,9 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
     fs_changed(fs);
     if (rc == 0 && !info->writepage)
         rc = behind_error(open_file);
+    twins_note_size(fs->twins, ino, bytes.offset + size, !info->writepage);
+    if (rc == 0 && !info->writepage && info->lock_owner == 0)
+        rc = fill_twins(fs, &bytes);
     if (rc == 0 && may_wait(fs, open_file, info)) {
         set_id_drop(req, open_file);
         open_file->is_dirty = true;
@@ -352,7 +363,7 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
     if (rc == 0) {
         begin_write(req, open_file);
         if (info->writepage)
-            rc = capstan_file_write_back(file, (uint64_t)offset, data, size);
+            rc = twins_write_back(fs->twins, &bytes, file);
         else if (info->flags & O_APPEND)
             rc = append_write(&fs->appends, file, data, size, &hold);
         else
@@ -399,7 +410,7 @@ static int copy_range(fuse_req_t req, struct capstan_file *from, uint64_t from_a
 }
 
 /* After EOPNOTSUPP the kernel copies by itself, from the page cache. That is right
- * for a source that is read through it, and for an absent one, which is sealed. */
+ * for a source whose pages need no check, and for an absent one, which is sealed. */
 static void op_copy_file_range(fuse_req_t req, fuse_ino_t from_ino, off_t from_at,
                                struct fuse_file_info *from_info, fuse_ino_t to_ino,
                                off_t to_at, struct fuse_file_info *to_info,
@@ -408,7 +419,8 @@ static void op_copy_file_range(fuse_req_t req, fuse_ino_t from_ino, off_t from_a
     struct open_file *source = opened(from_info), *target = opened(to_info);
     struct capstan_file *from = NULL, *to = NULL;
     size_t done = 0;
-    int rc = source->pages.is_cached || target->behind.file != NULL
+    int rc = (source->pages.is_cached && !pages_need_check(fs_of(req), source)) ||
+                     target->behind.file != NULL
                  ? -EOPNOTSUPP
                  : usable_file(source, &from);
 
@@ -421,6 +433,7 @@ static void op_copy_file_range(fuse_req_t req, fuse_ino_t from_ino, off_t from_a
                         &done);
         fs_changed(fs_of(req));
     }
+    twins_note_size(fs_of(req)->twins, to_ino, done > 0 ? (uint64_t)to_at + done : 0, true);
     if (done > 0)
         rc = target->is_sync ? sync_file(req, target) : 0;
     if (rc != 0)
@@ -446,6 +459,8 @@ static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset,
                                    flags);
         fs_changed(fs_of(req));
     }
+    if (rc == 0 && mode == 0)
+        twins_note_size(fs_of(req)->twins, ino, (uint64_t)(offset + length), true);
     fs_reply(req, rc);
 }
 

@@ -11,6 +11,7 @@
 #include "posix/attr.h"
 #include "mount/write_behind.h"
 #include "mount/pages.h"
+#include "mount/twins.h"
 
 #include <capstan/mount.h>
 
@@ -221,6 +222,7 @@ void fs_entry_set(struct fuse_fs *fs, struct fuse_entry_param *entry_out,
         .ino = stat->ino,
         .attr_timeout = attr_time(fs, stat),
     };
+    twins_note_size(fs->twins, stat->ino, stat->size, false);
     attr_set(&entry_out->attr, stat, pages_io_size(fs, stat->ino));
 }
 
@@ -274,6 +276,7 @@ void fs_reply_attr(fuse_req_t req, int rc, const struct capstan_stat *stat,
         fs_reply(req, rc);
         return;
     }
+    twins_note_size(fs_of(req)->twins, stat->ino, stat->size, false);
     attr_set(&attr, stat, pages_io_size(fs_of(req), stat->ino));
     if (is_for_stat || attr_time(fs_of(req), stat) > 0)
         fs_count_blocks(req, stat, &attr);

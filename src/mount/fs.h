@@ -5,8 +5,8 @@
  * (nodes.h). That of an open file is always its inode number.
  *
  * An operation is one function of a table: it sets the session's identity to
- * the caller's (fs_enter), makes its call and answers. Files are read past the
- * page cache, and the kernel keeps no attributes unless the mount has cache_sec:
+ * the caller's (fs_enter), makes its call and answers. Cached pages are checked
+ * before they are read (refresh.h), and unless the mount has cache_sec,
  * what another client has done is seen at once. In no mode does the kernel keep
  * the name of a file, or that a name is missing (doc/decisions.md).
  * The library caches both under grants, which servers recall (capstan/mount.h).
@@ -44,13 +44,14 @@ struct leases;
 struct opens;
 struct pages;
 struct reads;
+struct twins;
 
 struct fuse_fs {
     double cache_sec;    /* how long attributes may be cached */
     bool is_lazy;        /* close(2) does not wait for the device */
     bool is_dirsync;     /* each change of a name waits for the device */
     bool has_no_locks;   /* those of flock(2) and fcntl(2) are refused */
-    bool has_pages;      /* reads and writes go through the page cache */
+    bool has_pages;      /* writes, and reads without a grant, use the page cache too */
     bool is_mmap_direct; /* the kernel can map files that are read past it */
     bool is_started;     /* INIT was answered */
     struct fuse_session *fuse;
@@ -64,6 +65,7 @@ struct fuse_fs {
     uint32_t uid, gid; /* the daemon's */
     bool is_shared;     /* other users may use the mount */
     struct pages *pages;
+    struct twins *twins;
     struct behind *behind; /* NULL unless is_close_to_open */
     struct recent recent;
     struct attr_order attr_order;

@@ -6,7 +6,7 @@
  *
  * A program that gets a lock must see the writes of its last holder. So before it
  * is answered, the file's pages are dropped, unless their version is still the
- * file's.
+ * file's, and the kernel gets its size.
  *
  * The thread must never wait for one server, or leases at the others would end.
  */
@@ -28,7 +28,7 @@
 #define OPEN_NS (2 * NS_PER_SEC)
 #define UNSUPPORTED_NS (60 * NS_PER_SEC) /* until the cluster is asked again */
 #define END_NS NS_PER_SEC                /* for the last releases */
-#define VERSION_NS NS_PER_SEC /* a granted lock waits for the version */
+#define VERSION_NS NS_PER_SEC /* a signal then ends the wait for a size */
 #define TURN_US 1000
 
 struct leases {
@@ -130,39 +130,48 @@ static void answer_grant(void *ctx)
 static void end_grant(struct lock_request *request)
 {
     struct fuse_fs *fs = fs_of(request->req);
-    bool is_unchanged = request->version != CAPSTAN_VERSION_UNKNOWN &&
-                        request->version == pages_version(fs, request->ino);
 
     capstan_lease_call_cancel(&request->version_call);
+    capstan_lease_call_cancel(&request->size_call);
     fs_changed(fs);
-    pages_drop_then(fs, request->ino, is_unchanged ? PAGES_NONE : 0,
-                    answer_grant, request);
+    pages_refresh_then(fs, &request->state, answer_grant, request);
 }
 
 void leases_grant(struct lock_request *request)
 {
     struct fuse_fs *fs = fs_of(request->req);
     struct capstan_session *session = fs->leases->locked.session;
+    uint64_t version = pages_version(fs, request->ino);
+    struct file_state *state = &request->state;
 
     request->retry_ns = clock_now(clock_real()) + VERSION_NS;
-    if (pages_version(fs, request->ino) > CAPSTAN_VERSION_SEALED &&
-        session != NULL &&
-        capstan_version_start(session, request->ino, &request->version,
-                              &request->version_call) == 0)
-        DL_APPEND(fs->leases->granted, request);
-    else
-        end_grant(request);
+    *state = (struct file_state){.ino = request->ino, .changes = fs->changes};
+    if (session != NULL && version != CAPSTAN_VERSION_SEALED)
+        capstan_size_start(session, state->ino, &state->size,
+                           &request->size_call);
+    if (session != NULL && version > CAPSTAN_VERSION_SEALED)
+        capstan_version_start(session, state->ino, &state->version,
+                              &request->version_call);
+    DL_APPEND(fs->leases->granted, request);
 }
 
-/* End the grants whose versions have come, or are overdue at `now`. */
+static bool is_under_way(struct capstan_lease_call **call_p)
+{
+    return *call_p != NULL &&
+           capstan_lease_call_test(call_p, NULL) == -EINPROGRESS;
+}
+
+/* End the grants whose calls have ended; with a `now` of UINT64_MAX, all. */
 static void end_grants(struct leases *leases, uint64_t now)
 {
     struct lock_request *request, *next;
 
     DL_FOREACH_SAFE (leases->granted, request, next) {
-        int rc = capstan_lease_call_test(&request->version_call, NULL);
+        bool lacks_size = is_under_way(&request->size_call);
 
-        if (rc == -EINPROGRESS && now < request->retry_ns)
+        if ((is_under_way(&request->version_call) || lacks_size) &&
+            now != UINT64_MAX &&
+            (now < request->retry_ns || !fuse_req_interrupted(request->req)))
             continue;
         DL_DELETE(leases->granted, request);
         end_grant(request);

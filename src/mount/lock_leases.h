@@ -14,7 +14,7 @@
 #ifndef CAPSTAN_MOUNT_LOCK_LEASES_H
 #define CAPSTAN_MOUNT_LOCK_LEASES_H
 
-#include "mount/fs.h"
+#include "mount/pages.h"
 #include "mount/lock_table.h"
 
 #define LOCK_USER_LOST 1u
@@ -40,8 +40,8 @@ struct lock_request {
     uint64_t retry_ns;
     bool waits_for_owner; /* in this mount, that of blocker */
     uint64_t blocker;
-    struct capstan_lease_call *version_call; /* once it is granted; or NULL */
-    uint64_t version;                        /* of the file, by that call */
+    struct capstan_lease_call *version_call, *size_call; /* after the grant */
+    struct file_state state;                             /* by those calls */
 };
 
 /* An open file through which locks were asked for. */

@@ -20,6 +20,8 @@
 #include "mount/point.h"
 #include "mount/read.h"
 #include "mount/recalls.h"
+#include "mount/refresh.h"
+#include "mount/twins.h"
 
 #include "base/fd.h"
 #include "base/mountinfo.h"
@@ -213,9 +215,12 @@ static int serve(struct mount_options *given, struct fuse_fs *fs, int ready)
     }
     fs->reads = reads_create(&options);
     fs->pages = pages_create();
+    fs->twins = twins_create(fuse);
+    if (fs->pages != NULL)
+        capstan_grants_on_end(fs->grants, refresh_recall, fs);
     if (fs->is_close_to_open)
         fs->behind = behind_create(fs, &options);
-    if (fs->reads == NULL || fs->pages == NULL ||
+    if (fs->reads == NULL || fs->pages == NULL || fs->twins == NULL ||
         (fs->is_close_to_open && fs->behind == NULL) ||
         leases_start(fs, &options) != 0 || recalls_start(&listener, &recalls) != 0) {
         fail("mount", strerror(ENOMEM));
@@ -232,6 +237,7 @@ end_mount:
     behind_destroy(&fs->behind);
     leases_stop(fs);
     reads_destroy(&fs->reads);
+    twins_destroy(&fs->twins);
     recalls_stop(&recalls);
     fuse_session_unmount(fuse);
 end_session:

@@ -8,6 +8,7 @@
 #include "posix/attr.h"
 #include "mount/fs.h"
 #include "mount/open.h"
+#include "mount/refresh.h"
 
 #include <capstan/mount.h>
 
@@ -114,6 +115,7 @@ static void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
         fs_know_dir(req, dir); /* nobody looks the root up */
     if (rc == 0) {
         fs_order(req, order, &stat, ATTR_FOR_LOOKUP);
+        refresh_readers(fs, &stat, changes);
         recent_keep(&fs->recent, fuse_req_ctx(req)->pid, changes, &stat, opened);
         if (stat.type == CAPSTAN_DIRECTORY)
             keep_named(&fs->keep, &stat, dir, name);

@@ -18,7 +18,6 @@
 
 #include <stdatomic.h>
 
-#include "mount/advice.h"
 #include "mount/write_behind.h"
 #include "mount/pages.h"
 #include "mount/streams.h"
@@ -37,7 +36,6 @@ struct open_file {
     struct pages_open pages;
     struct behind_open behind;
     struct stream_open stream;
-    struct advice_open advice;
     atomic_bool is_dirty;  /* written, and not brought to the device since */
     atomic_bool is_set_id; /* set-user-id or set-group-id, when last seen */
     atomic_bool may_have_caps; /* it had extended attributes when opened */

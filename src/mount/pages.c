@@ -10,6 +10,10 @@
  * request comes through this opening; until then other openings drop the pages
  * too.
  *
+ * By default only readers use the page cache, and not beside a writer. Without a
+ * grant each cached read would ask the servers, so they use it only if a mapping
+ * has left current pages.
+ *
  * With --close-to-open a lone opening that only writes goes past the page cache,
  * which saves a copy and leaves the memory to readers. So do all openings that
  * come while it lasts, since not every kernel keeps pages right beside it.
@@ -21,10 +25,13 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
-#include "base/table.h"
 #include "mount/open.h"
+#include "mount/pages_node.h"
+#include "mount/refresh.h"
+#include "mount/twins.h"
 
 #include <capstan/cache.h>
+#include <capstan/mount.h>
 #include <capstan/tier.h>
 
 #include <errno.h>
@@ -41,30 +48,6 @@ struct seen_stat {
     struct capstan_stat stat;
 };
 
-struct pages_node {
-    uint64_t ino; /* key */
-    UT_hash_handle hh;
-    uint64_t version;
-    uint64_t spoils;
-    uint64_t checked;  /* the version at the last pages_check(), or unknown */
-    unsigned nchanges; /* that those have found */
-    unsigned opens, cached_opens, writers, direct_writers;
-    unsigned updaters; /* openings for both reading and writing */
-    bool has_pages;    /* perhaps; if not, `version` says nothing */
-    bool is_kept;      /* beyond the last close */
-    uint64_t used_ns;  /* when servers last heard of a read; 0: never */
-    enum pages_lack lack;
-    uint64_t lack_ns; /* until then */
-    struct seen_stat *seen;
-};
-
-struct pages {
-    pthread_mutex_t lock; /* no server is asked under it */
-    struct pages_node *nodes;
-    unsigned drops; /* threads that drop pages */
-    pthread_cond_t dropped;
-};
-
 static uint64_t now(void)
 {
     return clock_now(clock_real());
@@ -74,7 +57,7 @@ static uint64_t now(void)
  * Nodes. The lock guards them.
  */
 
-static struct pages_node *find(struct pages *pages, uint64_t ino)
+struct pages_node *pages_find(struct pages *pages, uint64_t ino)
 {
     struct pages_node *node;
 
@@ -86,12 +69,12 @@ static struct pages_node *find(struct pages *pages, uint64_t ino)
 static struct pages_node *lock_node(struct pages *pages, uint64_t ino)
 {
     pthread_mutex_lock(&pages->lock);
-    return find(pages, ino);
+    return pages_find(pages, ino);
 }
 
 static struct pages_node *need(struct pages *pages, uint64_t ino)
 {
-    struct pages_node *node = find(pages, ino);
+    struct pages_node *node = pages_find(pages, ino);
 
     if (node != NULL || (node = mem_calloc(1, sizeof(*node))) == NULL)
         return node;
@@ -114,6 +97,12 @@ static void drop(struct pages *pages, struct pages_node *node)
     HASH_DEL(pages->nodes, node);
     forget_stat(node);
     free(node);
+}
+
+void pages_let_go(struct pages *pages, struct pages_node *node)
+{
+    if (node->opens == 0 && !node->is_kept && !node->is_refreshing)
+        drop(pages, node);
 }
 
 struct pages *pages_create(void)
@@ -149,10 +138,10 @@ static void op_forget(fuse_req_t req, fuse_ino_t ino, uint64_t lookups)
     struct pages *pages = fs_of(req)->pages;
     struct pages_node *node = lock_node(pages, ino);
 
-    if (node != NULL && node->opens == 0)
-        drop(pages, node);
-    else if (node != NULL) /* or its RELEASE is still being served */
+    if (node != NULL) {
         node->is_kept = false;
+        pages_let_go(pages, node);
+    }
     pthread_mutex_unlock(&pages->lock);
     nodes_put(fs_of(req)->nodes, ino, lookups);
     fuse_reply_none(req);
@@ -175,6 +164,8 @@ struct opening {
     int flags; /* of open(2) */
     bool is_fresh;
     bool had_pages;
+    bool may_cache; /* by default, if the version turns out to allow it */
+    bool is_granted;
 };
 
 static bool is_writer(const struct open_file *file)
@@ -210,6 +201,10 @@ static void join(const struct fuse_fs *fs, struct pages_node *node,
 
     ours->is_cached = ours->is_sealed || !is_direct(fs, node, opening);
     opening->had_pages = node->has_pages;
+    opening->may_cache = !fs->is_close_to_open && fs->cache_sec == 0 &&
+                         node->writers == 0 && !is_writer(opening->file) &&
+                         !(opening->flags & O_DIRECT) &&
+                         opening->stat.size > 0 && !opening->stat.is_partial;
     ours->node = node;
     ours->spoils = node->spoils;
     node->opens++;
@@ -217,7 +212,7 @@ static void join(const struct fuse_fs *fs, struct pages_node *node,
     node->writers += is_writer(opening->file);
     node->direct_writers += !ours->is_cached && is_writer(opening->file);
     node->updaters += is_updater(opening->file);
-    node->is_kept |= ours->is_sealed || fs->is_close_to_open;
+    node->is_kept |= ours->is_cached || fs->is_close_to_open;
     node->has_pages |= ours->is_cached && is_writer(opening->file);
     forget_stat(node);
 }
@@ -225,17 +220,25 @@ static void join(const struct fuse_fs *fs, struct pages_node *node,
 static int ask_version(fuse_req_t req, struct opening *opening)
 {
     struct pages_open *ours = &opening->file->pages;
-    bool is_close_to_open = fs_of(req)->is_close_to_open;
+    bool is_needed =
+        opening->had_pages || (fs_of(req)->is_close_to_open && ours->is_cached);
+    uint64_t spare_ns;
+    int rc;
 
     if (ours->is_sealed) {
         ours->version = CAPSTAN_VERSION_SEALED;
         return 0;
     }
-    if (opening->is_fresh ||
-        !(opening->had_pages || (is_close_to_open && ours->is_cached)))
+    if (!is_needed && opening->may_cache)
+        is_needed =
+            capstan_file_granted(opening->handle, 0, &spare_ns) != -ENOTSUP;
+    if (opening->is_fresh || !is_needed)
         return 0;
-    return capstan_file_version(opening->handle, &ours->version,
-                                &opening->stat);
+    rc = capstan_file_version(opening->handle, &ours->version, &opening->stat);
+    opening->is_granted =
+        opening->may_cache &&
+        capstan_file_granted(opening->handle, 0, &spare_ns) == 0;
+    return rc;
 }
 
 /*
@@ -260,9 +263,16 @@ static bool may_keep_pages(struct pages_node *node,
 {
     struct pages_open *ours = &opening->file->pages;
     bool is_known = ours->version != CAPSTAN_VERSION_UNKNOWN;
-    bool stays = is_known && node->has_pages && node->version == ours->version;
+    bool stays = is_known && node->has_pages &&
+                 node->version == ours->version && !ours->has_twins;
 
-    ours->is_due = is_known && !stays;
+    if (opening->may_cache && !ours->is_cached &&
+        (opening->is_granted || stays)) {
+        ours->is_cached = node->is_kept = true;
+        node->cached_opens++;
+    }
+    node->is_quick = ours->is_sealed || opening->is_granted;
+    ours->is_due = is_known && !stays && (ours->is_cached || node->has_pages);
     ours->is_use = stays && node->used_ns != 0 &&
                    now() - node->used_ns >= USE_NS &&
                    capstan_file_state(opening->handle) == CAPSTAN_SEALED;
@@ -295,8 +305,11 @@ int pages_open(fuse_req_t req, struct open_file *file,
     struct pages_node *node;
     int rc = opens_file(file, &opening.handle);
 
+    if (rc == 0 && is_updater(file))
+        rc = twins_open(fs->twins, file->ino);
     if (rc != 0)
         return rc;
+    file->pages.has_twins = is_updater(file);
     file->pages.is_sealed =
         capstan_file_state(opening.handle) >= CAPSTAN_SEALED;
     pthread_mutex_lock(&fs->pages->lock);
@@ -321,14 +334,17 @@ int pages_open(fuse_req_t req, struct open_file *file,
         is_stale = true;
     if (is_stale)
         fuse_lowlevel_notify_inval_inode(fs->fuse, file->ino, -1, 0);
+    if (opening.is_fresh)
+        refresh_note_cut(fs, file->ino);
+    else
+        refresh_file(fs,
+                     &(struct file_state){file->ino, file->pages.version,
+                                          opening.stat.size, opening.changes},
+                     false);
     return 0;
 }
 
-/*
- * Give the node this opening's version, once the kernel has dropped the older
- * pages. The lock is held.
- */
-static void commit(struct pages_open *ours)
+void pages_commit(struct pages_open *ours)
 {
     if (!atomic_exchange(&ours->is_due, false))
         return;
@@ -367,8 +383,9 @@ void pages_read(fuse_req_t req, struct open_file *file,
     if (info->lock_owner != 0) /* the read bypasses the page cache */
         return;
     pthread_mutex_lock(&pages->lock);
-    commit(&file->pages);
+    pages_commit(&file->pages);
     node->used_ns = now();
+    node->is_kept = true;
     is_first = !node->has_pages;
     pthread_mutex_unlock(&pages->lock);
     if (!is_first)
@@ -379,61 +396,28 @@ void pages_read(fuse_req_t req, struct open_file *file,
 
 bool pages_need_check(const struct fuse_fs *fs, const struct open_file *file)
 {
-    return fs->has_pages && !fs->is_close_to_open && fs->cache_sec == 0 &&
+    return !fs->is_close_to_open && fs->cache_sec == 0 &&
            file->pages.is_cached && !file->pages.is_sealed;
-}
-
-/*
- * Invalidating the pages ourselves would make Linux ignore this answer, and so miss
- * a new size. A time that differs makes it drop them.
- */
-int pages_check(fuse_req_t req, struct open_file *file,
-                struct capstan_stat *stat_out)
-{
-    struct pages *pages = fs_of(req)->pages;
-    struct pages_node *node = file->pages.node;
-    struct capstan_file *handle;
-    uint64_t version, before;
-    int rc;
-
-    fs_enter_checked(req);
-    rc = opens_file(file, &handle);
-    if (rc == 0)
-        rc = capstan_file_version(handle, &version, stat_out);
-    if (rc != 0)
-        return rc;
-    pthread_mutex_lock(&pages->lock);
-    commit(&file->pages);
-    if (!node->has_pages)
-        node->version = version;
-    node->has_pages = true;
-    before = node->checked != CAPSTAN_VERSION_UNKNOWN ? node->checked
-                                                      : node->version;
-    node->nchanges += version != before;
-    node->checked = version;
-    stat_out->mtime_ns =
-        (int64_t)((uint64_t)stat_out->mtime_ns + node->nchanges);
-    pthread_mutex_unlock(&pages->lock);
-    return 0;
 }
 
 void pages_close(struct fuse_fs *fs, struct open_file *file, bool was_open)
 {
     struct pages_node *node = file->pages.node;
 
+    if (file->pages.has_twins)
+        twins_close(fs->twins, file->ino);
     if (node == NULL)
         return;
     pthread_mutex_lock(&fs->pages->lock);
     if (was_open)
-        commit(&file->pages);
+        pages_commit(&file->pages);
     node->writers -= is_writer(file);
     node->cached_opens -= file->pages.is_cached;
     node->direct_writers -= !file->pages.is_cached && is_writer(file);
     node->updaters -= is_updater(file);
     if (--node->opens == 0)
         forget_stat(node);
-    if (node->opens == 0 && !node->is_kept)
-        drop(fs->pages, node);
+    pages_let_go(fs->pages, node);
     pthread_mutex_unlock(&fs->pages->lock);
 }
 
@@ -465,7 +449,7 @@ enum attr_io_size pages_io_size(struct fuse_fs *fs, uint64_t ino)
     if (node != NULL && node->writers > 0) {
         if (node->writers - node->updaters == node->opens)
             size = ATTR_IO_WRITES;
-    } else if (fs->is_close_to_open || (node != NULL && node->is_kept)) {
+    } else if (fs->is_close_to_open || (node != NULL && node->is_quick)) {
         size = ATTR_IO_PAGES;
     }
     pthread_mutex_unlock(&fs->pages->lock);
@@ -485,8 +469,8 @@ void pages_spoil(struct fuse_fs *fs, uint64_t ino)
 
 struct page_drop {
     struct fuse_fs *fs;
-    uint64_t ino;
-    uint64_t offset;
+    struct file_state state;
+    off_t offset; /* -1: refresh the file by that state */
     void (*then)(void *ctx);
     void *ctx;
 };
@@ -495,13 +479,14 @@ static void run_drop(const struct page_drop *job)
 {
     struct pages *pages = job->fs->pages;
 
-    fuse_lowlevel_notify_inval_inode(job->fs->fuse, job->ino,
-                                     (off_t)job->offset, 0);
-    if (job->then != NULL)
-        job->then(job->ctx);
+    fuse_lowlevel_notify_inval_inode(job->fs->fuse, job->state.ino, job->offset,
+                                     0);
+    if (job->offset < 0)
+        refresh_file(job->fs, &job->state, true);
+    job->then(job->ctx);
     pthread_mutex_lock(&pages->lock);
     pages->drops--;
-    pthread_cond_signal(&pages->dropped);
+    pthread_cond_broadcast(&pages->dropped);
     pthread_mutex_unlock(&pages->lock);
 }
 
@@ -513,13 +498,14 @@ static void *drop_thread(void *job)
 }
 
 /* Count a pending drop. @return false: the kernel keeps nothing mutable. */
-static bool begin_drop(struct fuse_fs *fs, uint64_t ino)
+static bool begin_drop(struct fuse_fs *fs, const struct file_state *state)
 {
-    struct pages_node *node = lock_node(fs->pages, ino);
+    struct pages_node *node = lock_node(fs->pages, state->ino);
     bool is_needed;
 
     is_needed = node != NULL && node->version != CAPSTAN_VERSION_SEALED &&
-                (node->has_pages || fs->has_pages || fs->cache_sec > 0);
+                (node->has_pages || fs->has_pages || fs->cache_sec > 0 ||
+                 state->size > 0);
     if (node != NULL)
         forget_stat(node);
     fs->pages->drops += is_needed;
@@ -542,25 +528,25 @@ static bool start_drop(const struct page_drop *job)
     return false;
 }
 
+static void submit_drop(const struct page_drop *job)
+{
+    if (!begin_drop(job->fs, &job->state))
+        job->then(job->ctx);
+    else if (!start_drop(job))
+        run_drop(job);
+}
+
 void pages_drop_then(struct fuse_fs *fs, uint64_t ino, uint64_t offset,
                      void (*then)(void *ctx), void *ctx)
 {
-    const struct page_drop job = {fs, ino, offset, then, ctx};
-
-    if (!begin_drop(fs, ino))
-        then(ctx);
-    else if (!start_drop(&job))
-        run_drop(&job);
+    submit_drop(
+        &(struct page_drop){fs, {.ino = ino}, (off_t)offset, then, ctx});
 }
 
-void pages_drop_later(struct fuse_fs *fs, uint64_t ino)
+void pages_refresh_then(struct fuse_fs *fs, const struct file_state *state,
+                        void (*then)(void *ctx), void *ctx)
 {
-    struct page_drop job = {.fs = fs, .ino = ino};
-
-    if (!begin_drop(fs, ino) || start_drop(&job))
-        return;
-    job.offset = PAGES_NONE;
-    run_drop(&job);
+    submit_drop(&(struct page_drop){fs, *state, -1, then, ctx});
 }
 
 uint64_t pages_version(struct fuse_fs *fs, uint64_t ino)
@@ -595,7 +581,7 @@ bool pages_are_bypassed(struct fuse_fs *fs, const struct open_file *file)
 {
     bool are_bypassed;
 
-    if (!fs->has_pages || file->pages.is_cached)
+    if (file->pages.is_cached)
         return false;
     pthread_mutex_lock(&fs->pages->lock);
     are_bypassed = file->pages.node->cached_opens > 0;

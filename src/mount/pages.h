@@ -3,8 +3,9 @@
  * Decides whether the kernel may keep a file's cached pages from one opening to
  * the next.
  *
- * Sealed files are read through the page cache, and with --close-to-open all
- * files are; mapped ones always. The mount remembers the version of a file
+ * A file is read through the page cache if it is sealed, if grants cover it
+ * (refresh.h), or with --close-to-open; mapped ones always.
+ * The mount remembers the version of a file
  * (capstan/cache.h) from before its pages were read. An opening asks for the
  * version again, and the pages stay if it is the same. Sealed files and files
  * without pages need no such query.
@@ -24,6 +25,14 @@
 
 struct open_file;
 
+/* What the servers have said of a file. */
+struct file_state {
+    uint64_t ino;
+    uint64_t version; /* may be unknown */
+    uint64_t size;    /* 0 if it is unknown */
+    uint64_t changes; /* the mount's, before they were asked */
+};
+
 /* Part of an open file. */
 struct pages_open {
     struct pages_node *node;
@@ -31,6 +40,7 @@ struct pages_open {
     uint64_t spoils;    /* of the node, before that */
     atomic_bool is_due; /* the node has not got this version yet */
     bool is_sealed;
+    bool has_twins;
     bool is_cached; /* read(2) and write(2) go through the page cache */
     bool is_use;    /* movers are to be told of this opening */
 };
@@ -64,16 +74,6 @@ void pages_read(fuse_req_t req, struct open_file *file,
 bool pages_need_check(const struct fuse_fs *fs, const struct open_file *file);
 
 /**
- * Get the attributes by which the kernel judges its pages before such a read. Two
- * writes may leave the same time, so each change of the file's version adds a
- * nanosecond to it. No program sees that, for stat(2) asks by itself.
- *
- * @return 0, or as capstan_file_version().
- */
-int pages_check(fuse_req_t req, struct open_file *file,
-                struct capstan_stat *stat_out);
-
-/**
  * End what pages_open() began.
  * @param was_open  the kernel has taken the answer to the opening.
  */
@@ -101,10 +101,9 @@ void pages_spoil(struct fuse_fs *fs, uint64_t ino);
 void pages_drop_then(struct fuse_fs *fs, uint64_t ino, uint64_t offset,
                      void (*then)(void *ctx), void *ctx);
 
-#define PAGES_NONE UINT64_MAX /* as that offset: drop only the attributes */
-
-/** Drop all pages of a file, if a thread can be started. Never waits. */
-void pages_drop_later(struct fuse_fs *fs, uint64_t ino);
+/** The same for a lock: drop the attributes, and do as refresh_file(). */
+void pages_refresh_then(struct fuse_fs *fs, const struct file_state *state,
+                        void (*then)(void *ctx), void *ctx);
 
 /**
  * Return the version that a file's pages have, for a lock to compare. It is unknown

@@ -5,6 +5,10 @@
  *
  * A queued read of a killed program is answered at once, as in in_flight.h.
  *
+ * Linux takes a short read of pages for the file's end, but only the first of those
+ * that are under way together; the others leave zeros. So a read that lies wholly
+ * behind the end is answered after all that begin before it.
+ *
  * Possible failure modes are: the queue gets no session. The thread pool then serves
  * all reads, those of absent files fail, and the next of them tries again.
  */
@@ -14,14 +18,19 @@
 #include "base/mem.h"
 #include "mount/in_flight.h"
 #include "mount/open.h"
+#include "mount/twins.h"
 #include "posix/read_queue.h"
 
 #include <capstan/tier.h>
 
 #include <errno.h>
 #include <pthread.h>
+#include <string.h>
+#include <unistd.h>
+#include <utlist.h>
 
 #define SMALL_MAX (128u << 10) /* larger reads gain by threads of their own */
+#define BEHIND_END_US 100000u  /* for workers to take up the reads before it */
 
 struct reads {
     const struct capstan_options *options;
@@ -30,14 +39,75 @@ struct reads {
     pthread_mutex_t lock;   /* for that start, and for files' `queued` */
     struct read_queue *queue;
     struct streams *streams;
+    pthread_mutex_t order_lock; /* guards the list below */
+    pthread_cond_t answered;
+    struct mount_read *for_pages;
 };
 
 struct mount_read {
     struct queued_read queued; /* first */
     struct reads *reads;
     fuse_req_t req; /* NULL: answered */
-    char buffer[];
+    uint64_t ino;   /* 0 unless it is for pages */
+    struct mount_read *prev, *next;
 };
+
+static void end_read(struct mount_read *read)
+{
+    struct reads *reads = read->reads;
+
+    if (read->ino != 0) {
+        pthread_mutex_lock(&reads->order_lock);
+        DL_DELETE(reads->for_pages, read);
+        pthread_cond_broadcast(&reads->answered);
+        pthread_mutex_unlock(&reads->order_lock);
+    }
+    free(read->queued.buffer);
+    free(read);
+}
+
+static bool is_lowest(const struct mount_read *read)
+{
+    for (const struct mount_read *at = read->reads->for_pages; at != NULL;
+         at = at->next)
+        if (at->ino == read->ino && at->queued.offset < read->queued.offset)
+            return false;
+    return true;
+}
+
+static void *answer_behind_end(void *ctx)
+{
+    struct mount_read *read = ctx;
+
+    usleep(BEHIND_END_US);
+    pthread_mutex_lock(&read->reads->order_lock);
+    while (!is_lowest(read))
+        pthread_cond_wait(&read->reads->answered, &read->reads->order_lock);
+    pthread_mutex_unlock(&read->reads->order_lock);
+    fuse_reply_buf(read->req, NULL, 0);
+    end_read(read);
+    return NULL;
+}
+
+/* Answer with a count of bytes or an error, and end the read. */
+static void answer(struct mount_read *read, const char *bytes, long result)
+{
+    pthread_t thread;
+
+    if (read->req != NULL && result == 0 && read->ino != 0 &&
+        read->queued.offset > 0) {
+        result = -pthread_create(&thread, NULL, answer_behind_end, read);
+        if (result == 0) {
+            pthread_detach(thread);
+            return;
+        }
+    }
+    if (read->req != NULL && result < 0)
+        fs_reply(read->req, (int)result);
+    else if (read->req != NULL)
+        fuse_reply_buf(read->req, bytes, (size_t)result);
+    end_read(read);
+}
 
 static void on_waiting(struct queued_read *queued)
 {
@@ -55,11 +125,7 @@ static void on_done(struct queued_read *queued, long result)
     struct mount_read *read = (struct mount_read *)queued;
 
     read->reads->under_way--;
-    if (read->req != NULL && result < 0)
-        fs_reply(read->req, (int)result);
-    else if (read->req != NULL)
-        fuse_reply_buf(read->req, read->buffer, (size_t)result);
-    free(read);
+    answer(read, queued->buffer, result);
 }
 
 /* Start the read queue. The lock is held. */
@@ -97,25 +163,13 @@ static struct queued_file *queued_file(struct reads *reads,
 }
 
 /* Hand a read to the queue. @return false: the caller must still answer it. */
-static bool enqueue(fuse_req_t req, struct open_file *file, uint64_t offset,
-                    size_t size)
+static bool enqueue(struct mount_read *read, struct open_file *file)
 {
-    struct reads *reads = fs_of(req)->reads;
-    struct queued_file *queued = queued_file(reads, file);
-    struct mount_read *read =
-        queued != NULL ? malloc(sizeof(*read) + size) : NULL;
-
-    if (read == NULL)
+    read->queued.file = queued_file(read->reads, file);
+    if (read->queued.file == NULL ||
+        (read->queued.buffer = malloc(read->queued.size)) == NULL)
         return false;
-    *read = (struct mount_read){.queued = {.file = queued,
-                                           .offset = offset,
-                                           .size = size,
-                                           .buffer = read->buffer,
-                                           .done = on_done,
-                                           .waiting = on_waiting},
-                                .reads = reads,
-                                .req = req};
-    reads->under_way++;
+    read->reads->under_way++;
     read_queue_submit(&read->queued);
     return true;
 }
@@ -139,25 +193,61 @@ static int read_here(struct reads *reads, struct open_file *file,
     return rc;
 }
 
-void fs_read(fuse_req_t req, const struct file_read *read)
+static struct mount_read *begin_read(fuse_req_t req,
+                                     const struct file_read *asked)
 {
     struct reads *reads = fs_of(req)->reads;
-    size_t done = 0;
-    int rc = streams_read(reads->streams, read, &done);
+    struct mount_read *read = malloc(sizeof(*read));
 
-    if (rc == -EAGAIN) {
-        if (read->size <= SMALL_MAX && reads->under_way > 0 &&
-            !reads->has_failed &&
-            enqueue(req, read->file, read->offset, read->size))
-            return;
-        rc = read_here(reads, read->file, read->offset, read->size, &done);
+    if (read == NULL)
+        return NULL;
+    *read = (struct mount_read){.queued = {.offset = asked->offset,
+                                           .size = asked->size,
+                                           .done = on_done,
+                                           .waiting = on_waiting},
+                                .reads = reads,
+                                .req = req};
+    if (asked->is_for_pages) {
+        read->ino = asked->file->ino;
+        pthread_mutex_lock(&reads->order_lock);
+        DL_APPEND(reads->for_pages, read);
+        pthread_mutex_unlock(&reads->order_lock);
     }
-    if (rc == 0)
-        fuse_reply_buf(req, worker_self()->buffer, done);
-    else if (rc != -ENODATA)
-        fs_reply(req, rc);
-    else if (!enqueue(req, read->file, read->offset, read->size))
-        fs_reply(req, -EIO);
+    return read;
+}
+
+void fs_read(fuse_req_t req, const struct file_read *asked)
+{
+    struct fuse_fs *fs = fs_of(req);
+    struct reads *reads = fs->reads;
+    struct mount_read *read = begin_read(req, asked);
+    char *buffer = worker_self()->buffer;
+    size_t done = 0, page = (size_t)getpagesize();
+    const struct page_bytes pages = {asked->file->ino, asked->offset,
+                                     (asked->size + page - 1) / page * page,
+                                     buffer};
+    uint64_t ticket = asked->is_for_pages ? twins_begin(fs->twins, &pages) : 0;
+    int rc;
+
+    if (read == NULL) {
+        fs_reply(req, -ENOMEM);
+        return;
+    }
+    rc = streams_read(reads->streams, asked, &done);
+    if (rc == -EAGAIN) {
+        if (ticket == 0 && asked->size <= SMALL_MAX && reads->under_way > 0 &&
+            !reads->has_failed && enqueue(read, asked->file))
+            return;
+        rc = read_here(reads, asked->file, asked->offset, asked->size, &done);
+    }
+    if (rc == 0 && ticket != 0) {
+        memset(buffer + done, 0, pages.size - done);
+        rc = twins_fill(fs->twins, &pages, ticket);
+    }
+    if (rc != -ENODATA)
+        answer(read, buffer, rc != 0 ? rc : (long)done);
+    else if (!enqueue(read, asked->file))
+        answer(read, NULL, -EIO);
 }
 
 void reads_close(struct reads *reads, struct open_file *file)
@@ -174,6 +264,8 @@ struct reads *reads_create(const struct capstan_options *options)
         return NULL;
     *reads = (struct reads){.options = options,
                             .lock = PTHREAD_MUTEX_INITIALIZER,
+                            .order_lock = PTHREAD_MUTEX_INITIALIZER,
+                            .answered = PTHREAD_COND_INITIALIZER,
                             .streams = streams_create(options)};
     if (reads->streams == NULL)
         reads_destroy(&reads);
@@ -182,10 +274,16 @@ struct reads *reads_create(const struct capstan_options *options)
 
 void reads_destroy(struct reads **reads_p)
 {
-    if (*reads_p == NULL)
+    struct reads *reads = *reads_p;
+
+    if (reads == NULL)
         return;
-    read_queue_stop(&(*reads_p)->queue);
-    streams_destroy(&(*reads_p)->streams);
-    free(*reads_p);
+    read_queue_stop(&reads->queue);
+    pthread_mutex_lock(&reads->order_lock);
+    while (reads->for_pages != NULL)
+        pthread_cond_wait(&reads->answered, &reads->order_lock);
+    pthread_mutex_unlock(&reads->order_lock);
+    streams_destroy(&reads->streams);
+    free(reads);
     *reads_p = NULL;
 }

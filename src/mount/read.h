@@ -27,7 +27,7 @@ struct reads *reads_create(const struct capstan_options *options);
 void reads_destroy(struct reads **reads_p);
 
 /** Read at most WORKER_IO_MAX, and answer the request, now or later. */
-void fs_read(fuse_req_t req, const struct file_read *read);
+void fs_read(fuse_req_t req, const struct file_read *asked);
 
 /** Free what the reads of a file have left. */
 void reads_close(struct reads *reads, struct open_file *file);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The loop is that of capstan/mount.h. The thread never waits for the kernel or for a
+ * The loop is that of capstan/mount.h. The thread never waits for a page or for a
  * worker, so two mounts cannot wait for each other.
  */
 #include "mount/recalls.h"

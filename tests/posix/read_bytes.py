@@ -10,6 +10,7 @@ import os
 import random
 import subprocess
 import sys
+import time
 import zipfile
 from typing import Callable
 
@@ -76,7 +77,6 @@ def columns(path: str) -> None:
 
 
 def advised_mapping(path: str) -> None:
-    """A mount takes this for the reader above, at first."""
     with open(path, "rb", 0) as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as whole:
         assert os.pread(file.fileno(), FOOTER, len(DATA) - FOOTER) == DATA[-FOOTER:]
         for at in PLACES:
@@ -105,7 +105,7 @@ def check_reads(kind: str) -> None:
     if way != "preload":
         check(windows, data, len(PLACES) * 160 * KIB)
         advised_mapping(data)
-    has_pages = way != "preload" and kind == "sealed" or way in ("close-to-open", "pages")
+    has_pages = way != "preload"
     check(members, f"{top}/{kind}/zip", 10 * (MEMBER + (704 * KIB if has_pages else 2 * buffer)))
     check(columns, data, len(PLACES) * COLUMN * 1.3)
     if kind == "sealed":  # the leases of other files end with time
@@ -127,12 +127,13 @@ def check_writes() -> None:
         os.pwrite(writer.fileno(), bytes(MIB), 2 * MIB)
         for _ in range(32):
             assert reader.read(32 * KIB) == bytes(32 * KIB)
-    os.unlink(path)
 
 
 if way == "make":
     make()
 else:
     check_reads("sealed")  # first, since it must not change how other files are read
+    if way in ("default", "over-mount"):
+        time.sleep(2.2)  # other clients' changes keep grants away for 2 s
     check_reads("plain")
     check_writes()

@@ -4,6 +4,7 @@
  * (KEEP_OPEN), and the version of a file that was just locked. The caller keeps
  * the state of its locks, and renews them.
  */
+#include "client/io/size.h"
 #include "client/paths/lookup.h"
 
 #pragma GCC visibility push(default)
@@ -33,7 +34,9 @@ struct capstan_lease_call {
     size_t ncalls;
     struct file_lock conflict;
     uint64_t *version_out; /* of capstan_version_start(); else NULL */
-    uint64_t bytes[];      /* of the requests' byte fields */
+    uint64_t *size_out;    /* of capstan_size_start(); else NULL */
+    struct cli_size size;
+    uint64_t bytes[]; /* of the requests' byte fields */
 };
 
 void capstan_session_set_mount(struct capstan_session *session)
@@ -96,6 +99,8 @@ void capstan_lease_call_cancel(struct capstan_lease_call **call_p)
         return;
     for (size_t i = 0; i < call->ncalls; i++)
         cli_call_stop(call->session, &call->calls[i]);
+    if (call->size_out != NULL)
+        cli_size_stop(call->session, &call->size);
     free(call->calls);
     free(call);
     *call_p = NULL;
@@ -146,12 +151,47 @@ int capstan_version_start(struct capstan_session *session, uint64_t ino,
     return 0;
 }
 
+int capstan_size_start(struct capstan_session *session, uint64_t ino,
+                       uint64_t *size_out, struct capstan_lease_call **call_out)
+{
+    struct capstan_lease_call *call;
+    int rc = cli_enter(session);
+
+    if (rc != 0)
+        return rc;
+    call = call_create(session, 0);
+    if (call == NULL)
+        return cli_fail(session, -ENOMEM, "size");
+    call->size_out = size_out;
+    call->size.ino = ino;
+    cli_size_start(session, &call->size, cli_deadline(session));
+    *call_out = call;
+    return 0;
+}
+
+static int test_size(struct capstan_lease_call **call_p)
+{
+    struct capstan_lease_call *call = *call_p;
+    int rc = 0;
+
+    if (!cli_size_step(call->session, &call->size))
+        return -EINPROGRESS;
+    if (call->size.rc == 0)
+        *call->size_out = call->size.size;
+    else
+        rc = cli_fail(call->session, call->size.rc, "size");
+    capstan_lease_call_cancel(call_p);
+    return rc;
+}
+
 int capstan_lease_call_test(struct capstan_lease_call **call_p,
                             struct capstan_range_lock *conflict_out)
 {
     struct capstan_lease_call *call = *call_p;
     int rc = 0;
 
+    if (call->size_out != NULL)
+        return test_size(call_p);
     for (size_t i = 0; i < call->ncalls; i++)
         if (!call->calls[i].is_done)
             return -EINPROGRESS;

@@ -28,6 +28,8 @@ struct grant_target {
     uint64_t token; /* 0: the target does not know this mount yet */
     uint64_t known; /* revocations that were applied */
     uint64_t lease_ns;
+    uint64_t
+        meeting_ns; /* until then, grants may be missing for want of a token */
     uint64_t epoch; /* of its last answer */
     /* A change without an answer may yet happen, and would recall nothing. */
     bool is_doubted;
@@ -77,6 +79,8 @@ struct capstan_grants {
     int event_fd;  /* wakes the listener; -1: nothing does */
     bool has_work; /* for the listener */
     unsigned nconfirming;
+    void (*ended)(void *ctx, uint64_t first, uint64_t count); /* or NULL */
+    void *ended_ctx;
     uint64_t lease_ns; /* the latest of all targets' */
     struct grant_target *targets;
     struct grant_node *nodes, *oldest;
@@ -130,6 +134,10 @@ void cache_revoke_all(struct capstan_grants *grants, uint16_t target);
 
 /** Have the listener send GRANT_CONFIRM to a target. */
 void listener_call(struct capstan_grants *grants, struct grant_target *target);
+
+/** Call the function of capstan_grants_on_end(), if the subject is an inode. */
+void listener_tell(const struct capstan_grants *grants, uint64_t subject,
+                   uint64_t count);
 
 /** Wake the listener's thread. */
 void listener_wake(const struct capstan_grants *grants);

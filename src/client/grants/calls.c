@@ -21,11 +21,14 @@
 #include "client/grants/cache.h"
 
 #include "base/hash.h"
+#include "base/number.h"
+#include "client/io/open_file.h"
 #include "client/paths/dirs.h"
 #include "proto/status.h"
 
 #define DOUBT_NS                                                               \
     (600 * NS_PER_SEC) /* longer than TCP repeats a closed socket's bytes */
+#define MEETING_NS (NS_PER_SEC / 4)
 
 static uint16_t slot_of(uint16_t target, uint64_t subject)
 {
@@ -49,6 +52,7 @@ static void on_started(void *ctx, struct rpc_call *call)
         call->tracked[i] = slot_of(call->target, scope.changes[i].subject);
         grants->changes[call->tracked[i]].under_way++;
         cache_change(grants, call->target, &scope.changes[i], scope.is_data);
+        listener_tell(grants, scope.changes[i].subject, 1);
     }
     call->ntracked = (uint8_t)scope.count;
     pthread_mutex_unlock(&grants->lock);
@@ -340,6 +344,8 @@ static void take_grant(struct capstan_session *session, struct cli_call *call,
 
     if (wrapped->flags & GRANT_WANTS_CONFIRM)
         listener_call(grants, target);
+    if ((wrapped->flags & GRANT_WANTS_CONFIRM) && wrapped->token == 0)
+        target->meeting_ns = now + MEETING_NS;
     if (wrapped->token == 0 || wrapped->token != target->token)
         return;
     target->epoch = call->rpc.epoch;
@@ -396,6 +402,67 @@ uint64_t cli_grants_guess(struct capstan_session *session, uint16_t target,
                                          (const char *)name.data, name.len);
     pthread_mutex_unlock(&grants->lock);
     return ino;
+}
+
+/* How far grants cover the reads that were looked at. */
+struct coverage {
+    uint64_t now, margin_ns, spare_ns;
+    int rc;
+};
+
+/* Add a read of one target. @return its cached answer, or NULL. */
+static const struct grant_answer *cover(struct capstan_grants *grants,
+                                        uint16_t id,
+                                        const struct proto_req_grant_read *read,
+                                        struct coverage *coverage)
+{
+    struct grant_target *target = cache_target(grants, id);
+    const struct grant_answer *answer = find(grants, id, read);
+    uint64_t needed_ns = coverage->now + coverage->margin_ns;
+
+    if (target == NULL || answer == NULL || answer->rc != 0) {
+        if (target == NULL || coverage->now >= target->meeting_ns)
+            coverage->rc = -ENOENT;
+        coverage->spare_ns = 0;
+        return NULL;
+    }
+    if (target->lease_ns <= needed_ns)
+        target->lease_ns = coverage->spare_ns = 0;
+    else
+        coverage->spare_ns =
+            least(coverage->spare_ns, target->lease_ns - needed_ns);
+    return answer;
+}
+
+int capstan_file_granted(struct capstan_file *file, uint64_t margin_ns,
+                         uint64_t *spare_ns_out)
+{
+    struct capstan_session *session = file->session;
+    struct capstan_grants *grants = session->grants;
+    struct proto_req_grant_read read = {.opcode = PROTO_OP_getattr,
+                                        .ino = file->inode.ino};
+    struct coverage coverage = {clock_now(session->clock), margin_ns,
+                                UINT64_MAX, 0};
+    union proto_rep rep;
+    const struct layout *layout = &file->inode.layout;
+    const struct grant_answer *answer;
+
+    *spare_ns_out = 0;
+    if (grants == NULL || cli_shows_passes(session))
+        return -ENOTSUP;
+    pthread_mutex_lock(&grants->lock);
+    answer = cover(grants, cli_home(session, read.ino), &read, &coverage);
+    if (answer != NULL && proto_rep_decode(answer->opcode, cache_reply(answer),
+                                           answer->len, &rep) == 0)
+        layout = &rep.getattr.inode.layout; /* it may use more columns by now */
+    else
+        coverage.spare_ns = 0;
+    read.opcode = PROTO_OP_obj_version;
+    for (unsigned i = 0; i < layout_used(layout); i++)
+        cover(grants, layout->targets[i], &read, &coverage);
+    pthread_mutex_unlock(&grants->lock);
+    *spare_ns_out = coverage.spare_ns;
+    return coverage.rc;
 }
 
 void capstan_session_use_grants(struct capstan_session *session,

@@ -27,6 +27,24 @@ void listener_wake(const struct capstan_grants *grants)
         eventfd_write(grants->event_fd, 1);
 }
 
+void listener_tell(const struct capstan_grants *grants, uint64_t subject,
+                   uint64_t count)
+{
+    if (grants->ended != NULL && !grant_is_names(subject))
+        grants->ended(grants->ended_ctx, subject, count);
+}
+
+void capstan_grants_on_end(struct capstan_grants *grants,
+                           void (*ended)(void *ctx, uint64_t first,
+                                         uint64_t count),
+                           void *ctx)
+{
+    pthread_mutex_lock(&grants->lock);
+    grants->ended = ended;
+    grants->ended_ctx = ctx;
+    pthread_mutex_unlock(&grants->lock);
+}
+
 void listener_call(struct capstan_grants *grants, struct grant_target *target)
 {
     target->wants_confirm = true;
@@ -81,10 +99,14 @@ static void apply(struct capstan_grants *grants, struct grant_target *target,
     struct wire_in in = {rep->keys.data, rep->keys.data + rep->keys.len};
     uint64_t key;
 
-    if (rep->is_all)
+    if (rep->is_all) {
         cache_revoke_all(grants, target->id);
-    while (wire_get_u64(&in, &key))
+        listener_tell(grants, 0, 0);
+    }
+    while (wire_get_u64(&in, &key)) {
         cache_revoke(grants, target->id, key);
+        listener_tell(grants, key, GRANT_GROUP);
+    }
     if (rep->token != target->token)
         target->lease_ns = 0;
     if (rep->number != target->known)

@@ -477,3 +477,15 @@ int capstan_file_write_back(struct capstan_file *file, uint64_t offset,
     file->session->is_writing_back = false;
     return rc;
 }
+
+int capstan_file_writev_back(struct capstan_file *file,
+                             const struct capstan_run *runs, size_t nruns)
+{
+    uint64_t done;
+    int rc;
+
+    file->session->is_writing_back = true;
+    rc = capstan_file_writev(file, runs, nruns, &done);
+    file->session->is_writing_back = false;
+    return rc;
+}

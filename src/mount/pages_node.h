@@ -1,0 +1,54 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * What the mount knows of the kernel's cache of each file, for pages.c and
+ * refresh.c.
+ *
+ * Units    bytes, nanoseconds.
+ * Threads  any, under the table's lock.
+ * Failure  none.
+ */
+#ifndef CAPSTAN_MOUNT_PAGES_NODE_H
+#define CAPSTAN_MOUNT_PAGES_NODE_H
+
+#include "base/table.h"
+#include "mount/pages.h"
+
+struct pages_node {
+    uint64_t ino; /* key */
+    UT_hash_handle hh;
+    uint64_t version;
+    uint64_t spoils;
+    uint64_t size, size_version; /* that the kernel was last told */
+    _Atomic uint64_t
+        cut; /* the mount's changes at its last truncation of the file */
+    _Atomic uint64_t nrecalls;
+    unsigned opens, cached_opens, writers, direct_writers;
+    unsigned updaters; /* openings for both reading and writing */
+    bool has_pages;    /* perhaps; if not, `version` says nothing */
+    bool is_kept;      /* beyond the last close */
+    bool is_quick;     /* cached reads mostly ask nobody */
+    bool is_lent;      /* the kernel may read without asking */
+    bool is_refreshing;
+    uint64_t used_ns; /* when servers last heard of a read; 0: never */
+    enum pages_lack lack;
+    uint64_t lack_ns; /* until then */
+    struct seen_stat *seen;
+};
+
+struct pages {
+    pthread_mutex_t lock; /* no server is asked under it */
+    struct pages_node *nodes;
+    unsigned drops;         /* threads that drop pages */
+    pthread_cond_t dropped; /* one of them has ended, or a refresh */
+};
+
+struct pages_node *pages_find(struct pages *pages, uint64_t ino);
+
+/** Free a node unless it is in use, or kept. */
+void pages_let_go(struct pages *pages, struct pages_node *node);
+
+/** Give the node this opening's version, once the kernel has dropped the older
+ *  pages. */
+void pages_commit(struct pages_open *ours);
+
+#endif
