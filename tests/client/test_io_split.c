@@ -224,6 +224,26 @@ static void test_a_vector_of_millions_is_few_portions(void)
     CU_ASSERT_EQUAL(split_columns(&map, &run), 15);
 }
 
+/* A walk that looked at the blocks of other columns would not end. */
+static void test_a_column_jumps_over_the_blocks_of_others(void)
+{
+    const struct split_map map = {1u << 30, 64};
+    struct run dense = {.length = 1, .stride = 2, .count = 1ull << 35};
+    struct run sparse = {.length = 1, .stride = 2ull << 30, .count = 1ull << 31};
+    struct split_pieces pieces;
+    struct split_piece piece;
+
+    CU_ASSERT_EQUAL(split_columns(&map, &sparse), 0x5555555555555555);
+    for (uint64_t column = 0; column < 64; column++) {
+        split_pieces_init(&pieces, &map, (unsigned)column, &dense);
+        CU_ASSERT(split_piece_next(&pieces, &piece) && piece.offset == column << 30);
+        split_pieces_init(&pieces, &map, (unsigned)column, &sparse);
+        CU_ASSERT_EQUAL(split_piece_next(&pieces, &piece), column % 2 == 0);
+    }
+    dense.count = 1u << 30;
+    CU_ASSERT_EQUAL(split_columns(&map, &dense), 3);
+}
+
 static void test_a_vector_on_one_column_asks_one(void)
 {
     struct split_map map = {1u << 20, 4};
@@ -270,6 +290,7 @@ int main(void)
         UNIT_TEST(test_pieces_match_brute_force),
         UNIT_TEST(test_portions_cover_all_in_order),
         UNIT_TEST(test_a_vector_of_millions_is_few_portions),
+        UNIT_TEST(test_a_column_jumps_over_the_blocks_of_others),
         UNIT_TEST(test_a_vector_on_one_column_asks_one),
         UNIT_TEST(test_bytes_below_match_brute_force),
     };

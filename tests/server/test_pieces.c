@@ -8,6 +8,7 @@
 #include "base/err.h"
 #include "base/inode.h"
 #include "base/rng.h"
+#include "base/stride.h"
 #include "server/data/pieces.h"
 
 #include <string.h>
@@ -147,7 +148,7 @@ static void test_first_multiple_is_the_smallest(void)
         for (k = 0, want = UINT64_MAX; k <= m && want == UINT64_MAX; k++)
             if (a * k % m >= low && a * k % m <= high)
                 want = k;
-        CU_ASSERT_EQUAL_FATAL(pieces_first_multiple(a, m, low, high), want);
+        CU_ASSERT_EQUAL_FATAL(stride_first_multiple(a, m, low, high), want);
     }
 }
 

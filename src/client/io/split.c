@@ -2,14 +2,13 @@
 /*
  * Cutting runs and finding their pieces: arithmetic only.
  *
- * A row is one stripe of each column. Within a vector the places of its blocks
- * in the row repeat, so the columns it touches are known after few blocks; a
- * vector for which they are not is taken to touch all, which costs an empty
- * request and never a byte.
+ * A row is one stripe of each column. A walk over one column's part of a vector
+ * jumps over the blocks of the others, so all columns together cost about what
+ * one would.
  */
 #include "client/io/split.h"
 
-#define COLUMNS_STEPS_MAX 512 /* blocks looked at to find the columns */
+#include "base/stride.h"
 
 static uint64_t row_size(const struct split_map *map)
 {
@@ -36,21 +35,36 @@ static uint64_t extent_columns(const struct split_map *map, uint64_t offset,
     return mask;
 }
 
+/* Return the first block from `block` on with a byte on a column, or run->count. */
+static uint64_t next_block(const struct split_map *map, unsigned column,
+                           const struct run *run, uint64_t block)
+{
+    uint64_t skip;
+
+    if (block == run->count)
+        return block;
+    skip = stride_to_column(map->stripe_size, map->columns, column, run,
+                            run->offset + block * run->stride);
+    return skip < run->count - block ? block + skip : run->count;
+}
+
 uint64_t split_columns(const struct split_map *map, const struct run *run)
 {
-    uint64_t all = all_columns(map);
     uint64_t mask = 0;
-    uint64_t i;
 
     if (run->length == 0 || run->count == 0)
         return 0;
     if (map->columns == 1)
         return 1;
-    for (i = 0; i < run->count && mask != all; i++) {
-        if (i == COLUMNS_STEPS_MAX)
-            return run->stride % row_size(map) == 0 ? mask : all;
-        mask |= extent_columns(map, run->offset + i * run->stride, run->length);
+    if (run->stride < run->length + map->stripe_size) /* no gap holds a stripe */
+        return extent_columns(map, run->offset, run_end(run) - run->offset);
+    if (run->count <= map->columns) {
+        for (uint64_t i = 0; i < run->count; i++)
+            mask |= extent_columns(map, run->offset + i * run->stride, run->length);
+        return mask;
     }
+    for (unsigned i = 0; i < map->columns; i++)
+        mask |= (uint64_t)(next_block(map, i, run, 0) < run->count) << i;
     return mask;
 }
 
@@ -70,7 +84,10 @@ uint64_t split_bytes(const struct split_map *map, unsigned column,
 
     if (map->columns == 1 || run->count > SPLIT_EXACT_MAX)
         return run_bytes(run);
-    for (i = 0; i < run->count; i++)
+    if (run_end(run) - run->offset <= map->stripe_size &&
+        split_columns(map, run) == 1ull << column)
+        return run_bytes(run);
+    for (i = 0; i < run->count; i = next_block(map, column, run, i + 1))
         bytes += extent_bytes(map, column, run->offset + i * run->stride,
                               run->length);
     return bytes;
@@ -183,12 +200,18 @@ bool split_piece_next(struct split_pieces *pieces,
     uint64_t start, offset, length;
 
     while (pieces->block < run->count) {
+        if (pieces->within == run->length) {
+            pieces->block++;
+            pieces->within = 0;
+            continue;
+        }
         start = run->offset + pieces->block * run->stride;
         offset = layout_map(pieces->map.stripe_size, pieces->map.columns,
                             pieces->column, start + pieces->within,
                             &piece_out->object_offset, &length);
         if (offset >= start + run->length) {
-            pieces->block++;
+            pieces->block =
+                next_block(&pieces->map, pieces->column, run, pieces->block + 1);
             pieces->within = 0;
             continue;
         }

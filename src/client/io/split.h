@@ -28,11 +28,7 @@ struct split_map {
     uint16_t columns; /* 1 .. LAYOUT_WIDTH_MAX */
 };
 
-/**
- * The columns that a run touches, as bits. Exact for one block; for a vector
- * whose blocks' places cannot be told in a bounded number of steps it may hold
- * columns too many, never too few.
- */
+/** The columns that a run touches, as bits. */
 uint64_t split_columns(const struct split_map *map, const struct run *run);
 
 /** How many of a run's bytes lie on a column. Exact for up to SPLIT_EXACT_MAX

@@ -19,6 +19,7 @@
 
 #include "base/err.h"
 #include "base/inode.h"
+#include "base/stride.h"
 
 int pieces_init(struct pieces *pieces, const struct pieces_config *config,
                 uint64_t limit)
@@ -62,32 +63,6 @@ static int next_extent(struct pieces *pieces, struct piece *piece_out)
     return 0;
 }
 
-/*
- * If a multiple of a lies in [low, high], it is the answer. Else count how
- * often m must be added until one does: the smallest y with (-m * y) mod a in
- * [low mod a, high mod a], which is the same question about smaller numbers.
- * With a replaced by m - a when that is smaller, a halves each time.
- */
-uint64_t pieces_first_multiple(uint64_t a, uint64_t m, uint64_t low,
-                               uint64_t high)
-{
-    uint64_t k, y;
-
-    if (low == 0)
-        return 0;
-    if (a == 0)
-        return UINT64_MAX;
-    if (a > m / 2)
-        return pieces_first_multiple(m - a, m, m - high, m - low);
-    k = (low - 1) / a + 1;
-    if (k * a <= high)
-        return k;
-    y = pieces_first_multiple((a - m % a) % a, a, low % a, high % a);
-    if (y == UINT64_MAX)
-        return UINT64_MAX;
-    return (uint64_t)(((unsigned __int128)m * y + low - 1) / a + 1);
-}
-
 /* Does every block of a decoded run stay within the span? The decoder has
  * checked that no sum or product of its fields overflows. */
 static bool is_within_span(const struct run *run, uint64_t span)
@@ -114,27 +89,6 @@ static int load_run(struct pieces *pieces)
     pieces->block = 0;
     pieces->done = 0;
     return 0;
-}
-
-/* How many blocks from a block that starts at `start` until one has a byte on
- * our column: 0 if that block has; UINT64_MAX if none ever will. */
-static uint64_t blocks_to_column(const struct pieces *pieces, uint64_t start)
-{
-    const struct pieces_config *config = &pieces->config;
-    uint64_t row = (uint64_t)config->stripe_size * config->columns;
-    uint64_t first = (uint64_t)config->column * config->stripe_size;
-    uint64_t before = pieces->run.length - 1;
-    uint64_t from_window;
-
-    if (before >= row - config->stripe_size)
-        return 0;
-    /* The window of starts is [first - before, first + stripe_size - 1]. */
-    from_window = (start % row + row - first + before) % row;
-    if (from_window < before + config->stripe_size)
-        return 0;
-    return pieces_first_multiple(
-        pieces->run.stride % row, row, row - from_window,
-        row - from_window + before + config->stripe_size - 1);
 }
 
 static bool is_in_stripe(const struct pieces *pieces, uint64_t at)
@@ -177,7 +131,8 @@ static void skip_blocks(struct pieces *pieces)
     start = run->offset + pieces->block * run->stride;
     if (is_in_stripe(pieces, start))
         return;
-    skip = blocks_to_column(pieces, start);
+    skip = stride_to_column(pieces->config.stripe_size, pieces->config.columns,
+                            pieces->config.column, run, start);
     if (skip >= left)
         run->count = 0;
     else

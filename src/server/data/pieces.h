@@ -74,11 +74,4 @@ void pieces_init_extents(struct pieces *pieces, struct proto_bytes extents,
  */
 int pieces_next(struct pieces *pieces, struct piece *piece_out);
 
-/**
- * The smallest k with low <= a * k mod m <= high, or UINT64_MAX if there is
- * none; low <= high < m, a < m. As Euclid's algorithm: logarithmic in m.
- */
-uint64_t pieces_first_multiple(uint64_t a, uint64_t m, uint64_t low,
-                               uint64_t high);
-
 #endif
