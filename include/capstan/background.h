@@ -6,7 +6,8 @@
  * A background has a lock, some sessions, and a thread that turns them while
  * transfers are under way and no other thread does. The thread starts with the
  * first transfer, takes no signals but faults, and sleeps without a timer while there are
- * none.
+ * none. It also renews the leases of capstan_session_keep_files(), and so starts
+ * with the first file of such a session.
  *
  *     capstan_background_create(&options, &background);
  *     capstan_background_lock(background);

@@ -38,6 +38,22 @@ extern "C" {
 void capstan_session_set_mount(struct capstan_session *session);
 
 /**
+ * Have servers keep the files that this session has open, whoever removes or
+ * replaces them. Call it before the first request. A file of
+ * capstan_handle_open() is left to the session that gave the handle.
+ *
+ * Each turn of the session renews the leases that are due. A program that makes
+ * no calls for seconds needs a background, or capstan_session_renew().
+ */
+void capstan_session_keep_files(struct capstan_session *session);
+
+/**
+ * Renew those leases if they are due, without waiting.
+ * @return after how many microseconds to call again; 0: after the next open.
+ */
+uint32_t capstan_session_renew(struct capstan_session *session);
+
+/**
  * As capstan_session_set_mount(), and have capstan_lookup_at() and
  * capstan_lookup_opened() take a lease on each directory and symbolic link that
  * they find. Until it ends, no other client renames, replaces or unlinks that

@@ -143,6 +143,11 @@ struct capstan_session {
     bool pins_memory;                 /* as the net's caps say */
     struct capstan_lock *locks;       /* held or asked for */
     struct cli_hold *holds;           /* removed files that are open */
+    struct cli_keep {                 /* client/files/mount_leases.h */
+        bool is_on;
+        uint64_t round_ns; /* when the next round is due; 0: none is */
+        struct capstan_lease_call *call; /* the last round, until it ends */
+    } keep;
     struct capstan_fetch *fetches;    /* of a mover */
     struct cli_call *asks;            /* its FETCH_WAIT, one a target; or NULL */
     bool is_nowait;                   /* reads do not wait for absent files */

@@ -203,6 +203,54 @@ static void test_open_files_past_the_limit_displace_no_others(void)
     stop();
 }
 
+/* Let time pass for a program that only renews its leases. */
+static void compute(struct capstan_session *session, unsigned seconds)
+{
+    uint64_t end_ns = clock_now(session->clock) + seconds * NS_PER_SEC;
+
+    while (clock_now(session->clock) < end_ns) {
+        uint32_t pause_us = capstan_session_renew(session);
+
+        sim_run(&sim, pause_us > 0 ? pause_us * NS_PER_US : NS_PER_SEC);
+    }
+}
+
+static void test_a_session_keeps_its_files_until_it_closes_or_dies(void)
+{
+    struct capstan_file *closed, *left;
+    struct capstan_stat stat;
+    uint64_t ino;
+
+    start();
+    capstan_session_keep_files(s(1));
+    make_closed("/a", 0644);
+    make_closed("/b", 0644);
+    ino = ino_of("/a");
+    CU_ASSERT_EQUAL_FATAL(
+        capstan_file_open(s(1), "/a", CAPSTAN_OPEN_READ, NULL, &closed), 0);
+    CU_ASSERT_EQUAL_FATAL(
+        capstan_file_open(s(1), "/b", CAPSTAN_OPEN_READ, NULL, &left), 0);
+    CU_ASSERT_EQUAL(capstan_unlink(s(0), "/a"), 0);
+    compute(s(1), 60);
+    CU_ASSERT_EQUAL(capstan_unlink(s(0), "/b"), 0);
+    compute(s(1), 5);
+    for (unsigned i = 0; i < sim.nservers; i++) {
+        sim_kill(&sim, i);
+        sim.servers[i].restart_ns = clock_now(s(0)->clock) + 30 * NS_PER_SEC;
+    }
+    compute(s(1), 90);
+    CU_ASSERT_EQUAL(capstan_inode_stat(s(0), ino, &stat), 0);
+    CU_ASSERT_EQUAL(capstan_file_close(&closed), 0);
+    compute(s(1), 21);
+    CU_ASSERT_EQUAL(capstan_inode_stat(s(0), ino, &stat), -ESTALE);
+    CU_ASSERT_EQUAL(capstan_inode_stat(s(0), capstan_file_ino(left), &stat), 0);
+    sim_run(&sim, 21 * NS_PER_SEC);
+    CU_ASSERT_EQUAL(sim_counter(&sim, COUNTER_orphans), 0);
+    CU_ASSERT_EQUAL(capstan_file_close(&left), 0);
+    CU_ASSERT_EQUAL(capstan_session_renew(s(1)), 0);
+    stop();
+}
+
 /* Removed files whose homes are dead are closed at once all the same: one close
  * waits a moment, not each for as long as the session would. */
 static void test_closing_removed_files_does_not_wait_for_dead_servers(void)
@@ -477,6 +525,7 @@ int main(void)
         UNIT_TEST(test_a_replaced_file_stays_ten_seconds_for_other_clients),
         UNIT_TEST(test_a_replaced_file_that_grows_is_freed_everywhere),
         UNIT_TEST(test_open_files_past_the_limit_displace_no_others),
+        UNIT_TEST(test_a_session_keeps_its_files_until_it_closes_or_dies),
         UNIT_TEST(test_closing_removed_files_does_not_wait_for_dead_servers),
         UNIT_TEST(test_appends_stand_one_behind_the_other),
         UNIT_TEST(test_an_append_outlives_a_restart),

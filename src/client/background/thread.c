@@ -11,6 +11,8 @@
  *                sessions, and sleeps on their descriptors without the lock.
  *   idle         Nothing is under way. The thread sleeps without a timer.
  *
+ * In each state it turns the sessions when leases of open files are due.
+ *
  * A sleeping thread is woken by an eventfd: for a new transfer, and when another
  * thread has turned a session, since that may have taken the event or set a timer.
  *
@@ -24,8 +26,10 @@
 #include "base/fd.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/number.h"
 #include "client/background/affinity.h"
 #include "client/background/transfers.h"
+#include "client/files/mount_leases.h"
 #include "client/io/open_file.h"
 
 #include <poll.h>
@@ -43,6 +47,7 @@
 #define BURST_NS (2 * NS_PER_MS) /* submits hold each other back for so long */
 #define FDS_MAX 16u              /* further sessions are polled */
 #define POLL_US 100u
+#define RENEW_MIN_US 10000u
 #define FORK_WAIT_S 10
 #define FOREVER UINT32_MAX
 
@@ -68,6 +73,7 @@ struct capstan_background {
     atomic_bool is_busy;  /* something was under way at the last unlock */
     atomic_bool is_submitting; /* a submit, since the last test */
     atomic_uint nwaiting;      /* threads that wait for the lock */
+    _Atomic uint64_t renew_ns; /* when leases need a turn; UINT64_MAX: never */
     /* Times of the program's calls. They are hints, so races do no harm. */
     _Atomic uint64_t visit_ns;   /* its last call */
     _Atomic uint64_t present_ns; /* its last call in a loop */
@@ -148,6 +154,17 @@ static bool note_busy(struct capstan_background *background)
     return is_busy;
 }
 
+/* @return true if the thread had no leases to renew until now. */
+static bool note_leases(struct capstan_background *background)
+{
+    uint64_t before_ns = GET(background->renew_ns), next_ns = UINT64_MAX;
+
+    for (size_t i = 0; i < background->nsessions; i++)
+        next_ns = least(next_ns, cli_keep_next_turn(background->sessions[i]));
+    SET(background->renew_ns, next_ns);
+    return before_ns == UINT64_MAX && next_ns != UINT64_MAX;
+}
+
 /* What the thread sleeps on. The first descriptor is the eventfd. */
 struct sleep {
     struct pollfd fds[FDS_MAX + 1];
@@ -195,10 +212,29 @@ static void sleep_on(struct capstan_background *background, struct sleep *sleep)
         eventfd_read(background->wake_fd, &count);
 }
 
-/* Turn the sessions once, and sleep if nothing moved. Gives up both locks. */
-static void drive(struct capstan_background *background, uint32_t step_us)
+/* Renew leases, unless the program is in a call, whose turns do that.
+ * @return the microseconds until the next renewal, or FOREVER. */
+static uint32_t renew(struct capstan_background *background)
 {
-    struct sleep sleep = {.nfds = 1, .for_us = step_us > 0 ? step_us : FOREVER};
+    uint64_t now, next_ns = GET(background->renew_ns);
+
+    if (next_ns == UINT64_MAX)
+        return FOREVER;
+    now = now_ns();
+    if (next_ns > now)
+        return (uint32_t)((next_ns - now) / NS_PER_US) + 1;
+    if (pthread_mutex_trylock(&background->lock) == 0) {
+        turn_sessions(background, capstan_session_progress);
+        note_leases(background);
+        pthread_mutex_unlock(&background->lock);
+    }
+    return RENEW_MIN_US;
+}
+
+/* Turn the sessions once, and sleep if nothing moved. Gives up both locks. */
+static void drive(struct capstan_background *background, uint32_t most_us)
+{
+    struct sleep sleep = {.nfds = 1, .for_us = most_us};
     bool has_moved = note_busy(background) &&
                      turn_sessions(background, capstan_session_progress) > 0;
     bool is_busy = note_busy(background);
@@ -230,15 +266,17 @@ static void *run(void *ctx)
     pthread_setname_np(pthread_self(), THREAD_NAME);
     for (;;) {
         bool had_news = atomic_exchange(&background->has_news, false);
-        uint32_t step_us;
+        uint32_t step_us, renew_us;
 
         if (background->is_stopping)
             return NULL;
         pthread_rwlock_rdlock(&turns);
+        renew_us = renew(background);
         step_us = options->step != NULL ? options->step(options->ctx) : 0;
         if (is_program_away(background) &&
             pthread_mutex_trylock(&background->lock) == 0) {
-            drive(background, step_us);
+            drive(background,
+                  step_us > 0 && step_us < renew_us ? step_us : renew_us);
             nap_ns = AWAY_NS;
             continue;
         }
@@ -251,7 +289,7 @@ static void *run(void *ctx)
             sleep_on(
                 background,
                 &(struct sleep){.nfds = 1,
-                                .for_us = background->is_busy ? 0 : FOREVER});
+                                .for_us = background->is_busy ? 0 : renew_us});
             nap_ns = AWAY_NS;
         }
     }
@@ -334,6 +372,8 @@ void capstan_background_unlock(struct capstan_background *background)
 {
     if (is_inherited(background))
         return;
+    if (note_leases(background))
+        capstan_background_wake(background);
     if (background->is_started && !is_the_thread) {
         if (note_busy(background) || background->state == THREAD_IN_NET)
             wake_thread(background);
@@ -433,6 +473,7 @@ int capstan_background_create(const struct capstan_background_options *options,
     pthread_once(&once, watch_forks);
     background->options = *options;
     background->forks = forks;
+    background->renew_ns = UINT64_MAX;
     pthread_mutex_init(&background->lock, NULL);
     pthread_mutex_init(&background->start_lock, NULL);
     background->is_started = options->is_only_driver;

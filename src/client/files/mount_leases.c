@@ -2,8 +2,11 @@
 /*
  * Asynchronous calls for a mount's leases: file locks (FILE_LOCKS), open files
  * (KEEP_OPEN), and the version of a file that was just locked. The caller keeps
- * the state of its locks, and renews them.
+ * the state of its locks, and renews them. A session can renew the leases of its
+ * own open files.
  */
+#include "client/files/mount_leases.h"
+
 #include "client/io/size.h"
 #include "client/paths/lookup.h"
 
@@ -17,6 +20,10 @@
 #include <assert.h>
 #include <endian.h>
 #include <stdlib.h>
+#include <utlist.h>
+
+#define ROUND_NS (2 * NS_PER_SEC)  /* servers keep a removed file for 10 s */
+#define ANSWER_NS (10 * NS_PER_MS) /* between turns while a round is open */
 
 static_assert(CAPSTAN_LOCKS_MAX == PROTO_LOCKS_MAX &&
                   CAPSTAN_LOCK_SHARED == FILE_LOCK_SHARED &&
@@ -184,6 +191,14 @@ static int test_size(struct capstan_lease_call **call_p)
     return rc;
 }
 
+static bool has_ended(const struct capstan_lease_call *call)
+{
+    for (size_t i = 0; i < call->ncalls; i++)
+        if (!call->calls[i].is_done)
+            return false;
+    return true;
+}
+
 int capstan_lease_call_test(struct capstan_lease_call **call_p,
                             struct capstan_range_lock *conflict_out)
 {
@@ -192,9 +207,8 @@ int capstan_lease_call_test(struct capstan_lease_call **call_p,
 
     if (call->size_out != NULL)
         return test_size(call_p);
-    for (size_t i = 0; i < call->ncalls; i++)
-        if (!call->calls[i].is_done)
-            return -EINPROGRESS;
+    if (!has_ended(call))
+        return -EINPROGRESS;
     for (size_t i = 0; rc == 0 && i < call->ncalls; i++)
         if (call->calls[i].rc != 0)
             rc = cli_call_fail(call->session, &call->calls[i], "lease");
@@ -325,4 +339,91 @@ int capstan_keep_open_start(struct capstan_session *session,
     }
     *call_out = call;
     return 0;
+}
+
+/* --- A session that keeps its own files --- */
+
+void capstan_session_keep_files(struct capstan_session *session)
+{
+    capstan_session_set_mount(session);
+    session->keep.is_on = true;
+}
+
+void cli_keep_add(struct capstan_file *file)
+{
+    struct cli_keep *keep = &file->session->keep;
+
+    if (!keep->is_on)
+        return;
+    file->keep = KEEP_YOUNG;
+    if (keep->round_ns == 0)
+        keep->round_ns = clock_now(file->session->clock) + ROUND_NS;
+}
+
+/* A round that comes late also names the young files: they may be old by now. */
+static void start_round(struct capstan_session *session, uint64_t now)
+{
+    struct cli_keep *keep = &session->keep;
+    bool is_late = now > keep->round_ns + ROUND_NS;
+    size_t count = 0, room = 0;
+    struct capstan_file *file;
+    uint64_t *inos = NULL;
+
+    capstan_lease_call_cancel(&keep->call);
+    keep->round_ns = 0;
+    DL_FOREACH (session->files, file) {
+        if (file->keep == KEEP_NEVER)
+            continue;
+        if ((file->keep == KEEP_NAMED || is_late) &&
+            mem_reserve(&inos, &room, count + 1, sizeof(*inos)) == 0)
+            inos[count++] = file->inode.ino;
+        file->keep = KEEP_NAMED;
+        keep->round_ns = now + ROUND_NS;
+    }
+    if (count > 0)
+        capstan_keep_open_start(session, inos, count, &keep->call);
+    free(inos);
+}
+
+int cli_keep_pump(struct capstan_session *session)
+{
+    struct cli_keep *keep = &session->keep;
+
+    if (keep->call != NULL && has_ended(keep->call))
+        capstan_lease_call_cancel(&keep->call);
+    if (session->left_ns < cli_keep_next_timer(session))
+        return 0;
+    start_round(session, session->left_ns);
+    return 1;
+}
+
+uint64_t cli_keep_next_timer(const struct capstan_session *session)
+{
+    return session->keep.round_ns != 0 ? session->keep.round_ns : UINT64_MAX;
+}
+
+uint64_t cli_keep_next_turn(const struct capstan_session *session)
+{
+    return session->keep.call != NULL ? session->left_ns + ANSWER_NS
+                                      : cli_keep_next_timer(session);
+}
+
+uint32_t capstan_session_renew(struct capstan_session *session)
+{
+    uint64_t now = clock_now(session->clock), next_ns;
+
+    if (!cli_is_ours(session))
+        return 0;
+    if (session->keep.call != NULL || now >= cli_keep_next_timer(session))
+        cli_progress(session);
+    next_ns = cli_keep_next_turn(session);
+    return next_ns == UINT64_MAX ? 0
+                                 : (uint32_t)((next_ns - now) / NS_PER_US) + 1;
+}
+
+void cli_keep_abandon(struct capstan_session *session)
+{
+    if (session->keep.call != NULL && !cli_is_ours(session))
+        session->keep.call->ncalls = 0; /* they are the parent's */
+    capstan_lease_call_cancel(&session->keep.call);
 }

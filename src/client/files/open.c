@@ -15,6 +15,7 @@
 #include "base/mem.h"
 #include "base/own_xattrs.h"
 #include "base/release.h"
+#include "client/files/mount_leases.h"
 #include "client/files/names.h"
 #include "client/files/unseal.h"
 #include "client/io/blocks.h"
@@ -35,6 +36,7 @@ struct open_args {
     const struct capstan_layout *layout;
     struct cli_found found;
     bool is_new;
+    bool is_borrowed; /* another session keeps it */
 };
 
 static int check_open(unsigned flags, const struct capstan_layout *layout)
@@ -273,6 +275,8 @@ static int finish(struct capstan_session *session, struct open_args *args,
     }
     passes_hold(session->passes, file->inode.ino);
     DL_APPEND(session->files, file);
+    if (!args->is_borrowed)
+        cli_keep_add(file);
     *file_out = file;
     return 0;
 }
@@ -509,6 +513,7 @@ int capstan_handle_open(struct capstan_session *session, const char *path,
                         const struct capstan_handle *handle,
                         struct capstan_file **file_out)
 {
+    struct open_args args = {.is_borrowed = true};
     struct handle known;
     int rc;
 
@@ -521,8 +526,10 @@ int capstan_handle_open(struct capstan_session *session, const char *path,
                         "%s: no handle of this cluster and release", path);
     rc = capstan_pass_take(session, known.pass);
     if (rc == 0)
-        rc = open_known(session, path, &known.inode, known.flags, 0, file_out);
-    if (rc == 0)
-        (*file_out)->is_set_id = known.is_set_id;
-    return rc;
+        rc = prepare(session, path, known.flags, &args);
+    if (rc != 0)
+        return rc;
+    args.found.inode = known.inode;
+    args.file->is_set_id = known.is_set_id;
+    return finish(session, &args, judge(session, &args), file_out);
 }

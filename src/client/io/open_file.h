@@ -19,6 +19,11 @@ struct capstan_file {
     bool is_dirty;                    /* written and not yet synced */
     bool is_announced; /* it has set OWN_XATTR_WRITING */
     bool is_set_id; /* a write takes set-user-id and set-group-id away */
+    enum __attribute__((packed)) {
+        KEEP_NEVER,
+        KEEP_YOUNG, /* opened since the last round of leases */
+        KEEP_NAMED, /* each round names it */
+    } keep;
     uint32_t turn;  /* of the fetch that writes it, or 0 */
     unsigned active;                  /* requests under way */
     bool has_caller; /* else its requests count for the session's */
