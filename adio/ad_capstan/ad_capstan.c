@@ -6,8 +6,9 @@
  * of a cluster share it, and it stays until finalize(), since finding a fabric
  * takes longer than reading many a file. Lists of runs go to the library as they
  * are. A path of the machine that lies on a mount is one in the cluster that is
- * mounted there. A rank that leaves its bytes to its node's leaders opens neither
- * session nor file: it keeps rank 0's handle until it needs them.
+ * mounted there. Rank 0 opens a file by its name, and its session keeps the inode.
+ * The others take its handle. A rank that leaves its bytes to its node's leaders
+ * opens neither session nor file until it needs them.
  *
  * Possible failure modes are the library's: its code and its text, which names
  * path, server and cause, become the adio error.
@@ -236,6 +237,16 @@ static void refresh_mount(const struct adio_file *file)
         getxattr(opened->mount_path, OWN_XATTR_REFRESH, NULL, 0);
 }
 
+static void forget(struct adio_file *file)
+{
+    struct adc_opened *opened = file->driver_data;
+
+    file->driver_data = NULL;
+    free(opened->deferred);
+    free(opened->mount_path);
+    free(opened);
+}
+
 static int open_any(find_fn *find, struct adio_file *file, const char *path,
                     unsigned flags, const struct adio_create *create,
                     struct adio_error *error)
@@ -261,7 +272,14 @@ static int open_any(find_fn *find, struct adio_file *file, const char *path,
     file->driver_data = opened;
     file->inode = opened->deferred != NULL ? opened->deferred->handle.inode
                                            : capstan_file_ino(opened->file);
-    return 0;
+    if (opened->deferred == NULL || create->is_lazy)
+        return 0;
+    rc = adc_enter_file(file, COLL_READ, error);
+    if (rc == 0)
+        adc_leave();
+    else
+        forget(file);
+    return rc;
 }
 
 static int ad_open(struct adio_file *file, const char *path, unsigned flags,
@@ -285,10 +303,7 @@ static int ad_close(struct adio_file *file, struct adio_error *error)
     adc_enter();
     rc = adc_is_deferred(file) ? 0 : capstan_file_close(&opened->file);
     rc = adc_leave_with(file, adc_is_inherited(file) ? 0 : rc, error);
-    file->driver_data = NULL;
-    free(opened->deferred);
-    free(opened->mount_path);
-    free(opened);
+    forget(file);
     return rc;
 }
 
@@ -329,31 +344,39 @@ static int ad_delete_mounted(const char *path, struct adio_error *error)
                : delete_at(capstan_place_find_name, path, error);
 }
 
-/* Advice: a read reports what fails. */
-static void prefetch_at(find_fn *find, const char *path)
+/* Find a path's inode, and have it fetched if it `is_wanted`. @return 0: none. */
+static uint64_t resolve_at(find_fn *find, const char *path, bool is_wanted)
 {
     struct adio_error ignored = {0};
     struct capstan_session *session;
     struct capstan_place place;
-    uint64_t ino;
+    uint64_t ino = 0;
 
     if (place_of(find, path, &place, &ignored) != 0)
-        return;
+        return 0;
     adc_enter();
     if (adc_session_need(path, place.cluster_file, &session, &ignored) == 0 &&
-        capstan_resolve(session, place.path, 0, &ino) == 0)
+        capstan_resolve(session, place.path, 0, &ino) == 0 && is_wanted)
         capstan_want(session, ino, 0);
     adc_leave();
+    return ino;
 }
 
+static uint64_t ad_resolve(struct adio_file *file)
+{
+    return resolve_at(file->driver->open == ad_open ? NULL : capstan_place_find,
+                      file->path, false);
+}
+
+/* Advice: a read reports what fails. */
 static void ad_prefetch(const char *path)
 {
-    prefetch_at(NULL, path);
+    resolve_at(NULL, path, true);
 }
 
 static void ad_prefetch_mounted(const char *path)
 {
-    prefetch_at(capstan_place_find, path);
+    resolve_at(capstan_place_find, path, true);
 }
 
 static int ad_get_size(struct adio_file *file, uint64_t *size_out,
@@ -451,7 +474,7 @@ static void ad_layout(struct adio_file *file, struct adio_layout *layout_out)
         .pointer_drop = adc_pointer_drop, .finalize = adc_finalize,            \
         .open_many = open_many_, .igather = adc_igather,                       \
         .test_gather = adc_test_gather, .progress = adc_progress,              \
-        .source_of = adc_source_of,                                            \
+        .source_of = adc_source_of, .resolve = ad_resolve,                     \
         .prefetch = prefetch_, .connect = connect_, .share = ad_share,         \
     }
 

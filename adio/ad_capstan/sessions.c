@@ -7,6 +7,7 @@
 #include "base/mem.h"
 
 #include <capstan/inode.h>
+#include <capstan/mount.h>
 
 #include <assert.h>
 #include <errno.h>
@@ -223,6 +224,7 @@ static int open_session(struct link *link, const char *path,
     rc = capstan_session_open(&options, &link->session);
     if (rc != 0)
         return adc_fail_in(NULL, path, rc, error);
+    capstan_session_keep_files(link->session);
     rc = capstan_background_add(adc_background(), link->session);
     if (rc == 0)
         return 0;

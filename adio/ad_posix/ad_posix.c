@@ -116,6 +116,7 @@ static int posix_open(struct adio_file *file, const char *path, unsigned flags,
     mode_t mode =
         create != NULL && create->mode != 0 ? create->mode : MODE_DEFAULT;
     struct posix_file *posix = mem_calloc(1, sizeof(*posix));
+    struct stat status;
     int rc;
 
     env_check();
@@ -129,7 +130,16 @@ static int posix_open(struct adio_file *file, const char *path, unsigned flags,
     }
     posix->fs = posix_fs_of(posix->fd);
     file->driver_data = posix;
+    if (!posix->is_pipe && fstat(posix->fd, &status) == 0)
+        file->inode = status.st_ino;
     return 0;
+}
+
+static uint64_t posix_resolve(struct adio_file *file)
+{
+    struct stat status;
+
+    return stat(file->path, &status) == 0 ? status.st_ino : 0;
 }
 
 static int posix_close(struct adio_file *file, struct adio_error *error)
@@ -359,6 +369,7 @@ const struct adio_driver *ad_posix(void)
         .open = posix_open,
         .close = posix_close,
         .delete = posix_delete,
+        .resolve = posix_resolve,
         .get_size = posix_get_size,
         .resize = posix_resize,
         .allocate = posix_allocate,

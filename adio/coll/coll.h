@@ -105,9 +105,6 @@ int coll_prepare(struct adio_file *file);
 /** True if this rank usually moves the bytes that its node has united. */
 bool coll_is_leader(const struct adio_file *file);
 
-/** True if ranks share a node, so that some may be no leaders. */
-bool coll_has_followers(const struct adio_file *file);
-
 /** Two words in memory that all ranks share, or NULL: they share none. */
 int64_t *coll_shared_words(const struct adio_file *file);
 

@@ -216,13 +216,6 @@ int64_t *coll_shared_words(const struct adio_file *file)
                : NULL;
 }
 
-bool coll_has_followers(const struct adio_file *file)
-{
-    const struct coll_context *context = file->coll;
-
-    return context->ring != NULL && context->nodes.nnodes < file->size;
-}
-
 bool coll_is_leader(const struct adio_file *file)
 {
     const struct coll_context *context = file->coll;

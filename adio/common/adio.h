@@ -87,8 +87,8 @@ struct adio_create {
     uint32_t mode;            /* permission bits, less the umask; 0: 0666 */
     uint32_t striping_unit;   /* hint */
     uint32_t striping_factor; /* hint */
-    /* If set, this rank need not reach storage before it uses the file. */
-    const struct adio_handle *handle;
+    const struct adio_handle *handle; /* if set, it stands for the name */
+    bool is_lazy; /* with a handle: reach storage only to use the file */
 };
 
 /* A lock, held or wanted. The caller's; handle is the driver's. */
@@ -136,6 +136,8 @@ struct adio_driver {
     int (*close)(struct adio_file *file, struct adio_error *error);
     /** Remove a path. No file is needed. */
     int (*delete)(const char *path, struct adio_error *error);
+    /** Return the inode that the file's path leads to now; 0 if there is none. */
+    uint64_t (*resolve)(struct adio_file *file);
     int (*get_size)(struct adio_file *file, uint64_t *size_out,
                     struct adio_error *error);
     int (*resize)(struct adio_file *file, uint64_t size,
@@ -271,6 +273,12 @@ enum adio_strategy {
     ADIO_STRATEGY_INDEPENDENT, /* collective buffering switched off */
 };
 
+enum adio_behind {
+    ADIO_BEHIND_NEVER,
+    ADIO_BEHIND_UNSHARED,   /* on files of one rank */
+    ADIO_BEHIND_UNTIL_SYNC, /* the program syncs before others need its writes */
+};
+
 /* How the ranks end a nonblocking collective: adio/coll/alone.h. */
 enum adio_ending {
     ADIO_END_TOGETHER,       /* a rank is stepped in whichever call it blocks */
@@ -295,7 +303,7 @@ struct adio_hints {
     bool is_reporting; /* capstan_report: print a summary at close */
     bool is_planning;  /* capstan_access_plan: accepted; no effect */
     bool is_unsealing; /* capstan_unseal */
-    bool is_writing_behind; /* capstan_write_behind */
+    enum adio_behind write_behind; /* capstan_write_behind */
     enum adio_toggle map_reads; /* capstan_map_reads: the same */
     bool is_traced;             /* CAPSTAN_TRACE */
     enum adio_ending ending;    /* what rank 0's MPI allows */
@@ -349,7 +357,7 @@ enum adio_caller {
 struct adio_file {
     const struct adio_driver *driver;
     void *driver_data;
-    uint64_t inode; /* in its cluster; 0 for a local file */
+    uint64_t inode; /* in its cluster or file system */
     char *path;    /* as given to the driver */
     char *display; /* as the user said it: for messages */
     MPI_Comm comm; /* our own duplicate */

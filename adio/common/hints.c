@@ -24,7 +24,14 @@
 
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
 
-enum hint_kind { KIND_U32, KIND_TOGGLE, KIND_BOOL, KIND_HOSTS, KIND_STRATEGY };
+enum hint_kind {
+    KIND_U32,
+    KIND_TOGGLE,
+    KIND_BOOL,
+    KIND_HOSTS,
+    KIND_STRATEGY,
+    KIND_BEHIND,
+};
 
 struct hint {
     const char *key;
@@ -52,7 +59,7 @@ struct hint {
     X(capstan_report, is_reporting, BOOL, 0, 0)                                \
     X(capstan_access_plan, is_planning, BOOL, 0, 0)                            \
     X(capstan_unseal, is_unsealing, BOOL, 0, 0)                                \
-    X(capstan_write_behind, is_writing_behind, BOOL, 0, 0)                     \
+    X(capstan_write_behind, write_behind, BEHIND, 0, 0)                        \
     X(capstan_map_reads, map_reads, TOGGLE, 0, 0)
 
 static const struct hint table[] = {
@@ -71,6 +78,12 @@ static const char *const toggle_names[] = {
 };
 
 static const char *const bool_names[] = {"false", "true"};
+
+static const char *const behind_names[] = {
+    [ADIO_BEHIND_NEVER] = "false",
+    [ADIO_BEHIND_UNSHARED] = "true",
+    [ADIO_BEHIND_UNTIL_SYNC] = "until_sync",
+};
 
 static const char *const strategy_names[] = {
     [ADIO_STRATEGY_AUTOMATIC] = "automatic",
@@ -181,6 +194,11 @@ static bool store(const struct hint *hint, void *field, const char *value)
         if (found >= 0)
             *(enum adio_strategy *)field = (enum adio_strategy)found;
         return found >= 0;
+    case KIND_BEHIND:
+        found = env_parse_word(behind_names, COUNT(behind_names), value);
+        if (found >= 0)
+            *(enum adio_behind *)field = (enum adio_behind)found;
+        return found >= 0;
     case KIND_HOSTS:
         if (strlen(value) >= HINT_VALUE_MAX || !are_hosts(value))
             return false;
@@ -279,6 +297,9 @@ static void describe(const struct hint *hint, char *text, size_t size)
     case KIND_STRATEGY:
         join(strategy_names, COUNT(strategy_names), text, size);
         break;
+    case KIND_BEHIND:
+        join(behind_names, COUNT(behind_names), text, size);
+        break;
     case KIND_HOSTS:
         snprintf(text, size, "a list of host:number, shorter than %d bytes",
                  HINT_VALUE_MAX);
@@ -360,6 +381,9 @@ void hints_take_text(struct adio_hints *hints, const char *path, char *text,
             is_told[find(key)] = find(key) < NHINTS;
         }
     }
+    /* Only the program can promise that it syncs. */
+    if (hints->write_behind == ADIO_BEHIND_UNTIL_SYNC)
+        hints->write_behind = ADIO_BEHIND_UNSHARED;
 }
 
 /* Turn UTF-16 with a byte-order mark, as PowerShell saves text, into ASCII.
@@ -452,6 +476,9 @@ bool hints_print(const struct adio_hints *hints, size_t i, char *value)
         break;
     case KIND_STRATEGY:
         text = strategy_names[*(const enum adio_strategy *)field];
+        break;
+    case KIND_BEHIND:
+        text = behind_names[*(const enum adio_behind *)field];
         break;
     case KIND_HOSTS:
         text = field;

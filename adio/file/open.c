@@ -9,8 +9,9 @@
  *   2. rank 0 tells its hints, and how it went where it opens the file first:
  * so a directory sees one create and MPI_MODE_EXCL one winner, and a pipe,
  *      whose open may wait for its other end, is opened in turn;
- *   3. all open what is there, and agree on how it went. A rank that is no leader
- *      of its node only keeps rank 0's handle, if the driver has one.
+ *   3. the others take rank 0's handle, if the driver has one, or else open the
+ *      name. All agree on how it went, and on the inode. If a rename has come
+ *      between their opens, they begin again at 2.
  *
  * The first file on a communicator makes a duplicate of it, and what the
  * collective engine needs.
@@ -18,7 +19,7 @@
  * Close: one Allreduce tells whether anybody wrote, and is the barrier after
  * which no rank still moves data; what was written is flushed, by rank 0 alone
  * where that is enough; the driver's file is closed; rank 0 deletes it if the
- * access mode says so.
+ * access mode says so, unless the name has become another file's.
  *
  * Possible failure modes are: any rank cannot open: those that could close
  * again, and a file that rank 0 created stays; access modes or releases differ,
@@ -39,6 +40,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+
+#define OPEN_TRIES 100
 
 enum { DIRTY = 1, POINTER_USED = 2, FAILED = 4 }; /* what ranks tell each other */
 
@@ -235,16 +238,17 @@ static void open_here(struct adio_file *file, unsigned flags,
         .striping_unit = file->hints.striping_unit,
         .striping_factor = file->hints.striping_factor,
         .handle = handle,
+        .is_lazy = !coll_is_leader(file),
     };
 
     file->is_open =
         file->driver->open(file, file->path, flags, &create, error) == 0;
 }
 
-/* True if some ranks take rank 0's handle. */
+/* True if the other ranks take rank 0's handle. */
 static bool is_shared(const struct adio_file *file)
 {
-    return file->driver->share != NULL && coll_has_followers(file);
+    return file->driver->share != NULL && file->size > 1;
 }
 
 /* As adio_agree(), but each node agrees first. */
@@ -305,15 +309,35 @@ static int prepare_first(struct adio_file *file)
     return 0;
 }
 
-static int open_together(struct adio_file *file, struct adio_error *error)
+/* Ranks have opened different inodes. True if the name was replaced meanwhile;
+ * otherwise hosts have files of their own, or number the same one differently. */
+static bool has_raced(struct adio_file *file)
 {
-    struct adio_error agreed;
+    uint64_t any = file->driver->resolve(file) != file->inode;
 
-    unsigned flags = open_flags(file->amode);
+    coll_or(file, &any, 1);
+    return any;
+}
+
+/* @param has_raced_out  set on success: the ranks have different versions. */
+static int agree_on_inode(struct adio_file *file, bool *has_raced_out,
+                          struct adio_error *error)
+{
+    uint64_t any[] = {error->code != 0, file->inode, ~file->inode};
+
+    coll_or(file, any, 3);
+    if (any[0])
+        return name_host(file, error);
+    *has_raced_out = any[1] != ~any[2] &&
+                     (file->amode & MPI_MODE_SEQUENTIAL) == 0 && has_raced(file);
+    return 0;
+}
+
+static int open_once(struct adio_file *file, unsigned flags,
+                     bool *has_raced_out, struct adio_error *error)
+{
     struct opening opening = {0};
 
-    if (file->coll == NULL && prepare_first(file) != 0)
-        return adio_error_set(error, -ENOMEM, "%s: open", file->display);
     if (file->rank == 0)
         open_first(file, flags, &opening);
     PMPI_Bcast(&opening, (int)sizeof(opening), MPI_BYTE, 0, file->comm);
@@ -329,9 +353,28 @@ static int open_together(struct adio_file *file, struct adio_error *error)
     pointer_open(file, &opening.pointer, coll_shared_words(file));
     if (!file->is_open)
         open_here(file, flags & ~(unsigned)(ADIO_CREATE | ADIO_EXCL),
-                  coll_is_leader(file) ? NULL : &opening.handle, error);
-    agreed = *error;
-    return agree(file, &agreed) != 0 ? name_host(file, error) : 0;
+                  is_shared(file) ? &opening.handle : NULL, error);
+    return agree_on_inode(file, has_raced_out, error);
+}
+
+static int open_together(struct adio_file *file, struct adio_error *error)
+{
+    struct adio_error ignored;
+    bool must_repeat = false;
+
+    if (file->coll == NULL && prepare_first(file) != 0)
+        return adio_error_set(error, -ENOMEM, "%s: open", file->display);
+    for (int i = 0; i < OPEN_TRIES; i++) {
+        int rc = open_once(file, open_flags(file->amode), &must_repeat, error);
+
+        if (rc != 0 || !must_repeat)
+            return rc;
+        file->driver->close(file, &ignored);
+        file->is_open = false;
+    }
+    return adio_error_set(error, -ESTALE,
+                          "%s: open: replaced %d times while the ranks opened it",
+                          file->display, OPEN_TRIES);
 }
 
 int adio_open(const struct adio_driver *driver, MPI_Comm comm,
@@ -432,6 +475,14 @@ static bool must_agree(const struct adio_file *file)
            MPI_MODE_RDONLY;
 }
 
+/* True if the path leads to another file than the one that is open. */
+static bool is_replaced(struct adio_file *file)
+{
+    uint64_t named = file->inode != 0 ? file->driver->resolve(file) : 0;
+
+    return named != 0 && named != file->inode;
+}
+
 int adio_close(struct adio_file **file_p, struct adio_error *error)
 {
     struct adio_file *file = *file_p;
@@ -444,8 +495,8 @@ int adio_close(struct adio_file **file_p, struct adio_error *error)
         *error = later;
     if ((file->amode & MPI_MODE_DELETE_ON_CLOSE) != 0) {
         PMPI_Barrier(file->comm);
-        if (file->rank == 0 && file->driver->delete (file->path, &later) != 0 &&
-            error->code == 0)
+        if (file->rank == 0 && !is_replaced(file) &&
+            file->driver->delete (file->path, &later) != 0 && error->code == 0)
             *error = later;
     }
     if (must_agree(file))

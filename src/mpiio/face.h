@@ -193,14 +193,6 @@ static inline void face_info_changed(MPI_File fh, bool is_collective)
         face_process.shell->changed(fh, is_collective);
 }
 
-/* callers.c */
-
-/** Return "HDF5" or "PnetCDF" if the current call comes from there, else NULL. */
-const char *face_calling_format(void);
-
-/** True if a buffer may be gone when its call returns: with Fortran or mpi4py. */
-bool face_may_get_temporaries(void);
-
 /* drivers.c */
 
 /** Who serves a path, or NULL: nobody here. *rest_out is the path without our
@@ -447,9 +439,9 @@ int face_rw_all_request(MPI_File fh, const struct face_rw *rw,
                         MPI_Request *request_out);
 
 /** Start a collective whose result goes to the file's `split`.
- *  @param is_temporary  the buffer may be gone when the program's call returns.
+ *  The buffer may be gone when the program's call returns.
  *  @return false if that call must therefore wait for the end. */
-bool face_split_start(MPI_File fh, const struct face_rw *rw, bool is_temporary);
+bool face_split_start(MPI_File fh, const struct face_rw *rw);
 
 /** In a child of fork: forget the parent's calls. */
 void face_disown_pending(void);

@@ -14,7 +14,8 @@
  * has of one inode: PnetCDF has two. A fork and exit() drain all files.
  *
  * HDF5 and PnetCDF take a write for visible to other ranks after a barrier, which
- * we do not see. Nothing is deferred for a file that they share among ranks.
+ * we do not see, and so may any program. So nothing is deferred for a file that
+ * ranks share, unless the program's own MPI_Info promises to sync (until_sync).
  *
  * For the same reason the hint is off by default. Recent releases of HDF5 would
  * sync if romio_visibility_immediate were false, but each sync waits for the
@@ -255,18 +256,17 @@ void face_behind_check(struct face_file *face)
 {
     static bool has_warned; /* atomic */
     struct adio_file *adio = face->adio;
-    const char *format;
 
-    if (!adio->hints.is_writing_behind || adio->driver->submit == NULL ||
-        (adio->amode & MPI_MODE_RDONLY) != 0 || !face_is_shared(face) ||
-        (format = face_calling_format()) == NULL)
+    if (adio->hints.write_behind != ADIO_BEHIND_UNSHARED ||
+        adio->driver->submit == NULL || (adio->amode & MPI_MODE_RDONLY) != 0 ||
+        !face_is_shared(face))
         return;
-    adio->hints.is_writing_behind = false;
+    adio->hints.write_behind = ADIO_BEHIND_NEVER;
     if (adio->rank == 0 && adio->size > 1 &&
         !__atomic_exchange_n(&has_warned, true, __ATOMIC_RELAXED))
-        log_warn("%s: capstan_write_behind is ignored for files that %s shares "
-                 "among ranks",
-                 adio->display, format);
+        log_warn("%s: capstan_write_behind is ignored for files that ranks "
+                 "share, unless the program's MPI_Info sets it to until_sync",
+                 adio->display);
 }
 
 static void enlist(struct face_file *face)
@@ -347,9 +347,9 @@ bool face_behind_take(struct face_file *face, const struct run_list *list)
     struct behind_batch *batch;
     uint64_t blocks = 0;
 
-    if (!adio->hints.is_writing_behind || adio->is_atomic || list->nruns == 0 ||
-        list->bytes > SMALL_MAX || adio->driver->submit == NULL ||
-        adio->driver->is_inherited(adio))
+    if (adio->hints.write_behind == ADIO_BEHIND_NEVER || adio->is_atomic ||
+        list->nruns == 0 || list->bytes > SMALL_MAX ||
+        adio->driver->submit == NULL || adio->driver->is_inherited(adio))
         return false;
     for (size_t i = 0; i < list->nruns; i++)
         blocks += list->runs[i].count;
@@ -395,7 +395,8 @@ static bool overlaps(const struct face_file *face, const struct run_list *list)
 /* Files of two clusters may have one number, which costs only a needless drain. */
 static bool is_same_file(const struct face_file *a, const struct face_file *b)
 {
-    return a->adio->inode == b->adio->inode;
+    return a->adio->inode == b->adio->inode &&
+           a->adio->driver->submit == b->adio->driver->submit;
 }
 
 /* Writes that other threads defer meanwhile are not waited for. */

@@ -509,13 +509,13 @@ static int start(MPI_File fh, const struct face_rw *rw, start_fn *how,
     return MPI_SUCCESS;
 }
 
-bool face_split_start(MPI_File fh, const struct face_rw *rw, bool is_temporary)
+bool face_split_start(MPI_File fh, const struct face_rw *rw)
 {
     struct face_pending *pending = pending_new(fh, rw, NULL);
     struct face_file *face = face_of(fh);
 
     if (pending != NULL) {
-        pending->is_temporary = is_temporary;
+        pending->is_temporary = true;
         return launch(pending, rw, start_all);
     }
     adio_error_set(&face->split.error, -ENOMEM, "%s: split collective",

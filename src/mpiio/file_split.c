@@ -6,7 +6,7 @@
  * ROMIO does all the work in the begin call, and programs count on that:
  *
  * - Fortran passes an array section as a copy that is gone when the call returns,
- *   and mpi4py keeps no reference to a buffer. In such a process a write goes on from
+ *   and mpi4py keeps no reference to a buffer. We cannot tell, so a write goes on from
  *   a copy of ours, and the begin call of a read waits for its end.
  * - A rank may block in another call while a peer is in the end call. Where the MPI
  *   would not step it there, the begin call waits until no peer needs this rank.
@@ -85,7 +85,7 @@ int face_rw_begin(MPI_File fh, const struct face_rw *rw)
     if (must_block(face->adio)) {
         face_rw_together(fh, rw, &split->bytes, &split->error);
         split->state = FACE_SPLIT_OVER;
-    } else if (!face_split_start(fh, rw, face_may_get_temporaries())) {
+    } else if (!face_split_start(fh, rw)) {
         await(split, FACE_SPLIT_OVER);
     } else if (face->adio->hints.ending != ADIO_END_TOGETHER &&
                face->adio->size > 1) {

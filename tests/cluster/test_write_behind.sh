@@ -37,6 +37,11 @@ for call in $plants; do
     grep -aq "bytes differ after $call\$" "$work/out" || fail "$call: $(cat "$work/out")"
 done
 
-echo "capstan_write_behind true" >"$work/hints"
-ROMIO_HINTS=$work/hints mpi 2 "$bin/conformance" --strict --interlaced --start "$seed" \
-    --seeds $((rounds / 2)) capstan:/conformance || fail "the conformance program"
+# A hints file cannot promise that a program syncs, so it defers for one rank only.
+echo "capstan_write_behind until_sync" >"$work/hints"
+for n in 1 2; do
+    ROMIO_HINTS=$work/hints mpi $n "$bin/conformance" --strict --interlaced --no-sync \
+        --start "$seed" --seeds $((rounds / 2)) capstan:/conformance >"$work/out" 2>&1 &&
+        [ "$(grep -ac 'capstan_write_behind is ignored' "$work/out")" = $((n - 1)) ] ||
+        fail "the conformance program at $n ranks: $(cat "$work/out")"
+done

@@ -42,7 +42,4 @@ mkdir "$work/local"
 # shellcheck disable=SC2046
 build shared $(pkg-config --libs pnetcdf hdf5-openmpi)
 compare 2 shared
-# Capstan also recognises a library within a stripped program.
-# shellcheck disable=SC2046
-build static -s -l:libpnetcdf.a $(pkg-config --libs hdf5-openmpi)
-CAPSTAN_NODE_RANKS=2 compare 3 static
+CAPSTAN_NODE_RANKS=2 compare 3 shared

@@ -5,9 +5,10 @@
  *     test_thread capstan:/PREFIX          its life
  *     test_thread capstan:/PATH COPY       prefetch a file; COPY is a local one
  *
- * Its life: blocking calls start no thread. The first nonblocking call starts one,
- * unless CAPSTAN_BACKGROUND is 0. It takes no signals, never wakes while nothing is
- * under way, and survives forks. MPI_Finalize ends it, after the freed writes to
+ * Its life: rank 0 starts one to keep its file, and blocking calls start no other.
+ * The first nonblocking call starts one, unless CAPSTAN_BACKGROUND is 0. It takes no
+ * signals, rests while nothing is under way, and survives forks.
+ * MPI_Finalize ends it, after the freed writes to
  * PREFIX"left", a file that is never closed.
  */
 #include "patience.h"
@@ -39,7 +40,7 @@ static void check_that_it_rests(void)
     while (before != after) {
         be_patient(begun, "the thread keeps waking");
         CHECK(read_status("voluntary_ctxt_switches: %llu", &before));
-        usleep(300000); /* longer than any of its timers */
+        usleep(300000); /* only leases have a longer timer */
         CHECK(read_status("voluntary_ctxt_switches: %llu", &after));
     }
     CHECK(read_status("SigBlk: %llx", &blocked));
@@ -153,7 +154,7 @@ static void live(bool is_on)
     for (int at = 0; at < 100 * PIECE; at += PIECE) /* these are read ahead */
         OK(MPI_File_read_at(file, at, bytes + at, PIECE, MPI_BYTE,
                             MPI_STATUS_IGNORE));
-    CHECK(!has_thread());
+    CHECK(!has_thread() || (is_on && test.rank == 0));
     fork_beside_writes(file);
     fork_beside_a_reader(file);
     if (is_on) {

@@ -541,7 +541,7 @@ int main(int argc, char **argv)
     if (test.rank == 0)
         printf("seed %s, %d ranks\n", argv[2], test.size);
     OK(MPI_Info_create(&hint));
-    OK(MPI_Info_set(hint, "capstan_write_behind", "true"));
+    OK(MPI_Info_set(hint, "capstan_write_behind", "until_sync"));
     if (planted != NULL && strncmp(planted, "exit", 4) == 0)
         write_and_exit(strcmp(planted, "exit_lost") == 0);
     run_model((unsigned)atoi(argv[3]));

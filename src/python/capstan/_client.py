@@ -8,6 +8,7 @@ What fails is an OSError with the file's name, as for files of this machine.
 """
 from __future__ import annotations
 
+import atexit
 import collections
 import contextlib
 import ctypes
@@ -92,6 +93,8 @@ def _load() -> ctypes.CDLL:
             ("errno", ctypes.c_int, [ctypes.c_int]),
             ("file_open", ctypes.c_int,
              [_pointer, text, ctypes.c_uint, _pointer, out(_pointer)]),
+            ("session_keep_files", None, [_pointer]),
+            ("session_renew", ctypes.c_uint32, [_pointer]),
             ("session_set_nowait", None, [_pointer, ctypes.c_bool]),
             ("file_readv_start", ctypes.c_int, [_pointer, _pointer, size, out(_pointer)]),
             ("request_test", ctypes.c_int, [out(_pointer), out(ctypes.c_bool), out(u64)]),
@@ -145,6 +148,33 @@ class Session:
         if rc != 0:
             raise OSError(self.library.capstan_errno(rc),
                           self.library.capstan_open_error().decode("utf-8", "replace"))
+        self.library.capstan_session_keep_files(self.handle)
+        self._is_renewing, self._renewal = False, threading.Lock()
+        atexit.register(self._stop_renewing)
+
+    def keep_open(self) -> None:
+        """Call this after an open. A thread renews the leases of open files, which then stay
+        whoever removes them."""
+        with self.lock, contextlib.suppress(RuntimeError):  # no thread: only calls renew them
+            if not self._is_renewing:
+                threading.Thread(target=self._renew, name="capstan-leases", daemon=True).start()
+                self._is_renewing = True
+
+    def _renew(self) -> None:
+        pause_us = 1_000_000
+        while pause_us > 0:
+            time.sleep(pause_us / 1e6)
+            with self.lock:
+                if not self._renewal.acquire(blocking=False):
+                    return
+                pause_us = self.library.capstan_session_renew(self.handle)
+                self._is_renewing = pause_us > 0
+                self._renewal.release()
+
+    def _stop_renewing(self) -> None:
+        """Keep the thread out of the libraries while they are unloaded."""
+        if not self.is_inherited():
+            self._renewal.acquire()
 
     def is_inherited(self) -> bool:
         return self not in list(_sessions.values())
@@ -281,6 +311,7 @@ class File(io.RawIOBase):
             self._create_successor(strip(replaces))
         else:
             self._session.call("file_open", self.name, flags, None, self._handle)
+        self._session.keep_open()
         if self._appends:
             self._at = self.size()
 
@@ -307,6 +338,7 @@ class File(io.RawIOBase):
             own.library.capstan_opened_free(opened)
             own.check(rc, self.name)
             self._handle, self._session = handle, own
+            own.keep_open()
 
     def call(self, name: str, *arguments: Any) -> None:
         """capstan_file_NAME()."""
@@ -336,6 +368,9 @@ class File(io.RawIOBase):
 
     def seekable(self) -> bool:
         return True
+
+    def inode(self) -> int:
+        return self._session.library.capstan_file_ino(self._handle)
 
     def size(self) -> int:
         size = ctypes.c_uint64()
@@ -434,6 +469,7 @@ class FileSet:
         self._session.check(rc, paths[failed.value])
         self._handles.update(zip(numbers, handles))
         self.opens += len(paths)
+        self._session.keep_open()
 
     def read(self, numbers: list[int], pieces: numpy.ndarray, name: str,
              sums: numpy.ndarray | None = None) -> None:

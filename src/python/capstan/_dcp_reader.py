@@ -119,6 +119,7 @@ class StorageReader(_dcp.Storage, _dcp.Reader):
 
     _names: list[str]  # of the files
     _places: dict[str, _Place]
+    _inodes: dict[str, int | None]  # of the paths that the metadata describe
     _last: _commits.Last | None = None  # of a checkpoint's file
     _directory: Any = None  # the metadata of FileSystemWriter's
 
@@ -140,10 +141,23 @@ class StorageReader(_dcp.Storage, _dcp.Reader):
                 self._places.pop(name, None)
         return pickle.loads(base64.b64decode(more["planner"])) if more else None
 
+    def _note_inode(self, path: str) -> None:
+        if path not in self._inodes:
+            self._inodes[path] = _handles.resolve(path)
+
+    def _check_inodes(self, *paths: str) -> None:
+        """PyTorch asks for metadata and data in two calls, and a rename may come between."""
+        for path in self._inodes.keys() & paths:
+            if _handles.resolve(path) != self._inodes[path]:
+                raise Error(-errno.ESTALE, f"{path}: it was replaced or removed while it was "
+                                           "loaded: load again")
+
     def _add_safetensors(self) -> None:
+        self._note_inode(self._name)
         with contextlib.ExitStack() as stack:
             files = Model(stack, self._alone, self._name, self._info, True, True).files
             for i, (file, names) in enumerate(files):
+                self._note_inode(file.path)
                 refused = file.refused()
                 for name in names:
                     if name not in refused:
@@ -153,9 +167,10 @@ class StorageReader(_dcp.Storage, _dcp.Reader):
 
     def read_metadata(self) -> Any:
         """Each rank by itself: PyTorch has not said yet which ranks take part."""
-        self._names, self._places = [self._name], {}
+        self._names, self._places, self._inodes = [self._name], {}, {}
         self._last, self._directory, planner_data = None, None, None
         if _shards.is_directory(self._alone, self._name, self._info):
+            self._note_inode(self._name)
             self._directory = _torch_directory.find_metadata(self._name, _dcp.torch_rank())
             if self._directory is not None:
                 return self._directory
@@ -207,7 +222,7 @@ class StorageReader(_dcp.Storage, _dcp.Reader):
         if len(ranks) == 1 or self._comm == "self":
             return self._alone
         met = _gloo.meet(ranks, ranks.index(_dcp.torch_rank()), _join.load_use(),
-                         _handles.identify(self._name))
+                         lambda: _handles.identify(self._name))
         return met if isinstance(met, Group) else self._alone
 
     def _by_file(self, plan: Any) -> list[list[Any]]:
@@ -239,11 +254,13 @@ class StorageReader(_dcp.Storage, _dcp.Reader):
         group = self._meet(plan.storage_data)
         if self._directory is not None:
             _torch_directory.read(group, self._name, self._directory, plan.items, planner)
+            group.attempt(self._check_inodes, self._name)
             return _dcp.done(None)
         for name, items in zip(self._names, group.attempt(self._by_file, plan)):
             if any(group.allgather(bool(items))):
                 pieces = self._pieces(items, planner)
                 with _file.opened(group, name, self._info) as file:
+                    group.attempt(self._check_inodes, self._name, name)
                     while self._read_round(file, pieces):
                         pass
         return _dcp.done(None)

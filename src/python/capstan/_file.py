@@ -7,6 +7,7 @@ Every call is collective. Transfers are whole, and what fails on one rank is rai
 from __future__ import annotations
 
 import contextlib
+import errno
 import os
 from typing import Any, Iterable
 
@@ -14,6 +15,9 @@ import numpy
 
 from capstan import _boxes, _client, _handles, _mpi, _ring
 from capstan._group import Group
+from capstan._lib import Error
+
+_TRIES = 100  # as in adio/file/open.c
 
 
 class File:
@@ -21,13 +25,26 @@ class File:
 
     def __init__(self, group: Group, path: str, is_writable: bool):
         self.group, self.path = group, path
-        with contextlib.ExitStack() as undo:
-            group.attempt(self._open, is_writable, undo)
-            undo.pop_all()
+        for _ in range(_TRIES):
+            with contextlib.ExitStack() as undo:
+                group.attempt(self._open, is_writable, undo)
+                if not self._has_raced():
+                    undo.pop_all()
+                    return
+        raise Error(-errno.ESTALE, f"{path}: replaced {_TRIES} times while the ranks opened it")
+
+    def _has_raced(self) -> bool:
+        """True if a rename has come between the ranks' opens. Inodes also differ where hosts
+        have files of their own."""
+        if len(set(self.group.allgather(self._inode))) == 1:
+            return False
+        named = self.group.attempt(_handles.resolve, self.path)
+        return any(self.group.allgather(named != self._inode))
 
     def _open(self, is_writable: bool, undo: contextlib.ExitStack) -> None:
         self._handle = _handles.Handle(self.path, is_writable)
         undo.callback(self._handle.close)
+        self._inode = self._handle.inode()
 
     def size(self) -> int:
         return self.group.broadcast(self.group.attempt(

@@ -226,7 +226,8 @@ def _hold_round(store: Any, size: int, is_needed: bool) -> tuple[int, str]:
 def meet(members: Sequence[int], rank: int, use: str, task: Any,
          is_needed: bool = False) -> Group | str:
     """The group of those ranks, of which this is members[rank], if all come for the same
-    use. Else why not; "": their tasks differ."""
+    use. Else why not; "": their tasks differ. A task may be a function, which is asked
+    again while its answers change: a rename can come between two ranks' looks at a file."""
     name = hashlib.sha256(repr((list(members), use, dist.is_initialized(), os.environ.get(
         "TORCHELASTIC_RESTART_COUNT"))).encode()).hexdigest()[:16]
     with _as_error():
@@ -239,4 +240,11 @@ def meet(members: Sequence[int], rank: int, use: str, task: Any,
     if store.add(f"connected/{rank}", 1) == 1 or name not in _groups:
         _groups[name] = GlooGroup(dist.PrefixStore(str(number), store), rank, len(members))
     group = _groups[name]
-    return group if all(other == task for other in group.allgather(task)) else ""
+    tasks: list[Any] = []
+    for _ in range(100):
+        before, tasks = tasks, group.allgather(task() if callable(task) else task)
+        if all(other == tasks[0] for other in tasks):
+            return group
+        if tasks == before:
+            break
+    return ""

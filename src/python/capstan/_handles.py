@@ -53,6 +53,17 @@ def identify(path: str | os.PathLike) -> Any:
     return name, stat.st_ino, stat.st_size, stat.st_mtime_ns
 
 
+def resolve(path: str) -> int | None:
+    """The inode that a path leads to now, if any."""
+    with trying("look up", path), contextlib.suppress(FileNotFoundError):
+        if not _client.is_remote(path):
+            return os.stat(_local(path)).st_ino
+        inode = ctypes.c_uint64()
+        _client.session().call("resolve", _client.strip(path), 0, inode)
+        return inode.value
+    return None
+
+
 def make_parents(path: str) -> None:
     with trying("make the directory of", path):
         if not _client.is_remote(path):
@@ -101,6 +112,9 @@ class Handle:
             else:
                 self._file = open(_local(path), "r+b" if is_writable else "rb", 0,
                                   opener=_open_to_write if is_writable else None)
+
+    def inode(self) -> int:
+        return self._file.inode() if self._is_remote else os.fstat(self._file.fileno()).st_ino
 
     def size(self) -> int:
         with trying("ask the size of", self.path):

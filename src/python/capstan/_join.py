@@ -102,7 +102,7 @@ def to_load(comm: Any, path: str | os.PathLike, *task: Any,
         return group
     comm = _meant(comm)
     try:
-        met = _meet(comm, load_use(), (_handles.identify(path), task), False)
+        met = _meet(comm, load_use(), lambda: (_handles.identify(path), task), False)
         ranks = _ranks.find(comm)
     except _ranks.UnknownRank:
         if needs_rank:
