@@ -62,18 +62,17 @@ static bool has_heard(struct coll_op *op)
     return flag;
 }
 
-void coll_alone_start(struct coll_op *op)
+bool coll_alone_start(struct coll_op *op)
 {
     const struct adio_file *file = op->file;
 
     op->alone.nbefore = op->context->peers.nalone;
-    if (could_overtake(op))
-        op->state = COLL_CLASSIFY;
-    if (file->caller == ADIO_BLOCKING || file->size == 1 ||
-        file->hints.ending == ADIO_END_TOGETHER)
-        return;
-    op->company = COLL_UNDECIDED;
-    post(op);
+    if (file->caller != ADIO_BLOCKING && file->size > 1 &&
+        file->hints.ending != ADIO_END_TOGETHER) {
+        op->company = COLL_UNDECIDED;
+        post(op);
+    }
+    return !could_overtake(op);
 }
 
 /* All ranks decide alike, from the same numbers. */
@@ -126,7 +125,7 @@ void coll_alone_step(struct coll_op *op)
     if (op->context->trace != NULL)
         coll_trace_span(op->context->trace, TRACE_TRACK_PHASE, TRACE_DIRECT, 0,
                         op->since);
-    op->state = COLL_OVER;
+    coll_op_move(op, COLL_OVER);
 }
 
 static void widen(struct coll_hull *hull, uint64_t begin, uint64_t end)

@@ -12,9 +12,9 @@
 
 #include "adio/coll/core/op.h"
 
-/** Call this for every operation, after coll_classify_start(). It sets op->company,
- *  and may take COLL_AHEAD back. */
-void coll_alone_start(struct coll_op *op);
+/** Call this for every operation, after coll_classify_start(). It sets op->company.
+ *  @return false if it must not begin at COLL_AHEAD. */
+bool coll_alone_start(struct coll_op *op);
 
 /** Advance an operation at any place in the queue, unless it is COLL_TOGETHER. It
  *  becomes that, or leaves the queue and later reaches COLL_OVER. */

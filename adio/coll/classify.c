@@ -59,7 +59,7 @@ static void describe_hints(const struct adio_file *file, enum coll_verb verb,
     sum->cb_nodes = hints->cb_nodes;
 }
 
-void coll_classify_start(struct coll_op *op)
+bool coll_classify_start(struct coll_op *op)
 {
     struct coll_summary *sum = &op->local;
     uint64_t tangled = sum->is_tangled;
@@ -70,9 +70,8 @@ void coll_classify_start(struct coll_op *op)
     op->shape = coll_summary_describe(sum, &op->mine);
     describe_hints(op->file, op->verb, sum);
     sum->failing = op->error.code != 0 ? (uint64_t)op->file->rank : COLL_NOBODY;
-    if (coll_ahead_is_expected(op) ||
-        (op->is_guessed = coll_ahead_is_likely(op)))
-        op->state = COLL_AHEAD;
+    return coll_ahead_is_expected(op) ||
+           (op->is_guessed = coll_ahead_is_likely(op));
 }
 
 static bool is_large(const struct coll_summary *all)
@@ -83,7 +82,7 @@ static bool is_large(const struct coll_summary *all)
 /* True if all ranks share one ring. */
 static bool is_one_node(const struct coll_op *op)
 {
-    return op->context->ring != NULL && op->context->nodes.nnodes == 1;
+    return op->all.has_ring && op->context->nodes.nnodes == 1;
 }
 
 /* True if the nodes can unite their lists, and each may reach storage. */
@@ -94,7 +93,7 @@ static bool may_unite(const struct coll_op *op)
     for (int i = 0; nodes->listed != NULL && i < nodes->nnodes; i++)
         if (nodes->nodes[i].limit == 0)
             return false;
-    return op->context->ring != NULL && !op->all.is_tangled;
+    return op->all.has_ring && !op->all.is_tangled;
 }
 
 static bool has_followers(const struct coll_op *op)
@@ -306,12 +305,22 @@ static bool is_same_realm(const struct coll_op *op)
            before->owners == op->realm.owners;
 }
 
+static void reserve_ring(struct coll_op *op, void *node_inout)
+{
+    struct coll_summary *node = node_inout;
+
+    node->has_ring = coll_ring_reserve(op->context->ring);
+    op->context->ring->shared->is_alike = node->is_alike;
+}
+
 static bool is_combined(struct coll_op *op)
 {
-    return coll_combine(
-        op, &(struct coll_words){&op->local, &op->all, 1,
+    if (!coll_combine(op, &(struct coll_words){&op->local, &op->all, 1,
                                  op->context->summary_type,
-                                 op->context->combine, NULL});
+                                 op->context->combine, reserve_ring}))
+        return false;
+    coll_ring_borrow(op->context->ring);
+    return true;
 }
 
 enum coll_state coll_classify_step(struct coll_op *op)

@@ -12,8 +12,8 @@
 
 #include "adio/coll/core/op.h"
 
-/** Summarize op->mine and the hints; start at COLL_AHEAD on a repeat. */
-void coll_classify_start(struct coll_op *op);
+/** Summarize op->mine and the hints. @return true to begin at COLL_AHEAD. */
+bool coll_classify_start(struct coll_op *op);
 
 /** The step of COLL_CLASSIFY: combine all summaries, and choose a strategy. */
 enum coll_state coll_classify_step(struct coll_op *op);

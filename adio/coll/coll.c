@@ -10,8 +10,8 @@
  *   4. OVER.
  *
  * Only nonblocking MPI calls are made, and only by the oldest operation of a
- * file: a later one waits its turn, so that every rank issues its collectives
- * on context->comm in one order however fast each is stepped. A step within a
+ * file: a later one waits its turn, so that every rank sends its messages in one
+ * order however fast each is stepped. A step within a
  * step (MPI_Test may run a progress callback that steps) does nothing.
  *
  * Possible failure modes: a rank that failed before the start is found by
@@ -78,44 +78,41 @@ static enum coll_state agree_step(struct coll_op *op)
     return COLL_TEXT;
 }
 
+/* A broadcast: the other ranks add zeros. */
 static enum coll_state text_step(struct coll_op *op)
 {
-    if (!op->is_entered)
-        PMPI_Ibcast(&op->error, sizeof(op->error), MPI_BYTE, op->failing,
-                    op->context->comm, &op->request);
-    return coll_request_done(op) ? COLL_OVER : COLL_TEXT;
-}
+    struct coll_board text;
+    const struct coll_words words = {
+        &text, &text, sizeof(text) / sizeof(uint64_t), MPI_UINT64_T, MPI_BOR, NULL};
 
-#define TO(name) (1u << COLL_##name)
+    memset(&text, 0, sizeof(text));
+    if (op->file->rank == op->failing)
+        text.error = op->error;
+    if (!coll_combine(op, &words))
+        return COLL_TEXT;
+    op->error = text.error;
+    return COLL_OVER;
+}
 
 /* A step function returns the state it wants next, its own while it waits. */
 static const struct {
     enum coll_state (*step)(struct coll_op *op);
     enum trace_name trace;
-    unsigned next; /* states that may follow */
 } states[] = {
-    [COLL_CLASSIFY] = {coll_classify_step, TRACE_CLASSIFY,
-                       TO(TEXT) | TO(DIRECT) | TO(UNITE) | TO(READY) |
-                           TO(REQUEST) | TO(AGREE) | TO(OVER)},
-    [COLL_AHEAD] = {coll_ahead_step, TRACE_AHEAD, TO(CLASSIFY)},
-    [COLL_DIRECT] = {coll_direct_step, TRACE_DIRECT, TO(AGREE)},
-    [COLL_ASSIGN] = {coll_assign_step, TRACE_ASSIGN, TO(READY)},
-    [COLL_READY] = {coll_ready_step, TRACE_READY,
-                    TO(SHARE) | TO(DIRECT) | TO(REQUEST) | TO(MOVE)},
-    [COLL_SHARE] = {coll_share_step, TRACE_SHARE, TO(AGREE)},
-    [COLL_UNITE] = {coll_classify_nodes_step, TRACE_UNITE,
-                    TO(STREAM) | TO(LEADERS) | TO(DIRECT) | TO(REQUEST)},
-    [COLL_STREAM] = {coll_stream_step, TRACE_STREAM,
-                     TO(UNITE) | TO(AGREE) | TO(OVER)},
-    [COLL_LEADERS] = {coll_leaders_step, TRACE_LEADERS, TO(AGREE)},
-    [COLL_REQUEST] = {coll_request_step, TRACE_REQUEST, TO(MOVE) | TO(ASSIGN)},
-    [COLL_MOVE] = {coll_move_step, TRACE_MOVE, TO(AGREE)},
-    [COLL_AGREE] = {agree_step, TRACE_AGREE,
-                    TO(UNITE) | TO(REQUEST) | TO(TAKEOVER) | TO(TEXT) |
-                        TO(OVER)},
-    [COLL_TAKEOVER] = {coll_takeover_step, TRACE_TAKEOVER,
-                       TO(REQUEST) | TO(TEXT)},
-    [COLL_TEXT] = {text_step, TRACE_TEXT, TO(OVER)},
+    [COLL_CLASSIFY] = {coll_classify_step, TRACE_CLASSIFY},
+    [COLL_AHEAD] = {coll_ahead_step, TRACE_AHEAD},
+    [COLL_DIRECT] = {coll_direct_step, TRACE_DIRECT},
+    [COLL_ASSIGN] = {coll_assign_step, TRACE_ASSIGN},
+    [COLL_READY] = {coll_ready_step, TRACE_READY},
+    [COLL_SHARE] = {coll_share_step, TRACE_SHARE},
+    [COLL_UNITE] = {coll_classify_nodes_step, TRACE_UNITE},
+    [COLL_STREAM] = {coll_stream_step, TRACE_STREAM},
+    [COLL_LEADERS] = {coll_leaders_step, TRACE_LEADERS},
+    [COLL_REQUEST] = {coll_request_step, TRACE_REQUEST},
+    [COLL_MOVE] = {coll_move_step, TRACE_MOVE},
+    [COLL_AGREE] = {agree_step, TRACE_AGREE},
+    [COLL_TAKEOVER] = {coll_takeover_step, TRACE_TAKEOVER},
+    [COLL_TEXT] = {text_step, TRACE_TEXT},
 };
 
 static void enqueue(struct coll_context *context, struct coll_op *op)
@@ -170,6 +167,7 @@ void coll_start(struct adio_file *file, enum coll_verb verb,
                 const struct adio_error *local, struct coll_op **op_out)
 {
     struct coll_op *op = begin(file);
+    bool is_ahead;
 
     op->verb = verb;
     op->is_unattended = file->caller == ADIO_UNATTENDED &&
@@ -178,9 +176,10 @@ void coll_start(struct adio_file *file, enum coll_verb verb,
         op->error = *local;
     else
         set_up(op, runs, nruns);
-    coll_classify_start(op);
-    coll_alone_start(op);
-    if (op->state == COLL_AHEAD && file->caller != ADIO_BLOCKING)
+    is_ahead = coll_classify_start(op);
+    is_ahead &= coll_alone_start(op);
+    coll_op_move(op, is_ahead ? COLL_AHEAD : COLL_CLASSIFY);
+    if (is_ahead && file->caller != ADIO_BLOCKING)
         coll_direct_start(op);
     enqueue(op->context, op);
     *op_out = op;
@@ -203,11 +202,11 @@ static void advance(struct coll_op *op)
         op->is_entered = true;
         if (next == op->state)
             return;
-        assert(states[op->state].next & (1u << next));
         if (op->context->trace != NULL)
             trace_state(op);
-        op->state = next;
-        op->is_entered = false;
+        if (!coll_may_hold_ring(next))
+            coll_ring_return(op->context->ring);
+        coll_op_move(op, next);
     }
 }
 
@@ -299,7 +298,7 @@ int coll_agree(struct adio_file *file, uint32_t *word_inout,
     struct coll_op *op = begin(file);
     struct coll_wait wait = {0};
 
-    op->state = COLL_AGREE;
+    coll_op_move(op, COLL_AGREE);
     op->explain.rounds = *word_inout;
     op->error = *error_inout;
     enqueue(op->context, op);
@@ -313,7 +312,7 @@ int coll_agree(struct adio_file *file, uint32_t *word_inout,
 
 void coll_or(struct adio_file *file, uint64_t *words_inout, int count)
 {
-    struct coll_op op = {.file = file, .context = file->coll};
+    struct coll_op op = {.file = file, .context = file->coll, .state = COLL_AGREE};
     struct coll_wait wait = {0};
     struct adio_written mine;
     struct coll_words words = {mine.word,    words_inout, count,

@@ -64,6 +64,12 @@ int coll_run(struct adio_file *file, enum coll_verb verb,
              const struct adio_error *local, uint64_t *bytes_out,
              struct adio_error *error);
 
+/** As coll_run(), in atomic mode. @param local  not NULL. */
+int coll_run_atomic(struct adio_file *file, enum coll_verb verb,
+                    const struct run *runs, size_t nruns,
+                    const struct adio_error *local, uint64_t *bytes_out,
+                    struct adio_error *error);
+
 /**
  * Move the runs of all ranks in the order of the ranks, in a file that cannot
  * seek (MPI_MODE_SEQUENTIAL). Collective, blocking.
@@ -111,6 +117,13 @@ int64_t *coll_shared_words(const struct adio_file *file);
 /** The file is closed: file->coll is left for another one with the same
  *  communicator. Collective. */
 void coll_rest(struct adio_file *file);
+
+/** Undo coll_rest(), on this rank. @return false if the ranks' shared memory has
+ *  been dropped meanwhile: all must then call coll_forget(). */
+bool coll_wake(void *coll);
+
+/** Free what closed files have left to later ones of the same ranks. */
+void coll_finalize(void);
 
 /** How many ranks would aggregate when a hint asks for `wanted` of them; for 0, in
  *  a large access to a file on `width` devices. */

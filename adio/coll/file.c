@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Creates and frees the engine's state between operations: its communicator,
- * the summary operator and types, the nodes, and a node's shared memory.
+ * Creates and frees the engine's state between operations: the summary operator and
+ * types, the file's part of a node's shared memory, and a reference to its group.
  *
  * Possible failure modes: no memory. Every rank takes part in all collectives
  * here whatever happens, and all ranks return alike. MPI itself failing aborts
@@ -9,15 +9,13 @@
  */
 #include "adio/coll/coll.h"
 
-#include "adio/coll/core/ring.h"
+#include "adio/coll/core/group.h"
 #include "adio/coll/op_pool.h"
 #include "adio/coll/twophase/exchange.h"
-#include "adio/common/world.h"
 #include "base/mem.h"
 
 #include <assert.h>
 #include <errno.h>
-#include <stdio.h>
 #include <string.h>
 
 static_assert(sizeof(struct coll_summary) % sizeof(uint64_t) == 0,
@@ -33,61 +31,23 @@ static void make_types(struct coll_context *context)
     PMPI_Type_commit(&context->run_type);
 }
 
-static int find_tag_max(MPI_Comm comm)
-{
-    int *value, is_there;
-
-    PMPI_Comm_get_attr(adio_has_world() ? MPI_COMM_WORLD : comm, MPI_TAG_UB,
-                       &value, &is_there);
-    return is_there ? *value : 32767; /* MPI-3.1, 8.1.2 */
-}
-
-static bool all_have(MPI_Comm comm, bool mine)
-{
-    int has = mine;
-
-    PMPI_Allreduce(MPI_IN_PLACE, &has, 1, MPI_INT, MPI_MIN, comm);
-    return has;
-}
-
-/*
- * Create a context. It belongs to the communicator, whichever file uses that.
- * @return NULL on all ranks when one has no memory.
- */
-static struct coll_context *create(MPI_Comm comm)
+/* @return NULL without memory. */
+static struct coll_context *create(MPI_Comm comm, int rank)
 {
     struct coll_context *context = mem_calloc(1, sizeof(*context));
 
-    if (context != NULL)
-        context->spare = mem_calloc(1, sizeof(*context->spare));
-    if (!all_have(comm, context != NULL && context->spare != NULL)) {
-        if (context != NULL)
-            free(context->spare);
+    if (context == NULL)
+        return NULL;
+    context->spare = mem_calloc(1, sizeof(*context->spare));
+    if (context->spare == NULL) {
         free(context);
         return NULL;
     }
-    PMPI_Comm_dup(comm, &context->comm);
-    PMPI_Comm_set_errhandler(context->comm, MPI_ERRORS_ARE_FATAL);
+    context->comm = comm;
+    context->rank = rank;
+    context->tag_max = coll_tag_max(comm);
     make_types(context);
-    context->tag_max = find_tag_max(comm);
     return context;
-}
-
-/*
- * Measure the round-trip time between nodes; the ranks have just synchronized.
- * An Allreduce crosses the network once for each doubling of the nodes, so two
- * of them take that many round trips.
- */
-static double time_round_trip(const struct coll_context *context)
-{
-    double begin_s = PMPI_Wtime();
-    int doublings = 1;
-
-    all_have(context->comm, true);
-    all_have(context->comm, true);
-    while (context->nodes.nnodes >> doublings > 1)
-        doublings++;
-    return (PMPI_Wtime() - begin_s) / doublings;
 }
 
 static void rest(struct coll_context *context)
@@ -95,7 +55,7 @@ static void rest(struct coll_context *context)
     coll_buffers_free(context);
     coll_exchange_forget(context);
     coll_op_free_rested(context);
-    PMPI_Comm_set_errhandler(context->comm, MPI_ERRORS_ARE_FATAL);
+    coll_group_put(&context->group);
     context->windows = (struct coll_windows){0};
     context->plan.is_set = false;
     context->peers = (struct coll_peers){0};
@@ -104,7 +64,7 @@ static void rest(struct coll_context *context)
         rest(context->leaders);
 }
 
-/* Free a context that rests, or NULL. Collective. */
+/* Free a context that rests, or NULL. */
 static void destroy(struct coll_context *context)
 {
     if (context == NULL)
@@ -113,29 +73,25 @@ static void destroy(struct coll_context *context)
     PMPI_Type_free(&context->run_type);
     PMPI_Type_free(&context->summary_type);
     PMPI_Op_free(&context->combine);
-    PMPI_Comm_free(&context->comm);
-    coll_nodes_fini(&context->nodes);
+    if (context->led != NULL)
+        coll_nodes_fini(&context->nodes);
     coll_ring_free(&context->ring);
     free(context->spare);
     free(context);
 }
 
-/* Give the nodes' first leaders their context. @return false without memory. */
-static bool join_leaders(struct coll_context *context, bool is_leader)
+/* Give a node's first leader its context. @return false without memory. */
+static bool join_leaders(struct coll_context *context)
 {
     const struct coll_nodes *nodes = &context->nodes;
-    MPI_Comm comm;
 
-    if (nodes->size == nodes->nnodes)
+    if (nodes->nnodes == 1 || nodes->nnodes == nodes->size ||
+        context->ring->leader != 0)
         return true;
-    PMPI_Comm_split(context->comm, is_leader ? 0 : MPI_UNDEFINED, nodes->here,
-                    &comm);
-    if (!is_leader)
-        return true;
-    context->leaders = create(comm);
-    PMPI_Comm_free(&comm);
+    context->leaders = create(context->comm, nodes->here);
     if (context->leaders == NULL)
         return false;
+    context->leaders->led = nodes;
     context->leaders->round_trip_s = context->round_trip_s;
     return coll_nodes_init_leaders(&context->leaders->nodes, nodes) == 0;
 }
@@ -143,62 +99,57 @@ static bool join_leaders(struct coll_context *context, bool is_leader)
 /* Give every node its ring, or none. */
 static void make_rings(struct coll_context *context)
 {
-    MPI_Comm local;
-    unsigned place;
-    int rank;
-
-    PMPI_Comm_rank(context->comm, &rank);
-    place = coll_nodes_place(&context->nodes, rank);
-    if (context->nodes.nnodes == 1) {
-        context->ring = coll_ring_create(context->comm, place);
-        return;
-    }
-    PMPI_Comm_split(context->comm, context->nodes.here, rank, &local);
-    context->ring = coll_ring_create(local, place);
-    PMPI_Comm_free(&local);
-    if (all_have(context->comm,
-                 join_leaders(context, place == 0) && context->ring != NULL))
+    context->ring = coll_ring_create(context, &context->group->pool);
+    if (coll_all_have(context->comm,
+                      context->ring != NULL && join_leaders(context)))
         return;
     coll_ring_free(&context->ring);
     destroy(context->leaders);
     context->leaders = NULL;
 }
 
-/* Find the nodes and their aggregators, again if cb_config_list has changed. */
-static int find_nodes(struct coll_context *context, const char *list)
+/* Create a context. It belongs to the communicator, whichever file uses that.
+ * @return NULL on all ranks or none. */
+static struct coll_context *create_together(const struct adio_file *file)
 {
-    bool is_first = context->nodes.nodes == NULL;
-    int rc;
+    struct coll_context *context = create(file->comm, file->rank);
+    struct coll_group *group = NULL;
 
-    if (!is_first && strcmp(context->list, list) == 0)
-        return 0;
-    coll_nodes_fini(&context->nodes);
-    rc = coll_nodes_init(&context->nodes, context->comm, list);
-    if (!all_have(context->comm, rc == 0)) {
-        coll_nodes_fini(&context->nodes);
-        return -ENOMEM;
+    PMPI_Comm_set_errhandler(file->comm, MPI_ERRORS_RETURN);
+    if (coll_all_have(file->comm, context != NULL))
+        group = coll_group_join(file->comm, file->hints.cb_config_list);
+    if (group == NULL) {
+        destroy(context);
+        return NULL;
     }
-    snprintf(context->list, sizeof(context->list), "%s", list);
-    if (is_first && context->nodes.nnodes > 1)
-        context->round_trip_s = time_round_trip(context);
-    if (is_first && context->nodes.size > 1)
-        make_rings(context);
-    return 0;
+    context->group = group;
+    context->group_id = group->id;
+    context->nodes = group->nodes;
+    context->round_trip_s = group->round_trip_s;
+    make_rings(context);
+    return context;
+}
+
+bool coll_wake(void *coll)
+{
+    struct coll_context *context = coll;
+
+    assert(context->group == NULL);
+    context->group = coll_group_get(context->group_id);
+    return context->group != NULL;
 }
 
 int coll_prepare(struct adio_file *file)
 {
     struct coll_context *context = file->coll;
 
-    if (context == NULL)
-        context = create(file->comm);
-    if (context == NULL)
-        return -ENOMEM;
-    file->coll = context;
-    if (find_nodes(context, file->hints.cb_config_list) != 0) {
+    if (context != NULL &&
+        strcmp(context->group->list, file->hints.cb_config_list) != 0)
         coll_forget(file);
+    if (file->coll == NULL)
+        file->coll = context = create_together(file);
+    if (context == NULL)
         return -ENOMEM;
-    }
     if (file->hints.cb_nodes > coll_nodes_most(&context->nodes))
         file->hints.cb_nodes = coll_nodes_most(&context->nodes);
     context->is_traced = file->hints.is_traced;
@@ -254,4 +205,9 @@ void coll_forget(struct adio_file *file)
     coll_rest(file);
     file->coll = NULL;
     destroy(context);
+}
+
+void coll_finalize(void)
+{
+    coll_groups_drop();
 }

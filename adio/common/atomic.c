@@ -2,9 +2,8 @@
 /*
  * Accesses in atomic mode.
  *
- * The happy path: lock the hull, move the list, unlock. Each rank does so for
- * itself, in collectives too: each one's access is then one step in a single
- * order of all, which is what the standard asks.
+ * The happy path: lock the hull, move the list, unlock. Each access is then one
+ * step in a single order of all, which is what the standard asks.
  *
  * One lock an access cannot deadlock, but interleaved accesses wait for each
  * other. A grace period would delay the first access after each start of a

@@ -146,6 +146,8 @@ void comms_offer(MPI_Comm comm, struct comms_offer *offer)
     for (int i = 0; i < COMMS_KEPT; i++) {
         offer->states[i] = comms->slots[i].state;
         comms->slots[i].state = COMMS_BUSY;
+        if (offer->states[i] == COMMS_FREE && !coll_wake(comms->slots[i].coll))
+            offer->states[i] = COMMS_EMPTY;
     }
     pthread_mutex_unlock(&shared.lock);
 }
@@ -170,6 +172,13 @@ struct comms_slot *comms_accept(struct comms_offer *offer,
 
     if (comms == NULL)
         return NULL;
+    for (int i = 0; i < COMMS_KEPT; i++)
+        if (i != chosen && offer->states[i] == COMMS_FREE)
+            coll_rest(&(struct adio_file){.coll = comms->slots[i].coll});
+    if (chosen >= 0 && states[chosen] == COMMS_EMPTY) {
+        coll_forget(&(struct adio_file){.coll = comms->slots[chosen].coll});
+        comms->slots[chosen].coll = NULL;
+    }
     pthread_mutex_lock(&shared.lock);
     for (int i = 0; i < COMMS_KEPT; i++)
         if (i != chosen && offer->states[i] != COMMS_BUSY)

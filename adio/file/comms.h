@@ -19,6 +19,7 @@
 
 struct comms; /* the cache of one program communicator */
 
+/* An empty slot may have a communicator, but no state that can be used. */
 enum comms_state { COMMS_FREE, COMMS_EMPTY, COMMS_BUSY };
 
 /* A cache slot: the communicator and collective state of one file. */

@@ -192,23 +192,37 @@ static int meet(MPI_Comm comm, const char *display, int amode,
     return error->code;
 }
 
-/* The communicator of an earlier file, or one without the attributes that the
- * program has given its own. */
+/* Copy a communicator without the program's attributes. The program's error handler
+ * would abort the job if the MPI has none left. @return MPI_COMM_NULL then. */
+static MPI_Comm duplicate(MPI_Comm comm)
+{
+    MPI_Errhandler handler;
+    MPI_Group group;
+    MPI_Comm copy;
+
+    PMPI_Comm_get_errhandler(comm, &handler);
+    if (handler != MPI_ERRORS_RETURN) /* another thread's open may have set that */
+        PMPI_Comm_set_errhandler(comm, MPI_ERRORS_RETURN);
+    PMPI_Comm_group(comm, &group);
+    if (PMPI_Comm_create(comm, group, &copy) != MPI_SUCCESS)
+        copy = MPI_COMM_NULL;
+    PMPI_Group_free(&group);
+    if (handler != MPI_ERRORS_RETURN)
+        PMPI_Comm_set_errhandler(comm, handler);
+    PMPI_Errhandler_free(&handler);
+    return copy;
+}
+
+/* Take the communicator of an earlier file, or a new one. */
 static int join(struct adio_file *file, MPI_Comm comm)
 {
-    MPI_Group group;
-    int rc = MPI_SUCCESS;
-
-    file->comm = MPI_COMM_NULL;
     if (file->slot != NULL && file->slot->comm != MPI_COMM_NULL) {
         file->comm = file->slot->comm;
         file->coll = file->slot->coll;
     } else {
-        PMPI_Comm_group(comm, &group);
-        rc = PMPI_Comm_create(comm, group, &file->comm);
-        PMPI_Group_free(&group);
+        file->comm = duplicate(comm);
     }
-    if (rc != MPI_SUCCESS)
+    if (file->comm == MPI_COMM_NULL)
         return -ENOMEM;
     PMPI_Comm_set_errhandler(file->comm, MPI_ERRORS_RETURN);
     PMPI_Comm_rank(file->comm, &file->rank);
@@ -363,7 +377,8 @@ static int open_together(struct adio_file *file, struct adio_error *error)
     bool must_repeat = false;
 
     if (file->coll == NULL && prepare_first(file) != 0)
-        return adio_error_set(error, -ENOMEM, "%s: open", file->display);
+        return adio_error_set(error, -ENOMEM, "%s: open: memory or communicators",
+                              file->display);
     for (int i = 0; i < OPEN_TRIES; i++) {
         int rc = open_once(file, open_flags(file->amode), &must_repeat, error);
 
@@ -397,7 +412,8 @@ int adio_open(const struct adio_driver *driver, MPI_Comm comm,
     file->hints = *hints;
     file->slot = slot;
     if (join(file, comm) != 0) {
-        adio_error_set(error, -ENOMEM, "%s: open: no communicator", display);
+        adio_error_set(error, -EMFILE, "%s: open: the MPI has no communicator left",
+                       display);
         goto err_comm;
     }
     if (open_together(file, error) != 0)

@@ -234,6 +234,7 @@ void face_forget_handles(void)
 void face_fini(void)
 {
     ad_capstan()->finalize();
+    coll_finalize();
     if (has_lost_data)
         face_fail_process();
 }

@@ -203,7 +203,6 @@ void face_rw_move(struct adio_file *adio, enum coll_verb verb,
         adio_move(adio, verb, list->runs, list->nruns, bytes_out, error);
 }
 
-/* In atomic mode each rank moves its own, and all agree how it went. */
 static int move_together(struct adio_file *adio, enum coll_verb verb,
                          const struct run_list *list,
                          const struct adio_error *local, uint64_t *bytes_out,
@@ -212,13 +211,8 @@ static int move_together(struct adio_file *adio, enum coll_verb verb,
     if (adio->pipe != 0)
         return coll_move_in_order(adio, verb == COLL_WRITE, list->runs,
                                  list->nruns, local, bytes_out, error);
-    if (!adio->is_atomic)
-        return coll_run(adio, verb, list->runs, list->nruns, local, bytes_out,
-                        error);
-    *error = *local;
-    if (local->code == 0)
-        face_rw_move(adio, verb, list, bytes_out, error);
-    return adio_agree(adio->comm, error);
+    return (adio->is_atomic ? coll_run_atomic : coll_run)(
+        adio, verb, list->runs, list->nruns, local, bytes_out, error);
 }
 
 int face_rw_alone(MPI_File fh, const struct face_rw *rw, MPI_Status *status)

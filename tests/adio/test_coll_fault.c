@@ -357,6 +357,7 @@ static void fail_prepare(struct adio_file *file)
 
     test.what = "an allocation that fails in coll_prepare";
     for (n = 0; n < MEM_FAULTS_MAX && rc != 0; n++) {
+        coll_finalize();
         if (test.rank == test.size - 1)
             mem_fault_set(n);
         rc = coll_prepare(file);
@@ -364,7 +365,7 @@ static void fail_prepare(struct adio_file *file)
         MPI_Allreduce(&rc, &most, 1, MPI_INT, MPI_MAX, MPI_COMM_WORLD);
         CHECK(rc == most && (rc == 0 || rc == -ENOMEM));
     }
-    CHECK(n == 7);
+    CHECK(n == 8);
 }
 
 void test_faults(uint64_t seed)

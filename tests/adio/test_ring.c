@@ -43,14 +43,16 @@ static int open_own(void)
 
 int main(int argc, char **argv)
 {
-    struct coll_ring *ring;
+    struct coll_nodes nodes;
+    struct ring_pool pool;
     int rank, pid, own = -1;
 
     MPI_Init(&argc, &argv);
     MPI_Comm_rank(MPI_COMM_WORLD, &rank);
-    ring = coll_ring_create(MPI_COMM_WORLD, (unsigned)rank);
-    CHECK(ring != NULL);
-    coll_ring_free(&ring);
+    CHECK(coll_nodes_init(&nodes, MPI_COMM_WORLD, "", false) == 0);
+    coll_pool_init(&pool, MPI_COMM_WORLD, &nodes);
+    CHECK(pool.buffers != NULL && pool.way == COLL_BY_PROC);
+    coll_pool_fini(&pool);
 
     pid = getpid();
     MPI_Bcast(&pid, 1, MPI_INT, 1, MPI_COMM_WORLD);
@@ -58,9 +60,14 @@ int main(int argc, char **argv)
         taken_for = pid;
     else
         own = open_own();
-    ring = coll_ring_create(MPI_COMM_WORLD, (unsigned)rank);
+    coll_pool_init(&pool, MPI_COMM_WORLD, &nodes);
     taken_for = 0;
-    CHECK(ring == NULL);
+    CHECK(pool.buffers != NULL && pool.way == COLL_BY_NAME);
+    ring_count(&pool.buffers->nholders);
+    MPI_Barrier(MPI_COMM_WORLD);
+    CHECK(pool.buffers->nholders == 2);
+    coll_pool_fini(&pool);
+    coll_nodes_fini(&nodes);
     CHECK(own < 0 || lseek(own, 0, SEEK_DATA) < 0);
     MPI_Finalize();
     return 0;

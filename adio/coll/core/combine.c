@@ -10,12 +10,13 @@
  * Boards and result need no second copy: a rank comes to the next meeting only
  * after step 4, and the next result waits for all ranks.
  *
- * Possible failure modes: none; the communicator's errors are fatal.
+ * Possible failure modes: those of messages.h.
  */
 #include "adio/coll/core/combine.h"
 
 #include "adio/coll/core/ring.h"
 
+#include <assert.h>
 #include <string.h>
 
 static size_t size_of(const struct coll_words *words)
@@ -60,24 +61,109 @@ static void reduce(const struct coll_words *words, const void *first,
     }
 }
 
-static bool by_messages(struct coll_op *op, const struct coll_words *words,
-                        MPI_Comm comm, bool is_first)
+static void post_send(struct coll_context *context,
+                      const struct coll_words *words, const void *data, int to)
 {
-    struct coll_board *told = op->context->told;
-    int size;
+    coll_isend(data, words->count, words->type, to, COLL_TAG_COMBINE, context,
+               &context->tree.requests[context->tree.nrequests++]);
+}
 
-    PMPI_Comm_size(comm, &size);
-    if (is_first && size > COLL_FEW_RANKS)
-        PMPI_Iallreduce(words->local, words->all_out, words->count, words->type,
-                        words->how, comm, &op->request);
-    else if (is_first)
-        PMPI_Iallgather(words->local, words->count, words->type, told,
-                        words->count, words->type, comm, &op->request);
-    if (!coll_request_done(op))
+static void post_receive(struct coll_context *context,
+                         const struct coll_words *words, void *data, int from)
+{
+    coll_irecv(data, words->count, words->type, from, COLL_TAG_COMBINE, context,
+               &context->tree.requests[context->tree.nrequests++]);
+}
+
+/* Start a level: its first rank collects the operands; at the top, all do. */
+static void climb(struct coll_context *context, const struct coll_words *words)
+{
+    struct coll_tree *tree = &context->tree;
+    int rank = context->rank, size = context->nodes.size;
+    int width = tree->span * COLL_FEW_RANKS, first = rank - rank % width;
+    struct coll_board *own = &tree->told[(rank - first) / tree->span];
+
+    memcpy(own, &tree->value, size_of(words));
+    tree->stage = size <= width   ? TREE_TOP
+                  : rank == first ? TREE_UP
+                                  : TREE_DOWN;
+    if (tree->stage == TREE_DOWN) {
+        post_receive(context, words, &tree->value, first);
+        post_send(context, words, own, first);
+        return;
+    }
+    for (int at = first; at < first + width && at < size; at += tree->span) {
+        struct coll_board *operand = &tree->told[tree->noperands++];
+
+        if (at != rank)
+            post_receive(context, words, operand, at);
+        if (at != rank && tree->stage == TREE_TOP)
+            post_send(context, words, own, at);
+    }
+}
+
+/* Pass the result to the next lower level. */
+static void descend(struct coll_context *context,
+                    const struct coll_words *words)
+{
+    struct coll_tree *tree = &context->tree;
+    int end = context->rank + tree->span;
+
+    tree->stage = TREE_DOWN;
+    tree->span /= COLL_FEW_RANKS;
+    for (int at = context->rank + tree->span;
+         at < end && at < context->nodes.size; at += tree->span)
+        post_send(context, words, &tree->value, at);
+}
+
+/* @return true if a level's messages have ended; its operands are reduced then. */
+static bool end_level(struct coll_tree *tree, const struct coll_words *words)
+{
+    int flag;
+
+    coll_must(PMPI_Testall(tree->nrequests, tree->requests, &flag,
+                           MPI_STATUSES_IGNORE));
+    if (!flag)
         return false;
-    if (size <= COLL_FEW_RANKS)
-        reduce(words, told, size_of(words), (size_t)size, words->all_out);
+    if (tree->noperands > 0)
+        reduce(words, tree->told, sizeof(*tree->told), (size_t)tree->noperands,
+               &tree->value);
+    tree->nrequests = tree->noperands = 0;
     return true;
+}
+
+static bool by_messages(struct coll_context *context,
+                        const struct coll_words *words)
+{
+    struct coll_tree *tree = &context->tree;
+
+    if (tree->stage == TREE_IDLE) {
+        memcpy(&tree->value, words->local, size_of(words));
+        tree->span = 1;
+        climb(context, words);
+    }
+    while (end_level(tree, words)) {
+        if (tree->stage == TREE_UP) {
+            tree->span *= COLL_FEW_RANKS;
+            climb(context, words);
+        } else if (tree->span > 1) {
+            descend(context, words);
+        } else {
+            memcpy(words->all_out, &tree->value, size_of(words));
+            tree->stage = TREE_IDLE;
+            return true;
+        }
+    }
+    return false;
+}
+
+bool coll_barrier(struct coll_context *context)
+{
+    uint64_t none = 0;
+
+    return by_messages(
+        context,
+        &(struct coll_words){&none, &none, 0, MPI_UINT64_T, MPI_BOR, NULL});
 }
 
 /* True if fewer ranks of a job's only node are late than it has cores. Waiting
@@ -118,12 +204,11 @@ static void lead(struct coll_op *op, struct coll_words words)
 {
     struct coll_context *context = op->context;
     struct coll_ring *ring = context->ring;
-    MPI_Comm comm =
-        context->leaders != NULL ? context->leaders->comm : context->comm;
 
     words.local = &ring->shared->node;
     words.all_out = &ring->shared->all;
-    ring->is_leading = !by_messages(op, &words, comm, !ring->is_leading);
+    ring->is_leading = !by_messages(
+        context->leaders != NULL ? context->leaders : context, &words);
     if (ring->is_leading)
         return;
     ring_store(&ring->shared->nmet, ring->nmeetings);
@@ -135,8 +220,9 @@ bool coll_combine(struct coll_op *op, const struct coll_words *words)
     struct coll_context *context = op->context;
     struct coll_ring *ring = context->ring;
 
+    assert(op->is_entered || context->tree.stage == TREE_IDLE);
     if (ring == NULL)
-        return by_messages(op, words, context->comm, !op->is_entered);
+        return by_messages(context, words);
     if (!op->is_entered)
         arrive(op, words);
     if (ring->leader == 0 &&

@@ -4,9 +4,9 @@
  * and then between the nodes' first leaders. Operands are combined in the order
  * of the nodes, and of the ranks within a node.
  *
- * Up to COLL_FEW_RANKS leaders use an Allgather and reduce locally, because Open
- * MPI's Iallreduce is a reduction followed by a broadcast: twice the latency of
- * the network. Without shared memory, every rank takes part as a leader does.
+ * Up to COLL_FEW_RANKS leaders send to each other and reduce locally, which takes
+ * one latency of the network. More form a tree of that degree below such a top.
+ * Without shared memory, every rank takes part as a leader does.
  *
  * Units    words of 64 bits.
  * Threads  as coll.h; one operation of a file at a time.
@@ -33,5 +33,8 @@ struct coll_words {
  * @return true once the words of all ranks are combined.
  */
 bool coll_combine(struct coll_op *op, const struct coll_words *words);
+
+/** Advance a barrier by messages, or start one. @return true once, at its end. */
+bool coll_barrier(struct coll_context *context);
 
 #endif

@@ -18,16 +18,19 @@
 #include "adio/common/adio.h"
 
 struct coll_exchange; /* twophase/exchange.h */
+struct coll_group;    /* group.h */
 struct coll_op;       /* op.h */
 struct coll_ring;     /* ring.h */
 
-/* Tags on the engine's own communicator. */
+/* Tags of messages.h. Direct calls of MPI may use those below COLL_TAG_PASS. */
 enum coll_tag {
     COLL_TAG_NEVER, /* used by no message */
     COLL_TAG_REQUEST,
     COLL_TAG_ROUND,
     COLL_TAG_DATA,
     COLL_TAG_ANSWER,
+    COLL_TAG_COMBINE,
+    COLL_TAG_MEMORY,
     COLL_TAG_PASS, /* and on: one for each owner, or flow */
 };
 
@@ -84,26 +87,40 @@ struct coll_board {
     union {
         struct coll_summary summary;
         struct adio_written written;
+        struct adio_error error;
     };
 };
 
 #define COLL_FEW_RANKS 16              /* combine.h */
 #define COLL_BUFFERS_MAX TRACE_BUFFERS /* rounds of an aggregator under way */
 
+/* A reduction by messages: combine.c. */
+struct coll_tree {
+    enum { TREE_IDLE, TREE_UP, TREE_TOP, TREE_DOWN } stage;
+    int span;      /* the distance between the ranks of the present level */
+    int noperands; /* in `told`, once the requests have ended */
+    int nrequests;
+    MPI_Request requests[2 * COLL_FEW_RANKS];
+    struct coll_board value, told[COLL_FEW_RANKS];
+};
+
 struct coll_context {
-    MPI_Comm comm; /* private, so that no other messages match ours */
+    MPI_Comm comm; /* the file's, borrowed */
+    int rank;
+    struct coll_group *group; /* NULL while no file has the context */
+    uint64_t group_id;
+    const struct coll_nodes *led; /* in the leaders' context: the job's nodes */
     MPI_Op combine;
     MPI_Datatype summary_type;
     MPI_Datatype run_type; /* struct coll_wire_run */
     int tag_max;
-    struct coll_nodes nodes;
-    char list[256];       /* cb_config_list that they were found with */
-    struct coll_op *head; /* operations in the order they were started */
+    struct coll_nodes nodes; /* the group's, borrowed; the leaders own theirs */
+    struct coll_op *head;    /* operations in the order they were started */
     struct coll_op *tail;
     bool is_stepping; /* MPI calls of a step may call back into coll_step() */
     bool is_at_ring;  /* the last step ended waiting for an event there */
     bool is_near;     /* which will not take long */
-    struct coll_board told[COLL_FEW_RANKS]; /* operands of an Allgather */
+    struct coll_tree tree;
     char *buffers[COLL_BUFFERS_MAX]; /* of an aggregator, kept for the next */
     uint64_t buffer_size;
     double round_trip_s; /* between nodes, on idle links; roughly */

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Once a file: a communicator a node (MPI_COMM_TYPE_SHARED), its ranks to its
+ * Once a group: a communicator a node (MPI_COMM_TYPE_SHARED), its ranks to its
  * first rank, the first ranks among themselves, and the result back down.
  *
- * Possible failure modes: no memory. A rank without memory still passes every
+ * Possible failure modes: no communicator; no memory. A rank still passes every
  * collective, with small arrays of its own stack where it must.
  */
 #include "adio/coll/core/nodes.h"
@@ -114,19 +114,37 @@ static int gather_nodes(struct coll_nodes *nodes, const struct coll_node *mine,
     return 0;
 }
 
-static MPI_Comm split_by_node(MPI_Comm comm)
+/* @return MPI_COMM_NULL for MPI_UNDEFINED, or if the MPI has none left. */
+static MPI_Comm split(MPI_Comm comm, int color)
+{
+    MPI_Comm part;
+
+    return PMPI_Comm_split(comm, color, 0, &part) == MPI_SUCCESS ? part
+                                                                 : MPI_COMM_NULL;
+}
+
+/* Divide a communicator, and free it. */
+static MPI_Comm divide(MPI_Comm comm, int color)
+{
+    MPI_Comm part = split(comm, color);
+
+    PMPI_Comm_free(&comm);
+    return part;
+}
+
+static MPI_Comm split_by_node(MPI_Comm comm, bool is_apart)
 {
     int n = (int)env_number(ENV_NODE_RANKS, 0);
-    MPI_Comm local, part;
+    MPI_Comm local;
     int rank;
 
-    PMPI_Comm_split_type(comm, MPI_COMM_TYPE_SHARED, 0, MPI_INFO_NULL, &local);
-    if (n == 0)
-        return local;
-    PMPI_Comm_rank(adio_has_world() ? MPI_COMM_WORLD : local, &rank);
-    PMPI_Comm_split(local, rank / n, 0, &part);
-    PMPI_Comm_free(&local);
-    return part;
+    if (PMPI_Comm_split_type(comm, MPI_COMM_TYPE_SHARED, 0, MPI_INFO_NULL,
+                             &local) != MPI_SUCCESS)
+        return MPI_COMM_NULL;
+    PMPI_Comm_rank(n > 0 && adio_has_world() ? MPI_COMM_WORLD : local, &rank);
+    if (n > 0)
+        local = divide(local, rank / n);
+    return is_apart && local != MPI_COMM_NULL ? divide(local, rank) : local;
 }
 
 static void warn_of_list(const char *list)
@@ -139,26 +157,32 @@ static void warn_of_list(const char *list)
     is_told = true;
 }
 
-int coll_nodes_init(struct coll_nodes *nodes, MPI_Comm comm, const char *list)
+int coll_nodes_init(struct coll_nodes *nodes, MPI_Comm comm, const char *list,
+                    bool is_apart)
 {
     MPI_Comm local, leaders;
     struct coll_node mine;
-    int rank, local_rank, cores, rc;
+    int rank, local_rank = 0, cores = 0, rc = -ENOMEM;
 
     *nodes = (struct coll_nodes){0};
     PMPI_Comm_rank(comm, &rank);
     PMPI_Comm_size(comm, &nodes->size);
-    local = split_by_node(comm);
-    PMPI_Comm_rank(local, &local_rank);
-    PMPI_Comm_size(local, &nodes->ranks_here);
-    PMPI_Comm_split(comm, local_rank == 0 ? 0 : MPI_UNDEFINED, 0, &leaders);
-    rc = describe_node(nodes, local, rank, list, &mine);
-    cores = (int)sysconf(_SC_NPROCESSORS_ONLN);
+    local = split_by_node(comm, is_apart);
+    if (local != MPI_COMM_NULL)
+        PMPI_Comm_rank(local, &local_rank);
+    leaders = split(comm, local_rank == 0 ? 0 : MPI_UNDEFINED);
+    if (local != MPI_COMM_NULL && (local_rank > 0 || leaders != MPI_COMM_NULL))
+        cores = (int)sysconf(_SC_NPROCESSORS_ONLN);
     PMPI_Allreduce(&cores, &nodes->cores, 1, MPI_INT, MPI_MIN, comm);
-    rc = gather_nodes(nodes, &mine, rc, local, leaders);
+    if (nodes->cores > 0) { /* all have their communicators */
+        PMPI_Comm_size(local, &nodes->ranks_here);
+        rc = describe_node(nodes, local, rank, list, &mine);
+        rc = gather_nodes(nodes, &mine, rc, local, leaders);
+    }
     if (leaders != MPI_COMM_NULL)
         PMPI_Comm_free(&leaders);
-    PMPI_Comm_free(&local);
+    if (local != MPI_COMM_NULL)
+        PMPI_Comm_free(&local);
     if (rc == 0 && *list != '\0')
         rc = coll_nodes_list(nodes);
     if (rc == 0 && *list != '\0' && nodes->listed == NULL && rank == 0)

@@ -51,8 +51,10 @@ struct coll_nodes {
 };
 
 /** Find the nodes. Collective, blocking. @param list  cb_config_list, alike on
- *  all ranks; "" or one that leaves nobody: none. */
-int coll_nodes_init(struct coll_nodes *nodes, MPI_Comm comm, const char *list);
+ *  all ranks; "" or one that leaves nobody: none.
+ *  @param is_apart  each rank of this node is to count as a node. */
+int coll_nodes_init(struct coll_nodes *nodes, MPI_Comm comm, const char *list,
+                    bool is_apart);
 void coll_nodes_fini(struct coll_nodes *nodes);
 
 /** Describe a job that has one rank on each of these nodes. Local.

@@ -6,10 +6,58 @@
 
 #include "base/mem.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdio.h>
 
 #define REALM_ALIGN (1u << 20)
+
+#define TO(name) (1u << COLL_##name)
+#define AT_RING (TO(UNITE) | TO(STREAM) | TO(LEADERS))
+
+/* The states that may follow each, by the operation's company. */
+static const unsigned moves[COLL_ALONE + 1][COLL_OVER + 1] =
+    {
+        [COLL_TOGETHER] =
+            {
+                [COLL_NEW] = TO(CLASSIFY) | TO(AHEAD) | TO(AGREE),
+                [COLL_CLASSIFY] = TO(TEXT) | TO(DIRECT) | TO(UNITE) |
+                                  TO(READY) | TO(REQUEST) | TO(AGREE) |
+                                  TO(OVER),
+                [COLL_AHEAD] = TO(CLASSIFY),
+                [COLL_DIRECT] = TO(AGREE),
+                [COLL_ASSIGN] = TO(READY),
+                [COLL_READY] = TO(SHARE) | TO(DIRECT) | TO(REQUEST) | TO(MOVE),
+                [COLL_SHARE] = TO(AGREE),
+                [COLL_UNITE] =
+                    TO(STREAM) | TO(LEADERS) | TO(DIRECT) | TO(REQUEST),
+                [COLL_STREAM] = TO(UNITE) | TO(AGREE) | TO(OVER),
+                [COLL_LEADERS] = TO(AGREE),
+                [COLL_REQUEST] = TO(MOVE) | TO(ASSIGN),
+                [COLL_MOVE] = TO(AGREE),
+                [COLL_AGREE] = TO(UNITE) | TO(REQUEST) |
+                               TO(TAKEOVER) | TO(TEXT) | TO(OVER),
+                [COLL_TAKEOVER] = TO(REQUEST) | TO(TEXT),
+                [COLL_TEXT] = TO(OVER),
+            },
+        [COLL_UNDECIDED] = {[COLL_NEW] = TO(CLASSIFY) | TO(AHEAD)},
+        [COLL_ALONE] = {[COLL_CLASSIFY] = TO(OVER), [COLL_AHEAD] = TO(OVER)},
+};
+
+void coll_op_move(struct coll_op *op, enum coll_state next)
+{
+    assert(moves[op->company][op->state] & 1u << next);
+    assert(!op->is_started && op->inner == NULL);
+    assert(op->all.has_ring || !(AT_RING & 1u << next));
+    assert(op->state != COLL_TEXT || op->error.code != 0);
+    op->state = next;
+    op->is_entered = false;
+}
+
+bool coll_may_hold_ring(enum coll_state state)
+{
+    return (AT_RING | TO(AGREE)) & 1u << state;
+}
 
 void coll_fail(struct coll_op *op, const struct adio_error *error)
 {
@@ -53,14 +101,6 @@ void coll_count_memory(struct coll_op *op)
     if (op->explain.memory < taken - op->mem_before)
         op->explain.memory = taken - op->mem_before;
     op->mem_before = taken;
-}
-
-bool coll_request_done(struct coll_op *op)
-{
-    int flag;
-
-    PMPI_Test(&op->request, &flag, MPI_STATUS_IGNORE);
-    return flag;
 }
 
 bool coll_is_one_list(const struct coll_op *op)

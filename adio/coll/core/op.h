@@ -11,12 +11,14 @@
 #define CAPSTAN_ADIO_COLL_OP_H
 
 #include "adio/coll/core/context.h"
+#include "adio/coll/core/messages.h"
 #include "adio/coll/core/summary.h"
 
 #define COLL_AGREE_WORDS 4
 
-/* The steps of an operation: coll.c has their functions and their order. */
+/* The steps of an operation: coll.c has their functions, and op.c their order. */
 enum coll_state {
+    COLL_NEW,
     COLL_CLASSIFY, /* combine the summaries of all ranks */
     COLL_AHEAD,    /* ahead.h */
     COLL_DIRECT,   /* direct.h */
@@ -104,6 +106,12 @@ struct coll_op {
     struct coll_agg *agg;
 };
 
+/** Go to the next state. Asserts the table of moves, and that state's invariants. */
+void coll_op_move(struct coll_op *op, enum coll_state next);
+
+/** True if an operation in this state may still need its ring's buffer. */
+bool coll_may_hold_ring(enum coll_state state);
+
 /** Record a failure of this rank; only the first one is kept. */
 void coll_fail(struct coll_op *op, const struct adio_error *error);
 
@@ -124,9 +132,6 @@ void coll_count_message(struct coll_op *op, uint64_t bytes, bool is_other_node);
 
 /** Record this rank's peak allocation. A pass frees its memory at its end. */
 void coll_count_memory(struct coll_op *op);
-
-/** Test op->request without blocking; true once it has completed. */
-bool coll_request_done(struct coll_op *op);
 
 /** True if all ranks read the same pieces, in order. */
 bool coll_is_one_list(const struct coll_op *op);

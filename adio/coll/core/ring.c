@@ -1,11 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Rank 0 makes a memory file and tells its number, the others open it by way of
- * /proc, and all agree. No name is ever left behind.
+ * The pool lends its first free buffer, so a program that runs one collective at a
+ * time touches only one.
  *
- * Possible failure modes: no memory, or a rank cannot find rank 0's file
- * through /proc (another container, another user). All ranks then go on by
- * messages.
+ * Possible failure modes: those of shared_memory.c.
  */
 #include "adio/coll/core/ring.h"
 
@@ -13,118 +11,102 @@
 #include "base/mem.h"
 #include "base/numa_pin.h"
 
-#include <errno.h>
-#include <fcntl.h>
+#include <assert.h>
 #include <limits.h>
 #include <linux/futex.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/mman.h>
-#include <sys/resource.h>
-#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
+
+#define POOL_BUFFERS 4
 
 static size_t file_bytes(unsigned ranks)
 {
     return sizeof(struct ring_shared) + ranks * sizeof(struct coll_board);
 }
 
-static int make_file(size_t bytes)
+/* A container's /dev/shm may be small, and the MPI needs it too. */
+void coll_pool_init(struct ring_pool *pool, MPI_Comm comm,
+                    const struct coll_nodes *nodes)
 {
-    struct rlimit limit;
-    int fd;
+    static const struct ring_pool tries[] = {{NULL, POOL_BUFFERS, COLL_BY_PROC},
+                                             {NULL, 1, COLL_BY_NAME}};
+    int rank;
 
-    if (getrlimit(RLIMIT_FSIZE, &limit) == 0 && limit.rlim_cur < bytes)
-        return -1; /* ftruncate() would raise SIGXFSZ */
-    fd = memfd_create("capstan-ring", MFD_CLOEXEC);
-    if (fd < 0 || ftruncate(fd, (off_t)bytes) == 0)
-        return fd;
-    close(fd);
-    return -1;
-}
-
-/* What rank 0 tells of its file: how to open it, and what it is. */
-enum { NAME_PID, NAME_NUMBER, NAME_DEVICE, NAME_INODE, NAME_WORDS };
-
-static void name_file(int fd, uint64_t name[NAME_WORDS])
-{
-    struct stat stat = {0};
-
-    if (fd >= 0)
-        fstat(fd, &stat);
-    name[NAME_PID] = (uint64_t)getpid();
-    name[NAME_NUMBER] = (uint64_t)fd;
-    name[NAME_DEVICE] = stat.st_dev;
-    name[NAME_INODE] = stat.st_ino;
-}
-
-/* In another container the path may lead to another file. */
-static int open_file(const uint64_t name[NAME_WORDS])
-{
-    uint64_t found[NAME_WORDS];
-    char path[64];
-    int fd;
-
-    if ((int)name[NAME_NUMBER] < 0)
-        return -1;
-    snprintf(path, sizeof(path), "/proc/%d/fd/%d", (int)name[NAME_PID],
-             (int)name[NAME_NUMBER]);
-    fd = open(path, O_RDWR | O_CLOEXEC);
-    name_file(fd, found);
-    if (fd < 0 || (found[NAME_DEVICE] == name[NAME_DEVICE] &&
-                   found[NAME_INODE] == name[NAME_INODE]))
-        return fd;
-    close(fd);
-    return -1;
-}
-
-static struct coll_ring *map(int fd, const struct coll_ring *self)
-{
-    struct coll_ring *ring =
-        mem_calloc(1, sizeof(*ring) + self->ranks * sizeof(*ring->sources));
-
-    if (ring == NULL)
-        return NULL;
-    *ring = *self;
-    ring->shared = mmap(NULL, file_bytes(self->ranks), PROT_READ | PROT_WRITE,
-                        MAP_SHARED, fd, 0);
-    if (ring->shared != MAP_FAILED)
-        return ring;
-    free(ring);
-    return NULL;
-}
-
-struct coll_ring *coll_ring_create(MPI_Comm comm, unsigned leader)
-{
-    struct coll_ring *ring = NULL;
-    uint64_t name[NAME_WORDS];
-    int rank, size, fd = -1, has;
-
+    pool->buffers = NULL;
+    for (int i = 0; i < 2 && pool->buffers == NULL; i++) {
+        *pool = tries[i];
+        pool->buffers = coll_map_shared(
+            comm, nodes, pool->nbuffers * sizeof(*pool->buffers), pool->way);
+    }
     PMPI_Comm_rank(comm, &rank);
-    PMPI_Comm_size(comm, &size);
-    if (rank == 0)
-        fd = make_file(file_bytes((unsigned)size));
-    name_file(fd, name);
-    PMPI_Bcast(name, NAME_WORDS, MPI_UINT64_T, 0, comm);
-    if (rank != 0)
-        fd = open_file(name);
-    if (fd >= 0)
-        ring = map(fd, &(struct coll_ring){.ranks = (unsigned)size,
-                                           .rank = (unsigned)rank,
-                                           .leader = leader});
-    for (size_t i = leader; ring != NULL && i < RING_SLOTS; i += ring->ranks)
-        numa_prefer_here(ring->shared->data + i * RING_SLOT_BYTES,
-                         RING_SLOT_BYTES);
-    has = ring != NULL;
-    PMPI_Allreduce(MPI_IN_PLACE, &has, 1, MPI_INT, MPI_MIN, comm);
-    if (fd >= 0)
-        close(fd);
-    if (!has)
-        coll_ring_free(&ring);
+    for (unsigned k = 0; pool->buffers != NULL && k < pool->nbuffers; k++)
+        for (size_t i = coll_nodes_place(nodes, rank); i < RING_SLOTS;
+             i += (unsigned)nodes->ranks_here)
+            numa_prefer_here(pool->buffers[k].data + i * RING_SLOT_BYTES,
+                             RING_SLOT_BYTES);
+}
+
+void coll_pool_fini(struct ring_pool *pool)
+{
+    if (pool->buffers != NULL)
+        munmap(pool->buffers, pool->nbuffers * sizeof(*pool->buffers));
+    pool->buffers = NULL;
+}
+
+struct coll_ring *coll_ring_create(const struct coll_context *context,
+                                   const struct ring_pool *pool)
+{
+    const struct coll_nodes *nodes = &context->nodes;
+    struct coll_ring *ring, self = {.pool = pool,
+                                    .ranks = (unsigned)nodes->ranks_here,
+                                    .leader = coll_nodes_place(nodes, context->rank)};
+
+    if (pool->buffers != NULL)
+        self.shared = coll_map_shared(context->comm, nodes,
+                                      file_bytes(self.ranks), pool->way);
+    if (self.shared == NULL)
+        return NULL;
+    while (nodes->locals[self.rank] != context->rank)
+        self.rank++;
+    ring = mem_calloc(1, sizeof(*ring) + self.ranks * sizeof(*ring->sources));
+    if (ring != NULL)
+        *ring = self;
+    else
+        munmap(self.shared, file_bytes(self.ranks));
     return ring;
+}
+
+bool coll_ring_reserve(struct coll_ring *ring)
+{
+    const struct ring_pool *pool = ring->pool;
+    unsigned i = 0;
+
+    while (i < pool->nbuffers &&
+           !__atomic_compare_exchange_n(&pool->buffers[i].nholders,
+                                        &(uint64_t){0}, ring->ranks, false,
+                                        __ATOMIC_ACQ_REL, __ATOMIC_ACQUIRE))
+        i++;
+    ring->shared->reserved = i;
+    return i < pool->nbuffers;
+}
+
+void coll_ring_borrow(struct coll_ring *ring)
+{
+    assert(ring == NULL || ring->buffer == NULL);
+    if (ring != NULL && ring->shared->reserved < ring->pool->nbuffers)
+        ring->buffer = &ring->pool->buffers[ring->shared->reserved];
+}
+
+void coll_ring_return(struct coll_ring *ring)
+{
+    if (ring == NULL || ring->buffer == NULL)
+        return;
+    assert(ring_load(&ring->buffer->nholders) > 0);
+    __atomic_sub_fetch(&ring->buffer->nholders, 1, __ATOMIC_RELEASE);
+    ring->buffer = NULL;
 }
 
 void coll_ring_event(struct coll_ring *ring, enum ring_audience audience)

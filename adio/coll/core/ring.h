@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The memory that the ranks of a node share: a board for each rank's part of a
- * reduction, the ranks' runs and their union, and a ring of slots for data.
+ * The memory that the ranks of a node share. Each file has a board for each rank's
+ * part of a reduction. An operation borrows a buffer from the pool of its group:
+ * the ranks' runs and their union, and a ring of slots for data. If none is free,
+ * it goes by messages, so that no file ever waits for another.
  *
  * Some ranks of the node are its leaders, and move the slots to or from storage.
  * They take turns by NUMA node, from that of the network card on, and slot i lies
@@ -16,6 +18,7 @@
 
 #include "adio/coll/core/op.h"
 #include "adio/coll/core/segments.h"
+#include "adio/coll/core/shared_memory.h"
 
 /* Slots take half of the default cb_buffer_size, runs and segments a quarter
  * each. A smaller hint uses less of all three. */
@@ -52,18 +55,34 @@ struct ring_shared {
     uint64_t nmet;      /* meetings with a result in `all` */
     struct coll_board node, all;
     struct ring_control controls[2];
+    uint64_t reserved; /* the last operation's buffer; past the pool: none */
+    uint64_t is_alike; /* that operation has one list on this node */
+    struct coll_board boards[]; /* one for each rank */
+};
+
+struct ring_buffer {
+    char data[RING_SLOTS * RING_SLOT_BYTES] __attribute__((aligned(4096)));
+    uint64_t nholders; /* ranks that have yet to return it */
+    uint64_t cut;      /* ranks publish the runs that begin below this offset */
+    uint64_t nruns;    /* published, and not yet merged */
     uint64_t nsegments;
     uint64_t reach; /* the segments hold the node's bytes below this offset */
     struct segment segments[RING_SEGMENTS + 1];
     struct coll_wire_run runs[RING_RUNS];
-    char data[RING_SLOTS * RING_SLOT_BYTES] __attribute__((aligned(65536)));
-    struct coll_board boards[]; /* one for each rank */
+};
+
+struct ring_pool {
+    struct ring_buffer *buffers; /* NULL: the node shares no memory */
+    unsigned nbuffers;
+    enum coll_sharing way;
 };
 
 struct coll_ring {
     struct ring_shared *shared;
-    unsigned ranks;  /* of the node */
-    unsigned rank;   /* within the node */
+    const struct ring_pool *pool;
+    struct ring_buffer *buffer; /* borrowed by the oldest operation, or NULL */
+    unsigned ranks;             /* of the node */
+    unsigned rank;              /* within the node */
     unsigned leader; /* this rank's number as a leader; RING_SLOTS: none */
     uint64_t nstreams;
     uint64_t nmeetings;
@@ -76,13 +95,23 @@ struct coll_ring {
 /* The ranks that an event wakes. */
 enum ring_audience { RING_LEADERS = 1, RING_OTHERS = 2, RING_ALL = 3 };
 
-/**
- * Make the ring for the ranks of one node. Collective, blocking.
- * @param leader  this rank's number among the leaders, or RING_SLOTS.
- * @return NULL on all ranks if one cannot have it.
- */
-struct coll_ring *coll_ring_create(MPI_Comm comm, unsigned leader);
+/** Make a node's pool. Collective over the node, blocking. */
+void coll_pool_init(struct ring_pool *pool, MPI_Comm comm,
+                    const struct coll_nodes *nodes);
+void coll_pool_fini(struct ring_pool *pool);
+
+/** Make a file's ring, likewise. @return NULL, perhaps on this rank alone. */
+struct coll_ring *coll_ring_create(const struct coll_context *context,
+                                   const struct ring_pool *pool);
 void coll_ring_free(struct coll_ring **ring_p);
+
+/** Reserve a buffer for all ranks, as the last to come to a meeting.
+ *  @return false if none is free. */
+bool coll_ring_reserve(struct coll_ring *ring);
+
+/** Take that buffer, if any, after the meeting; and give it back. NULL is allowed. */
+void coll_ring_borrow(struct coll_ring *ring);
+void coll_ring_return(struct coll_ring *ring);
 
 /** Something has happened that other ranks may wait for. */
 void coll_ring_event(struct coll_ring *ring, enum ring_audience audience);

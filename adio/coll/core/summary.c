@@ -118,6 +118,7 @@ static void combine(const struct coll_summary *left, struct coll_summary *right)
     both.is_moved = left->is_moved && right->is_moved;
     both.is_tangled = left->is_tangled || right->is_tangled;
     both.is_same = left->is_same && right->is_same;
+    both.has_ring = left->has_ring && right->has_ring;
     if (right->begin < both.begin)
         both.begin = right->begin;
     if (right->end > both.end)

@@ -32,6 +32,7 @@ struct coll_summary {
     uint64_t most;       /* bytes of any rank */
     uint64_t reach;      /* from this offset on, some bytes are left out */
     uint64_t runs;       /* the most of any rank */
+    uint64_t first_run;  /* on a rank's board: where the ring has its runs */
     uint64_t asking;     /* ranks that ask for anything */
     uint64_t hash;       /* of the runs */
     uint64_t seams;      /* sum of mix(end) - mix(begin) over all blocks */
@@ -42,6 +43,7 @@ struct coll_summary {
     uint64_t is_moved;   /* every rank has moved its own, for whatever reason */
     uint64_t is_tangled; /* a rank's own runs interleave or overlap */
     uint64_t is_same;    /* every rank asks for what it asked for last time */
+    uint64_t has_ring;   /* every node has got a buffer for its ring */
     uint64_t failing;    /* lowest rank with an error, or COLL_NOBODY */
     /* ROMIO's test: some rank begins before its lower neighbour's last byte. */
     uint64_t is_interleaved;

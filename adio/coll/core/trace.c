@@ -214,7 +214,6 @@ static void take_from(FILE *file, int rank, MPI_Comm comm, const char *display)
     events = mem_calloc((size_t)bytes + 1, 1);
     if (events == NULL) {
         log_warn("trace: no memory for rank %d", rank);
-        PMPI_Comm_set_errhandler(comm, MPI_ERRORS_RETURN);
         bytes = 0;
     }
     PMPI_Mrecv(events, bytes, MPI_BYTE, &message, &status);

@@ -145,9 +145,9 @@ static void start(struct coll_op *op)
     for (size_t i = 0; i < requests->n; i++) {
         struct coll_peer_request *peer_request = &requests->all[i];
 
-        PMPI_Isend(peer_request->wire, is_refused ? 0 : peer_request->count,
+        coll_isend(peer_request->wire, is_refused ? 0 : peer_request->count,
                    op->context->run_type, peer_request->rank, COLL_TAG_ANSWER,
-                   op->context->comm, &peer_request->request);
+                   op->context, &peer_request->request);
         op->explain.messages += peer_request->rank != op->file->rank;
     }
 }
@@ -199,19 +199,17 @@ static bool receive_answer(struct coll_op *op, const struct coll_part *part)
     struct coll_share *share = op->share;
     MPI_Message message;
     MPI_Status status;
-    int flag;
 
     if (!share->is_receiving) {
-        PMPI_Improbe(coll_owner_rank(op, part->owner), COLL_TAG_ANSWER,
-                     op->context->comm, &flag, &message, &status);
-        if (!flag)
+        if (!coll_improbe(coll_owner_rank(op, part->owner), COLL_TAG_ANSWER,
+                          op->context, &message, &status))
             return false;
         PMPI_Get_count(&status, op->context->run_type, &share->answer_count);
         share->answer = coll_exchange_accept(op, &message, share->answer_count,
                                              &op->request);
         share->is_receiving = true;
     }
-    if (!coll_request_done(op))
+    if (!coll_test(&op->request))
         return false;
     share->is_receiving = false;
     if (take_answer(share, &part->list) != 0)

@@ -42,8 +42,8 @@ static void receive(struct coll_op *op, struct flows *flows, struct flow *flow)
 
     *in = (struct flow_transfer){.flow = flow};
     describe(flows, in, &flow->asked, flow->spec.chunk_bytes);
-    PMPI_Irecv(in->memory.base, in->memory.count, in->memory.type,
-               flow->spec.route.from, flow->spec.tag, op->context->comm,
+    coll_irecv(in->memory.base, in->memory.count, in->memory.type,
+               flow->spec.route.from, flow->spec.tag, op->context,
                add_request(flows, in));
 }
 
@@ -78,9 +78,9 @@ static void send(struct coll_op *op, struct flows *flows, struct flow *flow)
     for (int i = 0; i < COLL_ROUTE_MAX; i++) {
         if (flow->spec.route.to[i] == COLL_NO_RANK)
             continue;
-        (is_last ? PMPI_Isend : PMPI_Issend)(
+        (is_last ? coll_isend : coll_issend)(
             out->memory.base, out->memory.count, out->memory.type,
-            flow->spec.route.to[i], flow->spec.tag, op->context->comm,
+            flow->spec.route.to[i], flow->spec.tag, op->context,
             add_request(flows, out));
         coll_count_message(op, bytes, i < COLL_ROUTE_WITHIN);
     }
@@ -187,8 +187,8 @@ bool flows_relay_step(struct coll_op *op, struct flows *flows)
 
     fill_window(op, flows);
     while (requests->n > 0 && n > 0) {
-        PMPI_Testsome(requests->n, requests->all, &n, requests->indices,
-                      requests->statuses);
+        coll_must(PMPI_Testsome(requests->n, requests->all, &n,
+                                requests->indices, requests->statuses));
         for (int i = 0; i < n; i++) {
             struct flow_transfer *transfer =
                 requests->transfers[requests->indices[i]];

@@ -91,7 +91,7 @@ static void enter(struct coll_op *op, const struct stream_path *path)
     struct ring_shared *shared = ring->shared;
     uint64_t n = ring->nstreams++;
     uint64_t room =
-        least(greatest(op->all.buffer_size / 2, 2), sizeof(shared->data));
+        least(greatest(op->all.buffer_size / 2, 2), sizeof(ring->buffer->data));
 
     op->is_streamed = true;
     stream->control = &shared->controls[n % 2];
@@ -122,7 +122,7 @@ static struct segment_slice slice_of(const struct coll_op *op, uint64_t step)
     return (struct segment_slice){
         .from = step_begin(stream, step),
         .to = step_begin(stream, step + 1),
-        .data = op->context->ring->shared->data +
+        .data = op->context->ring->buffer->data +
                 step % stream->nslots * RING_SLOT_BYTES,
     };
 }

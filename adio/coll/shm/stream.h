@@ -38,6 +38,7 @@ struct coll_stream {
     struct segment span[2];    /* their memory, if ranks need not share it */
     uint64_t reach;            /* the offset at which the pass ends */
     uint64_t reached;          /* this rank's bytes below it have been moved */
+    bool is_sampling;          /* the ranks have yet to agree on their runs */
     struct ring_control *control;
     uint64_t bytes;      /* of the pass */
     uint64_t step_bytes; /* but for the first and the last steps */

@@ -349,7 +349,7 @@ static void test_ranks(struct coll_op *op, struct agg_slot *slot)
 {
     int flag;
 
-    PMPI_Testall(slot->nrequests, slot->requests, &flag, MPI_STATUSES_IGNORE);
+    coll_must(PMPI_Testall(slot->nrequests, slot->requests, &flag, MPI_STATUSES_IGNORE));
     if (!flag)
         return;
     trace(op, slot, false);
@@ -425,8 +425,8 @@ static void send_last(struct coll_op *op)
     agg->is_last_sent = true;
     for (size_t i = 0; i < agg->nclients; i++)
         if (agg->clients[i].left > 0)
-            PMPI_Isend(&agg->last, COLL_ROUND_BYTES, MPI_BYTE,
-                       agg->clients[i].rank, COLL_TAG_ROUND, op->context->comm,
+            coll_isend(&agg->last, COLL_ROUND_BYTES, MPI_BYTE,
+                       agg->clients[i].rank, COLL_TAG_ROUND, op->context,
                        &agg->clients[i].request);
 }
 

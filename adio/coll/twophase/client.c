@@ -95,8 +95,8 @@ static void await_round(struct coll_op *op, size_t i)
 {
     struct peer *peer = &op->client->peers[i];
 
-    PMPI_Irecv(&peer->round, COLL_ROUND_BYTES, MPI_BYTE, peer->rank,
-               COLL_TAG_ROUND, op->context->comm,
+    coll_irecv(&peer->round, COLL_ROUND_BYTES, MPI_BYTE, peer->rank,
+               COLL_TAG_ROUND, op->context,
                &op->client->requests[i * op->client->nreqs + REQ_HEADER]);
 }
 
@@ -156,10 +156,10 @@ static void receive(struct coll_op *op, const struct peer *peer,
     const struct coll_memory *memory = &place->memory;
     bool is_passed = place->round.route.from != COLL_NO_RANK;
 
-    PMPI_Irecv(memory->base, memory->count, memory->type,
+    coll_irecv(memory->base, memory->count, memory->type,
                is_passed ? place->round.route.from : peer->rank,
                is_passed ? pass_tag(peer) : COLL_TAG_DATA,
-               op->context->comm, to);
+               op->context, to);
 }
 
 static void send(struct coll_op *op, const struct peer *peer,
@@ -167,8 +167,8 @@ static void send(struct coll_op *op, const struct peer *peer,
 {
     const struct coll_memory *memory = &place->memory;
 
-    PMPI_Isend(memory->base, memory->count, memory->type, peer->rank,
-               COLL_TAG_DATA, op->context->comm, to);
+    coll_isend(memory->base, memory->count, memory->type, peer->rank,
+               COLL_TAG_DATA, op->context, to);
     if (peer->rank != op->file->rank)
         coll_count_message(op, place->bytes, false);
 }
@@ -182,8 +182,8 @@ static void pass_on(struct coll_op *op, const struct peer *peer,
     for (int i = 0; i < COLL_ROUTE_MAX; i++) {
         if (place->round.route.to[i] == COLL_NO_RANK)
             continue;
-        PMPI_Isend(memory->base, memory->count, memory->type,
-                   place->round.route.to[i], pass_tag(peer), op->context->comm,
+        coll_isend(memory->base, memory->count, memory->type,
+                   place->round.route.to[i], pass_tag(peer), op->context,
                    &requests[1 + i]);
         place->nunder_way++;
         coll_count_message(op, place->bytes, i < COLL_ROUTE_WITHIN);
@@ -279,8 +279,8 @@ bool coll_client_step(struct coll_op *op)
 
     if (client->npeers == 0)
         return true;
-    PMPI_Testsome((int)(client->npeers * client->nreqs), client->requests, &n,
-                  client->indices, MPI_STATUSES_IGNORE);
+    coll_must(PMPI_Testsome((int)(client->npeers * client->nreqs), client->requests, &n,
+                            client->indices, MPI_STATUSES_IGNORE));
     for (int k = 0; n != MPI_UNDEFINED && k < n; k++)
         end_request(op, client->indices[k]);
     for (i = 0; i < client->npeers; i++)

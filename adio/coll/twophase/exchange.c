@@ -11,11 +11,12 @@
  * AGREE of this one, and so has this rank.
  *
  * Possible failure modes: without memory for an incoming request it is
- * received into nothing, truncated, and the communicator made not to abort
- * for it; the sender is remembered and will be told by the aggregator.
+ * received into nothing, truncated; the sender is remembered and will be
+ * told by the aggregator.
  */
 #include "adio/coll/twophase/client.h"
 
+#include "adio/coll/core/combine.h"
 #include "base/mem.h"
 
 #include <assert.h>
@@ -39,7 +40,6 @@ int coll_exchange_create(struct coll_exchange **exchange_out)
         free(exchange);
         return -ENOMEM;
     }
-    exchange->barrier = MPI_REQUEST_NULL;
     *exchange_out = exchange;
     return 0;
 }
@@ -130,8 +130,8 @@ void coll_exchange_start(struct coll_op *op)
         *wire =
             (struct coll_wire_run){.offset = (unsigned)op->context->nodes.here};
         coll_list_encode(&part->list, wire + 1);
-        PMPI_Issend(wire, (int)part->list.n + 1, op->context->run_type, to,
-                    COLL_TAG_REQUEST, op->context->comm,
+        coll_issend(wire, (int)part->list.n + 1, op->context->run_type, to,
+                    COLL_TAG_REQUEST, op->context,
                     &exchange->sends[exchange->nsends++]);
         wire += part->list.n + 1;
         op->explain.messages += to != op->file->rank;
@@ -151,8 +151,6 @@ struct coll_wire_run *coll_exchange_accept(struct coll_op *op, MPI_Message *mess
 {
     struct coll_wire_run *wire = mem_calloc((size_t)count + 1, sizeof(*wire));
 
-    if (wire == NULL)
-        PMPI_Comm_set_errhandler(op->context->comm, MPI_ERRORS_RETURN);
     PMPI_Imrecv(wire, wire != NULL ? count : 0, op->context->run_type, message,
                 request_out);
     return wire;
@@ -178,14 +176,10 @@ static void receive_all(struct coll_op *op)
 {
     MPI_Message message;
     MPI_Status status;
-    int flag = 1;
 
-    while (flag) {
-        PMPI_Improbe(MPI_ANY_SOURCE, COLL_TAG_REQUEST, op->context->comm, &flag,
-                     &message, &status);
-        if (flag)
-            receive(op, &message, &status);
-    }
+    while (coll_improbe(MPI_ANY_SOURCE, COLL_TAG_REQUEST, op->context, &message,
+                        &status))
+        receive(op, &message, &status);
 }
 
 static void decode(struct coll_peer_request *wish)
@@ -212,7 +206,7 @@ bool coll_peer_requests_are_idle(struct coll_peer_requests *wishes)
     int flag = 1;
 
     for (size_t i = 0; i < wishes->n && flag; i++)
-        PMPI_Test(&wishes->all[i].request, &flag, MPI_STATUS_IGNORE);
+        flag = coll_test(&wishes->all[i].request);
     return flag;
 }
 
@@ -234,15 +228,15 @@ bool coll_exchange_step(struct coll_op *op)
         return true;
     receive_all(op);
     if (!exchange->is_sent) {
-        PMPI_Testall((int)exchange->nsends, exchange->sends, &flag,
-                     MPI_STATUSES_IGNORE);
+        coll_must(PMPI_Testall((int)exchange->nsends, exchange->sends, &flag,
+                               MPI_STATUSES_IGNORE));
         if (!flag)
             return false;
         exchange->is_sent = true;
-        PMPI_Ibarrier(op->context->comm, &exchange->barrier);
     }
-    PMPI_Test(&exchange->barrier, &flag, MPI_STATUS_IGNORE);
-    return flag && is_received(&exchange->requests);
+    if (!exchange->has_met)
+        exchange->has_met = coll_barrier(op->context);
+    return exchange->has_met && is_received(&exchange->requests);
 }
 
 void coll_exchange_reset(struct coll_exchange *exchange)
@@ -260,7 +254,7 @@ void coll_exchange_reset(struct coll_exchange *exchange)
     exchange->sends = NULL;
     exchange->nsends = 0;
     exchange->is_sent = false;
-    exchange->barrier = MPI_REQUEST_NULL;
+    exchange->has_met = false;
 }
 
 void coll_exchange_free(struct coll_exchange **exchange_p)

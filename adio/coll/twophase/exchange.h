@@ -66,7 +66,7 @@ struct coll_exchange {
     MPI_Request *sends;
     size_t nsends;
     bool is_sent;
-    MPI_Request barrier;
+    bool has_met; /* the barrier is over */
     struct coll_peer_requests requests;
 };
 

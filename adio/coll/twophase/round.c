@@ -122,8 +122,8 @@ static void announce(struct coll_op *op, struct agg_slot *slot,
     *round = slot->round;
     round->route = member->route;
     client->left -= slot->wants[member->index].bytes;
-    PMPI_Isend(round, COLL_ROUND_BYTES, MPI_BYTE, client->rank, COLL_TAG_ROUND,
-               op->context->comm, &slot->requests[slot->nrequests++]);
+    coll_isend(round, COLL_ROUND_BYTES, MPI_BYTE, client->rank, COLL_TAG_ROUND,
+               op->context, &slot->requests[slot->nrequests++]);
     op->explain.messages += client->rank != op->file->rank;
 }
 
@@ -132,8 +132,8 @@ static void send(struct coll_op *op, struct agg_slot *slot,
 {
     const struct coll_memory *memory = &slot->memories[slot->nmemories - 1];
 
-    PMPI_Isend(memory->base, memory->count, memory->type, client->rank,
-               COLL_TAG_DATA, op->context->comm,
+    coll_isend(memory->base, memory->count, memory->type, client->rank,
+               COLL_TAG_DATA, op->context,
                &slot->requests[slot->nrequests++]);
     if (client->rank != op->file->rank)
         coll_count_message(op, bytes,
@@ -144,8 +144,8 @@ static void receive(struct coll_op *op, struct agg_slot *slot, int rank)
 {
     const struct coll_memory *memory = &slot->memories[slot->nmemories - 1];
 
-    PMPI_Irecv(memory->base, memory->count, memory->type, rank, COLL_TAG_DATA,
-               op->context->comm, &slot->requests[slot->nrequests++]);
+    coll_irecv(memory->base, memory->count, memory->type, rank, COLL_TAG_DATA,
+               op->context, &slot->requests[slot->nrequests++]);
 }
 
 /* Describe the memory of one client's data. @return 0 or -ENOMEM. */
