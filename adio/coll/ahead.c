@@ -112,8 +112,6 @@ enum coll_state coll_ahead_step(struct coll_op *op)
     op->local.is_moved = op->failed.code == 0;
     op->local.is_ahead = op->local.is_moved && !op->is_guessed;
     op->failed = (struct adio_error){0};
-    if (op->error.code != 0)
-        op->local.failing = (uint64_t)op->file->rank;
     return COLL_CLASSIFY;
 }
 

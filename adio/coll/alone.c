@@ -119,7 +119,7 @@ void coll_alone_step(struct coll_op *op)
 {
     if (op->company == COLL_UNDECIDED && has_heard(op))
         decide(op);
-    if (op->company != COLL_ALONE || op->state == COLL_OVER ||
+    if (op->company != COLL_ALONE || op->state == COLL_OVER || op->is_held ||
         !coll_direct_move(op))
         return;
     if (op->context->trace != NULL)

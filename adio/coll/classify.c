@@ -327,6 +327,8 @@ enum coll_state coll_classify_step(struct coll_op *op)
 {
     enum coll_state next;
 
+    if (op->error.code != 0)
+        op->local.failing = (uint64_t)op->file->rank;
     if (!op->is_entered)
         op->local.is_same = coll_exchange_is_same(op);
     if (!is_combined(op))

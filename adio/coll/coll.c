@@ -162,11 +162,10 @@ static struct coll_op *begin(struct adio_file *file)
     return op;
 }
 
-void coll_start(struct adio_file *file, enum coll_verb verb,
-                const struct run *runs, size_t nruns,
-                const struct adio_error *local, struct coll_op **op_out)
+static void start(struct coll_op *op, enum coll_verb verb, const struct run *runs,
+                  size_t nruns, const struct adio_error *local)
 {
-    struct coll_op *op = begin(file);
+    struct adio_file *file = op->file;
     bool is_ahead;
 
     op->verb = verb;
@@ -176,13 +175,37 @@ void coll_start(struct adio_file *file, enum coll_verb verb,
         op->error = *local;
     else
         set_up(op, runs, nruns);
-    is_ahead = coll_classify_start(op);
+    is_ahead = coll_classify_start(op) && !op->is_held;
     is_ahead &= coll_alone_start(op);
     coll_op_move(op, is_ahead ? COLL_AHEAD : COLL_CLASSIFY);
     if (is_ahead && file->caller != ADIO_BLOCKING)
         coll_direct_start(op);
     enqueue(op->context, op);
-    *op_out = op;
+}
+
+void coll_start(struct adio_file *file, enum coll_verb verb,
+                const struct run *runs, size_t nruns,
+                const struct adio_error *local, struct coll_op **op_out)
+{
+    *op_out = begin(file);
+    start(*op_out, verb, runs, nruns, local);
+}
+
+void coll_start_held(struct adio_file *file, const struct run *runs,
+                     size_t nruns, struct coll_op **op_out)
+{
+    *op_out = begin(file);
+    (*op_out)->is_held = true;
+    start(*op_out, COLL_WRITE, runs, nruns, NULL);
+}
+
+void coll_release(struct coll_op *op, const struct adio_error *local)
+{
+    if (op->is_held && local->code != 0) {
+        coll_fail(op, local);
+        op->mine.n = 0;
+    }
+    op->is_held = false;
 }
 
 static void trace_state(struct coll_op *op)
@@ -220,7 +243,7 @@ bool coll_step(struct coll_op *op)
     coll_ring_look(context);
     coll_alone_step(op);
     while (op->state != COLL_OVER && op->company == COLL_TOGETHER) {
-        if (context->head->company == COLL_UNDECIDED)
+        if (context->head->company == COLL_UNDECIDED || context->head->is_held)
             break; /* its own steps decide it */
         advance(context->head);
         if (context->head->state != COLL_OVER)

@@ -37,6 +37,14 @@ void coll_start(struct adio_file *file, enum coll_verb verb,
                 const struct run *runs, size_t nruns,
                 const struct adio_error *local, struct coll_op **op_out);
 
+/** Start a write whose memory is not filled yet. It takes its place in the order,
+ *  and moves nothing before coll_release(). */
+void coll_start_held(struct adio_file *file, const struct run *runs,
+                     size_t nruns, struct coll_op **op_out);
+
+/** Let an operation go on, if it is held. @param local  a failure, or code 0. */
+void coll_release(struct coll_op *op, const struct adio_error *local);
+
 /** Move on without blocking. @return true when it is over. */
 bool coll_step(struct coll_op *op);
 

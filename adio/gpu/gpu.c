@@ -17,6 +17,8 @@
  */
 #include "gpu.h"
 
+#include "vendors.h"
+
 #include <dlfcn.h>
 #include <limits.h>
 #include <link.h>
@@ -26,101 +28,13 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-enum {
-    CU_MEMORYTYPE_HOST = 1,
-    CU_MEMORYTYPE_DEVICE = 2,
-    CU_POINTER_ATTRIBUTE_CONTEXT = 1,
-    CU_POINTER_ATTRIBUTE_MEMORY_TYPE = 2,
-    CU_POINTER_ATTRIBUTE_DEVICE_ORDINAL = 9,
-    CU_POINTER_ATTRIBUTE_RANGE_START_ADDR = 11,
-    CU_POINTER_ATTRIBUTE_RANGE_SIZE = 12,
-    STREAM_NON_BLOCKING = 1, /* these three are the same for both vendors */
-    EVENT_DISABLE_TIMING = 2,
-    HOST_REGISTER_PORTABLE = 1,
-    HIP_MEMCPY_HOST_TO_DEVICE = 1,
-    HIP_MEMCPY_DEVICE_TO_HOST = 2,
-    HIP_VERSION_6 = 60000000, /* it changed hipMemoryTypeDevice from 1 to 2 */
-};
-
-/* CUDA_MEMCPY2D */
-struct cuda_rows {
-    struct cuda_side {
-        size_t x, y;
-        int memory_type;
-        void *host;
-        uint64_t device;
-        void *array;
-        size_t pitch;
-    } from, to;
-    size_t width, height;
-};
-
-/* hipPointerAttribute_t, with room to grow. */
-struct hip_attributes {
-    int type, device;
-    void *device_pointer, *host_pointer;
-    int is_managed;
-    unsigned flags;
-    uint64_t reserved[8];
-};
-
-/* X(result, name, parameters) */
-#define CUDA_CALLS(X)                                                          \
-    X(int, cuPointerGetAttributes, (unsigned, int *, void **, uint64_t))       \
-    X(int, cuMemcpyHtoD_v2, (uint64_t, const void *, size_t))                  \
-    X(int, cuMemcpyDtoH_v2, (void *, uint64_t, size_t))                        \
-    X(int, cuMemcpy2DUnaligned_v2, (const struct cuda_rows *))                 \
-    X(int, cuStreamSynchronize, (void *))                                      \
-    X(int, cuCtxPushCurrent_v2, (void *))                                      \
-    X(int, cuCtxPopCurrent_v2, (void **))                                      \
-    X(int, cuDeviceGet, (int *, int))                                          \
-    X(int, cuDevicePrimaryCtxRetain, (void **, int))                           \
-    X(int, cuDevicePrimaryCtxRelease_v2, (int))                                \
-    X(int, cuGetErrorName, (int, const char **))
-#define HIP_CALLS(X)                                                           \
-    X(int, hipPointerGetAttributes, (struct hip_attributes *, const void *))   \
-    X(int, hipRuntimeGetVersion, (int *))                                      \
-    X(int, hipGetLastError, (void))                                            \
-    X(int, hipMemcpy, (void *, const void *, size_t, int))                     \
-    X(int, hipMemcpy2D,                                                        \
-      (void *, size_t, const void *, size_t, size_t, size_t, int))             \
-    X(const char *, hipGetErrorName, (int))
-/* Copies are made without these too, if the library lacks them. */
-#define HIP_OPTIONAL_CALLS(X)                                                  \
-    X(int, hipMemGetAddressRange, (void **, size_t *, void *))                 \
-    X(int, hipGetDevice, (int *))                                              \
-    X(int, hipSetDevice, (int))
-
-/* X(field, CUDA's name, HIP's name, parameters). Without one of these calls, or of
- * the next, copies take the default stream. */
-#define STREAM_CALLS(X)                                                        \
-    X(create, cuStreamCreate, hipStreamCreateWithFlags, (void **, unsigned))   \
-    X(destroy, cuStreamDestroy_v2, hipStreamDestroy, (void *))                 \
-    X(wait, cuStreamSynchronize, hipStreamSynchronize, (void *))               \
-    X(wait_event, cuStreamWaitEvent, hipStreamWaitEvent,                       \
-      (void *, void *, unsigned))                                              \
-    X(event_create, cuEventCreate, hipEventCreateWithFlags,                    \
-      (void **, unsigned))                                                     \
-    X(event_record, cuEventRecord, hipEventRecord, (void *, void *))           \
-    X(event_destroy, cuEventDestroy_v2, hipEventDestroy, (void *))
-#define CUDA_ASYNC_CALLS(X)                                                    \
-    X(int, cuMemcpyHtoDAsync_v2, (uint64_t, const void *, size_t, void *))     \
-    X(int, cuMemcpyDtoHAsync_v2, (void *, uint64_t, size_t, void *))           \
-    X(int, cuMemcpy2DAsync_v2, (const struct cuda_rows *, void *))
-#define HIP_ASYNC_CALLS(X)                                                     \
-    X(int, hipMemcpyAsync, (void *, const void *, size_t, int, void *))        \
-    X(int, hipMemcpy2DAsync,                                                   \
-      (void *, size_t, const void *, size_t, size_t, size_t, int, void *))
-
-typedef int pin_fn(void *host, size_t size, unsigned flags);
-
 /* The calls that both vendors have in the same form. */
 struct vendor {
     bool has_streams;
 #define X(field, cuda, hip, parameters) int(*field) parameters;
     STREAM_CALLS(X)
+    OPTIONAL_CALLS(X)
 #undef X
-    pin_fn *pin; /* or NULL */
 };
 
 /* The calls are written under the lock, before their flag is set. */
@@ -182,6 +96,8 @@ static void *find_library(const char *name)
     &&(lib.cuda.field = (int(*) parameters)dlsym(handle, #name)) != NULL
 #define BIND_HIP(field, other, name, parameters)                               \
     &&(lib.hip.field = (int(*) parameters)dlsym(handle, #name)) != NULL
+#define TRY_CUDA(...) (void)(true BIND_CUDA(__VA_ARGS__));
+#define TRY_HIP(...) (void)(true BIND_HIP(__VA_ARGS__));
 
 static void bind_libraries(void)
 {
@@ -191,14 +107,14 @@ static void bind_libraries(void)
         handle = find_library("libcuda.so");
         lib.cuda.has_streams =
             true STREAM_CALLS(BIND_CUDA) CUDA_ASYNC_CALLS(BIND);
-        lib.cuda.pin = (pin_fn *)dlsym(handle, "cuMemHostRegister_v2");
+        OPTIONAL_CALLS(TRY_CUDA)
         __atomic_store_n(&lib.has_cuda, true CUDA_CALLS(BIND),
                          __ATOMIC_RELEASE);
     }
     if (!lib.has_hip) {
         handle = find_library("libamdhip64");
         lib.hip.has_streams = true STREAM_CALLS(BIND_HIP) HIP_ASYNC_CALLS(BIND);
-        lib.hip.pin = (pin_fn *)dlsym(handle, "hipHostRegister");
+        OPTIONAL_CALLS(TRY_HIP)
         HIP_OPTIONAL_CALLS(BIND_OPTIONAL)
         __atomic_store_n(&lib.has_hip, true HIP_CALLS(BIND), __ATOMIC_RELEASE);
     }
@@ -320,7 +236,9 @@ static bool hip_find(uint64_t address, struct gpu_memory *memory_out)
     }
     lib.hipRuntimeGetVersion(&version);
     if (!attributes.is_managed &&
-        attributes.type != (version >= HIP_VERSION_6 ? 2 : 1))
+        attributes.type != (version >= HIP_VERSION_6
+                                ? HIP_6_MEMORY_TYPE_DEVICE
+                                : HIP_5_MEMORY_TYPE_DEVICE))
         return false;
     *memory_out =
         (struct gpu_memory){.is_hip = true, .device = attributes.device};
@@ -389,15 +307,25 @@ static const char *hip_call(const struct gpu_memory *memory, work_fn *work,
     return lib.hipGetErrorName(rc);
 }
 
-static const char *call(const struct gpu_memory *memory, work_fn *work,
-                        void *arg)
-{
-    return (memory->is_hip ? hip_call : cuda_call)(memory, work, arg);
-}
-
 static const struct vendor *vendor_of(const struct gpu_memory *memory)
 {
     return memory->is_hip ? &lib.hip : &lib.cuda;
+}
+
+/* In the default mode, a wait for any stream would spoil a graph that the program
+ * is capturing, in whichever thread. */
+static const char *call(const struct gpu_memory *memory, work_fn *work,
+                        void *arg)
+{
+    int (*swap)(int *) = vendor_of(memory)->swap_capture_mode;
+    int mode = CAPTURE_MODE_RELAXED;
+    bool is_swapped = swap != NULL && swap(&mode) == 0;
+    const char *cause =
+        (memory->is_hip ? hip_call : cuda_call)(memory, work, arg);
+
+    if (is_swapped)
+        swap(&mode);
+    return cause;
 }
 
 /* --- Streams and pinned memory --- */
@@ -438,6 +366,20 @@ void gpu_stream_open(struct gpu_memory *memory)
 {
     if (vendor_of(memory)->has_streams)
         call(memory, open_stream, &memory->stream);
+}
+
+static int query_stream(const struct gpu_memory *memory, void *code_out)
+{
+    return *(int *)code_out = vendor_of(memory)->query(memory->stream);
+}
+
+bool gpu_stream_is_busy(const struct gpu_memory *memory)
+{
+    int code = 0;
+
+    if (memory->stream != NULL && vendor_of(memory)->query != NULL)
+        call(memory, query_stream, &code);
+    return code == ERROR_NOT_READY;
 }
 
 static int close_stream(const struct gpu_memory *memory, void *unused)

@@ -48,6 +48,9 @@ const char *gpu_wait(const struct gpu_memory *memory);
 void gpu_stream_open(struct gpu_memory *memory);
 void gpu_stream_close(struct gpu_memory *memory);
 
+/** True while that work goes on. A failure is left to the next copy. */
+bool gpu_stream_is_busy(const struct gpu_memory *memory);
+
 /** Pin host pages for all GPUs, for good. Copies work if that fails, too. */
 void gpu_pin(const struct gpu_memory *memory, void *host, uint64_t size);
 

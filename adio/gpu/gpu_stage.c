@@ -4,6 +4,9 @@
  * has the same runs over packed host memory. So the bytes that a short read
  * brought are the first ones of its chunk, and only those go to the GPU.
  *
+ * Copies follow the work that the default stream had at the call. A nonblocking
+ * access polls for the end of that work, and makes no copy until then.
+ *
  * Possible failure modes are: no memory; a copy or a transfer that fails. No
  * further chunk is started then, and those under way are waited for.
  */
@@ -19,7 +22,7 @@
 #include <stdio.h>
 
 #define CHUNKS 4u /* of an independent access; a collective has two */
-#define STREAM_MIN (64u << 10) /* fewer bytes are not worth making a stream */
+#define STREAM_MIN (64u << 10) /* a shorter blocking access makes no stream */
 
 /* A place in a list of runs. */
 struct cursor {
@@ -45,7 +48,9 @@ struct gpu_stage {
     unsigned turn;    /* the oldest chunk that is on its way */
     unsigned nmoving; /* chunks with a transfer, from that one on */
     uint64_t bytes;   /* moved so far */
-    bool has_gap;     /* a transfer has failed, so later ones do not count */
+    bool is_chunked;
+    bool is_held; /* behind the default stream */
+    bool has_gap; /* a transfer has failed, so later ones do not count */
     struct adio_error error;
 };
 
@@ -150,7 +155,7 @@ static void cut(struct gpu_stage *stage, struct chunk *chunk)
         list->runs[list->nruns++] = part;
         list->bytes += run_bytes(&part);
     }
-    if (stage->verb == COLL_WRITE && stage->error.code == 0)
+    if (stage->verb == COLL_WRITE && stage->error.code == 0 && !stage->is_held)
         copy(stage, chunk, list->bytes);
     if (stage->error.code != 0)
         list->nruns = list->bytes = 0;
@@ -168,7 +173,19 @@ static void deliver(struct gpu_stage *stage, struct chunk *chunk,
 
 bool gpu_stage_is_chunked(const struct gpu_stage *stage)
 {
-    return stage != NULL && stage->list.bytes > stage->chunk_bytes;
+    return stage != NULL && stage->is_chunked;
+}
+
+bool gpu_stage_is_held(struct gpu_stage *stage, struct adio_error *error)
+{
+    if (stage == NULL || !stage->is_held)
+        return false;
+    stage->is_held = gpu_stream_is_busy(&stage->memory);
+    if (!stage->is_held && !stage->is_chunked && stage->verb == COLL_WRITE) {
+        copy(stage, &stage->chunks[0], stage->list.bytes);
+        *error = stage->error;
+    }
+    return stage->is_held;
 }
 
 struct gpu_stage *gpu_stage_create(struct adio_file *adio, enum coll_verb verb,
@@ -176,6 +193,8 @@ struct gpu_stage *gpu_stage_create(struct adio_file *adio, enum coll_verb verb,
                                    struct run_list *list_inout,
                                    struct adio_error *error)
 {
+    bool may_wait =
+        adio->caller == ADIO_BLOCKING || adio->is_atomic || adio->pipe != 0;
     struct gpu_memory memory;
     struct gpu_stage *stage;
     uint64_t none = 0;
@@ -193,8 +212,11 @@ struct gpu_stage *gpu_stage_create(struct adio_file *adio, enum coll_verb verb,
     stage->chunk_bytes = chunk_bytes;
     stage->list = *list_inout;
     *list_inout = (struct run_list){.bytes = stage->list.bytes};
-    if (stage->list.bytes >= STREAM_MIN)
+    if (stage->list.bytes >= STREAM_MIN || !may_wait)
         gpu_stream_open(&stage->memory);
+    stage->is_held = !may_wait && gpu_stream_is_busy(&stage->memory);
+    stage->is_chunked = stage->list.bytes > chunk_bytes ||
+                        (stage->is_held && chunk_bytes != UINT64_MAX);
     if (gpu_stage_is_chunked(stage))
         return stage;
     cut(stage, &stage->chunks[0]);
@@ -254,7 +276,12 @@ static bool end_chunk(struct gpu_stage *stage)
 bool gpu_stage_step(struct gpu_stage *stage, uint64_t *bytes_out,
                     struct adio_error *error)
 {
-    start_chunks(stage);
+    bool is_held = gpu_stage_is_held(stage, error);
+
+    if (!is_held || stage->verb == COLL_READ)
+        start_chunks(stage);
+    if (is_held)
+        return false;
     for (unsigned n = stage->nmoving; n > 0 && end_chunk(stage); n--)
         start_chunks(stage);
     if (stage->nmoving > 0)

@@ -24,7 +24,8 @@ struct gpu_stage;
  *
  * An access of at most chunk_bytes is staged whole: *list_inout then names host
  * memory, filled for a write, and the caller moves it as any other. A longer
- * one is moved by gpu_stage_step() or gpu_stage_rounds().
+ * one is moved by gpu_stage_step() or gpu_stage_rounds(). So is one that is held,
+ * unless chunk_bytes is UINT64_MAX.
  *
  * @return NULL if the memory is the host's, or with the error set. Else owned,
  *         and ended by gpu_stage_end().
@@ -34,7 +35,14 @@ struct gpu_stage *gpu_stage_create(struct adio_file *adio, enum coll_verb verb,
                                    struct run_list *list_inout,
                                    struct adio_error *error);
 
-/** True if the access is longer than one chunk; false for NULL. */
+/**
+ * True while a nonblocking access waits for earlier work of the GPU; false for NULL.
+ * A whole write is not filled until then, and a whole read must not be ended.
+ * @param error  set by the call that fills a write.
+ */
+bool gpu_stage_is_held(struct gpu_stage *stage, struct adio_error *error);
+
+/** True if the access is not staged whole; false for NULL. */
 bool gpu_stage_is_chunked(const struct gpu_stage *stage);
 
 /**

@@ -81,7 +81,11 @@ static bool advance(struct face_pending *pending)
     bool is_over = true;
 
     if (pending->op != NULL) {
-        if (!coll_step(pending->op))
+        bool is_held = gpu_stage_is_held(pending->stage.gpu, &pending->error);
+
+        if (!is_held)
+            coll_release(pending->op, &pending->error);
+        if (!coll_step(pending->op) || is_held)
             return false;
         coll_finish(&pending->op, &pending->bytes, &pending->error);
         face_info_changed(pending->fh, true);
@@ -430,8 +434,11 @@ static void start_all(struct face_pending *pending, struct adio_file *adio)
         return;
     }
     pending->error.code = 0;
-    coll_start(adio, pending->verb, pending->list.runs, pending->list.nruns,
-               local.code != 0 ? &local : NULL, &pending->op);
+    if (pending->verb == COLL_WRITE && gpu_stage_is_held(pending->stage.gpu, &local))
+        coll_start_held(adio, pending->list.runs, pending->list.nruns, &pending->op);
+    else
+        coll_start(adio, pending->verb, pending->list.runs, pending->list.nruns,
+                   &local, &pending->op);
 }
 
 typedef void start_fn(struct face_pending *pending, struct adio_file *adio);
@@ -473,6 +480,7 @@ static bool launch(struct face_pending *pending, const struct face_rw *rw,
     pthread_mutex_lock(&face->lock);
     if (how == start_all)
         face_behind_drain(face, &pending->error);
+    face->adio->caller = ADIO_UNATTENDED;
     /* Rounds that start later would have no common order on all ranks. */
     face_rw_prepare(face, rw, how == start_all ? UINT64_MAX : GPU_CHUNK_BYTES,
                     &pending->list, &pending->stage, &pending->error);

@@ -19,11 +19,15 @@ enum {
     INVALID_VALUE = 1,
     INVALID_CONTEXT = 201,
     NOT_FOUND = 500,
+    NOT_READY = 600,
     ILLEGAL_ADDRESS = 700,
+    CAPTURE_UNSUPPORTED = 900,
 };
 
 struct stand_in stand_in;
 static int context; /* its address is the only one */
+
+static _Thread_local int capture_mode;
 
 static bool is_device(uint64_t address)
 {
@@ -50,6 +54,9 @@ static int copy(uint64_t device, size_t pitch, void *host, size_t host_pitch,
 {
     uint64_t last = device + (height - 1) * pitch + width - 1;
 
+    stand_in.has_waited |= stand_in.is_busy;
+    if (stand_in.is_capturing && capture_mode != 2)
+        return CAPTURE_UNSUPPORTED;
     if (pitch < width || pitch > INT32_MAX || host_pitch < width ||
         !is_device(device) || !is_device(last) ||
         allocation_of(device) != allocation_of(last))
@@ -204,6 +211,25 @@ int cuStreamWaitEvent(struct stream *stream, const bool *event, unsigned flags)
     return 0;
 }
 ALSO(hipStreamWaitEvent, cuStreamWaitEvent);
+
+int cuStreamQuery(const struct stream *stream)
+{
+    if (stand_in.is_capturing && capture_mode != 2)
+        return CAPTURE_UNSUPPORTED;
+    return stream->follows_default && stand_in.is_busy ? NOT_READY : 0;
+}
+ALSO(hipStreamQuery, cuStreamQuery);
+
+int cuThreadExchangeStreamCaptureMode(int *mode)
+{
+    int before = capture_mode;
+
+    capture_mode = *mode;
+    stand_in.nrelaxed += (capture_mode == 2) - (before == 2);
+    *mode = before;
+    return 0;
+}
+ALSO(hipThreadExchangeStreamCaptureMode, cuThreadExchangeStreamCaptureMode);
 
 int cuMemcpy2DAsync_v2(const struct memcpy_2d *p, struct stream *stream)
 {

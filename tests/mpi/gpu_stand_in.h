@@ -24,7 +24,11 @@ struct stand_in {
     size_t largest_copy; /* bytes */
     bool is_in_flight;   /* CUDA: a copy to the GPU was not waited for */
     _Atomic size_t
-        streamed; /* bytes that streams have moved, in pinned memory */
+        streamed;         /* bytes that streams have moved, in pinned memory */
+    _Atomic bool is_busy; /* a kernel runs in the default stream */
+    _Atomic bool is_capturing; /* a graph, in the global mode */
+    _Atomic bool has_waited;   /* for that kernel */
+    int nrelaxed;              /* threads in the relaxed mode of capture */
     int nstreams, nevents;
     int npushed, nretained;
     int last_error, current_device; /* HIP's */

@@ -25,6 +25,17 @@ struct mpi_test test;
 static struct stand_in *gpu;
 static unsigned char *host;
 static MPI_File file;
+static bool
+    has_kernels; /* one runs in the default stream as each request starts */
+
+static void outlast_kernel(MPI_Request *request)
+{
+    for (int i = 0, is_over; i < 20; i++, usleep(500)) {
+        OK(MPI_Test(request, &is_over, MPI_STATUS_IGNORE));
+        CHECK(!is_over && !gpu->has_waited);
+    }
+    gpu->is_busy = false;
+}
 
 static int move(enum call call, bool is_write, MPI_Offset at, void *buf,
                 int count, MPI_Datatype type, MPI_Count *bytes_out)
@@ -36,6 +47,7 @@ static int move(enum call call, bool is_write, MPI_Offset at, void *buf,
 #define EITHER(name, ...)                                                      \
     (is_write ? MPI_File_write_##name(file, __VA_ARGS__)                       \
               : MPI_File_read_##name(file, __VA_ARGS__))
+    gpu->is_busy = has_kernels && call != ALONE && buf == gpu->device;
     if (call == ALONE)
         rc = EITHER(at, at, buf, count, type, &status);
     else if (call == ALL)
@@ -52,11 +64,14 @@ static int move(enum call call, bool is_write, MPI_Offset at, void *buf,
                  : MPI_File_iread_at_all(file, at, buf, count, type, &request);
     else
         rc = MPI_ERR_OTHER;
+    if (gpu->is_busy)
+        outlast_kernel(&request);
     if (request != MPI_REQUEST_NULL)
         rc = MPI_Wait(&request, &status);
     MPI_Get_elements_x(&status, MPI_BYTE, bytes_out);
     CHECK(gpu->npushed == 0 && gpu->nretained == 0 && gpu->last_error == 0);
     CHECK(gpu->current_device == 0 && gpu->nstreams == 0 && gpu->nevents == 0);
+    CHECK(gpu->nrelaxed == 0);
     CHECK(rc != MPI_SUCCESS || !gpu->is_in_flight);
     return rc;
 }
@@ -236,6 +251,23 @@ static void test_failed_copy_is_an_error(enum call call, bool is_write,
     gpu->is_in_flight = false;
 }
 
+static void test_requests_wait_for_no_kernel_and_spoil_no_graph(void)
+{
+    gpu->is_capturing = has_kernels = true;
+    set_view(1000);
+    for (int bytes = 5000; bytes < 6 * MIB; bytes *= 1000) {
+        MPI_Datatype type;
+
+        MPI_Type_contiguous(bytes, MPI_BYTE, &type);
+        MPI_Type_commit(&type);
+        round_trip(REQUEST, type, (size_t)bytes, 0);
+        round_trip(ALL_REQUEST, type, (size_t)bytes, 0);
+        MPI_Type_free(&type);
+    }
+    test_failed_copy_is_an_error(ALL_REQUEST, true, 100, 1);
+    gpu->is_capturing = has_kernels = false;
+}
+
 int main(int argc, char **argv)
 {
     MPI_Count bytes;
@@ -264,6 +296,7 @@ int main(int argc, char **argv)
     test_a_buffer_may_span_allocations();
     test_failed_copy_is_an_error(ALONE, false, 100, 1);
     test_failed_copy_is_an_error(ALL, true, 100, 1);
+    test_requests_wait_for_no_kernel_and_spoil_no_graph();
     if (argc > 4) {
         test_long_accesses_go_in_chunks();
         test_chunks_move_while_the_program_is_away(true);

@@ -47,6 +47,7 @@ static const unsigned moves[COLL_ALONE + 1][COLL_OVER + 1] =
 void coll_op_move(struct coll_op *op, enum coll_state next)
 {
     assert(moves[op->company][op->state] & 1u << next);
+    assert(!op->is_held || next == COLL_CLASSIFY);
     assert(!op->is_started && op->inner == NULL);
     assert(op->all.has_ring || !(AT_RING & 1u << next));
     assert(op->state != COLL_TEXT || op->error.code != 0);

@@ -83,6 +83,7 @@ struct coll_op {
     int64_t agree_local[COLL_AGREE_WORDS]; /* see agree_step() */
     int64_t agree_all[COLL_AGREE_WORDS];
     struct adio_error failed; /* as aggregator: may be made good (TAKEOVER) */
+    bool is_held;             /* by coll_start_held() */
     bool is_started;          /* the transfer of this rank's own runs */
     bool is_unattended;       /* only the program's tests step it */
     bool is_guessed;          /* AHEAD without a pattern */
