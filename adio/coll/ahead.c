@@ -5,7 +5,8 @@
  * the one before. If it is, the rank moves its bytes at once and reports that
  * in CLASSIFY. If all ranks report it, the operation is over after one meeting.
  * If not, a strategy is chosen as usual, and what was moved is moved again
- * (unless the choice is direct).
+ * (unless the choice is direct). After two accesses to sparse samples, a rank expects
+ * as many bytes anywhere.
  *
  * Guesses. Without MPI_THREAD_MULTIPLE, ranks cannot exchange summaries while the
  * program computes, but their own transfers go on. So a nonblocking access starts
@@ -19,6 +20,7 @@
  */
 #include "adio/coll/ahead.h"
 
+#include "adio/coll/core/cost.h"
 #include "adio/coll/direct.h"
 
 #include <string.h>
@@ -42,8 +44,10 @@ bool coll_ahead_is_expected(const struct coll_op *op)
     const struct coll_plan *plan = &op->context->plan;
 
     return plan->is_set && plan->verb == op->verb &&
-           plan->bytes == op->local.bytes && plan->shape == op->shape &&
-           is_where_expected(op) && plan->toggle == op->local.toggle &&
+           plan->bytes == op->local.bytes &&
+           (plan->is_sampling ||
+            (plan->shape == op->shape && is_where_expected(op))) &&
+           plan->toggle == op->local.toggle &&
            op->local.strategy == ADIO_STRATEGY_AUTOMATIC &&
            op->error.code == 0 && op->file->size > 1;
 }
@@ -116,7 +120,7 @@ enum coll_state coll_ahead_step(struct coll_op *op)
 }
 
 /*
- * End the operation, and keep the prediction only if the ranks were disjoint.
+ * End the operation, and keep the prediction only if the ranks were disjoint or sparse.
  * Ranks with different strides may run into each other; the next operation then
  * classifies first.
  */
@@ -127,7 +131,9 @@ void coll_ahead_end(struct coll_op *op)
     op->explain.plans_reused = 1;
     op->explain.strategy = ADIO_STRATEGY_DIRECT;
     memcpy(op->explain.why, plan->why, sizeof(op->explain.why));
-    plan->is_set = coll_is_disjoint(&op->all);
+    plan->is_sparse = !coll_search_pays(&op->all);
+    plan->is_sampling &= plan->is_sparse;
+    plan->is_set = coll_is_disjoint(&op->all) || plan->is_sparse;
     plan->begin = op->local.begin;
 }
 
@@ -135,9 +141,12 @@ void coll_ahead_remember(struct coll_op *op)
 {
     struct coll_plan *plan = &op->context->plan;
     bool is_alike = plan->verb == op->verb && plan->shape == op->shape;
+    bool is_sparse = !coll_search_pays(&op->all);
 
     *plan = (struct coll_plan){
         .is_set = true,
+        .is_sampling = is_sparse && plan->is_sparse,
+        .is_sparse = is_sparse,
         .verb = op->verb,
         .bytes = op->local.bytes,
         .shape = op->shape,

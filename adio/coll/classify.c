@@ -6,10 +6,9 @@
  *   1. a rank that failed before: nothing moves, its text goes to all;
  *   2. nobody asks for anything: over;
  *   3. all ranks ask for the same: share;
- *   4. rank after rank, in large pieces: direct;
- *   5. lists that cost less than a second hop: direct if no byte is wanted
- *      twice, else share;
- *   6. the rest: two-phase.
+ *   4. lists that cost less than a second hop (core/cost.h): direct if no byte is
+ *      wanted twice, or if a search for such bytes would not pay; else share;
+ *   5. the rest: two-phase.
  *
  * Two-phase begins within each node, whose ranks unite their lists. The nodes'
  * lists are then classified in turn: their leaders go straight to storage, or
@@ -22,6 +21,7 @@
 
 #include "adio/coll/ahead.h"
 #include "adio/coll/core/combine.h"
+#include "adio/coll/core/cost.h"
 #include "adio/coll/core/memory.h"
 #include "adio/coll/shm/stream.h"
 #include "adio/coll/shm/unite.h"
@@ -31,10 +31,7 @@
 #include <string.h>
 
 #define LARGE_DEFAULT (64u << 10) /* bytes a block, on average */
-#define RING_WRITE_PIECE (64u << 10)
 #define BUFFER_DEFAULT (16u << 20)
-#define READERS_MAX 8 /* lists that may make storage read one page */
-#define PAGES_FEW 64  /* storage is done with them before an exchange would be */
 
 static void describe_hints(const struct adio_file *file, enum coll_verb verb,
                            struct coll_summary *sum)
@@ -68,6 +65,7 @@ bool coll_classify_start(struct coll_op *op)
     if (op->error.code != 0)
         op->mine.n = 0;
     op->shape = coll_summary_describe(sum, &op->mine);
+    coll_summary_sketch(sum, op->file->size);
     describe_hints(op->file, op->verb, sum);
     sum->failing = op->error.code != 0 ? (uint64_t)op->file->rank : COLL_NOBODY;
     return coll_ahead_is_expected(op) ||
@@ -101,61 +99,11 @@ static bool has_followers(const struct coll_op *op)
     return op->context->nodes.nnodes < op->file->size && may_unite(op);
 }
 
-/* Writes into a local page cache wait for each other: many small ones of
- * several ranks do so longer than a copy into the ring takes. */
-static bool is_sooner_through_ring(const struct coll_op *op)
+static enum coll_hop first_hop(const struct coll_op *op)
 {
-    return op->verb == COLL_WRITE && is_one_node(op) &&
-           op->all.blocks > op->all.asking &&
-           op->all.bytes / op->all.blocks < RING_WRITE_PIECE &&
-           coll_has_no_holes(&op->all);
-}
-
-/* Large enough that a device gains nothing from larger ones. */
-static bool is_cheap(const struct coll_op *op)
-{
-    const struct coll_summary *all = &op->all;
-
-    return all->cheap_piece > 0 &&
-           all->bytes / all->blocks >= all->cheap_piece &&
-           !is_sooner_through_ring(op);
-}
-
-static bool has_pieces_of(const struct coll_summary *sum, uint64_t least)
-{
-    return least > 0 && sum->bytes / sum->blocks >= least;
-}
-
-/*
- * True if lists cost storage less than a hop between nodes would cost the links.
- * Storage pays for each piece, and for each page of each list. Aggregators can
- * save neither where each list has most of its range to itself.
- */
-static bool is_cheaper_than_link(const struct coll_summary *sum,
-                                 enum coll_verb verb)
-{
-    bool is_mostly_alone = sum->hulls / 5 <= (sum->end - sum->begin) / 4;
-
-    if (is_large(sum) || has_pieces_of(sum, sum->listed_piece) ||
-        (is_mostly_alone && sum->pages > 2 * sum->asking))
-        return true;
-    if (sum->remote_piece > 0 && sum->pages <= PAGES_FEW)
-        return true;
-    return verb == COLL_READ && has_pieces_of(sum, sum->remote_piece) &&
-           sum->pages - sum->asking <= READERS_MAX * sum->bytes / COLL_PAGE;
-}
-
-/* True if ranks had better move their own lists. The ring is a cheap hop. */
-static bool is_cheaper_than_hop(const struct coll_op *op)
-{
-    const struct coll_summary *all = &op->all;
-    bool is_remote = op->context->nodes.nnodes > 1;
-
-    if (is_remote && !has_followers(op))
-        return is_cheaper_than_link(all, op->verb);
-    return is_large(all) ||
-           (has_pieces_of(all, all->listed_piece) &&
-            (is_remote || (op->verb == COLL_READ && !coll_has_no_holes(all))));
+    if (op->context->nodes.nnodes == 1)
+        return COLL_HOP_NODE;
+    return has_followers(op) ? COLL_HOP_NODES : COLL_HOP_LINK;
 }
 
 /* True if the nodes' leaders go straight to storage with such lists. */
@@ -169,7 +117,8 @@ static bool needs_no_exchange(const struct coll_op *op,
         return true;
     if (op->all.cb_nodes != 0 && op->all.cb_nodes < nnodes)
         return false;
-    return is_apart && is_cheaper_than_link(nodes, op->verb);
+    return (is_apart || !coll_search_pays(nodes)) &&
+           !coll_hop_pays(nodes, op->verb, COLL_HOP_LINK);
 }
 
 static enum coll_state first_state(struct coll_op *op)
@@ -227,12 +176,20 @@ static enum coll_state remembered(struct coll_op *op, enum coll_state direct)
     return direct;
 }
 
+static const char *why_direct(const struct coll_summary *all)
+{
+    if (!coll_is_disjoint(all))
+        return "ranks want sparse samples, which seldom meet";
+    return all->is_ordered && is_large(all) ? "ranks are disjoint, in large pieces"
+                                            : COLL_WHY_APART;
+}
+
 static enum coll_state choose_for_lists(struct coll_op *op)
 {
     const struct coll_summary *all = &op->all;
 
-    if (coll_is_disjoint(all))
-        return remembered(op, chosen(op, ADIO_STRATEGY_DIRECT, COLL_WHY_APART));
+    if (coll_is_disjoint(all) || !coll_search_pays(all))
+        return remembered(op, chosen(op, ADIO_STRATEGY_DIRECT, why_direct(all)));
     if (op->verb == COLL_READ && !(is_one_node(op) && coll_has_no_holes(all))) {
         enum coll_state first =
             chosen(op, ADIO_STRATEGY_SHARE,
@@ -256,15 +213,8 @@ static enum coll_state choose_by_access(struct coll_op *op, bool may_direct)
     }
     if (may_direct && op->file->size == 1)
         return chosen(op, ADIO_STRATEGY_DIRECT, "one rank only");
-    may_direct = may_direct && !coll_is_scattered(all);
-    if (may_direct && all->is_ordered && !all->is_tangled && is_large(all))
-        return remembered(op, chosen(op, ADIO_STRATEGY_DIRECT,
-                                     "ranks are disjoint, in large pieces"));
-    if (may_direct && coll_is_disjoint(all) && is_cheap(op))
-        return remembered(
-            op, chosen(op, ADIO_STRATEGY_DIRECT,
-                       "ranks are disjoint, in pieces that are cheap here"));
-    if (may_direct && !all->is_tangled && is_cheaper_than_hop(op))
+    if (may_direct && !coll_is_scattered(all) && !all->is_tangled &&
+        !coll_hop_pays(all, op->verb, first_hop(op)))
         return choose_for_lists(op);
     return in_two_phases(op);
 }
@@ -351,6 +301,7 @@ enum coll_state coll_classify_step(struct coll_op *op)
     }
     coll_lay_realm(op, op->all.begin, op->all.end);
     next = choose(op);
+    op->context->plan.is_sparse &= op->context->plan.is_set;
     coll_ahead_learn(op);
     if (op->all.is_moved) {
         if (next != COLL_DIRECT)

@@ -4,6 +4,8 @@
  * random, and prints how many MPI sends and collectives the engine has started:
  *
  *     node_counts PATH
+ *
+ * With a further argument it checks the costs of selections and samples instead.
  */
 #include "test_coll.h"
 
@@ -34,10 +36,6 @@ COUNTED(PMPI_Iallreduce,
         (const void *in, void *out, int n, MPI_Datatype type, MPI_Op how,
          MPI_Comm comm, MPI_Request *request),
         (in, out, n, type, how, comm, request))
-COUNTED(PMPI_Iallgather,
-        (const void *in, int n, MPI_Datatype type, void *out, int each,
-         MPI_Datatype each_type, MPI_Comm comm, MPI_Request *request),
-        (in, n, type, out, each, each_type, comm, request))
 
 /* A clock that stands still keeps the size of rounds from following the load. */
 double __wrap_PMPI_Wtime(void);
@@ -86,16 +84,82 @@ static void run(uint64_t rank, uint64_t size)
     file_close(&file);
 }
 
+static void read_list(struct adio_file *file, struct access *access)
+{
+    struct adio_error error;
+    uint64_t bytes;
+
+    CHECK(coll_run(file, COLL_READ, access->runs, access->n, NULL, &bytes,
+                   &error) == 0);
+    CHECK(access_holds(access, test.seed, FILE_BYTES));
+    access_fini(access);
+}
+
+/* The ranks have a slab each of one selection, or all of it. It fills the table of
+ * runs four times, however many they are. */
+static void check_rounds(struct adio_file *file, bool is_divided)
+{
+    enum { RUNS = 4 * 1024 };
+    struct access access;
+
+    test.what = "rounds of a selection";
+    file->hints.cb_buffer_size = 128u << 10;
+    access_init(&access, RUNS * 16);
+    for (uint64_t i = 0; i < RUNS; i++)
+        if (!is_divided || (int)(i * (unsigned)test.size / RUNS) == test.rank)
+            access_add(&access, i * 32, 8 + i % 2, 0, 1, i * 16, 0);
+    read_list(file, &access);
+    CHECK(file->explain.rounds <= 6);
+}
+
+/* Random samples take one meeting, but ranks that want the same still share it. */
+static void check_samples(struct adio_file *file, unsigned replicas)
+{
+    enum { STEPS = 20, SAMPLE = 2048 };
+    uint64_t nahead = 0, stored = 0, own = (unsigned)test.rank / replicas;
+
+    test.what = "random samples";
+    for (uint64_t i = 0; i < STEPS; i++) {
+        struct access access;
+
+        access_init(&access, SAMPLE);
+        access_add(&access,
+                   rng_mix(own * STEPS + i) % (FILE_BYTES / SAMPLE) * SAMPLE,
+                   SAMPLE, 0, 1, 0, 0);
+        read_list(file, &access);
+        nahead += file->explain.plans_reused;
+        stored += file->explain.bytes_storage;
+    }
+    CHECK(sum_of(stored) <= STEPS * SAMPLE * (unsigned)test.size / replicas);
+    CHECK(replicas > 1 || nahead >= STEPS * 3 / 4);
+}
+
+static void check_costs(void)
+{
+    struct adio_file file;
+
+    file_fill(++test.seed, FILE_BYTES);
+    file_open(&file);
+    check_samples(&file, 2);
+    check_samples(&file, 1);
+    check_rounds(&file, true);
+    check_rounds(&file, false);
+    file_close(&file);
+}
+
 int main(int argc, char **argv)
 {
     MPI_Init(&argc, &argv);
     MPI_Comm_rank(MPI_COMM_WORLD, &test.rank);
     MPI_Comm_size(MPI_COMM_WORLD, &test.size);
-    if (argc != 2)
+    if (argc < 2)
         MPI_Abort(MPI_COMM_WORLD, 2);
     choose_driver(argv[1]);
     file_fill(0, 0);
-    run((unsigned)test.rank, (unsigned)test.size);
+    if (argc > 2)
+        check_costs();
+    else
+        run((unsigned)test.rank, (unsigned)test.size);
     nstarted = sum_of(nstarted);
     if (test.rank == 0)
         printf("%llu\n", (unsigned long long)nstarted);

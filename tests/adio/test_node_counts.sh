@@ -14,6 +14,10 @@ for n in 8 64; do
             echo "$name $(counter $name)"
         done
     } >"$work/$n"
+    [ $n != 8 ] || for each in 4 8; do
+        CAPSTAN_NODE_RANKS=$each mpi 8 "$top_builddir/tests/adio/node_counts" capstan:/f costs ||
+            fail "selections and samples, with $each ranks a node"
+    done
     "$capstan" down --root "$root" --purge || fail "capstan down"
 done
 paste "$work/8" "$work/64" | awk '

@@ -24,6 +24,11 @@ model 4 2 "$program" "$seed" "$rounds" "$work/model" "$work/oracle"
 model 2 1 "$program" "$seed" "$rounds" capstan:/model "$work/oracle"
 # The ring is larger than this limit.
 model 4 2 prlimit --fsize=9000000 "$program" "$seed" 3 capstan:/model "$work/oracle"
+# Only the second node has that limit, and says so once.
+# shellcheck disable=SC2016
+model 4 2 sh -c '[ $OMPI_COMM_WORLD_RANK -lt 2 ] || ulimit -f 16000; exec "$@" 2>>"$0"' \
+    "$work/said" "$program" 1 4 capstan:/model "$work/oracle"
+[ "$(grep -c 'cannot share memory' "$work/said")" = 1 ] || fail "warnings: $(cat "$work/said")"
 for fault in holes passes; do
     echo "a planted fault, whose complaints are expected: $fault"
     model 4 2 "$program" 1 200 "$work/model" "$work/oracle" $fault

@@ -206,11 +206,52 @@ static void test_the_rest(int *ints)
     OK(MPI_File_close(&file));
 }
 
+/* Columns of all ranks go through the engine, and another open of the file sees
+ * each rank's column whole. */
+static void test_columns_take_one_lock(void)
+{
+    static int mine[INTS], seen[INTS];
+    MPI_File file = open_file(MPI_COMM_WORLD, "columns", 0);
+    MPI_File own = open_file(MPI_COMM_SELF, "columns", 0);
+    char value[MPI_MAX_INFO_VAL + 1];
+    MPI_Datatype column;
+    MPI_Info info;
+    int is_there;
+
+    OK(MPI_Type_vector(INTS / 4, 4, 4 * test.size, MPI_INT, &column));
+    OK(MPI_Type_commit(&column));
+    OK(MPI_File_set_view(file, 16 * test.rank, MPI_INT, column, "native",
+                         MPI_INFO_NULL));
+    OK(MPI_File_set_view(own, 0, MPI_INT, column, "native", MPI_INFO_NULL));
+    OK(MPI_Type_free(&column));
+    OK(MPI_File_set_atomicity(file, 1));
+    OK(MPI_File_set_atomicity(own, 1));
+    for (int round = 1; round <= 3; round++) {
+        fill(mine, round * 100 + test.rank);
+        OK(MPI_File_write_at_all(file, 0, mine, INTS, MPI_INT,
+                                 MPI_STATUS_IGNORE));
+        OK(MPI_File_read_at(own, 0, seen, INTS, MPI_INT, MPI_STATUS_IGNORE));
+        for (int i = 0; i < INTS; i++)
+            CHECK(seen[i] == round * 100);
+        OK(MPI_File_read_at_all(file, 0, seen, INTS, MPI_INT,
+                                MPI_STATUS_IGNORE));
+        CHECK(memcmp(mine, seen, sizeof(seen)) == 0);
+    }
+    OK(MPI_File_get_info(file, &info));
+    OK(MPI_Info_get(info, "capstan_total_bytes_storage", MPI_MAX_INFO_VAL, value,
+                    &is_there));
+    CHECK(is_there || test.size == 1 || strncmp(test.prefix, "capstan:", 8) != 0);
+    OK(MPI_Info_free(&info));
+    OK(MPI_File_close(&own));
+    OK(MPI_File_close(&file));
+}
+
 int main(int argc, char **argv)
 {
     int *ints = malloc(INTS * sizeof(int));
 
     test_start(&argc, &argv);
+    test_columns_take_one_lock();
     test_one_open(ints);
     test_many_opens(ints);
     test_a_message_orders(ints);

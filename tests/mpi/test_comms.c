@@ -11,6 +11,7 @@
 
 #define FILES 11 /* more at once than any number that is kept */
 #define TURNS 20
+#define WORDS 20000
 
 struct mpi_test test;
 
@@ -54,6 +55,79 @@ static void test_many_files_at_once_stay_apart(void)
         for (int i = 0; i < FILES; i++)
             OK(MPI_File_close(&files[i * 3 % FILES]));
     }
+}
+
+/* Count the MiB of rings that this process has mapped, touched or not. */
+static unsigned long mapped_mib(void)
+{
+    FILE *maps = fopen("/proc/self/maps", "re");
+    unsigned long begin, end, bytes = 0;
+    char line[4400];
+
+    CHECK(maps != NULL);
+    while (fgets(line, sizeof(line), maps) != NULL)
+        if (strstr(line, "capstan-ring") != NULL &&
+            sscanf(line, "%lx-%lx", &begin, &end) == 2)
+            bytes += end - begin;
+    fclose(maps);
+    return bytes >> 20;
+}
+
+/* More collectives than the pool has rings, which ranks start in different orders. */
+static void test_files_share_a_pool_of_rings(void)
+{
+    static int words[FILES][WORDS], read[FILES][WORDS];
+    MPI_Request requests[FILES];
+    MPI_File files[FILES];
+    MPI_Datatype column;
+
+    MPI_Type_vector(WORDS / 10, 10, 10 * test.size, MPI_INT, &column);
+    MPI_Type_commit(&column);
+    for (int i = 0; i < FILES; i++) {
+        MPI_Comm comm;
+
+        MPI_Comm_split(MPI_COMM_WORLD, 0, -test.rank, &comm);
+        open_on(comm, "pool", i, &files[i]);
+        MPI_Comm_free(&comm);
+        OK(MPI_File_set_view(files[i], test.rank * 40, MPI_INT, column,
+                             "native", MPI_INFO_NULL));
+        for (int k = 0; k < WORDS; k++)
+            words[i][k] = (k * FILES + i) * test.size + test.rank;
+    }
+    CHECK(mapped_mib() <= 66);
+    for (int n = 0, i = test.rank % FILES; n < FILES; n++, i = (i + 1) % FILES)
+        OK(MPI_File_iwrite_at_all(files[i], 0, words[i], WORDS, MPI_INT,
+                                  &requests[i]));
+    OK(MPI_Waitall(FILES, requests, MPI_STATUSES_IGNORE));
+    for (int n = 0, i = test.rank % FILES; n < FILES; n++, i = (i + 3) % FILES)
+        OK(MPI_File_iread_at_all(files[i], 0, read[i], WORDS, MPI_INT,
+                                 &requests[i]));
+    OK(MPI_Waitall(FILES, requests, MPI_STATUSES_IGNORE));
+    CHECK(memcmp(words, read, sizeof(read)) == 0);
+    for (int i = 0; i < FILES; i++)
+        OK(MPI_File_close(&files[i]));
+    MPI_Type_free(&column);
+}
+
+/* Ranks drop their idle groups at different times, and come back to them. */
+static void test_idle_groups_are_dropped(void)
+{
+    MPI_Comm comms[FILES];
+    MPI_File file;
+
+    for (int i = 0; i < FILES; i++)
+        MPI_Comm_split(MPI_COMM_WORLD, test.rank == i % 5,
+                       test.rank * (i + 3) % 13, &comms[i]);
+    for (int turn = 0; turn < 3 * FILES; turn++) {
+        int i = turn < FILES ? turn : turn % 5;
+
+        open_on(comms[i], "idle", 2 * turn + (test.rank == i % 5), &file);
+        exchange(comms[i], file, turn);
+        OK(MPI_File_close(&file));
+        CHECK(mapped_mib() <= 4 * 66);
+    }
+    for (int i = 0; i < FILES; i++)
+        MPI_Comm_free(&comms[i]);
 }
 
 /* The program's communicator goes first, or the file does. */
@@ -151,6 +225,8 @@ int main(int argc, char **argv)
     MPI_Comm_size(MPI_COMM_WORLD, &test.size);
     CHECK(argc == 2);
     test.prefix = argv[1];
+    test_files_share_a_pool_of_rings();
+    test_idle_groups_are_dropped();
     test_many_files_at_once_stay_apart();
     test_a_communicator_is_freed_under_a_file();
     test_a_shared_pointer_begins_anew();

@@ -65,6 +65,8 @@ MPIR_CVAR_DEFAULT_THREAD_LEVEL=MPI_THREAD_MULTIPLE \
     run 3 "$work/library" capstan:/ "$work/local" barrier
 build requests "$src/test_requests.c" -L"$libs" -Wl,-rpath,"$libs" -lcapstan_mpi
 LD_PRELOAD=$work/yield.so run 2 "$work/requests" capstan:/ 100
+build last_comms "$src/test_last_comms.c"
+run 3 env CAPSTAN_NODE_RANKS=2 "$work/last_comms" capstan:/ 12
 open_without_library
 background_model
 blocked_peers romio

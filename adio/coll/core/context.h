@@ -40,6 +40,9 @@ enum coll_tag {
  */
 struct coll_plan {
     bool is_set;
+    bool
+        is_sampling; /* sparse lists, in a row: as many bytes may lie anywhere */
+    bool is_sparse;
     enum coll_verb verb;
     uint64_t bytes; /* of the next two, so that a start need not compare runs */
     uint64_t shape;

@@ -12,6 +12,9 @@
 #include "base/number.h"
 #include "base/rng.h"
 
+#include <string.h>
+
+#define SKETCHED 32 /* lists, about: few enough that their bits seldom meet */
 #define SEAMS_MAX (1u << 20)
 #define SCATTERED_COPY 1024 /* bytes: storage spends longer on naming less */
 
@@ -57,9 +60,20 @@ static uint64_t pages_of(const struct run *run)
     return (run_end(run) - 1) / COLL_PAGE - run->offset / COLL_PAGE + 1;
 }
 
+/* Hash about each page on which a block begins. */
+static uint64_t least_hash_of(const struct run *run)
+{
+    uint64_t hash = UINT64_MAX, last = run_end(run) - run->length;
+
+    for (uint64_t at = run->offset; at <= last;
+         at += greatest(run->stride, COLL_PAGE))
+        hash = least(hash, rng_mix(~(at / COLL_PAGE)));
+    return hash;
+}
+
 void coll_summary_clear(struct coll_summary *sum)
 {
-    sum->begin = sum->reach = UINT64_MAX;
+    sum->begin = sum->reach = sum->least_hash = UINT64_MAX;
     sum->end = sum->bytes = sum->blocks = sum->copies = sum->pages = 0;
     sum->hulls = sum->most = sum->asking = sum->seams = sum->longest = 0;
     sum->is_ordered = true;
@@ -81,6 +95,7 @@ void coll_summary_add(struct coll_summary *sum, const struct run *run)
     sum->end = greatest(sum->end, run_end(&file));
     sum->hulls = sum->end - sum->begin;
     sum->most = sum->bytes += run_bytes(&file);
+    sum->least_hash = least(sum->least_hash, least_hash_of(&file));
     sum->longest = greatest(sum->longest, file.length);
     /* Where counting seams would cost more than it may save: no sum. */
     sum->seams += file.count <= SEAMS_MAX ? seams_of(&file) : 1;
@@ -101,6 +116,16 @@ uint64_t coll_summary_describe(struct coll_summary *sum,
     sum->first_begin = sum->begin;
     sum->last_byte = sum->end > 0 ? sum->end - 1 : 0;
     return shape;
+}
+
+/* The hash decides whether a list is sampled, so lists that share it go together. */
+void coll_summary_sketch(struct coll_summary *sum, int nlists)
+{
+    uint64_t hash = rng_mix(sum->least_hash);
+
+    memset(sum->sketch, 0, sizeof(sum->sketch));
+    sum->sketched = sum->asking && (hash >> 32) % (unsigned)nlists < SKETCHED;
+    sum->sketch[hash / 64 % COLL_SKETCH_WORDS] = sum->sketched << hash % 64;
 }
 
 /* Merge `left`, the summary of the lower ranks, into `right`. */
@@ -135,6 +160,9 @@ static void combine(const struct coll_summary *left, struct coll_summary *right)
         both.runs = right->runs;
     if (right->longest > both.longest)
         both.longest = right->longest;
+    for (int i = 0; i < COLL_SKETCH_WORDS; i++)
+        both.sketch[i] |= right->sketch[i];
+    both.sketched += right->sketched;
     both.asking += right->asking;
     if (right->failing < both.failing)
         both.failing = right->failing;

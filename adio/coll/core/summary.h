@@ -15,6 +15,7 @@
 #include <mpi.h>
 
 #define COLL_NOBODY UINT64_MAX
+#define COLL_SKETCH_WORDS 4
 #define COLL_PAGE 4096 /* storage reads, sums and writes whole pages */
 
 /*
@@ -45,6 +46,11 @@ struct coll_summary {
     uint64_t is_same;    /* every rank asks for what it asked for last time */
     uint64_t has_ring;   /* every node has got a buffer for its ring */
     uint64_t failing;    /* lowest rank with an error, or COLL_NOBODY */
+    /* Each list has a least hash of its pages, which two lists share as often as
+     * they share pages (MinHash). Sampled lists set a bit for it, and are counted. */
+    uint64_t least_hash;
+    uint64_t sketch[COLL_SKETCH_WORDS];
+    uint64_t sketched;
     /* ROMIO's test: some rank begins before its lower neighbour's last byte. */
     uint64_t is_interleaved;
     uint64_t first_begin; /* the lowest rank's begin */
@@ -71,6 +77,9 @@ void coll_summary_add(struct coll_summary *sum, const struct run *run);
 /** Fill in the summary of one rank's runs. @return their coll_list_shape(). */
 uint64_t coll_summary_describe(struct coll_summary *sum,
                                const struct coll_list *mine);
+
+/** Enter a described list into the sketch, as one of `nlists`. */
+void coll_summary_sketch(struct coll_summary *sum, int nlists);
 
 /** Merge summaries, as an MPI_User_function: associative, not commutative. */
 void coll_summary_combine(void *left, void *right_inout, int *len,

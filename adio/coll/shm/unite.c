@@ -163,6 +163,7 @@ static void unite_node(struct coll_op *op, void *node_inout)
                          &(struct run){.offset = at->offset,
                                        .length = at[1].position - at->position,
                                        .count = 1});
+    coll_summary_sketch(node, op->context->nodes.nnodes);
     node->reach = shared->reach;
 }
 
