@@ -95,9 +95,9 @@ static void read_list(struct adio_file *file, struct access *access)
     access_fini(access);
 }
 
-/* The ranks have a slab each of one selection, or all of it. It fills the table of
+/* The ranks have a slab each of one selection, or all, for 0 slabs. It fills the table of
  * runs four times, however many they are. */
-static void check_rounds(struct adio_file *file, bool is_divided)
+static void check_rounds(struct adio_file *file, unsigned nslabs)
 {
     enum { RUNS = 4 * 1024 };
     struct access access;
@@ -106,7 +106,7 @@ static void check_rounds(struct adio_file *file, bool is_divided)
     file->hints.cb_buffer_size = 128u << 10;
     access_init(&access, RUNS * 16);
     for (uint64_t i = 0; i < RUNS; i++)
-        if (!is_divided || (int)(i * (unsigned)test.size / RUNS) == test.rank)
+        if (nslabs == 0 || (int)(i * nslabs / RUNS) == test.rank)
             access_add(&access, i * 32, 8 + i % 2, 0, 1, i * 16, 0);
     read_list(file, &access);
     CHECK(file->explain.rounds <= 6);
@@ -142,8 +142,9 @@ static void check_costs(void)
     file_open(&file);
     check_samples(&file, 2);
     check_samples(&file, 1);
-    check_rounds(&file, true);
-    check_rounds(&file, false);
+    check_rounds(&file, (unsigned)test.size);
+    check_rounds(&file, 1); /* other nodes have ended after the first pass */
+    check_rounds(&file, 0);
     file_close(&file);
 }
 

@@ -86,7 +86,7 @@ static void find_cut(struct coll_op *op, void *unused)
     for (uint64_t bit = 1ull << 63; bit > 0; bit /= 2)
         if (count_below(ring, cut | bit) <= room)
             cut |= bit;
-    assert(cut > op->stream->reached);
+    assert(cut > op->stream->reached || cut == UINT64_MAX);
     ring->buffer->cut = cut;
 }
 
