@@ -108,14 +108,36 @@ static int load(const char *path, struct cluster **cluster_out, char *text)
 int cluster_deployment_load(const char *path, struct cluster_deployment *record_out,
                             char *text)
 {
+    struct cluster *cluster = NULL;
     char *yaml = NULL;
     size_t len = 0;
     int rc = read_file(path, &yaml, &len, text);
 
-    if (rc == 0)
-        cluster_deployment_read(yaml, record_out);
+    if (rc != 0)
+        return rc;
+    cluster_deployment_read(yaml, record_out);
+    if (record_out->cluster == 0 && /* it may be a field */
+        cluster_parse(yaml, len, path, &cluster, text) == 0)
+        *record_out = cluster->deployment;
+    cluster_destroy(&cluster);
     free(yaml);
-    return rc;
+    return 0;
+}
+
+bool cluster_file_has_fields(const char *path)
+{
+    char ignored[CLUSTER_TEXT_MAX], *yaml = NULL;
+    struct raw_cluster *raw = NULL;
+    size_t len = 0;
+    bool has_fields =
+        read_file(path, &yaml, &len, ignored) == 0 &&
+        cluster_raw_load(&(struct cluster_source){path, yaml, len, ignored},
+                         &raw) == 0 &&
+        cluster_raw_has_fields(raw);
+
+    cluster_raw_destroy(&raw);
+    free(yaml);
+    return has_fields;
 }
 
 void cluster_path(const char *path, char *found)
@@ -151,12 +173,29 @@ int cluster_load(const char *path, struct cluster **cluster_out, char *text)
     return rc;
 }
 
+/* Read a text again, with comments in place of the fields that stand for them.
+ * @param plain  the map without those fields; it is destroyed. */
+static int parse_fields(const struct cluster_source *source,
+                        struct cluster *plain, struct cluster **cluster_out)
+{
+    char *yaml = NULL;
+    int rc = cluster_fields_to_notes(source, plain, &yaml);
+
+    if (rc == 0)
+        rc = cluster_parse(yaml, strlen(yaml), source->name, cluster_out,
+                           source->text);
+    free(yaml);
+    cluster_destroy(&plain);
+    return rc == -ENOMEM ? refuse_file(source->name, rc, source->text) : rc;
+}
+
 int cluster_parse(const char *yaml, size_t len, const char *name,
                   struct cluster **cluster_out, char *text)
 {
     struct cluster_source source = {name, yaml, cluster_unguarded_len(yaml, len), text};
     struct raw_cluster *raw = NULL;
     struct cluster *cluster;
+    bool has_fields;
     int rc;
 
     cluster = mem_calloc(1, sizeof(*cluster));
@@ -165,6 +204,7 @@ int cluster_parse(const char *yaml, size_t len, const char *name,
     rc = cluster != NULL && cluster->text != NULL
              ? cluster_raw_load(&source, &raw)
              : -ENOMEM;
+    has_fields = rc == 0 && cluster_raw_has_fields(raw);
     if (rc == 0)
         rc = cluster_check(&source, raw, cluster);
     if (rc == 0) {
@@ -177,6 +217,8 @@ int cluster_parse(const char *yaml, size_t len, const char *name,
         return rc == -ENOMEM ? refuse_file(name, rc, text) : rc;
     }
     cluster_notes_read(cluster);
+    if (has_fields)
+        return parse_fields(&source, cluster, cluster_out);
     *cluster_out = cluster;
     return 0;
 }

@@ -15,8 +15,6 @@
 #include <errno.h>
 #include <string.h>
 
-#define CARDS_LINE_MAX 1024
-
 static const char *address_of(const struct cluster_server *server)
 {
     return server->rdma != NULL ? server->rdma : server->node;
@@ -55,7 +53,7 @@ static int give_cards(const struct cluster_source *source,
 static int read_cards(const struct cluster_source *source,
                       struct cluster *cluster, const char *at)
 {
-    char line[CARDS_LINE_MAX], *list;
+    char line[NOTE_CARDS_MAX], *list;
     size_t len = 0;
     int rc = 0;
 
@@ -96,7 +94,7 @@ bool cluster_raw_cards_replace(const struct raw_cluster *raw, const char *line)
 int cluster_raw_cards_add(struct raw_cluster *raw,
                           const struct cluster_edit *edit)
 {
-    char line[CARDS_LINE_MAX];
+    char line[NOTE_CARDS_MAX];
 
     if (edit->cards == NULL)
         return 0;

@@ -142,3 +142,10 @@ void cluster_notes_write(FILE *out, const struct raw_cluster *raw,
             fprintf(out, LEAVING "%s\n", raw->servers[i].name);
     cluster_raw_slices_write(out, raw);
 }
+
+void cluster_remarks_write(FILE *out, const char *text)
+{
+    for (; *text != '\0'; text = next_line(text))
+        if (*text == '#' && !is_note(text) && behind(text, NOTE_CARDS) == NULL)
+            fprintf(out, "%.*s\n", (int)strcspn(text, "\n"), text);
+}

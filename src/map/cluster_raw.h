@@ -24,6 +24,7 @@
 #define NOTE_CODING "# erasure coding: "
 #define NOTE_SLICES "# slice target "
 #define NOTE_CARDS "# cards of " /* those of cluster_cards.c */
+#define NOTE_CARDS_MAX 1024
 
 struct raw_target {
     char *id;
@@ -53,6 +54,9 @@ struct raw_server {
     struct raw_target *copies;
     unsigned copies_count;
     bool is_leaving; /* for the writer; a comment tells the reader */
+    char *leaving;   /* cluster_fields.c, as the next */
+    char **cards;
+    unsigned cards_count;
 };
 
 struct raw_slice_target {
@@ -60,6 +64,24 @@ struct raw_slice_target {
     enum slice_state state;
     unsigned host;
     char *server, *service, *directory;
+};
+
+/* The mappings of cluster_fields.c. */
+struct raw_slice_fields {
+    char *id, *state, *host, *server, *service, *directory;
+};
+
+struct raw_coding {
+    char *data_slices, *per_host, *last_target;
+    struct raw_slice_fields *targets;
+    unsigned targets_count;
+};
+
+struct raw_deployment {
+    char *servers, *targets, *stripe_size, *provider;
+    char *copies, *round_robin, *etcd_port; /* each NULL: not given */
+    char **etcd_hosts;
+    unsigned etcd_hosts_count;
 };
 
 struct raw_defaults {
@@ -94,6 +116,10 @@ struct raw_cluster {
     struct cluster_coding coding;
     struct raw_slice_target *slice_targets;
     unsigned nslice_targets;
+    char *server_key; /* these four for cluster_fields.c; NULL: not given */
+    char *restored_field;
+    struct raw_deployment *deployment_field;
+    struct raw_coding *erasure_coding;
 };
 
 /* The text being read and where to say why it is refused. */
@@ -151,6 +177,18 @@ void cluster_list_clear(char ***list, unsigned *count);
  *  first. @return 0; -EINVAL: some text has a control character; -ENOMEM. */
 int cluster_raw_write(const struct raw_cluster *raw, const char *old,
                       char **text_out);
+
+/** True if a text, or a file, has a field that stands for a comment. */
+bool cluster_raw_has_fields(const struct raw_cluster *raw);
+bool cluster_file_has_fields(const char *path);
+
+/** Rewrite a text with comments in place of those fields.
+ *  @param plain  what the text says without them. @return 0, -EINVAL, -ENOMEM. */
+int cluster_fields_to_notes(const struct cluster_source *source,
+                            const struct cluster *plain, char **text_out);
+
+/** Write those comments of a text for which there is no field. */
+void cluster_remarks_write(FILE *out, const char *text);
 
 /** Read what the comments of a map's text say. Its servers are known. */
 void cluster_notes_read(struct cluster *cluster);

@@ -9,8 +9,8 @@
  *
  * They are comments because old clients refuse unknown fields, and also read the
  * map where no server could convert it: in their cluster file, and in etcd.
- * Clients of 0.5 need these very lines, so fields could only be a second copy. A
- * tool that rewrites the YAML loses them.
+ * Clients of 0.5 need these very lines. A file may have fields in their place
+ * (cluster_fields.c).
  */
 #include "map/cluster_raw.h"
 

@@ -6,7 +6,11 @@
  */
 #include "map/cluster_raw.h"
 
+#include "map/settings.h"
+#include "map/slices.h"
+
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -84,6 +88,15 @@ static void put_targets(struct writer *writer, const char *name,
     }
 }
 
+static void put_server_fields(struct writer *writer,
+                              const struct cluster_server *server)
+{
+    if (server->cards != NULL)
+        fprintf(writer->out, "    cards: [%s]\n", server->cards);
+    if (server->is_leaving)
+        fputs("    leaving: true\n", writer->out);
+}
+
 static void put_server(struct writer *writer, const struct raw_server *server)
 {
     put_word(writer, "  - name", server->name, "");
@@ -111,8 +124,58 @@ static void put_defaults(struct writer *writer,
     put_field(writer, "  fill_mib_s", defaults->fill_mib_s);
 }
 
-int cluster_raw_write(const struct raw_cluster *raw, const char *old,
-                      char **text_out)
+static void put_deployment(struct writer *writer,
+                           const struct cluster_deployment *record)
+{
+    fprintf(writer->out,
+            "deployment:\n  servers: %u\n  targets: %u\n  copies: %u\n"
+            "  round_robin: %s\n  stripe_size: %" PRIu32 "\n",
+            record->servers, record->targets, record->copies,
+            record->is_round_robin ? "true" : "false", record->stripe_size);
+    put_field(writer, "  provider", record->provider);
+    if (record->etcd_port != 0)
+        fprintf(writer->out, "  etcd_port: %u\n  etcd_hosts: [%u, %u, %u]\n",
+                record->etcd_port, record->etcd_hosts[0], record->etcd_hosts[1],
+                record->etcd_hosts[2]);
+}
+
+static void put_coding(struct writer *writer, const struct cluster *map)
+{
+    fprintf(writer->out,
+            "erasure_coding:\n  data_slices: %u\n  per_host: %u\n"
+            "  last_target: %u\n  targets:%s\n",
+            map->coding.data_slices, map->coding.per_host, map->coding.last_id,
+            map->nslice_targets == 0 ? " []" : "");
+    for (unsigned i = 0; i < map->nslice_targets; i++) {
+        const struct cluster_target *target = &map->slice_targets[i];
+
+        fprintf(writer->out, "    - id: %u\n      state: %s\n      host: %u\n",
+                target->id, slices_state_name(target->slice_state),
+                target->host);
+        put_field(writer, "      server", target->server->name);
+        put_field(writer, "      service", target->service);
+        put_field(writer, "      directory", target->directory);
+    }
+}
+
+/* Write what cluster_notes_write() does, as fields. */
+static void put_fields(struct writer *writer, const struct cluster *map)
+{
+    cluster_remarks_write(writer->out, map->text);
+    if (map->deployment.cluster != 0)
+        put_deployment(writer, &map->deployment);
+    if (map->auth.key[0] != '\0')
+        put_field(writer, "server_key", map->auth.key);
+    if (map->restored_from != 0)
+        fprintf(writer->out, "restored_from: '%" PRIu64 "'\n",
+                map->restored_from);
+    if (map->coding.last_id != 0)
+        put_coding(writer, map);
+}
+
+/* @param fields  the map of `raw`, to write no setting as a comment; or NULL. */
+static int write_text(const struct raw_cluster *raw, const char *old,
+                      const struct cluster *fields, char **text_out)
 {
     struct writer writer = {.is_first = raw->version == NULL};
     char *text = NULL;
@@ -122,7 +185,10 @@ int cluster_raw_write(const struct raw_cluster *raw, const char *old,
     writer.out = open_memstream(&text, &len);
     if (writer.out == NULL)
         return -ENOMEM;
-    cluster_notes_write(writer.out, raw, old);
+    if (fields != NULL)
+        put_fields(&writer, fields);
+    else
+        cluster_notes_write(writer.out, raw, old);
     put_word(&writer, "cluster", raw->cluster, "\"");
     put_field(&writer, "version", raw->version);
     put_word(&writer, "auth", raw->auth, "");
@@ -135,8 +201,11 @@ int cluster_raw_write(const struct raw_cluster *raw, const char *old,
     put_list(&writer, "generations", raw->generations, raw->generations_count);
     put_defaults(&writer, &raw->defaults);
     fputs("servers:\n", writer.out);
-    for (unsigned i = 0; i < raw->servers_count; i++)
+    for (unsigned i = 0; i < raw->servers_count; i++) {
         put_server(&writer, &raw->servers[i]);
+        if (fields != NULL)
+            put_server_fields(&writer, &fields->servers[i]);
+    }
     if (fclose(writer.out) != 0)
         rc = -ENOMEM;
     else if (writer.is_bad)
@@ -145,5 +214,28 @@ int cluster_raw_write(const struct raw_cluster *raw, const char *old,
         *text_out = text;
     else
         free(text);
+    return rc;
+}
+
+int cluster_raw_write(const struct raw_cluster *raw, const char *old,
+                      char **text_out)
+{
+    return write_text(raw, old, NULL, text_out);
+}
+
+int settings_as_fields(const char *text, char **text_out)
+{
+    char ignored[CLUSTER_TEXT_MAX];
+    const struct cluster_source source = {"", text, strlen(text), ignored};
+    struct raw_cluster *raw = NULL;
+    struct cluster *map = NULL;
+    int rc = cluster_parse(text, source.len, "", &map, ignored);
+
+    if (rc == 0)
+        rc = cluster_raw_load(&source, &raw);
+    if (rc == 0)
+        rc = write_text(raw, text, map, text_out);
+    cluster_raw_destroy(&raw);
+    cluster_destroy(&map);
     return rc;
 }

@@ -65,6 +65,8 @@ static const cyaml_schema_field_t server_fields[] = {
     TEXT_FIELD(raw_server, directory, CYAML_FLAG_OPTIONAL),
     LIST_FIELD(raw_server, disks, CYAML_FLAG_OPTIONAL, &word_schema),
     LIST_FIELD(raw_server, discards, CYAML_FLAG_OPTIONAL, &word_schema),
+    LIST_FIELD(raw_server, cards, CYAML_FLAG_OPTIONAL, &word_schema),
+    TEXT_FIELD(raw_server, leaving, CYAML_FLAG_OPTIONAL),
     LIST_FIELD(raw_server, targets, 0, &target_schema),
     LIST_FIELD(raw_server, copies, CYAML_FLAG_OPTIONAL, &target_schema),
     CYAML_FIELD_END};
@@ -77,6 +79,36 @@ static const cyaml_schema_field_t defaults_fields[] = {
     TEXT_FIELD(raw_defaults, width, CYAML_FLAG_OPTIONAL),
     TEXT_FIELD(raw_defaults, replicas, CYAML_FLAG_OPTIONAL),
     TEXT_FIELD(raw_defaults, fill_mib_s, CYAML_FLAG_OPTIONAL),
+    CYAML_FIELD_END};
+
+static const cyaml_schema_field_t slice_fields[] = {
+    TEXT_FIELD(raw_slice_fields, id, 0),
+    TEXT_FIELD(raw_slice_fields, state, 0),
+    TEXT_FIELD(raw_slice_fields, host, 0),
+    TEXT_FIELD(raw_slice_fields, server, 0),
+    TEXT_FIELD(raw_slice_fields, service, 0),
+    TEXT_FIELD(raw_slice_fields, directory, 0),
+    CYAML_FIELD_END};
+
+static const cyaml_schema_value_t slice_schema = {CYAML_VALUE_MAPPING(
+    CYAML_FLAG_DEFAULT, struct raw_slice_fields, slice_fields)};
+
+static const cyaml_schema_field_t coding_fields[] = {
+    TEXT_FIELD(raw_coding, data_slices, 0),
+    TEXT_FIELD(raw_coding, per_host, 0),
+    TEXT_FIELD(raw_coding, last_target, 0),
+    LIST_FIELD(raw_coding, targets, 0, &slice_schema),
+    CYAML_FIELD_END};
+
+static const cyaml_schema_field_t deployment_fields[] = {
+    TEXT_FIELD(raw_deployment, servers, 0),
+    TEXT_FIELD(raw_deployment, targets, 0),
+    TEXT_FIELD(raw_deployment, stripe_size, 0),
+    TEXT_FIELD(raw_deployment, provider, 0),
+    TEXT_FIELD(raw_deployment, copies, CYAML_FLAG_OPTIONAL),
+    TEXT_FIELD(raw_deployment, round_robin, CYAML_FLAG_OPTIONAL),
+    TEXT_FIELD(raw_deployment, etcd_port, CYAML_FLAG_OPTIONAL),
+    LIST_FIELD(raw_deployment, etcd_hosts, CYAML_FLAG_OPTIONAL, &word_schema),
     CYAML_FIELD_END};
 
 static const cyaml_schema_field_t cluster_fields[] = {
@@ -92,6 +124,15 @@ static const cyaml_schema_field_t cluster_fields[] = {
     LIST_FIELD(raw_cluster, generations, CYAML_FLAG_OPTIONAL, &word_schema),
     CYAML_FIELD_MAPPING("defaults", CYAML_FLAG_OPTIONAL, struct raw_cluster,
                         defaults, defaults_fields),
+    TEXT_FIELD(raw_cluster, server_key, CYAML_FLAG_OPTIONAL),
+    CYAML_FIELD_STRING_PTR("restored_from", CYAML_FLAG_OPTIONAL,
+                           struct raw_cluster, restored_field, 0,
+                           CYAML_UNLIMITED),
+    CYAML_FIELD_MAPPING_PTR("deployment", CYAML_FLAG_OPTIONAL,
+                            struct raw_cluster, deployment_field,
+                            deployment_fields),
+    CYAML_FIELD_MAPPING_PTR("erasure_coding", CYAML_FLAG_OPTIONAL,
+                            struct raw_cluster, erasure_coding, coding_fields),
     LIST_FIELD(raw_cluster, servers, 0, &server_schema),
     CYAML_FIELD_END};
 

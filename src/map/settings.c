@@ -197,9 +197,50 @@ bool settings_find_ignored(const struct cluster *map,
     return names[0] != '\0';
 }
 
+bool settings_find_lost(const struct cluster *map, const struct cluster *file,
+                        char *names)
+{
+    bool lacks_cards = false, lacks_leaving = false;
+
+    for (unsigned i = 0; i < map->servers_count; i++) {
+        const struct cluster_server *server = &map->servers[i];
+        const struct cluster_server *same = cluster_server(file, server->name);
+
+        if (same == NULL)
+            continue;
+        lacks_cards |= server->cards != NULL && same->cards == NULL;
+        lacks_leaving |= server->is_leaving && !same->is_leaving;
+    }
+    names[0] = '\0';
+    if (map->auth.key[0] != '\0' && file->auth.key[0] == '\0' &&
+        file->auth.kind != AUTH_NONE)
+        add_name(names, "server_key");
+    if (lacks_cards)
+        add_name(names, "cards");
+    if (lacks_leaving)
+        add_name(names, "leaving");
+    if (map->coding.last_id != 0 && file->coding.last_id == 0)
+        add_name(names, "erasure_coding");
+    if (map->restored_from != 0 && file->restored_from == 0)
+        add_name(names, "restored_from");
+    return names[0] != '\0';
+}
+
 /*
  * Changes.
  */
+
+bool settings_have_same_notes(const struct cluster *a, const struct cluster *b)
+{
+    bool is_same = strcmp(a->auth.key, b->auth.key) == 0 &&
+                   a->servers_count == b->servers_count;
+
+    for (unsigned i = 0; is_same && i < a->servers_count; i++)
+        is_same =
+            a->servers[i].is_leaving == b->servers[i].is_leaving &&
+            sum_text(a->servers[i].cards) == sum_text(b->servers[i].cards);
+    return is_same;
+}
 
 struct notes {
     FILE *out;

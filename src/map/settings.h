@@ -39,4 +39,21 @@ bool settings_find_ignored(const struct cluster *map,
  */
 int settings_note_changes(const struct cluster *before, char **next_inout);
 
+/**
+ * True if `file` lacks a setting of `map` that can be a comment.
+ * @param names  CLUSTER_TEXT_MAX bytes: set to the list of their fields.
+ */
+bool settings_find_lost(const struct cluster *map, const struct cluster *file,
+                        char *names);
+
+/** True if two maps have the same key, and the same cards and leaving servers. */
+bool settings_have_same_notes(const struct cluster *a, const struct cluster *b);
+
+/**
+ * Rewrite a map's text with no setting as a comment.
+ * @param text_out  set on success; the caller frees it.
+ * @return 0, -EINVAL or -ENOMEM.
+ */
+int settings_as_fields(const char *text, char **text_out);
+
 #endif

@@ -4,10 +4,12 @@
 #include "map/cluster_cards.c"
 #include "map/cluster_check.c"
 #include "map/cluster_copies.c"
+#include "map/cluster_fields.c"
 #include "map/cluster_generations.c"
 #include "map/cluster_notes.c"
 #include "map/cluster_slices.c"
 #include "map/cluster_where.c"
+#include "map/cluster_write.c"
 #include "map/cluster_yaml.c"
 #include "map/slices.c"
 

@@ -6,6 +6,7 @@
 #include "tests/base/unit.h"
 
 #include <errno.h>
+#include <netinet/in.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -108,12 +109,40 @@ static void test_wrong_ranges_are_refused(void)
     }
 }
 
+static void test_a_new_target_skips_a_port_in_use(void)
+{
+    struct sockaddr_in address = {.sin_family = AF_INET,
+                                  .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    struct cluster *old = NULL, *grown = NULL;
+    int fd = socket(AF_INET, SOCK_STREAM, 0), port;
+    socklen_t len = sizeof(address);
+    char text[512], *next = NULL;
+
+    CU_ASSERT_FATAL(bind(fd, (struct sockaddr *)&address, len) == 0 &&
+                    getsockname(fd, (struct sockaddr *)&address, &len) == 0);
+    port = ntohs(address.sin_port);
+    snprintf(text, sizeof(text),
+             "cluster: 7d\nservers: [{name: s1, node: 127.0.0.1, directory: /d,"
+             " targets: [{id: 1, service: %d, directory: /d/1}]}]",
+             port - 1);
+    CU_ASSERT_FATAL(cluster_parse(text, strlen(text), "", &old, error) == 0);
+    CU_ASSERT_FATAL(cluster_grow(old, &(struct cluster_growth){.total = 2},
+                                 &next, error) == 0);
+    CU_ASSERT_FATAL(cluster_parse(next, strlen(next), "", &grown, error) == 0);
+    CU_ASSERT_NOT_EQUAL(atoi(cluster_target(grown, 2)->service), port);
+    close(fd);
+    free(next);
+    cluster_destroy(&old);
+    cluster_destroy(&grown);
+}
+
 int main(void)
 {
     static const struct unit_test tests[] = {
         UNIT_TEST(test_old_directories_keep_their_targets),
         UNIT_TEST(test_closed_targets_get_column_0_alone),
         UNIT_TEST(test_wrong_ranges_are_refused),
+        UNIT_TEST(test_a_new_target_skips_a_port_in_use),
     };
 
     return UNIT_MAIN("map/generations", tests);

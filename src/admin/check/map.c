@@ -5,6 +5,8 @@
  */
 #include "admin/check/check.h"
 
+#include <stdio.h>
+
 #include "admin/placement/map.h"
 #include "admin/status/ignored_file.h"
 
@@ -17,6 +19,10 @@ void check_map(struct check *check, struct capstan_session *session,
     if (ignored_file_find(session, check->file, answers, check->targets,
                           &trouble))
         check_add(check, trouble.remedy, "%s", trouble.text);
+    if (ignored_file_find_lost(session, check->file, answers, check->targets,
+                               &trouble))
+        snprintf(check->warning, sizeof(check->warning), "%.1000s -> %.1000s",
+                 trouble.text, trouble.remedy);
     if (map != NULL)
         check_cards(check, session, map);
     for (unsigned i = 0; map != NULL && i < map->servers_count; i++) {

@@ -300,6 +300,8 @@ static void tell(const struct edit *edit, const struct cluster *next)
     char why[CLUSTER_TEXT_MAX];
     int rc;
 
+    if (settings_find_lost(edit->map.cluster, next, why))
+        tool_error("warning", "this edit has removed settings: %s", why);
     printf("the map has version %" PRIu64 ". ", next->version);
     if (is_followed(edit, why)) {
         capstan_session_set_map(edit->map.session, next->text);
@@ -331,7 +333,8 @@ static int publish(struct edit *edit)
     int rc;
 
     if (edit->edited->version == edit->map.cluster->version &&
-        !cluster_is_outdated(edit->edited, edit->map.cluster)) {
+        !cluster_is_outdated(edit->edited, edit->map.cluster) &&
+        settings_have_same_notes(edit->edited, edit->map.cluster)) {
         puts("the map is unchanged");
         return 0;
     }

@@ -28,7 +28,8 @@ struct order {
     const char *service;
     const char *file; /* the cluster file */
     bool is_forced;
-    bool is_left; /* do not wait */
+    bool wants_fields; /* map: in place of comments */
+    bool is_left;      /* do not wait */
 };
 
 bool order_is_known(const char *name);

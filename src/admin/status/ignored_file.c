@@ -86,3 +86,54 @@ bool ignored_file_find(struct capstan_session *session, const char *file,
     cluster_destroy(&ours);
     return is_found;
 }
+
+/* A file of an older version may lack what came later, but never the key. */
+static void say_lost(const char *name, const struct cluster *file,
+                     const struct cluster *map, struct trouble *trouble)
+{
+    bool lacks_key = file->auth.kind != AUTH_NONE && file->auth.key[0] == '\0';
+    char names[CLUSTER_TEXT_MAX];
+
+    if (lacks_key) {
+        snprintf(
+            trouble->text, sizeof(trouble->text),
+            "%.300s has auth but not the servers' key, so programs here may "
+            "accept false servers",
+            name);
+        snprintf(trouble->remedy, sizeof(trouble->remedy),
+                 "once all servers have 0.6, add the line that `capstan secret "
+                 "--key` prints there, or its key as the field server_key");
+    } else if (map != NULL && file->version >= map->version &&
+               settings_find_lost(map, file, names)) {
+        snprintf(
+            trouble->text, sizeof(trouble->text),
+            "%.300s lacks settings of the cluster's map, which may have been "
+            "comments: %.100s",
+            name, names);
+        snprintf(
+            trouble->remedy, sizeof(trouble->remedy),
+            "on a server, `capstan target map --fields` prints a file that "
+            "needs no comments");
+    }
+}
+
+bool ignored_file_find_lost(struct capstan_session *session, const char *file,
+                            const struct capstan_answer *answers, size_t count,
+                            struct trouble *trouble_out)
+{
+    struct cluster *ours = NULL, *map = NULL;
+    char ignored[CLUSTER_TEXT_MAX];
+    size_t i = 0;
+
+    *trouble_out = (struct trouble){.is_fault = false};
+    if (cluster_load(file, &ours, ignored) != 0)
+        return false;
+    while (i < count && answers[i].rc != 0)
+        i++;
+    if (i < count && ours->deployment.cluster == 0)
+        map = ask_map(session, answers[i].target);
+    say_lost(file, ours, map, trouble_out);
+    cluster_destroy(&map);
+    cluster_destroy(&ours);
+    return trouble_out->text[0] != '\0';
+}

@@ -108,6 +108,8 @@ static void print_text(const struct check *check)
                check->running, check->targets);
     if (check->count == 0 && check->why_tcp[0] != '\0')
         printf("programs here use TCP: %s\n", check->why_tcp);
+    if (check->warning[0] != '\0')
+        printf("warning: %s\n", check->warning);
     fputs(check->cards, stdout);
 }
 
@@ -121,6 +123,8 @@ static void print_json(const struct check *check)
     json_bool(&json, "is_well", check->count == 0);
     json_number(&json, "targets", check->targets);
     json_number(&json, "running", check->running);
+    if (check->warning[0] != '\0')
+        json_text(&json, "warning", check->warning);
     json_open(&json, "faults", '[');
     for (size_t i = 0; i < check->count; i++) {
         json_open(&json, NULL, '{');

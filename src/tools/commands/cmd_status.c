@@ -107,6 +107,9 @@ static void check_file(struct status *status)
     if (ignored_file_find(status->session, status->file, status->answers,
                           status->count, &found))
         *troubles_add(&status->troubles, true) = found;
+    else if (ignored_file_find_lost(status->session, status->file,
+                                    status->answers, status->count, &found))
+        *troubles_add(&status->troubles, false) = found;
 }
 
 static int status_open(struct status *status)

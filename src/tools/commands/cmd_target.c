@@ -337,6 +337,8 @@ int cmd_target(const struct tool_command *command, int argc, char **argv)
          OPTION_FLAG, &options.is_forced, 0, 0},
         {0, "json", NULL, "show: print JSON", OPTION_FLAG, &options.is_json, 0,
          0},
+        {0, "fields", NULL, "map: print no setting as a comment", OPTION_FLAG,
+         &order->wants_fields, 0, 0},
         {0, "copy", "COPY", "replace, remove-copy: the copy's server or number",
          OPTION_TEXT, &order->copy, 0, 0},
         {0, "server", "SERVER",
