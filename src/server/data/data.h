@@ -97,6 +97,7 @@ struct slot {
     slot_step_fn *const *step; /* what it does now; behind it, what is next */
     struct slot *next;         /* in the free list or the line of the put-off */
     bool is_put_off;
+    bool has_storage; /* overwrite.h: its extents need no room */
     bool is_sieving;  /* sieve.h, as the next two */
     uint32_t nrecords, images_end;
     struct slot_extent extents[SLOT_EXTENTS_MAX];

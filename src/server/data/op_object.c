@@ -337,7 +337,7 @@ static void allocated(struct obj_io *io)
     struct object_task *task = (struct object_task *)io;
 
     if (io->result == -ENOSPC && !task->target->is_closing)
-        io->result = trash_ask_room(task->target,
+        io->result = trash_ask_room(task->target, task->request,
                                     io->length + io->length / SUMS_SHARE);
     if (io->result < 0 || task->size == 0 || task->target->is_closing)
         plain_done(io);

@@ -50,7 +50,7 @@ static void answer(struct job *job)
                   job->is_inline ? job->bytes : 0);
     }
     if (job->rc == -ENOSPC)
-        job->rc = trash_ask_room(job->target, job->bytes);
+        job->rc = trash_ask_room(job->target, job->request, job->bytes);
     srv_reply(job->request, job->rc, &rep, job->text);
 }
 

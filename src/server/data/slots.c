@@ -15,6 +15,7 @@
 #include "base/err.h"
 #include "server/data/data.h"
 #include "server/data/fragments.h"
+#include "server/data/overwrite.h"
 #include "server/data/sieve.h"
 #include "server/server.h"
 
@@ -213,6 +214,7 @@ bool slot_gather(struct slot *slot)
     struct job *job = slot->job;
     uint32_t taken;
 
+    slot->has_storage = false;
     if (job->has_sums)
         fragments_mark(slot);
     while (next_piece(job)) {
@@ -294,11 +296,11 @@ void slot_start_extents(struct slot *slot)
         slot_put_off(slot);
         return;
     }
-    if (is_write && !space_take(&target->space,
-                               slot->is_sieving ? extents_bytes(slot) : slot->fill,
-                               clock_now(target->clock))) {
-        job_fail(slot->job, space_code(&target->space), NULL);
-        slot_go_on(slot);
+    if (is_write && !slot->has_storage &&
+        !space_take(&target->space,
+                    slot->is_sieving ? extents_bytes(slot) : slot->fill,
+                    clock_now(target->clock))) {
+        overwrite_check(slot);
         return;
     }
     if (job->has_sums && !is_write)

@@ -73,7 +73,7 @@ static void answer(struct names_task *task, int rc)
     if (rc == 0 && !target->is_closing && names_task_frees_columns(task))
         return;
     if (rc == -ENOSPC && !target->is_closing && space_is_low(&target->space))
-        rc = trash_ask_room(target, RECORD_BYTES);
+        rc = trash_ask_room(target, task->request, RECORD_BYTES);
     if (!target->is_closing)
         srv_reply(task->request, rc, &task->rep, task->text);
     task->next = target->names_free;

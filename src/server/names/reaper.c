@@ -265,6 +265,12 @@ void reaper_wake(struct reaper *reaper)
         reaper->next_ns = clock_now(reaper->target->clock) + PACE_NS;
 }
 
+bool reaper_is_freeing(const struct reaper *reaper)
+{
+    return reaper->is_kicked || reaper->is_sweeping ||
+           replaced_count(&reaper->replaced) > 0;
+}
+
 /*
  * The list.
  */

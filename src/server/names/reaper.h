@@ -10,6 +10,7 @@
 #ifndef CAPSTAN_SERVER_REAPER_H
 #define CAPSTAN_SERVER_REAPER_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct reaper;
@@ -32,6 +33,9 @@ void reaper_keep(struct reaper *reaper, uint64_t ino);
 
 /** Somebody holds a removed file no more: look too. */
 void reaper_wake(struct reaper *reaper);
+
+/** True while removed files are about to be freed, or in their grace period. */
+bool reaper_is_freeing(const struct reaper *reaper);
 
 /** @return things done. */
 int reaper_poll(struct reaper *reaper, uint64_t now);

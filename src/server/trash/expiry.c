@@ -39,15 +39,21 @@ int trash_create(struct srv_target *target)
     trash->pressure.due_ns = UINT64_MAX;
     trash->pressure.calls =
         mem_calloc(target->cluster->ntargets, sizeof(struct rpc_call));
+    trash->removals.calls =
+        mem_calloc(target->cluster->ntargets, sizeof(struct rpc_call));
     trash->look.due_ns = clock_now(target->clock);
     trash_schedule(trash);
-    return trash->pressure.calls != NULL ? 0 : -ENOMEM;
+    return trash->pressure.calls != NULL && trash->removals.calls != NULL
+               ? 0
+               : -ENOMEM;
 }
 
 void trash_destroy(struct trash **trash_p)
 {
-    if (*trash_p != NULL)
+    if (*trash_p != NULL) {
         free((*trash_p)->pressure.calls);
+        trash_removals_fini(&(*trash_p)->removals);
+    }
     free(*trash_p);
     *trash_p = NULL;
 }

@@ -12,6 +12,7 @@
  */
 #include "base/crc32c.h"
 #include "server/mounts/mounts.h"
+#include "server/names/reaper.h"
 #include "server/trash/private.h"
 
 #include <assert.h>
@@ -210,6 +211,16 @@ static void evicted(struct names_op *op)
     names_task_finish(op);
 }
 
+/* Answer the question of removals.c. */
+static void tell_removals(struct srv_target *target,
+                          struct rpc_request *request)
+{
+    const union proto_rep rep = {
+        .trash_evict_for = {.is_pending = reaper_is_freeing(target->reaper)}};
+
+    rpc_reply(request, 0, &rep, NULL);
+}
+
 void op_trash_evict(struct srv_target *target, struct rpc_request *request)
 {
     const struct names_plan plan = {
@@ -218,6 +229,11 @@ void op_trash_evict(struct srv_target *target, struct rpc_request *request)
         .is_write = request->body.trash_evict.until_ns != 0};
     struct trash_eviction *eviction = &target->trash->eviction;
 
+    if (request->opcode == PROTO_OP_trash_evict_for && !plan.is_write &&
+        targets_of(request).len == 0) {
+        tell_removals(target, request);
+        return;
+    }
     if (eviction->is_running) {
         rpc_reply(request, -ERR_BUSY, NULL, NULL);
         return;

@@ -257,9 +257,16 @@ static bool may_give(struct trash *trash, uint64_t bytes)
            bytes <= pressure->known_bytes;
 }
 
-int trash_ask_room(struct srv_target *target, uint64_t bytes)
+int trash_ask_room(struct srv_target *target, const struct rpc_request *request,
+                   uint64_t bytes)
 {
+    bool may_come = target->space.fd >= 0 && !target->is_closing &&
+                    bytes < look_at_disk(target).total &&
+                    trash_removals_may_give(target->trash, request);
+    int rc;
+
     if (target->trash->is_used && may_give(target->trash, bytes + 1))
         return -ERR_BUSY;
-    return fetch_queue_ask_room(target->fetch_queue, bytes);
+    rc = fetch_queue_ask_room(target->fetch_queue, bytes);
+    return may_come ? -ERR_BUSY : rc;
 }

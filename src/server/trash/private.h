@@ -102,6 +102,18 @@ struct trash_pressure {
     bool may_grow;           /* that is not final */
 };
 
+/* The requests that wait for the room of removed files (removals.c). */
+struct trash_removals {
+    struct trash_waiter *waiters;
+    struct rpc_call *calls; /* one for each target */
+    unsigned nwaiting;
+    bool is_pending;        /* in this round, some home is freeing files */
+    uint64_t round;         /* the number of the last that has begun */
+    uint64_t settled_round; /* the last in which none was */
+    uint64_t next_ns;       /* no round begins earlier */
+    uint64_t patient_ns;    /* until then, requests wait only briefly */
+};
+
 /* A directory that is being made anew (op_undelete_dir.c). */
 struct trash_remake {
     struct rpc_request *request; /* NULL: none */
@@ -119,6 +131,7 @@ struct trash {
     bool is_used; /* the trash is on, or has been */
     struct trash_eviction eviction;
     struct trash_pressure pressure;
+    struct trash_removals removals;
     struct trash_remake remake;
     bool is_sending_xattrs;
     uint8_t xattrs[PROTO_TRASH_XATTRS_MAX]; /* of a reply to TRASH_STAT */
@@ -166,5 +179,10 @@ void trash_look_store(struct trash *trash);
 
 /** Send TRASH_EVICT to all homes if the disk is too full or requests wait. */
 void trash_pressure_look(struct trash *trash, uint64_t now);
+
+/** Record a request for room. @return true if it is to be repeated. */
+bool trash_removals_may_give(struct trash *trash,
+                             const struct rpc_request *request);
+void trash_removals_fini(struct trash_removals *removals);
 
 #endif

@@ -24,10 +24,12 @@ void trash_destroy(struct trash **trash_p);
 int trash_poll(struct srv_target *target, uint64_t now);
 
 /**
- * Ask the trash, and then the movers, for room that a request lacks.
+ * Ask the trash, the movers and the homes of removed files for room that a
+ * request lacks.
  * @return -ERR_BUSY (room may come: repeat the request) or -ENOSPC.
  */
-int trash_ask_room(struct srv_target *target, uint64_t bytes);
+int trash_ask_room(struct srv_target *target, const struct rpc_request *request,
+                   uint64_t bytes);
 
 op_fn op_trash_state, op_trash_purge; /* expiry.c */
 op_fn op_trash_evict;                 /* op_evict.c */
