@@ -59,6 +59,7 @@
 #include <unistd.h>
 
 #define WRITE_BUFFER_BYTES ((size_t)8 << 20)
+#define WRITE_BUFFER_SMALL ((size_t)1 << 20) /* beside the smallest cache */
 #define WRITE_BUFFERS 2
 #define CACHE_BYTES ((size_t)16 << 20)
 #define LOG_TOTAL_BYTES ((uint64_t)32 << 20) /* write-ahead log files */
@@ -190,12 +191,19 @@ static void set_insert_hints(rocksdb_options_t *options)
                          "rocksdb.CappedPrefix.5");
 }
 
+/* A write buffer keeps removed names too, so any work fills it sooner or later. */
+static size_t write_buffer_bytes(size_t cache_bytes)
+{
+    return cache_bytes != 0 && cache_bytes <= CACHE_BYTES ? WRITE_BUFFER_SMALL
+                                                          : WRITE_BUFFER_BYTES;
+}
+
 static rocksdb_options_t *make_options(size_t cache_bytes)
 {
     rocksdb_options_t *options = rocksdb_options_create();
 
     rocksdb_options_set_create_if_missing(options, 1);
-    rocksdb_options_set_write_buffer_size(options, WRITE_BUFFER_BYTES);
+    rocksdb_options_set_write_buffer_size(options, write_buffer_bytes(cache_bytes));
     rocksdb_options_set_max_write_buffer_number(options, WRITE_BUFFERS);
     rocksdb_options_set_memtable_prefix_bloom_size_ratio(options,
                                                          BUFFER_BLOOM_SHARE);

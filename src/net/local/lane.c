@@ -52,6 +52,7 @@
 
 #define HEAD 8u /* bytes in front of a message: its length */
 #define EVENTFD_KIND "anon_inode:[eventfd]"
+#define SWEEP_OPENINGS 4u
 #define SWEEP_NS (1 * NS_PER_SEC)
 #define TURN_MAX 32 /* messages of one lane, in one poll */
 #define POLLS 1024  /* of a busy endpoint, between looks at the clock */
@@ -181,13 +182,22 @@ static bool has_room(int fd)
     return fstatvfs(fd, &fs) == 0 && fs.f_bavail >= fs.f_blocks / 2;
 }
 
+static off_t ring_offset(unsigned index)
+{
+    return (off_t)(offsetof(struct local_table, rings) +
+                   (size_t)index * LOCAL_LANE_BYTES);
+}
+
+static void free_pages(int fd, unsigned index)
+{
+    fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, ring_offset(index),
+              LOCAL_LANE_BYTES);
+}
+
 /* Allocate its pages now: a write to a full /dev/shm would raise SIGBUS. */
 static bool make_pages(int fd, unsigned index)
 {
-    off_t at = (off_t)(offsetof(struct local_table, rings) +
-                       (size_t)index * LOCAL_LANE_BYTES);
-
-    return has_room(fd) && posix_fallocate(fd, at, LOCAL_LANE_BYTES) == 0;
+    return has_room(fd) && posix_fallocate(fd, ring_offset(index), LOCAL_LANE_BYTES) == 0;
 }
 
 static bool take_lane(struct local_peer *peer, unsigned index)
@@ -339,7 +349,8 @@ static bool is_locked(const struct local_net *net, unsigned index)
            lock.l_type != F_UNLCK;
 }
 
-/* Free the lanes whose senders are gone; the lock first, then the bytes. */
+/* Free the lanes whose senders are gone; the lock first, then the bytes. A lane's
+ * pages go before it is free, since its next sender allocates them. */
 static void sweep(struct local_net *net)
 {
     for (unsigned i = 0; i < LOCAL_LANES_MAX; i++) {
@@ -349,6 +360,7 @@ static void sweep(struct local_net *net)
         if (state == LOCAL_LANE_FREE || is_locked(net, i) ||
             (state == LOCAL_LANE_OPEN && bytes_in(lane) > 0))
             continue;
+        free_pages(net->lock_fd, i);
         atomic_store(&lane->state, LOCAL_LANE_FREE);
         net->nlanes_seen--;
     }
@@ -365,6 +377,14 @@ static void sweep_if_due(struct local_net *net)
     local_peers_let_go(net);
 }
 
+/* Short programs would otherwise leave hundreds of lanes between two sweeps. */
+static void sweep_if_many_came(struct local_net *net)
+{
+    if (atomic_load(&net->table->nopened) / SWEEP_OPENINGS !=
+        net->nlanes_seen / SWEEP_OPENINGS)
+        sweep(net);
+}
+
 int local_lanes_poll(struct local_net *net)
 {
     int nhandled = 0;
@@ -373,6 +393,7 @@ int local_lanes_poll(struct local_net *net)
         return 0;
     if (++net->npolls % POLLS == 0)
         sweep_if_due(net);
+    sweep_if_many_came(net);
     see_opened(net);
     for (unsigned i = 0; i < net->nlanes; i++)
         for (unsigned k = 0; k < TURN_MAX && receive_one(net, net->lanes[i]);

@@ -195,9 +195,13 @@ static uint64_t machine_of(const struct target_thread *thread)
                : rng_mix(machine + thread->nfailures) | 1;
 }
 
+/* Unless --memory says so, no share is below what a target may use anyway. */
 static uint64_t memory_of(const struct target_thread *thread)
 {
-    return thread->host->memory / cluster_entries(thread->self->server);
+    const uint64_t least = (uint64_t)100 << 20, all = thread->host->memory;
+    uint64_t share = all / cluster_entries(thread->self->server);
+
+    return share < least && all == srv_default_memory() ? least : share;
 }
 
 static int open_target(struct target_thread *thread)

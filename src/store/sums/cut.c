@@ -186,9 +186,13 @@ void truncate_start(struct sum_op *op)
     store_submit(op->store, io);
 }
 
+/* The object leaves the cache, which removed files would otherwise fill. */
 static void destroyed(struct sum_op *op)
 {
+    struct sums_store *store = op->store;
     struct sum_object *object = op->object;
+    bool is_last = op->rc == 0 && object->ops == op && op->next == NULL &&
+                   object->task == NULL;
 
     object_unlist(op->store, object);
     memset(&object->dirty, 0, sizeof(object->dirty));
@@ -202,6 +206,8 @@ static void destroyed(struct sum_op *op)
     if (op->rc == 0)
         object_set_lost(op->store, object, false);
     op_end(op, 0);
+    if (is_last)
+        object_drop(store, object);
 }
 
 /* A slice that came back after a loss of power would have no orphan, and stay.
