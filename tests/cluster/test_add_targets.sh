@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # A full cluster of one target cannot spread. It gets a server and more targets, and takes
 # data in new directories; names move between the generations. Then the old target opens again.
-# New targets take ports that nobody has tried, so the test has its own network.
+# Its last server starts by hand on stored ports, so the test has its own network.
 if [ -z "$IS_UNSHARED" ]; then
     [ "$(id -u)" = 0 ] || as_root=--map-root-user
     unshare $as_root --mount --net true ||

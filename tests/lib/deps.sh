@@ -64,6 +64,8 @@ DEPS_TESTS=(
     e2fsprogs xfsprogs mount
     # files for pandas
     python3-fsspec python3-pandas
+    # a tool that rewrites cluster files
+    python3-yaml
     # the wheel
     python3-setuptools python3-wheel python3-pip
     # emulated machines with soft RoCE
