@@ -6,20 +6,8 @@
 #
 #     sbatch job.sh
 #
-# Outside Slurm, `sh job.sh` does the same on this machine. The last `capstan up` sets
-# your default cluster, so repeat yours afterwards.
-set -e
-
-# The job's directory on each node. It is named here, so that an inherited CAPSTAN_ROOT
-# cannot lead the purge to another cluster of yours.
-export CAPSTAN_ROOT="/tmp/capstan-job-${SLURM_JOB_ID:-local-$$}"
-capstan up
-trap 'capstan down --purge' EXIT
-eval "$(capstan env --root "$CAPSTAN_ROOT")"
-
-# Copy your input in here, as by `capstan put -r images /`.
-capstan mkdir /results
-mpirun ./columns capstan:/results/matrix
-
-# The servers and their data disappear with the job.
-capstan get -r /results .
+# Outside Slurm, `sh job.sh` does the same on this machine.
+#
+# What the program writes to capstan:/results ends in ./results. For a real job, name the
+# nodes' fast disk and your input too: --scratch /nvme --in images=/images
+exec capstan run --out results=/results -- mpirun ./columns capstan:/results/matrix

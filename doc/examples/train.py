@@ -7,9 +7,12 @@
 If the job is killed, the same command resumes at the last checkpoint, also within an
 epoch and on another number of ranks. `torchrun --nproc_per_node 2 train.py ...` works too,
 and needs no mpi4py, but Debian 12's torchrun fails with any program.
+
+At SIGUSR1 or SIGTERM, which `capstan run` and Slurm send as warnings, it saves and ends.
 """
 import argparse
 import errno
+import signal
 
 import capstan.torch
 import numpy
@@ -56,18 +59,25 @@ def main() -> None:
     if done and torch.distributed.get_rank() == 0:
         print(f"resuming after step {done} of {args.steps}", flush=True)
     parallel = torch.nn.parallel.DistributedDataParallel(model)
+    warnings = []
+    for number in signal.SIGUSR1, signal.SIGTERM:
+        signal.signal(number, lambda number, frame: warnings.append(number))
 
     for step, (images, labels) in zip(range(done + 1, args.steps + 1), data):
         optimizer.zero_grad()
         loss = torch.nn.functional.cross_entropy(parallel(images), labels)
         loss.backward()
         optimizer.step()
-        if step % args.save_every == 0 or step == args.steps:
+        warned = torch.tensor(len(warnings))
+        torch.distributed.all_reduce(warned)  # all ranks stop after the same step
+        if step % args.save_every == 0 or step == args.steps or warned:
             # All ranks save. The previous checkpoint stays until this one is durable.
             state = {name: part.state_dict() for name, part in parts.items()}
             capstan.save_checkpoint(args.checkpoint, state, meta=step)
             if torch.distributed.get_rank() == 0:
                 print(f"saved step {step}, loss {loss.item():.3f}", flush=True)
+        if warned:
+            break
     data.close()
     torch.distributed.destroy_process_group()
 

@@ -5,6 +5,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <signal.h>
 #include <spawn.h>
 #include <stdint.h>
@@ -187,4 +188,53 @@ int process_read(const struct process *process, size_t length_max,
     if (length_out != NULL)
         *length_out = length;
     return status;
+}
+
+static FILE *open_proc(pid_t pid, const char *name)
+{
+    char path[64];
+
+    snprintf(path, sizeof(path), "/proc/%d/%s", (int)pid, name);
+    return fopen(path, "re");
+}
+
+bool process_status(pid_t pid, struct process_status *status_out)
+{
+    struct process_status status;
+    FILE *file = open_proc(pid, "stat");
+    char text[1024], *end, state;
+
+    if (file == NULL)
+        return false;
+    text[fread(text, 1, sizeof(text) - 1, file)] = '\0';
+    fclose(file);
+    if ((end = strrchr(text, ')')) == NULL ||
+        sscanf(end,
+               ") %c %d %d %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s "
+               "%*s %*s %*s %" SCNu64,
+               &state, &status.parent, &status.group,
+               &status.start_ticks) != 4 ||
+        state == 'Z')
+        return false;
+    *end = '\0';
+    snprintf(status.name, sizeof(status.name), "%.15s", strchr(text, '(') + 1);
+    *status_out = status;
+    return true;
+}
+
+bool process_has_variable(pid_t pid, const char *name, const char *value)
+{
+    FILE *file = open_proc(pid, "environ");
+    size_t room = 0, len = strlen(name);
+    bool is_found = false;
+    char *entry = NULL;
+
+    if (file == NULL)
+        return false;
+    while (!is_found && getdelim(&entry, &room, '\0', file) > 0)
+        is_found = strncmp(entry, name, len) == 0 && entry[len] == '=' &&
+                   (value == NULL || strcmp(entry + len + 1, value) == 0);
+    free(entry);
+    fclose(file);
+    return is_found;
 }

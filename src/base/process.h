@@ -13,6 +13,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 #include <sys/types.h>
 
 #define PROCESS_NULL (-1) /* as a stream: /dev/null */
@@ -51,5 +52,19 @@ int process_run(const struct process *process);
  *  @return as process_run(); -EFBIG for more than `length_max` bytes. */
 int process_read(const struct process *process, size_t length_max,
                  char **text_out, size_t *length_out);
+
+/* From /proc/PID/stat. */
+struct process_status {
+    char name[16];
+    pid_t parent;
+    pid_t group;
+    uint64_t start_ticks; /* since the boot */
+};
+
+/** @return false: there is no such process, or it has ended. */
+bool process_status(pid_t pid, struct process_status *status_out);
+
+/** True if a process was started with this variable. @param value  NULL: any. */
+bool process_has_variable(pid_t pid, const char *name, const char *value);
 
 #endif

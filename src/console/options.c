@@ -200,13 +200,14 @@ static int check_operands(const struct tool_command *command, int count)
     return OPTIONS_RUN;
 }
 
-int options_parse_any(const struct tool_command *command,
-                      const struct option_row *rows, int argc, char **argv,
-                      int *first_out)
+/* @param is_leading  stop at the first operand. */
+static int parse(const struct tool_command *command,
+                 const struct option_row *rows, bool is_leading, int argc,
+                 char **argv, int *first_out)
 {
     struct option longs[OPTIONS_MAX + 2] = {0};
-    char letters[2 * OPTIONS_MAX + 2];
-    size_t n = build(rows, longs, letters);
+    char letters[2 * OPTIONS_MAX + 3] = "+";
+    size_t n = build(rows, longs, letters + is_leading);
     int c, rc;
 
     while ((c = getopt_long(argc, argv, letters, longs, NULL)) != -1) {
@@ -224,6 +225,20 @@ int options_parse_any(const struct tool_command *command,
     rc = check_operands(command, argc - optind);
     *first_out = optind;
     return rc;
+}
+
+int options_parse_any(const struct tool_command *command,
+                      const struct option_row *rows, int argc, char **argv,
+                      int *first_out)
+{
+    return parse(command, rows, false, argc, argv, first_out);
+}
+
+int options_parse_leading(const struct tool_command *command,
+                          const struct option_row *rows, int argc, char **argv,
+                          int *first_out)
+{
+    return parse(command, rows, true, argc, argv, first_out);
 }
 
 int options_check_paths(char *const *paths, int count)

@@ -68,6 +68,11 @@ int options_parse_any(const struct tool_command *command,
                       const struct option_row *rows, int argc, char **argv,
                       int *first_out);
 
+/** The same where the first operand ends the options: it is another program. */
+int options_parse_leading(const struct tool_command *command,
+                          const struct option_row *rows, int argc, char **argv,
+                          int *first_out);
+
 /** Refuse an empty path, such as an unset variable gives: it names no file,
  *  and joined with a name it would mean the root.
  *  @return OPTIONS_RUN or TOOL_FAILED. */

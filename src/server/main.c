@@ -211,7 +211,7 @@ static void *follow(void *arg)
 
     while (nap(self))
         if (!follower_turn(&self->follower)) {
-            kill(getpid(), SIGTERM);
+            sigqueue(getpid(), SIGTERM, (union sigval){0});
             break;
         }
     return NULL;
@@ -236,13 +236,29 @@ static void stop_following(struct follower_thread *self)
     pthread_join(self->thread, NULL);
 }
 
+/* Wait a second for the order to stop. A server that was started with SIGTERM
+ * ignored, as in a job that Slurm may warn, takes it only from sigqueue(3).
+ * @return the signal, or -1. */
+static int await_stop(const sigset_t *signals)
+{
+    const struct timespec second = {1, 0};
+    struct sigaction term;
+    siginfo_t info;
+    int number = sigtimedwait(signals, &info, &second);
+
+    if (number < 0 || info.si_code == SI_QUEUE ||
+        sigaction(SIGTERM, NULL, &term) != 0 || term.sa_handler != SIG_IGN)
+        return number;
+    log_info("serving on until `capstan down`: %s", strsignal(number));
+    return -1;
+}
+
 /* They are open: say so, and wait for the end. */
 static void attend(struct follower_thread *self, const sigset_t *signals)
 {
     const struct host *host = self->follower.host;
     const struct cluster_server *server =
         cluster_server(host->cluster, host->name);
-    const struct timespec second = {1, 0};
     struct srv_child keeper = {.file = self->follower.map.file,
                             .server = host->name};
     struct srv_child coder = {
@@ -255,7 +271,7 @@ static void attend(struct follower_thread *self, const sigset_t *signals)
     fflush(stdout);
     start_following(self);
     notify_ready();
-    while ((number = sigtimedwait(signals, NULL, &second)) < 0) {
+    while ((number = await_stop(signals)) < 0) {
         srv_child_supervise(&keeper, atomic_load(&host->upkeep));
         srv_child_supervise(&coder, host->has_slices ? UPKEEP_BEGUN : 0);
     }

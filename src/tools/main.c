@@ -15,6 +15,9 @@
 #include "tools/commands/commands.h"
 
 static const struct tool_command own_commands[] = {
+    {"run", "COMMAND [ARG]...",
+     "run a program with its own cluster, and stage its data in and out", 0, -1,
+     cmd_run},
     {"up", "", "start a cluster on this machine, or on several", 0, 0, cmd_up},
     {"down", "", "stop the cluster that `up` started", 0, 0, cmd_down},
     {"env", "", "print shell exports for programs that use the cluster", 0, 0,

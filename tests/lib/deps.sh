@@ -54,6 +54,8 @@ DEPS_TESTS=(
     mpich
     # users, copies, cut links
     munge etcd-server nftables sudo
+    # jobs
+    slurmctld slurmd slurm-client
     # how AWS's files are read
     python3-botocore
     # tests/lint.sh
@@ -78,7 +80,7 @@ DEPS_TESTS=(
 
 # No openssh-server: it would open the machine to others. Where it is, clusters by ssh
 # are tested.
-DEPS_FULL=(slurmctld slurmd slurm-client lintian mmdebstrap debootstrap etcd-client
+DEPS_FULL=(lintian mmdebstrap debootstrap etcd-client
     radosgw ceph-mon ceph-osd fio)
 
 # deps_list [GROUP...]: print their packages.

@@ -11,6 +11,7 @@
  *     ROOT/sN.pid          the process, which may be long dead
  *     ROOT/sN.log          its log; sN.log.old: that of the previous process
  *     ROOT/etcdN...        with copies, or once it has grown: etcd.h
+ *     ROOT/job.*           in a job: job.h
  *     ROOT/mover-N...      tier/background.h
  *
  * A pid file is believed only if /proc says that the process is that server of
@@ -88,8 +89,9 @@ int deploy_root(const char *option, char *root);
 /** The same without resolving symlinks, which differ between hosts. */
 int deploy_root_spell(const char *option, char *root);
 
-/** True if this is the default root of this process's Slurm job. */
-bool deploy_is_of_job(const char *root);
+/** True if a new root of this option is scratch: a Slurm job's default, or the
+ *  first attempt's by its name, which job scripts use for all attempts. */
+bool deploy_is_of_job(const char *option);
 
 /** Make the root and its parents; resolve `root` in place. @return 0 or -1. */
 int deploy_root_make(char *root);

@@ -130,7 +130,7 @@ int hosts_of_job(struct hosts *hosts)
     char *names;
     int rc;
 
-    if (own_cluster_job() == NULL || nodes == NULL || atoi(nodes) < 2)
+    if (own_cluster_job() == NULL || nodes == NULL || atoi(nodes) < 1)
         return 1;
     rc = process_read(&scontrol, SIZE_MAX, &names, NULL);
     if (rc < 0)

@@ -108,7 +108,7 @@ bool hosts_is_removed_here(const struct hosts *hosts);
 int hosts_parse(const char *names, struct hosts *hosts);
 
 /** List the hosts of the Slurm job that this process belongs to.
- *  @return 0; 1: no job, or a job of one host; -1. */
+ *  @return 0; 1: no job; -1. */
 int hosts_of_job(struct hosts *hosts);
 
 /** Read ROOT/hosts. @return 0, 1 (a cluster of one machine) or -1. */
@@ -142,7 +142,7 @@ struct hosts_task {
     const struct hosts *hosts;
     const struct deploy_shape *shape;
     bool is_new;       /* start: make the targets' directories */
-    bool is_scratch;   /* start: the data go with the Slurm job */
+    bool has_mark;     /* start: send the mark of job.h too */
     bool is_etcd_only; /* start: members of etcd, and no server */
     bool is_new_etcd;  /* start: its members have never served */
     bool is_purge;     /* stop: delete the data */

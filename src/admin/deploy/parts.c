@@ -26,7 +26,9 @@
 #include "admin/deploy/cluster_file.h"
 #include "admin/deploy/copies.h"
 #include "admin/deploy/etcd.h"
+#include "admin/deploy/job.h"
 #include "admin/deploy/job_env.h"
+#include "admin/deploy/slurm.h"
 #include "console/tool.h"
 
 #define SSH "ssh -o BatchMode=yes -o ConnectTimeout=10"
@@ -37,7 +39,8 @@
  * not in the caller's directory. */
 #define SRUN                                                                   \
     "env -C / PATH=\"$PATH\" srun --export=ALL --gres=none --overlap --mem=0 " \
-    "--nodes=1 --ntasks=1 --cpu-bind=none --mpi=none --nodelist"
+    "--nodes=1 --ntasks=1 --cpu-bind=none --mpi=none "                         \
+    "--job-name=" SLURM_STEP_NAME " --nodelist"
 #define ANSWER_SEC 15 /* for a connection, beside what the servers take */
 
 const char *hosts_agent(const struct hosts *hosts)
@@ -108,13 +111,13 @@ static int write_start(FILE *script, const struct hosts_task *task,
     if (task->cards != NULL)
         fputs(" --cards", script);
     /* It gives up first, and can say why. */
-    fprintf(script, " --wait %" PRIu64 "%s%s%s%s <<'END'\n",
+    fprintf(script, " --wait %" PRIu64 "%s%s%s <<'END'\n",
             task->wait_sec * 2 / 3 + 1, task->is_new ? " --new" : "",
-            task->is_scratch ? " --scratch" : "",
             task->is_etcd_only ? " --etcd-only" : "",
             task->is_new_etcd ? " --new-etcd" : "");
     if ((task->shape->auth != AUTH_NONE &&
          write_file(script, task->root, "secret") != 0) ||
+        (task->has_mark && write_file(script, task->root, JOB_MARK) != 0) ||
         write_file(script, task->root, "hosts") != 0)
         return -1;
     write_map(script, map);

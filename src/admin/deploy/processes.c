@@ -206,8 +206,9 @@ static unsigned signal_all(const char *root, struct ending *list,
             list[i].pid = 0;
             continue;
         }
+        /* A job's server takes SIGTERM only this way, and so not Slurm's. */
         if (signal != 0)
-            kill(list[i].pid, signal);
+            sigqueue(list[i].pid, signal, (union sigval){0});
         alive++;
     }
     return alive;

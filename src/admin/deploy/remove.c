@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "admin/deploy/etcd.h"
+#include "admin/deploy/job.h"
 #include "console/tool.h"
 
 #define TREE_FDS 16
@@ -120,15 +121,18 @@ int deploy_remove_server(const char *root, unsigned server, unsigned targets)
     return 0;
 }
 
-/* Delete the movers' files. One that still runs ends when its pid file goes. */
-static void remove_movers(const char *root)
+/* Delete the files of movers and watchers. One that still runs ends then. */
+static void remove_agents(const char *root)
 {
     const struct dirent *entry;
     DIR *dir = opendir(root);
 
     while (dir != NULL && (entry = readdir(dir)) != NULL)
-        if (strncmp(entry->d_name, "mover-", 6) == 0 &&
-            strspn(entry->d_name + 6, "0123456789abcdef") == 8)
+        if (fnmatch(JOB_EXPORT "*", entry->d_name, 0) == 0 ||
+            fnmatch(JOB_REPORT "*", entry->d_name, 0) == 0 ||
+            fnmatch("sync-watch.??????", entry->d_name, 0) == 0 ||
+            (strncmp(entry->d_name, "mover-", 6) == 0 &&
+             strspn(entry->d_name + 6, "0123456789abcdef") == 8))
             unlinkat(dirfd(dir), entry->d_name, 0);
     if (dir != NULL)
         closedir(dir);
@@ -140,10 +144,11 @@ void deploy_remove_rest(const char *root)
      * repeated. */
     static const char *const files[] = {
         "cluster.yaml.new", "hosts.new", "new",          "etcd.new",
-        "secret",           "hosts",     "cluster.yaml", "lock"};
+        "secret",           "hosts",     "cluster.yaml", JOB_SHARED,
+        JOB_MARK,           "lock"};
     char path[PATH_MAX];
 
-    remove_movers(root);
+    remove_agents(root);
     for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
         tool_path(path, "%s/%s", root, files[i]);
         unlink(path);

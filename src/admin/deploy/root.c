@@ -15,6 +15,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "admin/deploy/slurm.h"
 #include "base/env.h"
 #include "base/err.h"
 #include "base/own_cluster.h"
@@ -22,31 +23,30 @@
 
 #define ROOT_LEN_MAX (PATH_MAX - 64) /* what is below it still fits */
 
-/* Set the default root for a Slurm job of several hosts: a directory of the
- * job's own on each host's disk.
- * @return false: this is no such job. */
-static bool job_root(char *root)
+/* Set the default root of a Slurm job's attempt, on each host's disk.
+ * @return false: this is no job. */
+static bool job_root(char *root, uint32_t attempt)
 {
-    const char *nodes = getenv("SLURM_JOB_NUM_NODES");
-
-    if (own_cluster_job() == NULL || nodes == NULL || atoi(nodes) < 2)
+    if (own_cluster_job() == NULL)
         return false;
-    tool_path(root, "/tmp/capstan-job-%s", own_cluster_job());
+    tool_path(root, "/tmp/capstan-job-%s%s%.0u", own_cluster_job(),
+              attempt > 0 ? "." : "", attempt);
     return true;
 }
 
-bool deploy_is_of_job(const char *root)
+bool deploy_is_of_job(const char *option)
 {
-    char own[PATH_MAX];
+    const char *named = option != NULL ? option : env_text(ENV_ROOT);
+    char first[PATH_MAX];
 
-    return job_root(own) && strcmp(own, root) == 0;
+    return job_root(first, 0) && (named == NULL || strcmp(named, first) == 0);
 }
 
 static bool default_root(char *root)
 {
     const char *home = getenv("HOME");
 
-    if (job_root(root))
+    if (job_root(root, slurm_attempt()))
         return true;
     if (home == NULL || *home == '\0')
         return false;

@@ -3,10 +3,12 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
 
 #include "admin/deploy/copies.h"
+#include "admin/deploy/job.h"
 #include "console/tool.h"
 
 #define STRIPE_SIZE_DEFAULT (1u << 20)
@@ -106,17 +108,36 @@ static int compare_hosts(const struct up_options *options, const char *root,
     return 0;
 }
 
+/* True if the servers are to run in steps of the Slurm job. On one node only
+ * scratch needs a step, which outlives the script and clears the root. */
+static bool wants_steps(const struct up_options *options, const char *root)
+{
+    const char *nodes = getenv("SLURM_JOB_NUM_NODES");
+    char srun[PATH_MAX];
+    struct job job;
+
+    if (nodes == NULL || options->servers != 0)
+        return false;
+    return atoi(nodes) > 1 ||
+           (job_read(root, &job) && (job.flags & JOB_SCRATCH) &&
+            deploy_search_path("srun", srun) &&
+            (options->auth == NULL || strcmp(options->auth, "none") != 0) &&
+            (options->provider == NULL ||
+             strcmp(options->provider, "shm") != 0));
+}
+
 /* List --hosts; else Slurm's hosts, unless the cluster exists or a server count
  * is given.
  * @return 0, with no hosts for this machine alone, or -1. */
-static int ask_hosts(const struct up_options *options, bool is_there,
-                     struct hosts *hosts)
+static int ask_hosts(const struct up_options *options, const char *root,
+                     bool is_there, struct hosts *hosts)
 {
     if (options->hosts != NULL)
         return hosts_parse(options->hosts, hosts);
     /* An existing cluster stays where it is. */
-    return options->servers != 0 || is_there || hosts_of_job(hosts) >= 0 ? 0
-                                                                         : -1;
+    return is_there || !wants_steps(options, root) || hosts_of_job(hosts) >= 0
+               ? 0
+               : -1;
 }
 
 static int describe(const struct up_options *options, struct hosts *hosts)
@@ -136,7 +157,7 @@ int up_options_hosts(const struct up_options *options, const char *root,
     int rc = is_there && hosts_read(root, &has) < 0 ? -1 : 0;
 
     if (rc == 0)
-        rc = ask_hosts(options, is_there, &asked);
+        rc = ask_hosts(options, root, is_there, &asked);
     if (rc == 0)
         rc = is_there ? compare_hosts(options, root, there, &asked, &has)
              : asked.count > 0 ? describe(options, &asked)

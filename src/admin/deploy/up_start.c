@@ -12,6 +12,7 @@
 
 #include "admin/deploy/copies.h"
 #include "admin/deploy/etcd.h"
+#include "admin/deploy/job.h"
 #include "admin/deploy/missing.h"
 #include "admin/deploy/raise.h"
 #include "console/tool.h"
@@ -43,11 +44,14 @@ static void stop_hosts(struct up *up)
 {
     struct hosts_task task = up_task(up);
     unsigned stopped;
+    struct job job;
 
     task.answers = up->answers;
     task.wait_sec = STOP_WAIT_SEC;
     task.is_purge = up->is_made;
     hosts_stop(&task, &stopped);
+    if (task.is_purge && job_read(up->root, &job))
+        job_set_state(up->root, &job, JOB_RELEASED);
     if (task.is_purge)
         deploy_remove_rest(up->root);
 }
@@ -88,12 +92,16 @@ static enum up_outcome start_parts(struct up *up, bool is_etcd_only)
 {
     struct hosts_task task = up_task(up);
     char path[PATH_MAX];
+    struct job job;
     int rc;
 
     tool_path(path, "%s/new", up->root);
     task.answers = up->answers;
     task.is_new = access(path, F_OK) == 0;
-    task.is_scratch = deploy_is_of_job(up->hosts.root);
+    task.has_mark = job_read(up->root, &job) && job_is_ours(&job);
+    if (task.has_mark && up->hosts.agent[0] == '\0' &&
+        job_update_state(up->root, &job) != 0)
+        return UP_FAILED;
     task.is_etcd_only = is_etcd_only;
     task.is_new_etcd = deploy_etcd_is_new(up->root);
     memset(up->answers, 0, sizeof(up->answers));

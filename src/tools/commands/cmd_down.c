@@ -20,6 +20,7 @@
 
 #include "admin/deploy/cluster_file.h"
 #include "admin/deploy/etcd.h"
+#include "admin/deploy/job.h"
 #include "admin/deploy/missing.h"
 #include "console/options.h"
 #include "transfer/sync/exports.h"
@@ -165,15 +166,21 @@ int cmd_down(const struct tool_command *command, int argc, char **argv)
         printf("nothing runs under %s\n", root);
         return TOOL_OK;
     }
+    if (is_purge && option == NULL && job_root_check_purge(root) != 0)
+        return TOOL_FAILED;
     lock_fd = deploy_lock(root, wait_sec);
     if (lock_fd < 0)
         return TOOL_FAILED;
     rc = TOOL_FAILED;
     /* An export may read absent files. */
-    if (exports_finish(root) == 0) {
+    if (exports_finish(root, false) == 0) {
         bool is_left = background_down(root) != 0;
+        struct job job;
+        bool is_marked = job_read(root, &job);
 
         rc = run(root, is_purge, wait_sec);
+        if (is_marked && rc == TOOL_OK && (is_purge || !(job.flags & JOB_SCRATCH)))
+            job_set_state(root, &job, JOB_RELEASED);
         rc = is_left ? TOOL_FAILED : rc;
     }
     close(lock_fd);

@@ -13,7 +13,7 @@
  *     says that it is ready. It takes no other host for that.
  *  4. Say the verdict: "started BITS" or "in use"; or "stopped N".
  *  5. In a step of Slurm, which ends all that is left when its task ends: stay
- *     as long as the servers.
+ *     as long as the servers (agents/job/supervise.h).
  *
  * Possible failure modes are: a root that is somebody else's or another
  * cluster's, half a message, a server that ends or is not ready in time. What
@@ -42,6 +42,7 @@
 #include "admin/deploy/hosts.h"
 #include "admin/deploy/raise.h"
 #include "admin/deploy/restart.h"
+#include "agents/job/supervise.h"
 #include "console/options.h"
 #include "tools/commands/commands.h"
 
@@ -155,7 +156,8 @@ static int take_files(const struct part *part)
         is_last = strcmp(line, HOSTS_MAP_WORD) == 0;
         if (is_last)
             rc = take_map(part, digits);
-        else if (strcmp(line, "secret") == 0 || strcmp(line, "hosts") == 0)
+        else if (strcmp(line, "secret") == 0 || strcmp(line, "hosts") == 0 ||
+                 strcmp(line, JOB_MARK) == 0)
             rc = take_file(part, line, digits);
         else
             rc = -1;
@@ -326,20 +328,39 @@ static void purge(const struct part *part)
         deploy_remove_part(part->root, first);
 }
 
+static bool is_in_step(void)
+{
+    return getenv("SLURM_STEP_ID") != NULL;
+}
+
 /* Keep the Slurm step alive until all children have ended. If the job ends
- * first, stop them, and purge a scratch cluster. */
+ * first, stop them, and purge a scratch cluster that is exported. */
 static void stay(const struct part *part)
 {
+    enum supervise_end end;
+
     if (chdir("/") != 0) /* the caller's directory may be on a mount */
         tool_error("/", "%m");
-    while (!tool_interrupted() && (wait(NULL) > 0 || errno == EINTR))
-        ;
-    if (!tool_interrupted())
+    end = supervise_part(part->root,
+                         part->has_started_etcd ? member_of(part) : 0);
+    if (end == SUPERVISE_GONE)
         return;
     stop_ours(part);
     deploy_default_drop(part->root);
-    if (part->is_scratch)
+    if (end == SUPERVISE_PURGE || part->is_scratch)
         purge(part);
+}
+
+/* Note whether this host sees the job's state, and make room for new scratch. */
+static void join_job(const struct part *part)
+{
+    struct job job;
+
+    if (!job_read(part->root, &job))
+        return;
+    job_get_state(part->root, &job);
+    if (part->is_new && (job.flags & JOB_SCRATCH) && !job_is_led_here(&job))
+        job_roots_sweep(part->root);
 }
 
 static void print_cards(const struct part *part, const char *provider)
@@ -366,6 +387,9 @@ static int start_part(struct part *part)
                            (unsigned)part->servers) != 0 ||
         deploy_find_server(program) != 0)
         return TOOL_FAILED;
+    join_job(part);
+    if (is_in_step())
+        supervise_shield();
     rc = start_etcd(part);
     if (rc == 0 && !part->is_etcd_only)
         rc = replace_targets(part);
@@ -381,8 +405,8 @@ static int start_part(struct part *part)
         stop_ours(part);
         return TOOL_FAILED;
     }
-    part->is_staying = rc == 0 && (started > 0 || part->has_started_etcd) &&
-                       getenv("SLURM_STEP_ID") != NULL;
+    part->is_staying =
+        rc == 0 && (started > 0 || part->has_started_etcd) && is_in_step();
     return TOOL_OK;
 }
 
@@ -456,10 +480,15 @@ static int restart_part(const struct restart *restart, unsigned server)
 {
     if (restart_here(restart, server) != 0 || !say("restarted"))
         return TOOL_FAILED;
-    while (getenv("SLURM_STEP_ID") != NULL && chdir("/") == 0 &&
+    while (is_in_step() && chdir("/") == 0 &&
            (wait(NULL) > 0 || errno == EINTR))
         ;
     return TOOL_OK;
+}
+
+static void say_mounted(void)
+{
+    say("mounted");
 }
 
 static int run(struct part *part)
@@ -470,6 +499,8 @@ static int run(struct part *part)
         say("stopped 0");
         return TOOL_OK;
     }
+    if (part->is_new && job_root_prepare(part->root, false) != 0)
+        return TOOL_FAILED;
     if (!part->is_stop && (deploy_directory_make(part->root) != 0 ||
                            deploy_root_check(part->root) != 0))
         return TOOL_FAILED;
@@ -492,11 +523,11 @@ static int run(struct part *part)
 int cmd_part(const struct tool_command *command, int argc, char **argv)
 {
     static struct part part = {.wait_sec = 30};
-    const char *checked = NULL, *provider = NULL;
+    const char *checked = NULL, *provider = NULL, *point = NULL;
     struct restart restart = {0};
     uint64_t restarted = 0;
     struct fabric_end fabric = {0};
-    bool is_for_etcd = false;
+    bool is_for_etcd = false, is_guard = false;
     const struct option_row rows[] = {
         {0, "root", "DIR", "where it lives", OPTION_TEXT, &part.root, 0, 0},
         {0, "cluster-id", "ID", "which cluster", OPTION_TEXT,
@@ -515,8 +546,9 @@ int cmd_part(const struct tool_command *command, int argc, char **argv)
          OPTION_SIZE, &part.hosts_version, 1, UINT32_MAX},
         {0, "new", NULL, "make the targets' directories", OPTION_FLAG,
          &part.is_new, 0, 0},
-        {0, "scratch", NULL, "delete the data when the Slurm job ends",
-         OPTION_FLAG, &part.is_scratch, 0, 0},
+        {0, "scratch", NULL,
+         "from an `up` that sends no mark: purge at SIGTERM", OPTION_FLAG,
+         &part.is_scratch, 0, 0},
         {0, "etcd-only", NULL, "start no server", OPTION_FLAG,
          &part.is_etcd_only, 0, 0},
         {0, "new-etcd", NULL, "members of etcd begin with nothing", OPTION_FLAG,
@@ -548,6 +580,10 @@ int cmd_part(const struct tool_command *command, int argc, char **argv)
          OPTION_SIZE, &restart.release_min, 0, UINT32_MAX},
         {0, "dry-run", NULL, "only look for it", OPTION_FLAG, &restart.is_dry,
          0, 0},
+        {0, "mount", "DIR", "only mount it, until the servers stop",
+         OPTION_TEXT, &point, 0, 0},
+        {0, "guard", NULL, "only end it, after the end of standard input",
+         OPTION_FLAG, &is_guard, 0, 0},
         OPTIONS_END};
     int first, rc;
 
@@ -556,6 +592,13 @@ int cmd_part(const struct tool_command *command, int argc, char **argv)
         return rc;
     if (checked != NULL)
         return check_part(checked, part.wait_sec);
+    if (is_guard && part.root != NULL)
+        return supervise_guard(part.root) == 0 ? TOOL_OK : TOOL_FAILED;
+    if (point != NULL && part.root != NULL)
+        return supervise_mount(part.root, point, (unsigned)part.first,
+                               say_mounted) == 0
+                   ? TOOL_OK
+                   : TOOL_FAILED;
     if (is_for_etcd)
         return find_etcd();
     fabric.wait_sec = part.wait_sec;

@@ -37,6 +37,7 @@
 #include <capstan/upgrade.h>
 
 #include "admin/deploy/etcd.h"
+#include "admin/deploy/job.h"
 #include "admin/deploy/missing.h"
 #include "admin/deploy/raise.h"
 #include "admin/deploy/up.h"
@@ -111,9 +112,11 @@ static int run(struct up *up, const struct up_options *options)
 {
     bool alive[DEPLOY_SERVERS_MAX];
     unsigned n;
+    struct job job;
     int added;
 
-    if (up_prepare(up, options) != 0 || up_add_targets(up, options) != 0 ||
+    if (job_root_claim(up->root, deploy_is_of_job(options->root)) != 0 ||
+        up_prepare(up, options) != 0 || up_add_targets(up, options) != 0 ||
         up_make_copies(up) != 0)
         return TOOL_FAILED;
     n = up_count_alive(up, alive);
@@ -135,7 +138,8 @@ static int run(struct up *up, const struct up_options *options)
     if (added > 0)
         puts("`capstan balance` moves targets to the new servers");
     warn_of_single_etcd(up);
-    deploy_default_set(up->root);
+    if (!job_read(up->root, &job) || !(job.flags & JOB_RUN) || !job_has_owner(&job))
+        deploy_default_set(up->root);
     background_up(up->root);
     if (up->missing == 0)
         return TOOL_OK;
@@ -155,7 +159,8 @@ int up_command(const struct up_options *options)
     up.has_shrunk = options->has_shrunk;
     up.wait_ns = options->wait_sec * 1000000000u;
     up.deadline_ns = tool_now_ns() + up.wait_ns;
-    if (deploy_root(options->root, up.root) != 0 || deploy_root_make(up.root) != 0)
+    if (deploy_root(options->root, up.root) != 0 ||
+        job_root_prepare(up.root, true) != 0 || deploy_root_make(up.root) != 0)
         return TOOL_FAILED;
     lock_fd = deploy_lock(up.root, options->wait_sec);
     if (lock_fd < 0)

@@ -5,6 +5,7 @@
 
 #include "console/tool.h"
 
+int cmd_run(const struct tool_command *command, int argc, char **argv);
 int cmd_up(const struct tool_command *command, int argc, char **argv);
 int cmd_format(const struct tool_command *command, int argc, char **argv);
 int cmd_check(const struct tool_command *command, int argc, char **argv);

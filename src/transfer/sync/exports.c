@@ -10,6 +10,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "admin/deploy/job.h"
+
 #define PREFIX "sync-watch."
 #define RANDOM "XXXXXX"
 
@@ -62,6 +64,7 @@ int exports_register(const struct tool_place *place, const char *source,
     char file[PATH_MAX], root[PATH_MAX];
 
     record->fd = -1;
+    record->note[0] = '\0';
     tool_cluster_file(place, file);
     if (realpath(file, root) != NULL) {
         *strrchr(root, '/') = '\0';
@@ -75,6 +78,8 @@ int exports_register(const struct tool_place *place, const char *source,
                    "host, so `capstan down` will not wait for the export");
         return 0;
     }
+    if (job_export_begin(root, record->note) != 0)
+        return -1;
     tool_path(record->path, "%s/" PREFIX RANDOM, root);
     record->fd = mkostemp(record->path, O_CLOEXEC);
     if (record->fd >= 0 && flock(record->fd, LOCK_EX) == 0 &&
@@ -98,11 +103,12 @@ bool exports_is_ending(const struct export_record *record)
 
 void exports_withdraw(const struct export_record *record)
 {
+    job_export_end(record->note);
     if (record->fd >= 0)
         unlink(record->path);
 }
 
-static int finish(const char *path)
+static int finish(const char *path, bool is_quiet)
 {
     int fd = open(path, O_RDWR | O_APPEND | O_NOFOLLOW | O_CLOEXEC), rc = 0;
     char operands[2 * PATH_MAX] = "";
@@ -112,7 +118,8 @@ static int finish(const char *path)
     if (fd < 0 || read_operands(fd, operands) != 0) {
         rc = -1;
     } else {
-        printf("waiting for capstan sync %s\n", operands);
+        if (!is_quiet)
+            printf("waiting for capstan sync %s\n", operands);
         fflush(stdout);
         /* Extend the file by a hole, which works on a full disk too. */
         if (ftruncate(fd, lseek(fd, 0, SEEK_END) + 1) != 0 ||
@@ -122,10 +129,11 @@ static int finish(const char *path)
     if (rc != 0) {
         tool_error(path, "%m");
     } else if (unlink(path) == 0) {
-        tool_error(operands,
-                   "the export has not finished, so no server was stopped; "
-                   "`capstan sync` finishes it, and the next `capstan "
-                   "down` does not wait for it");
+        if (!is_quiet)
+            tool_error(operands,
+                       "the export has not finished, so no server was stopped; "
+                       "`capstan sync` finishes it, and the next `capstan "
+                       "down` does not wait for it");
         rc = -1;
     }
     if (fd >= 0)
@@ -133,7 +141,7 @@ static int finish(const char *path)
     return rc;
 }
 
-int exports_finish(const char *root)
+int exports_finish(const char *root, bool is_quiet)
 {
     DIR *dir = opendir(root);
     const struct dirent *entry;
@@ -145,7 +153,7 @@ int exports_finish(const char *root)
     while ((entry = readdir(dir)) != NULL)
         if (is_record(entry->d_name)) {
             tool_path(path, "%s/%s", root, entry->d_name);
-            rc |= finish(path);
+            rc |= finish(path, is_quiet);
         }
     closedir(dir);
     return rc;

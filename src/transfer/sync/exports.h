@@ -22,6 +22,7 @@ struct export_record {
     int fd; /* -1: `capstan up` did not make this cluster here */
     off_t size;
     char path[PATH_MAX];
+    char note[PATH_MAX]; /* of job_export_begin() */
 };
 
 /** Create and lock a watcher's record. For a cluster that the user's `capstan
@@ -37,7 +38,8 @@ bool exports_is_ending(const struct export_record *record);
 void exports_withdraw(const struct export_record *record);
 
 /** Have all watchers of a root make their last pass, and wait for them.
+ *  @param is_quiet  the caller is not `down`, and reports by itself.
  *  @return 0, or -1: one has not finished, which is reported only once. */
-int exports_finish(const char *root);
+int exports_finish(const char *root, bool is_quiet);
 
 #endif

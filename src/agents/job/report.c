@@ -1,0 +1,123 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The report at the end of `capstan run`. */
+#include "agents/job/run.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "console/json.h"
+#include "console/progress.h"
+#include "console/tool.h"
+
+void run_report_file(const struct run *run, unsigned index, bool is_export,
+                     char *file_out)
+{
+    tool_path(file_out, "%s/" JOB_REPORT "%s-%u", run->root,
+              is_export ? "out" : "in", index);
+}
+
+void run_report_read(struct run *run)
+{
+    char file[PATH_MAX];
+
+    for (unsigned i = 0; i < run->npaths; i++) {
+        run_report_file(run, i, false, file);
+        run_traffic_read(file, &run->paths[i].in);
+        run_report_file(run, i, true, file);
+        run_traffic_read(file, &run->paths[i].out);
+    }
+}
+
+/* Name the newest whole checkpoint in the repository. @return false: none. */
+static bool name_checkpoint(const struct run_path *path, char *name_out)
+{
+    const char *key = *path->out.checkpoint != '\0' ? path->out.checkpoint
+                                                    : path->in.checkpoint;
+
+    tool_path(name_out, "%s/%s", path->repository,
+              strcmp(key, ".") != 0 ? key : "");
+    return path->is_output && *key != '\0';
+}
+
+static void print_traffic(const char *verb, const char *repository,
+                          const struct run_traffic *traffic)
+{
+    char size[16], rate[16];
+
+    progress_size(size, (double)traffic->bytes);
+    progress_size(rate, traffic->seconds > 0
+                            ? (double)traffic->bytes / traffic->seconds
+                            : 0);
+    fprintf(stderr, "capstan: %s %s: %" PRIu64 " file%s, %s in %.1f s (%s/s)\n",
+            verb, repository, traffic->files, traffic->files == 1 ? "" : "s",
+            size, traffic->seconds, rate);
+}
+
+static void print_text(const struct run *run)
+{
+    char name[PATH_MAX];
+
+    for (const struct run_path *path = run->paths;
+         path < run->paths + run->npaths; path++) {
+        if (!path->is_output || path->in.files > 0)
+            print_traffic("in from", path->repository, &path->in);
+        if (path->is_output)
+            print_traffic("out to", path->repository, &path->out);
+        if (name_checkpoint(path, name))
+            tool_error("last safe checkpoint", "%s", name);
+    }
+}
+
+static void json_traffic(struct json *json, const char *key,
+                         const struct run_traffic *traffic)
+{
+    json_open(json, key, '{');
+    json_number(json, "files", traffic->files);
+    json_number(json, "bytes", traffic->bytes);
+    json_number(json, "ms", (uint64_t)(traffic->seconds * 1000));
+    json_close(json, '}');
+}
+
+static void print_json(const struct run *run)
+{
+    char name[PATH_MAX];
+    struct json json;
+
+    json_init(&json, stdout);
+    json_open(&json, NULL, '{');
+    json_integer(&json, "status", run->program.status);
+    json_bool(&json, "exported", run->is_exported);
+    json_text(&json, "root", run->root);
+    json_open(&json, "paths", '[');
+    for (const struct run_path *path = run->paths;
+         path < run->paths + run->npaths; path++) {
+        json_open(&json, NULL, '{');
+        json_text(&json, "repository", path->repository);
+        json_text(&json, "path", tool_remote(path->inside));
+        json_traffic(&json, "in", &path->in);
+        json_traffic(&json, "out", &path->out);
+        if (name_checkpoint(path, name))
+            json_text(&json, "checkpoint", name);
+        else
+            json_null(&json, "checkpoint");
+        json_close(&json, '}');
+    }
+    json_close(&json, ']');
+    json_close(&json, '}');
+    json_end(&json);
+    fflush(stdout);
+}
+
+void run_report_print(const struct run *run)
+{
+    (run->is_json ? print_json : print_text)(run);
+    if (run->is_exported)
+        return;
+    fprintf(stderr,
+            "capstan: the program has ended with status %d, but not all "
+            "results are exported. "
+            "They stay in the scratch directory. Remove the cause above, and "
+            "then run:\n    ",
+            run->program.status);
+    job_print_rescue(run->root, stderr);
+}

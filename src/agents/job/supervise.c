@@ -1,0 +1,203 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * As long as Slurm starts steps, `capstan down` ends the parts. Otherwise:
+ *
+ *  1. After SIGTERM, the part on the owner's host waits for the owner's end.
+ *  2. It restarts killed exports, waits for the job's other steps, whose tasks
+ *     may still be saving, and asks for the last pass.
+ *  3. It sets the job's state to RELEASED or KEPT, and all parts follow that.
+ *
+ * Possible failure modes are: SIGKILL at any time, and the loss of the owner's
+ * host. The data stay then, and the state tells later jobs whether they may go.
+ */
+#include "agents/job/supervise.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "admin/deploy/etcd.h"
+#include "admin/deploy/hosts.h"
+#include "admin/deploy/slurm.h"
+#include "console/tool.h"
+#include "transfer/sync/exports.h"
+
+#define TICK_MS 200
+
+static const int warnings[] = {SUPERVISE_WARNINGS};
+
+static sigset_t awaited(void)
+{
+    sigset_t set;
+
+    sigemptyset(&set);
+    for (size_t i = 0; i < sizeof(warnings) / sizeof(*warnings); i++)
+        sigaddset(&set, warnings[i]);
+    return set;
+}
+
+/* Linux keeps a blocked signal pending, even if it is ignored. */
+void supervise_shield(void)
+{
+    sigset_t set = awaited();
+
+    sigprocmask(SIG_BLOCK, &set, NULL);
+    for (size_t i = 0; i < sizeof(warnings) / sizeof(*warnings); i++)
+        signal(warnings[i], SIG_IGN);
+}
+
+int supervise_command(const char *const *argv)
+{
+    const struct process process = {.program = "/proc/self/exe",
+                                    .argv = argv,
+                                    .in = PROCESS_NULL,
+                                    .out = PROCESS_NULL,
+                                    .is_detached = true};
+
+    return process_run(&process) == 0 ? 0 : -1;
+}
+
+int supervise_finish_exports(const char *root, const struct job *job)
+{
+    job_exports_restart(root, job);
+    return exports_finish(root, true) == 0 && job_exports_count(root) == 0 ? 0
+                                                                           : -1;
+}
+
+static bool can_reach_hosts(const char *root)
+{
+    struct hosts hosts = {0};
+    bool needs_steps = slurm_job() != 0 && hosts_read(root, &hosts) == 0 &&
+                       hosts.agent[0] == '\0';
+    uint32_t left_sec;
+
+    hosts_destroy(&hosts);
+    return !needs_steps || slurm_time_left(&left_sec) != 1;
+}
+
+int supervise_down(const char *root, const struct job *job, bool is_exported)
+{
+    const char *purge =
+        is_exported && (job->flags & JOB_SCRATCH) ? "--purge" : NULL;
+    int rc = 0;
+
+    if (can_reach_hosts(root))
+        rc = supervise_command(
+            PROCESS_WORDS("capstan", "down", "--root", root, purge));
+    job_set_state(root, job, is_exported ? JOB_RELEASED : JOB_KEPT);
+    return rc;
+}
+
+/* The job's end on the host of its owner, which is gone. */
+static enum job_state lead(const char *root, const struct job *job)
+{
+    enum job_state state = job_get_state(root, job);
+
+    if (state == JOB_KEPT)
+        return state;
+    state = JOB_RELEASED;
+    if (job_exports_count(root) != 0) {
+        do {
+            sleep(1); /* Slurm is killing what the script has left */
+            job_exports_restart(root, job);
+        } while (slurm_has_programs());
+        if (supervise_finish_exports(root, job) != 0)
+            state = JOB_KEPT;
+    }
+    job_set_state(root, job, state);
+    return state;
+}
+
+static enum job_state state_after_term(const char *root, const struct job *job)
+{
+    if (!job_is_led_here(job))
+        return job_get_state(root, job);
+    return job_has_owner(job) ? JOB_RUNNING : lead(root, job);
+}
+
+static bool has_children(void)
+{
+    pid_t pid;
+
+    while ((pid = waitpid(-1, NULL, WNOHANG)) > 0)
+        continue;
+    return pid == 0;
+}
+
+enum supervise_end supervise_part(const char *root, unsigned member)
+{
+    const struct timespec tick = {.tv_nsec = TICK_MS * 1000000};
+    enum job_state state = JOB_RUNNING;
+    bool is_ending = false, may_lose_etcd = false;
+    sigset_t set = awaited();
+    struct job job = {.flags = 0};
+    bool is_ours = job_read(root, &job) && job_is_ours(&job);
+
+    while (state != JOB_KEPT && state != JOB_RELEASED) {
+        int number = sigtimedwait(&set, NULL, &tick);
+        /* etcd cannot be made to ignore signals. `down` stops it after the servers. */
+        bool has_lost_etcd = may_lose_etcd && !deploy_etcd_runs(root, member);
+
+        if (!has_children())
+            return SUPERVISE_GONE;
+        if (has_lost_etcd)
+            deploy_etcd_start(root, member);
+        may_lose_etcd =
+            member != 0 && (number > 0 || (may_lose_etcd && !has_lost_etcd));
+        if (number > 0 && is_ours && (job.flags & JOB_RUN) &&
+            job_has_owner(&job))
+            sigqueue(job.pid, SUPERVISE_RELAY,
+                     (union sigval){.sival_int = number});
+        is_ending |= number == SIGTERM;
+        if (is_ending)
+            state = is_ours ? state_after_term(root, &job) : JOB_KEPT;
+    }
+    return state == JOB_RELEASED && (job.flags & JOB_SCRATCH) ? SUPERVISE_PURGE
+                                                              : SUPERVISE_STOP;
+}
+
+static void wait_for_end_of_input(void)
+{
+    char byte;
+    ssize_t len;
+
+    while ((len = read(STDIN_FILENO, &byte, 1)) > 0 ||
+           (len < 0 && errno == EINTR))
+        continue;
+}
+
+int supervise_mount(const char *root, const char *point, unsigned server,
+                    void (*on_ready)(void))
+{
+    char path[PATH_MAX];
+
+    supervise_shield();
+    if (chdir("/") != 0 ||
+        (access(point, F_OK) != 0 && errno == ENOENT &&
+         deploy_directory_make(point) != 0) ||
+        supervise_command(
+            PROCESS_WORDS("capstan", "mount", "--root", root, point)) != 0)
+        return -1;
+    on_ready();
+    /* A server that has crashed keeps its pid file. */
+    tool_path(path, "%s/s%u.pid", root, server);
+    while (access(path, F_OK) == 0)
+        poll(NULL, 0, TICK_MS);
+    return supervise_command(PROCESS_WORDS("capstan", "umount", point));
+}
+
+int supervise_guard(const char *root)
+{
+    struct job job;
+    bool is_exported;
+
+    supervise_shield();
+    wait_for_end_of_input();
+    if (!job_read(root, &job))
+        return 0;
+    is_exported = supervise_finish_exports(root, &job) == 0;
+    if (!is_exported)
+        job_warn_of_kept(job.state_file);
+    return supervise_down(root, &job, is_exported);
+}

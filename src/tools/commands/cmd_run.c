@@ -1,0 +1,179 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* capstan run: its command line. The work is in agents/job. */
+#include <stdlib.h>
+#include <strings.h>
+
+#include "admin/deploy/deploy.h"
+#include "agents/job/run.h"
+#include "console/options.h"
+#include "tools/commands/commands.h"
+
+static struct run run = {.warn_sec = RUN_WARN_AUTO,
+                         .warn_signal = SIGUSR1,
+                         .program.term_signal = SIGTERM};
+
+static void trim_slashes(char *path)
+{
+    for (size_t len = strlen(path);
+         len > 1 && path[len - 1] == '/' && path[len - 2] != ':';)
+        path[--len] = '\0';
+}
+
+static bool is_within(const char *path, const char *top)
+{
+    size_t len = strlen(top);
+
+    return strncmp(path, top, len) == 0 &&
+           (path[len] == '\0' || path[len] == '/' || top[len - 1] == '/');
+}
+
+/* An output would export what lies within it, and --delete would remove it. */
+static int check_overlap(const struct run_path *outer,
+                         const struct run_path *inner)
+{
+    if (outer->is_output && is_within(inner->inside, outer->inside))
+        return tool_fail(inner->inside,
+                         "lies within the --out %s; choose another path",
+                         outer->inside);
+    if (outer->is_output && inner->is_output &&
+        is_within(inner->repository, outer->repository))
+        return tool_fail(inner->repository, "lies within the --out %s",
+                         outer->repository);
+    return 0;
+}
+
+/* Names such as lr=0.1 are common, so only "=/" separates the two sides. */
+static int take_path(struct option_each *each, const char *name,
+                     const char *text)
+{
+    const char *equals = strstr(text, "=capstan:/");
+    struct run_path *path = &run.paths[run.npaths];
+    char repository[PATH_MAX];
+
+    (void)each;
+    if (equals == NULL)
+        equals = strstr(text, "=/");
+    if (equals == NULL || equals == text)
+        return tool_fail(text, "--%s takes REPOSITORY=/PATH", name);
+    if (run.npaths == RUN_PATHS_MAX)
+        return tool_fail(text, "more than %d of --in and --out", RUN_PATHS_MAX);
+    path->is_output = strcmp(name, "out") == 0;
+    tool_path(repository, "%.*s", (int)(equals - text), text);
+    equals = strchr(equals, '/');
+    tool_path(path->inside, "capstan:/%s", equals + strspn(equals, "/"));
+    if (repository[strcspn(repository, ":/")] == ':')
+        tool_path(path->repository, "%s", repository);
+    else if (deploy_root_spell(repository, path->repository) != 0)
+        return -1;
+    trim_slashes(path->inside);
+    trim_slashes(path->repository);
+    for (unsigned i = 0; i < run.npaths; i++)
+        if (check_overlap(&run.paths[i], path) != 0 ||
+            check_overlap(path, &run.paths[i]) != 0)
+            return -1;
+    run.npaths++;
+    return 0;
+}
+
+static int take_for_up(struct option_each *each, const char *name,
+                       const char *text)
+{
+    char *word;
+
+    (void)each;
+    if (run.nup_words == RUN_UP_WORDS_MAX ||
+        asprintf(&word, "--%s=%s", name, text) < 0)
+        return tool_fail(name, "too many options");
+    run.up_words[run.nup_words++] = word;
+    run.has_agent |= strcmp(name, "agent") == 0;
+    return 0;
+}
+
+static int take_signal(struct option_each *each, const char *name,
+                       const char *text)
+{
+    static const struct {
+        const char *name;
+        int number;
+    } signals[] = {{"USR1", SIGUSR1},
+                   {"USR2", SIGUSR2},
+                   {"TERM", SIGTERM},
+                   {"INT", SIGINT},
+                   {"HUP", SIGHUP}};
+    const char *bare = text + (strncasecmp(text, "SIG", 3) == 0 ? 3 : 0);
+
+    (void)each;
+    for (size_t i = 0; i < sizeof(signals) / sizeof(*signals); i++)
+        if (strcasecmp(bare, signals[i].name) == 0 ||
+            atoi(text) == signals[i].number) {
+            run.warn_signal = run.program.term_signal = signals[i].number;
+            return 0;
+        }
+    return tool_fail(text, "--%s takes USR1, USR2, TERM, INT or HUP", name);
+}
+
+int cmd_run(const struct tool_command *command, int argc, char **argv)
+{
+    struct option_each paths = {take_path}, up = {take_for_up},
+                       warning = {take_signal};
+    const char *rescued = NULL, *tmp = getenv("TMPDIR");
+    const struct option_row rows[] = {
+        {0, "scratch", "DIR",
+         "directory on each host's local disk ($TMPDIR, else /tmp)",
+         OPTION_TEXT, &run.scratch, 0, 0},
+        {0, "in", "REPOSITORY=/PATH", "copy a directory or S3 prefix in first",
+         OPTION_EACH, &paths, 0, 0},
+        {0, "out", "REPOSITORY=/PATH",
+         "bring earlier results back, and export new ones as they come",
+         OPTION_EACH, &paths, 0, 0},
+        {0, "delete", NULL,
+         "delete from each --out's repository what its PATH does not have",
+         OPTION_FLAG, &run.is_deleting, 0, 0},
+        {0, "mount", "DIR", "mount the cluster there, on each host",
+         OPTION_TEXT, &run.mount, 0, 0},
+        {0, "signal", "NAME",
+         "the program's warning, also in the place of TERM (USR1, and TERM "
+         "stays)",
+         OPTION_EACH, &warning, 0, 0},
+        {0, "warn", "TIME",
+         "so long before Slurm's limit; 0: never (a minute and three exports)",
+         OPTION_AGE, &run.warn_sec, 0, OPTION_AGE_MAX},
+        {0, "requeue", NULL,
+         "requeue the Slurm job after a warning or preemption", OPTION_FLAG,
+         &run.is_requeueing, 0, 0},
+        {0, "json", NULL, "print the report as JSON, on standard output",
+         OPTION_FLAG, &run.is_json, 0, 0},
+        {0, "rescue", "ROOT", "only finish the exports of an earlier run",
+         OPTION_TEXT, &rescued, 0, 0},
+        {0, "hosts", "NAME,...",
+         "start servers on these hosts (the nodes of the Slurm job)",
+         OPTION_EACH, &up, 0, 0},
+        {0, "agent", "COMMAND", "as for `capstan up`", OPTION_EACH, &up, 0, 0},
+        {0, "servers-each", "N", "likewise", OPTION_EACH, &up, 0, 0},
+        {0, "targets", "N", "likewise", OPTION_EACH, &up, 0, 0},
+        {0, "copies", "N", "likewise", OPTION_EACH, &up, 0, 0},
+        {0, "provider", "NAME", "likewise", OPTION_EACH, &up, 0, 0},
+        {0, "rdma", "on|off", "likewise", OPTION_EACH, &up, 0, 0},
+        {0, "stripe-size", "SIZE", "likewise", OPTION_EACH, &up, 0, 0},
+        {0, "wait", "SECONDS", "timeout for the start of the servers (120)",
+         OPTION_EACH, &up, 0, 0},
+        OPTIONS_END};
+    char root[PATH_MAX];
+    int first, rc;
+
+    run.scratch = tmp != NULL && *tmp != '\0' ? tmp : "/tmp";
+    rc = options_parse_leading(command, rows, argc, argv, &first);
+    if (rc != OPTIONS_RUN)
+        return rc;
+    if (rescued != NULL && (first < argc || run.npaths > 0))
+        return tool_fail_usage("--rescue", "takes no command, --in or --out");
+    if (rescued != NULL)
+        return deploy_root(rescued, root) == 0 ? run_rescue(root) : RUN_FAILED;
+    if (first == argc)
+        return tool_fail_usage("run", "operand missing: %s", command->operands);
+    if (*run.scratch == '\0' || (run.mount != NULL && *run.mount == '\0'))
+        return tool_fail_usage("run",
+                               "the DIR of --scratch or --mount is empty");
+    run.program.argv = (const char *const *)argv + first;
+    return run_job(&run);
+}

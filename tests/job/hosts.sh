@@ -1,0 +1,31 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# shellcheck shell=sh disable=SC2154,SC2034
+# Three test hosts for jobs. To be sourced by sh. The current directory becomes the shared
+# $home of an ordinary user, and $nvme is each host's own.
+#
+#   as_user COMMAND...   run it on h1
+#   is_clean             no job has left a root or a state file
+. "$top_srcdir/tests/cluster/lib.sh"
+
+[ "$(id -u)" = 0 ] || skip "network namespaces need root"
+PATH=${capstan%/*}:$PATH:/usr/sbin:/sbin
+unset SLURM_JOB_ID
+export HOSTS_STATE="${TMPDIR:-/tmp}/job$$" PYTHONDONTWRITEBYTECODE=1
+hosts=$top_srcdir/tests/lib/hosts
+home=$HOSTS_STATE/home nvme=$HOSTS_STATE/disk
+
+trap '"$hosts" down; end' EXIT
+rc=0
+"$hosts" up 3 || rc=$?
+[ $rc -ne 77 ] || skip "no network namespaces here"
+[ $rc -eq 0 ] || fail "no hosts"
+cd "$home" || exit 99
+
+as_user() {
+    "$hosts" run h1 setpriv --reuid user --regid user --clear-groups \
+        env HOME="$home" USER=user "$@"
+}
+
+is_clean() {
+    [ -z "$(find "$HOSTS_STATE"/h?.disk "$home/.capstan" -mindepth 1 | tee -a /dev/stderr)" ]
+}

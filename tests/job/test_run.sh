@@ -1,0 +1,148 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# shellcheck disable=SC2154
+# `capstan run` on one machine, without privileges; and the roots of jobs that call `up`.
+. "$top_srcdir/tests/cluster/lib.sh"
+
+cd "$work" || exit 99
+unset SLURM_JOB_ID
+PATH=${capstan%/*}:$PATH
+scratch="$work/a user's disk"
+end_all() {
+    : >"$work/end"
+    for left in "$scratch"/*; do capstan down --root "$left" || capstan down --root "$left"; done
+    end
+}
+trap end_all EXIT
+
+runs() {
+    status=$1 words=$2
+    shift 2
+    gives "$status" "$words" run --scratch "$scratch" "$@"
+}
+is_clean() {
+    [ -z "$(ls -A "$scratch")" ] && [ "$(ls -A .capstan)" = cluster.yaml ]
+}
+has() {
+    [ "$(cat "$1")" = "$2" ] || fail "$1 has '$(cat "$1")', not '$2'"
+}
+
+# The user's own cluster is in the environment, and stays the default.
+cluster_up
+capstan mkdir /own
+
+mkdir in
+echo 1 >in/first
+echo '{ capstan get /run/count - || capstan get /in/first -; } | sed s/^/1/ >next
+    capstan put next /run/count; exit $2' >count
+runs 3 "out to $work/lr=0.1: 1 file, 3 B" --in in=/in --out lr=0.1=/run sh count --json 3
+runs 0 '"exported": true' --json --out lr=0.1/=capstan:/run/ -- sh count - 0
+has lr=0.1/count 111
+runs 0 "" --out lr=0.1=/run capstan mv /run/count /run/moved
+has lr=0.1/count 111
+runs 0 "" --delete --out lr=0.1=/run capstan rm /run/count
+[ "$(ls lr=0.1)" = moved ] || fail "--delete leaves $(ls lr=0.1)"
+is_clean || fail "something is left: $(ls "$scratch" .capstan)"
+echo "ok: results come back"
+
+runs 2 "REPOSITORY=/PATH" --in in true
+runs 2 "lies within" --in in=/run/in --out out=/run true
+runs 2 "operand missing"
+runs 125 "$work/none" --in none=/in --out out=/run touch started
+runs 125 "count" --out count/below=/run touch started
+runs 125 "multiple of 4096" --stripe-size 5000 touch started
+runs 127 "No such file" ./none
+runs 141 "" sh -c 'kill -PIPE $$'
+gives 125 "no unfinished export" run --rescue "$root"
+[ ! -e started ] && is_clean || fail "a refusal leaves $(ls "$scratch" .capstan)"
+echo "ok: wrong input"
+
+# It saves the signals that it has got, well after the first.
+cat >saver <<'END'
+import os, pathlib, signal, subprocess, time
+got = []
+for number in signal.SIGTERM, signal.SIGUSR1:
+    signal.signal(number, lambda number, _: got.append(signal.Signals(number).name))
+pathlib.Path("running").write_text(os.environ["CAPSTAN_ROOT"])
+while not got and not os.path.exists("end"):
+    time.sleep(0.05)
+time.sleep(2.5 if "OMPI_COMM_WORLD_RANK" in os.environ else 1)
+subprocess.run(["capstan", "put", "-", "/run/got"], input=" ".join(got) or "none", text=True)
+END
+has_begun() {
+    [ -s running ] || ! kill -0 "$background"
+}
+start() {
+    rm -rf running end out
+    setsid capstan run --scratch "$scratch" --out out=/run "$@" 2>report &
+    background=$!
+    soon has_begun
+    [ -s running ] || fail "no program: $(cat report)"
+}
+# ends STATUS
+ends() {
+    rc=0
+    wait "$background" || rc=$?
+    background=
+    cat report
+    [ $rc = "$1" ] || fail "status $rc, not $1"
+}
+watcher() {
+    sed -n 's/.*process \([0-9]*\) exports.*/\1/p' report
+}
+
+start python3 saver
+runs 0 "" true # a neighbour
+kill "$background"
+ends 0 && has out/got SIGTERM
+start python3 saver
+kill -USR1 "-$background"
+ends 0 && has out/got SIGUSR1
+start --signal usr1 sh -c 'python3 saver; :'
+kill "$background"
+ends 138 && has out/got SIGUSR1
+start "$MPIRUN" -n 1 python3 saver
+kill -KILL "$(watcher)"
+kill "$background"
+ends 0 && has out/got SIGTERM
+start python3 saver
+kill -KILL "$background"
+ends 137
+: >end
+soon is_clean
+has out/got none
+echo "ok: signals"
+
+start --delete python3 saver
+rm -rf out && : >out && : >end
+ends 75
+runs 0 "run --rescue" true
+sh -c "$(tail -n 1 report)" && fail "a rescue into a file"
+rm out && mkdir out && echo later >out/later
+sh -c "$(tail -n 1 report)" || fail "the rescue fails"
+has out/got none && has out/later later
+is_clean || fail "the rescue leaves $(ls "$scratch" .capstan)"
+echo "ok: a failed export"
+
+# All is killed. Later runs keep the data until the user gives them up.
+start python3 saver
+dead=$(cat running)
+pkill -KILL -P "$background" -f 'part --guard'
+kill -KILL "-$background" "$(watcher)" "$(cat "$dead/s1.pid")"
+ends 137
+soon_says "To give them up" capstan run --scratch "$scratch" true
+[ -d "$dead/s1" ] || fail "data that were not exported are gone"
+rm "$(sed -n 's/.*remove \(.*\)\. To export.*/\1/p' said)"
+runs 0 "" true
+is_clean || fail "a later run leaves $(ls "$scratch" .capstan)"
+echo "ok: SIGKILL"
+
+SLURM_JOB_ID=7 sh -c 'export SLURM_TASK_PID=$$; capstan up; capstan down --purge; :' 2>said
+grep "not this job's cluster" said || fail "a job purges its submitter's cluster"
+env -u CAPSTAN_CLUSTER capstan stat /own || fail "the user's own cluster is gone"
+SLURM_JOB_ID=7 gives 0 "" down --purge --root "$root"
+SLURM_JOB_ID=8 SLURM_TASK_PID=$$ capstan up || fail "up in a job"
+SLURM_JOB_ID=9 gives 1 "belongs to job 8" up
+SLURM_JOB_ID=9 gives 1 "belongs to job 8" down --purge
+SLURM_JOB_ID=8 gives 0 "" down --purge
+[ ! -e "$root" ] || fail "a purge leaves $(ls "$root")"
+echo "ok: no job purges another's cluster"
