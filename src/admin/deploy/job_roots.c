@@ -33,6 +33,20 @@ static bool is_over(const struct job *job)
            (job->number != slurm_job() && slurm_has_ended(job->number));
 }
 
+static void remove_root(const char *root, const struct deploy_shape *shape)
+{
+    char lock[PATH_MAX];
+
+    for (unsigned n = 1; n <= shape->servers; n++) {
+        if (deploy_remove_server(root, n, shape->targets) != 0 ||
+            deploy_etcd_stop(root, n) != 0 || deploy_etcd_remove(root, n) != 0)
+            return;
+        tool_path(lock, "%s/s%u.lock", root, n);
+        unlink(lock);
+    }
+    deploy_remove_rest(root);
+}
+
 static void sweep_root(const char *root)
 {
     struct deploy_shape shape = {.servers = 0};
@@ -57,11 +71,7 @@ static void sweep_root(const char *root)
         return;
     job_set_state(root, &job, JOB_RELEASED);
     deploy_default_drop(root);
-    for (unsigned n = 1; n <= shape.servers; n++)
-        if (deploy_remove_server(root, n, shape.targets) != 0 ||
-            deploy_etcd_stop(root, n) != 0 || deploy_etcd_remove(root, n) != 0)
-            return;
-    deploy_remove_rest(root);
+    remove_root(root, &shape);
 }
 
 /* Call `visit` for each entry beside `path` whose name has this prefix. */
