@@ -12,6 +12,8 @@ import pathlib
 import subprocess
 import sys
 import tarfile
+import time
+import unittest.mock
 from typing import Any, Iterator
 
 FILES, RECORDS, SIZE, BATCH = 6, 200, 1500, 6
@@ -71,6 +73,7 @@ def whole(path: str) -> None:
         assert load(path, shuffle="none", **way)[1] == 0, way
     keeps(path)
     keeps_alone(path)
+    overlaps(path)
 
 
 def keeps(path: str) -> None:
@@ -105,6 +108,27 @@ def keeps_alone(path: str) -> None:
         assert data.stats()["reads"] > 12
     assert all(bytes(sample) == record(sample.number) for sample in kept)
     assert len({id(one.array.base) for one in kept if not one.array.flags.owndata}) <= 6
+
+
+def overlaps(path: str) -> None:
+    """Without MPI, several reads are under way, and none needs the program's session."""
+    import capstan
+    from capstan import _client
+
+    under_way, wait = [], _client.FileSet._wait
+
+    def count_and_wait(files: Any, key: int) -> int:
+        under_way.append(len(files._started))
+        assert files._session is not _client.session()
+        time.sleep(0.01)  # as a slow server
+        return wait(files, key)
+
+    with unittest.mock.patch.object(_client.FileSet, "_wait", count_and_wait), \
+            capstan.Dataset(path, batch=BATCH, epochs=None, memory_max=3 * BATCH * ALIGNED,
+                            files_max=1, _part=(0, 1)) as data:
+        for _, batch in zip(range(50), data):
+            assert all(bytes(sample) == record(sample.number) for sample in batch)
+    assert 2 <= max(under_way) <= 3 and under_way[-1] == 1, under_way
 
 
 def fails(path: str, code: int, first: int, count: int) -> None:

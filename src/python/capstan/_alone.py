@@ -19,7 +19,7 @@ import re
 import resource
 import threading
 import weakref
-from typing import Any, Callable, Generator, Sequence
+from typing import Any, Callable, Generator, Iterator, Sequence
 
 import numpy
 
@@ -39,6 +39,8 @@ _EXTENT = numpy.dtype([("offset", "u8"), ("length", "u8"), ("memory", "u8"),
                        ("file", "u8")])
 # A sample of a step: its bytes, its number, whether it is padding.
 Item = tuple[numpy.ndarray, int, bool]
+# A read is a generator that pauses once, when its requests are on their way.
+Read = Generator[Any, None, None]
 
 
 def _join(dataset: str, name: str) -> str:
@@ -264,7 +266,7 @@ class Samples:
         return self._local.opens + (self._remote.opens if self._remote else 0)
 
     def _read_alike(self, extents: numpy.ndarray, memory: numpy.ndarray,
-                    is_remote: bool, sums: numpy.ndarray | None = None) -> None:
+                    is_remote: bool, sums: numpy.ndarray | None = None) -> Read:
         """Extents that are all of a cluster's files, or all of local ones."""
         pieces, numbers = numpy.zeros(len(extents), _client.PIECE), extents["file"].tolist()
         for field in "offset", "length", "memory":
@@ -272,8 +274,11 @@ class Samples:
         if is_remote:
             if self._remote is None:
                 self._remote = _client.FileSet(self._path_of, self._files_max)
-            self._remote.read(numbers, pieces, self.path, sums)
+            finish = self._remote.start(numbers, pieces, memory, self.path, sums)
+            yield
+            finish()
         else:
+            yield
             self._local.read(numbers, pieces, memory)
         self.reads += 1
         for i in numpy.flatnonzero(pieces["done"] != pieces["length"])[:1]:
@@ -293,26 +298,31 @@ class Samples:
         return sums
 
     def _read(self, extents: numpy.ndarray, memory: numpy.ndarray,
-              sums: numpy.ndarray | None) -> None:
+              sums: numpy.ndarray | None) -> Read:
         kinds = list(map(self._is_remote, extents["file"].tolist()))
-        if not kinds:
+        if kinds and (all(kinds) or not any(kinds)):
+            yield from self._read_alike(extents, memory, kinds[0], sums)
             return
-        if all(kinds) or not any(kinds):
-            self._read_alike(extents, memory, kinds[0], sums)
-            return
-        for kind in True, False:
-            self._read_alike(extents[numpy.equal(kinds, kind)], memory, kind)
+        yield
+        for kind in set(kinds):
+            list(self._read_alike(extents[numpy.equal(kinds, kind)], memory, kind))
 
-    def _fill(self, rows: Any, count: int, head: int = 0) -> list[Item]:
-        """Read samples whose numbers and lengths are set."""
+    def _start(self, rows: Any, count: int, head: int = 0) -> Callable[[], list[Item]]:
+        """Begin to read samples whose numbers and lengths are set. The result waits for them."""
+        if count == 0:
+            return list
         if self._pid != os.getpid():  # descriptors may be shared, sessions not
             self._pid, self._lock, self._remote = os.getpid(), threading.Lock(), None
-        with self._lock:
-            return self._fill_locked(rows, count, head)
+        read = self._fill(rows, count, head)
 
-    def _fill_locked(self, rows: Any, count: int, head: int) -> list[Item]:
-        if count == 0:
-            return []
+        def advance() -> Any:
+            with self._lock:
+                return next(read)
+        advance()
+        return advance
+
+    def _fill(self, rows: Any, count: int, head: int) -> Read:
+        """After its pause, this yields the samples."""
         table = numpy.frombuffer(rows, _lib.SAMPLE_ROW, count)
         lengths = table["length"].tolist()
         places = [0, *itertools.accumulate(-(-n // _ALIGN) * _ALIGN for n in lengths)]
@@ -331,9 +341,12 @@ class Samples:
             if must_check and len(memory) >= _SUMMED_MIN:
                 sums = self._sums(rows, table, wanted)
             try:
-                self._read(_heads(wanted, table["data"], head) if head else wanted, memory, sums)
+                yield from self._read(_heads(wanted, table["data"], head) if head else wanted,
+                                      memory, sums)
             except OSError as error:
                 raise _lib.Error(-(error.errno or errno.EIO), str(error)) from error
+        else:
+            yield
         if sums is not None and sums["has_matched"].all():
             must_check = False
         if must_check and _lib.library.capstan_samples_check(
@@ -341,8 +354,8 @@ class Samples:
             raise _lib.Error(-errno.EBADMSG, f"{self.path}: sample "
                              f"{rows[size.value].number} differs from its CRC32C: the "
                              "data were changed after they were indexed, or are damaged")
-        return list(zip(self._cut(memory, places, lengths), table["number"].tolist(),
-                        (table["is_padding"] != 0).tolist()))
+        yield list(zip(self._cut(memory, places, lengths), table["number"].tolist(),
+                       (table["is_padding"] != 0).tolist()))
 
     def _cut(self, memory: numpy.ndarray, places: list[int],
              lengths: list[int]) -> list[numpy.ndarray]:
@@ -364,7 +377,7 @@ class Samples:
             row.number = number
         if _lib.library.capstan_samples_lengths(self._handle, rows, len(rows)) != 0:
             raise IndexError(f"{self.path} has {len(self)} samples")
-        return self._fill(rows, len(rows), head)
+        return self._start(rows, len(rows), head)()
 
     def number_at(self, epoch: int, step: int) -> int:
         """The sample of a step, where a step has one."""
@@ -387,10 +400,12 @@ class Samples:
 
     def step(self, epoch: int, step: int) -> list[Item]:
         """This rank's samples of a step."""
-        return self.some_steps(epoch, range(step, step + 1))[0]
+        rows, ends = self._list_steps(epoch, range(step, step + 1))
+        return self._start(rows, ends[1])()
 
-    def some_steps(self, epoch: int, steps: range) -> list[list[Item]]:
-        """Those of the first of these steps, and of as many more as one read takes."""
+    def _list_steps(self, epoch: int, steps: range) -> tuple[Any, list[int]]:
+        """The rows of the first of these steps and of as many more as one read takes, and the
+        edges of the steps in them."""
         share = _lib.library.capstan_samples_share(self._handle)
         most = min(_lib.library.capstan_samples_steps_at_once(self._handle) // steps.step,
                    _GROUP_SAMPLES // share)
@@ -404,27 +419,75 @@ class Samples:
             if size > self._group_bytes and len(ends) > 1:
                 break
             ends.append(ends[-1] + count)
+        return rows, ends
+
+    def drain(self) -> None:
+        """Wait for the reads that were begun and are no longer wanted."""
+        if self._remote is not None and self._pid == os.getpid():
+            self._remote.drain()
+
+    def read_steps(self, epoch: int, steps: range) -> Read:
+        """Yields how many of these steps it has begun to read, and then each one's samples.
+        A failure comes after all steps before it."""
+        count, is_paused = 1, False
         try:
-            items = self._fill(rows, ends[-1])
+            rows, ends = self._list_steps(epoch, steps)
+            count = len(ends) - 1
+            finish = self._start(rows, ends[-1])
+            is_paused = True
+            yield count
+            items = finish()
         except _lib.Error as error:
-            if len(ends) == 2 or error.code == -errno.ETIMEDOUT:
+            if not is_paused:
+                yield 0 if error.code == -errno.ETIMEDOUT else count
+            if count == 1 or error.code == -errno.ETIMEDOUT:
                 raise
-            return [self.step(epoch, steps[0])]  # the program gets the steps before a failure
-        return [items[begin:end] for begin, end in zip(ends, ends[1:])]
+            yield from (self.step(epoch, step) for step in steps[:count])
+        else:
+            yield from (items[begin:end] for begin, end in zip(ends, ends[1:]))
+
+
+def _read_step(reader: Any, epoch: int, step: int) -> Read:
+    """As Samples.read_steps(), for a reader that has only step()."""
+    yield 1
+    yield reader.step(epoch, step)
 
 
 def _groups(samples: Any, at: int, end: int | None,
-            stride: int) -> Generator[list[tuple[Any, ...]], None, None]:
-    """Lists of (epoch, step, samples), a read each. The first has one step, so that it comes
-    soon; each may have twice as many as the last."""
+            stride: int) -> Iterator[Iterator[tuple[Any, ...]]]:
+    """Begins reads, each of which gives (epoch, step, samples) for its steps. The first has one
+    step, so that it comes soon; each may have twice as many as the last."""
     total, count = samples.steps, 1
-    while end is None or at < end:
+    while count > 0 and (end is None or at < end):
         epoch, step = divmod(at, total)
         steps = range(step, total, stride)[:count]
-        found = samples.some_steps(epoch, steps) if isinstance(samples, Samples) else \
-            [samples.step(epoch, step)]
-        yield [(epoch, *pair) for pair in zip(steps, found)]
-        at, count = at + len(found) * stride, 2 * len(found)
+        read = samples.read_steps(epoch, steps) if isinstance(samples, Samples) else \
+            _read_step(samples, epoch, step)
+        count = next(read)
+        yield zip(itertools.repeat(epoch), range(step, total + stride, stride), read)
+        at, count = at + count * stride, 2 * count
+
+
+class _ReadAhead:
+    """Keeps all reads under way that the program has room for. One thread calls take()."""
+
+    def __init__(self, groups: Iterator[Iterator[tuple[Any, ...]]]) -> None:
+        self._groups, self._nstarted = groups, 0
+        self._started: collections.deque = collections.deque()
+        self.nallowed = 0  # reads so far; the program's thread raises it
+
+    def take(self) -> tuple[list[tuple[Any, ...]], Exception | None]:
+        """The steps of the oldest read, and the failure behind them. None are left at the end."""
+        found: list[tuple[Any, ...]] = []
+        try:
+            while self._nstarted < self.nallowed:
+                self._started.append(next(self._groups, ()))
+                self._nstarted += 1
+            found.extend(self._started.popleft())
+        except Exception as error:
+            self._groups = iter(())
+            return found, error
+        return found, None
 
 
 def walk(samples: Any, epoch: int, step: int, epochs: int | None, depth: int,
@@ -439,14 +502,21 @@ def walk(samples: Any, epoch: int, step: int, epochs: int | None, depth: int,
         return
     with concurrent.futures.ThreadPoolExecutor(1, "capstan-reader") as pool:
         ahead: collections.deque = collections.deque()
+        reads = _ReadAhead(groups)
         try:
             while True:
                 while len(ahead) <= depth:
-                    ahead.append(pool.submit(lambda: next(groups, None)))
-                group = ahead.popleft().result()
-                if group is None:
-                    return
+                    reads.nallowed += 1
+                    ahead.append(pool.submit(reads.take))
+                group, error = ahead.popleft().result()
                 yield from group
+                if error is not None:
+                    raise error
+                if not group:
+                    return
         finally:
             for future in ahead:
                 future.cancel()
+            pool.shutdown()
+            if isinstance(samples, Samples):
+                samples.drain()

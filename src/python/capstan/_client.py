@@ -3,7 +3,7 @@
 
 A process has one session, made when it is first needed, and so has a child that
 was forked: the parent's is not its to use. Calls of several threads take turns.
-So saves in the background, whose calls are long, have a second session.
+So saves in the background and loaders, whose calls are long, have sessions of their own.
 What fails is an OSError with the file's name, as for files of this machine.
 """
 from __future__ import annotations
@@ -14,6 +14,7 @@ import contextlib
 import ctypes
 import errno
 import io
+import itertools
 import os
 import sys
 import threading
@@ -246,7 +247,7 @@ class Session:
             yield name, stat
 
 
-_sessions: dict[bool, Session] = {}
+_sessions: dict[str, Session] = {}
 _making = threading.Lock()
 
 
@@ -258,13 +259,13 @@ def _forget() -> None:
 os.register_at_fork(after_in_child=_forget)
 
 
-def session(is_background: bool = False) -> Session:
-    """This process's."""
-    if is_background not in _sessions:
+def session(purpose: str = "") -> Session:
+    """This process's session for "saves", for "loaders", or for all else."""
+    if purpose not in _sessions:
         with _making:
-            if is_background not in _sessions:
-                _sessions[is_background] = Session()
-    return _sessions[is_background]
+            if purpose not in _sessions:
+                _sessions[purpose] = Session()
+    return _sessions[purpose]
 
 
 def is_remote(path: str | os.PathLike) -> bool:
@@ -306,7 +307,7 @@ class File(io.RawIOBase):
         self._handle = _pointer()
         self.name, self.mode = strip(path), mode
         self._flags, self._appends, self._at = flags, kind[0] == "a", 0
-        self._session = session(is_background)
+        self._session = session("saves" if is_background else "")
         if replaces is not None and self._session.is_file(strip(replaces)):
             self._create_successor(strip(replaces))
         else:
@@ -447,18 +448,24 @@ class FileSet:
     def __init__(self, path_of: Callable[[int], str], limit: int) -> None:
         self._path_of, self._limit = path_of, limit
         self._handles: collections.OrderedDict[int, int] = collections.OrderedDict()
-        self._session = session()
+        self._session = session("loaders")
+        # Gathers under way, with their files' numbers and all that servers may write to.
+        self._started: dict[int, tuple[ctypes.c_void_p, list[int], Any]] = {}
         self.opens = 0
 
     def __del__(self, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
         if not is_finalizing() and self._handles and not self._session.is_inherited():
+            self.drain()
             self._close_oldest(len(self._handles))
 
     def _close_oldest(self, count: int) -> None:
+        if count <= 0:
+            return
+        used = {number for _, numbers, _ in self._started.values() for number in numbers}
+        unused = itertools.filterfalse(used.__contains__, self._handles)
         with self._session.lock:
-            for _ in range(count):
-                handle = _pointer(self._handles.popitem(last=False)[1])
-                self._session.library.capstan_file_close(handle)
+            for number in list(itertools.islice(unused, count)):
+                self._session.library.capstan_file_close(_pointer(self._handles.pop(number)))
 
     def _open(self, numbers: list[int]) -> None:
         paths = [strip(self._path_of(number)) for number in numbers]
@@ -471,25 +478,42 @@ class FileSet:
         self.opens += len(paths)
         self._session.keep_open()
 
-    def read(self, numbers: list[int], pieces: numpy.ndarray, name: str,
-             sums: numpy.ndarray | None = None) -> None:
-        """Read an array of PIECE, each of the file with its number, and set `done`.
-        `name` is for errors; `sums` has a PIECE_SUM for each."""
+    def start(self, numbers: list[int], pieces: numpy.ndarray, memory: numpy.ndarray, name: str,
+              sums: numpy.ndarray | None = None) -> Callable[[], None]:
+        """Begin to read an array of PIECE into `memory`, each of the file with its number.
+        Returns a function that waits, and sets `done`; other reads advance meanwhile.
+        `name` is for errors; `sums` has a PIECE_SUM for each piece."""
         missing = [n for n in dict.fromkeys(numbers) if n not in self._handles]
-        with self._session.lock:
+        own, gather = self._session, _pointer()
+        with own.lock:
             if missing:
                 self._open(missing)
             pieces["file"] = [self._handles[number] for number in numbers]
-            library, gather = self._session.library, _pointer()
-            try:
-                rc = library.capstan_gather_start_summed(
-                    self._session.handle, pieces.ctypes.data,
-                    None if sums is None else sums.ctypes.data, len(pieces), gather)
-            finally:  # also after a signal's exception: servers write to the memory
-                if gather:
-                    rc = library.capstan_gather_wait(gather)
-            self._session.check(rc, name)
+            self._started[id(gather)] = gather, numbers, (pieces, sums, memory)
+            rc = own.library.capstan_gather_start_summed(
+                own.handle, pieces.ctypes.data, None if sums is None else sums.ctypes.data,
+                len(pieces), gather)
+            if rc != 0:
+                del self._started[id(gather)]
+            own.check(rc, name)
+
+        def finish() -> None:
+            with own.lock:
+                own.check(self._wait(id(gather)), name)
             self._close_oldest(len(self._handles) - self._limit)
+        return finish
+
+    def drain(self, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
+        """End the reads that nobody will finish."""
+        for key in [] if is_finalizing() else list(self._started):
+            self._wait(key)
+
+    def _wait(self, key: int) -> int:
+        with self._session.lock:
+            gather = self._started[key][0]
+            rc = self._session.library.capstan_gather_wait(gather) if gather else 0
+        del self._started[key]
+        return rc
 
 
 def create_successor(path: str, old: str) -> Any:
