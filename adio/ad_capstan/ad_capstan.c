@@ -411,7 +411,7 @@ static int ad_flush(struct adio_file *file, struct adio_error *error)
     int rc;
 
     adc_enter();
-    rc = adc_is_deferred(file) ? 0 : capstan_file_sync(adc_file(file));
+    rc = adc_is_deferred(file) ? 0 : adc_sync(file);
     adc_leave_with(file, rc, error);
     refresh_mount(file);
     return rc;

@@ -182,12 +182,13 @@ int adc_test(struct adio_file *file, struct adio_io **io_p, bool *done_out,
     return rc;
 }
 
-/* Other threads cannot use the sessions meanwhile, so then it is short. */
+/* Other threads cannot use the sessions meanwhile, so then it is short. The lock is
+ * not fair: a thread that took it again at once would starve them. */
 void adc_sleep(struct adio_file *file, uint32_t most_us)
 {
     uint64_t us = adc_is_alone() ? least(most_us, ADC_SLEEP_US) : 0;
 
-    if (adc_is_deferred(file)) {
+    if (adc_is_deferred(file) || adc_is_wanted()) {
         sched_yield();
         return;
     }

@@ -67,10 +67,14 @@ static inline bool adc_is_deferred(struct adio_file *file)
 
 void adc_enter(void);
 void adc_leave(void);
+/** True if a thread waits in adc_enter(). */
+bool adc_is_wanted(void);
 /** True if no second thread has needed the sessions, the background's included. */
 bool adc_is_alone(void);
 /** As adc_background(), for a call that may start its thread. */
 struct capstan_background *adc_background_thread(void);
+/** Sync a file; locked. Other threads can read meanwhile. */
+int adc_sync(struct adio_file *file);
 void adc_finalize(void);
 void adc_progress(void);
 

@@ -22,7 +22,7 @@
  * One session for each process and cluster, since the endpoint and its
  * connections are expensive. A session belongs to one thread at a time, and
  * files of several threads share it, so the lock is held through every call of
- * the library.
+ * the library but a sync.
  */
 struct link {
     struct link *next;
@@ -40,7 +40,8 @@ static struct {
     struct link
         *inherited; /* the sessions of parents, for their cluster files */
     unsigned forks;
-    unsigned nthreads; /* atomic; that have needed the sessions */
+    unsigned nthreads;  /* atomic; that have needed the sessions */
+    unsigned nentering; /* atomic; threads that wait for the lock */
 } shared = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 bool adio_has_background(void)
@@ -77,6 +78,7 @@ static void start_child(void)
     shared.background = NULL;
     for (unsigned i = 0; i < STEPS_MAX; i++)
         shared.steps[i] = NULL;
+    shared.nentering = 0;
     shared.forks++;
 }
 
@@ -152,12 +154,26 @@ void adc_enter(void)
     if (!is_counted)
         count_thread();
     is_counted = true;
+    __atomic_add_fetch(&shared.nentering, 1, __ATOMIC_RELAXED);
     capstan_background_lock(adc_background());
+    __atomic_sub_fetch(&shared.nentering, 1, __ATOMIC_RELAXED);
+}
+
+bool adc_is_wanted(void)
+{
+    return __atomic_load_n(&shared.nentering, __ATOMIC_RELAXED) > 0;
 }
 
 void adc_leave(void)
 {
     capstan_background_unlock(adc_background());
+}
+
+int adc_sync(struct adio_file *file)
+{
+    return adc_is_alone()
+               ? capstan_file_sync(adc_file(file))
+               : capstan_background_sync(adc_background(), adc_file(file));
 }
 
 int adc_fail_with(const char *text, const char *path, int code,

@@ -37,7 +37,8 @@
 extern "C" {
 #endif
 
-/* Transfers of a session that run at once. Further ones wait, without a deadline. */
+/* Reads of a session that run at once, and as many writes. Further ones wait,
+ * without a deadline. */
 #define CAPSTAN_TRANSFERS_MAX 1024
 
 struct capstan_background;
@@ -100,6 +101,11 @@ void capstan_background_unlock(struct capstan_background *background);
 /** Add a session; locked. @param session  taken on success. @return 0, -ENOMEM. */
 int capstan_background_add(struct capstan_background *background,
                            struct capstan_session *session);
+
+/** As capstan_file_sync(); locked. Other threads get the lock while it waits for
+ *  the devices, and must not close the file. */
+int capstan_background_sync(struct capstan_background *background,
+                            struct capstan_file *file);
 
 /** Start a transfer on a file of an added session. Never waits for the thread. */
 void capstan_background_submit(struct capstan_background *background,

@@ -3,7 +3,8 @@
  * Who causes the load: the requests and bytes of users, jobs and hosts.
  *
  * A job is Slurm's number, or 0 for none. A session takes it from SLURM_JOB_ID.
- * It is the caller's claim, and decides no right.
+ * It is the caller's claim, and decides no right. Servers share their links and
+ * disks equally among jobs.
  *
  * Units    bytes, nanoseconds.
  * Threads  as the session.
@@ -22,6 +23,9 @@
 #ifdef __cplusplus
 extern "C" {
 #endif
+
+/* The job of the cluster's own background work, which yields to all others. */
+#define CAPSTAN_JOB_UPKEEP UINT32_MAX
 
 struct capstan_caller {
     uint32_t user;
@@ -73,6 +77,10 @@ struct capstan_load {
  */
 int capstan_load_sample(struct capstan_session *session,
                         enum capstan_load_by by, struct capstan_load *load);
+
+/** Return the mean time that a row's reads and writes spent in servers; 0 if it
+ *  has none, or if the servers are older than 0.8. */
+uint64_t capstan_load_wait_ns(const struct capstan_load_row *row);
 
 /** Free what the samples have allocated. */
 void capstan_load_fini(struct capstan_load *load);

@@ -67,6 +67,9 @@ typedef void net_done_fn(struct net_op *op, int rc);
 struct net_op {
     net_done_fn *done;
     void *driver[12]; /* the driver's own */
+    /* An RMA write should end only when it has left the queues on its way. This
+     * is for pacing, and proves no arrival. */
+    bool awaits_delivery;
 };
 
 struct net_config {

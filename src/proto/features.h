@@ -39,6 +39,7 @@
     X(35, evict_for)    /* answers TRASH_EVICT_FOR */                          \
     X(36, obj_verify)   /* answers OBJ_VERIFY; a job can wait, by EC_STEP */   \
     X(44, load)         /* answers LOAD, and takes the job of a request */     \
+    X(57, neighbours)   /* answers LOAD_TIMED; lets calls pass: rpc/order.c */ \
     X(37, resends)      /* knows PROTO_FLAG_RESENT */                          \
     X(42, quotas)       /* answers QUOTA_INODES and QUOTA_REFUSE */            \
     X(40, acls)         /* knows ACLs, and the messages that carry them */     \

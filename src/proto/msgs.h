@@ -119,6 +119,7 @@
     X(195, ec_step, PROTO_ONCE | PROTO_NEEDS(ec))                              \
     X(200, obj_next_data, PROTO_NEEDS(next_data))                              \
     X(232, load, PROTO_FREE | PROTO_NEEDS(load))                               \
+    X(244, load_timed, PROTO_FREE | PROTO_NEEDS(neighbours))                   \
     X(210, obj_verify, PROTO_NEEDS(obj_verify))                                \
     X(217, grant_read, PROTO_NEEDS(grants))                                    \
     X(218, grant_confirm, PROTO_NEEDS(grants))                                 \
@@ -551,6 +552,7 @@
     BYTES(inos, PROTO_KEEP_OPEN_MAX * 8)
 /* Upgrades. */
 #define PROTO_REQ_load(U8, U16, U32, U64, INODE, BYTES) U8(by) /* proto_load_by */
+#define PROTO_REQ_load_timed PROTO_REQ_load
 #define PROTO_REQ_release(U8, U16, U32, U64, INODE, BYTES) U8(wants_clients)
 #define PROTO_REQ_raise_level(U8, U16, U32, U64, INODE, BYTES) U8(level)
 /* As mkdir, for entries on `width` targets: base/placement.h. */
@@ -821,6 +823,8 @@
     BYTES(entries, PROTO_INLINE_MAX)
 #define PROTO_REP_load(U8, U16, U32, U64, INODE, BYTES)                        \
     U8(is_own) BYTES(rows, PROTO_LOAD_MAX) /* doc/protocol.md */
+#define PROTO_REP_load_timed(U8, U16, U32, U64, INODE, BYTES)                  \
+    U8(is_own) BYTES(rows, PROTO_LOAD_TIMED_MAX)
 #define PROTO_REP_release(U8, U16, U32, U64, INODE, BYTES)                     \
     U32(release)  /* base/release.h */                                         \
     U8(level_max) /* that the server knows */                                  \

@@ -50,6 +50,8 @@
 #define PROTO_HOST_MAX 64u /* bytes of a client's host name */
 #define PROTO_LOAD_ROWS 512u /* rows of a table in LOAD */
 #define PROTO_LOAD_MAX (PROTO_LOAD_ROWS * (49u + PROTO_HOST_MAX))
+#define PROTO_LOAD_TIMED_MAX (PROTO_LOAD_MAX + PROTO_LOAD_ROWS * 12u)
+#define PROTO_JOB_UPKEEP UINT32_MAX /* CAPSTAN_JOB_UPKEEP */
 #define PROTO_LOAD_OP_BYTES 65536u /* a request weighs as much as these bytes */
 #define PROTO_CRED_MAX (9u + 4u * CRED_GROUPS_MAX)
 #define PROTO_XATTR_MAX 4096u

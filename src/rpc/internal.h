@@ -25,6 +25,10 @@
 #define RPC_HELD_MAX 256u           /* answers; more are asked for again */
 #define RPC_KEPT_MAX 640u           /* bytes of a reply kept for a retry */
 
+#define RPC_PASS_MAX 65536u /* numbers by which a call may pass the oldest */
+#define RPC_UNNUMBERED UINT64_MAX /* a write that waits for its number */
+#define RPC_OFFER_MAX (1u << 20) /* bytes of a client's writes under way */
+
 #define RPC_RESEND_NS (1000 * NS_PER_MS)     /* ask again after this */
 #define RPC_RESEND_MAX_NS (8000 * NS_PER_MS) /* doubled up to this */
 #define RPC_LOOK_NS (100 * NS_PER_MS)        /* at connections, meanwhile */
@@ -141,6 +145,9 @@ struct rpc_link {
     struct rpc_call *calls;           /* all */
     struct rpc_call *slot[RPC_SLOTS]; /* sent ones */
     struct rpc_message *bundle;       /* requests that wait for more, or NULL */
+    struct rpc_call *unnumbered; /* order.c: the first such call, or NULL */
+    unsigned nwrites, nsyncs; /* that have a number */
+    uint16_t slot_changes[RPC_WINDOW]; /* numbered calls that pass no others */
     bool has_unsent;
     bool has_joined; /* once */
     bool is_resting; /* was ready when its idle connection was closed */
@@ -240,6 +247,7 @@ struct rpc {
     bool is_bursting;            /* rpc_set_burst() */
     struct rpc_link *links; /* one a target, in the cluster's order; then one in LINK_GONE */
     unsigned nlinks;
+    unsigned nwrites; /* the sum of the links' */
     struct rpc_link **slice_links; /* by id - SLICES_FIRST_ID; or NULL each */
     unsigned nslice_links;
     struct rpc_link *busy; /* those with calls, and some whose last has ended */
@@ -419,6 +427,17 @@ static inline uint64_t link_floor(const struct rpc_link *link)
     }
     return floor;
 }
+
+/* order.c */
+/** Put a call into its link's list, with a number or RPC_UNNUMBERED. */
+void order_add(struct rpc_link *link, struct rpc_call *call);
+void order_remove(struct rpc_link *link, struct rpc_call *call);
+void order_number_all(struct rpc_link *link);
+/** Return the lowest number that cannot leave now. */
+uint64_t order_reach(const struct rpc_link *link);
+/** True if a call within reach may leave although it is beyond the window. Ask for
+ *  each call in order. @param slots_inout  those of earlier calls; 0 at first. */
+bool order_may_pass(const struct rpc_call *call, uint64_t *slots_inout);
 
 /* connections.c */
 /** Put a link at the end of a list, or with NULL into none. */

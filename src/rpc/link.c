@@ -5,7 +5,7 @@
  * The happy path: the first call opens an idle link (link_open.c); calls are
  * sent while their number is below the floor + RPC_WINDOW, the others wait in
  * order; an answer frees its slot and lets the next one go. Calls of
- * PROTO_PROMPT wait for each other alone.
+ * PROTO_PROMPT wait for each other alone, and order.c lets calls pass writes.
  *
  * Resends and deadlines are postponed while the server's RMA keeps moving bytes.
  * A repeated read would lengthen the queue that made it late, and no other copy
@@ -54,7 +54,7 @@ static void unlink_call(struct rpc_call *call, bool is_answered)
         link->rpc->tracker->ended(link->rpc->tracker_ctx, call, is_answered);
     if (*slot == call)
         *slot = NULL;
-    DL_DELETE(link->calls, call);
+    order_remove(link, call);
     call->link = NULL;
     link->has_unsent = link->calls != NULL; /* the window may have moved */
 }
@@ -76,9 +76,11 @@ static struct rpc_call *first_below(const struct rpc_link *link, uint64_t limit)
 
 void link_fail(struct rpc_link *link, int rc, const char *text)
 {
-    uint64_t limit = link->next_number;
     struct rpc_call *call;
+    uint64_t limit;
 
+    order_number_all(link);
+    limit = link->next_number;
     while ((call = first_below(link, limit)) != NULL) {
         snprintf(call->text, sizeof(call->text), "%s", text);
         end_call(call, rc, NULL);
@@ -141,13 +143,16 @@ static uint64_t resend_wait(const struct rpc_call *call)
     return RPC_RESEND_NS << (silent < 3 ? silent : 3);
 }
 
-/* Offered bytes follow their request at once, so that one goes alone. */
+/* Offered bytes follow their request at once, so that one goes alone. A client
+ * offers only a lone write: further ones hide the round trip anyway, and would
+ * queue where the server cannot order them. */
 static void post(struct rpc_link *link, const struct rpc_call *call,
                  struct rpc_message *message, bool has_more)
 {
     struct rpc *rpc = link->rpc;
 
-    if (call->offer.len > 0 && call->tries == 1) {
+    if (call->offer.len > 0 && call->tries == 1 && link->nwrites <= 1 &&
+        call->offer.len * rpc->nwrites <= RPC_OFFER_MAX) {
         bundle_flush(&link->bundle);
         net_offer(rpc->config.net, link->peer, call->offer.key,
                   call->offer.addr, call->offer.len);
@@ -246,17 +251,20 @@ static uint64_t window_end(const struct rpc_link *link)
 static int pump(struct rpc_link *link)
 {
     uint64_t now = clock_now(link->rpc->config.clock);
-    uint64_t limit = window_end(link);
+    uint64_t limit = window_end(link), reach = order_reach(link), slots = 0;
+    unsigned left = 2 * RPC_WINDOW; /* calls to look at */
     struct rpc_call *call, *next;
     int moved = 0;
     int rc;
 
     link->has_unsent = false;
     for (call = link->calls;
-         call != NULL && (call->is_prompt || call->number < limit);
+         call != NULL && (call->is_prompt || (call->number < reach && left-- > 0));
          call = next) {
+        bool may_pass = reach > limit && order_may_pass(call, &slots);
+
         next = call->next;
-        if (call->is_sent || !may_go(call, limit))
+        if (call->is_sent || !(may_pass || may_go(call, limit)))
             continue;
         if (call->resend_ns > now) {
             rpc_timer_at(link->rpc, call->resend_ns);
@@ -666,7 +674,6 @@ void rpc_call_start(struct rpc *rpc, struct rpc_call *call)
     if (link->list != &rpc->busy)
         link_enlist(link, &rpc->busy);
     call->link = link;
-    call->number = link->next_number++;
     call->patience_ns = call->deadline_ns > now ? call->deadline_ns - now : 0;
     call->resend_ns = 0;
     call->tries = 0;
@@ -678,10 +685,7 @@ void rpc_call_start(struct rpc *rpc, struct rpc_call *call)
     call->ntracked = 0;
     if (rpc->tracker != NULL)
         rpc->tracker->started(rpc->tracker_ctx, call);
-    if (call->is_prompt)
-        DL_PREPEND(link->calls, call);
-    else
-        DL_APPEND(link->calls, call);
+    order_add(link, call);
     link->has_unsent = true;
     rpc_timer_at(rpc, link->state == LINK_IDLE || link->state == LINK_GONE
                           ? now

@@ -13,6 +13,8 @@
  * A row is u64 id, u64 age in ns, u32 user, u32 job, u64 operations, u64 bytes
  * read, u64 bytes written, u8 length and the host's name. The counts grow for as
  * long as the row keeps its id. Ordinary users get only their own rows.
+ * LOAD_TIMED appends u64 nanoseconds that reads and writes took, and their u32
+ * number; both wrap around.
  */
 #include "rpc/internal.h"
 
@@ -27,7 +29,8 @@
 struct load_row {
     uint64_t score; /* recent load, in bytes; 0: the row is unused */
     uint64_t since_ns, operations, bytes_read, bytes_written;
-    uint32_t user, job;
+    uint64_t took_ns;
+    uint32_t ntimed, user, job;
 };
 
 struct rpc_load {
@@ -56,13 +59,35 @@ static void halve_scores(struct rpc_load *load, uint64_t now)
         }
 }
 
+static uint32_t user_of(const struct rpc_request *request)
+{
+    return request->caller ? request->caller->cred.uid : request->user;
+}
+
+static uint64_t host_of(struct rpc_session *session)
+{
+    if (session->host_hash == 0)
+        session->host_hash = hash_name(0, session->host, strlen(session->host));
+    return session->host_hash;
+}
+
+uint64_t rpc_request_tenant(const struct rpc_request *request)
+{
+    uint64_t host = request->job == 0 ? host_of(request->session) : 0;
+
+    if (request->job == PROTO_JOB_UPKEEP)
+        return RPC_TENANT_UPKEEP;
+    return rng_mix(((uint64_t)user_of(request) << 32 | request->job) ^ host) |
+           UINT64_C(1) << 63;
+}
+
 static struct load_row *row_of(const struct rpc_request *request, unsigned by)
 {
     struct rpc_load *load = request->rpc->load;
     const struct rpc_session *session = request->session;
-    uint32_t user = request->caller ? request->caller->cred.uid : request->user;
+    uint32_t user = user_of(request);
     uint32_t job = by == PROTO_LOAD_JOB ? request->job : 0;
-    uint64_t host = by == PROTO_LOAD_HOST ? session->host_hash : 0;
+    uint64_t host = by == PROTO_LOAD_HOST ? host_of(request->session) : 0;
     uint64_t key = rng_mix(((uint64_t)user << 32 | job) ^ host) | 1;
     unsigned first = (key >> 32) % (PROTO_LOAD_ROWS / WAYS) * WAYS, at = first;
     struct load_row *rows = load->rows[by];
@@ -106,22 +131,23 @@ void load_count(const struct rpc_request *request, const union proto_rep *rep)
     if ((session->is_server && request->caller == NULL) ||
         (proto_op_flags(op) & PROTO_FREE))
         return;
-    if (session->host_hash == 0)
-        session->host_hash = hash_name(0, session->host, strlen(session->host));
     halve_scores(request->rpc->load, clock_now(request->rpc->config.clock));
     for (unsigned by = 0; by < PROTO_LOAD_KINDS; by++) {
         struct load_row *row = row_of(request, by);
 
         row->operations++;
+        row->took_ns += request->took_ns;
+        row->ntimed += request->took_ns != 0;
         row->bytes_read += read;
         row->bytes_written += wrote;
         row->score += PROTO_LOAD_OP_BYTES + read + wrote;
     }
 }
 
-static void put_row(const struct rpc *rpc, unsigned by, unsigned i,
+static void put_row(const struct rpc_request *request, unsigned by, unsigned i,
                     struct wire_out *out)
 {
+    const struct rpc *rpc = request->rpc;
     const struct load_row *row = &rpc->load->rows[by][i];
     const char *host = by == PROTO_LOAD_HOST ? rpc->load->hosts[i] : "";
     uint64_t place = rng_mix(rpc->load->keys[by][i] + rpc->config.target);
@@ -135,20 +161,24 @@ static void put_row(const struct rpc *rpc, unsigned by, unsigned i,
     wire_put_u64(out, row->bytes_written);
     wire_put_u8(out, (uint8_t)strlen(host));
     wire_put_bytes(out, host, strlen(host));
+    if (request->opcode == PROTO_OP_load_timed) {
+        wire_put_u64(out, row->took_ns);
+        wire_put_u32(out, row->ntimed);
+    }
 }
 
 void load_serve(struct rpc *rpc, struct rpc_request *request)
 {
     const struct rpc_identity *caller = request->caller;
     unsigned by = request->body.load.by;
-    uint8_t page[PROTO_LOAD_MAX];
+    uint8_t page[PROTO_LOAD_TIMED_MAX];
     struct wire_out out = {page, page + sizeof(page)};
     union proto_rep rep = {.load.is_own = caller != NULL};
 
     for (unsigned i = 0; by < PROTO_LOAD_KINDS && i < PROTO_LOAD_ROWS; i++)
         if (rpc->load->rows[by][i].score != 0 &&
             (caller == NULL || rpc->load->rows[by][i].user == caller->cred.uid))
-            put_row(rpc, by, i, &out);
+            put_row(request, by, i, &out);
     rep.load.rows = (struct proto_bytes){page, (uint32_t)(out.at - page)};
     rpc_reply(request, by < PROTO_LOAD_KINDS ? 0 : -EINVAL, &rep, NULL);
 }

@@ -170,6 +170,7 @@ struct rpc_request {
     struct proto_bytes acl; /* the same: the default ACL that it brought */
     uint64_t judged_ino;    /* the same: an inode with an ACL, or 0; and */
     uint16_t judged_rights; /* the caller's rights to it, for its pass */
+    uint64_t took_ns; /* the same: time of a read or write; 0 for others */
     struct rpc_session *session; /* rpc's own from here */
     uint64_t session_id;         /* which it had when the request came */
     uint16_t sent_opcode;        /* the server may change `opcode` */
@@ -328,6 +329,12 @@ bool rpc_is_unreached(const struct rpc *rpc, uint16_t target, unsigned place);
 
 /** The next such target after this id, and from the first again; 0: none. */
 uint16_t rpc_next_unreached(const struct rpc *rpc, uint16_t after);
+
+#define RPC_TENANT_UPKEEP 0
+
+/** Return a hash of a request's user and job; without a job, of its user and
+ *  host. Servers are shared among these. */
+uint64_t rpc_request_tenant(const struct rpc_request *request);
 
 /** The peer of a request's session, for RMA. */
 uint64_t rpc_request_peer(const struct rpc_request *request);

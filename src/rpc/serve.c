@@ -205,6 +205,15 @@ static bool is_duplicate(const struct rpc_session *session,
            !(header->flags & PROTO_FLAG_RESENT);
 }
 
+/* Return how far beyond the floor a request's number may be: order.c. */
+static unsigned reach_of(const struct rpc_session *session, unsigned opcode)
+{
+    return (session->features >> PROTO_FEATURE_neighbours & 1) &&
+                   (proto_op_flags(opcode) & PROTO_ONCE) == 0
+               ? RPC_PASS_MAX
+               : RPC_WINDOW;
+}
+
 /* Is it new? Otherwise it has been dealt with here. */
 static bool is_fresh(struct rpc *rpc, struct rpc_session *session,
                      const struct proto_header *header)
@@ -212,11 +221,13 @@ static bool is_fresh(struct rpc *rpc, struct rpc_session *session,
     unsigned nth = rpc_slot_of(header->opcode, header->request);
     struct rpc_slot *slot = &session->slot[nth];
 
-    if (header->request < session->floor) {
+    if (header->request < session->floor ||
+        (nth < RPC_WINDOW && header->request < slot->number)) {
         rpc_count(rpc, COUNTER_repeats);
         return false;
     }
-    if (nth < RPC_WINDOW && header->request >= session->floor + RPC_WINDOW) {
+    if (nth < RPC_WINDOW &&
+        header->request >= session->floor + reach_of(session, header->opcode)) {
         rpc_count(rpc, COUNTER_malformed);
         return false;
     }
@@ -282,7 +293,6 @@ static bool serve_session(struct rpc *rpc, struct rpc_session *session,
     if (!is_fresh(rpc, session, header))
         return false;
     slot = &session->slot[rpc_slot_of(header->opcode, header->request)];
-    slot->state = SLOT_EMPTY;
     rc = proto_req_decode(header->opcode, body, header->body, &req);
     if (rc != 0)
         rpc_count(rpc, COUNTER_malformed);
@@ -315,6 +325,7 @@ static bool serve_session(struct rpc *rpc, struct rpc_session *session,
     request->is_granted = false;
     request->is_write_back = (header->flags & PROTO_FLAG_WRITE_BACK) != 0;
     request->judged_ino = 0;
+    request->took_ns = 0;
     request->session = session;
     request->session_id = session->id;
     request->rpc = rpc;
@@ -324,7 +335,8 @@ static bool serve_session(struct rpc *rpc, struct rpc_session *session,
         map_serve(rpc, request);
     else if (request->opcode == PROTO_OP_release)
         releases_serve(rpc, request);
-    else if (request->opcode == PROTO_OP_load)
+    else if (request->opcode == PROTO_OP_load ||
+             request->opcode == PROTO_OP_load_timed)
         load_serve(rpc, request);
     else
         rpc->config.serve(rpc->config.serve_ctx, request);

@@ -186,6 +186,9 @@ static int open_objects(struct srv_target *target,
 
     rc = data_create(limits->requests_max, limits->buffers,
                      size < rma_max ? size : rma_max, &target->data);
+    if (rc == 0)
+        rc = fair_init(&target->data->fair, target->config.fair,
+                       target->data->njobs_max);
     if (rc != 0)
         return rc;
     pool = &target->data->pool;
@@ -722,6 +725,7 @@ static int move_data(struct srv_target *target)
 {
     int n = 0, before;
 
+    fair_poll(&target->data->fair, clock_now(target->clock));
     for (unsigned i = 0; i < DATA_STEPS_MAX; i++) {
         if (i >= DATA_STEPS && target->data->nlines == 0)
             break;
@@ -791,6 +795,8 @@ uint64_t srv_target_next_timer(const struct srv_target *target)
         return least(next, adopt_next_timer(target->adopt));
     next = least(next, witness_next_timer(target->witness));
     next = least(next, stalls_next_timer(&target->data->stalls));
+    if (target->data->nlines > 0)
+        next = least(next, fair_next_timer(&target->data->fair));
     next = least(next, loss_next_timer(target->loss));
     next = least(next, reaper_next_timer(target->reaper));
     next = least(next, target->trash_due_ns);

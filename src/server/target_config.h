@@ -38,6 +38,7 @@ struct srv_target_config {
     const atomic_uint *etcd_outages;    /* as in struct host; or NULL */
     const atomic_bool *is_file_ignored; /* the same */
     atomic_uint *upkeep;                /* that sum, or NULL: process/child.h */
+    struct fair_server *fair;           /* data/fair.h; or NULL */
     const struct clock *clock;          /* borrowed */
     const struct net_driver *net;
     const struct obj_driver *objects;

@@ -21,6 +21,7 @@ class Sum:
     written: int = 0
 
     def add(self, row: Dict[str, int]) -> None:
+        assert row["wait_ns"] < 300e9 and (row["wait_ns"] > 0 or not row["bytes_written"]), row
         self.ops += row["operations"]
         self.read += row["bytes_read"]
         self.written += row["bytes_written"]

@@ -603,6 +603,38 @@ static void test_open_survives_no_memory(void)
     net_close(a.net);
 }
 
+static void test_writes_that_await_delivery_end_once(void)
+{
+    enum { N = 32, PIECE = 200000 };
+    static char source[N][PIECE], landing[N][PIECE];
+    struct kit_call calls[N], reply;
+    struct net_remote remote;
+    struct net_mr *mr;
+    uint64_t there;
+
+    open_both(4);
+    there = kit_peer(&a, &b);
+    CU_ASSERT_FATAL(net_mr_reg(b.net, landing, sizeof(landing), NET_MEM_HOST,
+                               NET_REMOTE_WRITE, &mr) == 0);
+    net_mr_remote(b.net, mr, &remote);
+    for (unsigned i = 0; i < N; i++) {
+        memset(source[i], (int)i + 1, PIECE);
+        calls[i] = (struct kit_call){
+            .op = {.done = on_done, .awaits_delivery = i % 3 != 0}};
+        CU_ASSERT(net_write(a.net, &calls[i].op, there, source[i], PIECE, NULL,
+                            remote.addr + i * PIECE, remote.key) == 0);
+    }
+    for (unsigned i = 0; i < N; i++)
+        CU_ASSERT(kit_until(&a, &b, &calls[i].nended, 1));
+    CU_ASSERT(kit_send(&a, &b, &reply, there, "done", 4) == 0);
+    CU_ASSERT(kit_until(&a, &b, &b.nreceived, 1));
+    for (unsigned i = 0; i < N; i++)
+        CU_ASSERT(calls[i].nended == 1 && calls[i].rc == 0);
+    CU_ASSERT(memcmp(source, landing, sizeof(source)) == 0);
+    net_mr_dereg(b.net, mr);
+    close_both();
+}
+
 int main(int argc, char **argv)
 {
     CU_TestInfo tests[] = {
@@ -615,6 +647,7 @@ int main(int argc, char **argv)
          test_start_is_refused_when_too_many_are_under_way},
         {"rma both ways", test_rma_moves_bytes_both_ways},
         {"send follows writes", test_send_follows_writes},
+        {"awaited writes", test_writes_that_await_delivery_end_once},
         {"write that nothing follows",
          test_a_write_that_nothing_follows_arrives_too},
         {"out of reach after dereg", test_memory_is_out_of_reach_after_dereg},

@@ -69,6 +69,55 @@ static void test_every_call_takes_effect_once(void)
     }
 }
 
+/* The reads take the slots of answered writes, whose duplicates may yet come. */
+static void pass_a_sync(const struct net_sim_config *odds)
+{
+    static struct tracked writes[CALLS], reads[CALLS];
+    const uint64_t timeout_ns = 9000 * NS_PER_SEC;
+    struct tracked sync;
+    struct world world;
+
+    world_init(&world, odds);
+    world.server.is_slow = true;
+    start(&world, &sync, PROTO_OP_obj_sync, 0, timeout_ns);
+    while (world.server.held == NULL) {
+        start(&world, &reads[0], PROTO_OP_read, 0, timeout_ns);
+        finish(&world, &reads[0]);
+    }
+    for (unsigned i = 0; i < CALLS; i++) {
+        start(&world, &writes[i], PROTO_OP_write, i, timeout_ns);
+        for (unsigned k = 0; i == 20 && k < CALLS / 2; k++)
+            start(&world, &reads[k], PROTO_OP_read, 0, timeout_ns);
+    }
+    for (unsigned i = 0; i < CALLS; i++) {
+        if (i >= CALLS / 2)
+            start(&world, &reads[i], PROTO_OP_read, 0, timeout_ns);
+        finish(&world, &reads[i]);
+        CU_ASSERT_FATAL(reads[i].rc == 0 && sync.ended == 0);
+    }
+    world.server.is_slow = false;
+    rpc_reply(world.server.held, 0, &(union proto_rep){0}, NULL);
+    for (unsigned i = 0; i < CALLS; i++)
+        finish(&world, &writes[i]);
+    for (unsigned i = 0; i < CALLS; i++)
+        CU_ASSERT(writes[i].rc == 0 && world.server.effects[i] == 1);
+    CU_ASSERT_EQUAL(world.server.counters.value[COUNTER_malformed], 0);
+    world_fini(&world);
+}
+
+static void test_reads_pass_writes_that_still_take_effect_once(void)
+{
+    struct net_sim_config odds = calm();
+
+    for (unsigned round = 0; round < 100; round++) {
+        odds.seed = seed + round;
+        odds.delay_min_ns = 0;
+        odds.drop_percent = round < 10 ? round : 0;
+        odds.duplicate_percent = odds.reorder_percent = round;
+        pass_a_sync(&odds);
+    }
+}
+
 static void test_a_busy_server_is_asked_again(void)
 {
     static struct tracked tracked[CALLS];
@@ -339,6 +388,7 @@ int main(int argc, char **argv)
         UNIT_TEST(test_a_call_is_answered),
         UNIT_TEST(test_an_error_brings_its_text),
         UNIT_TEST(test_every_call_takes_effect_once),
+        UNIT_TEST(test_reads_pass_writes_that_still_take_effect_once),
         UNIT_TEST(test_a_busy_server_is_asked_again),
         UNIT_TEST(test_a_deadline_ends_a_call),
         UNIT_TEST(test_a_question_waits_for_no_long_call),

@@ -142,6 +142,7 @@ static struct srv_target_config next_config(struct sim_server *server)
         .disk = server->disk,
         .kv_disk = server->names,
         .is_simulated = true,
+        .fair = sim->config.fair,
         .has_witnesses =
             sim->config.has_witnesses && server->id < SLICES_FIRST_ID,
         .limits = {.requests_max = 24,
@@ -166,6 +167,8 @@ static void start_server(struct sim_server *server)
 {
     struct srv_target_config config = next_config(server);
 
+    if (server->sim->config.has_real_limits)
+        config.limits = (struct srv_limits){0};
     must(srv_target_create(&config, &server->target), "start a server");
 }
 
@@ -176,6 +179,8 @@ static uint64_t rest_until(const struct sim_server *server)
     uint64_t now = clock_now(&clock->clock);
     uint64_t until = srv_target_rest_until(server->target, now);
 
+    if (until > obj_mem_disk_due_ns(server->disk))
+        until = obj_mem_disk_due_ns(server->disk);
     return until > now ? until - clock->ahead_ns : 0;
 }
 

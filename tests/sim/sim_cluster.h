@@ -98,6 +98,8 @@ struct sim_config {
     /* Each host's wall clock is hours off, and steps in both directions.
      * With knows_users, servers stay within the minute that passes allow. */
     bool has_wrong_clocks;
+    bool has_real_limits;     /* else targets have few of everything */
+    struct fair_server *fair; /* not NULL: all targets are one server's */
 };
 
 struct sim_cluster {

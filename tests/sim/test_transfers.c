@@ -231,6 +231,12 @@ static void test_time_in_the_queue_fails_no_call(void)
     begin(&client, 300 * NS_PER_MS);
     begun_ns = sim.clock.now_ns;
     submit(&client, true, 3 * CAPSTAN_TRANSFERS_MAX, 256);
+    check_all_right(&client);
+    CU_ASSERT(sim.clock.now_ns - begun_ns > TIMEOUT_NS);
+    leave(&client);
+    join(&client, 1); /* a stat passes writes, but queues behind reads */
+    begun_ns = sim.clock.now_ns;
+    submit(&client, false, CAPSTAN_TRANSFERS_MAX / 2, 2 * STRIPE);
     CU_ASSERT_EQUAL(capstan_stat(client.session, "/file", &stat), 0);
     CU_ASSERT(sim.clock.now_ns - begun_ns > TIMEOUT_NS);
     check_all_right(&client);

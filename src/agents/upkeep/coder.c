@@ -18,6 +18,7 @@
 #include "agents/upkeep/upkeep.h"
 
 #include <capstan/ec.h>
+#include <capstan/load.h>
 
 #include <errno.h>
 #include <pthread.h>
@@ -96,6 +97,8 @@ static void *work(void *arg)
 
     while (rc == TOOL_OK &&
            tool_session_open(coder->place, &session) == TOOL_OK) {
+        capstan_session_set_caller(
+            session, &(struct capstan_caller){geteuid(), CAPSTAN_JOB_UPKEEP});
         rc = work_a_while(coder, session);
         capstan_session_close(&session);
     }

@@ -30,6 +30,7 @@
 #include "client/background/affinity.h"
 #include "client/background/transfers.h"
 #include "client/files/mount_leases.h"
+#include "client/files/file.h"
 #include "client/io/open_file.h"
 
 #include <poll.h>
@@ -381,6 +382,26 @@ void capstan_background_unlock(struct capstan_background *background)
             note_visit(background, now_ns());
     }
     pthread_mutex_unlock(&background->lock);
+}
+
+/* Another thread may take the event, so the sleep is short. */
+static void turn_and_yield(void *background, struct capstan_session *session)
+{
+    struct pollfd news = {.fd = -1, .events = POLLIN};
+    struct timespec nap = {0};
+
+    if (capstan_session_progress(session) == 0)
+        nap.tv_nsec =
+            (long)least(cli_arm(session, &news.fd) * NS_PER_US, NAP_MAX_NS);
+    capstan_background_unlock(background);
+    ppoll(&news, 1, &nap, NULL);
+    capstan_background_lock(background);
+}
+
+int capstan_background_sync(struct capstan_background *background,
+                            struct capstan_file *file)
+{
+    return cli_file_sync(file, &(struct cli_pause){turn_and_yield, background});
 }
 
 void capstan_background_submit(struct capstan_background *background,

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * The happy path: a transfer arrives on a stack without a lock. The next turn
- * moves it to the waiting line, and starts it from there: a small read in a batch
+ * moves it to the line of waiting reads or writes, and starts it from there: a small read in a batch
  * (read_batch.h), anything else as a request. The turn that ends the batch or the
  * request calls back.
  *
@@ -39,13 +39,13 @@ struct line {
 
 struct transfers {
     _Atomic(struct capstan_transfer *) arrived; /* the newest first */
-    struct line waiting;
-    struct line requested; /* those with a request */
+    struct line waiting[2];                     /* by is_write */
+    struct line requested;                      /* those with a request */
     struct read_batches batches;
-    unsigned nrunning; /* in requests and batches */
-    unsigned nabsent;  /* requests that wait for a mover, and so hold nothing */
-    bool is_tested;    /* the program turns the session, in a test or wait */
-    bool is_pumping;   /* a start may wait, and so turn the session */
+    unsigned nrunning[2]; /* in requests and batches; by is_write */
+    unsigned nabsent; /* requests that wait for a mover, and so hold nothing */
+    bool is_tested;   /* the program turns the session, in a test or wait */
+    bool is_pumping;  /* a start may wait, and so turn the session */
 };
 
 static void line_add(struct line *line, struct capstan_transfer *transfer)
@@ -72,7 +72,8 @@ int cli_transfers_create(struct capstan_session *session)
 
     if (transfers == NULL)
         return -ENOMEM;
-    transfers->waiting.end = &transfers->waiting.first;
+    for (unsigned i = 0; i < 2; i++)
+        transfers->waiting[i].end = &transfers->waiting[i].first;
     transfers->requested.end = &transfers->requested.first;
     session->transfers = transfers;
     return 0;
@@ -90,7 +91,7 @@ bool cli_transfers_submit(struct capstan_transfer *transfer)
     return newest == NULL;
 }
 
-/* Append the transfers that have arrived to the waiting line, oldest first. */
+/* Append the transfers that have arrived to the waiting lines, oldest first. */
 static void take_arrived(struct transfers *transfers)
 {
     struct capstan_transfer *newest, *oldest = NULL, *next;
@@ -103,16 +104,17 @@ static void take_arrived(struct transfers *transfers)
         at->next = oldest;
         oldest = at;
     }
-    *transfers->waiting.end = oldest;
-    transfers->waiting.end = &newest->next;
+    for (; oldest != NULL; oldest = next) {
+        next = oldest->next;
+        line_add(&transfers->waiting[oldest->is_write], oldest);
+    }
 }
 
 /* --- Ends --- */
 
-/* Fail the waiting transfers that begin on a target which has timed out. */
-static void fail_waiting(struct capstan_session *session, uint16_t silent)
+static void fail_line(struct capstan_session *session, struct line *waiting,
+                      uint16_t silent)
 {
-    struct line *waiting = &session->transfers->waiting;
     char target[CLI_TARGET_TEXT_MAX], text[CAPSTAN_ERROR_TEXT_MAX];
 
     cli_target_text(session, silent, target);
@@ -131,6 +133,13 @@ static void fail_waiting(struct capstan_session *session, uint16_t silent)
                  target);
         transfer->done(line_take(waiting, at), -ETIMEDOUT, 0, text);
     }
+}
+
+/* Fail the waiting transfers that begin on a target which has timed out. */
+static void fail_waiting(struct capstan_session *session, uint16_t silent)
+{
+    for (unsigned i = 0; i < 2; i++)
+        fail_line(session, &session->transfers->waiting[i], silent);
 }
 
 static void end_request(struct capstan_transfer *transfer)
@@ -163,8 +172,8 @@ static int end_requests(struct capstan_session *session)
             silent = request->failed_target;
             fail_waiting(session, silent);
         }
+        transfers->nrunning[request->is_write]--;
         end_request(line_take(&transfers->requested, at));
-        transfers->nrunning--;
         nended++;
     }
     return nended;
@@ -183,7 +192,7 @@ static void start_request(struct capstan_transfer *transfer)
         line_add(&session->transfers->requested, transfer);
         return;
     }
-    session->transfers->nrunning--;
+    session->transfers->nrunning[transfer->is_write]--;
     transfer->done(transfer, rc, 0, session->error);
 }
 
@@ -200,7 +209,7 @@ static void leave_batch(struct capstan_transfer *transfer, int rc,
     if (rc == -ETIMEDOUT)
         fail_waiting(session, capstan_file_target(transfer->file,
                                                   transfer->runs->offset));
-    session->transfers->nrunning--;
+    session->transfers->nrunning[transfer->is_write]--;
     transfer->done(transfer, rc, transfer->runs->length, text);
 }
 
@@ -213,26 +222,28 @@ static uint64_t bytes_of(const struct capstan_transfer *transfer)
     return bytes;
 }
 
-static bool may_start(const struct transfers *transfers)
+static bool may_start(const struct transfers *transfers, bool is_write)
 {
-    return transfers->waiting.first != NULL &&
-           transfers->nrunning < CAPSTAN_TRANSFERS_MAX + transfers->nabsent;
+    return transfers->waiting[is_write].first != NULL &&
+           transfers->nrunning[is_write] <
+               CAPSTAN_TRANSFERS_MAX + (is_write ? 0 : transfers->nabsent);
 }
 
-/* Start waiting transfers, so that they travel together. @return how many. */
-static int start_waiting(struct capstan_session *session)
+/* Start waiting reads or writes, so that they travel together.
+ * @return how many. */
+static int start_waiting(struct capstan_session *session, bool is_write)
 {
     struct transfers *transfers = session->transfers;
+    struct line *waiting = &transfers->waiting[is_write];
     uint64_t bytes = 0;
     int nstarted = 0;
 
     capstan_session_plug(session);
-    for (; may_start(transfers) && bytes < TURN_BYTES; nstarted++) {
-        struct capstan_transfer *transfer =
-            line_take(&transfers->waiting, &transfers->waiting.first);
+    for (; may_start(transfers, is_write) && bytes < TURN_BYTES; nstarted++) {
+        struct capstan_transfer *transfer = line_take(waiting, &waiting->first);
 
         bytes += bytes_of(transfer);
-        transfers->nrunning++;
+        transfers->nrunning[is_write]++;
         if (!read_batches_add(&transfers->batches, transfer))
             start_request(transfer);
     }
@@ -267,8 +278,10 @@ int cli_transfers_pump(struct capstan_session *session)
     moved += end_requests(session);
     if (!transfers->is_tested || (moved == 0 && !await_more(transfers)))
         take_arrived(transfers);
-    if (may_start(transfers))
-        moved += start_waiting(session);
+    if (may_start(transfers, true))
+        moved += start_waiting(session, true);
+    if (may_start(transfers, false))
+        moved += start_waiting(session, false);
     transfers->is_pumping = false;
     return moved;
 }
@@ -287,8 +300,10 @@ bool cli_transfers_are_open(const struct capstan_session *session)
 {
     const struct transfers *transfers = session->transfers;
 
-    return transfers->nrunning > 0 || transfers->waiting.first != NULL ||
-           transfers->arrived != NULL || cli_gathers_are_open(session);
+    for (unsigned i = 0; i < 2; i++)
+        if (transfers->nrunning[i] > 0 || transfers->waiting[i].first != NULL)
+            return true;
+    return transfers->arrived != NULL || cli_gathers_are_open(session);
 }
 
 static void cancel(struct capstan_transfer *transfer, int rc, const char *text)
@@ -304,7 +319,6 @@ void cli_transfers_abandon(struct capstan_session *session)
     if (transfers == NULL || !cli_is_ours(session))
         return;
     requested = &transfers->requested;
-    waiting = &transfers->waiting;
     take_arrived(transfers);
     read_batches_abandon(&transfers->batches, cancel);
     while (requested->first != NULL) {
@@ -315,8 +329,10 @@ void cli_transfers_abandon(struct capstan_session *session)
         cli_request_stop(request);
         end_request(line_take(requested, &requested->first));
     }
-    while (waiting->first != NULL)
-        cancel(line_take(waiting, &waiting->first), 0, "");
+    for (waiting = transfers->waiting; waiting < transfers->waiting + 2;
+         waiting++)
+        while (waiting->first != NULL)
+            cancel(line_take(waiting, &waiting->first), 0, "");
     free(transfers);
     session->transfers = NULL;
 }

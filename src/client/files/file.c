@@ -294,7 +294,8 @@ static int take_home(struct capstan_file *file, const struct cli_call *home)
 
 /* Ask for the layout as it is now, and at the same time the columns that we
  * know of to bring what they have to the device. */
-static int refresh_and_sync(struct capstan_file *file, uint64_t deadline_ns)
+static int refresh_and_sync(struct capstan_file *file, uint64_t deadline_ns,
+                            const struct cli_pause *pause)
 {
     const struct capstan_unsynced before = cli_unsynced_look(file->unsynced);
     struct capstan_session *session = file->session;
@@ -314,6 +315,9 @@ static int refresh_and_sync(struct capstan_file *file, uint64_t deadline_ns)
     for (unsigned i = 0; i <= n; i++)
         cli_call_start(session, &calls[i], deadline_ns);
     rpc_set_burst(session->rpc, false);
+    for (unsigned i = 0; pause != NULL && i <= n; i++)
+        while (!calls[i].is_done) /* rpc ends it by its deadline */
+            pause->turn(pause->ctx, session);
     rc = cli_calls_wait(session, calls, n + 1, deadline_ns, &failed);
     if (rc != 0)
         cli_call_fail(session, failed, file->path);
@@ -324,7 +328,6 @@ static int refresh_and_sync(struct capstan_file *file, uint64_t deadline_ns)
     return rc;
 }
 
-/* Another client may have given the file more columns: then once more. */
 void capstan_file_set_caller(struct capstan_file *file,
                              const struct capstan_caller *caller)
 {
@@ -334,13 +337,21 @@ void capstan_file_set_caller(struct capstan_file *file,
 
 int capstan_file_sync(struct capstan_file *file)
 {
+    return cli_file_sync(file, NULL);
+}
+
+/* Another client may have given the file more columns: then once more. */
+int cli_file_sync(struct capstan_file *file, const struct cli_pause *pause)
+{
     struct capstan_session *session = file->session;
     uint64_t deadline = cli_deadline(session);
     unsigned ncolumns = layout_used(&file->inode.layout), lost;
+    bool was_dirty = file->is_dirty;
     int rc = cli_enter(session);
 
+    file->is_dirty = false; /* a write that ends meanwhile sets it again */
     if (rc == 0)
-        rc = refresh_and_sync(file, deadline);
+        rc = refresh_and_sync(file, deadline, pause);
     if (rc == 0 && layout_used(&file->inode.layout) > ncolumns)
         rc = ask_columns(session, &file->inode, file->unsynced, &sync_ask,
                          deadline, file->path);
@@ -348,10 +359,8 @@ int capstan_file_sync(struct capstan_file *file)
     lost = cli_unsynced_lost(file->unsynced, ncolumns);
     if (rc == 0 && lost < ncolumns)
         rc = fail_lost(file, file->inode.layout.targets[lost]);
-    if (rc != 0)
-        return rc;
-    file->is_dirty = false;
-    return 0;
+    file->is_dirty |= rc != 0 && was_dirty;
+    return rc;
 }
 
 uint64_t capstan_file_ino(const struct capstan_file *file)

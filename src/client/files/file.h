@@ -60,4 +60,13 @@ void cli_versions_start(struct capstan_session *session,
 /** Return the file's version, once those calls have succeeded. */
 uint64_t cli_version_fold(const struct cli_call *calls, unsigned count);
 
+/* Turns a session once, in a way that lets other threads use it. */
+struct cli_pause {
+    void (*turn)(void *ctx, struct capstan_session *session);
+    void *ctx;
+};
+
+/** As capstan_file_sync(). @param pause  for the wait; or NULL. */
+int cli_file_sync(struct capstan_file *file, const struct cli_pause *pause);
+
 #endif

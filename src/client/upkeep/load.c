@@ -11,10 +11,21 @@
 
 #include <string.h>
 
+_Static_assert(CAPSTAN_JOB_UPKEEP == PROTO_JOB_UPKEEP, "it travels as it is");
+
+/* capstan_load.counts has these. In its `rows`, the id is the mean wait. */
+struct timed_row {
+    struct capstan_load_row row; /* first */
+    uint64_t took_ns;
+    uint32_t ntimed;
+};
+
 struct sample {
     const struct clock *clock;
     const struct capstan_load *last;
     struct capstan_load next;
+    struct timed_row *counts, *grown; /* become next.counts and next.rows */
+    bool is_timed;                    /* the answers are to LOAD_TIMED */
 };
 
 static int by_id(const void *left, const void *right)
@@ -43,6 +54,37 @@ static int busiest_first(const void *left, const void *right)
     return (x < y) - (x > y);
 }
 
+static bool get_row(struct wire_in *in, bool is_timed, struct timed_row *timed,
+                    uint64_t *age_ns_out)
+{
+    struct capstan_load_row *row = &timed->row;
+    uint8_t len;
+
+    if (!wire_get_u64(in, &row->id) || !wire_get_u64(in, age_ns_out) ||
+        !wire_get_u32(in, &row->caller.user) ||
+        !wire_get_u32(in, &row->caller.job) ||
+        !wire_get_u64(in, &row->operations) ||
+        !wire_get_u64(in, &row->bytes_read) ||
+        !wire_get_u64(in, &row->bytes_written) || !wire_get_u8(in, &len) ||
+        len > PROTO_HOST_MAX || len > in->end - in->at)
+        return false;
+    memcpy(row->host, in->at, len);
+    in->at += len;
+    return !is_timed || (wire_get_u64(in, &timed->took_ns) &&
+                         wire_get_u32(in, &timed->ntimed));
+}
+
+/* @param sign  1 adds the counts, and -1 subtracts them. */
+static void add_row(struct timed_row *to, const struct timed_row *from,
+                    int sign)
+{
+    to->row.operations += sign * from->row.operations;
+    to->row.bytes_read += sign * from->row.bytes_read;
+    to->row.bytes_written += sign * from->row.bytes_written;
+    to->took_ns += sign * from->took_ns;
+    to->ntimed += sign * from->ntimed;
+}
+
 static int take_table(void *ctx, const union proto_rep *rep)
 {
     const struct proto_bytes *page = &rep->load.rows;
@@ -52,32 +94,20 @@ static int take_table(void *ctx, const union proto_rep *rep)
     struct capstan_load *next = &sample->next;
 
     for (unsigned i = 0; i < PROTO_LOAD_ROWS && in.at < in.end; i++) {
-        struct capstan_load_row row = {0}, *old = NULL;
+        struct timed_row new = {0}, *old = NULL;
         uint64_t age_ns;
-        uint8_t len;
 
-        if (!wire_get_u64(&in, &row.id) || !wire_get_u64(&in, &age_ns) ||
-            !wire_get_u32(&in, &row.caller.user) ||
-            !wire_get_u32(&in, &row.caller.job) ||
-            !wire_get_u64(&in, &row.operations) ||
-            !wire_get_u64(&in, &row.bytes_read) ||
-            !wire_get_u64(&in, &row.bytes_written) || !wire_get_u8(&in, &len) ||
-            len > PROTO_HOST_MAX || len > in.end - in.at)
+        if (!get_row(&in, sample->is_timed, &new, &age_ns))
             return -ERR_PROTOCOL;
-        memcpy(row.host, in.at, len);
-        in.at += len;
-        next->counts[next->ncounts++] = row;
+        sample->counts[next->ncounts++] = new;
         if (last->ncounts > 0)
             old =
-                bsearch(&row, last->counts, last->ncounts, sizeof(row), by_id);
-        if (old != NULL) {
-            row.operations -= old->operations;
-            row.bytes_read -= old->bytes_read;
-            row.bytes_written -= old->bytes_written;
-        }
-        if (old != NULL ? row.operations > 0
+                bsearch(&new, last->counts, last->ncounts, sizeof(new), by_id);
+        if (old != NULL)
+            add_row(&new, old, -1);
+        if (old != NULL ? new.row.operations > 0
                         : age_ns <= clock_now(sample->clock) - last->sampled_ns)
-            next->rows[next->nrows++] = row;
+            sample->grown[next->nrows++] = new;
     }
     next->is_own |= rep->load.is_own != 0;
     next->nanswered++;
@@ -85,30 +115,57 @@ static int take_table(void *ctx, const union proto_rep *rep)
 }
 
 /* Sum the rows of each caller, and sort both arrays. */
-static void merge_rows(struct capstan_load *load)
+static void merge_rows(struct sample *sample)
 {
-    struct capstan_load_row *rows = load->rows;
+    struct capstan_load *load = &sample->next;
+    struct timed_row *grown = sample->grown;
     size_t n = 0;
 
-    qsort(load->counts, load->ncounts, sizeof(*load->counts), by_id);
-    qsort(rows, load->nrows, sizeof(*rows), by_caller);
-    for (size_t i = 0; i < load->nrows; i++)
-        if (n > 0 && by_caller(&rows[n - 1], &rows[i]) == 0) {
-            rows[n - 1].operations += rows[i].operations;
-            rows[n - 1].bytes_read += rows[i].bytes_read;
-            rows[n - 1].bytes_written += rows[i].bytes_written;
-        } else {
-            rows[n++] = rows[i];
-        }
+    qsort(sample->counts, load->ncounts, sizeof(*sample->counts), by_id);
+    qsort(grown, load->nrows, sizeof(*grown), by_caller);
+    for (size_t i = 0; i < load->nrows;) {
+        struct timed_row sum = grown[i++];
+
+        while (i < load->nrows && by_caller(&sum, &grown[i]) == 0)
+            add_row(&sum, &grown[i++], 1);
+        sum.row.id = sum.ntimed > 0 ? sum.took_ns / sum.ntimed : 0;
+        load->rows[n++] = sum.row;
+    }
     load->nrows = n;
-    qsort(rows, n, sizeof(*rows), busiest_first);
+    qsort(load->rows, n, sizeof(*load->rows), busiest_first);
+}
+
+uint64_t capstan_load_wait_ns(const struct capstan_load_row *row)
+{
+    return row->id;
+}
+
+/* Ask with LOAD_TIMED, or ask the servers that have refused that with LOAD.
+ * @return a call that has failed, if there is one. */
+static struct cli_call *ask(struct capstan_session *session,
+                            struct sample *sample, struct cli_call *calls,
+                            unsigned n)
+{
+    uint64_t deadline_ns = cli_deadline(session);
+    struct cli_call *failed = NULL;
+
+    for (unsigned i = 0; i < n; i++) {
+        if (!sample->is_timed && calls[i].rc != -ENOTSUP)
+            continue;
+        calls[i].opcode =
+            sample->is_timed ? PROTO_OP_load_timed : PROTO_OP_load;
+        calls[i].take = take_table;
+        calls[i].take_ctx = sample;
+        cli_call_start(session, &calls[i], deadline_ns);
+    }
+    cli_calls_wait(session, calls, n, deadline_ns, &failed);
+    return failed;
 }
 
 static int ask_all(struct capstan_session *session, enum capstan_load_by by,
                    struct sample *sample, struct cli_call *calls)
 {
     const struct cluster *cluster = session->cluster;
-    uint64_t deadline_ns = cli_deadline(session);
     struct cli_call *failed;
     unsigned n = 0;
 
@@ -118,15 +175,13 @@ static int ask_all(struct capstan_session *session, enum capstan_load_by by,
         if (cluster->slice_targets[i].slice_state == SLICE_ACTIVE ||
             cluster->slice_targets[i].slice_state == SLICE_DRAINING)
             calls[n++].target = cluster->slice_targets[i].id;
-    for (unsigned i = 0; i < n; i++) {
-        calls[i].opcode = PROTO_OP_load;
+    for (unsigned i = 0; i < n; i++)
         calls[i].req.load.by = (uint8_t)by;
-        calls[i].take = take_table;
-        calls[i].take_ctx = sample;
-        cli_call_start(session, &calls[i], deadline_ns);
-    }
-    cli_calls_wait(session, calls, n, deadline_ns, &failed);
-    merge_rows(&sample->next);
+    sample->is_timed = true;
+    ask(session, sample, calls, n);
+    sample->is_timed = false;
+    failed = ask(session, sample, calls, n);
+    merge_rows(sample);
     return sample->next.nanswered < n ? cli_call_fail(session, failed, "load")
                                       : 0;
 }
@@ -141,14 +196,18 @@ int capstan_load_sample(struct capstan_session *session,
     int rc = cli_enter(session);
 
     next->rows = mem_calloc(n * PROTO_LOAD_ROWS, sizeof(*next->rows));
-    next->counts = mem_calloc(n * PROTO_LOAD_ROWS, sizeof(*next->counts));
+    sample.grown = mem_calloc(n * PROTO_LOAD_ROWS, sizeof(*sample.grown));
+    sample.counts = mem_calloc(n * PROTO_LOAD_ROWS, sizeof(*sample.counts));
+    next->counts = (struct capstan_load_row *)sample.counts;
     next->sampled_ns = clock_now(session->clock);
     next->interval_ns = next->sampled_ns - load->sampled_ns;
-    if (calls == NULL || next->rows == NULL || next->counts == NULL)
+    if (calls == NULL || next->rows == NULL || next->counts == NULL ||
+        sample.grown == NULL)
         rc = cli_fail(session, -ENOMEM, "load");
     if (rc == 0)
         rc = ask_all(session, by, &sample, calls);
     free(calls);
+    free(sample.grown);
     capstan_load_fini(load);
     *load = *next;
     return rc;

@@ -65,7 +65,24 @@ static int register_own(struct ofi_net *net, struct ofi_slot *slot,
                         net->next_key++, &slot->own_mr);
 }
 
-static ssize_t call_provider(struct ofi_slot *slot,
+static ssize_t write_delivered(struct ofi_slot *slot,
+                               const struct ofi_start *start, void *desc)
+{
+    struct iovec local = {start->memory, start->len};
+    struct fi_rma_iov remote = {start->remote_addr, start->len, start->key};
+    struct fi_msg_rma message = {.msg_iov = &local,
+                                 .desc = &desc,
+                                 .iov_count = 1,
+                                 .addr = slot->peer->addr,
+                                 .rma_iov = &remote,
+                                 .rma_iov_count = 1,
+                                 .context = &slot->context};
+
+    return fi_writemsg(slot->port->ep, &message,
+                       FI_COMPLETION | FI_DELIVERY_COMPLETE);
+}
+
+static ssize_t call_provider(const struct ofi_net *net, struct ofi_slot *slot,
                              const struct ofi_start *start)
 {
     struct fid_ep *ep = slot->port->ep;
@@ -81,6 +98,9 @@ static ssize_t call_provider(struct ofi_slot *slot,
         return fi_send(ep, start->memory, start->len, desc, addr,
                        &slot->context);
     case OFI_WRITE:
+        /* A card ends every write only when it is acknowledged. */
+        if (slot->op->awaits_delivery && !net->is_verbs)
+            return write_delivered(slot, start, desc);
         return fi_write(ep, start->memory, start->len, desc, addr,
                         start->remote_addr, start->key, &slot->context);
     case OFI_READ:
@@ -109,7 +129,7 @@ int ofi_post(struct ofi_net *net, struct ofi_peer *peer, struct net_op *op,
     push_posted(peer, slot);
     rc = register_own(net, slot, start);
     if (rc == 0)
-        rc = call_provider(slot, start);
+        rc = call_provider(net, slot, start);
     if (rc == 0) {
         peer->is_connected = true;
         return 0;

@@ -95,6 +95,8 @@ static int tcp_poll(struct net *base)
         tcp_flush_due(net);
         tcp_take_held(net);
         look(net, 0);
+        if (net->delivering != NULL)
+            tcp_delivery_poll(net, 0);
     }
     if (net->waiting != NULL)
         tcp_peers_connect(net);
@@ -107,6 +109,8 @@ static int tcp_arm(struct net *base, int for_us, int *fd_out)
 
     *fd_out = net->epoll_fd;
     tcp_flush_due(net);
+    if (net->delivering != NULL)
+        for_us = tcp_delivery_poll(net, for_us);
     if (net->done_head != net->done_tail || net->untold != NULL ||
         (net->held != NULL && net->pool.nfree > 0))
         return 0;

@@ -88,7 +88,7 @@ static int begin_read(struct tcp_net *net, struct tcp_link *link)
 
     if (mr == NULL)
         return EACCES;
-    tcp_offer_was_vain(net, mr);
+    tcp_offer_was_vain(net, mr, answer.len);
     answer.memory = mr->memory + link->head.addr;
     if (link->nout >= 2 * TCP_OPS_MAX || !tcp_out_add(net, link, &answer, 0, 0))
         return ENOBUFS;

@@ -227,6 +227,7 @@ static struct tcp_link *link_new(struct tcp_net *net, int fd, uint32_t events)
     link->events = events;
     tcp_line_init(&link->out);
     tcp_line_init(&link->reads);
+    tcp_line_init(&link->undelivered);
     tcp_line_init(&link->offer.reads);
     link->next = net->links;
     link->pprev = &net->links;
@@ -476,6 +477,7 @@ void tcp_link_fail(struct tcp_net *net, struct tcp_link *link, int error)
         link->mr->nusers--;
     if (link->offered != NULL)
         tcp_out_free(net, link->offered);
+    tcp_delivery_abandon(net, link);
     has_lost = end_line(net, &link->reads);
     has_lost |= end_line(net, &link->offer.reads);
     has_lost |= end_line(net, &link->out);

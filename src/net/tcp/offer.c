@@ -77,7 +77,7 @@ void tcp_offer(struct tcp_net *net, uint64_t id, uint64_t key, uint64_t addr,
     }
     tcp_out_queue(link, head);
     link->offered_key = key;
-    mr->is_offered = true;
+    mr->offered = len;
 }
 
 void tcp_offer_follow(struct tcp_link *link)
@@ -103,16 +103,20 @@ void tcp_offers_keep(struct tcp_link *link, struct net_mr *mr)
         keep(link, out, mr);
 }
 
-/* The peer may send by another link than we do. */
-void tcp_offer_was_vain(struct tcp_net *net, struct net_mr *mr)
+/* The peer may send by another link than we do. One that asks piece by piece is
+ * pacing us, and would skip the next offers too. */
+void tcp_offer_was_vain(struct tcp_net *net, struct net_mr *mr, size_t len)
 {
-    struct tcp_link *link = mr->is_offered ? net->links : NULL;
+    struct tcp_link *link = mr->offered > 0 ? net->links : NULL;
+    bool is_paced = len < mr->offered;
 
-    mr->is_offered = false;
+    mr->offered = 0;
     for (; link != NULL; link = link->next)
         if (link->offered_key == mr->key) {
             link->offered_key = 0;
             spin_end(&link->offers, false);
+            if (is_paced)
+                link->offers.doubt = SPIN_TRUST_MAX;
         }
 }
 

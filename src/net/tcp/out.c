@@ -148,6 +148,10 @@ static void end_first(struct tcp_net *net, struct tcp_link *link)
         tcp_line_add(&link->reads, out);
         return;
     }
+    if (out->kind == TCP_WRITE && out->op->awaits_delivery) {
+        tcp_delivery_await(net, link, out);
+        return;
+    }
     tcp_end(net, out->op, 0);
     tcp_out_free(net, out);
 }
@@ -161,6 +165,7 @@ static void advance(struct tcp_net *net, struct tcp_link *link, size_t sent)
         left = sizeof(struct tcp_head) + payload(link->out.first) - link->sent;
         if (link->out.first->mr != NULL && link->peer != NULL)
             link->peer->nplaced += sent < left ? sent : left;
+        link->nsent += sent < left ? sent : left;
         if (sent < left) {
             link->sent += sent;
             return;

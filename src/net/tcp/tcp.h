@@ -10,6 +10,7 @@
  *   out.c       frames to send
  *   in.c        frames received
  *   offer.c     bytes that are sent before the peer reads them
+ *   delivery.c  RMA writes that wait for their acknowledgement
  *   stall.c     peers that have stopped reading or sending
  *
  * A connection carries frames, each a head and the bytes that it announces. One
@@ -80,7 +81,7 @@ struct net_mr {
     size_t len;
     unsigned access;
     unsigned nusers; /* frames under way that read or write it */
-    bool is_offered; /* and no read has asked for it since */
+    size_t offered; /* bytes of its last offer; 0 once a read has asked for it */
     UT_hash_handle hh;
 };
 
@@ -94,6 +95,7 @@ struct tcp_out {
     struct net_op *op; /* NULL: nobody is told of its end */
     struct net_mr *mr; /* of a TCP_DATA */
     void *copy;        /* ours, of memory that its owner has got back */
+    uint64_t end, sent_ns; /* delivery.c: the link's nsent behind it, and when */
 };
 
 struct tcp_line { /* first in, first out */
@@ -167,6 +169,11 @@ struct tcp_link {
     char *rest;             /* held: what was read behind the head */
     size_t rest_len, rest_room;
 
+    uint64_t nsent;              /* bytes that the kernel has taken */
+    struct tcp_line undelivered; /* delivery.c, as the next two */
+    struct tcp_link *prev_delivering, *next_delivering;
+    uint64_t delivery_ns; /* time of the next look */
+
     uint64_t ntransfers; /* system calls that moved bytes */
     struct net_progress progress;
 };
@@ -202,6 +209,8 @@ struct tcp_net {
     uint64_t next_reclaim_ns; /* of tcp_reclaim_receives() */
     char pacing[16]; /* TCP_CONGESTION of the system, if that paces, or "" */
     struct tcp_link *links, *due;
+    struct tcp_link *delivering; /* links with undelivered writes */
+    uint64_t delivery_ns; /* the earliest of theirs */
     struct tcp_link *held, *offered; /* is_held: by what waits */
     struct tcp_peer **peers;         /* by id; NULL where free */
     size_t npeers, peers_room;
@@ -395,8 +404,8 @@ void tcp_offer_follow(struct tcp_link *link);
 /** Their memory goes: what was not sent yet is sent from copies. */
 void tcp_offers_keep(struct tcp_link *link, struct net_mr *mr);
 
-/** A peer asks for that memory. */
-void tcp_offer_was_vain(struct tcp_net *net, struct net_mr *mr);
+/** A peer asks for `len` bytes of that memory. */
+void tcp_offer_was_vain(struct tcp_net *net, struct net_mr *mr, size_t len);
 
 /** Frames TCP_OFFER and TCP_OFFERED: as begin() and end() of in.c. */
 int tcp_offer_begin(struct tcp_link *link);
@@ -406,6 +415,18 @@ void tcp_offered_end(struct tcp_net *net, struct tcp_link *link);
 /** Put a read in line for the bytes that are coming, if it fits them. */
 bool tcp_offer_take(struct tcp_link *link, struct tcp_out *read, uint64_t key,
                     uint64_t addr);
+
+/* --- delivery.c --- */
+
+/** Take a write that was just sent, and end it when it is delivered. */
+void tcp_delivery_await(struct tcp_net *net, struct tcp_link *link,
+                        struct tcp_out *out);
+
+/** End those of a failing link. Like other writes, they count in its losses. */
+void tcp_delivery_abandon(struct tcp_net *net, struct tcp_link *link);
+
+/** End delivered writes. @return the longest sleep, at most for_us. */
+int tcp_delivery_poll(struct tcp_net *net, int for_us);
 
 /* --- stall.c --- */
 

@@ -33,6 +33,7 @@
 #include "base/mem.h"
 #include "server/check/damage.h"
 #include "server/check/scrub.h"
+#include "server/data/data.h"
 #include "server/server.h"
 #include "store/sums/format.h"
 
@@ -148,8 +149,8 @@ static void extent_mended(struct mender *mender)
 
     if (scrub->place.offset < SUMS_UNIT_DATA ||
         scrub->place.offset >= scrub->size || scrub->target->is_closing ||
-        scrub->io.length != BUFFER_SIZE ||
-        mender->compare.sums[BUFFER_SIZE / BLOCK - 1] != SUMS_ZERO_CRC) {
+        scrub->io.length <= BLOCK ||
+        mender->compare.sums[scrub->io.length / BLOCK - 1] != SUMS_ZERO_CRC) {
         read_on(scrub);
         return;
     }
@@ -176,6 +177,7 @@ static void read_done(struct obj_io *io)
     uint64_t next = io->offset + io->length;
     bool is_good = io->result >= 0;
 
+    fair_end(&scrub->ticket, clock_now(scrub->target->clock));
     spend(scrub, io->length);
     if (io->result == -ERR_BUSY) {
         scrub->done(scrub, -ERR_BUSY);
@@ -225,6 +227,7 @@ static void read_on(struct scrub *scrub)
         scrub->done(scrub, 0);
         return;
     }
+    most = fair_piece(scrub->target->data->fair.upkeep, most);
     rest = scrub->size - scrub->place.offset;
     scrub->io = (struct obj_io){
         .verb = OBJ_READ,
@@ -235,6 +238,9 @@ static void read_on(struct scrub *scrub)
         .sums = scrub->mender.compare.sums,
         .done = read_done,
     };
+    scrub->ticket.bytes = scrub->io.length;
+    fair_begin(scrub->target->data->fair.upkeep, &scrub->ticket,
+               clock_now(scrub->target->clock));
     /* The device itself, not what lies in memory. */
     obj_submit(scrub->target->objects, &scrub->io);
 }

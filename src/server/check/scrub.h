@@ -13,6 +13,7 @@
 
 #include "server/check/census.h"
 #include "server/check/mender.h"
+#include "server/data/fair.h"
 
 #define SCRUB_BAD_MAX (PROTO_SCRUB_BAD_MAX / 16)
 
@@ -39,6 +40,7 @@ struct scrub {
     uint64_t hole_end;    /* of the bytes, while their sums are looked at */
     struct census census; /* of the shard */
     unsigned at;
+    struct fair_ticket ticket; /* for the extent that is being read */
     char *buffer;
     struct mender mender;
     struct holes holes;

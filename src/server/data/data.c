@@ -9,7 +9,7 @@
  * 2. data_poll() takes the job at the head of the line whose turn it is, gives it
  *    a slot, gathers pieces into it and starts the slot's first step; a job that
  *    has more pieces and may hold more slots goes to the end of its line. Then it
- *    is the next client's turn, as it is when a client holds its share.
+ *    is the next client's turn. A line that may not go keeps its place.
  *
  * 3. Each slot goes through the steps of its job (read: extents, moves; write:
  *    moves, extents) on its own and is free again; its job may get in line.
@@ -47,6 +47,10 @@
 #include <stdio.h>
 
 #define CORRUPT_LOGGED_MAX 100 /* of a target; all are counted */
+/* Beside neighbours, a flow holds at most so many times the requests and buffers
+ * that are still free. */
+#define FLOW_TIMES_FREE 4u
+#define ALONE_BYTES (1u << 20) /* as much as a client may offer */
 
 static int make_slots(struct data *data)
 {
@@ -125,6 +129,7 @@ void data_destroy(struct data **data_p)
 
     if (data == NULL)
         return;
+    fair_fini(&data->fair);
     uses_fini(&data->uses);
     versions_fini(&data->versions);
     free(data->job_sums);
@@ -196,6 +201,8 @@ static void job_put(struct job *job)
     struct data *data = job->target->data;
 
     assert(job->nslots == 0 && !job->is_in_line);
+    if (job->flow != NULL)
+        fair_put(job->flow);
     job->next = data->jobs_free;
     data->jobs_free = job;
     data->njobs--;
@@ -263,6 +270,7 @@ static void count_latency(const struct job *job)
     uint64_t took_ns = clock_now(job->target->clock) - started_ns;
     unsigned which = 0;
 
+    job->request->took_ns = took_ns + 1;
     note_duration(job->target->data, started_ns, started_ns + took_ns);
     if (job->rc == -ERR_CORRUPT && !job->target->is_closing)
         damage_look(job->target);
@@ -308,35 +316,37 @@ static void append_line(struct data *data, struct line *line)
     data->nlines++;
 }
 
-/* Take the line whose turn it is. */
-static struct line *take_line(struct data *data)
+/* Find a job's line. A new one has the last turn. */
+static struct line *line_of(struct data *data, const struct job *job)
 {
-    struct line *line = data->lines;
+    struct line *line;
 
-    data->lines = line->next;
-    if (data->lines == NULL)
-        data->lines_end = &data->lines;
-    data->nlines--;
-    return line;
-}
-
-/* A client's line; one that has none yet has the last turn. */
-static struct line *line_of(struct data *data, uint64_t client)
-{
-    struct line *line = data->lines;
-
-    while (line != NULL && line->client != client)
-        line = line->next;
-    if (line != NULL)
-        return line;
+    for (line = data->lines; line != NULL; line = line->next)
+        if (line->head->client == job->client && line->head->flow == job->flow &&
+            line->head->is_inline == job->is_inline)
+            return line;
     line = data->lines_free;
     assert(line != NULL);
     data->lines_free = line->next;
-    line->client = client;
     line->head = NULL;
     line->end = &line->head;
     append_line(data, line);
     return line;
+}
+
+/* Enter a new job into its flow. @return false if the flow has so many requests
+ * that its neighbours might get none. */
+static bool join_flow(struct job *job)
+{
+    struct srv_target *target = job->target;
+    unsigned nfree =
+        rpc_capacity(target->rpc, RPC_REQUESTS) - rpc_active(target->rpc);
+    struct fair *fair = &target->data->fair;
+
+    job->flow = fair_get(fair, rpc_request_tenant(job->request),
+                         job->verb == OBJ_READ ? FAIR_READS : FAIR_WRITES);
+    return !fair_is_shared(job->flow) ||
+           job->flow->nrequests <= FLOW_TIMES_FREE * (nfree + 1);
 }
 
 void job_want_slot(struct job *job)
@@ -345,19 +355,28 @@ void job_want_slot(struct job *job)
 
     if (job->is_in_line)
         return;
-    line = line_of(job->target->data, job->client);
+    if (job->flow == NULL && !job->target->is_closing && !join_flow(job)) {
+        job_fail(job, -ERR_BUSY, NULL);
+        job_settle(job);
+        return;
+    }
+    line = line_of(job->target->data, job);
     job->is_in_line = true;
     job->next = NULL;
     *line->end = job;
     line->end = &job->next;
 }
 
-/* Take the first job of the line whose turn it is; the next has its turn then. */
-static struct job *take_job(struct data *data)
+/* Take the first job of a line, which then has the last turn. */
+static struct job *take_job(struct data *data, struct line **at)
 {
-    struct line *line = take_line(data);
+    struct line *line = *at;
     struct job *job = line->head;
 
+    *at = line->next;
+    if (*at == NULL)
+        data->lines_end = at;
+    data->nlines--;
     line->head = job->next;
     if (line->head == NULL) {
         line->next = data->lines_free;
@@ -398,7 +417,12 @@ static struct slot *slot_get(struct data *data, struct job *job,
     share->nslots++;
     slot->share = share;
     slot->job = job;
-    slot->start = slot->fill = slot->bytes = 0;
+    slot->room = (uint32_t)data->pool.buffer_size;
+    if (!job->is_inline && !job->is_pushed)
+        slot->room = (uint32_t)fair_piece(job->flow, slot->room);
+    job->is_cut |= slot->room < data->pool.buffer_size;
+    slot->begin = job->bytes;
+    slot->start = slot->fill = slot->bytes = slot->counted = 0;
     slot->nextents = slot->nmoves = slot->posted = slot->waiting = 0;
     slot->is_put_off = false;
     slot->step = job->steps;
@@ -419,6 +443,10 @@ void slot_put(struct slot *slot)
     slot->next = data->slots_free;
     data->slots_free = slot;
     data->nslots_free++;
+    if (slot->ticket.window != NULL)
+        fair_end(&slot->ticket, clock_now(job->target->clock));
+    slot->share->bytes[job->flow->way] -= slot->counted;
+    job->ended += slot->bytes;
     slot->share->nslots--;
     slot->share = NULL;
     job->nslots--;
@@ -429,31 +457,64 @@ void slot_put(struct slot *slot)
 
 /* A read that has begun gets longer: over a slow link its repetition would be as
  * late. A client that has given it up closes the connection. */
-static bool is_late(const struct job *job)
+static bool is_late(const struct job *job, uint64_t now)
 {
     bool has_begun = job->verb == OBJ_READ && job->bytes > 0;
 
-    return clock_now(job->target->clock) >=
-           job->deadline_ns + (has_begun ? JOB_SLOW_READ_NS : 0);
+    return now >= job->deadline_ns + (has_begun ? JOB_SLOW_READ_NS : 0);
 }
 
-/* Does the client whose turn it is hold its share? Such a one lets the next go
- * first, unless its job is over and wants no more than to be ended. */
-static bool has_share(struct data *data)
+/* True if a job may take a buffer beside neighbours. A client's overdue bytes
+ * count against that client alone. */
+static bool may_go_shared(struct data *data, const struct job *job)
 {
-    const struct job *job = data->lines->head;
+    struct fair_flow *flow = job->flow;
+    const struct share *share;
 
-    return !job->is_over && !is_late(job) &&
-           share_of(data, job->client)->nslots >= data->nslots_free;
+    if (flow->ntickets >= FLOW_TIMES_FREE * data->nslots_free ||
+        !fair_allows(flow, job->is_inline))
+        return false;
+    share = share_of(data, job->client);
+    return job->is_inline || (share->nslots < data->nslots_free &&
+                              share->bytes[flow->way] < fair_limit(flow));
+}
+
+/* True if a job may take a buffer, or only wants to be ended. Without neighbours,
+ * every client gets ALONE_BYTES. */
+static bool may_go(struct data *data, const struct job *job, uint64_t now)
+{
+    const struct share *share;
+
+    if (job->is_over || is_late(job, now))
+        return true;
+    if (fair_is_shared(job->flow) && !job->is_pushed)
+        return may_go_shared(data, job);
+    share = share_of(data, job->client);
+    return share->nslots < data->nslots_free &&
+           (job->is_inline || job->is_pushed ||
+            share->bytes[job->flow->way] < ALONE_BYTES ||
+            (fair_allows(job->flow, false) &&
+             share->bytes[job->flow->way] < fair_limit(job->flow)));
+}
+
+static void take_ticket(struct slot *slot, uint64_t now)
+{
+    struct job *job = slot->job;
+
+    slot->counted = job->is_inline ? 0 : slot->bytes;
+    slot->share->bytes[job->flow->way] += slot->counted;
+    slot->ticket.bytes = slot->bytes;
+    slot->ticket.is_small = job->is_inline;
+    fair_begin(job->flow, &slot->ticket, now);
 }
 
 /* Who has read ahead may be computing, and take nothing for long: half of the
  * buffers are for those who wait. */
-static void serve(struct data *data, struct job *job)
+static void serve(struct data *data, struct job *job, uint64_t now)
 {
     struct slot *slot;
 
-    if (is_late(job))
+    if (is_late(job, now))
         job_fail(job, -ERR_BUSY, NULL);
     if (job->is_ahead && data->nslots_free <= data->pool.nbuffers / 2)
         job_fail(job, -EAGAIN, NULL);
@@ -466,6 +527,7 @@ static void serve(struct data *data, struct job *job)
         slot_put(slot); /* the job is over, and ends with its last slot */
         return;
     }
+    take_ticket(slot, now);
     if (!job->is_over && !job->is_inline && job->nslots < JOB_SLOTS_MAX)
         job_want_slot(job);
     (*slot->step)(slot);
@@ -473,19 +535,17 @@ static void serve(struct data *data, struct job *job)
 
 /* Until every buffer is held, or nobody in line may have one. @return how many
  * were served. */
-static int serve_lines(struct data *data)
+static int serve_lines(struct data *data, uint64_t now)
 {
-    unsigned nrefused = 0;
+    struct line **at = &data->lines;
     int n = 0;
 
-    while (data->slots_free != NULL && nrefused < data->nlines) {
-        if (has_share(data)) {
-            append_line(data, take_line(data));
-            nrefused++;
-        } else {
-            serve(data, take_job(data));
-            nrefused = 0;
+    while (data->slots_free != NULL && *at != NULL) {
+        if (may_go(data, (*at)->head, now)) {
+            serve(data, take_job(data, at), now);
             n++;
+        } else {
+            at = &(*at)->next;
         }
     }
     return n;
@@ -535,5 +595,7 @@ int data_poll(struct srv_target *target)
 
     if (data->put_off != NULL)
         n += repeat_put_off(data);
-    return n + serve_lines(data);
+    if (data->lines != NULL)
+        n += serve_lines(data, clock_now(target->clock));
+    return n;
 }

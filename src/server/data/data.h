@@ -13,7 +13,8 @@
  * keeps a small one waiting. No job holds more than JOB_SLOTS_MAX. A client may
  * hold only as many buffers as are still free, so that those which take their
  * bytes slowly leave some to the others. stalls.h deals with clients that take
- * none.
+ * none. A line also waits while its tenant's window is full (fair.h), so a client's
+ * reads and writes, small and large, have lines of their own.
  *
  * Units    bytes.
  * Threads  the target's reactor.
@@ -26,6 +27,7 @@
 #include "base/pool.h"
 #include "net/net.h"
 #include "rpc/rpc.h"
+#include "server/data/fair.h"
 #include "server/data/leases.h"
 #include "server/data/pieces.h"
 #include "server/data/stalls.h"
@@ -69,11 +71,11 @@ typedef void slot_step_fn(struct slot *slot);
 struct share {
     uint64_t client;
     unsigned nslots; /* 0: the entry is free */
+    uint64_t bytes[FAIR_WAYS]; /* in those slots */
 };
 
-/* The jobs of one client that want a buffer. */
+/* The jobs of one client, flow and kind of size that want a buffer. */
 struct line {
-    uint64_t client;
     struct job *head, **end;
     struct line *next; /* whose turn it is after, or the next free one */
 };
@@ -82,6 +84,10 @@ struct slot {
     struct job *job;
     struct share *share; /* NULL: the slot is free */
     char *memory;
+    uint32_t room; /* gathering ends at so many bytes of the memory */
+    uint32_t counted; /* bytes in its share */
+    uint64_t begin; /* bytes of the job in earlier slots */
+    struct fair_ticket ticket;
     struct pieces from;     /* where the job's pieces stood at the start */
     struct piece from_piece; /* begun then, if from_has_piece */
     bool from_has_piece;
@@ -121,6 +127,8 @@ struct job {
     bool is_inline;   /* data rides in the message: no moves */
     bool is_early;    /* may be answered when the last move is posted */
     bool is_in_line;
+    bool is_pushed; /* write: its bytes come without being asked for */
+    struct fair_flow *flow; /* NULL until it first wants a buffer */
     uint64_t client;
     uint64_t losses; /* read: net_losses() when it began */
     uint64_t ino;
@@ -130,6 +138,8 @@ struct job {
     uint64_t object_size; /* read: when it began */
     uint64_t version;     /* read: the same, if it has got a lease; else 0 */
     uint64_t bytes;       /* taken into slots */
+    uint64_t ended;       /* bytes of the slots that have ended */
+    bool is_cut;          /* some slot got less room than a buffer has */
     bool has_sums;        /* of fragments come or go along */
     bool has_fold;        /* but all of them as one */
     bool is_ahead;        /* read: no program may be waiting for it */
@@ -156,6 +166,7 @@ struct job {
 
 struct data {
     struct pool pool;
+    struct fair fair; /* the target calls fair_init() */
     struct leases leases;
     struct stalls stalls;
     struct uses uses;
@@ -198,7 +209,8 @@ bool data_note_repeat(struct data *data, const struct rpc_request *request,
 /** A job for a request, with the fields that reads and writes share. */
 struct job *job_take(struct srv_target *target, struct rpc_request *request);
 
-/** Stand in the client's line for a buffer. */
+/** Stand in the client's line for a buffer. A new job may be refused, and is then
+ *  gone. */
 void job_want_slot(struct job *job);
 
 /** The first error counts; nothing new starts. */

@@ -131,7 +131,7 @@ static uint32_t whole_fragments(const struct piece *piece, uint32_t room)
 static uint32_t take(struct slot *slot, const struct piece *piece)
 {
     struct job *job = slot->job;
-    size_t size = job->target->data->pool.buffer_size;
+    size_t size = slot->room;
     bool is_new = !continues_extent(slot, piece);
     uint32_t start = is_new ? place(slot, piece) : slot->fill;
     uint32_t room;
@@ -217,7 +217,7 @@ bool slot_gather(struct slot *slot)
     slot->has_storage = false;
     if (job->has_sums)
         fragments_mark(slot);
-    while (next_piece(job)) {
+    while (next_piece(job) && slot->bytes < slot->room) {
         if (slot->nextents == 0)
             sieve_start(slot);
         taken = slot->is_sieving ? take_sieved(slot, &job->piece)
@@ -283,6 +283,13 @@ static void count_extents(const struct slot *slot)
               slot->nextents);
 }
 
+/* The pieces of a cut write reach the device in order, so that a reader of a
+ * growing file finds no gap between them. */
+static bool awaits_earlier(const struct slot *slot)
+{
+    return slot->job->is_cut && slot->job->ended < slot->begin;
+}
+
 void slot_start_extents(struct slot *slot)
 {
     struct job *job = slot->job;
@@ -291,7 +298,7 @@ void slot_start_extents(struct slot *slot)
     struct obj_io *io;
     unsigned i;
 
-    if (is_write && (object_is_growing(target, job->ino) ||
+    if (is_write && (awaits_earlier(slot) || object_is_growing(target, job->ino) ||
                      lease_is_out(target, job->ino, job->client))) {
         slot_put_off(slot);
         return;
@@ -354,6 +361,8 @@ static int post_move(struct slot *slot, struct slot_move *move)
     char *memory = slot->memory + move->at;
 
     move->op.done = move_done;
+    move->op.awaits_delivery =
+        fair_is_shared(job->flow) && move == &slot->moves[slot->nmoves - 1];
     if (job->verb == OBJ_READ)
         return net_write(target->net, &move->op, peer, memory, move->length,
                          target->mr, job->addr + move->mem, job->key);

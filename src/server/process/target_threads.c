@@ -222,6 +222,7 @@ static int open_target(struct target_thread *thread)
         .etcd_outages = &host->etcd_outages,
         .is_file_ignored = &host->is_file_ignored,
         .upkeep = &thread->host->upkeep,
+        .fair = &thread->host->fair,
         .has_witnesses = thread->self->slice_state == SLICE_NONE,
         .boot = rng_id(),
         .machine = machine_of(thread),

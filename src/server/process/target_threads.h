@@ -18,6 +18,7 @@
 #include "auth/auth.h"
 #include "registry/registry.h"
 #include "map/cluster.h"
+#include "server/data/fair.h"
 #include "server/metrics/http.h"
 
 #include <semaphore.h>
@@ -39,6 +40,7 @@ struct host {
     atomic_bool is_file_ignored; /* map/settings.h */
     uint64_t run;                /* of this start: map/run_mark.h */
     struct target_thread *threads;
+    struct fair_server fair;
     atomic_uint upkeep;     /* the sum of the targets' UPKEEP_* */
     atomic_bool has_slices; /* the map has slice targets */
     bool is_settled;        /* all are as the map says */

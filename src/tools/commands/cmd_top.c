@@ -139,14 +139,17 @@ static void print_caller(const struct capstan_load_row *row,
     const char *name = user != NULL ? user->pw_name : uid;
 
     snprintf(uid, sizeof(uid), "%u", row->caller.user);
-    if (by == CAPSTAN_LOAD_JOB)
+    if (by == CAPSTAN_LOAD_JOB && row->caller.job == CAPSTAN_JOB_UPKEEP)
+        snprintf(job, sizeof(job), "%-10s ", "upkeep");
+    else if (by == CAPSTAN_LOAD_JOB)
         snprintf(job, sizeof(job), "%-10u ", row->caller.job);
     if (by == CAPSTAN_LOAD_HOST)
         name = row->host;
     if (json == NULL) {
-        printf("%10.0f %10.1f %12.1f  %s%s\n", (double)row->operations / sec,
+        printf("%10.0f %10.1f %12.1f %9.2f  %s%s\n", (double)row->operations / sec,
                (double)row->bytes_read / sec / 1e6,
-               (double)row->bytes_written / sec / 1e6, job, name);
+               (double)row->bytes_written / sec / 1e6,
+               (double)capstan_load_wait_ns(row) / 1e6, job, name);
         return;
     }
     json_open(json, NULL, '{');
@@ -156,6 +159,7 @@ static void print_caller(const struct capstan_load_row *row,
     json_number(json, "operations", row->operations);
     json_number(json, "bytes_read", row->bytes_read);
     json_number(json, "bytes_written", row->bytes_written);
+    json_number(json, "wait_ns", capstan_load_wait_ns(row));
     json_close(json, '}');
 }
 
@@ -171,7 +175,7 @@ static void print_load(const struct capstan_load *load,
         json_bool(&json, "is_complete", is_complete);
         json_open(&json, "rows", '[');
     } else {
-        printf("%s     ops/s  MB/s read MB/s written  %s%s%s\n",
+        printf("%s     ops/s  MB/s read MB/s written   wait ms  %s%s%s\n",
                isatty(STDOUT_FILENO) ? "\033[H\033[J" : "", view->word,
                view->by == CAPSTAN_LOAD_JOB ? "        user" : "",
                load->is_own ? " (only your own load)" : "");

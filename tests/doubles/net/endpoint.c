@@ -24,6 +24,7 @@
 
 #include "base/err.h"
 #include "base/mem.h"
+#include "base/number.h"
 
 #include <assert.h>
 #include <inttypes.h>
@@ -56,6 +57,7 @@ struct sim_ep {
     bool is_stalled;
     bool is_backed_up;   /* an RMA write to it hangs, and messages behind that */
     uint64_t stalled_ns; /* since when */
+    struct net_sim_card *card; /* or NULL */
     unsigned receives;
     unsigned nheld; /* messages handed over and not released */
     unsigned nops;
@@ -477,6 +479,24 @@ static int sim_send(struct net *net, struct net_op *op, uint64_t peer,
     return 0;
 }
 
+void net_sim_attach(struct net *net, struct net_sim_card *card)
+{
+    ep_of(net)->card = card;
+}
+
+/* Queue bytes at an endpoint's card. @return the time until they have passed. */
+static uint64_t pass_card(const struct sim_ep *ep, bool is_inbound, size_t len)
+{
+    uint64_t *busy_ns;
+
+    if (ep == NULL || ep->card == NULL)
+        return 0;
+    busy_ns = &ep->card->busy_ns[is_inbound];
+    not_before(busy_ns, ep->fabric->clock->now_ns);
+    *busy_ns += len * NS_PER_SEC / ep->card->rate;
+    return *busy_ns - ep->fabric->clock->now_ns;
+}
+
 static int start_rma(struct sim_ep *ep, const struct sim_event *what,
                      uint64_t peer)
 {
@@ -495,6 +515,9 @@ static int start_rma(struct sim_ep *ep, const struct sim_event *what,
     event->len = what->len;
     event->remote_addr = what->remote_addr;
     event->key = what->key;
+    event->due_ns +=
+        greatest(pass_card(ep, what->kind == SIM_READ, what->len),
+                 pass_card(event->to, what->kind == SIM_WRITE, what->len));
     lane = &ep->lanes[peer];
     not_before(&event->due_ns, lane->last_ns);
     if (sim_queue_push(&ep->fabric->queue, event) != 0) {

@@ -72,6 +72,15 @@ void net_sim_crash(struct net_sim_fabric *fabric, struct net *net);
  */
 void net_sim_stall(struct net *net, bool stalls);
 
+/* A host's link: a FIFO queue in each direction, for RMA of its endpoints. */
+struct net_sim_card {
+    uint64_t rate;       /* bytes a second */
+    uint64_t busy_ns[2]; /* until when it sends, and receives */
+};
+
+/** Lead all RMA from and to an endpoint through a card, which is borrowed. */
+void net_sim_attach(struct net *net, struct net_sim_card *card);
+
 /** When what `from` sends may reach `to`: 0, now; NET_SIM_NEVER, it is lost,
  * and an RMA fails; else not before that time, and in order. */
 #define NET_SIM_NEVER UINT64_MAX

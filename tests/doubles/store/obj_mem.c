@@ -41,6 +41,7 @@ struct obj_mem_disk {
     uint64_t nchanges;
     const struct clock *clock; /* or NULL */
     uint64_t syncs_ns;         /* no sync ends before */
+    uint64_t rate, due_ns;     /* due_ns 0: no operation is in service */
     int fault_after; /* operations; -1: never */
     int fault_code;
     bool is_open;
@@ -272,6 +273,21 @@ static void release_syncs(struct mem_store *store)
     }
 }
 
+/* True if the oldest operation has had its time at the device's rate. */
+static bool is_served(struct obj_mem_disk *disk, const struct obj_io *io)
+{
+    if (disk->rate != 0 && (io->verb == OBJ_READ || io->verb == OBJ_WRITE)) {
+        uint64_t now = clock_now(disk->clock);
+
+        if (disk->due_ns == 0)
+            disk->due_ns = now + io->length * NS_PER_SEC / disk->rate;
+        if (now < disk->due_ns)
+            return false;
+    }
+    disk->due_ns = 0;
+    return true;
+}
+
 /* What a callback submits waits for the next poll, as in obj_files. */
 static int mem_poll(struct obj_store *base)
 {
@@ -285,6 +301,8 @@ static int mem_poll(struct obj_store *base)
     for (unsigned i = 0; i < n; i++) {
         struct obj_io *io = store->head;
 
+        if (!is_served(store->disk, io))
+            return (int)i;
         store->head = io->next;
         if (store->head == NULL)
             store->end = &store->head;
@@ -464,6 +482,16 @@ void obj_mem_disk_clock(struct obj_mem_disk *disk, const struct clock *clock)
 void obj_mem_disk_hold_syncs(struct obj_mem_disk *disk, uint64_t until_ns)
 {
     disk->syncs_ns = until_ns;
+}
+
+void obj_mem_disk_rate(struct obj_mem_disk *disk, uint64_t rate)
+{
+    disk->rate = rate;
+}
+
+uint64_t obj_mem_disk_due_ns(const struct obj_mem_disk *disk)
+{
+    return disk->due_ns != 0 ? disk->due_ns : UINT64_MAX;
 }
 
 void obj_mem_disk_expect_lies(struct obj_mem_disk *disk)

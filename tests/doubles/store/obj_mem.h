@@ -32,6 +32,12 @@ void obj_mem_disk_expect_lies(struct obj_mem_disk *disk);
 /** Syncs end at this time of its clock, not before. */
 void obj_mem_disk_hold_syncs(struct obj_mem_disk *disk, uint64_t until_ns);
 
+/** Serve reads and writes in order, at so many bytes a second; 0: at once. */
+void obj_mem_disk_rate(struct obj_mem_disk *disk, uint64_t rate);
+
+/** Return when the operation in service ends; UINT64_MAX if there is none. */
+uint64_t obj_mem_disk_due_ns(const struct obj_mem_disk *disk);
+
 /** Lose power: a seeded subset of unsynced writes is undone, some torn. */
 void obj_mem_disk_power_loss(struct obj_mem_disk *disk, uint64_t seed);
 

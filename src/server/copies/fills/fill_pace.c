@@ -13,12 +13,14 @@
  * Beacons share a connection with the fill's bytes. So a window limits the
  * bytes in flight to what arrives in a fraction of a lease.
  *
- * A repair does not yield, since one more failure loses data until it has ended.
+ * Beside jobs, both kinds get upkeep's share of the server (data/fair.h). A repair
+ * never pauses, since one more failure loses data until it has ended.
  */
 #include "server/copies/fills/fill_private.h"
 
 #include "proto/records.h"
 #include "proto/wire.h"
+#include "server/data/data.h"
 #include "server/server.h"
 
 #define USERS_NS (100 * NS_PER_MS) /* clients count as active for so long */
@@ -33,6 +35,11 @@
                                      */
 #define FAST_NS (COPY_LEASE_NS / 8) /* a faster step widens the window */
 #define SLOW_NS (COPY_LEASE_NS / 4) /* a slower one narrows it */
+
+static struct fair_flow *flow_of(const struct fill *fill)
+{
+    return fill->target->data->fair.upkeep;
+}
 
 static bool is_repair(const struct fill *fill)
 {
@@ -59,6 +66,11 @@ static bool yields(const struct fill *fill, uint64_t now)
 
     return pace->users_ns != 0 && now - pace->users_ns < USERS_NS &&
            !is_repair(fill);
+}
+
+static bool has_share(const struct fill *fill)
+{
+    return !fair_is_shared(flow_of(fill)) || fair_allows(flow_of(fill), false);
 }
 
 static void rate_told(struct rpc_call *call, int rc, const union proto_rep *rep)
@@ -111,6 +123,8 @@ void fill_pace_stop(struct fill *fill)
     if (fill->pace.is_asking)
         rpc_call_cancel(fill->target->rpc, &fill->pace.call);
     fill->pace.is_asking = false;
+    for (unsigned i = 0; i < STEPS; i++)
+        fair_end(&fill->steps[i].ticket, clock_now(fill->target->clock));
 }
 
 bool fill_pace_allows(struct fill *fill, uint64_t now)
@@ -123,7 +137,7 @@ bool fill_pace_allows(struct fill *fill, uint64_t now)
     pace->users = users;
     pace->is_resting = now < pace->rest_ns;
     return !pace->is_resting && pace->under_way < pace->window &&
-           (fill->nsteps == 0 || !yields(fill, now));
+           (fill->nsteps == 0 || (!yields(fill, now) && has_share(fill)));
 }
 
 size_t fill_pace_piece(const struct fill *fill)
@@ -131,8 +145,9 @@ size_t fill_pace_piece(const struct fill *fill)
     uint64_t piece = fill->pace.window / 4 / PIECE_MIN * PIECE_MIN;
 
     if (piece < PIECE_MIN)
-        return PIECE_MIN;
-    return piece < COPY_BYTES_MAX ? piece : COPY_BYTES_MAX;
+        piece = PIECE_MIN;
+    return fair_piece(flow_of(fill),
+                      piece < COPY_BYTES_MAX ? piece : COPY_BYTES_MAX);
 }
 
 /* Return the lower of two limits, where 0 means no limit. */
@@ -152,6 +167,9 @@ void fill_pace_begin(struct fill *fill, struct fill_step *step, uint64_t bytes)
     step->bytes = bytes;
     pace->under_way += bytes;
     step->queued = pace->under_way;
+    step->ticket.bytes = bytes;
+    if (bytes > 0)
+        fair_begin(flow_of(fill), &step->ticket, step->began_ns);
     if (bytes > 0 && is_repair(fill)) {
         ask_for_rate(fill, step->began_ns);
         limit = lower(limit, fill->target->repair_rate);

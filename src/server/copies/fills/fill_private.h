@@ -16,6 +16,7 @@
 #include "server/copies/data/forward.h"
 #include "server/copies/data/size_check.h"
 #include "server/copies/fills/fill.h"
+#include "server/data/fair.h"
 #include "store/obj.h"
 
 #define STEPS 8u      /* under way at once */
@@ -56,6 +57,7 @@ struct fill_step {
     struct proto_req_copy_object req;
     struct proto_req_copy_read question;
     char *buffer;
+    struct fair_ticket ticket;
     uint64_t began_ns;
     uint64_t bytes;  /* of its piece, or 0 */
     uint64_t queued; /* bytes under way when it began, its own included */

@@ -85,6 +85,7 @@ static void end_step(struct fill_step *step)
     step->item->nsteps--;
     step->item = NULL;
     fill->nsteps--;
+    fair_end(&step->ticket, clock_now(fill->target->clock));
     fill_pace_end(fill, step);
 }
 
