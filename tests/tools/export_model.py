@@ -44,7 +44,7 @@ def save() -> None:
     data = weights(saved)
     if style == "commits":
         capstan.save_checkpoint(f"capstan:/{style}/state", {"w": numpy.frombuffer(data, "u1")},
-                                comm="self")
+                                meta=saved, comm="self")
     elif style == "renamed":
         Path("/capstan/next").write_bytes(data)
         os.rename("/capstan/next", run / "last.ckpt")
@@ -69,7 +69,9 @@ def newest(top: Path) -> int:
     """Check all checkpoints of a tree at rest. Return the step that a program would load."""
     if style == "commits":
         name = str(top / "state").replace("/capstan/", "capstan:/")
-        return step_of(capstan.load_checkpoint(name, comm="self")[0]["w"].tobytes())
+        state, step = capstan.load_checkpoint(name, comm="self")
+        assert step_of(state["w"].tobytes()) == step
+        return step
     if style in ("renamed", "rewritten"):
         return step_of((top / "last.ckpt").read_bytes())
     for marker in top.glob("*/.metadata"):
@@ -127,7 +129,7 @@ def episode(fault: str, before: int) -> int:
     (faults / fault).write_bytes(bytes(rng.randrange(renames)))
     report.write_text("")
     save()
-    sync("--watch", "--report", str(report), *options, *rng.choice([[], ["--delete"]]),
+    sync("--watch", "--report", str(report), *options, *["--delete"] * rng.randrange(2),
          f"capstan:/{style}", style, preload=library)
     pid = int(re.findall(r"process (\d+) exports", log.read_text())[-1])
     try:
