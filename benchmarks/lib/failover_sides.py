@@ -8,8 +8,9 @@ of it fails.
 import os
 import pathlib
 import sys
+from unittest import mock
 
-from lib import failover_disk
+from lib import failover_disk, failover_gray
 from lib.cluster_hosts import ClusterHosts, Way
 from lib.gluster_hosts import GlusterHosts, stack
 from lib.hosts import Host, Hosts
@@ -27,12 +28,17 @@ class Capstan:
     """Each host also has a member of the etcd in which the servers agree."""
 
     def __init__(self, build: pathlib.Path, hosts: Hosts, servers: list[Host],
-                 clients: list[Host], work: pathlib.Path) -> None:
+                 clients: list[Host], work: pathlib.Path, fault: str) -> None:
         self.disk = work / "capstan"
         self.cluster = ClusterHosts(build, hosts, servers, self.disk, is_in_memory=False)
         for host in servers:
             failover_disk.insert(host, self.disk)
-        self.up()
+            if fault in failover_gray.DELAYS_MS:
+                failover_gray.insert_paced(hosts, host, self.disk / host.name.replace("h", "s"))
+        if fault == "card":
+            failover_gray.add_cards(hosts)
+        with mock.patch.dict(os.environ, CAPSTAN_CARDS="eth0,eth1"):  # hosts are given by address
+            self.up()
         self.top = work / "capstan-mount"
         self.top.mkdir()
         for host in clients:

@@ -126,11 +126,14 @@ class Hosts:
         host.run("ip", "addr", "add", f"{host.address}/24", "dev", "eth0")
         host.run("ip", "link", "set", "eth0", "up")
 
-    def plug_in(self, host: Host) -> None:
+    def add_link(self, host: Host, port: str, card: str) -> None:
         run("nsenter", "-t", self.switch.pid, "--net", "ip", "link", "add",
-            host.name, "type", "veth", "peer", "name", "eth0", "address", host.mac(),
+            port, "type", "veth", "peer", "name", card, "address", host.mac(),
             "netns", host.pid)
-        self.switch.run("ip", "link", "set", host.name, "master", "eth0", "up")
+        self.switch.run("ip", "link", "set", port, "master", card, "up")
+
+    def plug_in(self, host: Host) -> None:
+        self.add_link(host, host.name, "eth0")
         self.connect(host)
 
     def cable(self, host: Host, is_in: bool) -> None:

@@ -175,6 +175,11 @@ static uint64_t multi_stalled(struct net *net, uint64_t peer)
     return net_stalled(side_of(net, peer), id_of(peer));
 }
 
+static uint64_t multi_resent(const struct net *net, uint64_t peer)
+{
+    return net_resent(side_of(net, peer), id_of(peer));
+}
+
 static void multi_reset(struct net *net, uint64_t peer)
 {
     net_reset(start_on(net, peer), id_of(peer));
@@ -463,6 +468,7 @@ static const struct net_driver driver = {
     .breaks = multi_breaks,
     .placed = multi_placed,
     .stalled = multi_stalled,
+    .resent = multi_resent,
     .reset = multi_reset,
     .eager_max = multi_eager_max,
     .offer = multi_offer,

@@ -173,6 +173,7 @@ struct net_driver {
     uint64_t (*breaks)(struct net *net, uint64_t peer);
     uint64_t (*placed)(const struct net *net, uint64_t peer);
     uint64_t (*stalled)(struct net *net, uint64_t peer);
+    uint64_t (*resent)(const struct net *net, uint64_t peer);
     void (*reset)(struct net *net, uint64_t peer);
     size_t (*eager_max)(const struct net *net, uint64_t peer);
     void (*offer)(struct net *net, uint64_t peer, uint64_t key, uint64_t addr,
@@ -365,6 +366,18 @@ static inline uint64_t net_placed(const struct net *net, uint64_t peer)
 static inline uint64_t net_stalled(struct net *net, uint64_t peer)
 {
     return net->driver->stalled(net, peer);
+}
+
+/** Count the packets sent again on a peer's connection; 0 where that is unknown. */
+static inline uint64_t net_resent(const struct net *net, uint64_t peer)
+{
+    return net->driver->resent(net, peer);
+}
+
+/** The `resent` of a driver that cannot tell. */
+static inline uint64_t net_no_resent(const struct net *net, uint64_t peer)
+{
+    return 0;
 }
 
 /** Break the connection to a stalled peer: its operations end with ERR_LINK. */

@@ -143,7 +143,12 @@
     X(inodes_total, "inodes", "inodes of the device's file system") \
     X(inodes_free, "inodes", "free inodes of the device's file system")        \
     X(recalls, "messages", "recalls of grants sent to mounts")                 \
-    X(changes_parked, "requests", "changes that waited for a mount's grant")
+    X(changes_parked, "requests", "changes that waited for a mount's grant") \
+    X(disk_service_time, "us", "microseconds that this copy's disk lately takes for a request; 0: few, or not known") \
+    X(disk_hung, "state", "1: this copy's disk ends no requests") \
+    X(slow_copies, "bits", "copies whose disk is far slower than another's, a bit for each number") \
+    X(hung_copies, "bits", "copies whose disk hangs, likewise") \
+    X(cards_down, "bits", "the server's cards without a link, a bit for each in the cluster file")
 
 /* Those that also fall; all others grow, from the server's start on. */
 #define COUNTERS_GAUGES(X)                                                     \
@@ -194,6 +199,11 @@
     X(coded_degraded) \
     X(coded_lost) \
     X(inodes_total) \
+    X(disk_service_time) \
+    X(disk_hung) \
+    X(slow_copies) \
+    X(hung_copies) \
+    X(cards_down) \
     X(inodes_free)
 
 enum counter_index {

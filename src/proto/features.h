@@ -43,6 +43,7 @@
     X(37, resends)      /* knows PROTO_FLAG_RESENT */                          \
     X(42, quotas)       /* answers QUOTA_INODES and QUOTA_REFUSE */            \
     X(40, acls)         /* knows ACLs, and the messages that carry them */     \
+    X(61, health)       /* answers ECHO and COPY_BEACON */                     \
     X(52, write_back)   /* knows PROTO_FLAG_WRITE_BACK */                      \
     X(39, read_leased)  /* answers READ_LEASED */
 

@@ -130,7 +130,9 @@
     X(224, mkdir_wide_acl, PROTO_ONCE | PROTO_NEEDS(acls))                     \
     X(225, make_acl, PROTO_ONCE | PROTO_NEEDS(acls))                           \
     X(226, import_acl, PROTO_ONCE | PROTO_NEEDS(acls))                         \
-    X(220, read_leased, PROTO_NEEDS(read_leased))
+    X(220, read_leased, PROTO_NEEDS(read_leased)) \
+    X(245, echo, PROTO_FREE | PROTO_NEEDS(health)) \
+    X(246, copy_beacon, PROTO_FREE | PROTO_PROMPT | PROTO_NEEDS(health))
 
 /* Requests. */
 #define PROTO_REQ_hello(U8, U16, U32, U64, INODE, BYTES)                       \
@@ -165,6 +167,8 @@
 /* Between targets: is what this one keeps older than its list of targets? */
 #define PROTO_REQ_origin(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REQ_ping(U8, U16, U32, U64, INODE, BYTES) U8(unused)
+/* Tests a path with large frames: the answer has the same bytes. */
+#define PROTO_REQ_echo(U8, U16, U32, U64, INODE, BYTES) BYTES(padding, PROTO_PADDING)
 #define PROTO_REQ_stats(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 /* `may`: bits of CRED_*, what the inode must allow to cred; checked where the
  * inode is kept. `want`: bytes of a small file that shall come along, which
@@ -438,6 +442,13 @@
     U16(unreached) /* a target that the sender does not reach, or 0 */         \
     PROTO_MARKS(U64) /* mark 0: the receiver has not joined */                 \
     BYTES(marks, PROTO_COPIES_MAX) /* u64: what all have confirmed, by number */
+/* As COPY_ASK, with the sender's struct disk_report, and padding as in ECHO. */
+#define PROTO_HEALTH(U8, U32, BYTES)                                           \
+    U8(disk) U32(low_us) U32(high_us) BYTES(padding, PROTO_PADDING)
+#define PROTO_REQ_copy_beacon(U8, U16, U32, U64, INODE, BYTES)                 \
+    PROTO_REQ_copy_ask(U8, U16, U32, U64, INODE, BYTES)                        \
+    PROTO_HEALTH(U8, U32, BYTES)                                               \
+    U8(seeks_heir) /* the receiver is to find out whether it reaches etcd */
 #define PROTO_REQ_copy_tell(U8, U16, U32, U64, INODE, BYTES)                   \
     U64(term)                                                                  \
     PROTO_MARKS(U64)                                                           \
@@ -609,6 +620,9 @@
 /* Unasked: a change waits for GRANT_CONFIRM. */
 #define PROTO_REP_recall(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REP_ping(U8, U16, U32, U64, INODE, BYTES) U8(unused)
+#define PROTO_REP_echo(U8, U16, U32, U64, INODE, BYTES)                        \
+    U64(resent) /* packets that the server has sent again on this connection */ \
+    BYTES(padding, PROTO_PADDING)
 #define PROTO_REP_stats(U8, U16, U32, U64, INODE, BYTES)                       \
     BYTES(counters, PROTO_COUNTERS_MAX * 8)
 #define PROTO_REP_lookup(U8, U16, U32, U64, INODE, BYTES)                      \
@@ -759,6 +773,11 @@
     BYTES(why, PROTO_TEXT_MAX)  /* etcd's words */                             \
     BYTES(standings, PROTO_COPIES_MAX / 8) /* u8 enum proto_copy_standing, by  \
                                               number; of the one that serves */
+#define PROTO_REP_copy_beacon(U8, U16, U32, U64, INODE, BYTES)                 \
+    PROTO_REP_copy_ask(U8, U16, U32, U64, INODE, BYTES)                        \
+    PROTO_HEALTH(U8, U32, BYTES)                                               \
+    U8(has_etcd) /* it has read the view just now */                           \
+    U8(has_plea) /* a client reaches it, but not the primary */
 #define PROTO_REP_copy_tell(U8, U16, U32, U64, INODE, BYTES)                   \
     U64(id)                                                                    \
     U8(is_crowded) /* too many lanes to list: the copy may lack anything */    \

@@ -47,6 +47,7 @@
 #define PROTO_MEMBERS_MAX 8192u /* a bit for each target id */
 #define PROTO_MAP_PAGE_MAX 32768u
 #define PROTO_JOIN_MORE_MAX 4096u
+#define PROTO_PADDING 16384u /* more than a jumbo frame holds */
 #define PROTO_HOST_MAX 64u /* bytes of a client's host name */
 #define PROTO_LOAD_ROWS 512u /* rows of a table in LOAD */
 #define PROTO_LOAD_MAX (PROTO_LOAD_ROWS * (49u + PROTO_HOST_MAX))

@@ -39,6 +39,7 @@ void links_retire(struct rpc *rpc)
     DL_FOREACH_SAFE (rpc->busy, link, next) {
         if (link->calls != NULL)
             continue;
+        link->nsilent = 0;
         if (link->state == LINK_QUEUED)
             link->state = LINK_IDLE;
         link_enlist(link, link->peer != NET_PEER_NONE ? &rpc->idle : NULL);

@@ -50,6 +50,8 @@
 #define RPC_BUSY_MAX_NS (500 * NS_PER_MS)
 #define RPC_STOPPED_NS NS_PER_SEC /* a poll that takes so long was stopped */
 #define RPC_DRAIN_POLLS 4 /* of the net, before timers count */
+#define RPC_BAD_PATHS 32u /* addresses that an endpoint avoids at once */
+#define RPC_PLEA_NS (2 * NS_PER_SEC) /* a client's wait before it, and its life */
 #define RPC_FULL_TRIES 5 /* of a first contact with a server that has no room */
 
 /* A message on its way out: from one of two pools, back when it is sent. */
@@ -133,7 +135,10 @@ struct rpc_link {
     char card[NIC_TEXT_MAX]; /* the address that was called; "": the first */
     uint8_t
         card_tries[COPIES_MAX]; /* calls of each copy since its last answer */
+    uint8_t first_way[COPIES_MAX]; /* that the first of those calls took */
     bool has_untried_card;
+    unsigned nsilent;   /* connections that fell silent since the last answer */
+    uint64_t silent_ns; /* when the first of them did */
     unsigned hello_tries;  /* without an answer, over this connection */
     unsigned nfull;        /* answers that the server has no room, in a row */
     uint64_t begun_ns;     /* to connect, after it was idle */
@@ -258,6 +263,11 @@ struct rpc {
     uint64_t postponed_ns; /* when a deadline was last moved for a slow link */
     uint64_t attended_ns;  /* of rpc_calls_attend(); 0: never */
     uint64_t sent, resent;
+    struct rpc_bad_path {
+        uint64_t node; /* hash of the address */
+        uint64_t until_ns;
+    } bad_paths[RPC_BAD_PATHS];
+    uint64_t plea_ns; /* a client's plea counts until then */
     struct rpc_session *sessions_by_client;
     struct rpc_session *sessions_by_id;
     struct rpc_session *sessions_by_peer;
@@ -479,6 +489,15 @@ void link_hello_answered(struct rpc_link *link,
 void link_join_answered(struct rpc_link *link,
                         const struct proto_header *header, int rc,
                         const uint8_t *body);
+
+/* paths.c */
+/** Choose the server's card for a new connection. */
+void path_choose(struct rpc_link *link);
+/** Record that the link's connection is given up without an answer. */
+void path_note_silence(struct rpc_link *link);
+/** True if the link's JOIN should ask a secondary to take over. */
+bool path_needs_plea(const struct rpc_link *link);
+void path_serve_echo(struct rpc *rpc, struct rpc_request *request);
 
 /* map.c */
 /** A server has this version of the map. */

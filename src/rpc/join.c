@@ -35,6 +35,9 @@
 
 #define NOBODY 65534u /* what root becomes when it is squashed */
 
+/* A client whose own link loses full frames gets no plea through. */
+#define PLEA_BYTES 1500u
+
 /* Records in `more`. */
 enum more_kind {
     MORE_PROOF = 1,      /* of the secret */
@@ -53,6 +56,8 @@ enum more_kind {
     MORE_CHALLENGE_CREDENTIAL = 48, /* as MORE_CREDENTIAL, likewise */
     MORE_SIGNATURE = 49,            /* the answer to that credential */
     MORE_KEY = 50, /* an answer: the servers' key, from level 3 on */
+    MORE_PLEA =
+        57, /* padding: the caller does not reach the primary (paths.c) */
 };
 
 #define PROOF_KIND(bond) ((bond).challenge ? MORE_CHALLENGE_PROOF : MORE_PROOF)
@@ -295,6 +300,8 @@ int join_prove(struct rpc_link *link, uint8_t *room,
     program_put(rpc, &out);
     if (rpc->config.serve == NULL)
         incarnations_put(link, &out);
+    if (path_needs_plea(link) && out.end - out.at >= 4 + PLEA_BYTES)
+        more_put(&out, MORE_PLEA, rpc_padding().data, PLEA_BYTES);
     *more_out = (struct proto_bytes){room, (uint32_t)(out.at - room)};
     return 0;
 }
@@ -414,6 +421,20 @@ static void refuse(struct rpc *rpc, const struct proto_header *to,
     serve_refuse(rpc, to, session->peer, rc, text, false);
 }
 
+static void send_elsewhere(struct rpc *rpc, const struct proto_header *to,
+                           struct rpc_session *session)
+{
+    const struct cluster_target *first =
+        cluster_target(rpc->config.cluster, rpc->config.target);
+
+    refuse(
+        rpc, to, session, -ERR_ELSEWHERE,
+        first->next != NULL
+            ? "another copy serves the target"
+            : "its only copy waits for etcd, or lacks data: the server's log "
+              "has the remedy");
+}
+
 /* Append our proof, in the form that the caller can check. */
 static void proof_put(const struct rpc *rpc, const struct rpc_session *session,
                       const struct proto_bytes *more, struct wire_out *out)
@@ -433,6 +454,16 @@ static void proof_put(const struct rpc *rpc, const struct rpc_session *session,
         more_put(out, MORE_KEY, rpc->signer.key, AUTH_KEY_SIZE - 1);
 }
 
+/* True for a plea to a secondary, which counts once its caller is known. */
+static bool is_plea(const struct rpc *rpc, const struct rpc_session *session,
+                    const struct proto_bytes *more)
+{
+    struct proto_bytes record;
+
+    return rpc->config.is_backup && session->address >> 16 == 0 &&
+           more_find(more, MORE_PLEA, 0, &record);
+}
+
 static void welcome(struct rpc *rpc, const struct proto_header *to,
                     struct rpc_session *session, const struct proto_bytes *more)
 {
@@ -441,6 +472,11 @@ static void welcome(struct rpc *rpc, const struct proto_header *to,
     struct wire_out out = {room, room + sizeof(room)};
     union proto_rep rep;
 
+    if (is_plea(rpc, session, more)) {
+        rpc->plea_ns = clock_now(rpc->config.clock) + RPC_PLEA_NS;
+        send_elsewhere(rpc, to, session);
+        return;
+    }
     program_take(more, session);
     if (rpc->config.secret != NULL)
         proof_put(rpc, session, more, &out);
@@ -606,20 +642,6 @@ static bool is_elsewhere(struct rpc *rpc, const struct rpc_session *session,
     return true;
 }
 
-static void send_elsewhere(struct rpc *rpc, const struct proto_header *to,
-                           struct rpc_session *session)
-{
-    const struct cluster_target *first =
-        cluster_target(rpc->config.cluster, rpc->config.target);
-
-    refuse(
-        rpc, to, session, -ERR_ELSEWHERE,
-        first->next != NULL
-            ? "another copy serves the target"
-            : "its only copy waits for etcd, or lacks data: the server's log "
-              "has the remedy");
-}
-
 /*
  * True if the caller dates from before the last restore, so that its open files
  * and cached names may be invalid.
@@ -661,7 +683,8 @@ void join_serve(struct rpc *rpc, const struct proto_header *to,
             refuse(rpc, to, session, -ESTALE,
                    "the cluster was restored from a backup: start this program "
                    "or mount again");
-        else if (is_elsewhere(rpc, session, &req.join.more))
+        else if (is_elsewhere(rpc, session, &req.join.more) &&
+                 !is_plea(rpc, session, &req.join.more))
             send_elsewhere(rpc, to, session);
         else
             authenticate(rpc, to, session, &req.join.more);

@@ -315,6 +315,8 @@ static void expire(struct rpc_link *link, struct rpc_call *call)
 {
     say_late(link, call);
     if (call->tries > 0) {
+        if (link->state == LINK_HELLO)
+            path_note_silence(link);
         link_lost(link);
         link_drop_peer(link);
     }
@@ -611,6 +613,7 @@ static void call_answered(struct rpc_link *link,
         call->opcode != header->opcode || header->session != link->session ||
         header->session != link->joined_session)
         return; /* the answer of an answered call, or not our server's */
+    link->nsilent = 0;
     if (rc == -ERR_BUSY) {
         take_text(call, body, header->body);
         put_off(link, call);

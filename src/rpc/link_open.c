@@ -19,7 +19,6 @@
 #include "base/err.h"
 #include "base/fd.h"
 #include "base/log.h"
-#include "net/cards.h"
 
 #include <assert.h>
 #include <inttypes.h>
@@ -296,22 +295,6 @@ static void note_try(struct rpc_link *link)
     link->tried_ns = now;
 }
 
-/* Choose among the server's cards: another one after each call without an answer. */
-static void choose_card(struct rpc_link *link)
-{
-    const struct cluster_target *target = link->target;
-    unsigned tries = link->card_tries[target->copy % COPIES_MAX]++, nways = 1;
-
-    link->card[0] = '\0';
-    if (target->server->cards != NULL)
-        nways =
-            net_cards_route(link->rpc->config.net, target->server->cards,
-                            (unsigned)atoi(target->service), tries, link->card);
-    link->has_untried_card = tries + 1 < nways;
-    if (tries > 0 && tries < nways)
-        link->unreached = 0; /* that was another card */
-}
-
 /*
  * A session is bound to the name in its HELLO, and our proof covers the present
  * one. So answers to an earlier name, which shared memory still delivers, are void.
@@ -354,7 +337,7 @@ static void dial(struct rpc_link *link)
     link->state = LINK_HELLO;
     link->retry_ns = rpc_later(link->rpc, link->retry_step_ns);
     if (link->peer == NET_PEER_NONE) {
-        choose_card(link);
+        path_choose(link);
         rc = resolve(link);
     }
     if (rc != 0 || !link_hello(link))
@@ -393,8 +376,10 @@ void link_connect(struct rpc_link *link)
     if (link->state == LINK_BACKOFF ||
         link->hello_tries >=
             (link->first != NULL ? RPC_HELLO_TRIES_COPY : RPC_HELLO_TRIES)) {
-        if (link->hello_tries > 0) /* since it was ready */
+        if (link->hello_tries > 0) { /* since it was ready */
+            path_note_silence(link);
             turn_to_next(link);
+        }
         link_drop_peer(link);
         link->hello_tries = 0;
     }

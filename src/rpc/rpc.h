@@ -323,6 +323,18 @@ bool rpc_may_answer(const struct rpc *rpc);
  *  the others, but for requests of PROTO_FREE. Or do so no more. */
 void rpc_redirect(struct rpc *rpc, bool is_redirecting);
 
+/** Have the callers of all requests under way join anew, as after rpc_redirect(). */
+void rpc_dismiss_callers(struct rpc *rpc);
+
+/** True if a client has just told this secondary that its primary is silent. */
+bool rpc_has_plea(const struct rpc *rpc);
+
+/** Return PROTO_PADDING zeros, for a message that tests a path. */
+struct proto_bytes rpc_padding(void);
+
+/** As net_resent(), for a link. @param place  as in struct rpc_call. */
+uint64_t rpc_packets_resent(const struct rpc *rpc, uint16_t target, unsigned place);
+
 /** Have calls tried in vain for some seconds to connect, and do they still?
  *  @param place  as in struct rpc_call. */
 bool rpc_is_unreached(const struct rpc *rpc, uint16_t target, unsigned place);

@@ -285,7 +285,8 @@ static bool serve_session(struct rpc *rpc, struct rpc_session *session,
         session_goodbye(rpc, session, header);
         return false;
     }
-    rpc_count(rpc, COUNTER_requests);
+    if (header->opcode != PROTO_OP_echo)
+        rpc_count(rpc, COUNTER_requests);
     if (rpc->is_redirecting && !(proto_op_flags(header->opcode) & PROTO_FREE)) {
         serve_refuse(rpc, header, session->peer, -ERR_SESSION, NULL, false);
         return false;
@@ -338,6 +339,8 @@ static bool serve_session(struct rpc *rpc, struct rpc_session *session,
     else if (request->opcode == PROTO_OP_load ||
              request->opcode == PROTO_OP_load_timed)
         load_serve(rpc, request);
+    else if (request->opcode == PROTO_OP_echo)
+        path_serve_echo(rpc, request);
     else
         rpc->config.serve(rpc->config.serve_ctx, request);
     return true;
@@ -472,6 +475,22 @@ void rpc_reply(struct rpc_request *request, int rc, const union proto_rep *rep,
     else
         bundle_send(&session->bundle, message, session->peer,
                     has_more(rpc, session));
+}
+
+void rpc_dismiss_callers(struct rpc *rpc)
+{
+    for (unsigned i = 0; i < rpc->config.requests_max; i++) {
+        const struct rpc_request *request = &rpc->requests_all[i];
+        const struct rpc_session *session = request->session;
+        struct proto_header to = {.opcode = request->sent_opcode,
+                                  .request = request->number};
+
+        if (session == NULL || (proto_op_flags(to.opcode) & PROTO_FREE))
+            continue;
+        to.session = session->id;
+        to.target = session->address;
+        serve_refuse(rpc, &to, session->peer, -ERR_SESSION, NULL, false);
+    }
 }
 
 uint64_t rpc_request_peer(const struct rpc_request *request)

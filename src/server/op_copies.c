@@ -11,10 +11,10 @@
 void op_copy_ask(struct srv_target *target, struct rpc_request *request)
 {
     const struct copy_state *state = &target->record.state;
-    union proto_rep rep = {.copy_ask = {.leads = true,
-                                        .has_memory = true,
-                                        .is_whole = true,
-                                        .is_listed = true}};
+    union proto_rep rep = {.copy_beacon = {.leads = true,
+                                           .has_memory = true,
+                                           .is_whole = true,
+                                           .is_listed = true}};
     uint8_t ids[PROTO_COPIES_MAX], marks[PROTO_COPIES_MAX];
     uint8_t standings[COPIES_MAX];
     const char *why;

@@ -133,6 +133,7 @@ static op_fn *const handlers[] = {
     [PROTO_OP_fetch_claim] = op_fetch_claim,
     [PROTO_OP_fetch_step] = op_fetch_step,
     [PROTO_OP_copy_ask] = op_copy_ask,
+    [PROTO_OP_copy_beacon] = op_copy_ask,
     [PROTO_OP_copy_tell] = op_copy_other,
     [PROTO_OP_copy_object] = op_copy_other,
     [PROTO_OP_copy_names] = op_copy_other,
@@ -252,6 +253,25 @@ static uint64_t file_system(const struct srv_target *target)
                      sizeof(device)) >> 11;
 }
 
+/* Return a bit for each of the server's listed cards that has no link. */
+static uint64_t cards_down(const struct srv_target *target)
+{
+    const struct cluster_target *self = cluster_copy(
+        target->config.cluster, target->config.target, target->config.copy);
+    uint32_t listed[NIC_LIST_MAX];
+    uint64_t bits = 0;
+    struct nics own;
+
+    if (self == NULL || self->server->cards == NULL)
+        return 0;
+    nic_find_all(&own);
+    for (unsigned n = nic_list_parse(self->server->cards, listed); n-- > 0;)
+        for (unsigned i = 0; i < own.count; i++)
+            if (own.list[i].address == listed[n] && !own.list[i].is_up)
+                bits |= 1u << n;
+    return bits;
+}
+
 void srv_target_counters(struct srv_target *target,
                          struct counters *counters_out)
 {
@@ -259,6 +279,9 @@ void srv_target_counters(struct srv_target *target,
     uint64_t now = clock_now(target->clock);
 
     value[COUNTER_uptime_ns] = now - target->started_ns;
+    value[COUNTER_disk_service_time] = target->disk.report.low_us;
+    value[COUNTER_disk_hung] = target->disk.report.state == DISK_HUNG;
+    value[COUNTER_cards_down] = cards_down(target);
     if (target->secondary != NULL) { /* what is told is the one's that serves */
         *counters_out = target->counters;
         return;
@@ -268,7 +291,7 @@ void srv_target_counters(struct srv_target *target,
         value[COUNTER_etcd_silent] = *target->config.etcd_state == ETCD_IS_SILENT;
         value[COUNTER_etcd_full] = *target->config.etcd_state == ETCD_IS_FULL;
     }
-    value[COUNTER_disk_failed] = target->disk_rc != 0 || (slices_target(target->cluster, target->config.target) != NULL && space_is_removed(&target->space));
+    value[COUNTER_disk_failed] = target->disk.rc != 0 || (slices_target(target->cluster, target->config.target) != NULL && space_is_removed(&target->space));
     if (target->config.is_file_ignored != NULL)
         value[COUNTER_file_ignored] = *target->config.is_file_ignored;
     value[COUNTER_users_over_quota] = target->quota.len / PROTO_OVER_SIZE;

@@ -21,12 +21,12 @@
 #include "server/copies/copies.h"
 #include "server/copies/secondary.h"
 #include "server/data/data.h"
-#include "server/device/probe.h"
 #include "server/server.h"
 #include "server/target.h"
 #include "store/sums/sums.h"
 
 #include <sys/eventfd.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define SPIN_NS (20 * NS_PER_US)
@@ -224,42 +224,55 @@ static void settle(struct srv_target *target)
 
 /* A copy whose disk has died leaves the target to the others. One that has no
  * other in sync serves what it still can, and its counters tell. */
-static void probe_disk(struct srv_target *target, struct probe *probe)
+void target_watch_disk(struct srv_target *target, uint64_t now)
 {
-    const struct cluster_target *self = cluster_copy(
-        target->config.cluster, target->config.target, target->config.copy);
-    int before = target->disk_rc;
+    struct disk_health *disk = &target->disk;
+    bool was_hung = disk->report.state == DISK_HUNG;
+    int before = disk->rc;
 
-    if (self == NULL)
+    if (!disk_health_poll(disk, now))
         return;
-    probe_turn(probe, self->directory, clock_now(target->clock),
-               &target->disk_rc);
-    if (target->disk_rc == 0)
+    if (!was_hung && disk->report.state == DISK_HUNG)
+        log_warn("target %u: the disk of %s hangs", target->config.target,
+                 disk->place.directory);
+    if (disk->rc == 0)
         return;
     if (before == 0)
-        log_error("target %u: the disk of %s fails: %s", self->id,
-                  self->directory, err_text(target->disk_rc));
+        log_error("target %u: the disk of %s fails: %s", target->config.target,
+                  disk->place.directory, err_text(disk->rc));
     if (target->secondary != NULL)
         secondary_note_failure(target->secondary, -EIO);
     else if (target->copies != NULL)
         copies_note_failure(target->copies, -EIO);
 }
 
+/* Each map of a target has this copy, and outlives the target (target.h). */
+static void start_probes(struct srv_target *target)
+{
+    const struct cluster_target *self = cluster_copy(
+        target->config.cluster, target->config.target, target->config.copy);
+    struct stat at = {0};
+
+    fstat(target->identity_fd, &at);
+    target->disk = (struct disk_health){
+        .driver = &probe_real,
+        .place = {.directory = self->directory, .device = at.st_dev},
+        .is_memory = obj_is_in_memory(self->directory)};
+}
+
 void srv_target_run(struct srv_target *target, const atomic_bool *stop)
 {
-    struct probe probe = {0};
-
+    if (!target->config.is_simulated)
+        start_probes(target);
     while (!target->has_failed && !atomic_load(stop)) {
         if (atomic_load(&target->next_map) != NULL && target_follow(target)) {
             settle(target);
             target_open_again(target, false); /* it claims the first term */
             continue;
         }
-        if (!target->config.is_simulated)
-            probe_disk(target, &probe);
-        turn_until(target, is_told, stop, clock_now(target->clock) + NS_PER_SEC);
+        turn_until(target, is_told, stop, UINT64_MAX);
     }
-    probe_fini(&probe);
+    disk_health_stop(&target->disk);
     if (!target->has_failed)
         settle(target);
 }

@@ -22,9 +22,11 @@
 #include "proto/counters.h"
 #include "rpc/rpc.h"
 #include "server/check/damage_state.h"
+#include "server/copies/election/give_way.h"
 #include "server/copies/record/record.h"
 #include "server/data/locks.h"
 #include "server/data/space.h"
+#include "server/device/disk_health.h"
 #include "server/metrics/inquiry.h"
 #include "server/mounts/mounts_state.h"
 #include "server/names/exec.h"
@@ -81,7 +83,9 @@ struct srv_target {
     bool was_forced; /* to serve, though it may lack names */
     uint64_t overruled; /* a generation that it is to outdo (witness.h), or 0 */
     uint64_t incarnation; /* of its names (map/cluster.h) */
-    int disk_rc;          /* of the last probe (device/probe.h) */
+    struct disk_health disk;
+    struct disk_report disks[COPIES_MAX]; /* the other copies', as last heard */
+    struct give_way_pause slow_pause, plea_pause;
     bool has_failed;
     _Atomic(const struct cluster *) next_map; /* to go on with; or NULL */
     atomic_bool is_retired;                   /* it is not to begin to serve */
@@ -222,6 +226,9 @@ uint64_t changes_next_timer(const struct srv_target *target);
 
 /** Tell the net what else ends a sleep of srv_target_run(). @return 0, -errno. */
 int reactor_open(struct srv_target *target);
+
+/** Look at the disk if that is due, and act on a failure. */
+void target_watch_disk(struct srv_target *target, uint64_t now);
 
 /** Start objects that waited for the writes before them. @return how many. */
 int object_tasks_poll(struct srv_target *target);

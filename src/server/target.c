@@ -618,6 +618,7 @@ void srv_target_destroy(struct srv_target **target_p)
     if (target == NULL)
         return;
     close_parts(target);
+    disk_health_stop(&target->disk);
     close_fd(target->wake_fd);
     inquiry_fini(&target->inquiry);
     free(target);
@@ -701,6 +702,7 @@ static int poll_timers(struct srv_target *target)
     uint64_t now = clock_now(target->clock);
     int n = names_sync_poll(target, now);
 
+    target_watch_disk(target, now);
     if (target->copies != NULL)
         n += copies_poll(target->copies, now);
     if (target->adopt != NULL)
@@ -784,7 +786,8 @@ int srv_target_poll(struct srv_target *target)
 
 uint64_t srv_target_next_timer(const struct srv_target *target)
 {
-    uint64_t next = rpc_next_timer(target->rpc);
+    uint64_t next = least(rpc_next_timer(target->rpc),
+                          disk_health_next_timer(&target->disk));
 
     if (target->secondary != NULL)
         return least(next, secondary_next_timer(target->secondary));

@@ -321,7 +321,8 @@ static bool is_harmless(const struct rpc_request *request)
         return request->body.record_get.first >> 32 == PROTO_TABLE_WITNESS;
     return request->opcode == PROTO_OP_origin ||
            request->opcode == PROTO_OP_ping ||
-           request->opcode == PROTO_OP_copy_ask;
+           request->opcode == PROTO_OP_copy_ask ||
+           request->opcode == PROTO_OP_copy_beacon;
 }
 
 static bool is_forcing(const struct rpc_request *request)

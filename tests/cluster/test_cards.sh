@@ -69,12 +69,48 @@ on h3 0 "" env LOCAL_RANK=0 "$capstan" put "$work/data" /
 [ $(($(sent h1 1) - copied)) -ge 500000 ] || fail "no target calls by eth1"
 on h1 0 "" "$capstan" down --root "$root" --purge
 
+# narrow MTU: of the switch's port for eth1 of h2
+narrow() { ip -n "${HOSTS_STATE##*/}-switch" link set h2-1 mtu "$1"; }
+
+# frames N: packets leave eth1 in so many frames at most; the switch measures only single ones
+frames() { for name in h1 h2 h3; do on $name 0 "" ip link set eth1 gso_max_segs "$1"; done; }
+
+echo "up leaves out a network that loses large frames, or that was not given"
+frames 1
+narrow 1400
+on h1 0 "card 10.213.9.2 loses large frames" "$capstan" up --root "$root" --agent "$hosts agent" \
+    --hosts h1,h2 --targets 1
+takes 0 LOCAL_RANK=1
+on h1 0 "" "$capstan" down --root "$root" --purge
+narrow 1500
+on h1 0 "" "$capstan" up --root "$root" --agent "$hosts agent" --hosts 10.213.8.1,10.213.8.2 --targets 1
+takes 0 LOCAL_RANK=1
+on h1 0 "" "$capstan" down --root "$root" --purge
+
 echo "TCP"
 up --targets 1
 choices
 
+echo "a server's card loses large frames"
+narrow 1400
+on h3 0 "" env LOCAL_RANK=1 "$capstan" put "$work/data" /
+on h3 1 "server s2: card 10.213.9.2 loses large frames" "$capstan" check
+narrow 1500
+
+echo "it loses packets"
+if "$hosts" run h3 nft 'add table ip loss; add chain ip loss in { type filter hook input priority 0; };
+    add rule ip loss in ip saddr 10.213.9.2 numgen inc mod 30 == 29 drop'; then
+    soon_says "server s2: card 10.213.9.2 loses packets" "$hosts" run h3 "$capstan" status
+    on h3 0 "" nft delete table ip loss
+else
+    echo "left out: no nftables"
+fi
+frames 65535
+
 echo "a server's card is down"
 "$hosts" link h2 down 1
+soon_says "server s2: card 10.213.9.2 is not reached" "$hosts" run h3 env LOCAL_RANK=0 "$capstan" status --json
+grep -q '"cards_down": *2' "$work/said" || fail "no counter names the card: $(cat "$work/said")"
 on h3 0 "" env LOCAL_RANK=1 "$capstan" get /data "$work/around"
 cmp "$work/data" "$work/around" || fail "other bytes"
 plug h2 1

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "sim/sim_cluster.h"
 
+#include "base/number.h"
 #include "doubles/auth.h"
 #include "map/slices.h"
 #include "server/copies/copies.h"
@@ -181,6 +182,7 @@ static uint64_t rest_until(const struct sim_server *server)
 
     if (until > obj_mem_disk_due_ns(server->disk))
         until = obj_mem_disk_due_ns(server->disk);
+    until = least(until, obj_mem_disk_next_end(server->disk));
     return until > now ? until - clock->ahead_ns : 0;
 }
 
@@ -320,8 +322,7 @@ void sim_power_loss(struct sim_cluster *sim, unsigned index)
  * The network.
  */
 
-/* Clients come after machines. */
-static unsigned place_of(const struct sim_cluster *sim, const struct net *net)
+unsigned sim_host_of(const struct sim_cluster *sim, const struct net *net)
 {
     for (unsigned i = 0; i < sim->nservers; i++)
         if (sim->servers[i].target != NULL &&
@@ -339,7 +340,7 @@ static unsigned place_of(const struct sim_cluster *sim, const struct net *net)
 static uint64_t link_of(void *ctx, const struct net *from, const struct net *to)
 {
     const struct sim_cluster *sim = ctx;
-    unsigned a = place_of(sim, from), b = place_of(sim, to);
+    unsigned a = sim_host_of(sim, from), b = sim_host_of(sim, to);
 
     if (sim->is_parted[a] == sim->is_parted[b] && !sim->is_cut[a][b])
         return 0;
@@ -705,7 +706,8 @@ static void print_server(FILE *out, const struct sim_cluster *sim,
     unsigned m = is_hosted(sim) ? sim->config.nmachines : n;
 
     fprintf(out, "  - name: s%u\n    node: ", index + 1);
-    fprintf(out, is_hosted(sim) ? SIM_NODE : "sim", index + 1);
+    fprintf(out, is_hosted(sim) || sim->config.has_nodes ? SIM_NODE : "sim",
+            index + 1);
     fputs("\n    targets:\n", out);
     for (unsigned id = index + 1; id <= n; id += m)
         print_entry(out, sim, id, 0);

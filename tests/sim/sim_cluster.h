@@ -100,6 +100,7 @@ struct sim_config {
     bool has_wrong_clocks;
     bool has_real_limits;     /* else targets have few of everything */
     struct fair_server *fair; /* not NULL: all targets are one server's */
+    bool has_nodes; /* each machine has an address, as in a hosted cluster */
 };
 
 struct sim_cluster {
@@ -206,6 +207,9 @@ bool sim_lose_object(struct sim_server *server, uint64_t ino, uint64_t size,
 
 /** The registry comes back without its views. */
 void sim_empty_registry(struct sim_cluster *sim);
+
+/** Return the host of an endpoint; clients come after SIM_TARGETS_MAX machines. */
+unsigned sim_host_of(const struct sim_cluster *sim, const struct net *net);
 
 /** Cut the network, as is_parted and is_cut say, for so long. */
 void sim_part(struct sim_cluster *sim, uint64_t for_ns);

@@ -25,11 +25,13 @@
 #include "admin/deploy/cluster_file.h"
 #include "admin/ec/health.h"
 #include "admin/status/copies.h"
+#include "admin/status/hardware.h"
 #include "admin/status/health.h"
 #include "admin/status/look.h"
 #include "admin/status/misplaced.h"
 #include "console/tool.h"
 
+#define PATHS_MS 5000
 #define CLOCK_NS NS_PER_SEC /* clocks may differ so much */
 
 /* The state of one check. */
@@ -340,6 +342,15 @@ static void check_silence(const struct look *look)
                   "no server runs");
 }
 
+static void check_paths(const struct look *look)
+{
+    struct trouble found;
+
+    if (look->check->running > 0 &&
+        hardware_check_paths(look->session, PATHS_MS, &found))
+        check_add(look->check, found.remedy, "%s", found.text);
+}
+
 static void look_at_all(struct look *look)
 {
     ask(look); /* first: the servers may have another map than the file */
@@ -355,6 +366,7 @@ static void look_at_all(struct look *look)
     check_silence(look);
     check_etcd(look->check, look->session);
     check_map(look->check, look->session, look->answers);
+    check_paths(look);
 }
 
 /* Add a fault for a session that did not open. capstan_open_error() names the

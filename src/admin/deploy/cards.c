@@ -267,6 +267,32 @@ static bool is_shared(const struct hosts *hosts, const struct cards *cards,
     return true;
 }
 
+/* True if the user has chosen the host's network, and has named no other. */
+static bool is_given_by_address(const struct hosts_host *host)
+{
+    const char *at = strrchr(host->name, '@');
+
+    return strcmp(at != NULL ? at + 1 : host->name, host->address) == 0 &&
+           env_text(ENV_CARDS) == NULL;
+}
+
+bool cards_forget_further(const struct hosts *hosts, struct cards *cards,
+                          const char *address)
+{
+    for (unsigned i = 0; i < hosts->count; i++) {
+        struct cards_link *end = cards[i].links + cards[i].nlinks;
+
+        for (struct cards_link *at = cards[i].links; at < end; at++)
+            if (at->nic.address == inet_addr(address) &&
+                at != first_link(&hosts->list[i], &cards[i])) {
+                memmove(at, at + 1, (size_t)(end - at - 1) * sizeof(*at));
+                cards[i].nlinks--;
+                return true;
+            }
+    }
+    return false;
+}
+
 bool cards_choose_further(struct hosts *hosts, const struct cards *cards)
 {
     bool has_changed = false;
@@ -276,7 +302,7 @@ bool cards_choose_further(struct hosts *hosts, const struct cards *cards)
         const struct cards_link *first = first_link(host, &cards[i]);
         char list[NIC_LIST_BYTES] = "";
 
-        if (first == NULL)
+        if (first == NULL || is_given_by_address(host))
             continue;
         nic_list_add(list, first->nic.address);
         for (const struct cards_link *at = cards[i].links;
@@ -285,7 +311,8 @@ bool cards_choose_further(struct hosts *hosts, const struct cards *cards)
                 is_like_first(host, &cards[i], at) &&
                 is_shared(hosts, cards, at))
                 nic_list_add(list, at->nic.address);
-        if (strchr(list, ',') == NULL || strcmp(list, host->cards) == 0)
+        if ((strchr(list, ',') == NULL && host->cards[0] == '\0') ||
+            strcmp(list, host->cards) == 0)
             continue;
         memcpy(host->cards, list, sizeof(list));
         has_changed = true;

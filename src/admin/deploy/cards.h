@@ -60,10 +60,15 @@ bool cards_choose(struct deploy_shape *shape, struct hosts *hosts,
 
 /**
  * Give each host the further cards that are like its first: of the same driver and
- * speed, in a network where all hosts have one, and no more public.
+ * speed, in a network where all hosts have one, and no more public. A host that
+ * was given by its address gets only those of CAPSTAN_CARDS.
  * @return true if a host's cards have changed.
  */
 bool cards_choose_further(struct hosts *hosts, const struct cards *cards);
+
+/** Remove a card from its host's report. @return false: it is no further one. */
+bool cards_forget_further(const struct hosts *hosts, struct cards *cards,
+                          const char *address);
 
 /** Clear the RDMA addresses of all hosts, so that the cluster uses TCP. */
 void cards_drop(struct deploy_shape *shape, struct hosts *hosts);

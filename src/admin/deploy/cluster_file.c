@@ -341,7 +341,8 @@ static const char *cards_beside(const struct hosts_host *host,
 {
     size_t len = strlen(first);
 
-    return strncmp(host->cards, first, len) == 0 && host->cards[len] == ','
+    return strncmp(host->cards, first, len) == 0 &&
+                   (host->cards[len] == ',' || host->cards[len] == '\0')
                ? host->cards
                : NULL;
 }

@@ -26,7 +26,8 @@ struct up {
     bool is_made;         /* by this run */
     bool seeks_cards;     /* hosts report their cards at the start */
     bool seeks_further;   /* the same, for cards_choose_further() */
-    bool may_drop_rdma;   /* we chose it, not the user */
+    bool tests_further; /* this run has chosen some, and has yet to test them */
+    bool may_drop_rdma; /* we chose it, not the user */
     char why_tcp[CARDS_WHY_MAX]; /* why an RDMA device is unused; or "" */
     struct cards cards[HOSTS_MAX];
     uint64_t wait_ns;
@@ -79,6 +80,10 @@ int up_prepare(struct up *up, const struct up_options *options);
 int up_make_copies(const struct up *up);
 
 /* --- up_network.c --- */
+
+/** Test the further cards of servers that run, and give up the networks of faulty
+ *  ones. @return true if the map changes. */
+bool up_test_cards(struct up *up);
 
 /** Choose RDMA or TCP, and put the cards' addresses into the shape. A cluster
  *  of one machine without authentication stays on loopback. */

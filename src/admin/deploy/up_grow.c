@@ -135,7 +135,7 @@ static int ask_cards(struct up *up, struct hosts *asked)
         return -1;
     if (has_rdma && !cards_choose(&up->shape, asked, up->cards, why))
         return tool_fail("RDMA", "%s", why);
-    if (up->hosts.list->cards[0] != '\0')
+    if (strchr(up->hosts.list->cards, ',') != NULL)
         cards_choose_further(asked, up->cards);
     return 0;
 }

@@ -11,7 +11,10 @@
 #include <string.h>
 
 #include "admin/deploy/copies.h"
+#include "admin/status/hardware.h"
 #include "console/tool.h"
+
+#define PATHS_MS 5000
 
 bool up_take_cards(struct up *up)
 {
@@ -33,6 +36,31 @@ enum up_outcome up_drop_rdma(struct up *up)
     up->may_drop_rdma = false;
     up->deadline_ns = tool_now_ns() + up->wait_ns;
     return UP_IN_USE;
+}
+
+/* Packets may be lost to other traffic, which is no cause to give up a network. */
+static void take_bad_path(void *ctx, const char *server, const char *address,
+                          enum capstan_path_fault fault)
+{
+    struct up *up = ctx;
+    bool is_dropped = fault != CAPSTAN_PATH_LOSSY &&
+                      cards_forget_further(&up->hosts, up->cards, address);
+
+    tool_error(server, "card %s %s%s", address, hardware_say_path(fault),
+               is_dropped ? ", so its network is left out" : "");
+}
+
+bool up_test_cards(struct up *up)
+{
+    struct tool_place place = {NULL, up->root, 0};
+    struct capstan_session *session;
+
+    up->tests_further = false;
+    if (tool_session_open(&place, &session) != TOOL_OK)
+        return false;
+    capstan_paths_test(session, PATHS_MS, take_bad_path, up);
+    capstan_session_close(&session);
+    return cards_choose_further(&up->hosts, up->cards);
 }
 
 static int find_cards(struct up *up)

@@ -17,8 +17,8 @@
 #include "admin/deploy/raise.h"
 #include "console/tool.h"
 
-#define ATTEMPTS 7                /* two may go to the choice of the network */
-#define STOP_WAIT_SEC 10          /* before SIGKILL */
+#define ATTEMPTS 8       /* three may go to the choice of the network */
+#define STOP_WAIT_SEC 10 /* before SIGKILL */
 #define TAKE_OVER_NS 10000000000u /* for copies to replace those of a host */
 
 static bool has_etcd(const struct up *up)
@@ -106,7 +106,9 @@ static enum up_outcome start_parts(struct up *up, bool is_etcd_only)
     task.is_new_etcd = deploy_etcd_is_new(up->root);
     memset(up->answers, 0, sizeof(up->answers));
     memset(up->cards, 0, up->hosts.count * sizeof(*up->cards));
-    task.cards = up->seeks_cards || up->seeks_further ? up->cards : NULL;
+    task.cards = up->seeks_cards || up->seeks_further || up->tests_further
+                     ? up->cards
+                     : NULL;
     up->missing = 0;
     rc = hosts_start(&task);
     if (rc < 0)
@@ -123,8 +125,8 @@ static bool take_cards(struct up *up)
 {
     bool has_changed = up->seeks_cards && up_take_cards(up);
 
-    if (up->seeks_further)
-        has_changed |= cards_choose_further(&up->hosts, up->cards);
+    if (up->seeks_further && cards_choose_further(&up->hosts, up->cards))
+        has_changed = up->tests_further = true;
     up->seeks_further = false;
     return has_changed;
 }
@@ -142,6 +144,10 @@ static enum up_outcome start_hosts(struct up *up)
     }
     if (up_wait(up) != UP_ANSWERS)
         return UP_FAILED;
+    if (up->tests_further && up_test_cards(up)) {
+        up->deadline_ns = tool_now_ns() + up->wait_ns;
+        return UP_IN_USE;
+    }
     tool_path(path, "%s/new", up->root);
     unlink(path);
     return UP_ANSWERS;

@@ -21,7 +21,7 @@
 #define SLOW_MS 5000
 #define SERVERS_MAX 8 /* told one by one */
 /* For SERVERS_MAX, for those beyond, for versions, etcd, links and all kinds. */
-#define TROUBLES_SHARED 48
+#define TROUBLES_SHARED 56
 
 static const struct {
     const char *word;

@@ -10,6 +10,8 @@ groups:
       - {alert: Damaged, expr: 'capstan_damaged > 0'}
       - {alert: Slices, for: 1m, expr: 'capstan_coded_degraded + capstan_coded_lost > 0'}
       - {alert: Disk, expr: 'capstan_disk_failed > 0'}
+      - {alert: Sick, for: 1m, expr: 'capstan_disk_hung > 0 or capstan_hung_copies + capstan_slow_copies > 0'}
+      - {alert: Card, for: 1m, expr: 'capstan_cards_down > 0'}
       - {alert: Etcd, for: 1m, expr: 'capstan_etcd_silent + capstan_etcd_full > 0'}
       - {alert: Paused, for: 1d, expr: 'capstan_upkeep_paused > 0'}
       - {alert: Backup, expr: 'time() - (max(capstan_backup_begun) > 0) > 2 * 86400'}

@@ -240,6 +240,11 @@ static uint64_t local_breaks(struct net *base, uint64_t id)
     return local_peer_look(net, id)->nbreaks + net_breaks(net->below, id);
 }
 
+static uint64_t local_resent(const struct net *net, uint64_t peer)
+{
+    return net_resent(local_of(net)->below, peer);
+}
+
 static uint64_t local_placed(const struct net *net, uint64_t peer)
 {
     return net_placed(local_of(net)->below, peer);
@@ -395,6 +400,7 @@ static const struct net_driver driver = {
     .breaks = local_breaks,
     .placed = local_placed,
     .stalled = local_stalled,
+    .resent = local_resent,
     .reset = local_reset,
     .eager_max = local_eager_max,
     .offer = local_offer,

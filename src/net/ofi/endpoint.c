@@ -340,6 +340,7 @@ const struct net_driver net_ofi = {
     .breaks = ofi_breaks,
     .placed = ofi_placed,
     .stalled = ofi_stalled,
+    .resent = net_no_resent,
     .reset = ofi_reset,
     .eager_max = ofi_eager_max,
     .offer = ofi_offer,

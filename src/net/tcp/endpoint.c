@@ -439,6 +439,7 @@ const struct net_driver net_tcp = {
     .breaks = tcp_breaks,
     .placed = tcp_placed,
     .stalled = tcp_stalled,
+    .resent = tcp_resent,
     .reset = tcp_reset,
     .eager_max = tcp_eager_max,
     .offer = tcp_offer_to,

@@ -432,6 +432,7 @@ int tcp_delivery_poll(struct tcp_net *net, int for_us);
 
 /** Implement net_stalled() and net_reset(). */
 uint64_t tcp_stalled(struct net *net, uint64_t id);
+uint64_t tcp_resent(const struct net *net, uint64_t peer);
 void tcp_reset(struct net *net, uint64_t id);
 
 /** Reset links that have stalled in the middle of a message, to get their receive

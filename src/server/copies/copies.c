@@ -103,6 +103,7 @@ bool copies_are_coming(const struct copies *copies)
 
     for (unsigned i = 0; now < copies->settled_ns && i < COPIES_MAX; i++)
         if (is_peer(copies, i) && !peer_has_joined(&copies->peers[i]) &&
+            copies->target->disks[i].state == DISK_WELL &&
             copies->peers[i].heard_ns != 0 &&
             now < copies->peers[i].heard_ns + 2 * COPY_BEACON_NS)
             return true;
@@ -175,12 +176,14 @@ int copies_poll(struct copies *copies, uint64_t now)
     for (unsigned i = 0; i < COPIES_MAX && !copies->is_deposed; i++)
         if (is_asked(copies, i))
             n += peer_poll(&copies->peers[i], now);
+    copies_assert_invariants(copies);
     return copies->is_deposed ? n : n + handover_poll(copies, now);
 }
 
 uint64_t copies_next_timer(const struct copies *copies)
 {
-    uint64_t next = view_store_next_timer(&copies->store);
+    uint64_t next = least(view_store_next_timer(&copies->store),
+                          give_way_next_timer(copies));
 
     if (!copies->store.is_busy && !copies->is_ending)
         next = least(next, copies->look_ns);
@@ -190,7 +193,8 @@ uint64_t copies_next_timer(const struct copies *copies)
         next = least(next, copies->handover.until_ns);
     for (unsigned i = 0; i < COPIES_MAX; i++) {
         next = least(next, fill_next_timer(copies->peers[i].fill));
-        if (is_asked(copies, i) && !copies->peers[i].control.is_busy)
+        if (is_asked(copies, i) && !copies->peers[i].control.is_busy &&
+            copies->give_way.until_ns == 0)
             next = least(next, copies->peers[i].control.due_ns);
     }
     return next;

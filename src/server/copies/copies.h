@@ -31,6 +31,7 @@
 #define CAPSTAN_SERVER_COPIES_COPIES_H
 
 #include "proto/counters.h"
+#include "server/copies/election/give_way.h"
 #include "server/copies/election/handover.h"
 #include "server/copies/peer.h"
 
@@ -73,6 +74,7 @@ struct copies {
     uint64_t nfaults;     /* a peer left, or failed to answer a comparison */
     uint64_t lost_ino;    /* the last object that was found lost here */
     struct handover handover;
+    struct give_way give_way;
     const struct cluster *map; /* a new one that the peers have yet to follow */
 };
 
@@ -134,6 +136,9 @@ bool copies_must_yield(const struct copies *copies);
 
 /** Step down if a peer should take over, and can (election/step_down.c). */
 void copies_poll_yield(struct copies *copies, uint64_t now);
+
+/** Assert what holds between any two turns (election/invariants.c). */
+void copies_assert_invariants(const struct copies *copies);
 
 /** True if a peer is about to join, just after the primary has started. */
 bool copies_are_coming(const struct copies *copies);

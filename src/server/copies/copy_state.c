@@ -62,6 +62,35 @@ static void count_fill(const struct peer *peer, uint64_t *value)
         value[COUNTER_fill_seconds] = seconds;
 }
 
+/* Return what is known of a copy's disk, or NULL if there is no such copy. */
+static const struct disk_report *disk_of(const struct copies *copies,
+                                         unsigned copy)
+{
+    if (copy == copies->self)
+        return &copies->target->disk.report;
+    return is_peer(copies, copy) ? &copies->target->disks[copy] : NULL;
+}
+
+/* A hang often stops a copy's thread, so a stall may be the last that it tells. */
+static void count_disks(const struct copies *copies, uint64_t *value)
+{
+    value[COUNTER_slow_copies] = value[COUNTER_hung_copies] = 0;
+    for (unsigned i = 0; i < COPIES_MAX; i++) {
+        const struct disk_report *disk = disk_of(copies, i);
+        bool is_away = i != copies->self && !peer_has_joined(&copies->peers[i]);
+
+        if (disk == NULL)
+            continue;
+        if (disk->state == DISK_HUNG ||
+            (is_away && disk->state == DISK_STALLED))
+            value[COUNTER_hung_copies] |= 1u << i;
+        for (unsigned j = 0; j < COPIES_MAX; j++)
+            if (disk_of(copies, j) != NULL &&
+                disk_is_slower(disk, disk_of(copies, j)))
+                value[COUNTER_slow_copies] |= 1u << i;
+    }
+}
+
 void copies_count(const struct copies *copies, struct counters *counters)
 {
     uint64_t *value = counters->value;
@@ -84,6 +113,7 @@ void copies_count(const struct copies *copies, struct counters *counters)
         lacking = n > lacking ? n : lacking;
         count_fill(&copies->peers[i], value);
     }
+    count_disks(copies, value);
     /* A copy that is to replace another is not one more: a move is no fault. */
     n = cluster_lasting_copies(
         cluster_target(target->config.cluster, target->config.target));

@@ -7,6 +7,7 @@
  * Possible failure modes are:
  *
  * - A call fails, or a beacon has no answer in COPY_LEASE_NS: the peer leaves.
+ * - Its disk hangs: it leaves, and joins again once the disk has been well.
  * - It knows of a later term: another copy serves, and the primary stops.
  * - It remembers a mark that the primary does not have: the primary is stale,
  * and stops before it has filled the peer.
@@ -29,6 +30,13 @@
     (1500 * NS_PER_MS) /* for the other servers of a cluster that stops */
 #define FULL_NS (60 * NS_PER_SEC) /* until a full device may have room */
 #define QUIET_NS (60 * NS_PER_SEC)
+
+/* COPY_BEACON is also read and written as COPY_ASK, through their unions. */
+static_assert(offsetof(struct proto_req_copy_beacon, disk) ==
+                      sizeof(struct proto_req_copy_ask) &&
+                  offsetof(struct proto_rep_copy_beacon, disk) ==
+                      sizeof(struct proto_rep_copy_ask),
+              "the further fields begin behind all of COPY_ASK");
 
 static void enter(struct peer *peer, enum peer_state next);
 
@@ -410,16 +418,47 @@ static bool is_too_old(const struct peer *peer)
                             needed[target->level]);
 }
 
+static void take_health(struct peer *peer, const union proto_rep *rep)
+{
+    static const struct proto_rep_copy_beacon untold;
+    const struct proto_rep_copy_beacon *said =
+        peer->control.call.opcode == PROTO_OP_copy_beacon ? &rep->copy_beacon
+                                                          : &untold;
+
+    if (!rep->copy_ask.leads)
+        peer->copies->target->disks[peer->self->copy] =
+            (struct disk_report){said->disk, said->low_us, said->high_us};
+    peer->links.has_etcd = said->has_etcd && said->is_whole && said->has_memory;
+    peer->links.has_plea = said->has_plea;
+}
+
+/*
+ * True if the peer must leave, or stay away, for its disk. That helps only if
+ * ours is well: the two may be one.
+ */
+static bool has_hung_disk(const struct peer *peer)
+{
+    const struct srv_target *target = peer->copies->target;
+    unsigned state = target->disks[peer->self->copy].state;
+
+    return target->disk.report.state == DISK_WELL &&
+           (state == DISK_HUNG || (state == DISK_STALLED &&
+                                   !peer_has_joined(peer) && !peer->is_listed));
+}
+
 static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
 {
     struct peer *peer = call->ctx;
 
     end_control(peer, rc);
     if (rc != 0) {
+        if (rc == -ETIMEDOUT && peer->state == PEER_SYNCED)
+            give_way_if_isolated(peer);
         if (peer_has_joined(peer))
             peer_take(peer, rc, call->text);
         return;
     }
+    take_health(peer, rep);
     peer->space_free = rep->copy_ask.space_free;
     peer->links.is_wanted = rep->copy_ask.is_wanted;
     if (peer->links.reached != rep->copy_ask.reached)
@@ -433,6 +472,8 @@ static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
     else if (is_too_old(peer))
         peer_leave(peer, "its server runs an older release than the "
                          "cluster's level allows");
+    else if (has_hung_disk(peer))
+        peer_leave(peer, "its disk hangs");
     else if (!peer_has_joined(peer) && !rep->copy_ask.leads)
         greet(peer, &rep->copy_ask);
     else if (peer_has_joined(peer) &&
@@ -443,9 +484,17 @@ static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
 static void send_beacon(struct peer *peer)
 {
     const struct copies *copies = peer->copies;
-    struct proto_req_copy_ask *req = &peer->control.req.copy_ask;
+    const struct disk_report *disk = &copies->target->disk.report;
+    struct proto_req_copy_beacon *req = &peer->control.req.copy_beacon;
+    bool has_health =
+        rpc_has_feature(copies->target->rpc, peer->self->id,
+                        peer->self->copy + 1u, PROTO_FEATURE_health);
 
-    *req = (struct proto_req_copy_ask){
+    *req = (struct proto_req_copy_beacon){
+        .disk = disk->state,
+        .low_us = disk->low_us,
+        .high_us = disk->high_us,
+        .seeks_heir = copies->give_way.seeks_heir,
         .term = state_of(copies)->view.term,
         .is_beacon = 1,
         .floor = peer_floor(peer),
@@ -459,7 +508,11 @@ static void send_beacon(struct peer *peer)
         req->mark = 0;
     req->marks =
         marks_encode(copies->record->marks, copies->self, peer->control.bytes);
-    start_control(peer, PROTO_OP_copy_ask, answered);
+    /* Over a path that loses large frames it would join only to stall writes. */
+    if (!peer_has_joined(peer) && !peer->is_listed)
+        req->padding = rpc_padding();
+    start_control(peer, has_health ? PROTO_OP_copy_beacon : PROTO_OP_copy_ask,
+                  answered);
 }
 
 /*
@@ -567,7 +620,7 @@ int peer_poll(struct peer *peer, uint64_t now)
     int n = peer_has_joined(peer) ? peer_names_poll(peer) : 0;
 
     n += states[peer->state].work(peer);
-    if (!peer->control.is_busy)
+    if (!peer->control.is_busy && peer->copies->give_way.until_ns == 0)
         n += states[peer->state].call(peer, now);
     return n;
 }

@@ -43,7 +43,7 @@ enum peer_past {
     PEER_LOST_OBJECT, /* it was whole, but stopped serving for a lost object */
 };
 
-/* COPY_ASK (a beacon) or COPY_TELL; one at a time. */
+/* A beacon (COPY_BEACON or COPY_ASK) or COPY_TELL; one at a time. */
 struct peer_control {
     struct rpc_call call;
     union proto_req req;
@@ -84,7 +84,8 @@ struct peer_links {
     bool is_wanted; /* another target reaches it, but not the primary */
     uint16_t
         reached; /* a target that it reaches and the primary did not; or 0 */
-    uint64_t reached_ns; /* when it first said so */
+    uint64_t reached_ns;     /* when it first said so */
+    bool has_etcd, has_plea; /* as in COPY_BEACON */
 };
 
 struct peer {

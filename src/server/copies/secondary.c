@@ -200,13 +200,36 @@ static uint64_t since_contact(const struct secondary *secondary)
     return then != 0 && now >= then ? now - then + 1 : 0;
 }
 
+static void exchange_health(struct secondary *secondary,
+                            const struct proto_req_copy_beacon *req,
+                            struct proto_rep_copy_beacon *rep)
+{
+    struct srv_target *target = secondary->target;
+    const struct view *view = &secondary->record->state.view;
+
+    if (req->term == view->term)
+        target->disks[view->leader % COPIES_MAX] =
+            (struct disk_report){req->disk, req->low_us, req->high_us};
+    else if (req->term >
+             view->term) /* the target is served, and does not wait */
+        mark_raise(&secondary->election.warn_ns,
+                   now_of(secondary) + ELECTION_SILENCE_NS);
+    rep->disk = target->disk.report.state;
+    rep->low_us = target->disk.report.low_us;
+    rep->high_us = target->disk.report.high_us;
+    rep->padding = req->padding;
+    rep->has_plea = rpc_has_plea(target->rpc);
+    if (req->seeks_heir || rep->has_plea)
+        rep->has_etcd = election_test_registry(&secondary->election);
+}
+
 static void op_ask(struct secondary *secondary, struct rpc_request *request)
 {
     const struct proto_req_copy_ask *req = &request->body.copy_ask;
     const struct copy_state *state = &secondary->record->state;
     const char *why = secondary->election.store.error;
     uint8_t ids[PROTO_COPIES_MAX], marks[PROTO_COPIES_MAX];
-    union proto_rep rep = {.copy_ask = {0}};
+    union proto_rep rep = {.copy_beacon = {0}};
     unsigned awaited;
     uint64_t total;
 
@@ -230,6 +253,9 @@ static void op_ask(struct secondary *secondary, struct rpc_request *request)
         (struct proto_bytes){(const uint8_t *)why, (uint32_t)strlen(why)};
     if (obj_space(secondary->objects, &total, &rep.copy_ask.space_free) != 0)
         rep.copy_ask.space_free = 0;
+    if (request->opcode == PROTO_OP_copy_beacon)
+        exchange_health(secondary, &request->body.copy_beacon,
+                        &rep.copy_beacon);
     rpc_reply(request, 0, &rep, NULL);
 }
 
@@ -383,6 +409,7 @@ void secondary_dispatch(void *ctx, struct rpc_request *request)
     }
     switch (request->opcode) {
     case PROTO_OP_copy_ask:
+    case PROTO_OP_copy_beacon:
         if (space_is_removed(&target->space)) /* beacons come while idle too */
             secondary_note_failure(secondary, -EIO);
         op_ask(secondary, request);
@@ -419,6 +446,8 @@ int secondary_poll(struct secondary *secondary, uint64_t now)
     int n =
         secondary->left_ns == 0 ? election_poll(&secondary->election, now) : 0;
 
+    election_assert_invariants(&secondary->election);
+    target_watch_disk(secondary->target, now);
     if (secondary->election.is_won && secondary->lead_ns == UINT64_MAX)
         secondary->lead_ns = now + LEAD_AFTER_NS;
     n += secondary_poll_objects(secondary);

@@ -9,8 +9,11 @@
  */
 #include "server/device/probe.h"
 
+#include "base/clock.h"
+
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <limits.h>
 #include <pthread.h>
 #include <stdalign.h>
@@ -18,58 +21,147 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #define BLOCK_SIZE 4096
+#define SECTOR_SIZE 512
+
+/* The fields of Linux's Documentation/block/stat.rst; old kernels have fewer. */
+enum {
+    READS,
+    READ_SECTORS = 2,
+    WRITES = 4,
+    WRITE_SECTORS = 6,
+    DISCARDS = 11,
+    FLUSHES = 15,
+    FIELDS
+};
 
 struct probe_job {
     atomic_uint holders; /* the thread and the target; the last one frees it */
-    int rc;
+    struct probe_result result;
+    struct probe_place place; /* only its device */
+    bool touches;
     char path[PATH_MAX];
 };
 
-static void let_go(struct probe_job *job)
+/* Read up to `count` numbers from a file. @return false if it has none. */
+static bool read_numbers(const char *path, uint64_t *numbers, unsigned count)
 {
-    if (atomic_fetch_sub(&job->holders, 1) == 1)
-        free(job);
+    FILE *file = fopen(path, "re");
+    unsigned n = 0;
+
+    if (file == NULL)
+        return false;
+    while (n < count && fscanf(file, "%" SCNu64, &numbers[n]) == 1)
+        n++;
+    fclose(file);
+    return n > 0;
 }
 
-/*
- * Read the file past the page cache, and set its atime. @return 0 or an errno.
- */
-static int read_and_touch(const char *path)
+/* Read an attribute of a block device; for a partition, that of the whole disk. */
+static void read_attribute(dev_t device, const char *name, uint64_t *numbers,
+                           unsigned count)
+{
+    static const char *const folders[] = {"..", "."};
+    char path[80];
+
+    for (unsigned i = 0; i < 2 && major(device) != 0; i++) {
+        snprintf(path, sizeof(path), "/sys/dev/block/%u:%u/%s/%s",
+                 major(device), minor(device), folders[i], name);
+        if (read_numbers(path, numbers, count))
+            return;
+    }
+}
+
+static struct probe_counts count_ended(const struct probe_place *place)
+{
+    uint64_t stat[FIELDS] = {0};
+
+    read_attribute(place->device, "stat", stat, FIELDS);
+    return (struct probe_counts){
+        .reads = stat[READS],
+        .writes = stat[WRITES] + stat[DISCARDS] + stat[FLUSHES],
+        .bytes = (stat[READ_SECTORS] + stat[WRITE_SECTORS]) * SECTOR_SIZE};
+}
+
+static struct probe_counts count_all(const struct probe_place *place)
+{
+    struct probe_counts counts = count_ended(place);
+    uint64_t in_flight[2] = {0};
+
+    read_attribute(place->device, "inflight", in_flight, 2);
+    counts.writing = (unsigned)in_flight[1];
+    return counts;
+}
+
+/* Return how long this thread has waited for a CPU, or 0 if that is unknown. */
+static uint64_t starved_ns(void)
+{
+    uint64_t times[2] = {0};
+
+    read_numbers("/proc/thread-self/schedstat", times, 2);
+    return times[1];
+}
+
+/* @return 0 or an errno. */
+static int read_timed(struct probe_job *job, int fd)
+{
+    alignas(BLOCK_SIZE) char block[BLOCK_SIZE];
+    uint64_t starved, took;
+    int error;
+
+    job->result.before = count_ended(&job->place);
+    starved = starved_ns();
+    took = clock_now(clock_real());
+    error = read(fd, block, sizeof(block)) < 0 && errno != EINVAL ? errno : 0;
+    took = clock_now(clock_real()) - took;
+    starved = starved_ns() - starved;
+    job->result.took_ns = took > starved ? took - starved : 0;
+    job->result.after = count_ended(&job->place);
+    return error;
+}
+
+/* @return 0 or an errno. */
+static int read_and_touch(struct probe_job *job)
 {
     const struct timespec times[] = {{.tv_nsec = UTIME_NOW},
                                      {.tv_nsec = UTIME_OMIT}};
-    alignas(BLOCK_SIZE) char block[BLOCK_SIZE];
-    int fd = open(path, O_RDONLY | O_DIRECT | O_CLOEXEC), error = 0;
+    int fd = open(job->path, O_RDONLY | O_DIRECT | O_CLOEXEC), error;
 
     if (fd < 0 && errno == EINVAL)
-        fd = open(path, O_RDONLY | O_CLOEXEC);
+        fd = open(job->path, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return errno;
-    if ((read(fd, block, sizeof(block)) < 0 && errno != EINVAL) ||
-        futimens(fd, times) != 0)
+    error = read_timed(job, fd);
+    if (error == 0 && job->touches && futimens(fd, times) != 0)
         error = errno;
     close(fd);
     return error;
 }
 
+static void release(struct probe_job *job)
+{
+    if (atomic_fetch_sub(&job->holders, 1) == 1)
+        free(job);
+}
+
 static void *run(void *arg)
 {
     struct probe_job *job = arg;
-    int error = read_and_touch(job->path);
+    int error = read_and_touch(job);
 
     if (error == EROFS)
-        job->rc = -EROFS;
+        job->result.rc = -EROFS;
     else if (error == EIO || error == EUCLEAN || error == ENXIO ||
              error == ENODEV || error == ENODATA)
-        job->rc = -EIO;
-    let_go(job);
+        job->result.rc = -EIO;
+    release(job);
     return NULL;
 }
 
-static struct probe_job *begin(const char *directory)
+static struct probe_job *begin(const struct probe_place *place, bool touches)
 {
     struct probe_job *job = calloc(1, sizeof(*job));
     pthread_t thread;
@@ -77,7 +169,9 @@ static struct probe_job *begin(const char *directory)
     if (job == NULL)
         return NULL;
     atomic_init(&job->holders, 2);
-    snprintf(job->path, sizeof(job->path), "%s/target", directory);
+    job->place.device = place->device;
+    job->touches = touches;
+    snprintf(job->path, sizeof(job->path), "%s/target", place->directory);
     if (pthread_create(&thread, NULL, run, job) != 0) {
         free(job);
         return NULL;
@@ -86,26 +180,9 @@ static struct probe_job *begin(const char *directory)
     return job;
 }
 
-void probe_turn(struct probe *probe, const char *directory, uint64_t now,
-                int *rc_inout)
+static const struct probe_result *result(struct probe_job *job)
 {
-    if (probe->job != NULL && atomic_load(&probe->job->holders) == 1) {
-        *rc_inout = probe->job->rc;
-        probe_fini(probe);
-    }
-    if (probe->begun_ns == 0)
-        probe->begun_ns = now;
-    if (probe->job != NULL && now >= probe->begun_ns + PROBE_HUNG_NS) {
-        *rc_inout = -ETIMEDOUT;
-    } else if (probe->job == NULL && now >= probe->begun_ns + PROBE_EVERY_NS) {
-        probe->job = begin(directory);
-        probe->begun_ns = now;
-    }
+    return atomic_load(&job->holders) == 1 ? &job->result : NULL;
 }
 
-void probe_fini(struct probe *probe)
-{
-    if (probe->job != NULL)
-        let_go(probe->job);
-    probe->job = NULL;
-}
+const struct probe_driver probe_real = {begin, result, release, count_all};

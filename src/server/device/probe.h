@@ -1,38 +1,51 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Periodically reads and touches a file on a target's disk, to notice a disk
- * that dies while it is idle.
+ * Probes a disk with one small read, and reads the counters of its device.
+ * disk_health.h draws the conclusions. tests/sim has a simulated driver.
  *
- * Units    nanoseconds.
- * Threads  one. A probe runs in a thread of its own, since a disk may hang.
+ * Units    nanoseconds, bytes.
+ * Threads  one. A real probe runs in a thread of its own, since a disk may hang.
  * Failure  a probe for which there is no memory or thread is left out.
  */
 #ifndef CAPSTAN_SERVER_DEVICE_PROBE_H
 #define CAPSTAN_SERVER_DEVICE_PROBE_H
 
-#include "base/clock.h"
-
+#include <stdbool.h>
 #include <stdint.h>
+#include <sys/types.h>
 
-#define PROBE_EVERY_NS (10 * NS_PER_SEC)
-#define PROBE_HUNG_NS (60 * NS_PER_SEC)
+struct probe_job;
 
-/* The state of a disk's probes. Zero it to initialize it. */
-struct probe {
-    struct probe_job *job; /* under way, or NULL */
-    uint64_t begun_ns;
+struct probe_place {
+    const char *directory;
+    dev_t device;
+    void *disk; /* a simulated one */
 };
 
-/**
- * Take the result of the last probe, and begin the next when it is due.
- *
- * @param rc_inout  set when a probe has ended or hangs: 0, -EIO, -EROFS or
- *                  -ETIMEDOUT.
- */
-void probe_turn(struct probe *probe, const char *directory, uint64_t now,
-                int *rc_inout);
+/* The work of a device, for all its users. All is 0 if it keeps no counts. */
+struct probe_counts {
+    uint64_t reads, writes, bytes; /* that have ended; writes include flushes */
+    unsigned writing;              /* writes under way */
+};
 
-/** Abandon a running probe. */
-void probe_fini(struct probe *probe);
+struct probe_result {
+    int rc;           /* 0, -EIO or -EROFS */
+    uint64_t took_ns; /* for the read, less its waits for a CPU */
+    struct probe_counts before, after; /* the read */
+};
+
+struct probe_driver {
+    /** @param touches  also test that the file system takes changes.
+     *  @return the probe, or NULL. */
+    struct probe_job *(*begin)(const struct probe_place *place, bool touches);
+    /** @return NULL while the probe runs. */
+    const struct probe_result *(*result)(struct probe_job *job);
+    /** Free a probe, or abandon one that runs. */
+    void (*release)(struct probe_job *job);
+    /** Never waits for the device. */
+    struct probe_counts (*count)(const struct probe_place *place);
+};
+
+extern const struct probe_driver probe_real;
 
 #endif

@@ -82,6 +82,12 @@ static void print_nodes(const struct page *page, enum counter_index which)
     }
 }
 
+static bool is_of_each_copy(enum counter_index which)
+{
+    return which == COUNTER_serves || which == COUNTER_disk_service_time ||
+           which == COUNTER_disk_hung || which == COUNTER_cards_down;
+}
+
 static void print_counter(const struct page *page, enum counter_index which)
 {
     const struct counter_info *info = &counter_info[which];
@@ -97,7 +103,7 @@ static void print_counter(const struct page *page, enum counter_index which)
                has_bytes ? "bytes" : NULL, info->prose);
     for (unsigned i = 0; i < page->count; i++)
         if (has_counters(&page->looks[i]) ||
-            (which == COUNTER_serves && page->looks[i].is_up))
+            (is_of_each_copy(which) && page->looks[i].is_up))
             fprintf(page->out, "capstan_%s%s{target=\"%u\"} %" PRIu64 "\n",
                     name, is_gauge ? "" : "_total", page->looks[i].target,
                     page->looks[i].counters.value[which]);

@@ -23,6 +23,7 @@
 #include "console/options.h"
 #include "admin/status/copies.h"
 #include "admin/status/fetches.h"
+#include "admin/status/hardware.h"
 #include "admin/status/ignored_file.h"
 #include "admin/status/layout.h"
 #include "admin/status/look.h"
@@ -35,6 +36,7 @@
 #include "tools/commands/commands.h"
 
 #define TIMEOUT_SEC_DEFAULT 5
+#define PATHS_MS 3000
 #define LOOK_NS 999999999u /* throughput is that of so long */
 
 /* All targets and what they have answered. */
@@ -116,6 +118,7 @@ static int status_open(struct status *status)
 {
     size_t count = capstan_target_count(status->session), members = 0;
     struct wall_span asked = {.first_ns = clock_wall(clock_real())};
+    struct trouble found;
     const char *root;
     int rc = -ENOMEM;
 
@@ -137,6 +140,7 @@ static int status_open(struct status *status)
     }
     root = status->root[0] != '\0' ? status->root : NULL;
     health_check(status->targets, count, root, &status->troubles);
+    hardware_check_disks(status->targets, count, &status->troubles);
     rc = ask_for_coding(status);
     if (rc != 0)
         return rc;
@@ -157,9 +161,12 @@ static int status_open(struct status *status)
     status->trash = trash_summarize(status->answers, count);
     status->has_upkeep = status->answers[0].rc == 0 &&
                          upkeep_read(status->session, &status->upkeep) == 0;
-    return capstan_releases_ask(status->session,
-                                CAPSTAN_RELEASES_CLIENTS | CAPSTAN_RELEASES_QUICK,
-                                &status->releases);
+    rc = capstan_releases_ask(status->session,
+                              CAPSTAN_RELEASES_CLIENTS | CAPSTAN_RELEASES_QUICK,
+                              &status->releases);
+    if (hardware_check_paths(status->session, PATHS_MS, &found))
+        *troubles_add(&status->troubles, false) = found;
+    return rc;
 }
 
 static void status_close(struct status *status)

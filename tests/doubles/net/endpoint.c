@@ -46,6 +46,7 @@ struct net_mr {
 struct sim_lane {
     uint64_t last_ns;
     uint64_t rma_ns;
+    bool is_jammed; /* a large frame was lost */
 };
 
 struct sim_ep {
@@ -182,6 +183,25 @@ bool sim_ep_holds_up(const struct sim_event *event)
            (is_stalled(event->to) || is_stalled(event->from));
 }
 
+bool sim_ep_jams(const struct sim_event *event)
+{
+    const struct net_sim_fabric *fabric = event->from->fabric;
+    struct sim_lane *lane;
+
+    if (fabric->narrow == NULL || event->kind == SIM_DONE || event->to == NULL)
+        return false;
+    lane = &event->from->lanes[event->to->address];
+    lane->is_jammed |= fabric->narrow(fabric->narrow_ctx, &event->from->net,
+                                      &event->to->net, event->len);
+    return lane->is_jammed;
+}
+
+static void unjam(struct sim_ep *ep, uint64_t address)
+{
+    if (ep != NULL && address < ep->nlanes)
+        ep->lanes[address].is_jammed = false;
+}
+
 static void sim_close(struct net *net)
 {
     struct sim_ep *ep = ep_of(net);
@@ -225,7 +245,11 @@ static int sim_resolve(struct net *net, const char *node, const char *service,
     int rc = sim_address_get(ep_of(net)->fabric, node == NULL ? "" : node,
                              service, &address);
 
-    return rc != 0 ? rc : name_address(address, name, len_inout);
+    if (rc != 0)
+        return rc;
+    unjam(ep_of(net), address);
+    unjam(ep_of(net)->fabric->addresses[address].ep, ep_of(net)->address);
+    return name_address(address, name, len_inout);
 }
 
 static int sim_peer_insert(struct net *net, const void *name, size_t len,
@@ -766,6 +790,7 @@ const struct net_driver net_sim = {
     .breaks = sim_breaks,
     .placed = sim_placed,
     .stalled = sim_stalled,
+    .resent = net_no_resent,
     .reset = sim_reset,
     .eager_max = sim_eager_max,
     .offer = sim_offer,

@@ -71,6 +71,13 @@ void net_sim_set_links(struct net_sim_fabric *fabric, net_sim_link_fn *link,
     fabric->link_ctx = ctx;
 }
 
+void net_sim_set_narrow(struct net_sim_fabric *fabric,
+                        net_sim_narrow_fn *narrow, void *ctx)
+{
+    fabric->narrow = narrow;
+    fabric->narrow_ctx = ctx;
+}
+
 void net_sim_counts(const struct net_sim_fabric *fabric,
                     struct net_sim_counts *counts_out)
 {
@@ -229,7 +236,8 @@ static bool put_off_stalled(struct net_sim_fabric *fabric, struct sim_event *eve
 
 static void happen(struct net_sim_fabric *fabric, struct sim_event *event)
 {
-    uint64_t due_ns = due_by_link(fabric, event);
+    uint64_t due_ns =
+        sim_ep_jams(event) ? NET_SIM_NEVER : due_by_link(fabric, event);
 
     if (due_ns == NET_SIM_NEVER && event->kind == SIM_MESSAGE) {
         free(event);

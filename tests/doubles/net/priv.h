@@ -105,6 +105,8 @@ struct net_sim_fabric {
     size_t naddresses;
     net_sim_link_fn *link; /* or NULL */
     void *link_ctx;
+    net_sim_narrow_fn *narrow; /* or NULL */
+    void *narrow_ctx;
     struct sim_actor *actors;
     size_t nactors;
     size_t running; /* the actor whose turn it is */
@@ -132,6 +134,9 @@ void sim_wake_actors(struct net_sim_fabric *fabric, const struct sim_ep *ep);
 
 /** True if a stalled endpoint keeps an event from happening now. */
 bool sim_ep_holds_up(const struct sim_event *event);
+
+/** True if an event is lost to net_sim_set_narrow(). */
+bool sim_ep_jams(const struct sim_event *event);
 
 /** Cut an endpoint off: its address is free and its events are gone. */
 void sim_ep_detach(struct net_sim_fabric *fabric, struct sim_ep *ep);

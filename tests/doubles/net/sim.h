@@ -92,6 +92,15 @@ typedef uint64_t net_sim_link_fn(void *ctx, const struct net *from,
 void net_sim_set_links(struct net_sim_fabric *fabric, net_sim_link_fn *link,
                        void *ctx);
 
+/** True if `len` bytes are too many for the link between two endpoints. */
+typedef bool net_sim_narrow_fn(void *ctx, const struct net *a, const struct net *b,
+                               size_t len);
+
+/** Lose large frames. As over TCP, all that follows on their connection is lost
+ *  too, until either side looks the other up anew. @param narrow  NULL: none. */
+void net_sim_set_narrow(struct net_sim_fabric *fabric, net_sim_narrow_fn *narrow,
+                        void *ctx);
+
 /**
  * Run actors and deliver what is due; when nobody did anything, jump to the
  * next event, but not beyond until_ns. @return things done.

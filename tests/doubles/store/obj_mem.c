@@ -44,6 +44,12 @@ struct obj_mem_disk {
     uint64_t rate, due_ns;     /* due_ns 0: no operation is in service */
     int fault_after; /* operations; -1: never */
     int fault_code;
+    uint64_t service_ns,
+        begun_ns; /* of each operation, and of the present one */
+    uint64_t nended;
+    uint64_t polled_ns,
+        npolls;              /* the last poll, and how many came at that time */
+    struct mem_store *store; /* while it is open */
     bool is_open;
     bool expects_lies;
 };
@@ -244,6 +250,7 @@ static int mem_open(const struct obj_config *config,
     store->end = &store->head;
     assert(!store->disk->is_open);
     store->disk->is_open = true;
+    store->disk->store = store;
     *store_out = &store->store;
     return 0;
 }
@@ -252,6 +259,8 @@ static void mem_submit(struct obj_store *base, struct obj_io *io)
 {
     struct mem_store *store = store_of(base);
 
+    if (store->npending == 0 && store->disk->service_ns != 0)
+        store->disk->begun_ns = clock_now(store->disk->clock);
     io->next = NULL;
     *store->end = io;
     store->end = &io->next;
@@ -288,6 +297,31 @@ static bool is_served(struct obj_mem_disk *disk, const struct obj_io *io)
     return true;
 }
 
+uint64_t obj_mem_disk_next_end(const struct obj_mem_disk *disk)
+{
+    if (!disk->is_open || disk->store->npending == 0 || disk->service_ns == 0 ||
+        disk->service_ns == OBJ_MEM_HANGS)
+        return UINT64_MAX;
+    return disk->begun_ns + disk->service_ns;
+}
+
+/* Return how many operations of a paced device end now. */
+static unsigned take_due(struct obj_mem_disk *disk, unsigned most)
+{
+    unsigned n = 0;
+
+    /* A layer that closes polls in a loop, in which no simulated time passes. */
+    if (disk->polled_ns != clock_now(disk->clock))
+        disk->npolls = 0;
+    disk->polled_ns = clock_now(disk->clock);
+    if (++disk->npolls > 10000)
+        return most;
+    for (; n < most && clock_now(disk->clock) >= obj_mem_disk_next_end(disk);
+         n++)
+        disk->begun_ns += disk->service_ns;
+    return n;
+}
+
 /* What a callback submits waits for the next poll, as in obj_files. */
 static int mem_poll(struct obj_store *base)
 {
@@ -298,6 +332,8 @@ static int mem_poll(struct obj_store *base)
     if (!is_slow)
         release_syncs(store);
     n = store->npending < store->depth ? store->npending : store->depth;
+    if (store->disk->service_ns != 0)
+        n = take_due(store->disk, n);
     for (unsigned i = 0; i < n; i++) {
         struct obj_io *io = store->head;
 
@@ -313,6 +349,7 @@ static int mem_poll(struct obj_store *base)
             continue;
         }
         io->result = carry_out(store->disk, io);
+        store->disk->nended++;
         io->done(io);
     }
     return (int)n;
@@ -373,10 +410,12 @@ static void mem_fresh(struct obj_store *base, uint64_t ino)
 static void mem_close(struct obj_store *base)
 {
     struct mem_store *store = store_of(base);
+    uint64_t service_ns = store->disk->service_ns;
 
-    store->disk->syncs_ns = 0;
+    store->disk->syncs_ns = store->disk->service_ns = 0;
     while (mem_pending(base) > 0)
         mem_poll(base);
+    store->disk->service_ns = service_ns;
     store->disk->is_open = false;
     free(store);
 }
@@ -492,6 +531,23 @@ void obj_mem_disk_rate(struct obj_mem_disk *disk, uint64_t rate)
 uint64_t obj_mem_disk_due_ns(const struct obj_mem_disk *disk)
 {
     return disk->due_ns != 0 ? disk->due_ns : UINT64_MAX;
+}
+
+void obj_mem_disk_pace(struct obj_mem_disk *disk, uint64_t service_ns)
+{
+    disk->service_ns = service_ns;
+    disk->begun_ns = clock_now(disk->clock);
+}
+
+uint64_t obj_mem_disk_ended(const struct obj_mem_disk *disk)
+{
+    return disk->nended;
+}
+
+void obj_mem_disk_submit(struct obj_mem_disk *disk, struct obj_io *io)
+{
+    assert(disk->is_open);
+    mem_submit(&disk->store->store, io);
 }
 
 void obj_mem_disk_expect_lies(struct obj_mem_disk *disk)

@@ -38,6 +38,20 @@ void obj_mem_disk_rate(struct obj_mem_disk *disk, uint64_t rate);
 /** Return when the operation in service ends; UINT64_MAX if there is none. */
 uint64_t obj_mem_disk_due_ns(const struct obj_mem_disk *disk);
 
+/** Let the device serve one operation at a time, each in so long; 0: all at once.
+ *  Closing a store ends its operations at once. */
+#define OBJ_MEM_HANGS UINT64_MAX
+void obj_mem_disk_pace(struct obj_mem_disk *disk, uint64_t service_ns);
+
+/** When the paced device ends its next operation; UINT64_MAX: none waits. */
+uint64_t obj_mem_disk_next_end(const struct obj_mem_disk *disk);
+
+/** Count the operations that have ended. */
+uint64_t obj_mem_disk_ended(const struct obj_mem_disk *disk);
+
+/** Queue an operation behind those of the store that is open on the device. */
+void obj_mem_disk_submit(struct obj_mem_disk *disk, struct obj_io *io);
+
 /** Lose power: a seeded subset of unsynced writes is undone, some torn. */
 void obj_mem_disk_power_loss(struct obj_mem_disk *disk, uint64_t seed);
 

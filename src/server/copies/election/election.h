@@ -55,6 +55,7 @@ struct election {
     unsigned awaited;          /* number of the copy that it waits for */
     uint64_t next_ns;          /* when to read the view again */
     uint64_t warn_ns;          /* when to log again why it waits */
+    uint64_t tested_ns;        /* the registry counts as reached until then */
     struct rpc_request *order; /* COPY_LEAD, until it is answered */
     struct view before;        /* the view that the last claim replaces */
     bool has_all;              /* this copy was in sync at that claim */
@@ -90,6 +91,12 @@ enum proto_copy_wait election_wait(const struct election *election,
 
 int election_poll(struct election *election, uint64_t now);
 uint64_t election_next_timer(const struct election *election);
+
+/** Start a test of the registry (give_way.c). @return true if one has just passed. */
+bool election_test_registry(struct election *election);
+
+/** Assert what holds between any two steps (invariants.c). */
+void election_assert_invariants(const struct election *election);
 
 /** Record a beacon of the primary. @return true if it may be answered. */
 bool election_hear(struct election *election, uint64_t now);

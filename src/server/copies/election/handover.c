@@ -7,6 +7,7 @@
 #include "server/data/data.h"
 #include "server/server.h"
 
+#include <assert.h>
 #include <stdio.h>
 
 #define LIMIT_NS (10 * NS_PER_SEC) /* of a stage */
@@ -31,7 +32,8 @@ static void give_up(struct copies *copies, int rc, const char *text)
 
     log_warn("target %u was not handed over: %s", copies->target->config.target,
              text);
-    rpc_reply(handover->request, rc, NULL, text);
+    if (handover->request != NULL)
+        rpc_reply(handover->request, rc, NULL, text);
     handover->has_failed = true;
     if (handover->stage == HANDOVER_DRAIN) {
         rpc_drain(copies->target->rpc, false);
@@ -40,6 +42,18 @@ static void give_up(struct copies *copies, int rc, const char *text)
         handover->heir->heard_ns = 0; /* it may serve, and not have said so */
         enter(copies, HANDOVER_ANSWER);
     }
+}
+
+void handover_begin(struct peer *heir, struct rpc_request *request)
+{
+    struct handover *handover = &heir->copies->handover;
+
+    assert(handover->stage == HANDOVER_NONE && heir->state == PEER_SYNCED);
+    handover->has_failed = false;
+    handover->heir = heir;
+    handover->request = request;
+    rpc_drain(heir->copies->target->rpc, true);
+    enter(heir->copies, HANDOVER_DRAIN);
 }
 
 void copies_hand_over(struct copies *copies, struct rpc_request *request)
@@ -55,19 +69,16 @@ void copies_hand_over(struct copies *copies, struct rpc_request *request)
         rpc_reply(request, -ERR_BUSY, NULL, "it is being handed over");
         return;
     }
-    handover->has_failed = false;
-    handover->heir = &copies->peers[to];
-    handover->request = request;
-    rpc_drain(copies->target->rpc, true);
-    enter(copies, HANDOVER_DRAIN);
+    handover_begin(&copies->peers[to], request);
 }
 
 /* True if no work is left but the request that asked for the handover. */
 static bool is_drained(const struct srv_target *target)
 {
-    return rpc_active(target->rpc) == 1 && target->exec->pending == 0 &&
-           target->data->njobs == 0 && obj_pending(target->objects) == 0 &&
-           target->verify_steps == 0;
+    return rpc_active(target->rpc) ==
+               (target->copies->handover.request != NULL) &&
+           target->exec->pending == 0 && target->data->njobs == 0 &&
+           obj_pending(target->objects) == 0 && target->verify_steps == 0;
 }
 
 static bool is_written(const struct copies *copies)
@@ -89,7 +100,8 @@ static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
     struct copies *copies = call->ctx;
 
     if (rc == 0) {
-        rpc_reply(copies->handover.request, 0, rep, NULL);
+        if (copies->handover.request != NULL)
+            rpc_reply(copies->handover.request, 0, rep, NULL);
         enter(copies, HANDOVER_ANSWER);
     } else {
         give_up(copies, rc, call->text[0] != '\0' ? call->text : err_text(rc));

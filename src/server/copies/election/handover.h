@@ -27,7 +27,7 @@ enum handover_stage {
 struct handover {
     enum handover_stage stage;
     struct peer *heir;
-    struct rpc_request *request;
+    struct rpc_request *request; /* NULL: the primary has decided by itself */
     struct rpc_call call;
     union proto_req req;
     uint64_t until_ns; /* deadline of the stage */
@@ -36,6 +36,9 @@ struct handover {
 
 /** Start a handover, for a COPY_LEAD that names another copy. */
 void copies_hand_over(struct copies *copies, struct rpc_request *request);
+
+/** The same for a peer in sync, while no handover runs. @param request  or NULL. */
+void handover_begin(struct peer *heir, struct rpc_request *request);
 
 /** Advance the handover to its next stage if it can. @return things done. */
 int handover_poll(struct copies *copies, uint64_t now);

@@ -10,6 +10,8 @@
  * - Another target reaches the other copy, but not this one; or the other copy
  * reaches a target that this one does not (unreached.h).
  *
+ * give_way.h has the cases in which it only falls silent.
+ *
  * And a primary that has not been allowed to answer for a while sends clients
  * to the other copies, of which one may serve by now.
  *
@@ -159,7 +161,9 @@ void copies_poll_yield(struct copies *copies, uint64_t now)
         copies->answered_ns = now;
     else
         copies->stalled_ns = now;
-    rpc_redirect(copies->target->rpc, now >= copies->answered_ns + STALL_NS);
+    give_way_poll(copies, now);
+    rpc_redirect(copies->target->rpc, now >= copies->answered_ns + STALL_NS ||
+                                          copies->give_way.has_dismissed);
     for (unsigned i = 0; i < COPIES_MAX && !copies->is_deposed; i++)
         if (is_heir(&copies->peers[i]))
             yield_to(copies, &copies->peers[i], now);

@@ -140,6 +140,9 @@ static bool is_to_be_listed(const struct peer *peer, uint64_t now)
 {
     if (peer->state == PEER_SYNCED)
         return true;
+    if (peer->is_listed && peer->state != PEER_GONE &&
+        peer->copies->give_way.until_ns != 0)
+        return true; /* it is to take over */
     return peer->is_listed && peer->state != PEER_GONE &&
            now < peer->expect_ns && !peer_lacks_names(peer) &&
            (!peer_has_joined(peer) || !peer_lacks_objects(peer));
