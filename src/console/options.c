@@ -201,9 +201,9 @@ static int check_operands(const struct tool_command *command, int count)
 }
 
 /* @param is_leading  stop at the first operand. */
-static int parse(const struct tool_command *command,
-                 const struct option_row *rows, bool is_leading, int argc,
-                 char **argv, int *first_out)
+static int parse_line(const struct tool_command *command,
+                      const struct option_row *rows, bool is_leading, int argc,
+                      char **argv, int *first_out)
 {
     struct option longs[OPTIONS_MAX + 2] = {0};
     char letters[2 * OPTIONS_MAX + 3] = "+";
@@ -231,14 +231,14 @@ int options_parse_any(const struct tool_command *command,
                       const struct option_row *rows, int argc, char **argv,
                       int *first_out)
 {
-    return parse(command, rows, false, argc, argv, first_out);
+    return parse_line(command, rows, false, argc, argv, first_out);
 }
 
 int options_parse_leading(const struct tool_command *command,
                           const struct option_row *rows, int argc, char **argv,
                           int *first_out)
 {
-    return parse(command, rows, true, argc, argv, first_out);
+    return parse_line(command, rows, true, argc, argv, first_out);
 }
 
 int options_check_paths(char *const *paths, int count)

@@ -49,6 +49,13 @@ int capstan_cluster_copies(struct capstan_session *session,
     return 0;
 }
 
+/* Its paths are sound. */
+bool hardware_check_paths(struct capstan_session *session, uint32_t timeout_ms,
+                          struct trouble *found_out)
+{
+    return false;
+}
+
 /* It has no slice targets. */
 int ec_targets_ask(struct capstan_session *session,
                    struct ec_targets *targets_out)
