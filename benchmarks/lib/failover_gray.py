@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
-"""Half-broken disks and links for benchmarks/failover. They need nftables, libfuse3 and a compiler.
+"""Half-broken disks and links for benchmarks/failover.
+
+They need nftables, libfuse3 and a compiler.
 
 Failure: RuntimeError, if a command fails.
 """
@@ -17,11 +19,13 @@ mkfs.ext4 -q -J size=16 -E lazy_journal_init "$image" &&
 "$2.program" "$image" "$2.delay" "$2" && losetup -f --show --direct-io=on "$2"
 """
 MOUNT = 'mkdir "$2" && mount -o noinit_itable "$1" "$2" && rmdir "$2/lost+found"'
-UNCACHE = ("-path", "*/objects/*", "-size", "+64k", "-exec", "dd", "if={}", "iflag=nocache", "count=0", ";")
+UNCACHE = ("-path", "*/objects/*", "-size", "+64k",
+           "-exec", "dd", "if={}", "iflag=nocache", "count=0", ";")
 
 
 def insert_paced(hosts: Hosts, host: Host, where: pathlib.Path) -> None:
-    loop = hosts.switch.run("sh", "-c", DEVICE, "sh", SOURCE, hosts.work / f"{host.name}.disk").strip()
+    loop = hosts.switch.run("sh", "-c", DEVICE, "sh", SOURCE,
+                            hosts.work / f"{host.name}.disk").strip()
     try:
         host.run("sh", "-c", MOUNT, "sh", loop, where)
     finally:
@@ -52,5 +56,6 @@ def apply(hosts: Hosts, host: Host, fault: str, root: pathlib.Path, is_on: bool)
     else:
         port = re.findall(r"\.\d+:(\d+)", (root / "cluster.yaml").read_text())[0]  # etcd's
         lost = "iifname != lo" if fault == "deaf" else f"tcp sport {port}"
-        host.run("nft", "add table ip fault; add chain ip fault in { type filter hook input priority 0; }; "
+        host.run("nft", "add table ip fault; "
+                 "add chain ip fault in { type filter hook input priority 0; }; "
                  f"add rule ip fault in {lost} drop")

@@ -9,7 +9,8 @@ from mpi4py import MPI
 
 WORLD = MPI.COMM_WORLD
 path, mib, is_write = sys.argv[1], int(sys.argv[2]), sys.argv[3] == "write"
-file = MPI.File.Open(WORLD, path, MPI.MODE_CREATE | MPI.MODE_WRONLY if is_write else MPI.MODE_RDONLY)
+file = MPI.File.Open(WORLD, path,
+                     MPI.MODE_CREATE | MPI.MODE_WRONLY if is_write else MPI.MODE_RDONLY)
 wanted = bytes([WORLD.rank + 1]) * (1 << 20)
 began = MPI.Wtime()
 for piece in range(WORLD.rank, mib, WORLD.size):

@@ -83,7 +83,12 @@ on h1 0 "card 10.213.9.2 loses large frames" "$capstan" up --root "$root" --agen
 takes 0 LOCAL_RANK=1
 on h1 0 "" "$capstan" down --root "$root" --purge
 narrow 1500
-on h1 0 "" "$capstan" up --root "$root" --agent "$hosts agent" --hosts 10.213.8.1,10.213.8.2 --targets 1
+cat >"$work/by_address" <<END
+name=h\${1##*.}
+shift
+exec "$hosts" agent "\$name" "\$@"
+END
+on h1 0 "" "$capstan" up --root "$root" --agent "sh $work/by_address" --hosts 10.213.8.1,10.213.8.2 --targets 1
 takes 0 LOCAL_RANK=1
 on h1 0 "" "$capstan" down --root "$root" --purge
 

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # A real disk that turns slow and then hangs, with two copies: its server gives way, status names
 # the disk, and the bytes stay right. tests/sim/test_gray.c has the timing, and faults of links.
+# shellcheck disable=SC2154
 . "$top_srcdir/tests/cluster/hosts.sh"
 
 need etcd

@@ -45,6 +45,7 @@ static struct world {
     struct view views[SIM_TARGETS_MAX + 1];
     unsigned ndrops, nterms; /* in all views, since the start */
     bool is_crowded;
+    uint64_t grace_ns; /* beyond CALL_NS */
 } world;
 
 void __wrap_give_way_poll(struct copies *copies, uint64_t now)
@@ -283,7 +284,7 @@ static void endure(unsigned terms_max)
     work(40);
     if (planted != SOUND)
         return;
-    CU_ASSERT(world.longest_ns <= CALL_NS);
+    CU_ASSERT(world.longest_ns <= CALL_NS + world.grace_ns);
     CU_ASSERT(world.nterms <= terms_max);
 }
 
@@ -358,6 +359,8 @@ static bool is_too_large(void *ctx, const struct net *a, const struct net *b,
 
 static void large_frames(void)
 {
+    /* One call may wait for a handover, and then for two secondaries to leave. */
+    world.grace_ns = 2 * COPY_LEASE_NS;
     net_sim_set_narrow(sim.fabric, is_too_large, NULL);
     endure(1);
     CU_ASSERT(planted != SOUND || world.ndrops <= 2);
@@ -367,11 +370,14 @@ static void large_frames(void)
 static void no_etcd(void)
 {
     unsigned other = (world.sick + 1) % sim.config.ntargets;
+    uint64_t ways = 1 + draw(3);
 
-    cut(SIM_REGISTRY, 1 + draw(3));
+    cut(SIM_REGISTRY, ways);
     work(10);
     CU_ASSERT_EQUAL(world.nterms + world.ndrops, 0);
-    for (unsigned i = 0; i < sim.nservers; i++)
+    /* If only answers are lost, a second fault makes the primary the last copy
+     * without its knowledge. The target then waits for etcd. */
+    for (unsigned i = 0; ways != 2 && i < sim.nservers; i++)
         if (sim.servers[i].machine == other && sim.servers[i].copy == 1)
             sim.servers[i].frozen_ns = sim.clock.now_ns + 2800 * NS_PER_MS;
     endure(1);
@@ -445,7 +451,12 @@ static void unlike_disks(void)
 {
     for (unsigned i = 0; i < sim.config.ntargets; i++)
         pace(i, QUICK_NS << draw(9));
-    endure(sim.config.ntargets);
+    for (unsigned i = 0; i < sim.nservers;
+         i++) { /* as if it had always been so */
+        sim.servers[i].target->disk.nsamples = 0;
+        sim.servers[i].target->disk.best_us = 0;
+    }
+    endure(0);
     CU_ASSERT_EQUAL(world.ndrops, 0);
 }
 

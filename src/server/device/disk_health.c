@@ -21,6 +21,7 @@
 #define SLOW_PROBE_US 5000         /* a quicker probe is no sign of slowness */
 #define SLOW_SERVICE_US 2000       /* nor is quicker service */
 #define SLOW_FACTOR 20
+#define DECLINE_FACTOR 10 /* against the same disk at its best */
 
 bool disk_is_slower(const struct disk_report *disk,
                     const struct disk_report *fellow)
@@ -67,6 +68,12 @@ static void take_sample(struct disk_health *health,
         return;
     health->report.low_us = nth_least(health->lows, 1);
     health->report.high_us = nth_least(health->highs, DISK_SAMPLES - 2);
+    if (health->best_us == 0 || health->report.high_us < health->best_us)
+        health->best_us = health->report.high_us;
+    /* A hard disk beside flash is of another kind, and not slow. */
+    if (health->report.low_us < DISK_SICK_US &&
+        health->report.low_us / DECLINE_FACTOR < health->best_us)
+        health->report.low_us = 0;
 }
 
 static void poll_probe(struct disk_health *health)

@@ -23,6 +23,7 @@
 #include <stddef.h>
 
 #define DISK_SAMPLES 8u
+#define DISK_SICK_US 20000u /* no sound disk takes so long for a request */
 
 /* On the wire. */
 enum disk_state {
@@ -59,6 +60,7 @@ struct disk_health {
     unsigned nwary; /* looks until the disk is well again */
     uint32_t lows[DISK_SAMPLES], highs[DISK_SAMPLES];
     uint64_t nsamples;
+    uint32_t best_us; /* the least high_us so far */
 };
 
 /** Look at the disk if that is due. @return true if it was. */

@@ -16,8 +16,6 @@
 #define PAUSE_NS (15 * NS_PER_SEC)
 #define PAUSE_STEPS 4u
 #define PAUSE_MAX_NS (PAUSE_NS << 2 * PAUSE_STEPS)
-/* No sound disk is so slow. A handover from it may take too long. */
-#define SICK_US 20000u
 
 enum cause { NONE, HUNG, NO_ETCD, UNREACHED, SLOW, ISOLATED };
 
@@ -72,7 +70,8 @@ static void begin(struct peer *heir, enum cause cause, uint64_t now)
              heir->self->id, heir->self->server->name, causes[cause]);
     self->next_ns = now + SILENCE_NS + AGAIN_NS;
     self->lacks_etcd = cause == NO_ETCD;
-    if (cause != SLOW || target->disk.report.low_us >= SICK_US)
+    /* A handover from a very slow disk may take too long. */
+    if (cause != SLOW || target->disk.report.low_us >= DISK_SICK_US)
         self->until_ns = now + SILENCE_NS;
     if (cause != SLOW && cause != UNREACHED)
         return;
