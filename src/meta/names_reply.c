@@ -18,6 +18,7 @@
 #include <errno.h>
 
 #define TRIM_AT_ONCE 128
+#define LOOKUPS_MAX 63 /* a longer range of requests is scanned */
 
 int names_reply_put(struct names *names, uint64_t client, uint64_t request,
                     const void *reply, size_t len)
@@ -62,6 +63,25 @@ static bool collect(void *ctx, const void *key, size_t key_len,
     return trim->n < TRIM_AT_ONCE;
 }
 
+/* A scan reads a block of every table into the cache, where it outlives its
+ * table. For each short session, that would fill the cache in time. */
+static int collect_by_lookups(struct trim *trim, uint64_t client, uint64_t from)
+{
+    uint8_t reply[NAMES_REPLY_MAX];
+    size_t len;
+
+    for (; from < trim->floor; from++) {
+        int rc = names_reply_get(trim->names, client, from, reply,
+                                 sizeof(reply), &len);
+
+        if (rc == 0)
+            trim->requests[trim->n++] = from;
+        else if (rc != -ENOENT)
+            return rc;
+    }
+    return 0;
+}
+
 static int trim_some(struct trim *trim, uint64_t client, uint64_t from)
 {
     struct names_key prefix = names_key_number(NAMES_REPLY, client);
@@ -69,8 +89,11 @@ static int trim_some(struct trim *trim, uint64_t client, uint64_t from)
     int rc;
 
     trim->n = 0;
-    rc = kv_each(trim->names->kv, first.bytes, first.len, prefix.bytes,
-                 prefix.len, collect, trim);
+    if (trim->floor - from <= LOOKUPS_MAX)
+        rc = collect_by_lookups(trim, client, from);
+    else
+        rc = kv_each(trim->names->kv, first.bytes, first.len, prefix.bytes,
+                     prefix.len, collect, trim);
     if (rc == 0)
         rc = trim->rc;
     for (unsigned i = 0; rc == 0 && i < trim->n; i++) {
