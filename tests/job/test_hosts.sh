@@ -29,5 +29,9 @@ is_clean || fail "the job leaves files"
 rc=0
 run --hosts h1,h2,h3 touch started || rc=$?
 [ $rc = 125 ] && [ ! -e started ] && is_clean || fail "without a host, the status is $rc"
+# shellcheck disable=SC2016
+run sh -c 'cd mnt; sleep 600 & echo $! >"$HOME/user"' || fail "a job that leaves its mount busy"
+soon "$hosts" run h1 sh -c "! grep $home/mnt /proc/mounts"
+kill "$(cat user)"
 run cmp mnt/run/h3 in/data || fail "one machine does not get the results back"
 soon is_idle h1

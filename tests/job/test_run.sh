@@ -50,6 +50,8 @@ runs 2 "operand missing"
 runs 125 "$work/none" --in none=/in --out out=/run touch started
 runs 125 "count" --out count/below=/run touch started
 runs 125 "multiple of 4096" --stripe-size 5000 touch started
+mkdir -m 555 closed
+[ -w closed ] || runs 125 "Permission denied" --out closed=/run touch started
 runs 127 "No such file" ./none
 runs 141 "" sh -c 'kill -PIPE $$'
 gives 125 "no unfinished export" run --rescue "$root"

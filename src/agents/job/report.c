@@ -115,9 +115,8 @@ void run_report_print(const struct run *run)
         return;
     fprintf(stderr,
             "capstan: the program has ended with status %d, but not all "
-            "results are exported. "
-            "They stay in the scratch directory. Remove the cause above, and "
-            "then run:\n    ",
+            "results are exported. They stay in the scratch directory. Once "
+            "the repository can take them, run:\n    ",
             run->program.status);
     job_print_rescue(run->root, stderr);
 }

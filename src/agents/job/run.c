@@ -13,6 +13,7 @@
  */
 #include "agents/job/run.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <stdlib.h>
@@ -98,6 +99,9 @@ static int sync_path(const struct run *run, unsigned index, bool is_export)
                              "--root",  run->root, "--report",    report};
     size_t count = 8;
 
+    if (path->is_output && path->repository[0] == '/' &&
+        access(path->repository, W_OK) != 0 && errno != ENOENT)
+        return tool_fail(path->repository, "cannot export to it: %m");
     run_report_file(run, index, is_export, report);
     if (path->is_output)
         words[count++] = is_export ? "--watch" : "--if-exists";
@@ -287,10 +291,11 @@ static void clean_up(struct run *run, bool is_purge)
 {
     uint64_t deadline_ns;
     char file[PATH_MAX];
+    bool is_down = true;
 
     tool_path(file, "%s/" HOSTS_MAP_WORD, run->root);
     if (access(file, F_OK) == 0) {
-        supervise_down(run->root, &run->job, is_purge);
+        is_down = supervise_down(run->root, &run->job, is_purge) == 0;
     } else if (is_purge) {
         job_set_state(run->root, &run->job, JOB_RELEASED);
         deploy_remove_rest(run->root);
@@ -299,7 +304,7 @@ static void clean_up(struct run *run, bool is_purge)
         kill(run->guard, SIGKILL);
         waitpid(run->guard, NULL, 0);
     }
-    deadline_ns = tool_now_ns() + (access(file, F_OK) != 0 ? UNMOUNT_NS : 0);
+    deadline_ns = tool_now_ns() + (is_down ? UNMOUNT_NS : 0);
     for (unsigned i = 0; i < run->nmounts; agent_fini(&run->mounts[i++]))
         while (run->mounts[i].pid > 0 &&
                waitpid(run->mounts[i].pid, NULL, WNOHANG) == 0 &&

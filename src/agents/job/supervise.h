@@ -52,7 +52,8 @@ int supervise_guard(const char *root);
  *  @param job  as for job_exports_restart(). @return 0 or -1. */
 int supervise_finish_exports(const char *root, const struct job *job);
 
-/** Stop the cluster, and purge it if it is exported scratch. @return 0 or -1. */
+/** Stop the cluster, and purge it if it is exported scratch.
+ *  @return 0; 1: the parts will do that once this process has ended; -1. */
 int supervise_down(const char *root, const struct job *job, bool is_exported);
 
 /** Run `capstan ARGV[1]...` without output, out of the terminal's reach.

@@ -167,6 +167,10 @@ int cmd_run(const struct tool_command *command, int argc, char **argv)
         return rc;
     if (rescued != NULL && (first < argc || run.npaths > 0))
         return tool_fail_usage("--rescue", "takes no command, --in or --out");
+    if (rescued != NULL && run.is_deleting)
+        return tool_fail_usage(
+            "--rescue",
+            "deletes nothing; remove the files that are in its way yourself");
     if (rescued != NULL)
         return deploy_root(rescued, root) == 0 ? run_rescue(root) : RUN_FAILED;
     if (first == argc)
