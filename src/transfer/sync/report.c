@@ -107,6 +107,10 @@ static void tick(struct sync *sync)
     char done[16], rate[16], total[20] = " of ";
     uint64_t sec;
 
+    /* A task's input never ends if its srun is killed, as with a batch script. */
+    if (options->is_helper && options->place.cluster != NULL &&
+        access(options->place.cluster, F_OK) != 0 && errno == ENOENT)
+        _exit(TOOL_OK);
     pthread_mutex_lock(&progress->lock);
     sec = (tool_now_ns() - progress->start_ns) / NS_PER_SEC;
     if (!options->shows_progress) {
