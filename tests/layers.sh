@@ -98,7 +98,7 @@ microhttpd.h   src/server/metrics/http[.]c
 cyaml/         src/map/cluster_yaml[.]c
 yaml.h         src/map/cluster_where[.]c
 hdf5.h         src/loader/hdf5/ tests/ benchmarks/src/hdf5_jobs[.]c
-fuse           src/mount/ benchmarks/src/fuse_alone[.]c
+fuse           src/mount/ benchmarks/src/fuse_alone[.]c tests/lib/paced_disk[.]c
 ompi/          src/mpiio/component/
 opal/          src/mpiio/component/
 orte/          src/mpiio/component/

@@ -22,7 +22,6 @@
 #include "proto/counters.h"
 #include "rpc/rpc.h"
 #include "server/check/damage_state.h"
-#include "server/copies/election/give_way.h"
 #include "server/copies/record/record.h"
 #include "server/data/locks.h"
 #include "server/data/space.h"
@@ -71,6 +70,12 @@ struct ec_state {
     uint64_t after;       /* where the running scan goes on; 0: none runs */
     uint64_t rescan_ns;   /* 0: the last scan met no slice that must leave */
     bool is_scanning;     /* a page of it is under way */
+};
+
+/* Keeps a role from flapping: each handover for one cause quadruples the pause. */
+struct give_way_pause {
+    uint64_t until_ns;
+    unsigned count;
 };
 
 struct srv_target {

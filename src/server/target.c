@@ -751,7 +751,10 @@ static int turn(struct srv_target *target)
     if (inquiry_is_open(&target->inquiry))
         srv_answer_inquiry(target);
     if (target->secondary != NULL) {
-        n += secondary_poll(target->secondary, clock_now(target->clock));
+        uint64_t now = clock_now(target->clock);
+
+        target_watch_disk(target, now);
+        n += secondary_poll(target->secondary, now);
         target->has_failed = secondary_has_failed(target->secondary);
         return n;
     }

@@ -447,7 +447,6 @@ int secondary_poll(struct secondary *secondary, uint64_t now)
         secondary->left_ns == 0 ? election_poll(&secondary->election, now) : 0;
 
     election_assert_invariants(&secondary->election);
-    target_watch_disk(secondary->target, now);
     if (secondary->election.is_won && secondary->lead_ns == UINT64_MAX)
         secondary->lead_ns = now + LEAD_AFTER_NS;
     n += secondary_poll_objects(secondary);

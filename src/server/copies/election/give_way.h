@@ -32,12 +32,6 @@
 struct copies;
 struct peer;
 
-/* Keeps a role from flapping: each handover for one cause quadruples the pause. */
-struct give_way_pause {
-    uint64_t until_ns;
-    unsigned count;
-};
-
 /* A zeroed one is ready; its calls end with the target's rpc. */
 struct give_way {
     uint64_t
