@@ -13,13 +13,13 @@ cluster_up --servers 2 --stripe-size 65536
 preloaded "$program" /capstan/file "$work/local" "${SEED:-${CAPSTAN_SEED:-$$}}" || fail "the preload library"
 
 # overtakes FILE BYTES STRIPE RUN...: of 40 threads, the half whose stripe is on a running server
-# ends first
+# ends first. They use O_DIRECT, since a read through the page cache needs all servers of its file.
 overtakes() {
     file=$1 bytes=$2 stripe=$3
     shift 3
     "$@" python3 - "$file" "$(server_pid "${server:-s1}")" "$bytes" "$stripe" <<'END' || fail "$file: reads wait for others"
 import concurrent.futures, itertools, os, signal, sys
-fd, (server, size, stripe) = os.open(sys.argv[1], os.O_RDONLY), map(int, sys.argv[2:])
+fd, (server, size, stripe) = os.open(sys.argv[1], os.O_RDONLY | os.O_DIRECT), map(int, sys.argv[2:])
 with concurrent.futures.ThreadPoolExecutor(40) as pool:
     os.kill(server, signal.SIGSTOP)
     try:
