@@ -451,7 +451,7 @@ pids=$(cat "$root"/s?.pid)
 : >"$root/mine"
 cap 0 "2 servers stopped" down --purge
 for pid in $pids; do
-    ! kill -0 "$pid" 2>/dev/null || grep -q '^State:.Z' "/proc/$pid/status" ||
+    grep -qs '^State:.Z' "/proc/$pid/status" || ! kill -0 "$pid" 2>/dev/null ||
         fail "process $pid is still there"
 done
 [ "$(ls -A "$root")" = mine ] || fail "purge left $(ls -A "$root")"
