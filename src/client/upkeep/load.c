@@ -74,9 +74,9 @@ static bool get_row(struct wire_in *in, bool is_timed, struct timed_row *timed,
                          wire_get_u32(in, &timed->ntimed));
 }
 
-/* @param sign  1 adds the counts, and -1 subtracts them. */
+/* @param sign  1 adds the counts, and UINT64_MAX subtracts them. */
 static void add_row(struct timed_row *to, const struct timed_row *from,
-                    int sign)
+                    uint64_t sign)
 {
     to->row.operations += sign * from->row.operations;
     to->row.bytes_read += sign * from->row.bytes_read;
@@ -104,7 +104,7 @@ static int take_table(void *ctx, const union proto_rep *rep)
             old =
                 bsearch(&new, last->counts, last->ncounts, sizeof(new), by_id);
         if (old != NULL)
-            add_row(&new, old, -1);
+            add_row(&new, old, UINT64_MAX);
         if (old != NULL ? new.row.operations > 0
                         : age_ns <= clock_now(sample->clock) - last->sampled_ns)
             sample->grown[next->nrows++] = new;

@@ -80,7 +80,8 @@ int tcp_delivery_poll(struct tcp_net *net, int for_us)
 
     if (now >= net->delivery_ns) {
         net->delivery_ns = now + WAIT_MAX_NS;
-        DL_FOREACH_SAFE2 (net->delivering, link, next, next_delivering) {
+        for (link = net->delivering; link != NULL; link = next) {
+            next = link->next_delivering;
             if (now >= link->delivery_ns)
                 end_writes(net, link, delivered(link), now);
             if (link->undelivered.first != NULL)
