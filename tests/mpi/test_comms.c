@@ -64,12 +64,11 @@ static unsigned long mapped_mib(void)
     unsigned long begin, end, bytes = 0;
     char line[4400];
 
-    CHECK(maps != NULL);
-    while (fgets(line, sizeof(line), maps) != NULL)
+    while (maps != NULL && fgets(line, sizeof(line), maps) != NULL)
         if (strstr(line, "capstan-ring") != NULL &&
             sscanf(line, "%lx-%lx", &begin, &end) == 2)
             bytes += end - begin;
-    fclose(maps);
+    CHECK(maps != NULL && fclose(maps) == 0);
     return bytes >> 20;
 }
 

@@ -58,8 +58,8 @@ static void write_aside(void)
 
     memset(bytes, version, size);
     if (other == NULL) {
-        CHECK((local = fopen(aside, "we")) != NULL);
-        CHECK(fwrite(bytes, size, 1, local) == 1 && fclose(local) == 0);
+        CHECK((local = fopen(aside, "we")) != NULL &&
+              fwrite(bytes, size, 1, local) == 1 && fclose(local) == 0);
         return;
     }
     CHECK(capstan_file_open(other, aside,
