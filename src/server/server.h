@@ -176,8 +176,8 @@ op_fn op_verify;                                             /* verify.c */
 op_fn op_list_columns, op_loss_bound; /* op_list_columns.c */
 op_fn op_ping, op_stats, op_origin;                          /* op_misc.c */
 op_fn op_is_linked;
-op_fn op_lookup, op_getattr, op_setattr, op_create, op_mkdir, op_make,
-    op_dir_state;                                            /* op_names.c */
+op_fn op_lookup, op_getattr, op_setattr, op_dir_state;       /* op_names.c */
+op_fn op_create, op_mkdir, op_make, op_import;               /* op_create.c */
 op_fn op_use_columns;                                        /* op_columns.c */
 op_fn op_unlink, op_rmdir, op_link, op_rename;               /* op_change.c */
 op_fn op_undelete;
@@ -200,7 +200,6 @@ op_fn op_obj_stat, op_obj_truncate, op_obj_allocate, op_obj_sync,
 op_fn op_obj_next_data;                                  /* op_next_data.c */
 op_fn op_obj_state, op_obj_version;
 op_fn op_obj_verify;                                    /* op_obj_verify.c */
-op_fn op_import;                                             /* op_names.c */
 op_fn op_tier_get, op_tier_set, op_tier_list;                /* op_tier.c */
 op_fn op_want, op_fetch_wait, op_fetch_claim, op_fetch_step,
     op_tier_summary;                                         /* op_fetch.c */

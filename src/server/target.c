@@ -1,14 +1,11 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A target from create to destroy, and one turn of it.
+ * A target from create to destroy. Its turns are in target_turn.c.
  *
  * The happy path of create: the endpoint first, so that an address in use is
  * told as such; then the directory's identity, the buffers and their
  * registration, objects, names, and rpc, from which on requests are served;
  * last the removals and orphans that a former process left.
- *
- * One turn: rpc (which polls the net and calls handlers), names that have
- * ended, data that may go on, objects, timers. Nothing in it blocks.
  *
  * After a restore, a target skips 2^36 to 2^37 inode numbers at random
  * (restore_of()). A backup cannot know which were issued later, and may be
@@ -60,8 +57,6 @@
 #define SKIPPED_NUMBERS (UINT64_C(1) << 36) /* at least, after a restore */
 #define ROOT_MODE 0755u   /* of a new root directory, which is ours */
 #define RECEIVES_SPARE 32 /* for answers to our own calls, and HELLO */
-#define DATA_STEPS 2      /* in a turn */
-#define DATA_STEPS_MAX 10 /* while jobs wait for buffers that come free */
 
 /* A device fetches a piece while the last one travels. Memory is there at once:
  * then pieces only cost, unless the buffers are pinned. */
@@ -629,14 +624,6 @@ void srv_target_destroy(struct srv_target **target_p)
  * Copies.
  */
 
-/* Is this copy to serve the target from now on, or another one? */
-static bool must_change(const struct srv_target *target)
-{
-    return target->secondary != NULL
-               ? secondary_is_over(target->secondary)
-               : target->copies != NULL && target->copies->is_deposed;
-}
-
 void target_open_again(struct srv_target *target, bool leads)
 {
     size_t kept = offsetof(struct srv_target, cluster);
@@ -695,148 +682,6 @@ void srv_target_retire(struct srv_target *target)
 bool srv_target_has_failed(const struct srv_target *target)
 {
     return target->has_failed;
-}
-
-static int poll_timers(struct srv_target *target)
-{
-    uint64_t now = clock_now(target->clock);
-    int n = names_sync_poll(target, now);
-
-    target_watch_disk(target, now);
-    if (target->copies != NULL)
-        n += copies_poll(target->copies, now);
-    if (target->adopt != NULL)
-        return n + adopt_poll(target->adopt, now);
-    n += witness_poll(target->witness, now) + stalls_poll(target, now);
-    n += verify_poll(target->verify, now) + loss_poll(target->loss, now);
-    n += unreached_poll(target, now);
-    n += reaper_poll(target->reaper, now);
-    if (now >= target->trash_due_ns)
-        n += trash_poll(target, now);
-    n += changes_poll(target, now);
-    n += locks_poll(target->locks, now);
-    n += mounts_poll(&target->mounts, now) + op_grants_poll(target, now);
-    n += fetch_queue_poll(target->fetch_queue, now);
-    return n;
-}
-
-/* The end of one step begins the next: a read asks for the object's size, then
- * for its bytes. Both in one turn, for a turn looks at the net again, and
- * takes in more requests. */
-static int move_data(struct srv_target *target)
-{
-    int n = 0, before;
-
-    fair_poll(&target->data->fair, clock_now(target->clock));
-    for (unsigned i = 0; i < DATA_STEPS_MAX; i++) {
-        if (i >= DATA_STEPS && target->data->nlines == 0)
-            break;
-        before = n;
-        n += data_poll(target);
-        n += obj_poll(target->objects);
-        if (n == before)
-            break;
-    }
-    return n;
-}
-
-static int turn(struct srv_target *target)
-{
-    int n = rpc_poll(target->rpc);
-
-    /* Another copy serves the target by now: what ended without it must not be
-     * answered. */
-    if (target->copies != NULL && must_change(target))
-        return n + 1;
-    if (inquiry_is_open(&target->inquiry))
-        srv_answer_inquiry(target);
-    if (target->secondary != NULL) {
-        uint64_t now = clock_now(target->clock);
-
-        target_watch_disk(target, now);
-        n += secondary_poll(target->secondary, now);
-        target->has_failed = secondary_has_failed(target->secondary);
-        return n;
-    }
-    target->exec->is_moving =
-        target->data->njobs > 0 || obj_pending(target->objects) > 0;
-    n += names_exec_poll(target->exec);
-    if (target->grows != NULL)
-        n += object_tasks_poll(target);
-    n += move_data(target);
-    n += poll_timers(target);
-    return n;
-}
-
-int srv_target_poll(struct srv_target *target)
-{
-    int n;
-
-    if (target->copies != NULL && target->copies->is_deposed &&
-        copies_lack_device(target->copies))
-        target->has_failed = true;
-    else if (must_change(target))
-        target_open_again(target, target->secondary != NULL);
-    else if (witness_is_overruled(target->witness))
-        target_open_again(target, false);
-    if (target->has_failed)
-        return 0;
-    rpc_set_burst(target->rpc, true);
-    n = turn(target);
-    rpc_set_burst(target->rpc, false);
-    return n;
-}
-
-uint64_t srv_target_next_timer(const struct srv_target *target)
-{
-    uint64_t next = least(rpc_next_timer(target->rpc),
-                          disk_health_next_timer(&target->disk));
-
-    if (target->secondary != NULL)
-        return least(next, secondary_next_timer(target->secondary));
-    if (target->copies != NULL)
-        next = least(next, copies_next_timer(target->copies));
-    next = least(next, target->sync_due_ns);
-    if (target->adopt != NULL)
-        return least(next, adopt_next_timer(target->adopt));
-    next = least(next, witness_next_timer(target->witness));
-    next = least(next, stalls_next_timer(&target->data->stalls));
-    if (target->data->nlines > 0)
-        next = least(next, fair_next_timer(&target->data->fair));
-    next = least(next, loss_next_timer(target->loss));
-    next = least(next, reaper_next_timer(target->reaper));
-    next = least(next, target->trash_due_ns);
-    next = least(next, locks_next_timer(target->locks));
-    next = least(next, mounts_next_timer(&target->mounts));
-    next = least(next, grants_next_timer(target->grants));
-    next = least(next, fetch_queue_next_timer(target->fetch_queue));
-    return least(next, changes_next_timer(target));
-}
-
-void srv_target_drain(struct srv_target *target)
-{
-    if (target->secondary != NULL) {
-        secondary_leave(target->secondary);
-        return;
-    }
-    if (target->copies != NULL)
-        copies_end(target->copies);
-    rpc_drain(target->rpc, true);
-    if (target->locks != NULL)
-        locks_dismiss(target->locks);
-}
-
-bool srv_target_is_idle(const struct srv_target *target)
-{
-    if (target->secondary != NULL)
-        return secondary_has_left(target->secondary) &&
-               rpc_active(target->rpc) == 0 &&
-               secondary_pending(target->secondary) == 0;
-    if (target->copies != NULL && !copies_have_ended(target->copies))
-        return false;
-    return rpc_active(target->rpc) == 0 && names_exec_is_idle(target->exec) &&
-           target->data->njobs == 0 && obj_pending(target->objects) == 0 &&
-           target->verify_steps == 0;
 }
 
 struct net *srv_target_net(struct srv_target *target)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Operations on names and inodes that are one step in the executor: lookup,
- * getattr, setattr, create, mkdir, make, import, dir_state.
+ * getattr, setattr, dir_state. Those that make a name are in op_create.c.
  *
  * The happy path: the handler checks that the name is this target's, takes a
  * task and submits it; run_*() does the work on the names thread, with the
@@ -30,9 +30,6 @@
 
 #include <assert.h>
 #include <stddef.h>
-
-#define MODE_MASK 07777u
-#define RECORD_BYTES 1024 /* of a new name, about */
 
 int names_tasks_init(struct srv_target *target)
 {
@@ -73,7 +70,7 @@ static void answer(struct names_task *task, int rc)
     if (rc == 0 && !target->is_closing && names_task_frees_columns(task))
         return;
     if (rc == -ENOSPC && !target->is_closing && space_is_low(&target->space))
-        rc = trash_ask_room(target, task->request, RECORD_BYTES);
+        rc = trash_ask_room(target, task->request, NAMES_RECORD_BYTES);
     if (!target->is_closing)
         srv_reply(task->request, rc, &task->rep, task->text);
     task->next = target->names_free;
@@ -141,11 +138,9 @@ void names_task_submit(struct srv_target *target, struct rpc_request *request,
                       &names_task_take(target, request, plan)->op);
 }
 
-/* For a name that must be ours. */
-static void submit_owned(struct srv_target *target,
-                         struct rpc_request *request, uint64_t parent,
-                         const struct proto_bytes *text,
-                         const struct names_plan *plan)
+void names_task_submit_owned(struct srv_target *target, struct rpc_request *request,
+                             uint64_t parent, const struct proto_bytes *text,
+                             const struct names_plan *plan)
 {
     struct name name = name_of(parent, text);
     int rc = names_check(&name);
@@ -396,8 +391,8 @@ void op_lookup(struct srv_target *target, struct rpc_request *request)
     static const struct names_plan plan = {
         .run = run_lookup, .done = inode_done, .is_short = true};
 
-    submit_owned(target, request, request->body.lookup.parent,
-                 &request->body.lookup.text, &plan);
+    names_task_submit_owned(target, request, request->body.lookup.parent,
+                            &request->body.lookup.text, &plan);
 }
 
 bool is_home(const struct srv_target *target, uint64_t ino)
@@ -503,284 +498,6 @@ void op_setattr(struct srv_target *target, struct rpc_request *request)
         ask_stat(names_task_take(target, request, &plan), ino, setattr_stated);
     else
         rpc_reply(request, -ESTALE, NULL, NULL);
-}
-
-/*
- * create, mkdir
- */
-
-/* Column 0 is here, the others follow in the ring of target ids. */
-static int choose_layout(const struct srv_target *target,
-                         const struct proto_req_create *req,
-                         struct layout *layout_out)
-{
-    const struct cluster *cluster = target->cluster;
-    unsigned width = req->width != 0 ? req->width : cluster->width;
-
-    if (width > LAYOUT_WIDTH_MAX)
-        width = LAYOUT_WIDTH_MAX;
-    *layout_out = (struct layout){
-        .stripe_size =
-            req->stripe_size != 0 ? req->stripe_size : cluster->stripe_size,
-        .replicas = 1,
-    };
-    layout_out->width = (uint16_t)cluster_columns(
-        cluster, target->config.target, width, layout_out->targets);
-    return layout_check(layout_out);
-}
-
-static void stamp(const struct srv_target *target, struct inode *inode)
-{
-    inode->atime_ns = inode->mtime_ns = inode->ctime_ns =
-        clock_wall(target->clock);
-}
-
-/* Little space is left, or a quota is reached: only what is there already may
- * be opened. */
-static bool is_refused(struct names_task *task, struct names *names,
-                       const struct name *name)
-{
-    bool is_low = space_is_low(&task->target->space);
-    struct inode inode;
-
-    if ((!is_low && task->over_quota == NULL) ||
-        names_lookup(names, name, &inode) != -ENOENT)
-        return false;
-    task->op.rc = is_low ? space_code(&task->target->space) : -EDQUOT;
-    task->text = is_low ? NULL : task->over_quota;
-    return true;
-}
-
-/* Not made, for it was there: may it be opened? */
-static int open_existing(const struct names_task *task, struct names *names)
-{
-    const struct proto_req_create *req = &task->request->body.create;
-    const struct inode *inode = &task->rep.create.inode;
-
-    if (inode->type == INODE_DIR)
-        return -EISDIR;
-    return task->rep.create.is_away || inode->type != INODE_FILE
-               ? 0
-               : acls_may_bytes(names, &req->cred, inode, req->may);
-}
-
-static void run_create(struct names_op *op, struct names *names)
-{
-    struct names_task *task = (struct names_task *)op;
-    const struct proto_req_create *req = &task->request->body.create;
-    struct name name = name_of(req->parent, &req->text);
-    struct inode inode = {
-        .type = INODE_FILE,
-        .mode = req->mode & MODE_MASK,
-        .uid = req->uid,
-        .gid = req->gid,
-    };
-
-    if (names_task_is_decided_for(task, names, &task->rep.create.inode) ||
-        is_refused(task, names, &name))
-        return;
-    op->rc = choose_layout(task->target, req, &inode.layout);
-    if (op->rc != 0)
-        return;
-    stamp(task->target, &inode);
-    op->rc = acls_insert(task, names, &name, 0, &inode);
-    task->rep.create.inode = inode;
-    task->rep.create.is_away = op->rc == -EEXIST &&
-                               !names_is_home(names, inode.ino);
-    if (op->rc == -EEXIST && !req->is_exclusive)
-        op->rc = open_existing(task, names); /* as it was */
-    else if (op->rc == 0) {
-        task->is_fresh = true;
-        task->rep.create.is_new = 1;
-        names_task_keep(task, names);
-    }
-}
-
-/* Not for an answer that was recalled: the file may have been written since. */
-static void made(struct names_op *op)
-{
-    struct names_task *task = (struct names_task *)op;
-
-    if (op->rc == 0 && task->is_fresh && !task->target->is_closing)
-        obj_fresh(task->target->objects, task->rep.create.inode.ino);
-    names_task_finish(op);
-}
-
-void op_create(struct srv_target *target, struct rpc_request *request)
-{
-    static const struct names_plan plan = {
-        .run = run_create, .done = made, .is_write = true, .is_short = true};
-
-    space_take(&target->space, RECORD_BYTES, clock_now(target->clock));
-    submit_owned(target, request, request->body.create.parent,
-                 &request->body.create.text, &plan);
-}
-
-/* A directory leads away from a closed target: it may use half of the reserve. */
-static bool has_room_for_dir(const struct srv_target *target)
-{
-    return cluster_is_closed(target->cluster, target->config.target) &&
-           !space_is_spent(&target->space);
-}
-
-/* MKDIR_WIDE begins as MKDIR does, and has the same reply. */
-static unsigned width_of(const struct rpc_request *request)
-{
-    return request->opcode == PROTO_OP_mkdir_wide
-               ? request->body.mkdir_wide.width
-               : 0;
-}
-
-static void run_mkdir(struct names_op *op, struct names *names)
-{
-    struct names_task *task = (struct names_task *)op;
-    const struct proto_req_mkdir *req = &task->request->body.mkdir;
-    struct name name = name_of(req->parent, &req->text);
-    struct inode inode = {
-        .type = INODE_DIR,
-        .mode = req->mode & MODE_MASK,
-        .uid = req->uid,
-        .gid = req->gid,
-    };
-
-    if (names_task_is_decided_for(task, names, &task->rep.mkdir.inode) ||
-        ((task->over_quota != NULL || !has_room_for_dir(task->target)) &&
-         is_refused(task, names, &name)))
-        return;
-    stamp(task->target, &inode);
-    op->rc = acls_insert(task, names, &name, width_of(task->request), &inode);
-    task->rep.mkdir.inode = inode;
-    if (op->rc == 0)
-        names_task_keep(task, names);
-}
-
-void op_mkdir(struct srv_target *target, struct rpc_request *request)
-{
-    static const struct names_plan plan = {
-        .run = run_mkdir, .is_write = true, .is_short = true};
-
-    if (request->opcode == PROTO_OP_mkdir_wide && target->level < LEVEL_1) {
-        rpc_reply(request, -ENOTSUP, NULL,
-                  "wide directories need `capstan upgrade finish`");
-        return;
-    }
-    space_take(&target->space, RECORD_BYTES, clock_now(target->clock));
-    submit_owned(target, request, request->body.mkdir.parent,
-                 &request->body.mkdir.text, &plan);
-}
-
-/*
- * make: what has no bytes, or none yet
- */
-
-static int make_inode(struct names_task *task, struct inode *inode)
-{
-    const struct proto_req_make *req = &task->request->body.make;
-    struct proto_req_create as_created = {0};
-
-    if (req->type == INODE_FILE)
-        return choose_layout(task->target, &as_created, &inode->layout);
-    if (req->type == INODE_SYMLINK && req->link.len == 0)
-        return -EINVAL;
-    return req->type == INODE_DIR || req->type > INODE_TYPE_MAX ? -EINVAL : 0;
-}
-
-static void run_make(struct names_op *op, struct names *names)
-{
-    struct names_task *task = (struct names_task *)op;
-    const struct proto_req_make *req = &task->request->body.make;
-    struct name name = name_of(req->parent, &req->text);
-    bool is_link = req->type == INODE_SYMLINK;
-    struct inode inode = {
-        .type = req->type,
-        .mode = req->mode & MODE_MASK,
-        .uid = req->uid,
-        .gid = req->gid,
-        .special = is_link ? req->link.len : req->special,
-    };
-
-    if (inode_takes_acls(&inode))
-        inode.special = 0; /* only a device has a number */
-    if (names_task_is_decided_for(task, names, &task->rep.make.inode) ||
-        is_refused(task, names, &name))
-        return;
-    op->rc = make_inode(task, &inode);
-    if (op->rc != 0)
-        return;
-    stamp(task->target, &inode);
-    op->rc = acls_insert(task, names, &name, 0, &inode);
-    task->rep.make.inode = inode;
-    if (op->rc != 0)
-        return;
-    if (is_link)
-        op->rc = names_symlink_put(names, inode.ino, req->link.data,
-                                   req->link.len);
-    op->is_broken = op->rc != 0;
-    if (op->rc == 0)
-        names_task_keep(task, names);
-}
-
-void op_make(struct srv_target *target, struct rpc_request *request)
-{
-    static const struct names_plan plan = {
-        .run = run_make, .is_write = true, .is_short = true};
-
-    space_take(&target->space, RECORD_BYTES, clock_now(target->clock));
-    submit_owned(target, request, request->body.make.parent,
-                 &request->body.make.text, &plan);
-}
-
-/*
- * import: name, absent file and origin
- */
-
-static void run_import(struct names_op *op, struct names *names)
-{
-    struct names_task *task = (struct names_task *)op;
-    const struct proto_req_import *req = &task->request->body.import;
-    struct name name = name_of(req->parent, &req->text);
-    struct inode inode = {
-        .type = INODE_FILE,
-        .mode = req->mode & MODE_MASK,
-        .uid = req->uid,
-        .gid = req->gid,
-        .state = req->size > 0 ? INODE_ABSENT : INODE_SEALED,
-        .size = req->size,
-    };
-    struct origin origin;
-
-    if (names_task_is_decided_for(task, names, &task->rep.import.inode) ||
-        is_refused(task, names, &name))
-        return;
-    op->rc = origin_decode(req->origin.data, req->origin.len, &origin);
-    if (op->rc == 0)
-        op->rc = choose_layout(task->target, &(struct proto_req_create){0},
-                               &inode.layout);
-    if (op->rc != 0)
-        return;
-    inode.layout.is_striped =
-        inode.layout.width > 1 && inode.size > inode.layout.stripe_size;
-    stamp(task->target, &inode);
-    inode.mtime_ns = (int64_t)req->mtime_ns;
-    op->rc = acls_insert(task, names, &name, 0, &inode);
-    task->rep.import.inode = inode;
-    if (op->rc != 0)
-        return;
-    origin.used_ns = inode.ctime_ns;
-    op->rc = names_origin_put(names, inode.ino, &origin);
-    op->is_broken = op->rc != 0;
-    if (op->rc == 0)
-        names_task_keep(task, names);
-}
-
-void op_import(struct srv_target *target, struct rpc_request *request)
-{
-    static const struct names_plan plan = {
-        .run = run_import, .is_write = true, .is_short = true};
-
-    space_take(&target->space, RECORD_BYTES, clock_now(target->clock));
-    submit_owned(target, request, request->body.import.parent,
-                 &request->body.import.text, &plan);
 }
 
 /*

@@ -13,6 +13,8 @@
 
 #include "server/server.h"
 
+#define NAMES_RECORD_BYTES 1024 /* roughly the space that a new name takes */
+
 struct names_task {
     struct names_op op; /* first */
     struct srv_target *target;
@@ -53,6 +55,11 @@ void names_task_submit(struct srv_target *target, struct rpc_request *request,
 void names_task_submit_home(struct srv_target *target,
                             struct rpc_request *request, uint64_t ino,
                             const struct names_plan *plan);
+
+/** The same for a name that must be valid and ours. */
+void names_task_submit_owned(struct srv_target *target, struct rpc_request *request,
+                             uint64_t parent, const struct proto_bytes *text,
+                             const struct names_plan *plan);
 
 /** Answer the task's request and give the task back. */
 void names_task_finish(struct names_op *op);
