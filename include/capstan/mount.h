@@ -67,6 +67,14 @@ uint32_t capstan_session_renew(struct capstan_session *session);
 void capstan_session_lease_entries(struct capstan_session *session,
                                    uint64_t mount, unsigned ms);
 
+/**
+ * Let the identity of the last capstan_session_set_cred() lack its supplementary
+ * groups until they can decide something. The session then calls `set_groups`, which
+ * must give capstan_session_set_cred() the same identity with its groups.
+ */
+void capstan_session_defer_groups(struct capstan_session *session,
+                                  void (*set_groups)(void *ctx), void *ctx);
+
 /** Have `will_ask` called as each request of this session starts; NULL ends that. */
 void capstan_session_on_request(struct capstan_session *session,
                                 void (*will_ask)(void));

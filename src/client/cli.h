@@ -115,6 +115,8 @@ struct capstan_session {
     bool says_checked; /* cred.is_checked, if servers believe it */
     uint8_t cred_bytes[PROTO_CRED_MAX]; /* as requests carry it */
     uint32_t cred_len;
+    void (*set_groups)(void *ctx); /* NULL: cred has its groups */
+    void *set_groups_ctx;
     struct capstan_caller caller; /* for whom servers count its requests */
     char prefix[PATH_LEN_MAX + 1]; /* of the root, to programs; "": none */
     size_t prefix_len;
@@ -123,6 +125,7 @@ struct capstan_session {
     char link[SYMLINK_MAX + 1]; /* text of the link looked up last */
     size_t link_len;
     struct cli_dirs *dirs;
+    uint64_t missed_at; /* `started` when a living directory lacked a name */
     struct capstan_unsynced_names *unsynced_names; /* borrowed; or NULL */
     uint64_t unleased_until_ns; /* a server gives no leases on entries */
     unsigned mount_lease_ms;    /* that lookups by a directory's number ask for */

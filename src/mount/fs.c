@@ -2,8 +2,8 @@
 /*
  * What the operations share: identity, answers, attributes.
  *
- * A caller's supplementary groups cost a look at /proc, which is done for all
- * but user 0, whose groups give him nothing that he has not.
+ * A caller's supplementary groups cost a look at /proc, so they are read only when
+ * they can decide. They are never kept for the next request.
  */
 #include "mount/fs.h"
 
@@ -11,6 +11,7 @@
 #include "posix/attr.h"
 #include "mount/write_behind.h"
 #include "mount/pages.h"
+#include "mount/procs.h"
 #include "mount/twins.h"
 
 #include <capstan/mount.h>
@@ -21,24 +22,32 @@
 #define ORDER_TRIES 3u
 #define LEASE_MARGIN_SEC 0.04
 
+/* Give the thread's session its caller's groups. The request may be answered by now. */
+static void set_groups(void *ctx)
+{
+    const struct fuse_ctx *caller = ctx;
+    uint32_t groups[CAPSTAN_GROUPS_MAX + 1]; /* one more: the library warns */
+    const struct capstan_cred cred = {
+        .uid = caller->uid,
+        .gid = caller->gid,
+        .groups = groups,
+        .ngroups = procs_groups(caller->pid, groups, CAPSTAN_GROUPS_MAX + 1)};
+
+    capstan_session_set_cred(worker_self()->session, &cred);
+}
+
 static void set_cred(fuse_req_t req, struct capstan_session *session,
                      bool is_checked)
 {
-    const struct fuse_ctx *ctx = fuse_req_ctx(req);
-    gid_t groups[CAPSTAN_GROUPS_MAX + 1];
-    struct capstan_cred cred = {
-        .uid = ctx->uid, .gid = ctx->gid, .is_checked = is_checked};
-    int count = 0;
+    static __thread struct fuse_ctx caller;
 
-    if (ctx->uid != 0 && !is_checked)
-        count = fuse_req_getgroups(req, CAPSTAN_GROUPS_MAX + 1, groups);
-    if (count > (int)CAPSTAN_GROUPS_MAX) /* one more: the library warns */
-        count = CAPSTAN_GROUPS_MAX + 1;
-    if (count > 0) {
-        cred.groups = groups;
-        cred.ngroups = (size_t)count;
-    }
-    capstan_session_set_cred(session, &cred);
+    caller = *fuse_req_ctx(req);
+    capstan_session_set_cred(session,
+                             &(struct capstan_cred){.uid = caller.uid,
+                                                    .gid = caller.gid,
+                                                    .is_checked = is_checked});
+    if (caller.uid != 0 && !is_checked)
+        capstan_session_defer_groups(session, set_groups, &caller);
 }
 
 /* The thread's session, without what it should no longer remember. */

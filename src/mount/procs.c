@@ -292,3 +292,27 @@ bool procs_mounting(const char *device, char *text)
     snprintf(text, PROCS_TEXT_MAX, "another user's process");
     return true;
 }
+
+size_t procs_groups(pid_t thread, uint32_t *groups, size_t room)
+{
+    static const char label[] = "Groups:";
+    char path[32], *line = NULL, *at = NULL, *end;
+    size_t line_room = 0, count = 0;
+    FILE *file;
+
+    snprintf(path, sizeof(path), "/proc/%d/status", (int)thread);
+    file = fopen(path, "re");
+    if (file == NULL)
+        return 0;
+    while (at == NULL && getline(&line, &line_room, file) > 0)
+        if (strncmp(line, label, strlen(label)) == 0)
+            at = line + strlen(label);
+    for (; at != NULL && count < room; at = end, count++) {
+        groups[count] = (uint32_t)strtoul(at, &end, 10);
+        if (end == at)
+            break;
+    }
+    free(line);
+    fclose(file);
+    return count;
+}

@@ -15,6 +15,8 @@
 #include <poll.h>
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
+#include <sys/types.h>
 
 #define PROCS_DAEMONS_MAX 8 /* of one mount point: one, but for copies */
 #define PROCS_TEXT_MAX 256
@@ -38,5 +40,8 @@ void procs_using(const char *point, char *text);
  * @param text    PROCS_TEXT_MAX bytes: where, or for which process.
  */
 bool procs_mounting(const char *device, char *text);
+
+/** Read a thread's first supplementary groups; in any thread. @return how many. */
+size_t procs_groups(pid_t thread, uint32_t *groups, size_t room);
 
 #endif

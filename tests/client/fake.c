@@ -161,7 +161,10 @@ static int serve_lookup(struct fake_target *target, const union proto_req *req,
                                          target->fake->cluster->target_ids,
                                          target->fake->ntargets));
     if (name == NULL)
-        return -ENOENT;
+        return req->lookup.parent == INO_ROOT ||
+                       find_ino(target->fake, req->lookup.parent) != NULL
+                   ? -ENOENT
+                   : -ERR_GONE;
     rep->lookup.inode = name->inode;
     rep->lookup.object_size = name->objects[target->id].size;
     rep->lookup.object_mtime_ns = 2;

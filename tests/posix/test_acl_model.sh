@@ -1,6 +1,6 @@
 #!/bin/sh
 # SPDX-License-Identifier: BSD-3-Clause
-# acls.py on a mount of each mode, a mount of the previous release, the preload library and MPI-IO,
+# acls.py on a mount of each mode, mounts of earlier releases, the preload library and MPI-IO,
 # with munge. SEED draws the users, and TREES trees that get ROUNDS rounds of calls. Servers look
 # groups up, so the accounts exist in a mount namespace of the test's own.
 # shellcheck disable=SC2154 # the libraries set work, root, preload, previous, one and local
@@ -10,7 +10,9 @@ if [ -z "${HAS_OWN_MOUNTS:-}" ] && unshare --mount true 2>/dev/null; then
 fi
 export TMPDIR="${CAPSTAN_TEST_MEMORY:-/dev/shm}"
 . "$top_srcdir/tests/lib/previous.sh"
-old=
+old='' last=''
+previous_build "$top_srcdir" 0.7.0 && last=$previous/build/src/tools/capstan ||
+    echo "left out: $previous_lacks"
 previous_build "$top_srcdir" "$PREVIOUS_RELEASE" && old=$previous/build/src/tools/capstan ||
     echo "left out: $previous_lacks"
 . "$top_srcdir/tests/cluster/users.sh"
@@ -34,6 +36,12 @@ if [ -n "$old" ]; then
     mount_up "$work/old"
     capstan=$ours
     set -- "$@" "old=$work/old"
+fi
+if [ -n "$last" ]; then
+    ours=$capstan capstan=$last
+    mount_up "$work/last"
+    capstan=$ours
+    set -- "$@" "mount=$work/last"
 fi
 
 # The kernel, which checks who sets an ACL, learns the owner that another client has given a file.

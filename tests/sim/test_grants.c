@@ -2,7 +2,7 @@
 /*
  * Mounts that cache under grants are never stale.
  *
- * Two mounts and a plain client work on *counters*: sizes, owners, attributes and names
+ * Two mounts and a plain client work on *counters*: sizes, owners, rights, attributes and names
  * that only ever go up, with one writer at a time. A read must not give less than any
  * client had seen or written when it began. Seeds differ in lost messages, stopped
  * listeners, kills, takeovers, timeouts and the sizes of the tables. Planted faults must
@@ -29,14 +29,25 @@
 #define STRIPE 4096u
 #define GROWTH 1500u /* bytes for each count of a size */
 #define NAME_ROOM 16u
+#define STRANGER 52000u
 #define REMOVABLE 12u
 #define NEIGHBOURS 24u /* whose lookups make a mount fetch attributes ahead */
 
-enum kind { SIZE, OWNER, XATTR, MADE, REMOVED, MOVED_FILE, MOVED_DIR, KINDS };
+enum kind {
+    SIZE,
+    OWNER,
+    RIGHTS,
+    XATTR,
+    MADE,
+    REMOVED,
+    MOVED_FILE,
+    MOVED_DIR,
+    KINDS
+};
 
 static const char *const kind_names[] = {
-    "size",    "owner",      "attribute",      "made",
-    "removed", "moved file", "moved directory"};
+    "size", "owner",   "rights",     "attribute",
+    "made", "removed", "moved file", "moved directory"};
 
 static struct counter {
     enum kind kind;
@@ -53,6 +64,7 @@ static enum fault {
     SOUND,
     NO_RECALL_OF_NAMES,
     NO_RECALL_OF_OBJECTS,
+    NO_RECALL_OF_RIGHTS,
     NO_REVOKING,
     NO_OWN_CHANGES,
     NO_FORMER_LEASES,
@@ -71,6 +83,10 @@ bool __wrap_grants_may_change(struct grants *grants, uint64_t subject,
 bool __wrap_grants_may_change(struct grants *grants, uint64_t subject,
                               const struct rpc_request *request)
 {
+    for (unsigned i = RIGHTS; fault == NO_RECALL_OF_RIGHTS && i < SETS * KINDS;
+         i += KINDS)
+        if (subject == counters[i].dir)
+            subject ^= 2; /* as if a neighbour changed */
     return __real_grants_may_change(grants, subject, request) ||
            fault == NO_RECALL_OF_NAMES;
 }
@@ -82,8 +98,8 @@ bool __wrap_grants_begin_write(struct grants *grants, uint64_t ino,
 bool __wrap_grants_begin_write(struct grants *grants, uint64_t ino,
                                const struct rpc_request *request)
 {
-    return __real_grants_begin_write(grants, ino, request) ||
-           fault == NO_RECALL_OF_OBJECTS;
+    return fault == NO_RECALL_OF_OBJECTS ||
+           __real_grants_begin_write(grants, ino, request);
 }
 
 struct grants *__real_grants_create(const struct grants_config *);
@@ -170,6 +186,10 @@ static int write_counter(struct capstan_session *session,
 {
     const struct capstan_change owner = {.valid = CAPSTAN_SET_UID,
                                          .uid = value};
+    const struct capstan_change group = {.valid =
+                                             CAPSTAN_SET_GID | CAPSTAN_SET_MODE,
+                                         .gid = value,
+                                         .mode = 0750};
     char name[NAME_ROOM], before[NAME_ROOM];
 
     name_of_count(value, name);
@@ -179,6 +199,8 @@ static int write_counter(struct capstan_session *session,
         return grow(session, counter->file, value);
     case OWNER:
         return capstan_inode_setattr(session, counter->file, &owner, NULL);
+    case RIGHTS:
+        return capstan_inode_setattr(session, counter->dir, &group, NULL);
     case XATTR:
         return capstan_xattr_set(session, counter->file, "security.count",
                                  &value, sizeof(value), 0);
@@ -305,6 +327,57 @@ static int read_names(unsigned worker, struct counter *counter,
     return 0;
 }
 
+struct member {
+    struct capstan_session *session;
+    uint32_t group;
+};
+
+static void set_groups(void *ctx)
+{
+    const struct member *member = ctx;
+
+    capstan_session_set_cred(member->session,
+                             &(struct capstan_cred){.uid = STRANGER,
+                                                    .gid = STRANGER,
+                                                    .groups = &member->group,
+                                                    .ngroups = 1});
+}
+
+static int look_as_member(struct member member, uint64_t dir)
+{
+    struct capstan_stat stat;
+    int rc;
+
+    capstan_session_set_cred(
+        member.session,
+        &(struct capstan_cred){.uid = STRANGER, .gid = STRANGER});
+    capstan_session_defer_groups(member.session, set_groups, &member);
+    rc = capstan_lookup_at(member.session, dir, "file", 0, &stat);
+    capstan_session_set_cred(member.session, &(struct capstan_cred){.uid = 0});
+    return rc;
+}
+
+/* The count is the only group that may search the directory. */
+static int read_rights(struct capstan_session *session,
+                       const struct counter *counter, unsigned *value_inout)
+{
+    unsigned least = *value_inout;
+    int rc;
+
+    if (session->grants == NULL) /* it may use old rights for a second */
+        capstan_session_forget(session);
+    if (least > 0 && look_as_member((struct member){session, least - 1},
+                                    counter->dir) == 0) {
+        *value_inout = least - 1;
+        return 0;
+    }
+    rc = look_as_member((struct member){session, least}, counter->dir);
+    if (rc == -EACCES && counter->seen == least && !counter->is_taken)
+        wrong(counter, "a member is refused", least, least);
+    *value_inout += rc == -EACCES;
+    return rc == -EACCES ? 0 : rc;
+}
+
 static int read_counter(unsigned worker, struct counter *counter,
                         unsigned *value_inout)
 {
@@ -322,6 +395,8 @@ static int read_counter(unsigned worker, struct counter *counter,
         rc = capstan_lookup_at(session, counter->dir, "file", 0, &stat);
         *value_inout = stat.uid;
         return rc;
+    case RIGHTS:
+        return read_rights(session, counter, value_inout);
     case XATTR:
         *value_inout = 0;
         rc = capstan_xattr_get(session, counter->file, "security.count",
@@ -514,6 +589,47 @@ static bool holds_only_after_mounts(void)
     return is_right;
 }
 
+/* A directory's home has its files too, whose numbers follow its own. */
+static bool files_leave_rights_granted(void)
+{
+    const struct capstan_change mode = {.valid = CAPSTAN_SET_MODE,
+                                        .mode = 0700};
+    struct capstan_session *mount;
+    uint64_t dir, started = 0;
+    char name[NAME_ROOM];
+    bool is_right = true;
+
+    grants_max = 1000;
+    sim_init(&sim, &(struct sim_config){.seed = 1,
+                                        .ntargets = 1,
+                                        .nclients = WORKERS,
+                                        .stripe_size = STRIPE});
+    mounts_add(&sim, 0, 1, 1, 1 << 20);
+    mount = sim.clients[0];
+    capstan_session_set_cred(
+        mount, &(struct capstan_cred){.uid = STRANGER, .gid = STRANGER});
+    dir = make(CAPSTAN_ROOT, "step", CAPSTAN_DIRECTORY);
+    for (unsigned i = 0; i < 20; i++) {
+        if (i == 5) /* the target knows the mount by now */
+            started = mount->started;
+        is_right &= capstan_inode_access(mount, dir, 1) == 0;
+        is_right &=
+            grow(sim.clients[WORKERS - 1],
+                 make(dir, name_of_count(i, name), CAPSTAN_FILE), 1) == 0;
+        sim_run(&sim, 10 * NS_PER_MS);
+    }
+    is_right &= mount->started == started;
+    is_right &=
+        capstan_inode_setattr(sim.clients[WORKERS - 1], dir, &mode, NULL) == 0;
+    is_right &= capstan_inode_access(mount, dir, 1) == -EACCES;
+    mounts_stop();
+    sim_fini(&sim);
+    mounts_free();
+    if (!is_right)
+        puts("FAIL: a directory's rights are asked for again, or are stale");
+    return is_right;
+}
+
 int main(int argc, char **argv)
 {
     uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 10) : 1;
@@ -531,6 +647,7 @@ int main(int argc, char **argv)
     if (argc > 1)
         return !is_right;
     is_right &= holds_only_after_mounts();
+    is_right &= files_leave_rights_granted();
     for (enum fault planted = SOUND + 1; planted < FAULTS; planted++)
         is_right &= is_found(planted);
     return !is_right || ncached < nreads / 10;

@@ -422,6 +422,28 @@ static void test_requests_are_few(void)
     stop();
 }
 
+static void test_a_missing_name_costs_one_request(void)
+{
+    struct capstan_file *file;
+    struct capstan_stat stat;
+
+    start();
+    CU_ASSERT_EQUAL(capstan_mkdir(s(1), "/a", 0), 0);
+    CU_ASSERT_EQUAL(capstan_mkdir(s(1), "/a/b", 0), 0);
+    CU_ASSERT_EQUAL(capstan_mkdir(s(1), "/a/b/c", 0), 0);
+    CU_ASSERT_EQUAL(capstan_stat(s(0), "/a/b/c/x", &stat), -ENOENT);
+    COSTS(1, capstan_stat(s(0), "/a/b/c/x", &stat) + ENOENT);
+    COSTS(1, capstan_access(s(0), "/a/b/c/x/y/z", 0) + ENOENT);
+    COSTS(1, capstan_file_open(s(0), "/a/b/c/x", CAPSTAN_OPEN_READ, NULL, &file) +
+                 ENOENT);
+    /* No lease holds rmdir back. */
+    CU_ASSERT_EQUAL(capstan_rmdir(s(1), "/a/b/c"), 0);
+    CU_ASSERT_EQUAL(capstan_mkdir(s(1), "/a/b/c", 0), 0);
+    CU_ASSERT_EQUAL(capstan_mkdir(s(1), "/a/b/c/x", 0), 0);
+    CU_ASSERT_EQUAL(capstan_stat(s(0), "/a/b/c/x", &stat), 0);
+    stop();
+}
+
 /* So that a kernel which kept the name of the old directory looks anew. */
 static void test_a_lookup_tells_of_a_removed_directory(void)
 {
@@ -531,6 +553,7 @@ int main(void)
         UNIT_TEST(test_an_append_outlives_a_restart),
         UNIT_TEST(test_renamed_files_stay_open),
         UNIT_TEST(test_requests_are_few),
+        UNIT_TEST(test_a_missing_name_costs_one_request),
         UNIT_TEST(test_a_lookup_tells_of_a_removed_directory),
         UNIT_TEST(test_an_opened_file_opens_elsewhere_without_a_request),
         /* by user 0, who does not look at directories first */

@@ -17,7 +17,17 @@
 
 #include "client/files/file.h"
 
+#include <sys/stat.h>
+
 #define SETS_MTIME (CHANGE_MTIME | CHANGE_MTIME_NOW)
+
+/* Only the owner sets a mode or a given time, whatever the groups are. */
+static bool needs_groups(const struct capstan_change *change)
+{
+    return (change->valid & CHANGE_GID) ||
+           ((change->valid & CHANGE_MODE) && (change->mode & S_ISGID)) ||
+           !(change->valid & (CHANGE_MODE | CHANGE_ATIME | CHANGE_MTIME));
+}
 
 void cli_setattr_init(const struct capstan_session *session, uint64_t ino,
                       const struct capstan_change *change, struct cli_call *call)
@@ -32,7 +42,7 @@ void cli_setattr_init(const struct capstan_session *session, uint64_t ino,
         .gid = change->gid,
         .atime_ns = (uint64_t)change->atime_ns,
         .mtime_ns = (uint64_t)change->mtime_ns,
-        .cred = cli_cred(session),
+        .cred = cli_cred_for(session, needs_groups(change)),
     };
 }
 

@@ -91,7 +91,7 @@ void cli_create_init(const struct capstan_session *session,
                 .gid = made->gid,
                 .is_exclusive = (flags & CAPSTAN_OPEN_EXCL) != 0,
                 .may = (uint8_t)may_of(flags),
-                .cred = cli_cred(session),
+                .cred = cli_cred_for(session, false),
             },
     };
     set_layout(session, layout, &call->req.create);
@@ -155,9 +155,14 @@ static int create_call(struct capstan_session *session, struct open_args *args,
     if (rc != 0)
         return rc;
     cli_create_init(session, name, &made, args->layout, args->file->flags, &call);
-    if (cli_call(session, &call, deadline_ns) != 0)
-        return cli_call_fail(session, &call, args->file->path);
+    rc = cli_call(session, &call, deadline_ns);
     rep = &call.rep.create;
+    if ((rc == -EACCES || (rc == 0 && !rep->is_new)) &&
+        cli_fetch_groups(session, rc == 0 ? &rep->inode : NULL,
+                         call.req.create.may))
+        return create_call(session, args, name, dir, deadline_ns);
+    if (rc != 0)
+        return cli_call_fail(session, &call, args->file->path);
     if (rep->is_new)
         cli_names_changed(session, call.target);
     args->is_new = rep->is_new;
@@ -460,8 +465,10 @@ int capstan_file_opened(const struct capstan_file *file,
 int capstan_opened_may(const struct capstan_session *session,
                        const struct capstan_opened *opened, unsigned flags)
 {
-    int rc = acl_may(&session->cred, &opened->inode, NULL, may_of(flags));
+    int rc;
 
+    cli_fetch_groups(session, &opened->inode, may_of(flags));
+    rc = acl_may(&session->cred, &opened->inode, NULL, may_of(flags));
     return rc != 0 && inode_has_acls(&opened->inode) ? -EAGAIN : rc;
 }
 

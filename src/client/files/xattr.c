@@ -60,12 +60,13 @@ static int check_name(struct capstan_session *session, const char *name)
 static int get(struct capstan_session *session, uint64_t ino, const char *name,
                void *bytes, size_t size, size_t *len_out)
 {
+    bool is_users = strncmp(name, "user.", strlen("user.")) == 0;
     struct room room = {bytes, size, 0};
     struct cli_call call = {
         .opcode = PROTO_OP_xattr_get,
         .req.xattr_get = {ino,
                           {(const uint8_t *)name, (uint32_t)strlen(name)},
-                          cli_cred(session)},
+                          cli_cred_for(session, is_users)},
         .take = take,
         .take_ctx = &room,
     };

@@ -51,8 +51,10 @@ int cli_touch(struct capstan_session *session, uint64_t ino,
     memset(&call, 0, sizeof(call));
     call.target = cli_home(session, ino);
     call.opcode = PROTO_OP_setattr;
-    call.req.setattr = (struct proto_req_setattr){
-        .ino = ino, .valid = CHANGE_WRITTEN, .cred = cli_cred(session)};
+    call.req.setattr =
+        (struct proto_req_setattr){.ino = ino,
+                                   .valid = CHANGE_WRITTEN,
+                                   .cred = cli_cred_for(session, false)};
     if (cluster_target(session->cluster, call.target) == NULL)
         return cli_fail(session, -ESTALE, "%s", what);
     if (cli_call(session, &call, deadline_ns) != 0)

@@ -2,6 +2,10 @@
 /*
  * Who the session acts for, and where programs see its root.
  */
+#pragma GCC visibility push(default)
+#include <capstan/mount.h>
+#pragma GCC visibility pop
+
 #include "base/log.h"
 #include "client/cli.h"
 #include "client/session/passes.h"
@@ -69,10 +73,18 @@ void capstan_session_set_cred(struct capstan_session *session,
         session->cred.is_checked = cred->is_checked;
         set_groups(&session->cred, cred->groups, cred->ngroups);
     }
+    session->set_groups = NULL;
     session->caller.user = session->cred.uid;
     session->cred_len = proto_cred_encode(&session->cred, session->cred_bytes);
     session->says_checked = session->cred.is_checked;
     cli_weigh_cred(session);
+}
+
+void capstan_session_defer_groups(struct capstan_session *session,
+                                  void (*set)(void *ctx), void *ctx)
+{
+    session->set_groups = set;
+    session->set_groups_ctx = ctx;
 }
 
 int capstan_session_set_prefix(struct capstan_session *session,

@@ -8,6 +8,9 @@
  * mount's are current. User 0
  * and a caller that has judged already cost no question.
  *
+ * A mount's callers come without their supplementary groups, which are dear to find.
+ * If an answer shows that they could have changed it, the call is repeated with them.
+ *
  * Possible failure modes are: an inode number whose target is not in the
  * cluster (-ESTALE: no such inode); an entry that keeps standing for an inode
  * which has gone (-ENOENT).
@@ -64,6 +67,27 @@ static int take_reply(void *ctx, const union proto_rep *reply)
     return 0;
 }
 
+static bool can_groups_decide(const struct cred *cred,
+                              const struct inode *inode, unsigned mask)
+{
+    uint32_t mode = inode_mode(inode);
+
+    if (cred_owns(cred, inode))
+        return false;
+    return inode_has_acl(inode, ACL_KIND_ACCESS) ||
+           (cred->gid != inode->gid && ((mode ^ mode >> 3) & mask) != 0);
+}
+
+bool cli_fetch_groups(const struct capstan_session *session,
+                      const struct inode *inode, unsigned mask)
+{
+    if (session->set_groups == NULL || mask == 0 ||
+        (inode != NULL && !can_groups_decide(&session->cred, inode, mask)))
+        return false;
+    session->set_groups(session->set_groups_ctx);
+    return session->cred.ngroups > 0;
+}
+
 int cli_getattr(struct capstan_session *session, uint64_t ino,
                 uint64_t deadline_ns, const char *what, struct cli_found *found)
 {
@@ -72,7 +96,7 @@ int cli_getattr(struct capstan_session *session, uint64_t ino,
         .target = cli_home(session, ino),
         .opcode = PROTO_OP_getattr,
         .req.getattr = {ino, found->want, (uint8_t)found->may,
-                        cli_cred(session)},
+                        cli_cred_for(session, found->want != 0)},
         .take = take_reply,
         .take_ctx = &args,
     };
@@ -80,7 +104,11 @@ int cli_getattr(struct capstan_session *session, uint64_t ino,
     if (cluster_target(session->cluster, call.target) == NULL)
         return cli_fail(session, -ESTALE, "%s: inode %016llx", what,
                         (unsigned long long)ino);
-    if (cli_call(session, &call, deadline_ns) != 0)
+    if ((cli_call(session, &call, deadline_ns) == 0 || call.rc == -EACCES) &&
+        cli_fetch_groups(session, call.rc == 0 ? &found->inode : NULL,
+                         found->may))
+        return cli_getattr(session, ino, deadline_ns, what, found);
+    if (call.rc != 0)
         return cli_call_fail(session, &call, what);
     found->epoch = call.rpc.epoch;
     return 0;
@@ -138,7 +166,8 @@ static int look_once(struct capstan_session *session,
         .target = cli_name_owner(session, name),
         .opcode = PROTO_OP_lookup,
         .req.lookup = {name->parent, cli_text(name), found->want,
-                       (uint8_t)found->may, cli_cred(session)},
+                       (uint8_t)found->may,
+                       cli_cred_for(session, (found->may | found->want) != 0)},
         .take = take_reply,
         .take_ctx = &args,
     };
@@ -147,6 +176,8 @@ static int look_once(struct capstan_session *session,
     rc = call_lookup(session, &call, deadline_ns, found);
     if (call.rpc.opcode == PROTO_OP_grant_read)
         cli_grants_prefetch(session, &call, deadline_ns);
+    if (rc == -ENOENT)
+        session->missed_at = session->started;
     if (rc != 0) {
         found->is_dir_frozen = call.rc == -ERR_GONE;
         rc = cli_call_fail(session, &call, what);
@@ -209,6 +240,7 @@ int cli_dir_may(const struct capstan_session *session, const struct inode *dir,
 {
     struct proto_bytes acls = cli_attrs_acls(session->dirs, dir);
 
+    cli_fetch_groups(session, dir, mask);
     return acl_pair_may(&session->cred, dir, acls.data, acls.len, mask);
 }
 

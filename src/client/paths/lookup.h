@@ -75,10 +75,23 @@ int cli_may_remove(struct capstan_session *session,
 /** May the identity do everything, and need not even show that it may? */
 bool cli_is_free(const struct capstan_session *session);
 
-/** The identity as a request carries it. */
+/** Fetch deferred groups if they can decide about these rights to an inode.
+ *  @param inode  NULL: unknown. @return true if the identity has gained groups. */
+bool cli_fetch_groups(const struct capstan_session *session,
+                      const struct inode *inode, unsigned mask);
+
+/** The identity as a request carries it. Without `needs_groups` it may lack them. */
+static inline struct proto_bytes
+cli_cred_for(const struct capstan_session *session, bool needs_groups)
+{
+    if (needs_groups && session->set_groups != NULL)
+        session->set_groups(session->set_groups_ctx);
+    return (struct proto_bytes){session->cred_bytes, session->cred_len};
+}
+
 static inline struct proto_bytes cli_cred(const struct capstan_session *session)
 {
-    return (struct proto_bytes){session->cred_bytes, session->cred_len};
+    return cli_cred_for(session, true);
 }
 
 /** A name as a request carries it. */

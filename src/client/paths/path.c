@@ -7,7 +7,7 @@
  * last name is left to the act, which says CLI_LINK if it is a link to follow.
  *
  * Possible failure modes are: a directory of the cache was removed or made anew
- * meanwhile (the answer is "no such entry" through a cached parent: the cache
+ * meanwhile (its targets say that it is gone: the cache
  * is dropped and the path walked again, once); a name that is being changed by
  * somebody else (ask again a little later); links that go in circles (-ELOOP
  * after CAPSTAN_LINKS_MAX); a link or ".." that leads out of the cluster
@@ -30,6 +30,7 @@ struct walk {
     uint64_t dir;      /* where it begins */
     unsigned links;    /* followed so far */
     bool is_cached;
+    bool has_gone_up;
     bool is_rooted; /* it has come from the root */
     unsigned depth; /* steps down that no ".." has undone */
     char *text;     /* PATH_LEN_MAX + 1 bytes */
@@ -123,6 +124,7 @@ static int go_up(struct walk *walk)
 
     if (walk->dir == INO_ROOT)
         return leave_root(walk);
+    walk->has_gone_up = true;
     if (walk->depth > 0)
         walk->depth--;
     else if (!walk->is_rooted)
@@ -232,6 +234,7 @@ static int start(struct walk *walk, const char *text)
 
     walk->dir = *text == '/' ? INO_ROOT : walk->session->directory;
     walk->session->way_out[0] = '\0';
+    walk->session->missed_at = UINT64_MAX;
     walk->links = 0;
     walk->is_cached = false;
     walk->is_rooted = *text == '/';
@@ -268,8 +271,13 @@ static int act_once(struct walk *walk, const char *text, cli_name_fn *act,
     return rc;
 }
 
-static bool may_be_stale(int rc)
+/* True if a failure may come from the cache. Leases keep a path's directories in
+ * place, except against rmdir. So if the last one lives, a name is really missing. */
+static bool may_be_stale(const struct walk *walk, int rc)
 {
+    if (rc == -ENOENT && !walk->has_gone_up &&
+        walk->session->missed_at == walk->session->started)
+        return false;
     return rc == -ENOENT || rc == -ENOTDIR || rc == -ESTALE || rc == -EACCES;
 }
 
@@ -305,7 +313,7 @@ int cli_path_act(struct capstan_session *session, const char *verb,
         return rc;
     for (;;) {
         rc = act_once(&walk, text, act, ctx);
-        if (may_be_stale(rc) && walk.is_cached && !is_second)
+        if (may_be_stale(&walk, rc) && walk.is_cached && !is_second)
             is_second = true;
         else if (rc != -ERR_FROZEN || !cli_pause(session, walk.deadline_ns))
             break;

@@ -42,8 +42,8 @@ typedef int cli_name_fn(struct capstan_session *session,
 
 /**
  * Enter the session (cli_enter), resolve a path, then act on its name. Acts
- * again after another walk if the first went through the cache and ended in
- * -ENOENT, -ENOTDIR or -ESTALE, and again and again until the session's timeout
+ * again after another walk if the first went through the cache and may have
+ * failed by that, and again and again until the session's timeout
  * while a name is being changed.
  *
  * @param verb  for the text of a failure, "stat".

@@ -6,6 +6,9 @@
  *
  * A key that a client has changed gets no grant for others for QUIET_NS. So a
  * directory in which many clients work pays for one recall.
+ *
+ * A directory's inode has a key of its own, since every call in it needs its rights.
+ * Mounts know only the keys of groups, so that one is revoked by its group's.
  */
 #include "server/mounts/grants.h"
 
@@ -124,6 +127,12 @@ static struct key_record *find_record(struct grants *grants, uint64_t key)
     return record;
 }
 
+/* Return a directory's own key, which lies in its group and is not the group's. */
+static uint64_t own_key(uint64_t ino)
+{
+    return ino + (ino == grant_key(ino));
+}
+
 static struct holder *find_holder(struct grants *grants, uint64_t id)
 {
     struct holder *holder;
@@ -141,7 +150,7 @@ static void revoke_one(struct grants *grants, uint64_t key, struct grant *grant,
 {
     struct holder *holder = grants->places[grant->place];
 
-    holder->revoked[holder->nrevoked++ % PROTO_REVOKED_MAX] = key;
+    holder->revoked[holder->nrevoked++ % PROTO_REVOKED_MAX] = grant_key(key);
     grant->number = holder->nrevoked;
     grant->until_ns = holder->lease_ns;
     if (now >= holder->lease_ns)
@@ -209,23 +218,32 @@ static bool is_in_scope(const struct rpc_request *request, uint64_t subject)
     return false;
 }
 
-static bool may_change(struct grants *grants, uint64_t subject,
-                       const struct rpc_request *request, uint64_t now)
+static void note_change(struct grants *grants, uint64_t key, uint64_t changer,
+                        uint64_t now)
 {
-    uint64_t key = grant_key(subject),
-             changer = request != NULL ? request->holder : 0;
     struct quiet *quiet = quiet_of(grants, key);
     bool is_shared =
         quiet->key == key && quiet->changer != changer && now < quiet->until_ns;
 
-    if (grants->nholders == 0)
-        return now >= grants->former_ns;
     *quiet = (struct quiet){key, now + QUIET_NS, is_shared ? 0 : changer};
-    return revoke_key(grants, key,
-                      changer != 0 && is_in_scope(request, subject) ? changer
-                                                                    : 0,
-                      now) &&
-           now >= grants->former_ns;
+}
+
+static bool may_change(struct grants *grants, uint64_t subject,
+                       const struct rpc_request *request, uint64_t now)
+{
+    uint64_t changer = request != NULL ? request->holder : 0, spared;
+    bool may = now >= grants->former_ns;
+
+    if (grants->nholders == 0)
+        return may;
+    spared = changer != 0 && is_in_scope(request, subject) ? changer : 0;
+    if (!grant_is_names(subject) &&
+        find_record(grants, own_key(subject)) != NULL) {
+        note_change(grants, own_key(subject), changer, now);
+        may &= revoke_key(grants, own_key(subject), spared, now);
+    }
+    note_change(grants, grant_key(subject), changer, now);
+    return revoke_key(grants, grant_key(subject), spared, now) && may;
 }
 
 bool grants_are_active(const struct grants *grants)
@@ -265,11 +283,19 @@ void grants_end_write(struct grants *grants, uint64_t ino)
     pthread_mutex_unlock(&grants->lock);
 }
 
+static bool settle_key(struct grants *grants, uint64_t key, uint64_t now)
+{
+    struct key_record *record = find_record(grants, key);
+
+    return record == NULL || settle(grants, record, now);
+}
+
 bool grants_are_settled(struct grants *grants, uint64_t subject)
 {
     uint64_t now = enter(grants);
-    struct key_record *record = find_record(grants, grant_key(subject));
-    bool is_settled = record == NULL || settle(grants, record, now);
+    bool is_settled =
+        settle_key(grants, grant_key(subject), now) &&
+        (grant_is_names(subject) || settle_key(grants, own_key(subject), now));
 
     pthread_mutex_unlock(&grants->lock);
     return is_settled && now >= grants->former_ns;
@@ -349,17 +375,17 @@ static bool add_grant(struct grants *grants, uint64_t key,
     return true;
 }
 
-static bool give(struct grants *grants, uint64_t subject,
+static bool give(struct grants *grants, uint64_t subject, bool is_dir,
                  const struct holder *holder, uint64_t now)
 {
-    uint64_t key = grant_key(subject);
+    uint64_t key = is_dir ? own_key(subject) : grant_key(subject);
     const struct quiet *quiet = quiet_of(grants, key);
-    struct key_record *record = find_record(grants, key);
+    struct key_record *record;
 
     if ((quiet->key == key && quiet->changer != holder->id &&
          now < quiet->until_ns) ||
         (!grant_is_names(subject) && *writes_of(grants, subject) > 0) ||
-        (record != NULL && !settle(grants, record, now)))
+        !settle_key(grants, key, now))
         return false;
     record = find_record(grants, key);
     for (unsigned i = 0; record != NULL && i < record->count; i++)
@@ -387,19 +413,21 @@ void grants_begin_read(struct grants *grants, struct rpc_request *request,
             holder->lease_ns = now + LEASE_NS;
             rep->flags = GRANT_HAS_LEASE;
         }
-        if (give(grants, grant_read_subject(read), holder, now))
+        if (read->opcode != PROTO_OP_getattr &&
+            give(grants, grant_read_subject(read), false, holder, now))
             rep->flags |= GRANT_HAS_SUBJECT;
     }
     pthread_mutex_unlock(&grants->lock);
 }
 
 bool grants_add_found(struct grants *grants, const struct rpc_request *request,
-                      uint64_t ino)
+                      const struct inode *inode)
 {
     uint64_t now = enter(grants);
     const struct holder *holder = find_holder(grants, request->holder);
-    bool is_given = holder != NULL && holder->token == request->grant.token &&
-                    give(grants, ino, holder, now);
+    bool is_given =
+        holder != NULL && holder->token == request->grant.token &&
+        give(grants, inode->ino, inode->type == INODE_DIR, holder, now);
 
     pthread_mutex_unlock(&grants->lock);
     return is_given;

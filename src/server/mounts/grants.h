@@ -41,14 +41,14 @@ void grants_destroy(struct grants **grants_p);
 
 /**
  * Begin to serve a GRANT_READ: renew the caller's lease, grant the subject if that
- * is allowed, and note both in request->grant.
+ * is allowed, and note both in request->grant. GETATTR needs grants_add_found().
  */
 void grants_begin_read(struct grants *grants, struct rpc_request *request,
                        const struct proto_req_grant_read *read);
 
 /** Grant an inode that such a read has found, in its transaction. @return true if so. */
 bool grants_add_found(struct grants *grants, const struct rpc_request *request,
-                      uint64_t ino);
+                      const struct inode *inode);
 
 /**
  * Serve a GRANT_CONFIRM; a new holder gets its token.

@@ -263,6 +263,17 @@ static int lease_entry(struct names_task *task, struct names *names,
     return rc == -ERR_BUSY ? 0 : rc;
 }
 
+/* Grant a mount the reply's inode, and say so by `flag`. */
+static void grant_inode(struct names_task *task, uint8_t flag)
+{
+    struct rpc_request *request = task->request;
+
+    request->grant.flags &= (uint8_t)~flag; /* this may run twice */
+    if (request->is_granted && grants_add_found(task->target->grants, request,
+                                                &task->rep.getattr.inode))
+        request->grant.flags |= flag;
+}
+
 static void run_lookup(struct names_op *op, struct names *names)
 {
     struct names_task *task = (struct names_task *)op;
@@ -280,10 +291,7 @@ static void run_lookup(struct names_op *op, struct names *names)
     rep->is_away = !names_is_home(names, rep->inode.ino);
     if (rep->is_away)
         return;
-    task->request->grant.flags &= (uint8_t)~GRANT_HAS_FOUND; /* this may run twice */
-    if (task->request->is_granted &&
-        grants_add_found(task->target->grants, task->request, rep->inode.ino))
-        task->request->grant.flags |= GRANT_HAS_FOUND;
+    grant_inode(task, GRANT_HAS_FOUND);
     op->rc = acls_may_bytes(names, &req->cred, &rep->inode,
                             access_asked(req->may, req->want));
     if (op->rc == 0)
@@ -297,9 +305,11 @@ static void run_getattr(struct names_op *op, struct names *names)
     struct proto_rep_getattr *rep = &task->rep.getattr;
 
     op->rc = names_inode_get(names, req->ino, &rep->inode);
-    if (op->rc == 0)
-        op->rc = acls_may_bytes(names, &req->cred, &rep->inode,
-                                access_asked(req->may, req->want));
+    if (op->rc != 0)
+        return;
+    grant_inode(task, GRANT_HAS_SUBJECT);
+    op->rc = acls_may_bytes(names, &req->cred, &rep->inode,
+                            access_asked(req->may, req->want));
     if (op->rc == 0)
         op->rc = add_data(task, names, req->want);
 }

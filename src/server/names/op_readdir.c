@@ -67,7 +67,7 @@ static bool may_be_cached(const struct listing *listing, const struct proto_entr
 
     return !entry->is_away && entry->inode.type != INODE_SYMLINK &&
            names_lock_check(listing->names, &name) == 0 &&
-           grants_add_found(listing->target->grants, request, entry->inode.ino);
+           grants_add_found(listing->target->grants, request, &entry->inode);
 }
 
 static bool add_entry(void *ctx, const char *text, size_t len,
