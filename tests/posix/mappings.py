@@ -23,7 +23,8 @@ from collections.abc import Callable, Iterator
 
 SEED, ROUNDS, ORACLE = int(sys.argv[1]), int(sys.argv[2]), sys.argv[3]
 MOUNTS, DAEMONS = sys.argv[4::2], [int(pid) for pid in sys.argv[5::2]]
-SIZE_MAX, FILES, STEPS = 400_000, 4, 150
+SIZE_MAX, FILES = 400_000, 4
+STEPS, RECORDS, PAUSE_SEC = (100, 20, 0.1) if "EMULATED" in os.environ else (150, 255, 0.001)
 QUIET_SEC = 2.2  # after a change, until other mounts get grants again
 MS_SYNC = 4
 draw = random.Random(SEED)
@@ -161,7 +162,7 @@ class File:
 def beside(*jobs: Callable[[], object]) -> Iterator[None]:
     """Repeat each job in a process of its own."""
     def repeat(job: Callable[[], object]) -> None:
-        while not is_over.wait(0.001):
+        while not is_over.wait(PAUSE_SEC):
             job()
 
     is_over = processes.Event()
@@ -229,7 +230,7 @@ def readers_beside_a_writer(name: str) -> None:
     reader, written = os.open(f"{MOUNTS[1]}/{name}", os.O_RDONLY), processes.RawValue("i")
     with beside(read, read, lambda: os.fstat(reader)):
         with open(f"{MOUNTS[0]}/{name}", "r+b") as file:
-            for count in range(1, 256):
+            for count in range(1, RECORDS + 1):
                 os.pwrite(file.fileno(), b"r" * 700, 700 * count - 699)
                 os.pwrite(file.fileno(), bytes([count]), 0)
                 written.value = count
@@ -242,6 +243,7 @@ def main() -> None:
     readers_beside_a_writer(create("log", b"\0"))
     faults = [("", "stop")[number % 2] for number in range(ROUNDS)]
     for fault in faults + ["kill"] * ("TAKEOVER" in os.environ):
+        print(f"a round with the fault '{fault}'", flush=True)
         watched = [f"{mount}/{name}" for mount in MOUNTS for name in names if draw.random() < 0.3]
         with beside(lambda: [os.stat(path) for path in watched]):
             play_round(names, fault)

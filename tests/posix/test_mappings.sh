@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # The page cache and shared mappings on two mounts: the fixed cases of mapped_files.py, and ROUNDS
 # rounds of the model in mappings.py. With --pages, a mount works as it does before Linux 6.6.
+# EMULATED makes the rounds smaller, without takeovers; MODEL_ONLY leaves the fixed cases out.
 # shellcheck disable=SC2154 # the libraries set work, root and capstan
 [ -n "${BASH_VERSION:-}" ] || exec bash "$0" "$@"
 set -eu
@@ -14,7 +15,11 @@ seed=${CAPSTAN_SEED:-$$}
 echo "CAPSTAN_SEED=$seed"
 oracle=$(mktemp -d /var/tmp/capstan-test-XXXXXX)
 trap 'rm -rf --one-file-system "$oracle"; end_mounts' EXIT
-cluster_up --servers 3 --copies 2 --stripe-size 65536
+if [ -n "${EMULATED-}" ]; then
+    cluster_up --servers 1 --targets 2 --stripe-size 65536
+else
+    cluster_up --servers 3 --copies 2 --stripe-size 65536
+fi
 export CAPSTAN_ROOT=$root PATH=${capstan%/*}:$PATH
 ulimit -S -m 131072 # so twins get 8 MiB
 for way in ${WAYS:-close-to-open pages default}; do
@@ -27,7 +32,7 @@ for way in ${WAYS:-close-to-open pages default}; do
         timeout 900 python3 "$top_srcdir/tests/posix/mapped_files.py" "$way" "${pair[@]}" ||
         fail "$way: $(cat "$work/mount.log")"
     [ "$way" != close-to-open ] || continue
-    [ "$way" != default ] || export TAKEOVER=1
+    [ "$way" != default ] || [ -n "${EMULATED-}" ] || export TAKEOVER=1
     timeout 1800 python3 -X faulthandler "$top_srcdir/tests/posix/mappings.py" "$seed" \
         "${ROUNDS:-$((${CAPSTAN_TEST_SHORT:-0} ? 2 : 10))}" "$oracle" "${pair[@]}" ||
         fail "$way: the model: $(cat "$work/mount.log")"

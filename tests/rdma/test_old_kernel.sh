@@ -16,7 +16,8 @@ inside() {
     uname -sr
     rdma link delete "$GUEST_DEVICE" # TCP is quicker in emulation
     export PATH=$PATH:/bin CAPSTAN_TEST_SHORT=1 TEST_UP_SECONDS=$patience_s OMPI_MCA_DIR=$1
-    run_cases true concurrent_reads silent_server name_races views locks
+    export EMULATED=1 MODEL_ONLY=1 WAYS=default # for mappings
+    run_cases true concurrent_reads silent_server name_races views locks mappings
     verdict
 }
 
