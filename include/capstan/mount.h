@@ -133,16 +133,16 @@ void capstan_grants_on_end(struct capstan_grants *grants,
                            void *ctx);
 
 /**
- * Find out whether grants cover a file's version and attributes. Asks no server.
+ * Find out whether grants cover a file's bytes and attributes.
  *
- * @param margin_ns  a lease with less time left is renewed by the next call.
+ * @param margin_ns  if they do, leases with less time left are renewed.
  * @param spare_ns_out  for so long, and the margin, `ended` precedes each change of
  *                      the file. It is always set; 0 promises nothing.
- * @return 0, also while a target is still getting to know the mount; -ENOENT; or
- *         -ENOTSUP if this session gets no grants.
+ * @return 0, also while a target is still getting to know the mount; -ENOENT;
+ *         -ENOTSUP if this session gets no grants; or -ETIMEDOUT.
  */
-int capstan_file_granted(struct capstan_file *file, uint64_t margin_ns,
-                         uint64_t *spare_ns_out);
+int capstan_inode_granted(struct capstan_session *session, uint64_t ino,
+                          uint64_t margin_ns, uint64_t *spare_ns_out);
 
 /*
  * In sessions that use grants, lookups and changes add this to a directory's mode

@@ -12,28 +12,7 @@
 
 #include <errno.h>
 
-/* The kernel asks before each read from its page cache, unless it may keep the
- * answer. Only that question names an open file, and fstat(2) does not. */
-static bool is_for_sealed_read(const struct fuse_file_info *info)
-{
-    return info != NULL &&
-           ((struct open_file *)(uintptr_t)info->fh)->pages.is_sealed;
-}
-
-/* From the opening or lookup just before. */
-static bool take_stat(fuse_req_t req, fuse_ino_t ino,
-                      const struct fuse_file_info *info,
-                      struct capstan_stat *stat_out)
-{
-    struct fuse_fs *fs = fs_of(req);
-
-    if ((fs->is_close_to_open && fs->cache_sec > 0) || is_for_sealed_read(info))
-        return pages_take_stat(fs, ino, stat_out);
-    return info == NULL &&
-           recent_take(&fs->recent, fuse_req_ctx(req)->pid,
-                       atomic_load(&fs->changes), ino, stat_out, NULL);
-}
-
+/* Reads and seeks name their open file, and fstat(2) does not. */
 static void op_getattr(fuse_req_t req, fuse_ino_t node,
                        struct fuse_file_info *info)
 {
@@ -42,31 +21,29 @@ static void op_getattr(fuse_req_t req, fuse_ino_t node,
     struct open_file *file = info != NULL ? (void *)(uintptr_t)info->fh : NULL;
     struct capstan_stat stat;
     uint64_t order = attr_order_mark(&fs->attr_order), changes = fs->changes;
-    struct stat attr;
+    struct loan loan = {0};
     int rc = 0;
 
     behind_drain(fs->behind, ino);
-    if (file != NULL && pages_need_check(fs, file)) {
+    if (file != NULL && file->pages.is_cached) {
         refresh_for_read(req, file);
         return;
     }
-    if (take_stat(req, ino, info, &stat))
+    if (node == ino && pages_io_size(fs, ino) == ATTR_IO_PAGES)
+        rc = refresh_begin_loan(req, ino, &loan);
+    if (info == NULL && loan.until_ns == 0 &&
+        recent_take(&fs->recent, fuse_req_ctx(req)->pid, fs->changes, ino, &stat, NULL))
         order = 0;
-    else
+    else if (rc == 0)
         rc = capstan_inode_stat(fs_enter(req), ino, &stat);
     if (rc == 0) {
-        fs_order(req, order, &stat, ATTR_FOR_GETATTR);
+        fs_order(req, order, &stat);
         refresh_readers(fs, &stat, changes);
     }
-    if (rc == -ESTALE && keep_removed(&fs->keep, ino, &stat))
-        rc = 0;
-    if (rc != 0 || fs->cache_sec > 0 || !is_for_sealed_read(info)) {
-        fs_reply_attr(req, rc, &stat, info == NULL);
-        return;
-    }
-    attr_set(&attr, &stat, pages_io_size(fs, ino));
-    fs_count_blocks(req, &stat, &attr);
-    fuse_reply_attr(req, &attr, PAGES_ATTR_SEC);
+    if (rc == 0 || (rc == -ESTALE && keep_removed(&fs->keep, ino, &stat)))
+        refresh_reply(req, &stat, info == NULL, &loan);
+    else
+        fs_reply(req, rc);
 }
 
 static void change_of(const struct stat *attr, int to_set,
@@ -154,7 +131,10 @@ static void op_setattr(fuse_req_t req, fuse_ino_t node, struct stat *attr,
         opens_mark_set_id(fs_of(req)->opens, ino);
     if (rc == 0 && stat.type == CAPSTAN_DIRECTORY)
         fs_rights_changed(req, &stat);
-    fs_reply_attr(req, rc, &stat, false);
+    if (rc == 0)
+        refresh_reply(req, &stat, false, &(struct loan){0});
+    else
+        fs_reply(req, rc);
 }
 
 static void op_access(fuse_req_t req, fuse_ino_t node, int mask)

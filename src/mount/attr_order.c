@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "mount/attr_order.h"
 
-#include "base/clock.h"
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/rng.h"
@@ -10,11 +9,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#define REPLY_NS NS_PER_SEC /* a caller has taken its reply by then */
-
-int attr_order_init(struct attr_order *order, bool is_cached)
+int attr_order_init(struct attr_order *order)
 {
-    order->is_cached = is_cached;
     for (unsigned i = 0; i < ATTR_ORDER_LOCKS; i++)
         pthread_mutex_init(&order->locks[i], NULL);
     order->slots = mem_calloc(ATTR_ORDER_SLOTS, sizeof(*order->slots));
@@ -53,49 +49,20 @@ static void unlock_slot(struct attr_order *order, const struct attr_slot *slot)
     pthread_mutex_unlock(&order->locks[index % ATTR_ORDER_LOCKS]);
 }
 
-static void invalidate_attrs(struct attr_slot *slot, struct fuse_session *fuse)
-{
-    fuse_lowlevel_notify_inval_inode(fuse, slot->ino, -1, 0);
-    slot->has_stale = slot->is_urgent = false;
-}
-
-bool attr_order_admit(struct attr_order *order, struct fuse_session *fuse,
-                      uint64_t mark, const struct capstan_stat *stat,
-                      enum attr_reply reply)
+bool attr_order_admit(struct attr_order *order, uint64_t mark,
+                      const struct capstan_stat *stat)
 {
     uint64_t digest = digest_of(stat);
     struct attr_slot *slot = lock_slot(order, stat->ino);
-    uint64_t now = order->is_cached ? clock_now(clock_real()) : 0;
     bool is_known = slot->ino == stat->ino;
     bool is_changed = !is_known || slot->digest != digest;
-    bool is_needed = reply == ATTR_FOR_GETATTR ||
-                     (reply == ATTR_FOR_LOOKUP && is_known &&
-                      (slot->uid != stat->uid || slot->nlink == 0));
+    bool is_overtaken = is_known && is_changed && slot->change > mark;
 
-    if (is_known && is_changed && slot->change > mark) {
-        unlock_slot(order, slot);
-        return false;
-    }
-    if (is_changed)
+    if (is_changed && !is_overtaken)
         *slot =
-            (struct attr_slot){.ino = stat->ino,
-                               .digest = digest,
-                               .uid = stat->uid,
-                               .nlink = is_known ? slot->nlink : 0,
-                               .change = ++order->nchanges,
-                               .has_stale = is_known || reply == ATTR_FOR_OPEN,
-                               .is_urgent = is_known && order->is_cached &&
-                                            now < slot->reply_ns + REPLY_NS};
-    slot->reply_ns = now;
-    if (slot->nlink > stat->nlink)
-        slot->nlink = stat->nlink;
-    if (reply == ATTR_FOR_OPEN ? slot->has_stale
-                               : slot->is_urgent && !is_needed)
-        invalidate_attrs(slot, fuse);
-    else if (reply != ATTR_FOR_OPEN)
-        slot->nlink = stat->nlink;
+            (struct attr_slot){stat->ino, digest, ++order->nchanges, is_known};
     unlock_slot(order, slot);
-    return true;
+    return !is_overtaken;
 }
 
 void attr_order_open(struct attr_order *order, struct fuse_session *fuse,
@@ -103,25 +70,9 @@ void attr_order_open(struct attr_order *order, struct fuse_session *fuse,
 {
     struct attr_slot *slot = lock_slot(order, ino);
 
-    if (slot->ino == ino && slot->has_stale)
-        invalidate_attrs(slot, fuse);
-    unlock_slot(order, slot);
-}
-
-void attr_order_link(struct attr_order *order, uint64_t node, uint32_t nlink)
-{
-    struct attr_slot *slot = lock_slot(order, node);
-
-    if (slot->ino == node)
-        slot->nlink = nlink;
-    unlock_slot(order, slot);
-}
-
-void attr_order_unlink(struct attr_order *order, uint64_t node)
-{
-    struct attr_slot *slot = lock_slot(order, node);
-
-    if (slot->ino == node && slot->nlink > 0)
-        slot->nlink--;
+    if (slot->ino == ino && slot->has_stale) {
+        fuse_lowlevel_notify_inval_inode(fuse, ino, -1, 0);
+        slot->has_stale = false;
+    }
     unlock_slot(order, slot);
 }

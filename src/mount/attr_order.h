@@ -12,14 +12,6 @@
  * change, since it voids right replies too. The opening's lookup has set the size
  * by then, which mappings and sendfile(2) use without asking.
  *
- * If the kernel caches attributes, stat(2) would show an old reply too. There a lookup
- * invalidates them, and so voids itself, if the change came soon after a reply.
- *
- * A lookup that the kernel needs leaves that to the next lookup or opening. It needs a
- * new owner, since it lets only the owner that it knows set an ACL. And it needs the
- * count of links if its own may be 0: it counts down by itself, also from a count that
- * lacks another client's links, and refuses link(2) at 0.
- *
  * Threads  any.
  * Failure  a file can lose its slot to another one, and counts as unchanged then.
  */
@@ -40,28 +32,17 @@ struct fuse_session;
 
 struct attr_order {
     _Atomic uint64_t nchanges;
-    bool is_cached; /* the kernel keeps attributes for a while */
     pthread_mutex_t locks[ATTR_ORDER_LOCKS];
     struct attr_slot {
         uint64_t ino;
-        uint64_t digest;   /* of the last reply's attributes */
-        uint32_t uid;      /* the owner among them */
-        uint32_t nlink;    /* as the kernel counts, or less */
-        uint64_t change;   /* by nchanges, when the digest was set */
-        uint64_t reply_ns; /* time of the last reply, if is_cached */
-        bool has_stale;    /* older replies may be on their way */
-        bool is_urgent;    /* the kernel may cache one of those */
+        uint64_t digest; /* of the last reply's attributes */
+        uint64_t change; /* by nchanges, when the digest was set */
+        bool has_stale;  /* older replies may be on their way */
     } *slots;
 };
 
-enum attr_reply {
-    ATTR_FOR_GETATTR, /* its caller needs it, so nothing is voided */
-    ATTR_FOR_LOOKUP,
-    ATTR_FOR_OPEN /* the kernel gets no attributes, and may have any */
-};
-
 /** @return 0 or -ENOMEM. */
-int attr_order_init(struct attr_order *order, bool is_cached);
+int attr_order_init(struct attr_order *order);
 void attr_order_fini(struct attr_order *order);
 
 /** Return a mark, before attributes are fetched. 0 stands for an unknown time. */
@@ -71,18 +52,11 @@ static inline uint64_t attr_order_mark(struct attr_order *order)
 }
 
 /** Admit attributes to a reply. @return false if they may have been overtaken. */
-bool attr_order_admit(struct attr_order *order, struct fuse_session *fuse,
-                      uint64_t mark, const struct capstan_stat *stat,
-                      enum attr_reply reply);
+bool attr_order_admit(struct attr_order *order, uint64_t mark,
+                      const struct capstan_stat *stat);
 
-/** Void the replies that an opening's lookup had to leave. */
+/** Void the replies that are older than a file's last change. */
 void attr_order_open(struct attr_order *order, struct fuse_session *fuse,
                      uint64_t ino);
-
-/** Note the count of links that the kernel gets in the reply to link(2). */
-void attr_order_link(struct attr_order *order, uint64_t node, uint32_t nlink);
-
-/** Note that the kernel takes a link from this node. 0 stands for none. */
-void attr_order_unlink(struct attr_order *order, uint64_t node);
 
 #endif

@@ -34,12 +34,8 @@ void channel_want(void *ctx, struct fuse_conn_info *conn)
                       FUSE_CAP_SPLICE_MOVE | FUSE_CAP_WRITEBACK_CACHE |
                       FUSE_CAP_READDIRPLUS | FUSE_CAP_READDIRPLUS_AUTO;
 
-    /* Openings judge the pages, not times. */
-    if (fs->is_close_to_open) {
-        refuse |= FUSE_CAP_AUTO_INVAL_DATA;
-        want &= ~(unsigned)FUSE_CAP_AUTO_INVAL_DATA;
+    if (fs->behind != NULL)
         want |= FUSE_CAP_CACHE_SYMLINKS;
-    }
     conn->want &= ~refuse;
     conn->want |= want & conn->capable;
     conn->max_write = WORKER_IO_MAX;

@@ -56,7 +56,7 @@ static void end_open(struct fuse_fs *fs, struct open_file *file, bool was_open)
 
 /* Remember an opened file. @return as pages_open(); the file is then closed. */
 static int keep(fuse_req_t req, struct capstan_file *file,
-                const struct capstan_stat *stat, enum pages_source source,
+                const struct capstan_stat *stat, bool is_fresh,
                 struct fuse_file_info *info)
 {
     struct fuse_fs *fs = fs_of(req);
@@ -70,7 +70,7 @@ static int keep(fuse_req_t req, struct capstan_file *file,
     open_file->may_have_caps = fs->is_shared && !capstan_file_lacks_xattrs(file);
     open_file->is_sync = (info->flags & O_DSYNC) != 0;
     info->fh = (uintptr_t)open_file;
-    rc = pages_open(req, open_file, stat, source, info);
+    rc = pages_open(req, open_file, stat, is_fresh, info);
     if (rc != 0) {
         end_open(fs, open_file, false);
         return rc;
@@ -124,21 +124,17 @@ static int open_ino(fuse_req_t req, fuse_ino_t ino, unsigned flags,
                     struct fuse_file_info *info)
 {
     struct capstan_session *session = worker_self()->session;
-    enum pages_source source = info->flags & O_TRUNC ? PAGES_FRESH : PAGES_ASKED;
     struct capstan_stat stat = {.ino = ino};
     struct capstan_file *file;
     int rc = -ENOENT;
 
     if (!(info->flags & (O_TRUNC | OPEN_EXEC)))
         rc = open_recent(req, session, flags, &file, &stat);
-    if (rc != -ENOENT) {
-        source = PAGES_LOOKED_UP;
-    } else if (info->flags & OPEN_EXEC) {
+    if (info->flags & OPEN_EXEC)
         rc = open_program(req, ino, flags, &file, &stat);
-    } else {
+    else if (rc == -ENOENT)
         rc = capstan_inode_open(session, ino, flags, &file, &stat);
-    }
-    return rc != 0 ? rc : keep(req, file, &stat, source, info);
+    return rc != 0 ? rc : keep(req, file, &stat, (info->flags & O_TRUNC) != 0, info);
 }
 
 /* @return false: the program was interrupted. Movers hear of an opening whose
@@ -223,15 +219,14 @@ static void op_create(fuse_req_t req, fuse_ino_t parent, const char *name,
         (rc = fs_change_result(req, fs_settle(req, mark, &stat))) != 0)
         capstan_file_close(&file);
     if (rc == 0)
-        rc = keep(req, file, &stat, PAGES_FRESH, info);
+        rc = keep(req, file, &stat, true, info);
     fs_changed(fs);
     if (rc != 0) {
         fs_reply(req, fs_make_result(req, dir, rc));
         return;
     }
     opens_named(fs_of(req)->opens, stat.ino, dir, name);
-    if (capstan_file_lacks_xattrs(file))
-        pages_set_lack(fs, stat.ino, PAGES_LACKS_XATTRS);
+    pages_note_caps(fs, stat.ino, !capstan_file_lacks_xattrs(file));
     fs_entry_set(fs, &entry, &stat);
     if (fuse_reply_create(req, &entry, info) != 0)
         end_open(fs, opened(info), false);
@@ -410,7 +405,7 @@ static int copy_range(fuse_req_t req, struct capstan_file *from, uint64_t from_a
 }
 
 /* After EOPNOTSUPP the kernel copies by itself, from the page cache. That is right
- * for a source whose pages need no check, and for an absent one, which is sealed. */
+ * for a sealed source, and so for an absent one. */
 static void op_copy_file_range(fuse_req_t req, fuse_ino_t from_ino, off_t from_at,
                                struct fuse_file_info *from_info, fuse_ino_t to_ino,
                                off_t to_at, struct fuse_file_info *to_info,
@@ -419,15 +414,13 @@ static void op_copy_file_range(fuse_req_t req, fuse_ino_t from_ino, off_t from_a
     struct open_file *source = opened(from_info), *target = opened(to_info);
     struct capstan_file *from = NULL, *to = NULL;
     size_t done = 0;
-    int rc = (source->pages.is_cached && !pages_need_check(fs_of(req), source)) ||
-                     target->behind.file != NULL
-                 ? -EOPNOTSUPP
-                 : usable_file(source, &from);
+    int rc = source->pages.is_sealed ? -EOPNOTSUPP : usable_file(source, &from);
 
     fs_changed(fs_of(req));
     if (rc == 0)
         rc = usable_file(target, &to);
     if (rc == 0) {
+        behind_drain(fs_of(req)->behind, from_ino);
         begin_write(req, target);
         rc = copy_range(req, from, (uint64_t)from_at, to, (uint64_t)to_at, length,
                         &done);

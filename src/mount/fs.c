@@ -160,18 +160,6 @@ static double name_time(struct fuse_fs *fs, uint64_t dir)
     return fs->is_shared && !keep_is_open(&fs->keep, dir) ? 0 : fs->cache_sec;
 }
 
-/* How long the kernel may keep attributes. It runs a program by those that it
- * has, and would not see that a directory was removed. It keeps the name of a
- * symbolic link, so no lookup would renew those. */
-static double attr_time(const struct fuse_fs *fs, const struct capstan_stat *stat)
-{
-    return stat->is_partial || stat->type == CAPSTAN_DIRECTORY ||
-                   stat->type == CAPSTAN_SYMLINK ||
-                   (stat->mode & (S_ISUID | S_ISGID))
-               ? 0
-               : fs->cache_sec;
-}
-
 int fs_settle(fuse_req_t req, uint64_t mark, struct capstan_stat *stat)
 {
     struct behind *behind = fs_of(req)->behind;
@@ -183,16 +171,14 @@ int fs_settle(fuse_req_t req, uint64_t mark, struct capstan_stat *stat)
 }
 
 /* If a file keeps changing or cannot be asked, the attributes at hand must do. */
-void fs_order(fuse_req_t req, uint64_t mark, struct capstan_stat *stat,
-              enum attr_reply reply)
+void fs_order(fuse_req_t req, uint64_t mark, struct capstan_stat *stat)
 {
     struct fuse_fs *fs = fs_of(req);
     struct capstan_stat newer;
 
     if (stat->type != CAPSTAN_FILE || stat->is_partial)
         return;
-    for (unsigned tries = 1;
-         !attr_order_admit(&fs->attr_order, fs->fuse, mark, stat, reply); tries++) {
+    for (unsigned tries = 1; !attr_order_admit(&fs->attr_order, mark, stat); tries++) {
         mark = tries < ORDER_TRIES ? attr_order_mark(&fs->attr_order) : UINT64_MAX;
         behind_drain(fs->behind, stat->ino);
         if (capstan_inode_stat(fs_enter(req), stat->ino, &newer) != 0)
@@ -217,20 +203,10 @@ void fs_adopt_session(void *ctx, struct capstan_session *session)
     capstan_session_use_grants(session, fs->grants);
 }
 
-void fs_count_blocks(fuse_req_t req, const struct capstan_stat *stat,
-                     struct stat *attr)
-{
-    if (stat->size >= CAPSTAN_BLOCKS_SIZE_MIN)
-        attr->st_blocks = (blkcnt_t)capstan_stat_blocks(fs_enter(req), stat);
-}
-
 void fs_entry_set(struct fuse_fs *fs, struct fuse_entry_param *entry_out,
                   const struct capstan_stat *stat)
 {
-    *entry_out = (struct fuse_entry_param){
-        .ino = stat->ino,
-        .attr_timeout = attr_time(fs, stat),
-    };
+    *entry_out = (struct fuse_entry_param){.ino = stat->ino};
     twins_note_size(fs->twins, stat->ino, stat->size, false);
     attr_set(&entry_out->attr, stat, pages_io_size(fs, stat->ino));
 }
@@ -264,32 +240,13 @@ void fs_reply_leased(fuse_req_t req, int rc, const struct node_name *name,
     }
     fs_entry_set(fs, &entry, stat);
     entry.ino = node;
-    if (entry.attr_timeout > 0)
-        fs_count_blocks(req, stat, &entry.attr);
     keep_see(&fs->keep, stat);
-    if (node != stat->ino && stat->type != CAPSTAN_DIRECTORY)
-        entry.attr_timeout = 0; /* a file's alias serves one call */
-    else if (needs_lease(stat))
+    /* The alias of a symbolic link serves one call. */
+    if (needs_lease(stat) && (node == stat->ino || stat->type == CAPSTAN_DIRECTORY))
         entry.entry_timeout =
             leased_time(fs, nodes_ino(fs->nodes, name->parent), stat, lease_ns);
     if (fuse_reply_entry(req, &entry) != 0)
         nodes_put(fs->nodes, node, 1);
-}
-
-void fs_reply_attr(fuse_req_t req, int rc, const struct capstan_stat *stat,
-                   bool is_for_stat)
-{
-    struct stat attr;
-
-    if (rc != 0) {
-        fs_reply(req, rc);
-        return;
-    }
-    twins_note_size(fs_of(req)->twins, stat->ino, stat->size, false);
-    attr_set(&attr, stat, pages_io_size(fs_of(req), stat->ino));
-    if (is_for_stat || attr_time(fs_of(req), stat) > 0)
-        fs_count_blocks(req, stat, &attr);
-    fuse_reply_attr(req, &attr, attr_time(fs_of(req), stat));
 }
 
 void fs_ops(struct fuse_lowlevel_ops *ops_out)

@@ -6,8 +6,8 @@
  *
  * An operation is one function of a table: it sets the session's identity to
  * the caller's (fs_enter), makes its call and answers. Cached pages are checked
- * before they are read (refresh.h), and unless the mount has cache_sec,
- * what another client has done is seen at once. In no mode does the kernel keep
+ * before they are read (refresh.h), so what
+ * another client has done is seen at once. In no mode does the kernel keep
  * the name of a file, or that a name is missing (doc/decisions.md).
  * The library caches both under grants, which servers recall (capstan/mount.h).
  * Sealed files and --close-to-open differ: pages.h, write_behind.h.
@@ -47,7 +47,8 @@ struct reads;
 struct twins;
 
 struct fuse_fs {
-    double cache_sec;    /* how long attributes may be cached */
+    double cache_sec;    /* how long the kernel may keep directories' names */
+    uint32_t timeout_ms; /* as in capstan_options */
     bool is_lazy;        /* close(2) does not wait for the device */
     bool is_dirsync;     /* each change of a name waits for the device */
     bool has_no_locks;   /* those of flock(2) and fcntl(2) are refused */
@@ -61,12 +62,11 @@ struct fuse_fs {
     struct nodes *nodes;
     struct opens *opens;
     struct reads *reads;
-    bool is_close_to_open;
     uint32_t uid, gid; /* the daemon's */
     bool is_shared;     /* other users may use the mount */
     struct pages *pages;
     struct twins *twins;
-    struct behind *behind; /* NULL unless is_close_to_open */
+    struct behind *behind; /* NULL without --close-to-open */
     struct recent recent;
     struct attr_order attr_order;
     struct keep keep;
@@ -137,13 +137,6 @@ void fs_reply(fuse_req_t req, int rc);
  *  directory or a symbolic link for at most `lease_ns`, the rest of its lease. */
 void fs_reply_leased(fuse_req_t req, int rc, const struct node_name *name,
                      const struct capstan_stat *stat, uint64_t lease_ns);
-void fs_reply_attr(fuse_req_t req, int rc, const struct capstan_stat *stat,
-                   bool is_for_stat);
-
-/** Correct st_blocks, for attributes that stat(2) may show. That can cost
- *  requests, so the other replies leave it at the size. */
-void fs_count_blocks(fuse_req_t req, const struct capstan_stat *stat,
-                     struct stat *attr);
 
 /** An inode in the kernel's words, as an entry that it does not keep. */
 void fs_entry_set(struct fuse_fs *fs, struct fuse_entry_param *entry_out,
@@ -162,8 +155,7 @@ int fs_settle(fuse_req_t req, uint64_t mark, struct capstan_stat *stat);
 
 /** Ask again if a reply with newer attributes may have overtaken these.
  *  @param mark  attr_order_mark(), of before they were asked for. */
-void fs_order(fuse_req_t req, uint64_t mark, struct capstan_stat *stat,
-              enum attr_reply reply);
+void fs_order(fuse_req_t req, uint64_t mark, struct capstan_stat *stat);
 
 /** ftruncate(2): through the open file, whose sync has to know of it. */
 int fs_file_resize(fuse_req_t req, struct fuse_file_info *info, uint64_t size,

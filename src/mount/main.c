@@ -40,7 +40,7 @@
 #include <unistd.h>
 
 #define USAGE 2
-#define CLOSE_TO_OPEN_SEC 1.0 /* for attributes */
+#define CLOSE_TO_OPEN_SEC 1.0 /* for names of directories */
 #define CACHE_BYTES ((size_t)256 << 20) /* of names and attributes */
 #define WAIT_SEC 60u /* for a daemon to end */
 
@@ -218,10 +218,10 @@ static int serve(struct mount_options *given, struct fuse_fs *fs, int ready)
     fs->twins = twins_create(fuse);
     if (fs->pages != NULL)
         capstan_grants_on_end(fs->grants, refresh_recall, fs);
-    if (fs->is_close_to_open)
+    if (given->is_close_to_open)
         fs->behind = behind_create(fs, &options);
     if (fs->reads == NULL || fs->pages == NULL || fs->twins == NULL ||
-        (fs->is_close_to_open && fs->behind == NULL) ||
+        (given->is_close_to_open && fs->behind == NULL) ||
         leases_start(fs, &options) != 0 || recalls_start(&listener, &recalls) != 0) {
         fail("mount", strerror(ENOMEM));
         goto end_mount;
@@ -283,11 +283,11 @@ static int serve_all(struct mount_options *given, int ready)
     if (given->cache_sec < 0)
         given->cache_sec = given->is_close_to_open ? CLOSE_TO_OPEN_SEC : 0;
     fs.cache_sec = given->cache_sec;
-    fs.is_close_to_open = given->is_close_to_open;
+    fs.timeout_ms = given->timeout_ms;
     fs.uid = geteuid();
     fs.gid = getegid();
     fs.is_shared = fs.uid == 0;
-    fs.has_pages = given->has_pages || given->is_close_to_open;
+    fs.has_pages = given->has_pages;
     fs.is_lazy = given->is_lazy;
     fs.is_dirsync = wants_dirsync(given->for_kernel);
     fs.has_no_locks = given->has_no_locks;
@@ -296,7 +296,7 @@ static int serve_all(struct mount_options *given, int ready)
         return fail("mount", strerror(errno));
     fs.nodes = nodes_create();
     if (fs.nodes == NULL || capstan_grants_create(CACHE_BYTES, &fs.grants) != 0 ||
-        attr_order_init(&fs.attr_order, fs.cache_sec > 0) != 0 ||
+        attr_order_init(&fs.attr_order) != 0 ||
         opens_create(&fs.opens) != 0) {
         free(fs.attr_order.slots);
         capstan_grants_destroy(&fs.grants);

@@ -114,7 +114,7 @@ static void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     if (rc == 0 && dir == CAPSTAN_ROOT && stat.type == CAPSTAN_DIRECTORY)
         fs_know_dir(req, dir); /* nobody looks the root up */
     if (rc == 0) {
-        fs_order(req, order, &stat, ATTR_FOR_LOOKUP);
+        fs_order(req, order, &stat);
         refresh_readers(fs, &stat, changes);
         recent_keep(&fs->recent, fuse_req_ctx(req)->pid, changes, &stat, opened);
         if (stat.type == CAPSTAN_DIRECTORY)
@@ -210,8 +210,6 @@ static void op_link(fuse_req_t req, fuse_ino_t node, fuse_ino_t parent,
     rc = check_link(req, ino);
     if (rc == 0)
         rc = capstan_link_at(fs_enter_change(req), ino, dir, name, &stat);
-    if (rc == 0)
-        attr_order_link(&fs_of(req)->attr_order, node, stat.nlink);
     reply_made(req, rc, &(struct node_name){parent, name}, &stat);
 }
 
@@ -231,16 +229,8 @@ static void op_readlink(fuse_req_t req, fuse_ino_t node)
     fuse_reply_readlink(req, text);
 }
 
-/* The node that the kernel has under a name. To be asked before fs_ino(). */
-static uint64_t found_node(fuse_req_t req, fuse_ino_t parent, const char *name)
-{
-    return nodes_found(fs_of(req)->nodes, fuse_req_ctx(req)->pid,
-                       &(struct node_name){parent, name});
-}
-
 static void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    uint64_t victim = found_node(req, parent, name);
     uint64_t dir = fs_ino(req, parent);
     int rc;
 
@@ -248,10 +238,7 @@ static void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
     if (rc == 0)
         rc = capstan_unlink_at(fs_enter_change(req), dir, name);
     fs_changed(fs_of(req));
-    rc = fs_change_result(req, rc);
-    if (rc == 0)
-        attr_order_unlink(&fs_of(req)->attr_order, victim);
-    fs_reply(req, rc);
+    fs_reply(req, fs_change_result(req, rc));
 }
 
 /* As fs_enter_change(), for a change that may remove a directory of this name. */
@@ -305,7 +292,6 @@ static void drain_if_directory(fuse_req_t req, uint64_t dir, const char *name)
 static void op_rename(fuse_req_t req, fuse_ino_t from_node, const char *from,
                       fuse_ino_t to_node, const char *to, unsigned int flags)
 {
-    uint64_t victim = found_node(req, to_node, to);
     uint64_t from_dir = fs_ino(req, from_node), to_dir = fs_ino(req, to_node);
     unsigned ours = 0;
     int rc = 0;
@@ -326,10 +312,8 @@ static void op_rename(fuse_req_t req, fuse_ino_t from_node, const char *from,
                                           : fs_enter_change(req),
                                from_dir, from, to_dir, to, ours);
     rc = leave_removal(req, rc);
-    if (rc == 0 && flags == 0) {
+    if (rc == 0 && flags == 0)
         keep_remove(&fs_of(req)->keep, to_dir, to);
-        attr_order_unlink(&fs_of(req)->attr_order, victim);
-    }
     if (rc == 0) {
         keep_rename(&fs_of(req)->keep, from_dir, from, to_dir, to,
                     flags & RENAME_EXCHANGE);

@@ -275,22 +275,6 @@ uint64_t nodes_ino(struct nodes *nodes, uint64_t id)
     return ino;
 }
 
-uint64_t nodes_found(struct nodes *nodes, pid_t thread,
-                     const struct node_name *name)
-{
-    struct node_key key = key_of(name);
-    const struct lookups *slot;
-    uint64_t node = 0;
-
-    pthread_mutex_lock(&nodes->lock);
-    slot = slot_of(nodes, thread);
-    if (slot->thread == thread &&
-        memcmp(&slot->last_key, &key, sizeof(key)) == 0)
-        node = slot->last;
-    pthread_mutex_unlock(&nodes->lock);
-    return node;
-}
-
 void nodes_end_lookups(struct nodes *nodes, pid_t thread)
 {
     struct lookups *slot;

@@ -56,10 +56,6 @@ void nodes_put(struct nodes *nodes, uint64_t node, uint64_t count);
 /** Return a node's inode. */
 uint64_t nodes_ino(struct nodes *nodes, uint64_t node);
 
-/** Return the node that a thread's last lookup found, if under this name, or else 0. */
-uint64_t nodes_found(struct nodes *nodes, pid_t thread,
-                     const struct node_name *name);
-
 /** Note that a thread has made a request other than a lookup. */
 void nodes_end_lookups(struct nodes *nodes, pid_t thread);
 

@@ -12,11 +12,7 @@
  *
  * By default only readers use the page cache, and not beside a writer. Without a
  * grant each cached read would ask the servers, so they use it only if a mapping
- * has left current pages.
- *
- * With --close-to-open a lone opening that only writes goes past the page cache,
- * which saves a copy and leaves the memory to readers. So do all openings that
- * come while it lasts, since not every kernel keeps pages right beside it.
+ * has left current pages, or with --close-to-open.
  *
  * In every mode an opening for appends goes past it, for the kernel would end a
  * request at the edge of a page.
@@ -38,15 +34,7 @@
 #include <fcntl.h>
 #include <pthread.h>
 
-#define STAT_NS (NS_PER_SEC / 100) /* an opening's attributes serve so long */
-#define USE_NS NS_PER_SEC          /* between two notes to movers, for a file */
-
-/* An opening's attributes, for the GETATTR that follows. */
-struct seen_stat {
-    uint64_t until_ns;
-    uint64_t changes; /* of the mount, before it asked */
-    struct capstan_stat stat;
-};
+#define USE_NS NS_PER_SEC /* between two notes to movers, for a file */
 
 static uint64_t now(void)
 {
@@ -65,8 +53,7 @@ struct pages_node *pages_find(struct pages *pages, uint64_t ino)
     return node;
 }
 
-/* Take the lock. @return the inode's node, or NULL. */
-static struct pages_node *lock_node(struct pages *pages, uint64_t ino)
+struct pages_node *pages_lock(struct pages *pages, uint64_t ino)
 {
     pthread_mutex_lock(&pages->lock);
     return pages_find(pages, ino);
@@ -79,6 +66,7 @@ static struct pages_node *need(struct pages *pages, uint64_t ino)
     if (node != NULL || (node = mem_calloc(1, sizeof(*node))) == NULL)
         return node;
     node->ino = ino;
+    node->stamp = ++pages->stamp;
     HASH_ADD(hh, pages->nodes, ino, sizeof(node->ino), node);
     if (node->hh.tbl != NULL)
         return node;
@@ -86,16 +74,9 @@ static struct pages_node *need(struct pages *pages, uint64_t ino)
     return NULL;
 }
 
-static void forget_stat(struct pages_node *node)
-{
-    free(node->seen);
-    node->seen = NULL;
-}
-
 static void drop(struct pages *pages, struct pages_node *node)
 {
     HASH_DEL(pages->nodes, node);
-    forget_stat(node);
     free(node);
 }
 
@@ -111,6 +92,7 @@ struct pages *pages_create(void)
 
     if (pages != NULL)
         *pages = (struct pages){.lock = PTHREAD_MUTEX_INITIALIZER,
+                                .stamp = CAPSTAN_VERSION_SEALED,
                                 .dropped = PTHREAD_COND_INITIALIZER};
     return pages;
 }
@@ -136,7 +118,7 @@ void pages_destroy(struct pages **pages_p)
 static void op_forget(fuse_req_t req, fuse_ino_t ino, uint64_t lookups)
 {
     struct pages *pages = fs_of(req)->pages;
-    struct pages_node *node = lock_node(pages, ino);
+    struct pages_node *node = pages_lock(pages, ino);
 
     if (node != NULL) {
         node->is_kept = false;
@@ -160,11 +142,9 @@ struct opening {
     struct open_file *file;
     struct capstan_file *handle; /* of this thread */
     struct capstan_stat stat;
-    uint64_t changes;
     int flags; /* of open(2) */
-    bool is_fresh;
     bool had_pages;
-    bool may_cache; /* by default, if the version turns out to allow it */
+    bool may_cache; /* if the version turns out to allow it */
     bool is_granted;
 };
 
@@ -180,17 +160,11 @@ static bool is_updater(const struct open_file *file)
 
 /* True if the opening goes past the page cache. Without is_mmap_direct that would
  * forbid shared mappings, which need an opening for reading. */
-static bool is_direct(const struct fuse_fs *fs, const struct pages_node *node,
-                      const struct opening *opening)
+static bool is_direct(const struct fuse_fs *fs, const struct opening *opening)
 {
-    bool only_writes = opening->file->flags == CAPSTAN_OPEN_WRITE;
-
-    if (!fs->has_pages)
-        return true;
-    if ((opening->flags & O_APPEND) && is_writer(opening->file))
-        return only_writes || fs->is_mmap_direct;
-    return fs->is_close_to_open && fs->is_mmap_direct &&
-           (node->direct_writers > 0 || (node->opens == 0 && only_writes));
+    return !fs->has_pages ||
+           ((opening->flags & O_APPEND) && is_writer(opening->file) &&
+            (!is_updater(opening->file) || fs->is_mmap_direct));
 }
 
 /* Count the opening, and choose between cached and direct I/O. The lock is held. */
@@ -199,62 +173,39 @@ static void join(const struct fuse_fs *fs, struct pages_node *node,
 {
     struct pages_open *ours = &opening->file->pages;
 
-    ours->is_cached = ours->is_sealed || !is_direct(fs, node, opening);
+    ours->is_cached = ours->is_sealed || !is_direct(fs, opening);
     opening->had_pages = node->has_pages;
-    opening->may_cache = !fs->is_close_to_open && fs->cache_sec == 0 &&
-                         node->writers == 0 && !is_writer(opening->file) &&
+    opening->may_cache = node->writers == 0 && !is_writer(opening->file) &&
                          !(opening->flags & O_DIRECT) &&
                          opening->stat.size > 0 && !opening->stat.is_partial;
+    ours->is_cached |= opening->may_cache && fs->behind != NULL;
     ours->node = node;
     ours->spoils = node->spoils;
     node->opens++;
     node->cached_opens += ours->is_cached;
     node->writers += is_writer(opening->file);
-    node->direct_writers += !ours->is_cached && is_writer(opening->file);
     node->updaters += is_updater(opening->file);
-    node->is_kept |= ours->is_cached || fs->is_close_to_open;
+    node->is_kept |= ours->is_cached;
     node->has_pages |= ours->is_cached && is_writer(opening->file);
-    forget_stat(node);
 }
 
+/* A session's first request to a target brings no grant, so a large file is worth
+ * a second look. */
 static int ask_version(fuse_req_t req, struct opening *opening)
 {
-    struct pages_open *ours = &opening->file->pages;
-    bool is_needed =
-        opening->had_pages || (fs_of(req)->is_close_to_open && ours->is_cached);
-    uint64_t spare_ns;
-    int rc;
+    struct open_file *file = opening->file;
+    struct loan loan = {0};
+    int rc = opening->may_cache ? refresh_begin_loan(req, file->ino, &loan) : 0;
+    bool looks_again = opening->may_cache && !loan.is_granted &&
+                       opening->stat.size > ATTR_SMALL_BYTES;
 
-    if (ours->is_sealed) {
-        ours->version = CAPSTAN_VERSION_SEALED;
-        return 0;
-    }
-    if (!is_needed && opening->may_cache)
-        is_needed =
-            capstan_file_granted(opening->handle, 0, &spare_ns) != -ENOTSUP;
-    if (opening->is_fresh || !is_needed)
-        return 0;
-    rc = capstan_file_version(opening->handle, &ours->version, &opening->stat);
-    opening->is_granted =
-        opening->may_cache &&
-        capstan_file_granted(opening->handle, 0, &spare_ns) == 0;
+    if (rc == 0 && (opening->had_pages || loan.is_granted || looks_again))
+        rc = refresh_version(fs_of(req), file, &loan, &file->pages.version,
+                             &opening->stat);
+    if (rc == 0 && looks_again)
+        rc = refresh_begin_loan(req, file->ino, &loan);
+    opening->is_granted = loan.is_granted;
     return rc;
-}
-
-/*
- * Cache an opening's attributes for the next GETATTR, with the lock held. Not
- * while the file has writers, which may have changed it since the query.
- */
-static void keep_stat(struct pages_node *node, const struct opening *opening)
-{
-    if (opening->stat.type != CAPSTAN_FILE || opening->stat.is_partial ||
-        !opening->file->pages.is_cached || node->writers > 0 ||
-        node->seen != NULL)
-        return;
-    node->seen = mem_calloc(1, sizeof(*node->seen));
-    if (node->seen != NULL)
-        *node->seen = (struct seen_stat){now() + STAT_NS, opening->changes,
-                                         opening->stat};
 }
 
 /* Decide whether the cached pages stay, with the lock held. True if they do. */
@@ -278,30 +229,17 @@ static bool may_keep_pages(struct pages_node *node,
                    capstan_file_state(opening->handle) == CAPSTAN_SEALED;
     if (ours->is_use)
         node->used_ns = now();
-    keep_stat(node, opening);
     return stays;
 }
 
-static bool is_unchanged(const struct capstan_stat *before,
-                         const struct capstan_stat *after)
-{
-    return before->size == after->size && before->mtime_ns == after->mtime_ns &&
-           before->ctime_ns == after->ctime_ns;
-}
-
 int pages_open(fuse_req_t req, struct open_file *file,
-               const struct capstan_stat *stat, enum pages_source source,
+               const struct capstan_stat *stat, bool is_fresh,
                struct fuse_file_info *info)
 {
     struct fuse_fs *fs = fs_of(req);
-    struct opening opening = {.file = file,
-                              .stat = *stat,
-                              .changes = fs->changes,
-                              .flags = info->flags,
-                              .is_fresh = source == PAGES_FRESH};
-    uint64_t order = attr_order_mark(&fs->attr_order);
-    /* The kernel may have kept a reader's st_blksize. */
-    bool is_stale = fs->cache_sec > 0 && is_writer(file) && !opening.is_fresh;
+    struct opening opening = {
+        .file = file, .stat = *stat, .flags = info->flags};
+    uint64_t changes = fs->changes;
     struct pages_node *node;
     int rc = opens_file(file, &opening.handle);
 
@@ -317,29 +255,22 @@ int pages_open(fuse_req_t req, struct open_file *file,
     if (node != NULL)
         join(fs, node, &opening);
     pthread_mutex_unlock(&fs->pages->lock);
-    rc = node != NULL ? ask_version(req, &opening) : -ENOMEM;
-    if (rc != 0)
+    if (node == NULL)
+        return -ENOMEM;
+    if (file->pages.is_sealed)
+        file->pages.version = CAPSTAN_VERSION_SEALED;
+    else if (!is_fresh && (rc = ask_version(req, &opening)) != 0)
         return rc;
     pthread_mutex_lock(&fs->pages->lock);
     info->keep_cache = may_keep_pages(node, &opening);
     pthread_mutex_unlock(&fs->pages->lock);
     info->direct_io = !file->pages.is_cached;
-    /* The size that the kernel has kept may be of before the last close. */
-    if (fs->is_close_to_open && !opening.is_fresh &&
-        !(source == PAGES_LOOKED_UP && is_unchanged(stat, &opening.stat)) &&
-        !(file->pages.is_sealed && info->keep_cache) &&
-        (opening.stat.is_partial ||
-         !attr_order_admit(&fs->attr_order, fs->fuse, order, &opening.stat,
-                           ATTR_FOR_OPEN)))
-        is_stale = true;
-    if (is_stale)
-        fuse_lowlevel_notify_inval_inode(fs->fuse, file->ino, -1, 0);
-    if (opening.is_fresh)
+    if (is_fresh)
         refresh_note_cut(fs, file->ino);
     else
         refresh_file(fs,
                      &(struct file_state){file->ino, file->pages.version,
-                                          opening.stat.size, opening.changes},
+                                          opening.stat.size, changes},
                      false);
     return 0;
 }
@@ -394,12 +325,6 @@ void pages_read(fuse_req_t req, struct open_file *file,
     before_first_page(pages, file);
 }
 
-bool pages_need_check(const struct fuse_fs *fs, const struct open_file *file)
-{
-    return !fs->is_close_to_open && fs->cache_sec == 0 &&
-           file->pages.is_cached && !file->pages.is_sealed;
-}
-
 void pages_close(struct fuse_fs *fs, struct open_file *file, bool was_open)
 {
     struct pages_node *node = file->pages.node;
@@ -413,10 +338,8 @@ void pages_close(struct fuse_fs *fs, struct open_file *file, bool was_open)
         pages_commit(&file->pages);
     node->writers -= is_writer(file);
     node->cached_opens -= file->pages.is_cached;
-    node->direct_writers -= !file->pages.is_cached && is_writer(file);
     node->updaters -= is_updater(file);
-    if (--node->opens == 0)
-        forget_stat(node);
+    node->opens--;
     pages_let_go(fs->pages, node);
     pthread_mutex_unlock(&fs->pages->lock);
 }
@@ -425,31 +348,15 @@ void pages_close(struct fuse_fs *fs, struct open_file *file, bool was_open)
  * While it is open.
  */
 
-bool pages_take_stat(struct fuse_fs *fs, uint64_t ino,
-                     struct capstan_stat *stat_out)
-{
-    struct pages_node *node = lock_node(fs->pages, ino);
-    bool is_good = false;
-
-    if (node != NULL && node->seen != NULL) {
-        is_good =
-            now() < node->seen->until_ns && node->seen->changes == fs->changes;
-        *stat_out = node->seen->stat;
-        forget_stat(node);
-    }
-    pthread_mutex_unlock(&fs->pages->lock);
-    return is_good;
-}
-
 enum attr_io_size pages_io_size(struct fuse_fs *fs, uint64_t ino)
 {
-    const struct pages_node *node = lock_node(fs->pages, ino);
+    const struct pages_node *node = pages_lock(fs->pages, ino);
     enum attr_io_size size = ATTR_IO_DAEMON;
 
     if (node != NULL && node->writers > 0) {
         if (node->writers - node->updaters == node->opens)
             size = ATTR_IO_WRITES;
-    } else if (fs->is_close_to_open || (node != NULL && node->is_quick)) {
+    } else if (node != NULL && node->opens > 0 && node->is_quick) {
         size = ATTR_IO_PAGES;
     }
     pthread_mutex_unlock(&fs->pages->lock);
@@ -458,7 +365,7 @@ enum attr_io_size pages_io_size(struct fuse_fs *fs, uint64_t ino)
 
 void pages_spoil(struct fuse_fs *fs, uint64_t ino)
 {
-    struct pages_node *node = lock_node(fs->pages, ino);
+    struct pages_node *node = pages_lock(fs->pages, ino);
 
     if (node != NULL) {
         node->version = CAPSTAN_VERSION_UNKNOWN;
@@ -500,14 +407,11 @@ static void *drop_thread(void *job)
 /* Count a pending drop. @return false: the kernel keeps nothing mutable. */
 static bool begin_drop(struct fuse_fs *fs, const struct file_state *state)
 {
-    struct pages_node *node = lock_node(fs->pages, state->ino);
+    struct pages_node *node = pages_lock(fs->pages, state->ino);
     bool is_needed;
 
     is_needed = node != NULL && node->version != CAPSTAN_VERSION_SEALED &&
-                (node->has_pages || fs->has_pages || fs->cache_sec > 0 ||
-                 state->size > 0);
-    if (node != NULL)
-        forget_stat(node);
+                (node->has_pages || fs->has_pages || state->size > 0);
     fs->pages->drops += is_needed;
     pthread_mutex_unlock(&fs->pages->lock);
     return is_needed;
@@ -551,7 +455,7 @@ void pages_refresh_then(struct fuse_fs *fs, const struct file_state *state,
 
 uint64_t pages_version(struct fuse_fs *fs, uint64_t ino)
 {
-    const struct pages_node *node = lock_node(fs->pages, ino);
+    const struct pages_node *node = pages_lock(fs->pages, ino);
     uint64_t version = node != NULL && node->has_pages && node->updaters == 0
                            ? node->version
                            : CAPSTAN_VERSION_UNKNOWN;
@@ -570,7 +474,7 @@ void pages_await_drops(struct pages *pages)
 
 bool pages_may_be_dirty(struct fuse_fs *fs, uint64_t ino)
 {
-    const struct pages_node *node = lock_node(fs->pages, ino);
+    const struct pages_node *node = pages_lock(fs->pages, ino);
     bool may_be = node != NULL && node->has_pages && node->updaters > 0;
 
     pthread_mutex_unlock(&fs->pages->lock);
@@ -589,28 +493,20 @@ bool pages_are_bypassed(struct fuse_fs *fs, const struct open_file *file)
     return are_bypassed;
 }
 
-enum pages_lack pages_lack(struct fuse_fs *fs, uint64_t ino)
+bool pages_lacks_caps(struct fuse_fs *fs, uint64_t ino)
 {
-    const struct pages_node *node = lock_node(fs->pages, ino);
-    enum pages_lack lack;
+    const struct pages_node *node = pages_lock(fs->pages, ino);
+    bool lacks = node != NULL && node->writers > 0 && now() < node->no_caps_ns;
 
-    lack = node != NULL && now() < node->lack_ns ? node->lack
-                                                 : PAGES_LACKS_NOTHING;
     pthread_mutex_unlock(&fs->pages->lock);
-    return lack;
+    return lacks;
 }
 
-void pages_set_lack(struct fuse_fs *fs, uint64_t ino, enum pages_lack lack)
+void pages_note_caps(struct fuse_fs *fs, uint64_t ino, bool may_have)
 {
-    uint64_t keep_ns = (uint64_t)(fs->cache_sec * (double)NS_PER_SEC);
-    struct pages_node *node;
+    struct pages_node *node = pages_lock(fs->pages, ino);
 
-    if (!fs->is_close_to_open)
-        return;
-    node = lock_node(fs->pages, ino);
-    if (node != NULL) {
-        node->lack = lack;
-        node->lack_ns = now() + keep_ns;
-    }
+    if (node != NULL && fs->behind != NULL)
+        node->no_caps_ns = may_have ? 0 : now() + NS_PER_SEC;
     pthread_mutex_unlock(&fs->pages->lock);
 }

@@ -3,12 +3,8 @@
  * Decides whether the kernel may keep a file's cached pages from one opening to
  * the next.
  *
- * A file is read through the page cache if it is sealed, if grants cover it
- * (refresh.h), or with --close-to-open; mapped ones always.
- * The mount remembers the version of a file
- * (capstan/cache.h) from before its pages were read. An opening asks for the
- * version again, and the pages stay if it is the same. Sealed files and files
- * without pages need no such query.
+ * The mount remembers the version of a file (refresh.h) from before its pages were
+ * read. An opening asks for the version again, and the pages stay if it is the same.
  *
  * Units    seconds, nanoseconds.
  * Threads  any worker; pages_spoil() and pages_drop_then() any; create and
@@ -20,8 +16,6 @@
 
 #include "mount/fs.h"
 #include "posix/attr.h"
-
-#define PAGES_ATTR_SEC 1.0 /* for the kernel's own look at a sealed file */
 
 struct open_file;
 
@@ -49,42 +43,26 @@ struct pages_open {
 struct pages *pages_create(void);
 void pages_destroy(struct pages **pages_p);
 
-/* The source of the attributes that an opening has. */
-enum pages_source {
-    PAGES_ASKED,     /* by its number; the kernel's may be old */
-    PAGES_LOOKED_UP, /* from the lookup that the kernel made for it */
-    PAGES_FRESH,     /* it has made or emptied the file, or answers with them */
-};
-
 /**
  * Set direct_io and keep_cache for the answer to an opening. The file's writes
  * have been drained.
  *
+ * @param is_fresh  it has made or emptied the file, or answers with its attributes.
  * @return 0, -ENOMEM, or as capstan_file_version().
  */
 int pages_open(fuse_req_t req, struct open_file *file,
-               const struct capstan_stat *stat, enum pages_source source,
+               const struct capstan_stat *stat, bool is_fresh,
                struct fuse_file_info *info);
 
 /** Record the file's version for its pages, before a read is served. */
 void pages_read(fuse_req_t req, struct open_file *file,
                 const struct fuse_file_info *info);
 
-/** True if reads of this opening come from pages, yet must see all writes. */
-bool pages_need_check(const struct fuse_fs *fs, const struct open_file *file);
-
 /**
  * End what pages_open() began.
  * @param was_open  the kernel has taken the answer to the opening.
  */
 void pages_close(struct fuse_fs *fs, struct open_file *file, bool was_open);
-
-/**
- * Take the attributes that an opening has just fetched; they serve only once.
- * @return false: there are none, so ask the servers.
- */
-bool pages_take_stat(struct fuse_fs *fs, uint64_t ino,
-                     struct capstan_stat *stat_out);
 
 /** Return the st_blksize that suits a file's present openings. */
 enum attr_io_size pages_io_size(struct fuse_fs *fs, uint64_t ino);
@@ -121,15 +99,10 @@ bool pages_may_be_dirty(struct fuse_fs *fs, uint64_t ino);
  *  writes past it. */
 bool pages_are_bypassed(struct fuse_fs *fs, const struct open_file *file);
 
-/**
- * The extended attributes that a file is known to lack. The kernel asks for
- * capabilities before writes and chown(2). With --close-to-open, their absence
- * is cached as long as attributes are.
- */
-enum pages_lack { PAGES_LACKS_NOTHING, PAGES_LACKS_CAPS, PAGES_LACKS_XATTRS };
-
-enum pages_lack pages_lack(struct fuse_fs *fs, uint64_t ino);
-void pages_set_lack(struct fuse_fs *fs, uint64_t ino, enum pages_lack lack);
+/** True if a file with buffered writes had no capabilities within the last second.
+ *  The kernel asks for them before each write through the page cache. */
+bool pages_lacks_caps(struct fuse_fs *fs, uint64_t ino);
+void pages_note_caps(struct fuse_fs *fs, uint64_t ino, bool may_have);
 
 void fs_pages_ops(struct fuse_lowlevel_ops *ops);
 

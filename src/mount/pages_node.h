@@ -19,30 +19,34 @@ struct pages_node {
     uint64_t version;
     uint64_t spoils;
     uint64_t size, size_version; /* that the kernel was last told */
-    _Atomic uint64_t
-        cut; /* the mount's changes at its last truncation of the file */
-    _Atomic uint64_t nrecalls;
-    unsigned opens, cached_opens, writers, direct_writers;
+    _Atomic uint64_t cut; /* the mount's changes at its last truncation */
+    uint64_t stamp;       /* unique; each recall gives a new one */
+    uint64_t
+        granted_version; /* the file's, until the next recall; or unknown */
+    _Atomic uint64_t silent_ns; /* until then, a server counts as silent */
+    unsigned opens, cached_opens, writers;
     unsigned updaters; /* openings for both reading and writing */
     bool has_pages;    /* perhaps; if not, `version` says nothing */
     bool is_kept;      /* beyond the last close */
     bool is_quick;     /* cached reads mostly ask nobody */
     bool is_lent;      /* the kernel may read without asking */
     bool is_refreshing;
-    uint64_t used_ns; /* when servers last heard of a read; 0: never */
-    enum pages_lack lack;
-    uint64_t lack_ns; /* until then */
-    struct seen_stat *seen;
+    uint64_t used_ns;    /* when servers last heard of a read; 0: never */
+    uint64_t no_caps_ns; /* until then, it lacks capabilities */
 };
 
 struct pages {
     pthread_mutex_t lock; /* no server is asked under it */
     struct pages_node *nodes;
+    uint64_t stamp;         /* the last one that a node has got */
     unsigned drops;         /* threads that drop pages */
     pthread_cond_t dropped; /* one of them has ended, or a refresh */
 };
 
 struct pages_node *pages_find(struct pages *pages, uint64_t ino);
+
+/** Take the lock. @return the inode's node, or NULL. */
+struct pages_node *pages_lock(struct pages *pages, uint64_t ino);
 
 /** Free a node unless it is in use, or kept. */
 void pages_let_go(struct pages *pages, struct pages_node *node);

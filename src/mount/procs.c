@@ -15,6 +15,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -315,4 +316,31 @@ size_t procs_groups(pid_t thread, uint32_t *groups, size_t room)
     free(line);
     fclose(file);
     return count;
+}
+
+/* The workers of io_uring show the call that has started them, but no stack. */
+bool procs_reading(pid_t thread, uint64_t ino, struct thread_read *read_out)
+{
+    char path[64], line[PROCS_TEXT_MAX];
+    unsigned long call, fd, length, offset, stack;
+    struct statx known;
+
+    snprintf(path, sizeof(path), "/proc/%d/syscall", thread);
+    read_text(AT_FDCWD, path, line, sizeof(line));
+    if (sscanf(line, "%lu %lx %*x %lx %lx %*x %*x %lx", &call, &fd, &length,
+               &offset, &stack) != 5 ||
+        stack == 0 || sizeof(long) < 8)
+        return false;
+    snprintf(path, sizeof(path), "/proc/%d/fdinfo/%lu", thread, fd);
+    read_text(AT_FDCWD, path, line, sizeof(line));
+    if (call != SYS_pread64 &&
+        (call != SYS_read || sscanf(line, "pos: %lu", &offset) != 1))
+        return false;
+    snprintf(path, sizeof(path), "/proc/%d/fd/%lu", thread, fd);
+    if (statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, STATX_BASIC_STATS, &known) !=
+        0)
+        return false;
+    *read_out = (struct thread_read){(off_t)offset, (off_t)length,
+                                     (off_t)known.stx_size};
+    return known.stx_ino == ino && offset + length <= known.stx_size;
 }

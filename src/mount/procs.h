@@ -6,7 +6,7 @@
  *
  * No file of the mount is looked at, for its daemon may not answer.
  *
- * Threads  one.
+ * Threads  one, but any for the calls about a thread.
  * Failure  misses processes that we may not inspect, such as other users'.
  */
 #ifndef CAPSTAN_MOUNT_PROCS_H
@@ -43,5 +43,13 @@ bool procs_mounting(const char *device, char *text);
 
 /** Read a thread's first supplementary groups; in any thread. @return how many. */
 size_t procs_groups(pid_t thread, uint32_t *groups, size_t room);
+
+struct thread_read {
+    off_t offset, length, file_size;
+};
+
+/** True if a thread sleeps in a read(2) or pread(2) of this inode, which ends within the
+ *  size that the kernel has. FUSE does not tell that before it asks for the size. */
+bool procs_reading(pid_t thread, uint64_t ino, struct thread_read *read_out);
 
 #endif

@@ -5,8 +5,13 @@
  * reply: the mount drops the pages and raises the size itself. A smaller size
  * reaches the kernel by the next reply, or by a short read (read.c).
  *
- * Possible failure modes are: the daemon is stopped. The loan then ends well before
- * the lease, since Linux counts it from when the reader next runs.
+ * Possible failure modes are:
+ *
+ * - The daemon is stopped. The loan then ends well before the lease, since Linux
+ *   counts it from when the reader next runs.
+ *
+ * - A server is silent, so version and size are unknown. A read that ends within the
+ *   kernel's size needs neither, once its pages are dropped.
  */
 #include "mount/refresh.h"
 
@@ -14,16 +19,21 @@
 #include "mount/lock_ops.h"
 #include "mount/open.h"
 #include "mount/pages_node.h"
+#include "mount/procs.h"
 #include "mount/twins.h"
 
 #include <capstan/cache.h>
 #include <capstan/mount.h>
 
 #include <assert.h>
+#include <errno.h>
 #include <linux/fuse.h>
 #include <sys/uio.h>
 
 #define LOAN_SEC 0.1
+#define SEALED_LOAN_SEC 1.0
+#define PATIENCE_MS 500u           /* until a server counts as silent */
+#define SILENT_NS (3 * NS_PER_SEC) /* until it is asked again */
 #define LEASE_LEFT_NS (NS_PER_SEC * 6 / 10) /* at least, when a loan begins */
 
 /*
@@ -112,68 +122,168 @@ void refresh_readers(struct fuse_fs *fs, const struct capstan_stat *stat,
 {
     const struct file_state state = {
         .ino = stat->ino, .size = stat->size, .changes = changes};
-    const struct pages_node *node;
-    bool has_grown;
+    const struct pages_node *node = pages_lock(fs->pages, stat->ino);
+    bool has_grown = node != NULL && node->cached_opens > 0 &&
+                     must_drop(node, &state, false);
 
-    if (fs->is_close_to_open || stat->type != CAPSTAN_FILE)
-        return;
-    pthread_mutex_lock(&fs->pages->lock);
-    node = pages_find(fs->pages, stat->ino);
-    has_grown = node != NULL && node->cached_opens > 0 &&
-                must_drop(node, &state, false);
     pthread_mutex_unlock(&fs->pages->lock);
     if (has_grown)
         refresh_file(fs, &state, false);
 }
 
-/* Grants that hold before the question, and are not recalled, cover its answer. */
+/* Grants that hold before a question, and are not recalled, cover its answer. */
+int refresh_begin_loan(fuse_req_t req, uint64_t ino, struct loan *loan)
+{
+    const struct pages_node *node = pages_lock(fs_of(req)->pages, ino);
+    uint64_t began_ns = clock_now(clock_real()), spare_ns;
+    int rc;
+
+    loan->stamp = node != NULL ? node->stamp : 0;
+    pthread_mutex_unlock(&fs_of(req)->pages->lock);
+    rc = capstan_inode_granted(fs_enter_checked(req), ino, LEASE_LEFT_NS,
+                               &spare_ns);
+    loan->until_ns = spare_ns > 0 ? began_ns + spare_ns : 0;
+    loan->is_granted = rc == 0;
+    return rc == -ETIMEDOUT ? rc : 0;
+}
+
+static bool is_covered(const struct pages_node *node, const struct loan *loan)
+{
+    return node != NULL && loan->until_ns > 0 && loan->stamp == node->stamp;
+}
+
+/* True if the pages of a covered file are right. */
+static bool is_current(const struct pages_node *node)
+{
+    return !node->has_pages || node->version == CAPSTAN_VERSION_SEALED ||
+           (node->version != CAPSTAN_VERSION_UNKNOWN &&
+            node->version == node->granted_version);
+}
+
+/* The first version of a small file is its stamp, which saves a request. Unlike the
+ * servers' version, that does not outlast the recall of a neighbor. */
+int refresh_version(struct fuse_fs *fs, struct open_file *file,
+                    const struct loan *loan, uint64_t *version,
+                    struct capstan_stat *stat)
+{
+    struct pages_node *node = pages_lock(fs->pages, file->ino);
+    struct capstan_file *handle;
+    int rc;
+
+    *version =
+        loan->is_sealed ? CAPSTAN_VERSION_SEALED : CAPSTAN_VERSION_UNKNOWN;
+    if (!loan->is_sealed && is_covered(node, loan) && is_current(node))
+        *version = !node->has_pages && stat->size <= ATTR_SMALL_BYTES
+                       ? node->stamp
+                       : node->granted_version;
+    pthread_mutex_unlock(&fs->pages->lock);
+    if (*version != CAPSTAN_VERSION_UNKNOWN)
+        rc = capstan_inode_stat(worker_self()->session, file->ino, stat);
+    else if ((rc = opens_file(file, &handle)) == 0)
+        rc = capstan_file_version(handle, version, stat);
+    pthread_mutex_lock(&fs->pages->lock);
+    if (rc == 0 && is_covered(node, loan))
+        node->granted_version = *version;
+    pthread_mutex_unlock(&fs->pages->lock);
+    return rc;
+}
+
+void refresh_reply(fuse_req_t req, const struct capstan_stat *stat,
+                   bool is_for_stat, const struct loan *loan)
+{
+    struct fuse_fs *fs = fs_of(req);
+    double sec = loan->is_sealed ? SEALED_LOAN_SEC : 0;
+    struct pages_node *node;
+    struct stat attr;
+
+    twins_note_size(fs->twins, stat->ino, stat->size, false);
+    attr_set(&attr, stat, pages_io_size(fs, stat->ino));
+    if ((is_for_stat || sec > 0 || loan->until_ns > 0) &&
+        stat->size >= CAPSTAN_BLOCKS_SIZE_MIN)
+        attr.st_blocks = (blkcnt_t)capstan_stat_blocks(fs_enter(req), stat);
+    node = pages_lock(fs->pages, stat->ino);
+    if (is_covered(node, loan) && is_current(node) &&
+        clock_now(clock_real()) < loan->until_ns) {
+        node->is_lent = node->is_kept = true;
+        sec = LOAN_SEC;
+    }
+    pthread_mutex_unlock(&fs->pages->lock);
+    fuse_reply_attr(req, &attr, sec);
+}
+
+/* Check the pages, and answer unless that fails. */
+static int answer_checked(fuse_req_t req, struct open_file *file,
+                          uint32_t timeout_ms)
+{
+    struct fuse_fs *fs = fs_of(req);
+    struct file_state state = {.ino = file->ino, .changes = fs->changes};
+    uint64_t order = attr_order_mark(&fs->attr_order);
+    struct loan loan = {.is_sealed = file->pages.is_sealed};
+    struct capstan_stat stat = {.size = UINT64_MAX};
+    int rc;
+
+    capstan_session_set_timeout(fs_enter_checked(req), timeout_ms);
+    rc = loan.is_sealed ? 0 : refresh_begin_loan(req, file->ino, &loan);
+    if (rc == 0)
+        rc = refresh_version(fs, file, &loan, &state.version, &stat);
+    if (rc == 0) {
+        fs_order(req, order, &stat);
+        state.size = stat.size;
+        refresh_file(fs, &state, true);
+        refresh_reply(req, &stat, false, &loan);
+    }
+    capstan_session_set_timeout(worker_self()->session, fs->timeout_ms);
+    return rc;
+}
+
+/* Let a read go on without a check, if it ends within the kernel's size. The drop
+ * also makes Linux ignore the reply's attributes. */
+static bool answer_unchecked(fuse_req_t req, const struct open_file *file)
+{
+    struct thread_read read;
+
+    worker_busy();
+    if (!procs_reading(fuse_req_ctx(req)->pid, file->ino, &read) ||
+        fuse_lowlevel_notify_inval_inode(
+            fs_of(req)->fuse, file->ino,
+            file->pages.is_sealed ? -1 : read.offset, read.length) != 0)
+        return false;
+    fuse_reply_attr(
+        req, &(struct stat){.st_mode = S_IFREG, .st_size = read.file_size}, 0);
+    return true;
+}
+
 void refresh_for_read(fuse_req_t req, struct open_file *file)
 {
     struct fuse_fs *fs = fs_of(req);
-    struct pages_node *node = file->pages.node;
-    struct file_state state = {.ino = file->ino, .changes = fs->changes};
-    uint64_t order = attr_order_mark(&fs->attr_order),
-             nrecalls = node->nrecalls;
-    uint64_t began_ns = clock_now(clock_real()), spare_ns = 0;
-    struct capstan_file *handle;
-    struct capstan_stat stat;
-    struct stat attr;
-    bool is_lent;
+    struct pages_node *node = pages_lock(fs->pages, file->ino);
     int rc;
 
-    fs_enter_checked(req);
-    if ((rc = fs_locks_check(file)) == 0 &&
-        (rc = opens_file(file, &handle)) == 0) {
-        capstan_file_granted(handle, LEASE_LEFT_NS, &spare_ns);
-        rc = capstan_file_version(handle, &state.version, &stat);
-    }
-    if (rc != 0) {
-        fs_reply(req, rc);
-        return;
-    }
-    fs_order(req, order, &stat, ATTR_FOR_GETATTR);
-    state.size = stat.size;
-    pthread_mutex_lock(&fs->pages->lock);
     pages_commit(&file->pages);
     pthread_mutex_unlock(&fs->pages->lock);
-    refresh_file(fs, &state, true);
-    attr_set(&attr, &stat, pages_io_size(fs, file->ino));
-    if (spare_ns > 0)
-        fs_count_blocks(req, &stat, &attr);
-    pthread_mutex_lock(&fs->pages->lock);
-    is_lent = node->nrecalls == nrecalls &&
-              clock_now(clock_real()) < began_ns + spare_ns;
-    node->is_lent |= is_lent;
-    pthread_mutex_unlock(&fs->pages->lock);
-    fuse_reply_attr(req, &attr, is_lent ? LOAN_SEC : 0);
+    rc = fs_locks_check(file);
+    /* On old kernels, a look at a thread in execve(2) would wait for this answer. */
+    if (rc == 0 && fs->is_mmap_direct) {
+        if ((clock_now(clock_real()) < node->silent_ns &&
+             answer_unchecked(req, file)) ||
+            (rc = answer_checked(req, file, PATIENCE_MS)) == 0)
+            return;
+        if (rc == -ETIMEDOUT) {
+            node->silent_ns = clock_now(clock_real()) + SILENT_NS;
+            if (answer_unchecked(req, file))
+                return;
+            rc = 0;
+        }
+    }
+    if (rc != 0 || (rc = answer_checked(req, file, fs->timeout_ms)) != 0)
+        fs_reply(req, rc);
 }
 
 void refresh_note_cut(struct fuse_fs *fs, uint64_t ino)
 {
-    struct pages_node *node;
+    struct pages_node *node = pages_lock(fs->pages, ino);
 
-    pthread_mutex_lock(&fs->pages->lock);
-    if ((node = pages_find(fs->pages, ino)) != NULL)
+    if (node != NULL)
         node->cut = ++fs->changes;
     pthread_mutex_unlock(&fs->pages->lock);
 }
@@ -181,7 +291,8 @@ void refresh_note_cut(struct fuse_fs *fs, uint64_t ino)
 /* This also voids a loan whose reply is still on its way. It waits for no page. */
 static void take_back(struct fuse_fs *fs, struct pages_node *node)
 {
-    node->nrecalls++;
+    node->stamp = ++fs->pages->stamp;
+    node->granted_version = CAPSTAN_VERSION_UNKNOWN;
     if (node->is_lent)
         fuse_lowlevel_notify_inval_inode(fs->fuse, node->ino, -1, 0);
     node->is_lent = false;

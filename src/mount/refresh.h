@@ -16,6 +16,28 @@
 
 #include "mount/pages.h"
 
+/* A loan in preparation. Zero: there will be none. */
+struct loan {
+    uint64_t stamp;    /* the node's, before the grants were looked at */
+    uint64_t until_ns; /* it must begin by then */
+    bool is_granted;   /* or is about to be */
+    bool is_sealed;    /* it needs no grant */
+};
+
+/** Look at a file's grants, before it is asked about. @return 0 or -ETIMEDOUT. */
+int refresh_begin_loan(fuse_req_t req, uint64_t ino, struct loan *loan_out);
+
+/** As capstan_file_version(), which grants can make needless.
+ *  @param stat_inout  its size tells whether the file is small. */
+int refresh_version(struct fuse_fs *fs, struct open_file *file,
+                    const struct loan *loan, uint64_t *version_out,
+                    struct capstan_stat *stat_inout);
+
+/** Answer with attributes, and lend them if the pages are current. Unless stat(2) may
+ *  show them, st_blocks is left at the size, which saves requests. */
+void refresh_reply(fuse_req_t req, const struct capstan_stat *stat,
+                   bool is_for_stat, const struct loan *loan);
+
 /**
  * Raise the kernel's size to that of a state, and drop the pages if the file has
  * grown. This can wait for the file's reads. Any thread but that of leases.
@@ -31,7 +53,7 @@ void refresh_file(struct fuse_fs *fs, const struct file_state *state,
 void refresh_readers(struct fuse_fs *fs, const struct capstan_stat *stat,
                      uint64_t changes);
 
-/** Answer the GETATTR before a read, if pages_need_check(). */
+/** Answer the GETATTR of an opening that uses the page cache. */
 void refresh_for_read(fuse_req_t req, struct open_file *file);
 
 /** Note that this mount has set a file's size, before the kernel is answered. */

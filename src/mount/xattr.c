@@ -19,8 +19,7 @@
 #include <string.h>
 #include <sys/xattr.h>
 
-#define SECURITY "security." /* which everyone may read */
-#define LABEL SECURITY "selinux"
+#define LABEL "security.selinux"
 
 static void set_acl(fuse_req_t req, uint64_t ino, const char *name,
                     const char *value, size_t len)
@@ -50,7 +49,7 @@ static void op_setxattr(fuse_req_t req, fuse_ino_t node, const char *name,
     if (flags & XATTR_REPLACE)
         ours |= CAPSTAN_XATTR_REPLACE;
     rc = capstan_xattr_set(fs_enter_change(req), ino, name, value, len, ours);
-    pages_set_lack(fs_of(req), ino, PAGES_LACKS_NOTHING);
+    pages_note_caps(fs_of(req), ino, true);
     fs_reply(req, rc);
 }
 
@@ -77,7 +76,7 @@ static void answer(fuse_req_t req, fuse_ino_t ino, const char *name,
     else
         rc = capstan_xattr_list(session, ino, value, room, &len);
     if (rc == -ENODATA && name != NULL && strcmp(name, XATTR_CAPS) == 0)
-        pages_set_lack(fs_of(req), ino, PAGES_LACKS_CAPS);
+        pages_note_caps(fs_of(req), ino, false);
     if (rc == 0 && name == NULL && room > 0)
         len = own_xattrs_hide(value, len);
     if (rc == -ENODATA && name != NULL)
@@ -100,13 +99,10 @@ static void op_getxattr(fuse_req_t req, fuse_ino_t node, const char *name,
                         size_t room)
 {
     uint64_t ino = fs_ino(req, node);
-    enum pages_lack lack = pages_lack(fs_of(req), ino);
 
     if (strcmp(name, OWN_XATTR_REFRESH) == 0)
         pages_drop_then(fs_of(req), ino, 0, reply_refreshed, req);
-    else if ((lack == PAGES_LACKS_CAPS && strcmp(name, XATTR_CAPS) == 0) ||
-             (lack == PAGES_LACKS_XATTRS &&
-              strncmp(name, SECURITY, strlen(SECURITY)) == 0))
+    else if (strcmp(name, XATTR_CAPS) == 0 && pages_lacks_caps(fs_of(req), ino))
         reply_missing(req, name);
     else
         answer(req, ino, name, room);

@@ -61,6 +61,9 @@ void attr_set(struct stat *attr_out, const struct capstan_stat *stat,
 {
     bool has_bytes = stat->type == CAPSTAN_FILE && stat->size > 0;
 
+    /* Linux's read-ahead would fetch a small file in three steps. */
+    if (io_size == ATTR_IO_PAGES && stat->size <= ATTR_SMALL_BYTES)
+        io_size = ATTR_IO_DAEMON;
     *attr_out = (struct stat){
         .st_ino = stat->ino,
         .st_mode = attr_type(stat->type) | (stat->mode & 07777),

@@ -35,6 +35,8 @@ enum attr_io_size {
     ATTR_IO_WRITES = 1 << 20,  /* each write is a request to a server */
 };
 
+#define ATTR_SMALL_BYTES (256u << 10) /* such files are mostly read whole */
+
 /** @param io_size  for a file that has bytes; an empty one is to be written. */
 void attr_set(struct stat *attr_out, const struct capstan_stat *stat,
               enum attr_io_size io_size);

@@ -13,13 +13,14 @@ cluster_up --servers 2 --stripe-size 65536
 preloaded "$program" /capstan/file "$work/local" "${SEED:-${CAPSTAN_SEED:-$$}}" || fail "the preload library"
 
 # overtakes FILE BYTES STRIPE RUN...: of 40 threads, the half whose stripe is on a running server
-# ends first. They use O_DIRECT, since a read through the page cache needs all servers of its file.
+# ends first. FLAG names a flag of open(2).
 overtakes() {
     file=$1 bytes=$2 stripe=$3
     shift 3
     "$@" python3 - "$file" "$(server_pid "${server:-s1}")" "$bytes" "$stripe" <<'END' || fail "$file: reads wait for others"
 import concurrent.futures, itertools, os, signal, sys
-fd, (server, size, stripe) = os.open(sys.argv[1], os.O_RDONLY | os.O_DIRECT), map(int, sys.argv[2:])
+flag = getattr(os, os.environ.get("FLAG", "O_RDONLY"))
+fd, (server, size, stripe) = os.open(sys.argv[1], flag), map(int, sys.argv[2:])
 with concurrent.futures.ThreadPoolExecutor(40) as pool:
     os.kill(server, signal.SIGSTOP)
     try:
@@ -63,10 +64,34 @@ printf '%s\n' 6.6 "$(uname -r)" | sort -CV || {
     echo "left out: a file with a stopped server, for on this kernel each read needs all of them"
     exit 0
 }
-overtakes "$work/default/file" 100 65536 timeout 120
-
 # Large reads are served by the mount's own threads, of which there are usually fewer than 20.
 "$capstan" put --stripe-size 1048576 "$work/large" /large
-for server in s1 s2; do # one of them has the first stripe
-    overtakes "$work/default/large" 200000 1048576 timeout 120
+sleep 2.2 # until the files are granted, and so cached
+for flag in O_RDONLY O_DIRECT; do
+    overtakes "$work/default/file" 100 65536 env FLAG=$flag timeout 120
+    for server in s1 s2; do # one of them has the first stripe
+        overtakes "$work/default/large" 200000 1048576 env FLAG=$flag timeout 120
+    done
 done
+
+# Beside a stopped server, cached pages are not trusted, and the file's end is not guessed.
+python3 - "$work/default/large" "$work/pages/large" "$(server_pid s1)" <<'END' || fail "stale beside a stopped server"
+import concurrent.futures, os, signal, sys
+readers = {at: os.open(sys.argv[1], os.O_RDONLY) for at in (9000, 9000 + 2**20, 2**21)}
+seeker = os.open(sys.argv[1], os.O_RDONLY)
+with open(sys.argv[2], "r+b") as other:
+    os.read(seeker, 2**21)
+    for at, fd in readers.items():
+        os.lseek(fd, at, os.SEEK_SET)
+        os.pwrite(other.fileno(), b"changed", at)
+with concurrent.futures.ThreadPoolExecutor(4) as pool:
+    os.kill(int(sys.argv[3]), signal.SIGSTOP)
+    try:
+        end = pool.submit(os.lseek, seeker, 0, os.SEEK_END)
+        reads = [pool.submit(os.read, fd, 7) for fd in readers.values()]
+        next(concurrent.futures.as_completed(reads, 25))
+        concurrent.futures.wait(reads, 0.3)
+    finally:
+        os.kill(int(sys.argv[3]), signal.SIGCONT)
+    assert [read.result() for read in reads] == [b"changed"] * 3 and end.result() == 2**21 + 7
+END

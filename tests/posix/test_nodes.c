@@ -96,19 +96,6 @@ static void test_a_victim_is_expected_but_not_in_the_repeated_call(void)
     nodes_destroy(&nodes);
 }
 
-static void test_only_a_threads_last_name_counts_as_found(void)
-{
-    nodes = nodes_create();
-    look(THREAD, NAME(TODO, "a"), CAPSTAN_FILE);
-    CU_ASSERT_EQUAL(nodes_found(nodes, THREAD, NAME(TODO, "a")), JOB);
-    CU_ASSERT_EQUAL(nodes_found(nodes, THREAD, NAME(TODO, "b")), 0);
-    CU_ASSERT_EQUAL(nodes_found(nodes, THREAD + THREAD_SETS, NAME(TODO, "a")),
-                    0);
-    nodes_end_lookups(nodes, THREAD);
-    CU_ASSERT_EQUAL(nodes_found(nodes, THREAD, NAME(TODO, "a")), 0);
-    nodes_destroy(&nodes);
-}
-
 static void test_a_lookup_without_memory_leaves_no_record(void)
 {
     const struct capstan_stat stat = {.ino = JOB, .type = CAPSTAN_DIRECTORY};
@@ -133,7 +120,6 @@ int main(void)
         UNIT_TEST(test_a_directory_keeps_its_node_in_the_mounts_own_renames),
         UNIT_TEST(test_the_second_name_of_a_call_gets_an_alias),
         UNIT_TEST(test_a_victim_is_expected_but_not_in_the_repeated_call),
-        UNIT_TEST(test_only_a_threads_last_name_counts_as_found),
         UNIT_TEST(test_a_lookup_without_memory_leaves_no_record),
     };
 

@@ -74,10 +74,10 @@ END
     "$capstan" umount "$mnt"
 }
 [ "$(sees 0)" = True ] || fail "--cache 0 caches"
-[ "$(sees 999.5)" = False ] || fail "--cache 999.5 does not cache"
+[ "$(sees 999.5)" = True ] || fail "--cache 999.5 hides a change"
 
 set +e
-[ "$(sees 1k)" = False ] || fail "--cache 1k does not cache"
+[ "$(sees 1k)" = True ] || fail "--cache 1k hides a change"
 gives 2 "not a number" mount --cache -1 "$mnt"
 gives 2 "not a number" mount --cache 1.2.3 "$mnt"
 gives 2 "'allow_root' is not known" mount -o ro,allow_root "$mnt"

@@ -22,7 +22,7 @@
 
 #include "base/hash.h"
 #include "base/number.h"
-#include "client/io/open_file.h"
+#include "client/io/size.h"
 #include "client/paths/dirs.h"
 #include "proto/status.h"
 
@@ -434,33 +434,47 @@ static const struct grant_answer *cover(struct capstan_grants *grants,
     return answer;
 }
 
-int capstan_file_granted(struct capstan_file *file, uint64_t margin_ns,
-                         uint64_t *spare_ns_out)
+/* The grants that came with a file's size cover its objects' bytes too. */
+static struct coverage cover_file(struct capstan_session *session, uint64_t ino,
+                                  uint64_t margin_ns)
 {
-    struct capstan_session *session = file->session;
     struct capstan_grants *grants = session->grants;
-    struct proto_req_grant_read read = {.opcode = PROTO_OP_getattr,
-                                        .ino = file->inode.ino};
+    struct proto_req_grant_read read = {.opcode = PROTO_OP_getattr, .ino = ino};
     struct coverage coverage = {clock_now(session->clock), margin_ns,
                                 UINT64_MAX, 0};
     union proto_rep rep;
-    const struct layout *layout = &file->inode.layout;
+    const struct inode *inode = &rep.getattr.inode;
     const struct grant_answer *answer;
 
-    *spare_ns_out = 0;
-    if (grants == NULL || cli_shows_passes(session))
-        return -ENOTSUP;
     pthread_mutex_lock(&grants->lock);
-    answer = cover(grants, cli_home(session, read.ino), &read, &coverage);
-    if (answer != NULL && proto_rep_decode(answer->opcode, cache_reply(answer),
-                                           answer->len, &rep) == 0)
-        layout = &rep.getattr.inode.layout; /* it may use more columns by now */
-    else
+    answer = cover(grants, cli_home(session, ino), &read, &coverage);
+    read.opcode = PROTO_OP_obj_stat;
+    if (answer == NULL || proto_rep_decode(answer->opcode, cache_reply(answer),
+                                           answer->len, &rep) != 0)
         coverage.spare_ns = 0;
-    read.opcode = PROTO_OP_obj_version;
-    for (unsigned i = 0; i < layout_used(layout); i++)
-        cover(grants, layout->targets[i], &read, &coverage);
+    else if (!inode_is_sealed(inode))
+        for (unsigned i = 1; i < layout_used(&inode->layout); i++)
+            cover(grants, inode->layout.targets[i], &read, &coverage);
     pthread_mutex_unlock(&grants->lock);
+    return coverage;
+}
+
+int capstan_inode_granted(struct capstan_session *session, uint64_t ino,
+                          uint64_t margin_ns, uint64_t *spare_ns_out)
+{
+    struct coverage coverage;
+
+    *spare_ns_out = 0;
+    if (session->grants == NULL || cli_shows_passes(session))
+        return -ENOTSUP;
+    coverage = cover_file(session, ino, margin_ns);
+    if (coverage.rc == 0 && coverage.spare_ns == 0 && cli_enter(session) == 0) {
+        if (cli_size_run(session, &(struct cli_size){.ino = ino},
+                         cli_deadline(session),
+                         "lease of a file") == -ETIMEDOUT)
+            return -ETIMEDOUT;
+        coverage = cover_file(session, ino, margin_ns);
+    }
     *spare_ns_out = coverage.spare_ns;
     return coverage.rc;
 }

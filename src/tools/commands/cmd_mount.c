@@ -124,11 +124,10 @@ int cmd_mount(const struct tool_command *command, int argc, char **argv)
         {'f', "foreground", NULL, "run in the foreground until the unmount", OPTION_FLAG,
          &wish.is_foreground, 0, 0},
         {0, "close-to-open", NULL,
-         "cache pages and write behind, as NFS does: an open sees what was "
-         "written before a close",
+         "write behind, as NFS does: others see what was written before a close",
          OPTION_FLAG, &wish.is_close_to_open, 0, 0},
         {0, "cache", "SECONDS",
-         "attribute cache timeout for open files, such as 0.5 (0; with "
+         "how long the kernel keeps directories' names, up to 1 (0.1; with "
          "--close-to-open 1)",
          OPTION_TEXT, &wish.cache_sec, 0, 0},
         {'o', "options", "LIST",
@@ -136,8 +135,7 @@ int cmd_mount(const struct tool_command *command, int argc, char **argv)
          "opposites, dirsync and noatime",
          OPTION_TEXT, &wish.mount_options, 0, 0},
         {0, "pages", NULL,
-         "read and write through the page cache while a file is open; "
-         "--close-to-open does more",
+         "read and write through the page cache while a file is open",
          OPTION_FLAG, &wish.has_pages, 0, 0},
         {0, "lazy", NULL,
          "closing a written file does not wait for the device; fsync does",
