@@ -7,7 +7,8 @@
 #
 #   installed_peers      prints those of moosefs, cephfs and gluster that are installed
 #   system_up SYSTEM     a peer; capstan; close-to-open; libfabric; local; or the path of another
-#                        built checkout, for its Capstan. Exits with 2 if it does not start
+#                        built checkout, for its Capstan. Exits with 2 if it does not start.
+#                        munge is capstan with `--auth munge`; with munge-user the user mounts
 #   system_down
 #   serve_from_disk DIR  later systems keep their data in $disk, a new directory there
 #   on HOST COMMAND...
@@ -25,7 +26,7 @@ hosts=${tree:?}/tests/lib/hosts build=${build:-$tree/build}
 [ "$(id -u)" = 0 ] || { echo "${0##*/}: test hosts need root" >&2; exit 2; }
 work=$(mktemp -d)
 mount -t tmpfs -o size=75%,mode=755 tmpfs "$work"
-data=$work/data mnt=$work/mnt disk=
+data=$work/data mnt=$work/mnt agent="$hosts agent" mounter=() disk=
 export HOME=$work HOSTS_STATE=$work/fs$$
 trap 'for HOSTS_STATE in "$HOSTS_STATE" "$work/fs$$"-*; do "$hosts" down 2>/dev/null; done
     umount -l "$work"; rmdir "$work"; rm -rf --one-file-system "$disk"' EXIT
@@ -62,8 +63,31 @@ start_build() {
     local capstan=$1/src/tools/capstan h
     shift
     # shellcheck disable=SC2086
-    on h3 "$capstan" up --hosts h1,h2 --agent "$hosts agent" --root "$data" ${UP:-}
-    for h in h3 h4; do on $h "$capstan" mount "$@" "$mnt"; done
+    on h3 "$capstan" up --hosts h1,h2 --agent "$agent" --root "$data" ${UP:-}
+    for h in h3 h4; do on $h "${mounter[@]}" "$capstan" mount "$@" "$mnt"; done
+}
+
+start_munge() {
+    export CAPSTAN_MUNGE_SOCKET=$HOME/munge/socket
+    mkdir "$HOME/munge"
+    (umask 077 && head -c 128 /dev/urandom >"$HOME/munge/key")
+    on h1 /usr/sbin/munged --socket="$CAPSTAN_MUNGE_SOCKET" --key-file="$HOME/munge/key" \
+        --pid-file="$HOME/munge/pid" --log-file="$HOME/munge/log" --seed-file="$HOME/munge/seed"
+    agent=$HOME/munge/agent
+    cat >"$agent" <<END
+#!/bin/bash
+exec "$hosts" agent "\$1" "export CAPSTAN_MUNGE_SOCKET=$CAPSTAN_MUNGE_SOCKET;" "\${@:2}"
+END
+    chmod +x "$agent"
+    UP="${UP:-} --auth munge" start capstan
+    on h3 "$build/src/tools/capstan" chmod 777 /
+}
+
+# The capabilities stand in for fusermount3. Servers see an ordinary user.
+start_munge-user() {
+    local caps=+sys_admin,+dac_override
+    mounter=(setpriv --reuid user --regid user --clear-groups "--inh-caps=$caps" "--ambient-caps=$caps")
+    start_munge
 }
 
 start_moosefs() {
@@ -144,7 +168,7 @@ start_gluster() {
 # build_of SYSTEM: prints its build tree, if it is Capstan
 build_of() {
     case $1 in
-    capstan | close-to-open | cached | libfabric | preload | mpi-io | sealed | plug-ins | posix | library)
+    capstan | close-to-open | cached | libfabric | preload | mpi-io | sealed | plug-ins | posix | library | munge*)
         echo "$build" ;;
     */*) realpath -m "$1/build" ;;
     esac
@@ -159,7 +183,7 @@ start() {
     cached) start_build "$build" --cache 1 --lazy ;;
     gluster-cached) GLUSTER_GROUPS="metadata-cache nl-cache" start_gluster ;;
     */*) start_capstan "$(cd "$1" && pwd)" ;;
-    local | moosefs | cephfs | gluster | fuse | posix | library) "start_$1" ;;
+    local | moosefs | cephfs | gluster | fuse | posix | library | munge | munge-user) "start_$1" ;;
     *) echo "no such system"; return 1 ;;
     esac
 }
