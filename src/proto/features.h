@@ -45,6 +45,7 @@
     X(40, acls)         /* knows ACLs, and the messages that carry them */     \
     X(61, health)       /* answers ECHO and COPY_BEACON */                     \
     X(52, write_back)   /* knows PROTO_FLAG_WRITE_BACK */                      \
+    X(54, user_grants)  /* gives grants to callers that show passes */         \
     X(39, read_leased)  /* answers READ_LEASED */
 
 enum proto_feature {

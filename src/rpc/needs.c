@@ -2,6 +2,7 @@
 #include "rpc/needs.h"
 
 #include "proto/file_locks.h"
+#include "proto/grants.h"
 #include "proto/inherit.h"
 #include "proto/wire.h"
 
@@ -108,7 +109,16 @@ static void add_untrash(struct list *list, uint64_t dir, uint64_t ino,
 static enum needs_kind fill(unsigned opcode, const union proto_req *req,
                             struct list *list)
 {
+    union proto_req inner;
+
     switch (opcode) {
+    case PROTO_OP_grant_read:
+        return grant_read_unwrap(&req->grant_read, &inner)
+                   ? fill(req->grant_read.opcode, &inner, list)
+                   : NEEDS_TRUST;
+    case PROTO_OP_grant_confirm: /* leases on entries could hold up any rename */
+        return req->grant_confirm.entries.len == 0 ? NEEDS_NOTHING
+                                                   : NEEDS_TRUST;
     case PROTO_OP_ping:
     case PROTO_OP_stats:
     case PROTO_OP_record_get: /* op_records.c hides other users' records */

@@ -437,15 +437,15 @@ void rpc_reply(struct rpc_request *request, int rc, const union proto_rep *rep,
     size_t len;
 
     load_count(request, rc == 0 ? rep : NULL);
+    if (rc == 0 && request->caller != NULL && rpc->config.issue != NULL)
+        npasses =
+            rpc->config.issue(rpc->config.serve_ctx, request, rep, &passes);
     if (request->replying != NULL)
         request->replying(rpc->config.serve_ctx, request, &rc, &rep);
     /* Its RMA may have been lost with the connection of the earlier id. */
     if (rc == 0 && request->session_id != session->id &&
         (proto_op_flags(request->opcode) & PROTO_ONCE) == 0)
         rc = -ERR_BUSY;
-    if (rc == 0 && request->caller != NULL && rpc->config.issue != NULL)
-        npasses =
-            rpc->config.issue(rpc->config.serve_ctx, request, rep, &passes);
     rc = encode_reply(request, rc, rep, text, npasses * PASS_SIZE, &message,
                       &len);
     if (rc == 0 && npasses > 0) {

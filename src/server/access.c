@@ -378,7 +378,8 @@ bool access_may_search(const struct access *access,
 }
 
 /*
- * Issue a pass for each listed entry, if the caller may search the directory.
+ * Issue a pass for each listed entry, if the caller may search the directory. A
+ * granted file gets that of a lookup, since the mount will send none.
  */
 static void add_page(struct access *access, const struct rpc_request *request,
                      const struct proto_rep_readdir *page)
@@ -389,7 +390,11 @@ static void add_page(struct access *access, const struct rpc_request *request,
     if (!access_may_search(access, request, request->body.readdir.dir))
         return;
     while (proto_entry_decode(&at, end, &entry) == 0)
-        add_reached(access, request, entry.inode.ino, entry.inode.type);
+        if (request->is_granted && !entry.is_away &&
+            entry.inode.type == INODE_FILE && !inode_has_acls(&entry.inode))
+            add_inode(access, request, &entry.inode, 0);
+        else
+            add_reached(access, request, entry.inode.ino, entry.inode.type);
 }
 
 /* Issue passes to read the slices of a file that the caller may read. */

@@ -94,3 +94,31 @@ as_user $two cp "$work/mnt/two/file" "$work/mnt/two/copy" || fail "mount by the 
 [ "$(stat -c %u "$work/mnt/one/new" "$work/mnt/two/copy" | tr '\n' ' ')" = \
     "$one $two " ] || fail "owners of new files"
 unchanged
+
+# A user's own mount caches under grants, and has no more rights for that. The capabilities stand
+# in for fusermount3.
+own=$work/two/mnt caps=+sys_admin,+dac_override
+mkdir "$own"
+as_user $two --inh-caps=$caps --ambient-caps=$caps "$capstan" mount --log "$work/two/log" "$own" ||
+    fail "a user's mount"
+trap 'umount "$own"; end_users' EXIT
+mkdir -m 755 "$work/mnt/set"
+for i in $(seq 60); do echo "$i" >"$work/mnt/set/$i"; done
+chmod 644 "$work/mnt/set"/*
+is_cached() {
+    before=$(counter requests)
+    as_user $two sh -c 'cd "$1" && cat $(seq 60)' sh "$own/set" >"$work/out"
+    seq 60 | cmp - "$work/out" || fail "other bytes on a user's mount"
+    [ $(($(counter requests) - before)) -lt 40 ]
+}
+soon is_cached
+echo new >"$work/mnt/set/1"
+[ "$(as_user $two cat "$own/set/1")" = new ] || fail "a user's mount is stale"
+chmod 600 "$work/mnt/set/2"
+refused "$denied" as_user $two cat "$own/set/2"
+chmod 700 "$work/mnt/set"
+refused "$denied" as_user $two cat "$own/set/3"
+refused "$denied" as_user $two ls "$own/one"
+as_user $two sh -ec 'cd "$1"; mkdir -m 500 own; ls own; chmod 700 own; cp file own; mv own/file own/b
+    cmp file own/b; rm -r own' sh "$own/two" || fail "changes through a user's mount"
+unchanged

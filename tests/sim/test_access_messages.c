@@ -153,6 +153,13 @@ static union proto_req request(uint16_t opcode)
         req.gather.extents = (struct proto_bytes){extent, sizeof(extent)};
         req.gather.span = 1;
         break;
+    case PROTO_OP_grant_read:
+        req.grant_read.opcode = PROTO_OP_getattr;
+        req.grant_read.ino = ino.file;
+        break;
+    case PROTO_OP_grant_confirm:
+        req.grant_confirm.entries = one;
+        break;
     case PROTO_OP_hold:
         req.hold.inos = one;
         break;

@@ -5,6 +5,8 @@
  */
 #include "tests/sim/access_fixture.h"
 
+#include <capstan/mount.h>
+
 static int chmod_it(struct capstan_session *s, const char *path, uint32_t mode)
 {
     struct capstan_change change = {.valid = CAPSTAN_SET_MODE, .mode = mode};
@@ -156,6 +158,42 @@ static void test_paths_go_up_by_number(void)
     stop();
 }
 
+/* Its grants outlast the passes of directories, and of files in a sticky one. */
+static void test_a_users_mount_caches_and_renews_its_passes(void)
+{
+    struct capstan_session *mount;
+    struct capstan_grants *grants;
+    struct capstan_stat stat;
+    uint64_t sticky, ncached = 0;
+
+    start();
+    mount = sim.clients[2];
+    sticky = ino_of("/sticky");
+    CU_ASSERT_EQUAL_FATAL(capstan_grants_create(1 << 20, &grants), 0);
+    capstan_session_lease_entries(mount, 1000, 100);
+    capstan_session_use_grants(mount, grants);
+    capstan_session_keep_grants(mount, -1);
+    CU_ASSERT_EQUAL(
+        open_it(mount, "/sticky/own", CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_CREATE),
+        0);
+    for (unsigned i = 0; i < 2 * PASS_DIR_S; i++) {
+        uint64_t started;
+
+        sim_run(&sim, NS_PER_SEC);
+        CU_ASSERT_EQUAL(capstan_inode_stat(mount, CAPSTAN_ROOT, &stat),
+                        0); /* renews all leases */
+        started = mount->started;
+        CU_ASSERT_EQUAL(capstan_lookup_at(mount, sticky, "own", 0, &stat), 0);
+        ncached += mount->started == started;
+    }
+    CU_ASSERT(ncached > PASS_DIR_S);
+    CU_ASSERT_EQUAL(capstan_unlink_at(mount, sticky, "own"), 0);
+    CU_ASSERT_EQUAL(capstan_unlink_at(mount, sticky, "file"), -EPERM);
+    CU_ASSERT_EQUAL(capstan_inode_stat(mount, ino.file, &stat), -EACCES);
+    stop();
+    capstan_grants_destroy(&grants);
+}
+
 int main(void)
 {
     const struct unit_test tests[] = {
@@ -165,6 +203,7 @@ int main(void)
         UNIT_TEST(test_new_files_are_their_makers),
         UNIT_TEST(test_admins_act_for_others_and_root_may_be_squashed),
         UNIT_TEST(test_paths_go_up_by_number),
+        UNIT_TEST(test_a_users_mount_caches_and_renews_its_passes),
     };
 
     return UNIT_MAIN("rules of access", tests);

@@ -69,6 +69,7 @@ struct grant_answer {
     int rc;
     uint64_t
         found; /* a lookup's inode, if its attributes are the rest of the answer */
+    uint64_t asked_ns; /* when it was asked for */
     uint32_t key_len, len;
     uint8_t bytes[]; /* its key, then the reply */
 };

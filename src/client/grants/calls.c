@@ -7,6 +7,9 @@
  * Rights are checked here, for each caller. A lookup is stored in two parts: the
  * name with its directory, and the attributes with their inode.
  *
+ * An ordinary user's later requests need the pass that came with an inode. So that
+ * answer serves only while the pass is young, and servers judge what it does not allow.
+ *
  * Possible failure modes are:
  *
  * - A revocation has overtaken the answer, or a change of this mount has overlapped
@@ -24,10 +27,12 @@
 #include "base/number.h"
 #include "client/io/size.h"
 #include "client/paths/dirs.h"
+#include "client/session/passes.h"
 #include "proto/status.h"
 
 #define DOUBT_NS                                                               \
     (600 * NS_PER_SEC) /* longer than TCP repeats a closed socket's bytes */
+#define PASS_YOUNG_NS (PASS_DIR_S / 4 * NS_PER_SEC)
 #define MEETING_NS (NS_PER_SEC / 4)
 
 static uint16_t slot_of(uint16_t target, uint64_t subject)
@@ -101,16 +106,22 @@ static bool is_lookup(unsigned opcode)
     return opcode == PROTO_OP_lookup || opcode == PROTO_OP_lookup_leased;
 }
 
+static unsigned rights_asked(const struct cli_call *call)
+{
+    if (is_lookup(call->opcode))
+        return call->req.lookup.may;
+    return call->opcode == PROTO_OP_getattr ? call->req.getattr.may : 0;
+}
+
 /* Check what the inode's home would have checked. */
 static int check_rights(const struct cli_call *call, const union proto_rep *rep)
 {
     bool is_by_name = is_lookup(call->opcode);
-    unsigned may = is_by_name ? call->req.lookup.may : call->req.getattr.may;
+    unsigned may = rights_asked(call);
     struct cred cred;
     int rc;
 
-    if ((!is_by_name && call->opcode != PROTO_OP_getattr) || may == 0 ||
-        rep->lookup.is_away)
+    if (may == 0 || rep->lookup.is_away)
         return 0;
     rc = proto_cred_decode(
         is_by_name ? &call->req.lookup.cred : &call->req.getattr.cred, &cred);
@@ -172,6 +183,36 @@ static void give_answer(struct grant_target *target, struct cli_call *call,
     end(call, rc, &rep);
 }
 
+/* True if a session has the pass that would come with this answer. Only servers give
+ * it leases on entries. */
+static bool has_pass(struct capstan_session *session,
+                     const struct cli_call *call,
+                     const struct grant_answer *answer)
+{
+    union proto_rep rep;
+    const struct inode *inode = &rep.lookup.inode;
+    uint8_t bytes[PASS_SIZE];
+    struct pass pass;
+    unsigned rights;
+
+    if (answer->rc != 0 ||
+        (!is_lookup(call->opcode) && call->opcode != PROTO_OP_getattr))
+        return true;
+    if (call->granted.began_ns > answer->asked_ns + PASS_YOUNG_NS ||
+        proto_rep_decode(answer->opcode, cache_reply(answer), answer->len,
+                         &rep) != 0 ||
+        (call->opcode == PROTO_OP_lookup_leased && inode->type != INODE_FILE) ||
+        !passes_find(session->passes, inode->ino, 0, bytes))
+        return false;
+    pass_peek(bytes, &pass);
+    rights = rep.lookup.is_away ? 0
+                                : pass_rights(&session->cred, inode, NULL) |
+                                      rights_asked(call);
+    return pass.uid == session->cred.uid && (pass.rights & rights) == rights &&
+           (pass.rights != 0 || rep.lookup.is_away) &&
+           check_rights(call, &rep) == 0;
+}
+
 static void take(struct rpc_call *rpc, int rc, const union proto_rep *reply);
 
 /* Answer a call from the cache, or else make it ask for a grant if it can have one. */
@@ -180,9 +221,10 @@ static bool answer_call(struct capstan_session *session, struct cli_call *call)
     struct capstan_grants *grants = session->grants;
     struct cli_granted *granted = &call->granted;
     const struct grant_answer *answer = NULL;
+    bool shows_passes = cli_shows_passes(session);
     struct grant_target *target;
 
-    if (call->place != 0 || cli_shows_passes(session) ||
+    if (call->place != 0 ||
         !grant_read_wrap(call->opcode, &call->req, &granted->read) ||
         granted->read.name.len > NAME_LEN_MAX)
         return false;
@@ -198,11 +240,16 @@ static bool answer_call(struct capstan_session *session, struct cli_call *call)
         if (granted->began_ns < target->lease_ns)
             answer = find(grants, call->target, &granted->read);
     }
+    if (answer != NULL && shows_passes && !has_pass(session, call, answer))
+        answer = NULL;
     if (answer != NULL)
         give_answer(target, call, answer);
     pthread_mutex_unlock(&grants->lock);
     if (answer == NULL && target != NULL &&
-        rpc_has_feature(session->rpc, call->target, 0, PROTO_FEATURE_grants)) {
+        (!shows_passes || rights_asked(call) == 0) &&
+        rpc_has_feature(session->rpc, call->target, 0,
+                        shows_passes ? PROTO_FEATURE_user_grants
+                                     : PROTO_FEATURE_grants)) {
         call->rpc.opcode = PROTO_OP_grant_read;
         call->rpc.done = take;
         call->rpc.req = (const union proto_req *)&granted->read;
@@ -230,9 +277,11 @@ static void store_found(struct capstan_grants *grants,
     const struct proto_req_grant_read getattr = {.opcode = PROTO_OP_getattr,
                                                  .ino = ino};
     struct grant_node *node = node_to_fill(grants, call, ino);
+    struct grant_answer *answer =
+        node != NULL ? cache_store(grants, node, &getattr, 0, reply) : NULL;
 
-    if (node != NULL)
-        cache_store(grants, node, &getattr, 0, reply);
+    if (answer != NULL)
+        answer->asked_ns = call->granted.began_ns;
 }
 
 /* Store a listed entry as the answer to its lookup. A listing has no ACLs. */
@@ -273,7 +322,9 @@ static void store_page(struct capstan_grants *grants,
 
     while (proto_entry_decode(&at, end, &entry) == 0)
         if (!entry.is_away && entry.text.len <= NAME_LEN_MAX &&
-            !inode_has_acls(&entry.inode))
+            !inode_has_acls(&entry.inode) &&
+            (entry.inode.type == INODE_FILE ||
+             !cli_shows_passes(call->granted.session)))
             store_entry(grants, call, &entry);
 }
 
@@ -306,8 +357,10 @@ static void store(struct capstan_grants *grants, struct cli_call *call,
     if (found != 0) /* the attributes are stored with their inode */
         reply = (struct proto_bytes){0};
     answer = cache_store(grants, node, read, rc, &reply);
-    if (answer != NULL)
+    if (answer != NULL) {
         answer->found = found;
+        answer->asked_ns = call->granted.began_ns;
+    }
     if (rc == 0 && read->opcode == PROTO_OP_readdir_names && read->after == 0 &&
         rep->readdir.is_end)
         cache_set_names(grants, node, &rep->readdir);
@@ -465,7 +518,7 @@ int capstan_inode_granted(struct capstan_session *session, uint64_t ino,
     struct coverage coverage;
 
     *spare_ns_out = 0;
-    if (session->grants == NULL || cli_shows_passes(session))
+    if (session->grants == NULL)
         return -ENOTSUP;
     coverage = cover_file(session, ino, margin_ns);
     if (coverage.rc == 0 && coverage.spare_ns == 0 && cli_enter(session) == 0) {
