@@ -166,6 +166,25 @@ def attributes_come_in_pages() -> None:
     assert sizes == list(range(1000)) and count < 200
 
 
+def a_picture_costs_one_read() -> None:
+    """These are PIL's calls. Such pages have no version from the servers, but only the grant."""
+    def epoch() -> None:
+        for i in range(100):
+            with open(f"{CACHED}/pictures/{i}", "rb") as file:
+                assert file.read(16) + file.read(65536) + file.read(65536) == data
+
+    os.mkdir(f"{DEFAULT}/pictures")
+    for turn in range(2):
+        data = os.urandom(110_000)
+        for i in range(100):
+            with open(f"{DEFAULT}/pictures/{i}", "r+b" if turn else "wb") as file:
+                file.write(data)
+            os.utime(file.name, (1, 1))
+        time.sleep(QUIET_SEC - 1.1)
+        requests, _ = count_repeated("100 pictures", epoch)
+        assert requests <= 200 or turn > 0
+
+
 def look(mount: str, name: str) -> tuple[int, list[str], bool]:
     return (os.stat(f"{mount}/{name}/file").st_size, sorted(os.listdir(f"{mount}/{name}")),
             os.path.exists(f"{mount}/{name}/new"))
@@ -282,7 +301,8 @@ def a_stopped_mount_is_passed() -> None:
 
 
 for check in (a_create_is_one_request, second_import_is_cheap, second_status_is_cheap,
-              attributes_come_in_pages, old_clients_cause_recalls, many_mounts_answer,
+              attributes_come_in_pages, a_picture_costs_one_read,
+              old_clients_cause_recalls, many_mounts_answer,
               old_replies_displace_no_new_ones, a_links_attributes_are_current,
               an_opening_has_the_new_size, a_stopped_mount_is_passed):
     check()

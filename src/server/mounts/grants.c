@@ -5,7 +5,8 @@
  * revocation at most.
  *
  * A key that a client has changed gets no grant for others for QUIET_NS. So a
- * directory in which many clients work pays for one recall.
+ * directory in which many clients work pays for one recall. Until its changes have
+ * caused one, PAUSE_NS is enough, so that a new file is soon cached by its readers.
  *
  * A directory's inode has a key of its own, since every call in it needs its rights.
  * Mounts know only the keys of groups, so that one is revoked by its group's.
@@ -26,6 +27,7 @@
 #define LEASE_NS                                                               \
     (GRANT_LEASE_NS + GRANT_LEASE_NS / 20) /* clocks differ in rate */
 #define QUIET_NS (2 * NS_PER_SEC)
+#define PAUSE_NS (NS_PER_SEC / 4)
 #define REPEAT_NS (NS_PER_SEC / 10) /* of a RECALL */
 #define QUIET_SLOTS 16384u
 #define WRITE_SLOTS 4096u
@@ -71,6 +73,7 @@ struct grants {
     struct quiet {
         uint64_t key, until_ns;
         uint64_t changer; /* a holder; 0: several */
+        bool has_recalled;
     } quiet[QUIET_SLOTS];
     uint16_t writes[WRITE_SLOTS]; /* under way, by a hash of the inode */
 };
@@ -222,10 +225,19 @@ static void note_change(struct grants *grants, uint64_t key, uint64_t changer,
                         uint64_t now)
 {
     struct quiet *quiet = quiet_of(grants, key);
-    bool is_shared =
-        quiet->key == key && quiet->changer != changer && now < quiet->until_ns;
+    const struct key_record *record = find_record(grants, key);
 
-    *quiet = (struct quiet){key, now + QUIET_NS, is_shared ? 0 : changer};
+    if (quiet->key != key || now >= quiet->until_ns)
+        *quiet = (struct quiet){.key = key, .changer = changer};
+    else if (quiet->changer != changer)
+        quiet->changer = 0;
+    for (unsigned i = 0;
+         record != NULL && i < record->count && !quiet->has_recalled; i++) {
+        const struct holder *holder = grants->places[record->grants[i].place];
+
+        quiet->has_recalled = holder->id != changer && now < holder->lease_ns;
+    }
+    quiet->until_ns = now + (quiet->has_recalled ? QUIET_NS : PAUSE_NS);
 }
 
 static bool may_change(struct grants *grants, uint64_t subject,
