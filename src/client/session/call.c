@@ -10,7 +10,8 @@
  * call with -ETIMEDOUT; should it not, the call is cancelled here).
  *
  * rpc moves the deadline of a call that queues behind transfers. The later calls
- * of the same operation, which share that deadline, inherit the move.
+ * of the same operation, which share that deadline, inherit the move, and may
+ * queue for as long as the first.
  */
 #include "client/session/call.h"
 
@@ -56,6 +57,8 @@ void cli_call_start(struct capstan_session *session, struct cli_call *call,
         session->has_cached_answer = true;
     else
         cli_rpc_start(session, &call->rpc);
+    if (deadline_ns == session->postponed.from_ns)
+        call->rpc.patience_ns = session->timeout_ns;
 }
 
 void cli_call_stop(struct capstan_session *session, struct cli_call *call)
