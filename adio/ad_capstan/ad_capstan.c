@@ -32,6 +32,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/syscall.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
@@ -165,6 +166,9 @@ static int open_at(struct adc_opened *opened, const struct capstan_place *place,
     adc_enter();
     opened->forks = adc_forks();
     rc = adc_session_need(path, place->cluster_file, &opened->session, error);
+    if (rc == 0 && opened->is_save)
+        opened->session =
+            adc_session_for_saves(opened->session, place->cluster_file);
     if (rc == 0) {
         rc = capstan_file_open(opened->session, place->path, flags, layout,
                                &opened->file);
@@ -258,6 +262,7 @@ static int open_any(find_fn *find, struct adio_file *file, const char *path,
 
     if (opened == NULL)
         return adio_error_set(error, -ENOMEM, "%s: open", path);
+    opened->is_save = (flags & ADIO_WRITE) && syscall(SYS_gettid) != getpid();
     rc = place_of(find, path, &place, error);
     if (rc == 0 && (flags & ADIO_WRITE))
         rc = check_writable(&place, path, error);

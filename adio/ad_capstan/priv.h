@@ -45,6 +45,7 @@ struct adc_opened {
     char *mount_path;    /* of a file that is written past a mount; else NULL */
     unsigned nsubmitted; /* transfers that have not ended; atomic */
     unsigned forks;      /* adc_forks() when it was opened */
+    bool is_save;        /* a further thread has opened it for writing */
 };
 
 static inline struct capstan_file *adc_file(struct adio_file *file)
@@ -99,6 +100,10 @@ int adc_identify(const char *path, const char *cluster_file,
 int adc_session_need(const char *path, const char *cluster_file,
                      struct capstan_session **session_out,
                      struct adio_error *error);
+
+/** Return the second session with the cluster of `first`, or `first`; locked. */
+struct capstan_session *adc_session_for_saves(struct capstan_session *first,
+                                              const char *cluster_file);
 
 /**
  * Turn a failure of the library into an adio error; locked.

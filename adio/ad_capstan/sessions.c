@@ -23,12 +23,17 @@
  * connections are expensive. A session belongs to one thread at a time, and
  * files of several threads share it, so the lock is held through every call of
  * the library but a sync.
+ *
+ * Files that a further thread opens for writing, as a background save does, share
+ * a second session. In one connection, the servers' requests for their bytes would
+ * queue behind the bytes that the program reads.
  */
 struct link {
     struct link *next;
     struct capstan_session *session; /* NULL until it is needed */
     struct capstan_cluster cluster;  /* without one: as its file has said */
     char *found; /* that file, wherever the program has gone since; or NULL */
+    bool is_for_saves;
     char cluster_file[]; /* "": the default */
 };
 
@@ -207,11 +212,12 @@ int adc_leave_with(struct adio_file *file, int code, struct adio_error *error)
 }
 
 /* Find a cluster's link, or add it. @return NULL without memory. */
-static struct link *link_of(const char *cluster_file)
+static struct link *link_of(const char *cluster_file, bool is_for_saves)
 {
     struct link *link = shared.links;
 
-    while (link != NULL && strcmp(link->cluster_file, cluster_file) != 0)
+    while (link != NULL && (link->is_for_saves != is_for_saves ||
+                            strcmp(link->cluster_file, cluster_file) != 0))
         link = link->next;
     if (link != NULL)
         return link;
@@ -219,6 +225,7 @@ static struct link *link_of(const char *cluster_file)
     if (link == NULL)
         return NULL;
     memcpy(link->cluster_file, cluster_file, strlen(cluster_file) + 1);
+    link->is_for_saves = is_for_saves;
     LL_PREPEND(shared.links, link);
     return link;
 }
@@ -248,11 +255,10 @@ static int open_session(struct link *link, const char *path,
     return adio_error_set(error, rc, "%s: session", path);
 }
 
-int adc_session_need(const char *path, const char *cluster_file,
-                     struct capstan_session **session_out,
-                     struct adio_error *error)
+static int session_of(struct link *link, const char *path,
+                      struct capstan_session **session_out,
+                      struct adio_error *error)
 {
-    struct link *link = link_of(cluster_file);
     int rc = -ENOMEM;
 
     if (link == NULL)
@@ -264,11 +270,34 @@ int adc_session_need(const char *path, const char *cluster_file,
     return rc;
 }
 
+int adc_session_need(const char *path, const char *cluster_file,
+                     struct capstan_session **session_out,
+                     struct adio_error *error)
+{
+    return session_of(link_of(cluster_file, false), path, session_out, error);
+}
+
+/* The name of the cluster file may lead elsewhere by now, or descriptors may be
+ * short. The first session then serves. */
+struct capstan_session *adc_session_for_saves(struct capstan_session *first,
+                                              const char *cluster_file)
+{
+    struct capstan_cluster ours, found;
+    struct capstan_session *second;
+    struct adio_error ignored;
+
+    if (session_of(link_of(cluster_file, true), "", &second, &ignored) != 0)
+        return first;
+    capstan_session_cluster(first, &ours);
+    capstan_session_cluster(second, &found);
+    return ours.digest == found.digest ? second : first;
+}
+
 /* If the file cannot be read, the attempt at a session says why. */
 int adc_identify(const char *path, const char *cluster_file,
                  struct capstan_cluster *cluster_out, struct adio_error *error)
 {
-    struct link *link = link_of(cluster_file);
+    struct link *link = link_of(cluster_file, false);
     struct capstan_session *session;
     int rc;
 
@@ -334,6 +363,8 @@ static int open_deferred(struct adio_file *file, struct adio_error *error)
 
     if (rc != 0)
         return rc;
+    if (opened->is_save)
+        session = adc_session_for_saves(session, deferred->place.cluster_file);
     rc = capstan_handle_open(session, deferred->place.path,
                              &deferred->handle.file, &opened->file);
     if (rc != 0)
