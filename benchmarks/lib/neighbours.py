@@ -57,6 +57,15 @@ def open_cold(path: str) -> int:
     return fd
 
 
+def uncache(root: str) -> None:
+    """Keep the servers' objects out of the page cache."""
+    paths = [path for path in Path(root).rglob("objects/**/*") if path.is_file()]
+    while True:
+        for path in paths:
+            os.close(open_cold(str(path)))
+        time.sleep(0.2)
+
+
 def save(path: str, mib: int, comm: Any = "self") -> Callable[[], Any]:
     """Begin a checkpoint. The result waits for it."""
     def write() -> None:
@@ -89,7 +98,7 @@ def other(place: str, row: str, processes: str, ready: str) -> None:
         while children[-1] == 0 and row == "other-save":
             save(f"{place}/{socket.gethostname()}-{number}", 64)()
         if children[-1] == 0:
-            stream(place, number)
+            stream(place, number + int(processes) * (socket.gethostname() == "h5"))
     Path(ready).touch()
     while os.path.exists(ready):
         time.sleep(0.1)
@@ -136,10 +145,10 @@ def job(place: str, row: str, address: str, *counters: str) -> None:
     stat = cluster().info if place == CLUSTER else os.stat
     batches = batches_of_mount(place) if place != CLUSTER else iter(
         capstan.Dataset(f"{place}/samples", batch=BATCH, epochs=None, comm=comm))
-    step = 0 if row == "greedy" else SAMPLE * BATCH / (0.6 * LINK)
+    step = 0 if row in ("greedy", "disk") else SAMPLE * BATCH / (0.6 * LINK)
     next(batches)
     saving = save(f"{place}/own", int(LINK * (TIME + 3) / MIB), comm) if row == "own-save" else None
-    time_calls(lambda _: next(batches), 2, step)
+    first_waits = time_calls(lambda _: next(batches), 2, step)
     with ThreadPoolExecutor(2) as pool:
         probes = [pool.submit(time_calls, call, TIME, TIME / NAMES) for call in (
             lambda i: stat(f"{place}/names/{i}"), lambda _: round_trip(address))]
@@ -147,6 +156,7 @@ def job(place: str, row: str, address: str, *counters: str) -> None:
         waits = time_calls(lambda _: next(batches), TIME, step)
         seconds, beside = now() - began, moved() - before
     print(1 - sum(waits) / seconds, 1e3 * waits[len(waits) * 99 // 100],
+          1e3 * max(first_waits + waits),
           *(1e3 * median(probe.result()) for probe in probes),
           len(waits) * SAMPLE * BATCH / seconds / LINK, beside / seconds / LINK, flush=True)
     if saving is not None:
@@ -158,7 +168,7 @@ def report(path: str) -> None:
     for line in Path(path).read_text(encoding="ascii").splitlines():
         system, row, *figures = line.split()
         turns[system, row].append(map(float, figures))
-    print_table(["system", "row", "rate", "batch p99", "stat", "bare", "job", "other"],
+    print_table(["system", "row", "rate", "batch p99", "longest", "stat", "bare", "job", "other"],
                 [[*key, *(f"{median(column):.2f}" for column in zip(*rows))]
                  for key, rows in turns.items()])
 

@@ -137,8 +137,8 @@ uint64_t srv_target_next_timer(const struct srv_target *target)
         return least(next, adopt_next_timer(target->adopt));
     next = least(next, witness_next_timer(target->witness));
     next = least(next, stalls_next_timer(&target->data->stalls));
-    if (target->data->nlines > 0)
-        next = least(next, fair_next_timer(&target->data->fair));
+    next = least(
+        next, fair_next_timer(&target->data->fair, target->data->nlines > 0));
     next = least(next, loss_next_timer(target->loss));
     next = least(next, reaper_next_timer(target->reaper));
     next = least(next, target->trash_due_ns);

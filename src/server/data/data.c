@@ -553,6 +553,11 @@ static int serve_lines(struct data *data, uint64_t now)
 
 void slot_go_on(struct slot *slot)
 {
+    const struct job *job = slot->job;
+
+    if (job->verb == OBJ_READ && slot->step == job->steps &&
+        fair_is_shared(job->flow))
+        fair_note_device(job->flow, &slot->ticket, clock_now(job->target->clock));
     slot->step++;
     if (slot->job->rc != 0 || *slot->step == NULL ||
         slot->job->target->is_closing)

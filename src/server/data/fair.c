@@ -21,12 +21,15 @@
 
 #define REPORT_NS (5 * NS_PER_MS)
 #define ACTIVE_NS NS_PER_SEC     /* a tenant stays active for so long */
-#define LAG_NS (250 * NS_PER_MS) /* a tenant can save up so much service */
+#define LAG_NS (500 * NS_PER_MS) /* a tenant can save up so much service */
 #define LAG_MIN (4u << 20)
-#define SET_SIZE 8u           /* accounts in which a tenant may be */
+#define BACKLOG_NS (25 * NS_PER_MS) /* a flow that is busy so long has one */
+#define SET_SIZE 8u                 /* accounts in which a tenant may be */
 #define COST_MIN (16u << 10)  /* bytes that the smallest ticket counts as */
-#define FLOOR_PIECES 8u       /* a window's floor is cut into no more */
+#define WINDOW_PIECES 8u      /* a window is cut into no more */
 #define PIECE_MIN (16u << 10) /* and pieces are multiples of this */
+#define SLOW_DEVICE_NS (4 * NS_PER_MS)
+#define SLOW_PIECE_MIN (256u << 10)
 
 /* --- The server's ledgers; locked --- */
 
@@ -57,8 +60,44 @@ static void renew_lag_max(struct fair_ledger *ledger, uint64_t now)
     ledger->mark_ns = now;
 }
 
+static uint64_t served_of(const struct fair_ledger *ledger,
+                          const struct fair_account *account)
+{
+    assert(ledger->lag_max <= ledger->front);
+    return greatest(account->served, ledger->front - ledger->lag_max);
+}
+
+static bool has_backlog(struct fair_flow *flow, uint64_t now)
+{
+    if (flow->in_flight[false] == 0 && flow->paced_ns == 0)
+        flow->busy_ns = 0;
+    else if (flow->busy_ns == 0)
+        flow->busy_ns = now;
+    return flow->busy_ns != 0 && now >= flow->busy_ns + BACKLOG_NS;
+}
+
+/* Decide whether a flow is paced, or makes others be. */
+static void compare(struct fair_ledger *ledger, struct fair_flow *flow,
+                    const struct fair_account *account, uint64_t now)
+{
+    uint64_t last_served = now < ledger->last_until_ns
+                               ? served_of(ledger, ledger->last)
+                               : ledger->front;
+
+    flow->is_paced = account->served > last_served + ledger->lag_max / 2;
+    if (!has_backlog(flow, now))
+        return;
+    if (flow->is_paced)
+        ledger->lead_until_ns = now + BACKLOG_NS;
+    if (account->served <= last_served) {
+        ledger->last = account;
+        ledger->last_until_ns = now + ACTIVE_NS;
+    }
+}
+
 /* Add a flow's bytes to its account, and set its boost. */
-static void charge(struct fair_ledger *ledger, struct fair_flow *flow)
+static void charge(struct fair_ledger *ledger, struct fair_flow *flow,
+                   uint64_t now)
 {
     struct fair_account *account = account_of(ledger, flow->tenant);
     unsigned cost = flow->tenant == RPC_TENANT_UPKEEP ? FAIR_UPKEEP_COST : 1;
@@ -68,14 +107,12 @@ static void charge(struct fair_ledger *ledger, struct fair_flow *flow)
         account->nbusy++;
     }
     flow->nbusy = &account->nbusy;
-    assert(ledger->lag_max <= ledger->front);
-    account->served =
-        greatest(account->served, ledger->front - ledger->lag_max) +
-        cost * flow->unreported;
+    account->served = served_of(ledger, account) + cost * flow->unreported;
     ledger->front = greatest(ledger->front, account->served);
     flow->boost = (unsigned)((ledger->front - account->served) *
                              (FAIR_BOOST - 1) * 256 / ledger->lag_max);
     flow->unreported = 0;
+    compare(ledger, flow, account, now);
 }
 
 static void note_active(struct fair_server *server, uint64_t tenant,
@@ -99,14 +136,18 @@ static void report(struct fair *fair, uint64_t now)
     LL_FOREACH (fair->flows, flow) {
         if (flow->unreported > 0)
             note_active(server, flow->tenant, now);
-        if (flow->unreported > 0 && flow->way == FAIR_READS)
-            server->reads_until_ns = now + ACTIVE_NS;
         renew_lag_max(&server->ledgers[flow->way], now);
-        charge(&server->ledgers[flow->way], flow);
+        charge(&server->ledgers[flow->way], flow, now);
     }
+    for (unsigned way = 0; way < FAIR_WAYS; way++)
+        pacer_update(&server->pacers[way],
+                     now < server->ledgers[way].lead_until_ns, now);
+    if (fair->has_overlap)
+        server->overlap_until_ns = now + ACTIVE_NS;
+    fair->has_overlap = false;
     fair->ways[FAIR_READS].is_shared = now < server->shared_until_ns;
     fair->ways[FAIR_WRITES].is_shared =
-        now < greatest(server->shared_until_ns, server->reads_until_ns);
+        now < greatest(server->shared_until_ns, server->overlap_until_ns);
     atomic_store(&server->is_locked, false);
 }
 
@@ -160,7 +201,7 @@ static void init_windows(struct fair_server *server)
 
 int fair_init(struct fair *fair, struct fair_server *server, size_t requests)
 {
-    *fair = (struct fair){.server = server};
+    *fair = (struct fair){.server = server, .paced_ns = UINT64_MAX};
     if (server == NULL)
         fair->server = fair->own_server = mem_calloc(1, sizeof(*server));
     fair->flows_all = mem_calloc(requests + 1, sizeof(*fair->flows_all));
@@ -188,6 +229,8 @@ struct fair_flow *fair_get(struct fair *fair, uint64_t tenant,
 {
     struct fair_flow *flow = flow_of(fair, tenant, way);
 
+    if (way == FAIR_READS && fair->ways[FAIR_WRITES].tickets != NULL)
+        fair->has_overlap = true;
     flow->nrequests++;
     flow->unreported++; /* it is active even before it gets a buffer */
     return flow;
@@ -217,16 +260,32 @@ static uint64_t window_bytes(const struct fair_flow *flow)
     return greatest(window_of(flow)->bytes, is_rival ? other->bytes : 0);
 }
 
+/* A slow device may take its time for each request, as a rotating one does. Small
+ * pieces would then waste it. Writes beside such reads get the same. */
+static uint64_t device_piece(const struct fair_flow *flow)
+{
+    const struct fair *fair = flow->fair;
+
+    if (flow->way == FAIR_WRITES && fair->ways[FAIR_READS].tickets == NULL)
+        return 0;
+    return fair->device_ns > SLOW_DEVICE_NS ? SLOW_PIECE_MIN : 0;
+}
+
 uint64_t fair_limit(const struct fair_flow *flow)
 {
     uint64_t bytes =
         window_bytes(flow) / (*flow->nbusy + (flow->ntickets == 0));
 
-    return fair_is_shared(flow) ? bytes + bytes * flow->boost / 256 : bytes;
+    if (!fair_is_shared(flow))
+        return bytes;
+    bytes = greatest(bytes, device_piece(flow));
+    return bytes + bytes * flow->boost / 256;
 }
 
 bool fair_allows(struct fair_flow *flow, bool is_small)
 {
+    if (flow->paced_ns != 0 && !is_small)
+        return false;
     if (flow->in_flight[is_small] < fair_limit(flow))
         return true;
     if (!window_of(flow)->was_full)
@@ -236,16 +295,42 @@ bool fair_allows(struct fair_flow *flow, bool is_small)
 
 size_t fair_piece(const struct fair_flow *flow, size_t most)
 {
-    uint64_t piece;
+    uint64_t piece =
+        greatest(window_of(flow)->bytes / WINDOW_PIECES, device_piece(flow));
 
     if (!fair_is_shared(flow))
         return most;
-    piece =
-        greatest(fair_limit(flow) / 2, window_of(flow)->floor / FLOOR_PIECES);
+    if (!flow->is_paced)
+        piece = greatest(piece, fair_limit(flow) / 2);
     return least(greatest(piece / PIECE_MIN, 1) * PIECE_MIN, most);
 }
 
 /* --- Tickets --- */
+
+static void pace(struct fair_flow *flow, uint64_t bytes, uint64_t now)
+{
+    struct fair *fair = flow->fair;
+    uint64_t until_ns =
+        pacer_charge(&fair->server->pacers[flow->way], bytes, now);
+
+    if (flow->is_paced && until_ns > now) {
+        flow->paced_ns = until_ns;
+        fair->paced_ns = least(fair->paced_ns, until_ns);
+    }
+}
+
+static void release_paced(struct fair *fair, uint64_t now)
+{
+    struct fair_flow *flow;
+
+    fair->paced_ns = UINT64_MAX;
+    LL_FOREACH (fair->flows, flow) {
+        if (flow->paced_ns <= now)
+            flow->paced_ns = 0;
+        else
+            fair->paced_ns = least(fair->paced_ns, flow->paced_ns);
+    }
+}
 
 void fair_begin(struct fair_flow *flow, struct fair_ticket *ticket,
                 uint64_t now)
@@ -262,6 +347,20 @@ void fair_begin(struct fair_flow *flow, struct fair_ticket *ticket,
     if (flow->ntickets++ == 0)
         ++*flow->nbusy;
     DL_APPEND(flow->fair->ways[flow->way].tickets, ticket);
+    ticket->pacer = NULL;
+    if (!ticket->is_small && fair_is_shared(flow)) {
+        ticket->pacer = &flow->fair->server->pacers[flow->way];
+        pace(flow, ticket->bytes, now);
+    }
+}
+
+void fair_note_device(struct fair_flow *flow, const struct fair_ticket *ticket,
+                      uint64_t now)
+{
+    uint64_t *mean_ns = &flow->fair->device_ns;
+
+    if (ticket->window != NULL)
+        *mean_ns = (15 * *mean_ns + now - ticket->began_ns) / 16;
 }
 
 static void leave_flow(struct fair_direction *way, struct fair_ticket *ticket)
@@ -282,8 +381,11 @@ void fair_end(struct fair_ticket *ticket, uint64_t now)
 
     if (flow != NULL)
         leave_flow(&flow->fair->ways[flow->way], ticket);
-    if (ticket->window != NULL)
-        window_note(ticket->window, ticket->bytes, ticket->began_ns, now);
+    if (ticket->window == NULL)
+        return;
+    if (ticket->pacer != NULL)
+        ticket->pacer->ended_bytes += ticket->bytes;
+    window_note(ticket->window, ticket->bytes, ticket->began_ns, now);
     ticket->window = NULL;
 }
 
@@ -301,15 +403,22 @@ void fair_poll(struct fair *fair, uint64_t now)
     for (unsigned i = 0; i < FAIR_WAYS; i++)
         while (now >= overdue_ns(&fair->ways[i]))
             leave_flow(&fair->ways[i], fair->ways[i].tickets);
-    if (now < fair->report_ns)
-        return;
-    fair->report_ns = now + REPORT_NS;
-    report(fair, now);
-    free_idle_flows(fair);
+    if (now >= fair->report_ns) {
+        fair->report_ns = now + REPORT_NS;
+        report(fair, now);
+        free_idle_flows(fair);
+    }
+    if (now >= fair->paced_ns)
+        release_paced(fair, now);
 }
 
-uint64_t fair_next_timer(const struct fair *fair)
+uint64_t fair_next_timer(const struct fair *fair, bool has_waiters)
 {
-    return least(overdue_ns(&fair->ways[FAIR_READS]),
-                 overdue_ns(&fair->ways[FAIR_WRITES]));
+    uint64_t next_ns = least(overdue_ns(&fair->ways[FAIR_READS]),
+                             overdue_ns(&fair->ways[FAIR_WRITES]));
+
+    next_ns = least(next_ns, fair->paced_ns);
+    if (next_ns != UINT64_MAX && fair->ways[FAIR_READS].is_shared)
+        return least(next_ns, fair->report_ns); /* it shows the backlogs */
+    return has_waiters ? next_ns : fair->paced_ns;
 }

@@ -11,8 +11,11 @@
  *
  * The targets of a server also add up what each tenant has got. One that is
  * behind gets up to FAIR_BOOST windows, until it has caught up. That corrects for
- * queues that are not FIFO and for uneven use of targets, and lets a modest job
- * pass greedy ones.
+ * uneven use of targets, and lets a modest job pass greedy ones.
+ *
+ * Windows are not enough over TCP, which shares a full link among sockets,
+ * however many bytes each one holds. So while a tenant with a backlog stays far
+ * behind, those ahead of it are paced (pacer.h).
  *
  * A flow is a tenant's reads, or its writes, at one target. A ticket stands for
  * bytes in flight. Small requests have a window of their own. Overdue tickets
@@ -25,6 +28,7 @@
 #ifndef CAPSTAN_SERVER_DATA_FAIR_H
 #define CAPSTAN_SERVER_DATA_FAIR_H
 
+#include "server/data/pacer.h"
 #include "server/data/window.h"
 
 #include <stdatomic.h>
@@ -45,15 +49,19 @@ struct fair_ledger {
         uint64_t tenant, served;
         atomic_uint nbusy; /* its flows that have tickets; needs no lock */
     } accounts[FAIR_ACCOUNTS];
+    const struct fair_account *last; /* furthest behind, with a backlog */
+    uint64_t last_until_ns;          /* `last` is valid until then */
+    uint64_t lead_until_ns; /* a tenant with a backlog is far ahead of it */
 };
 
 /* Zero it before the first call. */
 struct fair_server {
     struct window windows[FAIR_WAYS][2]; /* by is_shared */
+    struct pacer pacers[FAIR_WAYS];
     atomic_bool is_locked;               /* guards the rest */
     uint64_t last_tenant, last_until_ns; /* the one that was active last */
     uint64_t shared_until_ns;            /* several tenants are active */
-    uint64_t reads_until_ns;             /* some tenant is reading */
+    uint64_t overlap_until_ns;           /* reads run beside writes */
     struct fair_ledger ledgers[FAIR_WAYS];
 };
 
@@ -68,6 +76,9 @@ struct fair_flow {
     uint64_t in_flight[2]; /* by is_small */
     uint64_t unreported;   /* bytes that the ledger has not seen */
     unsigned boost;        /* beyond one window, in 256ths */
+    uint64_t busy_ns;      /* every report since then has found it busy; or 0 */
+    uint64_t paced_ns;     /* it waits for the pacer until then; or 0 */
+    bool is_paced;
     struct fair_flow *next;
 };
 
@@ -75,6 +86,7 @@ struct fair_flow {
 struct fair_ticket {
     struct window *window;  /* NULL: it is not in use */
     struct fair_flow *flow; /* NULL: it is overdue */
+    struct pacer *pacer;    /* NULL: none counts it */
     uint64_t bytes, began_ns;
     bool is_small;
     struct fair_ticket *prev, *next;
@@ -89,7 +101,10 @@ struct fair {
         bool is_shared;
         struct fair_ticket *tickets; /* not overdue; the oldest first */
     } ways[FAIR_WAYS];
+    bool has_overlap;   /* since the last report, a read came during a write */
+    uint64_t device_ns; /* recent mean time of a read from the device */
     uint64_t report_ns; /* when the next report is due */
+    uint64_t paced_ns;  /* the earliest of the flows'; UINT64_MAX: none */
 };
 
 /** @param server  borrowed; NULL: the target is its server's only one.
@@ -121,13 +136,17 @@ size_t fair_piece(const struct fair_flow *flow, size_t most);
 void fair_begin(struct fair_flow *flow, struct fair_ticket *ticket,
                 uint64_t now);
 
+/** Note that the device has read a ticket's bytes. */
+void fair_note_device(struct fair_flow *flow, const struct fair_ticket *ticket,
+                      uint64_t now);
+
 /** End a ticket, if it is in use. */
 void fair_end(struct fair_ticket *ticket, uint64_t now);
 
 /** Report to the server if that is due, and find overdue tickets. */
 void fair_poll(struct fair *fair, uint64_t now);
 
-/** Return when a refusal may end although no ticket has. */
-uint64_t fair_next_timer(const struct fair *fair);
+/** Return when fair_poll() is due. @param has_waiters  a request was refused. */
+uint64_t fair_next_timer(const struct fair *fair, bool has_waiters);
 
 #endif

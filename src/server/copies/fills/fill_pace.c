@@ -137,6 +137,7 @@ bool fill_pace_allows(struct fill *fill, uint64_t now)
     pace->users = users;
     pace->is_resting = now < pace->rest_ns;
     return !pace->is_resting && pace->under_way < pace->window &&
+           flow_of(fill)->paced_ns == 0 &&
            (fill->nsteps == 0 || (!yields(fill, now) && has_share(fill)));
 }
 
