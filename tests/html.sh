@@ -16,4 +16,11 @@ calls=$(sed -n 's/^\([a-z].*[ *]\)\{0,1\}\(capstan_[a-z_0-9]*\)(.*/\2/p' \
 for name in $calls Batch Sample save_checkpoint IterableDataset StorageWriter FileSystem; do
     grep -qF "\"$name\"]" "$html/searchindex.js" || { echo "FAIL: no entry for $name"; exit 1; }
 done
+commands=$(sed -n 's/\\//g; s/^\.SY "capstan \([a-z-]*\).*/\1/p' "$top_srcdir/doc/man/capstan.1")
+for name in $commands; do
+    grep -qF 'class="Nm">capstan' "$html/commands/$name.html" ||
+        { echo "FAIL: no page with the usage of $name"; exit 1; }
+done
+grep -qF 'href="man/capstan-posix.html"><span' "$html/mounts.html" ||
+    { echo "FAIL: mounts.html does not link capstan-posix(7)"; exit 1; }
 echo "ok: $(echo "$calls" | wc -l) calls"

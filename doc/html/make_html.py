@@ -19,6 +19,7 @@ import comments  # noqa: E402
 
 HERE = Path(__file__).resolve().parent
 TOP = HERE.parents[1]
+MAN_PAGES = "|".join(page.stem for page in TOP.glob("doc/man/*.[1-8]"))
 
 DOXYFILE = """
 INPUT = headers
@@ -62,14 +63,21 @@ def link_pages(section: re.Match) -> str:
             + "\n" + menu(section[1], [page for page, _ in rows]))
 
 
+def link_man_pages(text: str) -> str:
+    """Link the names of man pages, except in indented code."""
+    return re.sub(rf"(?m)^    .*|({MAN_PAGES})\(\d\)",
+                  lambda name: f"[{name[0]}](man/{name[1]}.rst)" if name[1] else name[0], text)
+
+
 def gather_manual(source: Path) -> None:
     for file in [*TOP.glob("doc/*.svg"), HERE / "python.rst"]:
         shutil.copyfile(file, source / file.name)
     for page in TOP.glob("doc/*.md"):
-        text = page.read_text()
+        text = link_man_pages(page.read_text())
         (source / page.name).write_text(re.sub(r"(\]\(examples/[^)]*)", r"\1.rst", text))
     readme = re.sub(r"(.*)\n-+\n\n((?:    doc/.*\n)+)", link_pages, (TOP / "README").read_text())
-    (source / "index.md").write_text(f"{readme}\n{menu('Reference', ['c', 'python', 'man/*'])}")
+    reference = menu("Reference", ["commands", "c", "python", "man/*"])
+    (source / "index.md").write_text(f"{link_man_pages(readme)}\n{reference}")
 
 
 def gather_examples(source: Path) -> None:
@@ -80,14 +88,35 @@ def gather_examples(source: Path) -> None:
             f".. literalinclude:: {file.name}\n   :language: {file.suffix[1:]}\n")
 
 
+def write_man_page(path: Path, name: str, roff: str) -> None:
+    html = subprocess.check_output(["mandoc", "-T", "html", "-O", "fragment"], input=roff,
+                                   text=True)
+    html = re.sub(r"(</?h)([12])", lambda tag: f"{tag[1]}{int(tag[2]) + 1}", html)
+    html = re.sub(rf"<b>({MAN_PAGES})</b>\(\d\)", r'<a href="../man/\1.html">\g<0></a>', html)
+    html = re.sub(r"\bdoc/([\w-]+)\.md", r'<a href="../\1.html">\g<0></a>', html)
+    path.with_suffix(".html").write_text(html)
+    path.with_suffix(".rst").write_text(f"{title(name)}.. raw:: html\n   :file: {path.name}.html\n")
+
+
 def gather_man_pages(source: Path) -> None:
     for page in TOP.glob("doc/man/*.[1-8]"):
-        html = subprocess.check_output(["mandoc", "-T", "html", "-O", "fragment", page], text=True)
-        html = re.sub(r"(</?h)([12])", lambda tag: f"{tag[1]}{int(tag[2]) + 1}", html)
-        (source / f"man/{page.stem}.html").write_text(html)
-        (source / f"man/{page.stem}.rst").write_text(
-            title(f"{page.stem}({page.suffix[1:]})")
-            + f".. raw:: html\n   :file: {page.stem}.html\n")
+        write_man_page(source / "man" / page.stem, f"{page.stem}({page.suffix[1:]})",
+                       page.read_text())
+
+
+def gather_commands(source: Path) -> None:
+    """Give each command a page, with its usage and its section of capstan(1)."""
+    roff = (TOP / "doc/man/capstan.1").read_text()
+    for heading, text in re.findall(r"(?ms)^\.SS (capstan .*?)\n(.*?)(?=^\.SH|^\.SS capstan)",
+                                    roff):
+        for command in heading.split(", "):
+            usage = re.findall(rf'(?ms)^\.SY "{re.escape(command)}[ "].*?(?=^\.SY|^\.YS)', roff)
+            name = command.replace("\\", "")
+            write_man_page(source / "commands" / name.split()[1], name,
+                           f"{roff[:roff.index('.SH')]}.SH SYNOPSIS\n{''.join(usage)}.YS\n"
+                           f".SH DESCRIPTION\n{text}.SH SEE ALSO\n.BR capstan (1)\n")
+    (source / "commands.rst").write_text(
+        f"{title('Commands')}.. toctree::\n   :glob:\n\n   commands/*\n")
 
 
 def gather_headers(source: Path) -> None:
@@ -107,9 +136,10 @@ def gather_headers(source: Path) -> None:
 def build(directory: str, version: str) -> None:
     with tempfile.TemporaryDirectory() as name:
         source = Path(name)
-        for part in "c", "examples", "headers", "man":
+        for part in "c", "commands", "examples", "headers", "man":
             (source / part).mkdir()
-        for gather in gather_manual, gather_examples, gather_man_pages, gather_headers:
+        for gather in (gather_manual, gather_examples, gather_man_pages, gather_commands,
+                       gather_headers):
             gather(source)
         subprocess.run(["sphinx-build", "-q", "-W", "--keep-going", "-c", HERE,
                         "-d", source / ".doctrees", "-D", f"release={version}",

@@ -28,6 +28,15 @@ for command in help version $(sed -n 's/\\//g; s/^\.SY "capstan \([a-z-]*\).*/\1
     "$top_srcdir/doc/man/capstan.1"); do
     [ "${commands#* "$command" }" != "$commands" ] || fail "bash does not offer $command"
 done
+sed 's/\\//g' "$top_srcdir/doc/man/capstan.1" >"$work/page"
+for command in $commands; do
+    case $command in help | version) continue ;; esac
+    grep -q "^\.SY \"capstan ${command}[ \"]" "$work/page" || fail "capstan(1) lacks the usage of $command"
+    for option in $(capstan help "$command" | grep -vE 'internal:|passes it' |
+        sed -nE 's/^ +(-., )?(--[a-z0-9-]+).*/\2/p'); do
+        grep -qw -e "$option" "$work/page" || fail "capstan(1) lacks $option of $command"
+    done
+done
 [ "$(offers help safe)" = safe-to-stop ] || fail "the commands after help"
 [ "$(offers target add-)" = add-copy ] || fail "the verbs of target"
 [ "$(offers down --p)" = --purge ] || fail "the options of down"
