@@ -8,12 +8,14 @@ import json
 import os
 import subprocess
 import sys
+from typing import Any
 
 import torch
 import torch.distributed as dist
 from mpi4py import MPI
 
 import capstan
+from capstan import _client
 from capstan.torch import StorageReader, StorageWriter
 
 IS_OLD = torch.__version__.startswith("1.")
@@ -152,6 +154,40 @@ def check_weights(weights, comm):
     assert found["w"].tolist() == [0]
 
 
+def check_replaced(path: str, comm: MPI.Comm, is_directory: bool = False) -> None:
+    """A load keeps the version of its metadata, and all ranks get the same one."""
+    def publish(name: str, fill: float) -> None:
+        if is_directory:
+            dcp.save(state(fill), storage_writer=dcp.FileSystemWriter(name))
+        else:
+            save(state(fill), name, comm, None)
+
+    def rename(old: str, new: str) -> None:
+        if _client.is_remote(old):
+            _client.session().call("rename", _client.strip(old), _client.strip(new).encode(), 0)
+        else:
+            os.rename(old, new)
+
+    class Raced(StorageReader):
+        def read_metadata(self) -> Any:
+            is_late = case == "between" and comm.rank == comm.size - 1
+            metadata = None if is_late else super().read_metadata()
+            comm.barrier()
+            if comm.rank == 0:
+                rename(name, name + ".old")
+                if case != "removed":
+                    rename(name + ".next", name)
+            comm.barrier()
+            return metadata or super().read_metadata()
+
+    for case, fill in ("replaced", 1.), ("removed", 1.), ("between", 2.):
+        name, found = f"{path}.{case}.{comm.bcast(os.getpid())}", state(0.)
+        publish(name, 1.)
+        publish(name + ".next", 2.)
+        (dcp.load_state_dict if IS_OLD else dcp.load)(found, storage_reader=Raced(name, comm))
+        assert same(found, state(fill)), (name, found)
+
+
 def check(path, weights, meeting, program):
     comm = MPI.COMM_WORLD
     os.environ.setdefault("GLOO_SOCKET_IFNAME", "lo")
@@ -166,6 +202,9 @@ def check(path, weights, meeting, program):
     check_shards(path, comm)
     if not IS_OLD:
         check_new(path, comm)
+        check_replaced(meeting + ".directory", comm, True)
+    check_replaced(path, comm)
+    check_replaced(meeting, comm)
     check_weights(weights, comm)
     assert fails(path, comm)
     check_traffic(path, comm, program)

@@ -301,12 +301,15 @@ def save() -> None:
 
 def load() -> None:
     from mpi4py import MPI
+    from test_distributed import check_replaced
 
     check_readme()
     dist.init_process_group("gloo", f"file://{WORK}/store", rank=RANK, world_size=2)
     check_weights()
     check_storage(MPI.COMM_SELF)
     load_training()
+    check_replaced("capstan:/raced", MPI.COMM_WORLD)
+    check_replaced(f"{WORK}/raced", MPI.COMM_WORLD, is_directory=True)
 
 
 if __name__ == "__main__":

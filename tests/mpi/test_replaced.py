@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import concurrent.futures
+import errno
 import os
 import subprocess
 import sys
@@ -15,7 +16,7 @@ from typing import Any
 
 import numpy
 
-from capstan import _client, _file
+from capstan import Error, _alone, _client, _file
 from capstan._group import Group
 
 SIZE = 200_000
@@ -62,7 +63,24 @@ class Raced(_file.File):
         self.is_first = False
 
 
+def replace_shard() -> _alone.Samples:
+    """A loader that comes to a shard too late refuses it. Returns one that has it open."""
+    subprocess.run([CAPSTAN, "mkdir", "/data"], check=True)
+    publish("capstan:/data/shard", 1)
+    subprocess.run([CAPSTAN, "index", "--record-size", "1000", "capstan:/data"], check=True)
+    early, late = _alone.Samples("capstan:/data"), _alone.Samples("capstan:/data")
+    early.get([0])
+    publish("capstan:/data/shard", 2)
+    try:
+        late.get([1])
+    except Error as error:
+        assert error.code == -errno.EBADMSG, error
+        return early
+    raise AssertionError("two versions of a shard were read")
+
+
 def main() -> None:
+    loader = replace_shard()
     files: list[Raced] = []
     for path in "capstan:/replaced", "capstan:/removed", sys.argv[1] + "/replaced":
         publish(path, 1)
@@ -71,6 +89,7 @@ def main() -> None:
     publish("capstan:/replaced", 3)
     subprocess.run([CAPSTAN, "rm", "/removed"], check=True)
     time.sleep(float(sys.argv[2]))
+    assert (loader.get([150])[0][0] == 1).all()
     for file in files:
         data = numpy.zeros(SIZE, numpy.uint8)
         file.read_piece(0, data, True)

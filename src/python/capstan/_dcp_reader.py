@@ -1,13 +1,12 @@
 # SPDX-License-Identifier: BSD-3-Clause
 """StorageReader. Each rank reads the index by itself, and learns PyTorch's other ranks from
-the plans; in read_data() they read the tensors together.
+the plans; in read_data() they read the tensors together, from the files that they hold (_held.py).
 
 They read in rounds. A tensor that needs another type, layout or device passes through memory of
 its own, a piece at a time. Ranks with equal plans make equal rounds, and so share their reads."""
 from __future__ import annotations
 
 import base64
-import contextlib
 import dataclasses
 import errno
 import functools
@@ -21,6 +20,7 @@ import torch
 from capstan import _boxes, _commits, _dcp, _dtypes, _file, _gloo, _handles, _join, _shards
 from capstan import _per_rank, _torch_directory
 from capstan._group import Group
+from capstan._held import Held
 from capstan._lib import Error
 from capstan.safetensors import Model
 
@@ -35,6 +35,12 @@ class _Place(NamedTuple):
     shape: tuple[int, ...]
     offset: int
     is_object: bool
+
+
+class _Version(NamedTuple):
+    path: str
+    generation: int
+    inodes: int  # their hash
 
 
 class _Piece(NamedTuple):
@@ -119,7 +125,8 @@ class StorageReader(_dcp.Storage, _dcp.Reader):
 
     _names: list[str]  # of the files
     _places: dict[str, _Place]
-    _inodes: dict[str, int | None]  # of the paths that the metadata describe
+    _held: Held | None = None
+    _promised: Any  # what read_metadata() has told of the tensors
     _last: _commits.Last | None = None  # of a checkpoint's file
     _directory: Any = None  # the metadata of FileSystemWriter's
 
@@ -141,44 +148,56 @@ class StorageReader(_dcp.Storage, _dcp.Reader):
                 self._places.pop(name, None)
         return pickle.loads(base64.b64decode(more["planner"])) if more else None
 
-    def _note_inode(self, path: str) -> None:
-        if path not in self._inodes:
-            self._inodes[path] = _handles.resolve(path)
+    def __getstate__(self) -> dict[str, Any]:
+        return {**super().__getstate__(), "_held": None}
 
-    def _check_inodes(self, *paths: str) -> None:
-        """PyTorch asks for metadata and data in two calls, and a rename may come between."""
-        for path in self._inodes.keys() & paths:
-            if _handles.resolve(path) != self._inodes[path]:
-                raise Error(-errno.ESTALE, f"{path}: it was replaced or removed while it was "
-                                           "loaded: load again")
-
-    def _add_safetensors(self) -> None:
-        self._note_inode(self._name)
-        with contextlib.ExitStack() as stack:
-            files = Model(stack, self._alone, self._name, self._info, True, True).files
-            for i, (file, names) in enumerate(files):
-                self._note_inode(file.path)
-                refused = file.refused()
-                for name in names:
-                    if name not in refused:
-                        self._places[name] = _Place(i, file.type(name), file.shape(name),
-                                                    file.offset(name), False)
+    def _add_safetensors(self, held: Held, alone: Group) -> None:
+        files = Model(held.stack, alone, self._name, self._info, True, True).files
+        for i, (file, names) in enumerate(files):
+            held.add(file._file)
+            refused = file.refused()
+            for name in names:
+                if name not in refused:
+                    self._places[name] = _Place(i, file.type(name), file.shape(name),
+                                                file.offset(name), False)
         self._names = [file.path for file, _ in files]
 
     def read_metadata(self) -> Any:
         """Each rank by itself: PyTorch has not said yet which ranks take part."""
-        self._names, self._places, self._inodes = [self._name], {}, {}
+        self._held, metadata = self._hold()
+        self._promised = dict(metadata.state_dict_metadata)
+        return metadata
+
+    def _hold(self) -> tuple[Held, Any]:
+        """Open the files of one version, and read its metadata."""
+        for _ in range(_file.TRIES):
+            held, is_kept = Held(self._name), False
+            try:
+                metadata = self._scan(held, Group() if held.inodes else self._alone)
+                if len(held.inodes) == 1 or held.is_current():
+                    is_kept = bool(held.handles)
+                    return held, metadata
+            except Error:
+                if held.is_current():
+                    raise
+            finally:
+                if not is_kept:
+                    held.stack.close()
+        raise held.stale()
+
+    def _scan(self, held: Held, alone: Group) -> Any:
+        self._names, self._places = [self._name], {}
         self._last, self._directory, planner_data = None, None, None
-        if _shards.is_directory(self._alone, self._name, self._info):
-            self._note_inode(self._name)
-            self._directory = _torch_directory.find_metadata(self._name, _dcp.torch_rank())
+        if _shards.is_directory(alone, self._name, self._info):
+            self._directory = _torch_directory.find_metadata(self._name, _dcp.torch_rank(), held)
             if self._directory is not None:
                 return self._directory
         else:
-            with _file.opened(self._alone, self._name, self._info) as file:
-                self._last = _commits.find_last(file)
+            file = held.stack.enter_context(_file.opened(alone, self._name, self._info))
+            held.add(file)
+            self._last = _commits.find_last(file)
         if self._last is None:
-            self._add_safetensors()
+            self._add_safetensors(held, alone)
         else:
             planner_data = self._add_checkpoint(self._last.content)
         return _dcp.metadata.Metadata(
@@ -200,20 +219,46 @@ class StorageReader(_dcp.Storage, _dcp.Reader):
 
     init = set_up_storage_reader  # before PyTorch 2
 
-    def prepare_local_plan(self, plan: Any) -> Any:
-        generation = self._last.record.generation if self._last else 0
-        return dataclasses.replace(plan, storage_data=(_dcp.torch_rank(), self._name, generation))
+    def _version(self, held: Held | None) -> _Version:
+        return _Version(self._name, self._last.record.generation if self._last else 0,
+                        hash(tuple(held.inodes.values())) if held else 0)
 
-    def prepare_global_plan(self, plans: list[Any]) -> list[Any]:
-        """Tell each rank who the others are."""
-        ranks: Any = [plan.storage_data[0] for plan in plans]
-        found = {plan.storage_data[1:] for plan in plans}
-        if len(found) > len({name for name, _ in found}):
+    def prepare_local_plan(self, plan: Any) -> Any:
+        return dataclasses.replace(
+            plan, storage_data=(_dcp.torch_rank(), self._version(self._held)))
+
+    def _are_alike(self, versions: list[_Version]) -> bool:
+        """True if the ranks that name one path hold the same inodes."""
+        npaths = len({version.path for version in versions})
+        if len({(version.path, version.generation) for version in versions}) > npaths:
             raise Error(-errno.EBUSY, f"{self._name}: ranks found different checkpoints in it: "
                                       "load when the save has ended")
+        return len(set(versions)) == npaths
+
+    def prepare_global_plan(self, plans: list[Any]) -> list[Any]:
+        """Tell each rank who the others are, and whether they hold the same files."""
+        ranks: Any = [plan.storage_data[0] for plan in plans]
+        are_alike = self._are_alike([plan.storage_data[1] for plan in plans])
         if ranks == list(range(len(ranks))):
             ranks = range(len(ranks))
-        return [dataclasses.replace(plan, storage_data=ranks) for plan in plans]
+        return [dataclasses.replace(plan, storage_data=(ranks, are_alike)) for plan in plans]
+
+    def _hold_again(self) -> Held:
+        """Take the present version, if PyTorch's plan fits it too."""
+        held, metadata = self._hold()
+        if metadata.state_dict_metadata != self._promised:
+            raise held.stale()
+        return held
+
+    def _agree(self, group: Group, held: Held) -> Held:
+        """If a rename has come between the ranks' opens, all take the newer version. Inodes also
+        differ where hosts have files of their own."""
+        for _ in range(_file.TRIES):
+            if self._are_alike(group.allgather(self._version(held))) or \
+                    all(group.allgather(group.attempt(held.is_current))):
+                return held
+            held = group.attempt(self._hold_again)
+        raise held.stale()
 
     def _meet(self, ranks: Any) -> Group:
         if self._mpi and (self._mpi.size == len(ranks) or self._comm is not None or
@@ -250,17 +295,25 @@ class StorageReader(_dcp.Storage, _dcp.Reader):
         file.group.attempt(lambda: [piece.finish() for piece in taken])
         return True
 
-    def read_data(self, plan: Any, planner: Any) -> torch.futures.Future:
-        group = self._meet(plan.storage_data)
-        if self._directory is not None:
-            _torch_directory.read(group, self._name, self._directory, plan.items, planner)
-            group.attempt(self._check_inodes, self._name)
-            return _dcp.done(None)
+    def _read_files(self, group: Group, held: Held, plan: Any, planner: Any) -> None:
         for name, items in zip(self._names, group.attempt(self._by_file, plan)):
             if any(group.allgather(bool(items))):
                 pieces = self._pieces(items, planner)
-                with _file.opened(group, name, self._info) as file:
-                    group.attempt(self._check_inodes, self._name, name)
+                with held.shared(group, name, self._info) as file:
                     while self._read_round(file, pieces):
                         pass
+
+    def read_data(self, plan: Any, planner: Any) -> torch.futures.Future:
+        ranks, are_alike = plan.storage_data
+        group = self._meet(ranks)
+        held = group.attempt(lambda: self._held or self._hold_again())
+        self._held = None
+        held = self._agree(group, held)
+        with held.stack:
+            if not are_alike and group.size < len(ranks):  # they cannot agree
+                group.attempt(held.check)
+            if self._directory is not None:
+                _torch_directory.read(group, self._name, self._directory, plan.items, planner, held)
+            else:
+                self._read_files(group, held, plan, planner)
         return _dcp.done(None)

@@ -17,21 +17,26 @@ from capstan import _boxes, _client, _handles, _mpi, _ring
 from capstan._group import Group
 from capstan._lib import Error
 
-_TRIES = 100  # as in adio/file/open.c
+TRIES = 100  # as in adio/file/open.c
 
 
 class File:
     is_mpi = False
 
-    def __init__(self, group: Group, path: str, is_writable: bool):
+    def __init__(self, group: Group, path: str, is_writable: bool,
+                 handle: _handles.Handle | None = None):
+        """handle: each rank has the file open already."""
         self.group, self.path = group, path
-        for _ in range(_TRIES):
+        if handle is not None:
+            self.handle = handle
+            return
+        for _ in range(TRIES):
             with contextlib.ExitStack() as undo:
                 group.attempt(self._open, is_writable, undo)
                 if not self._has_raced():
                     undo.pop_all()
                     return
-        raise Error(-errno.ESTALE, f"{path}: replaced {_TRIES} times while the ranks opened it")
+        raise Error(-errno.ESTALE, f"{path}: replaced {TRIES} times while the ranks opened it")
 
     def _has_raced(self) -> bool:
         """True if a rename has come between the ranks' opens. Inodes also differ where hosts
@@ -42,24 +47,24 @@ class File:
         return any(self.group.allgather(named != self._inode))
 
     def _open(self, is_writable: bool, undo: contextlib.ExitStack) -> None:
-        self._handle = _handles.Handle(self.path, is_writable)
-        undo.callback(self._handle.close)
-        self._inode = self._handle.inode()
+        self.handle = _handles.Handle(self.path, is_writable)
+        undo.callback(self.handle.close)
+        self._inode = self.handle.inode()
 
     def size(self) -> int:
         return self.group.broadcast(self.group.attempt(
-            lambda: self._handle.size() if self.group.rank == 0 else None))
+            lambda: self.handle.size() if self.group.rank == 0 else None))
 
     def sync(self) -> None:
-        self.group.attempt(self._handle.sync)
+        self.group.attempt(self.handle.sync)
 
     def move(self, boxes: Iterable[_boxes.Box], is_write: bool) -> None:
         """Write this rank's boxes; or read them, each byte once for all that want it."""
         if is_write or self.group.size == 1:
-            self.group.attempt(self._handle.move, boxes, is_write)
+            self.group.attempt(self.handle.move, boxes, is_write)
         else:
             _ring.read(self.group, {self.path: boxes},
-                       lambda _, own: self._handle.move(own))
+                       lambda _, own: self.handle.move(own))
 
     def read_all(self, offset: int, array: numpy.ndarray) -> None:
         self.move([_boxes.extent(offset, array)], False)
@@ -71,15 +76,15 @@ class File:
         """As read_all(), but a failure may be one rank's. is_own, equal on all ranks: no
         two of them want the same bytes."""
         if is_own:
-            self._handle.move([_boxes.extent(offset, piece)])
+            self.handle.move([_boxes.extent(offset, piece)])
         else:
             self.read_all(offset, piece)
 
     def close(self) -> None:
-        self._handle.close()
+        self.handle.close()
 
 
-def _takes_mpi(group: Group, path: str, info: Any) -> bool:
+def takes_mpi(group: Group, path: str, info: Any) -> bool:
     if group.comm is None:
         return False
     # Hints and prefixes are for the MPI's own file systems too.
@@ -91,7 +96,7 @@ def open_file(group: Group, path: str | os.PathLike, info: Any = None,
               is_writable: bool = False) -> Any:
     """A File or an MpiFile, to be closed. One for writing is made if it is missing."""
     name = os.fsdecode(path)
-    if not _takes_mpi(group, name, info):
+    if not takes_mpi(group, name, info):
         return File(group, name, is_writable)
     from capstan._mpi_file import MpiFile
 

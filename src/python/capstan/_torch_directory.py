@@ -18,14 +18,21 @@ from typing import Any
 import numpy
 import torch
 
-from capstan import _boxes, _handles, _ring, _shards
+from capstan import _boxes, _file, _handles, _ring, _shards
 from capstan._group import Group
+from capstan._held import Held
 from capstan._lib import Error
 
 _ROUND = 128 << 20  # bytes that a rank holds at a time, unless items are larger
+_HELD_MAX = 128  # files; every rank opens them all
 
 
-def find_metadata(path: str, rank: int) -> Any:
+def _paths(path: str, metadata: Any) -> set[str]:
+    names = {place.relative_path for place in (metadata.storage_data or {}).values()}
+    return {posixpath.join(path, name) for name in names}
+
+
+def find_metadata(path: str, rank: int, held: Held) -> Any:
     """None: the directory has none. Not collective."""
     for name in ".metadata", f"__{rank}.metadata", "__0.metadata":
         if _shards.probe(Group(), posixpath.join(path, name), None) != 0:
@@ -33,10 +40,15 @@ def find_metadata(path: str, rank: int) -> Any:
         if name == "__0.metadata" and rank != 0:
             raise Error(-errno.ENOENT, f"{path}: no __{rank}.metadata: PyTorch's writer saved "
                         "it with use_collectives=False, and it loads only on as many ranks")
-        with contextlib.closing(_handles.Handle(posixpath.join(path, name))) as file:
-            data = numpy.empty(file.size(), numpy.uint8)
-            file.move([_boxes.extent(0, data)])
-        return pickle.loads(data.data)
+        file = held.stack.enter_context(_file.opened(Group(), posixpath.join(path, name)))
+        held.add(file)
+        data = numpy.empty(file.size(), numpy.uint8)
+        file.read_all(0, data)
+        metadata = pickle.loads(data.data)
+        if len(paths := _paths(path, metadata)) <= _HELD_MAX:
+            for one in sorted(paths):
+                held.open(one)
+        return metadata
     return None
 
 
@@ -62,11 +74,12 @@ def _deliver(planner: Any, item: Any, place: Any, data: numpy.ndarray) -> None:
     planner.commit_tensor(item, target)
 
 
-def _read_round(group: Group, path: str, planner: Any, wanted: list[tuple[Any, Any]]) -> None:
+def _read_round(group: Group, path: str, planner: Any, wanted: list[tuple[Any, Any]],
+                held: Held) -> None:
     def read_boxes(name: str, boxes: list[_boxes.Box]) -> None:
+        name = posixpath.join(path, name)
         if name not in files:
-            files[name] = stack.enter_context(contextlib.closing(
-                _handles.Handle(posixpath.join(path, name))))
+            files[name] = stack.enter_context(contextlib.closing(_handles.Handle(name)))
         files[name].move(boxes)
 
     def deliver() -> None:
@@ -75,7 +88,7 @@ def _read_round(group: Group, path: str, planner: Any, wanted: list[tuple[Any, A
 
     rooms = group.attempt(lambda: [numpy.empty(place.length, numpy.uint8)
                                    for _, place in wanted])
-    files: dict[str, _handles.Handle] = {}
+    files = held.handles.copy()
     boxes = collections.defaultdict(list)
     for (_, place), room in zip(wanted, rooms):
         boxes[place.relative_path].append(_boxes.whole(place.offset, room))
@@ -84,7 +97,8 @@ def _read_round(group: Group, path: str, planner: Any, wanted: list[tuple[Any, A
     group.attempt(deliver)
 
 
-def read(group: Group, path: str, metadata: Any, items: list[Any], planner: Any) -> None:
+def read(group: Group, path: str, metadata: Any, items: list[Any], planner: Any,
+         held: Held) -> None:
     """Give the planner this rank's items. Collective. A round takes the same stretch of
     all files, so ranks that want an item want it in the same round."""
     wanted = group.attempt(lambda: [(item, metadata.storage_data[item.storage_index])
@@ -94,4 +108,6 @@ def read(group: Group, path: str, metadata: Any, items: list[Any], planner: Any)
     for item, place in wanted:
         rounds[place.offset // stretch].append((item, place))
     for number in sorted(set().union(*group.allgather(set(rounds)))):
-        _read_round(group, path, planner, rounds[number])
+        _read_round(group, path, planner, rounds[number], held)
+    if not all(group.allgather(_paths(path, metadata) <= held.handles.keys())):
+        group.attempt(held.check)
