@@ -42,6 +42,10 @@
 #include <unistd.h>
 
 #define OPEN_TRIES 100
+/* Counts changes to what ranks tell each other, since builds between two releases have
+ * the older one's number. Release 0.7 has 0 in its place. */
+#define REVISION 1u
+#define AMODE_BITS 24
 
 enum { DIRTY = 1, POINTER_USED = 2, FAILED = 4 }; /* what ranks tell each other */
 
@@ -49,7 +53,7 @@ enum { DIRTY = 1, POINTER_USED = 2, FAILED = 4 }; /* what ranks tell each other 
  * if its largest is not the complement of the largest complement. */
 enum {
     WORD_FAILING, /* the larger, the lower the rank; 0: it did not fail */
-    WORD_AMODE,   /* and the release in its upper half: 0.3 has none there */
+    WORD_AMODE,   /* below REVISION and the release; 0.3 has neither */
     WORD_AMODE_NOT,
     WORD_PLACE,
     WORD_PLACE_NOT,
@@ -150,7 +154,7 @@ static void name_releases(const char *display, uint32_t oldest, uint32_t newest,
                    "give all hosts of a job the same",
                    display,
                    release_text(oldest != 0 ? oldest : RELEASE_UNTOLD, texts[0]),
-                   release_text(newest, texts[1]));
+                   oldest == newest ? "a later build" : release_text(newest, texts[1]));
 }
 
 /* May the file be opened? @return the error's code, the same on all ranks. */
@@ -158,7 +162,8 @@ static int meet(MPI_Comm comm, const char *display, int amode,
                 const struct adio_place *place, struct comms_slot **slot_out,
                 struct adio_error *error)
 {
-    uint64_t mode = (uint64_t)release_number() << 32 | (uint32_t)amode;
+    uint64_t mode = (uint64_t)release_number() << 32 | REVISION << AMODE_BITS |
+                    ((uint32_t)amode & ((1u << AMODE_BITS) - 1));
     uint64_t mine[WORDS] = {[WORD_AMODE] = mode,
                             [WORD_AMODE_NOT] = ~mode,
                             [WORD_PLACE] = place->digest,
@@ -179,7 +184,7 @@ static int meet(MPI_Comm comm, const char *display, int amode,
     else if (most[WORD_FAILING] != 0)
         PMPI_Bcast(error, (int)sizeof(*error), MPI_BYTE,
                    size - (int)most[WORD_FAILING], comm);
-    else if (most[WORD_AMODE] >> 32 != ~most[WORD_AMODE_NOT] >> 32)
+    else if ((most[WORD_AMODE] ^ ~most[WORD_AMODE_NOT]) >> AMODE_BITS != 0)
         name_releases(display, (uint32_t)(~most[WORD_AMODE_NOT] >> 32),
                       (uint32_t)(most[WORD_AMODE] >> 32), error);
     else if (most[WORD_AMODE] != ~most[WORD_AMODE_NOT])

@@ -11,6 +11,7 @@ export OLD_RELEASE MIXED_SEEDS
 crossed() {
     servers "$1"
     clients "$2"
+    [ "$1" = old ] || mixed_job_is_refused
     "$(tool "$2")" down --root "$root" && "$(tool "$2")" up --root "$root" --wait 100 ||
         fail "the $2 release does not serve the $1 one's cluster"
     as "$2" "$(tool "$2")" get /tree/5.bin - | cmp - "$work/tree/5.bin" &&
