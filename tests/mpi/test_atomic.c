@@ -246,12 +246,46 @@ static void test_columns_take_one_lock(void)
     OK(MPI_File_close(&file));
 }
 
+/* Columns with holes take the engine, unless two ranks share a single byte. */
+static void test_holes_take_one_lock(bool has_overlap)
+{
+    enum { ROWS = 3000, LENGTH = 37 };
+    static char mine[ROWS * LENGTH], seen[ROWS * LENGTH];
+    MPI_File file = open_file(MPI_COMM_WORLD, "holes", MPI_MODE_DELETE_ON_CLOSE);
+    int places[ROWS], is_there;
+    char value[MPI_MAX_INFO_VAL + 1];
+    MPI_Datatype column;
+    MPI_Info info;
+
+    for (int i = 0; i < ROWS; i++)
+        places[i] = 5 + (i * (test.size + 2) + test.rank) * LENGTH;
+    places[ROWS - 2] += has_overlap && test.rank == 0;
+    OK(MPI_Type_create_indexed_block(ROWS, LENGTH, places, MPI_BYTE, &column));
+    OK(MPI_Type_commit(&column));
+    OK(MPI_File_set_view(file, 0, MPI_BYTE, column, "native", MPI_INFO_NULL));
+    OK(MPI_Type_free(&column));
+    OK(MPI_File_set_atomicity(file, 1));
+    memset(mine, 1 + test.rank, sizeof(mine));
+    OK(MPI_File_write_at_all(file, 0, mine, sizeof(mine), MPI_BYTE, MPI_STATUS_IGNORE));
+    OK(MPI_File_get_info(file, &info));
+    OK(MPI_Info_get(info, "capstan_total_bytes_storage", MPI_MAX_INFO_VAL, value,
+                    &is_there));
+    if (test.size > 1 && strncmp(test.prefix, "capstan:", 8) == 0)
+        CHECK(!is_there == has_overlap);
+    OK(MPI_Info_free(&info));
+    OK(MPI_File_read_at(file, 0, seen, sizeof(seen), MPI_BYTE, MPI_STATUS_IGNORE));
+    CHECK(memcmp(mine, seen, sizeof(seen) - (has_overlap ? 2 * LENGTH : 0)) == 0);
+    OK(MPI_File_close(&file));
+}
+
 int main(int argc, char **argv)
 {
     int *ints = malloc(INTS * sizeof(int));
 
     test_start(&argc, &argv);
     test_columns_take_one_lock();
+    test_holes_take_one_lock(false);
+    test_holes_take_one_lock(true);
     test_one_open(ints);
     test_many_opens(ints);
     test_a_message_orders(ints);
