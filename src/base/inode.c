@@ -9,6 +9,8 @@
  */
 #include "base/inode.h"
 
+#include "base/stride.h"
+
 #include <errno.h>
 
 #define TICK_NS 20000000 /* by which the kernel's file times may lag */
@@ -83,10 +85,10 @@ uint64_t layout_map(uint32_t stripe_size, unsigned columns, unsigned column,
                     uint64_t offset, uint64_t *object_offset_out,
                     uint64_t *length_out)
 {
-    uint64_t stripe = offset / stripe_size;
-    uint64_t within = offset % stripe_size;
-    uint64_t row = stripe / columns;
-    unsigned at = (unsigned)(stripe % columns);
+    uint64_t stripe = stride_divide(offset, stripe_size);
+    uint64_t within = offset - stripe * stripe_size;
+    uint64_t row = stride_divide(stripe, columns);
+    unsigned at = (unsigned)(stripe - row * columns);
 
     if (columns == 1) {
         *object_offset_out = offset;

@@ -12,6 +12,13 @@
 
 #include "base/run.h"
 
+/** Divide by a stripe size or a width. Most are powers of two, and a division of 64
+ *  bits can take longer than all other work on a small piece. */
+static inline uint64_t stride_divide(uint64_t a, uint64_t b)
+{
+    return (b & (b - 1)) == 0 ? a >> __builtin_ctzll(b) : a / b;
+}
+
 /**
  * The smallest k with low <= a * k mod m <= high, or UINT64_MAX if there is
  * none; low <= high < m, a < m. As Euclid's algorithm: logarithmic in m.

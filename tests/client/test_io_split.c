@@ -126,6 +126,10 @@ static void test_pieces_match_brute_force(void)
 
         draw_map(&rng, &map);
         draw_run(&rng, &run);
+        if (round % 2 == 0 && run.length < 30000) { /* many returns to the column */
+            run.count = 400;
+            run.stride = rng_below(&rng, 1000) * (rng_chance(&rng, 50) ? 1024 : 997);
+        }
         expected.column = (unsigned)rng_below(&rng, map.columns);
         split_pieces_init(&pieces, &map, expected.column, &run);
         each_bit(&map, &run, see_piece, &expected);

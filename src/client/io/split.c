@@ -24,14 +24,14 @@ static uint64_t all_columns(const struct split_map *map)
 static uint64_t extent_columns(const struct split_map *map, uint64_t offset,
                                uint64_t length)
 {
-    uint64_t stripe = offset / map->stripe_size;
-    uint64_t last = (offset + length - 1) / map->stripe_size;
+    uint64_t stripe = stride_divide(offset, map->stripe_size);
+    uint64_t last = stride_divide(offset + length - 1, map->stripe_size);
     uint64_t mask = 0;
 
     if (last - stripe >= map->columns - 1u)
         return all_columns(map);
     for (; stripe <= last; stripe++)
-        mask |= 1ull << stripe % map->columns;
+        mask |= 1ull << (stripe - stride_divide(stripe, map->columns) * map->columns);
     return mask;
 }
 
@@ -107,7 +107,7 @@ static uint64_t cut_unit(const struct split_map *map, uint64_t limit)
 {
     if (map->columns == 1 || map->stripe_size >= limit)
         return limit;
-    return limit / map->stripe_size * row_size(map);
+    return stride_divide(limit, map->stripe_size) * row_size(map);
 }
 
 static void step_block(struct split_cursor *cursor, uint64_t blocks)
@@ -132,7 +132,7 @@ static void take_extent(struct split_cursor *cursor, uint64_t unit,
         run->offset + cursor->block * run->stride + cursor->within;
     portion->mem =
         run->mem + cursor->block * (uint64_t)run->mem_stride + cursor->within;
-    to_cut = unit - portion->offset % unit;
+    to_cut = (stride_divide(portion->offset, unit) + 1) * unit - portion->offset;
     portion->length = rest < to_cut ? rest : to_cut;
     portion->count = 1;
     portion->stride = 0;
@@ -154,10 +154,12 @@ static void take_blocks(const struct split_map *map,
     portion->offset += cursor->block * run->stride;
     portion->mem += cursor->block * (uint64_t)run->mem_stride;
     portion->count -= cursor->block;
-    most = limit / run->length *
-           (uint64_t)__builtin_popcountll(split_columns(map, portion));
-    if (portion->count > most)
-        portion->count = most;
+    if (run_bytes(portion) > limit) {
+        most = limit / run->length *
+               (uint64_t)__builtin_popcountll(split_columns(map, portion));
+        if (portion->count > most)
+            portion->count = most;
+    }
     step_block(cursor, portion->count);
     if (portion->count == 1) {
         portion->stride = 0;
@@ -191,6 +193,55 @@ void split_pieces_init(struct split_pieces *pieces, const struct split_map *map,
     pieces->run = *run;
     pieces->block = 0;
     pieces->within = 0;
+    pieces->later.blocks = 0;
+}
+
+/* @param window  the number of places in a row at which a block touches a column. */
+static void find_gaps(struct split_pieces *pieces, uint64_t window)
+{
+    uint64_t row = row_size(&pieces->map), step = pieces->run.stride % row;
+    struct split_gap *later = &pieces->later, *earlier = &pieces->earlier;
+
+    later->blocks = 1 + (step < window ? 0
+                                       : stride_first_multiple(step, row, row - step,
+                                                               row - step + window - 1));
+    later->shift = (uint64_t)((unsigned __int128)later->blocks * step % row);
+    if (later->shift == 0)
+        return;
+    earlier->blocks = stride_first_multiple(step, row, row - window + 1, row - 1);
+    earlier->shift = row - (uint64_t)((unsigned __int128)earlier->blocks * step % row);
+}
+
+/*
+ * Count the blocks from one at `start`, which has bytes on the column, to the next
+ * such block. Only three distances occur, and one is the sum of the others (the
+ * three-gap theorem).
+ */
+static uint64_t gap_after(struct split_pieces *pieces, uint64_t start)
+{
+    uint64_t row = row_size(&pieces->map), before = pieces->run.length - 1;
+    uint64_t stripe = pieces->map.stripe_size, window = before + stripe, place;
+
+    if (window >= row)
+        return 1;
+    if (pieces->later.blocks == 0)
+        find_gaps(pieces, window);
+    place = (start + before - pieces->column * stripe) % row;
+    if (place + pieces->later.shift < window)
+        return pieces->later.blocks;
+    return pieces->earlier.blocks +
+           (place < pieces->earlier.shift ? pieces->later.blocks : 0);
+}
+
+/* Leave a block whose pieces have all been given. */
+static void leave_block(struct split_pieces *pieces)
+{
+    const struct run *run = &pieces->run;
+
+    pieces->within = 0;
+    pieces->block += run->count == 1 || run->stride < pieces->map.stripe_size / 8
+                         ? 1
+                         : gap_after(pieces, run->offset + pieces->block * run->stride);
 }
 
 bool split_piece_next(struct split_pieces *pieces,
@@ -201,8 +252,7 @@ bool split_piece_next(struct split_pieces *pieces,
 
     while (pieces->block < run->count) {
         if (pieces->within == run->length) {
-            pieces->block++;
-            pieces->within = 0;
+            leave_block(pieces);
             continue;
         }
         start = run->offset + pieces->block * run->stride;
@@ -210,6 +260,8 @@ bool split_piece_next(struct split_pieces *pieces,
                             pieces->column, start + pieces->within,
                             &piece_out->object_offset, &length);
         if (offset >= start + run->length) {
+            if (pieces->within == 0 && offset >= run_end(run))
+                return false;
             pieces->block =
                 next_block(&pieces->map, pieces->column, run, pieces->block + 1);
             pieces->within = 0;

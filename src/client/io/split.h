@@ -71,6 +71,11 @@ struct split_pieces {
     struct run run;
     uint64_t block;
     uint64_t within; /* bytes of that block that are done */
+    /* The nearest blocks that lie a little later, and a little earlier, in their
+     * row than some block does in its own; found when first needed. */
+    struct split_gap {
+        uint64_t blocks, shift;
+    } later, earlier;
 };
 
 struct split_piece {
