@@ -101,6 +101,38 @@ static void write_and_compare(struct rng *rng)
     CU_ASSERT_EQUAL(memcmp(seen, model, model_size), 0);
 }
 
+/* Write a vector from packed memory, and read a longer one, which may pass the end. */
+static void move_vector(struct rng *rng)
+{
+    struct capstan_run run = {.offset = rng_below(rng, SPAN / 4),
+                              .memory = fresh};
+    uint64_t bytes, there = 0, most;
+
+    run.length = 1 + rng_below(rng, 4u << rng_below(rng, 12));
+    run.stride = run.length + rng_below(rng, 4u << rng_below(rng, 12));
+    run.mem_stride = (int64_t)run.length;
+    most = (SPAN - run.offset) / run.stride;
+    run.count = 1 + (rng_below(rng, most) >> rng_below(rng, 6));
+    for (uint64_t i = 0; i < run.count * run.length; i++) {
+        uint64_t at = run.offset + i / run.length * run.stride + i % run.length;
+
+        model[at] = fresh[i] = (uint8_t)rng_next(rng);
+        model_size = at < model_size ? model_size : at + 1;
+    }
+    CU_ASSERT_EQUAL(capstan_file_writev(clients->file, &run, 1, &bytes), 0);
+    run.offset /= 2;
+    run.count = 2 * run.count < most ? 2 * run.count : most;
+    CU_ASSERT_EQUAL(capstan_file_readv(clients->file, &run, 1, &bytes), 0);
+    for (uint64_t i = 0; i < run.count * run.length; i++) {
+        uint64_t at = run.offset + i / run.length * run.stride + i % run.length;
+
+        if (at < model_size)
+            seen[there++] = model[at];
+    }
+    CU_ASSERT_EQUAL(bytes, there);
+    CU_ASSERT_EQUAL(memcmp(seen, fresh, there), 0);
+}
+
 static void test_writers_of_one_block_keep_each_others_bytes(void)
 {
     struct rng rng;
@@ -110,8 +142,10 @@ static void test_writers_of_one_block_keep_each_others_bytes(void)
         start((struct sim_config){.seed = rng_next(&rng),
                                   .ncopies = 1 + i % 2,
                                   .stripe_size = 8192u << i});
-        for (unsigned k = 0; k < 6; k++)
+        for (unsigned k = 0; k < 6; k++) {
+            move_vector(&rng);
             write_and_compare(&rng);
+        }
         stop();
     }
 }

@@ -15,6 +15,7 @@
 
 #include "base/crc32c.h"
 #include "base/err.h"
+#include "server/data/sieve.h"
 #include "server/server.h"
 
 #include <assert.h>
@@ -36,12 +37,12 @@ void fragments_init(struct fragments *fragments, const struct slot *slot)
     fragments->slot = slot;
     fragments->pieces = slot->from;
     fragments->piece = slot->from_piece;
-    if (!slot->from_has_piece)
+    if (!slot->from_has_piece || slot->is_sieving)
         fragments->piece.length = 0;
     fragments->in_extent = 0;
     fragments->left = slot->bytes;
     fragments->number = slot->from_sum;
-    fragments->extent = 0;
+    fragments->nrecords = fragments->extent = 0;
 }
 
 bool fragments_next(struct fragments *fragments, struct fragment *out)
@@ -54,7 +55,9 @@ bool fragments_next(struct fragments *fragments, struct fragment *out)
 
     if (fragments->left == 0)
         return false;
-    if (piece->length == 0) {
+    if (piece->length == 0 && slot->is_sieving) {
+        sieve_piece(slot, fragments->nrecords++, &fragments->extent, piece);
+    } else if (piece->length == 0) {
         rc = pieces_next(&fragments->pieces, piece);
         assert(rc == 0); /* as it was when they were gathered */
     }

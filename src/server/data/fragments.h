@@ -31,6 +31,7 @@ struct fragments {
     uint64_t in_extent; /* bytes of the extent passed */
     uint32_t left;
     uint32_t number;
+    uint32_t nrecords; /* passed, of a sieving slot */
     unsigned extent;
 };
 

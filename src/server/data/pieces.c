@@ -19,6 +19,7 @@
 
 #include "base/err.h"
 #include "base/inode.h"
+#include "base/number.h"
 #include "base/stride.h"
 
 int pieces_init(struct pieces *pieces, const struct pieces_config *config,
@@ -139,13 +140,6 @@ static void skip_blocks(struct pieces *pieces)
         pieces->block += skip;
 }
 
-static uint64_t min3(uint64_t a, uint64_t b, uint64_t c)
-{
-    uint64_t least = a < b ? a : b;
-
-    return least < c ? least : c;
-}
-
 /* Yield from the current block, or move on. @return true: *piece_out is set. */
 static bool step(struct pieces *pieces, struct piece *piece_out)
 {
@@ -175,9 +169,20 @@ static bool step(struct pieces *pieces, struct piece *piece_out)
     piece_out->mem =
         run->mem + pieces->block * (uint64_t)run->mem_stride + (at - start);
     piece_out->length =
-        min3(in_stripe, start + run->length - at, pieces->limit - object);
+        least(least(in_stripe, start + run->length - at), pieces->limit - object);
     pieces->done = at - start + piece_out->length;
     return true;
+}
+
+uint64_t pieces_repeats(const struct pieces *pieces, const struct piece *last)
+{
+    const struct run *run = &pieces->run;
+    uint64_t end = least(pieces->stripe_object + pieces->stripe_left, pieces->limit);
+
+    if (last->length != run->length || run->stride < run->length)
+        return 0;
+    return least(run->count - 1 - pieces->block,
+                 (end - last->object - last->length) / run->stride);
 }
 
 int pieces_next(struct pieces *pieces, struct piece *piece_out)

@@ -74,4 +74,8 @@ void pieces_init_extents(struct pieces *pieces, struct proto_bytes extents,
  */
 int pieces_next(struct pieces *pieces, struct piece *piece_out);
 
+/** Count the next pieces that are whole blocks like `last`, the latest one, and lie
+ *  in its stripe. Adding to pieces->block passes over them. */
+uint64_t pieces_repeats(const struct pieces *pieces, const struct piece *last);
+
 #endif

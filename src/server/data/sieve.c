@@ -11,6 +11,7 @@
  */
 #include "server/data/sieve.h"
 
+#include "base/number.h"
 #include "server/server.h"
 
 #include <string.h>
@@ -125,6 +126,42 @@ bool sieve_take(struct slot *slot, const struct piece *piece)
     *record = (struct record){(uint32_t)at, (uint32_t)piece->length};
     slot->images_end = record->at + record->length;
     return true;
+}
+
+uint32_t sieve_repeat(struct slot *slot, uint64_t stride, uint64_t most)
+{
+    struct slot_extent *extent = &slot->extents[slot->nextents - 1];
+    struct record *record = record_of(slot, slot->nrecords - 1), last = *record;
+    uint64_t room = (uint64_t)((char *)record - slot->memory) - slot->fill;
+    uint32_t n;
+
+    if (stride - last.length >= PAGE)
+        return 0;
+    n = (uint32_t)least(least(most, room / (last.length + sizeof(last))),
+                        (size_of(slot) - slot->images_end) / stride);
+    for (uint32_t i = 0; i < n; i++) {
+        last.at += (uint32_t)stride;
+        *--record = last;
+    }
+    extent->io.length += n * stride;
+    extent->nrecords += n;
+    slot->nrecords += n;
+    slot->images_end = last.at + last.length;
+    return n;
+}
+
+void sieve_piece(const struct slot *slot, uint32_t n, unsigned *extent_inout,
+                 struct piece *piece_out)
+{
+    const struct slot_extent *extent = &slot->extents[*extent_inout];
+    const struct record *record = record_of(slot, n);
+
+    while (n >= extent->first_record + extent->nrecords)
+        extent = &slot->extents[++*extent_inout];
+    piece_out->object =
+        extent->io.offset +
+        (uint64_t)(slot->memory + record->at - (char *)extent->io.memory);
+    piece_out->length = record->length;
 }
 
 void sieve_copy(struct obj_io *io)

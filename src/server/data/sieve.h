@@ -24,6 +24,15 @@ void sieve_start(struct slot *slot);
  *  another slot. */
 bool sieve_take(struct slot *slot, const struct piece *piece);
 
+/** Place up to `most` more pieces like the last one, `stride` apart in its image,
+ *  from slot->fill on. @return how many. */
+uint32_t sieve_repeat(struct slot *slot, uint64_t stride, uint64_t most);
+
+/** Find where the slot's n-th piece lies in the object.
+ *  @param extent_inout  that of an earlier piece, or 0. */
+void sieve_piece(const struct slot *slot, uint32_t n, unsigned *extent_inout,
+                 struct piece *piece_out);
+
 /** Copy an extent's pieces into its image (WRITE), or out of it. */
 void sieve_copy(struct obj_io *io);
 

@@ -13,6 +13,7 @@
  * the buffer held before. One that was released meanwhile fails.
  */
 #include "base/err.h"
+#include "base/number.h"
 #include "server/data/data.h"
 #include "server/data/fragments.h"
 #include "server/data/overwrite.h"
@@ -23,6 +24,7 @@
 #include <string.h>
 
 #define PAGE 4096u
+#define REPEATS_MIN 8u /* blocks of a vector: fewer are taken one by one */
 #define ALIGN_MIN 16384u /* a piece this long is worth a gap in the buffer */
 
 /*
@@ -188,7 +190,12 @@ static bool next_piece(struct job *job)
     return job->has_piece;
 }
 
-static void consume(struct slot *slot, uint32_t taken)
+static uint32_t count_fragments(uint64_t object, uint64_t length)
+{
+    return (uint32_t)((object % PROTO_FRAGMENT + length - 1) / PROTO_FRAGMENT + 1);
+}
+
+static void add_bytes(struct slot *slot, uint32_t taken, uint32_t npieces)
 {
     struct job *job = slot->job;
 
@@ -199,10 +206,40 @@ static void consume(struct slot *slot, uint32_t taken)
     }
     slot->fill += taken;
     slot->bytes += taken;
-    srv_count(job->target, COUNTER_pieces, 1);
+    srv_count(job->target, COUNTER_pieces, npieces);
     job->bytes += taken;
-    job->nsums += (uint32_t)((job->piece.object + taken - 1) / PROTO_FRAGMENT -
-                             job->piece.object / PROTO_FRAGMENT + 1);
+}
+
+/* After job->piece, a sieving slot takes the next blocks of its vector at once. */
+static void take_repeats(struct slot *slot)
+{
+    struct job *job = slot->job;
+    const struct run *run = &job->pieces.run;
+    uint64_t most;
+    uint32_t n;
+
+    if (run->count < REPEATS_MIN || slot->bytes >= slot->room ||
+        (!job->is_inline && run->mem_stride != (int64_t)run->length))
+        return;
+    most = least(pieces_repeats(&job->pieces, &job->piece),
+                 (slot->room - slot->bytes) / run->length);
+    n = most > 0 ? sieve_repeat(slot, run->stride, most) : 0;
+    for (uint32_t i = 1; i <= n; i++)
+        job->nsums += count_fragments(job->piece.object + i * run->stride, run->length);
+    job->pieces.block += n;
+    if (!job->is_inline)
+        slot->moves[slot->nmoves - 1].length += n * (uint32_t)run->length;
+    add_bytes(slot, n * (uint32_t)run->length, n);
+}
+
+static void consume(struct slot *slot, uint32_t taken)
+{
+    struct job *job = slot->job;
+
+    add_bytes(slot, taken, 1);
+    job->nsums += count_fragments(job->piece.object, taken);
+    if (slot->is_sieving)
+        take_repeats(slot);
     job->piece.object += taken;
     job->piece.mem += taken;
     job->piece.length -= taken;
