@@ -135,6 +135,12 @@ static void run_spread(struct run *run, uint64_t count, uint64_t stride,
     run->mem_stride = mem_stride;
 }
 
+/* Limit a number of blocks to those that fit into `room` bytes; seldom divides. */
+static uint64_t fitting(uint64_t blocks, uint64_t length, uint64_t room)
+{
+    return (unsigned __int128)blocks * length <= room ? blocks : room / length;
+}
+
 static struct run next_run(const struct side *file, const struct side *mem,
                            uint64_t left)
 {
@@ -146,9 +152,8 @@ static struct run next_run(const struct side *file, const struct side *mem,
         .length = least(length, left),
         .count = 1,
     };
-    uint64_t most = left / run.length;
-    uint64_t fblocks = least(side_blocks(file), most);
-    uint64_t mblocks = least(side_blocks(mem), most);
+    uint64_t fblocks = fitting(side_blocks(file), run.length, left);
+    uint64_t mblocks = fitting(side_blocks(mem), run.length, left);
 
     if (run.length < length)
         return run;
@@ -157,10 +162,10 @@ static struct run next_run(const struct side *file, const struct side *mem,
         run_spread(&run, least(fblocks, mblocks), (uint64_t)fv->stride,
                    mv->stride);
     else if (fv->length == length && fblocks > 0)
-        run_spread(&run, least(fblocks, side_rest(mem) / length),
+        run_spread(&run, fitting(fblocks, length, side_rest(mem)),
                    (uint64_t)fv->stride, (int64_t)length);
     else if (mv->length == length && mblocks > 0)
-        run_spread(&run, least(mblocks, side_rest(file) / length), length,
+        run_spread(&run, fitting(mblocks, length, side_rest(file)), length,
                    mv->stride);
     return run;
 }

@@ -23,7 +23,7 @@ struct coll_packing {
     enum coll_flow flow;
     char *bytes;
     size_t nruns;
-    struct run runs[];
+    struct run runs[]; /* only if bytes are received */
 };
 
 int coll_scratch_reserve(struct coll_scratch *scratch, size_t n)
@@ -104,12 +104,13 @@ static bool is_packed_sooner(const struct coll_list *list, uint64_t bytes)
 }
 
 /* Copy the first bytes between the runs' memory and the buffer. */
-static void copy(const struct coll_packing *packing, uint64_t bytes)
+static void copy(const struct coll_packing *packing, const struct run *runs,
+                 uint64_t bytes)
 {
     char *at = packing->bytes;
 
     for (size_t i = 0; i < packing->nruns; i++) {
-        const struct run *run = &packing->runs[i];
+        const struct run *run = &runs[i];
         uint64_t mem = run->mem;
 
         for (uint64_t k = 0; k < run->count && bytes > 0; k++) {
@@ -132,7 +133,7 @@ static bool pack(const struct coll_list *list, enum coll_flow flow,
                  struct coll_memory *out)
 {
     uint64_t bytes = runs_bytes(list->runs, list->n);
-    size_t runs = list->n * sizeof(struct run);
+    size_t runs = flow == COLL_SEND ? 0 : list->n * sizeof(struct run);
     struct coll_packing *packing;
 
     if (!is_packed_sooner(list, bytes))
@@ -145,7 +146,7 @@ static bool pack(const struct coll_list *list, enum coll_flow flow,
     packing->bytes = (char *)packing->runs + runs;
     memcpy(packing->runs, list->runs, runs);
     if (flow == COLL_SEND)
-        copy(packing, bytes);
+        copy(packing, list->runs, bytes);
     out->packing = packing;
     out->base = packing->bytes;
     out->count = (int)bytes;
@@ -196,7 +197,7 @@ void coll_memory_end(struct coll_memory *memory, uint64_t bytes)
         PMPI_Type_free(&memory->type);
     memory->is_derived = false;
     if (memory->packing != NULL && memory->packing->flow != COLL_SEND)
-        copy(memory->packing, bytes);
+        copy(memory->packing, memory->packing->runs, bytes);
     free(memory->packing);
     memory->packing = NULL;
 }

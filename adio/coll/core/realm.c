@@ -112,8 +112,13 @@ int coll_realm_split(const struct coll_realm *realm, const struct run *runs,
     int rc = 0;
 
     *out = (struct coll_parts){0};
-    for (size_t i = 0; i < n && rc == 0; i++)
-        rc = split_run(&split, &runs[i]);
+    for (size_t i = 0; i < n && rc == 0;) {
+        size_t whole = coll_count_inside(&runs[i], n - i, split.lo, split.hi);
+
+        rc = whole > 0 ? coll_list_append(split.list, &runs[i], whole)
+                       : split_run(&split, &runs[i]);
+        i += whole > 0 ? whole : 1;
+    }
     if (rc != 0)
         coll_parts_fini(out);
     for (size_t i = 0; i < out->n; i++)

@@ -12,6 +12,9 @@
 #include "base/mem.h"
 #include "base/rng.h"
 
+#include <string.h>
+
+#define IRREGULAR_MIN 256 /* runs */
 #define BORROWED_MIN 4096 /* runs: shorter lists are copied, and melted */
 
 int coll_list_reserve(struct coll_list *list, size_t n)
@@ -19,6 +22,29 @@ int coll_list_reserve(struct coll_list *list, size_t n)
     return n <= list->room
                ? 0
                : mem_reserve(&list->runs, &list->room, n, sizeof(*list->runs));
+}
+
+int coll_list_append(struct coll_list *list, const struct run *runs, size_t n)
+{
+    int rc = coll_list_reserve(list, list->n + n);
+
+    if (rc != 0 || n == 0)
+        return rc;
+    memcpy(&list->runs[list->n], runs, n * sizeof(*runs));
+    list->n += n;
+    return 0;
+}
+
+size_t coll_count_inside(const struct run *runs, size_t n, uint64_t lo,
+                         uint64_t hi)
+{
+    size_t count = 0;
+
+    if (n < IRREGULAR_MIN || runs[IRREGULAR_MIN - 1].offset >= hi)
+        return 0;
+    while (count < n && runs[count].offset >= lo && run_end(&runs[count]) <= hi)
+        count++;
+    return count;
 }
 
 void coll_list_fini(struct coll_list *list)
@@ -329,8 +355,13 @@ int coll_clip_all(const struct run *runs, size_t n, size_t *first_inout,
 
     while (*first_inout < n && run_end(&runs[*first_inout]) <= lo)
         (*first_inout)++;
-    for (i = *first_inout; i < n && runs[i].offset < hi && rc == 0; i++)
-        rc = coll_clip(&runs[i], lo, hi, out);
+    for (i = *first_inout; i < n && runs[i].offset < hi && rc == 0;) {
+        size_t whole = coll_count_inside(&runs[i], n - i, lo, hi);
+
+        rc = whole > 0 ? coll_list_append(out, &runs[i], whole)
+                       : coll_clip(&runs[i], lo, hi, out);
+        i += whole > 0 ? whole : 1;
+    }
     return rc;
 }
 

@@ -35,6 +35,14 @@ int coll_list_reserve(struct coll_list *list, size_t n);
 /** Append, melting into the last run where one run describes both. */
 int coll_list_push(struct coll_list *list, const struct run *run);
 
+/** Append runs as they are. @return 0 or -ENOMEM. */
+int coll_list_append(struct coll_list *list, const struct run *runs, size_t n);
+
+/** Count the first runs that lie wholly in lo .. hi - 1. Returns 0 unless they are so
+ *  many that the list is irregular, and melting them again would only cost time. */
+size_t coll_count_inside(const struct run *runs, size_t n, uint64_t lo,
+                         uint64_t hi);
+
 void coll_list_fini(struct coll_list *list);
 
 /** Sort by the offset of each run's first block. */

@@ -12,6 +12,9 @@
 #include "base/copy.h"
 #include "base/number.h"
 
+#define SERIES_MIN                                                             \
+    8 /* blocks in one segment: more are worth a loop of their own */
+
 void segments_span(struct segments *segments, uint64_t lo, uint64_t hi)
 {
     segments->n = lo < hi;
@@ -191,6 +194,19 @@ static void copy_block(char *to, const char *from, uint64_t length)
         copy_bytes(to, from, length);
 }
 
+/* Copy whole blocks of a run, whose first one is at `own` and at `shared`. */
+static void copy_blocks(const struct run *run, uint64_t count, char *own,
+                        char *shared, bool is_write)
+{
+    int64_t to_step = is_write ? (int64_t)run->stride : run->mem_stride;
+    int64_t from_step = is_write ? run->mem_stride : (int64_t)run->stride;
+    char *to = is_write ? shared : own, *from = is_write ? own : shared;
+    uint64_t length = run->length;
+
+    for (int64_t i = 0; i < (int64_t)count; i++)
+        copy_block(to + i * to_step, from + i * from_step, length);
+}
+
 static uint64_t copy_run(struct copy *copy, struct run run)
 {
     const struct segment *all = copy->segments->all;
@@ -204,6 +220,7 @@ static uint64_t copy_run(struct copy *copy, struct run run)
     for (; block < run.count; block++) {
         uint64_t start = run.offset + block * run.stride;
         uint64_t from = greatest(start, lo), to = least(start + run.length, hi);
+        uint64_t end;
         char *own, *shared;
 
         if (from >= hi)
@@ -213,6 +230,18 @@ static uint64_t copy_run(struct copy *copy, struct run run)
         own = (char *)(uintptr_t)(run.mem + block * (uint64_t)run.mem_stride +
                                   (from - start));
         shared = (char *)(base + all[at].position + (from - all[at].offset));
+        end =
+            least(hi, all[at].offset + all[at + 1].position - all[at].position);
+        if (run.count - block > SERIES_MIN && from == start &&
+            start + SERIES_MIN * run.stride < end) {
+            uint64_t count =
+                least(run.count - block, (end - start) / run.stride);
+
+            copy_blocks(&run, count, own, shared, is_write);
+            block += count - 1;
+            bytes += count * run.length;
+            continue;
+        }
         copy_block(is_write ? shared : own, is_write ? own : shared, to - from);
         bytes += to - from;
     }

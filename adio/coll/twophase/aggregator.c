@@ -198,6 +198,7 @@ void coll_agg_start(struct coll_op *op)
     if (op->exchange->requests.n == 0)
         return;
     agg->began_s = PMPI_Wtime();
+    agg->is_disjoint = coll_is_disjoint(&op->all);
     op->explain.takeovers += op->is_second_try;
     if (take_clients(op) != 0)
         return;

@@ -63,6 +63,7 @@ struct coll_agg {
     struct coll_member *members; /* the clients of a round, by group */
     struct coll_round last; /* sent on failure */
     uint64_t lost_from;     /* WRITE: from here on bytes are not in storage */
+    bool is_disjoint;       /* no two clients want the same byte */
     bool is_failed;
     bool is_last_sent;
 };

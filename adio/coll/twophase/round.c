@@ -15,72 +15,44 @@
  */
 #include "adio/coll/twophase/aggregator.h"
 
+#include "base/rng.h"
+
 #include <errno.h>
-#include <string.h>
 
-/* Runs that end before every round under way need not be looked at again. */
-static void pass_over(struct coll_agg *agg, const struct agg_slot *slot)
-{
-    uint64_t lo = slot->round.lo;
-
-    for (unsigned i = 0; i < agg->nslots; i++)
-        if (agg->slots[i].state != AGG_FREE && agg->slots[i].round.lo < lo)
-            lo = agg->slots[i].round.lo;
-    for (size_t i = 0; i < agg->nclients; i++) {
-        struct coll_peer_request *client = &agg->clients[i];
-
-        while (client->first < client->list.n &&
-               run_end(&client->list.runs[client->first]) <= lo)
-            client->first++;
-    }
-}
-
-/* Into scratch->list: a client's data below `to`, as it lies in the buffer. */
+/* Append a client's data below round.valid, as it lies in the buffer.
+ * @param first_inout  as for coll_clip_all(). */
 static int place(struct coll_agg *agg, const struct agg_slot *slot,
-                 struct coll_peer_request *client, uint64_t to)
+                 const struct coll_list *list, size_t *first_inout,
+                 struct coll_list *out)
 {
-    size_t first = client->first, at = 0;
     int rc;
 
     agg->clip.n = 0;
-    agg->scratch.list.n = 0;
-    rc = coll_clip_all(client->list.runs, client->list.n, &first,
-                       slot->round.lo, to, &agg->clip);
-    for (size_t i = 0; i < agg->clip.n && rc == 0; i++)
-        rc = coll_space_map(&agg->space, &agg->clip.runs[i], slot->origin,
-                            slot->buffer, &at, &agg->scratch.list);
-    return rc;
+    rc = coll_clip_all(list->runs, list->n, first_inout, slot->round.lo,
+                       slot->round.valid, &agg->clip);
+    return rc != 0 ? rc
+                   : coll_space_map_all(&agg->space, &agg->clip, slot->origin,
+                                        slot->buffer, out);
 }
 
-/* Runs as they are, not melted with those before. */
-static int append(struct coll_list *to, const struct run *runs, size_t n)
-{
-    int rc = coll_list_reserve(to, to->n + n);
-
-    if (rc != 0 || n == 0)
-        return rc;
-    memcpy(&to->runs[to->n], runs, n * sizeof(*runs));
-    to->n += n;
-    return 0;
-}
-
-/* All that the clients want of the round. */
+/* All that the clients want of the round. Disjoint ones form no groups. */
 static int place_all(struct coll_agg *agg, struct agg_slot *slot)
 {
-    const struct coll_list *placed = &agg->scratch.list;
+    struct coll_list *placed = &agg->scratch.list;
     int rc = 0;
 
     slot->placed.n = 0;
     for (size_t i = 0; i < agg->nclients && rc == 0; i++) {
-        rc = place(agg, slot, &agg->clients[i], slot->round.hi);
+        placed->n = 0;
+        rc = place(agg, slot, &agg->clients[i].list, &agg->clients[i].first, placed);
         slot->wants[i] = (struct agg_want){
             .first = (uint32_t)slot->placed.n,
             .nruns = (uint32_t)placed->n,
             .bytes = runs_bytes(placed->runs, placed->n),
-            .hash = coll_list_hash(&agg->clip),
+            .hash = agg->is_disjoint ? rng_mix(slot->round.lo + i) : coll_list_hash(&agg->clip),
         };
         if (rc == 0)
-            rc = append(&slot->placed, placed->runs, placed->n);
+            rc = coll_list_append(&slot->placed, placed->runs, placed->n);
     }
     return rc;
 }
@@ -100,7 +72,6 @@ int coll_round_begin(struct coll_agg *agg, struct agg_slot *slot)
     };
     slot->round.valid = slot->round.hi;
     slot->nrequests = slot->nmemories = 0;
-    pass_over(agg, slot);
     return place_all(agg, slot);
 }
 
@@ -159,9 +130,9 @@ static int describe(struct coll_op *op, struct agg_slot *slot,
 
     list->n = 0;
     if (slot->round.valid < slot->round.hi) /* the file ends here */
-        rc = place(agg, slot, client, slot->round.valid);
+        rc = place(agg, slot, &client->list, &(size_t){0}, list);
     else
-        rc = append(list, &slot->placed.runs[want->first], want->nruns);
+        rc = coll_list_append(list, &slot->placed.runs[want->first], want->nruns);
     if (rc == 0)
         rc = coll_memory_make(&agg->scratch,
                               op->verb == COLL_READ ? COLL_SEND : COLL_RECEIVE,

@@ -161,3 +161,28 @@ int coll_space_map(const struct coll_space *space, const struct run *run,
         rc = map_block(space, run, i, &at, origin, base, out);
     return rc;
 }
+
+int coll_space_map_all(const struct coll_space *space, const struct coll_list *list,
+                       uint64_t origin, char *base, struct coll_list *out)
+{
+    size_t at = 0;
+    int rc = 0;
+
+    for (size_t i = 0; i < list->n && rc == 0;) {
+        const struct coll_segment *segment = &space->segments[at];
+        uint64_t shift = (uintptr_t)base + segment->position - origin - segment->begin;
+        size_t whole = coll_count_inside(&list->runs[i], list->n - i, segment->begin,
+                                         segment->end);
+
+        rc = whole > 0 ? coll_list_reserve(out, out->n + whole)
+                       : coll_space_map(space, &list->runs[i++], origin, base, &at, out);
+        for (; whole > 0 && rc == 0; whole--) {
+            struct run *run = &out->runs[out->n++];
+
+            *run = list->runs[i++];
+            run->mem = shift + run->offset;
+            run->mem_stride = (int64_t)run->stride;
+        }
+    }
+    return rc;
+}

@@ -54,6 +54,10 @@ int coll_space_map(const struct coll_space *space, const struct run *run,
                    uint64_t origin, char *base, size_t *at_inout,
                    struct coll_list *out);
 
+/** The same for all runs of a list. */
+int coll_space_map_all(const struct coll_space *space, const struct coll_list *list,
+                       uint64_t origin, char *base, struct coll_list *out);
+
 /* The bytes of a round that somebody wants: one bit a byte of the buffer. */
 struct coll_union {
     uint64_t *bits;
