@@ -27,7 +27,7 @@ assert all(row[system] > 0 for row in jobs.values() for system in found["systems
 END
 }
 
-trial 16 kernels --ranks 2 --mib 1 capstan
+trial 20 kernels --ranks 2 --mib 1 capstan
 trial 13 everyday --shrink 200 capstan
 trial 8 io500 --files 8 "$build/benchmarks/names_load" capstan
 "$top/benchmarks/targets" --build "$build" 4 | grep -E '^ +4( +[0-9.]+){7}$'
