@@ -325,7 +325,7 @@ static void read_beside_own_writes(unsigned depth, unsigned length)
     limit_link(RATE);
     file = open_file(world.sessions[0], false);
     start_in(&writes, open_file(world.sessions[0], true));
-    run(96 * MIB); /* the window has grown on the link without a limit */
+    run(MIB);
     writes.bytes = 0;
     start_in(&reads, file);
     run(160 * MIB);

@@ -142,6 +142,7 @@ static void report(struct fair *fair, uint64_t now)
     for (unsigned way = 0; way < FAIR_WAYS; way++)
         pacer_update(&server->pacers[way],
                      now < server->ledgers[way].lead_until_ns, now);
+    window_age(&server->windows[FAIR_WRITES][false], now);
     if (fair->has_overlap)
         server->overlap_until_ns = now + ACTIVE_NS;
     fair->has_overlap = false;

@@ -29,6 +29,7 @@
 #define ROUND_MIN (512u << 10) /* bytes; and at least a window */
 #define PROBE_ROUNDS 64u       /* between probes, and at least: */
 #define PROBE_NS NS_PER_SEC
+#define IDLE_NS (250 * NS_PER_MS)
 #define PATIENCE_MIN_NS (100 * NS_PER_MS)
 #define PATIENCE_MEANS 4
 
@@ -93,6 +94,7 @@ static void end_round(struct window *window, uint64_t now)
 static void note_locked(struct window *window, uint64_t bytes,
                         uint64_t began_ns, uint64_t now)
 {
+    window->noted_ns = now;
     window->ended_bytes += bytes;
     if (began_ns < window->round_ns)
         return;
@@ -108,6 +110,16 @@ static void note_locked(struct window *window, uint64_t bytes,
     window->round_ns = now;
     window->round_bytes = window->ended_bytes = 0;
     window->round_byte_ns = 0;
+}
+
+void window_age(struct window *window, uint64_t now)
+{
+    if (window->bytes <= 2 * window->floor ||
+        atomic_exchange(&window->is_locked, true))
+        return;
+    if (now > window->noted_ns + IDLE_NS)
+        window->bytes = 2 * window->floor;
+    atomic_store(&window->is_locked, false);
 }
 
 void window_note(struct window *window, uint64_t bytes, uint64_t began_ns,

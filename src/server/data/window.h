@@ -27,6 +27,7 @@ struct window {
     uint64_t resume;       /* `bytes` after the running probe; 0 if none runs */
     uint64_t probe_ns;     /* no probe begins before this */
     unsigned nrounds;      /* since the last probe */
+    uint64_t noted_ns;     /* end of the last transfer */
     uint64_t round_ns;     /* start of this round */
     uint64_t ended_bytes;  /* of transfers that have ended in it */
     uint64_t round_bytes;  /* of those that have also begun in it */
@@ -38,6 +39,9 @@ void window_init(struct window *window, bool is_shared);
 /** Account for a transfer that has ended. This may change `bytes`. */
 void window_note(struct window *window, uint64_t bytes, uint64_t began_ns,
                  uint64_t now);
+
+/** Shrink a window that has been idle, since the next client's link may be slower. */
+void window_age(struct window *window, uint64_t now);
 
 /** Return the time after which a transfer waits for more than the queue. */
 uint64_t window_patience(const struct window *window);
