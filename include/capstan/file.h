@@ -35,8 +35,9 @@ enum capstan_open_flags {
     CAPSTAN_OPEN_TRUNCATE = 16, /* with WRITE: to size 0 */
     CAPSTAN_OPEN_NOFOLLOW = 32, /* -ELOOP if the last name is a symbolic link */
     CAPSTAN_OPEN_NOSYNC = 64,   /* close brings nothing to the device */
-    CAPSTAN_OPEN_AHEAD = 128,   /* with READ, without CREATE: a sealed file of up to
-        4 KiB comes along, so that reading it costs no further request */
+    CAPSTAN_OPEN_AHEAD = 128,   /* with READ, without CREATE: size and first 8 KiB of
+        a small file come along, and serve for 10 ms, in which other clients'
+        changes wait. A sealed file below 8 KiB needs no further request */
     CAPSTAN_OPEN_UNSEAL = 256, /* with WRITE, by path: call capstan_unseal() of
         capstan/tier.h first; with TRUNCATE no bytes are copied */
     CAPSTAN_OPEN_ANNOUNCE = 512 /* with TRUNCATE, of a file that is there: until

@@ -45,7 +45,7 @@
 #define CLI_RECEIVES 32u   /* receive buffers posted */
 #define CLI_DIRS_MAX 1024u /* directories cached */
 #define CLI_DIRS_TTL_NS NS_PER_SEC
-#define CLI_AHEAD_MAX 4096u /* bytes of a file that can come when it is opened */
+#define CLI_AHEAD_MAX 8192u /* bytes of a file that can come when it is opened */
 #define CLI_AWAY_NS NS_PER_SEC /* a program that is away longer computes */
 #define CLI_FIRST_LEASE_MS 140u /* on an entry; renewals are longer */
 #define CLI_IDLE_NS (20 * NS_PER_US) /* a turn that found nothing holds so long */
@@ -125,6 +125,9 @@ struct capstan_session {
     char link[SYMLINK_MAX + 1]; /* text of the link looked up last */
     size_t link_len;
     struct cli_dirs *dirs;
+    struct leased_files *leased; /* client/paths/leased_files.h; or NULL */
+    uint64_t changes;            /* calls so far that may change a file */
+    uint64_t plain_opens_ns;     /* until then: a server leases no files */
     uint64_t missed_at; /* `started` when a living directory lacked a name */
     struct capstan_unsynced_names *unsynced_names; /* borrowed; or NULL */
     uint64_t unleased_until_ns; /* a server gives no leases on entries */

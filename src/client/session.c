@@ -321,6 +321,7 @@ void capstan_session_close(struct capstan_session **session_p)
     if (cli_is_ours(session)) /* a child goes on with its parent's passes */
         passes_put(&session->passes);
     cli_dirs_destroy(&session->dirs);
+    free(session->leased);
     cli_seek_destroy(&session->seek, cli_is_ours(session));
     if (session->owns_cluster)
         cluster_destroy(&session->cluster);

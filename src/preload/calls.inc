@@ -296,6 +296,18 @@ HAND(int, fileno, (FILE * stream))
 
 /* --- programs: exec.c -----------------------------------------------
  */
+/* Their wrappers jump to these, so their types do not matter. */
+HAND(void, vfork, (void))
+HAND(void, _Fork, (void))
+HAND(void, clone, (void))
+HAND(void, system, (void))
+HAND(void, popen, (void))
+HAND(void, wordexp, (void))
+HAND(void, fexecve, (void))
+HAND(void, execveat, (void))
+HAND(void, pidfd_spawn, (void))
+HAND(void, pidfd_spawnp, (void))
+
 HAND(int, execve, (const char *path, char *const argv[], char *const env[]))
 HAND(int, execvpe, (const char *file, char *const argv[], char *const env[]))
 HAND(int, posix_spawn,

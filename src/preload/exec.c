@@ -26,12 +26,14 @@ struct env {
     char cwd[PX_PATH_MAX + CAPSTAN_PASS_MAX + 64];
 };
 
-/* The environment to hand on. In the caller's memory, for a child of vfork must
+/* Prepare the descriptors and the environment to hand on.
+ * That lies in the caller's memory, for a child of vfork must
  * not allocate any. @return false: it has too many variables. */
-static bool add_cwd(char *const env[], struct env *ours)
+static bool hand_on(char *const env[], struct env *ours)
 {
     size_t count = 0, len;
 
+    px_fds_share();
     ours->given = env;
     if (!px_cwd_tell(ours->cwd, sizeof(ours->cwd)))
         return true;
@@ -66,7 +68,7 @@ PX_EXPORT int execve(const char *path, char *const argv[], char *const env[])
     struct px_way way;
     struct env ours;
 
-    if (!add_cwd(env, &ours))
+    if (!hand_on(env, &ours))
         return (int)px_result(-E2BIG, 0);
     return px_real()->execve(program(path, &way), argv, ours.given);
 }
@@ -81,7 +83,7 @@ PX_EXPORT int execvpe(const char *file, char *const argv[], char *const env[])
     struct px_way way;
     struct env ours;
 
-    if (!add_cwd(env, &ours))
+    if (!hand_on(env, &ours))
         return (int)px_result(-E2BIG, 0);
     return px_real()->execvpe(program(file, &way), argv, ours.given);
 }
@@ -152,7 +154,7 @@ PX_EXPORT int posix_spawn(pid_t *pid, const char *path,
     struct px_way way;
     struct env ours;
 
-    if (!add_cwd(env, &ours))
+    if (!hand_on(env, &ours))
         return E2BIG;
     return px_real()->posix_spawn(pid, program(path, &way), actions, attr, argv,
                                   ours.given);
@@ -166,8 +168,48 @@ PX_EXPORT int posix_spawnp(pid_t *pid, const char *file,
     struct px_way way;
     struct env ours;
 
-    if (!add_cwd(env, &ours))
+    if (!hand_on(env, &ours))
         return E2BIG;
     return px_real()->posix_spawnp(pid, program(file, &way), actions, attr,
                                    argv, ours.given);
 }
+
+/*
+ * Other calls that hand descriptors on. vfork(2) returns twice on one stack, so its
+ * wrapper must leave no frame, which C cannot promise. The others use the same one.
+ */
+
+#if defined(__x86_64__)
+#define HANDS_ON(name)                                                         \
+    __attribute__((used)) void (*px_before_##name(void))(void)                 \
+    {                                                                          \
+        px_fds_share();                                                        \
+        return px_real()->name;                                                \
+    }                                                                          \
+    __asm__(".pushsection .text\n.globl " #name "\n"                           \
+            ".type " #name ", @function\n" #name ": endbr64\n"                 \
+            "push %rdi; push %rsi; push %rdx; push %rcx\n"                     \
+            "push %r8; push %r9; push %rax\n"                                  \
+            "call px_before_" #name "; mov %rax, %r11\n"                       \
+            "pop %rax; pop %r9; pop %r8\n"                                     \
+            "pop %rcx; pop %rdx; pop %rsi; pop %rdi\n"                         \
+            "jmp *%r11\n.popsection")
+
+HANDS_ON(vfork);
+HANDS_ON(clone);
+HANDS_ON(system);
+HANDS_ON(popen);
+HANDS_ON(wordexp);
+HANDS_ON(fexecve);
+#if __GLIBC_PREREQ(2, 34)
+HANDS_ON(_Fork);
+HANDS_ON(execveat);
+#endif
+#if __GLIBC_PREREQ(2, 39)
+HANDS_ON(pidfd_spawn);
+HANDS_ON(pidfd_spawnp);
+#endif
+const bool px_sees_vfork = true;
+#else
+const bool px_sees_vfork = false;
+#endif

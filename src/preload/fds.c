@@ -6,6 +6,11 @@
  * "capstan.<inode>.<flags>.<what>.<pass>", all in hexadecimal, by which a
  * program finds after exec what it was given.
  *
+ * Making that file costs as much as a request. So a new descriptor is a copy of the
+ * *blank*, a memory file that names no inode, and its offset is in our memory. It gets
+ * its own before dup, fork or exec. A program that inherits a blank in a way that we do
+ * not see gets errors from it.
+ *
  * A look into the table is one load, since every read(2) of the program makes
  * one; everything else happens under the table's lock.
  *
@@ -15,6 +20,7 @@
  */
 #include "preload/preload.h"
 
+#include "base/log.h"
 #include "base/mem.h"
 #include "base/text.h"
 #include "preload/real.h"
@@ -24,6 +30,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -39,6 +46,9 @@ static struct {
     pthread_mutex_t lock;
     pid_t pid;
     int top; /* highest number that was ever ours */
+    int blank; /* hidden; 0: none yet */
+    struct stat blank_attr;
+    atomic_bool has_blanks; /* false: no descriptor is a copy of it */
     _Atomic(struct px_open *) fds[PX_FDS_MAX];
 } table = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
@@ -161,6 +171,8 @@ static void set(int fd, struct px_open *open)
     before = atomic_exchange(&table.fds[fd], open);
     if (open != NULL && fd > table.top)
         table.top = fd;
+    if (open != NULL && open->is_blank)
+        table.has_blanks = true;
     pthread_mutex_unlock(&table.lock);
     if (before != NULL)
         px_put(before);
@@ -203,16 +215,145 @@ static int make_fd(const struct px_open *open, int flags)
     return rc;
 }
 
+/*
+ * The blank.
+ */
+
+/* @return its number, or 0 if there is none. */
+static int need_blank(void)
+{
+    static const struct px_open nothing;
+    int fd;
+
+    pthread_mutex_lock(&table.lock);
+    if (table.blank == 0) {
+        px_making_begin();
+        fd = px_made(make_fd(&nothing, O_CLOEXEC));
+        if (fd > 0 && px_real()->fstat(fd, &table.blank_attr) == 0)
+            table.blank = fd;
+    }
+    fd = table.blank;
+    pthread_mutex_unlock(&table.lock);
+    return fd;
+}
+
+static bool is_blank(int fd)
+{
+    struct stat attr;
+
+    return px_real()->fstat(fd, &attr) == 0 &&
+           attr.st_ino == table.blank_attr.st_ino &&
+           attr.st_dev == table.blank_attr.st_dev;
+}
+
+/* Replace a copy of the blank, unless the program has closed it unseen; locked. */
+static int replace_blank(int fd, struct px_open *open)
+{
+    int flags = px_real()->fcntl(fd, F_GETFD) & FD_CLOEXEC ? O_CLOEXEC : 0;
+    int own, rc = 0;
+
+    if (!is_blank(fd))
+        return 0;
+    own = make_fd(open, O_CLOEXEC);
+    if (own < 0)
+        return own;
+    if (px_real()->lseek(own, open->offset, SEEK_SET) < 0 ||
+        px_real()->dup3(own, fd, flags) < 0)
+        rc = -errno;
+    px_real()->close(own);
+    open->is_blank = rc != 0;
+    return rc;
+}
+
+/* Signal handlers may use descriptors, and would wait for the lock. */
+static int share_range(int first, int last)
+{
+    int saved_errno = errno, rc = 0;
+    sigset_t all, before;
+
+    if (!table.has_blanks || px_is_inside() || px_is_borrowed())
+        return 0;
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &before);
+    pthread_mutex_lock(&table.lock);
+    for (int fd = first; rc == 0 && fd <= last && fd <= table.top; fd++) {
+        struct px_open *open = atomic_load(&table.fds[fd]);
+
+        if (open != NULL && open->is_blank)
+            rc = replace_blank(fd, open);
+    }
+    if (rc == 0 && first == 0 && last >= table.top)
+        table.has_blanks = false;
+    pthread_mutex_unlock(&table.lock);
+    if (rc != 0) {
+        px_set_inside(true); /* see px_set_stderr_closed() */
+        log_error("open files cannot be shared with other programs: %s",
+                  strerror(-rc));
+        px_set_inside(false);
+    }
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    return (int)px_result(rc, saved_errno);
+}
+
+bool px_fd_share(int fd)
+{
+    return !px_has(fd) || share_range(fd, fd) == 0;
+}
+
+void px_fds_share(void)
+{
+    share_range(0, PX_FDS_MAX);
+}
+
+bool px_fd_was_blank(int fd)
+{
+    return table.has_blanks && fd >= 0 && is_blank(fd) && !px_is_inside() &&
+           !px_is_borrowed() && share_range(0, PX_FDS_MAX) == 0;
+}
+
+long px_fd_seek(int fd, struct px_open *open, off_t offset, int whence)
+{
+    bool is_here = open->is_blank;
+
+    if (is_here) {
+        pthread_mutex_lock(&table.lock);
+        is_here = open->is_blank;
+        if (is_here && whence == SEEK_CUR &&
+            __builtin_add_overflow(offset, open->offset, &offset))
+            offset = -1;
+        if (is_here && offset >= 0)
+            open->offset = offset;
+        pthread_mutex_unlock(&table.lock);
+    }
+    if (is_here)
+        return offset >= 0 ? offset : -EINVAL;
+    return px_code(px_real()->lseek(fd, offset, whence));
+}
+
+/* Sharing takes two free numbers. So it is not put off once half of them are used. */
 int px_fd_new(struct px_open *open, int flags)
 {
-    int fd = make_fd(open, flags);
+    int blank = px_sees_vfork ? need_blank() : 0, fd = -1;
 
+    if (blank > 0)
+        fd = px_real()->fcntl(blank, flags & O_CLOEXEC ? F_DUPFD_CLOEXEC : F_DUPFD, 0);
+    open->is_blank = fd > STDERR_FILENO && fd < blank / 3 * 2;
+    if (!open->is_blank) {
+        if (fd >= 0)
+            px_real()->close(fd);
+        px_fds_share();
+        fd = make_fd(open, flags);
+    }
     if (fd < 0)
         end(open);
     else
         set(fd, open);
     return fd;
 }
+
+/*
+ * Copies and ends.
+ */
 
 void px_fd_copied(int fd, int new_fd)
 {
@@ -259,6 +400,7 @@ void px_forget_files(void)
 {
     pthread_mutex_init(&table.lock, NULL);
     table.pid = getpid();
+    table.blank = 0;
     for (int fd = 0; fd <= table.top; fd++) {
         struct px_open *open = atomic_load(&table.fds[fd]);
 

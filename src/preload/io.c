@@ -2,7 +2,7 @@
 /*
  * Opening, reading and writing below the prefix.
  *
- * The happy path: the offset is the descriptor's own in the kernel; a read asks
+ * The happy path: the offset is the descriptor's own (fds.c); a read asks
  * the cluster for it and moves it on by what came. All of that happens under
  * the file's offset_lock, so that threads that share a descriptor read one after
  * the other. A thread that finds another one reading uses the read queue.
@@ -44,6 +44,8 @@ static unsigned open_flags(int flags)
         ours |= CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_TRUNCATE | CAPSTAN_OPEN_ANNOUNCE;
     if ((ours & CAPSTAN_OPEN_WRITE) && is_lazy())
         ours |= CAPSTAN_OPEN_NOSYNC;
+    if ((flags & (O_ACCMODE | O_CREAT | O_TRUNC | O_DIRECT)) == O_RDONLY)
+        ours |= CAPSTAN_OPEN_AHEAD;
     if (flags & O_CREAT)
         ours |= CAPSTAN_OPEN_CREATE;
     if ((flags & O_CREAT) && (flags & O_EXCL))
@@ -159,7 +161,7 @@ static int open_again(struct capstan_session *session, struct px_open *open)
 {
     const struct capstan_cred cred = {
         .uid = geteuid(), .gid = getegid(), .is_checked = true};
-    unsigned flags = open_flags(open->flags & O_ACCMODE);
+    unsigned flags = open_flags(open->flags & (O_ACCMODE | O_DIRECT));
     int rc;
 
     capstan_session_set_cred(session, &cred);
@@ -295,7 +297,7 @@ static long transfer_once(int fd, struct px_open *open, const struct iovec *iov,
         return rc;
     rc = px_file(session, open, &file);
     if (rc == 0 && fd >= 0 && !is_append)
-        at = px_real()->lseek(fd, 0, SEEK_CUR);
+        at = px_fd_seek(fd, open, 0, SEEK_CUR);
     capstan_session_set_nowait(session, true);
     if (rc == 0 && is_append)
         rc = append_pieces(file, iov, count, &end);
@@ -305,7 +307,7 @@ static long transfer_once(int fd, struct px_open *open, const struct iovec *iov,
         rc = sync_if_asked(open, rc);
     capstan_session_set_nowait(session, false);
     if (rc > 0 && fd >= 0)
-        px_real()->lseek(fd, is_append ? (off_t)end : at + rc, SEEK_SET);
+        px_fd_seek(fd, open, is_append ? (off_t)end : at + rc, SEEK_SET);
     px_leave();
     return rc;
 }
@@ -372,10 +374,10 @@ static long read_one(int fd, struct px_open *open, const struct iovec *iov, off_
         rc = transfer_in_session(fd, open, iov, 1, at, false);
     } else {
         if (fd >= 0)
-            at = px_real()->lseek(fd, 0, SEEK_CUR);
+            at = px_fd_seek(fd, open, 0, SEEK_CUR);
         rc = px_queued_read(queued, iov->iov_base, iov->iov_len, (uint64_t)at);
         if (rc > 0 && fd >= 0)
-            px_real()->lseek(fd, at + rc, SEEK_SET);
+            px_fd_seek(fd, open, at + rc, SEEK_SET);
     }
     readers--;
     return rc;
@@ -472,7 +474,6 @@ static long size_of(struct px_open *open, uint64_t *size_out)
     return rc;
 }
 
-/* The kernel keeps the offset; only it does not know where the file ends. */
 long px_lseek(int fd, struct px_open *open, off_t offset, int whence)
 {
     uint64_t size = 0;
@@ -492,8 +493,7 @@ long px_lseek(int fd, struct px_open *open, off_t offset, int whence)
         offset = (off_t)size;
     if (whence != SEEK_CUR)
         whence = SEEK_SET;
-    offset = px_real()->lseek(fd, offset, whence);
-    return offset >= 0 ? (long)offset : -errno;
+    return px_fd_seek(fd, open, offset, whence);
 }
 
 /* The process's earlier changes of names become durable too, as on a mount. */

@@ -71,6 +71,10 @@ static int open_at(int dir, const char *path, int flags, mode_t mode)
                          : px_code(PX_MAKE(
                                px_real()->openat(dir, way.path, flags, mode)));
     while (px_leads_on(&way, &rc));
+    if (!way.is_ours && px_fd_was_blank((int)rc)) {
+        close((int)rc);
+        return open_at(dir, path, flags, mode);
+    }
     if (rc >= 0 && !way.is_ours)
         rc = open_behind((int)rc, flags);
     return (int)px_result(rc, saved_errno);
@@ -222,6 +226,8 @@ static int copied(int fd, int copy)
 
 PX_EXPORT int dup(int fd)
 {
+    if (!px_fd_share(fd))
+        return -1;
     return copied(fd, PX_MAKE(px_real()->dup(px_visible(fd))));
 }
 
@@ -231,6 +237,8 @@ PX_EXPORT int dup3(int fd, int new_fd, int flags)
 
     if (px_is_inside() || fd == new_fd)
         return px_real()->dup3(fd, new_fd, flags);
+    if (!px_fd_share(fd) || !px_fd_share(new_fd))
+        return -1;
     px_aio_fds_closed((unsigned)new_fd, (unsigned)new_fd);
     px_closing_begin();
     copy = px_visible(fd) < 0 ? (int)px_result(-EBADF, 0)
@@ -279,8 +287,11 @@ PX_EXPORT int fcntl(int fd, int command, ...)
     argument = va_arg(args, void *);
     va_end(args);
     fd = px_visible(fd);
-    if (command == F_DUPFD || command == F_DUPFD_CLOEXEC)
+    if (command == F_DUPFD || command == F_DUPFD_CLOEXEC) {
+        if (!px_fd_share(fd))
+            return -1;
         return copied(fd, PX_MAKE(px_real()->fcntl(fd, command, argument)));
+    }
     if (!px_has(fd))
         return px_real()->fcntl(fd, command, argument);
     switch (command) {

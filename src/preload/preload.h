@@ -12,7 +12,8 @@
  * things follow from it: its offset is the file's offset, shared by all who
  * share the description; its name (struct px_name) tells a program after exec
  * what it has inherited; and a call that is not wrapped gets EBADF, for the
- * memory file is open for neither reading nor writing.
+ * memory file is open for neither reading nor writing. Until it is shared, a
+ * descriptor is only a copy of one such file, the blank (fds.c).
  *
  * Where the prefix is also a mount, no path or descriptor is ours: mounted.c.
  *
@@ -50,6 +51,8 @@ struct px_open {
     uint64_t ino;
     int flags; /* of open(2) */
     bool is_directory;
+    atomic_bool is_blank; /* its only descriptor is a copy of the blank */
+    off_t offset;         /* while it is; by the table's lock */
     struct capstan_file *file; /* by the session's lock; NULL: open it first */
     struct capstan_unsynced unsynced; /* file's; a fork copies it */
     _Atomic(struct capstan_opened *) opened; /* until the read queue takes it */
@@ -235,6 +238,20 @@ bool px_fd_adopt(int fd, char name_out[32]);
  */
 int px_fd_new(struct px_open *open, int flags);
 
+/** lseek(2) with SEEK_SET or SEEK_CUR. @return the offset, or a code. */
+long px_fd_seek(int fd, struct px_open *open, off_t offset, int whence);
+
+/** Give a descriptor its own memory file, before it is copied or replaced.
+ *  @return false, with errno set, if that fails. */
+bool px_fd_share(int fd);
+
+/** The same for all, before another process or program inherits them. */
+void px_fds_share(void);
+
+/** If the kernel has opened the blank, by a link to one of our descriptors, share
+ *  these. @return true if the path should be opened again. */
+bool px_fd_was_blank(int fd);
+
 /** The kernel has made new_fd a copy of fd, or closed it. */
 void px_fd_copied(int fd, int new_fd);
 void px_fd_closed(int fd);
@@ -243,6 +260,11 @@ void px_fds_closed(unsigned first, unsigned last);
 /** Is this a child that shares the memory of its parent (vfork)? Its table is
  *  the parent's, and is left alone. */
 bool px_is_borrowed(void);
+
+/* --- exec.c ------------------------------------------------------- */
+
+/** False on processors for which vfork(2) is not wrapped. */
+extern const bool px_sees_vfork;
 
 /* --- mounted.c ---------------------------------------------------- */
 

@@ -227,6 +227,7 @@ void px_set_umask(mode_t mask)
 
 static void before_fork(void)
 {
+    px_fds_share();
     pthread_mutex_lock(&state.lock);
     px_closing_begin();
 }

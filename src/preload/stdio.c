@@ -149,12 +149,17 @@ static long open_ours(struct px_way *way, const char *mode)
 }
 
 /* As open_behind() in open.c. */
-static FILE *stream_behind(FILE *stream, const char *mode)
+static FILE *stream_behind(const char *path, const char *mode)
 {
+    FILE *stream = px_real()->fopen(path, mode);
     int fd = stream != NULL ? px_real()->fileno(stream) : -1;
     FILE *ours;
     char name[32];
 
+    if (stream != NULL && px_fd_was_blank(fd)) {
+        fclose(stream);
+        return stream_behind(path, mode);
+    }
     if (!px_fd_adopt(fd, name))
         return stream;
     ours = fopen(name, mode);
@@ -194,7 +199,7 @@ PX_EXPORT FILE *fopen(const char *path, const char *mode)
     px_begin(&way, AT_FDCWD, path, PX_FOLLOW);
     do {
         if (!way.is_ours)
-            stream = stream_behind(px_real()->fopen(way.path, mode), mode);
+            stream = stream_behind(way.path, mode);
         rc = way.is_ours ? open_ours(&way, mode) : stream != NULL ? 0 : -errno;
     } while (px_leads_on(&way, &rc));
     if (stream != NULL && strcmp(path, "/proc/self/mountinfo") == 0 &&

@@ -67,6 +67,15 @@ static long dispatch(long number, const long args[ARGS])
         return px_result(px_aio_get_events(number, args), saved_errno);
     case SYS_io_destroy:
         return px_result(px_aio_destroy((aio_context_t)args[0]), saved_errno);
+#ifdef SYS_fork
+    case SYS_fork:
+#endif
+    case SYS_clone:
+    case SYS_clone3:
+    case SYS_execve:
+    case SYS_execveat:
+        px_fds_share();
+        /* fall through */
     default:
         return px_real()->syscall(number, args[0], args[1], args[2], args[3],
                                   args[4], args[5]);

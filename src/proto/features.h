@@ -46,6 +46,7 @@
     X(61, health)       /* answers ECHO and COPY_BEACON */                     \
     X(52, write_back)   /* knows PROTO_FLAG_WRITE_BACK */                      \
     X(54, user_grants)  /* gives grants to callers that show passes */         \
+    X(45, open_leases)  /* answers LOOKUP_OPEN and GETATTR_OPEN */             \
     X(39, read_leased)  /* answers READ_LEASED */
 
 enum proto_feature {

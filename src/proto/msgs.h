@@ -130,6 +130,8 @@
     X(224, mkdir_wide_acl, PROTO_ONCE | PROTO_NEEDS(acls))                     \
     X(225, make_acl, PROTO_ONCE | PROTO_NEEDS(acls))                           \
     X(226, import_acl, PROTO_ONCE | PROTO_NEEDS(acls))                         \
+    X(230, lookup_open, PROTO_NEEDS(open_leases))                              \
+    X(231, getattr_open, PROTO_NEEDS(open_leases))                             \
     X(220, read_leased, PROTO_NEEDS(read_leased)) \
     X(245, echo, PROTO_FREE | PROTO_NEEDS(health)) \
     X(246, copy_beacon, PROTO_FREE | PROTO_PROMPT | PROTO_NEEDS(health))
@@ -182,6 +184,9 @@
 /* As lookup, with a lease on the entry of a directory or symbolic link. */
 #define PROTO_REQ_lookup_leased(U8, U16, U32, U64, INODE, BYTES)               \
     PROTO_REQ_lookup(U8, U16, U32, U64, INODE, BYTES) U16(lease_ms)
+/* As lookup and getattr, with a lease on a file's attributes and bytes. */
+#define PROTO_REQ_lookup_open PROTO_REQ_lookup
+#define PROTO_REQ_getattr_open PROTO_REQ_getattr
 #define PROTO_REQ_create(U8, U16, U32, U64, INODE, BYTES)                      \
     U64(parent)                                                                \
     BYTES(text, 255)                                                           \
@@ -634,6 +639,8 @@
                                      wanted; else acl_pair_encode() */
 #define PROTO_REP_lookup_leased(U8, U16, U32, U64, INODE, BYTES)               \
     PROTO_REP_lookup(U8, U16, U32, U64, INODE, BYTES) U16(lease_ms) /* or 0 */
+#define PROTO_REP_lookup_open PROTO_REP_lookup_leased
+#define PROTO_REP_getattr_open PROTO_REP_lookup_leased
 #define PROTO_REP_create(U8, U16, U32, U64, INODE, BYTES)                      \
     INODE(inode) U8(is_new) U8(is_away) /* as lookup */
 #define PROTO_REP_mkdir(U8, U16, U32, U64, INODE, BYTES) INODE(inode)

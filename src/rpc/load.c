@@ -116,7 +116,8 @@ static uint64_t bytes_read(unsigned op, const union proto_rep *rep)
     if (op == PROTO_OP_gather || op == PROTO_OP_gather_unchecked)
         return rep->gather.bytes;
     if (op == PROTO_OP_lookup || op == PROTO_OP_lookup_leased ||
-        op == PROTO_OP_getattr)
+        op == PROTO_OP_getattr || op == PROTO_OP_lookup_open ||
+        op == PROTO_OP_getattr_open)
         return rep->lookup.data.len;
     return 0;
 }

@@ -158,6 +158,7 @@ static enum needs_kind fill(unsigned opcode, const union proto_req *req,
         break;
     case PROTO_OP_lookup:
     case PROTO_OP_lookup_leased:
+    case PROTO_OP_lookup_open:
         add(list, req->lookup.parent, PASS_EXEC);
         break;
     case PROTO_OP_create:
@@ -193,6 +194,7 @@ static enum needs_kind fill(unsigned opcode, const union proto_req *req,
             req->dir_state.is_reset ? PASS_OWNS | PASS_WRITE : 0;
         break;
     case PROTO_OP_getattr:
+    case PROTO_OP_getattr_open:
         add(list, req->getattr.ino, 0);
         break;
     case PROTO_OP_setattr:

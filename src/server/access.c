@@ -233,9 +233,11 @@ static void set_identity(const struct access *access,
     switch (request->opcode) {
     case PROTO_OP_lookup:
     case PROTO_OP_lookup_leased:
+    case PROTO_OP_lookup_open:
         body->lookup.cred = cred;
         break;
     case PROTO_OP_getattr:
+    case PROTO_OP_getattr_open:
         if (!has_checked(access, request))
             body->getattr.cred = cred;
         break;
@@ -440,7 +442,9 @@ unsigned access_issue(void *ctx, const struct rpc_request *request,
     switch (request->opcode) {
     case PROTO_OP_lookup:
     case PROTO_OP_lookup_leased:
+    case PROTO_OP_lookup_open:
     case PROTO_OP_getattr:
+    case PROTO_OP_getattr_open:
         if (rep->lookup.is_away)
             add_reached(access, request, rep->lookup.inode.ino,
                         rep->lookup.inode.type);

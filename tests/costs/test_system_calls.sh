@@ -47,11 +47,14 @@ HOME=$work timeout 60 "$capstan" up --root "$work/root" --servers 1 --targets 2 
 eval "$("$capstan" env --root "$work/root")"
 "$capstan" mkdir /empty /small || fail mkdir
 
-descriptor="memfd_create=1 fcntl=1 openat=1 dup3=1 close=2"
+descriptor="fcntl=1 close=1" offset=
+if [ "$(uname -m)" != x86_64 ]; then
+    descriptor="memfd_create=1 fcntl=1 openat=1 dup3=1 close=2" offset=lseek=2
+fi
 rights="geteuid=1 getegid=1"
 takes create empty sendmsg=1 getpid=2 "$rights" "$descriptor"
-takes write small sendmsg=3 getpid=3 geteuid=2 getegid=2 lseek=2 "$descriptor"
-takes read small sendmsg=2 getpid=3 lseek=2 "$rights" "$descriptor"
+takes write small sendmsg=3 getpid=3 geteuid=2 getegid=2 "$offset" "$descriptor"
+takes read small sendmsg=1 getpid=3 "$offset" "$rights" "$descriptor"
 for each in stat find unlink; do
     takes $each empty sendmsg=1 getpid=1 "$rights"
 done

@@ -27,6 +27,10 @@ cluster_up --servers 2 --targets 1 --stripe-size 65536
 run "the local shortcut" preloaded "$program" /capstan/file
 run capstan-tcp preloaded env CAPSTAN_NO_SHORTCUT=1 "$program" /capstan/file
 
+for file in "$work/shared" /capstan/shared; do
+    preloaded python3 "$top_srcdir/tests/posix/heirs.py" "$file" "$work/link" || fail "heirs of $file"
+done
+
 # A file that has taken the number of standard error gets no messages.
 CAPSTAN_CLUSTER=$work/missing preloaded python3 -c '
 import os, sys

@@ -230,6 +230,64 @@ static void test_a_small_file_is_not_stale_after_its_open(void)
     stop();
 }
 
+/* Count the requests of Python's calls: fstat, and reads until one is empty. */
+static uint64_t requests_to_read(size_t size, size_t first, size_t further,
+                                 bool is_sealed)
+{
+    static uint8_t got[MIB];
+    struct capstan_stat stat;
+    size_t at = 0, done;
+    uint64_t count;
+
+    start(size);
+    if (is_sealed)
+        seal();
+    CU_ASSERT_EQUAL(capstan_stat(sim.clients[0], "/f", &stat), 0);
+    count = sim.clients[0]->started;
+    open_reader("/f", CAPSTAN_OPEN_AHEAD);
+    CU_ASSERT_EQUAL(capstan_inode_stat(sim.clients[0], stat.ino, &stat), 0);
+    do {
+        CU_ASSERT_EQUAL_FATAL(capstan_file_read(reader, at, got + at,
+                                                at == 0 ? first : further,
+                                                &done),
+                              0);
+        at += done;
+    } while (done > 0);
+    CU_ASSERT(stat.size == size && at == size && memcmp(got, bytes, size) == 0);
+    count = sim.clients[0]->started - count;
+    stop();
+    return count;
+}
+
+static void test_a_small_file_takes_one_request_and_a_picture_two(void)
+{
+    for (int is_sealed = 0; is_sealed < 2; is_sealed++) {
+        CU_ASSERT_EQUAL(requests_to_read(0, 8192, 1, is_sealed), 1);
+        CU_ASSERT_EQUAL(requests_to_read(4096, 4097, 1, is_sealed), 1);
+        CU_ASSERT_EQUAL(requests_to_read(8000, 100, 100, is_sealed), 1);
+        CU_ASSERT_EQUAL(requests_to_read(110000, 110001, 1, is_sealed), 2);
+        CU_ASSERT_EQUAL(requests_to_read(110000, 8192, 65536, is_sealed), 2);
+        CU_ASSERT_EQUAL(requests_to_read(110000, 4096, 4096, is_sealed), 2);
+    }
+}
+
+static void test_removals_behind_a_reader_wait_once_a_target(void)
+{
+    char path[16];
+
+    start(0);
+    for (unsigned i = 0; i < 50; i++) {
+        snprintf(path, sizeof(path), "/%u", i);
+        CU_ASSERT_EQUAL(capstan_file_close(&writer), 0);
+        make_file(path, 100);
+        open_reader(path, CAPSTAN_OPEN_AHEAD);
+        CU_ASSERT_EQUAL(capstan_file_close(&reader), 0);
+        CU_ASSERT_EQUAL(capstan_unlink(sim.clients[1], path), 0);
+    }
+    CU_ASSERT_EQUAL(sim_counter(&sim, COUNTER_changes_parked), 2);
+    stop();
+}
+
 int main(void)
 {
     static const struct unit_test tests[] = {
@@ -239,6 +297,8 @@ int main(void)
         UNIT_TEST(test_shuffled_reads_move_at_most_a_fifth_more),
         UNIT_TEST(test_bytes_read_in_vain_are_bounded),
         UNIT_TEST(test_a_small_sealed_file_comes_with_its_open),
+        UNIT_TEST(test_a_small_file_takes_one_request_and_a_picture_two),
+        UNIT_TEST(test_removals_behind_a_reader_wait_once_a_target),
         UNIT_TEST(test_a_small_file_is_not_stale_after_its_open),
     };
 

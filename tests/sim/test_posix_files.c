@@ -411,7 +411,7 @@ static void test_requests_are_few(void)
         COSTS(1, capstan_file_open(s(0), path,
                                    CAPSTAN_OPEN_READ | CAPSTAN_OPEN_AHEAD, NULL,
                                    &file));
-        COSTS(1, capstan_file_read(file, 1, bytes, 3900, &done));
+        COSTS(0, capstan_file_read(file, 1, bytes, 3900, &done));
         CU_ASSERT_EQUAL(done, 3900);
         COSTS(0, capstan_file_close(&file));
         COSTS(1, capstan_unlink(s(0), path));
@@ -436,6 +436,7 @@ static void test_a_missing_name_costs_one_request(void)
     COSTS(1, capstan_access(s(0), "/a/b/c/x/y/z", 0) + ENOENT);
     COSTS(1, capstan_file_open(s(0), "/a/b/c/x", CAPSTAN_OPEN_READ, NULL, &file) +
                  ENOENT);
+    COSTS(2, capstan_unlink(s(0), "/a/b/c/x") + ENOENT);
     /* No lease holds rmdir back. */
     CU_ASSERT_EQUAL(capstan_rmdir(s(1), "/a/b/c"), 0);
     CU_ASSERT_EQUAL(capstan_mkdir(s(1), "/a/b/c", 0), 0);

@@ -337,6 +337,9 @@ int cli_remove_name(struct capstan_session *session,
     rc = remove->is_dir
              ? rmdir_call(session, name, only, deadline_ns, remove->what)
              : unlink_call(session, name, only, deadline_ns, remove->what);
+    /* Only a lookup tells that the directory lives, which saves a second walk. */
+    if (rc == -ENOENT && name->is_cached)
+        cli_lookup(session, name, deadline_ns, remove->what, &found);
     forget(session, name);
     return rc;
 }

@@ -20,6 +20,7 @@
 #include "client/files/unseal.h"
 #include "client/io/blocks.h"
 #include "client/io/unsynced.h"
+#include "client/paths/leased_files.h"
 #include "client/session/passes.h"
 
 #include <capstan/inode.h>
@@ -224,12 +225,13 @@ static struct capstan_file *file_new(struct capstan_session *session,
     return file;
 }
 
-/* Keep the bytes that came along, if they are a whole sealed file. Those of another
- * file have no lease, and could be stale at once. */
+/* Keep what came along: under its lease, and for good if it is a whole sealed file. */
 static void keep_ahead(const struct open_args *args)
 {
     const struct cli_found *found = &args->found;
 
+    if (found->open_ns != 0)
+        leased_files_put(args->file->session, found);
     if (found->data_len > 0 && inode_is_sealed(&found->inode) &&
         !found->inode.layout.is_striped && found->inode.size == found->data_len)
         blocks_put(args->file, found->data, found->data_len);
@@ -286,6 +288,15 @@ static int finish(struct capstan_session *session, struct open_args *args,
     return 0;
 }
 
+/* A write of this session that is under way would not wait for its lease. */
+static bool is_writing(const struct capstan_session *session)
+{
+    const struct capstan_request *request;
+
+    LL_SEARCH_SCALAR(session->requests, request, is_write, true);
+    return request != NULL;
+}
+
 /* Check flags and make the file. */
 static int prepare(struct capstan_session *session, const char *path,
                    unsigned flags, struct open_args *args)
@@ -301,8 +312,10 @@ static int prepare(struct capstan_session *session, const char *path,
     if (args->file == NULL)
         return -ENOMEM;
     if ((flags & CAPSTAN_OPEN_AHEAD) && (flags & CAPSTAN_OPEN_READ))
-        args->found.data = mem_calloc(1, CLI_AHEAD_MAX);
+        args->found.data = mem_grow(NULL, 1, CLI_AHEAD_MAX);
     args->found.want = args->found.data != NULL ? CLI_AHEAD_MAX : 0;
+    args->found.is_open = args->found.want != 0 && !session->no_readahead &&
+                          !(flags & CAPSTAN_OPEN_WRITE) && !is_writing(session);
     return 0;
 }
 

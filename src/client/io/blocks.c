@@ -8,7 +8,8 @@
  * takes its bytes from the block.
  *
  * A lease does not keep a file from growing. So no block tells where an unsealed
- * file ends: a read that reaches beyond the block's bytes asks the servers.
+ * file ends: a read that reaches beyond the block's bytes asks the servers. Only the
+ * lease of an open (leased_files.h) covers the size, and the first bytes.
  *
  * Most of a small read is two wake-ups, which a cached block of up to 1 MiB
  * saves. The first read after a lease's 10 ms goes to the server, and renews the
@@ -16,10 +17,6 @@
  * counts from before its request, and the server from when it takes it. A server
  * that has just started delays changes for 10 ms, since it may have given leases
  * before.
- *
- * A lease does not keep a file from growing. So a read that crosses the end of an
- * unsealed file asks the servers, and only a sealed file's bytes come with its
- * open.
  *
  * The cache takes 12 MiB a file and 32 MiB a session. Reads without a pattern
  * move only their own bytes, and a misleading pattern costs at most an eighth
@@ -43,6 +40,7 @@
 #include "base/copy.h"
 #include "base/number.h"
 #include "client/io/open_file.h"
+#include "client/paths/leased_files.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -350,17 +348,36 @@ static enum blocks_answer take(struct block *block, struct run *rest,
     return BLOCKS_TAKEN;
 }
 
+/* Cut `rest` at the file's end, and copy it if the open has brought all of it. */
+static void take_leased(const struct cli_found *leased, struct run *rest)
+{
+    rest->length = split_bytes_below(rest, 1, leased_size(leased));
+    if (rest->length == 0 || run_end(rest) > leased->data_len)
+        return;
+    copy_bytes((void *)(uintptr_t)rest->mem,
+               (const char *)leased->data + rest->offset, rest->length);
+    rest->length = 0;
+}
+
 enum blocks_answer blocks_read(struct capstan_request *request)
 {
+    const struct cli_found *leased =
+        leased_files_find(request->session, request->file->inode.ino);
     enum blocks_answer answer = BLOCKS_TAKEN;
     struct run rest = request->runs[0];
 
     if (request->is_sealed)
         rest.length = split_bytes_below(&rest, 1, request->eof);
+    if (leased != NULL && rest.length > 0)
+        take_leased(leased, &rest);
     while (rest.length > 0 && answer == BLOCKS_TAKEN) {
         struct block *block = find(request->file, rest.offset);
 
         answer = block != NULL ? take(block, &rest, request) : BLOCKS_MISSED;
+    }
+    if (leased != NULL && answer == BLOCKS_TAKEN) {
+        request->has_eof = true;
+        request->eof = leased_size(leased);
     }
     return answer;
 }

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * There are three patterns:
+ * There are four patterns:
+ *
+ * - A small file that was just opened, and is read in pieces beyond the bytes that
+ *   came along, as by a decoder of pictures. One block holds all the rest.
  *
  * - Records: reads of one length at one stride. Blocks hold the next records,
  *   without the gaps.
@@ -23,6 +26,7 @@
 #include "base/mem.h"
 #include "base/number.h"
 #include "client/io/blocks.h"
+#include "client/paths/leased_files.h"
 
 #include <utlist.h>
 
@@ -153,8 +157,10 @@ static bool fetch_ahead(struct capstan_file *file, uint64_t offset)
     const struct readahead *ahead = file->readahead;
     struct run run = {.offset = offset, .length = next_bytes(file), .count = 1};
     uint64_t count = run.length / ahead->length;
+    const struct cli_found *leased =
+        leased_files_find(file->session, file->inode.ino);
 
-    if (count < 2)
+    if (count < 2 || (leased != NULL && offset >= leased_size(leased)))
         return false;
     if (!has_records(ahead) || is_long_stream(ahead)) {
         run.length = least(run.length, BLOCK_BYTES - offset % BLOCK_BYTES);
@@ -204,8 +210,23 @@ static void forgive(uint64_t *unused, const struct run *run)
     *unused -= least(*unused, run->length / FORGIVEN_PART);
 }
 
-bool readahead_note(struct capstan_file *file, const struct run *runs,
-                    size_t nruns)
+static void fetch_rest(struct capstan_file *file,
+                       const struct cli_found *leased, const struct run *run)
+{
+    uint64_t size = leased_size(leased);
+
+    if (file->nblocks == 0 && run->offset <= leased->data_len &&
+        leased->data_len < run_end(run) && run_end(run) < size &&
+        file->session->blocks.unused[BLOCK_AHEAD] + size <= AHEAD_UNUSED_MAX)
+        blocks_fetch(file,
+                     &(struct run){.offset = run->offset,
+                                   .length = size - run->offset,
+                                   .count = 1},
+                     BLOCK_AHEAD);
+}
+
+static bool note_read(struct capstan_file *file, const struct run *runs,
+                      size_t nruns)
 {
     struct capstan_session *session = file->session;
     struct readahead *ahead = file->readahead;
@@ -231,6 +252,22 @@ bool readahead_note(struct capstan_file *file, const struct run *runs,
     forgive(&session->blocks.unused[BLOCK_AROUND], runs);
     cover(file, runs);
     return file->nblocks > 0;
+}
+
+bool readahead_note(struct capstan_file *file, const struct run *runs,
+                    size_t nruns)
+{
+    const struct cli_found *leased =
+        nruns == 1 && runs->count == 1
+            ? leased_files_find(file->session, file->inode.ino)
+            : NULL;
+
+    if (leased != NULL &&
+        least(run_end(runs), leased_size(leased)) <= leased->data_len)
+        return true;
+    if (leased != NULL && leased_size(leased) <= SMALL_MAX)
+        fetch_rest(file, leased, runs);
+    return note_read(file, runs, nruns) || leased != NULL;
 }
 
 void readahead_go_on(struct capstan_file *file)

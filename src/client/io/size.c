@@ -16,6 +16,7 @@
 #include "base/mem.h"
 #include "base/rng.h"
 #include "client/io/open_file.h"
+#include "client/paths/leased_files.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,6 +24,8 @@
 void cli_size_start(struct capstan_session *session, struct cli_size *size,
                     uint64_t deadline_ns)
 {
+    const struct cli_found *leased;
+
     size->deadline_ns = deadline_ns;
     size->calls = NULL;
     size->ncalls = 0;
@@ -34,6 +37,11 @@ void cli_size_start(struct capstan_session *session, struct cli_size *size,
     size->getattr = (struct cli_call){.target = cli_home(session, size->ino),
                                       .opcode = PROTO_OP_getattr,
                                       .is_done = true};
+    if (!size->has_found &&
+        (leased = leased_files_find(session, size->ino)) != NULL) {
+        size->found = *leased;
+        size->has_found = true;
+    }
     if (size->has_found)
         return;
     size->getattr.req.getattr.ino = size->ino;

@@ -3,7 +3,7 @@
  * What an inode is now, with what is spread over targets: a GETATTR at its home,
  * which knows its own column; then, of a striped file, an OBJ_STAT to each
  * other column, and of a directory a DIR_STATE to each target that holds
- * entries. Only the size of a sealed file is kept, so none is ever stale.
+ * entries. Only a sealed or leased file's size is kept, so none is ever stale.
  *
  * Units    bytes, nanoseconds.
  * Threads  the session's owner.

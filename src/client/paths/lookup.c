@@ -88,6 +88,28 @@ bool cli_fetch_groups(const struct capstan_session *session,
     return session->cred.ngroups > 0;
 }
 
+/* Send LOOKUP or GETATTR, with the lease of an open if one is wanted and given. */
+static int call_open(struct capstan_session *session, struct cli_call *call,
+                     uint64_t deadline_ns, struct cli_found *found)
+{
+    uint64_t before_ns = session->left_ns;
+    uint16_t plain = call->opcode;
+
+    found->open_ns = 0;
+    if (!found->is_open || before_ns < session->plain_opens_ns)
+        return cli_call(session, call, deadline_ns);
+    call->opcode =
+        plain == PROTO_OP_lookup ? PROTO_OP_lookup_open : PROTO_OP_getattr_open;
+    if (cli_call(session, call, deadline_ns) == -ENOTSUP) {
+        session->plain_opens_ns = before_ns + OLD_SERVER_NS;
+        call->opcode = plain;
+        return cli_call(session, call, deadline_ns);
+    }
+    if (call->rc == 0 && call->rep.lookup_open.lease_ms != 0)
+        found->open_ns = before_ns + call->rep.lookup_open.lease_ms * NS_PER_MS;
+    return call->rc;
+}
+
 int cli_getattr(struct capstan_session *session, uint64_t ino,
                 uint64_t deadline_ns, const char *what, struct cli_found *found)
 {
@@ -104,7 +126,8 @@ int cli_getattr(struct capstan_session *session, uint64_t ino,
     if (cluster_target(session->cluster, call.target) == NULL)
         return cli_fail(session, -ESTALE, "%s: inode %016llx", what,
                         (unsigned long long)ino);
-    if ((cli_call(session, &call, deadline_ns) == 0 || call.rc == -EACCES) &&
+    if ((call_open(session, &call, deadline_ns, found) == 0 ||
+         call.rc == -EACCES) &&
         cli_fetch_groups(session, call.rc == 0 ? &found->inode : NULL,
                          found->may))
         return cli_getattr(session, ino, deadline_ns, what, found);
@@ -141,7 +164,7 @@ static int call_lookup(struct capstan_session *session, struct cli_call *call,
 
     found->leased_ns = 0;
     if (found->lease_ms == 0 || now < session->unleased_until_ns)
-        return cli_call(session, call, deadline_ns);
+        return call_open(session, call, deadline_ns, found);
     call->opcode = PROTO_OP_lookup_leased;
     call->req.lookup_leased.lease_ms = (uint16_t)found->lease_ms;
     if (cli_call(session, call, deadline_ns) == -ENOTSUP) {

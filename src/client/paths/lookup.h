@@ -28,6 +28,8 @@ struct cli_found {
     unsigned may;      /* CRED_*: what the inode must allow */
     unsigned lease_ms; /* wanted on the entry of a directory or link; or 0 */
     uint64_t leased_ns; /* until when that entry stays; 0: no lease */
+    uint64_t open_ns;   /* until when a file stays as it is; 0: no lease */
+    bool is_open;       /* ask for that lease */
     bool is_dir_frozen; /* set with -ENOENT: the directory may be removed */
 };
 

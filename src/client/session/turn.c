@@ -213,10 +213,20 @@ uint64_t cli_deadline(const struct capstan_session *session)
     return clock_now(session->clock) + session->timeout_ns;
 }
 
+/* True for the requests of a program that only reads files. */
+static bool is_reading(unsigned opcode)
+{
+    return opcode == PROTO_OP_read || opcode == PROTO_OP_read_leased ||
+           opcode == PROTO_OP_lookup || opcode == PROTO_OP_lookup_leased ||
+           opcode == PROTO_OP_lookup_open || opcode == PROTO_OP_getattr ||
+           opcode == PROTO_OP_getattr_open;
+}
+
 void cli_rpc_start_for(struct capstan_session *session, struct rpc_call *call,
                        const struct capstan_caller *caller)
 {
     session->started++;
+    session->changes += !is_reading(call->opcode);
     call->user = cli_shows_passes(session) ? session->cred.uid : caller->user;
     call->job = caller->job;
     call->is_write_back = session->is_writing_back;

@@ -15,8 +15,10 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
+#include "base/number.h"
 #include "base/rng.h"
 #include "base/table.h"
+#include "server/mounts/open_leases.h"
 
 #include <endian.h>
 #include <errno.h>
@@ -62,7 +64,7 @@ struct key_record {
 struct grants {
     struct grants_config config;
     uint64_t former_ns; /* the end of leases from before the start */
-    atomic_bool has_holders;
+    atomic_bool has_holders, has_opens;
     _Atomic uint64_t due_ns;
     pthread_mutex_t lock; /* guards the rest */
     struct holder *by_id, *called;
@@ -76,6 +78,8 @@ struct grants {
         bool has_recalled;
     } quiet[QUIET_SLOTS];
     uint16_t writes[WRITE_SLOTS]; /* under way, by a hash of the inode */
+    struct open_leases opens;
+    uint64_t awaited_ns; /* changes wait for those until then */
 };
 
 struct grants *grants_create(const struct grants_config *config)
@@ -88,6 +92,8 @@ struct grants *grants_create(const struct grants_config *config)
     grants->former_ns =
         config->has_former ? clock_now(config->clock) + LEASE_NS : 0;
     grants->due_ns = config->has_former ? grants->former_ns : UINT64_MAX;
+    if (config->has_served)
+        grants->opens.former_ns = clock_now(config->clock) + PROTO_LEASE_NS;
     pthread_mutex_init(&grants->lock, NULL);
     return grants;
 }
@@ -240,12 +246,25 @@ static void note_change(struct grants *grants, uint64_t key, uint64_t changer,
     quiet->until_ns = now + (quiet->has_recalled ? QUIET_NS : PAUSE_NS);
 }
 
+static bool awaits_open(struct grants *grants, uint64_t ino,
+                        const struct rpc_request *request, uint64_t now)
+{
+    uint64_t until_ns = open_leases_await(
+        &grants->opens, ino, request != NULL ? request->client : 0, now);
+
+    if (until_ns > grants->awaited_ns)
+        grants->awaited_ns = until_ns;
+    return now < until_ns;
+}
+
 static bool may_change(struct grants *grants, uint64_t subject,
                        const struct rpc_request *request, uint64_t now)
 {
     uint64_t changer = request != NULL ? request->holder : 0, spared;
     bool may = now >= grants->former_ns;
 
+    if (!grant_is_names(subject) && awaits_open(grants, subject, request, now))
+        may = false;
     if (grants->nholders == 0)
         return may;
     spared = changer != 0 && is_in_scope(request, subject) ? changer : 0;
@@ -262,6 +281,13 @@ bool grants_are_active(const struct grants *grants)
 {
     return grants->has_holders ||
            clock_now(grants->config.clock) < grants->former_ns;
+}
+
+bool grants_guard_changes(const struct grants *grants)
+{
+    return grants->has_opens || grants_are_active(grants) ||
+           (grants->config.has_served &&
+            clock_now(grants->config.clock) < grants->opens.former_ns);
 }
 
 bool grants_may_change(struct grants *grants, uint64_t subject,
@@ -307,7 +333,9 @@ bool grants_are_settled(struct grants *grants, uint64_t subject)
     uint64_t now = enter(grants);
     bool is_settled =
         settle_key(grants, grant_key(subject), now) &&
-        (grant_is_names(subject) || settle_key(grants, own_key(subject), now));
+        (grant_is_names(subject) ||
+         (settle_key(grants, own_key(subject), now) &&
+          !open_leases_are_awaited(&grants->opens, subject, now)));
 
     pthread_mutex_unlock(&grants->lock);
     return is_settled && now >= grants->former_ns;
@@ -340,6 +368,8 @@ int grants_send_recalls(struct grants *grants, struct rpc *rpc)
             due_ns = holder->recall_ns;
         at = &holder->next_called;
     }
+    if (now < grants->awaited_ns) /* earlier leases end meanwhile */
+        due_ns = least(due_ns, least(grants->awaited_ns, now + NS_PER_MS));
     grants->due_ns = due_ns;
     pthread_mutex_unlock(&grants->lock);
     return nsent;
@@ -440,6 +470,22 @@ bool grants_add_found(struct grants *grants, const struct rpc_request *request,
     bool is_given =
         holder != NULL && holder->token == request->grant.token &&
         give(grants, inode->ino, inode->type == INODE_DIR, holder, now);
+
+    pthread_mutex_unlock(&grants->lock);
+    return is_given;
+}
+
+void grants_expect_opens(struct grants *grants)
+{
+    grants->has_opens = true;
+}
+
+bool grants_lease_open(struct grants *grants, const struct rpc_request *request,
+                       uint64_t ino)
+{
+    uint64_t now = enter(grants);
+    bool is_given = *writes_of(grants, ino) == 0 &&
+                    open_leases_give(&grants->opens, ino, request->client, now);
 
     pthread_mutex_unlock(&grants->lock);
     return is_given;

@@ -31,6 +31,7 @@ struct grants_config {
     unsigned grants_max; /* pairs of key and holder */
     bool
         has_former; /* an earlier server of this target may have given leases */
+    bool has_served; /* one may have given those of open_leases.h */
 };
 
 /** @return NULL without memory. */
@@ -58,8 +59,19 @@ bool grants_add_found(struct grants *grants, const struct rpc_request *request,
 int grants_confirm(struct grants *grants, const struct rpc_request *request,
                    uint64_t *keys, struct proto_rep_grant_confirm *rep_out);
 
-/** True if grants_may_change() can say no. Only grants_confirm() makes it so. */
+/** True if mounts may hold grants. Only grants_confirm() makes it so. */
 bool grants_are_active(const struct grants *grants);
+
+/** True if grants_may_change() can say no, for those or for leases of opens. */
+bool grants_guard_changes(const struct grants *grants);
+
+/** Make that true, before the transaction of a grants_lease_open() begins. */
+void grants_expect_opens(struct grants *grants);
+
+/** Lease a file to its opener (open_leases.h), in the transaction that has read its
+ *  inode. @return true if so. */
+bool grants_lease_open(struct grants *grants, const struct rpc_request *request,
+                       uint64_t ino);
 
 /**
  * Revoke the grants of a subject that is about to change.

@@ -61,7 +61,7 @@ static bool may_change(void *ctx, uint64_t subject, const struct names_op *op)
 
 static bool is_active(void *ctx)
 {
-    return grants_are_active(((struct srv_target *)ctx)->grants);
+    return grants_guard_changes(((struct srv_target *)ctx)->grants);
 }
 
 int op_grants_init(struct srv_target *target, bool is_ungranted, op_fn *handle)
@@ -70,6 +70,7 @@ int op_grants_init(struct srv_target *target, bool is_ungranted, op_fn *handle)
         .clock = target->clock,
         .seed = target->config.boot ^ target->config.client,
         .grants_max = target->config.limits.grants_max,
+        .has_served = !target->exec->standing.is_new,
         .has_former = target->level >= LEVEL_3 && !is_ungranted};
     unsigned most = target->config.limits.requests_max / 4;
 

@@ -81,8 +81,10 @@ static struct inode *opened_inode(struct names_task *task)
     switch (task->request->opcode) {
     case PROTO_OP_lookup:
     case PROTO_OP_lookup_leased:
+    case PROTO_OP_lookup_open:
         return &task->rep.lookup.inode;
     case PROTO_OP_getattr:
+    case PROTO_OP_getattr_open:
         return &task->rep.getattr.inode;
     case PROTO_OP_setattr:
         return &task->rep.setattr.inode;

@@ -67,6 +67,7 @@ static bool needs_wide_names(const struct rpc_request *request)
     switch (request->opcode) {
     case PROTO_OP_lookup:
     case PROTO_OP_lookup_leased:
+    case PROTO_OP_lookup_open:
     case PROTO_OP_create:
     case PROTO_OP_mkdir:
     case PROTO_OP_make:

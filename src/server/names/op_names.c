@@ -194,6 +194,24 @@ void names_task_keep(struct names_task *task, struct names *names)
  * lookup, getattr: an inode, and what its size needs
  */
 
+static bool is_open(const struct rpc_request *request)
+{
+    return request->opcode == PROTO_OP_lookup_open ||
+           request->opcode == PROTO_OP_getattr_open;
+}
+
+/* Lease a file to its opener, if this target alone knows its size. */
+static void lease_file(struct names_task *task)
+{
+    const struct inode *inode = &task->rep.getattr.inode;
+
+    if ((inode->state == INODE_SEALED ||
+         (inode->state == INODE_WRITABLE && !inode->layout.is_striped &&
+          inode->layout.targets[0] == task->target->config.target)) &&
+        grants_lease_open(task->target->grants, task->request, inode->ino))
+        task->rep.lookup_open.lease_ms = PROTO_LEASE_NS / NS_PER_MS;
+}
+
 /* A symbolic link's text comes along, and ACLs unless a file's bytes do. */
 static int add_data(struct names_task *task, struct names *names, uint32_t want)
 {
@@ -201,6 +219,8 @@ static int add_data(struct names_task *task, struct names *names, uint32_t want)
     size_t len = 0;
     int rc;
 
+    if (rep->inode.type == INODE_FILE && is_open(task->request))
+        lease_file(task);
     if (rep->inode.type == INODE_FILE && want != 0)
         return 0;
     if (rep->inode.type != INODE_SYMLINK)
@@ -343,6 +363,8 @@ static void data_read(struct obj_io *io)
         answer(task, inode_is_sealed(&task->rep.getattr.inode) ? 0 : -ERR_BUSY);
         return;
     }
+    if (io->result < 0 && is_open(task->request))
+        io->result = 0; /* the program's read will tell, or mend it */
     if (io->result < 0 || task->target->is_closing) {
         answer(task, io->result < 0 ? (int)io->result : 0);
         return;
@@ -360,10 +382,14 @@ static void data_read(struct obj_io *io)
 
 static uint32_t want_of(const struct names_task *task)
 {
-    uint32_t want = task->request->opcode == PROTO_OP_getattr
+    uint32_t want = task->request->opcode == PROTO_OP_getattr ||
+                            task->request->opcode == PROTO_OP_getattr_open
                         ? task->request->body.getattr.want
                         : task->request->body.lookup.want;
 
+    if (is_open(task->request) && task->rep.lookup_open.lease_ms == 0 &&
+        !inode_is_sealed(&task->rep.lookup_open.inode))
+        return 0;
     return want < PROTO_INLINE_MAX ? want : PROTO_INLINE_MAX;
 }
 
@@ -401,6 +427,8 @@ void op_lookup(struct srv_target *target, struct rpc_request *request)
     static const struct names_plan plan = {
         .run = run_lookup, .done = inode_done, .is_short = true};
 
+    if (is_open(request))
+        grants_expect_opens(target->grants);
     names_task_submit_owned(target, request, request->body.lookup.parent,
                             &request->body.lookup.text, &plan);
 }
@@ -425,6 +453,8 @@ void op_getattr(struct srv_target *target, struct rpc_request *request)
     static const struct names_plan plan = {
         .run = run_getattr, .done = inode_done, .is_short = true};
 
+    if (is_open(request))
+        grants_expect_opens(target->grants);
     names_task_submit_home(target, request, request->body.getattr.ino, &plan);
 }
 
