@@ -9,6 +9,7 @@
 
 #include "admin/deploy/copies.h"
 #include "admin/deploy/job.h"
+#include "base/placement.h"
 #include "console/tool.h"
 
 #define STRIPE_SIZE_DEFAULT (1u << 20)
@@ -204,16 +205,21 @@ int up_options_etcd(const struct up_options *options,
 
 /* Choose the number of targets of each server. Only whole targets move to new
  * servers, but each costs every stat and sync of a large file a request. One
- * machine and a Slurm job get no more servers, so one target each will do. */
+ * machine and a Slurm job get no more servers, so one target each will do.
+ *
+ * A directory takes FANOUT_MAX targets with adjacent ids. If there are more, their
+ * ids go round the servers, so that it spans as many servers as it can. */
 static void choose_targets(const struct up_options *options,
                            struct deploy_shape *shape)
 {
-    shape->is_round_robin = options->targets == 0 && options->hosts != NULL;
+    bool may_grow = options->targets == 0 && options->hosts != NULL;
+
     shape->targets = options->targets != 0 ? (unsigned)options->targets : 1;
-    while (shape->is_round_robin &&
-           (shape->targets < TARGETS_EACH ||
-            shape->targets * shape->servers < TARGETS_LEAST))
+    while (may_grow && (shape->targets < TARGETS_EACH ||
+                        shape->targets * shape->servers < TARGETS_LEAST))
         shape->targets++;
+    shape->is_round_robin =
+        shape->targets > 1 && shape->targets * shape->servers > FANOUT_MAX;
 }
 
 int up_options_shape(const struct up_options *options,
