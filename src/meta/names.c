@@ -145,9 +145,10 @@ int names_entry_del(struct names *names, const struct name *name,
     return names_dir_touch(names, name->parent, type, -1, now_ns);
 }
 
-/* The inode behind an entry, as far as it is kept here. */
-static int follow(struct names *names, uint64_t ino, enum inode_type type,
-                  struct inode *inode_out)
+/* The inode behind an entry, as far as it is kept here. A loss of power can bring back
+ * the locked old name of a rename, and the file may be removed before that is settled. */
+static int follow(struct names *names, const struct name *name, uint64_t ino,
+                  enum inode_type type, struct inode *inode_out)
 {
     int rc;
 
@@ -158,19 +159,20 @@ static int follow(struct names *names, uint64_t ino, enum inode_type type,
     rc = names_inode_get(names, ino, inode_out);
     if (rc != -ESTALE)
         return rc;
+    rc = names_doubt_check(names, name);
+    if (rc != 0)
+        return rc;
     log_error("names of target %u: an entry stands for inode %016llx, which "
               "is not there",
               names->target, (unsigned long long)ino);
     return -EIO;
 }
 
-int names_entry_get(struct names *names, const struct name *name,
-                    struct inode *inode_out)
+int names_entry_read(struct names *names, const struct name *name, uint64_t *ino_out,
+                     enum inode_type *type_out)
 {
     unsigned char value[NAMES_ENTRY_LEN];
-    enum inode_type type;
     struct names_key key;
-    uint64_t ino;
     size_t len;
     int rc;
 
@@ -181,9 +183,19 @@ int names_entry_get(struct names *names, const struct name *name,
     rc = names_get(names, &key, value, sizeof(value), &len);
     if (rc != 0)
         return rc;
-    if (names_entry_decode(value, len, &ino, &type) != 0)
+    if (names_entry_decode(value, len, ino_out, type_out) != 0)
         return names_damaged(names, key.bytes, key.len);
-    return follow(names, ino, type, inode_out);
+    return 0;
+}
+
+int names_entry_get(struct names *names, const struct name *name,
+                    struct inode *inode_out)
+{
+    enum inode_type type;
+    uint64_t ino;
+    int rc = names_entry_read(names, name, &ino, &type);
+
+    return rc == 0 ? follow(names, name, ino, type, inode_out) : rc;
 }
 
 int names_lookup(struct names *names, const struct name *name,
@@ -302,7 +314,7 @@ static bool visit_entry(void *ctx, const void *key, size_t key_len,
     }
     inode = (struct inode){.ino = ino, .type = type};
     if (!page->is_bare)
-        page->rc = follow(page->names, ino, type, &inode);
+        page->rc = follow(page->names, &name, ino, type, &inode);
     if (page->rc != 0)
         return false;
     page->is_end = page->each(page->ctx, name.text, name.len, &inode);

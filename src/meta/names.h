@@ -203,6 +203,7 @@ struct names_gone {
     bool is_held; /* somebody has the file open: keep it for a while */
     bool is_replaced; /* by a rename: keep the inode as long as its orphan */
     struct names_removal trash;
+    bool needs_no_orphan; /* the file has no object, and is neither held nor replaced */
 };
 
 /**
@@ -322,6 +323,8 @@ int names_dir_reset(struct names *names, uint64_t dir_ino);
  *  @return 0 (also when it was frozen), -ENOTEMPTY, -ERR_BUSY (an entry may
  *  have been renamed away, as in names_lookup()). */
 int names_freeze(struct names *names, uint64_t dir_ino);
+/** Check that a directory has no entry here. @return as names_freeze(). */
+int names_dir_check_empty(struct names *names, uint64_t dir_ino);
 /** Fan-out target: the directory lives on. */
 int names_thaw(struct names *names, uint64_t dir_ino);
 /** Fan-out target: the directory is gone. */

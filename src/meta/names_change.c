@@ -51,16 +51,16 @@ int names_rename_from(struct names *names, const struct name *from,
                       uint64_t id, uint64_t ino, enum inode_type type,
                       uint64_t now_ns)
 {
-    struct inode old;
-    uint64_t other;
+    enum inode_type old_type;
+    uint64_t other, old_ino;
     int rc = names_lock_get(names, from, &other);
 
     if (rc != 0 || other != id)
         return rc;
-    rc = names_entry_get(names, from, &old);
+    rc = names_entry_read(names, from, &old_ino, &old_type);
     if (rc == 0)
-        rc = ino != 0 ? move_entry(names, from, ino, type, old.type, now_ns)
-                      : names_entry_del(names, from, old.type, now_ns);
+        rc = ino != 0 ? move_entry(names, from, ino, type, old_type, now_ns)
+                      : names_entry_del(names, from, old_type, now_ns);
     return rc == 0 ? names_unlock(names, from, id) : rc;
 }
 
@@ -164,7 +164,7 @@ static int settle_drop(struct names *names,
                        const struct names_settle_step *step)
 {
     struct names_gone gone = {step->now_ns, step->is_held, step->is_replaced,
-                              step->trash};
+                              step->trash, false};
     struct names_trash_state trash = {.keep_s = 0};
     struct inode inode;
     int rc = gone.trash.dir != 0 ? names_trash_state(names, &trash) : 0;

@@ -130,21 +130,25 @@ static int refuse_freeze(struct names *names, const struct names_key *prefix)
     return rc != 0 ? rc : -ENOTEMPTY;
 }
 
-int names_freeze(struct names *names, uint64_t dir_ino)
+int names_dir_check_empty(struct names *names, uint64_t dir_ino)
 {
     struct names_key prefix = names_key_number(NAMES_ENTRY, dir_ino);
-    struct names_dir_state state;
     bool has_entry;
+    int rc = kv_has_any(names->kv, prefix.bytes, prefix.len, &has_entry);
+
+    return rc == 0 && has_entry ? refuse_freeze(names, &prefix) : rc;
+}
+
+int names_freeze(struct names *names, uint64_t dir_ino)
+{
+    struct names_dir_state state;
     int rc;
 
     rc = names_dir_get(names, dir_ino, &state);
     if (rc != 0 || state.frozen != NAMES_ALIVE)
         return rc;
-    rc = kv_has_any(names->kv, prefix.bytes, prefix.len, &has_entry);
-    if (rc != 0)
-        return rc;
-    return has_entry ? refuse_freeze(names, &prefix)
-                     : put_frozen(names, dir_ino, &state, NAMES_BEING_REMOVED);
+    rc = names_dir_check_empty(names, dir_ino);
+    return rc == 0 ? put_frozen(names, dir_ino, &state, NAMES_BEING_REMOVED) : rc;
 }
 
 int names_thaw(struct names *names, uint64_t dir_ino)

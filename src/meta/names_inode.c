@@ -174,11 +174,14 @@ int names_inode_unlink(struct names *names, uint64_t ino,
     if (rc == 0 && inode.nlink == 0 && inode.type == INODE_FILE &&
         gone->is_held)
         rc = names_put(names, &held, "", 0);
-    if (rc == 0)
-        rc = inode.nlink > 0 || is_trashed
-                 ? names_inode_write(names, &inode)
-                 : names_inode_end(names, &inode,
-                                   gone->is_held || gone->is_replaced);
+    if (rc != 0)
+        return rc;
+    if (inode.nlink > 0 || is_trashed)
+        rc = names_inode_write(names, &inode);
+    else if (gone->needs_no_orphan)
+        rc = names_inode_forget(names, ino);
+    else
+        rc = names_inode_end(names, &inode, gone->is_held || gone->is_replaced);
     if (rc == 0 && inode_out != NULL)
         *inode_out = inode;
     return rc;

@@ -126,6 +126,10 @@ bool names_xattr_is_marked(const struct inode *inode);
  *  target knows whether the entry still counts. @return 0, -ERR_BUSY. */
 int names_doubt_check(struct names *names, const struct name *name);
 
+/** As names_entry_get(), but read no inode. */
+int names_entry_read(struct names *names, const struct name *name, uint64_t *ino_out,
+                     enum inode_type *type_out);
+
 /** Write an entry, without any check. The caller calls names_dir_touch(). */
 int names_entry_put(struct names *names, const struct name *name, uint64_t ino,
                     enum inode_type type);

@@ -40,14 +40,15 @@
     X(36, obj_verify)   /* answers OBJ_VERIFY; a job can wait, by EC_STEP */   \
     X(44, load)         /* answers LOAD, and takes the job of a request */     \
     X(57, neighbours)   /* answers LOAD_TIMED; lets calls pass: rpc/order.c */ \
-    X(37, resends)      /* knows PROTO_FLAG_RESENT */                          \
-    X(42, quotas)       /* answers QUOTA_INODES and QUOTA_REFUSE */            \
-    X(40, acls)         /* knows ACLs, and the messages that carry them */     \
-    X(61, health)       /* answers ECHO and COPY_BEACON */                     \
-    X(52, write_back)   /* knows PROTO_FLAG_WRITE_BACK */                      \
-    X(54, user_grants)  /* gives grants to callers that show passes */         \
-    X(45, open_leases)  /* answers LOOKUP_OPEN and GETATTR_OPEN */             \
-    X(39, read_leased)  /* answers READ_LEASED */
+    X(47, rename_settle) /* answers RENAME_SETTLE */                           \
+    X(37, resends)       /* knows PROTO_FLAG_RESENT */                         \
+    X(42, quotas)        /* answers QUOTA_INODES and QUOTA_REFUSE */           \
+    X(40, acls)          /* knows ACLs, and the messages that carry them */    \
+    X(61, health)        /* answers ECHO and COPY_BEACON */                    \
+    X(52, write_back)    /* knows PROTO_FLAG_WRITE_BACK */                     \
+    X(54, user_grants)   /* gives grants to callers that show passes */        \
+    X(45, open_leases)   /* answers LOOKUP_OPEN and GETATTR_OPEN */            \
+    X(39, read_leased)   /* answers READ_LEASED */
 
 enum proto_feature {
 #define X(number, name) PROTO_FEATURE_##name = number,

@@ -117,6 +117,7 @@
     X(193, ec_look, PROTO_NEEDS(ec))                                           \
     X(194, ec_claim, PROTO_ONCE | PROTO_NEEDS(ec))                             \
     X(195, ec_step, PROTO_ONCE | PROTO_NEEDS(ec))                              \
+    X(207, rename_settle, PROTO_ONCE | PROTO_NEEDS(rename_settle))             \
     X(200, obj_next_data, PROTO_NEEDS(next_data))                              \
     X(232, load, PROTO_FREE | PROTO_NEEDS(load))                               \
     X(244, load_timed, PROTO_FREE | PROTO_NEEDS(neighbours))                   \
@@ -376,6 +377,14 @@
     U64(ino) /* that it stands for from now on; 0: it goes */                  \
     U8(type)                                                                   \
     U64(now_ns)
+#define PROTO_REQ_rename_settle(U8, U16, U32, U64, INODE, BYTES)               \
+    PROTO_STEP(U16, U64)                                                       \
+    U64(parent)                                                                \
+    BYTES(text, 255) /* the old name, which goes */                            \
+    U64(id)                                                                    \
+    U64(ino) /* gets a new ctime, if this target is its home */                \
+    U64(now_ns)                                                                \
+    U8(wants_sync)
 #define PROTO_REQ_inode_settle(U8, U16, U32, U64, INODE, BYTES)                \
     PROTO_STEP(U16, U64)                                                       \
     U64(ino)                                                                   \
@@ -710,6 +719,7 @@
 #define PROTO_REP_entry_lock(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REP_entry_lock_for(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REP_entry_settle(U8, U16, U32, U64, INODE, BYTES) U8(unused)
+#define PROTO_REP_rename_settle PROTO_REP_entry_settle
 #define PROTO_REP_inode_settle(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REP_is_linked(U8, U16, U32, U64, INODE, BYTES) U8(is_linked)
 #define PROTO_REP_check(U8, U16, U32, U64, INODE, BYTES)                       \

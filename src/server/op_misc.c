@@ -96,6 +96,7 @@ static op_fn *const handlers[] = {
     [PROTO_OP_entry_lock] = op_part,
     [PROTO_OP_entry_lock_for] = op_part,
     [PROTO_OP_entry_settle] = op_part,
+    [PROTO_OP_rename_settle] = op_part,
     [PROTO_OP_inode_settle] = op_part,
     [PROTO_OP_trash_settle] = op_part,
     [PROTO_OP_trash_state] = op_trash_state,

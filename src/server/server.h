@@ -129,7 +129,6 @@ struct srv_target {
     struct changes *changes;
     struct change_task *changes_free;
     uint64_t *leader_terms; /* the latest in steps of changes, by target id */
-    unsigned nwaiting; /* changes that try again later */
     struct orphans *orphans;
     struct check_page *check_page;
     struct reaper *reaper;

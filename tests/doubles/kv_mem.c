@@ -35,6 +35,7 @@ struct kv_mem_disk {
     struct pairs pairs;
     struct batch *unsynced; /* newest first */
     size_t nunsynced;
+    struct kv_mem_counts counts;
     int fault_after; /* commits; -1: never */
     int fault_code;
     bool is_lie;         /* the commit that fails has happened */
@@ -346,6 +347,8 @@ static int mem_commit(struct kv *kv, bool sync)
     mem->batch->older = disk->unsynced;
     disk->unsynced = mem->batch;
     disk->nunsynced++;
+    disk->counts.keys += mem->batch->pairs.n;
+    disk->counts.syncs += sync;
     mem->batch = NULL;
     if (sync)
         forget_unsynced(disk);
@@ -358,6 +361,7 @@ static int mem_sync(struct kv *kv)
 
     if (disk->sync_fault != 0)
         return -disk->sync_fault;
+    disk->counts.syncs++;
     forget_unsynced(disk);
     return 0;
 }
@@ -437,6 +441,11 @@ void kv_mem_disk_power_loss(struct kv_mem_disk *disk, uint64_t seed)
         batch_destroy(batch);
     }
     forget_unsynced(disk); /* what survived is on the device */
+}
+
+struct kv_mem_counts kv_mem_disk_counts(const struct kv_mem_disk *disk)
+{
+    return disk->counts;
 }
 
 static bool is_same_pair(const struct pair *a, const struct pair *b)

@@ -22,6 +22,13 @@ int kv_mem_disk_copy(const struct kv_mem_disk *from, struct kv_mem_disk *to);
  *  (a log is cut at its end: a seeded prefix of them survives). */
 void kv_mem_disk_power_loss(struct kv_mem_disk *disk, uint64_t seed);
 
+struct kv_mem_counts {
+    uint64_t keys; /* put or deleted by commits */
+    uint64_t syncs;
+};
+
+struct kv_mem_counts kv_mem_disk_counts(const struct kv_mem_disk *disk);
+
 /** Do two hold the same pairs? */
 bool kv_mem_disk_is_same(const struct kv_mem_disk *a,
                          const struct kv_mem_disk *b);

@@ -424,6 +424,7 @@ static int rename_call(struct capstan_session *session,
 
     if (rc != 0)
         return rc;
+    cli_names_changed(session, cli_name_owner(session, &args->from));
     if (may_hold && call.rep.rename.victim != 0)
         cli_hold_begin(session, call.rep.rename.victim, deadline_ns);
     cli_hint_put(session->dirs, name->parent, name->text, name->len,

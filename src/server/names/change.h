@@ -27,6 +27,9 @@ enum change_state {
     CHANGE_SYNC, /* make the commit durable */
     CHANGE_SETTLE,
     CHANGE_UNLOCK,
+    CHANGE_RELEASE, /* free the new name of a lazy rename */
+    CHANGE_LINGER,
+    CHANGE_CONFIRM, /* make the end of its old name durable */
     CHANGE_ABORT,
     CHANGE_FORGET,
     CHANGE_WAIT,
@@ -45,6 +48,7 @@ struct change_ask {
         struct proto_req_getattr getattr;
         struct proto_req_entry_lock_for entry_lock;
         struct proto_req_entry_settle entry_settle;
+        struct proto_req_rename_settle rename_settle;
         struct proto_req_trash_settle inode_settle;
     } req;
     struct inode inode; /* WALK: the answer */
@@ -73,9 +77,12 @@ struct change_task {
     bool is_active;
     bool is_recovered;
     bool keeps_victim; /* for a grace period: replaced.h */
+    bool is_unrecorded; /* `orphan` had no object, and has got no orphan record */
     bool is_over; /* all was done in one transaction */
+    bool is_lazy; /* a rename whose old name is settled without a sync */
     bool is_void; /* a rename that will change nothing */
     int void_rc;  /* its result, if the old name is as the caller saw it */
+    uint16_t source;    /* the owner of a rename's old name; 0 after a restart */
     uint16_t unreached; /* a target that it needs and has not reached, or 0 */
     const char *over_quota; /* why the new name is refused, or NULL */
     int step_rc;  /* of the state we are in: the first failure */
@@ -84,7 +91,7 @@ struct change_task {
     unsigned fanout_next; /* of the victim's targets, the next to be asked */
     uint64_t again_ns;
     struct change_ask asks[CHANGE_ASKS_MAX];
-    struct change_task *next;
+    struct change_task *prev, *next;
 };
 
 /* The states that ask parts (change_ask.c). Each is left by change_leave(). */
@@ -94,12 +101,17 @@ void change_enter_source(struct change_task *task);
 void change_enter_prepare(struct change_task *task);
 void change_enter_settle(struct change_task *task);
 void change_enter_unlock(struct change_task *task);
+void change_enter_confirm(struct change_task *task);
 void change_enter_abort(struct change_task *task);
 
 /** The state that the change is in is over; task->step_rc tells how. */
 void change_leave(struct change_task *task);
 
 bool change_is_committed(const struct change_task *task);
+bool change_removes_directory(const struct change_task *task);
+
+/** Confirm the lazy renames whose old names were at a target that is about to sync. */
+void changes_confirm(struct srv_target *target, uint16_t source);
 
 /** Does the name stand for what the caller has seen there?
  *  @param ino  0: it stands for nothing. @return 0, -ERR_FROZEN (look again). */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * The states of a change in which other parts are asked: LOCK, WALK, SOURCE,
- * PREPARE, SETTLE, UNLOCK, ABORT. What they are for is told in op_change.c.
+ * PREPARE, SETTLE, UNLOCK, CONFIRM, ABORT. op_change.c tells what they are for.
  *
  * The happy path: a state fills one ask for each part that the change
  * concerns; each is run here, as an operation of the executor, or sent to its
@@ -77,7 +77,8 @@ static void ask_op_done(struct names_op *op)
 {
     struct change_ask *ask = (struct change_ask *)op;
 
-    if (op->rc == 0 && !ask->task->target->is_closing)
+    /* A directory leaves nothing to reap, and a sweep would cost a sync. */
+    if (op->rc == 0 && !ask->task->target->is_closing && !change_removes_directory(ask->task))
         change_part_done(ask->task->target, ask->opcode,
                          (const union proto_req *)&ask->req);
     answered(ask, op->rc);
@@ -101,14 +102,19 @@ static void ask_call_done(struct rpc_call *call, int rc,
     answered(ask, rc);
 }
 
+/* A part at the leader shares the intent's log, so recovery redoes or undoes it. Only a
+ * directory's new parent is synced: after UNLOCK, the walks of others rely on it. */
 static void ask_here(struct change_ask *ask)
 {
-    bool is_look = ask->opcode == PROTO_OP_getattr;
+    bool sets_parent = ask->opcode == PROTO_OP_inode_settle &&
+                       ask->req.inode_settle.what == NAMES_MOVE &&
+                       (ask->task->intent.flags & NAMES_IS_LOCKING);
 
     ask->op = (struct names_op){.run = run_ask,
                                 .done = ask_op_done,
-                                .is_write = !is_look,
-                                .wants_sync = !is_look,
+                                .is_write = ask->opcode != PROTO_OP_getattr,
+                                .wants_sync = sets_parent,
+                                .is_short = ask->opcode != PROTO_OP_freeze,
                                 .is_repeatable = true,
                                 .request = ask->task->request};
     names_exec_submit(ask->task->target->exec, &ask->op);
@@ -239,6 +245,20 @@ static void ask_settle(struct change_task *task, const struct name *name)
     };
 }
 
+static void ask_rename_settle(struct change_task *task, bool wants_sync)
+{
+    struct change_ask *ask = new_ask(task, PROTO_OP_rename_settle, task->source);
+
+    ask->req.rename_settle = (struct proto_req_rename_settle){
+        .parent = task->intent.from.parent,
+        .text = bytes_of(&task->intent.from),
+        .id = task->intent.id,
+        .ino = task->intent.ino,
+        .now_ns = task->intent.now_ns,
+        .wants_sync = wants_sync,
+    };
+}
+
 static void ask_inode(struct change_task *task, uint64_t ino,
                       enum names_settle what, uint64_t parent)
 {
@@ -282,8 +302,7 @@ static void ask_fanout(struct change_task *task, uint16_t opcode)
     }
 }
 
-/* Does a directory go? */
-static bool removes_directory(const struct change_task *task)
+bool change_removes_directory(const struct change_task *task)
 {
     return task->intent.victim != 0 && task->intent.victim_type == INODE_DIR &&
            !(task->intent.flags & NAMES_IS_EXCHANGE);
@@ -303,10 +322,14 @@ void change_enter_lock(struct change_task *task)
 
 void change_enter_source(struct change_task *task)
 {
+    if (task->intent.kind != NAMES_RENAME) {
+        change_leave(task);
+        return;
+    }
     asks_begin(task);
-    if (task->intent.kind == NAMES_RENAME)
-        ask_lock(task, &task->intent.from, task->intent.ino);
+    ask_lock(task, &task->intent.from, task->intent.ino);
     asks_end(task);
+    changes_confirm(task->target, task->source);
 }
 
 void change_enter_prepare(struct change_task *task)
@@ -316,7 +339,7 @@ void change_enter_prepare(struct change_task *task)
     asks_begin(task);
     if (intent->kind == NAMES_LINK)
         ask_inode(task, intent->ino, NAMES_ADD, 0);
-    if (removes_directory(task))
+    if (change_removes_directory(task))
         ask_fanout(task, PROTO_OP_freeze);
     asks_end(task);
 }
@@ -326,7 +349,11 @@ void change_enter_settle(struct change_task *task)
     const struct names_intent *intent = &task->intent;
 
     asks_begin(task);
-    if (intent->kind == NAMES_RENAME) {
+    if (task->is_lazy) {
+        ask_rename_settle(task, false);
+        if (ino_home(intent->ino, task->target->cluster->target_ids) != task->source)
+            ask_inode(task, intent->ino, NAMES_MOVE, intent->name.parent);
+    } else if (intent->kind == NAMES_RENAME) {
         ask_settle(task, &intent->from);
         ask_inode(task, intent->ino, NAMES_MOVE, intent->name.parent);
     }
@@ -345,6 +372,13 @@ void change_enter_unlock(struct change_task *task)
     asks_end(task);
 }
 
+void change_enter_confirm(struct change_task *task)
+{
+    asks_begin(task);
+    ask_rename_settle(task, true);
+    asks_end(task);
+}
+
 void change_enter_abort(struct change_task *task)
 {
     const struct names_intent *intent = &task->intent;
@@ -354,7 +388,7 @@ void change_enter_abort(struct change_task *task)
         ask_settle(task, &intent->from);
     if (intent->kind == NAMES_LINK)
         ask_inode(task, intent->ino, NAMES_CANCEL, 0);
-    if (removes_directory(task))
+    if (change_removes_directory(task))
         ask_fanout(task, PROTO_OP_thaw);
     if (intent->flags & NAMES_IS_LOCKING)
         ask_settle(task, &moves_name);

@@ -14,6 +14,7 @@
 #include "meta/names_trash.h"
 #include "server/names/change.h"
 #include "server/names/entry_leases.h"
+#include "store/sums/sums.h"
 
 uint16_t change_owner(const struct srv_target *target, const struct name *name)
 {
@@ -119,6 +120,12 @@ static int unlink_away(struct change_task *task, struct names *names,
     return rc;
 }
 
+static bool has_no_object(const struct srv_target *target, const struct inode *inode)
+{
+    return sums_is_unwritten(target->objects, inode->ino) && inode->state == INODE_WRITABLE &&
+           layout_used(&inode->layout) == 1 && inode->layout.targets[0] == target->config.target;
+}
+
 static int begin_unlink(struct change_task *task, struct names *names)
 {
     struct names_intent *intent = &task->intent;
@@ -143,6 +150,8 @@ static int begin_unlink(struct change_task *task, struct names *names)
     intent->victim_type = inode.type;
     task->rep.unlink.ino = inode.ino;
     gone.trash = intent->trash;
+    gone.needs_no_orphan = task->is_unrecorded =
+        !gone.is_held && !gone.is_replaced && has_no_object(task->target, &inode);
     rc = note_victim(task, names);
     if (rc == 0 && !names_is_home(names, inode.ino))
         return unlink_away(task, names, &gone);
@@ -181,6 +190,7 @@ static int remove_alone(struct change_task *task, struct names *names)
 static int begin_rmdir(struct change_task *task, struct names *names)
 {
     struct names_intent *intent = &task->intent;
+    struct names_dir_state state;
     struct inode inode;
     int rc = names_lookup(names, &intent->name, &inode);
 
@@ -190,6 +200,10 @@ static int begin_rmdir(struct change_task *task, struct names *names)
         rc = change_check_wanted(task, inode.ino);
     if (rc == 0)
         rc = names_lock_check(names, &intent->name);
+    if (rc == 0)
+        rc = names_dir_get(names, inode.ino, &state);
+    if (rc == 0 && state.entries > 0) /* no other target needs to freeze and thaw */
+        rc = names_dir_check_empty(names, inode.ino);
     if (rc == 0)
         rc = choose_trash(task, names);
     if (rc != 0)

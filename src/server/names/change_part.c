@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * What a target does as a part of a change that another one leads: FREEZE,
- * THAW, ENTRY_LOCK, ENTRY_SETTLE, INODE_SETTLE. All of them may come twice.
+ * THAW, ENTRY_LOCK, ENTRY_SETTLE, RENAME_SETTLE, INODE_SETTLE. All may come twice.
  *
  * The happy path: the handler checks that the name or inode is this target's;
  * the part is one operation of the executor, durable before it is answered, for
- * the leader forgets what was acknowledged.
+ * the leader forgets what was acknowledged. RENAME_SETTLE syncs only if asked to.
  *
  * Possible failure modes are those of names.h, told to the leader.
  */
@@ -133,6 +133,25 @@ static void run_part(struct names_op *op, struct names *names)
                          &task->request->body);
 }
 
+/* A repeat writes nothing, so it recalls no grant and can share an earlier sync. */
+static void run_rename_settle(struct names_op *op, struct names *names)
+{
+    const struct proto_req_rename_settle *req =
+        &((struct names_task *)op)->request->body.rename_settle;
+    struct names_settle_step move = {.what = NAMES_MOVE, .ino = req->ino, .now_ns = req->now_ns};
+    struct name name = name_of(req->parent, &req->text);
+    uint64_t id;
+
+    op->rc = names_lock_get(names, &name, &id);
+    op->is_write = op->rc == 0 && id != 0 && id == req->id;
+    if (!op->is_write)
+        return;
+    if (names_is_home(names, req->ino))
+        op->rc = names_settle(names, &move);
+    if (op->rc == 0)
+        op->rc = names_rename_from(names, &name, id, 0, 0, req->now_ns);
+}
+
 static void part_done(struct names_op *op)
 {
     struct names_task *task = (struct names_task *)op;
@@ -177,16 +196,17 @@ static bool take_term(struct srv_target *target, uint16_t leader, uint64_t term)
     return true;
 }
 
-/* All steps begin alike; ENTRY_LOCK and ENTRY_SETTLE go on with parent and text.
- */
+/* All steps begin alike; those on entries go on with parent and text. */
 void op_part(struct srv_target *target, struct rpc_request *request)
 {
+    bool is_rename = request->opcode == PROTO_OP_rename_settle;
     /* What locks must not be parked: the end of its change could overtake it. */
     const struct names_plan plan = {
-        .run = run_part,
+        .run = is_rename ? run_rename_settle : run_part,
         .done = part_done,
         .is_write = true,
-        .wants_sync = true,
+        .wants_sync = !is_rename || request->body.rename_settle.wants_sync,
+        .is_short = is_rename,
         .is_repeatable = request->opcode == PROTO_OP_entry_settle ||
                          request->opcode == PROTO_OP_thaw ||
                          settles_inode(request->opcode)};

@@ -19,6 +19,12 @@
  * 5. SETTLE: the old name goes; inodes learn of their names. UNLOCK.
  * 6. FORGET the intent, and the name is free. The request is answered.
  *
+ * KEEP and SYNC are left out where no other target relies on them (needs_keep(),
+ * needs_sync()). The rename of a file between targets is *lazy*: its old name goes
+ * without a sync, RELEASE frees the new name, and the request is answered. The intent
+ * LINGERs until the old name's target syncs for another rename, or for RETRY_NS.
+ * CONFIRM then repeats the step with a sync, and FORGET follows.
+ *
  * Possible failure modes are:
  *
  * - A rename is refused for what its new name stands for, or both names stand
@@ -50,7 +56,8 @@
  *
  * - Power is lost anywhere: what others rely on is durable before they are
  *   told: the intent before PREPARE, locks and marks before they are
- *   acknowledged, the commit before SETTLE.
+ *   acknowledged, the commit before SETTLE. The old name of a lazy rename can come
+ *   back, but with its lock, so lookups wait until CONFIRM has removed it again.
  */
 #include "base/err.h"
 #include "base/mem.h"
@@ -60,8 +67,10 @@
 #include "server/names/orphans.h"
 #include "server/names/reaper.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
+#include <utlist.h>
 
 #define RETRY_NS NS_PER_SEC
 #define RECOVER_MAX 32 /* intents looked at in one go */
@@ -81,20 +90,22 @@ struct recovery {
 
 struct changes {
     struct recovery recovery;
+    struct change_task *waiting; /* in WAIT or LINGER, in the order of again_ns */
+    unsigned nactive;
     struct change_task tasks[];
 };
 
 typedef void enter_fn(struct change_task *task);
 
-static enter_fn enter_begin, enter_sync, enter_commit, enter_forget, enter_wait,
-    enter_end;
+static enter_fn enter_begin, enter_keep, enter_sync, enter_commit, enter_release, enter_linger,
+    enter_forget, enter_wait, enter_end;
 
 static const struct {
     enter_fn *enter;
     enum change_state on_success, on_failure;
 } table[] = {
     [CHANGE_BEGIN] = {enter_begin, CHANGE_KEEP, CHANGE_END},
-    [CHANGE_KEEP] = {enter_sync, CHANGE_LOCK, CHANGE_FORGET},
+    [CHANGE_KEEP] = {enter_keep, CHANGE_LOCK, CHANGE_FORGET},
     [CHANGE_LOCK] = {change_enter_lock, CHANGE_WALK, CHANGE_ABORT},
     [CHANGE_WALK] = {change_enter_walk, CHANGE_SOURCE, CHANGE_ABORT},
     [CHANGE_SOURCE] = {change_enter_source, CHANGE_PREPARE, CHANGE_ABORT},
@@ -103,6 +114,9 @@ static const struct {
     [CHANGE_SYNC] = {enter_sync, CHANGE_SETTLE, CHANGE_WAIT},
     [CHANGE_SETTLE] = {change_enter_settle, CHANGE_UNLOCK, CHANGE_WAIT},
     [CHANGE_UNLOCK] = {change_enter_unlock, CHANGE_FORGET, CHANGE_WAIT},
+    [CHANGE_RELEASE] = {enter_release, CHANGE_LINGER, CHANGE_WAIT},
+    [CHANGE_LINGER] = {enter_linger, CHANGE_CONFIRM, CHANGE_CONFIRM},
+    [CHANGE_CONFIRM] = {change_enter_confirm, CHANGE_FORGET, CHANGE_WAIT},
     [CHANGE_ABORT] = {change_enter_abort, CHANGE_FORGET, CHANGE_WAIT},
     [CHANGE_FORGET] = {enter_forget, CHANGE_END, CHANGE_WAIT},
     [CHANGE_WAIT] = {enter_wait, CHANGE_ABORT, CHANGE_ABORT},
@@ -130,6 +144,8 @@ static enum change_state next_state(const struct change_task *task)
         return CHANGE_SYNC;
     if (task->state == CHANGE_SOURCE && task->is_void)
         return CHANGE_ABORT;
+    if (task->state == CHANGE_SETTLE && task->is_lazy && task->step_rc == 0)
+        return CHANGE_RELEASE;
     return task->step_rc == 0 ? table[task->state].on_success
                               : table[task->state].on_failure;
 }
@@ -144,7 +160,12 @@ void change_leave(struct change_task *task)
         task->step_rc = task->void_rc;
     if (task->rc == 0 && !change_is_committed(task))
         task->rc = task->step_rc;
-    enter(task, next_state(task));
+    if (task->is_lazy && task->step_rc == -ENOTSUP) { /* the source has an older release */
+        task->is_lazy = false;
+        enter(task, CHANGE_SETTLE);
+    } else {
+        enter(task, next_state(task));
+    }
 }
 
 /*
@@ -161,13 +182,13 @@ static void step_done(struct names_op *op)
 
 /* To see that a directory is empty may take long: many have been removed. */
 static void submit_step(struct change_task *task, names_run_fn *run,
-                        names_done_fn *done, bool is_sync)
+                        names_done_fn *done, bool wants_sync)
 {
     task->op.run = run;
     task->op.done = done;
-    task->op.is_write = !is_sync;
-    task->op.wants_sync = is_sync;
-    task->op.is_short = task->intent.kind != NAMES_RMDIR;
+    task->op.is_write = run != names_run_nothing;
+    task->op.wants_sync = wants_sync;
+    task->op.is_short = task->intent.kind != NAMES_RMDIR || task->state != CHANGE_BEGIN;
     task->op.is_repeatable = true;
     task->op.request = task->request;
     names_exec_submit(task->target->exec, &task->op);
@@ -216,9 +237,38 @@ static void enter_begin(struct change_task *task)
     submit_step(task, run_begin, begun, false);
 }
 
+/* True if other targets may hold locks or marks that only the intent would undo. */
+static bool needs_keep(const struct change_task *task)
+{
+    if (task->intent.kind != NAMES_RENAME)
+        return task->intent.kind != NAMES_UNLINK;
+    return task->source != task->target->config.target ||
+           (task->intent.flags & NAMES_IS_LOCKING) || change_removes_directory(task);
+}
+
+/* An rmdir at the directory's home tells no other target of its commit. If that is lost,
+ * recovery thaws the directory. */
+static bool needs_sync(const struct change_task *task)
+{
+    return task->intent.kind != NAMES_RMDIR || !is_home(task->target, task->intent.victim);
+}
+
+static void sync_if(struct change_task *task, bool is_needed)
+{
+    if (is_needed)
+        submit_step(task, names_run_nothing, step_done, true);
+    else
+        change_leave(task);
+}
+
+static void enter_keep(struct change_task *task)
+{
+    sync_if(task, needs_keep(task));
+}
+
 static void enter_sync(struct change_task *task)
 {
-    submit_step(task, names_run_nothing, step_done, true);
+    sync_if(task, needs_sync(task));
 }
 
 static void run_commit(struct names_op *op, struct names *names)
@@ -235,18 +285,47 @@ static void run_commit(struct names_op *op, struct names *names)
     op->is_broken = op->rc != 0;
 }
 
+/* A directory is never lazy: once it has moved on, a repeated SETTLE would give it a
+ * former parent. Half of the tasks stay free for new requests. */
+static bool may_be_lazy(const struct change_task *task)
+{
+    const struct srv_target *target = task->target;
+
+    return task->intent.kind == NAMES_RENAME && task->intent.type != INODE_DIR &&
+           !(task->intent.flags & NAMES_IS_EXCHANGE) && task->source != target->config.target &&
+           target->changes->nactive <= target->config.limits.requests_max / 2;
+}
+
 static void committed(struct names_op *op)
 {
     struct change_task *task = (struct change_task *)op;
 
     if (op->rc != 0)
         task->intent.flags &= ~(unsigned)NAMES_IS_COMMITTED;
+    task->is_lazy = op->rc == 0 && may_be_lazy(task);
     step_done(op);
 }
 
 static void enter_commit(struct change_task *task)
 {
     submit_step(task, run_commit, committed, false);
+}
+
+/* The victim is settled. Recovery must not hold it again for a client that has closed it. */
+static void run_release(struct names_op *op, struct names *names)
+{
+    struct names_intent *intent = &((struct change_task *)op)->intent;
+
+    intent->victim = 0;
+    op->rc = intent->victim_type != 0 ? names_intent_put(names, intent) : 0;
+    if (op->rc == 0)
+        op->rc = names_unlock(names, &intent->name, intent->id);
+}
+
+static void enter_release(struct change_task *task)
+{
+    assert(change_is_committed(task) && !(task->intent.flags & NAMES_IS_LOCKING));
+    submit_step(task, run_release, step_done, false);
 }
 
 static void run_forget(struct names_op *op, struct names *names)
@@ -304,13 +383,19 @@ static void answer(struct change_task *task)
     task->request = NULL;
 }
 
+static void enter_linger(struct change_task *task)
+{
+    answer(task);
+    task->again_ns = clock_now(task->target->clock) + RETRY_NS;
+    DL_APPEND(task->target->changes->waiting, task);
+}
+
 static void enter_wait(struct change_task *task)
 {
     if (task->intent.kind == NAMES_RENAME && change_is_committed(task))
         task->rc = -ERR_BUSY;
-    answer(task);
-    task->target->nwaiting++;
-    task->again_ns = clock_now(task->target->clock) + RETRY_NS;
+    task->is_lazy = false;
+    enter_linger(task);
 }
 
 /* A file lost its last name here, in one transaction. */
@@ -325,6 +410,8 @@ static void note_orphan(struct change_task *task)
                   clock_now(target->clock));
     if (task->keeps_victim)
         reaper_defer(target->reaper, task->orphan);
+    else if (task->is_unrecorded)
+        reaper_kick_unrecorded(target->reaper, task->orphan);
     else
         reaper_kick(target->reaper, task->orphan);
 }
@@ -336,6 +423,7 @@ static void enter_end(struct change_task *task)
     note_orphan(task);
     answer(task);
     task->is_active = false;
+    target->changes->nactive--;
     task->next = target->changes_free;
     target->changes_free = task;
     if (task->is_recovered)
@@ -357,6 +445,7 @@ static struct change_task *task_take(struct srv_target *target,
     memset(task, 0, offsetof(struct change_task, asks));
     task->target = target;
     task->is_active = true;
+    target->changes->nactive++;
     task->intent = *intent;
     set_name(&task->intent.name, task->texts[0], &intent->name);
     if (intent->from.len > 0)
@@ -416,6 +505,8 @@ static void start(struct srv_target *target, struct rpc_request *request,
     task->is_mount = request->holder != request->client;
     task->keeps_victim =
         intent->kind == NAMES_RENAME || mounts_are_present(&target->mounts);
+    if (intent->kind == NAMES_RENAME)
+        task->source = change_owner(target, &intent->from);
     task->unreached = unreached_part(target, intent);
     task->key = (struct reply_key){request->client, request->number,
                                   request->floor, request->opcode};
@@ -598,37 +689,32 @@ void changes_fini(struct srv_target *target)
     entry_leases_destroy(&target->entry_leases);
 }
 
+static void resume(struct change_task *task)
+{
+    assert(task->state == CHANGE_WAIT || task->state == CHANGE_LINGER);
+    DL_DELETE(task->target->changes->waiting, task);
+    change_leave(task);
+}
+
+void changes_confirm(struct srv_target *target, uint16_t source)
+{
+    for (struct change_task *task = target->changes->waiting, *next; task != NULL; task = next) {
+        next = task->next;
+        if (task->state == CHANGE_LINGER && task->source == source)
+            resume(task);
+    }
+}
+
 int changes_poll(struct srv_target *target, uint64_t now)
 {
-    struct change_task *task;
     int n = 0;
 
-    if (target->nwaiting == 0)
-        return 0;
-    for (unsigned i = 0; i < target->config.limits.requests_max; i++) {
-        task = &target->changes->tasks[i];
-        if (!task->is_active || task->state != CHANGE_WAIT ||
-            task->again_ns > now)
-            continue;
-        target->nwaiting--;
-        change_leave(task);
-        n++;
-    }
+    for (; changes_next_timer(target) <= now; n++)
+        resume(target->changes->waiting);
     return n;
 }
 
 uint64_t changes_next_timer(const struct srv_target *target)
 {
-    const struct change_task *task;
-    uint64_t next = UINT64_MAX;
-
-    if (target->nwaiting == 0)
-        return next;
-    for (unsigned i = 0; i < target->config.limits.requests_max; i++) {
-        task = &target->changes->tasks[i];
-        if (task->is_active && task->state == CHANGE_WAIT &&
-            task->again_ns < next)
-            next = task->again_ns;
-    }
-    return next;
+    return target->changes->waiting != NULL ? target->changes->waiting->again_ns : UINT64_MAX;
 }

@@ -10,6 +10,9 @@
  * goes through all orphans instead (once it counts them). That is not done for
  * each kick: the database walks over every orphan that was forgotten lately.
  *
+ * A file that was never written needs no orphan record. Its number waits for a sweep
+ * all the same, in case a write was under way. Mostly there is nothing to do then.
+ *
  * The orphan of a slice is one more, on one target. It waits without a call while
  * that target is lost or silent, and ends with a target that is retired.
  *
@@ -30,6 +33,7 @@
 #include "server/names/orphans.h"
 #include "server/names/replaced.h"
 #include "server/server.h"
+#include "store/sums/sums.h"
 
 #include <stddef.h>
 #include <string.h>
@@ -65,11 +69,17 @@ struct reap {
     bool has_dropped; /* slices have got orphans */
 };
 
+struct known {
+    uint64_t ino;
+    bool is_unrecorded;
+};
+
 struct reaper {
     struct names_op op; /* first: the list */
     struct srv_target *target;
     struct reap reaps[REAPS_MAX];
-    uint64_t known[KNOWN_MAX]; /* orphans for sweeps to come */
+    struct known asked[REAPS_MAX]; /* orphans for this list */
+    struct known known[KNOWN_MAX]; /* orphans for sweeps to come */
     unsigned nknown;
     uint64_t dropped[NAMES_DROPPED_MAX]; /* new orphans of slices, by a list */
     unsigned ndropped;
@@ -82,7 +92,7 @@ struct reaper {
     uint64_t expire_ns;       /* the next look at them; UINT64_MAX: none */
     uint64_t warn_ns;         /* no warning of a full table before then */
     unsigned nleft;  /* of them, for this sweep */
-    unsigned nasked; /* numbers to look up, in reaps */
+    unsigned nasked;
     bool must_see_all; /* the next sweep: some may not be among the known */
     bool sees_all;     /* this one */
     unsigned nfound;
@@ -132,7 +142,7 @@ static void remember(struct reaper *reaper, uint64_t ino)
     if (ino == 0 || reaper->nknown == KNOWN_MAX)
         reaper->must_see_all = true;
     else
-        reaper->known[reaper->nknown++] = ino;
+        reaper->known[reaper->nknown++] = (struct known){ino, false};
 }
 
 static void follow_burst(struct reaper *reaper)
@@ -154,6 +164,26 @@ void reaper_kick(struct reaper *reaper, uint64_t ino)
     srv_count(reaper->target, COUNTER_orphans, 1);
     reaper_wake(reaper);
     follow_burst(reaper);
+}
+
+static void drop_unwritten(struct reaper *reaper)
+{
+    unsigned n = 0;
+
+    for (unsigned i = 0; i < reaper->nknown; i++)
+        if (!reaper->known[i].is_unrecorded ||
+            !sums_is_unwritten(reaper->target->objects, reaper->known[i].ino))
+            reaper->known[n++] = reaper->known[i];
+    reaper->nknown = n;
+}
+
+void reaper_kick_unrecorded(struct reaper *reaper, uint64_t ino)
+{
+    unsigned at = reaper->nknown;
+
+    reaper_kick(reaper, ino);
+    if (at < reaper->nknown)
+        reaper->known[at].is_unrecorded = true;
 }
 
 static void begin_grace(struct reaper *reaper, uint64_t ino)
@@ -309,6 +339,18 @@ static bool note_orphan(void *ctx, uint64_t ino, const struct layout *layout,
     return !reaper->is_counted || reaper->nfound < REAPS_MAX;
 }
 
+static int find_known(struct reaper *reaper, struct names *names, struct known known)
+{
+    struct layout here = {.width = 1, .targets = {reaper->target->config.target}};
+    struct inode inode;
+
+    /* A file that still has its inode is in the trash. */
+    if (!known.is_unrecorded || names_inode_get(names, known.ino, &inode) != -ESTALE)
+        return names_orphan(names, known.ino, note_orphan, reaper);
+    note_orphan(reaper, known.ino, &here, false);
+    return 0;
+}
+
 static int find_orphans(struct reaper *reaper, struct names *names)
 {
     int rc, worst = 0;
@@ -316,7 +358,7 @@ static int find_orphans(struct reaper *reaper, struct names *names)
     if (reaper->sees_all)
         return names_orphans(names, reaper->cursor, note_orphan, reaper);
     for (unsigned i = 0; i < reaper->nasked; i++) {
-        rc = names_orphan(names, reaper->reaps[i].req.ino, note_orphan, reaper);
+        rc = find_known(reaper, names, reaper->asked[i]);
         if (rc != 0)
             worst = rc;
     }
@@ -445,8 +487,7 @@ static void take_known(struct reaper *reaper)
 {
     unsigned n = reaper->nleft < REAPS_MAX ? reaper->nleft : REAPS_MAX;
 
-    for (unsigned i = 0; i < n; i++)
-        reaper->reaps[i].req.ino = reaper->known[i];
+    memcpy(reaper->asked, reaper->known, n * sizeof(*reaper->known));
     reaper->nasked = n;
     reaper->nleft -= n;
     reaper->nknown -= n;
@@ -457,7 +498,7 @@ static void take_known(struct reaper *reaper)
 static void list(struct reaper *reaper)
 {
     /* Else a loss of power could bring back a name whose objects have gone. */
-    bool wants_sync = reaper->sees_all || reaper->cursor == 0;
+    bool wants_sync = reaper->sees_all || (reaper->cursor == 0 && reaper->nleft > 0);
 
     if (!reaper->sees_all)
         take_known(reaper);
@@ -555,6 +596,10 @@ static void ask_here(struct reap *reap)
         .verb = OBJ_DESTROY, .ino = reap->req.ino, .done = here_done};
     /* A reader of the nameless file must be able to tell that parts are gone. */
     versions_drop(&reap->reaper->target->data->versions, reap->req.ino);
+    if (sums_is_unwritten(reap->reaper->target->objects, reap->req.ino)) {
+        asked(reap, 0);
+        return;
+    }
     reap->reaper->nhere++;
     obj_submit(reap->reaper->target->objects, &reap->io);
 }
@@ -622,6 +667,7 @@ int reaper_poll(struct reaper *reaper, uint64_t now)
     reaper->must_see_all = false;
     if (reaper->sees_all)
         reaper->nknown = 0;
+    drop_unwritten(reaper);
     reaper->nleft = reaper->nknown;
     list(reaper);
     return 1;

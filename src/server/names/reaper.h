@@ -23,6 +23,10 @@ void reaper_destroy(struct reaper **reaper_p);
 /** A file was removed: end it soon. Number 0: any files. */
 void reaper_kick(struct reaper *reaper, uint64_t ino);
 
+/** The same for a file without an object or an orphan record. A write that is under way
+ *  may still make an object here. */
+void reaper_kick_unrecorded(struct reaper *reaper, uint64_t ino);
+
 /** A rename replaced a file: end it after its grace period (replaced.h), or
  *  sooner if the device is short of space. */
 void reaper_defer(struct reaper *reaper, uint64_t ino);

@@ -184,6 +184,8 @@ struct sum_op {
     uint32_t sums[SUMS_UNIT_BLOCKS]; /* WRITE: of the span's blocks */
 };
 
+#define UNWRITTEN_WORDS 8192u /* for 131,072 files */
+
 struct sums_store {
     struct obj_over over; /* first */
     struct sums_config config;
@@ -234,7 +236,13 @@ struct sums_store {
         uint64_t hole_end;           /* the unit at which a skip must stop */
         uint32_t there[SUMS_UNIT_BLOCKS]; /* CRC32C, in another place */
     } resum;
+
+    _Atomic uint64_t unwritten[UNWRITTEN_WORDS];
 };
+
+/* unwritten.c; the first is the driver's `fresh`. */
+void unwritten_add(struct obj_store *base, uint64_t ino);
+void unwritten_remove(struct obj_store *base, uint64_t ino);
 
 /* sums.c */
 /** Start a transfer of the store below; op->waiting counts it. */

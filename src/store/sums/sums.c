@@ -124,6 +124,8 @@ static void sums_submit(struct obj_store *base, struct obj_io *io)
 {
     struct sums_store *store = store_of(base);
 
+    if (io->verb != OBJ_READ && io->verb != OBJ_STAT)
+        unwritten_remove(base, io->ino);
     store->has_callers = true;
     obj_line_add(&store->queue, io);
 }
@@ -300,7 +302,7 @@ static const struct obj_driver sums_driver = {
     .wait_fd = obj_over_wait_fd,
     .space = obj_over_space,
     .list = obj_over_list,
-    .fresh = obj_over_fresh,
+    .fresh = unwritten_add,
     .flush = sums_flush,
     .stats = sums_stats,
 };

@@ -92,6 +92,10 @@ struct sums_config {
 int sums_create(struct obj_store *below, const struct sums_config *config,
                 struct obj_store **store_out);
 
+/** True if a number was only read since its obj_fresh(), so that it has no object.
+ *  Any thread may ask. False proves nothing: only the newest numbers are kept. */
+bool sums_is_unwritten(struct obj_store *base, uint64_t ino);
+
 /** Ask the store below again for the size of each object that is known as
  *  empty or short, before its next use. */
 void sums_doubt_empty(struct obj_store *base);
