@@ -143,6 +143,8 @@ def test_ambiguous_csv_is_refused() -> None:
              ["--no-quotes"], [{"a": "x", "b": 0}, {"a": '"Jaws" it is', "b": 1}]),
             ("a.csv", '"a\\"",b\nx,1\n', "line 1: a quote is not closed", ["--quotes", "backslash"],
              [{'a"': "x", "b": 1}]),
+            (SPARK_NAME + ".csv", 'a;;\\,b\n"x\\\\,",1\ny\\,2\n', "a backslash escapes",
+             ["--quotes", "backslash"], [{"a;;\\": "x\\,", "b": 1}, {"a;;\\": "y\\", "b": 2}]),
             ("a.csv", "Films,\na,b\nx,y\n", "line 1 looks like a title",
              ["--skip-rows", "1"], [{"a": "x", "b": "y"}]),
             ("a.csv", "a, b|c\nx, y|1\n", "line 1: both ',' and '|'",

@@ -19,17 +19,27 @@ SPARK = re.compile(r"(^|/)part-\d{5}-.*c\d{3}\b")  # how it names its files
 QUOTES = ('--no-quotes takes " as an ordinary character, and --quotes backslash reads \\" as '
           "Spark writes it")
 _SAMPLE_RECORDS = 20
+_MASK = "\ud800"  # no decoded text has it
 _VALUE = re.compile(r" *([+-]?(\d+[.,]?\d*|[.,]\d+)([eE][+-]?\d+)?|\d{4}-\d\d-\d\d([T ].*)?) *")
+
+
+def _mask_backslashes(text: str, delimiter: str) -> str:
+    """Hide those that are text. Spark escapes only within quotes, the csv module everywhere."""
+    quoted = r'"(?<![^\r\n%s]")[^"\\]*(?:\\[\s\S][^"\\]*)*"' % re.escape(delimiter)
+    return re.sub(rf"({quoted})|\\", lambda found: found[1] or _MASK, text)
 
 
 def _records(text: str, delimiter: str, quotes: str | None) -> Iterator[tuple[list[str], int]]:
     """The first records that are not empty, each with the characters up to its end."""
     csv.field_size_limit(RECORD_MAX)
+    if quotes == "backslash":
+        text = _mask_backslashes(text, delimiter)
     stream = io.StringIO(text, newline="")
     reader = csv.reader(iter(stream.readline, ""), delimiter=delimiter,
                         escapechar="\\" if quotes == "backslash" else None,
                         quoting=csv.QUOTE_NONE if quotes == "none" else csv.QUOTE_MINIMAL)
-    return itertools.islice(((own, stream.tell()) for own in reader if any(own)), _SAMPLE_RECORDS)
+    for own in itertools.islice(filter(any, reader), _SAMPLE_RECORDS):
+        yield [cell.replace(_MASK, "\\") for cell in own], stream.tell()
 
 
 def _is_well_quoted(text: str, delimiter: str) -> bool:
