@@ -6,6 +6,7 @@
 #include "map/slices.h"
 #include "server/copies/copies.h"
 #include "server/server.h"
+#include "sim/hosts.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -15,9 +16,6 @@
 #define LEAVE_NS (3 * NS_PER_SEC)
 #define STOP_NS (700 * NS_PER_MS)  /* for servers that are told to */
 #define KILLER_NS (20 * NS_PER_MS) /* between looks at the clock */
-
-#define EPOCH_NS (1800000000 * NS_PER_SEC)    /* the true time at the start */
-#define WALL_ERROR_NS (12 * 3600 * NS_PER_SEC) /* at most, in each direction */
 
 static void must(int rc, const char *what)
 {
@@ -39,76 +37,6 @@ static int encode(const struct auth_bond *bond, uint8_t *credential,
 {
     auth_sim_be(&users[(bond->client - 1) % SIM_CLIENTS_MAX]);
     return auth_sim.encode(bond, credential, room, len_out, text);
-}
-
-static uint64_t machine_now(const struct clock *clock)
-{
-    const struct sim_clock *self = (const struct sim_clock *)clock;
-
-    return self->world->now_ns + self->ahead_ns;
-}
-
-static uint64_t machine_wall(const struct clock *clock)
-{
-    const struct sim_clock *self = (const struct sim_clock *)clock;
-
-    return EPOCH_NS + self->world->now_ns + (uint64_t)self->wall_error_ns;
-}
-
-void sim_set_wall(struct sim_cluster *sim, unsigned host, int64_t error_ns)
-{
-    sim->clocks[host].wall_error_ns = error_ns;
-}
-
-static int64_t draw_error(struct sim_cluster *sim, uint64_t most_ns)
-{
-    return (int64_t)(rng_below(&sim->wall_rng, 2 * most_ns) - most_ns);
-}
-
-static int64_t draw_wall(struct sim_cluster *sim, unsigned host)
-{
-    bool issues_passes = sim->config.knows_users && host < SIM_TARGETS_MAX;
-
-    return draw_error(sim, issues_passes ? 10 * NS_PER_SEC : WALL_ERROR_NS);
-}
-
-/* Step one host's wall clock: by up to a second, to the true time, or anywhere.
- * The next step follows within 40 ms to 20 s. */
-static void step_some_wall(struct sim_cluster *sim)
-{
-    struct rng *rng = &sim->wall_rng;
-    unsigned machines = sim->config.ntargets > sim->config.nmachines
-                            ? sim->config.ntargets
-                            : sim->config.nmachines;
-    unsigned host = (unsigned)rng_below(rng, machines + sim->config.nclients);
-    uint64_t within_ns = 2 * KILLER_NS << rng_below(rng, 10);
-    uint64_t kind = rng_below(rng, 4);
-
-    host += host < machines ? 0 : SIM_TARGETS_MAX - machines;
-    if (kind == 0)
-        sim->clocks[host].wall_error_ns += draw_error(sim, NS_PER_SEC);
-    else
-        sim_set_wall(sim, host, kind == 1 ? 0 : draw_wall(sim, host));
-    sim->next_step_ns = sim->clock.now_ns + rng_below(rng, within_ns);
-}
-
-static void init_clocks(struct sim_cluster *sim)
-{
-    bool is_wrong = sim->config.has_wrong_clocks;
-
-    clock_virtual_init(&sim->clock);
-    rng_init(&sim->wall_rng, sim->config.seed ^ 0x77616c6c);
-    sim->next_step_ns = is_wrong ? 0 : UINT64_MAX;
-    for (unsigned i = 0; i < SIM_HOSTS_MAX; i++)
-        sim->clocks[i] = (struct sim_clock){
-            .clock = {machine_now, machine_wall},
-            .world = &sim->clock,
-            .wall_error_ns = is_wrong ? draw_wall(sim, i) : 0};
-}
-
-void sim_jump(struct sim_cluster *sim, unsigned index, uint64_t by_ns)
-{
-    sim->clocks[index].ahead_ns += by_ns;
 }
 
 static bool is_hosted(const struct sim_cluster *sim)
@@ -316,96 +244,6 @@ void sim_power_loss(struct sim_cluster *sim, unsigned index)
             continue;
         lose_unsynced(server);
     }
-}
-
-/*
- * The network.
- */
-
-unsigned sim_host_of(const struct sim_cluster *sim, const struct net *net)
-{
-    for (unsigned i = 0; i < sim->nservers; i++)
-        if (sim->servers[i].target != NULL &&
-            srv_target_net(sim->servers[i].target) == net)
-            return sim->servers[i].machine;
-    for (unsigned i = 0; i < sim->config.nclients; i++)
-        if (sim->clients[i] != NULL && sim->clients[i]->net == net)
-            return SIM_TARGETS_MAX + i;
-    for (unsigned i = 0; i < SIM_TARGETS_MAX; i++)
-        if (sim->probes[i] == net)
-            return i;
-    return 0;
-}
-
-static uint64_t link_of(void *ctx, const struct net *from, const struct net *to)
-{
-    const struct sim_cluster *sim = ctx;
-    unsigned a = sim_host_of(sim, from), b = sim_host_of(sim, to);
-
-    if (sim->is_parted[a] == sim->is_parted[b] && !sim->is_cut[a][b])
-        return 0;
-    return sim->holds ? sim->parted_ns : NET_SIM_NEVER;
-}
-
-void sim_part_somehow(struct sim_cluster *sim, unsigned index, uint64_t for_ns)
-{
-    for (unsigned i = 0; i < SIM_TARGETS_MAX + SIM_CLIENTS_MAX; i++)
-        sim->is_parted[i] = i == index || rng_chance(&sim->rng, 30);
-    sim->holds = rng_chance(&sim->rng, 50);
-    sim_part(sim, for_ns);
-}
-
-/* A machine, a client or the registry. */
-static unsigned any_party(struct sim_cluster *sim)
-{
-    unsigned machines = sim->config.ntargets;
-    unsigned lot =
-        (unsigned)rng_below(&sim->rng, machines + sim->config.nclients + 1);
-
-    if (lot < machines)
-        return lot;
-    lot -= machines;
-    return lot < sim->config.nclients ? SIM_TARGETS_MAX + lot : SIM_REGISTRY;
-}
-
-void sim_cut_somehow(struct sim_cluster *sim, unsigned index, uint64_t for_ns)
-{
-    memset(sim->is_parted, 0, sizeof(sim->is_parted));
-    do {
-        unsigned other = any_party(sim);
-        uint64_t ways = 1 + rng_below(&sim->rng, 3);
-
-        if (other != index) {
-            sim->is_cut[index][other] |= (ways & 1) != 0;
-            sim->is_cut[other][index] |= (ways & 2) != 0;
-        }
-        if (rng_chance(&sim->rng, 30))
-            index = (unsigned)rng_below(&sim->rng, sim->config.ntargets);
-    } while (rng_chance(&sim->rng, 60));
-    sim->holds = rng_chance(&sim->rng, 50);
-    sim_part(sim, for_ns);
-}
-
-void sim_part(struct sim_cluster *sim, uint64_t for_ns)
-{
-    for (unsigned i = 0; i < sim->config.ntargets; i++) {
-        registry_world_cut(sim->registry, i,
-                           sim->is_parted[i] || sim->is_cut[i][SIM_REGISTRY]);
-        registry_world_deafen(sim->registry, i, sim->is_cut[SIM_REGISTRY][i]);
-    }
-    sim->parted_ns = sim->clock.now_ns + for_ns;
-    net_sim_set_links(sim->fabric, link_of, sim);
-}
-
-static void unite(struct sim_cluster *sim)
-{
-    sim->parted_ns = 0;
-    memset(sim->is_cut, 0, sizeof(sim->is_cut));
-    for (unsigned i = 0; i < sim->config.ntargets; i++) {
-        registry_world_cut(sim->registry, i, false);
-        registry_world_deafen(sim->registry, i, false);
-    }
-    net_sim_set_links(sim->fabric, NULL, NULL);
 }
 
 void sim_freeze(struct sim_cluster *sim, unsigned index, uint64_t for_ns)
@@ -672,9 +510,9 @@ static int killer_turn(void *ctx)
 
     net_sim_rest(sim->fabric, NULL, sim->clock.now_ns + KILLER_NS);
     if (sim->parted_ns != 0 && sim->clock.now_ns >= sim->parted_ns)
-        unite(sim);
+        sim_unite(sim);
     if (sim->clock.now_ns >= sim->next_step_ns)
-        step_some_wall(sim);
+        sim_step_some_wall(sim);
     if (sim->config.kill_ms == 0 || sim->clock.now_ns < sim->next_kill_ns)
         return 0;
     if (sim->next_kill_ns != 0)
@@ -822,7 +660,7 @@ void sim_init(struct sim_cluster *sim, const struct sim_config *config)
     sim->auth = auth_sim;
     sim->auth.encode = encode;
     rng_init(&sim->rng, config->seed ^ 0x6b696c6c);
-    init_clocks(sim);
+    sim_init_clocks(sim);
     must(net_sim_create(&odds, &sim->clock, &sim->fabric), "fabric");
     make_map(sim);
     sim->registry = registry_world_create(

@@ -12,9 +12,6 @@
  * reordered may pass other messages, but never an earlier RMA: endpoints
  * promise send_after_write.
  *
- * RMA addresses are neither zero-based nor real: a caller that guesses either
- * gets -EACCES here, as it would on some provider.
- *
  * Possible failure modes are: nobody listens (the operation ends with
  * ERR_LINK after a delay), the receiver's buffers are all out (the message
  * stays on its ready list), a key that is revoked or does not allow the access
@@ -32,50 +29,6 @@
 #include <string.h>
 
 #define STALL_NS (500 * NS_PER_MS)
-#define MRS_MAX (1u << 20)
-
-struct net_mr {
-    struct net_mr *next;
-    char *memory;
-    size_t len;
-    unsigned access;
-    struct net_remote remote;
-};
-
-/* The latest event to one address, so that no other overtakes it. */
-struct sim_lane {
-    uint64_t last_ns;
-    uint64_t rma_ns;
-    bool is_jammed; /* a large frame was lost */
-};
-
-struct sim_ep {
-    struct net net; /* first */
-    struct net_sim_fabric *fabric;
-    struct net_caps caps;
-    uint64_t address;
-    bool is_crashed;
-    bool is_stalled;
-    bool is_backed_up;   /* an RMA write to it hangs, and messages behind that */
-    uint64_t stalled_ns; /* since when */
-    struct net_sim_card *card; /* or NULL */
-    unsigned receives;
-    unsigned nheld; /* messages handed over and not released */
-    unsigned nops;
-    net_recv_fn *recv;
-    void *recv_ctx;
-    struct net_mr *mrs;
-    struct sim_lane *lanes; /* by address; grows with the addresses */
-    size_t nlanes;
-    struct sim_event *ready, **ready_end; /* ends of our operations */
-    struct sim_event *inbox, **inbox_end; /* arrived messages */
-    struct sim_event *held, **held_end;   /* handed over, not released */
-};
-
-static struct sim_ep *ep_of(struct net *net)
-{
-    return (struct sim_ep *)net;
-}
 
 /* --- Open and close --- */
 
@@ -205,15 +158,12 @@ static void unjam(struct sim_ep *ep, uint64_t address)
 static void sim_close(struct net *net)
 {
     struct sim_ep *ep = ep_of(net);
-    struct net_mr *next;
 
     sim_ep_detach(ep->fabric, ep);
     sim_wake_actors(ep->fabric, ep);
     free_events(&ep->held, &ep->held_end);
-    for (struct net_mr *mr = ep->mrs; mr != NULL; mr = next) {
-        next = mr->next;
-        free(mr);
-    }
+    while (ep->mrs != NULL)
+        sim_mr_dereg(net, ep->mrs);
     free(ep->lanes);
     free(ep);
 }
@@ -274,101 +224,6 @@ static int sim_peer_insert(struct net *net, const void *name, size_t len,
 static void sim_peer_remove(struct net *net, uint64_t peer)
 {
     assert(peer < ep_of(net)->fabric->naddresses);
-}
-
-/* --- Registration --- */
-
-static int sim_mr_reg(struct net *net, void *memory, size_t len,
-                      enum net_mem_kind kind, unsigned access, uint64_t key,
-                      struct net_mr **mr_out)
-{
-    struct sim_ep *ep = ep_of(net);
-    struct net_mr *mr;
-
-    (void)key; /* caps.takes_keys is false */
-    if (memory == NULL || len == 0 || kind != NET_MEM_HOST)
-        return -EINVAL;
-    if (access != NET_LOCAL && ep->fabric->config.register_max != 0 &&
-        len > ep->fabric->config.register_max)
-        return -ENOMEM;
-    ep->fabric->counts.registrations++;
-    mr = mem_calloc(1, sizeof(*mr));
-    if (mr == NULL)
-        return -ENOMEM;
-    mr->memory = memory;
-    mr->len = len;
-    mr->access = access;
-    mr->remote.key = ep->fabric->next_key++;
-    mr->remote.addr = (mr->remote.key % MRS_MAX + 1) << 40;
-    mr->next = ep->mrs;
-    ep->mrs = mr;
-    *mr_out = mr;
-    return 0;
-}
-
-static void sim_mr_dereg(struct net *net, struct net_mr *mr)
-{
-    struct net_mr **link = &ep_of(net)->mrs;
-
-    while (*link != mr) {
-        assert(*link != NULL);
-        link = &(*link)->next;
-    }
-    *link = mr->next;
-    free(mr);
-}
-
-static void sim_mr_remote(struct net *net, const struct net_mr *mr,
-                          struct net_remote *remote_out)
-{
-    (void)net;
-    *remote_out = mr->remote;
-}
-
-static bool allows(const struct net_mr *mr, const struct sim_event *event)
-{
-    unsigned access =
-        event->kind == SIM_WRITE ? NET_REMOTE_WRITE : NET_REMOTE_READ;
-
-    return (mr->access & access) != 0 &&
-           event->remote_addr >= mr->remote.addr && event->len <= mr->len &&
-           event->remote_addr - mr->remote.addr <= mr->len - event->len;
-}
-
-/* What arrives has a bit flipped, now and then. */
-static void flip(struct net_sim_fabric *fabric, char *bytes, size_t len,
-                 uint64_t *count)
-{
-    uint64_t bit;
-
-    if (fabric->config.flip_percent == 0 || len == 0 ||
-        !rng_chance(&fabric->rng, fabric->config.flip_percent))
-        return;
-    bit = rng_below(&fabric->rng, 8 * len);
-    bytes[bit / 8] ^= (char)(1u << bit % 8);
-    ++*count;
-}
-
-int sim_ep_rma(struct sim_event *event)
-{
-    struct net_mr *mr;
-    char *remote;
-
-    if (event->to == NULL)
-        return -ERR_LINK;
-    for (mr = event->to->mrs; mr != NULL; mr = mr->next)
-        if (mr->remote.key == event->key)
-            break;
-    if (mr == NULL || !allows(mr, event))
-        return -EACCES;
-    remote = mr->memory + (event->remote_addr - mr->remote.addr);
-    if (event->kind == SIM_WRITE)
-        memcpy(remote, event->memory, event->len);
-    else
-        memcpy(event->memory, remote, event->len);
-    flip(event->from->fabric, event->kind == SIM_WRITE ? remote : event->memory,
-         event->len, &event->from->fabric->counts.flipped_rma);
-    return 0;
 }
 
 /* --- Starting operations --- */
@@ -442,7 +297,8 @@ static void post_copy(struct sim_ep *ep, uint64_t peer, const void *message,
     if (event == NULL)
         return;
     memcpy(event->bytes, message, len);
-    flip(ep->fabric, event->bytes, len, &ep->fabric->counts.flipped_messages);
+    sim_flip(ep->fabric, event->bytes, len,
+             &ep->fabric->counts.flipped_messages);
     not_before(&event->due_ns, lane->rma_ns);
     if (keeps_order) {
         not_before(&event->due_ns, lane->last_ns);

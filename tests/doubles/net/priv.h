@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Inside of the simulated fabric: what endpoint.c (endpoints), fabric.c
- * (time, odds, actors) and event.c (the queue of events) share.
+ * Inside of the simulated fabric: what endpoint.c (endpoints), memory.c,
+ * fabric.c (time, odds, actors) and event.c (the queue of events) share.
  *
  * Units    nanoseconds of the virtual clock; bytes.
  * Threads  one for everything on a fabric.
@@ -18,7 +18,40 @@
 #define SIM_HOP_NS (1 * NS_PER_MS) /* actors are asked that often at least */
 #define SIM_EVENT_MAGIC 0x51e7e47u
 
-struct sim_ep;
+/* The latest event to one address, so that no other overtakes it. */
+struct sim_lane {
+    uint64_t last_ns;
+    uint64_t rma_ns;
+    bool is_jammed; /* a large frame was lost */
+};
+
+struct sim_ep {
+    struct net net; /* first */
+    struct net_sim_fabric *fabric;
+    struct net_caps caps;
+    uint64_t address;
+    bool is_crashed;
+    bool is_stalled;
+    bool is_backed_up;   /* an RMA write to it hangs, and messages behind that */
+    uint64_t stalled_ns; /* since when */
+    struct net_sim_card *card; /* or NULL */
+    unsigned receives;
+    unsigned nheld; /* messages handed over and not released */
+    unsigned nops;
+    net_recv_fn *recv;
+    void *recv_ctx;
+    struct net_mr *mrs;
+    struct sim_lane *lanes; /* by address; grows with the addresses */
+    size_t nlanes;
+    struct sim_event *ready, **ready_end; /* ends of our operations */
+    struct sim_event *inbox, **inbox_end; /* arrived messages */
+    struct sim_event *held, **held_end;   /* handed over, not released */
+};
+
+static inline struct sim_ep *ep_of(struct net *net)
+{
+    return (struct sim_ep *)net;
+}
 
 enum sim_kind {
     SIM_MESSAGE, /* bytes for `to` */
@@ -122,6 +155,17 @@ int sim_deliver(struct net_sim_fabric *fabric);
 
 /** An event has come: the endpoint keeps it until it is polled. */
 void sim_ep_ready(struct sim_ep *ep, struct sim_event *event);
+
+int sim_mr_reg(struct net *net, void *memory, size_t len,
+               enum net_mem_kind kind, unsigned access, uint64_t key,
+               struct net_mr **mr_out);
+void sim_mr_dereg(struct net *net, struct net_mr *mr);
+void sim_mr_remote(struct net *net, const struct net_mr *mr,
+                   struct net_remote *remote_out);
+
+/** Flip a bit of what arrives, now and then, and count that. */
+void sim_flip(struct net_sim_fabric *fabric, char *bytes, size_t len,
+              uint64_t *count);
 
 /** Copy an RMA event's bytes. @return 0, -EACCES or -ERR_LINK. */
 int sim_ep_rma(struct sim_event *event);

@@ -4,6 +4,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/rng.h"
+#include "server/copies/election/claim.h"
 #include "server/copies/secondary.h"
 #include "server/server.h"
 
@@ -14,14 +15,6 @@
 #define WARN_NS (10 * NS_PER_SEC)
 /* Silence after which the others are asked: their answers cost no time then. */
 #define VOTE_AFTER_NS (ELECTION_SILENCE_NS - VOTE_NS - ASK_NS)
-/* Terms that a forced claim skips if the registry has lost the view: a silent
- * copy may have used them. */
-#define TERMS_SKIPPED 256
-
-static unsigned self_of(const struct election *election)
-{
-    return election->target->config.copy;
-}
 
 static bool is_only_copy(const struct election *election)
 {
@@ -191,173 +184,6 @@ static bool serves(const struct election *election, const struct vote *vote)
 }
 
 /*
- * Claims.
- */
-
-bool election_is_listed(const struct election *election)
-{
-    uint64_t id = election->record->state.id;
-
-    return id != 0 && election->store.now.synced[self_of(election)] == id;
-}
-
-/* True if the registry was emptied, or restored from a backup. */
-static bool is_forgotten(const struct election *election)
-{
-    return view_age(&election->store) < record_view_age(election->record);
-}
-
-/* True if this copy has everything, by both the view and its own record. */
-static bool is_ready(const struct election *election)
-{
-    return election_is_listed(election) && !is_forgotten(election) &&
-           record_is_sound(election->record);
-}
-
-/* True if this copy served last, by both its record and this view. */
-static bool served_last(const struct election *election,
-                        const struct view *view)
-{
-    const struct copy_state *state = &election->record->state;
-
-    return state->leads && view->leader == self_of(election) &&
-           state->view.leader == self_of(election);
-}
-
-static void end_order(struct election *election, int rc, const char *text)
-{
-    union proto_rep rep = {
-        .copy_lead = {.term = election->record->state.view.term}};
-
-    if (election->order != NULL)
-        rpc_reply(election->order, rc, rc == 0 ? &rep : NULL, text);
-    election->order = NULL;
-}
-
-/*
- * Set up the new primary's dirty maps. Changes in flight may be on some copies
- * only. A former primary knows what else the others lack; any other copy relies
- * on the view, by which they had everything.
- */
-static void take_over_lanes(struct election *election)
-{
-    struct copy_lanes *lanes = election->record->lanes;
-    const struct copy_state *state = &election->record->state;
-    bool was_leader = served_last(election, &state->view);
-
-    for (unsigned i = 0; i < COPIES_MAX; i++) {
-        if (!was_leader) {
-            dirty_map_clear(&lanes->of[i].missing);
-            lanes->of[i].id = election->before.synced[i];
-            lanes->of[i].is_by_view = 1;
-        }
-        if (!election->has_all)
-            lanes->of[i].id = 0;
-        in_flight_lanes(&lanes->in_flight, &lanes->of[i].missing);
-    }
-}
-
-/*
- * Set up the new primary's marks. It keeps its old mark for copies that were
- * silent, which may yet prove it stale. A copy that may lack data keeps none:
- * it serves by the rules for that case, or by force.
- */
-static void take_over_marks(struct election *election)
-{
-    struct copy_marks *marks = election->record->marks;
-
-    for (unsigned i = 0; i < COPIES_MAX; i++)
-        if (!election->has_all)
-            marks->unproven[i] = 0;
-        else if (marks->unproven[i] == 0 ||
-                 !served_last(election, &election->before))
-            marks->unproven[i] = marks->own;
-    if (marks->has_gaps && marks->own > marks->complete)
-        marks->contact_wall_ns = 0; /* half filled, it may lack old files too */
-    marks_set_whole(marks);
-    marks->own = mark_of_term(election->store.now.term);
-}
-
-static void begin_to_serve(struct election *election)
-{
-    struct copy_record *record = election->record;
-    struct copy_state *state = &record->state;
-
-    take_over_lanes(election);
-    take_over_marks(election);
-    state->view = election->store.now;
-    in_flight_end(&record->lanes->in_flight, in_flight_start(state->view.term));
-    state->machine = record->machine;
-    state->is_whole = state->leads = 1;
-    if (record_keep(record) != 0) {
-        end_order(election, -EIO, "its record cannot be written");
-        return;
-    }
-    election->is_won = true;
-    election->target->was_forced =
-        election->order != NULL && !election->has_all;
-    log_info("target %u: this copy serves it, in term %llu",
-             election->target->config.target,
-             (unsigned long long)state->view.term);
-    end_order(election, 0, NULL);
-}
-
-static void claimed(struct view_store *store, int rc)
-{
-    struct election *election = store->ctx;
-
-    election->is_claiming = false;
-    if (rc == 0)
-        begin_to_serve(election);
-}
-
-static uint64_t next_term(const struct election *election)
-{
-    uint64_t term = election->store.now.term;
-
-    mark_raise(&term, election->record->state.view.term);
-    mark_raise(&term, votes_latest_term(&election->votes));
-    if (election->order != NULL && is_forgotten(election))
-        term += TERMS_SKIPPED;
-    return term + 1;
-}
-
-/*
- * Claim the next term in the registry.
- * @param epoch   0: begin a new one, since unsynced data may be lost.
- * @param synced  ids of the others that are in sync, by number; NULL: none.
- */
-static void claim(struct election *election, uint64_t epoch,
-                  const uint64_t *synced)
-{
-    const struct copy_state *state = &election->record->state;
-    const struct view *now = &election->store.now;
-    struct view wanted = {.leader = self_of(election), .epoch = epoch};
-    uint64_t map = atomic_load(election->target->config.map_version);
-    uint64_t marks[COPIES_MAX];
-
-    /* In this order: a newer map may have come just now, without this copy. */
-    if (atomic_load(&election->target->is_retired))
-        return;
-    wanted.term = next_term(election);
-    if (epoch == 0)
-        wanted.epoch = rng_mix(election->target->config.boot + 1) | 1;
-    if (synced != NULL)
-        memcpy(wanted.synced, synced, sizeof(wanted.synced));
-    for (unsigned i = 0; i < COPIES_MAX; i++) /* it may be gone from the map */
-        if (cluster_copy(election->target->cluster,
-                         election->target->config.target, i) == NULL)
-            wanted.synced[i] = 0;
-    wanted.synced[wanted.leader] = state->id;
-    memcpy(marks, election->store.marks, sizeof(marks));
-    marks[wanted.leader] = election->record->marks->kept;
-    election->is_claiming = true;
-    election->before = *now;
-    election->has_all = is_ready(election);
-    view_store_claim(&election->store, &wanted, marks, map, claimed);
-}
-
-/*
  * Decisions.
  */
 
@@ -429,8 +255,8 @@ static void found(struct election *election)
     if (record->state.id == 0 &&
         begin_record(record, election->target->config.boot) != 0)
         return;
-    claim(election, record_is_sound(record) ? record->state.view.epoch : 0,
-          NULL);
+    election_claim(
+        election, record_is_sound(record) ? record->state.view.epoch : 0, NULL);
 }
 
 /*
@@ -445,7 +271,8 @@ static void succeed(struct election *election, bool is_released)
 
     if (!is_released && now->leader != self_of(election))
         next.synced[now->leader] = 0;
-    claim(election, now->epoch, in_flight_any(in_flight) ? NULL : next.synced);
+    election_claim(election, now->epoch,
+                   in_flight_any(in_flight) ? NULL : next.synced);
 }
 
 static void obey(struct election *election)
@@ -463,7 +290,7 @@ static void obey(struct election *election)
         return;
     }
     if (!req->is_forced && !has_all) {
-        end_order(election, -EINVAL, "this copy is not in sync");
+        election_end_order(election, -EINVAL, "this copy is not in sync");
         return;
     }
     if (record->state.id == 0 && !is_only_copy(election) &&
@@ -472,24 +299,24 @@ static void obey(struct election *election)
     if (record->state.id == 0 && opponent(election, may_hold_data) == NULL) {
         /* It was emptied, and nothing can fill it. */
         if (begin_record(record, election->target->config.boot) != 0)
-            end_order(election, -EIO, "its record cannot be written");
+            election_end_order(election, -EIO, "its record cannot be written");
         else
-            claim(election, 0, NULL);
+            election_claim(election, 0, NULL);
         return;
     }
     if (record->state.id == 0 ||
         !secondary_has_names(election->target->secondary)) {
-        end_order(election, -EINVAL,
-                  "this copy was never filled: it has not all names");
+        election_end_order(election, -EINVAL,
+                           "this copy was never filled: it has not all names");
         return;
     }
     if (!votes_count(&election->votes))
         return;
     other = opponent(election, serves);
     if (other != NULL)
-        end_order(election, -EINVAL, "another copy serves the target");
+        election_end_order(election, -EINVAL, "another copy serves the target");
     else if (!election_is_heard(election, clock_now(election->target->clock)))
-        claim(election, has_all ? election->store.now.epoch : 0, NULL);
+        election_claim(election, has_all ? election->store.now.epoch : 0, NULL);
 }
 
 /*
@@ -621,7 +448,7 @@ static void recall(struct election *election)
     else if (view->leader == self_of(election))
         put_back(election);
     else
-        claim(election, 0, NULL);
+        election_claim(election, 0, NULL);
 }
 
 static void stand_back(struct election *election)
@@ -652,7 +479,7 @@ static void stand(struct election *election)
     else if (!may_go_on(election, self_of(election), record->state.is_whole))
         wait_for(election, PROTO_COPY_NEWER, election->store.now.leader);
     else if (!is_opposed(election, opposes_loss))
-        claim(election, 0, NULL);
+        election_claim(election, 0, NULL);
 }
 
 static void was_read(struct view_store *store, int rc)
@@ -776,7 +603,8 @@ int election_poll(struct election *election, uint64_t now)
         election->next_ns = 0;
     /* The copy that hands over serves nobody until it has an answer. */
     if (atomic_load(&election->target->is_retired) && !election->is_claiming)
-        end_order(election, -EINVAL, "this copy is not in the cluster map");
+        election_end_order(election, -EINVAL,
+                           "this copy is not in the cluster map");
     if (election->is_won || election->store.is_busy ||
         atomic_load(&election->target->is_retired) || now < election->next_ns ||
         (election->order == NULL && election_is_heard(election, now)))
