@@ -27,6 +27,8 @@
 #include <string.h>
 #include <utlist.h>
 
+#define QUICK_MOVES 14u /* between copies; they take about 7 s */
+
 void link_drop_peer(struct rpc_link *link)
 {
     struct rpc *rpc = link->rpc;
@@ -45,14 +47,21 @@ void link_drop_peer(struct rpc_link *link)
     link->has_challenged = false;
 }
 
-/* Double the retry interval, from RPC_HELLO_NS up to RPC_HELLO_MAX_NS. */
+/*
+ * Double the retry interval, from RPC_HELLO_NS up to RPC_HELLO_MAX_NS. While a
+ * takeover is likely, a silent copy gets half of that at most.
+ */
 static void step_retry(struct rpc_link *link)
 {
+    uint64_t most_ns = link->nmoves > 0 && link->nmoves < QUICK_MOVES
+                           ? RPC_HELLO_MAX_NS / 2
+                           : RPC_HELLO_MAX_NS;
+
     link->retry_step_ns *= 2;
     if (link->retry_step_ns < RPC_HELLO_NS)
         link->retry_step_ns = RPC_HELLO_NS;
-    if (link->retry_step_ns > RPC_HELLO_MAX_NS)
-        link->retry_step_ns = RPC_HELLO_MAX_NS;
+    if (link->retry_step_ns > most_ns)
+        link->retry_step_ns = most_ns;
 }
 
 /* Send HELLO or JOIN. Both are numbered by hello_number, apart from calls. */

@@ -23,6 +23,7 @@
 #include "rpc/rpc.h"
 #include "server/check/damage_state.h"
 #include "server/copies/record/record.h"
+#include "server/copies/record/unanswered.h"
 #include "server/data/locks.h"
 #include "server/data/space.h"
 #include "server/device/disk_health.h"
@@ -91,6 +92,7 @@ struct srv_target {
     struct disk_health disk;
     struct disk_report disks[COPIES_MAX]; /* the other copies', as last heard */
     struct give_way_pause slow_pause, plea_pause;
+    struct unanswered unanswered;
     bool has_failed;
     _Atomic(const struct cluster *) next_map; /* to go on with; or NULL */
     atomic_bool is_retired;                   /* it is not to begin to serve */

@@ -6,7 +6,6 @@
  * elections are asserted.
  *
  * CAPSTAN_SEED repeats a run, and an argument gives the number of runs of each kind.
- * Without it, seeds stay below 1028: there, lost large frames hold a call for 14.5 s.
  */
 #include "sim/probe.h"
 #include "tests/base/unit.h"
@@ -30,7 +29,7 @@
 WRAP(give_way_poll);
 WRAP(give_way_if_isolated);
 
-static enum { SOUND, STUBBORN, BLAMES_PEER } planted;
+static enum { SOUND, STUBBORN, BLAMES_PEER, FORGETFUL } planted;
 static uint64_t first_seed;
 static unsigned nruns = 3;
 
@@ -46,7 +45,7 @@ static struct world {
     struct view views[SIM_TARGETS_MAX + 1];
     unsigned ndrops, nterms; /* in all views, since the start */
     bool is_crowded;
-    uint64_t grace_ns; /* beyond CALL_NS */
+    uint64_t repeat_ns; /* a client reaches the new primary from then on */
 } world;
 
 void __wrap_give_way_poll(struct copies *copies, uint64_t now)
@@ -184,6 +183,19 @@ static void pace_all(uint64_t service_ns)
         pace(i, service_ns);
 }
 
+static struct capstan_file *open_file(unsigned client, const char *path)
+{
+    struct capstan_file *file = NULL;
+
+    CU_ASSERT_EQUAL_FATAL(capstan_file_open(sim.clients[client], path,
+                                            CAPSTAN_OPEN_READ |
+                                                CAPSTAN_OPEN_WRITE |
+                                                CAPSTAN_OPEN_CREATE,
+                                            NULL, &file),
+                          0);
+    return file;
+}
+
 static void begin(uint64_t seed)
 {
     struct sim_config config = {.seed = seed,
@@ -208,12 +220,7 @@ static void begin(uint64_t seed)
     }
     sim_run(&sim, 6 * NS_PER_SEC);
     for (unsigned i = 0; i < CLIENTS; i++)
-        CU_ASSERT_EQUAL_FATAL(capstan_file_open(sim.clients[i], "/f",
-                                                CAPSTAN_OPEN_READ |
-                                                    CAPSTAN_OPEN_WRITE |
-                                                    CAPSTAN_OPEN_CREATE,
-                                                NULL, &world.files[i]),
-                              0);
+        world.files[i] = open_file(i, "/f");
     CU_ASSERT_EQUAL(write_some(world.files[0], 0, SIZE), 0);
     CU_ASSERT_EQUAL(capstan_mkdir(sim.clients[0], "/d0", 0755), 0);
     for (unsigned id = 1; id <= config.ntargets; id++)
@@ -248,6 +255,7 @@ static void end(void)
     CU_ASSERT_EQUAL(sim_counter(&sim, COUNTER_slow_copies) +
                         sim_counter(&sim, COUNTER_hung_copies),
                     0);
+    CU_ASSERT_EQUAL(sim_counter(&sim, COUNTER_sums_mended), 0);
     for (unsigned i = 0; i < n; i++)
         CU_ASSERT(obj_mem_disk_is_same(sim.servers[i].disk,
                                        sim.servers[n + i].disk, &ino));
@@ -285,7 +293,7 @@ static void endure(unsigned terms_max)
     work(40);
     if (planted != SOUND)
         return;
-    CU_ASSERT(world.longest_ns <= CALL_NS + world.grace_ns);
+    CU_ASSERT(world.longest_ns <= CALL_NS);
     CU_ASSERT(world.nterms <= terms_max);
 }
 
@@ -360,8 +368,6 @@ static bool is_too_large(void *ctx, const struct net *a, const struct net *b,
 
 static void large_frames(void)
 {
-    /* One call may wait for a handover, and then for two secondaries to leave. */
-    world.grace_ns = 2 * COPY_LEASE_NS;
     net_sim_set_narrow(sim.fabric, is_too_large, NULL);
     endure(1);
     CU_ASSERT(planted != SOUND || world.ndrops <= 2);
@@ -382,6 +388,43 @@ static void no_etcd(void)
         if (sim.servers[i].machine == other && sim.servers[i].copy == 1)
             sim.servers[i].frozen_ns = sim.clock.now_ns + 2800 * NS_PER_MS;
     endure(1);
+}
+
+/* A primary makes an object and is cut off, so the next one lacks that object. The
+ * former one comes back without etcd, before the write is repeated. */
+static void restore_links(void *ctx, struct sim_server *server)
+{
+    unsigned heir = (world.sick + 1) % sim.config.ntargets;
+
+    watch(ctx, server);
+    if (planted == FORGETFUL && server->target != NULL)
+        server->target->unanswered.count = 0;
+    if (world.nterms == 0)
+        return;
+    for (unsigned host = 0; host < sim.config.ntargets; host++)
+        sim.is_cut[world.sick][host] = sim.is_cut[host][world.sick] = false;
+    if (world.repeat_ns == 0)
+        world.repeat_ns = sim.clock.now_ns + draw(4 * NS_PER_SEC);
+    sim.is_cut[SIM_TARGETS_MAX][heir] = sim.clock.now_ns < world.repeat_ns;
+}
+
+static void unanswered_first_write(void)
+{
+    struct capstan_file *file = open_file(0, "/new");
+    static char nothing[SIZE];
+    size_t done;
+
+    if (draw(2)) /* all copies are then known to be empty */
+        CU_ASSERT_EQUAL(capstan_file_read(file, 0, nothing, SIZE, &done), 0);
+    cut(SIM_REGISTRY, 3);
+    for (unsigned host = 0; host < sim.config.ntargets; host++)
+        if (host != world.sick)
+            cut(host, 3);
+    sim.watch = restore_links;
+    world.nfailed += capstan_file_write(file, 0, world.bytes, SIZE, &done) != 0;
+    world.nfailed += read_some(file, 0, SIZE) != 0;
+    capstan_file_close(&file);
+    work(10);
 }
 
 static void test_a_hung_disk_fails_no_call(void)
@@ -412,6 +455,11 @@ static void test_lost_large_frames_fail_no_call(void)
 static void test_a_cut_from_etcd_fails_no_call(void)
 {
     run(no_etcd);
+}
+
+static void test_an_unanswered_write_is_no_lost_object(void)
+{
+    run(unanswered_first_write);
 }
 
 /*
@@ -541,6 +589,8 @@ static void test_planted_faults_are_found(void)
     CU_ASSERT(fails_a_call(no_etcd));
     planted = BLAMES_PEER;
     CU_ASSERT(fails_a_call(cut_card));
+    planted = FORGETFUL;
+    CU_ASSERT(fails_a_call(unanswered_first_write));
     planted = SOUND;
 }
 
@@ -553,6 +603,7 @@ int main(int argc, char **argv)
         UNIT_TEST(test_a_cut_card_fails_no_call),
         UNIT_TEST(test_lost_large_frames_fail_no_call),
         UNIT_TEST(test_a_cut_from_etcd_fails_no_call),
+        UNIT_TEST(test_an_unanswered_write_is_no_lost_object),
         UNIT_TEST(test_overload_drops_no_copy),
         UNIT_TEST(test_unlike_disks_drop_no_copy),
         UNIT_TEST(test_a_hang_of_all_disks_drops_no_copy),
@@ -564,7 +615,5 @@ int main(int argc, char **argv)
     first_seed = unit_seed();
     if (argc > 1)
         nruns = (unsigned)atoi(argv[1]);
-    else
-        first_seed = 1000 + first_seed % 25;
     return UNIT_MAIN("sim/gray", tests);
 }

@@ -185,6 +185,13 @@ static bool is_news(struct peer *peer, const char *why)
     return true;
 }
 
+static void cancel_echo(struct peer *peer)
+{
+    if (peer->echo_ns == UINT64_MAX)
+        rpc_call_cancel(peer->copies->target->rpc, &peer->echo);
+    peer->echo_ns = 0;
+}
+
 void peer_leave(struct peer *peer, const char *why)
 {
     struct copies *copies = peer->copies;
@@ -207,6 +214,7 @@ void peer_leave(struct peer *peer, const char *why)
     peer->control.due_ns = now_of(copies) + (lacks_names ? 0 : COPY_BEACON_NS);
     /* What was under way to it may or may not have arrived. */
     in_flight_lanes(&copies->record->lanes->in_flight, peer_missing(peer));
+    cancel_echo(peer);
     peer_names_stop(peer);
     end_fill(peer);
     forward_drop(copies->target->copied, peer);
@@ -651,6 +659,7 @@ void peer_init(struct copies *copies, const struct cluster_target *self)
 void peer_stop(struct peer *peer)
 {
     cancel_control(peer);
+    cancel_echo(peer);
     if (peer->names.state == PEER_NAMES_SENDING)
         rpc_call_cancel(peer->copies->target->rpc, &peer->names.call);
     fill_stop(&peer->fill);

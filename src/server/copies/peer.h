@@ -108,6 +108,8 @@ struct peer {
     struct peer_names names;
     struct peer_losses losses;
     struct peer_links links;
+    struct rpc_call echo; /* a large message (election/give_way.h) */
+    uint64_t echo_ns; /* when the next is due; UINT64_MAX: one is under way */
 
     struct fill *fill; /* NULL: no fill runs */
     struct fill_progress progress;

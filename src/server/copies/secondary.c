@@ -327,6 +327,7 @@ static void op_tell(struct secondary *secondary, struct rpc_request *request)
     }
     if (req->is_whole) {
         state->is_whole = 1;
+        secondary->target->unanswered.count = 0;
         marks_set_whole(record->marks);
     } else {
         marks_set_gaps(record->marks, record->marks->own);

@@ -75,6 +75,7 @@ struct forwarder {
     struct obj_line ended;
     struct peer_io peer_io;
     uint64_t empties[EMPTIES]; /* objects that no copy has, by hash */
+    uint64_t blanks[EMPTIES];  /* objects without bytes here, likewise */
     bool is_abandoned;
 };
 
@@ -180,14 +181,19 @@ static void answer(struct relay *change)
     obj_line_add(&change->store->ended, user);
 }
 
+static bool are_together(const struct forwarder *self)
+{
+    return self->copies != NULL && !self->is_abandoned &&
+           copies_are_together(self->copies);
+}
+
 /*
  * Raise the floor to the oldest running change: all before it have ended on all
  * copies.
  */
 static void move_floor(struct forwarder *self)
 {
-    if (self->copies != NULL && !self->is_abandoned &&
-        copies_are_together(self->copies))
+    if (are_together(self))
         in_flight_end(&self->copies->record->lanes->in_flight,
                       self->changes != NULL ? self->changes->number
                                             : self->number + 1);
@@ -198,10 +204,28 @@ void forward_move_floor(struct obj_store *store)
     move_floor(store_of(store));
 }
 
+/* Notice an object's first change, if that ends while no answer can leave. */
+static void note_birth(struct forwarder *self, const struct obj_io *io)
+{
+    uint64_t *blank = &self->blanks[hash_ino(io->ino) % EMPTIES];
+
+    if (io->part != 0 || io->verb == OBJ_SYNC)
+        return;
+    if (io->verb == OBJ_STAT) {
+        if (io->result >= 0 && io->size_out == 0)
+            *blank = io->ino;
+    } else if (*blank == io->ino) {
+        *blank = 0;
+        if (self->is_abandoned || (self->copies != NULL && !are_together(self)))
+            unanswered_add(&self->target->unanswered, io->ino);
+    }
+}
+
 static void end_change(struct relay *change)
 {
     struct forwarder *self = change->store;
 
+    note_birth(self, &change->io);
     answer(change);
     DL_DELETE(self->changes, change);
     self->nchanges--;
@@ -706,6 +730,7 @@ static int forward_list(struct obj_store *base, unsigned shard, bool with_sums,
 static void forward_fresh(struct obj_store *base, uint64_t ino)
 {
     *empty_slot(store_of(base), ino) = ino;
+    store_of(base)->blanks[hash_ino(ino) % EMPTIES] = ino;
     obj_fresh(store_of(base)->below, ino);
 }
 

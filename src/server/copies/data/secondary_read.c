@@ -111,6 +111,12 @@ void secondary_read(struct srv_target *target, struct obj_store *objects,
         rpc_reply(request, -ERR_PROTOCOL, NULL, NULL);
         return;
     }
+    if (req->part == 0 && req->what == PROTO_COPY_BYTES &&
+        unanswered_has(&target->unanswered, req->ino)) {
+        rpc_reply(request, 0, &(union proto_rep){.copy_read.data.len = 0},
+                  NULL);
+        return;
+    }
     reading = mem_calloc(1, sizeof(*reading));
     memory = mem_pages(blocks_of(req->length) * SUMS_BLOCK);
     if (reading == NULL || memory == NULL) {

@@ -159,6 +159,8 @@ void secondary_change_object(struct secondary *secondary,
         rpc_reply(request, -ERR_PROTOCOL, NULL, NULL);
         return;
     }
+    if (req->part == 0 && req->verb != PROTO_COPY_SYNC)
+        unanswered_remove(&secondary->target->unanswered, req->ino);
     in_flight_end(&secondary->record->lanes->in_flight, req->floor);
     if (req->number != 0 && req->verb != PROTO_COPY_SYNC)
         in_flight_add(&secondary->record->lanes->in_flight, req->number,

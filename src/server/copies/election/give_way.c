@@ -13,6 +13,7 @@
 #define AGAIN_NS (5 * NS_PER_SEC) /* after a silence that no copy has used */
 /* A plea counts after so long without a stall, which would explain it. */
 #define STEADY_NS (5 * NS_PER_SEC)
+#define ECHO_NS NS_PER_SEC /* between large messages to a copy */
 #define PAUSE_NS (15 * NS_PER_SEC)
 #define PAUSE_STEPS 4u
 #define PAUSE_MAX_NS (PAUSE_NS << 2 * PAUSE_STEPS)
@@ -150,14 +151,61 @@ static void send_echo(struct copies *copies, const struct cluster_target *to)
     rpc_call_start(copies->target->rpc, call);
 }
 
-/* Ask servers on other hosts than ours and the peer's, spread by target. */
+/* True if a server has targets, on another host than ours and the peer's. */
+static bool is_third(const struct peer *peer,
+                     const struct cluster_server *server)
+{
+    const struct copies *copies = peer->copies;
+
+    return server->targets_count + server->copies_count > 0 &&
+           strcmp(server->node,
+                  copies->peers[copies->self].self->server->node) != 0 &&
+           strcmp(server->node, peer->self->server->node) != 0;
+}
+
+static void peer_echoed(struct rpc_call *call, int rc,
+                        const union proto_rep *rep)
+{
+    struct peer *peer = call->ctx;
+
+    peer->echo_ns = clock_now(peer->copies->target->clock) + ECHO_NS;
+}
+
+/*
+ * Send a peer a large message. If the link loses it, the next beacon is stuck behind
+ * it. That helps only where a third host can tell whose link is the broken one.
+ */
+static void echo_peer(struct peer *peer, uint64_t now)
+{
+    struct copies *copies = peer->copies;
+    const struct cluster *map = copies->target->config.cluster;
+    bool has_third = false;
+
+    peer->echo_ns = now + ECHO_NS;
+    for (unsigned i = 0; i < map->servers_count && !has_third; i++)
+        has_third = is_third(peer, &map->servers[i]);
+    if (!has_third ||
+        !rpc_has_feature(copies->target->rpc, peer->self->id,
+                         peer->self->copy + 1u, PROTO_FEATURE_health))
+        return;
+    copies->give_way.echo.padding = rpc_padding();
+    peer->echo_ns = UINT64_MAX;
+    peer->echo = (struct rpc_call){.req = (const void *)&copies->give_way.echo,
+                                   .done = peer_echoed,
+                                   .ctx = peer};
+    peer_call(peer, &peer->echo, PROTO_OP_echo);
+}
+
+/* Ask servers on third hosts, spread by target. */
 static void test_link(const struct peer *peer, uint64_t now)
 {
     struct copies *copies = peer->copies;
     struct give_way *self = &copies->give_way;
     const struct cluster *map = copies->target->config.cluster;
-    const char *own = copies->peers[copies->self].self->server->node;
 
+    if (self->nasked == 0 || self->nanswered > 0 ||
+        now >= self->tested_ns + 2 * COPY_LEASE_NS)
+        self->doubted_ns = now;
     self->tested_ns = now;
     self->nasked = self->nended = self->nanswered = 0;
     for (unsigned i = 0;
@@ -165,9 +213,7 @@ static void test_link(const struct peer *peer, uint64_t now)
         const struct cluster_server *server =
             &map->servers[(peer->self->id + i) % map->servers_count];
 
-        if (server->targets_count + server->copies_count > 0 &&
-            strcmp(server->node, own) != 0 &&
-            strcmp(server->node, peer->self->server->node) != 0 &&
+        if (is_third(peer, server) &&
             rpc_reach_copies(copies->target->rpc,
                              cluster_entry(server, 0)->id) == 0)
             send_echo(copies, cluster_entry(server, 0));
@@ -191,8 +237,8 @@ void give_way_if_isolated(struct peer *peer)
     uint64_t now = clock_now(peer->copies->target->clock);
 
     if (self->nasked > 0 && self->nanswered == 0 && now >= self->next_ns &&
-        self->tested_ns > peer->control.sent_ns &&
-        now >= self->tested_ns + NS_PER_SEC)
+        self->tested_ns + COPY_LEASE_NS > peer->control.sent_ns &&
+        now >= self->doubted_ns + NS_PER_SEC)
         begin(peer, ISOLATED, now);
 }
 
@@ -212,6 +258,8 @@ void give_way_poll(struct copies *copies, uint64_t now)
         struct peer *peer = &copies->peers[i];
         enum cause cause;
 
+        if (peer->state == PEER_SYNCED && now >= peer->echo_ns)
+            echo_peer(peer, now);
         if (now >= test_due_ns(self, peer))
             test_link(peer, now);
         if (!is_peer(copies, i) || copies->record->state.view.synced[i] == 0 ||

@@ -11,7 +11,8 @@
  *
  * It also gives way before it drops a silent copy, if it cannot exchange a large
  * message with any third host. Its own link is then the broken one, and it must
- * not become the only copy in sync.
+ * not become the only copy in sync. Each copy gets a large message now and then, so
+ * that a link which loses those falls silent for all targets at once.
  *
  * To give way is to send no beacons for some seconds. That needs neither the disk
  * nor etcd, and is as safe as a cut cable. If no copy takes over, this one serves
@@ -45,6 +46,7 @@ struct give_way {
     struct rpc_call echoes[GIVE_WAY_ECHOES];
     struct proto_req_echo echo;
     uint64_t tested_ns;
+    uint64_t doubted_ns; /* start of the first in a row without an answer */
     unsigned nasked, nended, nanswered;
 };
 

@@ -161,6 +161,8 @@ void copies_poll_yield(struct copies *copies, uint64_t now)
         copies->answered_ns = now;
     else
         copies->stalled_ns = now;
+    if (copies_are_together(copies))
+        copies->target->unanswered.count = 0;
     give_way_poll(copies, now);
     rpc_redirect(copies->target->rpc, now >= copies->answered_ns + STALL_NS ||
                                           copies->give_way.has_dismissed);
