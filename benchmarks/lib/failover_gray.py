@@ -13,6 +13,10 @@ from lib.hosts import NET, Host, Hosts
 
 SOURCE = pathlib.Path(__file__).resolve().parents[2] / "tests/lib/paced_disk.c"
 DELAYS_MS = {"hang": 10**8, "slow": 100}
+# What `capstan status` or a server's log says of each fault.
+SIGNS = {"hang": "disk.* hangs|left: ", "slow": "disk.* is slow", "deaf": "left: ",
+         "card": "card .* is not reached", "frames": "left: ",
+         "etcd": "etcd .*: no connection in time"}
 DEVICE = """cc -O2 -o "$2.program" "$1" $(pkg-config --cflags --libs fuse3) &&
 image=$(mktemp -p /dev/shm) && truncate -s 16G "$image" && touch "$2" &&
 mkfs.ext4 -q -J size=16 -E lazy_journal_init "$image" &&

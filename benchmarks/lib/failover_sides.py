@@ -7,6 +7,7 @@ of it fails.
 """
 import os
 import pathlib
+import re
 import sys
 from unittest import mock
 
@@ -68,6 +69,14 @@ class Capstan:
         targets = self.cluster.targets()
         return len(targets) == len(self.cluster.servers) and all(
             target["copies_in_sync"] == target["copies"] for target in targets)
+
+    def confirm(self, fault: str) -> None:
+        """Fail unless the cluster has noticed a half-broken part."""
+        said = self.cluster.capstan("status", check=False) if fault == "card" else "".join(
+            host.run("sh", "-c", 'cat "$1"/s?.log', "sh", self.disk)
+            for host in self.cluster.servers)
+        if not re.search(failover_gray.SIGNS[fault], said):
+            raise RuntimeError(f"the fault '{fault}' has shown no effect: {said}")
 
     def check(self) -> None:
         """Names and bytes are right, and equal on both copies."""
