@@ -98,8 +98,8 @@ static void ask_etcd(struct cli_seek *seek, const struct cluster *ours)
     const struct registry_config config = {
         .cluster = ours->id,
         .clock = clock_real(),
-        .places = (const char *const *)ours->etcd,
-        .places_count = ours->etcd_count,
+        .places = (const char *const *)ours->etcd_paths,
+        .places_count = ours->etcd_paths_count,
         .user = is_open ? NULL : ETCD_USER,
         .password = is_open ? NULL : seek->password};
 

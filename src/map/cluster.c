@@ -209,6 +209,7 @@ int cluster_parse(const char *yaml, size_t len, const char *name,
         rc = cluster_check(&source, raw, cluster);
     if (rc == 0) {
         memcpy(cluster->text, yaml, source.len);
+        cluster_notes_read(cluster);
         rc = cluster_check_cards(&source, cluster);
     }
     cluster_raw_destroy(&raw);
@@ -216,7 +217,6 @@ int cluster_parse(const char *yaml, size_t len, const char *name,
         cluster_destroy(&cluster);
         return rc == -ENOMEM ? refuse_file(name, rc, text) : rc;
     }
-    cluster_notes_read(cluster);
     if (has_fields)
         return parse_fields(&source, cluster, cluster_out);
     *cluster_out = cluster;
@@ -265,6 +265,7 @@ void cluster_destroy(struct cluster **cluster_p)
     free(cluster->provider);
     free(cluster->rdma_provider);
     cluster_list_clear(&cluster->etcd, &cluster->etcd_count);
+    cluster_list_clear(&cluster->etcd_paths, &cluster->etcd_paths_count);
     free(cluster->auth.secret);
     free(cluster->auth.admins);
     free(cluster);

@@ -174,6 +174,8 @@ struct cluster {
     char *rdma_provider; /* NULL: servers have no `rdma` */
     char **etcd; /* "host:port" of its members; none: etcd_count is 0 */
     unsigned etcd_count;
+    char **etcd_paths; /* the same, and their places at further cards */
+    unsigned etcd_paths_count;
     uint32_t stripe_size;
     uint16_t width; /* resolved: 1 .. min(ntargets, LAYOUT_WIDTH_MAX) */
     uint32_t fill_mib_s; /* how fast a copy is filled, at most; 0: no limit */
@@ -223,6 +225,10 @@ void cluster_destroy(struct cluster **cluster_p);
 /** Return a map's text as etcd keeps it, for cluster_parse() to read again.
  *  The caller frees it. @return NULL: no memory. */
 char *cluster_text_for_etcd(const char *text);
+
+/** Return the cards at which a member of etcd listens too, as a list, or NULL.
+ *  Only the members that `capstan up` starts do so. */
+const char *cluster_etcd_cards(const struct cluster *cluster, unsigned member);
 
 /** The target or slice target with this id, or NULL. */
 const struct cluster_target *cluster_target(const struct cluster *cluster,

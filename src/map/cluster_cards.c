@@ -71,6 +71,45 @@ static int read_cards(const struct cluster_source *source,
     return rc;
 }
 
+const char *cluster_etcd_cards(const struct cluster *cluster, unsigned member)
+{
+    const char *place = cluster->etcd[member];
+
+    for (unsigned i = 0;
+         cluster->deployment.cluster != 0 && i < cluster->servers_count; i++) {
+        const struct cluster_server *server = &cluster->servers[i];
+        size_t len = strlen(server->node);
+
+        if (strncmp(place, server->node, len) == 0 && place[len] == ':')
+            return server->cards;
+    }
+    return NULL;
+}
+
+/* Add a member's place of this round, if it has so many. Each member begins at
+ * another card, so that the next path avoids a dead host and a dead network alike. */
+static int add_etcd_path(struct cluster *cluster, unsigned member,
+                         unsigned round)
+{
+    const char *place = cluster->etcd[member], *port = strrchr(place, ':');
+    const char *list = cluster_etcd_cards(cluster, member);
+    char paths[NIC_LIST_MAX][2 * NIC_TEXT_MAX], text[NIC_TEXT_MAX];
+    uint32_t cards[NIC_LIST_MAX];
+    unsigned ncards = list != NULL ? nic_list_parse(list, cards) : 0, n = 0,
+             way;
+
+    for (unsigned i = 0; i < ncards; i++) {
+        snprintf(paths[n], sizeof(paths[n]), "%s%s", nic_text(cards[i], text),
+                 port);
+        n += strcmp(paths[n], place) != 0;
+    }
+    if (round > n)
+        return 0;
+    way = (member + round) % (n + 1);
+    return cluster_list_add(&cluster->etcd_paths, &cluster->etcd_paths_count,
+                            way == 0 ? place : paths[way - 1]);
+}
+
 int cluster_check_cards(const struct cluster_source *source,
                         struct cluster *cluster)
 {
@@ -80,6 +119,10 @@ int cluster_check_cards(const struct cluster_source *source,
     for (; rc == 0 && (at = strstr(at, NOTE_CARDS)) != NULL; at++)
         if (at == cluster->text || at[-1] == '\n')
             rc = read_cards(source, cluster, at + strlen(NOTE_CARDS));
+    for (unsigned i = 0;
+         rc == 0 && i < cluster->etcd_count * (NIC_LIST_MAX + 1); i++)
+        rc = add_etcd_path(cluster, i % cluster->etcd_count,
+                           i / cluster->etcd_count);
     return rc;
 }
 

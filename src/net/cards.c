@@ -112,7 +112,7 @@ unsigned net_cards_route(const struct net *net, const char *list,
     char own[NIC_TEXT_MAX];
 
     address_out[0] = '\0';
-    if (card.address == 0 || (caps->may_change_card &&
+    if (card.address == 0 || (caps->may_change_card && !caps->has_sides &&
                               nic_list_has(list, nic_text(card.address, own))))
         return 1;
     if (caps->may_change_card && !nic_is_up(&card))

@@ -1,12 +1,16 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A server's endpoint with several *sides*: one for each of its cards of
- * libfabric, and one for TCP if the cluster has both networks.
+ * An endpoint with several *sides*: one for each of its cards of libfabric, and
+ * for a server one for TCP if the cluster has both networks.
  *
  * The happy path: each client is answered on the side by which it named itself;
- * the high bits of the peer's number tell which. Other servers are called by one
- * card, and reach our memory by that one. Memory is registered with each card;
- * TCP needs no registration for local buffers.
+ * the high bits of the peer's number tell which. Servers are called by one card,
+ * the *caller*, and reach our memory by that one. A server registers memory with
+ * each card; TCP needs no registration for local buffers.
+ *
+ * An address that the caller does not lead to is called by a card that does, and
+ * net_key_for() tells that card's keys. A client opens such a side, and registers
+ * memory there, only when it needs to.
  *
  * A look at a side may cost a system call, so it is rare while that side is
  * quiet. The first side has the shortcut on one machine. It also does the
@@ -24,6 +28,7 @@
 #include "net/cards.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <utlist.h>
 
 #define QUIET_POLLS 64 /* without an event: a side is quiet */
@@ -34,6 +39,7 @@
 struct side {
     struct multi_net *multi;
     struct net *net;
+    uint32_t address;  /* of its card; 0: not known */
     uint64_t bits;     /* in the numbers of its peers */
     unsigned nquiet;   /* polls since it had something */
     unsigned nskipped; /* polls since the last of them */
@@ -44,6 +50,7 @@ struct multi_net {
     struct side sides[SIDES_MAX];
     unsigned nsides;
     struct side *caller; /* calls other servers */
+    struct side *dialer; /* calls the server that was looked up last */
     struct side
         *arrival;      /* of the message that is being handed over, or NULL */
     bool has_resolved; /* the next peer is one that we call */
@@ -54,18 +61,33 @@ struct multi_net {
     void *recv_ctx;
     struct spin spin; /* of net_wait() */
     struct multi_mr *mrs;
+    struct nics cards; /* that lead to all servers */
+    struct net_config
+        later;         /* of a client's further sides; a server's is zeroed */
+    char provider[64]; /* that `later` points to */
 };
 
 struct multi_mr {
     struct net_mr *of_side[SIDES_MAX];
+    void *memory;
+    size_t len;
+    enum net_mem_kind kind;
+    unsigned access;
     struct multi_mr *prev, *next;
 };
 
 static const struct net_driver driver;
 
+static int open_side(struct multi_net *net, struct net_config config);
+
 static struct multi_net *multi_of(const struct net *net)
 {
     return (struct multi_net *)net;
+}
+
+static bool is_client(const struct multi_net *net)
+{
+    return net->later.provider != NULL;
 }
 
 static unsigned index_of(uint64_t peer)
@@ -121,18 +143,63 @@ static void on_ended(void *ctx, uint64_t peer)
 
 static int multi_name(struct net *net, void *name, size_t *len_inout)
 {
-    return net_name(multi_of(net)->caller->net, name, len_inout);
+    return net_name(multi_of(net)->dialer->net, name, len_inout);
 }
 
-static int multi_resolve(struct net *net, const char *node, const char *service,
-                         void *name, size_t *len_inout)
+/* Return a card's side, which a client may have to open; or NULL. */
+static struct side *side_at(struct multi_net *net, const struct nic *card)
 {
-    struct net *caller = multi_of(net)->caller->net;
+    struct net_config config = net->later;
+    char node[NIC_TEXT_MAX], why[NET_WHY_MAX] = "";
+
+    for (unsigned i = 0; i < net->nsides; i++)
+        if (net->sides[i].address == card->address)
+            return &net->sides[i];
+    if (!is_client(net) || net->nsides == SIDES_MAX)
+        return NULL;
+    config.node = nic_text(card->address, node);
+    config.card = *card;
+    config.why = why;
+    if (open_side(net, config) == 0)
+        return &net->sides[net->nsides - 1];
+    log_info("card %s cannot stand in: %s", node, why);
+    return NULL;
+}
+
+static bool leads_to(const struct nic *card, const struct net_address *address)
+{
+    return nic_reaches(card, address->to.in.sin_addr.s_addr) && nic_is_up(card);
+}
+
+/* Return the side by which to call a node: the caller, unless only another leads there. */
+static struct side *side_toward(struct multi_net *net, const char *node,
+                                const char *service)
+{
+    struct net_addresses found;
+    struct side *side = NULL;
+
+    if (!net->caps.may_change_card ||
+        net_look_up(node, service, AF_INET, !is_client(net), &found) != 0 ||
+        leads_to(&net->caps.card, found.at))
+        return net->caller;
+    for (unsigned i = 0; side == NULL && i < net->cards.count; i++)
+        if (leads_to(&net->cards.list[i], found.at))
+            side = side_at(net, &net->cards.list[i]);
+    return side != NULL ? side : net->caller;
+}
+
+static int multi_resolve(struct net *base, const char *node,
+                         const char *service, void *name, size_t *len_inout)
+{
+    struct multi_net *net = multi_of(base);
+    struct net *below;
     int rc;
 
-    caller->distrusts_ports = net->distrusts_ports;
-    rc = caller->driver->resolve(caller, node, service, name, len_inout);
-    multi_of(net)->has_resolved = rc == 0;
+    net->dialer = side_toward(net, node, service);
+    below = net->dialer->net;
+    below->distrusts_ports = base->distrusts_ports;
+    rc = below->driver->resolve(below, node, service, name, len_inout);
+    net->has_resolved = rc == 0;
     return rc;
 }
 
@@ -141,7 +208,7 @@ static int multi_peer_insert(struct net *base, const void *name, size_t len,
 {
     struct multi_net *net = multi_of(base);
     const struct side *side =
-        net->has_resolved || net->arrival == NULL ? net->caller : net->arrival;
+        net->has_resolved || net->arrival == NULL ? net->dialer : net->arrival;
     int rc = net_peer_insert(side->net, name, len, peer_out);
 
     net->has_resolved = false;
@@ -155,9 +222,10 @@ static void multi_peer_remove(struct net *net, uint64_t peer)
     net_peer_remove(start_on(net, peer), id_of(peer));
 }
 
+/* The count also changes when a client comes back on another side. */
 static uint64_t multi_losses(const struct net *net, uint64_t peer)
 {
-    return net_losses(side_of(net, peer), id_of(peer));
+    return net_losses(side_of(net, peer), id_of(peer)) + (peer - id_of(peer));
 }
 
 static uint64_t multi_breaks(struct net *net, uint64_t peer)
@@ -178,6 +246,12 @@ static uint64_t multi_stalled(struct net *net, uint64_t peer)
 static uint64_t multi_resent(const struct net *net, uint64_t peer)
 {
     return net_resent(side_of(net, peer), id_of(peer));
+}
+
+static void multi_packets(const struct net *net,
+                          struct net_packets *packets_out)
+{
+    net_packets(multi_of(net)->sides->net, packets_out);
 }
 
 static void multi_reset(struct net *net, uint64_t peer)
@@ -206,6 +280,25 @@ static void multi_mr_dereg(struct net *base, struct net_mr *handle)
     free(mr);
 }
 
+/* Register memory with a side, unless that has it or needs none. */
+static int register_with(const struct side *side, struct multi_mr *mr,
+                         uint64_t key)
+{
+    struct net_mr **there = &mr->of_side[index_of(side->bits)];
+
+    if (*there != NULL || side->bits == NET_PEER_TCP)
+        return 0;
+    return side->net->driver->mr_reg(side->net, mr->memory, mr->len, mr->kind,
+                                     mr->access, key, there);
+}
+
+static int register_for(struct net *net, uint64_t peer, struct net_mr *mr)
+{
+    return mr != NULL ? register_with(&multi_of(net)->sides[index_of(peer)],
+                                      (struct multi_mr *)mr, 0)
+                      : 0;
+}
+
 static int multi_mr_reg(struct net *base, void *memory, size_t len,
                         enum net_mem_kind kind, unsigned access, uint64_t key,
                         struct net_mr **mr_out)
@@ -216,15 +309,11 @@ static int multi_mr_reg(struct net *base, void *memory, size_t len,
 
     if (mr == NULL)
         return -ENOMEM;
-    DL_APPEND(net->mrs, mr);
-    for (unsigned i = 0; rc == 0 && i < net->nsides; i++) {
-        const struct side *side = &net->sides[i];
-
-        if (side->bits != NET_PEER_TCP)
-            rc = side->net->driver->mr_reg(
-                side->net, memory, len, kind,
-                side == net->caller ? access : NET_LOCAL, key, &mr->of_side[i]);
-    }
+    *mr = (struct multi_mr){
+        .memory = memory, .len = len, .kind = kind, .access = access};
+    DL_PREPEND(net->mrs, mr);
+    for (unsigned i = 0; rc == 0 && i < (is_client(net) ? 1 : net->nsides); i++)
+        rc = register_with(&net->sides[i], mr, key);
     if (rc == 0)
         *mr_out = (struct net_mr *)mr;
     else
@@ -240,9 +329,36 @@ static void multi_mr_remote(struct net *net, const struct net_mr *mr,
     net_mr_remote(caller->net, mr_of(caller->bits, mr), remote_out);
 }
 
+static int multi_key_for(struct net *base, uint64_t peer, uint64_t *key_inout)
+{
+    struct multi_net *net = multi_of(base);
+    const struct side *side = &net->sides[index_of(peer)];
+    struct net_remote remote;
+    struct multi_mr *mr;
+    int rc;
+
+    if (side == net->caller)
+        return 0;
+    DL_FOREACH (net->mrs, mr) {
+        multi_mr_remote(base, (struct net_mr *)mr, &remote);
+        if (mr->access != NET_LOCAL && remote.key == *key_inout)
+            break;
+    }
+    rc = register_for(base, peer, (struct net_mr *)mr);
+    if (mr == NULL || rc != 0)
+        return rc;
+    net_mr_remote(side->net, mr->of_side[index_of(peer)], &remote);
+    *key_inout = remote.key;
+    return 0;
+}
+
 static int multi_send(struct net *net, struct net_op *op, uint64_t peer,
                       const void *message, size_t len, struct net_mr *mr)
 {
+    int rc = register_for(net, peer, mr);
+
+    if (rc != 0)
+        return rc;
     return net_send(start_on(net, peer), op, id_of(peer), message, len,
                     mr_of(peer, mr));
 }
@@ -251,6 +367,10 @@ static int multi_write(struct net *net, struct net_op *op, uint64_t peer,
                        const void *memory, size_t len, struct net_mr *mr,
                        uint64_t remote_addr, uint64_t key)
 {
+    int rc = register_for(net, peer, mr);
+
+    if (rc != 0)
+        return rc;
     return net_write(start_on(net, peer), op, id_of(peer), memory, len,
                      mr_of(peer, mr), remote_addr, key);
 }
@@ -259,6 +379,10 @@ static int multi_read(struct net *net, struct net_op *op, uint64_t peer,
                       void *memory, size_t len, struct net_mr *mr,
                       uint64_t remote_addr, uint64_t key)
 {
+    int rc = register_for(net, peer, mr);
+
+    if (rc != 0)
+        return rc;
     return net_read(start_on(net, peer), op, id_of(peer), memory, len,
                     mr_of(peer, mr), remote_addr, key);
 }
@@ -373,12 +497,18 @@ static int open_side(struct multi_net *net, struct net_config config)
     int rc;
 
     side->multi = net;
+    side->address = config.card.address;
     side->bits = is_tcp ? NET_PEER_TCP : (uint64_t)net->nsides << SIDE_SHIFT;
     config.recv = on_recv;
     config.ended = on_ended;
     config.recv_ctx = side;
     rc = net->nsides == 0 ? net_open_one(&config, &side->net)
                           : net_open(&net_ofi, &config, &side->net);
+    if (rc == 0 && net->nsides > 0 && net_caps(side->net)->has_wait_fd) {
+        rc = net_watch(net->sides->net, net_ofi_wait_fd(side->net));
+        if (rc != 0)
+            net_close(side->net);
+    }
     net->nsides += rc == 0;
     return rc;
 }
@@ -402,12 +532,27 @@ static int open_further(struct multi_net *net, struct net_config config)
             log_warn("card %s is left out: %s", node, err_text(rc));
         else if (i > 0)
             nic_list_add(net->caps.listens, all[i]);
+        if (rc == 0)
+            net->sides[net->nsides - 1].address = all[i];
         if (rc == 0 && all[i] == config.card.address) {
             net->caller = &net->sides[net->nsides - 1];
             net->caps.card = config.card;
         }
     }
     return 0;
+}
+
+/* Keep what a client's further sides need, without the caller's pointers. */
+static void keep_config(struct multi_net *net, const struct net_config *config)
+{
+    snprintf(net->provider, sizeof(net->provider), "%s", config->provider);
+    net->later = (struct net_config){
+        .provider = net->provider,
+        .message_max = config->message_max,
+        .receives = config->receives,
+        .clock = config->clock,
+        .is_announced = config->is_announced,
+        .rdma.provider = config->rdma.provider != NULL ? net->provider : NULL};
 }
 
 static int open_cards(struct multi_net *net, const struct net_config *config)
@@ -421,9 +566,12 @@ static int open_cards(struct multi_net *net, const struct net_config *config)
         *net_caps(net->caller->net); /* TCP can do all that it promises */
     if (config->cards.own != NULL && rdma_has_ip_cards(config->provider))
         rc = open_further(net, *config);
-    for (unsigned i = 1; rc == 0 && net->caps.has_wait_fd && i < net->nsides;
-         i++)
-        rc = net_watch(net->sides->net, net_ofi_wait_fd(net->sides[i].net));
+    if (!net_is_server(config))
+        keep_config(net, config);
+    net_cards_find(config, &net->cards);
+    net->dialer = net->caller;
+    net->caps.has_sides = true;
+    net->caps.may_change_card = net->cards.count > 1;
     return rc;
 }
 
@@ -461,6 +609,7 @@ static const struct net_driver driver = {
     .mr_reg = multi_mr_reg,
     .mr_dereg = multi_mr_dereg,
     .mr_remote = multi_mr_remote,
+    .key_for = multi_key_for,
     .send = multi_send,
     .write = multi_write,
     .read = multi_read,
@@ -469,6 +618,7 @@ static const struct net_driver driver = {
     .placed = multi_placed,
     .stalled = multi_stalled,
     .resent = multi_resent,
+    .packets = multi_packets,
     .reset = multi_reset,
     .eager_max = multi_eager_max,
     .offer = multi_offer,

@@ -8,7 +8,7 @@
  *   tcp/    TCP connections, for provider "capstan-tcp"; Unix sockets for "shm"
  *   ofi/    libfabric, for all other providers
  *   local/  in front of either: shared memory between processes of one machine
- *   multi.c a server that listens on both, or on several cards of libfabric
+ *   multi.c an endpoint on both, or on several cards of libfabric
  *   cards.h which card an endpoint takes
  *
  * The happy path: net_open() makes an endpoint that listens; net_name() is the
@@ -140,8 +140,18 @@ struct net_caps {
     size_t rma_max;        /* bytes of one RMA */
     struct nic card;       /* by which it calls; zeroed: as the routes lead */
     bool may_change_card;  /* calls can take another one */
+    bool has_sides;        /* each card has an endpoint of its own (multi.c) */
     char listens
         [NIC_LIST_BYTES]; /* the further cards at which a server listens */
+};
+
+/** The packets that a server has sent by each of its addresses. */
+struct net_packets {
+    unsigned count;
+    struct net_card_packets {
+        char address[46]; /* INET6_ADDRSTRLEN */
+        uint64_t sent, resent;
+    } cards[NIC_LIST_MAX];
 };
 
 /* Every slot is filled; a driver without an operation returns -ENOTSUP. */
@@ -161,6 +171,7 @@ struct net_driver {
     void (*mr_dereg)(struct net *net, struct net_mr *mr);
     void (*mr_remote)(struct net *net, const struct net_mr *mr,
                       struct net_remote *remote_out);
+    int (*key_for)(struct net *net, uint64_t peer, uint64_t *key_inout);
     int (*send)(struct net *net, struct net_op *op, uint64_t peer,
                 const void *message, size_t len, struct net_mr *mr);
     int (*write)(struct net *net, struct net_op *op, uint64_t peer,
@@ -174,6 +185,7 @@ struct net_driver {
     uint64_t (*placed)(const struct net *net, uint64_t peer);
     uint64_t (*stalled)(struct net *net, uint64_t peer);
     uint64_t (*resent)(const struct net *net, uint64_t peer);
+    void (*packets)(const struct net *net, struct net_packets *packets_out);
     void (*reset)(struct net *net, uint64_t peer);
     size_t (*eager_max)(const struct net *net, uint64_t peer);
     void (*offer)(struct net *net, uint64_t peer, uint64_t key, uint64_t addr,
@@ -295,6 +307,25 @@ static inline void net_mr_remote(struct net *net, const struct net_mr *mr,
 }
 
 /**
+ * Turn a key of net_mr_remote() into the one that this peer must use. They differ
+ * if it is called by another card than the endpoint's own. An unknown key stays.
+ *
+ * @return as net_mr_reg().
+ */
+static inline int net_key_for(struct net *net, uint64_t peer,
+                              uint64_t *key_inout)
+{
+    return net->driver->key_for(net, peer, key_inout);
+}
+
+/** The `key_for` of a driver that has one key for all peers. */
+static inline int net_same_key(struct net *net, uint64_t peer,
+                               uint64_t *key_inout)
+{
+    return 0;
+}
+
+/**
  * Send a message. done(0) means the buffer may be reused, not that the peer
  * has it. mr is the registration of message, or NULL.
  *
@@ -378,6 +409,20 @@ static inline uint64_t net_resent(const struct net *net, uint64_t peer)
 static inline uint64_t net_no_resent(const struct net *net, uint64_t peer)
 {
     return 0;
+}
+
+/** Count a server's packets. That takes two system calls for each connection. */
+static inline void net_packets(const struct net *net,
+                               struct net_packets *packets_out)
+{
+    net->driver->packets(net, packets_out);
+}
+
+/** The `packets` of a driver that cannot tell. */
+static inline void net_no_packets(const struct net *net,
+                                  struct net_packets *packets_out)
+{
+    packets_out->count = 0;
 }
 
 /** Break the connection to a stalled peer: its operations end with ERR_LINK. */

@@ -40,6 +40,15 @@ int net_open_one(const struct net_config *config, struct net **net_out)
                                : local_open(driver, config, net_out);
 }
 
+/* A client of libfabric that has chosen among cards can fall back on the others. */
+static int open_chosen(const struct net_config *config, struct net **net_out)
+{
+    return config->card.address != 0 &&
+                   find_driver(config->provider) == &net_ofi
+               ? net_multi_open(NULL, config, net_out)
+               : net_open_one(config, net_out);
+}
+
 /*
  * True if nothing names this process's virtual network, as in a batch script.
  * The provider would fail, or take the first network of any step that the user
@@ -89,7 +98,7 @@ static int open_rdma_client(struct net_config config, struct net **net_out)
         return -EHOSTUNREACH;
     }
     config.node = source;
-    return net_open_one(&config, net_out);
+    return open_chosen(&config, net_out);
 }
 
 /* Open an endpoint in a cluster that has one network. */
@@ -103,7 +112,7 @@ static int open_single(struct net_config config, struct net **net_out)
     net_cards_choose(&config);
     if (config.card.address != 0 && config.node == NULL)
         config.node = nic_text(config.card.address, source);
-    return net_open_one(&config, net_out);
+    return open_chosen(&config, net_out);
 }
 
 static int real_open(const struct net_config *config, struct net **net_out)

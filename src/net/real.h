@@ -47,7 +47,7 @@ void net_explain(const struct net_config *config, const char *format, ...)
 /** Open an endpoint of config->provider, with the shortcut unless that is off. */
 int net_open_one(const struct net_config *config, struct net **net_out);
 
-/** Open a server's endpoint on each of its cards of libfabric.
+/** Open an endpoint that has several cards of libfabric, or two networks.
  *  @param tcp  where it listens besides, or NULL. @return as net_open(). */
 int net_multi_open(const struct net_config *tcp,
                    const struct net_config *fabric, struct net **net_out);

@@ -44,6 +44,7 @@
 #include <utlist.h>
 
 #define CONNECT_MS 500 /* while there is another member to ask */
+#define ATTEMPT_MIN_NS (300 * NS_PER_MS)
 #define POLL_NS NS_PER_MS
 #define LOGINS 8u /* members whose logins do not wait for each other */
 #define LOGIN_MAX_NS (8 * NS_PER_SEC)
@@ -338,7 +339,8 @@ static bool may_go_on(const struct registry_op *op, int rc)
 
 /*
  * Try an operation at the members in turn. Each but the last gets half of the
- * remaining time.
+ * remaining time, unless that is too little for a request. The next operation
+ * goes on with the members that got no time.
  */
 static void carry_out(struct etcd *self, struct registry_op *op)
 {
@@ -352,13 +354,14 @@ static void carry_out(struct etcd *self, struct registry_op *op)
                                   .due_ns = op->due_ns,
                                   .is_last = left == 1};
 
-        if (left > 1 && now_ns < op->due_ns)
+        if (left > 1 && now_ns + 2 * ATTEMPT_MIN_NS < op->due_ns)
             attempt.due_ns = now_ns + (op->due_ns - now_ns) / 2;
         op->rc = ask_member(&attempt);
         if (op->rc == 0 || op->rc == -ESTALE || op->rc == -EACCES)
             return;
         self->member = (self->member + 1) % config->places_count;
-        if (!may_go_on(op, op->rc))
+        if (!may_go_on(op, op->rc) ||
+            clock_now(config->clock) + ATTEMPT_MIN_NS / 10 > op->due_ns)
             return;
     }
 }

@@ -495,6 +495,12 @@ void link_join_answered(struct rpc_link *link,
 void path_choose(struct rpc_link *link);
 /** Record that the link's connection is given up without an answer. */
 void path_note_silence(struct rpc_link *link);
+/** True if the link's silent connection should now be given up for another card. */
+bool path_must_change(struct rpc_link *link);
+/** Point `req_out` at a call's request with the memory key of the link's card.
+ *  @param room  for a changed request. @return as net_key_for(). */
+int path_request(const struct rpc_call *call, union proto_req *room,
+                 const union proto_req **req_out);
 /** True if the link's JOIN should ask a secondary to take over. */
 bool path_needs_plea(const struct rpc_link *link);
 void path_serve_echo(struct rpc *rpc, struct rpc_request *request);

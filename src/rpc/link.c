@@ -170,14 +170,18 @@ static int send_call(struct rpc_link *link, struct rpc_call *call,
 {
     struct rpc *rpc = link->rpc;
     struct proto_header header = {0};
+    const union proto_req *req;
+    union proto_req room;
     struct rpc_message *message;
     uint8_t passes[NEEDS_MAX * PASS_SIZE];
     unsigned npasses = 0;
     bool is_large = false;
     uint64_t now;
     size_t len;
-    int rc;
+    int rc = path_request(call, &room, &req);
 
+    if (rc != 0)
+        return rc;
     if (rpc->config.show != NULL)
         npasses = rpc->config.show(rpc->config.passes_ctx, call->opcode,
                                    call->req, passes);
@@ -186,7 +190,7 @@ static int send_call(struct rpc_link *link, struct rpc_call *call,
         if (message == NULL)
             return -EAGAIN;
         rc =
-            proto_req_encode(call->opcode, call->req, message_body(message),
+            proto_req_encode(call->opcode, req, message_body(message),
                              message_room(message) - npasses * PASS_SIZE, &len);
         if (rc != 0)
             message_put(message);

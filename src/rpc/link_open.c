@@ -378,14 +378,15 @@ void link_connect(struct rpc_link *link)
     struct rpc *rpc = link->rpc;
     /* A cluster whose map names no etcd may have got one, but seldom has. */
     unsigned tries = rpc->config.cluster->etcd_count > 0 ? 1 : 2;
+    bool must_change = path_must_change(link);
 
     link->is_resting = false;
     if (link->unreached != 0 || link->nmoves > 1 || link->hello_tries >= tries)
         map_doubt(rpc);
-    if (link->state == LINK_BACKOFF ||
+    if (link->state == LINK_BACKOFF || must_change ||
         link->hello_tries >=
             (link->first != NULL ? RPC_HELLO_TRIES_COPY : RPC_HELLO_TRIES)) {
-        if (link->hello_tries > 0) { /* since it was ready */
+        if (link->hello_tries > 0 || must_change) { /* since it was ready */
             path_note_silence(link);
             turn_to_next(link);
         }

@@ -38,6 +38,19 @@ static struct rpc_bad_path *find_bad(const struct rpc_link *link, bool creates)
     return oldest;
 }
 
+static bool has_other_cards(const struct rpc_link *link)
+{
+    return link->target->server->cards != NULL &&
+           net_caps(link->rpc->config.net)->may_change_card;
+}
+
+static bool is_avoided(const struct rpc_link *link)
+{
+    const struct rpc_bad_path *bad = find_bad(link, false);
+
+    return bad != NULL && bad->until_ns > clock_now(link->rpc->config.clock);
+}
+
 void path_note_silence(struct rpc_link *link)
 {
     uint64_t now = clock_now(link->rpc->config.clock);
@@ -46,9 +59,8 @@ void path_note_silence(struct rpc_link *link)
         link->silent_ns = now;
     /* A first HELLO may only have met a server that is starting. */
     if ((link->has_joined || link->unreached != 0) &&
-        link->unreached != -ECONNREFUSED &&
-        link->target->server->cards != NULL &&
-        net_caps(link->rpc->config.net)->may_change_card)
+        link->unreached != -ECONNREFUSED && link->peer != NET_PEER_NONE &&
+        has_other_cards(link))
         find_bad(link, true)->until_ns = now + AVOID_NS;
 }
 
@@ -93,6 +105,59 @@ void path_choose(struct rpc_link *link)
     link->has_untried_card = tries + 1 < nways;
     if (tries > 0 && tries < nways)
         link->unreached = 0; /* that was another card */
+}
+
+/*
+ * A link between copies changes its card at the first silence, before a lease can
+ * end. Any other waits longer, unless its address is known to be bad.
+ */
+bool path_must_change(struct rpc_link *link)
+{
+    char card[NIC_TEXT_MAX];
+    bool has_better = false;
+
+    if (link->state != LINK_HELLO || link->peer == NET_PEER_NONE ||
+        !has_other_cards(link) ||
+        (link->target->id != link->rpc->config.target && !is_avoided(link)))
+        return false;
+    memcpy(card, link->card, sizeof(card));
+    for (unsigned way = 0; way < take_way(link, way); way++)
+        has_better |= strcmp(link->card, card) != 0 && !is_avoided(link);
+    memcpy(link->card, card, sizeof(card));
+    return has_better;
+}
+
+/* Copy a request that may name our memory. @return its key there, or NULL. */
+static uint64_t *copy_keyed(const struct rpc_call *call, union proto_req *room)
+{
+    switch (call->opcode) {
+    case PROTO_OP_read:
+    case PROTO_OP_read_leased:
+        memcpy(room, call->req, sizeof(room->read));
+        return &room->read.key;
+    case PROTO_OP_gather:
+    case PROTO_OP_gather_unchecked:
+        memcpy(room, call->req, sizeof(room->gather));
+        return &room->gather.key;
+    case PROTO_OP_write:
+        memcpy(room, call->req, sizeof(room->write));
+        return &room->write.key;
+    case PROTO_OP_copy_object:
+        memcpy(room, call->req, sizeof(room->copy_object));
+        return &room->copy_object.key;
+    default:
+        return NULL;
+    }
+}
+
+int path_request(const struct rpc_call *call, union proto_req *room,
+                 const union proto_req **req_out)
+{
+    struct net *net = call->link->rpc->config.net;
+    uint64_t *key = net_caps(net)->has_sides ? copy_keyed(call, room) : NULL;
+
+    *req_out = key != NULL ? room : call->req;
+    return key != NULL ? net_key_for(net, call->link->peer, key) : 0;
 }
 
 bool path_needs_plea(const struct rpc_link *link)

@@ -325,10 +325,11 @@ void srv_target_counters(struct srv_target *target,
 
 void srv_answer_inquiry(struct srv_target *target)
 {
-    struct counters counters;
+    struct metrics_look look = {.target = target->config.target};
 
-    srv_target_counters(target, &counters);
-    inquiry_answer(&target->inquiry, &counters);
+    srv_target_counters(target, &look.counters);
+    net_packets(target->net, &look.packets);
+    inquiry_answer(&target->inquiry, &look);
 }
 
 void srv_target_inquire(struct srv_target *target)
@@ -339,9 +340,9 @@ void srv_target_inquire(struct srv_target *target)
 
 bool srv_target_inquired(struct srv_target *target,
                          const struct timespec *until,
-                         struct counters *counters_out)
+                         struct metrics_look *look_out)
 {
-    return inquiry_await(&target->inquiry, until, counters_out);
+    return inquiry_await(&target->inquiry, until, look_out);
 }
 
 void op_stats(struct srv_target *target, struct rpc_request *request)

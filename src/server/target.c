@@ -650,8 +650,8 @@ bool target_follow(struct srv_target *target)
 
     target->config.cluster = next;
     if (registry->places_count == 0) { /* the cluster may have got an etcd */
-        registry->places = (const char *const *)next->etcd;
-        registry->places_count = next->etcd_count;
+        registry->places = (const char *const *)next->etcd_paths;
+        registry->places_count = next->etcd_paths_count;
     }
     rpc_follow(target->rpc, next);
     witness_follow(target->witness, next);

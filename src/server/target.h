@@ -23,6 +23,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+
+struct metrics_look;
 #include <time.h>
 
 struct srv_target;
@@ -97,6 +99,6 @@ void srv_target_counters(struct srv_target *target,
 void srv_target_inquire(struct srv_target *target);
 bool srv_target_inquired(struct srv_target *target,
                          const struct timespec *until,
-                         struct counters *counters_out);
+                         struct metrics_look *look_out);
 
 #endif

@@ -8,6 +8,7 @@ hosts_up 3
 root=$work/cards
 export CAPSTAN_CLUSTER="$root/cluster.yaml"
 head -c 4000000 /dev/urandom >"$work/data"
+head -c 40000000 /dev/urandom >"$work/long"
 
 up() {
     on h1 0 "cards of h1: 10.213.8.1,10.213.9.1" "$capstan" up --root "$root" \
@@ -56,9 +57,23 @@ choices() {
     takes 0 LOCAL_RANK=1 CAPSTAN_CLUSTER="$work/old.yaml"
 }
 
+# cut_under_put HOST: its eth1 goes down while a program on h3 writes by that network
+cut_under_put() {
+    {
+        cat "$work/long"
+        "$hosts" link "$1" down 1
+        cat "$work/data"
+    } | LOCAL_RANK=1 timeout 300 "$hosts" run h3 "$capstan" put - /long || fail "no other card"
+    rm -f "$work/whole"
+    on h3 0 "" env LOCAL_RANK=1 "$capstan" get /long "$work/whole"
+    cat "$work/long" "$work/data" | cmp - "$work/whole" || fail "other bytes"
+    plug "$1" 1
+}
+
 echo "libfabric"
 up --targets 1 --provider 'tcp;ofi_rxm'
 choices
+cut_under_put h2
 on h1 0 "" "$capstan" down --root "$root" --purge
 
 echo "targets spread the writes to their copies"
@@ -67,6 +82,15 @@ up --targets 2 --copies 2 --provider 'tcp;ofi_rxm'
 copied=$(sent h1 1)
 on h3 0 "" env LOCAL_RANK=0 "$capstan" put "$work/data" /
 [ $(($(sent h1 1) - copied)) -ge 500000 ] || fail "no target calls by eth1"
+
+echo "a takeover reaches etcd, which is on h1, by the second card"
+soon "$hosts" run h3 "$capstan" status
+"$hosts" link h2 down 0
+# shellcheck disable=SC2016
+on h1 0 "" sh -c 'kill -9 "$(cat "$1/s1.pid")"' - "$root"
+soon "$hosts" run h3 env LOCAL_RANK=1 "$capstan" get /data "$work/taken"
+cmp "$work/data" "$work/taken" || fail "other bytes"
+plug h2 0
 on h1 0 "" "$capstan" down --root "$root" --purge
 
 # narrow MTU: of the switch's port for eth1 of h2
@@ -102,9 +126,13 @@ on h3 0 "" env LOCAL_RANK=1 "$capstan" put "$work/data" /
 on h3 1 "server s2: card 10.213.9.2 loses large frames" "$capstan" check
 narrow 1500
 
+lose_packets() {
+    "$hosts" run h3 nft 'add table ip loss; add chain ip loss in { type filter hook input priority 0; };
+        add rule ip loss in ip saddr 10.213.9.2 numgen inc mod 30 == 29 drop'
+}
+
 echo "it loses packets"
-if "$hosts" run h3 nft 'add table ip loss; add chain ip loss in { type filter hook input priority 0; };
-    add rule ip loss in ip saddr 10.213.9.2 numgen inc mod 30 == 29 drop'; then
+if lose_packets; then
     soon_says "server s2: card 10.213.9.2 loses packets" "$hosts" run h3 "$capstan" status
     on h3 0 "" nft delete table ip loss
 else
@@ -121,20 +149,31 @@ cmp "$work/data" "$work/around" || fail "other bytes"
 plug h2 1
 
 echo "a card goes down under a program"
-head -c 40000000 /dev/urandom >"$work/long"
-{
-    cat "$work/long"
-    "$hosts" link h3 down 1
-    cat "$work/data"
-} | LOCAL_RANK=1 timeout 300 "$hosts" run h3 "$capstan" put - /long || fail "no other card"
-on h3 0 "" "$capstan" get /long "$work/whole"
-cat "$work/long" "$work/data" | cmp - "$work/whole" || fail "other bytes"
-plug h3 1
+cut_under_put h3
 
 echo "the cards outlast a restart"
 on h1 0 "" "$capstan" down --root "$root"
+sed -i 's/^    node: .*/&\n    metrics: 9470/' "$CAPSTAN_CLUSTER"
 up --targets 1
 takes 1 LOCAL_RANK=1
+
+echo "metrics name a card that loses packets"
+frames 1
+if ! grep -q "without libmicrohttpd" "$root/s2.log" && lose_packets; then
+    takes 0 LOCAL_RANK=0
+    takes 1 LOCAL_RANK=1
+    on h3 0 "" nft delete table ip loss
+    on h2 0 "" python3 -c 'import http.client
+server = http.client.HTTPConnection("127.0.0.1", 9470)
+server.request("GET", "/metrics")
+print(server.getresponse().read().decode())'
+    grep '^capstan_card_' "$work/said"
+    awk -F '[" ]' '/^capstan_card_packets/ { sent[$4] = $NF } /^capstan_card_resent/ { again[$4] = $NF }
+        END { bad = "10.213.9.2"; good = "10.213.8.2"
+              exit !(sent[good] > 1000 && again[bad] > sent[bad] / 50 && again[bad] > again[good]) }' \
+        "$work/said" || fail "the metrics do not tell the cards apart"
+fi
+frames 65535
 
 echo "two cards in one network need rules by source"
 ip -n "${HOSTS_STATE##*/}-switch" link set h3-1 master br0

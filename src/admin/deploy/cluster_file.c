@@ -199,9 +199,14 @@ void deploy_etcd_read(const char *root, struct deploy_etcd *etcd)
     etcd->port = map->deployment.etcd_port;
     memcpy(etcd->hosts, map->deployment.etcd_hosts, sizeof(etcd->hosts));
     for (; etcd->members < map->etcd_count && etcd->members < ETCD_MEMBERS_MAX;
-         etcd->members++)
+         etcd->members++) {
+        const char *cards = cluster_etcd_cards(map, etcd->members);
+
         snprintf(etcd->places[etcd->members], ETCD_PLACE_MAX, "%s",
                  map->etcd[etcd->members]);
+        snprintf(etcd->cards[etcd->members], NIC_LIST_BYTES, "%s",
+                 cards != NULL ? cards : "");
+    }
     cluster_destroy(&map);
 }
 

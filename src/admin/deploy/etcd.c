@@ -23,6 +23,7 @@
 #define ASK_MS 2000
 #define STOP_SEC 1 /* before SIGKILL */
 #define URL_MAX 96
+#define LISTENS_MAX ((NIC_LIST_MAX + 1) * URL_MAX)
 #define LIST_MAX (ETCD_MEMBERS_MAX * (URL_MAX + 16))
 
 static void name_member(char name[DEPLOY_NAME_MAX], unsigned member)
@@ -197,6 +198,27 @@ static void print_all(char list[LIST_MAX], const struct deploy_etcd *etcd)
     }
 }
 
+/* List a member's URLs for clients. Leave out cards that have no address now:
+ * etcd would not start. */
+static void print_listens(char list[LISTENS_MAX],
+                          const struct deploy_etcd *etcd, unsigned index)
+{
+    const char *place = etcd->places[index];
+    size_t len = (size_t)snprintf(list, LISTENS_MAX, "http://%s", place);
+    char address[NIC_TEXT_MAX], url[URL_MAX];
+    struct nics own;
+
+    nic_find_all(&own);
+    for (unsigned i = 0; i < own.count; i++) {
+        snprintf(url, sizeof(url), "http://%s%.6s",
+                 nic_text(own.list[i].address, address),
+                 place + host_len(place));
+        if (nic_list_has(etcd->cards[index], address) &&
+            !nic_list_has(list, url))
+            len += (size_t)snprintf(list + len, LISTENS_MAX - len, ",%s", url);
+    }
+}
+
 /* Start a member of etcd. Its passwords are random, so slow hashes would
  * protect nothing. It gets none of the user's environment: no setting there is
  * for it, and no proxy leads to other members. Version 3.4 runs on ARM only
@@ -206,13 +228,14 @@ static pid_t start(const char *root, const char *name, const char *program,
                    bool is_replaced)
 {
     char directory[PATH_MAX], data[PATH_MAX], client[URL_MAX], peer[URL_MAX];
-    char all[LIST_MAX];
+    char all[LIST_MAX], listens[LISTENS_MAX];
     const bool is_alone = etcd->members == 1; /* and elects itself at once */
     const char *const words[] = {
         program,
         "--logger=zap",
         "--log-level=warn",
         "--bcrypt-cost=4",
+        "--pre-vote", /* a member that returns does not depose the leader */
         "--auto-compaction-mode=revision",
         "--auto-compaction-retention=1000",
         is_alone ? "--heartbeat-interval=10" : "--heartbeat-interval=100",
@@ -222,7 +245,7 @@ static pid_t start(const char *root, const char *name, const char *program,
         "--data-dir",
         data,
         "--listen-client-urls",
-        client,
+        listens,
         "--advertise-client-urls",
         client,
         "--listen-peer-urls",
@@ -246,6 +269,7 @@ static pid_t start(const char *root, const char *name, const char *program,
              etcd->places[deploy_etcd_index(etcd, member)]);
     print_peer(peer, etcd, member);
     print_all(all, etcd);
+    print_listens(listens, etcd, deploy_etcd_index(etcd, member));
     if (mkdir(directory, 0700) != 0 && errno != EEXIST)
         return tool_fail(directory, "cannot make directory: %m");
     return deploy_process_start(root, name, process);

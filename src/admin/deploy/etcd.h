@@ -26,6 +26,7 @@
 #define CAPSTAN_ADMIN_DEPLOY_ETCD_H
 
 #include "admin/deploy/hosts.h"
+#include "base/nic.h"
 
 #include <stdio.h>
 
@@ -37,6 +38,7 @@ struct deploy_etcd {
     unsigned port;    /* between them; 0: there is one */
     char places[ETCD_MEMBERS_MAX][ETCD_PLACE_MAX]; /* HOST:PORT for clients */
     unsigned hosts[ETCD_MEMBERS_MAX];              /* the members' numbers */
+    char cards[ETCD_MEMBERS_MAX][NIC_LIST_BYTES];  /* for clients too; or "" */
 };
 
 /** How many members the cluster has, or is to have. */

@@ -79,8 +79,8 @@ int shared_map_open(struct shared_map *map, struct capstan_session *session)
 int shared_map_open_by(struct shared_map *map, const struct cluster *cluster)
 {
     *map = (struct shared_map){0};
-    for (unsigned i = 0; i < cluster->etcd_count; i++)
-        if (add_place(map, cluster->etcd[i]) != 0)
+    for (unsigned i = 0; i < cluster->etcd_paths_count; i++)
+        if (add_place(map, cluster->etcd_paths[i]) != 0)
             return -1;
     return open_registry(map, cluster->id, cluster->auth.secret);
 }

@@ -12,6 +12,11 @@ groups:
       - {alert: Disk, expr: 'capstan_disk_failed > 0'}
       - {alert: Sick, for: 1m, expr: 'capstan_disk_hung > 0 or capstan_hung_copies + capstan_slow_copies > 0'}
       - {alert: Card, for: 1m, expr: 'capstan_cards_down > 0'}
+      - record: card:loss:ratio
+        expr: >-
+          sum by (instance, card) (rate(capstan_card_resent_packets_total[5m])) /
+          (sum by (instance, card) (rate(capstan_card_packets_total[5m])) > 10)
+      - {alert: Lossy, for: 5m, expr: 'card:loss:ratio > 0.005 > 8 * scalar(quantile(0.5, card:loss:ratio))'}
       - {alert: Etcd, for: 1m, expr: 'capstan_etcd_silent + capstan_etcd_full > 0'}
       - {alert: Paused, for: 1d, expr: 'capstan_upkeep_paused > 0'}
       - {alert: Backup, expr: 'time() - (max(capstan_backup_begun) > 0) > 2 * 86400'}

@@ -245,6 +245,12 @@ static uint64_t local_resent(const struct net *net, uint64_t peer)
     return net_resent(local_of(net)->below, peer);
 }
 
+static void local_packets(const struct net *net,
+                          struct net_packets *packets_out)
+{
+    net_packets(local_of(net)->below, packets_out);
+}
+
 static uint64_t local_placed(const struct net *net, uint64_t peer)
 {
     return net_placed(local_of(net)->below, peer);
@@ -393,6 +399,7 @@ static const struct net_driver driver = {
     .mr_reg = local_mr_reg,
     .mr_dereg = local_mr_dereg,
     .mr_remote = local_mr_remote,
+    .key_for = net_same_key,
     .send = local_send,
     .write = local_write,
     .read = local_read,
@@ -401,6 +408,7 @@ static const struct net_driver driver = {
     .placed = local_placed,
     .stalled = local_stalled,
     .resent = local_resent,
+    .packets = local_packets,
     .reset = local_reset,
     .eager_max = local_eager_max,
     .offer = local_offer,

@@ -470,6 +470,8 @@ void tcp_link_fail(struct tcp_net *net, struct tcp_link *link, int error)
     bool has_lost;
 
     log_debug("fabric: a connection ends: %s", strerror(error));
+    if (net->is_server && link->is_up)
+        tcp_packets_add(net, link->fd, &link->counted);
     leave_lists(net, link);
     if (link->message != NULL)
         pool_put(&net->pool, link->message);

@@ -56,17 +56,6 @@ uint64_t tcp_stalled(struct net *base, uint64_t id)
     return stalled_ns(net, link);
 }
 
-uint64_t tcp_resent(const struct net *net, uint64_t peer)
-{
-    const struct tcp_link *link = tcp_of(net)->peers[peer]->link;
-    struct tcp_info info = {0};
-    socklen_t len = sizeof(info);
-
-    if (link != NULL)
-        getsockopt(link->fd, IPPROTO_TCP, TCP_INFO, &info, &len);
-    return info.tcpi_total_retrans;
-}
-
 /* Close with a RST, so that the kernel frees the unsent bytes too. */
 static void reset_link(struct tcp_net *net, struct tcp_link *link)
 {

@@ -176,6 +176,9 @@ struct tcp_link {
 
     uint64_t ntransfers; /* system calls that moved bytes */
     struct net_progress progress;
+    struct tcp_counted {
+        uint32_t sent, resent;
+    } counted; /* packets that are in tcp_net.packets */
 };
 
 /* The owner is to be told: an operation has ended, or a message has come. */
@@ -202,6 +205,7 @@ struct tcp_net {
     int listen_fd, epoll_fd;
     int card_fds[NIC_LIST_MAX]; /* listen at a server's further cards */
     unsigned ncard_fds;
+    struct net_packets packets;
     bool is_server;
     bool is_everywhere; /* listens at all addresses */
     bool is_deaf;       /* nobody can be accepted until then: */
@@ -432,7 +436,6 @@ int tcp_delivery_poll(struct tcp_net *net, int for_us);
 
 /** Implement net_stalled() and net_reset(). */
 uint64_t tcp_stalled(struct net *net, uint64_t id);
-uint64_t tcp_resent(const struct net *net, uint64_t peer);
 void tcp_reset(struct net *net, uint64_t id);
 
 /** Reset links that have stalled in the middle of a message, to get their receive
@@ -447,5 +450,12 @@ void tcp_take(struct tcp_net *net, struct tcp_link *link);
 /** Go on with messages that waited for a receive buffer, if there is one, and
  *  with offered bytes, whether they are read or not. */
 void tcp_take_held(struct tcp_net *net);
+
+/* --- packets.c --- */
+uint64_t tcp_resent(const struct net *net, uint64_t peer);
+void tcp_packets(const struct net *net, struct net_packets *packets_out);
+
+/** Add a socket's new packets to the counts of its card. */
+void tcp_packets_add(struct tcp_net *net, int fd, struct tcp_counted *counted);
 
 #endif

@@ -40,7 +40,7 @@ static void look(struct metrics *metrics)
         srv_target_inquire(metrics->sources[i].target);
     for (i = 0; i < metrics->count; i++)
         metrics->looks[i].is_up = srv_target_inquired(
-            metrics->sources[i].target, &until, &metrics->looks[i].counters);
+            metrics->sources[i].target, &until, &metrics->looks[i]);
 }
 
 /* Collect the counters, and build the response. @return NULL without memory. */

@@ -19,17 +19,17 @@ void inquiry_open(struct inquiry *inquiry)
     atomic_store(&inquiry->is_open, true);
 }
 
-void inquiry_answer(struct inquiry *inquiry, const struct counters *counters)
+void inquiry_answer(struct inquiry *inquiry, const struct metrics_look *look)
 {
     pthread_mutex_lock(&inquiry->lock);
-    inquiry->counters = *counters;
+    inquiry->look = *look;
     atomic_store(&inquiry->is_open, false);
     pthread_cond_signal(&inquiry->answered);
     pthread_mutex_unlock(&inquiry->lock);
 }
 
 bool inquiry_await(struct inquiry *inquiry, const struct timespec *until,
-                   struct counters *counters_out)
+                   struct metrics_look *look_out)
 {
     bool is_answered;
     int rc = 0;
@@ -40,7 +40,7 @@ bool inquiry_await(struct inquiry *inquiry, const struct timespec *until,
                                     CLOCK_MONOTONIC, until);
     is_answered = !inquiry_is_open(inquiry);
     if (is_answered)
-        *counters_out = inquiry->counters;
+        *look_out = inquiry->look;
     pthread_mutex_unlock(&inquiry->lock);
     return is_answered;
 }

@@ -12,7 +12,7 @@
 #ifndef CAPSTAN_SERVER_INQUIRY_H
 #define CAPSTAN_SERVER_INQUIRY_H
 
-#include "proto/counters.h"
+#include "server/metrics/text.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -23,7 +23,7 @@ struct inquiry {
     atomic_bool is_open; /* asked, not answered */
     pthread_mutex_t lock;
     pthread_cond_t answered;
-    struct counters counters;
+    struct metrics_look look;
 };
 
 void inquiry_init(struct inquiry *inquiry);
@@ -38,11 +38,11 @@ static inline bool inquiry_is_open(const struct inquiry *inquiry)
     return atomic_load_explicit(&inquiry->is_open, memory_order_relaxed);
 }
 
-void inquiry_answer(struct inquiry *inquiry, const struct counters *counters);
+void inquiry_answer(struct inquiry *inquiry, const struct metrics_look *look);
 
 /** Wait for the answer. @return false: none came; it may come later, and then
  *  answers the next inquiry. */
 bool inquiry_await(struct inquiry *inquiry, const struct timespec *until,
-                   struct counters *counters_out);
+                   struct metrics_look *look_out);
 
 #endif

@@ -135,6 +135,28 @@ static void print_histogram(const struct page *page, const char *name,
     }
 }
 
+static void print_packets(const struct page *page, bool are_resent)
+{
+    const char *name = are_resent ? "card_resent_packets" : "card_packets";
+
+    print_head(page, name, "counter", NULL,
+               are_resent
+                   ? "packets that were sent again by a card, over capstan-tcp"
+                   : "packets with data that left by a card, over capstan-tcp");
+    for (unsigned i = 0; i < page->count; i++) {
+        const struct metrics_look *look = &page->looks[i];
+
+        for (unsigned j = 0; look->is_up && j < look->packets.count; j++) {
+            const struct net_card_packets *card = &look->packets.cards[j];
+
+            fprintf(page->out,
+                    "capstan_%s_total{target=\"%u\",card=\"%s\"} %" PRIu64 "\n",
+                    name, look->target, card->address,
+                    are_resent ? card->resent : card->sent);
+        }
+    }
+}
+
 static bool is_unit(enum counter_index which, const char *unit)
 {
     return strcmp(counter_info[which].unit, unit) == 0;
@@ -159,6 +181,8 @@ void metrics_print(FILE *out, const struct metrics_look *looks, unsigned count,
                  strstr(counter_info[i].name, "_within_") == NULL)
             print_counter(&page, i);
     }
+    print_packets(&page, false);
+    print_packets(&page, true);
     print_histogram(&page, "read_duration_seconds",
                     "time from a read's arrival to its answer",
                     COUNTER_reads_within_64us);

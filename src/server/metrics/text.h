@@ -12,6 +12,7 @@
 #ifndef CAPSTAN_SERVER_METRICS_TEXT_H
 #define CAPSTAN_SERVER_METRICS_TEXT_H
 
+#include "net/net.h"
 #include "proto/counters.h"
 
 #include <stdbool.h>
@@ -26,6 +27,7 @@ struct metrics_look {
     uint16_t target;
     bool is_up; /* else there are no counters */
     struct counters counters;
+    struct net_packets packets;
 };
 
 void metrics_print(FILE *out, const struct metrics_look *looks, unsigned count,
