@@ -105,6 +105,9 @@ struct ofi_peer {
     uint64_t nap_ns;
     uint64_t nended; /* operations that the provider has completed */
     struct net_progress progress;
+    /* The last operation was refused at once, as without a route. ofi_rxm of
+     * libfabric 1.17 crashes if the address is removed then, so it is kept. */
+    bool is_refused;
     /* Over verbs: */
     uint64_t connection; /* a number that no other has had; new after a break */
     uint64_t moved_ns;   /* when `posted` last began or shrank */

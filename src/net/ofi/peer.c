@@ -164,7 +164,7 @@ void ofi_peer_remove(struct net *base, uint64_t id)
     if (--peer->nrefs > 0)
         return;
     ofi_peer_fail(net, peer);
-    if (peer->is_called && peer->port != NULL)
+    if ((peer->is_called || peer->is_refused) && peer->port != NULL)
         return;
     for (struct ofi_slot *slot = peer->posted; slot != NULL; slot = slot->next)
         slot->peer = NULL;
@@ -295,7 +295,8 @@ void ofi_reset(struct net *base, uint64_t id)
 
     peer->progress.since_ns = 0;
     ofi_peer_break(net, peer);
-    if (!net->is_verbs && peer->posted != NULL && peer->port != NULL)
+    if (!net->is_verbs && !peer->is_refused && peer->posted != NULL &&
+        peer->port != NULL)
         disconnect(peer);
 }
 

@@ -128,8 +128,10 @@ int ofi_post(struct ofi_net *net, struct ofi_peer *peer, struct net_op *op,
     slot->op = op;
     push_posted(peer, slot);
     rc = register_own(net, slot, start);
-    if (rc == 0)
+    if (rc == 0) {
         rc = call_provider(net, slot, start);
+        peer->is_refused = rc != 0 && rc != -FI_EAGAIN && !net->is_verbs;
+    }
     if (rc == 0) {
         peer->is_connected = true;
         return 0;
