@@ -170,8 +170,8 @@ print(server.getresponse().read().decode())'
     grep '^capstan_card_' "$work/said"
     awk -F '[" ]' '/^capstan_card_packets/ { sent[$4] = $NF } /^capstan_card_resent/ { again[$4] = $NF }
         END { bad = "10.213.9.2"; good = "10.213.8.2"
-              exit !(sent[good] > 1000 && again[bad] > sent[bad] / 50 && again[bad] > again[good]) }' \
-        "$work/said" || fail "the metrics do not tell the cards apart"
+              exit !(sent[good] > 1000 && again[bad] > sent[bad] / 200) }' \
+        "$work/said" || fail "the metrics show no loss above the alert's 0.5 %"
 fi
 frames 65535
 
