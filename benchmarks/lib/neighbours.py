@@ -97,8 +97,10 @@ def other(place: str, row: str, processes: str, ready: str) -> None:
         children.append(os.fork())
         while children[-1] == 0 and row == "other-save":
             save(f"{place}/{socket.gethostname()}-{number}", 64)()
+        if children[-1] == 0 and row == "disk":  # its requests cost the disk as much as the job's
+            collections.deque(load(place, seed=random.getrandbits(31)), 0)
         if children[-1] == 0:
-            stream(place, number + int(processes) * (socket.gethostname() == "h5"))
+            stream(place, number)
     Path(ready).touch()
     while os.path.exists(ready):
         time.sleep(0.1)
@@ -133,18 +135,23 @@ def batches_of_mount(place: str) -> Iterator[list[bytes]]:
         yield ahead.popleft().result()
 
 
+def load(place: str, comm: Any = "self", seed: int = 0) -> Iterator[Any]:
+    import capstan
+    return batches_of_mount(place) if place != CLUSTER else iter(
+        capstan.Dataset(f"{place}/samples", batch=BATCH, epochs=None, comm=comm, seed=seed))
+
+
 def job(place: str, row: str, address: str, *counters: str) -> None:
     def moved() -> int:
         return sum(int(Path(path).read_text(encoding="ascii")) for path in counters)
 
-    import capstan
+    import capstan  # noqa: F401 (before MPI starts)
     comm: Any = "self"
     if "OMPI_COMM_WORLD_RANK" in os.environ:
         from mpi4py import MPI
         comm = MPI.COMM_WORLD
     stat = cluster().info if place == CLUSTER else os.stat
-    batches = batches_of_mount(place) if place != CLUSTER else iter(
-        capstan.Dataset(f"{place}/samples", batch=BATCH, epochs=None, comm=comm))
+    batches = load(place, comm)
     step = 0 if row in ("greedy", "disk") else SAMPLE * BATCH / (0.6 * LINK)
     next(batches)
     saving = save(f"{place}/own", int(LINK * (TIME + 3) / MIB), comm) if row == "own-save" else None
