@@ -39,10 +39,9 @@
 static struct net_mr *find_mr(struct tcp_net *net, const struct tcp_head *head,
                               unsigned access)
 {
-    struct net_mr *mr = net->mrs; /* the oldest: small pieces mostly need no hash */
+    struct net_mr *mr;
 
-    if (mr != NULL && mr->key != head->key)
-        HASH_FIND(hh, net->mrs, &head->key, sizeof(head->key), mr);
+    HASH_FIND(hh, net->mrs, &head->key, sizeof(head->key), mr);
     if (mr == NULL || (mr->access & access) == 0 || head->len > mr->len ||
         head->addr > mr->len - head->len)
         return NULL;
