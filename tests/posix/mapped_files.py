@@ -53,14 +53,16 @@ def a_file_is_fetched_once() -> None:
 
 
 def cached_reads_do_not_reach_the_daemon() -> None:
-    """That begins with the grant, and needs a machine that is not too busy."""
+    """That begins with the grant, and needs a machine that is not too busy. A write ends it."""
     deadline = time.monotonic() + 300
-    with paths("weights")[1].open("rb") as file:
+    with paths("weights")[1].open("rb") as file, paths("weights")[0].open("r+b", 0) as other:
         while time.monotonic() < deadline:
             before = daemon_count("io", "syscw")
             for at in range(100):
                 os.pread(file.fileno(), 1, at)
             if daemon_count("io", "syscw") - before < 10:
+                other.write(b"recalled")
+                assert os.pread(file.fileno(), 8, 0) == b"recalled"
                 return
             time.sleep(0.2)
     raise AssertionError("each read asks the daemon")
