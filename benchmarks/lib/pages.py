@@ -45,27 +45,24 @@ def headlines(results: Data) -> list[str]:
     return [
         "Over libfabric's tcp;ofi_rxm, eight hosts that read one file together from four servers "
         f"reach {of('same', share, 'collective')} of what links of 200 Mbit/s allow. Independent "
-        f"reads fill the servers' links at {of('same', share, 'independent')}.",
+        f"reads, which the servers' links limit to half, reach {of('same', share, 'independent')}.",
         f"Eight collective I/O patterns of simulations take {of('kernels-2', mean)} of the time of "
-        "ROMIO or OMPIO on the better peer, with two ranks on the two cores. Over libfabric they "
-        f"take {of('kernels-2', mean, 'libfabric')}.",
+        "ROMIO or OMPIO on the better peer, with two ranks on the two cores and cold reads. Over "
+        f"libfabric they take {of('kernels-2', mean, 'libfabric')}.",
         f"A short IO500 has {of('io500', job, 'bandwidth')} times the better peer's bandwidth, and "
         f"{of('io500', job, 'metadata')} times its metadata score.",
         f"With 64 random reads of 4 KiB under way, a mount has {of('random', job, 'libaio')} times "
-        "the better peer's IOPS."]
+        "the better peer's IOPS.",
+        "Nine I/O patterns of training programs, which are no whole programs, take "
+        f"{of('training', mean)} of the better peer's time on a mount.",
+        f"Everyday work, such as tar, ls and rm, takes {of('everyday', mean)} of the better peer's "
+        f"time on a default mount, and {of('everyday', mean, 'close-to-open')} with "
+        "--close-to-open. Listing and removing are slower than on MooseFS."]
 
 
 def readme(text: str, results: Data) -> str:
     items = "".join(textwrap.fill(f"- {line}", 96, subsequent_indent="  ", break_on_hyphens=False)
                     + "\n" for line in headlines(results)).replace("\xa0", " ")
-    once = results["everyday"]["runs"][0]["data"]
-    training = " and ".join(f"{mean(run['data']):.2f}" for run in results["training"]["runs"])
-    items += "\n" + textwrap.fill(
-        "Two figures are less certain. Everyday work, such as tar, ls and rm, loses: in one run, a "
-        f"default mount took {mean(once):.2f} times as long as the better peer, and one with "
-        f"--close-to-open {mean(once, 'close-to-open'):.2f} times. Nine I/O patterns of training "
-        f"programs, which are no whole programs, took {training} of that peer's time in runs of "
-        "one command.", 96, break_on_hyphens=False) + "\n"
     text, count = re.subn(r"(?s)(\nHeadline figures\n.*?\n\n)- .*?\n(?=\nManual\n)",
                           lambda found: found[1] + items, text)
     if count != 1:
@@ -120,13 +117,12 @@ def tables(run: Data) -> Iterator[str]:
 
 def block(name: str, results: Data) -> Iterator[str]:
     if name == "source":
-        commits, machines = (" and ".join(sorted({result[key] for result in results.values()}))
-                             for key in ("commit", "machine"))
-        yield f"The figures are of commit {commits}, on {machines}."
+        machines = " and ".join(sorted({result["machine"] for result in results.values()}))
+        yield f"The machine has {machines}. Each command names the commit that it has measured."
         return
     if name not in results:
         raise ValueError(f"results/commands has no {name}")
-    yield f"    {results[name]['command']}"
+    yield f"    {results[name]['command']}    # {results[name]['commit']}"
     yield from tables(results[name]["runs"][0])
 
 
