@@ -46,20 +46,20 @@ refused() {
 }
 
 accepted tests/server/test_metrics.sh "SKIPPED: no promtool (Debian: prometheus); all else is good"
-accepted tests/cluster/test_ssh.sh "skipped: no sshd on this machine" "2 servers stopped"
+accepted tests/admin/test_ssh.sh "skipped: no sshd on this machine" "2 servers stopped"
 accepted tests/cluster/test_no_uring.sh "2 servers started" "seccomp: Invalid argument" ""
-accepted tests/tools/test_pack.sh "left out: unreadable files, for root reads them all"
+accepted tests/dataset/test_pack.sh "left out: unreadable files, for root reads them all"
 
 refused tests/posix/test_mount.sh "skipped: no /dev/fuse on this machine"
-refused tests/tools/test_pack.sh "left out: a mount, without /dev/fuse"
-refused tests/cluster/test_users.sh "skipped: to run programs as several users needs root"
+refused tests/dataset/test_pack.sh "left out: a mount, without /dev/fuse"
+refused tests/auth/test_users.sh "skipped: to run programs as several users needs root"
 refused tests/rdma/test_verbs.sh "guest: cannot download them"
-refused tests/loader/test_torchrun.sh "skipped: micromamba is not on PATH, to take: python"
+refused tests/python/test_torchrun.sh "skipped: micromamba is not on PATH, to take: python"
 refused tests/released/test_mixed.sh \
     "skipped: release 0.5.0 is built from git's history, which this tree lacks"
-refused tests/cluster/test_map.sh "skipped: no etcd (Debian: apt install etcd-server)"
-refused tests/cluster/test_map.sh "skipped: no promtool here"
-refused tests/cluster/test_ssh.sh "skipped: no sshd" "skipped: the rest: no munged"
+refused tests/admin/test_map.sh "skipped: no etcd (Debian: apt install etcd-server)"
+refused tests/admin/test_map.sh "skipped: no promtool here"
+refused tests/admin/test_ssh.sh "skipped: no sshd" "skipped: the rest: no munged"
 refused tests/server/test_metrics.sh "SKIPPED: built without libmicrohttpd"
 refused tests/posix/test_tools.sh "skipped: no rsync on this machine"
 refused tests/rdma/test_verbs.sh "guest: package qemu-system-x86 is not installed"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * The constants, structs and calls that Capstan uses of cuda.h and
- * hip_runtime_api.h, so that it builds without them. tests/mpi/gpu_headers.cc
+ * hip_runtime_api.h, so that it builds without them. tests/mpiio/gpu_headers.cc
  * compares them with the vendors'.
  *
  * Units    bytes.

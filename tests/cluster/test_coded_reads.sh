@@ -48,7 +48,7 @@ read_by_tools() {
 
 read_by_programs() {
     mpi 3 "$top_builddir/tests/cluster/read_shared" capstan:/data/big $big 1 || fail "MPI-IO"
-    mpi 1 "$top_builddir/tests/mpi/test_thread" capstan:/data/big "$source/big" ||
+    mpi 1 "$top_builddir/tests/mpiio/test_thread" capstan:/data/big "$source/big" ||
         fail "reads in the background"
     load 2 capstan:/data/set flat="$source/set/records" batch=100 epochs=2
     "$python" -c "$samples" "$source/set/records" || fail "the loader without MPI"

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # Quotas on a cluster that knows its users and has no etcd: what the command shows and
 # refuses; EDQUOT through tools, a mount and MPI_File; scans that come by themselves.
-. "$top_srcdir/tests/cluster/users.sh"
-. "$top_srcdir/tests/cluster/upkeep.sh"
+. "$top_srcdir/tests/auth/users.sh"
+. "$top_srcdir/tests/agents/upkeep.sh"
 need_fuse
 
 munge_up --servers 2 --stripe-size 65536

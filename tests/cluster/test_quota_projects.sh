@@ -2,8 +2,8 @@
 # Quotas of groups and directories on a cluster that knows its users: the counts against find
 # and du on a local copy of the tree; df; EDQUOT through tools, a mount and the preload library;
 # the trash, clones and a restart; scans that come by themselves.
-. "$top_srcdir/tests/cluster/users.sh"
-. "$top_srcdir/tests/cluster/upkeep.sh"
+. "$top_srcdir/tests/auth/users.sh"
+. "$top_srcdir/tests/agents/upkeep.sh"
 need_fuse
 
 munge_up --servers 2 --stripe-size 65536

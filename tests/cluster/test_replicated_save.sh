@@ -8,7 +8,7 @@
 find_python torch || skip "$python_lacks"
 [ -e "$CAPSTAN_LOADER_LIBRARY" ] || skip "the loader is built without sharing"
 python=$(command -v "$python")
-test=$top_srcdir/tests/loader/replicas.py
+test=$top_srcdir/tests/python/replicas.py
 hosts_up 4
 on h1 0 "" "$capstan" up --root "$root" --hosts h1,h2,h3,h4 --agent "$hosts agent" \
     --targets 1 --stripe-size 64k --wait 100

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # The trash on a cluster that knows its users: the commands and their remedies, what users see,
 # a mount on which a removed directory or file is open, and a disk that fills.
-. "$top_srcdir/tests/cluster/users.sh"
-. "$top_srcdir/tests/cluster/upkeep.sh"
+. "$top_srcdir/tests/auth/users.sh"
+. "$top_srcdir/tests/agents/upkeep.sh"
 # shellcheck source=tests/lib/example.sh
 . "$top_srcdir/tests/lib/example.sh"
 need_fuse

@@ -6,7 +6,7 @@
 OLD_RELEASE=${OLD_RELEASE:-$RELEASE_BEFORE_0_5}
 . "$top_srcdir/tests/released/mixed.sh"
 . "$top_srcdir/tests/cluster/hosts.sh"
-. "$top_srcdir/tests/cluster/upkeep.sh"
+. "$top_srcdir/tests/agents/upkeep.sh"
 command -v etcd >/dev/null || skip "no etcd (Debian: apt install etcd-server)"
 need_fuse
 [ "$(df --output=pcent "$work" | tr -dc 0-9)" -lt 88 ] || skip "no trash stays on a disk this full"

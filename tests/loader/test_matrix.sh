@@ -55,7 +55,7 @@ else
 fi
 # The same bytes in files of other projects' layouts: sample i is line i of a list.
 if [ "${MATRIX:-quick}" = full ] && find_python sys; then
-    "$python" "$top_srcdir/tests/loader/make_foreign.py" "$work" || fail "foreign files"
+    "$python" "$top_srcdir/tests/dataset/make_foreign.py" "$work" || fail "foreign files"
     for format in npy mds megatron; do
         "$capstan" index "$work/$format" || fail "index $format"
     done

@@ -15,7 +15,7 @@ for n in 1 4; do
     mpi "$n" "$python" "$test" capstan:/tar "$work/tree" "capstan:/p$n-" ||
         fail "$n ranks, cluster"
 done
-formats=$top_srcdir/tests/loader/test_formats.py
+formats=$top_srcdir/tests/dataset/test_formats.py
 mkdir "$work/formats"
 "$python" "$formats" make "$work/formats" "$capstan" &&
     "$capstan" put -r "$work/formats" capstan:/formats || fail "put formats"
@@ -42,7 +42,7 @@ from mpi4py import MPI
 own = [sample.number for batch in capstan.Dataset("capstan:/tar", batch=30) for sample in batch]
 assert not capstan._mpi.has_capstan() and len(set(MPI.COMM_WORLD.allreduce(own))) == 150' ||
     fail "without the component"
-"$python" "$top_srcdir/tests/loader/test_ranks.py" || fail "ranks by variables"
+"$python" "$top_srcdir/tests/python/test_ranks.py" || fail "ranks by variables"
 refused -2 'no cluster file' -u CAPSTAN_CLUSTER -u OMPI_MCA_io_capstan_cluster HOME=/
 refused -22 'mpirun -n 2' WORLD_SIZE=2
 refused -22 'mpirun -n 16' SLURM_STEP_NUM_TASKS=16
@@ -69,17 +69,17 @@ capstan.Dataset("capstan:/tar", batch=2, comm=MPI.COMM_SELF.Dup())' ||
 
 # pandas and others, by the entry point in src/python.
 find_python fsspec &&
-    { "$python" "$top_srcdir/tests/loader/test_fsspec.py" capstan:///fsspec &&
-        "$python" "$top_srcdir/tests/loader/test_fsspec_costs.py" capstan:///costs ||
+    { "$python" "$top_srcdir/tests/python/test_fsspec.py" capstan:///fsspec &&
+        "$python" "$top_srcdir/tests/python/test_fsspec_costs.py" capstan:///costs ||
         fail "fsspec"; } || echo "left out: fsspec: $python_lacks"
 find_python fsspec pytest && "$python" -c 'import fsspec.tests.abstract' 2>/dev/null &&
     { "$python" -m pytest -q -p no:cacheprovider --basetemp "$work/pytest" \
-        "$top_srcdir/tests/loader/test_fsspec_suite.py" || fail "fsspec's own tests"; } ||
+        "$top_srcdir/tests/python/test_fsspec_suite.py" || fail "fsspec's own tests"; } ||
     echo "left out: fsspec's own tests, which need pytest, and a newer fsspec than Debian 12's"
 find_python sys
 
 # Weights: each byte leaves the servers once, for however many ranks.
-weights=$top_srcdir/tests/loader/test_weights.py
+weights=$top_srcdir/tests/python/test_weights.py
 "$python" "$weights" make "$work/weights" || fail "no weights"
 "$capstan" put -r "$work/weights" /weights || fail "put"
 mpi 3 "$python" "$weights" check capstan:/weights || fail "weights, cluster"

@@ -10,6 +10,7 @@
 # that has it: CAPSTAN_TEST_TORCH=/opt/torch2/bin/python.
 torch_test() {
     find_python torch || { echo "left out: the adaptor: $python_lacks"; return 0; }
+    PYTHONPATH=$PYTHONPATH:$top_srcdir/tests/python
     for python in "$python" $CAPSTAN_TEST_TORCH; do
         rm -f "$work/meeting"
         mpi "${TORCH_RANKS:-2}" "$python" "$top_srcdir/tests/loader/test_torch.py" \
@@ -108,9 +109,9 @@ echo "ok: killed writers left a whole checkpoint, times: ${KILL_ROUNDS:-1}"
 find_python sys && [ -e "$CAPSTAN_LOADER_LIBRARY" ] ||
     { echo "left out: weights, without Python or a shared loader"; exit 0; }
 unset OMPI_MCA_io_capstan_posix_prefix
-"$python" "$top_srcdir/tests/loader/test_weights.py" make "$work/weights" &&
+"$python" "$top_srcdir/tests/python/test_weights.py" make "$work/weights" &&
     "$capstan" put -r "$work/weights" /weights || fail "no weights"
-state=$top_srcdir/tests/loader/test_state.py
+state=$top_srcdir/tests/python/test_state.py
 mpi 7 "$python" "$state" check capstan:/ capstan:/weights || fail "state, cluster"
 mpi 3 "$python" "$state" die capstan:/ 2>"$work/out" && fail "nobody was killed"
 mpi 2 "$python" -c '

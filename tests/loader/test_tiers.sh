@@ -18,7 +18,7 @@ received=$(counter bytes_received)
 mpi 3 "$python" "$script" mpi_reads || fail "reads by MPI_File"
 [ $(($(counter bytes_received) - received)) = 1200000 ] || fail "not each byte once"
 cap tier release --force /cold >/dev/null
-mpi 1 "$top_builddir/tests/mpi/test_thread" capstan:/cold/00 "$repository/cold/00" ||
+mpi 1 "$top_builddir/tests/mpiio/test_thread" capstan:/cold/00 "$repository/cold/00" ||
     fail "a fetch in the background"
 
 # --- the loader fetches a window ahead --------------------------------------------

@@ -15,7 +15,7 @@ previous_build "$top_srcdir" 0.7.0 && last=$previous/build/src/tools/capstan ||
     echo "left out: $previous_lacks"
 previous_build "$top_srcdir" "$PREVIOUS_RELEASE" && old=$previous/build/src/tools/capstan ||
     echo "left out: $previous_lacks"
-. "$top_srcdir/tests/cluster/users.sh"
+. "$top_srcdir/tests/auth/users.sh"
 . "$top_srcdir/tests/posix/acl_lib.sh"
 
 [ -n "${HAS_OWN_MOUNTS:-}" ] || skip "no mount namespace"

@@ -2,7 +2,7 @@
 # A project fills at random moments while programs save: see full_project.py.
 #   SEED, ROUNDS
 # shellcheck disable=SC2154 # the libraries set work, capstan and preload
-. "$top_srcdir/tests/cluster/users.sh"
+. "$top_srcdir/tests/auth/users.sh"
 need_fuse
 need python3
 

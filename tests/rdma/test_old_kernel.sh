@@ -1,14 +1,16 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
 # What mounts promise, on Debian's own kernel in an emulated machine: short runs of scripts of
-# tests/posix. Debian 12 has Linux 6.1, on which every mount behaves as with --pages.
+# tests/mount and tests/posix. On Debian 12's Linux 6.1, every mount behaves as with --pages.
 # test_cache.sh is left out, because its counts of requests need a machine of usual speed.
 # shellcheck disable=SC2317,SC2154 # cases are called by their names
 [ -n "${BASH_VERSION:-}" ] || exec bash "$0" "$@"
 . "$top_srcdir/tests/rdma/lib.sh"
 
 run_case() {
-    sh "$top_srcdir/tests/posix/test_$1.sh"
+    local area=mount
+    [ -f "$top_srcdir/tests/$area/test_$1.sh" ] || area=posix
+    sh "$top_srcdir/tests/$area/test_$1.sh"
 }
 
 inside() {

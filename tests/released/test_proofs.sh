@@ -3,7 +3,7 @@
 # new servers. With the line that `finish' names, a new client refuses an old server.
 # shellcheck disable=SC2154 # the libraries set work, root, capstan and one
 . "$top_srcdir/tests/released/mixed.sh"
-. "$top_srcdir/tests/cluster/users.sh"
+. "$top_srcdir/tests/auth/users.sh"
 
 # all_read: with the secret and as a user, in both releases
 all_read() {

@@ -11,7 +11,7 @@ gives 1 "runs an older release" top --root "$root" --by job --rounds 1
 gives 0 "" down --root "$root"
 
 cluster_up
-timeout 300 python3 "$top_srcdir/tests/cluster/top.py" \
+timeout 300 python3 "$top_srcdir/tests/admin/top.py" \
     "rows[$(id -u), 0].read == M and rows[$(id -u), 8].read == M and ($(id -u), 7) not in rows" "
     (unset LD_LIBRARY_PATH; SLURM_JOB_ID=7 $(tool old) get /new - | cmp - $work/data)
     SLURM_JOB_ID=8 $capstan get /new - | cmp - $work/data" "$capstan" top --by job || fail "an old client"

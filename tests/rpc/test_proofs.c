@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * When callers demand proofs of servers, and what a HELLO without a proof can do
- * to a session. tests/cluster/test_stand_in.sh has the relays.
+ * to a session. tests/auth/test_stand_in.sh has the relays.
  */
 #include "base/level.h"
 #include "rpc/internal.h"

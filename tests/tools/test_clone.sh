@@ -3,7 +3,7 @@
 # capstan clone and unseal, and the commands that replace sealed files.
 set -eu
 . "$top_srcdir/tests/cluster/lib.sh"
-. "$top_srcdir/tests/tools/sync_lib.sh"
+. "$top_srcdir/tests/transfer/sync_lib.sh"
 
 umask 022
 chmod 755 "$work"

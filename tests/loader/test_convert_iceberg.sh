@@ -1,4 +1,0 @@
-# SPDX-License-Identifier: BSD-3-Clause
-# capstan.convert with Iceberg from conda-forge.
-export CONVERT_ENV=iceberg TOPICS=lakes CHECKS=test_iceberg
-. "$top_srcdir/tests/loader/test_convert.sh"

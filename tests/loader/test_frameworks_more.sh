@@ -1,7 +1,0 @@
-# SPDX-License-Identifier: BSD-3-Clause
-# The random checks of test_frameworks.sh, with more draws.
-export DRAWS="${DRAWS:-100}"
-export CAPSTAN_TEST_TIMEOUT="${CAPSTAN_TEST_TIMEOUT:-2000}"
-export CHECKS="test_random_jobs_resume_exactly test_random_trees_come_back_equal"
-# shellcheck source=tests/loader/test_frameworks.sh
-. "$top_srcdir/tests/loader/test_frameworks.sh"

@@ -1,0 +1,136 @@
+#!/bin/sh
+# SPDX-License-Identifier: BSD-3-Clause
+# capstan sync beside a mount: sides that overlap, origins in the cluster, and files that
+# programs keep open or overwrite in place.
+set -eu
+. "$top_srcdir/tests/cluster/lib.sh"
+. "$top_srcdir/tests/transfer/tier_lib.sh"
+
+umask 022
+cluster_up
+cd "$work"
+mkdir -p scratch/mnt
+[ -w /dev/fuse ] || skip "no /dev/fuse"
+"$capstan" mount scratch/mnt || fail "mount"
+trap 'exec 3>&- 4>&- 5>&-; "$capstan" umount "$work/scratch/mnt" || :; sync_end' EXIT
+mnt=scratch/mnt
+
+put() { # TEXT PATH
+    echo "$1" | cap put - "$2"
+}
+
+quietly() {
+    (syncs "$@") 2>"$work/said" && [ ! -s "$work/said" ] ||
+        fail "sync $*: $(cat "$work/said")"
+}
+
+has_text() { # TEXT FILE
+    [ "$(cat "$2" 2>/dev/null)" = "$1" ]
+}
+
+# --- sides that overlap -------------------------------------------------------------
+mkdir -p $mnt/both/sub
+echo 1 >$mnt/both/sub/a
+for sides in "capstan:/both scratch" "$mnt/both capstan:/" "capstan:/both $mnt/both" \
+    "capstan:/both $mnt/both/sub" "capstan:/both $mnt/both/new/deep" \
+    "$mnt/both capstan:/both/sub/new" "--delete capstan:/both/sub $mnt/both" \
+    "--watch capstan:/both $mnt/both/new"; do
+    # shellcheck disable=SC2086 # several words
+    refuses 1 'one side lies inside the other' sync $sides
+done
+refuses 1 'one side lies inside the other' import --no-mover $mnt/both /both/new
+[ "$(cap find / | xargs)" = '/ /both /both/sub /both/sub/a' ] || fail "$(cap find /)"
+quietly '1 0 0' --exclude /backup capstan:/both $mnt/both/backup
+quietly '0 1 0' --exclude /backup capstan:/both $mnt/both/backup
+[ "$(python3 -c 'import os; print(os.listxattr("scratch/mnt/both/sub/a"))')" = '[]' ] ||
+    fail "a mount lists records"
+
+# --- a file is overwritten in place, and keeps its size and time --------------------
+mkdir $mnt/labels
+for text in cat dog; do
+    echo $text >label
+    touch -d @1000000000.5 label
+    sleep 0.05 # a tick of the kernel's clock
+    cp -p label $mnt/labels/
+    quietly '1 0 0' capstan:/labels labels
+done
+
+# --- origins ------------------------------------------------------------------------
+# A repository on the mount. The cluster's own names lead to the origins too.
+mkdir own
+for name in synced deleted put; do echo "old $name" >own/$name; done
+mkdir own/below
+mkdir own/moved
+for name in removed below/removed index replaced stays moved/a renamed; do echo "old $name" >own/$name; done
+quietly '10 0 0' own capstan:/own
+cp -r own own-old
+imports '10 0 0' --no-mover scratch/mnt/own /from-own
+echo 'new, synced' >own/synced
+rm own/deleted
+refuses 1 'stays: kept, for it is the only copy' mv /own/put /own/stays
+reads /own/stays own-old/stays
+refuses 1 'moved/a: kept, for it is the only copy' mv /own/moved /away
+cap mover --background scratch/mnt/own
+must_be absent /from-own/synced
+quietly '1 8 1' --delete own capstan:/own
+must_be absent /from-own/put
+put 'new put' /own/put
+must_be absent /from-own/replaced
+cap mv /own/put /own/replaced
+cap mv /own/moved /own/renamed /both
+cap rm /own/removed
+cap rm -r /own/below
+must_be absent /from-own/index
+cap pack --shards 1 --format raw own-old capstan:/own
+for name in synced deleted put removed below/removed index replaced moved/a renamed; do
+    reads /from-own/$name own-old/$name
+done
+cap mover --stop scratch/mnt/own
+
+# --- open files ---------------------------------------------------------------------
+mkdir $mnt/run $mnt/run/paused
+for name in metrics.jsonl paused/last.ckpt state.h5 latest; do echo 1 >$mnt/run/$name; done
+checkpoint() { # STEP
+    mkdir "$mnt/run/step-$1"
+    echo "$1" >"$mnt/run/step-$1/shard"
+    echo "$1" >$mnt/run/latest
+}
+quietly '4 0 0' capstan:/run run
+watch capstan:/run run
+
+# A log holds no checkpoint back, and half of it replaces no whole one.
+exec 4>$mnt/run/metrics.jsonl
+echo row >&4
+checkpoint 2
+soon has_text 2 run/latest
+has_text 1 run/metrics.jsonl || fail "half a table has replaced a whole one"
+
+# A writer pauses. When a file that seems old is out, all before it was seen.
+exec 3>$mnt/run/paused/last.ckpt
+printf half >&3
+touch -d 2001-02-03 sentinel
+cap cp -p sentinel capstan:/run
+soon test -e run/sentinel
+has_text 1 run/paused/last.ckpt || fail "half a file has replaced a whole one"
+refuses 1 'has not closed it' sync capstan:/run/paused run/paused
+echo ' and the rest' >&3
+exec 3>&-
+echo 2 >$mnt/run/latest
+soon has_text 'half and the rest' run/paused/last.ckpt
+
+# A log of any other name is known after a minute.
+if [ -z "${CAPSTAN_TEST_SHORT-}" ]; then
+    exec 5>$mnt/run/state.h5
+    echo row >&5
+    checkpoint 3
+    soon has_text 3 run/latest
+    exec 5>&-
+else
+    echo "left out of a short run: a log of any other name"
+fi
+
+kill -9 "$watcher"
+watcher=
+checkpoint 4
+refuses 1 'metrics.jsonl: a program has emptied it' sync capstan:/run run
+has_text 4 run/latest || fail "a log has held a checkpoint back"

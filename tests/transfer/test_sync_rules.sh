@@ -1,0 +1,226 @@
+#!/bin/sh
+# SPDX-License-Identifier: BSD-3-Clause
+# Rules that hold in every direction of sync and import: markers, files that change behind
+# their times, what users have made, lists of names, and the modes of an archive.
+set -eu
+. "$top_srcdir/tests/cluster/lib.sh"
+. "$top_srcdir/tests/transfer/tier_lib.sh"
+
+umask 022
+s3_up
+cluster_up
+cd "$work"
+without_privileges
+
+clock=1000000000
+save() { # TEXT FILE...: in this order
+    text=$1
+    shift
+    for file; do
+        mkdir -p "$(dirname "$file")"
+        echo "$text" >"$file"
+        touch -d "@$((clock += 1)).5" "$file"
+    done
+}
+
+holds() { # TEXT PATH...: one after the other; - for a missing one
+    text=$1
+    shift
+    found=$(for path; do "$capstan" get "$path" - 2>/dev/null || echo -; done | xargs)
+    [ "$found" = "$text" ] || fail "$*: '$found', not '$text'"
+}
+
+# --- a failure leaves the old checkpoint whole ------------------------------------
+for command in sync import; do
+    to=/$command
+    save old $command/0 $command/1 $command/.metadata
+    cap $command $command capstan:$to
+    holds 'old old old' $to/0 $to/1 $to/.metadata
+    # As after a copy that has lost the times, the marker is not the youngest.
+    save new $command/0 $command/.metadata $command/1
+    chmod 0 $command/1
+    refuses 1 '.metadata: held back' $command $command capstan:$to
+    holds 'old old old' $to/0 $to/1 $to/.metadata
+    chmod 644 $command/1
+    cap $command $command capstan:$to
+    holds 'new new new' $to/0 $to/1 $to/.metadata
+
+    # A directory that cannot be listed, or made
+    save 2 $command/step/0 $command/latest
+    chmod 0 $command/step
+    refuses 1 'latest: held back' $command $command capstan:$to
+    chmod 755 $command/step
+    cap rm -r $to/step
+    echo obstacle | cap put - $to/step
+    refuses 1 'latest: held back' $command $command capstan:$to
+    holds - $to/latest
+    cap rm $to/step
+
+    # The program has removed its marker, and has begun the next checkpoint.
+    rm $command/.metadata $command/latest
+    save next $command/0
+    refuses 1 'under the marker .metadata' $command $command capstan:$to
+    holds 'new new' $to/0 $to/.metadata
+    cap $command --delete $command capstan:$to
+    holds 'next -' $to/0 $to/.metadata
+done
+[ -z "$(cap find / -name '.capstan-*')" ] || fail "temporary names are left"
+
+# S3 lists the times of uploads. Ceph's gateway wants its ETags back without quotes.
+echo bare >"$s3/rules"
+for step in old new; do
+    save $step job/step/0 job/step/1 job/latest
+    cap sync job capstan:/job
+    syncs '3 0 0' capstan:/job s3://bucket/job
+    [ $step = new ] || syncs '3 0 0' s3://bucket/job capstan:/back
+done
+faults 'GET.*step/1 403' 'GET.*step/1 403'
+refuses 1 'latest: held back' sync s3://bucket/job capstan:/back
+holds 'old old old' /back/step/0 /back/step/1 /back/latest
+: >"$s3/faults"
+syncs '3 0 0' s3://bucket/job capstan:/back
+save newer job/step/0
+cap sync job capstan:/job
+faults 'PUT.*step/0 race'
+refuses 1 'step/0: conflict' sync capstan:/job s3://bucket/job
+
+# Other hosts leave a checkpoint that is overwritten to the one that keeps the order.
+cat >agent <<'END'
+#!/bin/sh
+cd / && env -i PATH="$PATH" "$2" | tee "${0%/*}/host-$1"
+END
+chmod +x agent
+save newest job/step/0 job/step/1 job/latest
+chmod 0 job/step/1
+refuses 1 'latest: held back' sync --hosts one --agent "$work/agent" job capstan:/job
+holds 'newer new new' /job/step/0 /job/step/1 /job/latest
+
+# --- other bytes, with the same size and time --------------------------------------
+version() { # TEXT
+    for name in 1 2 3 4; do
+        echo "$1" >next && touch -d @1000000000.5 next && mv next "labels/$name"
+    done
+}
+mkdir labels
+version one
+cap sync labels capstan:/labels
+for way in 'sync labels capstan:/labels' 'cp -rp labels capstan:/' \
+    'cp -p labels/1 capstan:/labels'; do
+    for to in out s3://bucket/labels; do cap sync capstan:/labels $to; done
+    sleep 0.05 # a tick of the kernel's clock
+    text=$(echo "$way" | cksum | cut -c 1-3)
+    version "$text"
+    # shellcheck disable=SC2086
+    cap $way
+    for to in out s3://bucket/labels; do cap sync capstan:/labels $to; done
+    cap rm -rf /fetched
+    cap sync s3://bucket/labels capstan:/fetched
+    holds "$text" /fetched/1
+    cmp labels/1 out/1 || fail "$way: the export has the old file"
+done
+: >"$s3/log"
+cap clone /labels /labels-1
+cap unseal -r /labels
+syncs '0 4 0' capstan:/labels s3://bucket/labels
+! grep -v list-type "$s3/log" || fail "unchanged files were read"
+
+# Another directory takes the name: by a rename, below the top, or through a link.
+for text in one two six ten; do
+    version $text
+    cap mkdir -p /v-$text/deep
+    cap cp -p labels/1 capstan:/v-$text/deep
+done
+exports() { # TEXT
+    cap sync capstan:/current current
+    [ "$(cat current/deep/1)" = "$1" ] || fail "the export has not got '$1'"
+    sleep 0.05
+}
+cap mv /v-one /current
+exports one
+cap rm -r /current
+cap mv /v-two /current
+exports two
+cap rm -r /current/deep
+cap mv /v-six/deep /current
+exports six
+cap rm -r /current
+ln -s v-ten link-ten
+cap cp -r link-ten capstan:/current
+exports ten
+before=$(counter bytes_sent)
+syncs '0 1 0' capstan:/current current
+[ "$(counter bytes_sent)" = "$before" ] || fail "an unchanged file was read again"
+
+# The source of an imported file that is in the cluster already
+imports '4 0 0' labels /fetched-labels
+holds 'ten ten' /fetched-labels/1 /fetched-labels/2
+sleep 0.05
+echo new >next && touch -r labels/1 next && mv next labels/1
+chmod 600 labels/2 labels/3
+syncs '1 3 0' labels capstan:/fetched-labels
+holds new /fetched-labels/1
+must_be absent /fetched-labels/3
+before=$(counter bytes_sent)
+syncs '0 4 0' labels capstan:/fetched-labels
+[ "$(counter bytes_sent)" = "$before" ] || fail "an unchanged import was read again"
+
+# --- an import replaces only what it has made --------------------------------------
+link_of() {
+    rm -f link && cap cp -r "capstan:$1" link && readlink link
+}
+save 1 data/a data/b data/c data/d
+ln -s a data/moved
+ln -s a data/ours
+imports '6 0 0' data /data
+ln -s mine mine
+cap cp -r mine capstan:/data/ours
+cap cp -r mine capstan:/data/a
+cap mv /data/c /data/b
+ln -sfn d data/moved
+imports '2 1 3' data /data
+[ "$(link_of /data/moved) $(link_of /data/ours) $(link_of /data/a)" = 'd mine mine' ] ||
+    fail "links of the import, or of the user"
+
+# --- an archive follows the umask, and keeps private directories private -----------
+mkdir -m 2775 team
+save 1 run/open/a run/private/b
+chmod 700 run/private
+cap sync run capstan:/run
+(umask 002 && cap tier archive --no-mover --to team /run)
+[ "$(stat -c %a team/* team/*/.capstan-archive team/*/run team/*/run/* | xargs)" = \
+    '2775 2775 2775 2775 2700' ] || fail "modes of the archive: $(ls -lRA team)"
+cap chmod 750 /run/open
+cap rm -r /run/private
+imports '1 1 0' team /
+cap cp -rp capstan:/run restored
+[ "$(stat -c %a restored/* | xargs)" = '750 700' ] || fail "modes of an import: $(ls -l restored)"
+
+# --- patterns and lists ------------------------------------------------------------
+save 1 all/März all/Marz 'all/a b' 'all/[x]' all/top.log all/d/e.log all/d/f all/g/h all/g/i
+picks() { # NAMES OPTION...
+    wanted=$1
+    shift
+    cap rm -rf /picked
+    cap sync "$@" all capstan:/picked
+    found=$(cap find /picked -type f | sed 's,/picked/,,' | LC_ALL=C sort | paste -sd ,)
+    [ "$found" = "$wanted" ] || fail "$*: '$found', not '$wanted'"
+}
+printf '\357\273\277M[aä]rz\r\n# a b\r\n\r\n  **/*.log \r\n- g/\r\n\\[x\\]' >patterns
+picks 'a b,d/f,top.log' --exclude-from patterns
+rm all/top.log
+syncs '0 2 0' --delete --exclude-from patterns all capstan:/picked
+printf '%s\r\n' '[x]' './a b' "$work/all/d/f" '; comment' g/ /März März |
+    iconv -f UTF-8 -t UTF-16 >names
+picks 'März,[x],a b,d/f,g/h,g/i' --files-from names
+picks 'März,[x],a b,d/f,g/i' --files-from names --exclude h --hosts one --agent "$work/agent"
+grep -q ': 5 ' host-one || fail "the host has not had the list: $(cat host-one)"
+(cd all && find . -type d -o -name h -o -name f) | picks 'd/f,g/h' --files-from -
+picks '' --files-from /dev/null
+imports '6 0 0' --no-mover --files-from names all /listed
+printf 'Marz\ntypo\n' >names
+refuses 1 'typo: is listed by --files-from, but is not there' sync --files-from names all capstan:/picked
+holds 1 /picked/Marz
+syncs '0 1 0' --if-exists --files-from names all capstan:/picked
+printf 'a\n{b\n' >patterns
+refuses 2 "patterns: line 2: '{b'" sync --exclude-from patterns all capstan:/picked
+refuses 2 'nowhere: No such file' sync --files-from nowhere all capstan:/picked
