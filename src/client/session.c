@@ -14,8 +14,8 @@
 #include "base/env.h"
 #include "base/fd.h"
 #include "base/log.h"
+#include "base/job_id.h"
 #include "base/mem.h"
-#include "base/own_cluster.h"
 #include "base/rng.h"
 #include "client/background/transfers.h"
 #include "client/io/silent.h"
@@ -200,7 +200,7 @@ int cli_session_create(const struct cli_config *config,
     session->cluster = config->cluster;
     session->no_sums = config->no_sums;
     session->no_readahead = !env_switch(ENV_READAHEAD, true);
-    session->caller.job = own_cluster_job_number(own_cluster_job());
+    session->caller.job = job_id_self();
     capstan_session_set_cred(session, NULL);
     capstan_session_set_timeout(session, config->timeout_ms);
     rc = cli_dirs_create(&session->dirs);

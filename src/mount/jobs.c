@@ -14,12 +14,11 @@
 #include "mount/jobs.h"
 
 #include "base/clock.h"
-#include "base/own_cluster.h"
+#include "base/job_id.h"
 #include "mount/threads.h"
 
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #define SLOTS 4096u
 #define PROBES 8u       /* slots that may hold one thread */
@@ -27,7 +26,6 @@
 #define WAIT_NS (5 * NS_PER_MS)
 #define CACHE_NS NS_PER_SEC
 #define CACHE_MIN_NS (10 * NS_PER_MS)
-#define VARIABLE "SLURM_JOB_ID="
 
 struct job_slot {
     pid_t thread;
@@ -48,7 +46,7 @@ static struct {
 static uint32_t job_in_environment(pid_t thread)
 {
     char path[32], *entry = NULL;
-    uint32_t job = 0;
+    struct job_id_scan scan = {0};
     size_t room = 0;
     FILE *file;
 
@@ -56,12 +54,11 @@ static uint32_t job_in_environment(pid_t thread)
     file = fopen(path, "re");
     if (file == NULL)
         return 0;
-    while (job == 0 && getdelim(&entry, &room, '\0', file) > 0)
-        if (strncmp(entry, VARIABLE, strlen(VARIABLE)) == 0)
-            job = own_cluster_job_number(entry + strlen(VARIABLE));
+    while (scan.slurm == 0 && getdelim(&entry, &room, '\0', file) > 0)
+        job_id_add(&scan, entry);
     free(entry);
     fclose(file);
-    return job;
+    return job_id_result(&scan);
 }
 
 static void *read_slot(void *ctx)

@@ -19,6 +19,7 @@
 #include "rpc/internal.h"
 
 #include "base/hash.h"
+#include "base/job_id.h"
 #include "base/mem.h"
 #include "base/rng.h"
 #include "proto/wire.h"
@@ -86,7 +87,9 @@ static struct load_row *row_of(const struct rpc_request *request, unsigned by)
     struct rpc_load *load = request->rpc->load;
     const struct rpc_session *session = request->session;
     uint32_t user = user_of(request);
-    uint32_t job = by == PROTO_LOAD_JOB ? request->job : 0;
+    uint32_t job = by == PROTO_LOAD_JOB && !job_id_is_launch(request->job)
+                       ? request->job
+                       : 0;
     uint64_t host = by == PROTO_LOAD_HOST ? host_of(request->session) : 0;
     uint64_t key = rng_mix(((uint64_t)user << 32 | job) ^ host) | 1;
     unsigned first = (key >> 32) % (PROTO_LOAD_ROWS / WAYS) * WAYS, at = first;

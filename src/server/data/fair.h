@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Shares a server's links and devices among tenants. A tenant is a job of Slurm,
+ * Shares a server's links and devices among tenants. A tenant is a job (job_id.h),
  * a user on a host, or upkeep (rpc_request_tenant()).
  *
  * A queue serves its users in proportion to the bytes that they have in it,
