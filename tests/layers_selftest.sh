@@ -3,6 +3,7 @@
 # Does tests/layers.sh find what it looks for? A small tree that keeps the rules
 # passes; violations planted in it are all found, by kind and file, and nothing else is.
 set -eu
+. "$top_srcdir/tests/lib/common.sh"
 
 script=$top_srcdir/tests/layers.sh
 dir=$(mktemp -d)
@@ -12,11 +13,6 @@ trap 'exit 1' HUP INT TERM
 spdx='/* SPDX-License-Identifier: BSD-3-Clause */'
 CC=${CC:-cc}
 export CC
-
-fail() {
-    echo "FAIL: $*" >&2
-    exit 1
-}
 
 put() {
     mkdir -p "$dir/tree/$(dirname "$1")"

@@ -3,17 +3,13 @@
 # What tests/run and the demo stand on: a build tree keeps its user's files and options, each
 # test gets directories of its own, and a system that cannot build is told so at once.
 set -eu
+. "$top_srcdir/tests/lib/common.sh"
 
 lib=${top_srcdir:?}/tests/lib
 dir=$(mktemp -d)
 trap 'rm -rf --one-file-system "$dir"' EXIT
 trap 'exit 1' HUP INT TERM
 unset MAKEFLAGS
-
-fail() {
-    echo "FAIL: $*"
-    exit 1
-}
 
 # --- A project of one object, first built by hand as README does it ---
 top=$dir/project

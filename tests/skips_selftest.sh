@@ -3,6 +3,7 @@
 # The check of skips in CI, with made-up tests under automake's driver: what the host lacks is
 # accepted, a missing package is not, and parts that were left out are found.
 set -eu
+. "$top_srcdir/tests/lib/common.sh"
 
 lib=$(cd "${top_srcdir:?}/tests/lib" && pwd)
 driver=$top_srcdir/src/build/aux/test-driver
@@ -11,11 +12,6 @@ driver=$top_srcdir/src/build/aux/test-driver
 dir=$(mktemp -d)
 trap 'rm -rf --one-file-system "$dir"' EXIT
 trap 'exit 1' HUP INT TERM
-
-fail() {
-    echo "FAIL: $*"
-    exit 1
-}
 
 # run_test NAME STATUS LINE...: a test that prints these lines and ends so.
 run_test() {

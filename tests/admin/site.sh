@@ -29,10 +29,8 @@ cd "$work" || exit 1
 setpriv --reuid 51001 --regid 51001 --clear-groups test -x "$capstan" ||
     skip "other users have no access to $top_builddir"
 
-fail() {
-    echo "FAIL: $*" >&2
-    tail -n 12 "$HOSTS_STATE"/h*.disk/capstan.log >&2
-    exit 1
+show_logs() {
+    tail -n 12 "$HOSTS_STATE"/h*.disk/capstan.log
 }
 
 # script NAME: its text comes on standard input

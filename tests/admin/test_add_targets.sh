@@ -2,12 +2,8 @@
 # A full cluster of one target cannot spread. It gets a server and more targets, and takes
 # data in new directories; names move between the generations. Then the old target opens again.
 # Its last server starts by hand on stored ports, so the test has its own network.
-if [ -z "$IS_UNSHARED" ]; then
-    [ "$(id -u)" = 0 ] || as_root=--map-root-user
-    unshare $as_root --mount --net true ||
-        { echo "skipped: no mount and network namespaces here"; exit 77; }
-    IS_UNSHARED=1 exec unshare $as_root --mount --net sh "$0"
-fi
+. "$top_srcdir/tests/lib/common.sh"
+unshared --mount --net
 . "$top_srcdir/tests/posix/lib.sh"
 PATH=$PATH:/usr/sbin:/sbin
 need etcd ip

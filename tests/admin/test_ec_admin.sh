@@ -40,14 +40,6 @@ is_intact() {
 is_whole() {
     holds "it['coded_files'] == 3 and it['queued_files'] + it['degraded_files'] == 0" ask ec status
 }
-stop_server() {
-    pid=$(server_pid "$1")
-    kill "$pid"
-    at_last has_ended "$pid"
-}
-has_ended() {
-    case $(ps -o stat= -p "$1") in '' | Z*) ;; *) false ;; esac
-}
 
 mkdir "$work/d"
 for name in a b c; do

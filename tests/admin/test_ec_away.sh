@@ -15,14 +15,6 @@ ask() {
 is_well() {
     ask status >"$work/said" 2>&1
 }
-has_ended() {
-    case $(ps -o stat= -p "$1") in '' | Z*) ;; *) false ;; esac
-}
-stop_server() {
-    pid=$(server_pid "$1")
-    kill "$pid"
-    at_last has_ended "$pid"
-}
 
 mkdir "$work/archive"
 head -c 5000000 /dev/urandom >"$work/data"

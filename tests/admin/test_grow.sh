@@ -14,10 +14,9 @@ export CAPSTAN_TIMEOUT_MS=300000
 counts="1 2"
 [ "${CAPSTAN_TEST_SHORT:-0}" != 1 ] || counts=2
 
-fail() {
-    echo "FAIL: $* ($copies copies)" >&2
-    tail -n 12 "$HOSTS_STATE"/h[1-4].disk/root/s*.log >&2
-    exit 1
+show_logs() {
+    echo "$copies copies"
+    tail -n 12 "$HOSTS_STATE"/h[1-4].disk/root/s*.log
 }
 
 # admin STATUS WORDS ARG...: the capstan command, where `up' runs

@@ -2,12 +2,8 @@
 # Where moved targets go if a server's targets are mounted disks, and what stays behind: only
 # a move that balance or upkeep has begun deletes the old directory, whoever finishes it.
 # Moved copies take ports that nobody has tried, so the test has its own network.
-if [ -z "$IS_UNSHARED" ]; then
-    [ "$(id -u)" = 0 ] || as_root=--map-root-user
-    unshare $as_root --mount --net true ||
-        { echo "skipped: no mount and network namespaces here"; exit 77; }
-    IS_UNSHARED=1 exec unshare $as_root --mount --net sh "$0"
-fi
+. "$top_srcdir/tests/lib/common.sh"
+unshared --mount --net
 . "$top_srcdir/tests/cluster/lib.sh"
 . "$top_srcdir/tests/agents/upkeep.sh"
 PATH=$PATH:/usr/sbin:/sbin

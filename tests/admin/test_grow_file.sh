@@ -12,10 +12,8 @@ export CAPSTAN_CLUSTER="$disk/etc/capstan/cluster.yaml" CAPSTAN_TIMEOUT_MS=12000
 mkdir "$work/bin"
 PATH=$work/bin:$PATH
 
-fail() {
-    echo "FAIL: $*" >&2
-    tail -n 12 "$HOSTS_STATE"/h*.disk/log >&2
-    exit 1
+show_logs() {
+    tail -n 12 "$HOSTS_STATE"/h*.disk/log
 }
 
 # script NAME: its text comes on standard input

@@ -2,12 +2,8 @@
 # A full cluster takes new data after it has got a server, and again after a new disk. A
 # balance that is interrupted or killed goes on. Nothing leaves a server without a place.
 # Moved copies take ports that nobody has tried, so the test has its own network.
-if [ -z "$IS_UNSHARED" ]; then
-    [ "$(id -u)" = 0 ] || as_root=--map-root-user
-    unshare $as_root --mount --net true ||
-        { echo "skipped: no mount and network namespaces here"; exit 77; }
-    IS_UNSHARED=1 exec unshare $as_root --mount --net sh "$0"
-fi
+. "$top_srcdir/tests/lib/common.sh"
+unshared --mount --net
 . "$top_srcdir/tests/cluster/lib.sh"
 PATH=$PATH:/usr/sbin:/sbin
 command -v etcd >/dev/null || skip "no etcd (Debian: apt install etcd-server)"

@@ -2,11 +2,8 @@
 # An installed cluster with one copy, whose hosts keep the cluster files that they had: it is
 # grown by `capstan join`, loses etcd, meets files with raised versions, is edited, shrunk
 # and restored. Each "host" is a directory; the test has its own network.
-if [ -z "$IS_UNSHARED" ]; then
-    [ "$(id -u)" = 0 ] || as_root=--map-root-user
-    unshare $as_root --net true || { echo "skipped: no network namespaces here"; exit 77; }
-    IS_UNSHARED=1 exec unshare $as_root --net sh "$0"
-fi
+. "$top_srcdir/tests/lib/common.sh"
+unshared --net
 . "$top_srcdir/tests/cluster/lib.sh"
 PATH=$PATH:/usr/sbin:/sbin
 command -v etcd >/dev/null || skip "no etcd (Debian: apt install etcd-server)"

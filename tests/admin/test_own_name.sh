@@ -2,12 +2,8 @@
 # Commands on a server's own host, whose name leads to 127.0.1.1 as on Debian:
 # `safe-to-stop` sees the member of etcd at the host's address, and `check` with an earlier
 # cluster file does not take the server for another program. The test has its own network.
-if [ -z "$IS_UNSHARED" ]; then
-    [ "$(id -u)" = 0 ] || as_root=--map-root-user
-    unshare $as_root --mount --net --uts true ||
-        { echo "skipped: no mount and network namespaces here"; exit 77; }
-    IS_UNSHARED=1 exec unshare $as_root --mount --net --uts sh "$0"
-fi
+. "$top_srcdir/tests/lib/common.sh"
+unshared --mount --net --uts
 . "$top_srcdir/tests/cluster/lib.sh"
 PATH=$PATH:/usr/sbin:/sbin
 command -v etcd >/dev/null || skip "no etcd (Debian: apt install etcd-server)"

@@ -2,12 +2,8 @@
 # Two servers are removed at once: neither gets the other's copies. The moves keep storage
 # that fallocate has reserved, and give holes neither storage nor time. Moved copies take
 # ports that nobody has tried, so the test has its own network.
-if [ -z "$IS_UNSHARED" ]; then
-    [ "$(id -u)" = 0 ] || as_root=--map-root-user
-    unshare $as_root --mount --net true ||
-        { echo "skipped: no mount and network namespaces here"; exit 77; }
-    IS_UNSHARED=1 exec unshare $as_root --mount --net sh "$0"
-fi
+. "$top_srcdir/tests/lib/common.sh"
+unshared --mount --net
 . "$top_srcdir/tests/posix/lib.sh"
 PATH=$PATH:/usr/sbin:/sbin
 need_fuse

@@ -27,10 +27,8 @@ rc=0
 [ $rc -ne 77 ] || skip "no network namespaces here"
 [ $rc -eq 0 ] || fail "no hosts"
 
-fail() {
-    echo "FAIL: $*" >&2
-    tail -n 30 "$state"/*.log "$home"/*.out >&2
-    exit 1
+show_logs() {
+    tail -n 30 "$state"/*.log "$home"/*.out
 }
 
 # as_user COMMAND...: on h1

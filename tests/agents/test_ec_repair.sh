@@ -9,11 +9,10 @@ root="$HOSTS_STATE/disk/root"
 ask() {
     timeout 120 "$hosts" run h6 "$capstan" "$@"
 }
-fail() {
-    echo "FAIL: $*" >&2
-    tail -n 12 "$HOSTS_STATE"/h*.disk/root/s*.log >&2
-    exit 1
+show_logs() {
+    tail -n 12 "$HOSTS_STATE"/h*.disk/root/s*.log
 }
+
 # states_are STATE...: of the slice targets, in order
 states_are() {
     holds "[t['state'] for t in it['slice_targets']] == '$*'.split()" ask ec status

@@ -13,11 +13,10 @@ at_h6=yes
 ask() {
     timeout 120 ${at_h6:+"$hosts" run h6} "$capstan" "$@"
 }
-fail() {
-    echo "FAIL: $*" >&2
-    tail -n 20 "$HOSTS_STATE"/h*.disk/root/s*.log >&2
-    exit 1
+show_logs() {
+    tail -n 20 "$HOSTS_STATE"/h*.disk/root/s*.log
 }
+
 server() {
     cat "$HOSTS_STATE/h$1.disk/root/s$1.pid"
 }

@@ -5,6 +5,7 @@
 #   at_last COMMAND...       it succeeds within three minutes
 #   says WORDS COMMAND...    it says them, in $work/said, whatever its status
 #   holds EXPRESSION COMMAND...   Python's, of `it': the JSON that the command prints
+#   stop_server NAME         end it, and wait for that
 #   keepers                  the processes `capstan upkeep run' of the cluster in $root
 
 at_last() {
@@ -42,4 +43,14 @@ one_keeper() {
 
 no_keeper() {
     [ -z "$(keepers)" ]
+}
+
+has_ended() {
+    case $(ps -o stat= -p "$1") in '' | Z*) ;; *) false ;; esac
+}
+
+stop_server() {
+    pid=$(server_pid "$1")
+    kill "$pid"
+    at_last has_ended "$pid"
 }

@@ -1,11 +1,9 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # With munge, servers look a user's groups up themselves: the last of 1,024 gives its rights,
 # and beyond that their logs warn. The accounts exist in a mount namespace of the test's own.
-if [ -z "${HAS_OWN_MOUNTS:-}" ] && unshare --mount true 2>/dev/null; then
-    HAS_OWN_MOUNTS=1 exec unshare --mount sh "$0"
-fi
+. "$top_srcdir/tests/lib/common.sh"
+own_mounts
 . "$top_srcdir/tests/auth/users.sh"
-[ -n "${HAS_OWN_MOUNTS:-}" ] || skip "no mount namespace"
 
 # User 52000 is in the groups 7977 to 9000, user 52001 in one more before them.
 {

@@ -4,6 +4,7 @@
 # the servers is plausible, and nothing stays behind, also after an interrupt. The
 # user's default cluster stays the same.
 set -eu
+. "$top_srcdir/tests/lib/common.sh"
 
 demo=$top_srcdir/benchmarks/demo
 if [ ! -x "$top_builddir/src/tools/capstan" ]; then
@@ -16,11 +17,6 @@ TMPDIR=$dir
 export TMPDIR
 trap 'rm -rf --one-file-system "$dir"' EXIT
 trap 'exit 1' HUP INT TERM
-
-fail() {
-    echo "FAIL: $*" >&2
-    exit 1
-}
 
 clean() {
     left=$(find "$dir" -mindepth 1 -maxdepth 1 -name 'capstan-*')

@@ -5,6 +5,7 @@
 # and processor time are told, and hosts go with the process that made them, however it
 # ends. Without root, in a user namespace.
 set -eu
+. "$top_srcdir/tests/lib/common.sh"
 
 if [ ! -x "$top_builddir/src/tools/capstan" ]; then
     echo "no capstan program in this build tree"
@@ -26,11 +27,6 @@ fi
 dir=$(mktemp -d)
 trap 'rm -rf --one-file-system "$dir"' EXIT
 trap 'exit 1' HUP INT TERM
-
-fail() {
-    echo "FAIL: $*" >&2
-    exit 1
-}
 
 rc=0
 as_root env PYTHONPATH="$top/benchmarks" timeout 60 python3 - "$dir" \

@@ -4,6 +4,7 @@
 # paths: the counts are right in both modes and for every split, and a sample
 # that was changed behind the index is found.
 set -eu
+. "$top_srcdir/tests/lib/common.sh"
 
 . "$top_srcdir/tests/lib/mpi.sh"
 pack="$top_builddir/src/tools/capstan pack --format raw"
@@ -12,11 +13,6 @@ load=$top_builddir/benchmarks/load
 dir=$(mktemp -d)
 trap 'rm -rf --one-file-system "$dir"' EXIT
 trap 'exit 1' HUP INT TERM
-
-fail() {
-    echo "FAIL: $*" >&2
-    exit 1
-}
 
 # make_tree: 60 files of odd sizes, and three that are no samples.
 make_tree() {

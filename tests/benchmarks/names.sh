@@ -3,16 +3,12 @@
 # The load of names on a local directory: every phase of both patterns passes,
 # and a file that has other bytes, or is not there, is found.
 set -eu
+. "$top_srcdir/tests/lib/common.sh"
 
 load=$top_builddir/benchmarks/names_load
 dir=$(mktemp -d)
 trap 'rm -rf --one-file-system "$dir"' EXIT
 trap 'exit 1' HUP INT TERM
-
-fail() {
-    echo "FAIL: $*" >&2
-    exit 1
-}
 
 # phase PATTERN PHASE: prints seconds.
 phase() {

@@ -3,14 +3,10 @@
 # Benchmarks are called as benchmarks/README says, and the calls of 0.6 mean what they meant.
 # shellcheck disable=SC2154
 set -eu
+. "$top_srcdir/tests/lib/common.sh"
 export PYTHONDONTWRITEBYTECODE=1
 work=$(mktemp -d)
 trap 'rm -rf --one-file-system "$work"' EXIT
-
-fail() {
-    echo "FAIL: $*" >&2
-    exit 1
-}
 
 for name in backup cards collective convert copies crowd datatypes demo device_rate \
     digits ec everyday failover \

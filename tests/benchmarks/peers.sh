@@ -3,6 +3,7 @@
 # benchmarks/peers, short and without IOR: every row on both faces of Capstan, in
 # the table and in the JSON; a damaged file is found by the load; nothing stays.
 set -eu
+. "$top_srcdir/tests/lib/common.sh"
 
 if [ ! -x "$top_builddir/src/tools/capstan" ]; then
     echo "no capstan program in this build tree"
@@ -14,11 +15,6 @@ top=$(cd "$top_srcdir" && pwd)
 dir=$(mktemp -d)
 trap 'rm -rf --one-file-system "$dir"' EXIT
 trap 'exit 1' HUP INT TERM
-
-fail() {
-    echo "FAIL: $*" >&2
-    exit 1
-}
 
 timeout 120 python3 "$top/benchmarks/peers" --quick --load own \
     --rows hard-collective,view,random --faces automatic,TCP \

@@ -31,10 +31,8 @@ background=
 trap end EXIT
 trap 'exit 1' HUP INT TERM
 
-fail() {
-    echo "FAIL: $*" >&2
-    tail -n 20 "$root"/*.log >&2
-    exit 1
+show_logs() {
+    tail -n 20 "$root"/*.log
 }
 
 cluster_up() {

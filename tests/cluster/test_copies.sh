@@ -238,13 +238,12 @@ whole() {
     fail "not all copies are in sync $1 ($attempt looks)"
 }
 
-fail() {
-    echo "FAIL: $* (seed $seed, round $round)" >&2
+show_logs() {
+    echo "seed $seed, round $round"
     for n in $all; do
         echo "--- s$n"
         tail -n 15 "$(disk "$n").log"
-    done >&2
-    exit 1
+    done
 }
 
 # --- a cluster whose targets get copies when there are data --------------------

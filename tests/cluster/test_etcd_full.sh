@@ -1,12 +1,8 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # A full etcd is told, and the commands under "A full etcd" in the manual, as they stand
 # there, mend it: a copy takes over afterwards. The test has its own network.
-if [ -z "$IS_UNSHARED" ]; then
-    [ "$(id -u)" = 0 ] || as_root=--map-root-user
-    unshare $as_root --mount --net true ||
-        { echo "skipped: no mount and network namespaces here"; exit 77; }
-    IS_UNSHARED=1 exec unshare $as_root --mount --net sh "$0"
-fi
+. "$top_srcdir/tests/lib/common.sh"
+unshared --mount --net
 . "$top_srcdir/tests/posix/lib.sh"
 PATH=$PATH:/usr/sbin:/sbin
 need etcd etcdctl ip

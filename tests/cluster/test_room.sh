@@ -2,11 +2,8 @@
 # A full disk allows overwriting, and the room of a removed file can be used at once (room.py).
 # The two targets have disks of their own, so a file's home may have room while the other lacks it.
 # shellcheck disable=SC2154 # the library sets work, root and capstan
-if [ -z "$IS_UNSHARED" ]; then
-    [ "$(id -u)" = 0 ] || as_root=--map-root-user
-    unshare $as_root --mount true || { echo "skipped: no mount namespaces here"; exit 77; }
-    IS_UNSHARED=1 exec unshare $as_root --mount sh "$0"
-fi
+. "$top_srcdir/tests/lib/common.sh"
+unshared --mount
 . "$top_srcdir/tests/posix/lib.sh"
 need_fuse
 

@@ -13,11 +13,10 @@ need_fuse
 
 root="$HOSTS_STATE/disk/root"
 old=$(tool old)
-fail() {
-    echo "FAIL: $*" >&2
-    tail -n 20 "$HOSTS_STATE"/h*.disk/root/s*.log >&2
-    exit 1
+show_logs() {
+    tail -n 20 "$HOSTS_STATE"/h*.disk/root/s*.log
 }
+
 ask() {
     timeout 120 "$hosts" run h5 "$capstan" "$@"
 }

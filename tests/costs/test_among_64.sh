@@ -15,11 +15,6 @@ program=$top_builddir/tests/costs/among_64
 calls=sendmsg,recvmsg,preadv2,io_uring_enter
 rounds=50
 
-fail() {
-    echo "FAIL: $*" >&2
-    exit 1
-}
-
 # at_most WHO LIMIT: of the calls in $work/WHO, for each read.
 at_most() {
     awk -v who="$1" -v limit="$2" -v reads=$((64 * rounds)) '

@@ -14,11 +14,6 @@ preload=$top_builddir/src/posix/.libs/libcapstan_posix.so
 calls=close,dup3,fcntl,getegid,geteuid,getpid,lseek,memfd_create,openat,readlinkat,sendmsg
 count=500
 
-fail() {
-    echo "FAIL: $*" >&2
-    exit 1
-}
-
 # takes OPERATION DIRECTORY CALL=COUNT...
 takes() {
     operation=$1

@@ -5,6 +5,7 @@
 # gives (a name up to the first dot of its last component is the key), and with
 # WebDataset itself where it is installed; capstan index has to find the same.
 set -eu
+. "$top_srcdir/tests/lib/common.sh"
 
 capstan=$top_builddir/src/tools/capstan
 [ -x "$capstan" ] || {
@@ -15,11 +16,6 @@ dir=$(mktemp -d)
 trap 'rm -rf --one-file-system "$dir"' EXIT
 trap 'exit 1' HUP INT TERM
 cd "$dir"
-
-fail() {
-    echo "FAIL: $*" >&2
-    exit 1
-}
 
 files() { # NAME...: each holds its name
     for name; do

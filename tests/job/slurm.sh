@@ -29,11 +29,9 @@ else
     echo "left out: Slurm's tracker cgroup, without a freezer of version 1"
 fi
 
-fail() {
-    tail -n 15 "$slurm"/*.log >&2
-    tail -n 60 "$home"/*.out >&2
-    echo "FAIL: $*" >&2
-    exit 1
+show_logs() {
+    tail -n 15 "$slurm"/*.log
+    tail -n 60 "$home"/*.out
 }
 
 slurm_is_idle() {

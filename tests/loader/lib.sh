@@ -13,16 +13,14 @@
 #                           what it needs to find our module in the build tree
 #   hdf5_have               is there HDF5? builds $work/make_hdf5; sets hdf5_index
 
+. "$top_srcdir/tests/lib/common.sh"
 # shellcheck source=tests/lib/example.sh
 . "$top_srcdir/tests/lib/example.sh"
 
 capstan=$top_builddir/src/tools/capstan
 python=python3
 
-die() {
-    echo "FAIL: $*" >&2
-    exit 1
-}
+die() { fail "$@"; }
 
 make_tree() {
     $python - "$work" <<'END_PYTHON'

@@ -1,12 +1,10 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # Without --log a mount writes to syslog. The test has a /dev of its own, with its own /dev/log.
 # shellcheck disable=SC2154 # the library sets work, root and capstan
-if [ -z "${HAS_OWN_MOUNTS:-}" ] && unshare --mount true 2>/dev/null; then
-    HAS_OWN_MOUNTS=1 exec unshare --mount sh "$0"
-fi
+. "$top_srcdir/tests/lib/common.sh"
+own_mounts
 case ${TMPDIR:-} in /dev/*) unset TMPDIR ;; esac
 . "$top_srcdir/tests/posix/lib.sh"
-[ -n "${HAS_OWN_MOUNTS:-}" ] || skip "no mount namespace"
 need_fuse
 need python3
 

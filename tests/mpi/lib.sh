@@ -6,6 +6,7 @@
 #   ranks    how many ranks the programs run with, one after the other
 
 : "${top_builddir:?}" "${top_srcdir:?}" "${MPIRUN:=mpirun}"
+. "$top_srcdir/tests/lib/common.sh"
 
 export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1
 export OMPI_MCA_mca_base_component_path=$top_builddir/src/mpiio/.libs:$OMPI_MCA_DIR
@@ -42,9 +43,4 @@ each() {
         [ "$n" != 7 ] || [ -z "${CAPSTAN_TEST_SHORT-}" ] || continue
         mpi "$n" "$@" || { echo "failed with $n ranks: $*" >&2; exit 1; }
     done
-}
-
-skip() {
-    echo "skipped: $*"
-    exit 77
 }

@@ -6,10 +6,8 @@
 # delivered, and can benchmarks/timeline draw it?
 . "$top_srcdir/tests/mpi/lib.sh"
 
-fail() {
-    echo "FAIL: $*" >&2
-    cat "$work/out" >&2
-    exit 1
+show_logs() {
+    cat "$work/out"
 }
 
 export CAPSTAN_REPORT=1 CAPSTAN_REPROT=1 CAPSTAN_TRACE="$work/trace.json"

@@ -22,10 +22,8 @@ clean() {
 trap clean EXIT
 trap 'exit 1' HUP INT TERM
 
-fail() {
-    echo "FAIL: $*" >&2
-    cat "$work/out" >&2
-    exit 1
+show_logs() {
+    cat "$work/out"
 }
 
 # probe_run RANKS PATH CASE...: what it prints is in $work/out

@@ -12,10 +12,8 @@ run() {
         "$files" "$1" >"$work/out" 2>&1
 }
 
-fail() {
-    echo "FAIL: $*" >&2
-    cat "$work/out" >&2
-    exit 1
+show_logs() {
+    cat "$work/out"
 }
 
 for part in handled synced; do

@@ -5,7 +5,7 @@
 #   preloaded COMMAND...       run with the preload library
 #   allocates PATH RUN...      storage can be set aside for a new file, run by RUN
 #   keeps_old_times DIR RUN... times before 1970, in an empty directory
-#   need_fuse, need PROGRAM... skip where they are missing
+#   need_fuse                  skip where it is missing
 #
 # And what tests/cluster/lib.sh gives.
 . "$top_srcdir/tests/cluster/lib.sh"
@@ -24,12 +24,6 @@ trap end_mounts EXIT
 need_fuse() {
     [ -c /dev/fuse ] || skip "no /dev/fuse on this machine"
     [ -r /dev/fuse ] && [ -w /dev/fuse ] || skip "/dev/fuse is not for us"
-}
-
-need() {
-    for program in "$@"; do
-        command -v "$program" >/dev/null || skip "no $program on this machine"
-    done
 }
 
 mount_up() {

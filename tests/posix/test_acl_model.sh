@@ -5,9 +5,8 @@
 # groups up, so the accounts exist in a mount namespace of the test's own.
 # shellcheck disable=SC2154 # the libraries set work, root, preload, previous, one and local
 set -eu
-if [ -z "${HAS_OWN_MOUNTS:-}" ] && unshare --mount true 2>/dev/null; then
-    HAS_OWN_MOUNTS=1 exec unshare --mount sh "$0"
-fi
+. "$top_srcdir/tests/lib/common.sh"
+own_mounts
 export TMPDIR="${CAPSTAN_TEST_MEMORY:-/dev/shm}"
 . "$top_srcdir/tests/lib/previous.sh"
 old='' last=''
@@ -18,7 +17,6 @@ previous_build "$top_srcdir" "$PREVIOUS_RELEASE" && old=$previous/build/src/tool
 . "$top_srcdir/tests/auth/users.sh"
 . "$top_srcdir/tests/posix/acl_lib.sh"
 
-[ -n "${HAS_OWN_MOUNTS:-}" ] || skip "no mount namespace"
 need_fuse
 /usr/bin/python3 -c 'import mpi4py' 2>/dev/null || skip "no mpi4py"
 find_local end_users

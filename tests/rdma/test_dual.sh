@@ -5,6 +5,7 @@
 # shellcheck disable=SC2154
 [ -n "${BASH_VERSION:-}" ] || exec bash "$0" "$@"
 set -eu
+. "$top_srcdir/tests/lib/common.sh"
 capstan=$(realpath "$top_builddir/src/tools/capstan")
 work=$(mktemp -d)
 trap '"$capstan" down --root "$work/root" >/dev/null 2>&1; rm -rf --one-file-system "$work"' EXIT
@@ -13,10 +14,8 @@ export HOME=$work CAPSTAN_CLUSTER=$work/root/cluster.yaml
 unset SLURM_JOB_ID
 cd "$work"
 
-fail() {
-    echo "FAIL: $*"
+show_logs() {
     cat said root/*.log
-    exit 1
 }
 
 # says TEXT COMMAND...

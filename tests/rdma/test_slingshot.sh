@@ -5,6 +5,7 @@
 # shellcheck disable=SC2154
 [ -n "${BASH_VERSION:-}" ] || exec bash "$0" "$@"
 set -eu
+. "$top_srcdir/tests/lib/common.sh"
 capstan=$(realpath "$top_builddir/src/tools/capstan")
 config=$(realpath "$top_builddir/src/build/config.h")
 stand_in=$(realpath "$top_srcdir/tests/net/ofi/cxi_stand_in.c")
@@ -16,10 +17,8 @@ trap 'exit 1' HUP INT TERM
 unset SLURM_JOB_ID
 cd "$work"
 
-fail() {
-    echo "FAIL: $*"
+show_logs() {
     cat said root/*.log
-    exit 1
 }
 
 # says TEXT COMMAND...

@@ -3,12 +3,8 @@
 # three servers, two copies of which one was moved, etcd's data, a throw-away secret, a
 # packed dataset and a checkpoint. The map in etcd names /srv/sample and fixed ports, so
 # the test has its own mounts and network.
-if [ -z "$IS_UNSHARED" ]; then
-    [ "$(id -u)" = 0 ] || as_root=--map-root-user
-    unshare $as_root --mount --net true ||
-        { echo "skipped: no mount and network namespaces here"; exit 77; }
-    IS_UNSHARED=1 exec unshare $as_root --mount --net sh "$0"
-fi
+. "$top_srcdir/tests/lib/common.sh"
+unshared --mount --net
 sample=$top_srcdir/tests/released/sample-0.2
 . "$top_srcdir/tests/released/samples.sh"
 root=/srv/sample

@@ -4,12 +4,8 @@
 # backup, a converted dataset and a checkpoint. Before the finish this release adds a server with
 # a slice target and codes a file, and 0.5 takes the cluster back. The map in etcd names
 # /srv/sample and fixed ports, so the test has its own mounts and network.
-if [ -z "$IS_UNSHARED" ]; then
-    [ "$(id -u)" = 0 ] || as_root=--map-root-user
-    unshare $as_root --mount --net true ||
-        { echo "skipped: no mount and network namespaces here"; exit 77; }
-    IS_UNSHARED=1 exec unshare $as_root --mount --net sh "$0"
-fi
+. "$top_srcdir/tests/lib/common.sh"
+unshared --mount --net
 . "$top_srcdir/tests/lib/previous.sh"
 previous_build "$top_srcdir" 0.5.0 || case $? in
 77) echo "left out: the way back: $previous_lacks"; previous= ;;

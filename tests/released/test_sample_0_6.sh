@@ -2,12 +2,8 @@
 # A cluster of version 0.6 (commit 75d7c497, disk format 6) opens whole: three servers, two copies,
 # ACLs, limits of a directory and a group, and a backup. The map in etcd names /srv/sample and
 # fixed ports, so the test has its own mounts and network.
-if [ -z "$IS_UNSHARED" ]; then
-    [ "$(id -u)" = 0 ] || as_root=--map-root-user
-    unshare $as_root --mount --net true ||
-        { echo "skipped: no mount and network namespaces here"; exit 77; }
-    IS_UNSHARED=1 exec unshare $as_root --mount --net sh "$0"
-fi
+. "$top_srcdir/tests/lib/common.sh"
+unshared --mount --net
 sample=$top_srcdir/tests/released/sample-0.6
 . "$top_srcdir/tests/released/samples.sh"
 root=/srv/sample/cluster

@@ -4,6 +4,7 @@
 # reading, and what promtool says of them and of the alerts in doc/deploy.md.
 # Exits 77 without libmicrohttpd, and where promtool is missing after all else.
 set -eu
+. "$top_srcdir/tests/lib/common.sh"
 
 server=$top_builddir/src/server/capstan-server
 grep -q '^MICROHTTPD_LIBS = .*-lmicrohttpd' "$top_builddir/Makefile" || {
@@ -15,11 +16,8 @@ pid=
 trap 'test -z "$pid" || kill "$pid" 2>/dev/null; rm -rf --one-file-system "$dir"' EXIT
 trap 'exit 1' HUP INT TERM
 
-fail()
-{
-    echo "FAILED: $*"
+show_logs() {
     sed 's/^/  | /' "$dir"/*.log
-    exit 1
 }
 
 mkdir "$dir/data"

@@ -3,17 +3,15 @@
 # The program capstan-server: how it starts, refuses, stops and exits.
 # Exits 77 where a server cannot listen on the loopback address.
 set -u
+. "$top_srcdir/tests/lib/common.sh"
 
 server=$top_builddir/src/server/capstan-server
 dir=$(mktemp -d) || exit 1
 pid=
 trap 'test -n "$pid" && kill -9 "$pid" 2>/dev/null; rm -rf --one-file-system "$dir"' EXIT
 
-fail()
-{
-    echo "FAILED: $*"
+show_logs() {
     sed 's/^/  | /' "$dir"/*.log 2>/dev/null
-    exit 1
 }
 
 # write_map TARGET PORT

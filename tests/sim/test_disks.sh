@@ -3,6 +3,7 @@
 # The simulation of wrong disks and cluster files (disks.h) draws every kind of
 # fault, passes, and fails when one of the servers' guards is taken out (planted.h).
 set -eu
+. "$top_srcdir/tests/lib/common.sh"
 
 program=$top_builddir/tests/sim/test_copies
 seeds=1000
@@ -10,10 +11,8 @@ seeds=1000
 dir=$(mktemp -d)
 trap 'rm -rf --one-file-system "$dir"' EXIT
 
-fail() {
+show_logs() {
     tail -n 30 "$dir/out"
-    echo "FAIL: $*" >&2
-    exit 1
 }
 
 # finds FAULT GUARD COMPLAINT: some seed ends with that complaint.

@@ -5,12 +5,8 @@
 [ "${1-}" = inside ] || ! unshare --mount true 2>/dev/null ||
     exec unshare --mount sh "$0" inside
 set -eu
+. "$top_srcdir/tests/lib/common.sh"
 PATH=$PATH:/usr/sbin:/sbin
-
-skip() {
-    echo "skipped: $*"
-    exit 77
-}
 
 [ "${1-}" = inside ] || skip "no mount namespace"
 work=$(mktemp -d)

@@ -5,6 +5,7 @@
 # it says when something is wrong. The servers' processes are ended by their
 # pids, and nothing is left behind.
 set -eu
+. "$top_srcdir/tests/lib/common.sh"
 
 capstan=$top_builddir/src/tools/capstan
 server=$top_builddir/src/server/capstan-server
@@ -32,10 +33,8 @@ clean() {
 trap clean EXIT
 trap 'exit 1' HUP INT TERM
 
-fail() {
-    echo "FAIL: $*" >&2
-    tail -n 20 "$root"/*.log >&2 || :
-    exit 1
+show_logs() {
+    tail -n 20 "$root"/*.log
 }
 
 # run STATUS WORDS COMMAND...: the exit status, and WORDS somewhere in what it

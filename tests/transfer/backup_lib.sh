@@ -5,7 +5,7 @@
 #
 #   counts STATUS 'KEY=VALUE...' ARG...   backup --json ends so; sets $run
 #   inside COMMAND...         run it with the cluster at /capstan
-#   holds PATH TEXT           a file of the cluster has this line
+#   equals PATH FILE          a file of the cluster has these bytes
 #   lists REPOSITORY STATES   those of its runs, in their order
 #   held PATTERN ARG...       start a backup command, and wait until it sends such a request
 #   ends STATUS               let it go on
@@ -28,10 +28,6 @@ counts() {
 
 inside() {
     preloaded "$@" || fail "$*"
-}
-
-holds() {
-    [ "$(cap get "$1" -)" = "$2" ] || fail "$1 does not hold '$2'"
 }
 
 lists() {
@@ -69,4 +65,8 @@ backup_model() {
     new_cluster --servers 3 --targets 1
     python3 -B "$top_srcdir/tests/transfer/backup_model.py" check "$capstan" "$1" "$work" ||
         fail "the model"
+}
+
+equals() {
+    cap get "$1" - | cmp - "$2" || fail "$1 is not $2"
 }

@@ -5,6 +5,10 @@
 #   cap ARG...                    capstan succeeds
 #   refuses STATUS WORDS ARG...   capstan ends so, and says this
 #   syncs COUNTS ARG...           sync succeeds with "COPIED UNCHANGED DELETED"
+#   quietly COUNTS ARG...         the same, without a message
+#   put TEXT PATH                 write a file of the cluster
+#   holds PATH TEXT               a file of the cluster has this line
+#   has_text TEXT FILE            true if a local file has it
 #   watch ARG...                  start sync --watch; sets $watcher
 #   same DIR DIR                  names, bytes and files' times are equal
 #   with NAME=VALUE COMMAND...    run it with this variable
@@ -162,4 +166,21 @@ s3_round_trip() {
     # A prefix is a whole name, and a mistyped one deletes nothing.
     refuses 1 'no object has this prefix' sync --delete "$1/man" capstan:/back
     syncs '0 11 0' "$1" capstan:/back
+}
+
+quietly() {
+    (syncs "$@") 2>"$work/said" && [ ! -s "$work/said" ] ||
+        fail "sync $*: $(cat "$work/said")"
+}
+
+has_text() { # TEXT FILE
+    [ "$(cat "$2" 2>/dev/null)" = "$1" ]
+}
+
+put() { # TEXT PATH
+    echo "$1" | cap put - "$2"
+}
+
+holds() {
+    [ "$(cap get "$1" -)" = "$2" ] || fail "$1 does not hold '$2'"
 }

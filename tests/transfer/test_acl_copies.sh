@@ -4,9 +4,8 @@
 # nobody gains a right. getfacl and access(2) on a local tree give what is expected.
 # shellcheck disable=SC2154 # the libraries set work, root, previous and local
 set -eu
-if [ -z "${HAS_OWN_MOUNTS:-}" ] && unshare --mount true 2>/dev/null; then
-    HAS_OWN_MOUNTS=1 exec unshare --mount sh "$0"
-fi
+. "$top_srcdir/tests/lib/common.sh"
+own_mounts
 export TMPDIR="${CAPSTAN_TEST_MEMORY:-/dev/shm}"
 . "$top_srcdir/tests/lib/previous.sh"
 old=
@@ -15,7 +14,6 @@ previous_build "$top_srcdir" "$PREVIOUS_RELEASE" && old=$previous/build/src/tool
 . "$top_srcdir/tests/auth/users.sh"
 . "$top_srcdir/tests/posix/acl_lib.sh"
 
-[ -n "${HAS_OWN_MOUNTS:-}" ] || skip "no mount namespace"
 need_fuse
 end_all() {
     umount "$work/ramfs" 2>/dev/null || :

@@ -10,10 +10,6 @@ has() {
     [ "$(cap ls "$1" | xargs)" = "$2" ] || fail "$1 has $(cap ls "$1" | xargs), not $2"
 }
 
-holds() {
-    [ "$(cap get "$1" -)" = "$2" ] || fail "$1 does not hold '$2'"
-}
-
 # Of each name: mode and number of names, and, but for links, the time
 attributes() {
     cap find "$1" -print0 | sort -z | xargs -0 -n 1 "$capstan" stat --json | python3 -c '

@@ -7,10 +7,6 @@ set -eu
 . "$top_srcdir/tests/transfer/backup_lib.sh"
 cd "$work"
 
-equals() {
-    cap get "$1" - | cmp - "$2" || fail "$1 is not $2"
-}
-
 stopped() {
     cap down --root "$root"
     "$@"

@@ -24,10 +24,6 @@ hidden() {
     [ "$before" = "$(times_of "$1")" ] || fail "the write shows in the times of $1"
 }
 
-equals() {
-    cap get "$1" - | cmp - "$2" || fail "$1 is not $2"
-}
-
 cluster_up --servers 2 --targets 2
 s3_up
 

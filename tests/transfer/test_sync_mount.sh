@@ -15,19 +15,6 @@ mkdir -p scratch/mnt
 trap 'exec 3>&- 4>&- 5>&-; "$capstan" umount "$work/scratch/mnt" || :; sync_end' EXIT
 mnt=scratch/mnt
 
-put() { # TEXT PATH
-    echo "$1" | cap put - "$2"
-}
-
-quietly() {
-    (syncs "$@") 2>"$work/said" && [ ! -s "$work/said" ] ||
-        fail "sync $*: $(cat "$work/said")"
-}
-
-has_text() { # TEXT FILE
-    [ "$(cat "$2" 2>/dev/null)" = "$1" ]
-}
-
 # --- sides that overlap -------------------------------------------------------------
 mkdir -p $mnt/both/sub
 echo 1 >$mnt/both/sub/a

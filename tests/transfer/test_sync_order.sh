@@ -33,10 +33,6 @@ published() {
     : >"$s3/log"
 }
 
-has_text() { # TEXT FILE
-    [ "$(cat "$2" 2>/dev/null)" = "$1" ]
-}
-
 # --- a plain sync -----------------------------------------------------------------
 cap mkdir -p /run/last
 cap put big /run/last/shard

@@ -10,10 +10,6 @@ umask 022
 cluster_up
 cd "$work"
 
-put() { # TEXT PATH
-    echo "$1" | cap put - "$2"
-}
-
 has() { # TEXT FILE...: one after the other
     text=$1
     shift
@@ -28,11 +24,6 @@ lists() { # DIRECTORY NAMES: all below it
 # Local files get their times from a clock that lags by up to a tick of the kernel.
 next_tick() {
     sleep 0.05
-}
-
-quietly() {
-    (syncs "$@") 2>"$work/said" && [ ! -s "$work/said" ] ||
-        fail "sync $*: $(cat "$work/said")"
 }
 
 # --- conflicts --------------------------------------------------------------------

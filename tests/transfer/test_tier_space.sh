@@ -2,11 +2,8 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # The mover's policy on real, small and unequal devices, and an archive that is full.
 set -eu
-if [ -z "${IS_UNSHARED-}" ]; then
-    [ "$(id -u)" = 0 ] || as_root=--map-root-user
-    unshare ${as_root-} --mount true || { echo "skipped: no mount namespaces here"; exit 77; }
-    IS_UNSHARED=1 exec unshare ${as_root-} --mount sh "$0"
-fi
+. "$top_srcdir/tests/lib/common.sh"
+unshared --mount
 . "$top_srcdir/tests/cluster/lib.sh"
 . "$top_srcdir/tests/transfer/tier_lib.sh"
 . "$top_srcdir/tests/loader/lib.sh"
