@@ -6,6 +6,8 @@
 #   conda_env NAME      make or reuse it, and set $conda_prefix; else fail and set
 #                       $conda_lacks to the reason
 #   conda_env_all       make those of CONDA_DEFAULT; prints what became of each
+#   torch_env           conda_env torch, or skip the test. If $pip_name is set, $conda_prefix
+#                       is that environment of pip.sh instead, or the test fails
 #   loopback_only ARG...  run this script again, with these arguments, in a network
 #                       namespace that has only loopback: launchers listen everywhere
 #
@@ -86,6 +88,17 @@ conda_env_all() {
             echo "$conda_name: $conda_lacks"
         fi
     done
+}
+
+torch_env() {
+    if [ -z "${pip_name-}" ]; then
+        conda_env torch || { echo "skipped: $conda_lacks"; exit 77; }
+        return
+    fi
+    # shellcheck source=tests/lib/pip.sh
+    . "${top_srcdir:?}/tests/lib/pip.sh"
+    pip_env "$pip_name" || { echo "FAIL: $pip_lacks"; exit 1; }
+    conda_prefix=$pip_prefix
 }
 
 loopback_only() {

@@ -130,6 +130,7 @@ sys.exit(not all(map(importlib.util.find_spec, sys.argv[1:])))' mpi4py numpy "$@
     CAPSTAN_LOADER_LIBRARY=$top_builddir/src/loader/.libs/libcapstan_loader.so.0
     PYTHONPATH=$top_srcdir/src/python
     PYTHONDONTWRITEBYTECODE=1
+    [ -z "${PYTHONPYCACHEPREFIX-}" ] || PYTHONDONTWRITEBYTECODE=
     export CAPSTAN_LOADER_LIBRARY PYTHONPATH PYTHONDONTWRITEBYTECODE
     [ "$python" != none ]
 }

@@ -4,7 +4,7 @@
 # shellcheck disable=SC2154
 # shellcheck source=tests/lib/conda.sh
 . "$top_srcdir/tests/lib/conda.sh"
-conda_env torch || { echo "skipped: $conda_lacks"; exit 77; }
+torch_env
 loopback_only "$@"
 # shellcheck source=tests/cluster/lib.sh
 . "$top_srcdir/tests/cluster/lib.sh"
@@ -24,7 +24,9 @@ export CAPSTAN_JOIN_SECONDS=300 OMP_NUM_THREADS=1 HF_HUB_OFFLINE=1
 
 timeout 500 "$python" -m torch.distributed.run --nproc-per-node 3 --master-addr 127.0.0.1 \
     "$test" save "$work" "$capstan" </dev/null || fail "torchrun"
-export MPIRUN=$conda_prefix/bin/mpirun
-unset OMPI_MCA_mca_base_component_path
+if [ -z "${pip_name-}" ]; then
+    export MPIRUN=$conda_prefix/bin/mpirun
+    unset OMPI_MCA_mca_base_component_path
+fi
 mpi 2 "$python" "$test" load "$work" "$capstan" || fail "mpirun"
 [ ! -e "$work/capstan:" ] || fail "a local directory has the name capstan:"

@@ -1,12 +1,13 @@
 # SPDX-License-Identifier: BSD-3-Clause
-# What tests with PyTorch 2 from conda-forge begin with. To be sourced by sh.
+# What tests with PyTorch 2 from conda-forge begin with. To be sourced by sh. With
+# pip_name set, the environment is that one of tests/lib/pip.sh, and its lack is a failure.
 #
 # The script goes on in a network namespace with loopback only, with a cluster that has
 # capstan:/images (96 pictures) and capstan:/model, and with $python of the environment.
 #
 #   quiet WHAT COMMAND...   it succeeds, and prints no traceback; $work/out is its output
 . "$top_srcdir/tests/lib/conda.sh"
-conda_env torch || { echo "skipped: $conda_lacks"; exit 77; }
+torch_env
 loopback_only "$@"
 . "$top_srcdir/tests/cluster/lib.sh"
 . "$top_srcdir/tests/loader/lib.sh"
