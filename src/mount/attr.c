@@ -12,7 +12,8 @@
 
 #include <errno.h>
 
-/* Reads and seeks name their open file, and fstat(2) does not. */
+/* Reads and seeks name their open file, and fstat(2) does not. A recent answer
+ * could undo the size that an opening has given to the kernel since. */
 static void op_getattr(fuse_req_t req, fuse_ino_t node,
                        struct fuse_file_info *info)
 {
@@ -20,7 +21,7 @@ static void op_getattr(fuse_req_t req, fuse_ino_t node,
     struct fuse_fs *fs = fs_of(req);
     struct open_file *file = info != NULL ? (void *)(uintptr_t)info->fh : NULL;
     struct capstan_stat stat;
-    uint64_t order = attr_order_mark(&fs->attr_order), changes = fs->changes;
+    uint64_t changes = fs->changes;
     struct loan loan = {0};
     int rc = 0;
 
@@ -31,15 +32,12 @@ static void op_getattr(fuse_req_t req, fuse_ino_t node,
     }
     if (node == ino && pages_io_size(fs, ino) == ATTR_IO_PAGES)
         rc = refresh_begin_loan(req, ino, &loan);
-    if (info == NULL && loan.until_ns == 0 &&
-        recent_take(&fs->recent, fuse_req_ctx(req)->pid, fs->changes, ino, &stat, NULL))
-        order = 0;
-    else if (rc == 0)
+    if (rc == 0 &&
+        (pages_has_node(fs, ino) ||
+         !recent_take(&fs->recent, fuse_req_ctx(req)->pid, changes, ino, &stat, NULL)))
         rc = capstan_inode_stat(fs_enter(req), ino, &stat);
-    if (rc == 0) {
-        fs_order(req, order, &stat);
+    if (rc == 0)
         refresh_readers(fs, &stat, changes);
-    }
     if (rc == 0 || (rc == -ESTALE && keep_removed(&fs->keep, ino, &stat)))
         refresh_reply(req, &stat, info == NULL, &loan);
     else

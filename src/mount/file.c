@@ -45,12 +45,11 @@ static int usable_file(struct open_file *open_file, struct capstan_file **file_o
     return rc != 0 ? rc : opens_file(open_file, file_out);
 }
 
-/* @param was_open  the kernel has taken the answer to its opening. */
-static void end_open(struct fuse_fs *fs, struct open_file *file, bool was_open)
+static void end_open(struct fuse_fs *fs, struct open_file *file)
 {
     reads_close(fs->reads, file);
     behind_close(fs->behind, file);
-    pages_close(fs, file, was_open);
+    pages_close(fs, file);
     opens_end(fs->opens, file);
 }
 
@@ -72,7 +71,7 @@ static int keep(fuse_req_t req, struct capstan_file *file,
     info->fh = (uintptr_t)open_file;
     rc = pages_open(req, open_file, stat, is_fresh, info);
     if (rc != 0) {
-        end_open(fs, open_file, false);
+        end_open(fs, open_file);
         return rc;
     }
     if (open_file->flags & CAPSTAN_OPEN_WRITE)
@@ -147,7 +146,7 @@ static bool reply_open(fuse_req_t req, const struct fuse_file_info *info)
     uint64_t ino = file->ino;
 
     if (fuse_reply_open(req, info) != 0) {
-        end_open(fs, file, false);
+        end_open(fs, file);
         return false;
     }
     if (is_use)
@@ -183,10 +182,8 @@ static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *info)
     if (rc == -EPERM)
         log_warn("inode %#llx is sealed; `capstan unseal` makes it writable",
                  (unsigned long long)ino);
-    if (rc == 0) {
+    if (rc == 0)
         opened(info)->is_announced = is_announced;
-        attr_order_open(&fs_of(req)->attr_order, fs_of(req)->fuse, ino);
-    }
     if (rc != 0)
         fs_reply(req, rc);
     else if (reply_open(req, info))
@@ -229,7 +226,7 @@ static void op_create(fuse_req_t req, fuse_ino_t parent, const char *name,
     pages_note_caps(fs, stat.ino, !capstan_file_lacks_xattrs(file));
     fs_entry_set(fs, &entry, &stat);
     if (fuse_reply_create(req, &entry, info) != 0)
-        end_open(fs, opened(info), false);
+        end_open(fs, opened(info));
 }
 
 static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
@@ -246,7 +243,8 @@ static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
         return;
     }
     behind_drain(fs_of(req)->behind, ino);
-    pages_read(req, opened(info), info);
+    if (read.is_for_pages)
+        pages_read(req, read.file);
     fs_read(req, &read);
 }
 
@@ -507,7 +505,7 @@ static void op_release(fuse_req_t req, fuse_ino_t ino,
         fs_enter_writer(req);
         capstan_xattr_remove(worker_self()->session, ino, OWN_XATTR_WRITING);
     }
-    end_open(fs_of(req), opened(info), true);
+    end_open(fs_of(req), opened(info));
     fs_reply(req, 0);
 }
 

@@ -19,7 +19,6 @@
 #include <errno.h>
 
 /* The kernel counts an entry's time in ticks, and from when its caller runs. */
-#define ORDER_TRIES 3u
 #define LEASE_MARGIN_SEC 0.04
 
 /* Give the thread's session its caller's groups. The request may be answered by now. */
@@ -168,23 +167,6 @@ int fs_settle(fuse_req_t req, uint64_t mark, struct capstan_stat *stat)
         return 0;
     behind_drain(behind, stat->ino);
     return capstan_inode_stat(fs_enter(req), stat->ino, stat);
-}
-
-/* If a file keeps changing or cannot be asked, the attributes at hand must do. */
-void fs_order(fuse_req_t req, uint64_t mark, struct capstan_stat *stat)
-{
-    struct fuse_fs *fs = fs_of(req);
-    struct capstan_stat newer;
-
-    if (stat->type != CAPSTAN_FILE || stat->is_partial)
-        return;
-    for (unsigned tries = 1; !attr_order_admit(&fs->attr_order, mark, stat); tries++) {
-        mark = tries < ORDER_TRIES ? attr_order_mark(&fs->attr_order) : UINT64_MAX;
-        behind_drain(fs->behind, stat->ino);
-        if (capstan_inode_stat(fs_enter(req), stat->ino, &newer) != 0)
-            return;
-        *stat = newer;
-    }
 }
 
 /* True if the kernel may keep an entry of this type only under a lease. */

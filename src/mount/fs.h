@@ -31,7 +31,6 @@
 #include <capstan/unsynced.h>
 
 #include "mount/append.h"
-#include "mount/attr_order.h"
 #include "mount/threads.h"
 #include "mount/keep.h"
 #include "mount/nodes.h"
@@ -68,7 +67,6 @@ struct fuse_fs {
     struct twins *twins;
     struct behind *behind; /* NULL without --close-to-open */
     struct recent recent;
-    struct attr_order attr_order;
     struct keep keep;
     struct capstan_grants *grants;
     uint64_t holder; /* of its grants, and of its leases on entries */
@@ -152,10 +150,6 @@ void fs_know_dir(fuse_req_t req, uint64_t dir);
 /** Ask again if attributes may lack a write of this mount.
  *  @param mark  behind_mark(), of before they were asked for. */
 int fs_settle(fuse_req_t req, uint64_t mark, struct capstan_stat *stat);
-
-/** Ask again if a reply with newer attributes may have overtaken these.
- *  @param mark  attr_order_mark(), of before they were asked for. */
-void fs_order(fuse_req_t req, uint64_t mark, struct capstan_stat *stat);
 
 /** ftruncate(2): through the open file, whose sync has to know of it. */
 int fs_file_resize(fuse_req_t req, struct fuse_file_info *info, uint64_t size,

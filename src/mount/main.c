@@ -296,9 +296,7 @@ static int serve_all(struct mount_options *given, int ready)
         return fail("mount", strerror(errno));
     fs.nodes = nodes_create();
     if (fs.nodes == NULL || capstan_grants_create(CACHE_BYTES, &fs.grants) != 0 ||
-        attr_order_init(&fs.attr_order) != 0 ||
         opens_create(&fs.opens) != 0) {
-        free(fs.attr_order.slots);
         capstan_grants_destroy(&fs.grants);
         nodes_destroy(&fs.nodes);
         return fail("mount", strerror(ENOMEM));
@@ -311,7 +309,6 @@ static int serve_all(struct mount_options *given, int ready)
     nodes_destroy(&fs.nodes);
     pages_destroy(&fs.pages);
     recent_fini(&fs.recent);
-    attr_order_fini(&fs.attr_order);
     capstan_grants_destroy(&fs.grants);
     log_relay_stop(&given->relay);
     return rc;

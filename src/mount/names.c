@@ -90,7 +90,6 @@ static void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     uint64_t dir = nodes_ino(fs->nodes, parent);
     uint64_t changes = atomic_load(&fs->changes);
     uint64_t mark = behind_mark(fs->behind);
-    uint64_t order = attr_order_mark(&fs->attr_order);
     struct capstan_opened *opened = NULL;
     struct capstan_stat stat;
     pid_t thread = fuse_req_ctx(req)->pid;
@@ -114,7 +113,6 @@ static void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     if (rc == 0 && dir == CAPSTAN_ROOT && stat.type == CAPSTAN_DIRECTORY)
         fs_know_dir(req, dir); /* nobody looks the root up */
     if (rc == 0) {
-        fs_order(req, order, &stat);
         refresh_readers(fs, &stat, changes);
         recent_keep(&fs->recent, fuse_req_ctx(req)->pid, changes, &stat, opened);
         if (stat.type == CAPSTAN_DIRECTORY)

@@ -4,12 +4,6 @@
  * it lives on until the kernel forgets the inode. Losing a node only costs the
  * pages.
  *
- * The rule is that all pages were read after the node's version was taken. An
- * opening that finds another version tells the kernel to drop the pages, which
- * it does some time after the answer. So the node takes that version only when a
- * request comes through this opening; until then other openings drop the pages
- * too.
- *
  * By default only readers use the page cache, and not beside a writer. Without a
  * grant each cached read would ask the servers, so they use it only if a mapping
  * has left current pages, or with --close-to-open.
@@ -142,6 +136,7 @@ struct opening {
     struct open_file *file;
     struct capstan_file *handle; /* of this thread */
     struct capstan_stat stat;
+    uint64_t version;
     int flags; /* of open(2) */
     bool had_pages;
     bool may_cache; /* if the version turns out to allow it */
@@ -180,7 +175,6 @@ static void join(const struct fuse_fs *fs, struct pages_node *node,
                          opening->stat.size > 0 && !opening->stat.is_partial;
     ours->is_cached |= opening->may_cache && fs->behind != NULL;
     ours->node = node;
-    ours->spoils = node->spoils;
     node->opens++;
     node->cached_opens += ours->is_cached;
     node->writers += is_writer(opening->file);
@@ -200,7 +194,7 @@ static int ask_version(fuse_req_t req, struct opening *opening)
                        opening->stat.size > ATTR_SMALL_BYTES;
 
     if (rc == 0 && (opening->had_pages || loan.is_granted || looks_again))
-        rc = refresh_version(fs_of(req), file, &loan, &file->pages.version,
+        rc = refresh_version(fs_of(req), file, &loan, &opening->version,
                              &opening->stat);
     if (rc == 0 && looks_again)
         rc = refresh_begin_loan(req, file->ino, &loan);
@@ -208,14 +202,12 @@ static int ask_version(fuse_req_t req, struct opening *opening)
     return rc;
 }
 
-/* Decide whether the cached pages stay, with the lock held. True if they do. */
-static bool may_keep_pages(struct pages_node *node,
-                           const struct opening *opening)
+/* Let a reader use the page cache, if it has a grant or finds current pages; locked. */
+static void choose_cache(struct pages_node *node, const struct opening *opening)
 {
     struct pages_open *ours = &opening->file->pages;
-    bool is_known = ours->version != CAPSTAN_VERSION_UNKNOWN;
-    bool stays = is_known && node->has_pages &&
-                 node->version == ours->version && !ours->has_twins;
+    bool stays = node->has_pages && node->version == opening->version &&
+                 node->version != CAPSTAN_VERSION_UNKNOWN;
 
     if (opening->may_cache && !ours->is_cached &&
         (opening->is_granted || stays)) {
@@ -223,13 +215,11 @@ static bool may_keep_pages(struct pages_node *node,
         node->cached_opens++;
     }
     node->is_quick = ours->is_sealed || opening->is_granted;
-    ours->is_due = is_known && !stays && (ours->is_cached || node->has_pages);
     ours->is_use = stays && node->used_ns != 0 &&
                    now() - node->used_ns >= USE_NS &&
                    capstan_file_state(opening->handle) == CAPSTAN_SEALED;
     if (ours->is_use)
         node->used_ns = now();
-    return stays;
 }
 
 int pages_open(fuse_req_t req, struct open_file *file,
@@ -258,74 +248,48 @@ int pages_open(fuse_req_t req, struct open_file *file,
     if (node == NULL)
         return -ENOMEM;
     if (file->pages.is_sealed)
-        file->pages.version = CAPSTAN_VERSION_SEALED;
+        opening.version = CAPSTAN_VERSION_SEALED;
     else if (!is_fresh && (rc = ask_version(req, &opening)) != 0)
         return rc;
     pthread_mutex_lock(&fs->pages->lock);
-    info->keep_cache = may_keep_pages(node, &opening);
+    choose_cache(node, &opening);
+    /* The kernel drops the pages that lack twins, or that a lost node has left. */
+    info->keep_cache = node->has_pages && !is_fresh && !file->pages.has_twins;
     pthread_mutex_unlock(&fs->pages->lock);
     info->direct_io = !file->pages.is_cached;
     if (is_fresh)
         refresh_note_cut(fs, file->ino);
     else
-        refresh_file(fs,
-                     &(struct file_state){file->ino, file->pages.version,
-                                          opening.stat.size, changes},
-                     false);
+        refresh_file(fs, &(struct file_state){file->ino, opening.version,
+                                              opening.stat.size, changes});
     return 0;
 }
 
-void pages_commit(struct pages_open *ours)
+/* Each thread that finds neither pages nor a version asks, so that none reads before
+ * an answer. */
+void pages_read(fuse_req_t req, struct open_file *file)
 {
-    if (!atomic_exchange(&ours->is_due, false))
-        return;
-    ours->node->has_pages = true;
-    if (ours->node->spoils == ours->spoils)
-        ours->node->version = ours->version;
-}
-
-/*
- * Fetch the file's version before its first page is read. Each thread that
- * finds no pages asks, so that none reads before an answer.
- */
-static void before_first_page(struct pages *pages, struct open_file *file)
-{
-    struct pages_node *node = file->pages.node;
-    uint64_t version = CAPSTAN_VERSION_UNKNOWN;
+    struct pages *pages = fs_of(req)->pages;
+    struct pages_node *node = pages_lock(pages, file->ino);
+    uint64_t version = node->version;
     struct capstan_file *handle;
     struct capstan_stat stat;
 
-    if (opens_file(file, &handle) == 0)
-        capstan_file_version(handle, &version, &stat);
-    pthread_mutex_lock(&pages->lock);
+    if (!node->has_pages && version == CAPSTAN_VERSION_UNKNOWN) {
+        pthread_mutex_unlock(&pages->lock);
+        fs_enter_checked(req);
+        if (opens_file(file, &handle) == 0)
+            capstan_file_version(handle, &version, &stat);
+        pthread_mutex_lock(&pages->lock);
+    }
     if (!node->has_pages)
         node->version = version;
-    node->has_pages = true;
-    pthread_mutex_unlock(&pages->lock);
-}
-
-void pages_read(fuse_req_t req, struct open_file *file,
-                const struct fuse_file_info *info)
-{
-    struct pages *pages = fs_of(req)->pages;
-    struct pages_node *node = file->pages.node;
-    bool is_first;
-
-    if (info->lock_owner != 0) /* the read bypasses the page cache */
-        return;
-    pthread_mutex_lock(&pages->lock);
-    pages_commit(&file->pages);
+    node->has_pages = node->is_kept = true;
     node->used_ns = now();
-    node->is_kept = true;
-    is_first = !node->has_pages;
     pthread_mutex_unlock(&pages->lock);
-    if (!is_first)
-        return;
-    fs_enter_checked(req);
-    before_first_page(pages, file);
 }
 
-void pages_close(struct fuse_fs *fs, struct open_file *file, bool was_open)
+void pages_close(struct fuse_fs *fs, struct open_file *file)
 {
     struct pages_node *node = file->pages.node;
 
@@ -334,8 +298,6 @@ void pages_close(struct fuse_fs *fs, struct open_file *file, bool was_open)
     if (node == NULL)
         return;
     pthread_mutex_lock(&fs->pages->lock);
-    if (was_open)
-        pages_commit(&file->pages);
     node->writers -= is_writer(file);
     node->cached_opens -= file->pages.is_cached;
     node->updaters -= is_updater(file);
@@ -347,6 +309,14 @@ void pages_close(struct fuse_fs *fs, struct open_file *file, bool was_open)
 /*
  * While it is open.
  */
+
+bool pages_has_node(struct fuse_fs *fs, uint64_t ino)
+{
+    bool has_node = pages_lock(fs->pages, ino) != NULL;
+
+    pthread_mutex_unlock(&fs->pages->lock);
+    return has_node;
+}
 
 enum attr_io_size pages_io_size(struct fuse_fs *fs, uint64_t ino)
 {
@@ -389,7 +359,7 @@ static void run_drop(const struct page_drop *job)
     fuse_lowlevel_notify_inval_inode(job->fs->fuse, job->state.ino, job->offset,
                                      0);
     if (job->offset < 0)
-        refresh_file(job->fs, &job->state, true);
+        refresh_file(job->fs, &job->state);
     job->then(job->ctx);
     pthread_mutex_lock(&pages->lock);
     pages->drops--;

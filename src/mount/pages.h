@@ -30,9 +30,6 @@ struct file_state {
 /* Part of an open file. */
 struct pages_open {
     struct pages_node *node;
-    uint64_t version;   /* at this opening */
-    uint64_t spoils;    /* of the node, before that */
-    atomic_bool is_due; /* the node has not got this version yet */
     bool is_sealed;
     bool has_twins;
     bool is_cached; /* read(2) and write(2) go through the page cache */
@@ -54,15 +51,14 @@ int pages_open(fuse_req_t req, struct open_file *file,
                const struct capstan_stat *stat, bool is_fresh,
                struct fuse_file_info *info);
 
-/** Record the file's version for its pages, before a read is served. */
-void pages_read(fuse_req_t req, struct open_file *file,
-                const struct fuse_file_info *info);
+/** Record the file's version, before a read for pages is served. */
+void pages_read(fuse_req_t req, struct open_file *file);
 
-/**
- * End what pages_open() began.
- * @param was_open  the kernel has taken the answer to the opening.
- */
-void pages_close(struct fuse_fs *fs, struct open_file *file, bool was_open);
+/** End what pages_open() began. */
+void pages_close(struct fuse_fs *fs, struct open_file *file);
+
+/** True if the file is open, or may be cached. */
+bool pages_has_node(struct fuse_fs *fs, uint64_t ino);
 
 /** Return the st_blksize that suits a file's present openings. */
 enum attr_io_size pages_io_size(struct fuse_fs *fs, uint64_t ino);

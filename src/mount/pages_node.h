@@ -16,7 +16,7 @@
 struct pages_node {
     uint64_t ino; /* key */
     UT_hash_handle hh;
-    uint64_t version;
+    uint64_t version; /* from before any of its pages was read */
     uint64_t spoils;
     uint64_t size, size_version; /* that the kernel was last told */
     _Atomic uint64_t cut; /* the mount's changes at its last truncation */
@@ -26,7 +26,7 @@ struct pages_node {
     _Atomic uint64_t silent_ns; /* until then, a server counts as silent */
     unsigned opens, cached_opens, writers;
     unsigned updaters; /* openings for both reading and writing */
-    bool has_pages;    /* perhaps; if not, `version` says nothing */
+    bool has_pages;    /* perhaps */
     bool is_kept;      /* beyond the last close */
     bool is_quick;     /* cached reads mostly ask nobody */
     bool is_lent;      /* the kernel may read without asking */
@@ -50,9 +50,5 @@ struct pages_node *pages_lock(struct pages *pages, uint64_t ino);
 
 /** Free a node unless it is in use, or kept. */
 void pages_let_go(struct pages *pages, struct pages_node *node);
-
-/** Give the node this opening's version, once the kernel has dropped the older
- *  pages. */
-void pages_commit(struct pages_open *ours);
 
 #endif

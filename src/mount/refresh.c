@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Linux ignores a reply's attributes if anything has touched the inode since the
- * request (attr_order.h), and goes on with the read. So nothing here rests on a
- * reply: the mount drops the pages and raises the size itself. A smaller size
- * reaches the kernel by the next reply, or by a short read (read.c).
+ * request, even an older reply (attr_version, in fs/fuse/inode.c). So nothing here
+ * rests on a reply: the mount drops the pages and raises the size itself, which voids
+ * the replies on their way. A smaller size reaches the kernel by the next reply, or
+ * by a short read (read.c).
  *
  * Possible failure modes are:
  *
@@ -54,12 +55,11 @@ static void raise_size(struct fuse_fs *fs, const struct file_state *state)
 }
 
 static bool must_drop(const struct pages_node *node,
-                      const struct file_state *state, bool wants_pages)
+                      const struct file_state *state)
 {
-    return node->has_pages &&
-           (state->size > node->size ||
-            (wants_pages && (state->version == CAPSTAN_VERSION_UNKNOWN ||
-                             state->version != node->version)));
+    return node->has_pages && (state->size > node->size ||
+                               state->version == CAPSTAN_VERSION_UNKNOWN ||
+                               state->version != node->version);
 }
 
 static bool has_size(const struct pages_node *node,
@@ -78,9 +78,9 @@ static void tell_kernel(struct fuse_fs *fs, struct pages_node *node,
     assert(!node->is_refreshing);
     node->is_refreshing = true;
     pthread_mutex_unlock(&fs->pages->lock);
-    attr_order_open(&fs->attr_order, fs->fuse, state->ino);
-    if (drops)
-        fuse_lowlevel_notify_inval_inode(fs->fuse, state->ino, 0, 0);
+    if (drops || state->size == 0)
+        fuse_lowlevel_notify_inval_inode(fs->fuse, state->ino, drops ? 0 : -1,
+                                         0);
     if (state->size > 0 && node->cut <= state->changes)
         raise_size(fs, state);
     if (state->size > 0 && drops) /* an empty page would hinder read-ahead */
@@ -97,19 +97,20 @@ static void tell_kernel(struct fuse_fs *fs, struct pages_node *node,
     pages_let_go(fs->pages, node);
 }
 
-void refresh_file(struct fuse_fs *fs, const struct file_state *state,
-                  bool wants_pages)
+void refresh_file(struct fuse_fs *fs, const struct file_state *state)
 {
     struct pages_node *node;
 
     twins_note_size(fs->twins, state->ino, state->size, false);
-    pthread_mutex_lock(&fs->pages->lock);
+    node = pages_lock(fs->pages, state->ino);
+    if (node != NULL && !node->has_pages)
+        node->version = state->version;
     while ((node = pages_find(fs->pages, state->ino)) != NULL &&
-           (must_drop(node, state, wants_pages) || !has_size(node, state))) {
+           (must_drop(node, state) || !has_size(node, state))) {
         if (worker_self() != NULL)
             worker_busy();
         if (!node->is_refreshing) {
-            tell_kernel(fs, node, state, must_drop(node, state, wants_pages));
+            tell_kernel(fs, node, state, must_drop(node, state));
             break;
         }
         pthread_cond_wait(&fs->pages->dropped, &fs->pages->lock);
@@ -124,11 +125,11 @@ void refresh_readers(struct fuse_fs *fs, const struct capstan_stat *stat,
         .ino = stat->ino, .size = stat->size, .changes = changes};
     const struct pages_node *node = pages_lock(fs->pages, stat->ino);
     bool has_grown = node != NULL && node->cached_opens > 0 &&
-                     must_drop(node, &state, false);
+                     node->has_pages && stat->size > node->size;
 
     pthread_mutex_unlock(&fs->pages->lock);
     if (has_grown)
-        refresh_file(fs, &state, false);
+        refresh_file(fs, &state);
 }
 
 /* Grants that hold before a question, and are not recalled, cover its answer. */
@@ -217,7 +218,6 @@ static int answer_checked(fuse_req_t req, struct open_file *file,
 {
     struct fuse_fs *fs = fs_of(req);
     struct file_state state = {.ino = file->ino, .changes = fs->changes};
-    uint64_t order = attr_order_mark(&fs->attr_order);
     struct loan loan = {.is_sealed = file->pages.is_sealed};
     struct capstan_stat stat = {.size = UINT64_MAX};
     int rc;
@@ -227,9 +227,8 @@ static int answer_checked(fuse_req_t req, struct open_file *file,
     if (rc == 0)
         rc = refresh_version(fs, file, &loan, &state.version, &stat);
     if (rc == 0) {
-        fs_order(req, order, &stat);
         state.size = stat.size;
-        refresh_file(fs, &state, true);
+        refresh_file(fs, &state);
         refresh_reply(req, &stat, false, &loan);
     }
     capstan_session_set_timeout(worker_self()->session, fs->timeout_ms);
@@ -256,12 +255,9 @@ static bool answer_unchecked(fuse_req_t req, const struct open_file *file)
 void refresh_for_read(fuse_req_t req, struct open_file *file)
 {
     struct fuse_fs *fs = fs_of(req);
-    struct pages_node *node = pages_lock(fs->pages, file->ino);
-    int rc;
+    struct pages_node *node = file->pages.node;
+    int rc = fs_locks_check(file);
 
-    pages_commit(&file->pages);
-    pthread_mutex_unlock(&fs->pages->lock);
-    rc = fs_locks_check(file);
     /* On old kernels, a look at a thread in execve(2) would wait for this answer. */
     if (rc == 0 && fs->is_mmap_direct) {
         if ((clock_now(clock_real()) < node->silent_ns &&

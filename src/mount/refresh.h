@@ -38,14 +38,9 @@ int refresh_version(struct fuse_fs *fs, struct open_file *file,
 void refresh_reply(fuse_req_t req, const struct capstan_stat *stat,
                    bool is_for_stat, const struct loan *loan);
 
-/**
- * Raise the kernel's size to that of a state, and drop the pages if the file has
- * grown. This can wait for the file's reads. Any thread but that of leases.
- *
- * @param wants_pages  also drop them unless they have the state's version.
- */
-void refresh_file(struct fuse_fs *fs, const struct file_state *state,
-                  bool wants_pages);
+/** Raise the kernel's size to that of a state, and drop the pages unless they have its
+ *  version. This can wait for the file's reads. Any thread but that of leases. */
+void refresh_file(struct fuse_fs *fs, const struct file_state *state);
 
 /** Prepare the readers of a file for a reply with its size. Linux would set that
  *  first, and show them zeros from the old last page.
