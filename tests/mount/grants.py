@@ -185,6 +185,31 @@ def a_picture_costs_one_read() -> None:
         assert requests <= 200 or turn > 0
 
 
+def a_busy_neighbor_leaves_a_large_file_cached() -> None:
+    """The log and the shard lie in one group of inodes. A granted file has small blocks."""
+    def is_granted(name: str) -> bool:
+        log.write_bytes(b"line")
+        with open(f"{WORK}/many.2/beside/{name}", "rb", 0) as file:
+            assert file.read(3) == b"old"
+            return os.fstat(file.fileno()).st_blksize == 4096
+
+    os.mkdir(f"{DEFAULT}/beside")
+    paths = [pathlib.Path(f"{DEFAULT}/beside/{i}") for i in range(24)]
+    for path in paths:
+        path.touch()
+    groups = [path.stat().st_ino // 64 for path in paths]
+    log, *_, shard = [path for path, group in zip(paths, groups)
+                      if group == max(groups, key=groups.count)]
+    shard.write_bytes(b"old" * (1 << 20))
+    time.sleep(0.3)
+    assert any(is_granted(shard.name) for _ in range(50))
+    with open(f"{WORK}/many.2/beside/{shard.name}", "rb", 0) as file, shard.open("r+b", 0) as other:
+        for at in 3 << 19, 0:
+            assert os.pread(file.fileno(), 3, at) == b"old"
+            os.pwrite(other.fileno(), b"new", at)
+            assert os.pread(file.fileno(), 3, at) == b"new"
+
+
 def look(mount: str, name: str) -> tuple[int, list[str], bool]:
     return (os.stat(f"{mount}/{name}/file").st_size, sorted(os.listdir(f"{mount}/{name}")),
             os.path.exists(f"{mount}/{name}/new"))
@@ -302,6 +327,7 @@ def a_stopped_mount_is_passed() -> None:
 
 for check in (a_create_is_one_request, second_import_is_cheap, second_status_is_cheap,
               attributes_come_in_pages, a_picture_costs_one_read,
+              a_busy_neighbor_leaves_a_large_file_cached,
               old_clients_cause_recalls, many_mounts_answer,
               old_replies_displace_no_new_ones, a_links_attributes_are_current,
               an_opening_has_the_new_size, a_stopped_mount_is_passed):

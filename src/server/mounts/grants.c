@@ -9,7 +9,8 @@
  * caused one, PAUSE_NS is enough, so that a new file is soon cached by its readers.
  *
  * A directory's inode has a key of its own, since every call in it needs its rights.
- * Mounts know only the keys of groups, so that one is revoked by its group's.
+ * So has a striped file while its neighbors keep the group from being granted.
+ * Mounts know only the keys of groups, so such a key is revoked by its group's.
  */
 #include "server/mounts/grants.h"
 
@@ -136,7 +137,7 @@ static struct key_record *find_record(struct grants *grants, uint64_t key)
     return record;
 }
 
-/* Return a directory's own key, which lies in its group and is not the group's. */
+/* Return an inode's own key, which lies in its group and is not the group's. */
 static uint64_t own_key(uint64_t ino)
 {
     return ino + (ino == grant_key(ino));
@@ -268,8 +269,7 @@ static bool may_change(struct grants *grants, uint64_t subject,
     if (grants->nholders == 0)
         return may;
     spared = changer != 0 && is_in_scope(request, subject) ? changer : 0;
-    if (!grant_is_names(subject) &&
-        find_record(grants, own_key(subject)) != NULL) {
+    if (!grant_is_names(subject)) {
         note_change(grants, own_key(subject), changer, now);
         may &= revoke_key(grants, own_key(subject), spared, now);
     }
@@ -417,10 +417,10 @@ static bool add_grant(struct grants *grants, uint64_t key,
     return true;
 }
 
-static bool give(struct grants *grants, uint64_t subject, bool is_dir,
+static bool give(struct grants *grants, uint64_t subject, bool is_own,
                  const struct holder *holder, uint64_t now)
 {
-    uint64_t key = is_dir ? own_key(subject) : grant_key(subject);
+    uint64_t key = is_own ? own_key(subject) : grant_key(subject);
     const struct quiet *quiet = quiet_of(grants, key);
     struct key_record *record;
 
@@ -437,6 +437,13 @@ static bool give(struct grants *grants, uint64_t subject, bool is_dir,
         !revoke_key(grants, grants->records->key, 0, now))
         return false;
     return add_grant(grants, key, holder, now);
+}
+
+static bool is_of_object(const struct proto_req_grant_read *read)
+{
+    return read->opcode == PROTO_OP_obj_stat ||
+           read->opcode == PROTO_OP_obj_version ||
+           read->opcode == PROTO_OP_obj_usage;
 }
 
 void grants_begin_read(struct grants *grants, struct rpc_request *request,
@@ -456,7 +463,9 @@ void grants_begin_read(struct grants *grants, struct rpc_request *request,
             rep->flags = GRANT_HAS_LEASE;
         }
         if (read->opcode != PROTO_OP_getattr &&
-            give(grants, grant_read_subject(read), false, holder, now))
+            (give(grants, grant_read_subject(read), false, holder, now) ||
+             (is_of_object(read) &&
+              give(grants, read->ino, true, holder, now))))
             rep->flags |= GRANT_HAS_SUBJECT;
     }
     pthread_mutex_unlock(&grants->lock);
@@ -469,7 +478,9 @@ bool grants_add_found(struct grants *grants, const struct rpc_request *request,
     const struct holder *holder = find_holder(grants, request->holder);
     bool is_given =
         holder != NULL && holder->token == request->grant.token &&
-        give(grants, inode->ino, inode->type == INODE_DIR, holder, now);
+        (give(grants, inode->ino, inode->type == INODE_DIR, holder, now) ||
+         (inode->type == INODE_FILE && inode->layout.is_striped &&
+          give(grants, inode->ino, true, holder, now)));
 
     pthread_mutex_unlock(&grants->lock);
     return is_given;
