@@ -244,7 +244,7 @@ static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
     }
     behind_drain(fs_of(req)->behind, ino);
     if (read.is_for_pages)
-        pages_read(req, read.file);
+        pages_read(req, read.file, size);
     fs_read(req, &read);
 }
 

@@ -21,12 +21,13 @@
 #include "mount/twins.h"
 
 #include <capstan/cache.h>
+#include <capstan/cluster.h>
 #include <capstan/mount.h>
 #include <capstan/tier.h>
 
 #include <errno.h>
 #include <fcntl.h>
-#include <pthread.h>
+#include <unistd.h>
 
 #define USE_NS NS_PER_SEC /* between two notes to movers, for a file */
 
@@ -123,9 +124,38 @@ static void op_forget(fuse_req_t req, fuse_ino_t ino, uint64_t lookups)
     fuse_reply_none(req);
 }
 
+/* A file that is read a second time is worth the page cache. Only the mount knows
+ * whether a lock still holds. */
+static void op_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned command,
+                     void *address, struct fuse_file_info *info, unsigned flags,
+                     const void *bytes, size_t in_size, size_t out_size)
+{
+    const struct open_file *file = (void *)(uintptr_t)info->fh;
+    struct pages_node *node = pages_lock(fs_of(req)->pages, ino);
+    bool may_bypass = command == ATTR_BYPASS && node != NULL &&
+                      node->writers == 0 && !file->pages.is_sealed &&
+                      file->lock_user == NULL &&
+                      (!file->pages.is_cached || node->fetched < node->size);
+    struct capstan_cluster cluster;
+
+    if (may_bypass) {
+        node->fetched += *(const uint64_t *)bytes;
+        node->bypass_ns = now() + ATTR_BYPASS_NS;
+        node->is_kept = true;
+    }
+    pthread_mutex_unlock(&fs_of(req)->pages->lock);
+    if (may_bypass) {
+        capstan_session_cluster(worker_self()->session, &cluster);
+        fuse_reply_ioctl(req, 0, &cluster.digest, sizeof(cluster.digest));
+    } else {
+        fuse_reply_err(req, ENOTTY);
+    }
+}
+
 void fs_pages_ops(struct fuse_lowlevel_ops *ops)
 {
     ops->forget = op_forget;
+    ops->ioctl = op_ioctl;
 }
 
 /*
@@ -247,6 +277,10 @@ int pages_open(fuse_req_t req, struct open_file *file,
     pthread_mutex_unlock(&fs->pages->lock);
     if (node == NULL)
         return -ENOMEM;
+    while (is_writer(file) && now() < node->bypass_ns) {
+        worker_busy();
+        usleep(ATTR_BYPASS_NS / NS_PER_US);
+    }
     if (file->pages.is_sealed)
         opening.version = CAPSTAN_VERSION_SEALED;
     else if (!is_fresh && (rc = ask_version(req, &opening)) != 0)
@@ -267,7 +301,7 @@ int pages_open(fuse_req_t req, struct open_file *file,
 
 /* Each thread that finds neither pages nor a version asks, so that none reads before
  * an answer. */
-void pages_read(fuse_req_t req, struct open_file *file)
+void pages_read(fuse_req_t req, struct open_file *file, size_t size)
 {
     struct pages *pages = fs_of(req)->pages;
     struct pages_node *node = pages_lock(pages, file->ino);
@@ -285,6 +319,7 @@ void pages_read(fuse_req_t req, struct open_file *file)
     if (!node->has_pages)
         node->version = version;
     node->has_pages = node->is_kept = true;
+    node->fetched += size;
     node->used_ns = now();
     pthread_mutex_unlock(&pages->lock);
 }

@@ -52,7 +52,7 @@ int pages_open(fuse_req_t req, struct open_file *file,
                struct fuse_file_info *info);
 
 /** Record the file's version, before a read for pages is served. */
-void pages_read(fuse_req_t req, struct open_file *file);
+void pages_read(fuse_req_t req, struct open_file *file, size_t size);
 
 /** End what pages_open() began. */
 void pages_close(struct fuse_fs *fs, struct open_file *file);

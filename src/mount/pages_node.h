@@ -32,6 +32,8 @@ struct pages_node {
     bool is_lent;      /* the kernel may read without asking */
     bool is_refreshing;
     uint64_t used_ns;    /* when servers last heard of a read; 0: never */
+    uint64_t fetched;    /* bytes, for pages or past the mount */
+    uint64_t bypass_ns;  /* the end of the leases of ATTR_BYPASS */
     uint64_t no_caps_ns; /* until then, it lacks capabilities */
 };
 

@@ -9,6 +9,7 @@
 #define CAPSTAN_POSIX_ATTR_H
 
 #include <stdint.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
@@ -36,6 +37,15 @@ enum attr_io_size {
 };
 
 #define ATTR_SMALL_BYTES (256u << 10) /* such files are mostly read whole */
+
+/*
+ * By this ioctl the preload library asks a mount to let it read an open file from the
+ * servers. No program on that mount can then open the file for writing for
+ * ATTR_BYPASS_NS, so it has neither dirty pages nor buffered writes. The argument has
+ * the bytes that will be read, and gets the digest of the mount's cluster.
+ */
+#define ATTR_BYPASS _IOWR(0xCA, 0x70, uint64_t)
+#define ATTR_BYPASS_NS 10000000u
 
 /** @param io_size  for a file that has bytes; an empty one is to be written. */
 void attr_set(struct stat *attr_out, const struct capstan_stat *stat,

@@ -7,6 +7,7 @@
  *       how the path is walked (enum px_how); what we do sees `way`
  *   FD(result, name, parameters, arguments, what we do)
  *       what we do sees `open`, the file behind `fd`
+ *   FD_OR(result, name, parameters, what we do for other descriptors, what we do)
  *   MAKE(name, parameters, arguments)
  *       returns a new descriptor, which is hidden if it is the library's
  *   HAND(result, name, parameters)
@@ -16,13 +17,17 @@
  *       the same function by another name
  */
 
+#ifndef FD_OR
+#define FD_OR FD
+#endif
+
 /* --- data ----------------------------------------------------------------- */
-FD(ssize_t, read, (int fd, void *data, size_t len), (fd, data, len),
-   px_read(fd, open, data, len))
+FD_OR(ssize_t, read, (int fd, void *data, size_t len),
+      px_kernel_read(fd, data, len, NULL), px_read(fd, open, data, len))
 FD(ssize_t, write, (int fd, const void *data, size_t len), (fd, data, len),
    px_write(fd, open, data, len))
-FD(ssize_t, pread, (int fd, void *data, size_t len, off_t at),
-   (fd, data, len, at), px_pread(open, data, len, at))
+FD_OR(ssize_t, pread, (int fd, void *data, size_t len, off_t at),
+      px_kernel_read(fd, data, len, &at), px_pread(open, data, len, at))
 FD(ssize_t, pwrite, (int fd, const void *data, size_t len, off_t at),
    (fd, data, len, at), px_pwrite(open, data, len, at))
 FD(ssize_t, readv, (int fd, const struct iovec *iov, int count),
@@ -316,4 +321,4 @@ HAND(int, posix_spawn,
 HAND(int, posix_spawnp,
      (pid_t * pid, const char *file, const posix_spawn_file_actions_t *actions,
       const posix_spawnattr_t *attr, char *const argv[], char *const env[]))
-
+#undef FD_OR

@@ -61,7 +61,7 @@ bool px_has(int fd)
 {
     return is_number(fd) &&
            atomic_load_explicit(&table.fds[fd], memory_order_relaxed) != NULL &&
-           !px_is_inside();
+           !px_is_inside() && !px_is_over_mount();
 }
 
 /* After "/proc/": is it this process? */
@@ -105,18 +105,21 @@ int px_fd_named(const char *path, const char **rest_out)
     return (int)fd;
 }
 
-struct px_open *px_get(int fd)
+static struct px_open *get(int fd)
 {
     struct px_open *open;
 
-    if (!px_has(fd))
-        return NULL;
     pthread_mutex_lock(&table.lock);
     open = atomic_load(&table.fds[fd]);
     if (open != NULL)
         open->users++;
     pthread_mutex_unlock(&table.lock);
     return open;
+}
+
+struct px_open *px_get(int fd)
+{
+    return px_has(fd) ? get(fd) : NULL;
 }
 
 /* Close the file in the session, if it is open there. @return 0 or a code. */
@@ -447,6 +450,21 @@ static struct px_open *new_unopened(uint64_t ino, int flags)
     pthread_mutex_init(&open->offset_lock, NULL);
     open->ino = ino;
     open->flags = flags & ~(O_CREAT | O_EXCL | O_TRUNC);
+    return open;
+}
+
+/* The entry outlasts the descriptor, whose close we may not see. */
+struct px_open *px_get_mounted(int fd, uint64_t ino)
+{
+    struct px_open *open = get(fd);
+
+    if (open != NULL && open->ino == ino)
+        return open;
+    if (open != NULL)
+        px_put(open);
+    if ((open = new_unopened(ino, O_RDONLY)) != NULL)
+        open->users++;
+    set(fd, open);
     return open;
 }
 

@@ -2,21 +2,33 @@
 /*
  * The library over a mount: the prefix shows the same cluster already, or one of its
  * directories. All paths and descriptors are then the kernel's, so they mean the same
- * as without the library, and reads share the mount's page cache.
+ * as without the library. Large reads of large files go past the mount while it allows
+ * that (ATTR_BYPASS), which saves copies.
  *
  * Possible failure modes are: a container lacks the mount's cluster file. The mount
- * then counts as one of the same cluster.
+ * then counts as one of the same cluster. If the library fails to read, the mount does.
  */
 #include "preload/preload.h"
 
+#include "base/clock.h"
 #include "base/mountinfo.h"
+#include "posix/attr.h"
+#include "preload/real.h"
 
 #include <capstan/cluster.h>
 
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 
+#define READ_MIN (16u << 10)
+#define FILE_MIN (4u << 20)
+#define CREDIT_BYTES (2 << 20)
+
 static bool is_over_mount;
+static atomic_bool
+    has_cluster; /* our session would be one of the mount's cluster */
+static unsigned mount_major, mount_minor;
 
 bool px_is_over_mount(void)
 {
@@ -33,6 +45,7 @@ static bool is_another_cluster(const char *cluster_file)
         capstan_cluster_identify(cluster_file, &theirs, &their_file) == 0 &&
         ours.digest != theirs.digest;
 
+    has_cluster = our_file != NULL && !is_another;
     free(our_file);
     free(their_file);
     return is_another;
@@ -43,10 +56,88 @@ bool px_mount_find(const char *prefix)
     struct mountinfo *info = malloc(sizeof(*info));
     size_t tag = strlen(MOUNTINFO_SOURCE);
 
-    is_over_mount = info != NULL && mountinfo_find(prefix, info) &&
-                    strcmp(info->type, MOUNTINFO_CAPSTAN) == 0 &&
-                    strncmp(info->source, MOUNTINFO_SOURCE, tag) == 0 &&
-                    !is_another_cluster(info->source + tag);
+    is_over_mount =
+        info != NULL && mountinfo_find(prefix, info) &&
+        strcmp(info->type, MOUNTINFO_CAPSTAN) == 0 &&
+        strncmp(info->source, MOUNTINFO_SOURCE, tag) == 0 &&
+        sscanf(info->device, "%u:%u", &mount_major, &mount_minor) == 2 &&
+        !is_another_cluster(info->source + tag);
     free(info);
     return is_over_mount;
+}
+
+/* Another cluster may have been mounted since the program's start. */
+static bool is_our_cluster(uint64_t digest)
+{
+    struct capstan_cluster ours = {.digest = ~digest};
+    struct capstan_session *session;
+
+    if (px_enter(&session) == 0) {
+        capstan_session_cluster(session, &ours);
+        px_leave();
+    }
+    return has_cluster = ours.digest == digest;
+}
+
+static bool may_bypass(int fd, struct px_open *open, size_t len)
+{
+    uint64_t now = clock_now(clock_real()), word;
+
+    if (now < open->refusal_ns)
+        return false;
+    if ((open->credit -= (int64_t)len) >= 0 && now < open->bypass_ns)
+        return true;
+    word =
+        (uint64_t)(CREDIT_BYTES - atomic_exchange(&open->credit, CREDIT_BYTES));
+    if (px_real()->ioctl(fd, ATTR_BYPASS, &word) != 0 ||
+        !is_our_cluster(word)) {
+        open->refusal_ns = now + ATTR_BYPASS_NS;
+        return false;
+    }
+    open->bypass_ns = now + ATTR_BYPASS_NS;
+    return true;
+}
+
+/* A read claims its bytes by one seek, since other processes may share the offset. */
+static long read_past(int fd, struct px_open *open, void *data, size_t len,
+                      const off_t *at)
+{
+    off_t begin = at != NULL
+                      ? *at
+                      : px_real()->lseek(fd, (off_t)len, SEEK_CUR) - (off_t)len;
+    long rc = begin >= 0 ? px_pread(open, data, len, begin) : -EINVAL;
+
+    if (rc < 0) {
+        open->refusal_ns = UINT64_MAX;
+        rc = px_code(px_real()->pread(fd, data, len, begin));
+    }
+    if (at == NULL && begin >= 0 && rc < (long)len)
+        px_real()->lseek(fd, (rc > 0 ? rc : 0) - (off_t)len, SEEK_CUR);
+    return rc;
+}
+
+ssize_t px_kernel_read(int fd, void *data, size_t len, const off_t *at)
+{
+    struct px_open *open = NULL;
+    int saved_errno = errno;
+    struct statx attr;
+    long rc;
+
+    if (has_cluster && len >= READ_MIN && len <= PX_IO_MAX && fd < PX_FDS_MAX &&
+        !px_is_inside() &&
+        px_real()->statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC,
+                         STATX_BASIC_STATS, &attr) == 0 &&
+        attr.stx_dev_major == mount_major &&
+        attr.stx_dev_minor == mount_minor && S_ISREG(attr.stx_mode) &&
+        attr.stx_size >= FILE_MIN && !px_is_borrowed())
+        open = px_get_mounted(fd, attr.stx_ino);
+    if (open != NULL && may_bypass(fd, open, len))
+        rc = read_past(fd, open, data, len, at);
+    else
+        rc = px_code(at != NULL ? px_real()->pread(fd, data, len, *at)
+                                : px_real()->read(fd, data, len));
+    if (open != NULL)
+        px_put(open);
+    errno = rc < 0 ? (int)-rc : saved_errno;
+    return rc < 0 ? -1 : rc;
 }

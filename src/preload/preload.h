@@ -58,6 +58,9 @@ struct px_open {
     _Atomic(struct capstan_opened *) opened; /* until the read queue takes it */
     _Atomic(struct queued_file *) queued; /* in the read queue; or NULL */
     pthread_mutex_t offset_lock; /* held by a call that moves the offset */
+    _Atomic uint64_t refusal_ns; /* over a mount: the end of its last refusal, */
+    _Atomic uint64_t bypass_ns; /* and of its last lease */
+    _Atomic int64_t credit;     /* bytes that were announced to it, and not read yet */
     char pass[CAPSTAN_PASS_MAX]; /* for servers, after exec */
     char name[]; /* of a directory, when it was opened; "" after exec */
 };
@@ -218,6 +221,9 @@ bool px_fds_init(void);
 struct px_open *px_get(int fd);
 void px_put(struct px_open *open);
 
+/** As px_get(), for a descriptor of the mount that stands for this inode. */
+struct px_open *px_get_mounted(int fd, uint64_t ino);
+
 /** Is it ours? Cheap. */
 bool px_has(int fd);
 
@@ -271,6 +277,9 @@ extern const bool px_sees_vfork;
 /** Find out whether the prefix, by its true name, lies on a mount of our cluster. */
 bool px_mount_find(const char *prefix);
 bool px_is_over_mount(void);
+
+/** As pread(2) of a descriptor of the kernel's, or without `at` as read(2). */
+ssize_t px_kernel_read(int fd, void *data, size_t len, const off_t *at);
 
 /* --- hidden.c ----------------------------------------------------- */
 

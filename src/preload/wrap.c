@@ -40,6 +40,8 @@ static long px_remove(struct px_way *way)
         return (result)px_result(rc, saved_errno);                             \
     }
 #define FD(result, name, parameters, arguments, ours)                          \
+    FD_OR(result, name, parameters, px_real()->name arguments, ours)
+#define FD_OR(result, name, parameters, others, ours)                          \
     PX_EXPORT result name parameters                                           \
     {                                                                          \
         struct px_open *open = px_get(fd);                                     \
@@ -52,7 +54,7 @@ static long px_remove(struct px_way *way)
             return (result)px_result(rc, saved_errno);                         \
         }                                                                      \
         fd = px_visible(fd);                                                   \
-        return px_real()->name arguments;                                      \
+        return others;                                                         \
     }
 #define MAKE(name, parameters, arguments)                                      \
     PX_EXPORT int name parameters                                              \

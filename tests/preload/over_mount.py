@@ -10,9 +10,11 @@ import random
 import shutil
 import subprocess
 import sys
+import time
 
 MIB = 1 << 20
 DATA = random.Random(1).randbytes(2 * MIB)
+LARGE, PIECE = random.Random(2).randbytes(5 * MIB), 20_000
 unwrapped = ctypes.CDLL("libc.so.6")  # as direct system calls, these pass the library by
 way, prefix, other = sys.argv[1:]
 
@@ -43,6 +45,69 @@ def test_the_mount_serves_reads() -> None:
     os.fsync(fd)
     assert os.pread(fd, len(DATA), 0) == DATA
     os.close(fd)
+
+
+def unread(name: str) -> int:
+    """Open a large file that this mount has not seen yet."""
+    with open(f"{other}/{way}/{name}", "wb") as file:
+        file.write(LARGE)
+    return os.open(name, os.O_RDONLY)
+
+
+def is_read_by_kernel(fd: int, length: int) -> bool:
+    watch = unwrapped.inotify_init1(os.O_NONBLOCK)
+    assert unwrapped.inotify_add_watch(watch, b"/proc/self/fd/%d" % fd, 1) >= 0
+    assert os.pread(fd, length, 0) == LARGE[:length]
+    has_events = bool(unwrapped.read(watch, ctypes.create_string_buffer(999), 999) > 0)
+    os.close(watch)
+    return has_events
+
+
+def test_only_a_first_pass_goes_past_the_mount() -> None:
+    fd = unread("epochs")
+    assert is_read_by_kernel(fd, len(LARGE)) == (way == "local")
+    deadline = time.monotonic() + 120
+    while not is_read_by_kernel(fd, len(LARGE)):  # until it is granted
+        assert time.monotonic() < deadline
+        time.sleep(0.3)
+        fd = os.open("epochs", os.O_RDONLY)
+    fd = unread("guarded")
+    fcntl.flock(fd, fcntl.LOCK_SH)
+    assert is_read_by_kernel(fd, MIB)
+
+
+def test_reads_past_the_mount_are_current() -> None:
+    """Each change follows such a read at once. The files take turns with one number."""
+    for name in ["remote", "buffered", "stored"] * 2:
+        fd = unread(name)
+        assert all(os.read(fd, PIECE) == LARGE[i * PIECE:][:PIECE] for i in range(8))
+        with open(f"{other}/{way}/{name}" if name == "remote" else name, "r+b", 0) as file, \
+                mmap.mmap(file.fileno(), 0) as pages:
+            if name == "stored":
+                pages[8 * PIECE:8 * PIECE + 3] = b"new"
+            else:
+                os.pwrite(file.fileno(), b"new", 8 * PIECE)
+            assert os.read(fd, PIECE)[:3] == b"new", name
+        unwrapped.close(fd)
+        os.unlink(name)
+    fd = unread("grown")
+    with open(f"{other}/{way}/grown", "ab") as log:
+        log.write(b"end")
+    assert os.read(fd, 2 * len(LARGE)) == LARGE + b"end" and not os.read(fd, PIECE)
+    assert os.lseek(fd, 0, os.SEEK_CUR) == len(LARGE) + 3
+
+
+def test_reads_past_the_mount_share_an_offset() -> None:
+    fd = unread("shared")
+    code = (f"import os; print(flush=True); "
+            f"os.write(1, b''.join(piece[:8] for piece in iter(lambda: os.read(0, {PIECE}), b'')))")
+    heads = os.read(fd, PIECE)[:8]
+    with subprocess.Popen([sys.executable, "-Sc", code], stdin=fd, stdout=subprocess.PIPE) as child:
+        assert child.stdout and child.stdout.readline()
+        heads += b"".join(piece[:8] for piece in iter(lambda: os.read(fd, PIECE), b""))
+        heads += child.stdout.read()
+    assert (sorted(heads[at:at + 8] for at in range(0, len(heads), 8))
+            == sorted(LARGE[at:at + 8] for at in range(0, len(LARGE), PIECE)))
 
 
 def test_mappings_agree_with_reads_and_writes() -> None:
