@@ -33,7 +33,7 @@ static void op_getattr(fuse_req_t req, fuse_ino_t node,
     if (node == ino && pages_io_size(fs, ino) == ATTR_IO_PAGES)
         rc = refresh_begin_loan(req, ino, &loan);
     if (rc == 0 &&
-        (pages_has_node(fs, ino) ||
+        (pages_has_size(fs, ino) ||
          !recent_take(&fs->recent, fuse_req_ctx(req)->pid, changes, ino, &stat, NULL)))
         rc = capstan_inode_stat(fs_enter(req), ino, &stat);
     if (rc == 0)

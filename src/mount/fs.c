@@ -10,8 +10,8 @@
 #include "base/clock.h"
 #include "posix/attr.h"
 #include "mount/write_behind.h"
-#include "mount/pages.h"
 #include "mount/procs.h"
+#include "mount/refresh.h"
 #include "mount/twins.h"
 
 #include <capstan/mount.h>
@@ -212,6 +212,8 @@ void fs_reply_leased(fuse_req_t req, int rc, const struct node_name *name,
 {
     struct fuse_fs *fs = fs_of(req);
     struct fuse_entry_param entry;
+    struct capstan_stat lent;
+    double lent_sec;
     uint64_t node;
 
     if (rc == 0)
@@ -220,7 +222,10 @@ void fs_reply_leased(fuse_req_t req, int rc, const struct node_name *name,
         fs_reply(req, rc);
         return;
     }
-    fs_entry_set(fs, &entry, stat);
+    lent = *stat;
+    lent_sec = node == stat->ino ? refresh_lend(req, &lent) : 0;
+    fs_entry_set(fs, &entry, lent_sec > 0 ? &lent : stat);
+    entry.attr_timeout = lent_sec;
     entry.ino = node;
     keep_see(&fs->keep, stat);
     /* The alias of a symbolic link serves one call. */

@@ -25,6 +25,7 @@
 #include <capstan/mount.h>
 #include <capstan/tier.h>
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <unistd.h>
@@ -54,7 +55,7 @@ struct pages_node *pages_lock(struct pages *pages, uint64_t ino)
     return pages_find(pages, ino);
 }
 
-static struct pages_node *need(struct pages *pages, uint64_t ino)
+struct pages_node *pages_need(struct pages *pages, uint64_t ino)
 {
     struct pages_node *node = pages_find(pages, ino);
 
@@ -77,7 +78,8 @@ static void drop(struct pages *pages, struct pages_node *node)
 
 void pages_let_go(struct pages *pages, struct pages_node *node)
 {
-    if (node->opens == 0 && !node->is_kept && !node->is_refreshing)
+    if (node->opens == 0 && !node->is_kept && !node->is_refreshing &&
+        now() >= node->lent_ns)
         drop(pages, node);
 }
 
@@ -213,7 +215,7 @@ static void join(const struct fuse_fs *fs, struct pages_node *node,
     node->has_pages |= ours->is_cached && is_writer(opening->file);
 }
 
-/* A session's first request to a target brings no grant, so a large file is worth
+/* A mount's first request to a target brings no grant, so a large file is worth
  * a second look. */
 static int ask_version(fuse_req_t req, struct opening *opening)
 {
@@ -271,7 +273,7 @@ int pages_open(fuse_req_t req, struct open_file *file,
     file->pages.is_sealed =
         capstan_file_state(opening.handle) >= CAPSTAN_SEALED;
     pthread_mutex_lock(&fs->pages->lock);
-    node = need(fs->pages, file->ino);
+    node = pages_need(fs->pages, file->ino);
     if (node != NULL)
         join(fs, node, &opening);
     pthread_mutex_unlock(&fs->pages->lock);
@@ -333,6 +335,8 @@ void pages_close(struct fuse_fs *fs, struct open_file *file)
     if (node == NULL)
         return;
     pthread_mutex_lock(&fs->pages->lock);
+    assert(node->opens > 0 && node->cached_opens <= node->opens);
+    assert(node->updaters <= node->writers && node->writers <= node->opens);
     node->writers -= is_writer(file);
     node->cached_opens -= file->pages.is_cached;
     node->updaters -= is_updater(file);
@@ -345,12 +349,13 @@ void pages_close(struct fuse_fs *fs, struct open_file *file)
  * While it is open.
  */
 
-bool pages_has_node(struct fuse_fs *fs, uint64_t ino)
+bool pages_has_size(struct fuse_fs *fs, uint64_t ino)
 {
-    bool has_node = pages_lock(fs->pages, ino) != NULL;
+    const struct pages_node *node = pages_lock(fs->pages, ino);
+    bool has_size = node != NULL && (node->opens > 0 || node->size > 0);
 
     pthread_mutex_unlock(&fs->pages->lock);
-    return has_node;
+    return has_size;
 }
 
 enum attr_io_size pages_io_size(struct fuse_fs *fs, uint64_t ino)

@@ -57,8 +57,8 @@ void pages_read(fuse_req_t req, struct open_file *file, size_t size);
 /** End what pages_open() began. */
 void pages_close(struct fuse_fs *fs, struct open_file *file);
 
-/** True if the file is open, or may be cached. */
-bool pages_has_node(struct fuse_fs *fs, uint64_t ino);
+/** True if an opening may have set the kernel's size of the file. */
+bool pages_has_size(struct fuse_fs *fs, uint64_t ino);
 
 /** Return the st_blksize that suits a file's present openings. */
 enum attr_io_size pages_io_size(struct fuse_fs *fs, uint64_t ino);

@@ -29,8 +29,8 @@ struct pages_node {
     bool has_pages;    /* perhaps */
     bool is_kept;      /* beyond the last close */
     bool is_quick;     /* cached reads mostly ask nobody */
-    bool is_lent;      /* the kernel may read without asking */
     bool is_refreshing;
+    uint64_t lent_ns;    /* a loan ends by then; 0: it was taken back */
     uint64_t used_ns;    /* when servers last heard of a read; 0: never */
     uint64_t fetched;    /* bytes, for pages or past the mount */
     uint64_t bypass_ns;  /* the end of the leases of ATTR_BYPASS */
@@ -50,7 +50,10 @@ struct pages_node *pages_find(struct pages *pages, uint64_t ino);
 /** Take the lock. @return the inode's node, or NULL. */
 struct pages_node *pages_lock(struct pages *pages, uint64_t ino);
 
-/** Free a node unless it is in use, or kept. */
+/** Find or make a node. @return NULL without memory. */
+struct pages_node *pages_need(struct pages *pages, uint64_t ino);
+
+/** Free a node unless it is in use, kept or lent. */
 void pages_let_go(struct pages *pages, struct pages_node *node);
 
 #endif

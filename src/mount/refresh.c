@@ -30,8 +30,10 @@
 #include <errno.h>
 #include <linux/fuse.h>
 #include <sys/uio.h>
+#include <unistd.h>
 
 #define LOAN_SEC 0.1
+#define INODE_NAP_US 200
 #define SEALED_LOAN_SEC 1.0
 #define PATIENCE_MS 500u           /* until a server counts as silent */
 #define SILENT_NS (3 * NS_PER_SEC) /* until it is asked again */
@@ -189,27 +191,62 @@ int refresh_version(struct fuse_fs *fs, struct open_file *file,
     return rc;
 }
 
+/* Return the seconds for which the kernel may keep the attributes. */
+static double lend(struct fuse_fs *fs, uint64_t ino, const struct loan *loan)
+{
+    struct pages_node *node = pages_lock(fs->pages, ino);
+    uint64_t now = clock_now(clock_real());
+    bool is_lent =
+        is_covered(node, loan) && is_current(node) && now < loan->until_ns;
+
+    if (is_lent) {
+        node->lent_ns = now + LEASE_LEFT_NS;
+        node->is_kept = true;
+    } else if (node != NULL) {
+        pages_let_go(fs->pages, node);
+    }
+    pthread_mutex_unlock(&fs->pages->lock);
+    return is_lent ? LOAN_SEC : 0;
+}
+
 void refresh_reply(fuse_req_t req, const struct capstan_stat *stat,
                    bool is_for_stat, const struct loan *loan)
 {
     struct fuse_fs *fs = fs_of(req);
-    double sec = loan->is_sealed ? SEALED_LOAN_SEC : 0;
-    struct pages_node *node;
     struct stat attr;
 
     twins_note_size(fs->twins, stat->ino, stat->size, false);
     attr_set(&attr, stat, pages_io_size(fs, stat->ino));
-    if ((is_for_stat || sec > 0 || loan->until_ns > 0) &&
+    if ((is_for_stat || loan->is_sealed || loan->until_ns > 0) &&
         stat->size >= CAPSTAN_BLOCKS_SIZE_MIN)
         attr.st_blocks = (blkcnt_t)capstan_stat_blocks(fs_enter(req), stat);
-    node = pages_lock(fs->pages, stat->ino);
-    if (is_covered(node, loan) && is_current(node) &&
-        clock_now(clock_real()) < loan->until_ns) {
-        node->is_lent = node->is_kept = true;
-        sec = LOAN_SEC;
-    }
-    pthread_mutex_unlock(&fs->pages->lock);
-    fuse_reply_attr(req, &attr, sec);
+    fuse_reply_attr(req, &attr,
+                    loan->is_sealed ? SEALED_LOAN_SEC
+                                    : lend(fs, stat->ino, loan));
+}
+
+/* Without a GETATTR between them, the lookups of two links would look like a rename
+ * (nodes.h). */
+double refresh_lend(fuse_req_t req, struct capstan_stat *stat)
+{
+    struct pages *pages = fs_of(req)->pages;
+    const struct pages_node *node;
+    struct loan loan = {0};
+    bool is_idle;
+
+    if (stat->type != CAPSTAN_FILE || stat->is_partial || stat->nlink != 1 ||
+        stat->size > ATTR_SMALL_BYTES)
+        return 0;
+    pthread_mutex_lock(&pages->lock);
+    node = pages_need(pages, stat->ino);
+    is_idle = node != NULL && node->opens == 0;
+    pthread_mutex_unlock(&pages->lock);
+    if (is_idle && refresh_begin_loan(req, stat->ino, &loan) == 0 &&
+        loan.until_ns > 0 &&
+        (capstan_inode_stat(worker_self()->session, stat->ino, stat) != 0 ||
+         stat->size > ATTR_SMALL_BYTES))
+        loan.until_ns = 0;
+    return lend(fs_of(req), stat->ino, &loan);
 }
 
 /* Check the pages, and answer unless that fails. */
@@ -284,14 +321,18 @@ void refresh_note_cut(struct fuse_fs *fs, uint64_t ino)
     pthread_mutex_unlock(&fs->pages->lock);
 }
 
-/* This also voids a loan whose reply is still on its way. It waits for no page. */
+/* This also voids a loan whose reply is still on its way. It waits for no page, but
+ * for the inode that a lookup's caller has yet to make. */
 static void take_back(struct fuse_fs *fs, struct pages_node *node)
 {
     node->stamp = ++fs->pages->stamp;
     node->granted_version = CAPSTAN_VERSION_UNKNOWN;
-    if (node->is_lent)
-        fuse_lowlevel_notify_inval_inode(fs->fuse, node->ino, -1, 0);
-    node->is_lent = false;
+    while (node->lent_ns != 0 &&
+           fuse_lowlevel_notify_inval_inode(fs->fuse, node->ino, -1, 0) ==
+               -ENOENT &&
+           clock_now(clock_real()) < node->lent_ns)
+        usleep(INODE_NAP_US);
+    node->lent_ns = 0;
 }
 
 void refresh_recall(void *ctx, uint64_t first, uint64_t count)

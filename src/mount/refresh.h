@@ -38,6 +38,10 @@ int refresh_version(struct fuse_fs *fs, struct open_file *file,
 void refresh_reply(fuse_req_t req, const struct capstan_stat *stat,
                    bool is_for_stat, const struct loan *loan);
 
+/** Lend the attributes of a small file with its lookup, and update them for that.
+ *  @return the loan's seconds, or 0. */
+double refresh_lend(fuse_req_t req, struct capstan_stat *stat_inout);
+
 /** Raise the kernel's size to that of a state, and drop the pages unless they have its
  *  version. This can wait for the file's reads. Any thread but that of leases. */
 void refresh_file(struct fuse_fs *fs, const struct file_state *state);

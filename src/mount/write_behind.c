@@ -25,6 +25,7 @@
 
 #include <capstan/mount.h>
 
+#include <assert.h>
 #include <errno.h>
 #include <pthread.h>
 #include <string.h>
@@ -181,6 +182,7 @@ static void file_put(struct behind *behind, struct behind_file *file)
 {
     pthread_mutex_lock(&behind->lock);
     if (--file->users == 0) {
+        assert(file->filling == NULL && file->queue == NULL);
         HASH_DEL(behind->files, file);
         free(file);
     }
@@ -442,6 +444,7 @@ static void copy_in(struct behind *behind, struct behind_file *file,
 
         if (file->filling == NULL)
             start_buffer(behind, file, write);
+        assert(file->filling->length + part <= BUFFER_SIZE);
         memcpy(file->filling->data + file->filling->length, write->data, part);
         file->filling->length += part;
         write->data += part;

@@ -79,7 +79,7 @@ def pages_locked(tree: str) -> Iterator[bool]:
 def count_repeated(what: str, job: Callable[[], object]) -> tuple[int, int]:
     """Return the requests of a job whose leases have ended, and the reads among them.
 
-    Leases last a second. Each further second costs a request for each target, which is deducted.
+    A mount that lends attributes renews its leases every 0.4 s. Those requests are deducted.
     """
     def timed() -> None:
         nonlocal seconds
@@ -93,7 +93,7 @@ def count_repeated(what: str, job: Callable[[], object]) -> tuple[int, int]:
     requests = counted("requests", timed)
     reads = counter("reads") - before
     print(f"{what}: {requests} requests in {seconds} s, {reads} of them reads")
-    return requests - TARGETS * seconds, reads
+    return requests - int(TARGETS * seconds / 0.4), reads
 
 
 def check_repeated(what: str, tree: str, job: Callable[[], object]) -> None:

@@ -219,6 +219,33 @@ def create(name: str, data: bytes) -> str:
     return f"{SEED}.{name}"
 
 
+def change_between_grants(name: str) -> None:
+    """The reader has a new grant when it next reads, and neither size nor time tell of a change."""
+    def read() -> None:
+        for _ in range(3):  # a mount first makes itself known to each target
+            time.sleep(0.1)
+            os.stat(here)
+        with open(here, "rb") as file, open(f"{ORACLE}/{name}", "rb") as oracle:
+            assert file.read() == oracle.read(), "the pages have outlived their grant"
+
+    there, here = (f"{mount}/{name}" for mount in MOUNTS)
+    os.utime(there, (1, 1))
+    read()
+    read()
+    time.sleep(0.1)  # until the mount has heard of the close
+    looked_up = os.open(here, os.O_PATH)
+    os.chmod(there, 0o700)
+    assert os.fstat(looked_up).st_mode & 0o777 == 0o700, "a lookup's loan has outlived its grant"
+    at, data = draw.randrange(os.stat(there).st_size - 8), draw.randbytes(8)
+    for path in there, f"{ORACLE}/{name}":
+        with open(path, "r+b") as writer:
+            os.pwrite(writer.fileno(), data, at)
+    os.utime(there, (1, 1))
+    time.sleep(QUIET_SEC)
+    read()
+    os.close(looked_up)
+
+
 def readers_beside_a_writer(name: str) -> None:
     """Whichever reply Linux keeps, each read has all records that were written before it."""
     def read() -> None:
@@ -226,7 +253,6 @@ def readers_beside_a_writer(name: str) -> None:
         data = os.pread(reader, SIZE_MAX, 0)
         assert data[0] >= count and data[1:].startswith(b"r" * 700 * count), (count, len(data))
 
-    time.sleep(QUIET_SEC)
     reader, written = os.open(f"{MOUNTS[1]}/{name}", os.O_RDONLY), processes.RawValue("i")
     with beside(read, read, lambda: os.fstat(reader)):
         with open(f"{MOUNTS[0]}/{name}", "r+b") as file:
@@ -240,7 +266,9 @@ def readers_beside_a_writer(name: str) -> None:
 
 def main() -> None:
     names = [create(str(i), draw.randbytes(draw.randrange(1, SIZE_MAX))) for i in range(FILES)]
-    readers_beside_a_writer(create("log", b"\0"))
+    log = create("log", b"\0")
+    change_between_grants(create("resting", draw.randbytes(draw.randrange(100, SIZE_MAX // 2))))
+    readers_beside_a_writer(log)
     faults = [("", "stop")[number % 2] for number in range(ROUNDS)]
     for fault in faults + ["kill"] * ("TAKEOVER" in os.environ):
         print(f"a round with the fault '{fault}'", flush=True)

@@ -247,9 +247,10 @@ static bool answer_call(struct capstan_session *session, struct cli_call *call)
     pthread_mutex_unlock(&grants->lock);
     if (answer == NULL && target != NULL &&
         (!shows_passes || rights_asked(call) == 0) &&
-        rpc_has_feature(session->rpc, call->target, 0,
-                        shows_passes ? PROTO_FEATURE_user_grants
-                                     : PROTO_FEATURE_grants)) {
+        (granted->read.token != 0 || /* this session may not be connected yet */
+         rpc_has_feature(session->rpc, call->target, 0,
+                         shows_passes ? PROTO_FEATURE_user_grants
+                                      : PROTO_FEATURE_grants))) {
         call->rpc.opcode = PROTO_OP_grant_read;
         call->rpc.done = take;
         call->rpc.req = (const union proto_req *)&granted->read;
