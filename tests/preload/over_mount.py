@@ -15,6 +15,7 @@ import time
 MIB = 1 << 20
 DATA = random.Random(1).randbytes(2 * MIB)
 LARGE, PIECE = random.Random(2).randbytes(5 * MIB), 20_000
+ATTR_BYPASS = 0xC008CA70
 unwrapped = ctypes.CDLL("libc.so.6")  # as direct system calls, these pass the library by
 way, prefix, other = sys.argv[1:]
 
@@ -74,6 +75,20 @@ def test_only_a_first_pass_goes_past_the_mount() -> None:
     fd = unread("guarded")
     fcntl.flock(fd, fcntl.LOCK_SH)
     assert is_read_by_kernel(fd, MIB)
+
+
+def test_a_writer_waits_for_the_lease() -> None:
+    def is_leased() -> bool:
+        word = ctypes.c_uint64(0)
+        return bool(unwrapped.ioctl(fd, ctypes.c_ulong(ATTR_BYPASS), ctypes.byref(word)) == 0)
+
+    for number in range(0 if way == "local" else 5):
+        with open(f"{other}/{way}/leased{number}", "wb") as file:
+            file.write(b"x")
+        fd, began = os.open(f"leased{number}", os.O_RDONLY), time.monotonic()
+        assert is_leased()
+        with open(f"leased{number}", "ab"):
+            assert time.monotonic() - began >= 0.01 and not is_leased()
 
 
 def test_reads_past_the_mount_are_current() -> None:
