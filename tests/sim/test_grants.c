@@ -110,6 +110,7 @@ struct grants *__wrap_grants_create(const struct grants_config *config)
 
     ours.grants_max = grants_max;
     ours.has_former &= fault != NO_FORMER_LEASES;
+    ours.is_audited = true;
     return __real_grants_create(&ours);
 }
 

@@ -84,6 +84,7 @@ struct grants *__wrap_grants_create(const struct grants_config *config)
     struct grants_config ours = *config;
 
     ours.has_served &= fault != NO_FORMER_LEASES;
+    ours.is_audited = true;
     return __real_grants_create(&ours);
 }
 

@@ -21,6 +21,7 @@
 #include "base/table.h"
 #include "server/mounts/open_leases.h"
 
+#include <assert.h>
 #include <endian.h>
 #include <errno.h>
 #include <pthread.h>
@@ -122,10 +123,61 @@ void grants_destroy(struct grants **grants_p)
     *grants_p = NULL;
 }
 
+static void audit_holders(const struct grants *grants)
+{
+    const struct holder *holder;
+    unsigned ncalled = 0;
+
+    for (unsigned i = 0; i < grants->nholders; i++) {
+        holder = grants->places[i];
+        assert(holder->place == i && holder->nconfirmed <= holder->nrevoked);
+        ncalled += holder->is_called;
+    }
+    for (holder = grants->called; holder != NULL;
+         holder = holder->next_called) {
+        assert(holder->is_called && grants->due_ns <= holder->recall_ns);
+        ncalled--;
+    }
+    assert(ncalled == 0);
+}
+
+static void audit_record(const struct grants *grants,
+                         const struct key_record *record, uint64_t now)
+{
+    assert(record->count > 0);
+    for (unsigned i = 0; i < record->count; i++) {
+        const struct grant *grant = &record->grants[i];
+        const struct holder *holder = grants->places[grant->place];
+
+        assert(grant->number <= holder->nrevoked);
+        /* A holder is recalled for as long as a change may wait for it. */
+        assert(holder->is_called || grant->number <= holder->nconfirmed ||
+               now >= grant->until_ns);
+        for (unsigned j = 0; j < i; j++)
+            assert(record->grants[j].place != grant->place);
+    }
+}
+
+/* Assert what holds between any two steps. This walks all tables. */
+static void audit(const struct grants *grants, uint64_t now)
+{
+    unsigned count = 0;
+
+    audit_holders(grants);
+    for (const struct key_record *at = grants->records; at != NULL;
+         at = at->hh.next) {
+        audit_record(grants, at, now);
+        count += at->count;
+    }
+    assert(count == grants->ngrants && count <= grants->config.grants_max);
+}
+
 /* Take the lock. @return the time. */
 static uint64_t enter(struct grants *grants)
 {
     pthread_mutex_lock(&grants->lock);
+    if (grants->config.is_audited)
+        audit(grants, clock_now(grants->config.clock));
     return clock_now(grants->config.clock);
 }
 
@@ -160,6 +212,7 @@ static void revoke_one(struct grants *grants, uint64_t key, struct grant *grant,
 {
     struct holder *holder = grants->places[grant->place];
 
+    assert(grant->number == 0);
     holder->revoked[holder->nrevoked++ % PROTO_REVOKED_MAX] = grant_key(key);
     grant->number = holder->nrevoked;
     grant->until_ns = holder->lease_ns;
@@ -179,6 +232,7 @@ static bool settle(struct grants *grants, struct key_record *record,
 {
     bool is_settled = true;
 
+    assert(record->count <= grants->ngrants);
     for (unsigned i = record->count; i-- > 0;) {
         struct grant *grant = &record->grants[i];
 

@@ -32,6 +32,7 @@ struct grants_config {
     bool
         has_former; /* an earlier server of this target may have given leases */
     bool has_served; /* one may have given those of open_leases.h */
+    bool is_audited; /* for tests: assert all invariants before each step */
 };
 
 /** @return NULL without memory. */
