@@ -97,10 +97,8 @@ int tool_session_open(const struct tool_place *place,
     struct capstan_options options = CAPSTAN_OPTIONS_INIT;
     char path[PATH_MAX];
 
-    if (place->cluster != NULL && place->root != NULL) {
-        tool_error("--cluster", "not together with --root");
-        return TOOL_USAGE;
-    }
+    if (place->cluster != NULL && place->root != NULL)
+        return tool_fail_usage("--cluster", "not together with --root");
     if (named_file(place, path))
         options.cluster_file = path;
     options.timeout_ms = (uint32_t)place->timeout_sec * 1000;

@@ -11,8 +11,10 @@
 #ifndef CAPSTAN_CONSOLE_TOOL_H
 #define CAPSTAN_CONSOLE_TOOL_H
 
+#include <errno.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <string.h>
 
 #include <capstan/session.h>
 
@@ -67,10 +69,16 @@ void tool_error(const char *object, const char *format, ...)
 #define tool_fail(...) (tool_error(__VA_ARGS__), -1)
 #define tool_fail_command(...) (tool_error(__VA_ARGS__), TOOL_FAILED)
 #define tool_fail_usage(...) (tool_error(__VA_ARGS__), TOOL_USAGE)
+#define tool_fail_memory(object) tool_fail(object, "%s", strerror(ENOMEM))
 
 /** Print why the last call on `object` (a path) failed. */
 void tool_session_error(const struct capstan_session *session,
                         const char *object);
+
+/** Call tool_session_error(), and evaluate to -1 or TOOL_FAILED. */
+#define tool_session_fail(...) (tool_session_error(__VA_ARGS__), -1)
+#define tool_session_fail_command(...)                                         \
+    (tool_session_error(__VA_ARGS__), TOOL_FAILED)
 
 /**
  * Open a session.

@@ -102,10 +102,8 @@ static int take_entries(struct candidates *all, const struct dataset *dataset,
                         struct place_entries *entries)
 {
     all->list = calloc(entries->count + 1, sizeof(*all->list));
-    if (all->list == NULL) {
-        tool_error(dataset->directory, "%s", strerror(ENOMEM));
-        return -1;
-    }
+    if (all->list == NULL)
+        return tool_fail_memory(dataset->directory);
     for (size_t i = 0; i < entries->count; i++) {
         struct place_entry *entry = &entries->list[i];
 
@@ -319,10 +317,8 @@ static int take(struct dataset *dataset, struct candidates *all)
 
     dataset->files = calloc(all->count + 1, sizeof(*dataset->files));
     dataset->members = calloc(all->count + 1, sizeof(*dataset->members));
-    if (dataset->files == NULL || dataset->members == NULL) {
-        tool_error(dataset->directory, "%s", strerror(ENOMEM));
-        return -1;
-    }
+    if (dataset->files == NULL || dataset->members == NULL)
+        return tool_fail_memory(dataset->directory);
     for (size_t i = 0; i < all->count; i++) {
         struct place_entry *entry = &all->list[i].entry;
         uint64_t size = size_of(&all->list[i]);

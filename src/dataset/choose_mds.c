@@ -255,10 +255,8 @@ static int replace(struct candidates *all, struct place_entries *listed,
     struct candidate *list = calloc(listed->count + all->count, sizeof(*list));
     size_t count = listed->count;
 
-    if (list == NULL) {
-        tool_error(MANIFEST, "%s", strerror(ENOMEM));
-        return -1;
-    }
+    if (list == NULL)
+        return tool_fail_memory(MANIFEST);
     for (size_t i = 0; i < listed->count; i++)
         list[i] = (struct candidate){.entry = listed->list[i], .is_data = true};
     sort(listed);

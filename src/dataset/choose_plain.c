@@ -142,10 +142,8 @@ int choose_raw(struct dataset *dataset, struct candidates *all)
     struct strays_sample *samples = calloc(all->count + 1, sizeof(*samples));
     size_t count = 0;
 
-    if (samples == NULL) {
-        tool_error(dataset->directory, "%s", strerror(ENOMEM));
-        return -1;
-    }
+    if (samples == NULL)
+        return tool_fail_memory(dataset->directory);
     if (dataset->has_operands)
         dataset->root = classes_common_root(file_name, all, all->count);
     for (size_t i = 0; i < all->count; i++) {

@@ -24,10 +24,8 @@ static int add(struct names *names, const char *name, size_t length)
 {
     if (mem_reserve(&names->list, &names->room, names->count + 1,
                     sizeof(*names->list)) != 0 ||
-        (names->list[names->count] = strndup(name, length)) == NULL) {
-        tool_error(name, "%s", strerror(ENOMEM));
-        return -1;
-    }
+        (names->list[names->count] = strndup(name, length)) == NULL)
+        return tool_fail_memory(name);
     names->count++;
     return 0;
 }
@@ -258,8 +256,7 @@ static int write_lines(const struct classes_tree *tree, const struct names *all,
         fprintf(out, "%.*s%s\n", (int)tree->root, root, all->list[i]);
     if (out != NULL && fclose(out) == 0)
         return 0;
-    tool_error(tree->object, "%s", strerror(ENOMEM));
-    return -1;
+    return tool_fail_memory(tree->object);
 }
 
 static void say_unused(const struct classes_tree *tree,

@@ -112,10 +112,8 @@ static int save(const struct place *place, const char *name,
     size_t size;
     int rc = -1;
 
-    if (index_encode(index, &data, &size) != 0) {
-        tool_error(name, "%s", strerror(ENOMEM));
-        return -1;
-    }
+    if (index_encode(index, &data, &size) != 0)
+        return tool_fail_memory(name);
     rc = place_save(place, name, data, size);
     free(data);
     return rc;
@@ -208,13 +206,12 @@ static int check_type(const struct dataset *dataset, const struct index *total,
     if (total->nfiles == 0 ||
         strcmp(type, total->type != NULL ? total->type : "bytes") == 0)
         return 0;
-    tool_error(
+    return tool_fail(
         dataset->directory,
         "samples of %s are %s, those of %s %s: make an index of each, by "
         "naming the files and --output",
         index_name(total, 0), total->type != NULL ? total->type : "bytes",
         index_name(part, 0), type);
-    return -1;
 }
 
 /* Parts go as they are taken, for they take as much memory as the whole. */
@@ -277,8 +274,7 @@ static int find_classes(const struct dataset *dataset,
     if (!index_samples_are_files(total) || total->nrows == 0) {
         if (tree.list == NULL)
             return 0;
-        tool_error("--classes", "goes with samples that are a file each");
-        return -1;
+        return tool_fail("--classes", "goes with samples that are a file each");
     }
     if (dataset->has_operands && dataset->format != INDEX_RAW)
         tree.root = classes_common_root(sample_name, total, total->nfiles);
@@ -296,10 +292,8 @@ static int save_classes(const struct dataset *dataset,
     char *text = dataset->classes, *name;
     int rc = 0;
 
-    if (asprintf(&name, "%s" CLASSES_SUFFIX, dataset->index) < 0) {
-        tool_error(dataset->directory, "%s", strerror(ENOMEM));
-        return -1;
-    }
+    if (asprintf(&name, "%s" CLASSES_SUFFIX, dataset->index) < 0)
+        return tool_fail_memory(dataset->directory);
     if (!dataset->is_packed)
         rc = find_classes(dataset, place, total, &text);
     if (rc == 0 && text != NULL)

@@ -170,10 +170,8 @@ int filter_start(const struct filter_options *opts, struct filter **filter_out)
     if (filter_origin(opts) == 0)
         return 0;
     filter = calloc(1, sizeof(*filter));
-    if (filter == NULL) {
-        tool_error("--keep", "%s", strerror(ENOMEM));
-        return -1;
-    }
+    if (filter == NULL)
+        return tool_fail_memory("--keep");
     filter->opts = *opts;
     filter->jobs = opts->jobs > 0 ? opts->jobs : processors();
     if (filter->jobs > JOBS_MAX)

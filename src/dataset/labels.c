@@ -134,10 +134,8 @@ int labels_pair(struct dataset *dataset, struct candidates *all)
     struct data_files files = {calloc(all->count + 1, sizeof(*files.list)), 0};
     int rc = 0;
 
-    if (files.list == NULL) {
-        tool_error(dataset->directory, "%s", strerror(ENOMEM));
-        return -1;
-    }
+    if (files.list == NULL)
+        return tool_fail_memory(dataset->directory);
     for (size_t i = 0; i < all->count; i++)
         if (all->list[i].is_data)
             files.list[files.count++] = (struct data_file){

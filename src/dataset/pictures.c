@@ -233,10 +233,8 @@ int pictures_split(struct sources *sources, bool is_each)
     struct use *uses = calloc(sources->count + 1, sizeof(*uses));
     int rc;
 
-    if (uses == NULL) {
-        tool_error("pack", "%s", strerror(ENOMEM));
-        return -1;
-    }
+    if (uses == NULL)
+        return tool_fail_memory("pack");
     find_fields(sources, uses);
     free(uses);
     rc = cut_names(sources, is_each);

@@ -158,9 +158,8 @@ int place_read(struct place_file *file, uint64_t offset, void *buffer,
         return -1;
     if (done == length)
         return 0;
-    tool_error(file->path, "ended at %llu: it became shorter",
-               (unsigned long long)(offset + done));
-    return -1;
+    return tool_fail(file->path, "ended at %llu: it became shorter",
+                     (unsigned long long)(offset + done));
 }
 
 static int read_for_scan(void *context, uint64_t offset, void *buffer,
@@ -336,10 +335,8 @@ static int add_entry(struct place_entries *entries, const char *directory,
     if (mem_reserve(&entries->list, &entries->room, entries->count + 1,
                     sizeof(entry)) != 0 ||
         (entry.name = *directory != '\0' ? listing_join(directory, name)
-                                         : strdup(name)) == NULL) {
-        tool_error(name, "%s", strerror(ENOMEM));
-        return -1;
-    }
+                                         : strdup(name)) == NULL)
+        return tool_fail_memory(name);
     entries->list[entries->count++] = entry;
     return 0;
 }

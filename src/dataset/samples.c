@@ -191,10 +191,8 @@ static int drop_strays(struct sources *sources, const char *from,
     struct excerpt names = {.count = 0};
     size_t kept = 0;
 
-    if (samples == NULL) {
-        tool_error(from, "%s", strerror(ENOMEM));
-        return -1;
-    }
+    if (samples == NULL)
+        return tool_fail_memory(from);
     strays_mark(samples, list_samples(sources, samples), select);
     for (size_t i = 0, sample = 0; i < sources->count; i++) {
         struct source *source = &sources->list[i];

@@ -36,11 +36,10 @@ struct shard {
 
 static int append(struct shard *shard, const void *data, size_t length)
 {
-    if (shard->row.length > INDEX_SAMPLE_MAX - length) {
-        tool_error(shard->last != NULL ? shard->last->path : shard->file->name,
-                   "a sample beyond 2 GiB");
-        return -1;
-    }
+    if (shard->row.length > INDEX_SAMPLE_MAX - length)
+        return tool_fail(shard->last != NULL ? shard->last->path
+                                             : shard->file->name,
+                         "a sample beyond 2 GiB");
     shard->row.crc32c = crc32c(shard->row.crc32c, data, length);
     shard->row.length += (uint32_t)length;
     return place_write(&shard->out, data, length);
@@ -96,10 +95,8 @@ static int append_header(struct shard *shard, const char *name, uint64_t length)
         cut[sizeof(cut) - 1] = '\0';
         rc = tar_header_encode(block, cut, length, '0');
     }
-    if (rc != 0) {
-        tool_error(name, "%s", strerror(-rc));
-        return -1;
-    }
+    if (rc != 0)
+        return tool_fail(name, "%s", strerror(-rc));
     return append(shard, block, sizeof(block));
 }
 
@@ -181,8 +178,7 @@ static int have_buffer(struct shard *shard, uint64_t length)
     shard->room = shard->buffer != NULL ? length : 0;
     if (shard->buffer != NULL)
         return 0;
-    tool_error(shard->file->name, "%s", strerror(ENOMEM));
-    return -1;
+    return tool_fail_memory(shard->file->name);
 }
 
 static int fill(struct shard *shard, struct shard_range *range)
@@ -361,9 +357,8 @@ static int verify(struct shard *shard, const struct place *place)
     }
     if (rc == 0)
         return 0;
-    tool_error(shard->file->name, "what was written reads otherwise (%s)",
-               strerror(rc == -1 ? EIO : -rc));
-    return -1;
+    return tool_fail(shard->file->name, "what was written reads otherwise (%s)",
+                     strerror(rc == -1 ? EIO : -rc));
 }
 
 static int write_shard(struct shard *shard, const struct place *place)

@@ -129,10 +129,8 @@ static int consider(struct sources *sources, const char *path, size_t root,
     sources->unreadable += is_left && !is_too_long;
     if (is_left && limits->key == SOURCES_KEY_NONE)
         return 0;
-    if (add(sources, path, root, info) != 0) {
-        tool_error(path, "%s", strerror(ENOMEM));
-        return -1;
-    }
+    if (add(sources, path, root, info) != 0)
+        return tool_fail_memory(path);
     sources->list[sources->count - 1].is_left = is_left;
     return 0;
 }
@@ -226,12 +224,12 @@ static int read_list(struct sources *sources, const char *from,
         return -1;
     if (list.wrong == 0)
         return 0;
-    tool_error(from, "nothing is packed: %llu of its names are no files%s",
-               (unsigned long long)list.wrong,
-               content_is_csv(from) ? "; " CONTENT_CONVERT
-                                      " makes a dataset of a table"
-                                    : "");
-    return -1;
+    return tool_fail(from,
+                     "nothing is packed: %llu of its names are no files%s",
+                     (unsigned long long)list.wrong,
+                     content_is_csv(from) ? "; " CONTENT_CONVERT
+                                            " makes a dataset of a table"
+                                          : "");
 }
 
 static int compare_keys(const struct source *a, const struct source *b)
@@ -298,10 +296,8 @@ int source_set_key(struct source *source, size_t length, const char *suffix)
     char *name;
 
     if (asprintf(&name, "%.*s%s%s", (int)length, source->name, suffix,
-                 source->name + length) < 0) {
-        tool_error(source->path, "%s", strerror(ENOMEM));
-        return -1;
-    }
+                 source->name + length) < 0)
+        return tool_fail_memory(source->path);
     for (size_t i = source->key; i < length; i++)
         if (name[i] == '.')
             name[i] = '_';

@@ -156,6 +156,5 @@ int strays_parse(const char *text, enum strays_select *select_out)
             *select_out = (enum strays_select)i;
             return 0;
         }
-    tool_error("--select", "'%s' is none of auto, pictures, all", text);
-    return -1;
+    return tool_fail("--select", "'%s' is none of auto, pictures, all", text);
 }

@@ -181,8 +181,7 @@ static int run_command(int argc, char **argv)
             if (strcmp(command->name, argv[0]) == 0)
                 return command->run(command, argc, argv);
     }
-    tool_error(argv[0], "no such command; try 'capstan --help'");
-    return TOOL_USAGE;
+    return tool_fail_usage(argv[0], "no such command; try 'capstan --help'");
 }
 
 static bool is_help(const char *word)
@@ -210,10 +209,8 @@ static int print_help(char *name)
 /* Output that did not reach its file (a full disk) is a failure too. */
 static int flushed(int status)
 {
-    if (fflush(stdout) != 0 || ferror(stdout)) {
-        tool_error("standard output", "%m");
-        return TOOL_FAILED;
-    }
+    if (fflush(stdout) != 0 || ferror(stdout))
+        return tool_fail_command("standard output", "%m");
     return status;
 }
 

@@ -123,10 +123,8 @@ static int write_pid(const char *root, const char *name, pid_t pid)
     tool_path(path, "%s/%s.pid", root, name);
     file = fopen(path, "we");
     n = file != NULL ? fprintf(file, "%d\n", (int)pid) : -1;
-    if (file == NULL || (fclose(file) != 0) | (n < 0)) {
-        tool_error(path, "cannot write: %m");
-        return -1;
-    }
+    if (file == NULL || (fclose(file) != 0) | (n < 0))
+        return tool_fail(path, "cannot write: %m");
     return 0;
 }
 
@@ -160,10 +158,8 @@ pid_t deploy_process_start(const char *root, const char *name,
         return -1;
     pid = process_start(&process);
     close(process.out);
-    if (pid < 0) {
-        tool_error(process.argv[0], "cannot start: %s", strerror(-pid));
-        return -1;
-    }
+    if (pid < 0)
+        return tool_fail(process.argv[0], "cannot start: %s", strerror(-pid));
     if (write_pid(root, name, pid) != 0) {
         kill(pid, SIGKILL);
         waitpid(pid, NULL, 0);
@@ -355,8 +351,7 @@ int deploy_find_program(const char *name, const char *variable,
         tool_path(path, "%s", set);
         if (is_program(path))
             return 0;
-        tool_error(path, "%s names no program: %m", variable);
-        return -1;
+        return tool_fail(path, "%s names no program: %m", variable);
     }
     if (find_beside(name, directory, path))
         return 0;
@@ -364,10 +359,9 @@ int deploy_find_program(const char *name, const char *variable,
     if (is_program(path) || deploy_search_path(name, path))
         return 0;
     deploy_program_directory(own);
-    tool_error(name,
-               "not found beside %s/capstan, in %s or in PATH; %s may name it",
-               own, TOOLS_SBINDIR, variable);
-    return -1;
+    return tool_fail(
+        name, "not found beside %s/capstan, in %s or in PATH; %s may name it",
+        own, TOOLS_SBINDIR, variable);
 }
 
 int deploy_find_server(char *path)

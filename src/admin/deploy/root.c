@@ -63,8 +63,7 @@ int deploy_root_spell(const char *option, char *root)
     if (option != NULL) {
         tool_path(given, "%s", option);
     } else if (!default_root(given)) {
-        tool_error("--root", "not given, and HOME is not set");
-        return -1;
+        return tool_fail("--root", "not given, and HOME is not set");
     }
     if (given[0] != '/' && getcwd(cwd, sizeof(cwd)) == NULL)
         cwd[0] = '\0';

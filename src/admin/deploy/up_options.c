@@ -257,11 +257,10 @@ int up_options_shape(const struct up_options *options,
 static int other_shape(const char *root, const char *option,
                        unsigned long long has, unsigned long long asked)
 {
-    tool_error(root,
-               "the cluster here has --%s %llu, not %llu; choose another "
-               "--root, or `capstan down --purge` to start anew",
-               option, has, asked);
-    return -1;
+    return tool_fail(root,
+                     "the cluster here has --%s %llu, not %llu; choose another "
+                     "--root, or `capstan down --purge` to start anew",
+                     option, has, asked);
 }
 
 int up_options_compare(const struct up_options *options, const char *root,

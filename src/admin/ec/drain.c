@@ -83,15 +83,11 @@ static int take_tally(struct shared_map *map, enum capstan_ec_filter filter,
     *tally = (struct tally){.map = map->cluster};
     tally->slices = calloc(2 * (size_t)tally->map->nslice_targets + 1,
                            sizeof(*tally->slices));
-    if (tally->slices == NULL) {
-        tool_error("slices", "%s", strerror(ENOMEM));
-        return -1;
-    }
+    if (tally->slices == NULL)
+        return tool_fail_memory("slices");
     tally->bytes = tally->slices + tally->map->nslice_targets;
-    if (ec_list_all(map->session, filter, &totals, count_file, tally) != 0) {
-        tool_session_error(map->session, "slices");
-        return -1;
-    }
+    if (ec_list_all(map->session, filter, &totals, count_file, tally) != 0)
+        return tool_session_fail(map->session, "slices");
     tally->map_version = totals.map_version;
     return 0;
 }
@@ -163,11 +159,10 @@ static int watch_pause(struct watch *watch, const struct tally *tally,
     watch->left = left;
     if (now - watch->alive_ns > STALL_NS) {
         progress_clear(&watch->progress);
-        tool_error("slices", "%" PRIu64 " do not move: %s", left,
-                   tally->failure[0] != '\0'
-                       ? tally->failure
-                       : "no worker takes them; see `capstan status`");
-        return -1;
+        return tool_fail("slices", "%" PRIu64 " do not move: %s", left,
+                         tally->failure[0] != '\0'
+                             ? tally->failure
+                             : "no worker takes them; see `capstan status`");
     }
     nanosleep(&(struct timespec){(time_t)(pause_ns / NS_PER_SEC),
                                  (long)(pause_ns % NS_PER_SEC)},
@@ -213,12 +208,12 @@ int ec_check_leaving(struct shared_map *map)
     if (left.data_slices != 0 &&
         left.per_host <= allowed_per_host(tally.map, tally.widest))
         return 0;
-    tool_error("too few disks would be left",
-               "coded files have %u slices, at most %u on a host. Add a server "
-               "and run `capstan ec enable`, or `capstan ec decode` the files, "
-               "and `capstan undelete --purge` those in the trash",
-               tally.widest, allowed_per_host(tally.map, tally.widest));
-    return -1;
+    return tool_fail(
+        "too few disks would be left",
+        "coded files have %u slices, at most %u on a host. Add a server "
+        "and run `capstan ec enable`, or `capstan ec decode` the files, "
+        "and `capstan undelete --purge` those in the trash",
+        tally.widest, allowed_per_host(tally.map, tally.widest));
 }
 
 /* Move the leaving servers' slice targets from state `from` to `to`. */

@@ -50,10 +50,8 @@ static int check_level(struct enable *enable)
     struct capstan_session *session = enable->map.session;
 
     if (capstan_releases_ask(session, CAPSTAN_RELEASES_CLIENTS,
-                             &enable->releases) != 0) {
-        tool_session_error(session, "ec");
-        return -1;
-    }
+                             &enable->releases) != 0)
+        return tool_session_fail(session, "ec");
     if (enable->releases->nunserved > 0)
         tool_error("ec",
                    "not all targets are served; `capstan status` tells why");
@@ -210,12 +208,12 @@ static int refuse_size(const struct enable *enable)
         (enable->data_slices != 0 ? enable->data_slices : SLICES_DATA_MIN) +
         SLICES_PARITY;
 
-    tool_error("ec",
-               "the cluster is too small: %u+%u slices need %u %s, or %u with "
-               "two disks each",
-               width - SLICES_PARITY, SLICES_PARITY, width,
-               enable->is_one_machine ? "servers" : "hosts", (width + 1) / 2);
-    return -1;
+    return tool_fail(
+        "ec",
+        "the cluster is too small: %u+%u slices need %u %s, or %u with "
+        "two disks each",
+        width - SLICES_PARITY, SLICES_PARITY, width,
+        enable->is_one_machine ? "servers" : "hosts", (width + 1) / 2);
 }
 
 /* Refuse edits that leave too few slice targets even if all of them start. */
@@ -229,10 +227,8 @@ static int check_size(const struct enable *enable,
     if (rc == 0)
         rc = cluster_parse(text, strlen(text), "the changed map", &next, error);
     free(text);
-    if (rc != 0) {
-        tool_error("map", "%s", error);
-        return -1;
-    }
+    if (rc != 0)
+        return tool_fail("map", "%s", error);
     for (unsigned i = 0; i < next->nslice_targets; i++)
         if (next->slice_targets[i].slice_state == SLICE_NEW)
             next->slice_targets[i].slice_state = SLICE_ACTIVE;

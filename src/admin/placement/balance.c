@@ -201,8 +201,7 @@ static int hand_over(struct balance *balance, const struct capstan_copies *all,
         if (balance->is_dry ||
             capstan_copy_lead(session, all->target, heir, 0) == 0)
             return 0;
-        tool_session_error(session, "handover");
-        return -1;
+        return tool_session_fail(session, "handover");
     }
     return 0;
 }

@@ -60,10 +60,8 @@ int copy_status_ask(struct capstan_session *session, uint16_t target,
     rc = n == 1 ? 0
                 : capstan_target_copies(session, target, status->copies,
                                         &status->count);
-    if (rc != 0) {
-        tool_session_error(session, "target");
-        return -1;
-    }
+    if (rc != 0)
+        return tool_session_fail(session, "target");
     for (size_t i = 0; i < status->count; i++) {
         status->nsynced += copy_is_synced(&status->copies[i]);
         if (status->copies[i].rc == 0 && status->copies[i].leads)

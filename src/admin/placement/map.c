@@ -159,11 +159,9 @@ static int take(struct shared_map *map, const char *value)
     uint64_t version, ours;
     const char *text = capstan_session_map(map->session, &ours);
 
-    if ((map->trusts_file ? capstan_session_set_map : capstan_session_take_map)(
-            map->session, value) != 0) {
-        tool_session_error(map->session, "etcd");
-        return -1;
-    }
+    if ((map->trusts_file ? capstan_session_set_map
+                          : capstan_session_take_map)(map->session, value) != 0)
+        return tool_session_fail(map->session, "etcd");
     if (capstan_session_map(map->session, &version) == text || version > ours ||
         map->is_quiet)
         return 0;

@@ -109,10 +109,8 @@ static int write_contents(const char *path, FILE *list,
     FILE *contents = fopen(path, "we");
     char secret[PATH_MAX];
 
-    if (contents == NULL) {
-        tool_error(path, "%m");
-        return -1;
-    }
+    if (contents == NULL)
+        return tool_fail(path, "%m");
     list_member(list, MAP_MEMBER);
     if (map->auth.secret != NULL)
         list_member(list, whole_path(map->auth.secret, secret));
@@ -122,8 +120,7 @@ static int write_contents(const char *path, FILE *list,
     fprintf(contents, MAP_FOLLOWS "%s", map->text);
     if (fclose(contents) == 0 && fflush(list) == 0)
         return 0;
-    tool_error(path, "%m");
-    return -1;
+    return tool_fail(path, "%m");
 }
 
 static int write_members(const struct cluster *map, int out_fd)
@@ -156,16 +153,12 @@ int archive_write(const char *path, const struct cluster *map)
     struct stat old;
     int fd, rc;
 
-    if (stat(path, &old) == 0 && !S_ISREG(old.st_mode)) {
-        tool_error(path, "is no regular file");
-        return -1;
-    }
+    if (stat(path, &old) == 0 && !S_ISREG(old.st_mode))
+        return tool_fail(path, "is no regular file");
     tool_path(next, "%s.XXXXXX", path);
     fd = mkostemp(next, O_CLOEXEC); /* for its owner alone: it has the secret */
-    if (fd < 0) {
-        tool_error(path, "%m");
-        return -1;
-    }
+    if (fd < 0)
+        return tool_fail(path, "%m");
     rc = write_members(map, fd);
     if (rc == 0 && (fsync(fd) != 0 || rename(next, path) != 0)) {
         tool_error(path, "%m");
@@ -203,15 +196,12 @@ int archive_open(struct archive *archive, const char *path, const char *name)
         getdelim(&archive->contents, &room, '\0', out) > 0)
         text = strstr(archive->contents, MAP_FOLLOWS);
     fclose(out);
-    if (text == NULL) {
-        tool_error(path, "is no whole archive of `capstan save`");
-        return -1;
-    }
+    if (text == NULL)
+        return tool_fail(path, "is no whole archive of `capstan save`");
     text += strlen(MAP_FOLLOWS);
     if (cluster_parse(text, strlen(text), name, &archive->map, error) == 0)
         return 0;
-    tool_error(path, "%s", error);
-    return -1;
+    return tool_fail(path, "%s", error);
 }
 
 void archive_close(struct archive *archive)
@@ -282,27 +272,24 @@ static int check_place(const struct archive *archive,
     char parent[PATH_MAX];
 
     stored_owner(copy->directory, &owner);
-    if (is_foreign(archive, &owner)) {
-        tool_error(copy->directory,
-                   "belongs to %s%s, but %s is of server %s: take this host's "
-                   "backup, or empty the directory",
-                   owner.cluster != archive->map->id ? "another cluster"
-                                                     : "server ",
-                   owner.cluster != archive->map->id ? "" : owner.server,
-                   archive->path, copy->server->name);
-        return -1;
-    }
+    if (is_foreign(archive, &owner))
+        return tool_fail(
+            copy->directory,
+            "belongs to %s%s, but %s is of server %s: take this host's "
+            "backup, or empty the directory",
+            owner.cluster != archive->map->id ? "another cluster" : "server ",
+            owner.cluster != archive->map->id ? "" : owner.server,
+            archive->path, copy->server->name);
     tool_path(parent, "%s", copy->directory);
     if (strrchr(parent, '/') != NULL)
         strrchr(parent, '/')[1] = '\0';
     if (!has_line(archive, DIRECTORY_LINE, copy->directory) ||
         access(parent, W_OK) == 0)
         return 0;
-    tool_error(parent,
-               "%m: mount the disk of target %u, and make the directory "
-               "for the server's user",
-               copy->id);
-    return -1;
+    return tool_fail(parent,
+                     "%m: mount the disk of target %u, and make the directory "
+                     "for the server's user",
+                     copy->id);
 }
 
 int archive_check_places(const struct archive *archive)

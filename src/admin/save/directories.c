@@ -86,10 +86,8 @@ static int check_missing(const struct cluster_target *copy, bool is_forced)
     char path[PATH_MAX];
 
     tool_path(path, "%s/target", copy->directory);
-    if (access(path, R_OK) != 0 && errno == EACCES) {
-        tool_error(copy->directory, "%m: run the command with sudo");
-        return -1;
-    }
+    if (access(path, R_OK) != 0 && errno == EACCES)
+        return tool_fail(copy->directory, "%m: run the command with sudo");
     tool_error(copy->directory, "does not hold target %u%s", copy->id,
                is_forced ? ""
                          : ": mount its disk, and put it back if it was saved. "
@@ -105,24 +103,22 @@ static int check_time(const struct cluster_target *copy,
     struct run_marks ours, theirs;
 
     run_marks_read(copy->directory, &ours);
-    if (ours.nruns > 1) {
-        tool_error(copy->directory,
-                   "has files of two times: it was not emptied before the "
-                   "backup was unpacked. `capstan restore FILE` does both");
-        return -1;
-    }
+    if (ours.nruns > 1)
+        return tool_fail(
+            copy->directory,
+            "has files of two times: it was not emptied before the "
+            "backup was unpacked. `capstan restore FILE` does both");
     if (first == NULL)
         return 0;
     run_marks_read(first->directory, &theirs);
     if (ours.run == theirs.run)
         return 0;
-    tool_error(
+    return tool_fail(
         copy->directory,
         "is of another time than %s: a backup needs all directories of "
         "the server, as `capstan save` takes them. If a disk had failed, "
         "empty its directories and give --force",
         first->directory);
-    return -1;
 }
 
 static int check_server(const struct cluster *map,
@@ -182,11 +178,9 @@ int directories_check_unused(const struct cluster *map)
     for (unsigned i = 0; i < map->servers_count; i++)
         for (unsigned j = 0;
              (copy = cluster_entry(&map->servers[i], j)) != NULL; j++)
-            if (is_locked(copy->directory)) {
-                tool_error(copy->directory,
-                           "its server runs: stop all servers first");
-                return -1;
-            }
+            if (is_locked(copy->directory))
+                return tool_fail(copy->directory,
+                                 "its server runs: stop all servers first");
     return 0;
 }
 
@@ -247,11 +241,9 @@ int directories_check_stopped(const struct cluster *map)
         const struct cluster_server *running =
             find_running(&map->servers[i], left < AT_ONCE ? left : AT_ONCE);
 
-        if (running != NULL) {
-            tool_error(running->name,
-                       "the server runs: stop all servers first");
-            return -1;
-        }
+        if (running != NULL)
+            return tool_fail(running->name,
+                             "the server runs: stop all servers first");
     }
     return 0;
 }

@@ -54,8 +54,7 @@ int incarnation_open(struct incarnation *self, const struct cluster *backup,
     if (!is_open || backup->auth.kind == AUTH_NONE ||
         etcd_lock(place, self->etcd.password, LOCK_MS, text) == 0)
         return 0;
-    tool_error(place, "cannot lock this etcd: %s", text);
-    return -1;
+    return tool_fail(place, "cannot lock this etcd: %s", text);
 }
 
 void incarnation_close(struct incarnation *self)
@@ -66,10 +65,9 @@ void incarnation_close(struct incarnation *self)
 
 static int refuse_etcd(void)
 {
-    tool_error("etcd",
-               "still has the cluster as it was before: stop all servers, "
-               "and start etcd empty");
-    return -1;
+    return tool_fail(
+        "etcd", "still has the cluster as it was before: stop all servers, "
+                "and start etcd empty");
 }
 
 static int check_no_key(struct incarnation *self, const char *key)

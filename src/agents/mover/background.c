@@ -96,19 +96,16 @@ static int find_home(const struct tool_place *place, const char *repository,
     snprintf(home->name, sizeof(home->name), PREFIX "%08" PRIx32,
              crc32c(0, repository, strlen(repository)));
     tool_cluster_file(place, path);
-    if (realpath(path, home->cluster) == NULL) {
-        tool_error(path, "%m");
-        return -1;
-    }
+    if (realpath(path, home->cluster) == NULL)
+        return tool_fail(path, "%m");
     tool_path(home->root, "%s", home->cluster);
     *strrchr(home->root, '/') = '\0';
     tool_path(path, "%s/lock", home->root);
     if (access(path, W_OK) == 0)
         return 0;
-    if (getenv("HOME") == NULL) {
-        tool_error("HOME", "not set, so the mover has no place for its log");
-        return -1;
-    }
+    if (getenv("HOME") == NULL)
+        return tool_fail("HOME",
+                         "not set, so the mover has no place for its log");
     gethostname(host, sizeof(host) - 1);
     tool_path(home->root, "%s/.capstan/movers/%s-%08" PRIx32, getenv("HOME"),
               host, crc32c(0, home->cluster, strlen(home->cluster)));
@@ -181,11 +178,10 @@ static int launch(const struct home *home, const struct words *record)
     free(env.text);
     if (pid > 0 && wait_until_ready(home, pid) == 0)
         return 0;
-    tool_error(repository,
-               "its mover has not started, so absent files cannot be "
-               "read; try `capstan mover --background %s`",
-               repository);
-    return -1;
+    return tool_fail(repository,
+                     "its mover has not started, so absent files cannot be "
+                     "read; try `capstan mover --background %s`",
+                     repository);
 }
 
 /* Give this process the recorded settings that it lacks. */
@@ -400,8 +396,7 @@ int background_stop(const struct tool_place *place, const char *repository)
     tool_path(path, "%s/%s", home.root, home.name);
     if (unlink(path) == 0)
         return deploy_process_stop(home.root, home.name, STOP_WAIT_SEC);
-    tool_error(repository, "has no mover in the background on this host");
-    return -1;
+    return tool_fail(repository, "has no mover in the background on this host");
 }
 
 /* Set home->name to the next mover's record.

@@ -92,10 +92,8 @@ static int copy_all(struct tree *tree, const struct tree_options *wish,
     if (tree_look(tree, given, &is_into) != 0)
         return -1;
     if (!is_into && (nsources > 1 || ends_in_slash(given)) &&
-        !(nsources == 1 && wish->is_recursive)) {
-        tool_error(given, "is not a directory");
-        return -1;
-    }
+        !(nsources == 1 && wish->is_recursive))
+        return tool_fail(given, "is not a directory");
     for (int i = 0; i < nsources && !tool_interrupted(); i++) {
         const char *from = source_path(wish, sources[i]);
         char *to = destination(from, given, is_into);
@@ -180,14 +178,13 @@ static int find_sides(struct tree_options *wish, char **operands, int count)
     wish->is_from_remote = is_remote(operands[0]);
     wish->is_to_remote = is_remote(operands[count - 1]);
     for (int i = 1; i < count - 1; i++)
-        if (is_remote(operands[i]) != wish->is_from_remote) {
-            tool_error(operands[i], "the sources are to be of one side");
-            return TOOL_USAGE;
-        }
+        if (is_remote(operands[i]) != wish->is_from_remote)
+            return tool_fail_usage(operands[i],
+                                   "the sources are to be of one side");
     if (wish->is_from_remote || wish->is_to_remote)
         return OPTIONS_RUN;
-    tool_error("cp", "neither side begins with '" REMOTE "', the cluster's");
-    return TOOL_USAGE;
+    return tool_fail_usage("cp", "neither side begins with '" REMOTE
+                                 "', the cluster's");
 }
 
 int cmd_cp(const struct tool_command *command, int argc, char **argv)

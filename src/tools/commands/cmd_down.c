@@ -132,10 +132,8 @@ static int run(const char *root, bool is_purge, uint64_t wait_sec)
         return TOOL_FAILED;
     if (!is_purge)
         return TOOL_OK;
-    if (rc > 0) {
-        tool_error(root, "nothing here that `capstan up` made");
-        return TOOL_FAILED;
-    }
+    if (rc > 0)
+        return tool_fail_command(root, "nothing here that `capstan up` made");
     return purge(root, &shape);
 }
 

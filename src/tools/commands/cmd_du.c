@@ -143,8 +143,7 @@ static int enter(void *ctx, const struct walk_entry *entry)
 {
     if (begin(ctx, entry->depth) == 0)
         return 0;
-    tool_error(entry->path, "%s", strerror(ENOMEM));
-    return -1;
+    return tool_fail_memory(entry->path);
 }
 
 static int leave(void *ctx, const struct walk_entry *entry)

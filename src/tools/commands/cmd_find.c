@@ -141,10 +141,8 @@ int cmd_find(const struct tool_command *command, int argc, char **argv)
     char **sorted = calloc(2 * (size_t)argc + 2, sizeof(*sorted));
     int first, rc;
 
-    if (sorted == NULL) {
-        tool_error("find", "%m");
-        return TOOL_FAILED;
-    }
+    if (sorted == NULL)
+        return tool_fail_command("find", "%m");
     sort_words(rows, argc, argv, sorted);
     rc = options_parse_any(command, rows, argc + 1, sorted, &first);
     if (rc == OPTIONS_RUN)

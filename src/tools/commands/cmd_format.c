@@ -74,11 +74,11 @@ static int check_content(const char *path, int fd, unsigned forces)
     if (content.is_blank || forces >= FORCES)
         return TOOL_OK;
     device_describe(&content, what, sizeof(what));
-    tool_error(path,
-               "holds %s; nothing was changed (--force, given twice, "
-               "overwrites it)",
-               what);
-    return TOOL_FAILED;
+    return tool_fail_command(
+        path,
+        "holds %s; nothing was changed (--force, given twice, "
+        "overwrites it)",
+        what);
 }
 
 /* Only a device that is ours and may be overwritten is wiped. */
@@ -131,8 +131,7 @@ static int run_mkfs(const struct file_system *type, const char *device)
         tool_error(args[0], "%s", strerror(-status));
     if (status == 0)
         return TOOL_OK;
-    tool_error(device, "%s failed", type->mkfs[0]);
-    return TOOL_FAILED;
+    return tool_fail_command(device, "%s failed", type->mkfs[0]);
 }
 
 /* Is there what should be, and what must the cluster file say? */
@@ -148,10 +147,9 @@ static int report(const struct file_system *type, const char *path)
     if (rc != 0)
         return refuse(path, rc);
     if (strcmp(content.type, type->name) != 0 ||
-        strcmp(content.label, DEVICE_LABEL) != 0) {
-        tool_error(path, "does not hold what %s has made", type->mkfs[0]);
-        return TOOL_FAILED;
-    }
+        strcmp(content.label, DEVICE_LABEL) != 0)
+        return tool_fail_command(path, "does not hold what %s has made",
+                                 type->mkfs[0]);
     printf("%s: %s, ready for a target; in the cluster file:\n"
            "        device: /dev/disk/by-uuid/%s\n"
            "        directory: WHERE THE SERVER MOUNTS IT\n",

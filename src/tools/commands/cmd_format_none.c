@@ -5,6 +5,6 @@
 
 int cmd_format(const struct tool_command *command, int argc, char **argv)
 {
-    tool_error("format", "this Capstan was configured with --disable-server");
-    return TOOL_FAILED;
+    return tool_fail_command(
+        "format", "this Capstan was configured with --disable-server");
 }

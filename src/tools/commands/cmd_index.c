@@ -49,12 +49,6 @@ static uint64_t origin_of(const struct scanner *scanner,
     return hash_name(RULES, (const char *)rules, sizeof(rules));
 }
 
-static int refuse(const char *option, const char *why)
-{
-    tool_error(option, "%s", why);
-    return -1;
-}
-
 static bool has_tokens(enum index_format format)
 {
     return format == INDEX_RECORDS || format == INDEX_NPY ||
@@ -68,28 +62,23 @@ static int prepare(struct dataset *dataset, char **names, size_t count,
 
     if (choose_files(dataset, names, count) != 0)
         return -1;
-    if ((int)dataset->format == 0 && scanner->tokens > 0) {
-        tool_error(dataset->directory,
-                   "no npy or Megatron files in it; for files of bare tokens give "
-                   "their --type, such as u2");
-        return -1;
-    }
-    if ((int)dataset->format == 0) {
-        tool_error(
+    if ((int)dataset->format == 0 && scanner->tokens > 0)
+        return tool_fail(
+            dataset->directory,
+            "no npy or Megatron files in it; for files of bare tokens give "
+            "their --type, such as u2");
+    if ((int)dataset->format == 0)
+        return tool_fail(
             dataset->directory,
             "no tar or TFRecord files in it, nor others of a known "
             "format, by name or content; give --record-size, or --format, "
             "of which raw takes each file as a sample");
-        return -1;
-    }
-    if (dataset->count == 0) {
-        tool_error(dataset->directory, "no %s files in it",
-                   index_format_name(dataset->format));
-        return -1;
-    }
+    if (dataset->count == 0)
+        return tool_fail(dataset->directory, "no %s files in it",
+                         index_format_name(dataset->format));
     if (scanner->tokens > 0 && !has_tokens(dataset->format))
-        return refuse("--tokens",
-                      "goes with formats npy, megatron and records");
+        return tool_fail("--tokens",
+                         "goes with formats npy, megatron and records");
     for (size_t i = 0; i < dataset->count; i++)
         dataset->files[i].origin = origin + dataset->has_labels;
     return 0;
@@ -115,20 +104,21 @@ static int take_format(const struct wish *wish, struct dataset *dataset)
     if (wish->format != NULL) {
         dataset->format = index_format_parse(wish->format);
         if ((int)dataset->format == 0 || dataset->format == INDEX_HDF5)
-            return refuse(wish->format,
-                          "no such format: tar, tfrecord, records, npy, jsonl, "
-                          "mds, megatron or raw; HDF5 has capstan-index-hdf5");
+            return tool_fail(
+                wish->format,
+                "no such format: tar, tfrecord, records, npy, jsonl, "
+                "mds, megatron or raw; HDF5 has capstan-index-hdf5");
     } else if (wish->record > 0 || wish->type != NULL) {
         dataset->format = INDEX_RECORDS;
     }
     if (dataset->format != INDEX_RECORDS &&
         (wish->record > 0 || wish->type != NULL || scanner->header > 0))
-        return refuse("--record-size, --type, --header-size",
-                      "go with --format records");
+        return tool_fail("--record-size, --type, --header-size",
+                         "go with --format records");
     if (scanner->tokens > 0 && (int)dataset->format != 0 &&
         !has_tokens(dataset->format))
-        return refuse("--tokens",
-                      "goes with formats npy, megatron and records");
+        return tool_fail("--tokens",
+                         "goes with formats npy, megatron and records");
     return 0;
 }
 
@@ -140,25 +130,26 @@ static int take_record(const struct wish *wish, struct dataset *dataset)
 
     dataset->record = wish->record;
     if (wish->type != NULL && type_parse(wish->type, type) != 0)
-        return refuse(wish->type,
-                      "is no type of NumPy's, as u2, float32 or u1,28,28");
+        return tool_fail(wish->type,
+                         "is no type of NumPy's, as u2, float32 or u1,28,28");
     if (dataset->format != INDEX_RECORDS)
         return 0;
     dataset->token_bytes = scanner->tokens > 0 ? type->bytes : 0;
     if (scanner->tokens > 0)
         return type->bytes > 0 && type->ndims == 0 && wish->record == 0
                    ? 0
-                   : refuse("--tokens", "needs --type of a token, as u2");
+                   : tool_fail("--tokens", "needs --type of a token, as u2");
     if (wish->record == 0)
         dataset->record = type_sample_size(type);
     else if (type->bytes > 0 && type->ndims == 0 &&
              wish->record % type->bytes == 0)
         type->dims[type->ndims++] = (int64_t)(wish->record / type->bytes);
     if (dataset->record == 0 || dataset->record > INDEX_SAMPLE_MAX)
-        return refuse("--format records", "needs --record-size or --type, and "
-                                          "records below 2 GiB");
+        return tool_fail("--format records",
+                         "needs --record-size or --type, and "
+                         "records below 2 GiB");
     if (type->bytes > 0 && type_sample_size(type) != dataset->record)
-        return refuse("--record-size", "is not that of --type");
+        return tool_fail("--record-size", "is not that of --type");
     return 0;
 }
 
@@ -167,14 +158,14 @@ static int check(const struct wish *wish, struct dataset *dataset)
     const struct scanner *scanner = dataset->context;
 
     if (wish->filter.map != NULL)
-        return refuse("--map",
-                      "changes samples, and those of an index stay as "
-                      "they lie: `capstan pack --map' stores new ones");
+        return tool_fail("--map",
+                         "changes samples, and those of an index stay as "
+                         "they lie: `capstan pack --map' stores new ones");
     if (take_format(wish, dataset) != 0 ||
         strays_parse(wish->select, &dataset->select) != 0)
         return -1;
     if (wish->select != NULL && dataset->format != INDEX_RAW)
-        return refuse("--select", "goes with --format raw");
+        return tool_fail("--select", "goes with --format raw");
     dataset->class_list = wish->classes;
     dataset->may_have_labels = scanner->tokens == 0;
     return take_record(wish, dataset);

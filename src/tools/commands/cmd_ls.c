@@ -77,10 +77,8 @@ static int list_entry(struct list *list, const char *path,
 
         if (rc == -ENOENT)
             return 0; /* removed since */
-        if (rc != 0) {
-            tool_session_error(list->session, path);
-            return -1;
-        }
+        if (rc != 0)
+            return tool_session_fail(list->session, path);
     }
     print_entry(list, path, entry->name, &entry->stat);
     return 0;
@@ -129,10 +127,8 @@ static int list_operand(struct list *list, const char *path)
 {
     struct capstan_stat stat_buf;
 
-    if (capstan_stat(list->session, path, &stat_buf) != 0) {
-        tool_session_error(list->session, path);
-        return -1;
-    }
+    if (capstan_stat(list->session, path, &stat_buf) != 0)
+        return tool_session_fail(list->session, path);
     if (stat_buf.type == CAPSTAN_DIRECTORY)
         return list_directory(list, path);
     print_entry(list, path, path, &stat_buf);
@@ -170,10 +166,8 @@ static int stat_one(struct list *list, const char *path)
     struct capstan_ec_file coded;
     bool is_coded;
 
-    if (capstan_stat(list->session, path, &stat_buf) != 0) {
-        tool_session_error(list->session, path);
-        return TOOL_FAILED;
-    }
+    if (capstan_stat(list->session, path, &stat_buf) != 0)
+        return tool_session_fail_command(list->session, path);
     is_coded = stat_buf.type == CAPSTAN_FILE && capstan_ec_stat(list->session, stat_buf.ino, &coded) == 0 && coded.state != CAPSTAN_EC_PLAIN;
     if (list->is_json) {
         json_open(&list->json, NULL, '{');

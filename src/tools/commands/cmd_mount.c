@@ -51,8 +51,7 @@ static int become(struct args *args)
     args->list[0] = program;
     args->list[args->count] = NULL;
     execv(program, (char **)(uintptr_t)args->list);
-    tool_error(program, "%m");
-    return TOOL_FAILED;
+    return tool_fail_command(program, "%m");
 }
 
 /* The daemon must be named a file that others find too. */
@@ -60,10 +59,8 @@ static int true_cluster_file(const struct tool_place *place, char *path)
 {
     char named[PATH_MAX];
 
-    if (place->cluster != NULL && place->root != NULL) {
-        tool_error("--cluster", "not together with --root");
-        return TOOL_USAGE;
-    }
+    if (place->cluster != NULL && place->root != NULL)
+        return tool_fail_usage("--cluster", "not together with --root");
     tool_cluster_file(place, named);
     if (realpath(named, path) != NULL)
         return TOOL_OK;

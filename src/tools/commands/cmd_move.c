@@ -27,10 +27,8 @@ static int look(struct capstan_session *session, const char *path,
     struct capstan_stat stat_buf;
     int rc = capstan_stat(session, path, &stat_buf);
 
-    if (rc != 0 && rc != -ENOENT && rc != -ENOTDIR) {
-        tool_session_error(session, path);
-        return -1;
-    }
+    if (rc != 0 && rc != -ENOENT && rc != -ENOTDIR)
+        return tool_session_fail(session, path);
     *is_directory_out = rc == 0 && stat_buf.type == CAPSTAN_DIRECTORY;
     return 0;
 }
@@ -128,7 +126,7 @@ static int move_one(struct mover *mover, const char *from)
         to = mover->is_into ? listing_join(mover->to, name) : strdup(mover->to);
     free(name);
     if (to == NULL)
-        return tool_fail(from, "%s", strerror(ENOMEM));
+        return tool_fail_memory(from);
     if ((mover->flags & CAPSTAN_RENAME_NOREPLACE) == 0)
         rc = check_replaced(mover, from, to);
     if (rc == 0 && (rc = hold_below(&mover->guard, from)) == 0 &&
@@ -154,10 +152,8 @@ static int move_all(struct capstan_session *session, char **operands, int count,
 
     if (look(session, mover.to, &mover.is_into) != 0)
         return TOOL_FAILED;
-    if (!mover.is_into && count > 2) {
-        tool_error(mover.to, "is not a directory");
-        return TOOL_FAILED;
-    }
+    if (!mover.is_into && count > 2)
+        return tool_fail_command(mover.to, "is not a directory");
     if (origins_may_be_in_cluster())
         mover.guard.index = &origins;
     for (int i = 0; i < count - 1; i++)

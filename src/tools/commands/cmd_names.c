@@ -35,8 +35,7 @@ static int make_parent(struct capstan_session *session, const char *path,
 
     if (rc == 0 || (rc == -EEXIST && is_directory(session, path)))
         return 0;
-    tool_session_error(session, path);
-    return -1;
+    return tool_session_fail(session, path);
 }
 
 /* What `capstan mkdir` is told of the names to come. */
@@ -97,10 +96,8 @@ static int make(struct capstan_session *session, const char *path,
     if (!has_parents)
         return make_last(session, path, hint, false);
     prefix = strdup(path);
-    if (prefix == NULL) {
-        tool_error(path, "%m");
-        return -1;
-    }
+    if (prefix == NULL)
+        return tool_fail(path, "%m");
     for (char *c = prefix + 1; rc == 0 && *c != '\0'; c++) {
         if (*c != '/' || c[1] == '/' || c[1] == '\0')
             continue;
@@ -171,10 +168,8 @@ int cmd_rm(const struct tool_command *command, int argc, char **argv)
         return rc;
     if (first == argc && wish.is_forced)
         return TOOL_OK; /* as rm(1): a list may be empty */
-    if (first == argc) {
-        tool_error("rm", "operand missing: %s", command->operands);
-        return TOOL_USAGE;
-    }
+    if (first == argc)
+        return tool_fail_usage("rm", "operand missing: %s", command->operands);
     rc = removal_start(&wish, &removal);
     if (rc != TOOL_OK)
         return rc;

@@ -156,10 +156,8 @@ static int find_user(const char *name, struct capstan_change *change)
     change->valid |= CAPSTAN_SET_UID;
     if (user != NULL)
         change->uid = user->pw_uid;
-    else if (!parse_id(name, &change->uid)) {
-        tool_error(name, "no such user on this host");
-        return -1;
-    }
+    else if (!parse_id(name, &change->uid))
+        return tool_fail(name, "no such user on this host");
     return 0;
 }
 
@@ -170,10 +168,8 @@ static int find_group(const char *name, struct capstan_change *change)
     change->valid |= CAPSTAN_SET_GID;
     if (group != NULL)
         change->gid = group->gr_gid;
-    else if (!parse_id(name, &change->gid)) {
-        tool_error(name, "no such group on this host");
-        return -1;
-    }
+    else if (!parse_id(name, &change->gid))
+        return tool_fail(name, "no such group on this host");
     return 0;
 }
 

@@ -65,16 +65,12 @@ static int add_shard(struct dataset *dataset, struct shard_range range,
                                                              : "";
     struct dataset_file *file = &dataset->files[dataset->count];
 
-    if (dataset->count == SHARDS_MAX) {
-        tool_error(dataset->directory, "more than %u shards", SHARDS_MAX);
-        return -1;
-    }
+    if (dataset->count == SHARDS_MAX)
+        return tool_fail(dataset->directory, "more than %u shards", SHARDS_MAX);
     file->sources = malloc(sizeof(range));
     if (file->sources == NULL ||
-        asprintf(&file->name, "shard-%06zu%s", dataset->count, suffix) < 0) {
-        tool_error(dataset->directory, "%s", strerror(ENOMEM));
-        return -1;
-    }
+        asprintf(&file->name, "shard-%06zu%s", dataset->count, suffix) < 0)
+        return tool_fail_memory(dataset->directory);
     *(struct shard_range *)file->sources = range;
     file->origin = origin_of(&range, filter);
     for (size_t i = 0; i < range.count; i++)
@@ -182,10 +178,8 @@ static int find_classes(struct dataset *dataset, const struct sources *sources,
                                 .list = dataset->class_list};
     int rc;
 
-    if (asprintf(&place.directory, "%.*s.", length, first->path) < 0) {
-        tool_error(from, "%s", strerror(ENOMEM));
-        return -1;
-    }
+    if (asprintf(&place.directory, "%.*s.", length, first->path) < 0)
+        return tool_fail_memory(from);
     rc = classes_find(&tree, &dataset->classes);
     free(place.directory);
     return rc;
@@ -277,17 +271,14 @@ static int take_key(struct wish *wish, enum index_format format,
 
     if (format != INDEX_TAR && text == NULL)
         return 0;
-    if (format != INDEX_TAR) {
-        tool_error("--key", "goes with --format tar");
-        return -1;
-    }
+    if (format != INDEX_TAR)
+        return tool_fail("--key", "goes with --format tar");
     for (int i = SOURCES_KEY_AUTO; i <= SOURCES_KEY_LAST; i++)
         if (text == NULL || strcmp(text, keys[i]) == 0) {
             wish->key = (enum sources_key)i;
             return 0;
         }
-    tool_error("--key", "'%s' is none of auto, first, last", text);
-    return -1;
+    return tool_fail("--key", "'%s' is none of auto, first, last", text);
 }
 
 /* A list of names may be saved as CSV too. */
@@ -334,30 +325,24 @@ int cmd_pack(const struct tool_command *command, int argc, char **argv)
     rc = options_parse(command, rows, argc, argv, &first);
     if (rc != OPTIONS_RUN)
         return rc;
-    if (is_table_file(argv[first])) {
-        tool_error(argv[first],
-                   "is no directory or list of files; " CONTENT_CONVERT
-                   " makes a dataset of it");
-        return TOOL_FAILED;
-    }
-    if (tool_remote(argv[first]) != argv[first]) {
-        tool_error(argv[first], "pack reads files of this machine; give the "
-                                "directory's path below a `capstan mount`");
-        return TOOL_USAGE;
-    }
+    if (is_table_file(argv[first]))
+        return tool_fail_command(
+            argv[first], "is no directory or list of files; " CONTENT_CONVERT
+                         " makes a dataset of it");
+    if (tool_remote(argv[first]) != argv[first])
+        return tool_fail_usage(argv[first],
+                               "pack reads files of this machine; give the "
+                               "directory's path below a `capstan mount`");
     dataset.directory = argv[first + 1];
     dataset.cluster = &wish.place;
     dataset.threads = (unsigned)wish.threads;
     dataset.format = index_format_parse(wish.format);
     if (dataset.format != INDEX_TAR && dataset.format != INDEX_TFRECORD &&
-        dataset.format != INDEX_RAW) {
-        tool_error(wish.format, "no such format: tar, tfrecord or raw");
-        return TOOL_USAGE;
-    }
-    if (dataset.format != INDEX_TAR && (select != NULL || classes != NULL)) {
-        tool_error("--select, --classes", "go with --format tar");
-        return TOOL_USAGE;
-    }
+        dataset.format != INDEX_RAW)
+        return tool_fail_usage(wish.format,
+                               "no such format: tar, tfrecord or raw");
+    if (dataset.format != INDEX_TAR && (select != NULL || classes != NULL))
+        return tool_fail_usage("--select, --classes", "go with --format tar");
     dataset.class_list = classes;
     if (take_key(&wish, dataset.format, key) != 0 ||
         strays_parse(select, &dataset.select) != 0)

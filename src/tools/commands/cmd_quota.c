@@ -251,10 +251,8 @@ static int find_directory(struct capstan_session *session, const char *path,
 {
     struct capstan_stat stat;
 
-    if (capstan_stat(session, tool_remote(path), &stat) != 0) {
-        tool_session_error(session, path);
-        return TOOL_FAILED;
-    }
+    if (capstan_stat(session, tool_remote(path), &stat) != 0)
+        return tool_session_fail_command(session, path);
     *ino_out = stat.ino;
     return stat.type == CAPSTAN_DIRECTORY
                ? TOOL_OK

@@ -93,10 +93,8 @@ static int show(struct capstan_session *session, uint16_t id,
     size_t count, nsynced = 0;
     bool is_served = false;
 
-    if (capstan_target_copies(session, id, copies, &count) != 0) {
-        tool_session_error(session, "target");
-        return TOOL_FAILED;
-    }
+    if (capstan_target_copies(session, id, copies, &count) != 0)
+        return tool_session_fail_command(session, "target");
     for (size_t i = 0; i < count; i++) {
         is_served |= copies[i].rc == 0 && copies[i].leads;
         nsynced += copies[i].rc == 0 && copies[i].is_synced;
@@ -193,11 +191,8 @@ static void tell_promotion(const struct capstan_copy *copy,
 static int promote_only(struct capstan_session *session,
                         const struct capstan_copies *only)
 {
-    if (capstan_copy_lead(session, only->target, only->copies[0].copy, 1) !=
-        0) {
-        tool_session_error(session, "target");
-        return TOOL_FAILED;
-    }
+    if (capstan_copy_lead(session, only->target, only->copies[0].copy, 1) != 0)
+        return tool_session_fail_command(session, "target");
     printf(
         "target %u: its only copy, on server %s, serves it with what it has. "
         "If that is less than it had, files may have lost parts: see "
@@ -217,10 +212,8 @@ static int promote_refused(struct capstan_session *session, uint16_t id,
     if (capstan_cluster_counters(session, &answer, 1) != 0 || answer.rc == 0 ||
         !copies_is_refused(&answer))
         return -1;
-    if (capstan_copy_lead(session, id, leader->copy, 1) != 0) {
-        tool_session_error(session, "target");
-        return TOOL_FAILED;
-    }
+    if (capstan_copy_lead(session, id, leader->copy, 1) != 0)
+        return tool_session_fail_command(session, "target");
     printf("target %u: the copy on server %s serves it with what it has. Files "
            "may "
            "have lost parts: see `capstan fsck`\n",
@@ -239,10 +232,8 @@ static bool are_all_empty(const struct capstan_copy *copies, size_t count)
 static int promote_empty(struct capstan_session *session, uint16_t id,
                          const struct capstan_copy *copy)
 {
-    if (capstan_copy_lead(session, id, copy->copy, 1) != 0) {
-        tool_session_error(session, "target");
-        return TOOL_FAILED;
-    }
+    if (capstan_copy_lead(session, id, copy->copy, 1) != 0)
+        return tool_session_fail_command(session, "target");
     printf(
         "target %u: all its copies are empty, and that on server %s serves it "
         "now. Files may have lost parts: see `capstan fsck`\n",
@@ -267,10 +258,8 @@ static int change(struct capstan_session *session, uint16_t id,
     else if (is_promotion && options->is_forced && server == NULL &&
              capstan_cluster_copies(session, &all, 1) == 0 && all.count == 1)
         return promote_only(session, &all);
-    if (capstan_target_copies(session, id, copies, &count) != 0) {
-        tool_session_error(session, "target");
-        return TOOL_FAILED;
-    }
+    if (capstan_target_copies(session, id, copies, &count) != 0)
+        return tool_session_fail_command(session, "target");
     if (is_promotion && options->is_forced &&
         leader_of(copies, count) != NULL &&
         (rc = promote_refused(session, id, leader_of(copies, count))) >= 0)
@@ -284,10 +273,8 @@ static int change(struct capstan_session *session, uint16_t id,
                       options->is_forced);
     if (rc != TOOL_OK)
         return rc;
-    if (capstan_copy_lead(session, id, copy->copy, options->is_forced) != 0) {
-        tool_session_error(session, "target");
-        return TOOL_FAILED;
-    }
+    if (capstan_copy_lead(session, id, copy->copy, options->is_forced) != 0)
+        return tool_session_fail_command(session, "target");
     printf("target %u: the copy on server %s serves it now\n", id,
            copy->server);
     if (is_promotion)

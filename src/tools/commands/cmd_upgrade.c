@@ -48,8 +48,7 @@ static int ask(const struct upgrade *upgrade, unsigned flags,
 {
     if (capstan_releases_ask(upgrade->session, flags, releases_out) == 0)
         return TOOL_OK;
-    tool_session_error(upgrade->session, "upgrade");
-    return TOOL_FAILED;
+    return tool_session_fail_command(upgrade->session, "upgrade");
 }
 
 static int show(const struct upgrade *upgrade)

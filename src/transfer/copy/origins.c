@@ -413,6 +413,5 @@ int origins_hold_path(struct origin_guard *guard, const struct side *side,
     if (st.type != CAPSTAN_FILE ||
         origins_hold_old(guard, side, path, &st, false) == 0)
         return 0;
-    tool_error(path, "%s", guard->cause);
-    return -1;
+    return tool_fail(path, "%s", guard->cause);
 }

@@ -165,8 +165,7 @@ int compare_mark_renamed(struct pass *pass)
             continue;
         if (mem_reserve(&left, &room, count + 1, sizeof(*left)) != 0) {
             free(left);
-            tool_error("sync", "%s", strerror(ENOMEM));
-            return -1;
+            return tool_fail_memory("sync");
         }
         left[count++] = file_version_of(&item->entry);
     }

@@ -458,7 +458,7 @@ int helpers_create(struct sync *sync)
         mem_calloc(1, sizeof(*helpers) + hosts.count * sizeof(struct helper));
     if ((sync->helpers = helpers) == NULL) {
         hosts_destroy(&hosts);
-        return tool_fail("--hosts", "%s", strerror(ENOMEM));
+        return tool_fail_memory("--hosts");
     }
     helpers->hosts = hosts;
     helpers->has_repository = options->hosts != NULL || options->has_all_hosts;

@@ -510,10 +510,8 @@ static int restore_directories(const struct import *import,
         if (rc == 0)
             rc = capstan_inode_setattr(session, ino, &change, NULL);
         if (rc != 0 && rc != -ENOENT && rc != -ENODATA && rc != -EPERM &&
-            rc != -EACCES) {
-            tool_session_error(session, path);
-            return TOOL_FAILED;
-        }
+            rc != -EACCES)
+            return tool_session_fail_command(session, path);
     }
     return TOOL_OK;
 }

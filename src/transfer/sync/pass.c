@@ -78,8 +78,7 @@ static int worker_create(void *ctx, struct capstan_session *session,
         if (worker->from != NULL && worker->to != NULL)
             return 0;
     }
-    tool_error("sync", "%s", strerror(ENOMEM));
-    return -1;
+    return tool_fail_memory("sync");
 }
 
 static void worker_destroy(void *thread_state)

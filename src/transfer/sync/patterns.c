@@ -28,8 +28,7 @@ struct list_reader {
 
 static int no_memory(void)
 {
-    tool_error("sync", "%s", strerror(ENOMEM));
-    return -1;
+    return tool_fail_memory("sync");
 }
 
 static int add_rule(struct patterns *all, const char *text, bool is_include)
@@ -71,11 +70,11 @@ static int take_line(void *ctx, char *text, size_t line)
     text += strncmp(text, "- ", 2) == 0 ? 2 : 0;
     if (!is_negated && glob_is_valid(text))
         return add_rule(reader->patterns, text, false);
-    tool_error(reader->path, "line %zu: '%s': %s", line, text,
-               is_negated ? "exceptions are unsupported; a \\ in front makes "
-                            "it a pattern"
-                          : WRONG);
-    return -1;
+    return tool_fail(reader->path, "line %zu: '%s': %s", line, text,
+                     is_negated
+                         ? "exceptions are unsupported; a \\ in front makes "
+                           "it a pattern"
+                         : WRONG);
 }
 
 int patterns_take(struct option_each *each, const char *name, const char *text)

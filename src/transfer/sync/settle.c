@@ -194,10 +194,8 @@ int settle_all(struct pass *pass)
         .pass = pass,
         .signs = mem_calloc(source->count + 1, sizeof(struct signs))};
 
-    if (survey.signs == NULL) {
-        tool_error("--watch", "%s", strerror(ENOMEM));
-        return -1;
-    }
+    if (survey.signs == NULL)
+        return tool_fail_memory("--watch");
     for (size_t i = 0; i < source->count; i++)
         survey_times(&survey, &source->items[i]);
     for (size_t i = 0; i < source->count; i++)

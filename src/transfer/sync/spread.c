@@ -159,10 +159,8 @@ static int run_hosts(struct sync *sync, const struct hosts *hosts)
     unsigned n = 0;
     int rc = -1;
 
-    if (agents == NULL) {
-        tool_error("--hosts", "%s", strerror(ENOMEM));
-        return -1;
-    }
+    if (agents == NULL)
+        return tool_fail_memory("--hosts");
     for (; n < hosts->count && agent_init(&agents[n], hosts->list[n].name) == 0;
          n++) {
         write_script(agents[n].script, sync, n, hosts->count);

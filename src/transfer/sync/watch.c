@@ -35,10 +35,8 @@ int sync_detach(void)
     char ready;
     pid_t pid;
 
-    if (pipe2(ends, O_CLOEXEC) != 0 || (pid = fork()) < 0) {
-        tool_error("--watch", "%m");
-        return -1;
-    }
+    if (pipe2(ends, O_CLOEXEC) != 0 || (pid = fork()) < 0)
+        return tool_fail("--watch", "%m");
     if (pid > 0) {
         close(ends[1]);
         if (read(ends[0], &ready, 1) == 1)

@@ -70,10 +70,8 @@ static int thread_state_create(void *ctx, struct capstan_session *session,
         mem_calloc(1, sizeof(*thread_state));
     struct tier_task *task = ((struct tier_walk *)ctx)->task;
 
-    if (thread_state == NULL) {
-        tool_error("tier", "%s", strerror(ENOMEM));
-        return -1;
-    }
+    if (thread_state == NULL)
+        return tool_fail_memory("tier");
     thread_state->checker.options = task->how;
     thread_state->checker.options.is_stopped = tool_interrupted;
     if (task->action != TIER_ARCHIVE)

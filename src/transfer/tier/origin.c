@@ -21,23 +21,19 @@ int origin_repository_name(const char *typed, char *name)
     const char *path = typed;
     size_t len;
 
-    if (strncmp(typed, "capstan:", 8) == 0) {
-        tool_error(typed, "a repository is a directory or s3://BUCKET/PREFIX");
-        return -1;
-    }
+    if (strncmp(typed, "capstan:", 8) == 0)
+        return tool_fail(typed,
+                         "a repository is a directory or s3://BUCKET/PREFIX");
     /* One that is not mounted yet keeps the name that it was given. */
     if (strstr(typed, "://") == NULL && realpath(typed, real) != NULL) {
         path = real;
     } else if (strstr(typed, "://") == NULL && *typed != '/') {
-        tool_error(typed, "%m");
-        return -1;
+        return tool_fail(typed, "%m");
     }
     for (len = strlen(path); len > 1 && path[len - 1] == '/';)
         len--;
-    if (len >= CAPSTAN_REPOSITORY_MAX) {
-        tool_error(typed, "%s", strerror(ENAMETOOLONG));
-        return -1;
-    }
+    if (len >= CAPSTAN_REPOSITORY_MAX)
+        return tool_fail(typed, "%s", strerror(ENAMETOOLONG));
     snprintf(name, CAPSTAN_REPOSITORY_MAX, "%.*s", (int)len, path);
     return 0;
 }

@@ -47,10 +47,8 @@ static int create_state(void *ctx, struct capstan_session *session,
             .layout = {.stripe_size = (uint32_t)opts->stripe_size,
                        .width = (uint16_t)opts->width},
             .is_forced = true};
-    if (copier == NULL || copier->from == NULL || copier->to == NULL) {
-        tool_error("copy", "%s", strerror(ENOMEM));
-        return -1;
-    }
+    if (copier == NULL || copier->from == NULL || copier->to == NULL)
+        return tool_fail_memory("copy");
     copier->from->reads_any_version = true;
     copier->to->overwrites = copier->to->skips_sync = true;
     return 0;
@@ -133,12 +131,11 @@ static int link_one(struct copy_jobs *jobs, struct capstan_session *session,
     rc = capstan_resolve(session, job->copy.from.key, 0, &ino);
     if (rc == 0)
         rc = capstan_seal(session, ino);
-    if (rc == -EPERM) {
-        tool_error(job->copy.from.key,
-                   "only its owner, user %u, can seal it, by `capstan clone`",
-                   (unsigned)job->kept.source.stat.uid);
-        return -1;
-    }
+    if (rc == -EPERM)
+        return tool_fail(
+            job->copy.from.key,
+            "only its owner, user %u, can seal it, by `capstan clone`",
+            (unsigned)job->kept.source.stat.uid);
     if (rc == 0)
         rc = capstan_resolve_parent(session, job->copy.to, &dir, name);
     if (rc == 0)

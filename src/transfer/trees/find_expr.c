@@ -276,8 +276,8 @@ static int node(struct parser *parser, enum node_kind kind, int left, int right)
 
 static int wrong(const struct parser *parser, const char *cause)
 {
-    tool_error(parser->at < parser->count ? word(parser) : "find", "%s", cause);
-    return -1;
+    return tool_fail(parser->at < parser->count ? word(parser) : "find", "%s",
+                     cause);
 }
 
 static int parse_test(struct parser *parser)
@@ -370,10 +370,8 @@ int find_expr_parse(char **words, int count, struct find_expr *expr_out)
     clock_gettime(CLOCK_REALTIME, &now);
     expr.now_ns = (uint64_t)now.tv_sec * NS_PER_SEC + (uint64_t)now.tv_nsec;
     expr.nodes = calloc(2 * (size_t)count + 1, sizeof(*expr.nodes));
-    if (expr.nodes == NULL) {
-        tool_error("find", "%s", strerror(ENOMEM));
-        return TOOL_FAILED;
-    }
+    if (expr.nodes == NULL)
+        return tool_fail_command("find", "%s", strerror(ENOMEM));
     if (count > 0) {
         expr.root = parse_or(&parser);
         if (expr.root >= 0 && parser.at < count)

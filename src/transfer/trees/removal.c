@@ -332,10 +332,8 @@ int removal_start(const struct removal_options *opts,
     struct removal *removal = calloc(1, sizeof(*removal));
     int rc;
 
-    if (removal == NULL) {
-        tool_error("rm", "%s", strerror(ENOMEM));
-        return TOOL_FAILED;
-    }
+    if (removal == NULL)
+        return tool_fail_command("rm", "%s", strerror(ENOMEM));
     rc = tool_session_open(&opts->place, &removal->session);
     if (rc != TOOL_OK) {
         free(removal);

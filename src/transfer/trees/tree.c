@@ -86,10 +86,8 @@ int tree_open(const struct tree_options *wish, struct tree **tree_out)
     struct tree *tree = calloc(1, sizeof(*tree));
     int rc = TOOL_FAILED;
 
-    if (tree == NULL) {
-        tool_error("copy", "%s", strerror(ENOMEM));
-        return TOOL_FAILED;
-    }
+    if (tree == NULL)
+        return tool_fail_command("copy", "%s", strerror(ENOMEM));
     tree->wish = wish;
     if (wish->is_from_remote || wish->is_to_remote)
         rc = tool_session_open(&wish->place, &tree->session);
@@ -292,10 +290,8 @@ static int make(struct tree *tree, const struct walk_entry *entry, const char *t
         rc = side_stat(&tree->to, to, is_first, &made);
     if (check(tree, &tree->to, to, rc) != 0)
         return -1;
-    if (made.type != CAPSTAN_DIRECTORY) {
-        tool_error(to, "%s, and is no directory", strerror(EEXIST));
-        return -1;
-    }
+    if (made.type != CAPSTAN_DIRECTORY)
+        return tool_fail(to, "%s, and is no directory", strerror(EEXIST));
     tree->is_in_new = is_new;
     if (!is_new) /* of what a killed command has left */
         file_sweep(&tree->to, to);

@@ -160,8 +160,7 @@ static int start_threads(struct pool *pool, unsigned count)
         pool->nthreads++;
     if (pool->nthreads > 0)
         return 0;
-    tool_error("threads", "%s", strerror(EAGAIN));
-    return -1;
+    return tool_fail("threads", "%s", strerror(EAGAIN));
 }
 
 static unsigned count_descriptors(void)
@@ -193,10 +192,8 @@ int pool_start(const struct pool_ops *ops, unsigned jobs,
     struct pool *pool = calloc(1, sizeof(*pool));
     int rc;
 
-    if (pool == NULL) {
-        tool_error("threads", "%s", strerror(ENOMEM));
-        return -1;
-    }
+    if (pool == NULL)
+        return tool_fail_memory("threads");
     pool->ops = ops;
     pool->session = session;
     pthread_mutex_init(&pool->lock, NULL);
