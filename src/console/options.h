@@ -44,6 +44,22 @@ struct option_row {
     uint64_t max;
 };
 
+/* Rows by kind. Each takes letter and name first, and refuses to compile with a
+ * value of another type. */
+#define OPT_ROW(...) {__VA_ARGS__}
+#define OPT_FLAG(letter, name, value, help)                                    \
+    OPT_ROW(letter, name, NULL, help, OPTION_FLAG,                             \
+            _Generic(value, bool *: value), 0, 0)
+#define OPT_TEXT(letter, name, argument, value, help)                          \
+    OPT_ROW(letter, name, argument, help, OPTION_TEXT,                         \
+            _Generic(value, const char **: value), 0, 0)
+#define OPT_SIZE(letter, name, argument, value, min, max, help)                \
+    OPT_ROW(letter, name, argument, help, OPTION_SIZE,                         \
+            _Generic(value, uint64_t *: value), min, max)
+#define OPT_AGE(letter, name, value, min, help)                                \
+    OPT_ROW(letter, name, "AGE", help, OPTION_AGE,                             \
+            _Generic(value, uint64_t *: value), min, OPTION_AGE_MAX)
+
 #define OPTIONS_MAX 32
 #define OPTIONS_END                                                            \
     {                                                                          \

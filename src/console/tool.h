@@ -43,23 +43,13 @@ struct tool_place {
 
 /** Rows for an options table (options.h). */
 #define TOOL_PLACE_OPTIONS(place)                                              \
-    {0,                                                                        \
-     "cluster",                                                                \
-     "FILE",                                                                   \
-     "cluster file (default: $CAPSTAN_CLUSTER, ~/.capstan/cluster.yaml, "      \
-     "/etc/capstan/cluster.yaml)",                                             \
-     OPTION_TEXT,                                                              \
-     &(place)->cluster,                                                        \
-     0,                                                                        \
-     0},                                                                       \
-        {0,           "root",                                                  \
-         "DIR",       "the cluster that `capstan up --root DIR` made",         \
-         OPTION_TEXT, &(place)->root,                                          \
-         0,           0},                                                      \
-    {                                                                          \
-        0, "timeout", "SECONDS", "timeout of each request", OPTION_SIZE,       \
-            &(place)->timeout_sec, 1, 86400                                    \
-    }
+    OPT_TEXT(0, "cluster", "FILE", &(place)->cluster,                          \
+             "cluster file (default: $CAPSTAN_CLUSTER, "                       \
+             "~/.capstan/cluster.yaml, /etc/capstan/cluster.yaml)"),           \
+        OPT_TEXT(0, "root", "DIR", &(place)->root,                             \
+                 "the cluster that `capstan up --root DIR` made"),             \
+        OPT_SIZE(0, "timeout", "SECONDS", &(place)->timeout_sec, 1, 86400,     \
+                 "timeout of each request")
 
 /** Print "capstan: object: cause". */
 void tool_error(const char *object, const char *format, ...)

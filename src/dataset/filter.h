@@ -31,22 +31,14 @@ struct filter_options {
 
 /** Rows for an options table (options.h). */
 #define FILTER_OPTIONS(opts)                                                   \
-    {0,           "keep",                                                      \
-     "COMMAND",   "pipe each sample to COMMAND, and keep it if that succeeds", \
-     OPTION_TEXT, &(opts)->keep,                                               \
-     0,           0},                                                          \
-        {0,           "field",                                                 \
-         "EXT",       "extension of the member of a sample that commands get", \
-         OPTION_TEXT, &(opts)->field,                                          \
-         0,           0},                                                      \
-        {0,           "jobs",                                                  \
-         "N",         "commands at a time (as many as processors)",            \
-         OPTION_SIZE, &(opts)->jobs,                                           \
-         1,           1024},                                                   \
-        {0,           "filters",                                               \
-         "FD,...",    "internal: the sockets of Python's capstan.pack()",      \
-         OPTION_TEXT, &(opts)->sockets,                                        \
-         0,           0}
+    OPT_TEXT(0, "keep", "COMMAND", &(opts)->keep,                              \
+             "pipe each sample to COMMAND, and keep it if that succeeds"),     \
+        OPT_TEXT(0, "field", "EXT", &(opts)->field,                            \
+                 "extension of the member of a sample that commands get"),     \
+        OPT_SIZE(0, "jobs", "N", &(opts)->jobs, 1, 1024,                       \
+                 "commands at a time (as many as processors)"),                \
+        OPT_TEXT(0, "filters", "FD,...", &(opts)->sockets,                     \
+                 "internal: the sockets of Python's capstan.pack()")
 
 struct filter_file {
     char *name; /* owned, as data is */

@@ -26,35 +26,19 @@ struct mover_options {
 
 /** Rows for an options table; `capstan import` has them too. */
 #define MOVER_OPTIONS(o)                                                       \
-    {0,           "anonymous",                                                 \
-     NULL,        "use no credentials, for a public bucket",                   \
-     OPTION_FLAG, &(o)->how.is_anonymous,                                      \
-     0,           0},                                                          \
-        {0,                                                                    \
-         "space",                                                              \
-         "SIZE",                                                               \
-         "capacity for files that can be released (90 % of the free space)",   \
-         OPTION_SIZE,                                                          \
-         &(o)->space,                                                          \
-         1,                                                                    \
-         UINT64_MAX / 4},                                                      \
-        {0,           "high",                                                  \
-         "PERCENT",   "high watermark: start to release files (90)",           \
-         OPTION_SIZE, &(o)->high,                                              \
-         1,           100},                                                    \
-        {0,           "low",                                                   \
-         "PERCENT",   "low watermark: stop releasing files (80)",              \
-         OPTION_SIZE, &(o)->low,                                               \
-         1,           100},                                                    \
-        {0,          "release-after",                                          \
-         "AGE",      "release files that were not read for AGE",               \
-         OPTION_AGE, &(o)->release_after,                                      \
-         1,          OPTION_AGE_MAX},                                          \
-    {                                                                          \
-        0, "keep-unread", "AGE",                                               \
-            "keep fetched files that are still unread for AGE (1d)",           \
-            OPTION_AGE, &(o)->keep_unread, 1, OPTION_AGE_MAX                   \
-    }
+    OPT_FLAG(0, "anonymous", &(o)->how.is_anonymous,                           \
+             "use no credentials, for a public bucket"),                       \
+        OPT_SIZE(0, "space", "SIZE", &(o)->space, 1, UINT64_MAX / 4,           \
+                 "capacity for files that can be released (90 % of the free "  \
+                 "space)"),                                                    \
+        OPT_SIZE(0, "high", "PERCENT", &(o)->high, 1, 100,                     \
+                 "high watermark: start to release files (90)"),               \
+        OPT_SIZE(0, "low", "PERCENT", &(o)->low, 1, 100,                       \
+                 "low watermark: stop releasing files (80)"),                  \
+        OPT_AGE(0, "release-after", &(o)->release_after, 1,                    \
+                "release files that were not read for AGE"),                   \
+        OPT_AGE(0, "keep-unread", &(o)->keep_unread, 1,                        \
+                "keep fetched files that are still unread for AGE (1d)")
 
 /** The options with which a mover opens a repository; they limit the wait for a
  *  silent one, since readers wait too. */

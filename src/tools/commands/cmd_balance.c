@@ -162,13 +162,12 @@ int cmd_balance(const struct tool_command *command, int argc, char **argv)
     uint64_t at_once = BALANCE_AT_ONCE, rate = 0;
     struct output out = {.moves = 0};
     const struct option_row rows[] = {
-        {'n', "dry-run", NULL, "only print the moves", OPTION_FLAG, &out.is_dry,
-         0, 0},
-        {0, "rate", "SIZE", "bandwidth of all moves, in bytes/s (no limit)",
-         OPTION_SIZE, &rate, 1u << 20, UINT64_C(1) << 50},
-        {0, "at-once", "N", "targets that move at the same time (8)",
-         OPTION_SIZE, &at_once, 1, 1024},
-        {0, "json", NULL, "print JSON", OPTION_FLAG, &out.is_json, 0, 0},
+        OPT_FLAG('n', "dry-run", &out.is_dry, "only print the moves"),
+        OPT_SIZE(0, "rate", "SIZE", &rate, 1u << 20, UINT64_C(1) << 50,
+                 "bandwidth of all moves, in bytes/s (no limit)"),
+        OPT_SIZE(0, "at-once", "N", &at_once, 1, 1024,
+                 "targets that move at the same time (8)"),
+        OPT_FLAG(0, "json", &out.is_json, "print JSON"),
         TOOL_PLACE_OPTIONS(&place),
         OPTIONS_END};
     struct capstan_session *session;

@@ -174,20 +174,18 @@ int cmd_check(const struct tool_command *command, int argc, char **argv)
     struct up_options opts = {.place.timeout_sec = TIMEOUT_SEC_DEFAULT,
                               .wait_sec = FABRIC_SECONDS};
     const struct option_row rows[] = {
-        {0, "hosts", "NAME,...",
-         "also check from these hosts; `all` means the servers' hosts",
-         OPTION_TEXT, &opts.hosts, 0, 0},
-        {0, "agent", "COMMAND", "remote shell (srun in a Slurm job, else ssh)",
-         OPTION_TEXT, &opts.agent, 0, 0},
-        {0, "fabric", NULL,
-         "test the fabric between those hosts instead, and measure bandwidth "
-         "and latency",
-         OPTION_FLAG, &opts.is_fabric, 0, 0},
-        {0, "provider", "NAME", "provider for --fabric (the cluster's)",
-         OPTION_TEXT, &opts.provider, 0, 0},
-        {0, "wait", "SECONDS", "timeout of --fabric (50)", OPTION_SIZE,
-         &opts.wait_sec, 20, 3600},
-        {0, "json", NULL, "print JSON", OPTION_FLAG, &opts.is_json, 0, 0},
+        OPT_TEXT(0, "hosts", "NAME,...", &opts.hosts,
+                 "also check from these hosts; `all` means the servers' hosts"),
+        OPT_TEXT(0, "agent", "COMMAND", &opts.agent,
+                 "remote shell (srun in a Slurm job, else ssh)"),
+        OPT_FLAG(0, "fabric", &opts.is_fabric,
+                 "test the fabric between those hosts instead, and measure "
+                 "bandwidth and latency"),
+        OPT_TEXT(0, "provider", "NAME", &opts.provider,
+                 "provider for --fabric (the cluster's)"),
+        OPT_SIZE(0, "wait", "SECONDS", &opts.wait_sec, 20, 3600,
+                 "timeout of --fabric (50)"),
+        OPT_FLAG(0, "json", &opts.is_json, "print JSON"),
         TOOL_PLACE_OPTIONS(&opts.place),
         OPTIONS_END};
     int first, rc;

@@ -162,12 +162,11 @@ int cmd_clone(const struct tool_command *command, int argc, char **argv)
                                    .is_linked = true,
                                    .jobs = JOBS}};
     const struct option_row rows[] = {
-        {0, "read-only", NULL, "take write permission from DEST's directories",
-         OPTION_FLAG, &clone.opts.is_read_only, 0, 0},
-        {'j', "jobs", "N", "files to seal and link at once (8)", OPTION_SIZE,
-         &clone.opts.jobs, 1, POOL_JOBS_MAX},
-        TOOL_PLACE_OPTIONS(&clone.opts.place),
-        OPTIONS_END};
+        OPT_FLAG(0, "read-only", &clone.opts.is_read_only,
+                 "take write permission from DEST's directories"),
+        OPT_SIZE('j', "jobs", "N", &clone.opts.jobs, 1, POOL_JOBS_MAX,
+                 "files to seal and link at once (8)"),
+        TOOL_PLACE_OPTIONS(&clone.opts.place), OPTIONS_END};
     int first, rc = options_parse(command, rows, argc, argv, &first);
     char temporary[PATH_MAX];
 
@@ -219,11 +218,10 @@ int cmd_unseal(const struct tool_command *command, int argc, char **argv)
     struct walk walk = {
         .depth_max = UINT_MAX, .found = unseal_entry, .ctx = &all};
     struct tool_place place = {0};
-    const struct option_row rows[] = {{'r', "recursive", NULL,
-                                       "unseal all files below directories",
-                                       OPTION_FLAG, &all.is_recursive, 0, 0},
-                                      TOOL_PLACE_OPTIONS(&place),
-                                      OPTIONS_END};
+    const struct option_row rows[] = {
+        OPT_FLAG('r', "recursive", &all.is_recursive,
+                 "unseal all files below directories"),
+        TOOL_PLACE_OPTIONS(&place), OPTIONS_END};
     int first, rc = options_parse(command, rows, argc, argv, &first);
 
     if (rc != OPTIONS_RUN)

@@ -125,24 +125,16 @@ static int run(struct tree_options *wish, char **operands, int count)
 }
 
 #define RECURSIVE_OPTION(wish)                                                 \
-    {                                                                          \
-        'r', "recursive", NULL, "copy directories recursively",        \
-            OPTION_FLAG, &(wish)->is_recursive, 0, 0                           \
-    }
+    OPT_FLAG('r', "recursive", &(wish)->is_recursive,                          \
+             "copy directories recursively")
 #define JOBS_OPTION(wish)                                                      \
-    {                                                                          \
-        'j', "jobs", "N", "files to copy at once (4 with -r, else 1)",         \
-            OPTION_SIZE, &(wish)->jobs, 1, POOL_JOBS_MAX                       \
-    }
+    OPT_SIZE('j', "jobs", "N", &(wish)->jobs, 1, POOL_JOBS_MAX,                \
+             "files to copy at once (4 with -r, else 1)")
 #define LAYOUT_OPTIONS(wish)                                                   \
-    {0,           "stripe-size",                                               \
-     "SIZE",      "stripe size of new files, a multiple of 4k (the cluster's)",    \
-     OPTION_SIZE, &(wish)->stripe_size,                                        \
-     4096,        1u << 30},                                                   \
-    {                                                                          \
-        0, "width", "N", "stripe count of new files (the cluster's)",      \
-            OPTION_SIZE, &(wish)->width, 1, UINT16_MAX                         \
-    }
+    OPT_SIZE(0, "stripe-size", "SIZE", &(wish)->stripe_size, 4096, 1u << 30,   \
+             "stripe size of new files, a multiple of 4k (the cluster's)"),    \
+        OPT_SIZE(0, "width", "N", &(wish)->width, 1, UINT16_MAX,               \
+                 "stripe count of new files (the cluster's)")
 
 int cmd_put(const struct tool_command *command, int argc, char **argv)
 {
@@ -192,15 +184,14 @@ int cmd_cp(const struct tool_command *command, int argc, char **argv)
     struct tree_options wish = {.is_followed = false};
     const struct option_row rows[] = {
         RECURSIVE_OPTION(&wish),
-        {'p', "preserve", NULL, "keep mode, times and, if allowed, the owner",
-         OPTION_FLAG, &wish.is_kept, 0, 0},
-        {'a', "archive", NULL,
-         "as -rp, and keep hard links and extended attributes", OPTION_FLAG,
-         &wish.is_archive, 0, 0},
-        {'L', "dereference", NULL, "follow symbolic links",
-         OPTION_FLAG, &wish.is_followed, 0, 0},
-        {'n', "no-clobber", NULL, "do not overwrite existing files",
-         OPTION_FLAG, &wish.is_careful, 0, 0},
+        OPT_FLAG('p', "preserve", &wish.is_kept,
+                 "keep mode, times and, if allowed, the owner"),
+        OPT_FLAG('a', "archive", &wish.is_archive,
+                 "as -rp, and keep hard links and extended attributes"),
+        OPT_FLAG('L', "dereference", &wish.is_followed,
+                 "follow symbolic links"),
+        OPT_FLAG('n', "no-clobber", &wish.is_careful,
+                 "do not overwrite existing files"),
         JOBS_OPTION(&wish),
         LAYOUT_OPTIONS(&wish),
         TOOL_PLACE_OPTIONS(&wish.place),

@@ -143,13 +143,12 @@ int cmd_down(const struct tool_command *command, int argc, char **argv)
     bool is_purge = false;
     uint64_t wait_sec = 10;
     const struct option_row rows[] = {
-        {0, "root", "DIR",
-         "directory of its data and logs ($CAPSTAN_ROOT, else "
-         "~/.capstan/local)", OPTION_TEXT,
-         &option, 0, 0},
-        {0, "purge", NULL, "delete its data too", OPTION_FLAG, &is_purge, 0, 0},
-        {0, "wait", "SECONDS", "kill servers that take longer to stop (10)",
-         OPTION_SIZE, &wait_sec, 1, 3600},
+        OPT_TEXT(0, "root", "DIR", &option,
+                 "directory of its data and logs ($CAPSTAN_ROOT, else "
+                 "~/.capstan/local)"),
+        OPT_FLAG(0, "purge", &is_purge, "delete its data too"),
+        OPT_SIZE(0, "wait", "SECONDS", &wait_sec, 1, 3600,
+                 "kill servers that take longer to stop (10)"),
         OPTIONS_END};
     char root[PATH_MAX];
     int first, rc, lock_fd;

@@ -191,18 +191,15 @@ int cmd_du(const struct tool_command *command, int argc, char **argv)
 {
     struct usage usage = {.depth_shown = UINT_MAX};
     const struct option_row rows[] = {
-        {'a', "all", NULL, "show files too, not only directories", OPTION_FLAG,
-         &usage.is_all, 0, 0},
-        {'s', "summarize", NULL, "show only the operands", OPTION_FLAG,
-         &usage.is_summary, 0, 0},
-        {'d', "max-depth", "N", "show directories down to this depth",
-         OPTION_SIZE, &usage.depth_shown, 0, UINT_MAX},
-        {'h', "human-readable", NULL, "print sizes such as 1.5 GiB", OPTION_FLAG,
-         &usage.is_human, 0, 0},
-        {'c', "total", NULL, "also print a grand total", OPTION_FLAG,
-         &usage.is_total, 0, 0},
-        {0, "json", NULL, "print a JSON array", OPTION_FLAG, &usage.is_json, 0,
-         0},
+        OPT_FLAG('a', "all", &usage.is_all,
+                 "show files too, not only directories"),
+        OPT_FLAG('s', "summarize", &usage.is_summary, "show only the operands"),
+        OPT_SIZE('d', "max-depth", "N", &usage.depth_shown, 0, UINT_MAX,
+                 "show directories down to this depth"),
+        OPT_FLAG('h', "human-readable", &usage.is_human,
+                 "print sizes such as 1.5 GiB"),
+        OPT_FLAG('c', "total", &usage.is_total, "also print a grand total"),
+        OPT_FLAG(0, "json", &usage.is_json, "print a JSON array"),
         TOOL_PLACE_OPTIONS(&usage.place),
         OPTIONS_END};
     struct capstan_session *session;

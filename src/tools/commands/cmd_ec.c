@@ -54,15 +54,15 @@ int cmd_ec(const struct tool_command *command, int argc, char **argv)
     struct ec_request request = {.npaths = 0};
     uint64_t data_slices = 0;
     const struct option_row rows[] = {
-        {'r', "recursive", NULL, "include all files below directories",
-         OPTION_FLAG, &request.is_recursive, 0, 0},
-        {0, "no-wait", NULL, "encode, decode: queue the work, and return",
-         OPTION_FLAG, &request.is_left, 0, 0},
-        {0, "data-slices", "N",
-         "enable: data slices of each file (as hosts and disks allow, up to "
-         "8)",
-         OPTION_SIZE, &data_slices, SLICES_DATA_MIN, SLICES_DATA_MAX},
-        {0, "json", NULL, "print JSON", OPTION_FLAG, &request.is_json, 0, 0},
+        OPT_FLAG('r', "recursive", &request.is_recursive,
+                 "include all files below directories"),
+        OPT_FLAG(0, "no-wait", &request.is_left,
+                 "encode, decode: queue the work, and return"),
+        OPT_SIZE(0, "data-slices", "N", &data_slices, SLICES_DATA_MIN,
+                 SLICES_DATA_MAX,
+                 "enable: data slices of each file (as hosts and disks allow, "
+                 "up to 8)"),
+        OPT_FLAG(0, "json", &request.is_json, "print JSON"),
         TOOL_PLACE_OPTIONS(&request.place),
         OPTIONS_END};
     int first, rc = options_parse(command, rows, argc, argv, &first);

@@ -134,10 +134,9 @@ int cmd_find(const struct tool_command *command, int argc, char **argv)
 {
     struct search search = {.is_json = false};
     const struct option_row rows[] = {
-        {0, "json", NULL, "print a JSON array, with all attributes",
-         OPTION_FLAG, &search.is_json, 0, 0},
-        TOOL_PLACE_OPTIONS(&search.place),
-        OPTIONS_END};
+        OPT_FLAG(0, "json", &search.is_json,
+                 "print a JSON array, with all attributes"),
+        TOOL_PLACE_OPTIONS(&search.place), OPTIONS_END};
     char **sorted = calloc(2 * (size_t)argc + 2, sizeof(*sorted));
     int first, rc;
 

@@ -164,7 +164,7 @@ int cmd_format(const struct tool_command *command, int argc, char **argv)
     const struct option_row rows[] = {
         {0, "force", NULL, "give it twice to overwrite a device that has data",
          OPTION_COUNT, &forces, 0, 0},
-        {0, "type", "TYPE", "ext4 or xfs (ext4)", OPTION_TEXT, &name, 0, 0},
+        OPT_TEXT(0, "type", "TYPE", &name, "ext4 or xfs (ext4)"),
         OPTIONS_END};
     const struct file_system *type;
     int first, rc = options_parse(command, rows, argc, argv, &first);

@@ -142,11 +142,11 @@ int cmd_fsck(const struct tool_command *command, int argc, char **argv)
 {
     struct wish wish = {.is_terminal = isatty(STDERR_FILENO) == 1};
     const struct option_row rows[] = {
-        {0, "repair", NULL, "repair the problems that have a safe fix", OPTION_FLAG,
-         &wish.is_repair, 0, 0},
-        {0, "free-stray", NULL, "with --repair: free data and slices of files that are gone",
-         OPTION_FLAG, &wish.frees_stray, 0, 0},
-        {0, "json", NULL, "print JSON", OPTION_FLAG, &wish.is_json, 0, 0},
+        OPT_FLAG(0, "repair", &wish.is_repair,
+                 "repair the problems that have a safe fix"),
+        OPT_FLAG(0, "free-stray", &wish.frees_stray,
+                 "with --repair: free data and slices of files that are gone"),
+        OPT_FLAG(0, "json", &wish.is_json, "print JSON"),
         TOOL_PLACE_OPTIONS(&wish.place),
         OPTIONS_END,
     };

@@ -237,20 +237,18 @@ int cmd_join(const struct tool_command *command, int argc, char **argv)
 {
     struct join join = {.old = NULL};
     const struct option_row rows[] = {
-        {0, "directory", "DIR", "become a server with this data directory",
-         OPTION_TEXT, &join.server.directory, 0, 0},
-        {0, "name", "SERVER", "name of the server (the host's name)",
-         OPTION_TEXT, &join.server.server, 0, 0},
-        {0, "node", "ADDRESS", "the server's address (its name)", OPTION_TEXT,
-         &join.server.node, 0, 0},
-        {0, "rdma", "ADDRESS",
-         "address of its RDMA card, if the cluster uses RDMA", OPTION_TEXT,
-         &join.server.rdma, 0, 0},
-        {0, "cluster-id", "ID", "the cluster to join, if etcd has several",
-         OPTION_TEXT, &join.id, 0, 0},
-        {0, "cluster", "FILE",
-         "cluster file to write, in the directory of the secret", OPTION_TEXT,
-         &join.place.cluster, 0, 0},
+        OPT_TEXT(0, "directory", "DIR", &join.server.directory,
+                 "become a server with this data directory"),
+        OPT_TEXT(0, "name", "SERVER", &join.server.server,
+                 "name of the server (the host's name)"),
+        OPT_TEXT(0, "node", "ADDRESS", &join.server.node,
+                 "the server's address (its name)"),
+        OPT_TEXT(0, "rdma", "ADDRESS", &join.server.rdma,
+                 "address of its RDMA card, if the cluster uses RDMA"),
+        OPT_TEXT(0, "cluster-id", "ID", &join.id,
+                 "the cluster to join, if etcd has several"),
+        OPT_TEXT(0, "cluster", "FILE", &join.place.cluster,
+                 "cluster file to write, in the directory of the secret"),
         OPTIONS_END};
     char ignored[CLUSTER_TEXT_MAX];
     int first, rc = options_parse_any(command, rows, argc, argv, &first);

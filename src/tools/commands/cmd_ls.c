@@ -212,14 +212,12 @@ int cmd_ls(const struct tool_command *command, int argc, char **argv)
 {
     struct list list = {.printed = 0};
     const struct option_row rows[] = {
-        {'l', "long", NULL, "also show mode, owner, group, size and time",
-         OPTION_FLAG, &list.is_long, 0, 0},
-        {'R', "recursive", NULL, "list subdirectories recursively", OPTION_FLAG,
-         &list.is_recursive, 0, 0},
-        {0, "json", NULL, "print a JSON array", OPTION_FLAG, &list.is_json, 0,
-         0},
-        TOOL_PLACE_OPTIONS(&list.place),
-        OPTIONS_END};
+        OPT_FLAG('l', "long", &list.is_long,
+                 "also show mode, owner, group, size and time"),
+        OPT_FLAG('R', "recursive", &list.is_recursive,
+                 "list subdirectories recursively"),
+        OPT_FLAG(0, "json", &list.is_json, "print a JSON array"),
+        TOOL_PLACE_OPTIONS(&list.place), OPTIONS_END};
     int first, rc;
 
     rc = options_parse(command, rows, argc, argv, &first);
@@ -237,10 +235,9 @@ int cmd_ls(const struct tool_command *command, int argc, char **argv)
 int cmd_stat(const struct tool_command *command, int argc, char **argv)
 {
     struct list list = {.printed = 0};
-    const struct option_row rows[] = {{0, "json", NULL, "print a JSON object",
-                                       OPTION_FLAG, &list.is_json, 0, 0},
-                                      TOOL_PLACE_OPTIONS(&list.place),
-                                      OPTIONS_END};
+    const struct option_row rows[] = {
+        OPT_FLAG(0, "json", &list.is_json, "print a JSON object"),
+        TOOL_PLACE_OPTIONS(&list.place), OPTIONS_END};
     int first, rc;
 
     rc = options_parse(command, rows, argc, argv, &first);

@@ -118,30 +118,26 @@ int cmd_mount(const struct tool_command *command, int argc, char **argv)
 {
     struct up_options wish = {.cache_sec = NULL};
     const struct option_row rows[] = {
-        {'f', "foreground", NULL, "run in the foreground until the unmount", OPTION_FLAG,
-         &wish.is_foreground, 0, 0},
-        {0, "close-to-open", NULL,
-         "write behind, as NFS does: others see what was written before a close",
-         OPTION_FLAG, &wish.is_close_to_open, 0, 0},
-        {0, "cache", "SECONDS",
-         "how long the kernel keeps directories' names, up to 1 (0.1; with "
-         "--close-to-open 1)",
-         OPTION_TEXT, &wish.cache_sec, 0, 0},
-        {'o', "options", "LIST",
-         "options of mount(8), with commas: ro, nosuid, noexec, dev, sync, their "
-         "opposites, dirsync and noatime",
-         OPTION_TEXT, &wish.mount_options, 0, 0},
-        {0, "pages", NULL,
-         "read and write through the page cache while a file is open",
-         OPTION_FLAG, &wish.has_pages, 0, 0},
-        {0, "lazy", NULL,
-         "closing a written file does not wait for the device; fsync does",
-         OPTION_FLAG, &wish.is_lazy, 0, 0},
-        {0, "no-locks", NULL,
-         "refuse flock and fcntl locks, which otherwise hold across mounts",
-         OPTION_FLAG, &wish.has_no_locks, 0, 0},
-        {0, "log", "FILE", "the daemon's log file (syslog)",
-         OPTION_TEXT, &wish.log, 0, 0},
+        OPT_FLAG('f', "foreground", &wish.is_foreground,
+                 "run in the foreground until the unmount"),
+        OPT_FLAG(0, "close-to-open", &wish.is_close_to_open,
+                 "write behind, as NFS does: others see what was written "
+                 "before a close"),
+        OPT_TEXT(0, "cache", "SECONDS", &wish.cache_sec,
+                 "how long the kernel keeps directories' names, up to 1 (0.1; "
+                 "with --close-to-open 1)"),
+        OPT_TEXT('o', "options", "LIST", &wish.mount_options,
+                 "options of mount(8), with commas: ro, nosuid, noexec, dev, "
+                 "sync, their opposites, dirsync and noatime"),
+        OPT_FLAG(0, "pages", &wish.has_pages,
+                 "read and write through the page cache while a file is open"),
+        OPT_FLAG(
+            0, "lazy", &wish.is_lazy,
+            "closing a written file does not wait for the device; fsync does"),
+        OPT_FLAG(
+            0, "no-locks", &wish.has_no_locks,
+            "refuse flock and fcntl locks, which otherwise hold across mounts"),
+        OPT_TEXT(0, "log", "FILE", &wish.log, "the daemon's log file (syslog)"),
         TOOL_PLACE_OPTIONS(&wish.place),
         OPTIONS_END};
     char cluster[PATH_MAX], timeout[24], cache[24];

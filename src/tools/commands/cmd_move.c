@@ -168,11 +168,10 @@ int cmd_mv(const struct tool_command *command, int argc, char **argv)
 {
     struct tool_place place = {.cluster = NULL};
     bool is_careful = false;
-    const struct option_row rows[] = {{'n', "no-replace", NULL,
-                                       "fail if the destination exists",
-                                       OPTION_FLAG, &is_careful, 0, 0},
-                                      TOOL_PLACE_OPTIONS(&place),
-                                      OPTIONS_END};
+    const struct option_row rows[] = {
+        OPT_FLAG('n', "no-replace", &is_careful,
+                 "fail if the destination exists"),
+        TOOL_PLACE_OPTIONS(&place), OPTIONS_END};
     struct capstan_session *session;
     int first, rc;
 
@@ -221,8 +220,7 @@ int cmd_df(const struct tool_command *command, int argc, char **argv)
     struct tool_place place = {.cluster = NULL};
     bool is_json = false;
     const struct option_row rows[] = {
-        {0, "json", NULL, "print JSON", OPTION_FLAG, &is_json, 0, 0},
-        TOOL_PLACE_OPTIONS(&place),
+        OPT_FLAG(0, "json", &is_json, "print JSON"), TOOL_PLACE_OPTIONS(&place),
         OPTIONS_END};
     struct capstan_session *session;
     struct capstan_statfs space;

@@ -117,17 +117,14 @@ int cmd_mkdir(const struct tool_command *command, int argc, char **argv)
     struct names_hint hint = {0, NO_HINT};
     bool has_parents = false;
     const struct option_row rows[] = {
-        {'p', "parents", NULL,
-         "make parents too; a directory that exists is fine", OPTION_FLAG,
-         &has_parents, 0, 0},
-        {0, "names", "N",
-         "expected entries; more than 1500 are spread over more targets",
-         OPTION_SIZE, &hint.own, 1, INT64_MAX},
-        {0, "names-below", "N",
-         "expected entries of each future subdirectory",
-         OPTION_SIZE, &hint.below, 0, INT64_MAX},
-        TOOL_PLACE_OPTIONS(&place),
-        OPTIONS_END};
+        OPT_FLAG('p', "parents", &has_parents,
+                 "make parents too; a directory that exists is fine"),
+        OPT_SIZE(
+            0, "names", "N", &hint.own, 1, INT64_MAX,
+            "expected entries; more than 1500 are spread over more targets"),
+        OPT_SIZE(0, "names-below", "N", &hint.below, 0, INT64_MAX,
+                 "expected entries of each future subdirectory"),
+        TOOL_PLACE_OPTIONS(&place), OPTIONS_END};
     struct capstan_session *session;
     int first, rc;
 
@@ -148,14 +145,13 @@ int cmd_rm(const struct tool_command *command, int argc, char **argv)
 {
     struct removal_options wish = {.is_guarded = true};
     const struct option_row rows[] = {
-        {'r', "recursive", NULL, "remove directories recursively",
-         OPTION_FLAG, &wish.is_recursive, 0, 0},
-        {'f', "force", NULL, "ignore paths that do not exist", OPTION_FLAG,
-         &wish.is_forced, 0, 0},
-        {'v', "verbose", NULL, "print each removed path", OPTION_FLAG,
-         &wish.is_verbose, 0, 0},
-        {'j', "jobs", "N", "entries to remove at once with -r (4)", OPTION_SIZE,
-         &wish.jobs, 1, POOL_JOBS_MAX},
+        OPT_FLAG('r', "recursive", &wish.is_recursive,
+                 "remove directories recursively"),
+        OPT_FLAG('f', "force", &wish.is_forced,
+                 "ignore paths that do not exist"),
+        OPT_FLAG('v', "verbose", &wish.is_verbose, "print each removed path"),
+        OPT_SIZE('j', "jobs", "N", &wish.jobs, 1, POOL_JOBS_MAX,
+                 "entries to remove at once with -r (4)"),
         TOOL_PLACE_OPTIONS(&wish.place),
         OPTIONS_END};
     struct removal *removal;

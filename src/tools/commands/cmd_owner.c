@@ -111,11 +111,10 @@ int cmd_chmod(const struct tool_command *command, int argc, char **argv)
 {
     struct tool_place place = {.cluster = NULL};
     struct owner owner = {.mask = umask_read()};
-    const struct option_row rows[] = {{'R', "recursive", NULL,
-                                       "change directories recursively",
-                                       OPTION_FLAG, &owner.is_recursive, 0, 0},
-                                      TOOL_PLACE_OPTIONS(&place),
-                                      OPTIONS_END};
+    const struct option_row rows[] = {
+        OPT_FLAG('R', "recursive", &owner.is_recursive,
+                 "change directories recursively"),
+        TOOL_PLACE_OPTIONS(&place), OPTIONS_END};
     uint32_t unused;
     int first, rc;
 
@@ -199,11 +198,10 @@ int cmd_chown(const struct tool_command *command, int argc, char **argv)
 {
     struct tool_place place = {.cluster = NULL};
     struct owner owner = {.mode = NULL};
-    const struct option_row rows[] = {{'R', "recursive", NULL,
-                                       "change directories recursively",
-                                       OPTION_FLAG, &owner.is_recursive, 0, 0},
-                                      TOOL_PLACE_OPTIONS(&place),
-                                      OPTIONS_END};
+    const struct option_row rows[] = {
+        OPT_FLAG('R', "recursive", &owner.is_recursive,
+                 "change directories recursively"),
+        TOOL_PLACE_OPTIONS(&place), OPTIONS_END};
     int first, rc;
 
     rc = options_parse_any(command, rows, argc, argv, &first);

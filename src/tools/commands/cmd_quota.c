@@ -286,15 +286,15 @@ int cmd_quota(const struct tool_command *command, int argc, char **argv)
     const char *names[KINDS] = {NULL}, *order;
     bool is_json = false;
     const struct option_row rows[] = {
-        {0, "group", "GROUP", "select a group instead of a user", OPTION_TEXT,
-         &names[CAPSTAN_QUOTA_GROUP], 0, 0},
-        {0, "directory", "DIR", "select a directory tree instead of a user",
-         OPTION_TEXT, &names[CAPSTAN_QUOTA_PROJECT], 0, 0},
-        {0, "bytes", "SIZE", "set: limit on bytes; 0 is no limit", OPTION_SIZE,
-         &quota.limit[BYTES], 0, INT64_MAX},
-        {0, "files", "COUNT", "set: limit on inodes; 0 is no limit",
-         OPTION_SIZE, &quota.limit[FILES], 0, INT64_MAX},
-        {0, "json", NULL, "print JSON", OPTION_FLAG, &is_json, 0, 0},
+        OPT_TEXT(0, "group", "GROUP", &names[CAPSTAN_QUOTA_GROUP],
+                 "select a group instead of a user"),
+        OPT_TEXT(0, "directory", "DIR", &names[CAPSTAN_QUOTA_PROJECT],
+                 "select a directory tree instead of a user"),
+        OPT_SIZE(0, "bytes", "SIZE", &quota.limit[BYTES], 0, INT64_MAX,
+                 "set: limit on bytes; 0 is no limit"),
+        OPT_SIZE(0, "files", "COUNT", &quota.limit[FILES], 0, INT64_MAX,
+                 "set: limit on inodes; 0 is no limit"),
+        OPT_FLAG(0, "json", &is_json, "print JSON"),
         TOOL_PLACE_OPTIONS(&place),
         OPTIONS_END};
     struct capstan_session *session;

@@ -377,11 +377,9 @@ int cmd_restore(const struct tool_command *command, int argc, char **argv)
          &restore.members.each, 0, 0},
         {0, "node", "SERVER=ADDRESS", "a server's new address", OPTION_EACH,
          &restore.nodes.each, 0, 0},
-        {0, "force", NULL,
-         "continue even if directories or their map are missing", OPTION_FLAG,
-         &restore.is_forced, 0, 0},
-        {0, "cluster", "FILE", "the cluster file", OPTION_TEXT, &place.cluster,
-         0, 0},
+        OPT_FLAG(0, "force", &restore.is_forced,
+                 "continue even if directories or their map are missing"),
+        OPT_TEXT(0, "cluster", "FILE", &place.cluster, "the cluster file"),
         OPTIONS_END};
     int first, rc = options_parse(command, rows, argc, argv, &first);
 

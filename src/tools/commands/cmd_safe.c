@@ -272,11 +272,9 @@ int cmd_safe(const struct tool_command *command, int argc, char **argv)
     struct tool_place place = {.timeout_sec = TIMEOUT_SEC_DEFAULT};
     bool is_handover = false, is_json = false;
     const struct option_row rows[] = {
-        {0, "handover", NULL,
-         "if it is safe, hand their targets over to other servers", OPTION_FLAG,
-         &is_handover, 0, 0},
-        {0, "json", NULL, "print JSON", OPTION_FLAG, &is_json, 0, 0},
-        TOOL_PLACE_OPTIONS(&place),
+        OPT_FLAG(0, "handover", &is_handover,
+                 "if it is safe, hand their targets over to other servers"),
+        OPT_FLAG(0, "json", &is_json, "print JSON"), TOOL_PLACE_OPTIONS(&place),
         OPTIONS_END};
     struct question question = {.count = 0};
     int first, rc;

@@ -41,10 +41,9 @@ int cmd_save(const struct tool_command *command, int argc, char **argv)
     struct tool_place place = {0};
     bool is_forced = false;
     const struct option_row rows[] = {
-        {0, "force", NULL, "continue even if directories are missing",
-         OPTION_FLAG, &is_forced, 0, 0},
-        {0, "cluster", "FILE", "the cluster file", OPTION_TEXT, &place.cluster,
-         0, 0},
+        OPT_FLAG(0, "force", &is_forced,
+                 "continue even if directories are missing"),
+        OPT_TEXT(0, "cluster", "FILE", &place.cluster, "the cluster file"),
         OPTIONS_END};
     char name[PATH_MAX], error[CLUSTER_TEXT_MAX];
     struct cluster *file, *stored;

@@ -198,13 +198,11 @@ int cmd_scrub(const struct tool_command *command, int argc, char **argv)
     struct tool_place place = {.timeout_sec = TIMEOUT_SEC_DEFAULT};
     struct options options = {0};
     const struct option_row rows[] = {
-        {0, "json", NULL, "print JSON", OPTION_FLAG, &options.is_json, 0, 0},
-        {0, "rate", "SIZE", "bandwidth limit for each target, in bytes/s",
-         OPTION_SIZE, &options.rate, 1, INT64_MAX},
-        {'q', "quiet", NULL, "show no progress", OPTION_FLAG, &options.is_quiet,
-         0, 0},
-        TOOL_PLACE_OPTIONS(&place),
-        OPTIONS_END};
+        OPT_FLAG(0, "json", &options.is_json, "print JSON"),
+        OPT_SIZE(0, "rate", "SIZE", &options.rate, 1, INT64_MAX,
+                 "bandwidth limit for each target, in bytes/s"),
+        OPT_FLAG('q', "quiet", &options.is_quiet, "show no progress"),
+        TOOL_PLACE_OPTIONS(&place), OPTIONS_END};
     struct capstan_session *session;
     struct totals totals = {0};
     struct cluster *map;

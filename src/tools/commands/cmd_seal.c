@@ -118,12 +118,11 @@ int cmd_seal(const struct tool_command *command, int argc, char **argv)
     const struct pool_ops ops = {
         .place = &place, .ctx = &all, .work = seal_file, .drop = drop_job};
     const struct option_row rows[] = {
-        {'r', "recursive", NULL, "seal all files below directories",
-         OPTION_FLAG, &all.is_recursive, 0, 0},
-        {'j', "jobs", "N", "files to seal at once (8)", OPTION_SIZE, &jobs, 1,
-         POOL_JOBS_MAX},
-        TOOL_PLACE_OPTIONS(&place),
-        OPTIONS_END};
+        OPT_FLAG('r', "recursive", &all.is_recursive,
+                 "seal all files below directories"),
+        OPT_SIZE('j', "jobs", "N", &jobs, 1, POOL_JOBS_MAX,
+                 "files to seal at once (8)"),
+        TOOL_PLACE_OPTIONS(&place), OPTIONS_END};
     int first, rc = options_parse(command, rows, argc, argv, &first);
 
     if (rc != OPTIONS_RUN)

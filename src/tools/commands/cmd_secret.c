@@ -60,15 +60,13 @@ int cmd_secret(const struct tool_command *command, int argc, char **argv)
     const char *etcd = NULL, *name;
     bool is_password = false, is_key = false;
     const struct option_row rows[] = {
-        {0, "etcd", "HOST:PORT",
-         "only turn on this etcd's authentication, with the secret",
-         OPTION_TEXT, &etcd, 0, 0},
-        {0, "etcd-password", NULL,
-         "only print the password of etcd's user root", OPTION_FLAG,
-         &is_password, 0, 0},
-        {0, "key", NULL,
-         "only print the cluster file's line with the servers' public key",
-         OPTION_FLAG, &is_key, 0, 0},
+        OPT_TEXT(0, "etcd", "HOST:PORT", &etcd,
+                 "only turn on this etcd's authentication, with the secret"),
+        OPT_FLAG(0, "etcd-password", &is_password,
+                 "only print the password of etcd's user root"),
+        OPT_FLAG(
+            0, "key", &is_key,
+            "only print the cluster file's line with the servers' public key"),
         OPTIONS_END};
     char path[PATH_MAX];
     int first, rc = options_parse(command, rows, argc, argv, &first);

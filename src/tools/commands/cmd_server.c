@@ -198,21 +198,17 @@ int cmd_server(const struct tool_command *command, int argc, char **argv)
 {
     struct request request = {.options = {.wait_sec = 30}};
     const struct option_row rows[] = {
-        {0, "directory", "DIR",
-         "add: data directory of the new server or disk. remove: only stop "
-         "placing copies on this disk",
-         OPTION_TEXT, &request.server.directory, 0, 0},
-        {0, "node", "ADDRESS", "add: the server's address (its name)",
-         OPTION_TEXT, &request.server.node, 0, 0},
-        {0, "rdma", "ADDRESS",
-         "add: address of its RDMA card, if the cluster uses RDMA", OPTION_TEXT,
-         &request.server.rdma, 0, 0},
-        {0, "rate", "SIZE",
-         "remove: bandwidth of all moves, in bytes/s (no limit)", OPTION_SIZE,
-         &request.rate, 1u << 20, UINT64_C(1) << 50},
-        {0, "wait", "SECONDS",
-         "timeout for the start, in a cluster of `capstan up` (30)",
-         OPTION_SIZE, &request.options.wait_sec, 1, 3600},
+        OPT_TEXT(0, "directory", "DIR", &request.server.directory,
+                 "add: data directory of the new server or disk. remove: only "
+                 "stop placing copies on this disk"),
+        OPT_TEXT(0, "node", "ADDRESS", &request.server.node,
+                 "add: the server's address (its name)"),
+        OPT_TEXT(0, "rdma", "ADDRESS", &request.server.rdma,
+                 "add: address of its RDMA card, if the cluster uses RDMA"),
+        OPT_SIZE(0, "rate", "SIZE", &request.rate, 1u << 20, UINT64_C(1) << 50,
+                 "remove: bandwidth of all moves, in bytes/s (no limit)"),
+        OPT_SIZE(0, "wait", "SECONDS", &request.options.wait_sec, 1, 3600,
+                 "timeout for the start, in a cluster of `capstan up` (30)"),
         TOOL_PLACE_OPTIONS(&request.place),
         OPTIONS_END};
     int first, rc = options_parse_any(command, rows, argc, argv, &first);

@@ -439,10 +439,8 @@ int cmd_status(const struct tool_command *command, int argc, char **argv)
     struct tool_place place = {.timeout_sec = TIMEOUT_SEC_DEFAULT};
     bool is_json = false, wants_all = false;
     const struct option_row rows[] = {
-        {'a', "all", NULL, "show all counters of all targets", OPTION_FLAG,
-         &wants_all, 0, 0},
-        {0, "json", NULL, "print JSON", OPTION_FLAG, &is_json, 0, 0},
-        TOOL_PLACE_OPTIONS(&place),
+        OPT_FLAG('a', "all", &wants_all, "show all counters of all targets"),
+        OPT_FLAG(0, "json", &is_json, "print JSON"), TOOL_PLACE_OPTIONS(&place),
         OPTIONS_END};
     struct status status = {.count = 0};
     uint64_t since_ns;

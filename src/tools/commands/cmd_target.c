@@ -319,26 +319,23 @@ int cmd_target(const struct tool_command *command, int argc, char **argv)
     struct options options = {0};
     struct order *order = &options.order;
     const struct option_row rows[] = {
-        {0, "force", NULL,
-         "promote a copy that may be stale, or remove one that is in sync",
-         OPTION_FLAG, &options.is_forced, 0, 0},
-        {0, "json", NULL, "show: print JSON", OPTION_FLAG, &options.is_json, 0,
-         0},
-        {0, "fields", NULL, "map: print no setting as a comment", OPTION_FLAG,
-         &order->wants_fields, 0, 0},
-        {0, "copy", "COPY", "replace, remove-copy: the copy's server or number",
-         OPTION_TEXT, &order->copy, 0, 0},
-        {0, "server", "SERVER",
-         "replace, add-copy, drain: server for the new copies", OPTION_TEXT,
-         &order->server, 0, 0},
-        {0, "directory", "DIR",
-         "directory of the new copy (beside the server's other copies)",
-         OPTION_TEXT, &order->directory, 0, 0},
-        {0, "port", "PORT",
-         "port of the new copy (the highest in use, plus one)", OPTION_TEXT,
-         &order->service, 0, 0},
-        {0, "no-wait", NULL, "do not wait until the new copy is in sync",
-         OPTION_FLAG, &order->is_left, 0, 0},
+        OPT_FLAG(
+            0, "force", &options.is_forced,
+            "promote a copy that may be stale, or remove one that is in sync"),
+        OPT_FLAG(0, "json", &options.is_json, "show: print JSON"),
+        OPT_FLAG(0, "fields", &order->wants_fields,
+                 "map: print no setting as a comment"),
+        OPT_TEXT(0, "copy", "COPY", &order->copy,
+                 "replace, remove-copy: the copy's server or number"),
+        OPT_TEXT(0, "server", "SERVER", &order->server,
+                 "replace, add-copy, drain: server for the new copies"),
+        OPT_TEXT(
+            0, "directory", "DIR", &order->directory,
+            "directory of the new copy (beside the server's other copies)"),
+        OPT_TEXT(0, "port", "PORT", &order->service,
+                 "port of the new copy (the highest in use, plus one)"),
+        OPT_FLAG(0, "no-wait", &order->is_left,
+                 "do not wait until the new copy is in sync"),
         TOOL_PLACE_OPTIONS(&place),
         OPTIONS_END};
     struct capstan_session *session;

@@ -159,16 +159,13 @@ int cmd_target_add(int argc, char **argv)
     struct up_options options = {.wait_sec = 30};
     uint64_t total = 0;
     const struct option_row rows[] = {
-        {0, "total", "N", "how many the cluster is to have", OPTION_SIZE,
-         &total, 1, TOTAL_MAX},
-        {0, "close", NULL,
-         "the old targets are full: new directories do without them",
-         OPTION_FLAG, &options.growth.closes, 0, 0},
-        {0, "wait", "SECONDS",
-         "timeout for the start, in a cluster of `capstan up` (30)",
-         OPTION_SIZE, &options.wait_sec, 1, 3600},
-        TOOL_PLACE_OPTIONS(&place),
-        OPTIONS_END};
+        OPT_SIZE(0, "total", "N", &total, 1, TOTAL_MAX,
+                 "how many the cluster is to have"),
+        OPT_FLAG(0, "close", &options.growth.closes,
+                 "the old targets are full: new directories do without them"),
+        OPT_SIZE(0, "wait", "SECONDS", &options.wait_sec, 1, 3600,
+                 "timeout for the start, in a cluster of `capstan up` (30)"),
+        TOOL_PLACE_OPTIONS(&place), OPTIONS_END};
     char file[PATH_MAX], root[PATH_MAX];
     struct capstan_session *session;
     int first, rc = options_parse(&command, rows, argc, argv, &first);

@@ -84,24 +84,21 @@ int cmd_tier(const struct tool_command *command, int argc, char **argv)
     const struct option_row passed_on[] = {FS_S3_PAYER_OPTION(&task.how.s3),
                                            OPTIONS_END};
     const struct option_row rows[] = {
-        {0, "to", "REPOSITORY", "archive: a directory or s3://BUCKET/PREFIX",
-         OPTION_TEXT, &to, 0, 0},
-        {0, "no-mover", NULL, "archive: start no mover", OPTION_FLAG,
-         &has_no_mover, 0, 0},
-        {0, "older", "AGE", "select only files that were not used for AGE",
-         OPTION_AGE, &task.older, 1, OPTION_AGE_MAX},
-        {0, "force", NULL,
-         "release: check neither the repository nor the copies", OPTION_FLAG,
-         &task.is_forced, 0, 0},
-        {0, "anonymous", NULL,
-         "release: check the repository without credentials", OPTION_FLAG,
-         &task.how.is_anonymous, 0, 0},
+        OPT_TEXT(0, "to", "REPOSITORY", &to,
+                 "archive: a directory or s3://BUCKET/PREFIX"),
+        OPT_FLAG(0, "no-mover", &has_no_mover, "archive: start no mover"),
+        OPT_AGE(0, "older", &task.older, 1,
+                "select only files that were not used for AGE"),
+        OPT_FLAG(0, "force", &task.is_forced,
+                 "release: check neither the repository nor the copies"),
+        OPT_FLAG(0, "anonymous", &task.how.is_anonymous,
+                 "release: check the repository without credentials"),
         FS_S3_OPTIONS(&task.how.s3),
-        {'n', "dry-run", NULL, "list the files, and change nothing",
-         OPTION_FLAG, &task.is_dry, 0, 0},
-        {'j', "jobs", "N", "files to process at once (8)", OPTION_SIZE,
-         &task.jobs, 1, POOL_JOBS_MAX},
-        {0, "json", NULL, "print JSON", OPTION_FLAG, &is_json, 0, 0},
+        OPT_FLAG('n', "dry-run", &task.is_dry,
+                 "list the files, and change nothing"),
+        OPT_SIZE('j', "jobs", "N", &task.jobs, 1, POOL_JOBS_MAX,
+                 "files to process at once (8)"),
+        OPT_FLAG(0, "json", &is_json, "print JSON"),
         TOOL_PLACE_OPTIONS(&task.place),
         OPTIONS_END};
     int first, rc = options_parse(command, rows, argc, argv, &first);
@@ -133,16 +130,12 @@ int cmd_tier(const struct tool_command *command, int argc, char **argv)
 }
 
 #define OWN_OPTIONS(o)                                                         \
-    {'j',         "jobs",     "N", "files to fetch at once (32)",              \
-     OPTION_SIZE, &(o)->jobs, 1,   1024},                                      \
-        {0,           "archive",                                               \
-         "DIR",       "seal and archive old files below DIR",                  \
-         OPTION_TEXT, &(o)->archive,                                           \
-         0,           0},                                                      \
-        {0,          "archive-after",                                          \
-         "AGE",      "age at which --archive takes a file",                    \
-         OPTION_AGE, &(o)->archive_after,                                      \
-         1,          OPTION_AGE_MAX},                                          \
+    OPT_SIZE('j', "jobs", "N", &(o)->jobs, 1, 1024,                            \
+             "files to fetch at once (32)"),                                   \
+        OPT_TEXT(0, "archive", "DIR", &(o)->archive,                           \
+                 "seal and archive old files below DIR"),                      \
+        OPT_AGE(0, "archive-after", &(o)->archive_after, 1,                    \
+                "age at which --archive takes a file"),                        \
         MOVER_OPTIONS(o), FS_S3_OPTIONS(&(o)->how.s3)
 
 int cmd_mover(const struct tool_command *command, int argc, char **argv)
@@ -151,14 +144,13 @@ int cmd_mover(const struct tool_command *command, int argc, char **argv)
     bool is_background = false, is_stop = false;
     const struct option_row passed_on[] = {OWN_OPTIONS(&options), OPTIONS_END};
     const struct option_row rows[] = {
-        {0, "background", NULL, "run in the background, from now on",
-         OPTION_FLAG, &is_background, 0, 0},
-        {0, "stop", NULL, "stop the background mover", OPTION_FLAG, &is_stop, 0,
-         0},
+        OPT_FLAG(0, "background", &is_background,
+                 "run in the background, from now on"),
+        OPT_FLAG(0, "stop", &is_stop, "stop the background mover"),
         OWN_OPTIONS(&options),
-        {0, "pid-file", "FILE",
-         "exit when FILE names another process; --background passes it",
-         OPTION_TEXT, &options.pid_file, 0, 0},
+        OPT_TEXT(
+            0, "pid-file", "FILE", &options.pid_file,
+            "exit when FILE names another process; --background passes it"),
         TOOL_PLACE_OPTIONS(&options.place),
         OPTIONS_END};
     int first, rc = options_parse(command, rows, argc, argv, &first);

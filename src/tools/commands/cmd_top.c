@@ -219,15 +219,15 @@ int cmd_top(const struct tool_command *command, int argc, char **argv)
     uint64_t interval_sec = 1, rounds = 0;
     struct load_view view = {.nrows = 20};
     const struct option_row rows[] = {
-        {'i', "interval", "SECONDS", "time between updates (1)", OPTION_SIZE,
-         &interval_sec, 1, 3600},
-        {'n', "rounds", "N", "exit after N updates", OPTION_SIZE, &rounds,
-         1, 1u << 30},
-        {0, "by", "user|job|host", "show the busiest users, jobs or hosts instead of targets",
-         OPTION_TEXT, &view.word, 0, 0},
-        {0, "rows", "N", "with --by: rows to show (20)", OPTION_SIZE,
-         &view.nrows, 1, 1u << 30},
-        {0, "json", NULL, "with --by: print JSON", OPTION_FLAG, &view.is_json, 0, 0},
+        OPT_SIZE('i', "interval", "SECONDS", &interval_sec, 1, 3600,
+                 "time between updates (1)"),
+        OPT_SIZE('n', "rounds", "N", &rounds, 1, 1u << 30,
+                 "exit after N updates"),
+        OPT_TEXT(0, "by", "user|job|host", &view.word,
+                 "show the busiest users, jobs or hosts instead of targets"),
+        OPT_SIZE(0, "rows", "N", &view.nrows, 1, 1u << 30,
+                 "with --by: rows to show (20)"),
+        OPT_FLAG(0, "json", &view.is_json, "with --by: print JSON"),
         TOOL_PLACE_OPTIONS(&place),
         OPTIONS_END};
     struct capstan_session *session;

@@ -247,19 +247,16 @@ int cmd_undelete(const struct tool_command *command, int argc, char **argv)
     uint64_t age = 0, now = (uint64_t)time(NULL);
     const char *id = NULL;
     const struct option_row rows[] = {
-        {'l', "list", NULL, "only show every version of each name", OPTION_FLAG,
-         &is_list, 0, 0},
-        {0, "since", "AGE", "select only files that were removed within AGE",
-         OPTION_AGE, &age, 1, OPTION_AGE_MAX},
-        {0, "id", "ID", "select one version, by its ID from --list",
-         OPTION_TEXT, &id, 0, 0},
-        {0, "to", "DIR", "restore into DIR, which is made if it is missing",
-         OPTION_TEXT, &options->to, 0, 0},
-        {0, "purge", NULL, "destroy instead of restoring", OPTION_FLAG,
-         &is_purge, 0, 0},
-        {'v', "verbose", NULL, "print each name", OPTION_FLAG,
-         &undelete.is_verbose, 0, 0},
-        {0, "json", NULL, "print JSON", OPTION_FLAG, &undelete.is_json, 0, 0},
+        OPT_FLAG('l', "list", &is_list, "only show every version of each name"),
+        OPT_AGE(0, "since", &age, 1,
+                "select only files that were removed within AGE"),
+        OPT_TEXT(0, "id", "ID", &id,
+                 "select one version, by its ID from --list"),
+        OPT_TEXT(0, "to", "DIR", &options->to,
+                 "restore into DIR, which is made if it is missing"),
+        OPT_FLAG(0, "purge", &is_purge, "destroy instead of restoring"),
+        OPT_FLAG('v', "verbose", &undelete.is_verbose, "print each name"),
+        OPT_FLAG(0, "json", &undelete.is_json, "print JSON"),
         TOOL_PLACE_OPTIONS(&place),
         OPTIONS_END};
     int first, rc = options_parse(command, rows, argc, argv, &first);

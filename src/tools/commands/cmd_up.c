@@ -175,47 +175,40 @@ int cmd_up(const struct tool_command *command, int argc, char **argv)
 {
     struct up_options options = {.wait_sec = 30};
     const struct option_row rows[] = {
-        {0, "hosts", "NAME,...",
-         "start servers on these hosts, or add hosts (the nodes of the Slurm "
-         "job)",
-         OPTION_TEXT, &options.hosts, 0, 0},
-        {0, "servers-each", "N", "server processes on each host (1)",
-         OPTION_SIZE, &options.servers_each, 1, DEPLOY_HERE_MAX},
-        {0, "agent", "COMMAND",
-         "remote shell, run as COMMAND HOST sh (srun in a Slurm job, else "
-         "ssh)",
-         OPTION_TEXT, &options.agent, 0, 0},
-        {0, "servers", "N", "server processes of a cluster on this machine (1)",
-         OPTION_SIZE, &options.servers, 1, DEPLOY_HERE_MAX},
-        {0, "targets", "N",
-         "targets of each server (1; with --hosts 4, and 12 in all at least)",
-         OPTION_SIZE,
-         &options.targets, 1, DEPLOY_TARGETS_MAX},
-        {0, "copies", "N",
-         "replicas of each target, on different hosts or local servers "
-         "(unchanged; at first 1)",
-         OPTION_SIZE, &options.copies, 1, DEPLOY_COPIES_MAX},
-        {0, "etcd-hosts", "A,B,C",
-         "hosts that run etcd; a change restarts all servers (unchanged; with "
-         "copies, the first three)",
-         OPTION_TEXT, &options.etcd_hosts, 0, 0},
-        {0, "root", "DIR",
-         "directory of its data and logs ($CAPSTAN_ROOT, else "
-         "~/.capstan/local)", OPTION_TEXT,
-         &options.root, 0, 0},
-        {0, "provider", "NAME", "fabric provider (capstan-tcp)", OPTION_TEXT,
-         &options.provider, 0, 0},
-        {0, "rdma", "on|off",
-         "serve over RDMA as well as TCP (unchanged; at first on if all hosts "
-         "have a card)",
-         OPTION_TEXT, &options.rdma, 0, 0},
-        {0, "auth", "KIND",
-         "authentication: none, secret or munge (unchanged; at first secret)",
-         OPTION_TEXT, &options.auth, 0, 0},
-        {0, "stripe-size", "SIZE", "default stripe size, with k, M or G (1M)", OPTION_SIZE,
-         &options.stripe_size, 4096, 1u << 30},
-        {0, "wait", "SECONDS", "timeout for the start of the servers (30)",
-         OPTION_SIZE, &options.wait_sec, 1, 3600},
+        OPT_TEXT(0, "hosts", "NAME,...", &options.hosts,
+                 "start servers on these hosts, or add hosts (the nodes of the "
+                 "Slurm job)"),
+        OPT_SIZE(0, "servers-each", "N", &options.servers_each, 1,
+                 DEPLOY_HERE_MAX, "server processes on each host (1)"),
+        OPT_TEXT(0, "agent", "COMMAND", &options.agent,
+                 "remote shell, run as COMMAND HOST sh (srun in a Slurm job, "
+                 "else ssh)"),
+        OPT_SIZE(0, "servers", "N", &options.servers, 1, DEPLOY_HERE_MAX,
+                 "server processes of a cluster on this machine (1)"),
+        OPT_SIZE(0, "targets", "N", &options.targets, 1, DEPLOY_TARGETS_MAX,
+                 "targets of each server (1; with --hosts 4, and 12 in all at "
+                 "least)"),
+        OPT_SIZE(0, "copies", "N", &options.copies, 1, DEPLOY_COPIES_MAX,
+                 "replicas of each target, on different hosts or local servers "
+                 "(unchanged; at first 1)"),
+        OPT_TEXT(0, "etcd-hosts", "A,B,C", &options.etcd_hosts,
+                 "hosts that run etcd; a change restarts all servers "
+                 "(unchanged; with copies, the first three)"),
+        OPT_TEXT(0, "root", "DIR", &options.root,
+                 "directory of its data and logs ($CAPSTAN_ROOT, else "
+                 "~/.capstan/local)"),
+        OPT_TEXT(0, "provider", "NAME", &options.provider,
+                 "fabric provider (capstan-tcp)"),
+        OPT_TEXT(0, "rdma", "on|off", &options.rdma,
+                 "serve over RDMA as well as TCP (unchanged; at first on if "
+                 "all hosts have a card)"),
+        OPT_TEXT(0, "auth", "KIND", &options.auth,
+                 "authentication: none, secret or munge (unchanged; at first "
+                 "secret)"),
+        OPT_SIZE(0, "stripe-size", "SIZE", &options.stripe_size, 4096, 1u << 30,
+                 "default stripe size, with k, M or G (1M)"),
+        OPT_SIZE(0, "wait", "SECONDS", &options.wait_sec, 1, 3600,
+                 "timeout for the start of the servers (30)"),
         OPTIONS_END};
     int first, rc = options_parse(command, rows, argc, argv, &first);
 

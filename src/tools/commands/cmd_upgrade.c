@@ -374,15 +374,13 @@ int cmd_upgrade(const struct tool_command *command, int argc, char **argv)
     struct upgrade upgrade = {.place.timeout_sec = TIMEOUT_SEC_DEFAULT,
                               .wait_sec = WAIT_SEC_DEFAULT};
     const struct option_row rows[] = {
-        {0, "program", "FILE",
-         "servers: run this capstan-server, such as the previous release's",
-         OPTION_TEXT, &upgrade.program, 0, 0},
-        {0, "wait", "SECONDS",
-         "servers: timeout for copies to resynchronize (600)", OPTION_SIZE,
-         &upgrade.wait_sec, 1, 7 * 86400},
-        {0, "json", NULL, "print JSON", OPTION_FLAG, &upgrade.is_json, 0, 0},
-        TOOL_PLACE_OPTIONS(&upgrade.place),
-        OPTIONS_END};
+        OPT_TEXT(
+            0, "program", "FILE", &upgrade.program,
+            "servers: run this capstan-server, such as the previous release's"),
+        OPT_SIZE(0, "wait", "SECONDS", &upgrade.wait_sec, 1, 7 * 86400,
+                 "servers: timeout for copies to resynchronize (600)"),
+        OPT_FLAG(0, "json", &upgrade.is_json, "print JSON"),
+        TOOL_PLACE_OPTIONS(&upgrade.place), OPTIONS_END};
     char file[PATH_MAX];
     bool is_servers;
     int first, rc = options_parse_any(command, rows, argc, argv, &first);

@@ -59,14 +59,10 @@ struct sync_options {
          "FILE",      "include only the paths in FILE, one a line",            \
          OPTION_EACH, &(options)->patterns.option,                             \
          0,           0},                                                      \
-        {0,           "max-delete",                                            \
-         "N",         "delete nothing if that would remove more than N files", \
-         OPTION_SIZE, &(options)->delete_max,                                  \
-         0,           INT64_MAX},                                              \
-        {'L',         "copy-links",                                            \
-         NULL,        "follow symbolic links",                                 \
-         OPTION_FLAG, &(options)->is_following,                                \
-         0,           0}
+        OPT_SIZE(0, "max-delete", "N", &(options)->delete_max, 0, INT64_MAX,   \
+                 "delete nothing if that would remove more than N files"),     \
+        OPT_FLAG('L', "copy-links", &(options)->is_following,                  \
+                 "follow symbolic links")
 
 struct sync_counts {
     uint64_t copied, bytes, unchanged, deleted, skipped, failed;

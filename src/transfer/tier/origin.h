@@ -21,18 +21,14 @@
 
 /** Rows for an options table, of a struct fs_s3_options. */
 #define FS_S3_PAYER_OPTION(s3)                                                 \
-    {0,           "requester-pays",                                            \
-     NULL,        "S3: accept the charges of a Requester Pays bucket",         \
-     OPTION_FLAG, &(s3)->is_requester_paying,                                  \
-     0,           0}
+    OPT_FLAG(0, "requester-pays", &(s3)->is_requester_paying,                  \
+             "S3: accept the charges of a Requester Pays bucket")
 #define FS_S3_OPTIONS(s3)                                                      \
     FS_S3_PAYER_OPTION(s3),                                                    \
-        {0,           "sse",                                                   \
-         "KIND",      "S3: encrypt new objects: AES256 or aws:kms",            \
-         OPTION_TEXT, &(s3)->sse,                                              \
-         0,           0},                                                      \
-        {0,           "sse-kms-key-id", "ID", "S3: encrypt with this KMS key", \
-         OPTION_TEXT, &(s3)->kms_key,   0,    0}
+        OPT_TEXT(0, "sse", "KIND", &(s3)->sse,                                 \
+                 "S3: encrypt new objects: AES256 or aws:kms"),                \
+        OPT_TEXT(0, "sse-kms-key-id", "ID", &(s3)->kms_key,                    \
+                 "S3: encrypt with this KMS key")
 
 /** Make the name by which origins and movers know a repository: a URL without a
  *  slash at its end, or a directory's real path.
