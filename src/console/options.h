@@ -89,6 +89,19 @@ int options_parse_leading(const struct tool_command *command,
                           const struct option_row *rows, int argc, char **argv,
                           int *first_out);
 
+/** Call options_parse(), and exit after --help or a wrong command line.
+ *  @return the index in argv of the first operand. */
+static inline int options_or_exit(const struct tool_command *command,
+                                  const struct option_row *rows, int argc,
+                                  char **argv)
+{
+    int first, rc = options_parse(command, rows, argc, argv, &first);
+
+    if (rc != OPTIONS_RUN)
+        tool_exit(rc);
+    return first;
+}
+
 /** Refuse an empty path, such as an unset variable gives: it names no file,
  *  and joined with a name it would mean the root.
  *  @return OPTIONS_RUN or TOOL_FAILED. */

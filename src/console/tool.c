@@ -111,6 +111,23 @@ int tool_session_open(const struct tool_place *place,
     return TOOL_OK;
 }
 
+struct capstan_session *tool_session_or_exit(const struct tool_place *place)
+{
+    struct capstan_session *session;
+    int rc = tool_session_open(place, &session);
+
+    if (rc != TOOL_OK)
+        tool_exit(rc);
+    return session;
+}
+
+void tool_exit(int status)
+{
+    if (fflush(stdout) != 0 || ferror(stdout))
+        status = tool_fail_command("standard output", "%m");
+    exit(status);
+}
+
 const char *tool_remote(const char *path)
 {
     static const char prefix[] = "capstan:";

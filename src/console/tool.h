@@ -78,6 +78,12 @@ void tool_session_error(const struct capstan_session *session,
 int tool_session_open(const struct tool_place *place,
                       struct capstan_session **session_out);
 
+/** Open the session of a command that has nothing to undo yet, or exit. */
+struct capstan_session *tool_session_or_exit(const struct tool_place *place);
+
+/** Exit; with TOOL_FAILED if standard output did not reach its file. */
+_Noreturn void tool_exit(int status);
+
 /** Name the cluster file that a place stands for, for display.
  *  @param path  PATH_MAX bytes. */
 void tool_cluster_file(const struct tool_place *place, char *path);

@@ -206,14 +206,6 @@ static int print_help(char *name)
     return TOOL_OK;
 }
 
-/* Output that did not reach its file (a full disk) is a failure too. */
-static int flushed(int status)
-{
-    if (fflush(stdout) != 0 || ferror(stdout))
-        return tool_fail_command("standard output", "%m");
-    return status;
-}
-
 int main(int argc, char **argv)
 {
     const char *name = argc > 1 ? argv[1] : "";
@@ -223,13 +215,13 @@ int main(int argc, char **argv)
     signal(SIGPIPE, SIG_IGN);
     env_check();
     if (is_help(name))
-        return flushed(print_help(argv[2]));
+        tool_exit(print_help(argv[2]));
     if (is_version(name)) {
         puts(PACKAGE_STRING);
-        return flushed(TOOL_OK);
+        tool_exit(TOOL_OK);
     }
     if (*name != '\0')
-        return flushed(run_command(argc - 1, argv + 1));
+        tool_exit(run_command(argc - 1, argv + 1));
     print_usage(stderr);
     return TOOL_USAGE;
 }

@@ -235,10 +235,8 @@ int cmd_backup(const struct tool_command *command, int argc, char **argv)
         TOOL_PLACE_OPTIONS(&options->place),
         OPTIONS_END};
     enum mode mode = LIST;
-    int first, rc = options_parse(command, rows, argc, argv, &first);
+    int first = options_or_exit(command, rows, argc, argv), rc;
 
-    if (rc != OPTIONS_RUN)
-        return rc;
     if ((is_given[LIST] || is_given[RESTORE]) + is_given[COMPARE] +
             is_given[VERIFY] + is_given[PRUNE] >
         1)

@@ -173,13 +173,10 @@ int cmd_balance(const struct tool_command *command, int argc, char **argv)
     struct capstan_session *session;
     struct shared_map map;
     char file[PATH_MAX];
-    int first, rc = options_parse(command, rows, argc, argv, &first);
+    int rc;
 
-    if (rc != OPTIONS_RUN)
-        return rc;
-    rc = tool_session_open(&place, &session);
-    if (rc != TOOL_OK)
-        return rc;
+    options_or_exit(command, rows, argc, argv);
+    session = tool_session_or_exit(&place);
     tool_catch_interrupts();
     rc = shared_map_open(&map, session) != 0
              ? TOOL_FAILED

@@ -188,11 +188,8 @@ int cmd_check(const struct tool_command *command, int argc, char **argv)
         OPT_FLAG(0, "json", &opts.is_json, "print JSON"),
         TOOL_PLACE_OPTIONS(&opts.place),
         OPTIONS_END};
-    int first, rc;
 
-    rc = options_parse(command, rows, argc, argv, &first);
-    if (rc != OPTIONS_RUN)
-        return rc;
+    options_or_exit(command, rows, argc, argv);
     if (opts.place.cluster != NULL && opts.place.root != NULL)
         return tool_fail_usage("--cluster", "not together with --root");
     if (opts.agent != NULL && opts.hosts == NULL)

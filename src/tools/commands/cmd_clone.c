@@ -167,14 +167,10 @@ int cmd_clone(const struct tool_command *command, int argc, char **argv)
         OPT_SIZE('j', "jobs", "N", &clone.opts.jobs, 1, POOL_JOBS_MAX,
                  "files to seal and link at once (8)"),
         TOOL_PLACE_OPTIONS(&clone.opts.place), OPTIONS_END};
-    int first, rc = options_parse(command, rows, argc, argv, &first);
+    int first = options_or_exit(command, rows, argc, argv), rc;
     char temporary[PATH_MAX];
 
-    if (rc != OPTIONS_RUN)
-        return rc;
-    rc = tool_session_open(&clone.opts.place, &clone.session);
-    if (rc != TOOL_OK)
-        return rc;
+    clone.session = tool_session_or_exit(&clone.opts.place);
     tool_catch_interrupts();
     set_names(&clone, tool_remote(argv[first + 1]));
     side_each(&(struct side){clone.session}, clone.parent, false,
@@ -222,13 +218,9 @@ int cmd_unseal(const struct tool_command *command, int argc, char **argv)
         OPT_FLAG('r', "recursive", &all.is_recursive,
                  "unseal all files below directories"),
         TOOL_PLACE_OPTIONS(&place), OPTIONS_END};
-    int first, rc = options_parse(command, rows, argc, argv, &first);
+    int first = options_or_exit(command, rows, argc, argv);
 
-    if (rc != OPTIONS_RUN)
-        return rc;
-    rc = tool_session_open(&place, &all.session);
-    if (rc != TOOL_OK)
-        return rc;
+    all.session = tool_session_or_exit(&place);
     walk.session = all.session;
     for (int i = first; i < argc; i++)
         if (walk_tree(&walk, tool_remote(argv[i])) != 0)

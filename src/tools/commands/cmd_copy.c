@@ -142,11 +142,8 @@ int cmd_put(const struct tool_command *command, int argc, char **argv)
     const struct option_row rows[] = {
         RECURSIVE_OPTION(&wish), JOBS_OPTION(&wish), LAYOUT_OPTIONS(&wish),
         TOOL_PLACE_OPTIONS(&wish.place), OPTIONS_END};
-    int first, rc;
+    int first = options_or_exit(command, rows, argc, argv);
 
-    rc = options_parse(command, rows, argc, argv, &first);
-    if (rc != OPTIONS_RUN)
-        return rc;
     return run(&wish, argv + first, argc - first);
 }
 
@@ -156,11 +153,8 @@ int cmd_get(const struct tool_command *command, int argc, char **argv)
     const struct option_row rows[] = {
         RECURSIVE_OPTION(&wish), JOBS_OPTION(&wish),
         TOOL_PLACE_OPTIONS(&wish.place), OPTIONS_END};
-    int first, rc;
+    int first = options_or_exit(command, rows, argc, argv);
 
-    rc = options_parse(command, rows, argc, argv, &first);
-    if (rc != OPTIONS_RUN)
-        return rc;
     return run(&wish, argv + first, argc - first);
 }
 

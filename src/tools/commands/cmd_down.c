@@ -151,11 +151,9 @@ int cmd_down(const struct tool_command *command, int argc, char **argv)
                  "kill servers that take longer to stop (10)"),
         OPTIONS_END};
     char root[PATH_MAX];
-    int first, rc, lock_fd;
+    int rc, lock_fd;
 
-    rc = options_parse(command, rows, argc, argv, &first);
-    if (rc != OPTIONS_RUN)
-        return rc;
+    options_or_exit(command, rows, argc, argv);
     if (deploy_root(option, root) != 0)
         return TOOL_FAILED;
     if (access(root, F_OK) != 0) {

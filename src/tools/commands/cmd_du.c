@@ -203,14 +203,9 @@ int cmd_du(const struct tool_command *command, int argc, char **argv)
         TOOL_PLACE_OPTIONS(&usage.place),
         OPTIONS_END};
     struct capstan_session *session;
-    int first, rc;
+    int first = options_or_exit(command, rows, argc, argv), rc;
 
-    rc = options_parse(command, rows, argc, argv, &first);
-    if (rc != OPTIONS_RUN)
-        return rc;
-    rc = tool_session_open(&usage.place, &session);
-    if (rc != TOOL_OK)
-        return rc;
+    session = tool_session_or_exit(&usage.place);
     tool_catch_interrupts();
     json_init(&usage.json, stdout);
     rc = sum_all(&usage, session, argv + first, argc - first);

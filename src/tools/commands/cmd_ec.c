@@ -41,9 +41,7 @@ static int run_on_files(struct ec_request *request, bool is_status)
     if (is_status && request->place.timeout_sec == 0)
         request->place.timeout_sec = STATUS_TIMEOUT_SEC;
     request->is_recursive |= is_status;
-    rc = tool_session_open(&request->place, &request->session);
-    if (rc != TOOL_OK)
-        return rc;
+    request->session = tool_session_or_exit(&request->place);
     rc = is_status ? ec_show(request) : ec_order(request);
     capstan_session_close(&request->session);
     return rc;
@@ -65,10 +63,8 @@ int cmd_ec(const struct tool_command *command, int argc, char **argv)
         OPT_FLAG(0, "json", &request.is_json, "print JSON"),
         TOOL_PLACE_OPTIONS(&request.place),
         OPTIONS_END};
-    int first, rc = options_parse(command, rows, argc, argv, &first);
+    int first = options_or_exit(command, rows, argc, argv), rc;
 
-    if (rc != OPTIONS_RUN)
-        return rc;
     request.paths = argv + first + 1;
     request.npaths = argc - first - 1;
     request.is_decode = strcmp(argv[first], "decode") == 0;

@@ -167,10 +167,8 @@ int cmd_format(const struct tool_command *command, int argc, char **argv)
         OPT_TEXT(0, "type", "TYPE", &name, "ext4 or xfs (ext4)"),
         OPTIONS_END};
     const struct file_system *type;
-    int first, rc = options_parse(command, rows, argc, argv, &first);
+    int first = options_or_exit(command, rows, argc, argv), rc;
 
-    if (rc != OPTIONS_RUN)
-        return rc;
     type = find(name);
     if (type == NULL)
         return TOOL_USAGE;

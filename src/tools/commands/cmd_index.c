@@ -222,11 +222,8 @@ int cmd_index(const struct tool_command *command, int argc, char **argv)
         TOOL_PLACE_OPTIONS(&wish.place),
         OPTIONS_END};
     struct dataset dataset = {.make = scanner_make, .context = &scanner};
-    int first, rc;
+    int first = options_or_exit(command, rows, argc, argv), rc;
 
-    rc = options_parse(command, rows, argc, argv, &first);
-    if (rc != OPTIONS_RUN)
-        return rc;
     dataset.directory = argv[first];
     dataset.cluster = &wish.place;
     dataset.index = wish.output;

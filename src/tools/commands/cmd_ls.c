@@ -218,14 +218,9 @@ int cmd_ls(const struct tool_command *command, int argc, char **argv)
                  "list subdirectories recursively"),
         OPT_FLAG(0, "json", &list.is_json, "print a JSON array"),
         TOOL_PLACE_OPTIONS(&list.place), OPTIONS_END};
-    int first, rc;
+    int first = options_or_exit(command, rows, argc, argv), rc;
 
-    rc = options_parse(command, rows, argc, argv, &first);
-    if (rc != OPTIONS_RUN)
-        return rc;
-    rc = tool_session_open(&list.place, &list.session);
-    if (rc != TOOL_OK)
-        return rc;
+    list.session = tool_session_or_exit(&list.place);
     json_init(&list.json, stdout);
     rc = list_all(&list, argv + first, argc - first);
     capstan_session_close(&list.session);
@@ -238,14 +233,9 @@ int cmd_stat(const struct tool_command *command, int argc, char **argv)
     const struct option_row rows[] = {
         OPT_FLAG(0, "json", &list.is_json, "print a JSON object"),
         TOOL_PLACE_OPTIONS(&list.place), OPTIONS_END};
-    int first, rc;
+    int first = options_or_exit(command, rows, argc, argv), rc;
 
-    rc = options_parse(command, rows, argc, argv, &first);
-    if (rc != OPTIONS_RUN)
-        return rc;
-    rc = tool_session_open(&list.place, &list.session);
-    if (rc != TOOL_OK)
-        return rc;
+    list.session = tool_session_or_exit(&list.place);
     json_init(&list.json, stdout);
     rc = stat_one(&list, tool_remote(argv[first]));
     capstan_session_close(&list.session);

@@ -143,11 +143,8 @@ int cmd_mount(const struct tool_command *command, int argc, char **argv)
     char cluster[PATH_MAX], timeout[24], cache[24];
     struct args args = {.count = 1};
     double seconds = 0;
-    int first, rc;
+    int first = options_or_exit(command, rows, argc, argv), rc;
 
-    rc = options_parse(command, rows, argc, argv, &first);
-    if (rc != OPTIONS_RUN)
-        return rc;
     if ((wish.cache_sec != NULL && !read_seconds(wish.cache_sec, &seconds)) ||
         (wish.mount_options != NULL && !check_mount_options(wish.mount_options)))
         return TOOL_USAGE;
@@ -183,11 +180,8 @@ int cmd_umount(const struct tool_command *command, int argc, char **argv)
 {
     const struct option_row rows[] = {OPTIONS_END};
     struct args args = {.count = 1};
-    int first, rc;
+    int first = options_or_exit(command, rows, argc, argv);
 
-    rc = options_parse(command, rows, argc, argv, &first);
-    if (rc != OPTIONS_RUN)
-        return rc;
     add(&args, "--umount", NULL);
     add(&args, "--", argv[first]);
     return become(&args);

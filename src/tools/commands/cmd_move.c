@@ -173,14 +173,9 @@ int cmd_mv(const struct tool_command *command, int argc, char **argv)
                  "fail if the destination exists"),
         TOOL_PLACE_OPTIONS(&place), OPTIONS_END};
     struct capstan_session *session;
-    int first, rc;
+    int first = options_or_exit(command, rows, argc, argv), rc;
 
-    rc = options_parse(command, rows, argc, argv, &first);
-    if (rc != OPTIONS_RUN)
-        return rc;
-    rc = tool_session_open(&place, &session);
-    if (rc != TOOL_OK)
-        return rc;
+    session = tool_session_or_exit(&place);
     rc = move_all(session, argv + first, argc - first,
                   is_careful ? CAPSTAN_RENAME_NOREPLACE : 0);
     capstan_session_close(&session);
@@ -224,14 +219,10 @@ int cmd_df(const struct tool_command *command, int argc, char **argv)
         OPTIONS_END};
     struct capstan_session *session;
     struct capstan_statfs space;
-    int first, rc;
+    int rc = TOOL_OK;
 
-    rc = options_parse(command, rows, argc, argv, &first);
-    if (rc != OPTIONS_RUN)
-        return rc;
-    rc = tool_session_open(&place, &session);
-    if (rc != TOOL_OK)
-        return rc;
+    options_or_exit(command, rows, argc, argv);
+    session = tool_session_or_exit(&place);
     if (capstan_statfs(session, &space) == 0) {
         struct trash_summary trash = trash_ask(session);
 

@@ -126,14 +126,9 @@ int cmd_mkdir(const struct tool_command *command, int argc, char **argv)
                  "expected entries of each future subdirectory"),
         TOOL_PLACE_OPTIONS(&place), OPTIONS_END};
     struct capstan_session *session;
-    int first, rc;
+    int first = options_or_exit(command, rows, argc, argv), rc = TOOL_OK;
 
-    rc = options_parse(command, rows, argc, argv, &first);
-    if (rc != OPTIONS_RUN)
-        return rc;
-    rc = tool_session_open(&place, &session);
-    if (rc != TOOL_OK)
-        return rc;
+    session = tool_session_or_exit(&place);
     for (int i = first; i < argc; i++)
         if (make(session, tool_remote(argv[i]), &hint, has_parents) != 0)
             rc = TOOL_FAILED;

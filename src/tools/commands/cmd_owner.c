@@ -97,10 +97,7 @@ static void change_path(struct owner *owner, const char *path)
 static int change_all(struct owner *owner, const struct tool_place *place,
                       char **paths)
 {
-    int rc = tool_session_open(place, &owner->session);
-
-    if (rc != TOOL_OK)
-        return rc;
+    owner->session = tool_session_or_exit(place);
     for (; *paths != NULL; paths++)
         change_path(owner, tool_remote(*paths));
     capstan_session_close(&owner->session);

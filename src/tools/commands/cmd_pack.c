@@ -320,11 +320,8 @@ int cmd_pack(const struct tool_command *command, int argc, char **argv)
         OPTIONS_END};
     struct dataset dataset = {
         .make = shard_make, .index = "index", .is_packed = true};
-    int first, rc;
+    int first = options_or_exit(command, rows, argc, argv);
 
-    rc = options_parse(command, rows, argc, argv, &first);
-    if (rc != OPTIONS_RUN)
-        return rc;
     if (is_table_file(argv[first]))
         return tool_fail_command(
             argv[first], "is no directory or list of files; " CONTENT_CONVERT

@@ -576,11 +576,8 @@ int cmd_part(const struct tool_command *command, int argc, char **argv)
         OPT_FLAG(0, "guard", &is_guard,
                  "only end it, after the end of standard input"),
         OPTIONS_END};
-    int first, rc;
 
-    rc = options_parse(command, rows, argc, argv, &first);
-    if (rc != OPTIONS_RUN)
-        return rc;
+    options_or_exit(command, rows, argc, argv);
     if (checked != NULL)
         return check_part(checked, part.wait_sec);
     if (is_guard && part.root != NULL)

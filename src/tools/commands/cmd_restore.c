@@ -381,10 +381,8 @@ int cmd_restore(const struct tool_command *command, int argc, char **argv)
                  "continue even if directories or their map are missing"),
         OPT_TEXT(0, "cluster", "FILE", &place.cluster, "the cluster file"),
         OPTIONS_END};
-    int first, rc = options_parse(command, rows, argc, argv, &first);
+    int first = options_or_exit(command, rows, argc, argv), rc;
 
-    if (rc != OPTIONS_RUN)
-        return rc;
     tool_cluster_file(&place, restore.name);
     rc = run(&restore, first < argc ? argv[first] : NULL);
     incarnation_close(&restore.incarnation);

@@ -282,9 +282,7 @@ int cmd_safe(const struct tool_command *command, int argc, char **argv)
     rc = options_parse_any(command, rows, argc, argv, &first);
     if (rc != OPTIONS_RUN)
         return rc;
-    rc = tool_session_open(&place, &question.session);
-    if (rc != TOOL_OK)
-        return rc;
+    question.session = tool_session_or_exit(&place);
     question.stop.servers = (const char *const *)argv + first;
     question.stop.count = (size_t)(argc - first);
     rc = run(&question, is_handover, is_json);

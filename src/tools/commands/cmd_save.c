@@ -47,10 +47,8 @@ int cmd_save(const struct tool_command *command, int argc, char **argv)
         OPTIONS_END};
     char name[PATH_MAX], error[CLUSTER_TEXT_MAX];
     struct cluster *file, *stored;
-    int first, rc = options_parse(command, rows, argc, argv, &first);
+    int first = options_or_exit(command, rows, argc, argv), rc;
 
-    if (rc != OPTIONS_RUN)
-        return rc;
     tool_cluster_file(&place, name);
     if (cluster_load(name, &file, error) != 0)
         return tool_fail_command("save", "%s", error);

@@ -206,14 +206,9 @@ int cmd_scrub(const struct tool_command *command, int argc, char **argv)
     struct capstan_session *session;
     struct totals totals = {0};
     struct cluster *map;
-    int first, rc;
 
-    rc = options_parse(command, rows, argc, argv, &first);
-    if (rc != OPTIONS_RUN)
-        return rc;
-    rc = tool_session_open(&place, &session);
-    if (rc != TOOL_OK)
-        return rc;
+    options_or_exit(command, rows, argc, argv);
+    session = tool_session_or_exit(&place);
     tool_catch_interrupts();
     map = ec_current_map(session);
     if (map != NULL)

@@ -123,13 +123,9 @@ int cmd_seal(const struct tool_command *command, int argc, char **argv)
         OPT_SIZE('j', "jobs", "N", &jobs, 1, POOL_JOBS_MAX,
                  "files to seal at once (8)"),
         TOOL_PLACE_OPTIONS(&place), OPTIONS_END};
-    int first, rc = options_parse(command, rows, argc, argv, &first);
+    int first = options_or_exit(command, rows, argc, argv), rc;
 
-    if (rc != OPTIONS_RUN)
-        return rc;
-    rc = tool_session_open(&place, &all.session);
-    if (rc != TOOL_OK)
-        return rc;
+    all.session = tool_session_or_exit(&place);
     tool_catch_interrupts();
     progress_start_count(&all.progress, "sealed");
     rc = pool_start(&ops, all.is_recursive ? (unsigned)jobs : 1, all.session,

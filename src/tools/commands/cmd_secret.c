@@ -69,10 +69,8 @@ int cmd_secret(const struct tool_command *command, int argc, char **argv)
             "only print the cluster file's line with the servers' public key"),
         OPTIONS_END};
     char path[PATH_MAX];
-    int first, rc = options_parse(command, rows, argc, argv, &first);
+    int first = options_or_exit(command, rows, argc, argv), rc;
 
-    if (rc != OPTIONS_RUN)
-        return rc;
     name = first < argc ? argv[first] : SECRET_DEFAULT;
     if (etcd != NULL)
         return lock(etcd, name);

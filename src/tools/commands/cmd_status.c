@@ -444,14 +444,10 @@ int cmd_status(const struct tool_command *command, int argc, char **argv)
         OPTIONS_END};
     struct status status = {.count = 0};
     uint64_t since_ns;
-    int first, rc;
+    int rc;
 
-    rc = options_parse(command, rows, argc, argv, &first);
-    if (rc != OPTIONS_RUN)
-        return rc;
-    rc = tool_session_open(&place, &status.session);
-    if (rc != TOOL_OK)
-        return rc;
+    options_or_exit(command, rows, argc, argv);
+    status.session = tool_session_or_exit(&place);
     tool_cluster_file(&place, status.file);
     find_root(&status);
     since_ns = tool_now_ns();

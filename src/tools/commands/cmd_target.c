@@ -346,9 +346,7 @@ int cmd_target(const struct tool_command *command, int argc, char **argv)
     rc = options_parse_any(command, rows, argc, argv, &first);
     if (rc != OPTIONS_RUN)
         return rc;
-    rc = tool_session_open(&place, &session);
-    if (rc != TOOL_OK)
-        return rc;
+    session = tool_session_or_exit(&place);
     tool_cluster_file(&place, options.file);
     rc = run(session, argv + first, argc - first, &options);
     capstan_session_close(&session);

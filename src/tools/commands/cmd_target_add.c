@@ -168,19 +168,16 @@ int cmd_target_add(int argc, char **argv)
         TOOL_PLACE_OPTIONS(&place), OPTIONS_END};
     char file[PATH_MAX], root[PATH_MAX];
     struct capstan_session *session;
-    int first, rc = options_parse(&command, rows, argc, argv, &first);
+    int rc = TOOL_OK;
 
-    if (rc != OPTIONS_RUN)
-        return rc;
+    options_or_exit(&command, rows, argc, argv);
     if (total == 0)
         return tool_fail_usage("target add",
                                "--total must say how many there are to be");
     options.growth.total = (unsigned)total;
     find_file(&place, file);
     options.root = deploy_root_of_file(file, root) ? root : NULL;
-    rc = tool_session_open(&place, &session);
-    if (rc != TOOL_OK)
-        return rc;
+    session = tool_session_or_exit(&place);
     if (options.root == NULL)
         rc = grow_by_file(session, file, &options.growth);
     else if (check_stopped(session, true) != 0)

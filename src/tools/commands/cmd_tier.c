@@ -101,10 +101,8 @@ int cmd_tier(const struct tool_command *command, int argc, char **argv)
         OPT_FLAG(0, "json", &is_json, "print JSON"),
         TOOL_PLACE_OPTIONS(&task.place),
         OPTIONS_END};
-    int first, rc = options_parse(command, rows, argc, argv, &first);
+    int first = options_or_exit(command, rows, argc, argv), rc;
 
-    if (rc != OPTIONS_RUN)
-        return rc;
     while (strcmp(actions[task.action].name, argv[first]) != 0)
         if (task.action++ == TIER_STATUS)
             return tool_fail_usage(

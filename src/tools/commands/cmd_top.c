@@ -231,20 +231,16 @@ int cmd_top(const struct tool_command *command, int argc, char **argv)
         TOOL_PLACE_OPTIONS(&place),
         OPTIONS_END};
     struct capstan_session *session;
-    int first, rc;
+    int rc;
 
-    rc = options_parse(command, rows, argc, argv, &first);
-    if (rc != OPTIONS_RUN)
-        return rc;
+    options_or_exit(command, rows, argc, argv);
     if (view.word != NULL && strcmp(view.word, "job") == 0)
         view.by = CAPSTAN_LOAD_JOB;
     else if (view.word != NULL && strcmp(view.word, "host") == 0)
         view.by = CAPSTAN_LOAD_HOST;
     else if (view.word != NULL ? strcmp(view.word, "user") != 0 : view.is_json)
         return tool_fail_usage("top", "give --by with user, job or host");
-    rc = tool_session_open(&place, &session);
-    if (rc != TOOL_OK)
-        return rc;
+    session = tool_session_or_exit(&place);
     tool_catch_interrupts();
     if (view.word != NULL)
         rc = watch_load(session, interval_sec, rounds, &view);

@@ -204,11 +204,9 @@ static void print_end(struct undelete *undelete)
 static int run(const struct tool_place *place, struct undelete *undelete,
                char **paths)
 {
-    struct capstan_session *session;
-    int rc = tool_session_open(place, &session);
+    struct capstan_session *session = tool_session_or_exit(place);
+    int rc = TOOL_OK;
 
-    if (rc != TOOL_OK)
-        return rc;
     tool_catch_interrupts();
     if (!undelete->is_verbose && !undelete->is_json)
         progress_start_count(&undelete->progress,
@@ -259,10 +257,8 @@ int cmd_undelete(const struct tool_command *command, int argc, char **argv)
         OPT_FLAG(0, "json", &undelete.is_json, "print JSON"),
         TOOL_PLACE_OPTIONS(&place),
         OPTIONS_END};
-    int first, rc = options_parse(command, rows, argc, argv, &first);
+    int first = options_or_exit(command, rows, argc, argv);
 
-    if (rc != OPTIONS_RUN)
-        return rc;
     if (is_list + is_purge + (options->to != NULL) > 1)
         return tool_fail_usage("undelete",
                                "give only one of --list, --purge and --to");

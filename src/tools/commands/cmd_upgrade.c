@@ -393,9 +393,7 @@ int cmd_upgrade(const struct tool_command *command, int argc, char **argv)
         return tool_fail_usage("upgrade",
                                "takes `servers [--program FILE] [SERVER...]`, "
                                "`finish` or nothing");
-    rc = tool_session_open(&upgrade.place, &upgrade.session);
-    if (rc != TOOL_OK)
-        return rc;
+    upgrade.session = tool_session_or_exit(&upgrade.place);
     tool_cluster_file(&upgrade.place, file);
     if (!deploy_root_of_file(file, upgrade.root))
         upgrade.root[0] = '\0';
