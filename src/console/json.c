@@ -6,7 +6,13 @@
 
 void json_init(struct json *json, FILE *out)
 {
-    *json = (struct json){out, 0, true};
+    *json = (struct json){.out = out, .is_first = true};
+}
+
+void json_start(struct json *json)
+{
+    json_init(json, stdout);
+    json_open(json, NULL, '{');
 }
 
 static void text(FILE *out, const char *value)
@@ -39,12 +45,14 @@ void json_open(struct json *json, const char *key, char bracket)
     lead(json, key);
     fputc(bracket, json->out);
     json->depth++;
+    json->arrays = json->arrays << 1 | (bracket == '[');
     json->is_first = true;
 }
 
 void json_close(struct json *json, char bracket)
 {
     json->depth--;
+    json->arrays >>= 1;
     if (!json->is_first)
         line(json);
     fputc(bracket, json->out);
@@ -83,5 +91,7 @@ void json_null(struct json *json, const char *key)
 
 void json_end(struct json *json)
 {
+    while (json->depth > 0)
+        json_close(json, json->arrays & 1 ? ']' : '}');
     fputc('\n', json->out);
 }

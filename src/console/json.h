@@ -18,9 +18,13 @@ struct json {
     FILE *out;
     unsigned depth;
     bool is_first; /* in the innermost array or object */
+    uint64_t arrays; /* bit N: level N, from the innermost, is an array */
 };
 
 void json_init(struct json *json, FILE *out);
+
+/** Begin a text on stdout with its outermost object. */
+void json_start(struct json *json);
 
 /* In an object every value has a key; in an array, and at the top, NULL. */
 void json_open(struct json *json, const char *key, char bracket);
@@ -31,7 +35,7 @@ void json_integer(struct json *json, const char *key, int64_t value);
 void json_bool(struct json *json, const char *key, bool value);
 void json_null(struct json *json, const char *key);
 
-/** End the text with a newline. */
+/** Close all that is open, and end the text with a newline. */
 void json_end(struct json *json);
 
 #endif

@@ -17,7 +17,7 @@
 #define SECONDS_MAX 359999 /* 99:59:59 */
 #define BLANK "\033[K"     /* to the end of the line */
 
-void progress_size(char *text, double bytes)
+const char *progress_size(char *text, double bytes)
 {
     static const char *const units[] = {"B", "KiB", "MiB", "GiB", "TiB", "PiB"};
     unsigned unit = 0;
@@ -27,6 +27,7 @@ void progress_size(char *text, double bytes)
         unit++;
     }
     snprintf(text, 16, unit == 0 ? "%.0f %s" : "%.1f %s", bytes, units[unit]);
+    return text;
 }
 
 static void draw_bar(const struct progress *progress, double rate)
@@ -46,16 +47,13 @@ static void draw_bar(const struct progress *progress, double rate)
 
 static void draw_amount(const struct progress *progress, double rate)
 {
-    char done[16], per_sec[16];
-
     if (progress->noun != NULL) {
         fprintf(stderr, "\r%10llu %s  %8.0f/s",
                 (unsigned long long)progress->done, progress->noun, rate);
         return;
     }
-    progress_size(done, (double)progress->done);
-    progress_size(per_sec, rate);
-    fprintf(stderr, "\r%10s  %10s/s", done, per_sec);
+    fprintf(stderr, "\r%10s  %10s/s", SIZE_TEXT(progress->done),
+            SIZE_TEXT(rate));
 }
 
 static void draw(struct progress *progress, uint64_t now_ns, bool is_last)

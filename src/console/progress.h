@@ -43,7 +43,10 @@ void progress_more(struct progress *progress, uint64_t bytes);
 /** Leave a last line, with the rate over all. */
 void progress_stop(struct progress *progress);
 
-/** Write a number of bytes for people: "1.5 GiB". @param text 16 bytes. */
-void progress_size(char *text, double bytes);
+/** Write a number of bytes for people: "1.5 GiB". @return text, 16 bytes. */
+const char *progress_size(char *text, double bytes);
+
+/** The same, in memory that lasts until the end of the block. */
+#define SIZE_TEXT(bytes) progress_size((char[16]){0}, (double)(bytes))
 
 #endif

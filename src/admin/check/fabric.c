@@ -213,15 +213,13 @@ static void print_report(struct fabric_check *run)
                                 : "the check has FAILED");
         return;
     }
-    json_init(&run->json, stdout);
-    json_open(&run->json, NULL, '{');
+    json_start(&run->json);
     json_text(&run->json, "release", PACKAGE_VERSION);
     json_text(&run->json, "provider", run->provider);
     json_open(&run->json, "results", '[');
     print_results(run);
     json_close(&run->json, ']');
     json_bool(&run->json, "is_well", run->failures == 0);
-    json_close(&run->json, '}');
     json_end(&run->json);
 }
 

@@ -420,8 +420,7 @@ static void print_json(const struct enable *enable)
     const struct capstan_client_release *clients = enable->releases->clients;
     struct json json;
 
-    json_init(&json, stdout);
-    json_open(&json, NULL, '{');
+    json_start(&json);
     json_number(&json, "slice_targets", map->nslice_targets);
     json_number(&json, "added", enable->added);
     json_number(&json, "data_slices", map->coding.data_slices);
@@ -432,8 +431,6 @@ static void print_json(const struct enable *enable)
     for (size_t i = 0; i < enable->releases->nclients; i++)
         if (clients[i].release < level_release(LEVEL_2))
             json_text(&json, NULL, clients[i].host);
-    json_close(&json, ']');
-    json_close(&json, '}');
     json_end(&json);
 }
 

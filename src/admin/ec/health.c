@@ -241,25 +241,23 @@ void ec_health_print(const struct ec_health *health)
 {
     const struct cluster_coding *coding = &health->targets->map->coding;
     const struct capstan_ec_totals *totals = &health->totals;
-    char width[EC_WIDTH_TEXT_MAX], bytes[16], taken[16];
+    char width[EC_WIDTH_TEXT_MAX];
 
     printf("erasure coding: %s\n", coding->data_slices != 0
                                        ? ec_width_text(coding, width)
                                        : "not enabled");
     if (health->rc != 0 || coding->last_id == 0)
         return;
-    progress_size(bytes, (double)totals->bytes);
-    progress_size(taken, (double)totals->slice_bytes);
     printf("coded files: %" PRIu64 " (%s in %s of slices); %" PRIu64
            " queued, %" PRIu64 " degraded, %" PRIu64 " lost\n",
-           totals->files, bytes, taken, totals->queued, totals->degraded,
+           totals->files, SIZE_TEXT(totals->bytes),
+           SIZE_TEXT(totals->slice_bytes), totals->queued, totals->degraded,
            totals->lost);
 }
 
 void ec_health_print_targets(const struct ec_health *health)
 {
     const struct ec_targets *targets = health->targets;
-    char room[16];
 
     if (targets->map->nslice_targets > 0)
         printf("\n%7s  %-14s %-12s %10s  %s\n", "target", "server", "state",
@@ -267,10 +265,12 @@ void ec_health_print_targets(const struct ec_health *health)
     for (unsigned i = 0; i < targets->map->nslice_targets; i++) {
         const struct cluster_target *target = &targets->map->slice_targets[i];
 
-        progress_size(room,
-                      (double)look_value(&targets->answers[i], "space_free"));
         printf("%7u  %-14s %-12s %10s  %s\n", target->id, target->server->name,
-               state_of(targets, i), targets->answers[i].rc == 0 ? room : "-",
+               state_of(targets, i),
+               targets->answers[i].rc == 0
+                   ? SIZE_TEXT(
+                         (double)look_value(&targets->answers[i], "space_free"))
+                   : "-",
                target->directory);
     }
 }

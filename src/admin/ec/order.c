@@ -252,25 +252,22 @@ static void print_outcomes(const struct ordering *all)
                                  "coded, and decoded for a client of an older "
                                  "release until an hour after its last read"};
     struct json json;
-    char size[16];
 
     for (unsigned i = 0; !all->request->is_json && i < OUTCOMES; i++) {
-        progress_size(size, (double)all->bytes[i]);
         if (all->files[i] > 0 || i == (all->request->is_left ? QUEUED : DONE))
             printf("%" PRIu64 " file%s (%s) %s\n", all->files[i],
-                   all->files[i] == 1 ? "" : "s", size, words[i]);
+                   all->files[i] == 1 ? "" : "s", SIZE_TEXT(all->bytes[i]),
+                   words[i]);
     }
     if (!all->request->is_json)
         return;
-    json_init(&json, stdout);
-    json_open(&json, NULL, '{');
+    json_start(&json);
     for (unsigned i = 0; i < OUTCOMES; i++) {
         json_open(&json, keys[i], '{');
         json_number(&json, "files", all->files[i]);
         json_number(&json, "bytes", all->bytes[i]);
         json_close(&json, '}');
     }
-    json_close(&json, '}');
     json_end(&json);
 }
 

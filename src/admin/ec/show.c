@@ -136,17 +136,15 @@ static bool is_stopped(void *ctx)
 
 static void print_sums(const struct showing *all)
 {
-    char size[16];
-
     for (unsigned i = 0; i < KINDS; i++) {
-        progress_size(size, (double)all->bytes[i]);
         if (all->files[i] > 0 || (i == CODED && all->coded_bytes == 0))
             printf("%" PRIu64 " file%s (%s) %s\n", all->files[i],
-                   all->files[i] == 1 ? "" : "s", size, kinds[i].words);
+                   all->files[i] == 1 ? "" : "s", SIZE_TEXT(all->bytes[i]),
+                   kinds[i].words);
     }
-    progress_size(size, (double)all->slice_bytes);
     if (all->coded_bytes > 0)
-        printf("the slices take %s, %.2f times the size of their files\n", size,
+        printf("the slices take %s, %.2f times the size of their files\n",
+               SIZE_TEXT(all->slice_bytes),
                (double)all->slice_bytes / (double)all->coded_bytes);
 }
 
@@ -215,10 +213,8 @@ int ec_show(const struct ec_request *request)
         if (request->is_json)
             json_open(&all.json, NULL, '{');
         rc = request->npaths > 0 ? show_paths(&all) : show_cluster(&all);
-        if (request->is_json) {
-            json_close(&all.json, '}');
+        if (request->is_json)
             json_end(&all.json);
-        }
     }
     ec_targets_fini(&all.targets);
     return rc;

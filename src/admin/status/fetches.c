@@ -61,15 +61,12 @@ void fetches_check(const struct capstan_tier_summary *fetches,
 
 void fetches_print(const struct capstan_tier_summary *fetches)
 {
-    char queued[16], fetched[16];
-
     if (fetches->queued + fetches->fetched + fetches->failed == 0)
         return;
-    progress_size(queued, (double)fetches->queued_bytes);
-    progress_size(fetched, (double)fetches->fetched_bytes);
     printf("\nFetches: %" PRIu64 " done (%s), %" PRIu64 " failed, %" PRIu64
            " queued (%s)\n",
-           fetches->fetched, fetched, fetches->failed, fetches->queued, queued);
+           fetches->fetched, SIZE_TEXT(fetches->fetched_bytes), fetches->failed,
+           fetches->queued, SIZE_TEXT(fetches->queued_bytes));
     if (fetches->queued > 0)
         printf("  %" PRIu64 " under way, readers wait for %" PRIu64
                ", the oldest is %" PRIu64 " s old\n",

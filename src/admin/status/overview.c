@@ -66,16 +66,13 @@ static struct sum sum_up(const struct overview_target *targets, size_t count,
 static void print_row(const char *who, const char *server, const char *state,
                       const struct sum *sum)
 {
-    char total[16], left[16];
-
     if (sum->down == sum->targets) {
         printf("%7s  %-14s %s\n", who, server, state);
         return;
     }
-    progress_size(total, (double)sum->total_bytes);
-    progress_size(left, (double)sum->free_bytes);
     printf("%7s  %-14s %-12s %10s %10s %10.1f %10.1f\n", who, server, state,
-           left, total, sum->read_rate / 1e6, sum->write_rate / 1e6);
+           SIZE_TEXT(sum->free_bytes), SIZE_TEXT(sum->total_bytes),
+           sum->read_rate / 1e6, sum->write_rate / 1e6);
 }
 
 static void print_target(const struct overview_target *target)
@@ -157,17 +154,15 @@ void overview_print(const char *cluster, const char *auth,
                     const struct troubles *troubles)
 {
     struct sum all = sum_up(targets, count, NULL);
-    char total[16], left[16];
 
-    progress_size(total, (double)all.total_bytes);
-    progress_size(left, (double)all.free_bytes);
     printf("cluster %s: %s\n", cluster,
            troubles->faults > 0  ? "NOT WELL, see below"
            : troubles->count > 0 ? "works, see below"
                                  : "all is well");
     printf("%s of %s free; MB/s: %.1f read, %.1f written; "
            "authentication: %s\n",
-           left, total, all.read_rate / 1e6, all.write_rate / 1e6, auth);
+           SIZE_TEXT(all.free_bytes), SIZE_TEXT(all.total_bytes),
+           all.read_rate / 1e6, all.write_rate / 1e6, auth);
     if (redundancy[0] != '\0')
         printf("redundancy: %s\n", redundancy);
     if (count <= ROWS_MAX) {

@@ -56,15 +56,15 @@ struct trash_summary trash_ask(struct capstan_session *session)
 
 void trash_print(const struct trash_summary *trash)
 {
-    char text[32], size[16];
+    char text[32];
 
     if (trash->seconds == 0)
         printf("trash: off");
     else
         printf("trash: keeps %s", show_duration(trash->seconds, text));
-    progress_size(size, (double)trash->bytes);
     if (trash->since != 0)
-        printf("; %s in %" PRIu64 " file%s, back to %s%s", size, trash->files,
+        printf("; %s in %" PRIu64 " file%s, back to %s%s",
+               SIZE_TEXT(trash->bytes), trash->files,
                trash->files == 1 ? "" : "s", show_date(trash->since, text),
                trash->is_cut ? " (older files went for lack of room)" : "");
     else if (trash->seconds != 0)

@@ -73,15 +73,15 @@ static void print_scrub(const struct upkeep_state *state)
 {
     const uint64_t *ended = state->values[UPKEEP_SCRUB_ENDED];
     const uint64_t *began = state->values[UPKEEP_SCRUB_BEGAN];
-    char text[32], size[16];
+    char text[32];
 
-    progress_size(size, (double)ended[SCRUB_BYTES]);
     if (ended[SCRUB_TIME] == 0)
         printf("scrub: none has ended yet");
     else
         printf("scrub: ended %s: %s, %" PRIu64 " blocks mended, %" PRIu64
                " damaged%s",
-               show_date(ended[SCRUB_TIME], text), size, ended[SCRUB_MENDED],
+               show_date(ended[SCRUB_TIME], text),
+               SIZE_TEXT(ended[SCRUB_BYTES]), ended[SCRUB_MENDED],
                ended[SCRUB_DAMAGED],
                ended[SCRUB_DAMAGED] > 0 ? " (capstan scrub names them)" : "");
     if (began[1] != 0)
@@ -92,14 +92,14 @@ static void print_scrub(const struct upkeep_state *state)
 static void print_backup(const char *what, const uint64_t *values)
 {
     uint64_t now = (uint64_t)time(NULL), begun = values[BACKUP_VALUE_TIME];
-    char date[32], size[16];
+    char date[32];
 
     if (begun == 0)
         return;
-    progress_size(size, (double)values[BACKUP_VALUE_BYTES]);
     printf("%s: %.1f hours old (%s): %" PRIu64 " files, %s", what,
            now > begun ? (double)(now - begun) / 3600 : 0,
-           show_date(begun, date), values[BACKUP_VALUE_FILES], size);
+           show_date(begun, date), values[BACKUP_VALUE_FILES],
+           SIZE_TEXT(values[BACKUP_VALUE_BYTES]));
     if (values[BACKUP_VALUE_CHANGING] > 0)
         printf("; %" PRIu64 " kept changing", values[BACKUP_VALUE_CHANGING]);
     putchar('\n');

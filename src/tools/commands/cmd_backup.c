@@ -104,7 +104,6 @@ static void print_summary(struct backup *backup, enum mode mode,
         modes[mode].shown | (backup->options.keep != 0 ? SHOWS_PRUNING : 0);
     struct json *json = backup->json.out != NULL ? &backup->json : NULL;
     const char *separator = "";
-    char size[16];
 
     if (json != NULL)
         json_close(json, ']');
@@ -117,11 +116,10 @@ static void print_summary(struct backup *backup, enum mode mode,
 
         if (!(shown >> i & 1))
             continue;
-        progress_size(size, (double)count);
         if (json != NULL)
             json_number(json, names[i], count);
         else if (i == BACKUP_BYTES || i == BACKUP_BYTES_REMOVED)
-            printf(" (%s)", size);
+            printf(" (%s)", SIZE_TEXT(count));
         else
             printf("%s%" PRIu64 " %s", separator, count,
                    i == BACKUP_RUNS_REMOVED ? "runs removed" : names[i]);
@@ -132,7 +130,6 @@ static void print_summary(struct backup *backup, enum mode mode,
         return;
     }
     json_bool(json, "complete", is_complete);
-    json_close(json, '}');
     json_end(json);
 }
 
@@ -143,8 +140,7 @@ static int run(struct backup *backup, enum mode mode)
     tool_catch_interrupts();
     progress_start(&backup->progress, 0);
     if (backup->options.is_json && mode != LIST) {
-        json_init(&backup->json, stdout);
-        json_open(&backup->json, NULL, '{');
+        json_start(&backup->json);
         json_open(&backup->json, "problems", '[');
     }
     if ((backup->repo = repository_open(backup)) != NULL &&

@@ -26,14 +26,13 @@ static void tell_move(void *ctx, const struct move *move, const char *from,
                       uint64_t bytes)
 {
     struct output *out = ctx;
-    char size[16];
 
     out->moves++;
     out->bytes += bytes;
     if (!out->is_json) {
-        progress_size(size, (double)bytes);
-        printf("target %u: %s %s from %s to %s\n", move->target, size,
-               out->is_dry ? "would move" : "to move", from, move->to);
+        printf("target %u: %s %s from %s to %s\n", move->target,
+               SIZE_TEXT(bytes), out->is_dry ? "would move" : "to move", from,
+               move->to);
         fflush(stdout);
         return;
     }
@@ -49,12 +48,10 @@ static void print_disk(struct output *out, const struct plan_disk *disk,
                        unsigned primaries)
 {
     const char *directory = disk->directory != NULL ? disk->directory : "-";
-    char size[16];
 
     if (!out->is_json) {
-        progress_size(size, (double)disk->bytes);
         printf("%-12s %9u %7u %10s %5.1f%%  %s\n", disk->server->name,
-               primaries, disk->copies, size,
+               primaries, disk->copies, SIZE_TEXT(disk->bytes),
                100 * (double)disk->bytes / disk->capacity, directory);
         return;
     }
@@ -108,8 +105,6 @@ static void print_server(struct output *out, const struct placement_plan *plan,
 
 static void print_end(struct output *out, const struct balance *balance, int rc)
 {
-    char size[16];
-
     if (out->is_json) {
         json_close(&out->json, ']');
         json_number(&out->json, "handovers", balance->handovers);
@@ -117,14 +112,12 @@ static void print_end(struct output *out, const struct balance *balance, int rc)
         json_bool(&out->json, "is_complete", rc == TOOL_OK);
         json_open(&out->json, "disks", '[');
     } else if (rc == TOOL_OK) {
-        progress_size(size, (double)out->slice_bytes);
         if (out->slice_bytes > 0)
-            printf("%s of slices %s\n", size,
+            printf("%s of slices %s\n", SIZE_TEXT(out->slice_bytes),
                    out->is_dry ? "would move" : "have moved");
-        progress_size(size, (double)out->bytes);
         printf("%u move%s of %s and %u handover%s %s\n", out->moves,
-               out->moves == 1 ? "" : "s", size, balance->handovers,
-               balance->handovers == 1 ? "" : "s",
+               out->moves == 1 ? "" : "s", SIZE_TEXT(out->bytes),
+               balance->handovers, balance->handovers == 1 ? "" : "s",
                out->is_dry ? "would give:" : "have given:");
         puts("server       primaries  copies       size filled  new copies in");
     }
@@ -133,8 +126,6 @@ static void print_end(struct output *out, const struct balance *balance, int rc)
         print_server(out, &balance->plan, i);
     if (!out->is_json)
         return;
-    json_close(&out->json, ']');
-    json_close(&out->json, '}');
     json_end(&out->json);
 }
 
@@ -143,8 +134,7 @@ static int run(struct balance *balance, struct output *out)
     int rc;
 
     if (out->is_json) {
-        json_init(&out->json, stdout);
-        json_open(&out->json, NULL, '{');
+        json_start(&out->json);
         json_open(&out->json, "moves", '[');
     }
     rc = balance_run(balance);

@@ -117,8 +117,7 @@ static void print_json(const struct check *check)
 {
     struct json json;
 
-    json_init(&json, stdout);
-    json_open(&json, NULL, '{');
+    json_start(&json);
     json_text(&json, "cluster", check->file);
     json_bool(&json, "is_well", check->count == 0);
     json_number(&json, "targets", check->targets);
@@ -133,8 +132,6 @@ static void print_json(const struct check *check)
         json_text(&json, "remedy", check->faults[i].remedy);
         json_close(&json, '}');
     }
-    json_close(&json, ']');
-    json_close(&json, '}');
     json_end(&json);
 }
 

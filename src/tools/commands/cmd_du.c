@@ -180,10 +180,8 @@ static int sum_all(struct usage *usage, struct capstan_session *session,
             rc = TOOL_FAILED;
     if (usage->is_total)
         print(usage, "total", &usage->total);
-    if (usage->is_json) {
-        json_close(&usage->json, ']');
+    if (usage->is_json)
         json_end(&usage->json);
-    }
     return rc;
 }
 

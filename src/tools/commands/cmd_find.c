@@ -67,10 +67,8 @@ static int search_all(struct search *search, struct capstan_session *session,
     for (int i = 0; i < count; i++)
         if (walk_tree(&walk, tool_remote(paths[i])) != 0)
             rc = TOOL_FAILED;
-    if (search->is_json) {
-        json_close(&search->json, ']');
+    if (search->is_json)
         json_end(&search->json);
-    }
     return rc;
 }
 

@@ -108,7 +108,6 @@ static void print_counts(struct wish *wish,
     json_number(&wish->json, "inodes", counts->inodes);
     json_number(&wish->json, "problem_count", counts->problems);
     json_number(&wish->json, "repaired_count", counts->repaired);
-    json_close(&wish->json, '}');
     json_end(&wish->json);
 }
 
@@ -123,8 +122,7 @@ static int check(struct capstan_session *session, struct wish *wish)
     };
 
     if (wish->is_json) {
-        json_init(&wish->json, stdout);
-        json_open(&wish->json, NULL, '{');
+        json_start(&wish->json);
         json_open(&wish->json, "problems", '[');
     }
     if (capstan_check_with(session, &options,

@@ -174,7 +174,6 @@ static int stat_one(struct list *list, const char *path)
         show_json_members(&list->json, path, &stat_buf);
         if (is_coded)
             ec_add_file(&list->json, &coded);
-        json_close(&list->json, '}');
         json_end(&list->json);
     } else {
         print_stat(path, &stat_buf);
@@ -201,10 +200,8 @@ static int list_all(struct list *list, char **operands, int count)
     for (int i = 0; i < count; i++)
         if (list_operand(list, tool_remote(operands[i])) != 0)
             rc = TOOL_FAILED;
-    if (list->is_json) {
-        json_close(&list->json, ']');
+    if (list->is_json)
         json_end(&list->json);
-    }
     return rc;
 }
 

@@ -186,27 +186,23 @@ static void print_space(const struct capstan_statfs *space,
                         const struct trash_summary *trash, bool is_json)
 {
     uint64_t used = space->total_bytes - space->free_bytes;
-    char total[16], left[16];
     struct json json;
 
     if (!is_json) {
-        progress_size(total, (double)space->total_bytes);
-        progress_size(left, (double)space->free_bytes);
-        printf("%s, %s free, %u targets, %u of them silent\n", total, left,
+        printf("%s, %s free, %u targets, %u of them silent\n",
+               SIZE_TEXT(space->total_bytes), SIZE_TEXT(space->free_bytes),
                space->targets, space->silent);
         if (trash->seconds != 0 || trash->since != 0)
             trash_print(trash);
         return;
     }
-    json_init(&json, stdout);
-    json_open(&json, NULL, '{');
+    json_start(&json);
     json_number(&json, "total_bytes", space->total_bytes);
     json_number(&json, "used_bytes", used);
     json_number(&json, "free_bytes", space->free_bytes);
     json_number(&json, "targets", space->targets);
     json_number(&json, "silent", space->silent);
     trash_add_json(&json, trash);
-    json_close(&json, '}');
     json_end(&json);
 }
 

@@ -80,7 +80,7 @@ static void show_quota(struct json *json, const struct capstan_quota *quota,
     bool refuses_writes = capstan_quota_is_reached(quota, BYTES);
     bool refuses_files = capstan_quota_is_reached(quota, FILES) ||
                          (refuses_writes && quota->kind != CAPSTAN_QUOTA_USER);
-    char bytes[16], limit[16] = "-", files[24] = "-";
+    char limit[16] = "-", files[24] = "-";
 
     if (json != NULL) {
         json_open(json, NULL, '{');
@@ -95,13 +95,12 @@ static void show_quota(struct json *json, const struct capstan_quota *quota,
         json_close(json, '}');
         return;
     }
-    progress_size(bytes, (double)quota->used[BYTES]);
     if (quota->limit[BYTES] != 0)
         progress_size(limit, (double)quota->limit[BYTES]);
     if (quota->limit[FILES] != 0)
         snprintf(files, sizeof(files), "%" PRIu64, quota->limit[FILES]);
-    printf("%-16s %10s %10s %10" PRIu64 " %10s%s\n", name, bytes, limit,
-           quota->used[FILES], files,
+    printf("%-16s %10s %10s %10" PRIu64 " %10s%s\n", name,
+           SIZE_TEXT(quota->used[BYTES]), limit, quota->used[FILES], files,
            refused[refuses_writes + 2 * refuses_files]);
 }
 
@@ -140,8 +139,7 @@ static void print_json(struct capstan_session *session, const uint64_t *scan,
 {
     struct json json;
 
-    json_init(&json, stdout);
-    json_open(&json, NULL, '{');
+    json_start(&json);
     json_number(&json, "scanned", scan[0]);
     json_number(&json, "scan_ms", scan[1]);
     for (size_t kind = 0; kind < KINDS; kind++) {
@@ -149,7 +147,6 @@ static void print_json(struct capstan_session *session, const uint64_t *scan,
         show_kind(session, &json, &listed[kind], is_all);
         json_close(&json, ']');
     }
-    json_close(&json, '}');
     json_end(&json);
 }
 

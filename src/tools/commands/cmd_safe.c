@@ -225,15 +225,13 @@ static void print_json(const struct question *question)
     const struct safety *safety = &question->safety;
     struct json json;
 
-    json_init(&json, stdout);
-    json_open(&json, NULL, '{');
+    json_start(&json);
     json_bool(&json, "is_safe", safety->count == 0);
     json_open(&json, "reasons", '[');
     for (size_t i = 0; i < safety->count && i < SAFETY_REASONS_MAX; i++)
         json_text(&json, NULL, safety->reasons[i]);
     json_close(&json, ']');
     json_number(&json, "handed_over", question->moved);
-    json_close(&json, '}');
     json_end(&json);
 }
 

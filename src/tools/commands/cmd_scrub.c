@@ -167,7 +167,6 @@ static void scrub_all(struct capstan_session *session, const struct cluster *map
         json_number(&json, "damaged", totals->bad);
         json_number(&json, "mended", totals->mended);
         json_number(&json, "missing_slices", totals->missing);
-        json_close(&json, '}');
         json_end(&json);
         return;
     }

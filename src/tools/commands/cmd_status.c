@@ -398,8 +398,7 @@ static void print_json(const struct status *status)
     const char *why;
     struct json json;
 
-    json_init(&json, stdout);
-    json_open(&json, NULL, '{');
+    json_start(&json);
     json_text(&json, "cluster", status->file);
     json_text(&json, "auth", capstan_session_auth(status->session));
     json_text(&json, "network", network_of(status, &why));
@@ -429,8 +428,6 @@ static void print_json(const struct status *status)
         json_text(&json, "remedy", troubles->list[i].remedy);
         json_close(&json, '}');
     }
-    json_close(&json, ']');
-    json_close(&json, '}');
     json_end(&json);
 }
 

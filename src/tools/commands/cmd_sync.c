@@ -73,7 +73,6 @@ static void print_summary(struct sync *sync, bool is_complete)
     const struct sync_counts *counts = &sync->counts;
     const char *done = sync->import != NULL ? "imported" : "copied";
     struct json *json = &sync->json;
-    char size[16];
 
     if (sync->options.shares > 0) {
         if (is_complete)
@@ -92,15 +91,14 @@ static void print_summary(struct sync *sync, bool is_complete)
         json_number(json, "failed", counts->failed);
         json_number(json, "conflicts", counts->conflicts);
         json_bool(json, "complete", is_complete);
-        json_close(json, '}');
         json_end(json);
     } else {
-        progress_size(size, (double)counts->bytes);
         printf("%s%" PRIu64 " %s (%s), %" PRIu64 " unchanged, %" PRIu64
                " deleted, %" PRIu64 " skipped, %" PRIu64 " failed%s\n",
                sync->options.is_dry ? "dry run: " : "", counts->copied, done,
-               size, counts->unchanged, counts->deleted, counts->skipped,
-               counts->failed, is_complete ? "" : "; not complete");
+               SIZE_TEXT(counts->bytes), counts->unchanged, counts->deleted,
+               counts->skipped, counts->failed,
+               is_complete ? "" : "; not complete");
     }
 }
 

@@ -61,8 +61,7 @@ static void print_json(uint16_t id, const struct capstan_copy *copies,
     char state[COPIES_TEXT_MAX];
     struct json json;
 
-    json_init(&json, stdout);
-    json_open(&json, NULL, '{');
+    json_start(&json);
     json_number(&json, "target", id);
     json_number(&json, "lacking_permille",
                 look_value(answer, "copies_lacking"));
@@ -79,8 +78,6 @@ static void print_json(uint16_t id, const struct capstan_copy *copies,
             json_number(&json, "term", copies[i].term);
         json_close(&json, '}');
     }
-    json_close(&json, ']');
-    json_close(&json, '}');
     json_end(&json);
 }
 

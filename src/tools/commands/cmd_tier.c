@@ -27,10 +27,7 @@ static void print_summary(const struct tier_task *task, struct json *json,
                           bool is_complete)
 {
     const char *done = actions[task->action].done;
-    char size[16], absent[16];
 
-    progress_size(size, (double)task->bytes);
-    progress_size(absent, (double)task->absent_bytes);
     if (json != NULL) {
         json_number(json, done, task->done);
         json_number(json, "bytes", task->bytes);
@@ -40,17 +37,17 @@ static void print_summary(const struct tier_task *task, struct json *json,
         json_number(json, "skipped", task->skipped);
         json_number(json, "failed", task->failed);
         json_bool(json, "complete", is_complete);
-        json_close(json, '}');
         json_end(json);
     } else if (task->action == TIER_STATUS) {
         printf("%" PRIu64 " file%s: %s in the cluster, %s absent\n", task->done,
-               task->done == 1 ? "" : "s", size, absent);
+               task->done == 1 ? "" : "s", SIZE_TEXT(task->bytes),
+               SIZE_TEXT(task->absent_bytes));
     } else {
         printf("%s%" PRIu64 " %s (%s), %" PRIu64 " unchanged, %" PRIu64
                " skipped, %" PRIu64 " failed%s\n",
-               task->is_dry ? "dry run: " : "", task->done, done, size,
-               task->unchanged, task->skipped, task->failed,
-               is_complete ? "" : "; not complete");
+               task->is_dry ? "dry run: " : "", task->done, done,
+               SIZE_TEXT(task->bytes), task->unchanged, task->skipped,
+               task->failed, is_complete ? "" : "; not complete");
     }
 }
 

@@ -169,8 +169,7 @@ static void print_load(const struct capstan_load *load,
     struct json json;
 
     if (view->is_json) {
-        json_init(&json, stdout);
-        json_open(&json, NULL, '{');
+        json_start(&json);
         json_number(&json, "interval_ms", load->interval_ns / 1000000);
         json_bool(&json, "is_complete", is_complete);
         json_open(&json, "rows", '[');
@@ -183,11 +182,8 @@ static void print_load(const struct capstan_load *load,
     for (size_t i = 0; i < load->nrows && i < view->nrows; i++)
         print_caller(&load->rows[i], view->by, (double)load->interval_ns / 1e9,
                      view->is_json ? &json : NULL);
-    if (view->is_json) {
-        json_close(&json, ']');
-        json_close(&json, '}');
+    if (view->is_json)
         json_end(&json);
-    }
     fflush(stdout);
 }
 

@@ -186,7 +186,6 @@ static void print_end(struct undelete *undelete)
         json_close(&undelete->json, ']');
         json_number(&undelete->json, participles[action], undelete->done);
         json_number(&undelete->json, "failed", undelete->left);
-        json_close(&undelete->json, '}');
         json_end(&undelete->json);
     } else if (action != CAPSTAN_TRASH_LIST &&
                undelete->done + undelete->left > 0) {
@@ -212,8 +211,7 @@ static int run(const struct tool_place *place, struct undelete *undelete,
         progress_start_count(&undelete->progress,
                              participles[undelete->options.action]);
     if (undelete->is_json) {
-        json_init(&undelete->json, stdout);
-        json_open(&undelete->json, NULL, '{');
+        json_start(&undelete->json);
         json_open(&undelete->json, "names", '[');
     }
     for (; *paths != NULL && !tool_interrupted(); paths++)

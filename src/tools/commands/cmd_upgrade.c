@@ -60,10 +60,8 @@ static int show(const struct upgrade *upgrade)
     if (rc != TOOL_OK)
         return rc;
     if (upgrade->is_json) {
-        json_init(&json, stdout);
-        json_open(&json, NULL, '{');
+        json_start(&json);
         releases_add_json(&json, releases);
-        json_close(&json, '}');
         json_end(&json);
     } else {
         releases_print(releases,

@@ -59,29 +59,26 @@ static int gather(struct changes *changes, const char *order,
 
 static void show(const struct upkeep_state *state, uint64_t trash, bool is_json)
 {
-    char repair[32], scrub[32], quota[32], rate[16];
+    char repair[32], scrub[32], quota[32];
     struct json json;
 
     if (is_json) {
-        json_init(&json, stdout);
-        json_open(&json, NULL, '{');
+        json_start(&json);
         upkeep_add_json(&json, state);
         json_open(&json, "trash", '{');
         json_number(&json, "keeps_seconds", trash);
-        json_close(&json, '}');
-        json_close(&json, '}');
         json_end(&json);
         return;
     }
-    progress_size(rate, (double)state->values[UPKEEP_SCRUB_RATE][0]);
     printf(
         "repair after %s; scrub every %s, %s a second; quota scan every %s\n",
         show_duration(state->values[UPKEEP_REPAIR_AFTER][0], repair),
-        show_duration(state->values[UPKEEP_SCRUB_EVERY][0], scrub), rate,
+        show_duration(state->values[UPKEEP_SCRUB_EVERY][0], scrub),
+        SIZE_TEXT(state->values[UPKEEP_SCRUB_RATE][0]),
         show_duration(state->values[UPKEEP_QUOTA_EVERY][0], quota));
-    progress_size(rate, (double)state->values[UPKEEP_REPAIR_RATE][0]);
     if (state->values[UPKEEP_REPAIR_RATE][0] != 0)
-        printf("repair: at most %s a second for each copy\n", rate);
+        printf("repair: at most %s a second for each copy\n",
+               SIZE_TEXT(state->values[UPKEEP_REPAIR_RATE][0]));
     if (trash != 0)
         printf("trash: keeps %s\n", show_duration(trash, repair));
     else

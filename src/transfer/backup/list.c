@@ -25,7 +25,7 @@ static void print_run(struct backup *backup, struct json *json,
 {
     const char *state = state_of_run(backup, run);
     const struct run_head *head = &run->head;
-    char cluster[20], size[16];
+    char cluster[20];
 
     snprintf(cluster, sizeof(cluster), "%" PRIx64, head->cluster);
     if (json != NULL) {
@@ -44,11 +44,10 @@ static void print_run(struct backup *backup, struct json *json,
         json_close(json, '}');
         return;
     }
-    progress_size(size, (double)head->bytes);
     printf("%s  %s", run->name, state);
     if (head->ntrees > 0)
         printf(": %" PRIu64 " files, %s, %" PRIu64 " changing; cluster %s:",
-               head->files, size, head->changing, cluster);
+               head->files, SIZE_TEXT(head->bytes), head->changing, cluster);
     for (size_t i = 0; i < head->ntrees; i++) {
         putchar(' ');
         show_name(head->trees[i], true);
@@ -125,10 +124,8 @@ void backup_list(struct backup *backup)
             print_entries(backup, json, &runs);
         for (size_t i = 0; !is_one && i < runs.count; i++)
             print_run(backup, json, &runs.list[i]);
-        if (json != NULL) {
-            json_close(json, ']');
+        if (json != NULL)
             json_end(json);
-        }
     }
     runs_fini(&runs);
 }

@@ -104,7 +104,7 @@ static void tick(struct sync *sync)
 {
     const struct sync_options *options = &sync->options;
     struct progress *progress = &sync->progress;
-    char done[16], rate[16], total[20] = " of ";
+    char total[20] = " of ";
     uint64_t sec;
 
     /* A task's input never ends if its srun is killed, as with a batch script. */
@@ -118,12 +118,11 @@ static void tick(struct sync *sync)
         fflush(stdout);
     } else if (sync->report.start_ns != 0 && !progress->is_shown && sec > 0 &&
                sec % PROGRESS_SEC == 0) {
-        progress_size(done, (double)progress->done);
-        progress_size(rate, (double)progress->done / (double)sec);
         progress_size(total + 4, (double)progress->total);
         tool_error(options->destination, "%s%s copied in %" PRIu64 " s, %s/s",
-                   done, progress->total > progress->done ? total : "", sec,
-                   rate);
+                   SIZE_TEXT(progress->done),
+                   progress->total > progress->done ? total : "", sec,
+                   SIZE_TEXT((double)progress->done / (double)sec));
     }
     pthread_mutex_unlock(&progress->lock);
 }
