@@ -11,10 +11,10 @@
 #include "adio/file/multifile.h"
 
 #include "base/mem.h"
+#include "base/thread.h"
 
 #include <errno.h>
 #include <pthread.h>
-#include <signal.h>
 #include <string.h>
 
 struct multifile_read {
@@ -172,16 +172,10 @@ static void *read_rest(void *argument)
  * if it cannot start. */
 static void start_rest(struct multifile_read *read)
 {
-    sigset_t all, before;
-
     read->is_rest_over = memchr(read->is_gathered, 0, read->count) == NULL;
     if (read->is_rest_over)
         return;
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &before);
-    read->has_thread =
-        pthread_create(&read->thread, NULL, read_rest, read) == 0;
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    read->has_thread = thread_start(&read->thread, read_rest, read) == 0;
     if (!read->has_thread)
         read_rest(read);
 }

@@ -12,13 +12,13 @@
 
 #include <errno.h>
 #include <pthread.h>
-#include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/err.h"
 #include "base/mem.h"
+#include "base/thread.h"
 
 #define CHECKS_MAX 512u /* 3.3 MB; a thread verifies some thousands a second */
 
@@ -123,22 +123,6 @@ static void *thread_main(void *arg)
     return NULL;
 }
 
-static int start_thread(struct checker *self)
-{
-    sigset_t all, before;
-    pthread_t thread;
-    int rc;
-
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &before);
-    rc = pthread_create(&thread, NULL, thread_main, self);
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
-    if (rc != 0)
-        return -EAGAIN;
-    pthread_detach(thread);
-    return 0;
-}
-
 int checker_create(const struct checker_kind *kind, void (*wake)(void *ctx),
                    void *ctx, struct auth_checker **checker_out)
 {
@@ -155,7 +139,7 @@ int checker_create(const struct checker_kind *kind, void (*wake)(void *ctx),
     pthread_cond_init(&self->is_given, NULL);
     self->nholders = kind->has_thread ? 2 : 1;
     if (kind->has_thread)
-        rc = start_thread(self);
+        rc = thread_start(NULL, thread_main, self) == 0 ? 0 : -EAGAIN;
     if (rc != 0) {
         self->nholders = 1;
         let_go(self);

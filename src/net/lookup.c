@@ -24,11 +24,11 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "base/thread.h"
 
 #include <errno.h>
 #include <poll.h>
 #include <pthread.h>
-#include <signal.h>
 #include <string.h>
 
 #define AGAIN_NS NS_PER_SEC
@@ -96,22 +96,6 @@ static void *ask_aside(void *arg)
     return NULL;
 }
 
-/* Start a detached thread for a look-up, with all signals blocked. */
-static bool start_thread(struct host *host)
-{
-    sigset_t all, before;
-    pthread_t thread;
-    int rc;
-
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &before);
-    rc = pthread_create(&thread, NULL, ask_aside, host);
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
-    if (rc == 0)
-        pthread_detach(thread);
-    return rc == 0;
-}
-
 /*
  * Look a name up again in a thread, and wait up to WAIT_MS. Do not wait while
  * another look-up is pending: there may be one for each target.
@@ -121,7 +105,7 @@ static void refresh(struct host *host)
     bool is_worth_it = nasked == 0;
 
     if (host->is_asked || clock_now(clock_real()) < host->again_ns ||
-        !start_thread(host))
+        thread_start(NULL, ask_aside, host) != 0)
         return;
     host->is_asked = true;
     nasked++;

@@ -23,6 +23,7 @@
  * runs one login at a time for each member, and all waiting threads share its
  * token. After a timeout the next login gets more time, beyond its operation's.
  */
+#include "base/thread.h"
 #include "registry/etcd_json.h"
 #include "registry/http.h"
 #include "registry/registry.h"
@@ -33,7 +34,6 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <pthread.h>
-#include <signal.h>
 #include <stdarg.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -399,18 +399,6 @@ static void *thread_main(void *arg)
     return NULL;
 }
 
-static int start_thread(struct etcd *self)
-{
-    sigset_t all, before;
-    int rc;
-
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &before);
-    rc = pthread_create(&self->thread, NULL, thread_main, self);
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
-    return -rc;
-}
-
 static int etcd_open(const struct registry_config *config,
                      struct registry **registry_out)
 {
@@ -434,7 +422,7 @@ static int etcd_open(const struct registry_config *config,
     self->http = http_create(self->stop_fd);
     if (self->http == NULL)
         goto err_http;
-    rc = start_thread(self);
+    rc = thread_start(&self->thread, thread_main, self);
     if (rc != 0)
         goto err_thread;
     *registry_out = &self->registry;

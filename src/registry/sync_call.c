@@ -2,6 +2,7 @@
 #include "registry/registry.h"
 
 #include "base/mem.h"
+#include "base/thread.h"
 
 #include <stdbool.h>
 #include <string.h>
@@ -39,7 +40,7 @@ int registry_do(struct registry *registry, struct registry_op *op,
     asked.op.done = ended;
     registry_submit(registry, &asked.op);
     while (registry_poll(registry) == 0 || !asked.is_over) {
-        nanosleep(&(struct timespec){0, (long)nap_ns}, NULL);
+        thread_sleep(nap_ns);
         nap_ns = 2 * nap_ns < NAP_MAX_NS ? 2 * nap_ns : NAP_MAX_NS;
     }
     *op = asked.op;

@@ -26,6 +26,7 @@
 #include <unistd.h>
 
 #include "base/process.h"
+#include "base/thread.h"
 #include "console/progress.h"
 #include "console/tool.h"
 
@@ -34,8 +35,6 @@
 #define END_NS 2000000000u /* for an agent to end, before SIGKILL */
 #define COMMAND_MAX 2048
 #define STATUS_NO_PROGRAM 127 /* a shell's */
-
-static const struct timespec pause_10ms = {0, 10000000};
 
 int agent_init(struct agent *agent, const char *host)
 {
@@ -230,7 +229,7 @@ void agent_end(struct agent *agent)
     while (waitpid(agent->pid, &agent->status, WNOHANG) == 0) {
         if (tool_now_ns() > deadline_ns)
             kill(-agent->pid, SIGKILL);
-        nanosleep(&pause_10ms, NULL);
+        thread_sleep(10 * NS_PER_MS);
     }
     agent->pid = 0;
 }
@@ -309,7 +308,7 @@ static void wait_all(struct agent *agents, unsigned count, uint64_t deadline_ns,
         progress_add(&progress, n - done);
         done = n;
         if (done < count)
-            nanosleep(&pause_10ms, NULL);
+            thread_sleep(10 * NS_PER_MS);
     }
     progress_stop(&progress);
 }

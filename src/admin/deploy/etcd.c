@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/thread.h"
 #include "registry/etcd_admin.h"
 #include "registry/registry.h"
 #include "admin/deploy/cluster_file.h"
@@ -408,7 +409,6 @@ bool deploy_etcd_is_lost(const char *root, unsigned member)
 int deploy_etcd_rejoin(const char *root, unsigned member, enum auth_kind auth,
                        uint64_t deadline_ns)
 {
-    const struct timespec pause = {0, 100000000};
     char name[DEPLOY_NAME_MAX], text[AUTH_TEXT_MAX] = "";
     struct deploy_etcd etcd;
     uint64_t try_ns;
@@ -423,7 +423,7 @@ int deploy_etcd_rejoin(const char *root, unsigned member, enum auth_kind auth,
                 "has lost its data, and joins anew only while the other "
                 "members of etcd serve: %s",
                 text);
-        nanosleep(&pause, NULL);
+        thread_sleep(100 * NS_PER_MS);
     }
     return 0;
 }
@@ -449,7 +449,6 @@ static int take_end(const char *root, const char *name, unsigned member,
 int deploy_etcd_wait(const char *root, unsigned member, enum auth_kind auth,
                      uint64_t deadline_ns)
 {
-    const struct timespec pause = {0, 20000000};
     char name[DEPLOY_NAME_MAX], old[DEPLOY_NAME_MAX + 8], text[AUTH_TEXT_MAX];
     struct deploy_etcd etcd;
     int rc;
@@ -472,7 +471,7 @@ int deploy_etcd_wait(const char *root, unsigned member, enum auth_kind auth,
         }
         if (tool_interrupted() || tool_now_ns() >= deadline_ns)
             return tool_fail(place, "etcd does not serve: %s", text);
-        nanosleep(&pause, NULL);
+        thread_sleep(20 * NS_PER_MS);
     }
     if (member != 0 && auth != AUTH_NONE)
         keep_secret(root, old);

@@ -20,6 +20,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/thread.h"
 #include "console/tool.h"
 
 #define EXIT_IN_USE 3  /* capstan-server: an address is in use */
@@ -27,8 +28,6 @@
 #define LOG_TAIL_BYTES 4000
 #define KILL_WAIT_SEC 10 /* a process in the kernel's hands takes its time */
 #define EXEC_WAIT_NS 10000000000u
-
-static const struct timespec pause_20ms = {0, 20000000};
 
 /* With its closing NUL, so that s1 is not found in s12. */
 #define SERVER_WORDS "--cluster%c%s/cluster.yaml%c--name%c%s%c"
@@ -86,7 +85,7 @@ static bool is_process(pid_t pid, const char *root, const char *name)
 
     while ((len = read_proc(pid, "cmdline", args, sizeof(args))) == 0 &&
            has_memory(pid) && tool_now_ns() < deadline_ns)
-        nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
+        thread_sleep(NS_PER_MS);
     return len > 0 && is_ours(args, (size_t)len, root, name);
 }
 
@@ -217,7 +216,7 @@ static unsigned signal_and_wait(const char *root, struct ending *list,
     unsigned alive = signal_all(root, list, count, signal);
 
     while (alive > 0 && tool_now_ns() < deadline_ns) {
-        nanosleep(&pause_20ms, NULL);
+        thread_sleep(20 * NS_PER_MS);
         alive = signal_all(root, list, count, 0);
     }
     return alive;
@@ -432,7 +431,7 @@ int deploy_wait_ready(const char *root, unsigned server, pid_t *pid,
             deploy_process_show_log(root, name);
             return -1;
         }
-        nanosleep(&(struct timespec){.tv_nsec = 10000000}, NULL);
+        thread_sleep(10 * NS_PER_MS);
     }
     return 0;
 }

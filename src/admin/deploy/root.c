@@ -19,6 +19,7 @@
 #include "base/env.h"
 #include "base/err.h"
 #include "base/own_cluster.h"
+#include "base/thread.h"
 #include "console/tool.h"
 
 #define ROOT_LEN_MAX (PATH_MAX - 64) /* what is below it still fits */
@@ -138,7 +139,6 @@ int deploy_root_check(const char *root)
 static int lock_file(const char *root, const char *path, uint64_t wait_sec)
 {
     uint64_t deadline_ns = tool_now_ns() + wait_sec * 1000000000u;
-    struct timespec pause = {0, 20000000};
     struct stat held, named;
     int fd;
 
@@ -151,7 +151,7 @@ static int lock_file(const char *root, const char *path, uint64_t wait_sec)
             stat(path, &named) == 0 && held.st_ino == named.st_ino)
             return fd;
         close(fd);
-        nanosleep(&pause, NULL);
+        thread_sleep(20 * NS_PER_MS);
     } while (tool_now_ns() < deadline_ns && !tool_interrupted());
     return tool_fail(root, "another `capstan up` or `down` is at work here");
 }

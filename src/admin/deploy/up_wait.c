@@ -16,6 +16,7 @@
 
 #include "admin/deploy/missing.h"
 #include "admin/deploy/raise.h"
+#include "base/thread.h"
 #include "console/tool.h"
 
 #define ASK_MS 500 /* patience with one target before looking around */
@@ -64,11 +65,9 @@ static enum up_outcome check_servers(struct up *up)
 
 static void ask_pause(uint64_t asked_ns)
 {
-    struct timespec pause = {0, 20000000};
-
     /* A refusal can come at once; do not ask in a tight loop. */
     if (tool_now_ns() - asked_ns < 20000000)
-        nanosleep(&pause, NULL);
+        thread_sleep(20 * NS_PER_MS);
 }
 
 static void show_log(const struct up *up, const char *name)

@@ -16,6 +16,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/thread.h"
 #include "console/progress.h"
 #include "admin/status/look.h"
 #include "console/tool.h"
@@ -164,9 +165,7 @@ static int watch_pause(struct watch *watch, const struct tally *tally,
                              ? tally->failure
                              : "no worker takes them; see `capstan status`");
     }
-    nanosleep(&(struct timespec){(time_t)(pause_ns / NS_PER_SEC),
-                                 (long)(pause_ns % NS_PER_SEC)},
-              NULL);
+    thread_sleep(pause_ns);
     watch->look_ns = tool_now_ns();
     return tool_interrupted() ? -1 : 0;
 }

@@ -26,6 +26,7 @@
 #include "admin/deploy/raise.h"
 #include "admin/deploy/up.h"
 #include "admin/ec/targets.h"
+#include "base/thread.h"
 #include "console/json.h"
 
 #define REPORT_NS (10 * NS_PER_SEC)
@@ -331,7 +332,7 @@ static int await_targets(struct enable *enable)
 
     while ((rc = activate(enable)) > 0 && tool_now_ns() < until_ns &&
            !tool_interrupted())
-        nanosleep(&(struct timespec){0, PAUSE_NS}, NULL);
+        thread_sleep(PAUSE_NS);
     return tool_interrupted() ? -1 : rc;
 }
 

@@ -16,6 +16,7 @@
 #include <utlist.h>
 
 #include "admin/ec/targets.h"
+#include "base/thread.h"
 #include "console/progress.h"
 #include "transfer/trees/workers.h"
 
@@ -233,9 +234,7 @@ static void await_all(struct ordering *all)
         }
         pause_ns =
             all->queued != NULL ? PAUSE_NS + tool_now_ns() - start_ns : 0;
-        nanosleep(&(struct timespec){(time_t)(pause_ns / NS_PER_SEC),
-                                     (long)(pause_ns % NS_PER_SEC)},
-                  NULL);
+        thread_sleep(pause_ns);
     }
 }
 

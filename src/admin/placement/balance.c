@@ -7,6 +7,7 @@
 
 #include "base/mem.h"
 #include "admin/placement/survey.h"
+#include "base/thread.h"
 #include "console/tool.h"
 
 #define WAIT_NS (30 * NS_PER_SEC) /* for a server's report */
@@ -218,7 +219,7 @@ static int wait_for_roles(struct balance *balance, struct capstan_copies *list)
                                         plan->cluster->ntargets)) == 0 &&
            !take_roles(plan, list) && tool_now_ns() < until_ns &&
            !tool_interrupted())
-        nanosleep(&(struct timespec){0, PAUSE_NS}, NULL);
+        thread_sleep(PAUSE_NS);
     return rc;
 }
 

@@ -12,6 +12,7 @@
 
 #include "base/err.h"
 #include "base/mem.h"
+#include "base/thread.h"
 #include "console/tool.h"
 
 #define FIRST_NS (10 * NS_PER_SEC)
@@ -113,7 +114,7 @@ int shared_map_ask(struct shared_map *map, struct registry_op *op,
 
     while (may_pass(map, op, rc) && !map->is_quiet &&
            tool_now_ns() < until_ns && !tool_interrupted()) {
-        nanosleep(&(struct timespec){0, PAUSE_NS}, NULL);
+        thread_sleep(PAUSE_NS);
         *op = asked;
         rc = registry_do(map->registry, op, value_out);
     }

@@ -10,6 +10,7 @@
 
 #include <capstan/map.h>
 
+#include "base/thread.h"
 #include "console/progress.h"
 #include "console/tool.h"
 
@@ -80,12 +81,11 @@ static void await_map(const struct moves *moves)
     for (unsigned i = 0; i < moves->count; i++)
         while (moves->list[i].state == MOVE_WAITS && tool_now_ns() < until_ns &&
                !tool_interrupted() && lacks_map(moves, moves->list[i].target))
-            nanosleep(&(struct timespec){0, TURN_NS / 6}, NULL);
+            thread_sleep(TURN_NS / 6);
 }
 
 static int run(struct moves *moves)
 {
-    const struct timespec pause = {0, TURN_NS};
     struct move *move;
 
     capstan_session_set_timeout(moves->map->session, MOVE_LOOK_MS);
@@ -110,7 +110,7 @@ static int run(struct moves *moves)
             return TOOL_OK;
         }
         if (count_in(moves, MOVE_WAITS) > 0)
-            nanosleep(&pause, NULL);
+            thread_sleep(TURN_NS);
     }
     progress_stop(moves->progress);
     return count_in(moves, MOVE_ENDED) == moves->count ? TOOL_OK : TOOL_FAILED;

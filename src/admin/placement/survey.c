@@ -9,6 +9,7 @@
 #include <capstan/cluster.h>
 #include <capstan/trash.h>
 
+#include "base/thread.h"
 #include "console/tool.h"
 
 #define PAUSE_NS 100000000
@@ -95,7 +96,7 @@ int survey_take(struct shared_map *map, const char *const *leaves,
     if (call(map, &called) != 0)
         return -1;
     while (rc > 0 && past_ns < wait_ns && !tool_interrupted()) {
-        nanosleep(&(struct timespec){0, PAUSE_NS}, NULL);
+        thread_sleep(PAUSE_NS);
         past_ns = tool_now_ns() - start_ns;
         rc = listen_to_all(map, plan, called, past_ns < SURVEY_NS);
     }
@@ -148,7 +149,7 @@ struct plan_server survey_one(struct shared_map *map,
 
     while (rc == 0 && !said.has_answered && tool_now_ns() < until_ns &&
            !tool_interrupted()) {
-        nanosleep(&(struct timespec){0, PAUSE_NS}, NULL);
+        thread_sleep(PAUSE_NS);
         rc = listen_to(map, &plan, index, called);
         said = plan.servers[index];
     }

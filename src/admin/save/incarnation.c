@@ -9,6 +9,7 @@
 #include <time.h>
 
 #include "base/hash.h"
+#include "base/thread.h"
 #include "registry/etcd_admin.h"
 #include "admin/save/directories.h"
 #include "console/tool.h"
@@ -31,7 +32,7 @@ static const char *await_member(const struct cluster *backup, bool *is_open_out)
         place = backup->etcd[i++ % backup->etcd_count];
         if (etcd_look(place, LOOK_MS, is_open_out, text) == 0)
             return place;
-        nanosleep(&(struct timespec){0, PAUSE_NS}, NULL);
+        thread_sleep(PAUSE_NS);
     } while (i < backup->etcd_count || tool_now_ns() < until_ns);
     tool_error("etcd",
                "%s: %s. Start it; if it has other addresses now, give "

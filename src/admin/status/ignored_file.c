@@ -10,6 +10,7 @@
 #include <capstan/map.h>
 
 #include "base/clock.h"
+#include "base/thread.h"
 #include "map/settings.h"
 #include "console/tool.h"
 
@@ -56,7 +57,7 @@ static bool compare(struct capstan_session *session, uint16_t target,
 
     do {
         if (map != NULL)
-            nanosleep(&(struct timespec){0, PAUSE_NS}, NULL);
+            thread_sleep(PAUSE_NS);
         cluster_destroy(&map);
         map = ask_map(session, target);
         is_ignored = map != NULL && (map->version > 0 || file->version > 0) &&

@@ -30,6 +30,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/thread.h"
 
 #include <endian.h>
 #include <poll.h>
@@ -103,19 +104,6 @@ static void *answer(void *arg)
     return NULL;
 }
 
-/* Start the announcer's thread, with all signals blocked. */
-static int start_thread(struct ofi_announcer *self, void *(*run)(void *))
-{
-    sigset_t all, before;
-    int rc;
-
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &before);
-    rc = pthread_create(&self->thread, NULL, run, self);
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
-    return -rc;
-}
-
 static int listen_at(const struct net_address *at, int type, int *fd_out)
 {
     int fd = socket(at->to.any.sa_family, type | SOCK_CLOEXEC, 0);
@@ -171,7 +159,8 @@ int ofi_announce(const struct ofi_net *net, const struct net_config *config,
     rc = open_listener(config, type, &self->fd);
     if (rc != 0)
         goto err_self;
-    rc = start_thread(self, type == SOCK_STREAM ? serve : answer);
+    rc =
+        thread_start(&self->thread, type == SOCK_STREAM ? serve : answer, self);
     if (rc != 0)
         goto err_fd;
     *self_out = self;

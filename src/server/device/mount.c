@@ -12,6 +12,7 @@
 
 #include "base/device.h"
 #include "base/log.h"
+#include "base/thread.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -24,8 +25,6 @@
 
 #define FLAGS (MS_NOATIME | MS_NODEV | MS_NOSUID | MS_NOEXEC)
 #define UNMOUNT_TRIES 100 /* the kernel lets go of the last files by and by */
-
-static const struct timespec pause_20ms = {0, 20000000};
 
 static int refuse(const struct cluster_target *target, int rc, const char *what)
 {
@@ -127,7 +126,7 @@ void srv_unmount(const struct cluster_target *target)
             return;
         if (errno != EBUSY)
             break;
-        nanosleep(&pause_20ms, NULL);
+        thread_sleep(20 * NS_PER_MS);
     }
     log_warn("target %u: %s stays mounted on %s: %m", target->id,
              target->device, target->directory);

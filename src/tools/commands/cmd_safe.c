@@ -13,6 +13,7 @@
 #include <capstan/cluster.h>
 #include <capstan/map.h>
 
+#include "base/thread.h"
 #include "map/cluster.h"
 #include "registry/etcd_admin.h"
 #include "tools/commands/safe.h"
@@ -190,7 +191,7 @@ static int settle(struct question *question)
     int rc;
 
     do {
-        nanosleep(&(struct timespec){.tv_nsec = PAUSE_NS}, NULL);
+        thread_sleep(PAUSE_NS);
         rc = capstan_cluster_copies(question->session, question->list,
                                     question->count);
     } while (rc == 0 && is_unsettled(question) && tool_now_ns() < until_ns);

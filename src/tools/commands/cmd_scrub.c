@@ -11,6 +11,7 @@
 #include <capstan/cluster.h>
 
 #include "admin/ec/targets.h"
+#include "base/thread.h"
 #include "console/json.h"
 #include "console/options.h"
 #include "console/progress.h"
@@ -36,16 +37,12 @@ struct totals {
 static void keep_rate(uint64_t rate, uint64_t start_ns, uint64_t bytes)
 {
     uint64_t due_ns, now = tool_now_ns();
-    struct timespec pause;
 
     if (rate == 0)
         return;
     due_ns = start_ns + (uint64_t)((double)bytes * 1e9 / (double)rate);
-    if (due_ns <= now)
-        return;
-    pause.tv_sec = (time_t)((due_ns - now) / 1000000000u);
-    pause.tv_nsec = (long)((due_ns - now) % 1000000000u);
-    nanosleep(&pause, NULL);
+    if (due_ns > now)
+        thread_sleep(due_ns - now);
 }
 
 static void tell(struct json *json, uint16_t target,

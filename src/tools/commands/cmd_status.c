@@ -19,6 +19,7 @@
 #include "base/clock.h"
 #include "admin/deploy/cluster_file.h"
 #include "admin/ec/health.h"
+#include "base/thread.h"
 #include "console/json.h"
 #include "console/options.h"
 #include "admin/status/copies.h"
@@ -199,7 +200,6 @@ static struct capstan_answer *look_again(const struct status *status,
                                          uint64_t since_ns, size_t *count_out)
 {
     uint64_t past_ns = tool_now_ns() - since_ns;
-    struct timespec pause = {.tv_nsec = (long)(LOOK_NS - past_ns)};
     struct capstan_answer *again = calloc(status->count, sizeof(*again));
     size_t count = 0;
 
@@ -207,7 +207,7 @@ static struct capstan_answer *look_again(const struct status *status,
         if (status->answers[i].rc == 0)
             again[count++].target = status->answers[i].target;
     if (count > 0 && past_ns < LOOK_NS)
-        nanosleep(&pause, NULL);
+        thread_sleep(LOOK_NS - past_ns);
     if (count == 0 ||
         capstan_cluster_counters(status->session, again, count) != 0) {
         free(again);

@@ -19,6 +19,7 @@
 #include <capstan/cluster.h>
 #include <capstan/load.h>
 
+#include "base/thread.h"
 #include "console/json.h"
 #include "console/options.h"
 #include "admin/status/look.h"
@@ -97,7 +98,6 @@ static void print_table(struct capstan_session *session,
 static int watch(struct capstan_session *session, uint64_t interval_sec,
                  uint64_t rounds)
 {
-    struct timespec pause = {.tv_sec = (time_t)interval_sec};
     size_t count = capstan_target_count(session);
     struct capstan_answer *before, *after, *next;
     int rc;
@@ -108,7 +108,7 @@ static int watch(struct capstan_session *session, uint64_t interval_sec,
              ? capstan_cluster_counters(session, after, count)
              : -ENOMEM;
     for (uint64_t n = 0; rc == 0 && (rounds == 0 || n < rounds); n++) {
-        nanosleep(&pause, NULL);
+        thread_sleep(interval_sec * NS_PER_SEC);
         if (tool_interrupted())
             break;
         next = before;

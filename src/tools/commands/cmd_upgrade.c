@@ -21,6 +21,7 @@
 
 #include "base/level.h"
 #include "base/release.h"
+#include "base/thread.h"
 #include "tools/commands/safe.h"
 #include "admin/deploy/cluster_file.h"
 #include "admin/deploy/restart.h"
@@ -225,7 +226,7 @@ static int wait_until(const struct upgrade *upgrade, step_fn *step,
             fprintf(stderr, "%s: waiting: %s\n", server, why);
             memcpy(said, why, sizeof(said));
         }
-        nanosleep(&(struct timespec){.tv_nsec = PAUSE_NS}, NULL);
+        thread_sleep(PAUSE_NS);
     }
     return rc;
 }
