@@ -2,18 +2,14 @@
 #include "base/machine.h"
 
 #include "base/hash.h"
+#include "base/textfile.h"
 
 #include <stdio.h>
 
 uint64_t machine_number(const char *boot_id)
 {
-    FILE *file = fopen(boot_id, "re");
-    char id[64] = "";
-    size_t len;
+    char id[64 + 1];
+    ssize_t len = textfile_read(boot_id, id, sizeof(id));
 
-    if (file == NULL)
-        return 0;
-    len = fread(id, 1, sizeof(id), file);
-    fclose(file);
-    return len == 0 ? 0 : hash_name(0, id, len);
+    return len > 0 ? hash_name(0, id, (size_t)len) : 0;
 }

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "base/numa_pin.h"
 
+#include "base/textfile.h"
+
 #include <errno.h>
 #include <glob.h>
 #include <limits.h>
@@ -24,15 +26,9 @@
 
 static int read_node(const char *file)
 {
-    FILE *stream = fopen(file, "re");
-    int node = -1;
+    int node;
 
-    if (stream == NULL)
-        return -1;
-    if (fscanf(stream, "%d", &node) != 1)
-        node = -1;
-    fclose(stream);
-    return node;
+    return textfile_scan(file, "%d", &node) == 1 ? node : -1;
 }
 
 static int join_nodes(int a, int b)

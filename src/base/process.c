@@ -2,6 +2,7 @@
 #include "base/process.h"
 
 #include "base/mem.h"
+#include "base/textfile.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -13,8 +14,6 @@
 #include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
-
-#define READ_BYTES (1u << 16)
 
 static size_t count_words(const char *const *words)
 {
@@ -144,31 +143,13 @@ int process_run(const struct process *process)
     return reap(spawn(process, -1));
 }
 
-/* Read up to EOF into *text_p, which is the caller's to free in any case. */
-static int read_all(int fd, size_t length_max, char **text_p, size_t *length_p)
-{
-    size_t room = 0;
-
-    for (ssize_t n = 1; n != 0; *length_p += n > 0 ? (size_t)n : 0) {
-        if (*length_p > length_max)
-            return -EFBIG;
-        if (mem_reserve(text_p, &room, *length_p + READ_BYTES, 1) != 0)
-            return -ENOMEM;
-        n = read(fd, *text_p + *length_p, room - *length_p);
-        if (n < 0 && errno != EINTR)
-            return -errno;
-    }
-    (*text_p)[*length_p] = '\0';
-    return 0;
-}
-
 int process_read(const struct process *process, size_t length_max,
                  char **text_out, size_t *length_out)
 {
     struct process writer = *process;
-    int ends[2], rc, status;
+    int ends[2], status;
     char *text = NULL;
-    size_t length = 0;
+    ssize_t length;
     pid_t pid;
 
     *text_out = NULL;
@@ -177,16 +158,16 @@ int process_read(const struct process *process, size_t length_max,
     writer.out = ends[1];
     pid = spawn(&writer, -1);
     close(ends[1]);
-    rc = read_all(ends[0], length_max, &text, &length);
+    length = textfile_read_all(ends[0], length_max, &text);
     close(ends[0]); /* this ends a program that has more to say */
     status = reap(pid);
-    if (rc != 0 || status < 0) {
+    if (length < 0 || status < 0) {
         free(text);
-        return rc != 0 ? rc : status;
+        return length < 0 ? (int)length : status;
     }
     *text_out = text;
     if (length_out != NULL)
-        *length_out = length;
+        *length_out = (size_t)length;
     return status;
 }
 

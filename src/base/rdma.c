@@ -7,6 +7,8 @@
  */
 #include "base/rdma.h"
 
+#include "base/textfile.h"
+
 #include <dirent.h>
 #include <ifaddrs.h>
 #include <linux/capability.h>
@@ -65,16 +67,11 @@ read_line(char line[LINE_BYTES], const char *format, ...)
 {
     char path[PATH_BYTES];
     va_list args;
-    FILE *file;
 
     va_start(args, format);
     vsnprintf(path, sizeof(path), format, args);
     va_end(args);
-    file = fopen(path, "re");
-    if (file == NULL || fgets(line, LINE_BYTES, file) == NULL)
-        line[0] = '\0';
-    if (file != NULL)
-        fclose(file);
+    textfile_read(path, line, LINE_BYTES);
     line[strcspn(line, "\n")] = '\0';
     return line;
 }

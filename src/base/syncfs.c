@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "base/syncfs.h"
 
+#include "base/textfile.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/magic.h>
@@ -34,15 +36,10 @@ bool syncfs_pays(unsigned files)
 {
     const char *dirty, *writeback;
     char text[2048];
-    ssize_t length;
-    int fd;
 
     if (files < FILES_MIN ||
-        (fd = open("/proc/meminfo", O_RDONLY | O_CLOEXEC)) < 0)
+        textfile_read("/proc/meminfo", text, sizeof(text)) < 0)
         return false;
-    length = read(fd, text, sizeof(text) - 1);
-    close(fd);
-    text[length > 0 ? length : 0] = '\0';
     dirty = strstr(text, "\nDirty:");
     writeback = strstr(text, "\nWriteback:");
     return dirty != NULL && writeback != NULL &&

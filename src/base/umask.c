@@ -8,6 +8,8 @@
  */
 #include "base/umask.h"
 
+#include "base/textfile.h"
+
 #include <fcntl.h>
 #include <pthread.h>
 #include <sched.h>
@@ -27,13 +29,9 @@
 static int read_status(const char *path, uint32_t *mask_out)
 {
     char text[128];
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    ssize_t len = fd < 0 ? 0 : read(fd, text, sizeof(text) - 1);
     const char *field;
 
-    if (fd >= 0)
-        close(fd);
-    text[len < 0 ? 0 : len] = '\0';
+    textfile_read(path, text, sizeof(text));
     field = strstr(text, FIELD);
     if (field == NULL)
         return -1;

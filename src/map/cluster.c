@@ -25,11 +25,11 @@
 #include "base/err.h"
 #include "base/mem.h"
 #include "base/own_cluster.h"
+#include "base/textfile.h"
 #include "map/cluster_raw.h"
 #include "map/slices.h"
 
 #define CLUSTER_FILE_MAX (32u << 20) /* 65535 targets fit several times */
-#define CLUSTER_FILE_CHUNK (64u << 10)
 #define CLUSTER_FILE_SYSTEM "/etc/capstan/cluster.yaml"
 
 /* Say what failed with the file as a whole. @return a code of cluster_load. */
@@ -51,45 +51,19 @@ static int refuse_file(const char *path, int code, char *text)
     }
 }
 
-static int read_all(int fd, char **data_out, size_t *len_out)
-{
-    char *data = NULL, *grown;
-    size_t len = 0;
-    ssize_t n;
-
-    do {
-        grown = mem_grow(data, 1, len + CLUSTER_FILE_CHUNK);
-        if (grown == NULL) {
-            free(data);
-            return -ENOMEM;
-        }
-        data = grown;
-        n = read(fd, data + len, CLUSTER_FILE_CHUNK);
-        len += n > 0 ? (size_t)n : 0;
-    } while (n > 0 && len <= CLUSTER_FILE_MAX);
-    if (n != 0) {
-        int rc = n < 0 ? -errno : -EFBIG;
-
-        free(data);
-        return rc;
-    }
-    *data_out = data;
-    *len_out = len;
-    return 0;
-}
-
-/* The text ends with a zero: read_all() leaves a chunk of room. */
+/* The text ends with a zero. */
 static int read_file(const char *path, char **yaml_out, size_t *len_out, char *text)
 {
-    int rc, fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
+    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
+    ssize_t len;
 
     if (fd < 0)
         return refuse_file(path, -errno, text);
-    rc = read_all(fd, yaml_out, len_out);
+    len = textfile_read_all(fd, CLUSTER_FILE_MAX, yaml_out);
     close(fd);
-    if (rc != 0)
-        return refuse_file(path, rc, text);
-    (*yaml_out)[*len_out] = '\0';
+    if (len < 0)
+        return refuse_file(path, (int)len, text);
+    *len_out = (size_t)len;
     return 0;
 }
 

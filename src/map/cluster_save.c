@@ -16,25 +16,11 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "base/textfile.h"
 #include "map/cluster_raw.h"
 #include "map/settings.h"
 
 #define ACCESS_ACL "system.posix_acl_access"
-
-static int write_all(int fd, const char *text)
-{
-    size_t left = strlen(text);
-
-    while (left > 0) {
-        ssize_t n = write(fd, text, left);
-
-        if (n < 0)
-            return -errno;
-        text += n;
-        left -= (size_t)n;
-    }
-    return fsync(fd) == 0 ? 0 : -errno;
-}
 
 /* Copy a file's ACL. If it has none, remove the one that `fd` has inherited. */
 static int copy_acl(const char *path, int fd)
@@ -78,23 +64,8 @@ static int write_next(const char *next, const char *path, const char *text)
     if (fd < 0)
         return -errno;
     rc = copy_rights(path, fd);
-    if (rc == 0)
-        rc = write_all(fd, text);
-    close(fd);
-    return rc;
-}
-
-static int sync_parent(char *path)
-{
-    char *slash = strrchr(path, '/');
-    int fd, rc;
-
-    if (slash != NULL)
-        slash[1] = '\0';
-    fd = open(slash != NULL ? path : ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0)
-        return -errno;
-    rc = fsync(fd) == 0 ? 0 : -errno;
+    if (rc == 0 && (dprintf(fd, "%s", text) < 0 || fsync(fd) != 0))
+        rc = -errno;
     close(fd);
     return rc;
 }
@@ -122,5 +93,5 @@ int cluster_save_via(const char *path, const char *suffix, const char *text)
         rc = -errno;
     if (rc != 0)
         unlink(next);
-    return rc != 0 ? rc : sync_parent(real);
+    return rc != 0 ? rc : textfile_sync_name(real);
 }

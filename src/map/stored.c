@@ -3,6 +3,7 @@
 
 #include "base/err.h"
 #include "base/hash.h"
+#include "base/textfile.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -66,18 +67,15 @@ static void path_on(const struct cluster *cluster,
 static void read_identity(const char *directory, struct stored_owner *owner)
 {
     char path[PATH_MAX];
-    FILE *file;
+    int fields;
 
     snprintf(path, sizeof(path), "%s/target", directory);
-    file = fopen(path, "re");
-    owner->is_used = file != NULL;
-    if (file == NULL)
-        return;
-    if (fscanf(file,
-               "capstan target format %*u cluster %" SCNx64 " target %" SCNu16,
-               &owner->cluster, &owner->target) != 2)
+    fields = textfile_scan(
+        path, "capstan target format %*u cluster %" SCNx64 " target %" SCNu16,
+        &owner->cluster, &owner->target);
+    owner->is_used = fields >= 0;
+    if (owner->is_used && fields != 2)
         owner->cluster = 0;
-    fclose(file);
 }
 
 void stored_owner(const char *directory, struct stored_owner *owner_out)

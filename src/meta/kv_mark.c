@@ -12,6 +12,7 @@
 
 #include "base/crc32c.h"
 #include "base/log.h"
+#include "base/textfile.h"
 #include "meta/kv_manifest.h"
 
 #include <assert.h>
@@ -82,19 +83,13 @@ static bool find_manifest(const char *directory, uint64_t *number_out,
                           char path[PATH_MAX])
 {
     unsigned long long number;
-    FILE *file;
-    int n;
 
-    if (snprintf(path, PATH_MAX, "%s/CURRENT", directory) >= PATH_MAX)
+    if (snprintf(path, PATH_MAX, "%s/CURRENT", directory) >= PATH_MAX ||
+        textfile_scan(path, "MANIFEST-%llu", &number) != 1)
         return false;
-    file = fopen(path, "re");
-    if (file == NULL)
-        return false;
-    n = fscanf(file, "MANIFEST-%llu", &number);
-    fclose(file);
     *number_out = number;
-    return n == 1 && snprintf(path, PATH_MAX, "%s/MANIFEST-%06llu", directory,
-                              number) < PATH_MAX;
+    return snprintf(path, PATH_MAX, "%s/MANIFEST-%06llu", directory, number) <
+           PATH_MAX;
 }
 
 /* A manifest that was cut short names tables of an earlier time. */
@@ -167,27 +162,6 @@ static struct mark_record record_of(const struct kv_mark *mark)
     return record;
 }
 
-/* @return -1 with errno. */
-static int sync_above(const char *path)
-{
-    char above[PATH_MAX];
-    char *slash;
-    int fd, rc;
-
-    snprintf(above, sizeof(above), "%s", path);
-    slash = strrchr(above, '/');
-    if (slash == NULL)
-        return 0;
-    *slash = '\0';
-    fd = open(above[0] == '\0' ? "/" : above,
-              O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0)
-        return -1;
-    rc = fsync(fd);
-    close(fd);
-    return rc;
-}
-
 /* @return a descriptor, or -1 with errno. */
 static int make(const struct kv_mark *mark, const char *path)
 {
@@ -200,7 +174,8 @@ static int make(const struct kv_mark *mark, const char *path)
     if (fd < 0)
         return -1;
     if (pwrite(fd, &record, sizeof(record), 0) == sizeof(record) &&
-        fsync(fd) == 0 && rename(fresh, path) == 0 && sync_above(path) == 0)
+        fsync(fd) == 0 && rename(fresh, path) == 0 &&
+        textfile_sync_name(path) == 0)
         return fd;
     close(fd);
     return -1;

@@ -7,6 +7,7 @@
 #include "server/limits.h"
 
 #include "base/rdma.h"
+#include "base/textfile.h"
 
 #include <limits.h>
 #include <stdio.h>
@@ -77,15 +78,10 @@ static uint64_t bound_by(const char *group, const char *name, uint64_t bytes)
 {
     char path[PATH_MAX + 64];
     unsigned long long limit;
-    FILE *file;
 
     snprintf(path, sizeof(path), CGROUPS "%s/%s", group, name);
-    file = fopen(path, "re");
-    if (file == NULL)
-        return bytes;
-    if (fscanf(file, "%llu", &limit) == 1 && limit < bytes)
+    if (textfile_scan(path, "%llu", &limit) == 1 && limit < bytes)
         bytes = limit;
-    fclose(file);
     return bytes;
 }
 

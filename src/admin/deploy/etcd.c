@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/textfile.h"
 #include "base/thread.h"
 #include "registry/etcd_admin.h"
 #include "registry/registry.h"
@@ -89,14 +90,10 @@ static bool have_moved(const struct deploy_etcd *old,
 static void mark_new(const char *root, unsigned port)
 {
     char path[PATH_MAX];
-    FILE *file;
 
     tool_path(path, "%s/" NEW_NAME, root);
-    file = fopen(path, "we");
-    if (file == NULL || fprintf(file, "%u\n", port) < 0)
+    if (textfile_print(path, "%u\n", port) != 0)
         tool_error(path, "cannot write: %m");
-    if (file != NULL)
-        fclose(file);
 }
 
 bool deploy_etcd_is_new(const char *root)
@@ -104,16 +101,10 @@ bool deploy_etcd_is_new(const char *root)
     struct deploy_etcd etcd;
     char path[PATH_MAX];
     unsigned port = 0;
-    FILE *file;
 
     deploy_etcd_read(root, &etcd);
     tool_path(path, "%s/" NEW_NAME, root);
-    file = fopen(path, "re");
-    if (file == NULL)
-        return false;
-    if (fscanf(file, "%u", &port) != 1)
-        port = 0;
-    fclose(file);
+    textfile_scan(path, "%u", &port);
     return port != 0 && port == etcd.port;
 }
 

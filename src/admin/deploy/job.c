@@ -19,6 +19,7 @@
 #include "admin/deploy/slurm.h"
 #include "base/machine.h"
 #include "base/own_cluster.h"
+#include "base/textfile.h"
 #include "console/tool.h"
 
 #define MARK_FORMAT                                                            \
@@ -48,16 +49,12 @@ bool job_read(const char *root, struct job *job_out)
 {
     struct job job = {.number = 0};
     char path[PATH_MAX];
-    FILE *file;
     int fields;
 
     tool_path(path, "%s/" JOB_MARK, root);
-    if ((file = fopen(path, "re")) == NULL)
-        return false;
-    fields = fscanf(file, MARK_FORMAT "%4095[^\n]", &job.number, &job.attempt,
-                    &job.flags, &job.machine, &job.pid, &job.start_ticks,
-                    job.state_file);
-    fclose(file);
+    fields = textfile_scan(path, MARK_FORMAT "%4095[^\n]", &job.number,
+                           &job.attempt, &job.flags, &job.machine, &job.pid,
+                           &job.start_ticks, job.state_file);
     if (fields >= 6)
         *job_out = job;
     return fields >= 6;
@@ -192,12 +189,9 @@ void job_print_rescue(const char *root, FILE *out)
 
 void job_warn_of_kept(const char *state_file)
 {
-    FILE *file = fopen(state_file, "re");
     char *rescue;
 
-    if (file == NULL)
-        return;
-    if (fscanf(file, "%*s %m[^\n]", &rescue) == 1) {
+    if (textfile_scan(state_file, "%*s %m[^\n]", &rescue) == 1) {
         tool_error(
             "warning",
             "an earlier run has not finished its export, so its data stay. "
@@ -205,5 +199,4 @@ void job_warn_of_kept(const char *state_file)
             state_file, rescue);
         free(rescue);
     }
-    fclose(file);
 }

@@ -15,6 +15,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/textfile.h"
 #include "console/tool.h"
 
 #define PORT_FIRST 10000u
@@ -28,12 +29,10 @@
  * @return false if there are too few. */
 static bool quiet_range(unsigned *first_out, unsigned *count_out)
 {
-    FILE *file = fopen("/proc/sys/net/ipv4/ip_local_port_range", "re");
     unsigned low = 0, high = 0;
-    int n = file != NULL ? fscanf(file, "%u %u", &low, &high) : 0;
+    int n = textfile_scan("/proc/sys/net/ipv4/ip_local_port_range", "%u %u",
+                          &low, &high);
 
-    if (file != NULL)
-        fclose(file);
     if (n != 2 || high > PORT_LAST)
         return false;
     if (low >= PORT_FIRST + PORTS_ENOUGH) {

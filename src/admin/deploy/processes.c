@@ -20,6 +20,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/textfile.h"
 #include "base/thread.h"
 #include "console/tool.h"
 
@@ -55,24 +56,17 @@ static bool is_ours(const char *args, size_t len, const char *root,
 static ssize_t read_proc(pid_t pid, const char *file, char *text, size_t room)
 {
     char path[PATH_MAX];
-    ssize_t len;
-    int fd;
 
     tool_path(path, "/proc/%d/%s", (int)pid, file);
-    fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return -1;
-    len = read(fd, text, room);
-    close(fd);
-    return len;
+    return textfile_read(path, text, room);
 }
 
 /* A process that has ended has none, nor has a thread of the kernel. */
 static bool has_memory(pid_t pid)
 {
-    char pages;
+    char pages[2];
 
-    return read_proc(pid, "statm", &pages, 1) == 1 && pages != '0';
+    return read_proc(pid, "statm", pages, sizeof(pages)) == 1 && *pages != '0';
 }
 
 /* During exec a living process has no command line, also for a moment after its
@@ -92,16 +86,10 @@ static bool is_process(pid_t pid, const char *root, const char *name)
 pid_t deploy_process(const char *root, const char *name)
 {
     char path[PATH_MAX];
-    FILE *file;
     int pid = 0;
 
     tool_path(path, "%s/%s.pid", root, name);
-    file = fopen(path, "re");
-    if (file == NULL)
-        return 0;
-    if (fscanf(file, "%d", &pid) != 1)
-        pid = 0;
-    fclose(file);
+    textfile_scan(path, "%d", &pid);
     return pid > 1 && is_process(pid, root, name) ? pid : 0;
 }
 
@@ -116,13 +104,9 @@ pid_t deploy_pid(const char *root, unsigned server)
 static int write_pid(const char *root, const char *name, pid_t pid)
 {
     char path[PATH_MAX];
-    FILE *file;
-    int n;
 
     tool_path(path, "%s/%s.pid", root, name);
-    file = fopen(path, "we");
-    n = file != NULL ? fprintf(file, "%d\n", (int)pid) : -1;
-    if (file == NULL || (fclose(file) != 0) | (n < 0))
+    if (textfile_print(path, "%d\n", (int)pid) != 0)
         return tool_fail(path, "cannot write: %m");
     return 0;
 }
@@ -374,15 +358,9 @@ bool deploy_process_has_said(const char *root, const char *name,
 {
     static char head[LOG_HEAD + 1];
     char path[PATH_MAX];
-    ssize_t len;
-    int fd;
 
     tool_path(path, "%s/%s.log", root, name);
-    fd = open(path, O_RDONLY | O_CLOEXEC);
-    len = fd >= 0 ? read(fd, head, LOG_HEAD) : 0;
-    if (fd >= 0)
-        close(fd);
-    head[len > 0 ? len : 0] = '\0';
+    textfile_read(path, head, sizeof(head));
     return strstr(head, words) != NULL;
 }
 

@@ -24,6 +24,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/textfile.h"
 #include "transfer/tier/actions.h"
 #include "agents/mover/background.h"
 #include "agents/mover/eviction.h"
@@ -440,14 +441,9 @@ static void *archive_by_age(void *arg)
  * s, since the starter writes it just after the start. */
 static bool is_replaced(const char *pid_file, uint64_t start_ns)
 {
-    FILE *file = fopen(pid_file, "re");
-    bool is_gone = file == NULL && errno == ENOENT;
     int pid = getpid();
+    bool is_gone = textfile_scan(pid_file, "%d", &pid) == -ENOENT;
 
-    if (file != NULL && fscanf(file, "%d", &pid) != 1)
-        pid = getpid();
-    if (file != NULL)
-        fclose(file);
     return (is_gone || pid != getpid()) &&
            tool_now_ns() - start_ns > 10 * NS_PER_SEC;
 }

@@ -5,6 +5,8 @@
  */
 #include "server/device/mount_mark.h"
 
+#include "base/textfile.h"
+
 #include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
@@ -45,16 +47,10 @@ static int print_mark(char line[LINE_MAX_BYTES], uint64_t cluster,
 static bool is_marked(const char *path, uint64_t cluster, uint16_t target)
 {
     char wanted[LINE_MAX_BYTES], line[LINE_MAX_BYTES];
-    FILE *file = fopen(path, "re");
-    bool is_ours;
 
-    if (file == NULL)
-        return false;
     print_mark(wanted, cluster, target);
-    is_ours = fgets(line, sizeof(line), file) != NULL &&
-              strcmp(line, wanted) == 0;
-    fclose(file);
-    return is_ours;
+    textfile_read(path, line, sizeof(line));
+    return strncmp(line, wanted, strlen(wanted)) == 0;
 }
 
 bool mount_mark_misses(const char *directory, uint64_t cluster, uint16_t target)

@@ -22,6 +22,7 @@
 #include "base/clock.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "base/textfile.h"
 
 #define ABANDONED_NS (3600 * (int64_t)NS_PER_SEC)
 #define ABANDONED_STREAM_NS (ABANDONED_NS * 24 * 7)
@@ -152,13 +153,11 @@ bool fs_key_is_archive(const char *path)
 /* Compute this process's SPACE. @return 0 if it cannot be told. */
 static uint32_t find_space(void)
 {
-    int fd = open("/proc/sys/kernel/random/boot_id", O_RDONLY | O_CLOEXEC);
     char boot[64], host[HOST_NAME_MAX + 1] = "";
-    ssize_t length = fd >= 0 ? read(fd, boot, sizeof(boot)) : -1;
+    ssize_t length =
+        textfile_read("/proc/sys/kernel/random/boot_id", boot, sizeof(boot));
     struct stat pids;
 
-    if (fd >= 0)
-        close(fd);
     if (length <= 0 || stat("/proc/self/ns/pid", &pids) != 0)
         return 0;
     gethostname(host, sizeof(host) - 1);
