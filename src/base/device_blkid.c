@@ -9,6 +9,7 @@
  */
 #include "base/device.h"
 
+#include "base/array.h"
 #include "base/mem.h"
 
 #include <blkid/blkid.h>
@@ -117,8 +118,7 @@ static int is_zero_at(int fd, uint64_t offset, size_t len, bool *is_zero_out)
     else if ((size_t)got < len)
         rc = -EIO;
     else
-        *is_zero_out = len == 0 || (bytes[0] == 0 &&
-                                    memcmp(bytes, bytes + 1, len - 1) == 0);
+        *is_zero_out = array_is_zero(bytes, len);
     free(bytes);
     return rc;
 }

@@ -21,6 +21,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "loader/format/json.h"
 #include "dataset/excerpt.h"
 
@@ -183,16 +184,13 @@ static bool has(const struct place_entries *sorted, char *name)
 {
     const struct place_entry key = {.name = name};
 
-    return sorted->count > 0 &&
-           bsearch(&key, sorted->list, sorted->count, sizeof(key),
-                   place_entry_compare) != NULL;
+    return ARRAY_FIND(&key, sorted->list, sorted->count, place_entry_compare) !=
+           NULL;
 }
 
 static void sort(struct place_entries *entries)
 {
-    if (entries->count > 0)
-        qsort(entries->list, entries->count, sizeof(*entries->list),
-              place_entry_compare);
+    ARRAY_SORT(entries->list, entries->count, place_entry_compare);
 }
 
 /* True if another manifest is in the directory of a name, or above it. */

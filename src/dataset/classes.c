@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/array.h"
 #include "base/mem.h"
 #include "transfer/fs/listing.h"
 #include "dataset/excerpt.h"
@@ -37,18 +38,12 @@ static void names_fini(struct names *names)
     free(names->list);
 }
 
-static int by_name(const void *left, const void *right)
-{
-    return strcmp(*(char *const *)left, *(char *const *)right);
-}
-
 /* Sort, and keep each name once. */
 static void sort(struct names *names)
 {
     size_t kept = 0;
 
-    if (names->count > 0)
-        qsort(names->list, names->count, sizeof(*names->list), by_name);
+    ARRAY_SORT(names->list, names->count, array_by_text);
     for (size_t i = 0; i < names->count; i++)
         if (kept > 0 && strcmp(names->list[kept - 1], names->list[i]) == 0)
             free(names->list[i]);
@@ -59,8 +54,8 @@ static void sort(struct names *names)
 
 static bool has(const struct names *sorted, const char *name)
 {
-    return sorted->count > 0 && bsearch(&name, sorted->list, sorted->count,
-                                        sizeof(name), by_name) != NULL;
+    return ARRAY_FIND(&name, sorted->list, sorted->count, array_by_text) !=
+           NULL;
 }
 
 static int add_all(struct names *names, const struct names *from)

@@ -13,6 +13,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/mem.h"
 #include "transfer/fs/file.h"
 #include "transfer/fs/walk.h"
@@ -287,8 +288,7 @@ static int by_field(const void *left, const void *right)
 
 void sources_sort(struct sources *sources)
 {
-    if (sources->count > 0)
-        qsort(sources->list, sources->count, sizeof(*sources->list), by_field);
+    ARRAY_SORT(sources->list, sources->count, by_field);
 }
 
 int source_set_key(struct source *source, size_t length, const char *suffix)

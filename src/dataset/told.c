@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "console/tool.h"
 
 int told_add(struct told *told, const struct group_counts *counts,
@@ -43,8 +44,7 @@ static uint64_t count_torn(struct group_keys *keys)
 {
     uint64_t torn = 0, fields = 0;
 
-    if (keys->count > 0)
-        qsort(keys->list, keys->count, sizeof(*keys->list), by_key);
+    ARRAY_SORT(keys->list, keys->count, by_key);
     for (uint64_t i = 0; i < keys->count; i++) {
         if (i == 0 || keys->list[i].key != keys->list[i - 1].key)
             fields = 0;

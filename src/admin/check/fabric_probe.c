@@ -18,6 +18,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/err.h"
 #include "base/mem.h"
 #include "admin/check/fabric_link.h"
@@ -142,12 +143,6 @@ static void keep_polling(struct client *client, uint64_t for_ns)
         net_wait(client->link.net, until_ns);
 }
 
-static int by_size(const void *a, const void *b)
-{
-    return (*(const uint64_t *)a > *(const uint64_t *)b) -
-           (*(const uint64_t *)a < *(const uint64_t *)b);
-}
-
 static int test_connection(struct client *client)
 {
     uint64_t times[PINGS_MAX], start_ns = tool_now_ns(), first_ns;
@@ -164,7 +159,7 @@ static int test_connection(struct client *client)
     }
     if (rc != 0)
         return rc;
-    qsort(times, n, sizeof(times[0]), by_size);
+    qsort(times, n, sizeof(times[0]), array_by_number);
     return say(client, 0,
                "made in %.1f ms; a round trip takes %.1f us, median of %u",
                (double)first_ns / 1e6, (double)times[n / 2] / 1e3, n);

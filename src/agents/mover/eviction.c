@@ -17,6 +17,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/clock.h"
 #include "base/mem.h"
 #include "admin/status/look.h"
@@ -195,8 +196,7 @@ static int survey_read(struct eviction *eviction,
              (is_deep && !survey->files[i].is_pinned && !tool_interrupted())) &&
             capstan_tier_stat(session, survey->files[i].ino, &st) == 0)
             classify_file(eviction->options, &st, &survey->files[i]);
-    if (survey->count > 0)
-        qsort(survey->files, survey->count, sizeof(struct file), by_last_read);
+    ARRAY_SORT(survey->files, survey->count, by_last_read);
     for (size_t i = survey->count; i-- > 0;) {
         struct file *file = &survey->files[i];
 

@@ -17,6 +17,7 @@
 #include "agents/upkeep/upkeep.h"
 
 #include "admin/ec/targets.h"
+#include "base/number.h"
 
 #include <capstan/cluster.h>
 #include <capstan/trash.h>
@@ -65,11 +66,6 @@ static bool has_passed(uint64_t since, uint64_t seconds)
            (now >= since + seconds || now + 60 < since);
 }
 
-static uint64_t larger(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 static void complain(struct keeper *keeper)
 {
     const char *text = capstan_session_error(keeper->session);
@@ -105,7 +101,7 @@ static void keep_quotas(struct keeper *keeper)
 {
     const uint64_t *last = keeper->state.values[CAPSTAN_STATE_SCAN];
     uint64_t every = keeper->state.values[UPKEEP_QUOTA_EVERY][0];
-    uint64_t sooner = larger(RESCAN_SEC, SCAN_SHARE * last[1] / 1000);
+    uint64_t sooner = greatest(RESCAN_SEC, SCAN_SHARE * last[1] / 1000);
 
     if (every == UPKEEP_NEVER)
         return;
@@ -199,7 +195,7 @@ static int keep_scrubbing(struct keeper *keeper)
     int rc;
 
     if (began[1] == 0)
-        return began[0] == 0 || has_passed(larger(began[0], ended), every)
+        return began[0] == 0 || has_passed(greatest(began[0], ended), every)
                    ? capstan_records_put(keeper->session, &begin, 1)
                    : 0;
     if (every == UPKEEP_NEVER) /* the one under way is given up */
@@ -242,7 +238,7 @@ static uint64_t next_due(uint64_t start_ns, uint64_t seconds)
 {
     uint64_t now = tool_now_ns();
 
-    return now + larger(seconds * NS_PER_SEC, SCAN_SHARE * (now - start_ns));
+    return now + greatest(seconds * NS_PER_SEC, SCAN_SHARE * (now - start_ns));
 }
 
 static int keep_slices(struct keeper *keeper)

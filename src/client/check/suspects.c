@@ -5,6 +5,7 @@
  */
 #include "client/check/suspects.h"
 
+#include "base/array.h"
 #include "base/mem.h"
 #include "client/tier/tier.h"
 #include "proto/wire.h"
@@ -180,8 +181,7 @@ bool cli_check_has(const struct check *check, uint8_t kind, uint64_t number)
 
 static void sort(struct check *check)
 {
-    if (check->nitems > 0)
-        qsort(check->items, check->nitems, sizeof(*check->items), order);
+    ARRAY_SORT(check->items, check->nitems, order);
     check->nsorted = check->nitems;
 }
 

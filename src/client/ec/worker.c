@@ -277,9 +277,7 @@ int ec_claim_step(struct ec_claim *claim, enum proto_ec_step what,
     if (layout != NULL)
         call.req.ec_step.layout =
             (struct proto_bytes){bytes, ec_layout_encode(layout, bytes)};
-    if (cli_call(session, &call, cli_deadline(session)) != 0)
-        return cli_call_fail(session, &call, "the file's home");
-    return 0;
+    return cli_ask(session, &call, "the file's home");
 }
 
 /* Poll the session; when due, renew the claim and send EC_LOOKs, which tell the

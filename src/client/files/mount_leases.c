@@ -7,6 +7,7 @@
  */
 #include "client/files/mount_leases.h"
 
+#include "base/array.h"
 #include "client/io/size.h"
 #include "client/paths/lookup.h"
 
@@ -280,13 +281,6 @@ int capstan_locks_start(struct capstan_session *session,
     return 0;
 }
 
-static int compare_inos(const void *left, const void *right)
-{
-    uint64_t a = *(const uint64_t *)left, b = *(const uint64_t *)right;
-
-    return a < b ? -1 : a > b;
-}
-
 /* Count how many of the sorted inode numbers go into the next message. */
 static size_t batch_size(const uint64_t *inos, size_t count)
 {
@@ -328,7 +322,7 @@ int capstan_keep_open_start(struct capstan_session *session,
     for (size_t i = 0; i < count; i++)
         if (cli_has_home(session, inos[i]))
             call->bytes[kept++] = inos[i];
-    qsort(call->bytes, kept, sizeof(*inos), compare_inos);
+    qsort(call->bytes, kept, sizeof(*inos), array_by_number);
     for (size_t at = 0; at < kept; nbatches++)
         at += batch_size(call->bytes + at, kept - at);
     if (!make_calls(call, nbatches))

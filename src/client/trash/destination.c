@@ -68,9 +68,7 @@ static int sync_dir(struct capstan_session *session, uint64_t dir)
                             .opcode = PROTO_OP_obj_sync,
                             .req.obj_sync.ino = dir};
 
-    if (cli_call(session, &call, cli_deadline(session)) != 0)
-        return cli_call_fail(session, &call, "trash");
-    return 0;
+    return cli_ask(session, &call, "trash");
 }
 
 /* Make the directory of the option `to`. It is private, since its files may

@@ -7,6 +7,8 @@
  */
 #include "client/trash/notes.h"
 
+#include "base/mem.h"
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -121,29 +123,14 @@ int cli_trash_dir_rights(struct capstan_session *session,
                : 0;
 }
 
-/* Make room for `need` items of this size. */
-static int grow(void **memory, size_t *room, size_t need, size_t size)
-{
-    void *grown;
-
-    if (need <= *room)
-        return 0;
-    grown = reallocarray(*memory, need + need / 2, size);
-    if (grown == NULL)
-        return -ENOMEM;
-    *memory = grown;
-    *room = need + need / 2;
-    return 0;
-}
-
 static int add(struct cli_notes *notes, const struct proto_trash_entry *entry)
 {
     size_t at = notes->texts_len;
 
-    if (grow((void **)&notes->all, &notes->room, notes->count + 1,
-             sizeof(*notes->all)) != 0 ||
-        grow((void **)&notes->texts, &notes->texts_room, at + entry->len + 1,
-             1) != 0)
+    if (mem_reserve(&notes->all, &notes->room, notes->count + 1,
+                    sizeof(*notes->all)) != 0 ||
+        mem_reserve(&notes->texts, &notes->texts_room, at + entry->len + 1,
+                    1) != 0)
         return -ENOMEM;
     notes->all[notes->count++] = (struct cli_note){
         entry->ino,  entry->removed_ns, entry->size, at,

@@ -24,6 +24,7 @@
  */
 #include "client/upkeep/quota.h"
 
+#include "base/array.h"
 #include "base/mem.h"
 #include "proto/records.h"
 #include "proto/wire.h"
@@ -147,10 +148,8 @@ static void sort_runs(struct count *count)
 static struct inodes *find_run(const struct count *count, uint64_t ino)
 {
     const struct inodes key = {.first = ino};
-    struct inodes *run = count->nsorted == 0
-                             ? NULL
-                             : bsearch(&key, count->runs, count->nsorted,
-                                       sizeof(key), compare_runs);
+    struct inodes *run =
+        ARRAY_FIND(&key, count->runs, count->nsorted, compare_runs);
 
     return run != NULL && !(run->flags & PROTO_INODE_NAMELESS) ? run : NULL;
 }

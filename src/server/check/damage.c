@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "server/check/damage.h"
 
+#include "base/container.h"
 #include "proto/records.h"
 #include "proto/wire.h"
 #include "server/server.h"
@@ -27,9 +28,7 @@ static void run_store(struct names_op *op, struct names *names)
 static void stored(struct names_op *op)
 {
     struct damage *damage = (struct damage *)op;
-    struct srv_target *target =
-        (struct srv_target *)((char *)damage -
-                              offsetof(struct srv_target, damage));
+    struct srv_target *target = CONTAINER_OF(damage, struct srv_target, damage);
 
     damage->is_storing = false;
     if (!target->is_closing)

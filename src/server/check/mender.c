@@ -1,17 +1,12 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "server/check/mender.h"
 
+#include "base/container.h"
 #include "server/server.h"
 #include "store/sums/format.h"
 
 /* The bytes of data that one block of checksums covers. */
 #define KEPT_DATA (SUMS_BLOCK / sizeof(uint32_t) * SUMS_BLOCK)
-
-static struct mender *of_compare(struct compare *compare)
-{
-    return (struct mender *)((char *)compare -
-                             offsetof(struct mender, compare));
-}
 
 static void start(struct mender *mender, uint64_t offset, size_t length,
                   void (*done)(struct compare *compare))
@@ -49,11 +44,6 @@ static void repair(struct mender *mender, uint8_t part, uint64_t offset,
     obj_submit(mender->target->objects, &mender->io);
 }
 
-static struct mender *of_io(struct obj_io *io)
-{
-    return (struct mender *)((char *)io - offsetof(struct mender, io));
-}
-
 /*
  * Bytes.
  */
@@ -72,12 +62,12 @@ static void repair_blocks(struct mender *mender)
 
 static void block_repaired(struct obj_io *io)
 {
-    repair_blocks(of_io(io));
+    repair_blocks(CONTAINER_OF(io, struct mender, io));
 }
 
 static void compared(struct compare *compare)
 {
-    repair_blocks(of_compare(compare));
+    repair_blocks(CONTAINER_OF(compare, struct mender, compare));
 }
 
 void mend_extent(struct mender *mender, uint64_t ino, uint64_t offset,
@@ -116,9 +106,8 @@ static void compare_sums_at(struct mender *mender, uint64_t at)
 
 static void holes_found(struct holes *holes)
 {
-    compare_sums_at(
-        (struct mender *)((char *)holes - offsetof(struct mender, holes)),
-        holes->to / SUMS_BLOCK * SUMS_BLOCK);
+    compare_sums_at(CONTAINER_OF(holes, struct mender, holes),
+                    holes->to / SUMS_BLOCK * SUMS_BLOCK);
 }
 
 /* Go on behind what was compared; if that ended in zeros, behind the hole. */
@@ -156,12 +145,12 @@ static void repair_sums(struct mender *mender)
 
 static void sums_repaired(struct obj_io *io)
 {
-    repair_sums(of_io(io));
+    repair_sums(CONTAINER_OF(io, struct mender, io));
 }
 
 static void sums_compared(struct compare *compare)
 {
-    repair_sums(of_compare(compare));
+    repair_sums(CONTAINER_OF(compare, struct mender, compare));
 }
 
 void mend_sums(struct mender *mender, uint64_t ino, uint64_t size)

@@ -14,13 +14,13 @@
  * not to be read, or shows lost bytes (the record says so);
  * a directory that cannot be listed.
  */
+#include "base/container.h"
 #include "base/err.h"
 #include "proto/wire.h"
 #include "server/check/page.h"
 #include "server/copies/data/forward.h"
 
 #include <assert.h>
-#include <stddef.h>
 
 #define PLACE_LEN 12u
 #define BOOTS_INO 0 /* whose sums are the list of boots */
@@ -82,16 +82,11 @@ static uint8_t state_of(int64_t result)
     return result == 0 ? 0 : PROTO_CHECK_SUMS;
 }
 
-static struct check_page *of_io(struct obj_io *io)
-{
-    return (struct check_page *)((char *)io - offsetof(struct check_page, io));
-}
-
 static void check_next(struct check_page *page);
 
 static void header_read(struct obj_io *io)
 {
-    struct check_page *page = of_io(io);
+    struct check_page *page = CONTAINER_OF(io, struct check_page, io);
     uint8_t state = state_of(io->result);
 
     if (page->target->is_closing)
@@ -110,7 +105,7 @@ static void read_header(struct check_page *page, uint64_t ino)
 
 static void sizes_compared(struct obj_io *io)
 {
-    struct check_page *page = of_io(io);
+    struct check_page *page = CONTAINER_OF(io, struct check_page, io);
     bool is_gone = io->result == 0 && io->size_out == 0 && io->mtime_ns_out == 0;
 
     if (page->target->is_closing)

@@ -29,6 +29,7 @@
  * be in sync (busy); a directory
  * that cannot be read (the answer says so).
  */
+#include "base/container.h"
 #include "base/err.h"
 #include "base/mem.h"
 #include "server/check/damage.h"
@@ -50,11 +51,6 @@ struct scrub_task {
     uint64_t mended;             /* by the store, before this request */
     uint64_t restored; /* objects of the copies that answers have told of */
 };
-
-static struct scrub *of_mender(struct mender *mender)
-{
-    return (struct scrub *)((char *)mender - offsetof(struct scrub, mender));
-}
 
 static bool is_settling(const struct srv_target *target)
 {
@@ -107,14 +103,9 @@ static bool is_enough(const struct scrub *scrub)
            scrub->objects + scrub->bytes > 0;
 }
 
-static struct scrub *of_holes(struct holes *holes)
-{
-    return (struct scrub *)((char *)holes - offsetof(struct scrub, holes));
-}
-
 static void sums_hole_found(struct holes *holes)
 {
-    struct scrub *scrub = of_holes(holes);
+    struct scrub *scrub = CONTAINER_OF(holes, struct scrub, holes);
     uint64_t units = (holes->to - SUMS_FIRST) / SUMS_UNIT_SIZE;
     uint64_t to = units <= scrub->hole_end / SUMS_UNIT_DATA
                       ? units * SUMS_UNIT_DATA
@@ -127,7 +118,7 @@ static void sums_hole_found(struct holes *holes)
 
 static void data_hole_found(struct holes *holes)
 {
-    struct scrub *scrub = of_holes(holes);
+    struct scrub *scrub = CONTAINER_OF(holes, struct scrub, holes);
 
     if (holes->to - holes->from < BUFFER_SIZE) {
         read_on(scrub);
@@ -145,7 +136,7 @@ static void data_hole_found(struct holes *holes)
  * hole is looked for in it. */
 static void extent_mended(struct mender *mender)
 {
-    struct scrub *scrub = of_mender(mender);
+    struct scrub *scrub = CONTAINER_OF(mender, struct scrub, mender);
 
     if (scrub->place.offset < SUMS_UNIT_DATA ||
         scrub->place.offset >= scrub->size || scrub->target->is_closing ||
@@ -164,7 +155,7 @@ static void extent_mended(struct mender *mender)
 
 static void end_object(struct mender *mender)
 {
-    struct scrub *scrub = of_mender(mender);
+    struct scrub *scrub = CONTAINER_OF(mender, struct scrub, mender);
 
     scrub->objects++;
     scrub->place.offset = 0;
@@ -303,8 +294,7 @@ static void end_shard_if_empty(struct scrub *scrub)
 
 static void listed(struct census *census)
 {
-    struct scrub *scrub =
-        (struct scrub *)((char *)census - offsetof(struct scrub, census));
+    struct scrub *scrub = CONTAINER_OF(census, struct scrub, census);
 
     end_shard_if_empty(scrub);
     next_object(scrub);

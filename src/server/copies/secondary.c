@@ -22,6 +22,7 @@
  */
 #include "server/copies/secondary.h"
 
+#include "base/container.h"
 #include "base/err.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -101,8 +102,7 @@ bool secondary_has_failed(const struct secondary *secondary)
 
 static void names_applied(struct names_apply_op *op)
 {
-    struct secondary *secondary =
-        (struct secondary *)((char *)op - offsetof(struct secondary, names_op));
+    struct secondary *secondary = CONTAINER_OF(op, struct secondary, names_op);
     struct rpc_request *request = secondary->names_request;
     union proto_rep rep = {.copy_names = {.is_refused = op->rc == -ESTALE,
                                           .is_partial = op->at.is_partial,

@@ -12,7 +12,7 @@
  */
 #include "server/trash/private.h"
 
-#include <stddef.h>
+#include "base/container.h"
 
 int trash_measure_find(struct trash_look *look, struct names *names)
 {
@@ -154,8 +154,7 @@ void trash_measure_start(struct trash *trash)
 
 static void usage_done(struct obj_io *io)
 {
-    struct names_task *task =
-        (struct names_task *)((char *)io - offsetof(struct names_task, stat));
+    struct names_task *task = CONTAINER_OF(io, struct names_task, stat);
 
     task->rep.obj_usage =
         (struct proto_rep_obj_usage){io->size_out, io->allocated_out};

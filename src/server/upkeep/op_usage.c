@@ -9,12 +9,11 @@
  * so); a damaged inode, or an object that cannot be looked at (it counts
  * nothing, and fsck reports it).
  */
+#include "base/container.h"
 #include "meta/names_key.h"
 #include "meta/names_record.h"
 #include "proto/wire.h"
 #include "server/names/task.h"
-
-#include <stddef.h>
 
 #define PAIR_SIZE 16u
 #define PAIRS_MAX (PROTO_INLINE_MAX / PAIR_SIZE)
@@ -80,8 +79,7 @@ static void look_at(struct names_task *task, unsigned index);
  */
 static void looked(struct obj_io *io)
 {
-    struct names_task *task =
-        (struct names_task *)((char *)io - offsetof(struct names_task, stat));
+    struct names_task *task = CONTAINER_OF(io, struct names_task, stat);
 
     put_pair(task, (unsigned)io->offset, io->ino,
              io->result < 0 ? 0 : io->allocated_out);

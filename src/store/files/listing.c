@@ -9,6 +9,7 @@
  */
 #include "store/files/listing.h"
 
+#include "base/array.h"
 #include "base/mem.h"
 
 #include <dirent.h>
@@ -46,13 +47,6 @@ static int make_room(struct listing_part *part)
 {
     return mem_reserve(&part->inos, &part->room, part->count + 1,
                        sizeof(*part->inos));
-}
-
-static int compare(const void *a, const void *b)
-{
-    uint64_t left = *(const uint64_t *)a, right = *(const uint64_t *)b;
-
-    return (left > right) - (left < right);
 }
 
 /*
@@ -136,9 +130,7 @@ static int read_shard(struct listing_shard *kept, int dir_fd)
     rc = read_entries(kept, dir);
     closedir(dir);
     for (unsigned i = 0; rc == 0 && i < FILE_PARTS; i++)
-        if (kept->parts[i].count > 0)
-            qsort(kept->parts[i].inos, kept->parts[i].count, sizeof(uint64_t),
-                  compare);
+        ARRAY_SORT(kept->parts[i].inos, kept->parts[i].count, array_by_number);
     return rc;
 }
 

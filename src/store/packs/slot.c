@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "store/packs/slot.h"
 
+#include "base/array.h"
+
 #include <assert.h>
 #include <endian.h>
 #include <string.h>
@@ -26,14 +28,9 @@ static const struct piece {
 static_assert(sizeof(struct slot_head) == 8, "the first piece follows it");
 static_assert(72 + SLOT_BLOCKS * sizeof(uint32_t) == SLOT_SIZE, "one sector");
 
-static bool is_zero(const char *at, size_t len)
-{
-    return len == 0 || (at[0] == 0 && memcmp(at, at + 1, len - 1) == 0);
-}
-
 bool slots_are_free(const char *at, size_t len)
 {
-    return is_zero(at, len);
+    return array_is_zero(at, len);
 }
 
 bool slot_is_marked(const char slot[SLOT_SIZE])
@@ -106,11 +103,11 @@ static bool fits(size_t offset, const char *bytes, size_t length)
 
         if (kept.length == 0)
             continue;
-        if (!is_zero(bytes + seen, kept.in_range - seen))
+        if (!array_is_zero(bytes + seen, kept.in_range - seen))
             return false;
         seen = kept.in_range + kept.length;
     }
-    return is_zero(bytes + seen, length - seen);
+    return array_is_zero(bytes + seen, length - seen);
 }
 
 bool slot_write(char slot[SLOT_SIZE], uint64_t offset, const void *memory,

@@ -12,6 +12,7 @@
  */
 #include "store/sums/priv.h"
 
+#include "base/array.h"
 #include "base/err.h"
 
 #include <errno.h>
@@ -145,11 +146,6 @@ static void pass_start(struct sum_op *op)
     store_submit(op->store, io);
 }
 
-static bool is_zero(const char *at, size_t len)
-{
-    return len == 0 || (at[0] == 0 && memcmp(at, at + 1, len - 1) == 0);
-}
-
 /*
  * End an INSPECT: fail it if the checksums' header is damaged or shows lost
  * bytes. A missing one is no damage: the object is new, or was never clean.
@@ -161,7 +157,7 @@ static void inspect_done(struct sum_op *op)
     struct sums_boots boots;
     uint64_t former;
 
-    if (op->rc == 0 && !is_zero(op->bounce, got)) {
+    if (op->rc == 0 && !array_is_zero(op->bounce, got)) {
         op->rc =
             op->user->ino == SUMS_BOOTS_INO
                 ? sums_boots_decode(op->bounce, got, &boots)

@@ -19,6 +19,7 @@
  */
 #include "store/sums/priv.h"
 
+#include "base/array.h"
 #include "base/err.h"
 #include "base/level.h"
 #include "base/log.h"
@@ -81,15 +82,6 @@ static void take_header(struct sum_op *op, const struct sums_header *header)
         object_touched(op->store, object);
 }
 
-/* A crash may leave sums and no header yet; that is zeros. */
-static bool has_other_than_zeros(const char *at, size_t len)
-{
-    for (size_t i = 0; i < len; i++)
-        if (at[i] != 0)
-            return true;
-    return false;
-}
-
 static void take_no_header(struct sum_op *op, bool is_damaged)
 {
     struct sum_object *object = op->object;
@@ -136,8 +128,8 @@ static void take_sums(struct sum_op *op)
         object->nunits = 1;
     if (rc == 0)
         take_header(op, &header);
-    else
-        take_no_header(op, has_other_than_zeros(op->bounce, got));
+    else /* A crash may leave sums and no header yet; that is zeros. */
+        take_no_header(op, !array_is_zero(op->bounce, got));
 }
 
 static bool has_damaged_header(const struct sum_op *op)
@@ -149,7 +141,7 @@ static bool has_damaged_header(const struct sum_op *op)
         return got == -EIO;
     return sums_header_decode(op->bounce, (size_t)got, op->object->ino,
                               &header) == -ERR_CORRUPT &&
-           has_other_than_zeros(op->bounce, (size_t)got);
+           !array_is_zero(op->bounce, (size_t)got);
 }
 
 static void size_doubted(struct sum_op *op)

@@ -26,6 +26,7 @@
  */
 #include "store/sums/priv.h"
 
+#include "base/container.h"
 #include "base/hash.h"
 #include "base/mem.h"
 
@@ -249,8 +250,7 @@ static void write_anew(struct sum_unit *unit)
 
 static void read_done(struct obj_io *io)
 {
-    struct sum_unit *unit =
-        (struct sum_unit *)((char *)io - offsetof(struct sum_unit, io));
+    struct sum_unit *unit = CONTAINER_OF(io, struct sum_unit, io);
     struct sum_op *waiting = unit->waiting, *op;
     struct sums_store *store = unit->store;
     size_t got = io->result < 0 ? 0 : (size_t)io->result;
@@ -521,8 +521,7 @@ static bool write_run(struct sum_unit *unit, unsigned to)
 
 static void write_done(struct obj_io *io)
 {
-    struct sum_unit *unit =
-        (struct sum_unit *)((char *)io - offsetof(struct sum_unit, io));
+    struct sum_unit *unit = CONTAINER_OF(io, struct sum_unit, io);
     uint32_t *end = (uint32_t *)io->memory + io->length / sizeof(uint32_t);
 
     if (io->result >= 0 && !unit->is_doomed &&

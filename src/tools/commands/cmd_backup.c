@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "transfer/backup/repository.h"
 #include "console/options.h"
 #include "transfer/tier/origin.h"
@@ -58,11 +59,6 @@ static char *normalize(const char *typed)
     tool_error(typed, "is too long, or has '..'");
     free(path);
     return NULL;
-}
-
-static int by_text(const void *a_p, const void *b_p)
-{
-    return strcmp(*(char *const *)a_p, *(char *const *)b_p);
 }
 
 static int check_options(const struct backup_options *options, enum mode mode)
@@ -185,7 +181,7 @@ static int run_with_paths(struct backup *backup, enum mode mode, char **typed)
     if (rc == TOOL_OK) { /* on a copy, from which a backup drops nested trees */
         options->paths = memcpy(paths + count, paths, count * sizeof(*paths));
         options->npaths = count;
-        qsort(options->paths, count, sizeof(*paths), by_text);
+        qsort(options->paths, count, sizeof(*paths), array_by_text);
         rc = run(backup, mode);
     }
     capstan_session_close(&backup->session);

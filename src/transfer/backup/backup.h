@@ -114,10 +114,4 @@ void backup_pace(struct backup *backup, uint64_t bytes);
 /** True if `path` is `directory`, or lies below it. */
 bool backup_is_below(const char *path, const char *directory);
 
-static inline bool backup_is_zero(const char *bytes, size_t length)
-{
-    return length == 0 ||
-           (*bytes == 0 && memcmp(bytes, bytes + 1, length - 1) == 0);
-}
-
 #endif

@@ -12,6 +12,7 @@
 #include <errno.h>
 #include <inttypes.h>
 
+#include "base/array.h"
 #include "transfer/backup/repository.h"
 
 static int by_number(const void *a_p, const void *b_p)
@@ -25,8 +26,7 @@ static int by_number(const void *a_p, const void *b_p)
 
 void runs_sort(struct runs *runs)
 {
-    if (runs->count > 0)
-        qsort(runs->list, runs->count, sizeof(*runs->list), by_number);
+    ARRAY_SORT(runs->list, runs->count, by_number);
 }
 
 void run_number_key(const char *run, uint64_t number, char *key)

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 
+#include "base/array.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
 
@@ -158,8 +159,7 @@ int selection_load(struct selection *selection, struct backup *backup,
     if (rc == 0)
         rc = run_read(backup->repo, run, &selection->spool, take_entry,
                       selection);
-    if (files->count > 0)
-        qsort(files->list, files->count, sizeof(*files->list), by_place);
+    ARRAY_SORT(files->list, files->count, by_place);
     return rc;
 }
 

@@ -14,6 +14,7 @@
 
 #include <capstan/tier.h>
 
+#include "base/array.h"
 #include "base/err.h"
 #include "base/mem.h"
 #include "transfer/backup/contents.h"
@@ -343,7 +344,7 @@ static int write_sparse(void *file, uint64_t offset, const void *bytes,
     for (size_t at = 0; rc == 0 && start < length; at += BLOCK) {
         size_t end = at < length ? at : length;
 
-        if (length - end >= BLOCK ? !backup_is_zero(chunk + at, BLOCK)
+        if (length - end >= BLOCK ? !array_is_zero(chunk + at, BLOCK)
                                   : end < length)
             continue;
         if (end > start)
@@ -416,7 +417,7 @@ static void discard(struct restorer *r, struct capstan_batch_file *file)
 static bool has_hole(const struct capstan_batch_file *file)
 {
     for (size_t at = 0; at + BLOCK <= file->length; at += BLOCK)
-        if (backup_is_zero((const char *)file->bytes + at, BLOCK))
+        if (array_is_zero((const char *)file->bytes + at, BLOCK))
             return true;
     return false;
 }

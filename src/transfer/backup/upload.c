@@ -24,6 +24,7 @@
 
 #include <capstan/tier.h>
 
+#include "base/array.h"
 #include "base/clock.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
@@ -273,7 +274,7 @@ static int filter_chunk(void *ctx, struct fs_io *io)
         return rc != 0 ? rc : -ECANCELED;
     up->copier.skips_holes = up->nholes + HOLES_AHEAD < ENTRY_HOLES_MAX;
     if (!is_last && up->nholes < ENTRY_HOLES_MAX &&
-        backup_is_zero(io->bytes, io->length))
+        array_is_zero(io->bytes, io->length))
         return FS_SKIP;
     add_hole(up, io->offset);
     up->data_end = io->offset + io->length;

@@ -29,6 +29,7 @@
 #include <capstan/error.h>
 #include <capstan/tier.h>
 
+#include "base/array.h"
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/mountinfo.h"
@@ -174,9 +175,7 @@ static void list_files(struct origin_guard *guard)
     if (!index->is_listed) {
         index->is_listed = true;
         index->rc = capstan_tier_list(guard->session, NULL, add_file, index);
-        if (index->count > 0)
-            qsort(index->files, index->count, sizeof(*index->files),
-                  by_size_and_name);
+        ARRAY_SORT(index->files, index->count, by_size_and_name);
     }
 }
 
@@ -318,8 +317,7 @@ bool origins_may_be_mounted(struct origin_guard *guard)
         struct statfs fs;
         int rc;
 
-        if (seen.count > 0 && bsearch(&all->files[i], seen.files, seen.count,
-                                      sizeof(*seen.files), by_ino) != NULL)
+        if (ARRAY_FIND(&all->files[i], seen.files, seen.count, by_ino) != NULL)
             continue;
         rc = capstan_tier_stat(guard->session, all->files[i].ino, &st);
         if (is_gone(rc))
@@ -329,8 +327,7 @@ bool origins_may_be_mounted(struct origin_guard *guard)
                       fs.f_type == FUSE_SUPER_MAGIC) ||
                      capstan_tier_list(guard->session, st.origin.repository,
                                        add_file, &seen) != 0;
-        if (seen.count > 0)
-            qsort(seen.files, seen.count, sizeof(*seen.files), by_ino);
+        ARRAY_SORT(seen.files, seen.count, by_ino);
     }
     origin_index_fini(&seen);
     return is_mounted;

@@ -13,26 +13,22 @@
 
 #include <capstan/inode.h>
 
+#include "base/array.h"
 #include "base/mem.h"
 
 #define BLOCK 4096u
 
-static bool is_zero(const char *bytes, size_t length)
-{
-    return *bytes == 0 && memcmp(bytes, bytes + 1, length - 1) == 0;
-}
-
 bool holes_are_possible(const char *bytes, size_t length)
 {
     for (size_t at = 0; at + BLOCK <= length; at += BLOCK)
-        if (is_zero(bytes + at, BLOCK))
+        if (array_is_zero(bytes + at, BLOCK))
             return true;
     return false;
 }
 
 bool holes_may_follow(const char *bytes, size_t length)
 {
-    return length >= BLOCK && is_zero(bytes + length - BLOCK, BLOCK);
+    return length >= BLOCK && array_is_zero(bytes + length - BLOCK, BLOCK);
 }
 
 bool holes_are_in(const struct side *side, const char *path, uint64_t ino,
@@ -88,7 +84,7 @@ static size_t find_runs(const struct fs_io *io, struct capstan_run *runs)
 
     for (size_t at = 0; at < io->length; at += BLOCK) {
         size_t length = io->length - at < BLOCK ? io->length - at : BLOCK;
-        bool is_data = !is_zero(io->bytes + at, length);
+        bool is_data = !array_is_zero(io->bytes + at, length);
 
         if (is_data && !is_joined) {
             runs[count] = (struct capstan_run){.offset = io->offset + at,

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/mem.h"
 #include "console/tool.h"
 
@@ -36,9 +37,7 @@ static int by_name(const void *a, const void *b)
 
 void listing_sort(struct listing *listing)
 {
-    if (listing->count > 0)
-        qsort(listing->entries, listing->count, sizeof(*listing->entries),
-              by_name);
+    ARRAY_SORT(listing->entries, listing->count, by_name);
 }
 
 void listing_fini(struct listing *listing)

@@ -20,6 +20,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/clock.h"
 #include "base/mem.h"
 #include "transfer/sync/pass.h"
@@ -169,8 +170,7 @@ int compare_mark_renamed(struct pass *pass)
         }
         left[count++] = file_version_of(&item->entry);
     }
-    if (count > 0)
-        qsort(left, count, sizeof(*left), by_version);
+    ARRAY_SORT(left, count, by_version);
     for (size_t i = 0; i < pass->source->count; i++) {
         struct item *item = &pass->source->items[i];
         struct file_version own;
@@ -179,9 +179,7 @@ int compare_mark_renamed(struct pass *pass)
             continue;
         own = file_version_of(&item->there->entry);
         item->may_be_renamed = may_be_renamed(
-            pass, item,
-            count > 0 &&
-                bsearch(&own, left, count, sizeof(*left), by_version) != NULL,
+            pass, item, ARRAY_FIND(&own, left, count, by_version) != NULL,
             top_ns);
     }
     free(left);

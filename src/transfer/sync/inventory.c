@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/mem.h"
 #include "console/tool.h"
 
@@ -163,9 +164,7 @@ void inventory_fini(struct inventory *inventory)
 
 struct item *inventory_find(const struct inventory *all, const char *key)
 {
-    struct item *item = all->count == 0 ? NULL
-                                        : bsearch(key, all->items, all->count,
-                                                  sizeof(*item), compare_key);
+    struct item *item = ARRAY_FIND(key, all->items, all->count, compare_key);
 
     while (item != NULL && item + 1 < all->items + all->count &&
            compare_key(key, item + 1) == 0)

@@ -15,6 +15,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/hash.h"
 #include "base/mem.h"
 
@@ -59,25 +60,11 @@ static char *keep(struct archive_listing *listing, char *text)
     return NULL;
 }
 
-static void sort(void *items, size_t count, size_t size,
-                 comparison_fn_t compare)
-{
-    if (count > 0)
-        qsort(items, count, size, compare);
-}
-
 static int by_key(const void *a_p, const void *b_p)
 {
     const struct fs_entry *a = a_p, *b = b_p;
 
     return fs_key_compare(a->key, b->key);
-}
-
-static int by_number(const void *a_p, const void *b_p)
-{
-    const uint64_t *a = a_p, *b = b_p;
-
-    return (*a > *b) - (*a < *b);
 }
 
 /*
@@ -94,9 +81,8 @@ static bool was_passed(const struct archive_listing *listing, const char *key,
 {
     uint64_t hash = hash_of(key, is_directory);
 
-    return listing->npassed > 0 &&
-           bsearch(&hash, listing->passed, listing->npassed, sizeof(hash),
-                   by_number) != NULL;
+    return ARRAY_FIND(&hash, listing->passed, listing->npassed,
+                      array_by_number) != NULL;
 }
 
 /* True if the key is CLUSTER/.capstan-archive, or below it. */
@@ -254,7 +240,7 @@ static int read_manifests(struct archive_listing *listing)
             strcmp(strrchr(entry->key, '.'), MANIFEST_SUFFIX) == 0)
             all[tree->nmanifests++] = *entry;
     }
-    sort(all, tree->nmanifests, sizeof(*all), by_last_name);
+    ARRAY_SORT(all, tree->nmanifests, by_last_name);
     if (tree->only != NULL && (chosen = choose(tree, all)) == tree->nmanifests)
         rc = fs_fail(listing->repo, -EINVAL, "",
                      "has no manifest '%.100s' in */" FS_MANIFESTS, tree->only);
@@ -353,7 +339,7 @@ static void decide(const struct archive_listing *listing)
     struct archive_tree *tree = listing->tree;
     const char *directory = "";
 
-    sort(tree->names, tree->count, sizeof(*tree->names), by_path_and_rank);
+    ARRAY_SORT(tree->names, tree->count, by_path_and_rank);
     for (size_t i = 0; i < tree->count; i++) {
         struct archive_name *name = &tree->names[i];
         bool is_directory = name->entry.type == FS_DIRECTORY;
@@ -464,7 +450,7 @@ static int list_archive(struct archive_listing *listing)
 {
     int rc = read_manifests(listing);
 
-    sort(listing->passed, listing->npassed, sizeof(uint64_t), by_number);
+    ARRAY_SORT(listing->passed, listing->npassed, array_by_number);
     if (rc == 0 && listing->tree->only == NULL)
         rc = add_unnamed(listing);
     if (rc == 0 && listing->tree->nundescribed > 0) {
@@ -490,7 +476,7 @@ static int list(struct fs *repo, fs_found_fn *found, void *ctx)
         .tree = tree, .repo = repo, .found = found, .ctx = ctx};
     if ((rc = tree->plain->list(repo, see, listing)) != 0)
         return rc;
-    sort(listing->held, listing->nheld, sizeof(*listing->held), by_key);
+    ARRAY_SORT(listing->held, listing->nheld, by_key);
     return listing->is_archive || tree->only != NULL ? list_archive(listing)
                                                      : pass_held_on(listing);
 }

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "base/rights.h"
@@ -108,11 +109,6 @@ void manifest_fini(struct manifest *manifest)
     free(manifest->lines);
 }
 
-static int by_text(const void *a_p, const void *b_p)
-{
-    return strcmp(*(char *const *)a_p, *(char *const *)b_p);
-}
-
 char *manifest_encode(struct manifest *manifest, size_t *size_out)
 {
     char *text = NULL, **lines = manifest->lines;
@@ -120,8 +116,7 @@ char *manifest_encode(struct manifest *manifest, size_t *size_out)
 
     if (out == NULL)
         return NULL;
-    if (manifest->count > 0)
-        qsort(lines, manifest->count, sizeof(*lines), by_text);
+    ARRAY_SORT(lines, manifest->count, array_by_text);
     fputs(HEAD, out);
     for (size_t i = 0; i < manifest->count; i++)
         if (i == 0 || strcmp(lines[i - 1], lines[i]) != 0)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "server/copies/data/compare.h"
 
+#include "base/container.h"
 #include "server/copies/copies.h"
 #include "server/server.h"
 #include "store/sums/format.h"
@@ -8,11 +9,6 @@
 #include <assert.h>
 #include <errno.h>
 #include <string.h>
-
-static struct compare *of_io(struct obj_io *io)
-{
-    return (struct compare *)((char *)io - offsetof(struct compare, io));
-}
 
 static unsigned blocks_of(const struct compare *compare)
 {
@@ -30,7 +26,7 @@ static void ask_next(struct compare *compare);
 
 static void answered(struct obj_io *io)
 {
-    struct compare *compare = of_io(io);
+    struct compare *compare = CONTAINER_OF(io, struct compare, io);
     struct sums_others others = forward_others(compare->target->copied);
     bool is_current =
         others.is_current(others.ctx, compare->nth++, compare->ino);
@@ -75,7 +71,7 @@ static void ask_next(struct compare *compare)
 
 static void read_here(struct obj_io *io)
 {
-    struct compare *compare = of_io(io);
+    struct compare *compare = CONTAINER_OF(io, struct compare, io);
     size_t got = io->result < 0 ? 0 : (size_t)io->result;
 
     memset(compare->memory + got, 0, blocks_of(compare) * SUMS_BLOCK - got);
@@ -88,8 +84,7 @@ static void read_here(struct obj_io *io)
 
 static void begin(struct lane_hold *hold)
 {
-    struct compare *compare =
-        (struct compare *)((char *)hold - offsetof(struct compare, hold));
+    struct compare *compare = CONTAINER_OF(hold, struct compare, hold);
 
     compare->io = (struct obj_io){.verb = OBJ_READ,
                                   .part = 1,

@@ -12,6 +12,7 @@
  */
 #include "server/copies/data/forward.h"
 
+#include "base/container.h"
 #include "base/crc32c.h"
 #include "base/err.h"
 #include "base/mem.h"
@@ -411,8 +412,7 @@ void forward_doubt_empty(struct obj_store *store)
 
 static void size_checked(struct size_check *check)
 {
-    struct relay *change =
-        (struct relay *)((char *)check - offsetof(struct relay, check));
+    struct relay *change = CONTAINER_OF(check, struct relay, check);
 
     if (change->sizes == SIZES_COMPARE)
         change->io.result = (check->longer | check->shorter) != 0;
@@ -442,8 +442,7 @@ static void check_size(struct relay *change)
 
 static void made_here(struct obj_io *io)
 {
-    struct relay *change =
-        (struct relay *)((char *)io - offsetof(struct relay, io));
+    struct relay *change = CONTAINER_OF(io, struct relay, io);
 
     if (io->result >= 0 && (change->sizes != SIZES_IF_EMPTY ||
                             ((io->size_out == 0 || io->is_short) &&
@@ -462,8 +461,7 @@ static void made_here(struct obj_io *io)
 
 static void take_time(struct obj_io *io)
 {
-    struct relay *change =
-        (struct relay *)((char *)io - offsetof(struct relay, io));
+    struct relay *change = CONTAINER_OF(io, struct relay, io);
     uint64_t mtime_ns = io->mtime_ns_out;
 
     if (io->result < 0) {

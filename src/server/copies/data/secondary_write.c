@@ -5,6 +5,7 @@
  */
 #include "server/copies/secondary_private.h"
 
+#include "base/container.h"
 #include "base/crc32c.h"
 #include "base/err.h"
 #include "proto/wire.h"
@@ -46,9 +47,7 @@ static void apply(struct secondary_op *job)
 
 static void read_ended(struct net_op *op, int rc)
 {
-    struct secondary_op *job =
-        (struct secondary_op *)((char *)op -
-                                offsetof(struct secondary_op, read));
+    struct secondary_op *job = CONTAINER_OF(op, struct secondary_op, read);
     const struct proto_req_copy_object *req = &job->request->body.copy_object;
 
     if (rc != 0)

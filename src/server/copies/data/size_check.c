@@ -5,15 +5,11 @@
  */
 #include "server/copies/data/size_check.h"
 
+#include "base/container.h"
 #include "base/log.h"
 #include "server/copies/data/forward.h"
 #include "server/copies/data/peer_io.h"
 #include "server/server.h"
-
-static struct size_check *of_io(struct obj_io *io)
-{
-    return (struct size_check *)((char *)io - offsetof(struct size_check, io));
-}
 
 static bool is_current(const struct size_check *check, const struct peer *peer)
 {
@@ -65,7 +61,7 @@ static void end(struct size_check *check)
 
 static void home_answered(struct obj_io *io)
 {
-    struct size_check *check = of_io(io);
+    struct size_check *check = CONTAINER_OF(io, struct size_check, io);
 
     check->is_undecided = io->result < 0;
     if (io->result <= 0)
@@ -88,7 +84,7 @@ static void ask_next(struct size_check *check);
 
 static void answered(struct obj_io *io)
 {
-    struct size_check *check = of_io(io);
+    struct size_check *check = CONTAINER_OF(io, struct size_check, io);
     struct peer *peer = copies_nth_peer(check->copies, check->nth++);
 
     if (io->result >= 0 && peer != NULL && may_compare(check, peer))
@@ -119,7 +115,7 @@ static void ask_next(struct size_check *check)
 
 static void awaited(struct obj_io *io)
 {
-    ask_next(of_io(io));
+    ask_next(CONTAINER_OF(io, struct size_check, io));
 }
 
 void size_check_start(struct size_check *check)

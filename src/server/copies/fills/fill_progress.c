@@ -2,8 +2,7 @@
 #include "server/copies/fills/fill_progress.h"
 
 #include "base/clock.h"
-
-#include <stddef.h>
+#include "base/container.h"
 
 #define MARK_NS (2 * NS_PER_SEC) /* between looks at the speed */
 
@@ -35,9 +34,7 @@ void fill_progress_stop(struct fill_progress *progress)
 
 static void looked(struct obj_io *io)
 {
-    struct fill_progress *progress =
-        (struct fill_progress *)((char *)io -
-                                 offsetof(struct fill_progress, io));
+    struct fill_progress *progress = CONTAINER_OF(io, struct fill_progress, io);
 
     progress->is_asking = false;
     if (!progress->is_stale && io->result >= 0)

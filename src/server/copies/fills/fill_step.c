@@ -24,6 +24,8 @@
  */
 #include "server/copies/fills/fill_private.h"
 
+#include "base/array.h"
+#include "base/container.h"
 #include "base/crc32c.h"
 #include "base/digest.h"
 #include "base/err.h"
@@ -222,11 +224,6 @@ static void take_beginning(struct fill_step *step)
     }
 }
 
-static bool is_zero(const char *at, size_t len)
-{
-    return at[0] == 0 && memcmp(at, at + 1, len - 1) == 0;
-}
-
 /* Send bytes [from, to) of the piece. */
 static void send_bytes(struct fill_step *step, size_t from, size_t to)
 {
@@ -384,7 +381,7 @@ static void take_bytes(struct fill_step *step)
 
     if (item->is_new)
         skip_holes(item, step->io.data_out);
-    if (len == 0 || (item->is_new && is_zero(step->buffer, len))) {
+    if (len == 0 || (item->is_new && array_is_zero(step->buffer, len))) {
         item->has_skipped = true;
         end_step(step);
     } else if (item->is_new) {
@@ -435,8 +432,7 @@ static void begin_part(struct fill_step *step)
 
 static void sizes_checked(struct size_check *check)
 {
-    struct fill_step *step =
-        (struct fill_step *)((char *)check - offsetof(struct fill_step, sizes));
+    struct fill_step *step = CONTAINER_OF(check, struct fill_step, sizes);
     struct peer *peer = step->fill->peer;
 
     if (!end_reading(step))
@@ -465,8 +461,7 @@ static void check_sizes(struct fill_step *step)
 
 static void header_read(struct obj_io *io)
 {
-    struct fill_step *step =
-        (struct fill_step *)((char *)io - offsetof(struct fill_step, piece));
+    struct fill_step *step = CONTAINER_OF(io, struct fill_step, piece);
     struct sums_header header;
 
     if (!end_reading(step))
@@ -553,8 +548,7 @@ static void check(struct fill_step *step, const struct difference *found)
 
 static void looked(struct obj_io *io)
 {
-    struct fill_step *step =
-        (struct fill_step *)((char *)io - offsetof(struct fill_step, io));
+    struct fill_step *step = CONTAINER_OF(io, struct fill_step, io);
     struct fill *fill = step->fill;
 
     if (!end_reading(step))
