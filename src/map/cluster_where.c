@@ -20,6 +20,7 @@
 
 #include <yaml.h>
 
+#include "base/format.h"
 #include "map/cluster.h"
 
 struct where {
@@ -109,23 +110,6 @@ static struct where find(const struct cluster_source *source, const char *path)
     return where;
 }
 
-static void append_args(char *text, const char *format, va_list args)
-{
-    size_t len = strlen(text);
-
-    vsnprintf(text + len, CLUSTER_TEXT_MAX - len, format, args);
-}
-
-static void __attribute__((format(printf, 2, 3)))
-append(char *text, const char *format, ...)
-{
-    va_list args;
-
-    va_start(args, format);
-    append_args(text, format, args);
-    va_end(args);
-}
-
 int cluster_refuse(const struct cluster_source *source, const char *path,
                    const char *format, ...)
 {
@@ -135,17 +119,18 @@ int cluster_refuse(const struct cluster_source *source, const char *path,
 
     text[0] = '\0';
     /* A long name is cut, so that there is room for the cause. */
-    append(text, "%.200s: ", source->name);
+    format_append(text, CLUSTER_TEXT_MAX, "%.200s: ", source->name);
     if (where.line != 0)
-        append(text, "line %lu: ", where.line);
+        format_append(text, CLUSTER_TEXT_MAX, "line %lu: ", where.line);
     if (*path != '\0')
-        append(text, "%s: ", path);
+        format_append(text, CLUSTER_TEXT_MAX, "%s: ", path);
     va_start(args, format);
     /* Where it stops being YAML says more than the schema's view of it. */
     if (where.problem != NULL)
-        append(text, "%s", where.problem);
+        format_append(text, CLUSTER_TEXT_MAX, "%s", where.problem);
     else
-        append_args(text, format, args);
+        vsnprintf(text + strlen(text), CLUSTER_TEXT_MAX - strlen(text), format,
+                  args);
     va_end(args);
     return -EINVAL;
 }

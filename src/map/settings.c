@@ -6,6 +6,7 @@
  */
 #include "map/settings.h"
 
+#include "base/format.h"
 #include "base/hash.h"
 #include "map/cluster_raw.h"
 
@@ -78,14 +79,11 @@ static void compare_server(const struct comparison *how,
                            const struct cluster_server *old,
                            const struct cluster_server *new)
 {
-    char name[NAME_MAX_BYTES];
-
-    snprintf(name, sizeof(name), "node of server %.80s", old->name);
-    compare(how, name, sum_text(old->node), sum_text(new->node));
-    snprintf(name, sizeof(name), "rdma of server %.80s", old->name);
-    compare_given(how, name, sum_text(old->rdma), sum_text(new->rdma));
-    snprintf(name, sizeof(name), "metrics of server %.80s", old->name);
-    compare_given(how, name,
+    compare(how, FORMATTED("node of server %.80s", old->name),
+            sum_text(old->node), sum_text(new->node));
+    compare_given(how, FORMATTED("rdma of server %.80s", old->name),
+                  sum_text(old->rdma), sum_text(new->rdma));
+    compare_given(how, FORMATTED("metrics of server %.80s", old->name),
                   sum_text(old->metrics_node) + sum_text(old->metrics_port),
                   sum_text(new->metrics_node) + sum_text(new->metrics_port));
 }
@@ -143,21 +141,13 @@ static bool was_value(const struct search *search, const char *name,
     return false;
 }
 
-static void add_name(char *names, const char *name)
-{
-    size_t len = strlen(names);
-
-    snprintf(names + len, CLUSTER_TEXT_MAX - len, "%s%s", len > 0 ? ", " : "",
-             name);
-}
-
 static void take_ignored(void *ctx, const char *name, uint64_t sum)
 {
     const struct search *search = ctx;
 
     if ((search->wanted == NULL || strcmp(name, search->wanted) == 0) &&
         !was_value(search, name, sum))
-        add_name(search->names, name);
+        format_item(search->names, CLUSTER_TEXT_MAX, name);
 }
 
 bool settings_ignore(const struct cluster *map, const struct cluster *file,
@@ -193,7 +183,7 @@ bool settings_find_ignored(const struct cluster *map,
     compare_all(&(struct comparison){take_ignored, &search}, file, map);
     if (names[0] == '\0' && file->version >= map->version &&
         !(has_places_of(map, file) && has_places_of(file, map)))
-        add_name(names, "the places of copies");
+        format_item(names, CLUSTER_TEXT_MAX, "the places of copies");
     return names[0] != '\0';
 }
 
@@ -214,15 +204,15 @@ bool settings_find_lost(const struct cluster *map, const struct cluster *file,
     names[0] = '\0';
     if (map->auth.key[0] != '\0' && file->auth.key[0] == '\0' &&
         file->auth.kind != AUTH_NONE)
-        add_name(names, "server_key");
+        format_item(names, CLUSTER_TEXT_MAX, "server_key");
     if (lacks_cards)
-        add_name(names, "cards");
+        format_item(names, CLUSTER_TEXT_MAX, "cards");
     if (lacks_leaving)
-        add_name(names, "leaving");
+        format_item(names, CLUSTER_TEXT_MAX, "leaving");
     if (map->coding.last_id != 0 && file->coding.last_id == 0)
-        add_name(names, "erasure_coding");
+        format_item(names, CLUSTER_TEXT_MAX, "erasure_coding");
     if (map->restored_from != 0 && file->restored_from == 0)
-        add_name(names, "restored_from");
+        format_item(names, CLUSTER_TEXT_MAX, "restored_from");
     return names[0] != '\0';
 }
 

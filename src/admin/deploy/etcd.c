@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/format.h"
 #include "base/textfile.h"
 #include "base/thread.h"
 #include "registry/etcd_admin.h"
@@ -99,21 +100,16 @@ static void mark_new(const char *root, unsigned port)
 bool deploy_etcd_is_new(const char *root)
 {
     struct deploy_etcd etcd;
-    char path[PATH_MAX];
     unsigned port = 0;
 
     deploy_etcd_read(root, &etcd);
-    tool_path(path, "%s/" NEW_NAME, root);
-    textfile_scan(path, "%u", &port);
+    textfile_scan(FORMATTED("%s/" NEW_NAME, root), "%u", &port);
     return port != 0 && port == etcd.port;
 }
 
 void deploy_etcd_has_served(const char *root)
 {
-    char path[PATH_MAX];
-
-    tool_path(path, "%s/" NEW_NAME, root);
-    unlink(path);
+    unlink(FORMATTED("%s/" NEW_NAME, root));
 }
 
 void deploy_etcd_choose(const char *root, const struct deploy_shape *shape,
@@ -288,11 +284,9 @@ static int read_password(const char *root, const char *name,
                          char password[AUTH_PASSWORD_SIZE],
                          char text[AUTH_TEXT_MAX])
 {
-    char path[PATH_MAX];
     struct auth_secret secret;
 
-    tool_path(path, "%s/%s", root, name);
-    if (auth_secret_read(path, &secret, text) != 0)
+    if (auth_secret_read(FORMATTED("%s/%s", root, name), &secret, text) != 0)
         return -EACCES;
     auth_etcd_password(&secret, password);
     return 0;
@@ -369,13 +363,11 @@ static int replace_member(const char *root, const char *name, unsigned member,
 /* True if a member has a write-ahead log, which is etcd's own test for data. */
 static bool has_log(const char *root, const char *name, unsigned port)
 {
-    char path[PATH_MAX];
     struct dirent *entry;
     bool is_found = false;
     DIR *dir;
 
-    tool_path(path, "%s/%s/%u/member/wal", root, name, port);
-    dir = opendir(path);
+    dir = opendir(FORMATTED("%s/%s/%u/member/wal", root, name, port));
     while (dir != NULL && !is_found && (entry = readdir(dir)) != NULL) {
         const char *end = strrchr(entry->d_name, '.');
 

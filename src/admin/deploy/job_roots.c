@@ -16,6 +16,7 @@
 #include "admin/deploy/etcd.h"
 #include "admin/deploy/hosts.h"
 #include "admin/deploy/slurm.h"
+#include "base/format.h"
 #include "base/own_cluster.h"
 #include "console/tool.h"
 
@@ -35,14 +36,11 @@ static bool is_over(const struct job *job)
 
 static void remove_root(const char *root, const struct deploy_shape *shape)
 {
-    char lock[PATH_MAX];
-
     for (unsigned n = 1; n <= shape->servers; n++) {
         if (deploy_remove_server(root, n, shape->targets) != 0 ||
             deploy_etcd_stop(root, n) != 0 || deploy_etcd_remove(root, n) != 0)
             return;
-        tool_path(lock, "%s/s%u.lock", root, n);
-        unlink(lock);
+        unlink(FORMATTED("%s/s%u.lock", root, n));
     }
     deploy_remove_rest(root);
 }
@@ -78,7 +76,7 @@ static void sweep_root(const char *root)
 static void visit_beside(const char *path, const char *prefix,
                          void (*visit)(const char *path))
 {
-    char copy[PATH_MAX], found[PATH_MAX];
+    char copy[PATH_MAX];
     const struct dirent *entry;
     const char *above;
     DIR *dir;
@@ -87,10 +85,8 @@ static void visit_beside(const char *path, const char *prefix,
     if ((dir = opendir(above = dirname(copy))) == NULL)
         return;
     while ((entry = readdir(dir)) != NULL)
-        if (strncmp(entry->d_name, prefix, strlen(prefix)) == 0) {
-            tool_path(found, "%s/%s", above, entry->d_name);
-            visit(found);
-        }
+        if (strncmp(entry->d_name, prefix, strlen(prefix)) == 0)
+            visit(FORMATTED("%s/%s", above, entry->d_name));
     closedir(dir);
 }
 
@@ -193,14 +189,12 @@ int job_root_claim(const char *root, bool is_scratch)
 {
     struct job job = {.number = 0};
     bool is_creator;
-    char path[PATH_MAX];
 
     if (slurm_job() == 0)
         return 0;
     if (job_read(root, &job) && (job_is_ours(&job) || job_has_owner(&job)))
         return refuse_others(root, &job);
-    tool_path(path, "%s/" HOSTS_MAP_WORD, root);
-    is_creator = access(path, F_OK) != 0 ||
+    is_creator = access(FORMATTED("%s/" HOSTS_MAP_WORD, root), F_OK) != 0 ||
                  (is_earlier_attempt(&job) && (job.flags & JOB_CREATOR));
     if (!is_scratch || !is_creator)
         return job_mark(

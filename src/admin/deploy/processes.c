@@ -20,6 +20,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/format.h"
 #include "base/textfile.h"
 #include "base/thread.h"
 #include "console/tool.h"
@@ -55,10 +56,7 @@ static bool is_ours(const char *args, size_t len, const char *root,
 
 static ssize_t read_proc(pid_t pid, const char *file, char *text, size_t room)
 {
-    char path[PATH_MAX];
-
-    tool_path(path, "/proc/%d/%s", (int)pid, file);
-    return textfile_read(path, text, room);
+    return textfile_read(FORMATTED("/proc/%d/%s", (int)pid, file), text, room);
 }
 
 /* A process that has ended has none, nor has a thread of the kernel. */
@@ -85,20 +83,15 @@ static bool is_process(pid_t pid, const char *root, const char *name)
 
 pid_t deploy_process(const char *root, const char *name)
 {
-    char path[PATH_MAX];
     int pid = 0;
 
-    tool_path(path, "%s/%s.pid", root, name);
-    textfile_scan(path, "%d", &pid);
+    textfile_scan(FORMATTED("%s/%s.pid", root, name), "%d", &pid);
     return pid > 1 && is_process(pid, root, name) ? pid : 0;
 }
 
 pid_t deploy_pid(const char *root, unsigned server)
 {
-    char name[DEPLOY_NAME_MAX];
-
-    snprintf(name, sizeof(name), "s%u", server);
-    return deploy_process(root, name);
+    return deploy_process(root, FORMATTED("s%u", server));
 }
 
 static int write_pid(const char *root, const char *name, pid_t pid)
@@ -113,12 +106,12 @@ static int write_pid(const char *root, const char *name, pid_t pid)
 
 static int open_log(const char *root, const char *name)
 {
-    char path[PATH_MAX], old[PATH_MAX];
+    char path[PATH_MAX];
     int fd;
 
     tool_path(path, "%s/%s.log", root, name);
-    tool_path(old, "%s/%s.log.old", root, name);
-    rename(path, old); /* the first start has none */
+    /* The first start has no log yet. */
+    rename(path, FORMATTED("%s/%s.log.old", root, name));
     fd = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0666);
     if (fd < 0)
         tool_error(path, "%m");
@@ -357,10 +350,8 @@ bool deploy_process_has_said(const char *root, const char *name,
                              const char *words)
 {
     static char head[LOG_HEAD + 1];
-    char path[PATH_MAX];
 
-    tool_path(path, "%s/%s.log", root, name);
-    textfile_read(path, head, sizeof(head));
+    textfile_read(FORMATTED("%s/%s.log", root, name), head, sizeof(head));
     return strstr(head, words) != NULL;
 }
 

@@ -16,6 +16,7 @@
 
 #include "admin/deploy/etcd.h"
 #include "admin/deploy/job.h"
+#include "base/format.h"
 #include "console/tool.h"
 
 #define TREE_FDS 16
@@ -42,33 +43,26 @@ static int remove_tree(const char *path)
  * mounted one. */
 static int remove_target(const char *path)
 {
-    char mark[PATH_MAX];
-
     if (remove_tree(path) != 0)
         return -1;
-    tool_path(mark, "%s.mount", path);
-    unlink(mark);
+    unlink(FORMATTED("%s.mount", path));
     return 0;
 }
 
 static void remove_files_of(const char *root, const char *name)
 {
     static const char *const files[] = {"pid", "log", "log.old"};
-    char path[PATH_MAX];
 
-    for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
-        tool_path(path, "%s/%s.%s", root, name, files[i]);
-        unlink(path);
-    }
+    for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++)
+        unlink(FORMATTED("%s/%s.%s", root, name, files[i]));
 }
 
 int deploy_etcd_remove(const char *root, unsigned member)
 {
-    char path[PATH_MAX], name[DEPLOY_NAME_MAX];
+    char name[DEPLOY_NAME_MAX];
 
     snprintf(name, sizeof(name), "etcd%u", member);
-    tool_path(path, "%s/%s", root, name);
-    if (remove_tree(path) != 0)
+    if (remove_tree(FORMATTED("%s/%s", root, name)) != 0)
         return -1;
     remove_files_of(root, name);
     return 0;
@@ -78,20 +72,17 @@ int deploy_etcd_remove(const char *root, unsigned member)
  * (map/cluster_edit*.c name them), and the server's stored map (map/stored.h). */
 static int remove_moved(const char *root, unsigned server)
 {
-    char path[PATH_MAX];
     struct dirent *entry;
     int rc = 0;
     DIR *dir;
 
-    tool_path(path, "%s/s%u", root, server);
-    dir = opendir(path);
+    dir = opendir(FORMATTED("%s/s%u", root, server));
     while (dir != NULL && rc == 0 && (entry = readdir(dir)) != NULL) {
         if (strncmp(entry->d_name, "copy-", 5) != 0 &&
             strncmp(entry->d_name, "slices-", 7) != 0 &&
             fnmatch("s[0-9]*-*.map", entry->d_name, 0) != 0)
             continue;
-        tool_path(path, "%s/s%u/%s", root, server, entry->d_name);
-        rc = remove_tree(path);
+        rc = remove_tree(FORMATTED("%s/s%u/%s", root, server, entry->d_name));
     }
     if (dir != NULL)
         closedir(dir);
@@ -100,24 +91,19 @@ static int remove_moved(const char *root, unsigned server)
 
 int deploy_remove_server(const char *root, unsigned server, unsigned targets)
 {
-    char path[PATH_MAX], name[DEPLOY_NAME_MAX];
-
     for (unsigned target = 1; target <= targets; target++) {
-        tool_path(path, "%s/s%u/t%u", root, server, target);
-        if (remove_target(path) != 0)
+        if (remove_target(FORMATTED("%s/s%u/t%u", root, server, target)) != 0)
             return -1;
     }
     for (unsigned copy = 1; copy <= targets * DEPLOY_COPIES_MAX; copy++) {
-        tool_path(path, "%s/s%u/c%u", root, server, copy);
-        if (remove_target(path) != 0)
+        if (remove_target(FORMATTED("%s/s%u/c%u", root, server, copy)) != 0)
             return -1;
     }
     if (remove_moved(root, server) != 0)
         return -1;
-    tool_path(path, "%s/s%u", root, server);
-    rmdir(path); /* stays if it holds what is not ours */
-    snprintf(name, sizeof(name), "s%u", server);
-    remove_files_of(root, name);
+    /* The directory stays if it holds what is not ours. */
+    rmdir(FORMATTED("%s/s%u", root, server));
+    remove_files_of(root, FORMATTED("s%u", server));
     return 0;
 }
 
@@ -146,13 +132,10 @@ void deploy_remove_rest(const char *root)
         "cluster.yaml.new", "hosts.new", "new",          "etcd.new",
         "secret",           "hosts",     "cluster.yaml", JOB_SHARED,
         JOB_MARK,           "lock"};
-    char path[PATH_MAX];
 
     remove_agents(root);
-    for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
-        tool_path(path, "%s/%s", root, files[i]);
-        unlink(path);
-    }
+    for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++)
+        unlink(FORMATTED("%s/%s", root, files[i]));
     rmdir(root); /* stays if it holds what is not ours */
 }
 
@@ -161,7 +144,6 @@ void deploy_remove_rest(const char *root)
  * lost+found. */
 static bool is_unused(const char *path, unsigned levels)
 {
-    char below[PATH_MAX];
     struct dirent *entry;
     DIR *dir = opendir(path);
     bool is_empty = true;
@@ -173,8 +155,9 @@ static bool is_unused(const char *path, unsigned levels)
             strcmp(entry->d_name, "..") == 0 ||
             strcmp(entry->d_name, "lost+found") == 0)
             continue;
-        tool_path(below, "%s/%s", path, entry->d_name);
-        is_empty = levels > 0 && is_unused(below, levels - 1);
+        is_empty =
+            levels > 0 &&
+            is_unused(FORMATTED("%s/%s", path, entry->d_name), levels - 1);
     }
     closedir(dir);
     return is_empty;
@@ -188,14 +171,13 @@ static bool is_server_name(const char *name)
 
 bool deploy_has_servers(const char *root)
 {
-    char path[PATH_MAX];
     struct dirent *entry;
     bool is_found = false;
     DIR *dir = opendir(root);
 
     while (dir != NULL && !is_found && (entry = readdir(dir)) != NULL) {
-        tool_path(path, "%s/%s", root, entry->d_name);
-        is_found = is_server_name(entry->d_name) && !is_unused(path, 1);
+        is_found = is_server_name(entry->d_name) &&
+                   !is_unused(FORMATTED("%s/%s", root, entry->d_name), 1);
     }
     if (dir != NULL)
         closedir(dir);
@@ -204,10 +186,7 @@ bool deploy_has_servers(const char *root)
 
 void deploy_remove_part(const char *root, unsigned first)
 {
-    char path[PATH_MAX];
-
-    tool_path(path, "%s/s%u.lock", root, first);
-    unlink(path);
+    unlink(FORMATTED("%s/s%u.lock", root, first));
     if (!deploy_has_servers(root) && !deploy_is_locked(root))
         deploy_remove_rest(root);
 }

@@ -18,6 +18,7 @@
 #include "admin/deploy/slurm.h"
 #include "base/env.h"
 #include "base/err.h"
+#include "base/format.h"
 #include "base/own_cluster.h"
 #include "base/thread.h"
 #include "console/tool.h"
@@ -126,10 +127,8 @@ int deploy_root_make(char *root)
 int deploy_root_check(const char *root)
 {
     struct stat above, own;
-    char path[PATH_MAX];
 
-    tool_path(path, "%s/..", root);
-    if (stat(path, &above) != 0 || stat(root, &own) != 0)
+    if (stat(FORMATTED("%s/..", root), &above) != 0 || stat(root, &own) != 0)
         return tool_fail(root, "%m");
     if (own.st_uid == geteuid() || !(above.st_mode & S_IWOTH))
         return 0;
@@ -158,28 +157,20 @@ static int lock_file(const char *root, const char *path, uint64_t wait_sec)
 
 int deploy_lock(const char *root, uint64_t wait_sec)
 {
-    char path[PATH_MAX];
-
-    tool_path(path, "%s/lock", root);
-    return lock_file(root, path, wait_sec);
+    return lock_file(root, FORMATTED("%s/lock", root), wait_sec);
 }
 
 int deploy_lock_part(const char *root, unsigned first, uint64_t wait_sec)
 {
-    char path[PATH_MAX];
-
-    tool_path(path, "%s/s%u.lock", root, first);
-    return lock_file(root, path, wait_sec);
+    return lock_file(root, FORMATTED("%s/s%u.lock", root, first), wait_sec);
 }
 
 bool deploy_is_locked(const char *root)
 {
-    char path[PATH_MAX];
     bool is_locked;
     int fd;
 
-    tool_path(path, "%s/lock", root);
-    fd = open(path, O_RDWR | O_CLOEXEC);
+    fd = open(FORMATTED("%s/lock", root), O_RDWR | O_CLOEXEC);
     if (fd < 0)
         return false;
     is_locked = flock(fd, LOCK_EX | LOCK_NB) != 0;
@@ -211,15 +202,12 @@ int deploy_secret_make(const char *root)
 int deploy_directories_make(const char *root, unsigned first, unsigned servers,
                             unsigned targets)
 {
-    char path[PATH_MAX];
-
     for (unsigned server = first; server < first + servers; server++) {
-        tool_path(path, "%s/s%u", root, server);
-        if (make_directory(path) != 0)
+        if (make_directory(FORMATTED("%s/s%u", root, server)) != 0)
             return -1;
         for (unsigned target = 1; target <= targets; target++) {
-            tool_path(path, "%s/s%u/t%u", root, server, target);
-            if (make_directory(path) != 0)
+            if (make_directory(FORMATTED("%s/s%u/t%u", root, server, target)) !=
+                0)
                 return -1;
         }
     }

@@ -20,6 +20,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/format.h"
 #include "base/process.h"
 #include "map/stored.h"
 #include "admin/save/directories.h"
@@ -214,10 +215,7 @@ void archive_close(struct archive *archive)
 static bool has_line(const struct archive *archive, const char *words,
                      const char *name)
 {
-    char line[PATH_MAX];
-
-    tool_path(line, "%s%s\n", words, name);
-    return strstr(archive->contents, line) != NULL;
+    return strstr(archive->contents, FORMATTED("%s%s\n", words, name)) != NULL;
 }
 
 bool archive_has(const struct archive *archive, const char *server)
@@ -314,14 +312,13 @@ static int empty(const struct archive *archive,
     static const char *const parts[] = {"objects", "names",  "names.mark",
                                         "copies",  "target", STORED_NAME};
     struct stored_owner owner;
-    char path[PATH_MAX];
 
     stored_owner(copy->directory, &owner);
     if (is_foreign(archive, &owner))
         return 0;
     for (size_t i = 0; i < sizeof(parts) / sizeof(*parts); i++) {
-        tool_path(path, "%s/%s", copy->directory, parts[i]);
-        if (nftw(path, delete_one, OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS) > 0)
+        if (nftw(FORMATTED("%s/%s", copy->directory, parts[i]), delete_one,
+                 OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS) > 0)
             return -1;
     }
     return 0;

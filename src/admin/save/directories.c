@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/format.h"
 #include "map/run_mark.h"
 #include "map/stored.h"
 #include "console/tool.h"
@@ -83,10 +84,8 @@ bool directories_are_here(const struct cluster *map,
 
 static int check_missing(const struct cluster_target *copy, bool is_forced)
 {
-    char path[PATH_MAX];
-
-    tool_path(path, "%s/target", copy->directory);
-    if (access(path, R_OK) != 0 && errno == EACCES)
+    if (access(FORMATTED("%s/target", copy->directory), R_OK) != 0 &&
+        errno == EACCES)
         return tool_fail(copy->directory, "%m: run the command with sudo");
     tool_error(copy->directory, "does not hold target %u%s", copy->id,
                is_forced ? ""
@@ -158,12 +157,10 @@ int directories_check(const struct cluster *map, bool is_forced)
 
 static bool is_locked(const char *directory)
 {
-    char path[PATH_MAX];
     bool is;
     int fd;
 
-    tool_path(path, "%s/target", directory);
-    fd = open(path, O_RDONLY | O_CLOEXEC);
+    fd = open(FORMATTED("%s/target", directory), O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return false;
     is = flock(fd, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK;

@@ -10,6 +10,7 @@
 #include <capstan/map.h>
 
 #include "admin/status/look.h"
+#include "base/format.h"
 
 #define MAPS_MAX 4 /* by which one look asks; a balance brings ever more */
 
@@ -396,13 +397,6 @@ const char *redundancy_word(enum redundancy_state state)
     return words[state];
 }
 
-static void extend(char *text, size_t room, const char *more)
-{
-    size_t len = strlen(text);
-
-    snprintf(text + len, room - len, "%s", more);
-}
-
 /* Append the servers of absent copies to the text. -EACCES is no absence. */
 static void say_away(const struct capstan_copies *list, size_t count,
                      struct redundancy *out)
@@ -418,7 +412,7 @@ static void say_away(const struct capstan_copies *list, size_t count,
                                                : "is away");
             if (copy->state == CAPSTAN_COPY_AWAY && copy->rc != -EACCES &&
                 strstr(out->text, text) == NULL)
-                extend(out->text, sizeof(out->text), text);
+                format_append(out->text, sizeof(out->text), "%s", text);
         }
 }
 
@@ -501,5 +495,6 @@ void redundancy_assess(const struct capstan_answer *answers,
     else
         say_full(answers, count, out);
     if (lost == 0 && text[0] != '\0')
-        extend(out->text, sizeof(out->text), ", no takeover without etcd");
+        format_append(out->text, sizeof(out->text),
+                      ", no takeover without etcd");
 }

@@ -3,6 +3,7 @@
 
 #include "admin/status/copies.h"
 #include "admin/status/look.h"
+#include "base/format.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -185,23 +186,16 @@ struct names {
     const char *last_server;
 };
 
-static void append(char *text, size_t room, const char *more)
-{
-    size_t len = strlen(text);
-
-    snprintf(text + len, room - len, "%s%s", len > 0 ? ", " : "", more);
-}
-
 static void name(struct names *names, const struct capstan_target *target)
 {
     char id[8];
 
     snprintf(id, sizeof(id), "%u", target->id);
     if (names->count < NAMED_MAX) {
-        append(names->ids, sizeof(names->ids), id);
+        format_item(names->ids, sizeof(names->ids), id);
         if (names->last_server == NULL ||
             strcmp(names->last_server, target->server) != 0)
-            append(names->servers, sizeof(names->servers), target->server);
+            format_item(names->servers, sizeof(names->servers), target->server);
         names->last_server = target->server;
     }
     names->count++;
@@ -320,11 +314,11 @@ static void check_misplaced(const struct health_target *target,
     snprintf(trouble->text, sizeof(trouble->text), "target %u: ", all->target);
     for (size_t i = 0; i < all->count; i++) {
         const struct capstan_copy *copy = &all->copies[i];
-        size_t len = strlen(trouble->text);
 
         if (copies_is_misplaced(copy))
-            snprintf(trouble->text + len, sizeof(trouble->text) - len, "%s%s",
-                     copy != copies_misplaced(all) ? "; " : "", copy->error);
+            format_append(trouble->text, sizeof(trouble->text), "%s%s",
+                          copy != copies_misplaced(all) ? "; " : "",
+                          copy->error);
     }
     snprintf(trouble->remedy, sizeof(trouble->remedy), COPIES_PUT_BACK);
 }
@@ -519,7 +513,7 @@ static void check_links(const struct health_target *targets, size_t count,
                  "server %.100s does not reach server %.100s",
                  targets[i].where.server, other);
         if (strstr(trouble->text, text) == NULL)
-            append(trouble->text, sizeof(trouble->text), text);
+            format_item(trouble->text, sizeof(trouble->text), text);
     }
     if (trouble != NULL)
         snprintf(trouble->remedy, sizeof(trouble->remedy),

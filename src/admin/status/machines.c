@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/format.h"
 #include "registry/etcd_admin.h"
 #include "admin/placement/survey.h"
 #include "admin/status/look.h"
@@ -13,13 +14,6 @@
 #define MEMBER_MS 1000
 #define ROLL_CALL_NS (3 * NS_PER_SEC)
 #define NAMES_MAX 512
-
-static void add_name(char names[NAMES_MAX], const char *name)
-{
-    size_t len = strlen(names);
-
-    snprintf(names + len, NAMES_MAX - len, "%s%s", len > 0 ? ", " : "", name);
-}
 
 static uint64_t offset_ns(uint64_t there_ns, struct wall_span asked)
 {
@@ -62,7 +56,7 @@ void machines_check_members(const struct capstan_session *session,
 
     for (; (place = capstan_session_etcd(session, count)) != NULL; count++)
         if (etcd_look(place, MEMBER_MS, &is_open, text) != 0) {
-            add_name(names, place);
+            format_item(names, NAMES_MAX, place);
             silent++;
         }
     if (silent == 0)
@@ -105,7 +99,7 @@ static void find_silent_spares(const struct cluster *cluster,
         for (unsigned i = 0; i < map.cluster->servers_count; i++)
             if (is_spare(&map.cluster->servers[i]) &&
                 !plan.servers[i].has_answered)
-                add_name(names, map.cluster->servers[i].name);
+                format_item(names, NAMES_MAX, map.cluster->servers[i].name);
     plan_fini(&plan);
     shared_map_close(&map);
 }

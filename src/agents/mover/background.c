@@ -16,6 +16,7 @@
 #include <capstan/tier.h>
 
 #include "base/crc32c.h"
+#include "base/format.h"
 #include "transfer/fs/fs.h"
 #include "admin/deploy/deploy.h"
 
@@ -201,12 +202,10 @@ static void inherit_settings(const struct words *old)
 
 static void add_settings(struct words *record)
 {
-    char word[PATH_MAX], real[PATH_MAX];
+    char real[PATH_MAX];
 
-    if (fs_s3_store(real, sizeof(real))) {
-        tool_path(word, STORE "=%s", real);
-        add(record, word);
-    }
+    if (fs_s3_store(real, sizeof(real)))
+        add(record, FORMATTED(STORE "=%s", real));
     for (size_t i = 0; i < COUNT(settings); i++) {
         const char *value = getenv(settings[i]);
 
@@ -218,8 +217,7 @@ static void add_settings(struct words *record)
         if (value == NULL ||
             (strstr(settings[i], "_URL") && strchr(value, '@')))
             continue;
-        tool_path(word, "%s=%s", settings[i], value);
-        add(record, word);
+        add(record, FORMATTED("%s=%s", settings[i], value));
     }
 }
 
@@ -262,12 +260,10 @@ static void add_options(struct words *record, const struct option_row *row,
  * count. */
 static bool has_our_keys(pid_t pid)
 {
-    char path[PATH_MAX];
     struct words env;
     bool is_same = true;
 
-    tool_path(path, "/proc/%d/environ", (int)pid);
-    env = read_words(path);
+    env = read_words(FORMATTED("/proc/%d/environ", (int)pid));
     for (size_t i = 0; i < COUNT(keys); i++) {
         const char *ours = getenv(keys[i]),
                    *its = envz_get(env.text, env.len, keys[i]);
@@ -360,7 +356,7 @@ static int has_files(const struct tool_place *place, const char *repository)
 
 int background_check(const struct tool_place *place, const char *repository)
 {
-    char path[PATH_MAX], ours[PATH_MAX];
+    char ours[PATH_MAX];
     struct home home = {.name = ""};
     struct words record;
     const char *its;
@@ -371,8 +367,7 @@ int background_check(const struct tool_place *place, const char *repository)
         return 0;
     if (find_home(place, repository, &home) != 0)
         return -1;
-    tool_path(path, "%s/%s", home.root, home.name);
-    record = read_words(path);
+    record = read_words(FORMATTED("%s/%s", home.root, home.name));
     its = envz_get(record.text, record.len, STORE);
     if (its != NULL && strcmp(its, ours) != 0 &&
         (rc = has_files(place, repository)) > 0)
@@ -388,13 +383,11 @@ int background_check(const struct tool_place *place, const char *repository)
 
 int background_stop(const struct tool_place *place, const char *repository)
 {
-    char path[PATH_MAX];
     struct home home = {.name = ""};
 
     if (find_home(place, repository, &home) != 0)
         return -1;
-    tool_path(path, "%s/%s", home.root, home.name);
-    if (unlink(path) == 0)
+    if (unlink(FORMATTED("%s/%s", home.root, home.name)) == 0)
         return deploy_process_stop(home.root, home.name, STOP_WAIT_SEC);
     return tool_fail(repository, "has no mover in the background on this host");
 }
@@ -419,7 +412,6 @@ static bool next_record(DIR *dir, struct home *home)
 
 void background_up(const char *root)
 {
-    char path[PATH_MAX];
     struct home home = {.name = ""};
 
     tool_path(home.root, "%s", root);
@@ -427,8 +419,7 @@ void background_up(const char *root)
     for (DIR *dir = opendir(root); next_record(dir, &home);) {
         struct words record;
 
-        tool_path(path, "%s/%s", root, home.name);
-        record = read_words(path);
+        record = read_words(FORMATTED("%s/%s", root, home.name));
         if (record.len > 0 && deploy_process(root, home.name) == 0)
             launch(&home, &record);
         free(record.text);

@@ -12,6 +12,7 @@
 #include "capstan/copies.h"
 #pragma GCC visibility pop
 #include "base/err.h"
+#include "base/format.h"
 #include "base/mem.h"
 #include "proto/wire.h"
 
@@ -402,40 +403,32 @@ static bool is_further(const struct asked *a, const struct asked *b,
     return a->call.rep.copy_ask.progress > b->call.rep.copy_ask.progress;
 }
 
-static void __attribute__((format(printf, 2, 3)))
-append(char text[CAPSTAN_ERROR_TEXT_MAX], const char *format, ...)
-{
-    size_t len = strlen(text);
-    va_list args;
-
-    va_start(args, format);
-    vsnprintf(text + len, CAPSTAN_ERROR_TEXT_MAX - len, format, args);
-    va_end(args);
-}
-
 static void say_why(const struct asked *best, const struct asked *all,
                     char why[CAPSTAN_ERROR_TEXT_MAX])
 {
     const struct proto_rep_copy_ask *rep = &best->call.rep.copy_ask;
 
     why[0] = '\0';
-    append(why, "%s",
-           is_listed(best, all) ? "etcd lists it as in sync"
-           : rep->is_stale      ? "it lacks data that it had"
-           : rep->has_gaps      ? "it was being filled"
-                                : "etcd does not list it as in sync");
+    format_append(why, CAPSTAN_ERROR_TEXT_MAX, "%s",
+                  is_listed(best, all) ? "etcd lists it as in sync"
+                  : rep->is_stale      ? "it lacks data that it had"
+                  : rep->has_gaps      ? "it was being filled"
+                                       : "etcd does not list it as in sync");
     for (unsigned i = 0; i < COPIES_MAX && all[i].self != NULL; i++) {
         const char *server = all[i].self->server->name;
 
         if (all[i].call.rc != 0)
-            append(why, "; server %s does not answer", server);
+            format_append(why, CAPSTAN_ERROR_TEXT_MAX,
+                          "; server %s does not answer", server);
         else if (!is_candidate(&all[i]))
-            append(why, "; the copy on server %s %s", server,
-                   all[i].call.rep.copy_ask.leads ? "serves" : "is empty");
+            format_append(
+                why, CAPSTAN_ERROR_TEXT_MAX, "; the copy on server %s %s",
+                server, all[i].call.rep.copy_ask.leads ? "serves" : "is empty");
         else if (&all[i] != best)
-            append(why, "; the copy on server %s %s", server,
-                   is_further(best, &all[i], all) ? "is behind it"
-                                                  : "is as far");
+            format_append(why, CAPSTAN_ERROR_TEXT_MAX,
+                          "; the copy on server %s %s", server,
+                          is_further(best, &all[i], all) ? "is behind it"
+                                                         : "is as far");
     }
 }
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "server/process/disks.h"
 
+#include "base/format.h"
 #include "base/log.h"
 #include "base/machine.h"
 #include "base/rng.h"
@@ -76,11 +77,10 @@ static bool delete_copy(const char *directory, uint64_t until_ns)
     static const char *const parts[] = {
         "/objects", "/names",          "/names.mark", "/copies",
         "/target",  ("/" STORED_NAME), ".mount"};
-    char path[PATH_MAX];
 
     for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
-        snprintf(path, sizeof(path), "%s%s", directory, parts[i]);
-        if (!delete_tree(AT_FDCWD, path, 0, until_ns))
+        if (!delete_tree(AT_FDCWD, FORMATTED("%s%s", directory, parts[i]), 0,
+                         until_ns))
             return false;
     }
     rmdir(directory);
@@ -203,10 +203,8 @@ static uint64_t measure(int parent_fd, const char *name, unsigned depth,
 static uint64_t measure_part(const char *directory, const char *part)
 {
     long budget = SAMPLE_FILES;
-    char path[PATH_MAX];
 
-    snprintf(path, sizeof(path), "%s/%s", directory, part);
-    return measure(AT_FDCWD, path, 0, &budget);
+    return measure(AT_FDCWD, FORMATTED("%s/%s", directory, part), 0, &budget);
 }
 
 static void print_place(FILE *out, const char *directory, unsigned target,

@@ -13,6 +13,7 @@
 #include <inttypes.h>
 
 #include "base/array.h"
+#include "base/format.h"
 #include "transfer/backup/repository.h"
 
 static int by_number(const void *a_p, const void *b_p)
@@ -31,10 +32,7 @@ void runs_sort(struct runs *runs)
 
 void run_number_key(const char *run, uint64_t number, char *key)
 {
-    char file[32];
-
-    snprintf(file, sizeof(file), RUN_NUMBER "%" PRIu64, number);
-    run_key(run, file, 0, key);
+    run_key(run, FORMATTED(RUN_NUMBER "%" PRIu64, number), 0, key);
 }
 
 /* Another command may have given the same number, or have pruned the run. */
