@@ -23,6 +23,7 @@
 #include "server/server.h"
 #include "store/obj_line.h"
 #include "store/sums/format.h"
+#include "store/sums/over.h"
 
 #include <assert.h>
 #include <string.h>
@@ -65,8 +66,7 @@ struct queue {
 };
 
 struct forwarder {
-    struct obj_store store; /* first */
-    struct obj_store *below;
+    struct obj_over over; /* first */
     struct srv_target *target;
     struct copies *copies; /* NULL: there are none yet */
     struct queue queues[QUEUES];
@@ -231,7 +231,7 @@ static void end_change(struct relay *change)
     DL_DELETE(self->changes, change);
     self->nchanges--;
     move_floor(self);
-    lane_leave(&self->store, &change->hold);
+    lane_leave(&self->over.store, &change->hold);
     change->next = self->changes_free;
     self->changes_free = change;
 }
@@ -471,7 +471,7 @@ static void take_time(struct obj_io *io)
     *io = *change->user;
     io->done = made_here;
     io->mtime_ns = mtime_ns;
-    obj_submit(change->store->below, io);
+    obj_submit(change->store->over.below, io);
 }
 
 static void begin_repair(struct relay *change)
@@ -479,7 +479,7 @@ static void begin_repair(struct relay *change)
     change->io.verb = OBJ_STAT;
     change->io.done = take_time;
     change->waiting = 1;
-    obj_submit(change->store->below, &change->io);
+    obj_submit(change->store->over.below, &change->io);
 }
 
 /*
@@ -520,7 +520,7 @@ static void begin_change(struct lane_hold *hold)
     change->waiting = 1;
     if (goes_at_once(io))
         forward_to_all(change);
-    obj_submit(change->store->below, io);
+    obj_submit(change->store->over.below, io);
 }
 
 static struct relay *take_change(struct forwarder *self)
@@ -573,7 +573,7 @@ static void relay(struct forwarder *self, struct obj_io *io,
                       io->ino);
     DL_APPEND(self->changes, change);
     self->nchanges++;
-    lane_enter(&self->store, &change->hold);
+    lane_enter(&self->over.store, &change->hold);
 }
 
 static void forward_submit(struct obj_store *base, struct obj_io *io)
@@ -581,7 +581,7 @@ static void forward_submit(struct obj_store *base, struct obj_io *io)
     struct forwarder *self = store_of(base);
 
     if (goes_through(self, io))
-        obj_submit(self->below, io);
+        obj_submit(self->over.below, io);
     else
         relay(self, io, SIZES_IF_EMPTY);
 }
@@ -654,7 +654,7 @@ void forward_attach(struct obj_store *store, struct copies *copies)
 
 struct obj_store *forward_below(struct obj_store *store)
 {
-    return store_of(store)->below;
+    return store_of(store)->over.below;
 }
 
 /*
@@ -665,7 +665,7 @@ static int forward_poll(struct obj_store *base)
 {
     struct forwarder *self = store_of(base);
 
-    return obj_poll(self->below) + peer_io_poll(&self->peer_io) +
+    return obj_poll(self->over.below) + peer_io_poll(&self->peer_io) +
            obj_line_call(&self->ended);
 }
 
@@ -673,7 +673,7 @@ static unsigned forward_pending(const struct obj_store *base)
 {
     const struct forwarder *self = store_of(base);
 
-    return self->nchanges + self->ended.n + obj_pending(self->below) +
+    return self->nchanges + self->ended.n + obj_pending(self->over.below) +
            !peer_io_is_idle(&self->peer_io);
 }
 
@@ -684,7 +684,7 @@ static void forward_close(struct obj_store *base)
 
     while (forward_pending(base) > 0)
         forward_poll(base);
-    obj_close(self->below);
+    obj_close(self->over.below);
     while ((change = self->changes_free) != NULL) {
         self->changes_free = change->next;
         free(change);
@@ -692,23 +692,12 @@ static void forward_close(struct obj_store *base)
     free(self);
 }
 
-static int forward_open(const struct obj_config *config,
-                        struct obj_store **store_out)
-{
-    return -ENOTSUP;
-}
-
-static int forward_wait_fd(struct obj_store *base)
-{
-    return obj_wait_fd(store_of(base)->below);
-}
-
 /* Report the free space of the fullest copy in sync. */
 static int forward_space(struct obj_store *base, uint64_t *total_out,
                          uint64_t *free_out)
 {
     struct forwarder *self = store_of(base);
-    int rc = obj_space(self->below, total_out, free_out);
+    int rc = obj_space(self->over.below, total_out, free_out);
 
     for (unsigned i = 0; self->copies != NULL && i < COPIES_MAX; i++)
         if (self->copies->peers[i].state == PEER_SYNCED &&
@@ -717,31 +706,23 @@ static int forward_space(struct obj_store *base, uint64_t *total_out,
     return rc;
 }
 
-static int forward_list(struct obj_store *base, unsigned shard, bool with_sums,
-                        uint64_t after, uint64_t *inos, unsigned room,
-                        unsigned *count_out)
-{
-    return obj_list(store_of(base)->below, shard, with_sums, after, inos, room,
-                    count_out);
-}
-
 static void forward_fresh(struct obj_store *base, uint64_t ino)
 {
     *empty_slot(store_of(base), ino) = ino;
     store_of(base)->blanks[hash_ino(ino) % EMPTIES] = ino;
-    obj_fresh(store_of(base)->below, ino);
+    obj_fresh(store_of(base)->over.below, ino);
 }
 
 static const struct obj_driver forward_driver = {
     .name = "forward",
-    .open = forward_open,
+    .open = obj_over_open,
     .close = forward_close,
     .submit = forward_submit,
     .poll = forward_poll,
     .pending = forward_pending,
-    .wait_fd = forward_wait_fd,
+    .wait_fd = obj_over_wait_fd,
     .space = forward_space,
-    .list = forward_list,
+    .list = obj_over_list,
     .fresh = forward_fresh,
 };
 
@@ -752,11 +733,11 @@ int forward_create(struct obj_store *below, struct srv_target *target,
 
     if (self == NULL)
         return -ENOMEM;
-    self->store.driver = &forward_driver;
-    self->below = below;
+    self->over.store.driver = &forward_driver;
+    self->over.below = below;
     self->target = target;
     obj_line_init(&self->ended);
     peer_io_init(&self->peer_io, target);
-    *store_out = &self->store;
+    *store_out = &self->over.store;
     return 0;
 }
