@@ -48,6 +48,19 @@ static void test_commas_and_lines_are_the_writers_business(void)
                        "  \"d\": true,\n  \"e\": null\n}\n");
 }
 
+static void test_the_end_closes_what_is_open(void)
+{
+    struct sink sink;
+
+    sink_open(&sink);
+    json_open(&sink.json, NULL, '[');
+    json_open(&sink.json, NULL, '[');
+    json_close(&sink.json, ']');
+    json_open(&sink.json, NULL, '{');
+    json_end(&sink.json);
+    sink_expect(&sink, "[\n  [],\n  {}\n]\n");
+}
+
 static void expect_string(const char *value, const char *wanted)
 {
     struct sink sink;
@@ -81,6 +94,7 @@ int main(void)
 {
     static const struct unit_test tests[] = {
         UNIT_TEST(test_commas_and_lines_are_the_writers_business),
+        UNIT_TEST(test_the_end_closes_what_is_open),
         UNIT_TEST(test_strings_are_escaped),
         UNIT_TEST(test_bytes_that_are_not_utf8_stay_apart),
     };
