@@ -10,13 +10,11 @@
 
 #include "base/textfile.h"
 
-#include <fcntl.h>
 #include <pthread.h>
 #include <sched.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #define STATUS "/proc/thread-self/status"
 #define FIELD "\nUmask:\t"

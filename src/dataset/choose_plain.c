@@ -6,7 +6,6 @@
 #include "dataset/candidate.h"
 
 #include <ctype.h>
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 

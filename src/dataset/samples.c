@@ -11,7 +11,6 @@
  */
 #include "dataset/samples.h"
 
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 

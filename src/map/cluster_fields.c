@@ -17,7 +17,6 @@
 
 #include <errno.h>
 #include <limits.h>
-#include <stdlib.h>
 #include <string.h>
 
 #define OTHER_COMMENT "a comment says otherwise: remove one of the two"

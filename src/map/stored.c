@@ -11,7 +11,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #define HEAD "# stored map, sum %016" PRIx64 ", copy %u, server "
 #define HEAD_SCAN "# stored map, sum %" SCNx64 ", copy %u, server %255[^\n]"

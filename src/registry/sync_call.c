@@ -6,7 +6,6 @@
 
 #include <stdbool.h>
 #include <string.h>
-#include <time.h>
 
 #define NAP_NS NS_PER_MS
 #define NAP_MAX_NS (20 * NS_PER_MS)

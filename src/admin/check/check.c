@@ -10,7 +10,6 @@
 #include "admin/check/check.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -4,7 +4,6 @@
  */
 #include "admin/check/check.h"
 
-#include <errno.h>
 #include <string.h>
 
 #include "registry/etcd_admin.h"

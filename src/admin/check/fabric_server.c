@@ -9,7 +9,6 @@
 #include "admin/check/fabric.h"
 
 #include <errno.h>
-#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>

@@ -9,7 +9,6 @@
 #include <string.h>
 
 #include "admin/deploy/job_env.h"
-#include "console/tool.h"
 
 /* Check that Open MPI's parameter `io` allows Capstan. It concerns only the
  * component, not the preloaded library. */

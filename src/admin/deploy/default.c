@@ -10,7 +10,6 @@
 #include "admin/deploy/deploy.h"
 
 #include <dirent.h>
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -13,12 +13,10 @@
  */
 #include "admin/deploy/hosts.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/own_cluster.h"
 #include "admin/deploy/agents.h"

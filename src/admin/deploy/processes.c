@@ -10,7 +10,6 @@
  */
 #include "admin/deploy/deploy.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>

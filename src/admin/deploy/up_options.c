@@ -9,7 +9,6 @@
 
 #include "admin/deploy/copies.h"
 #include "admin/deploy/job.h"
-#include "base/placement.h"
 #include "console/tool.h"
 
 #define STRIPE_SIZE_DEFAULT (1u << 20)

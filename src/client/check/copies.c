@@ -17,7 +17,6 @@
 #include "proto/wire.h"
 
 #include <assert.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -9,7 +9,6 @@
 
 #include "base/array.h"
 #include "client/io/size.h"
-#include "client/paths/lookup.h"
 
 #pragma GCC visibility push(default)
 #include "capstan/mount.h"

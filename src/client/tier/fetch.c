@@ -25,7 +25,6 @@
 #include "client/paths/lookup.h"
 
 #include <assert.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <utlist.h>

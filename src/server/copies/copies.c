@@ -14,7 +14,6 @@
  */
 #include "server/copies/copies.h"
 
-#include "base/err.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/number.h"

@@ -17,7 +17,6 @@
 #include "server/names/reaper.h"
 
 #include <assert.h>
-#include <stdio.h>
 
 #define LIST_LOOKS_MAX 2048u            /* records, for one page */
 #define UNATTENDED_NS (60 * NS_PER_SEC) /* then no worker is taken to run */

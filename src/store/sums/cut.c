@@ -12,8 +12,6 @@
  */
 #include "store/sums/priv.h"
 
-#include "base/err.h"
-
 #include <string.h>
 
 static uint64_t kept_units(uint64_t size)

@@ -16,7 +16,6 @@
 #include "base/err.h"
 
 #include <errno.h>
-#include <string.h>
 #include <utlist.h>
 
 static bool shares_block(const struct obj_io *a, const struct obj_io *b)

@@ -17,9 +17,6 @@
  */
 #include "store/sums/priv.h"
 
-#include <errno.h>
-#include <string.h>
-
 #define HOLE_UNITS_MIN 4u /* a shorter hole is read */
 
 /*

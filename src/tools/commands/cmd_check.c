@@ -7,8 +7,6 @@
  * `capstan part --check` and its own copy of the file, and the copies are
  * compared.
  */
-#include <errno.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -6,9 +6,6 @@
  * forgets hosts (admin/deploy/up_grow.c). In others the administrator starts a new
  * server; a removed one ends by itself.
  */
-#include <stdlib.h>
-
-#include <capstan/cluster.h>
 
 #include "admin/placement/balance.h"
 #include "admin/placement/survey.h"

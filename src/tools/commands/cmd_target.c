@@ -9,7 +9,6 @@
  *     replace, add-copy, remove-copy, drain, cancel, map, edit: admin/placement/orders.h
  *     add                   cmd_target_add.c
  */
-#include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>

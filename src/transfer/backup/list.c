@@ -8,7 +8,6 @@
 #include "base/clock.h"
 #include "transfer/backup/reader.h"
 #include "console/show.h"
-#include "agents/upkeep/upkeep.h"
 
 static const char *state_of_run(struct backup *backup, struct backup_run *run)
 {

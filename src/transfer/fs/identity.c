@@ -12,7 +12,6 @@
  */
 #include "transfer/fs/identity.h"
 
-#include <errno.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>

@@ -18,7 +18,6 @@
 #include <capstan/mount.h>
 
 #include "base/mem.h"
-#include "transfer/fs/directory.h"
 #include "transfer/sync/helpers.h"
 #include "transfer/sync/watch.h"
 

@@ -13,7 +13,6 @@
 #include <stdlib.h>
 
 #include "transfer/sync/hold.h"
-#include "transfer/sync/watch.h"
 
 #define POINTER_MAX 4096
 #define MARKER_MAX (1u << 20) /* a larger file of an unknown name is data */

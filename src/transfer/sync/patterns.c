@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "transfer/sync/patterns.h"
 
-#include <errno.h>
 #include <limits.h>
 #include <search.h>
 #include <stdio.h>

@@ -16,9 +16,7 @@
  * change all the time, hold back nothing. An open file counts as a log if it is
  * a table, or has stayed open for a minute and a marker was written meanwhile.
  */
-#include <errno.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/mem.h"
 #include "transfer/sync/pass.h"

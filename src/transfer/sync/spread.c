@@ -7,7 +7,6 @@
  * AWS's variables travel in the script that the agent's shell reads, and so in
  * no command line.
  */
-#include <errno.h>
 #include <inttypes.h>
 #include <string.h>
 #include <unistd.h>

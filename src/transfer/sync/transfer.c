@@ -4,7 +4,6 @@
  * reports of overwrites and conflicts, --verify, and the counts.
  */
 #include <errno.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 

@@ -12,7 +12,6 @@
 #include "transfer/tier/archive_tree.h"
 
 #include <errno.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "base/array.h"

@@ -18,7 +18,6 @@
 #include "base/mem.h"
 #include "server/copies/data/peer_io.h"
 #include "server/copies/data/size_check.h"
-#include "server/copies/fills/fill.h"
 #include "server/data/data.h"
 #include "server/server.h"
 #include "store/obj_line.h"

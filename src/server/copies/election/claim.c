@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "server/copies/election/claim.h"
 
-#include "base/err.h"
 #include "base/log.h"
 #include "base/rng.h"
 

@@ -8,7 +8,6 @@
 #include "server/server.h"
 
 #include <assert.h>
-#include <stdio.h>
 
 #define LIMIT_NS (10 * NS_PER_SEC) /* of a stage */
 #define ANSWER_NS (20 * NS_PER_MS)

@@ -25,7 +25,6 @@
  */
 #include "server/copies/names/log_entry.h"
 
-#include "base/err.h"
 #include "base/hash.h"
 #include "base/log.h"
 #include "base/mem.h"
