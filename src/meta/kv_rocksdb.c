@@ -22,9 +22,9 @@
  *
  * - A block fails its checksum: -EIO for the call that met it.
  *
- * - In a hurry: a block is not in memory, RocksDB wants writers to wait, or the
- *   database has to be opened anew: -EAGAIN. Nothing was read or written, and
- *   nothing is closed.
+ * - In a hurry: a block is not in memory, many deleted keys are in the way, RocksDB
+ *   wants writers to wait, or the database has to be opened anew: -EAGAIN. Nothing
+ *   was read or written, and nothing is closed.
  *
  * - The log is damaged, or files are gone: RocksDB takes what comes before the
  *   damage and drops the rest without a word, as it must when a loss of power
@@ -71,6 +71,7 @@
 #define BUFFER_BLOOM_SHARE 0.02 /* of a write buffer: most lookups are misses */
 #define INFO_LEVEL_HEADER 5 /* rocksdb::InfoLogLevel::HEADER_LEVEL */
 #define MEMORY_TIER 1       /* rocksdb::ReadTier::kBlockCacheTier */
+#define HURRIED_SKIPS_MAX 1024 /* deleted keys that an iteration steps over */
 #define INCOMPLETE "Result incomplete" /* it would have had to wait */
 
 struct kv_rocks {
@@ -668,8 +669,10 @@ static int rocks_each(struct kv *kv, const void *from, size_t from_len,
         from_len = prefix_len;
     }
     reads = rocksdb_readoptions_create();
-    if (kv->is_hurried)
+    if (kv->is_hurried) {
         rocksdb_readoptions_set_read_tier(reads, MEMORY_TIER);
+        rocksdb_readoptions_set_max_skippable_internal_keys(reads, HURRIED_SKIPS_MAX);
+    }
     end_len = end_of_prefix(prefix, prefix_len, end);
     if (end_len > 0)
         rocksdb_readoptions_set_iterate_upper_bound(reads, end, end_len);

@@ -16,6 +16,8 @@
 
 #include <string.h>
 
+#define HURRIED_ENTRIES_MAX 32u /* of a directory that is listed in a hurry */
+
 int names_check(const struct name *name)
 {
     if (name->len == 0)
@@ -327,8 +329,12 @@ static int list(struct page *page, uint64_t dir_ino, uint64_t after,
     struct names_key prefix = names_key_number(NAMES_ENTRY, dir_ino);
     struct names_key from =
         names_key_numbers(NAMES_ENTRY, dir_ino, after + 1);
+    struct names_dir_state state;
     int rc;
 
+    if (page->names->kv->is_hurried &&
+        (names_dir_get(page->names, dir_ino, &state) != 0 || state.entries > HURRIED_ENTRIES_MAX))
+        return kv_miss(page->names->kv);
     page->is_end = true;
     rc = kv_each(page->names->kv, from.bytes, from.len, prefix.bytes, prefix.len,
                  visit_entry, page);

@@ -48,6 +48,7 @@
     X(52, write_back)    /* knows PROTO_FLAG_WRITE_BACK */                     \
     X(54, user_grants)   /* gives grants to callers that show passes */        \
     X(45, open_leases)   /* answers LOOKUP_OPEN and GETATTR_OPEN */            \
+    X(49, dir_grants)    /* needs no recall of a removed directory's names */  \
     X(39, read_leased)   /* answers READ_LEASED */
 
 enum proto_feature {

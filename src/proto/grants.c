@@ -40,9 +40,12 @@ void grant_scope_of(unsigned opcode, const union proto_req *req,
     case PROTO_OP_create:
     case PROTO_OP_mkdir:
     case PROTO_OP_mkdir_wide:
-    case PROTO_OP_make:
-    case PROTO_OP_rmdir: /* these begin alike */
+    case PROTO_OP_make: /* these begin alike */
         add_name(scope, req->create.parent, req->create.text);
+        break;
+    case PROTO_OP_rmdir:
+        add_name(scope, req->rmdir.parent, req->rmdir.text);
+        add_inode(scope, req->rmdir.only);
         break;
     case PROTO_OP_unlink:
         add_name(scope, req->unlink.parent, req->unlink.text);

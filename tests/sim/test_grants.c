@@ -391,6 +391,9 @@ static int read_counter(unsigned worker, struct counter *counter,
     case SIZE:
         return read_size(worker, counter, value_inout);
     case OWNER:
+        if (rng_below(&sim.rng, 4) == 0 &&
+            capstan_inode_stat(session, counter->dir, &stat) == 0)
+            count_entries(session, counter->dir, &(unsigned){0});
         for (unsigned i = 0; i < 4; i++)
             look(worker, counter, (unsigned)rng_below(&sim.rng, NEIGHBOURS));
         rc = capstan_lookup_at(session, counter->dir, "file", 0, &stat);
@@ -631,6 +634,85 @@ static bool files_leave_rights_granted(void)
     return is_right;
 }
 
+static uint64_t count_recalls(void)
+{
+    uint64_t count = 0;
+
+    for (unsigned i = 0; i < sim.nservers; i++)
+        count += sim.servers[i].target->counters.value[COUNTER_recalls];
+    return count;
+}
+
+/* Do as `ls -l` does. @return how many of the NEIGHBOURS give `rc`. */
+static unsigned list_and_look(struct capstan_session *mount, uint64_t dir,
+                              int rc)
+{
+    struct capstan_stat stat;
+    char name[NAME_ROOM];
+    unsigned count = 0, nlisted;
+
+    if (rc != -ESTALE && (capstan_inode_stat(mount, dir, &stat) != 0 ||
+                          count_entries(mount, dir, &nlisted) != 0 ||
+                          nlisted != (rc == 0 ? NEIGHBOURS : 0)))
+        return 0;
+    for (unsigned i = 0; i < NEIGHBOURS; i++)
+        count += capstan_lookup_at(mount, dir, name_of_count(i, name), 0,
+                                   &stat) == rc;
+    return count;
+}
+
+/* Listings bring attributes, and an rmdir recalls only others' grants of the inode. */
+static bool trees_are_cheap(void)
+{
+    const struct capstan_cred checked = {.is_checked = true};
+    struct capstan_session *mount, *other;
+    uint64_t dirs[4], before = 0;
+    char name[NAME_ROOM];
+    bool is_right = true;
+
+    grants_max = 1000;
+    sim_init(&sim, &(struct sim_config){.seed = 1,
+                                        .ntargets = 4,
+                                        .nclients = WORKERS + 2,
+                                        .delay_ns = 20000,
+                                        .stripe_size = STRIPE});
+    mounts_add(&sim, 0, 1, LISTENER, 1 << 20);
+    mounts_add(&sim, 1, 1, LISTENER + 1, 1 << 20);
+    capstan_session_set_cred(mount = sim.clients[0], &checked);
+    capstan_session_set_cred(other = sim.clients[1], &checked);
+    for (unsigned i = 0; i < 4; i++) {
+        dirs[i] = make(CAPSTAN_ROOT, name_of_count(i, name), CAPSTAN_DIRECTORY);
+        for (unsigned j = 0; j < NEIGHBOURS; j++)
+            make(dirs[i], name_of_count(j, name), CAPSTAN_FILE);
+    }
+    for (unsigned i = 0; i < 5; i++) {
+        sim_run(&sim, 100 * NS_PER_MS);
+        before = i < 4 ? mount->started : before;
+        is_right &= list_and_look(mount, dirs[i < 4 ? i : 3], 0) == NEIGHBOURS;
+    }
+    is_right &= mount->started - before == 1 + 2 * 4;
+    for (unsigned i = 0; i < NEIGHBOURS; i++)
+        is_right &=
+            capstan_unlink_at(mount, dirs[3], name_of_count(i, name)) == 0;
+    for (unsigned i = 0; i < 3; i++) {
+        sim_run(&sim, NS_PER_SEC);
+        is_right &= list_and_look(mount, dirs[3], -ENOENT) == NEIGHBOURS;
+        is_right &= list_and_look(other, dirs[3], -ENOENT) == NEIGHBOURS;
+    }
+    capstan_session_expect_victim(mount, dirs[3]);
+    is_right &= capstan_rmdir_at(mount, CAPSTAN_ROOT, "n3") == 0;
+    is_right &= count_recalls() == 1;
+    is_right &= list_and_look(mount, dirs[3], -ESTALE) == NEIGHBOURS;
+    is_right &= list_and_look(other, dirs[3], -ESTALE) == NEIGHBOURS;
+    mounts_stop();
+    sim_fini(&sim);
+    is_right &= mounts_free() == 0;
+    if (!is_right)
+        puts("FAIL: a tree costs more requests or recalls, or a removed "
+             "directory lives");
+    return is_right;
+}
+
 int main(int argc, char **argv)
 {
     uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 10) : 1;
@@ -649,6 +731,7 @@ int main(int argc, char **argv)
         return !is_right;
     is_right &= holds_only_after_mounts();
     is_right &= files_leave_rights_granted();
+    is_right &= trees_are_cheap();
     for (enum fault planted = SOUND + 1; planted < FAULTS; planted++)
         is_right &= is_found(planted);
     return !is_right || ncached < nreads / 10;

@@ -22,6 +22,7 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
+#include "client/grants/grants.h"
 #include "client/tier/tier.h"
 
 #include <stdlib.h>
@@ -204,7 +205,9 @@ static int ask_group(struct capstan_dir *dir)
     for (unsigned i = 0; i < n; i++) {
         dir->early[i] = (struct early_page){0};
         calls[i].target = fanout_target(&dir->fanout, dir->at + i);
-        calls[i].opcode = opcode_of(dir);
+        calls[i].opcode = cli_grants_list_fully(dir->session, calls[i].target, dir->ino)
+                              ? PROTO_OP_readdir
+                              : opcode_of(dir);
         calls[i].req.readdir.dir = dir->ino;
         calls[i].take = take_early;
         calls[i].take_ctx = &dir->early[i];

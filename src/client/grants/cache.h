@@ -80,6 +80,8 @@ struct capstan_grants {
     int event_fd;  /* wakes the listener; -1: nothing does */
     bool has_work; /* for the listener */
     unsigned nconfirming;
+    unsigned
+        full_pages; /* listings that may yet bring attributes: prefetch.c */
     void (*ended)(void *ctx, uint64_t first, uint64_t count); /* or NULL */
     void *ended_ctx;
     uint64_t lease_ns; /* the latest of all targets' */

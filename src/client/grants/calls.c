@@ -158,6 +158,19 @@ static struct grant_answer *find(struct capstan_grants *grants, uint16_t target,
                                                .ino = answer->found});
 }
 
+/* True if a directory is known to exist. Its removal recalls only its inode. */
+static bool is_alive(struct capstan_session *session, uint64_t dir,
+                     uint64_t now)
+{
+    const struct proto_req_grant_read getattr = {.opcode = PROTO_OP_getattr,
+                                                 .ino = dir};
+    uint16_t home = cli_home(session, dir);
+
+    return dir == INO_ROOT ||
+           (find(session->grants, home, &getattr) != NULL &&
+            now < cache_target(session->grants, home)->lease_ns);
+}
+
 static void give_answer(struct grant_target *target, struct cli_call *call,
                         const struct grant_answer *answer)
 {
@@ -241,6 +254,9 @@ static bool answer_call(struct capstan_session *session, struct cli_call *call)
             answer = find(grants, call->target, &granted->read);
     }
     if (answer != NULL && shows_passes && !has_pass(session, call, answer))
+        answer = NULL;
+    if (answer != NULL && answer->rc == -ENOENT &&
+        !is_alive(session, granted->read.ino, granted->began_ns))
         answer = NULL;
     if (answer != NULL)
         give_answer(target, call, answer);
@@ -329,6 +345,27 @@ static void store_page(struct capstan_grants *grants,
             store_entry(grants, call, &entry);
 }
 
+/* Store a page with attributes as the answer to READDIR_NAMES, where they do not count. */
+static void store_names(struct capstan_grants *grants, struct grant_node *node,
+                        const struct proto_bytes *reply,
+                        const struct proto_rep_readdir *page)
+{
+    const struct proto_req_grant_read read = {.opcode = PROTO_OP_readdir_names};
+    struct grant_answer *answer = cache_store(grants, node, &read, 0, reply);
+    const uint8_t *next, *end;
+    struct proto_entry entry;
+    uint8_t *at;
+
+    cache_set_names(grants, node, page);
+    if (answer == NULL)
+        return;
+    next = at =
+        answer->bytes + answer->key_len + (page->entries.data - reply->data);
+    for (end = at + page->entries.len;
+         proto_entry_decode(&next, end, &entry) == 0; at += next - at)
+        proto_entry_set_object(at, at + (next - at), 0, 0, true);
+}
+
 static void store(struct capstan_grants *grants, struct cli_call *call,
                   const struct proto_rep_grant_read *wrapped, int rc,
                   const union proto_rep *rep)
@@ -349,6 +386,8 @@ static void store(struct capstan_grants *grants, struct cli_call *call,
         (node = node_to_fill(grants, call, grant_read_subject(read))) == NULL)
         return;
     if (read->opcode == PROTO_OP_readdir) {
+        if (rc == 0 && read->after == 0 && rep->readdir.is_end)
+            store_names(grants, node, &reply, &rep->readdir);
         if (rc == 0)
             store_page(grants, call, &rep->readdir);
         return;

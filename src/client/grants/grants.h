@@ -16,11 +16,15 @@
 #include "client/session/call.h"
 
 /**
- * After a lookup that a target has answered: fetch more of the directory from there, if
- * so many were made that this pays. Errors are ignored.
+ * After a mount's lookup: fetch more of the directory from that target, if it was
+ * asked so often that this pays. Errors are ignored.
  */
 void cli_grants_prefetch(struct capstan_session *session,
                          const struct cli_call *lookup, uint64_t deadline_ns);
+
+/** True if a mount should list a directory's part with attributes, for later lookups. */
+bool cli_grants_list_fully(struct capstan_session *session, uint16_t target,
+                           uint64_t dir);
 
 /** Return the inode that a name last stood for, or 0. */
 uint64_t cli_grants_guess(struct capstan_session *session, uint16_t target,

@@ -7,6 +7,9 @@
  *
  * Its attributes come a page at a time, once the lookups so far have cost about as much
  * as all pages will. So at worst a program waits twice as long.
+ *
+ * A small directory has too few names at each target for that. So while programs look up
+ * the files that they have listed, as `ls -l` and `rm -r` do, listings bring attributes.
  */
 #include "client/grants/cache.h"
 
@@ -16,6 +19,8 @@
 #define FOUND_MIN 3u
 #define ENTRIES_PER_LOOKUP 16u /* that cost as much in a page */
 #define ENTRIES_MAX 32768u     /* at one target; more would crowd the cache */
+#define SMALL_ENTRIES_MAX 128u /* at one target */
+#define FULL_PAGES (3 * FANOUT_MAX) /* after the last lookup of a listed file */
 #define LISTED_ALL UINT64_MAX
 
 static int take_place(void *ctx, const union proto_rep *rep)
@@ -69,6 +74,44 @@ static void fetch_attributes(struct capstan_session *session, uint16_t target,
     set_listed(session->grants, target, &next);
 }
 
+static const struct grant_answer *
+cached(struct capstan_grants *grants, struct grant_node *node, uint16_t opcode)
+{
+    return node != NULL
+               ? cache_find(grants, node,
+                            &(struct proto_req_grant_read){.opcode = opcode})
+               : NULL;
+}
+
+/* opendir(3) has fetched the count of entries, by fstat(2). */
+bool cli_grants_list_fully(struct capstan_session *session, uint16_t target,
+                           uint64_t dir)
+{
+    struct capstan_grants *grants = session->grants;
+    const struct grant_answer *state;
+    struct grant_node *node;
+    union proto_rep rep;
+    bool is_full;
+
+    if (grants == NULL)
+        return false;
+    pthread_mutex_lock(&grants->lock);
+    node = cache_node(grants, target, grant_names_of(dir), false);
+    state = cached(grants, node, PROTO_OP_dir_state);
+    is_full = grants->full_pages > 0 && state != NULL && node->listed == 0 &&
+              cached(grants, node, PROTO_OP_readdir_names) == NULL &&
+              proto_rep_decode(state->opcode, cache_reply(state), state->len,
+                               &rep) == 0 &&
+              rep.dir_state.entries > rep.dir_state.subdirs &&
+              rep.dir_state.entries <= SMALL_ENTRIES_MAX;
+    if (is_full) {
+        grants->full_pages--;
+        node->listed = LISTED_ALL;
+    }
+    pthread_mutex_unlock(&grants->lock);
+    return is_full;
+}
+
 void cli_grants_prefetch(struct capstan_session *session,
                          const struct cli_call *lookup, uint64_t deadline_ns)
 {
@@ -80,6 +123,12 @@ void cli_grants_prefetch(struct capstan_session *session,
 
     pthread_mutex_lock(&grants->lock);
     node = cache_node(grants, lookup->target, grant_names_of(page.dir), false);
+    if (lookup->rc == 0 && lookup->rep.lookup.inode.type == INODE_FILE &&
+        cached(grants, node, PROTO_OP_readdir_names) != NULL)
+        grants->full_pages = FULL_PAGES;
+    if (lookup->rpc.opcode !=
+        PROTO_OP_grant_read) /* no target has granted it */
+        node = NULL;
     if (node != NULL && lookup->rc == -ENOENT &&
         node->nmisses < MISSES_FOR_NAMES)
         wants_names =

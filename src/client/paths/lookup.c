@@ -197,7 +197,7 @@ static int look_once(struct capstan_session *session,
     int rc;
 
     rc = call_lookup(session, &call, deadline_ns, found);
-    if (call.rpc.opcode == PROTO_OP_grant_read)
+    if (session->grants != NULL)
         cli_grants_prefetch(session, &call, deadline_ns);
     if (rc == -ENOENT)
         session->missed_at = session->started;

@@ -11,6 +11,9 @@
  * A directory's inode has a key of its own, since every call in it needs its rights.
  * So has a striped file while its neighbors keep the group from being granted.
  * Mounts know only the keys of groups, so such a key is revoked by its group's.
+ *
+ * Freezing an empty directory changes no name. A mount with `dir_grants` learns of
+ * the removal from the directory's inode, so only older mounts are recalled.
  */
 #include "server/mounts/grants.h"
 
@@ -46,6 +49,7 @@ struct holder {
     uint64_t recall_ns; /* when the next RECALL is due */
     struct holder *next_called;
     bool is_called;
+    bool has_dir_grants;
     uint32_t place;
     uint64_t revoked[PROTO_REVOKED_MAX]; /* a ring of keys */
 };
@@ -271,15 +275,41 @@ static struct quiet *quiet_of(struct grants *grants, uint64_t key)
     return &grants->quiet[hash_ino(key) % QUIET_SLOTS];
 }
 
+static bool has_dir_grants(const struct rpc_request *request)
+{
+    return request->features >> PROTO_FEATURE_dir_grants & 1;
+}
+
 static bool is_in_scope(const struct rpc_request *request, uint64_t subject)
 {
     struct grant_scope scope;
 
+    if (request->opcode == PROTO_OP_rmdir && !grant_is_names(subject) &&
+        !has_dir_grants(request))
+        return false;
     grant_scope_of(request->opcode, &request->body, &scope);
     for (unsigned i = 0; i < scope.count; i++)
         if (scope.changes[i].subject == subject)
             return true;
     return false;
+}
+
+/* True if a request only freezes or thaws these names, and no holder needs to know. */
+static bool is_silent_freeze(struct grants *grants, uint64_t subject,
+                             const struct rpc_request *request)
+{
+    const struct key_record *record;
+
+    if (request == NULL || !grant_is_names(subject) ||
+        (request->opcode != PROTO_OP_freeze &&
+         request->opcode != PROTO_OP_rmdir) ||
+        is_in_scope(request, subject))
+        return false;
+    record = find_record(grants, subject);
+    for (unsigned i = 0; record != NULL && i < record->count; i++)
+        if (!grants->places[record->grants[i].place]->has_dir_grants)
+            return false;
+    return true;
 }
 
 static void note_change(struct grants *grants, uint64_t key, uint64_t changer,
@@ -320,7 +350,7 @@ static bool may_change(struct grants *grants, uint64_t subject,
 
     if (!grant_is_names(subject) && awaits_open(grants, subject, request, now))
         may = false;
-    if (grants->nholders == 0)
+    if (grants->nholders == 0 || is_silent_freeze(grants, subject, request))
         return may;
     spared = changer != 0 && is_in_scope(request, subject) ? changer : 0;
     if (!grant_is_names(subject)) {
@@ -635,6 +665,7 @@ int grants_confirm(struct grants *grants, const struct rpc_request *request,
     if (is_known && req->known > holder->nconfirmed)
         holder->nconfirmed = req->known;
     holder->listener = request->client;
+    holder->has_dir_grants = has_dir_grants(request);
     *rep = (struct proto_rep_grant_confirm){
         .token = holder->token,
         .number = holder->nrevoked,

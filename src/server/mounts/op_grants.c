@@ -48,8 +48,11 @@ static bool park(struct srv_target *target, const struct parked_change *change)
     return true;
 }
 
+/* A parked FREEZE could be overtaken by its THAW. */
 static bool park_op(void *target, struct names_op *op)
 {
+    if (op->request != NULL && op->request->opcode == PROTO_OP_freeze)
+        return false;
     return park(target, &(struct parked_change){op->recalled, op, NULL});
 }
 

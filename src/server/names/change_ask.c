@@ -114,8 +114,7 @@ static void ask_here(struct change_ask *ask)
                                 .done = ask_op_done,
                                 .is_write = ask->opcode != PROTO_OP_getattr,
                                 .wants_sync = sets_parent,
-                                .is_short = ask->opcode != PROTO_OP_freeze,
-                                .is_repeatable = true,
+                                .is_short = true,
                                 .request = ask->task->request};
     names_exec_submit(ask->task->target->exec, &ask->op);
 }

@@ -206,7 +206,7 @@ void op_part(struct srv_target *target, struct rpc_request *request)
         .done = part_done,
         .is_write = true,
         .wants_sync = !is_rename || request->body.rename_settle.wants_sync,
-        .is_short = is_rename,
+        .is_short = is_rename || request->opcode == PROTO_OP_freeze,
         .is_repeatable = request->opcode == PROTO_OP_entry_settle ||
                          request->opcode == PROTO_OP_thaw ||
                          settles_inode(request->opcode)};

@@ -180,7 +180,6 @@ static void step_done(struct names_op *op)
     change_leave(task);
 }
 
-/* To see that a directory is empty may take long: many have been removed. */
 static void submit_step(struct change_task *task, names_run_fn *run,
                         names_done_fn *done, bool wants_sync)
 {
@@ -188,8 +187,7 @@ static void submit_step(struct change_task *task, names_run_fn *run,
     task->op.done = done;
     task->op.is_write = run != names_run_nothing;
     task->op.wants_sync = wants_sync;
-    task->op.is_short = task->intent.kind != NAMES_RMDIR || task->state != CHANGE_BEGIN;
-    task->op.is_repeatable = true;
+    task->op.is_short = true;
     task->op.request = task->request;
     names_exec_submit(task->target->exec, &task->op);
 }

@@ -2,7 +2,7 @@
 /*
  * READDIR: one page of the entries of a directory that this target holds.
  *
- * The happy path: run_page() on the names thread encodes entries into the
+ * The happy path: run_page() in the executor encodes entries into the
  * listing's page until it is full; the reactor then walks the page and asks the
  * object store for the size of each file whose first column is here, some at a
  * time, and writes it into the entry, whose length does not change by that.
@@ -106,6 +106,9 @@ static void run_page(struct names_op *op, struct names *names)
         (names_dir_get(names, req->dir, &state) != 0 || state.frozen != NAMES_ALIVE))
         listing->request->grant.flags &= (uint8_t)~GRANT_HAS_SUBJECT;
     listing->names = names;
+    listing->fill = listing->at = listing->page;
+    listing->count = 0;
+    listing->is_end = false;
     op->rc = (listing->has_attributes ? names_readdir : names_readdir_bare)(
         names, req->dir, req->after, add_entry, listing, &listing->is_end);
 }
@@ -201,15 +204,12 @@ void op_readdir(struct srv_target *target, struct rpc_request *request)
     target->listings_free = listing->next;
     srv_count(target, COUNTER_names_ops, 1);
     listing->request = request;
-    listing->fill = listing->at = listing->page;
-    listing->count = 0;
-    listing->is_end = false;
     listing->has_attributes =
         !(request->is_granted && request->opcode == PROTO_OP_readdir_names) &&
         access_may_search(target->access, request, request->body.readdir.dir);
     for (i = 0; i < STATS_MAX; i++)
         listing->stats_free[i] = &listing->stats[i];
     listing->nstats_free = STATS_MAX;
-    listing->op = (struct names_op){.run = run_page, .done = page_done};
+    listing->op = (struct names_op){.run = run_page, .done = page_done, .is_short = true};
     names_exec_submit(target->exec, &listing->op);
 }
