@@ -37,7 +37,8 @@ enum capstan_open_flags {
     CAPSTAN_OPEN_NOSYNC = 64,   /* close brings nothing to the device */
     CAPSTAN_OPEN_AHEAD = 128,   /* with READ, without CREATE: size and first 8 KiB of
         a small file come along, and serve for 10 ms, in which other clients'
-        changes wait. A sealed file below 8 KiB needs no further request */
+        changes wait. A sealed file below 8 KiB needs no further request. While
+        the program reads on, later opens bring files of up to 256 KiB whole */
     CAPSTAN_OPEN_UNSEAL = 256, /* with WRITE, by path: call capstan_unseal() of
         capstan/tier.h first; with TRUNCATE no bytes are copied */
     CAPSTAN_OPEN_ANNOUNCE = 512 /* with TRUNCATE, of a file that is there: until

@@ -186,7 +186,9 @@
 #define PROTO_REQ_lookup_leased(U8, U16, U32, U64, INODE, BYTES)               \
     PROTO_REQ_lookup(U8, U16, U32, U64, INODE, BYTES) U16(lease_ms)
 /* As lookup and getattr, with a lease on a file's attributes and bytes. */
-#define PROTO_REQ_lookup_open PROTO_REQ_lookup
+#define PROTO_REQ_lookup_open(U8, U16, U32, U64, INODE, BYTES)                 \
+    PROTO_REQ_lookup(U8, U16, U32, U64, INODE, BYTES)                          \
+    U64(key) U64(addr) U32(span) /* memory for the whole file; or 0 */
 #define PROTO_REQ_getattr_open PROTO_REQ_getattr
 #define PROTO_REQ_create(U8, U16, U32, U64, INODE, BYTES)                      \
     U64(parent)                                                                \
@@ -648,7 +650,9 @@
                                      wanted; else acl_pair_encode() */
 #define PROTO_REP_lookup_leased(U8, U16, U32, U64, INODE, BYTES)               \
     PROTO_REP_lookup(U8, U16, U32, U64, INODE, BYTES) U16(lease_ms) /* or 0 */
-#define PROTO_REP_lookup_open PROTO_REP_lookup_leased
+#define PROTO_REP_lookup_open(U8, U16, U32, U64, INODE, BYTES)                 \
+    PROTO_REP_lookup_leased(U8, U16, U32, U64, INODE, BYTES)                   \
+    U32(moved) /* bytes that went by RMA; `data` then has their sums */
 #define PROTO_REP_getattr_open PROTO_REP_lookup_leased
 #define PROTO_REP_create(U8, U16, U32, U64, INODE, BYTES)                      \
     INODE(inode) U8(is_new) U8(is_away) /* as lookup */

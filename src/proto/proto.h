@@ -30,6 +30,7 @@
 #define PROTO_MESSAGE_MAX 65536u /* header and body */
 #define PROTO_NAME_MAX 128u
 #define PROTO_INLINE_MAX 8192u /* payload that rides in a message */
+#define PROTO_OPEN_BYTES_MAX 262144u /* of a file that LOOKUP_OPEN sends whole */
 #define PROTO_ENTRY_LEASE_MS 1000u /* the longest lease on an entry */
 #define PROTO_WRITE_INLINE_MAX 48640u /* in a WRITE: with its head, 48 KiB */
 #define PROTO_RUNS_MAX 40960u  /* bytes of encoded runs in one request */

@@ -118,6 +118,8 @@ static uint64_t bytes_read(unsigned op, const union proto_rep *rep)
         return rep->read.bytes;
     if (op == PROTO_OP_gather || op == PROTO_OP_gather_unchecked)
         return rep->gather.bytes;
+    if (op == PROTO_OP_lookup_open && rep->lookup_open.moved > 0)
+        return rep->lookup_open.moved;
     if (op == PROTO_OP_lookup || op == PROTO_OP_lookup_leased ||
         op == PROTO_OP_getattr || op == PROTO_OP_lookup_open ||
         op == PROTO_OP_getattr_open)

@@ -139,6 +139,9 @@ static uint64_t *copy_keyed(const struct rpc_call *call, union proto_req *room)
     case PROTO_OP_gather_unchecked:
         memcpy(room, call->req, sizeof(room->gather));
         return &room->gather.key;
+    case PROTO_OP_lookup_open:
+        memcpy(room, call->req, sizeof(room->lookup_open));
+        return &room->lookup_open.key;
     case PROTO_OP_write:
         memcpy(room, call->req, sizeof(room->write));
         return &room->write.key;

@@ -199,6 +199,7 @@ static bool is_duplicate(const struct rpc_session *session,
     return slot->number == header->request && slot->is_answered &&
            (header->opcode == PROTO_OP_read ||
             header->opcode == PROTO_OP_read_leased ||
+            header->opcode == PROTO_OP_lookup_open ||
             header->opcode == PROTO_OP_gather ||
             header->opcode == PROTO_OP_gather_unchecked) &&
            (session->features >> PROTO_FEATURE_resends & 1) &&

@@ -8,7 +8,9 @@
  *
  *     test_open_leases [SEED [COUNT]]
  */
+#include "server/data/data.h"
 #include "server/mounts/grants.h"
+#include "server/server.h"
 #include "sim/sim_cluster.h"
 
 #include "base/number.h"
@@ -52,8 +54,9 @@ static struct model {
 
 static struct sim_cluster sim;
 static struct capstan_file *readers[READERS], *writers[CLIENTS];
-static uint64_t seed, nchecks, nleased;
+static uint64_t seed, nchecks, nleased, nwhole;
 static unsigned turn, nwrong;
+static bool spoils_pictures; /* on their way with an open */
 
 bool __real_grants_may_change(struct grants *, uint64_t,
                               const struct rpc_request *);
@@ -98,6 +101,14 @@ void __wrap_cli_rpc_start(struct capstan_session *session,
     __real_cli_rpc_start(session, call);
     if (fault == NO_OWN_CHANGES)
         session->changes = changes;
+}
+
+slot_step_fn __real_slot_start_moves, __wrap_slot_start_moves;
+void __wrap_slot_start_moves(struct slot *slot)
+{
+    if (spoils_pictures && slot->job->ctx != NULL)
+        slot->memory[slot->fill - 1] ^= 1;
+    __real_slot_start_moves(slot);
 }
 
 static void expect(bool is_so, const char *what)
@@ -222,6 +233,7 @@ static void check(unsigned client)
            "the bytes differ");
     nchecks++;
     nleased += session->started == started;
+    nwhole += session->started == started && done > CLI_AHEAD_MAX;
 }
 
 /* Only a new session reaches the new server within a lease. */
@@ -286,6 +298,58 @@ static bool run_seed(void)
     return nwrong == 0;
 }
 
+/* Open the file, and read it in pieces up to `length`. @return the requests. */
+static uint64_t read_picture(size_t length)
+{
+    uint64_t started = sim.clients[0]->started;
+    struct capstan_file *file =
+        open_link(0, 0, CAPSTAN_OPEN_READ | CAPSTAN_OPEN_AHEAD);
+    uint8_t got[5000];
+    size_t done = 0;
+
+    for (size_t at = 0; at < length; at += sizeof(got))
+        expect(capstan_file_read(file, at, got, sizeof(got), &done) == 0 &&
+                   done == sizeof(got) &&
+                   memcmp(got, model.bytes + at, done) == 0,
+               "a picture differs");
+    capstan_file_close(&file);
+    return sim.clients[0]->started - started;
+}
+
+static bool pictures_come_whole(void)
+{
+    const size_t size = 90000;
+    const uint64_t *counters;
+    uint64_t sent;
+    size_t done;
+
+    nwrong = 0;
+    sim_init(&sim, &(struct sim_config){.seed = 1,
+                                        .ntargets = 1,
+                                        .nclients = 2,
+                                        .delay_ns = 20000,
+                                        .stripe_size = 4 * STRIPE});
+    for (size_t i = 0; i < size; i++)
+        model.bytes[i] = (uint8_t)draw(256);
+    writers[1] = open_link(1, 0, CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_CREATE);
+    capstan_file_write(writers[1], 0, model.bytes, size, &done);
+    capstan_file_close(&writers[1]);
+    counters = sim.servers[0].target->counters.value;
+    for (unsigned i = 0; i < 10; i++)
+        expect(read_picture(size) == 1 || i < 2,
+               "a picture takes more than its open");
+    spoils_pictures = true;
+    expect(read_picture(size) > 1, "spoilt bytes are not read again");
+    spoils_pictures = false;
+    sent = counters[COUNTER_bytes_sent];
+    for (unsigned i = 0; i < 10; i++)
+        read_picture(1);
+    expect(counters[COUNTER_bytes_sent] - sent <= size,
+           "headers bring whole files");
+    sim_fini(&sim);
+    return nwrong == 0;
+}
+
 static bool is_found(enum fault planted)
 {
     fault = planted;
@@ -314,7 +378,10 @@ int main(int argc, char **argv)
         is_right &= run_seed();
     printf("%llu of %llu checks asked no server\n", (unsigned long long)nleased,
            (unsigned long long)nchecks);
+    printf("%llu of them read more than the first bytes\n",
+           (unsigned long long)nwhole);
     is_right &= nleased > nchecks / 50;
+    is_right &= pictures_come_whole();
     for (enum fault planted = SOUND + 1; argc == 1 && planted < FAULTS;
          planted++)
         is_right &= is_found(planted);

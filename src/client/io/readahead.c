@@ -262,6 +262,9 @@ bool readahead_note(struct capstan_file *file, const struct run *runs,
             ? leased_files_find(file->session, file->inode.ino)
             : NULL;
 
+    if (leased != NULL && leased_size(leased) <= PROTO_OPEN_BYTES_MAX &&
+        least(run_end(runs), leased_size(leased)) > CLI_AHEAD_MAX)
+        leased_files_want_whole(file->session);
     if (leased != NULL &&
         least(run_end(runs), leased_size(leased)) <= leased->data_len)
         return true;

@@ -4,11 +4,15 @@
  */
 #include "client/paths/leased_files.h"
 
+#include "base/crc32c.h"
 #include "base/mem.h"
+#include "base/number.h"
+#include "proto/wire.h"
 
 #include <string.h>
 
 #define FILES 16u /* threads of one session open files side by side */
+#define OFFERS 4u /* tiny and large files may come between */
 
 struct leased_files {
     unsigned newest;
@@ -17,7 +21,53 @@ struct leased_files {
         uint64_t changes; /* the session's count */
         uint8_t bytes[CLI_AHEAD_MAX];
     } ring[FILES];
+    unsigned noffers; /* opens that may yet ask for a whole file */
+    uint8_t whole[PROTO_OPEN_BYTES_MAX];
 };
+
+void leased_files_want_whole(struct capstan_session *session)
+{
+    session->leased->noffers = net_caps(session->net)->pins_memory ? 0 : OFFERS;
+}
+
+struct net_mr *leased_files_offer(struct capstan_session *session,
+                                  struct proto_req_lookup_open *req)
+{
+    struct leased_files *files = session->leased;
+    struct net_remote remote;
+    struct net_mr *mr;
+
+    req->key = req->addr = req->span = 0;
+    if (files == NULL || files->noffers == 0 ||
+        net_mr_reg(session->net, files->whole, sizeof(files->whole),
+                   NET_MEM_HOST, NET_REMOTE_WRITE, &mr) != 0)
+        return NULL;
+    files->noffers--;
+    for (unsigned i = 0; i < FILES; i++)
+        if (files->ring[i].found.data == files->whole)
+            files->ring[i].found.data_len = 0;
+    net_mr_remote(session->net, mr, &remote);
+    req->key = remote.key;
+    req->addr = remote.addr;
+    req->span = sizeof(files->whole);
+    return mr;
+}
+
+static bool fits_sums(const uint8_t *whole, const struct cli_found *found)
+{
+    struct wire_in in = {found->data,
+                         (const uint8_t *)found->data + found->data_len};
+    uint32_t sum;
+
+    if (found->moved > PROTO_OPEN_BYTES_MAX)
+        return false;
+    for (uint32_t at = 0; at < found->moved; at += PROTO_FRAGMENT)
+        if (!wire_get_u32(&in, &sum) ||
+            sum != crc32c_ahead(0, whole + at,
+                                least(PROTO_FRAGMENT, found->moved - at)))
+            return false;
+    return true;
+}
 
 void leased_files_put(struct capstan_session *session,
                       const struct cli_found *found)
@@ -31,6 +81,12 @@ void leased_files_put(struct capstan_session *session,
     file->found = *found;
     file->found.data = memcpy(file->bytes, found->data, found->data_len);
     file->changes = session->changes;
+    if (found->moved == 0)
+        return;
+    session->leased->noffers = 0;
+    file->found.data = session->leased->whole;
+    file->found.data_len =
+        fits_sums(session->leased->whole, found) ? found->moved : 0;
 }
 
 const struct cli_found *leased_files_find(const struct capstan_session *session,

@@ -4,6 +4,9 @@
  * and first bytes. Other clients' changes wait for that lease. The session's own do not,
  * so any request of its own that may change something ends all of them.
  *
+ * While a program reads on beyond those bytes, as a loader of pictures does, its next open
+ * brings the whole file.
+ *
  * Units    bytes, nanoseconds.
  * Threads  the session's owner.
  * Failure  none: what is not found here is asked for.
@@ -13,11 +16,19 @@
 
 #include "client/paths/lookup.h"
 
+/** Note that a program reads beyond the first bytes of a file that could come whole. */
+void leased_files_want_whole(struct capstan_session *session);
+
+/** Name memory for the whole file in an open, if that is wanted.
+ *  @return its registration, which the caller ends before the put; or NULL. */
+struct net_mr *leased_files_offer(struct capstan_session *session,
+                                  struct proto_req_lookup_open *req);
+
 /** Keep a copy of an answer until found->open_ns, in place of the oldest. */
 void leased_files_put(struct capstan_session *session,
                       const struct cli_found *found);
 
-/** Return the answer that a file's home would give now, until the next put; or NULL. */
+/** Return the answer that a file's home would give now, until the next open; or NULL. */
 const struct cli_found *leased_files_find(const struct capstan_session *session,
                                           uint64_t ino);
 

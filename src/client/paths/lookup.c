@@ -18,6 +18,7 @@
 #include "client/paths/lookup.h"
 
 #include "client/grants/grants.h"
+#include "client/paths/leased_files.h"
 
 #include <string.h>
 
@@ -94,13 +95,20 @@ static int call_open(struct capstan_session *session, struct cli_call *call,
 {
     uint64_t before_ns = session->left_ns;
     uint16_t plain = call->opcode;
+    struct net_mr *mr = NULL;
 
-    found->open_ns = 0;
+    found->open_ns = found->moved = 0;
     if (!found->is_open || before_ns < session->plain_opens_ns)
         return cli_call(session, call, deadline_ns);
     call->opcode =
         plain == PROTO_OP_lookup ? PROTO_OP_lookup_open : PROTO_OP_getattr_open;
-    if (cli_call(session, call, deadline_ns) == -ENOTSUP) {
+    if (plain == PROTO_OP_lookup)
+        mr = leased_files_offer(session, &call->req.lookup_open);
+    if (cli_call(session, call, deadline_ns) == 0 && mr != NULL)
+        found->moved = call->rep.lookup_open.moved;
+    if (mr != NULL)
+        net_mr_dereg(session->net, mr);
+    if (call->rc == -ENOTSUP) {
         session->plain_opens_ns = before_ns + OLD_SERVER_NS;
         call->opcode = plain;
         return cli_call(session, call, deadline_ns);

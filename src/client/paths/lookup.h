@@ -25,6 +25,7 @@ struct cli_found {
     void *data;
     uint32_t want;
     uint32_t data_len; /* a stuffed file: its first bytes, `want' at most */
+    uint32_t moved;    /* the whole file has come; `data` has its sums: leased_files.h */
     unsigned may;      /* CRED_*: what the inode must allow */
     unsigned lease_ms; /* wanted on the entry of a directory or link; or 0 */
     uint64_t leased_ns; /* until when that entry stays; 0: no lease */

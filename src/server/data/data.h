@@ -118,6 +118,7 @@ struct job {
     struct rpc_request *request; /* NULL once answered */
     slot_step_fn *const *steps;  /* of each of its slots, NULL-ended */
     job_answer_fn *answer;
+    void *ctx; /* for answer() */
     enum obj_verb verb;
     uint64_t deadline_ns;
     struct pieces pieces;

@@ -67,7 +67,8 @@ static void answer(struct names_task *task, int rc)
 {
     struct srv_target *target = task->target;
 
-    if (rc == 0 && !target->is_closing && names_task_frees_columns(task))
+    if (rc == 0 && !target->is_closing &&
+        (names_task_frees_columns(task) || names_task_sends_bytes(task)))
         return;
     if (rc == -ENOSPC && !target->is_closing && space_is_low(&target->space))
         rc = trash_ask_room(target, task->request, NAMES_RECORD_BYTES);

@@ -29,6 +29,7 @@ struct names_task {
     bool is_fresh; /* run() made a file, with a number of its own */
     /* That the reply's byte fields point to. */
     _Alignas(uint64_t) uint8_t data[PROTO_INLINE_MAX];
+    uint8_t extent[PROTO_EXTENT_SIZE]; /* for names_task_sends_bytes() */
     struct names_task *next;
 };
 
@@ -68,6 +69,9 @@ void names_task_finish(struct names_op *op);
  *  that has some? Then the file gets all of them first, and the task is
  *  finished once more. */
 bool names_task_frees_columns(struct names_task *task);
+
+/** True if an opener gets its whole file. The task is then finished once more. */
+bool names_task_sends_bytes(struct names_task *task);
 
 /** Is it a retry, or can that not be told? Then op->rc is the end of it. */
 bool names_task_is_decided(struct names_task *task, struct names *names);
