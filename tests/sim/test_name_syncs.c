@@ -346,6 +346,35 @@ static void test_an_old_name_comes_back_without_its_inode(void)
     }
 }
 
+/* The leader of an exchange finds its intent again after one directory has moved on. */
+static void test_an_exchanged_directory_keeps_its_next_parent(void)
+{
+    for (unsigned seed = 1; seed <= 8; seed++) {
+        struct slot from, to, next;
+        unsigned leader = 1;
+
+        begin((struct sim_config){.seed = seed, .ntargets = SLOTS});
+        while (leader + 1 == ino_target(ino_of("/a")) ||
+               leader + 1 == ino_target(ino_of("/b")))
+            leader++;
+        from = slot_at("/a", 0);
+        to = slot_at(seed & 1 ? "/a" : "/b", leader);
+        next = slot_at("/b", 0);
+        fill(&from, seed & 2, 0);
+        fill(&next, true, 0);
+        CU_ASSERT_EQUAL(capstan_rename(client, next.path, to.path, 0), 0);
+        sim_run(&sim, 3 * NS_PER_SEC);
+        CU_ASSERT_EQUAL(
+            capstan_rename(client, from.path, to.path, CAPSTAN_RENAME_EXCHANGE),
+            0);
+        sim_power_loss(&sim, leader);
+        sim.servers[leader].restart_ns = sim.clock.now_ns + 10 * NS_PER_SEC;
+        CU_ASSERT_EQUAL(capstan_rename(client, from.path, next.path, 0), 0);
+        CU_ASSERT_PTR_NULL(sim.servers[leader].target);
+        CU_ASSERT(end());
+    }
+}
+
 /*
  * Counts.
  */
@@ -499,6 +528,7 @@ int main(void)
         UNIT_TEST(test_cost_of_an_unlink),
         UNIT_TEST(test_an_unlink_frees_the_first_write),
         UNIT_TEST(test_an_old_name_comes_back_without_its_inode),
+        UNIT_TEST(test_an_exchanged_directory_keeps_its_next_parent),
         UNIT_TEST(test_chains_of_changes_survive_lost_power),
         UNIT_TEST(test_each_missing_sync_is_found),
     };

@@ -26,6 +26,7 @@ enum change_state {
     CHANGE_COMMIT,
     CHANGE_SYNC, /* make the commit durable */
     CHANGE_SETTLE,
+    CHANGE_DETACH, /* forget the directory that an exchange has moved to the old name */
     CHANGE_UNLOCK,
     CHANGE_RELEASE, /* free the new name of a lazy rename */
     CHANGE_LINGER,
@@ -150,6 +151,12 @@ void change_part_done(struct srv_target *target, uint16_t opcode,
 /** Which target owns a name. */
 uint16_t change_owner(const struct srv_target *target,
                       const struct name *name);
+
+/** True if an exchange moves a directory to the old name. */
+static inline bool change_exchanges_directory(const struct change_task *task)
+{
+    return (task->intent.flags & NAMES_IS_EXCHANGE) && task->intent.victim_type == INODE_DIR;
+}
 
 /** Does another directory get a moved directory as its parent? */
 bool change_moves_directory(const struct change_task *task);

@@ -28,9 +28,7 @@ bool change_moves_directory(const struct change_task *task)
     if (intent->kind != NAMES_RENAME ||
         intent->name.parent == intent->from.parent)
         return false;
-    return intent->type == INODE_DIR ||
-           ((intent->flags & NAMES_IS_EXCHANGE) &&
-            intent->victim_type == INODE_DIR);
+    return intent->type == INODE_DIR || change_exchanges_directory(task);
 }
 
 static bool is_alone(const struct srv_target *target)
@@ -433,7 +431,7 @@ static int begin_rename(struct change_task *task, struct names *names)
         return rc;
     if (is_local(task, names))
         return rename_at_once(task, names);
-    if (change_moves_directory(task))
+    if (change_moves_directory(task) || change_exchanges_directory(task))
         intent->flags |= NAMES_IS_LOCKING;
     return begin_intent(task, names);
 }

@@ -8,15 +8,15 @@
  * one transaction (change_begin.c), and that is the end of it. Else:
  *
  * 1. BEGIN keeps an intent and locks the name; KEEP makes that durable.
- * 2. LOCK and WALK, only when a directory gets another parent: one such change
- *    at a time in the whole cluster, by a lock at the root's home; then the
+ * 2. LOCK and WALK, only when a directory gets another parent or is exchanged: one
+ *    such change at a time in the whole cluster, by a lock at the root's home; then the
  *    parents are walked up, lest a directory come to lie in itself.
  * 3. SOURCE: the old name is locked at its owner, where reads of it now wait.
  *    PREPARE: a directory that goes is frozen, if empty, on the targets that
  *    hold its entries; a link is counted at the inode's home.
  * 4. COMMIT: the name comes or goes, and the intent says so, with the answer;
  *    SYNC makes that durable.
- * 5. SETTLE: the old name goes; inodes learn of their names. UNLOCK.
+ * 5. SETTLE: the old name goes; inodes learn of their names. DETACH, UNLOCK.
  * 6. FORGET the intent, and the name is free. The request is answered.
  *
  * KEEP and SYNC are left out where no other target relies on them (needs_keep(),
@@ -98,7 +98,7 @@ struct changes {
 typedef void enter_fn(struct change_task *task);
 
 static enter_fn enter_begin, enter_keep, enter_sync, enter_commit, enter_release, enter_linger,
-    enter_forget, enter_wait, enter_end;
+    enter_detach, enter_forget, enter_wait, enter_end;
 
 static const struct {
     enter_fn *enter;
@@ -112,7 +112,8 @@ static const struct {
     [CHANGE_PREPARE] = {change_enter_prepare, CHANGE_COMMIT, CHANGE_ABORT},
     [CHANGE_COMMIT] = {enter_commit, CHANGE_SYNC, CHANGE_ABORT},
     [CHANGE_SYNC] = {enter_sync, CHANGE_SETTLE, CHANGE_WAIT},
-    [CHANGE_SETTLE] = {change_enter_settle, CHANGE_UNLOCK, CHANGE_WAIT},
+    [CHANGE_SETTLE] = {change_enter_settle, CHANGE_DETACH, CHANGE_WAIT},
+    [CHANGE_DETACH] = {enter_detach, CHANGE_UNLOCK, CHANGE_WAIT},
     [CHANGE_UNLOCK] = {change_enter_unlock, CHANGE_FORGET, CHANGE_WAIT},
     [CHANGE_RELEASE] = {enter_release, CHANGE_LINGER, CHANGE_WAIT},
     [CHANGE_LINGER] = {enter_linger, CHANGE_CONFIRM, CHANGE_CONFIRM},
@@ -307,6 +308,24 @@ static void committed(struct names_op *op)
 static void enter_commit(struct change_task *task)
 {
     submit_step(task, run_commit, committed, false);
+}
+
+static void run_detach(struct names_op *op, struct names *names)
+{
+    struct names_intent *intent = &((struct change_task *)op)->intent;
+
+    intent->victim = 0;
+    op->rc = names_intent_put(names, intent);
+}
+
+/* After UNLOCK, the directory at the old name can move on without this target. A repeated
+ * SETTLE would then give it a former parent. */
+static void enter_detach(struct change_task *task)
+{
+    if (change_exchanges_directory(task))
+        submit_step(task, run_detach, step_done, true);
+    else
+        change_leave(task);
 }
 
 /* The victim is settled. Recovery must not hold it again for a client that has closed it. */
