@@ -11,6 +11,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 
+#include <assert.h>
 #include <utlist.h>
 
 #define NAMES_ROOM_MIN 16u
@@ -51,6 +52,7 @@ void capstan_grants_destroy(struct capstan_grants **grants_p)
         free(target->lent);
         free(target);
     }
+    assert(grants->nodes == NULL && grants->bytes == 0);
     free(grants);
     *grants_p = NULL;
 }

@@ -30,6 +30,8 @@
 #include "client/session/passes.h"
 #include "proto/status.h"
 
+#include <assert.h>
+
 #define DOUBT_NS                                                               \
     (600 * NS_PER_SEC) /* longer than TCP repeats a closed socket's bytes */
 #define PASS_YOUNG_NS (PASS_DIR_S / 4 * NS_PER_SEC)
@@ -79,6 +81,7 @@ static void on_ended(void *ctx, struct rpc_call *call, bool is_answered)
         }
     }
     for (unsigned i = 0; i < call->ntracked; i++) {
+        assert(grants->changes[call->tracked[i]].under_way > 0);
         grants->changes[call->tracked[i]].under_way--;
         grants->changes[call->tracked[i]].last = ++grants->nchanges;
     }

@@ -16,6 +16,7 @@
 #include "base/mem.h"
 #include "proto/wire.h"
 
+#include <assert.h>
 #include <sys/eventfd.h>
 
 #define LISTEN_NS                                                              \
@@ -123,6 +124,7 @@ static void on_confirmed(struct rpc_call *call, int rc,
 
     pthread_mutex_lock(&grants->lock);
     target = cache_target(grants, call->target);
+    assert(target->is_confirming && grants->nconfirming > 0);
     if (rc == 0)
         apply(grants, target, &rep->grant_confirm);
     target->is_confirming = false;
