@@ -44,7 +44,7 @@ static unsigned open_flags(int flags)
         ours |= CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_TRUNCATE | CAPSTAN_OPEN_ANNOUNCE;
     if ((ours & CAPSTAN_OPEN_WRITE) && is_lazy())
         ours |= CAPSTAN_OPEN_NOSYNC;
-    if ((flags & (O_ACCMODE | O_CREAT | O_TRUNC | O_DIRECT)) == O_RDONLY)
+    if (!(flags & (O_WRONLY | O_CREAT | O_TRUNC | O_DIRECT)))
         ours |= CAPSTAN_OPEN_AHEAD;
     if (flags & O_CREAT)
         ours |= CAPSTAN_OPEN_CREATE;

@@ -257,7 +257,8 @@ static void open_and_change(void)
 
     for (unsigned i = 0; i < nreaders; i++)
         readers[i] = open_link(i, draw(model.nlink),
-                               CAPSTAN_OPEN_READ | CAPSTAN_OPEN_AHEAD);
+                               CAPSTAN_OPEN_READ | CAPSTAN_OPEN_AHEAD |
+                                   (draw(2) ? CAPSTAN_OPEN_WRITE : 0));
     expect(beside == NULL || end_write(beside) == 0, "a write fails");
     check(draw(nreaders));
     if (sim.config.ncopies == 1 && draw(8) == 0)

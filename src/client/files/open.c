@@ -315,7 +315,7 @@ static int prepare(struct capstan_session *session, const char *path,
         args->found.data = mem_grow(NULL, 1, CLI_AHEAD_MAX);
     args->found.want = args->found.data != NULL ? CLI_AHEAD_MAX : 0;
     args->found.is_open = args->found.want != 0 && !session->no_readahead &&
-                          !(flags & CAPSTAN_OPEN_WRITE) && !is_writing(session);
+                          !(flags & CAPSTAN_OPEN_TRUNCATE) && !is_writing(session);
     return 0;
 }
 
