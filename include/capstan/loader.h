@@ -88,7 +88,7 @@ struct capstan_loader_options {
                             65536 in all, or 64 each for collective reads */
     uint32_t plan;       /* no effect; at most 1024 */
     enum capstan_progress progress;
-    int is_unchecked;   /* do not compare samples with the index's CRC32C */
+    int is_unchecked;   /* a wrong CRC32C gives one warning, and no error */
     int is_independent; /* 1: each rank reads its own samples; -1: all ranks read
                            together, file by file; 0: the ranks of a group read in
                            turn for each other, and HDF5 reads together */

@@ -64,15 +64,14 @@ class Raced(_file.File):
 
 
 def replace_shard() -> _alone.Samples:
-    """A loader that comes to a shard too late refuses it. Returns one that has it open."""
+    """A loader that is opened too late refuses a shard. Returns one that was in time."""
     subprocess.run([CAPSTAN, "mkdir", "/data"], check=True)
     publish("capstan:/data/shard", 1)
     subprocess.run([CAPSTAN, "index", "--record-size", "1000", "capstan:/data"], check=True)
-    early, late = _alone.Samples("capstan:/data"), _alone.Samples("capstan:/data")
-    early.get([0])
+    early = _alone.Samples("capstan:/data")
     publish("capstan:/data/shard", 2)
     try:
-        late.get([1])
+        _alone.Samples("capstan:/data").get([1])
     except Error as error:
         assert error.code == -errno.EBADMSG, error
         return early

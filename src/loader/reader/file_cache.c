@@ -21,6 +21,7 @@
 #include <utlist.h>
 
 #define FILES_MAX 65536u
+#define SHARDS_MAX 4096u /* more would delay the first batch */
 #define MPI_FILES_MAX 1024u /* each has a communicator */
 #define BATCH_DESCRIPTORS_MIN 4u
 
@@ -231,6 +232,26 @@ static void open_missing(struct capstan_loader *loader, const uint32_t *files,
         open_by_mpi(loader, files, paths, count, note);
     for (uint32_t i = 0; i < count; i++)
         free(paths[i]);
+}
+
+void file_cache_hold_shards(struct capstan_loader *loader)
+{
+    const struct file_cache *cache = &loader->cache;
+    uint32_t nfiles = loader->index.nfiles, files[MULTIFILE_OPEN_MAX], count = 0;
+    bool is_remote = strncmp(loader->dataset, "capstan:", 8) == 0;
+    struct note ignored = {0};
+
+    if (cache->ops == NULL || nfiles >= loader->index.nrows ||
+        nfiles > SHARDS_MAX || nfiles > cache->count_max ||
+        (!is_remote && nfiles > cache->descriptors_max / 2))
+        return;
+    for (uint32_t file = 0; file < nfiles && ignored.code == 0; file++) {
+        files[count++] = file;
+        if (count == MULTIFILE_OPEN_MAX || file + 1 == nfiles) {
+            open_missing(loader, files, count, &ignored);
+            count = 0;
+        }
+    }
 }
 
 /* Take a reference to a cached file. @return false if it is not open. */

@@ -34,6 +34,10 @@ struct file_cache {
  *  index again, as Open MPI loads components at a rank's first open. */
 void file_cache_init(struct capstan_loader *loader, const char *index_path);
 
+/** Open all shards, if the cache has room for them, so that this rank keeps their
+ *  present version. Local; a read reports what fails here. */
+void file_cache_hold_shards(struct capstan_loader *loader);
+
 void file_cache_fini(struct capstan_loader *loader);
 
 /**

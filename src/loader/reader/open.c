@@ -5,7 +5,7 @@
  *
  *   1. Options, with their defaults; the same on all ranks where they must be.
  *   2. The index: read once, and in memory once a node.
- *   3. The plan, and memory for the batches.
+ *   3. The shards, the plan, and memory for the batches.
  *
  * The pump begins to read with the first call of capstan_loader_next().
  */
@@ -98,18 +98,20 @@ static uint32_t digest(const struct capstan_loader *loader)
                   strlen(loader->dataset));
 }
 
+static bool is_same_everywhere(const struct capstan_loader *loader, uint32_t own)
+{
+    uint32_t both[2] = {own, ~own};
+
+    MPI_Allreduce(MPI_IN_PLACE, both, 2, MPI_UINT32_T, MPI_MAX, loader->comm);
+    return both[0] == ~both[1];
+}
+
 /* Step 1. A rank may be without memory for the name already. */
 static int agree_options(struct capstan_loader *loader)
 {
-    uint32_t own, both[2];
-
     if (note_agree(&loader->note, loader->comm) != 0)
         return loader->note.code;
-    own = digest(loader);
-    both[0] = own;
-    both[1] = ~own;
-    MPI_Allreduce(MPI_IN_PLACE, both, 2, MPI_UINT32_T, MPI_MAX, loader->comm);
-    if (both[0] != ~both[1])
+    if (!is_same_everywhere(loader, digest(loader)))
         note_set(&loader->note, -EINVAL,
                  "dataset or options are not the same on all ranks");
     return loader->note.code;
@@ -155,6 +157,11 @@ static int read_index(struct capstan_loader *loader)
     if (path == NULL)
         note_set(note, -ENOMEM, "no memory for a name");
     if (note_agree(note, loader->comm) == 0 && load_index(loader, path) == 0) {
+        if (!is_same_everywhere(loader, loader->index.sum))
+            note_set(note, -ESTALE,
+                     "%s: nodes have different versions of it: it was replaced "
+                     "while they opened it, or their copies differ",
+                     path);
         if (loader->index.nrows == 0)
             note_set(note, -EINVAL, "%s: no samples in it", path);
         find_source(loader);
@@ -291,6 +298,8 @@ static int make(struct capstan_loader *loader)
     MPI_Allgather(&weight, 1, MPI_UINT32_T, loader->weights, 1, MPI_UINT32_T,
                   loader->comm);
     choose_reads(loader);
+    if (loader->options.is_independent)
+        file_cache_hold_shards(loader);
     make_plan(loader);
     find_tight(loader);
     size_slots(loader);

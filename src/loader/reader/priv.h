@@ -228,6 +228,7 @@ struct capstan_loader {
     uint32_t steps_max;    /* of a slot; the same on all ranks */
     uint32_t steps_last;   /* of the slot that was started last */
     uint64_t slot_bytes;   /* most memory of a slot that has several steps */
+    bool is_tolerating;    /* is_unchecked, and a sample has differed */
     bool is_stopped;       /* no batch will be started any more */
     struct touch *touches; /* of the current start, as many as places */
     uint32_t *files;       /* those that ranks read together, ascending */
@@ -300,7 +301,7 @@ uint64_t slot_need(struct capstan_loader *loader, uint64_t epoch,
 bool slot_test(struct capstan_loader *loader, struct slot *slot);
 
 /** Compare the samples of the good steps with their sums, unless the read has. */
-void slot_check(const struct capstan_loader *loader, struct slot *slot);
+void slot_check(struct capstan_loader *loader, struct slot *slot);
 
 void slot_fini(struct slot *slot);
 

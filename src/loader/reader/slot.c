@@ -23,6 +23,7 @@
 #include "loader/reader/priv.h"
 
 #include "base/crc32c.h"
+#include "base/log.h"
 #include "base/mem.h"
 
 #include <errno.h>
@@ -397,12 +398,21 @@ static void say_wrong(const struct capstan_loader *loader, struct slot *slot,
              why);
 }
 
+static void tolerate(struct capstan_loader *loader, uint64_t number)
+{
+    loader->is_tolerating = true;
+    log_warn("%s: sample %llu differs from its CRC32C: the data were changed after "
+             "they were indexed, or are damaged. Unchecked, ranks may now mix "
+             "versions",
+             loader->dataset, (unsigned long long)number);
+}
+
 /* Step 4. */
-void slot_check(const struct capstan_loader *loader, struct slot *slot)
+void slot_check(struct capstan_loader *loader, struct slot *slot)
 {
     const struct index *index = &loader->index;
 
-    for (uint64_t i = 0; i < slot->nunique && !loader->options.is_unchecked; i++) {
+    for (uint64_t i = 0; i < slot->nunique && !loader->is_tolerating; i++) {
         const struct index_row *row = &index->rows[slot->order[i]];
         const struct slot_use *use = &slot->uses[i];
         uint32_t sum;
@@ -412,6 +422,10 @@ void slot_check(const struct capstan_loader *loader, struct slot *slot)
         sum = crc32c(0, slot->memory + slot->at[i], row->length);
         if (sum == row->crc32c)
             continue;
+        if (loader->options.is_unchecked) {
+            tolerate(loader, slot->order[i]);
+            return;
+        }
         slot->good = (int)use->first_step;
         slot->note.code = 0; /* that was of a later step */
         say_wrong(loader, slot, slot->order[i], sum);

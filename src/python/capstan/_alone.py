@@ -3,21 +3,24 @@
 and by ranks that have no MPI with Capstan in it. They see the same samples in
 the same steps as capstan_loader_next() gives.
 
-Files are those of this machine, or of a cluster by way of libcapstan. What a process
-has opened, a child that was forked opens again.
+Files are those of this machine, or of a cluster by way of libcapstan. Shards are opened with the
+index, and so keep their version. A worker takes its parent's index and handles.
 """
 from __future__ import annotations
 
 import collections
 import concurrent.futures
+import contextlib
 import ctypes
 import errno
 import functools
 import itertools
+import multiprocessing.context
 import os
 import re
 import resource
 import threading
+import warnings
 import weakref
 from typing import Any, Callable, Generator, Iterator, Sequence
 
@@ -25,7 +28,7 @@ import numpy
 
 from capstan import _client, _lib, _shared_index, _types
 
-_FILES_MAX = 65536  # as in src/loader/reader/file_cache.c
+_FILES_MAX, _SHARDS_MAX = 65536, 4096  # as in src/loader/reader/file_cache.c
 _ALIGN = 64
 _SUMMED_MIN = 64 << 10  # bytes of a read: fewer are summed twice sooner than their sums are listed
 _GROUP_BYTES, _GROUP_SAMPLES = 2 << 20, 1024  # further steps share a read up to so many
@@ -100,6 +103,12 @@ class _LocalFiles:
             self._keys[key] = None
             self.opens += 1
         return file
+
+    def hold(self, count: int) -> None:
+        """Open all files, if that takes no more than half of the descriptors that sets may keep."""
+        if len(self._kept) + count <= resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 8:
+            for number in range(count):
+                self._file(number)
 
     def read(self, numbers: list[int], pieces: numpy.ndarray,
              memory: numpy.ndarray) -> None:
@@ -210,11 +219,12 @@ def _heads(extents: numpy.ndarray, begins: numpy.ndarray, head: int) -> numpy.nd
 
 class Samples:
     """The samples of a dataset. `options` are those of capstan.Dataset that say
-    which samples are whose; there is a step's for each of `ranks`."""
+    which samples are whose; there is a step's for each of `ranks`. `parent` comes from
+    __reduce__()."""
 
     def __init__(self, path: str | os.PathLike, index: str | None = None,
                  options: _lib.Options | None = None, rank: int = 0, ranks: int = 1,
-                 check: bool = True) -> None:
+                 check: bool = True, parent: tuple[Any, dict[int, bytes]] | None = None) -> None:
         self._handle = ctypes.c_void_p()  # first, for __del__()
         self.path, self._check = os.fsdecode(path), check
         self._path_of = functools.partial(_file_path, self.path, self._handle)
@@ -231,23 +241,43 @@ class Samples:
         self._is_remote = functools.lru_cache(_FILES_MAX)(
             functools.partial(_is_remote_file, self._path_of))
         self._pid, self._lock = os.getpid(), threading.Lock()
-        self._index = index
-        self.reads = 0
-        rc, data, self._memory = _read_index(self.path, index, _shared_index.load)
+        self.index, self.index_path = index, _join(self.path, index or "index")
+        self.reads, self._is_tolerating = 0, False
+        offer, self._shards = parent or (None, {})  # handles, by the files' numbers
+        rc, data, self._memory = _shared_index.take(offer) or \
+            _read_index(self.path, index, _shared_index.load)
+        if offer is not None and data != offer.header:
+            raise _lib.Error(-errno.ESTALE, f"{self.index_path}: replaced since the worker's "
+                             "parent read it: make the dataset anew")
         rc = rc or _lib.library.capstan_samples_attach(self._memory.ctypes.data, options, rank,
                                                        ranks, self._handle)
         if rc != 0:
             raise _lib.Error(rc, f"{self.path}: {_why_refused(rc, data, options, ranks)}")
-        self.index_sum = _summary(data)[1]
+        self._header, self.index_sum = data, _summary(data)[1]
         self.type = _types.parse(_lib.library.capstan_samples_type(self._handle),
                                  functools.partial(find_classes, self.path, index))
+        if not self._shards:
+            self._hold_shards(int.from_bytes(data[16:24], "little"))
+
+    def _hold_shards(self, count: int) -> None:
+        """As file_cache_hold_shards() in src/loader. A read reports what fails here."""
+        if count > min(_SHARDS_MAX, self._files_max) or count >= len(self):
+            return
+        with contextlib.suppress(OSError):
+            if remote := list(filter(self._is_remote, range(count))):
+                self._remote = _client.FileSet(self._path_of, self._files_max, {})
+                self._shards = self._remote.hold(remote)
+            else:
+                self._local.hold(count)
 
     def __del__(self, close: Any = _lib.library.capstan_samples_close) -> None:
         if self._handle:  # at the program's end the module may be gone
             close(self._handle)
 
     def __reduce__(self) -> Any:  # for those without options
-        return Samples, (self.path, self._index, None, 0, 1, self._check)
+        parent = None if multiprocessing.context.get_spawning_popen() is None else \
+            (_shared_index.offer(self._header, self._memory), self._shards)
+        return Samples, (self.path, self.index, None, 0, 1, self._check, parent)
 
     def __len__(self) -> int:
         return _lib.library.capstan_samples_count(self._handle)
@@ -273,7 +303,7 @@ class Samples:
             pieces[field] = extents[field]
         if is_remote:
             if self._remote is None:
-                self._remote = _client.FileSet(self._path_of, self._files_max)
+                self._remote = _client.FileSet(self._path_of, self._files_max, self._shards)
             finish = self._remote.start(numbers, pieces, memory, self.path, sums)
             yield
             finish()
@@ -334,7 +364,7 @@ class Samples:
                                                   size)
         if rc != 0:
             raise _lib.Error(rc, f"{self.path}: no memory for a batch")
-        sums, must_check = None, self._check and not head
+        sums, must_check = None, not self._is_tolerating and not head
         if size.value > 0:
             wanted = numpy.frombuffer(ctypes.string_at(extents, size.value * _EXTENT.itemsize),
                                       _EXTENT)
@@ -351,11 +381,19 @@ class Samples:
             must_check = False
         if must_check and _lib.library.capstan_samples_check(
                 self._handle, rows, count, size) != 0:
-            raise _lib.Error(-errno.EBADMSG, f"{self.path}: sample "
-                             f"{rows[size.value].number} differs from its CRC32C: the "
-                             "data were changed after they were indexed, or are damaged")
+            self._report_changed(rows[size.value].number)
         yield list(zip(self._cut(memory, places, lengths), table["number"].tolist(),
                        (table["is_padding"] != 0).tolist()))
+
+    def _report_changed(self, number: int) -> None:
+        text = (f"{self.path}: sample {number} differs from its CRC32C: the data were changed "
+                "after they were indexed, or are damaged")
+        if self._check:
+            raise _lib.Error(-errno.EBADMSG, text)
+        if self._is_tolerating:  # this read began earlier
+            return
+        self._is_tolerating = True
+        warnings.warn(f"{text}. With check=False, ranks may now mix versions", RuntimeWarning)
 
     def _cut(self, memory: numpy.ndarray, places: list[int],
              lengths: list[int]) -> list[numpy.ndarray]:

@@ -33,6 +33,7 @@ PIECE = numpy.dtype([("file", "u8"), ("offset", "u8"), ("length", "u8"),
                      ("memory", "u8"), ("done", "u8")])
 # struct capstan_piece_sum
 PIECE_SUM = numpy.dtype([("length", "u8"), ("crc32c", "u4"), ("has_matched", "?")], align=True)
+_HANDLE_SIZE = 512  # struct capstan_handle
 _pointer = ctypes.c_void_p
 
 
@@ -102,6 +103,8 @@ def _load() -> ctypes.CDLL:
             ("file_opened", ctypes.c_int, [_pointer, out(_pointer)]),
             ("opened_open", ctypes.c_int, [_pointer, _pointer, ctypes.c_uint, out(_pointer)]),
             ("opened_free", None, [out(_pointer)]),
+            ("file_handle", None, [_pointer, text]),
+            ("handle_open", ctypes.c_int, [_pointer, text, text, out(_pointer)]),
             ("file_close", ctypes.c_int, [out(_pointer)]),
             ("file_read", ctypes.c_int, [_pointer, u64, _pointer, size, out(size)]),
             ("file_open_many", ctypes.c_int,
@@ -443,10 +446,11 @@ class File(io.RawIOBase):
 
 class FileSet:
     """Files that are read together, known by numbers. Up to `limit` of them stay open
-    from one read to the next. For one thread at a time; not for a child after fork."""
+    from one read to the next. For one thread at a time; not for a child after fork.
+    `held` is the result of a parent's hold(): those files are not opened by name."""
 
-    def __init__(self, path_of: Callable[[int], str], limit: int) -> None:
-        self._path_of, self._limit = path_of, limit
+    def __init__(self, path_of: Callable[[int], str], limit: int, held: dict[int, bytes]) -> None:
+        self._path_of, self._limit, self._held = path_of, limit, held
         self._handles: collections.OrderedDict[int, int] = collections.OrderedDict()
         self._session = session("loaders")
         # Gathers under way, with their files' numbers and all that servers may write to.
@@ -478,6 +482,22 @@ class FileSet:
         self.opens += len(paths)
         self._session.keep_open()
 
+    def hold(self, numbers: list[int]) -> dict[int, bytes]:
+        """Open files, and return their handles for other processes."""
+        held, handle = {}, ctypes.create_string_buffer(_HANDLE_SIZE)
+        with self._session.lock:
+            self._open(numbers)
+            for number in numbers:
+                self._session.library.capstan_file_handle(self._handles[number], handle)
+                held[number] = handle.raw
+        return held
+
+    def _open_held(self, number: int) -> None:
+        file = _pointer()
+        self._session.call("handle_open", strip(self._path_of(number)), self._held[number], file)
+        self._handles[number] = file.value or 0
+        self.opens += 1
+
     def start(self, numbers: list[int], pieces: numpy.ndarray, memory: numpy.ndarray, name: str,
               sums: numpy.ndarray | None = None) -> Callable[[], None]:
         """Begin to read an array of PIECE into `memory`, each of the file with its number.
@@ -486,7 +506,9 @@ class FileSet:
         missing = [n for n in dict.fromkeys(numbers) if n not in self._handles]
         own, gather = self._session, _pointer()
         with own.lock:
-            if missing:
+            for number in filter(self._held.__contains__, missing):
+                self._open_held(number)
+            if missing := [n for n in missing if n not in self._held]:
                 self._open(missing)
             pieces["file"] = [self._handles[number] for number in numbers]
             self._started[id(gather)] = gather, numbers, (pieces, sums, memory)

@@ -33,6 +33,8 @@ class Reader:
             setattr(order, name, dataset.count(options.get(name, 0), name))
         index = os.fsdecode(options["index"]) if options.get("index") else None
         self._samples = _alone.Samples(path, index, order, check=options.get("check", True))
+        dataset.check_planned(self._samples, order, span)
+        self.opened, self.ranks = [self._samples], job.dealt
 
     def step(self, epoch: int, step: int) -> list[Sample]:
         samples, batch, total = self._samples, self._span.batch, self._span.samples

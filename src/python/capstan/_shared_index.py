@@ -26,7 +26,7 @@ import struct
 import threading
 import time
 import weakref
-from typing import Any, Iterator
+from typing import Any, Iterator, NamedTuple
 
 import numpy
 
@@ -178,6 +178,25 @@ def _least_shared() -> int:
     process's descriptors at most."""
     each = min(resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 128, 16)
     return _SHARED_MIN << len(_held) // max(each, 1)
+
+
+class Offer(NamedTuple):
+    """A process's index, for a child that it spawns."""
+    header: bytes
+    source: int | numpy.ndarray  # its key, or its memory if that is not shared
+
+
+def offer(header: bytes, memory: numpy.ndarray) -> Offer:
+    keys = [key for key, held in _held.items() if held is memory]
+    return Offer(header, keys[0] if keys else memory)
+
+
+def take(offered: Offer | None) -> tuple[int, bytes, numpy.ndarray] | None:
+    """As load(), whatever has the index's name by now. None: it is out of reach."""
+    if offered is None:
+        return None
+    memory = _find(offered.source) if isinstance(offered.source, int) else offered.source
+    return None if memory is None else (0, offered.header, memory)
 
 
 def load(file: Any) -> tuple[int, bytes, numpy.ndarray]:

@@ -13,7 +13,7 @@ from typing import Any, Callable, Sequence
 
 import torch.utils.data
 
-from capstan import _alone, _mpi, _types
+from capstan import _alone, _mpi, _types, _versions
 from capstan._lib import Error
 from capstan.dataset import Sample
 
@@ -80,6 +80,7 @@ class Dataset(torch.utils.data.Dataset):
                  transform: Callable[[Sample], Any] | None = None, *,
                  index: str | None = None, check: bool = True):
         self._samples = _alone.Samples(path, index, check=check)
+        _versions.compare([self._samples])
         self.transform = transform
 
     def __getstate__(self) -> dict[str, Any]:

@@ -30,7 +30,7 @@ from typing import Any, Callable, Iterator, Mapping, NamedTuple
 import numpy
 import torch.utils.data
 
-from capstan import _alone, _dealt, _frameworks, _mpi, _ranks, _states, dataset
+from capstan import _alone, _dealt, _frameworks, _mpi, _ranks, _states, _versions, dataset
 from capstan._lib import Error
 from capstan._position import Cursor, Job, Span
 from capstan._shared_state import SharedState, rank_pid
@@ -437,13 +437,20 @@ class IterableDataset(torch.utils.data.IterableDataset):
                    "epoch": span.epoch, "step": span.step,
                    "tail": self._options.get("tail") or "drop",
                    "epochs": span.end and span.end - span.epoch, **options}
-        return dataset.Dataset(self._path, **options)
+        data = dataset.Dataset(self._path, **options)
+        is_replaced = data._identity != (span.samples, span.order)
+        if data._is_collective:
+            is_replaced = _ranks.communicator(data._comm).allreduce(int(is_replaced)) > 0
+        if is_replaced:
+            data.close()
+            raise dataset.replaced(self._path)
+        return data
 
     def _walk(self, reader: Any, span: Span, stride: int) -> Iterator[Batch]:
         depth = 0 if stride else self._options.get("depth") or 2
-        for epoch, step, samples in _alone.walk(
-                reader, span.epoch, span.step, span.end and span.end - span.epoch, depth,
-                stride=stride or 1):
+        steps = _alone.walk(reader, span.epoch, span.step, span.end and span.end - span.epoch,
+                            depth, stride=stride or 1)
+        for epoch, step, samples in _versions.guard(steps, reader.opened, reader.ranks, span.epoch):
             yield Batch(epoch, step, span.steps, samples)
 
     def _batches(self, job: Job, span: Span, stride: int = 0) -> Iterator[Batch]:

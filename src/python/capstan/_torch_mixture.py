@@ -44,6 +44,10 @@ class _Reader:
                               dataset.order_options(options, source.seed(span.seed)),
                               check=options.get("check", True))
             for i, source in enumerate(self._origin.sources) if source.quota}
+        order = dataset.order_options(options, 0)
+        for i, samples in self._sources.items():
+            dataset.check_planned(samples, order, self._origin.sources[i])
+        self.opened, self.ranks = list(self._sources.values()), job.dealt or job.ranks
 
     def _places(self, epoch: int, step: int) -> list[int]:
         whole, own = _position.places(self._span, self._job, step, self._tail, self._group)

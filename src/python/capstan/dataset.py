@@ -16,7 +16,7 @@ from typing import Any, Iterator, Mapping, NamedTuple
 
 import numpy
 
-from capstan import _alone, _client, _end, _lib, _mpi, _ranks, _states, _types
+from capstan import _alone, _client, _end, _lib, _mpi, _ranks, _states, _types, _versions
 from capstan._blocks import Blocks
 from capstan._fields import Fields, key_of, members_of
 
@@ -261,8 +261,9 @@ class _Alone:
                              f"step {options.step}: an epoch has {self.steps}")
         # A worker's DataLoader has others read ahead.
         depth = 0 if worker else options.depth or 2
-        self._walk = _alone.walk(self._samples, options.epoch, options.step,
-                                 options.epochs or None, depth, *worker)
+        steps = _alone.walk(self._samples, options.epoch, options.step, options.epochs or None,
+                            depth, *worker)
+        self._walk = _versions.guard(steps, [self._samples], ranks, options.epoch)
         self._stats: dict[str, int | float] = {
             name: 0 for name, _ in _lib.Stats._fields_}
 
@@ -319,6 +320,8 @@ class Dataset:
                 together, file by file; None: the ranks of a group read in turn
     files_max   files that stay open, for each batch read ahead (0: up to 65536 in
                 all, and a quarter of the process's descriptors)
+    check       False: a sample that differs from the index's checksum gives one
+                warning, instead of an error
     copy        False: samples are views of the loader's memory, and must not be
                 used any more once the next batch is asked for
 
@@ -557,6 +560,17 @@ def check_same(path: Any, state: Mapping[str, Any], now: Identity) -> None:
         f"{os.fsdecode(path)}: the state is of a dataset with {what}: in the rest of epoch "
         f"{state['epoch']} some would come twice, and some never. Go on with the dataset as it "
         f"was, or leave the state out and begin that epoch anew, by epoch={state['epoch']}"))
+
+
+def replaced(path: Any) -> _lib.Error:
+    return _lib.Error(-errno.ESTALE, f"{os.fsdecode(path)}: its index was replaced while ranks or "
+                      "workers began an iteration: begin that anew")
+
+
+def check_planned(samples: _alone.Samples, options: _lib.Options, plan: Any) -> None:
+    """Refuse another index than that of `plan`, which has the fields of an Identity."""
+    if _identity(len(samples), samples.index_sum, options) != (plan.samples, plan.order):
+        raise replaced(samples.path)
 
 
 def warn_of_tail(path: Any, samples: int, batch: int) -> None:
