@@ -128,6 +128,11 @@ static void test_chunks_fill_wide_windows(struct rng *common)
     for (uint64_t ngroups = 1; ngroups <= 2; ngroups++) {
         read_right(&file, ngroups, test.seed, file_size());
         CHECK(sum_of(file.explain.bytes_storage) == file_size());
+        if (ngroups == (unsigned)test.size) {
+            /* No byte is shared, and no rank takes over a direct read. */
+            CHECK(file.explain.strategy == ADIO_STRATEGY_DIRECT);
+            break;
+        }
         plant_fault(common);
         read_right(&file, ngroups, test.seed, file_size());
         fault_set((struct fault){0});
