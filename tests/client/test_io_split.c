@@ -87,6 +87,49 @@ static void test_columns_and_bytes_match_brute_force(void)
     }
 }
 
+static void test_long_vectors_count_the_blocks_of_a_column(void)
+{
+    struct rng rng;
+
+    rng_init(&rng, unit_seed());
+    for (int round = 0; round < ROUNDS; round++) {
+        uint64_t blocks[64] = {0};
+        struct split_map map;
+        struct run run, block;
+
+        draw_map(&rng, &map);
+        draw_run(&rng, &block);
+        block.offset += rng_below(&rng, 1ull << 61);
+        block.stride += rng_below(&rng, 1ull << rng_below(&rng, 50));
+        block.count = 1;
+        run = block;
+        run.count = SPLIT_EXACT_MAX + 1 + rng_below(&rng, 100);
+        for (uint64_t i = 0; i < run.count; i++, block.offset += run.stride) {
+            struct columns seen = {.map = &map};
+
+            each_bit(&map, &block, see_columns, &seen);
+            for (unsigned c = 0; c < map.columns; c++)
+                blocks[c] += seen.mask >> c & 1;
+        }
+        for (unsigned c = 0; c < map.columns; c++)
+            CU_ASSERT_EQUAL_FATAL(split_bytes(&map, c, &run), blocks[c] * run.length);
+    }
+}
+
+static void test_dispersed_portions_fit_into_messages(void)
+{
+    struct run run = {.length = 8, .stride = 200000, .count = 1 << 20, .mem_stride = 8};
+    struct split_cursor cursor = {.runs = &run, .nruns = 1};
+    struct split_map map = {65536, 64};
+    struct run portion;
+    uint64_t blocks = 0;
+
+    for (; split_next(&map, &cursor, 8u << 20, &portion); blocks += portion.count)
+        for (unsigned c = 0; c < map.columns; c++)
+            CU_ASSERT(split_bytes(&map, c, &portion) <= 8192);
+    CU_ASSERT_EQUAL(blocks, run.count);
+}
+
 struct expected {
     struct split_pieces *pieces;
     unsigned column;
@@ -291,6 +334,8 @@ int main(void)
 {
     static const struct unit_test tests[] = {
         UNIT_TEST(test_columns_and_bytes_match_brute_force),
+        UNIT_TEST(test_long_vectors_count_the_blocks_of_a_column),
+        UNIT_TEST(test_dispersed_portions_fit_into_messages),
         UNIT_TEST(test_pieces_match_brute_force),
         UNIT_TEST(test_portions_cover_all_in_order),
         UNIT_TEST(test_a_vector_of_millions_is_few_portions),

@@ -149,6 +149,9 @@ static bool is_full(const struct io_part *part, const struct run *run,
 {
     if (part->span == NULL)
         return false;
+    if (part->bytes <= PROTO_INLINE_MAX && part->bytes + bytes > PROTO_INLINE_MAX &&
+        split_is_dispersed(&part->request->map, run))
+        return true;
     if (part->bounce != NULL)
         return part->packed + run_bytes(run) > IO_BOUNCE_BYTES;
     return part->span != span || part->bytes + bytes > IO_PART_BYTES;

@@ -10,6 +10,10 @@
 
 #include "base/stride.h"
 
+#define DISPERSED_BYTES 256u /* in a stripe, at most */
+#define DISPERSED_BLOCKS 16u /* shorter vectors occur by chance */
+#define DISPERSED_PORTION 6144u /* leaves room in a message for an uneven share */
+
 static uint64_t row_size(const struct split_map *map)
 {
     return (uint64_t)map->stripe_size * map->columns;
@@ -76,14 +80,52 @@ static uint64_t extent_bytes(const struct split_map *map, unsigned column,
            layout_object_size(map->stripe_size, map->columns, column, offset);
 }
 
+/* The sum of (first + k * step) / m for all k below n, modulo 2^64. It counts the
+ * points below a line, and swaps the axes as Euclid's algorithm does. */
+static uint64_t floor_sum(uint64_t n, uint64_t m, uint64_t step, uint64_t first)
+{
+    uint64_t pairs = (uint64_t)((unsigned __int128)n * (n - 1) / 2);
+    uint64_t sum = pairs * (step / m) + n * (first / m);
+    unsigned __int128 top = (unsigned __int128)(step % m) * n + first % m;
+
+    if (top < m)
+        return sum;
+    return sum + floor_sum((uint64_t)(top / m), step % m, m, (uint64_t)(top % m));
+}
+
+/* Count the blocks with a byte on a column. Their last bytes lie in a window of the
+ * row that begins with the column's stripe. */
+static uint64_t count_blocks(const struct split_map *map, unsigned column,
+                             const struct run *run)
+{
+    uint64_t row = row_size(map), window = run->length - 1 + map->stripe_size;
+    uint64_t first = (run->offset + run->length - 1) % row + 2 * row -
+                     (uint64_t)column * map->stripe_size;
+
+    if (window >= row)
+        return run->count;
+    return floor_sum(run->count, row, run->stride, first) -
+           floor_sum(run->count, row, run->stride, first - window);
+}
+
+bool split_is_dispersed(const struct split_map *map, const struct run *run)
+{
+    return run->count >= DISPERSED_BLOCKS && map->columns > 1 &&
+           run->length <= DISPERSED_BYTES &&
+           run->stride >= run->length * (map->stripe_size / DISPERSED_BYTES) &&
+           run_end(run) - run->offset > map->stripe_size;
+}
+
 uint64_t split_bytes(const struct split_map *map, unsigned column,
                      const struct run *run)
 {
     uint64_t bytes = 0;
     uint64_t i;
 
-    if (map->columns == 1 || run->count > SPLIT_EXACT_MAX)
+    if (map->columns == 1 || run->length == 0)
         return run_bytes(run);
+    if (run->count > SPLIT_EXACT_MAX)
+        return count_blocks(map, column, run) * run->length;
     if (run_end(run) - run->offset <= map->stripe_size &&
         split_columns(map, run) == 1ull << column)
         return run_bytes(run);
@@ -154,6 +196,8 @@ static void take_blocks(const struct split_map *map,
     portion->offset += cursor->block * run->stride;
     portion->mem += cursor->block * (uint64_t)run->mem_stride;
     portion->count -= cursor->block;
+    if (limit > DISPERSED_PORTION && split_is_dispersed(map, run))
+        limit = DISPERSED_PORTION;
     if (run_bytes(portion) > limit) {
         most = limit / run->length *
                (uint64_t)__builtin_popcountll(split_columns(map, portion));

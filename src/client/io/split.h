@@ -31,11 +31,15 @@ struct split_map {
 /** The columns that a run touches, as bits. */
 uint64_t split_columns(const struct split_map *map, const struct run *run);
 
-/** How many of a run's bytes lie on a column. Exact for up to SPLIT_EXACT_MAX
- *  blocks, else an upper bound. */
+/** How many of a run's bytes lie on a column. With more than SPLIT_EXACT_MAX
+ *  blocks, each that touches the column counts whole. */
 #define SPLIT_EXACT_MAX 64
 uint64_t split_bytes(const struct split_map *map, unsigned column,
                      const struct run *run);
+
+/** True if a vector has so few bytes in each stripe that they cost less inside
+ *  messages than by an RMA for each stripe. Its portions are short enough for that. */
+bool split_is_dispersed(const struct split_map *map, const struct run *run);
 
 /**
  * At most how many fragments of 4 KiB (doc/protocol.md) a run has on any

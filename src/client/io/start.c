@@ -85,12 +85,19 @@ static unsigned count_columns(const struct capstan_request *request)
     return (unsigned)__builtin_popcountll(mask);
 }
 
+/* Estimate the bytes of a full part. */
+static uint64_t part_bytes(const struct capstan_request *request)
+{
+    if (request->nruns > 0 && split_is_dispersed(&request->map, request->runs))
+        return PROTO_INLINE_MAX;
+    return request->is_packed ? IO_BOUNCE_BYTES : IO_PART_BYTES;
+}
+
 /* How many parts can be in use at once at most: no more are allocated. */
 static unsigned count_parts(const struct capstan_request *request)
 {
     unsigned columns = count_columns(request);
-    uint64_t full = request->is_packed ? IO_BOUNCE_BYTES : IO_PART_BYTES;
-    uint64_t wanted = columns + 2 * request->total / full +
+    uint64_t wanted = columns + 2 * request->total / part_bytes(request) +
                       request->nruns * IO_RUN_BYTES / PROTO_RUNS_MAX +
                       request->memory.nspans - (request->memory.nspans > 0);
 
