@@ -113,7 +113,7 @@ static uint64_t take_part(struct pass *pass)
         n = part_of(bytes - done);
         pass->scratch.list.n = 0;
         coll_take(pass->list.runs, pass->list.n, &at, n, &pass->scratch.list);
-        coll_memory_make(&pass->scratch,
+        coll_memory_make(&pass->scratch, &pass->scratch.list,
                          pass->is_write ? COLL_SEND : COLL_RECEIVE, &memory);
         if (pass->is_write)
             PMPI_Send(memory.base, memory.count, memory.type, 0, COLL_TAG_DATA,

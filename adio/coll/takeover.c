@@ -47,7 +47,8 @@ static void begin_again(struct coll_op *op, uint64_t lost)
     coll_avoid_rank(op, op->file->size - (int)op->agree_all[2]);
     coll_parts_fini(parts);
     if (rc == 0)
-        rc = coll_realm_split(&op->realm, missing.runs, missing.n, parts);
+        rc = coll_realm_split(&op->realm, missing.runs, missing.n, 0,
+                              UINT64_MAX, parts);
     if (rc != 0)
         coll_fail_memory(op, "asking another aggregator");
     coll_list_fini(&missing);

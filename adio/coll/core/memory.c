@@ -77,10 +77,8 @@ static MPI_Datatype vector(const struct run *run)
     return type;
 }
 
-static void describe(struct coll_scratch *scratch, size_t i)
+static void describe(struct coll_scratch *scratch, size_t i, const struct run *run)
 {
-    const struct run *run = &scratch->list.runs[i];
-
     assert(run->length <= COLL_PART_MAX && run->count <= COLL_PART_MAX);
     scratch->displacements[i] = (MPI_Aint)run->mem;
     if (run->count == 1) {
@@ -153,19 +151,34 @@ static bool pack(const struct coll_list *list, enum coll_flow flow,
     return true;
 }
 
-int coll_memory_make(struct coll_scratch *scratch, enum coll_flow flow,
-                     struct coll_memory *out)
+/* Return a list's bytes if they follow each other in memory, else 0. */
+static uint64_t contiguous_bytes(const struct coll_list *list)
 {
-    struct coll_list *list = &scratch->list;
+    uint64_t bytes = 0;
+
+    for (size_t i = 0; i < list->n; i++) {
+        const struct run *run = &list->runs[i];
+
+        if (run->mem != list->runs[0].mem + bytes ||
+            (run->count > 1 && run->mem_stride != (int64_t)run->length))
+            return 0;
+        bytes += run_bytes(run);
+    }
+    return bytes;
+}
+
+int coll_memory_make(struct coll_scratch *scratch, const struct coll_list *list,
+                     enum coll_flow flow, struct coll_memory *out)
+{
+    uint64_t bytes = contiguous_bytes(list);
     size_t i;
 
     *out = (struct coll_memory){.type = MPI_BYTE};
     if (list->n == 0)
         return 0;
-    if (list->n == 1 && list->runs[0].count == 1) {
-        assert(list->runs[0].length <= COLL_PART_MAX);
+    if (bytes > 0 && bytes <= COLL_PART_MAX) {
         out->base = (void *)(uintptr_t)list->runs[0].mem;
-        out->count = (int)list->runs[0].length;
+        out->count = (int)bytes;
         return 0;
     }
     if (pack(list, flow, out))
@@ -173,7 +186,7 @@ int coll_memory_make(struct coll_scratch *scratch, enum coll_flow flow,
     if (coll_scratch_reserve(scratch, list->n) != 0)
         return -ENOMEM;
     for (i = 0; i < list->n; i++)
-        describe(scratch, i);
+        describe(scratch, i, &list->runs[i]);
     PMPI_Type_create_struct((int)list->n, scratch->lengths,
                             scratch->displacements, scratch->types, &out->type);
     PMPI_Type_commit(&out->type);

@@ -47,13 +47,13 @@ int coll_scratch_reserve(struct coll_scratch *scratch, size_t n);
 void coll_scratch_fini(struct coll_scratch *scratch);
 
 /**
- * Build an MPI message buffer for the runs in scratch->list; blocks and counts
+ * Build an MPI message buffer for a list, such as scratch->list; blocks and counts
  * are at most COLL_PART_MAX. Many small pieces go through a packing buffer.
  *
  * @return 0 or -ENOMEM; 0 if coll_scratch_reserve() has made room for the list.
  */
-int coll_memory_make(struct coll_scratch *scratch, enum coll_flow flow,
-                     struct coll_memory *out);
+int coll_memory_make(struct coll_scratch *scratch, const struct coll_list *list,
+                     enum coll_flow flow, struct coll_memory *out);
 
 /** Free the description after the message; unpack received bytes first. */
 void coll_memory_free(struct coll_memory *memory);

@@ -9,6 +9,7 @@
 #include "adio/coll/core/realm.h"
 
 #include "base/mem.h"
+#include "base/number.h"
 
 #include <errno.h>
 #include <string.h>
@@ -61,6 +62,7 @@ struct split {
     const struct coll_realm *realm;
     struct coll_parts *parts;
     size_t room;
+    uint64_t begin, end;    /* other bytes are left out */
     uint64_t lo, hi;        /* these bytes of the file go to */
     struct coll_list *list; /* this list */
 };
@@ -89,13 +91,15 @@ static int turn_to(struct split *split, uint64_t offset)
         parts->parts[at] = (struct coll_part){.owner = owner};
     }
     split->lo = offset;
+    split->hi = least(split->hi, split->end);
     split->list = &parts->parts[at].list;
     return 0;
 }
 
 static int split_run(struct split *split, const struct run *run)
 {
-    for (uint64_t at = run->offset;; at = coll_run_next(run, split->hi)) {
+    for (uint64_t at = coll_run_next(run, split->begin); at < split->end;
+         at = coll_run_next(run, split->hi)) {
         int rc = at < split->lo || at >= split->hi ? turn_to(split, at) : 0;
 
         if (rc == 0)
@@ -103,16 +107,17 @@ static int split_run(struct split *split, const struct run *run)
         if (rc != 0 || run_end(run) <= split->hi)
             return rc;
     }
+    return 0;
 }
 
 int coll_realm_split(const struct coll_realm *realm, const struct run *runs,
-                     size_t n, struct coll_parts *out)
+                     size_t n, uint64_t lo, uint64_t hi, struct coll_parts *out)
 {
-    struct split split = {.realm = realm, .parts = out};
+    struct split split = {.realm = realm, .parts = out, .begin = lo, .end = hi};
     int rc = 0;
 
     *out = (struct coll_parts){0};
-    for (size_t i = 0; i < n && rc == 0;) {
+    for (size_t i = 0; i < n && runs[i].offset < hi && rc == 0;) {
         size_t whole = coll_count_inside(&runs[i], n - i, split.lo, split.hi);
 
         rc = whole > 0 ? coll_list_append(split.list, &runs[i], whole)

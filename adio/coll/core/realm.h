@@ -49,9 +49,10 @@ struct coll_parts {
     size_t n;
 };
 
-/** Split ascending runs by owner. On failure nothing is left to free. */
+/** Split the bytes lo .. hi - 1 of ascending runs by owner. On failure nothing is
+ *  left to free. */
 int coll_realm_split(const struct coll_realm *realm, const struct run *runs,
-                     size_t n, struct coll_parts *out);
+                     size_t n, uint64_t lo, uint64_t hi, struct coll_parts *out);
 void coll_parts_fini(struct coll_parts *parts);
 
 #endif

@@ -21,7 +21,7 @@ static void describe(struct flows *flows, struct flow_transfer *transfer,
 
     flows->scratch.list.n = 0;
     coll_take(list->runs, list->n, cursor, bytes, &flows->scratch.list);
-    coll_memory_make(&flows->scratch,
+    coll_memory_make(&flows->scratch, &flows->scratch.list,
                      transfer->is_out ? COLL_SEND : COLL_RECEIVE,
                      &transfer->memory);
 }

@@ -33,7 +33,8 @@ static int flow_to_all(struct coll_op *op)
 {
     const struct coll_nodes *nodes = &op->context->nodes;
     struct coll_parts parts = {0};
-    int rc = coll_realm_split(&op->realm, op->mine.runs, op->mine.n, &parts);
+    int rc = coll_realm_split(&op->realm, op->mine.runs, op->mine.n, 0,
+                              UINT64_MAX, &parts);
 
     for (size_t i = 0; i < parts.n && rc == 0; i++) {
         uint32_t owner = parts.parts[i].owner;

@@ -29,7 +29,7 @@
 #define ROUNDS_WANTED 64
 #define ROUND_MIN (128u << 10)
 #define ROUNDS_MIN 4            /* so that storage and ranks overlap */
-#define ROUND_S 0.004           /* a shorter round is mostly its messages */
+#define ROUND_S 0.010           /* a shorter round is mostly its messages */
 #define MESSAGE_MIN (16u << 10) /* of a client in a round, on average */
 #define SLOTS_MIN 2
 /* In a write all aggregators queue at each client's link. One that drew back for
@@ -465,7 +465,6 @@ static void reset(struct coll_agg *agg)
     coll_space_fini(&agg->space);
     coll_union_fini(&agg->set);
     coll_scratch_fini(&agg->scratch);
-    coll_list_fini(&agg->clip);
     free(agg->members);
     *agg = (struct coll_agg){.lost_from = INT64_MAX};
 }

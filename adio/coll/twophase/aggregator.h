@@ -59,7 +59,6 @@ struct coll_agg {
     unsigned nslots; /* that have their memory */
     unsigned nslots_most;
     struct coll_scratch scratch;
-    struct coll_list clip;
     struct coll_member *members; /* the clients of a round, by group */
     struct coll_round last; /* sent on failure */
     uint64_t lost_from;     /* WRITE: from here on bytes are not in storage */

@@ -211,7 +211,7 @@ static void take_round(struct coll_op *op, size_t i)
         place->bytes = cut(client, peer, peer->round.valid);
     op->bytes += place->bytes;
     if (place->bytes > 0 && place->round.route.from != COLL_SPARED) {
-        coll_memory_make(&client->scratch,
+        coll_memory_make(&client->scratch, &client->scratch.list,
                          op->verb == COLL_READ ? COLL_RECEIVE : COLL_SEND,
                          &place->memory);
         (op->verb == COLL_READ ? receive : send)(op, peer, place,

@@ -48,17 +48,15 @@ int coll_exchange_create(struct coll_exchange **exchange_out)
 static int split(struct coll_op *op, struct coll_parts *parts)
 {
     struct coll_passes *passes = &op->passes;
-    struct coll_list part = {0};
-    int rc;
+    const struct run *runs = op->mine.runs;
+    size_t n = op->mine.n;
 
-    if (passes->n <= 1)
-        return coll_realm_split(&op->realm, op->mine.runs, op->mine.n, parts);
-    rc = coll_clip_all(op->mine.runs, op->mine.n, &passes->first, passes->lo,
-                       passes->hi, &part);
-    if (rc == 0)
-        rc = coll_realm_split(&op->realm, part.runs, part.n, parts);
-    coll_list_fini(&part);
-    return rc;
+    if (passes->n <= 1 || n == 0)
+        return coll_realm_split(&op->realm, runs, n, 0, UINT64_MAX, parts);
+    while (passes->first < n && run_end(&runs[passes->first]) <= passes->lo)
+        passes->first++;
+    return coll_realm_split(&op->realm, runs + passes->first, n - passes->first,
+                            passes->lo, passes->hi, parts);
 }
 
 static int set_up(struct coll_op *op, struct coll_exchange *exchange)
@@ -71,7 +69,7 @@ static int set_up(struct coll_op *op, struct coll_exchange *exchange)
         nruns += exchange->parts.parts[i].list.n + 1;
     if (nruns == 0)
         return 0;
-    exchange->wire = mem_calloc(nruns, sizeof(*exchange->wire));
+    exchange->wire = mem_grow(NULL, nruns, sizeof(*exchange->wire));
     exchange->sends = mem_calloc(exchange->parts.n, sizeof(MPI_Request));
     if (exchange->wire == NULL || exchange->sends == NULL ||
         coll_client_reserve(op) != 0) {
@@ -149,7 +147,7 @@ static struct coll_peer_request *new_wish(struct coll_peer_requests *wishes)
 struct coll_wire_run *coll_exchange_accept(struct coll_op *op, MPI_Message *message,
                                            int count, MPI_Request *request_out)
 {
-    struct coll_wire_run *wire = mem_calloc((size_t)count + 1, sizeof(*wire));
+    struct coll_wire_run *wire = mem_grow(NULL, (size_t)count + 1, sizeof(*wire));
 
     PMPI_Imrecv(wire, wire != NULL ? count : 0, op->context->run_type, message,
                 request_out);
@@ -186,6 +184,7 @@ static void decode(struct coll_peer_request *wish)
 {
     wish->node = wish->is_lost ? 0 : wish->wire[0].offset;
     wish->list.n = 0;
+    wish->left = wish->is_lost;
     for (int i = 1; i < wish->count; i++) {
         const struct coll_wire_run *wire = &wish->wire[i];
 
@@ -195,8 +194,8 @@ static void decode(struct coll_peer_request *wish)
             .stride = wire->stride,
             .count = wire->count,
         };
+        wish->left += wire->length * wire->count;
     }
-    wish->left = wish->is_lost ? 1 : runs_bytes(wish->list.runs, wish->list.n);
     free(wish->wire);
     wish->wire = NULL;
 }

@@ -19,41 +19,35 @@
 
 #include <errno.h>
 
-/* Append a client's data below round.valid, as it lies in the buffer.
- * @param first_inout  as for coll_clip_all(). */
-static int place(struct coll_agg *agg, const struct agg_slot *slot,
-                 const struct coll_list *list, size_t *first_inout,
-                 struct coll_list *out)
+/* The runs of slot->placed from one on, borrowed. */
+static struct coll_list placed_from(const struct agg_slot *slot, size_t first)
 {
-    int rc;
-
-    agg->clip.n = 0;
-    rc = coll_clip_all(list->runs, list->n, first_inout, slot->round.lo,
-                       slot->round.valid, &agg->clip);
-    return rc != 0 ? rc
-                   : coll_space_map_all(&agg->space, &agg->clip, slot->origin,
-                                        slot->buffer, out);
+    return (struct coll_list){.runs = slot->placed.runs + first,
+                              .n = slot->placed.n - first};
 }
 
-/* All that the clients want of the round. Disjoint ones form no groups. */
-static int place_all(struct coll_agg *agg, struct agg_slot *slot)
+/* Append a client's bytes of the round to slot->placed, as they lie in the buffer. */
+static int place(struct coll_agg *agg, struct agg_slot *slot, size_t i)
 {
-    struct coll_list *placed = &agg->scratch.list;
-    int rc = 0;
+    static const struct run fence; /* no run joins it */
+    struct coll_peer_request *client = &agg->clients[i];
+    struct agg_want *want = &slot->wants[i];
+    struct coll_list own;
+    int rc = coll_list_append(&slot->placed, &fence, 1);
 
-    slot->placed.n = 0;
-    for (size_t i = 0; i < agg->nclients && rc == 0; i++) {
-        placed->n = 0;
-        rc = place(agg, slot, &agg->clients[i].list, &agg->clients[i].first, placed);
-        slot->wants[i] = (struct agg_want){
-            .first = (uint32_t)slot->placed.n,
-            .nruns = (uint32_t)placed->n,
-            .bytes = runs_bytes(placed->runs, placed->n),
-            .hash = agg->is_disjoint ? rng_mix(slot->round.lo + i) : coll_list_hash(&agg->clip),
-        };
-        if (rc == 0)
-            rc = coll_list_append(&slot->placed, placed->runs, placed->n);
-    }
+    *want = (struct agg_want){.first = (uint32_t)slot->placed.n};
+    if (rc == 0)
+        rc = coll_clip_all(client->list.runs, client->list.n, &client->first,
+                           slot->round.lo, slot->round.hi, &slot->placed);
+    if (rc != 0)
+        return rc;
+    own = placed_from(slot, want->first);
+    want->bytes = runs_bytes(own.runs, own.n);
+    /* Disjoint clients form no groups. */
+    want->hash = agg->is_disjoint ? rng_mix(slot->round.lo + i) : coll_list_hash(&own);
+    rc = coll_space_map(&agg->space, slot->origin, slot->buffer, &slot->placed,
+                        want->first, &agg->scratch.list);
+    want->nruns = (uint32_t)slot->placed.n - want->first;
     return rc;
 }
 
@@ -61,6 +55,7 @@ int coll_round_begin(struct coll_agg *agg, struct agg_slot *slot)
 {
     uint64_t from = agg->next_round++ * agg->buffer_size;
     uint64_t to = from + agg->buffer_size;
+    int rc = 0;
 
     if (to > agg->space.bytes)
         to = agg->space.bytes;
@@ -72,7 +67,10 @@ int coll_round_begin(struct coll_agg *agg, struct agg_slot *slot)
     };
     slot->round.valid = slot->round.hi;
     slot->nrequests = slot->nmemories = 0;
-    return place_all(agg, slot);
+    slot->placed.n = 0;
+    for (size_t i = 0; i < agg->nclients && rc == 0; i++)
+        rc = place(agg, slot, i);
+    return rc;
 }
 
 int coll_round_unite(struct coll_agg *agg, struct agg_slot *slot)
@@ -125,23 +123,25 @@ static int describe(struct coll_op *op, struct agg_slot *slot,
 {
     struct coll_agg *agg = op->agg;
     const struct agg_want *want = &slot->wants[client - agg->clients];
-    struct coll_list *list = &agg->scratch.list;
-    int rc;
+    struct coll_list own = {.runs = slot->placed.runs + want->first, .n = want->nruns};
+    struct coll_list *list = &own;
+    int rc = 0;
 
-    list->n = 0;
-    if (slot->round.valid < slot->round.hi) /* the file ends here */
-        rc = place(agg, slot, &client->list, &(size_t){0}, list);
-    else
-        rc = coll_list_append(list, &slot->placed.runs[want->first], want->nruns);
+    *bytes_out = want->bytes;
+    if (slot->round.valid < slot->round.hi) { /* the file ends here */
+        list = &agg->scratch.list;
+        list->n = 0;
+        /* Tangled runs that were cut into blocks need not ascend. */
+        for (size_t i = 0; i < own.n && rc == 0; i++)
+            rc = coll_clip(&own.runs[i], 0, slot->round.valid, list);
+        *bytes_out = runs_bytes(list->runs, list->n);
+    }
     if (rc == 0)
-        rc = coll_memory_make(&agg->scratch,
+        rc = coll_memory_make(&agg->scratch, list,
                               op->verb == COLL_READ ? COLL_SEND : COLL_RECEIVE,
                               &slot->memories[slot->nmemories]);
-    if (rc != 0)
-        return rc;
-    slot->nmemories++;
-    *bytes_out = runs_bytes(list->runs, list->n);
-    return 0;
+    slot->nmemories += rc == 0;
+    return rc;
 }
 
 /* The clients that want anything of a round, grouped by what they want. This

@@ -109,80 +109,61 @@ uint64_t coll_space_offset(const struct coll_space *space, uint64_t position,
     return segment->begin + (position - segment->position);
 }
 
-static int map_block(const struct coll_space *space, const struct run *run,
-                     uint64_t block, size_t *hint, uint64_t origin, char *base,
-                     struct coll_list *out)
-{
-    struct run part = {
-        .offset = run->offset + block * run->stride,
-        .length = run->length,
-        .count = 1,
-    };
-    const struct coll_segment *segment;
+struct mapping {
+    const struct coll_space *space;
+    uint64_t zero;                      /* the address of position 0 */
+    const struct coll_segment *segment; /* that had the last run */
+};
 
-    while (*hint + 1 < space->n &&
-           space->segments[*hint + 1].begin <= part.offset)
-        (*hint)++;
-    segment = &space->segments[*hint];
-    assert(part.offset + part.length <= segment->end);
-    part.mem = (uint64_t)(uintptr_t)base + segment->position - origin +
-               (part.offset - segment->begin);
-    return coll_list_push(out, &part);
+/* Set a run's memory. @return false if it reaches beyond its first segment. */
+static inline bool map_whole(struct mapping *map, struct run *run)
+{
+    const struct coll_segment *segment = map->segment;
+
+    if (run->offset >= segment->end)
+        segment++; /* some later one has it, mostly the next */
+    if (run->offset < segment->begin || run->offset >= segment->end)
+        segment = &map->space->segments[coll_space_find(map->space, run->offset, false)];
+    map->segment = segment;
+    run->mem = map->zero + segment->position + (run->offset - segment->begin);
+    run->mem_stride = (int64_t)run->stride;
+    return run_end(run) <= segment->end;
 }
 
-/* Does the segment at or before an offset have this number? */
-static bool is_at(const struct coll_space *space, size_t at, uint64_t offset)
+static int push_blocks(struct mapping *map, const struct run *run,
+                       struct coll_list *out)
 {
-    return at < space->n && space->segments[at].begin <= offset &&
-           (at + 1 == space->n || space->segments[at + 1].begin > offset);
-}
-
-int coll_space_map(const struct coll_space *space, const struct run *run,
-                   uint64_t origin, char *base, size_t *at_inout,
-                   struct coll_list *out)
-{
-    size_t at = *at_inout;
-    const struct coll_segment *segment;
-    struct run whole = *run;
-    uint64_t i;
+    struct run block = {.offset = run->offset, .length = run->length, .count = 1};
     int rc = 0;
 
-    if (!is_at(space, at, run->offset) && !is_at(space, ++at, run->offset))
-        at = coll_space_find(space, run->offset, false);
-    *at_inout = at;
-    segment = &space->segments[at];
-    if (run_end(run) <= segment->end) {
-        whole.mem = (uint64_t)(uintptr_t)base + segment->position - origin +
-                    (run->offset - segment->begin);
-        whole.mem_stride = (int64_t)run->stride;
-        return coll_list_push(out, &whole);
+    for (uint64_t i = 0; i < run->count && rc == 0; i++) {
+        bool is_whole = map_whole(map, &block);
+
+        assert(is_whole);
+        rc = coll_list_push(out, &block);
+        block.offset += run->stride;
     }
-    for (i = 0; i < run->count && rc == 0; i++)
-        rc = map_block(space, run, i, &at, origin, base, out);
     return rc;
 }
 
-int coll_space_map_all(const struct coll_space *space, const struct coll_list *list,
-                       uint64_t origin, char *base, struct coll_list *out)
+int coll_space_map(const struct coll_space *space, uint64_t origin, char *base,
+                   struct coll_list *list, size_t first, struct coll_list *scratch)
 {
-    size_t at = 0;
-    int rc = 0;
+    struct mapping map = {space, (uintptr_t)base - origin, space->segments};
+    int rc;
 
-    for (size_t i = 0; i < list->n && rc == 0;) {
-        const struct coll_segment *segment = &space->segments[at];
-        uint64_t shift = (uintptr_t)base + segment->position - origin - segment->begin;
-        size_t whole = coll_count_inside(&list->runs[i], list->n - i, segment->begin,
-                                         segment->end);
+    while (first < list->n && map_whole(&map, &list->runs[first]))
+        first++;
+    if (first == list->n)
+        return 0;
+    scratch->n = 0;
+    rc = coll_list_append(scratch, &list->runs[first], list->n - first);
+    list->n = first;
+    for (size_t i = 0; i < scratch->n && rc == 0; i++) {
+        struct run *run = &scratch->runs[i];
 
-        rc = whole > 0 ? coll_list_reserve(out, out->n + whole)
-                       : coll_space_map(space, &list->runs[i++], origin, base, &at, out);
-        for (; whole > 0 && rc == 0; whole--) {
-            struct run *run = &out->runs[out->n++];
-
-            *run = list->runs[i++];
-            run->mem = shift + run->offset;
-            run->mem_stride = (int64_t)run->stride;
-        }
+        rc = map_whole(&map, run) ? coll_list_push(list, run)
+                                  : push_blocks(&map, run, list);
     }
     return rc;
 }

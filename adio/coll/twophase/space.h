@@ -44,19 +44,13 @@ uint64_t coll_space_offset(const struct coll_space *space, uint64_t position,
                            bool is_end);
 
 /**
- * Append a run, given by file offsets within the space, as seen in memory
- * where position `origin` lies at `base`.
+ * Give a list's runs from `first` on their memory in the buffer at `base`, which
+ * begins at position `origin`. Vectors over several segments are cut.
  *
- * @param at_inout  the segment of the run before it, at first 0: runs that
- * ascend are found sooner.
+ * @return 0 or -ENOMEM.
  */
-int coll_space_map(const struct coll_space *space, const struct run *run,
-                   uint64_t origin, char *base, size_t *at_inout,
-                   struct coll_list *out);
-
-/** The same for all runs of a list. */
-int coll_space_map_all(const struct coll_space *space, const struct coll_list *list,
-                       uint64_t origin, char *base, struct coll_list *out);
+int coll_space_map(const struct coll_space *space, uint64_t origin, char *base,
+                   struct coll_list *list, size_t first, struct coll_list *scratch);
 
 /* The bytes of a round that somebody wants: one bit a byte of the buffer. */
 struct coll_union {
