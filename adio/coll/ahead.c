@@ -3,7 +3,7 @@
  * Repeated accesses. When ranks were found to be disjoint, a rank expects its
  * next access to be at the same place, or as far on as the last one was from
  * the one before. If it is, the rank moves its bytes at once and reports that
- * in CLASSIFY. If all ranks report it, the operation is over after one meeting.
+ * in CLASSIFY. If all ranks report it, the operation is over after one reduction.
  * If not, a strategy is chosen as usual, and what was moved is moved again
  * (unless the choice is direct). After two accesses to sparse samples, a rank expects
  * as many bytes anywhere.

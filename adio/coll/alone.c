@@ -15,6 +15,7 @@
 #include "adio/coll/alone.h"
 
 #include "adio/coll/ahead.h"
+#include "adio/coll/core/cost.h"
 #include "adio/coll/direct.h"
 
 static bool touches(const struct coll_summary *sum,
@@ -66,7 +67,7 @@ bool coll_alone_start(struct coll_op *op)
 {
     const struct adio_file *file = op->file;
 
-    op->alone.nbefore = op->context->peers.nalone;
+    op->alone.nalone_at_start = op->context->peers.nalone;
     if (file->caller != ADIO_BLOCKING && file->size > 1 &&
         file->hints.ending != ADIO_END_TOGETHER) {
         op->company = COLL_UNDECIDED;
@@ -90,7 +91,7 @@ static bool can_end_alone(const struct coll_op *op)
         return false;
     return !all->is_interleaved ||
            (all->strategy == ADIO_STRATEGY_AUTOMATIC && coll_is_disjoint(all) &&
-            all->bytes / all->blocks >= all->large_piece);
+            coll_has_large_pieces(all));
 }
 
 static void leave_queue(struct coll_op *op)
@@ -138,23 +139,32 @@ static void widen(struct coll_hull *hull, uint64_t begin, uint64_t end)
         hull->end = end;
 }
 
+/* Remember where the lower and the higher ranks may still move bytes of this operation.
+ * If ranks are not in the file's order, that is anywhere in its range. */
+static void remember_peers(const struct coll_op *op, struct coll_hull *lower,
+                           struct coll_hull *higher)
+{
+    const struct coll_summary *all = &op->all, *own = &op->local;
+    uint64_t below = op->alone.below, above = op->alone.above;
+
+    if (!all->is_ordered || own->bytes == 0) {
+        widen(lower, all->begin, all->end);
+        return;
+    }
+    widen(lower, all->begin, below > 0 ? below : own->begin);
+    widen(higher, above < UINT64_MAX ? above : own->end, all->end);
+}
+
 void coll_alone_finish(struct coll_op *op)
 {
     struct coll_peers *peers = &op->context->peers;
-    struct coll_hull *hulls = peers->moving[op->verb];
 
-    if (op->alone.nbefore == peers->nalone)
+    /* This operation has met the peers. Forget the earlier ones, unless another one
+     * has ended alone since it began. */
+    if (op->alone.nalone_at_start == peers->nalone)
         *peers = (struct coll_peers){.nalone = peers->nalone};
     if (op->company != COLL_ALONE)
         return;
     peers->nalone++;
-    if (op->all.is_ordered && op->local.bytes > 0) {
-        widen(&hulls[0], op->all.begin,
-              op->alone.below > 0 ? op->alone.below : op->local.begin);
-        widen(&hulls[1],
-              op->alone.above < UINT64_MAX ? op->alone.above : op->local.end,
-              op->all.end);
-    } else {
-        widen(&hulls[0], op->all.begin, op->all.end);
-    }
+    remember_peers(op, &peers->moving[op->verb][0], &peers->moving[op->verb][1]);
 }

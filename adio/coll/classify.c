@@ -72,11 +72,6 @@ bool coll_classify_start(struct coll_op *op)
            (op->is_guessed = coll_ahead_is_likely(op));
 }
 
-static bool is_large(const struct coll_summary *all)
-{
-    return all->bytes / all->blocks >= all->large_piece;
-}
-
 /* True if all ranks share one ring. */
 static bool is_one_node(const struct coll_op *op)
 {
@@ -121,24 +116,15 @@ static bool needs_no_exchange(const struct coll_op *op,
            !coll_hop_pays(nodes, op->verb, COLL_HOP_LINK);
 }
 
-static enum coll_state first_state(struct coll_op *op)
-{
-    switch (op->explain.strategy) {
-    case ADIO_STRATEGY_SHARE:
-        op->is_assigned = !coll_is_one_list(op);
-        return op->is_assigned ? COLL_REQUEST : COLL_READY;
-    case ADIO_STRATEGY_TWO_PHASE:
-        return COLL_REQUEST;
-    default:
-        return COLL_DIRECT;
-    }
-}
-
+/* Record a strategy. @return its first state. */
 static enum coll_state chosen(struct coll_op *op, enum adio_strategy strategy,
                               const char *why)
 {
     coll_explain(op, strategy, why);
-    return first_state(op);
+    if (strategy != ADIO_STRATEGY_SHARE)
+        return strategy == ADIO_STRATEGY_TWO_PHASE ? COLL_REQUEST : COLL_DIRECT;
+    op->is_assigned = !coll_is_one_list(op);
+    return op->is_assigned ? COLL_REQUEST : COLL_READY;
 }
 
 static const char *how_mixed(const struct coll_summary *all)
@@ -160,36 +146,32 @@ static enum coll_state in_two_phases(struct coll_op *op)
     const struct coll_summary *all = &op->all;
     bool is_packing = coll_is_scattered(all) && may_unite(op) &&
                       needs_no_exchange(op, all);
-    bool is_uneven = !is_one_node(op) && is_large(all) && !all->is_alike &&
-                     !coll_is_disjoint(all);
+    bool is_uneven = !is_one_node(op) && coll_has_large_pieces(all) &&
+                     !all->is_alike && !coll_is_disjoint(all);
 
     coll_explain(op, ADIO_STRATEGY_TWO_PHASE, how_mixed(all));
     return (has_followers(op) && !is_uneven) || is_packing ? COLL_UNITE
                                                            : COLL_REQUEST;
 }
 
-/* The next operation may be the same again, or the next of many: each rank then
- * moves its own before it asks the others (ahead.c). */
-static enum coll_state remembered(struct coll_op *op, enum coll_state direct)
-{
-    coll_ahead_remember(op);
-    return direct;
-}
-
 static const char *why_direct(const struct coll_summary *all)
 {
     if (!coll_is_disjoint(all))
         return "ranks want sparse samples, which seldom meet";
-    return all->is_ordered && is_large(all) ? "ranks are disjoint, in large pieces"
-                                            : COLL_WHY_APART;
+    return all->is_ordered && coll_has_large_pieces(all)
+               ? "ranks are disjoint, in large pieces"
+               : COLL_WHY_APART;
 }
 
 static enum coll_state choose_for_lists(struct coll_op *op)
 {
     const struct coll_summary *all = &op->all;
 
-    if (coll_is_disjoint(all) || !coll_search_pays(all))
-        return remembered(op, chosen(op, ADIO_STRATEGY_DIRECT, why_direct(all)));
+    if (coll_is_disjoint(all) || !coll_search_pays(all)) {
+        coll_explain(op, ADIO_STRATEGY_DIRECT, why_direct(all));
+        coll_ahead_remember(op);
+        return COLL_DIRECT;
+    }
     if (op->verb == COLL_READ && !(is_one_node(op) && coll_has_no_holes(all))) {
         enum coll_state first =
             chosen(op, ADIO_STRATEGY_SHARE,
@@ -209,7 +191,7 @@ static enum coll_state choose_by_access(struct coll_op *op, bool may_direct)
 
     if (coll_is_one_list(op) && op->file->size > 1) {
         chosen(op, ADIO_STRATEGY_SHARE, "all ranks read the same");
-        return is_one_node(op) ? COLL_UNITE : first_state(op);
+        return is_one_node(op) ? COLL_UNITE : COLL_READY;
     }
     if (may_direct && op->file->size == 1)
         return chosen(op, ADIO_STRATEGY_DIRECT, "one rank only");
@@ -223,22 +205,13 @@ static enum coll_state choose(struct coll_op *op)
 {
     const struct coll_summary *all = &op->all;
 
-    switch ((enum adio_strategy)all->strategy) {
-    case ADIO_STRATEGY_SHARE:
-        if (op->verb == COLL_READ && !all->is_tangled && op->file->size > 1)
-            return chosen(op, ADIO_STRATEGY_SHARE, "asked for by hint");
+    if (all->strategy == ADIO_STRATEGY_SHARE &&
+        (op->verb == COLL_WRITE || all->is_tangled || op->file->size == 1))
         return chosen(op, ADIO_STRATEGY_TWO_PHASE,
                       "share asked for, but ranks write, are alone, or read "
                       "a byte twice");
-    case ADIO_STRATEGY_DIRECT:
-        return chosen(op, ADIO_STRATEGY_DIRECT, "asked for by hint");
-    case ADIO_STRATEGY_TWO_PHASE:
-        return chosen(op, ADIO_STRATEGY_TWO_PHASE, "asked for by hint");
-    case ADIO_STRATEGY_INDEPENDENT:
-        return chosen(op, ADIO_STRATEGY_INDEPENDENT, "asked for by hint");
-    case ADIO_STRATEGY_AUTOMATIC:
-        break;
-    }
+    if (all->strategy != ADIO_STRATEGY_AUTOMATIC)
+        return chosen(op, (enum adio_strategy)all->strategy, "asked for by hint");
     if (all->toggle == ADIO_DISABLE)
         return chosen(op, ADIO_STRATEGY_INDEPENDENT,
                       op->verb == COLL_READ ? "romio_cb_read is disable"

@@ -81,7 +81,7 @@ static enum coll_state agree_step(struct coll_op *op)
 /* A broadcast: the other ranks add zeros. */
 static enum coll_state text_step(struct coll_op *op)
 {
-    struct coll_board text;
+    struct coll_operand text;
     const struct coll_words words = {
         &text, &text, sizeof(text) / sizeof(uint64_t), MPI_UINT64_T, MPI_BOR, NULL};
 
@@ -240,7 +240,7 @@ bool coll_step(struct coll_op *op)
     if (context->is_stepping)
         return op->state == COLL_OVER;
     context->is_stepping = true;
-    coll_ring_look(context);
+    coll_ring_snapshot(context);
     coll_alone_step(op);
     while (op->state != COLL_OVER && op->company == COLL_TOGETHER) {
         if (context->head->company == COLL_UNDECIDED || context->head->is_held)
@@ -344,7 +344,7 @@ void coll_or(struct adio_file *file, uint64_t *words_inout, int count)
     assert(op.context->head == NULL && count <= ADIO_WRITTEN_WORDS);
     memcpy(mine.word, words_inout, (size_t)count * sizeof(*words_inout));
     for (;; op.is_entered = true) {
-        coll_ring_look(op.context);
+        coll_ring_snapshot(op.context);
         if (coll_combine(&op, &words))
             return;
         coll_wait(&op, &wait);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The leaders run the engine itself, as a job of one rank on each node that has
- * opened the same file.
+ * Moves a step of the nodes' rings through aggregators on other nodes. That is a
+ * collective of one rank from each node, so the engine runs it as an inner operation.
+ * Its context has no ring, so it cannot come here again.
  *
  * Possible failure modes: those of any collective. The leaders try no takeover,
  * since the job's own has more ranks to choose from.
@@ -11,7 +12,8 @@
 #include "adio/coll/coll.h"
 #include "adio/coll/shm/stream.h"
 
-static void start(struct coll_op *op, struct stream_io *io)
+/* The same open file, with the nodes as its ranks. It borrows all that it points to. */
+static struct adio_file *file_of_leaders(const struct coll_op *op)
 {
     struct coll_context *leaders = op->context->leaders;
     struct adio_file *file = &leaders->file;
@@ -24,8 +26,13 @@ static void start(struct coll_op *op, struct stream_io *io)
     file->hints.ending = ADIO_END_TOGETHER;
     if (file->caller == ADIO_UNATTENDED) /* all have come: nothing to guess */
         file->caller = ADIO_THREADED;
-    coll_start(file, op->verb, io->list.runs, io->list.n, &op->failed,
-               &op->inner);
+    return file;
+}
+
+static void start(struct coll_op *op, struct stream_io *io)
+{
+    coll_start(file_of_leaders(op), op->verb, io->list.runs, io->list.n,
+               &op->failed, &op->inner);
 }
 
 static void add_counts(struct coll_op *op, const struct adio_explain *inner)

@@ -73,7 +73,7 @@ enum coll_state coll_takeover_step(struct coll_op *op)
     if (op->verb == COLL_WRITE && op->bytes > coll_bytes_below(&op->mine, lost))
         op->bytes = coll_bytes_below(&op->mine, lost);
     if (op->agree_all[0] == 0 && !op->is_second_try && op->file->size > 1 &&
-        op->file != &op->context->file) { /* leaders leave it to their job */
+        op->context->led == NULL) { /* leaders leave it to their job */
         begin_again(op, lost);
         return COLL_REQUEST;
     }

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What a rank does whose step brought nothing.
+ * Waits between the steps of an operation that make no progress.
  *
- * Ranks and servers may share cores, and who polls keeps the core from the one
- * that is waited for; sched_yield() alone does not mend that, for a scheduler
+ * Ranks and servers may share cores, and a polling rank keeps the core from the one
+ * that it waits for; sched_yield() alone does not mend that, for a scheduler
  * may well return at once. So a rank polls for a moment and then sleeps until
  * another one wakes it (at the ring), its driver does, or a nap is over.
  *
- * Who sleeps at the ring in a blocking call lets MPI move on what the program
+ * A rank that sleeps at the ring in a blocking call lets MPI move on what the program
  * has under way before each sleep: another rank may have to get a message of
  * this one before it can come to the ring.
  *
@@ -34,9 +34,9 @@
 #define NAP_MAX_US 1000
 #define NAP_BYTES 4096
 #define NAPS_MIN 256 /* a nap is at most this part of the wait so far */
-#define DOZE_US 1000      /* in a blocking call */
-#define DOZE_LONG_US 10000 /* once all ranks are known to be in that call */
-#define DOZE_SHORT_US 100 /* where other messages may be waited for as well */
+#define SLEEP_US 1000      /* in a blocking call */
+#define SLEEP_LONG_US 10000 /* once all ranks are known to be in that call */
+#define SLEEP_SHORT_US 100 /* where other messages may be waited for as well */
 #define WAITING_NS 20000  /* of processor time, between two steps */
 
 static bool has_polled(const struct coll_op *op, struct coll_wait *wait)
@@ -99,7 +99,7 @@ void coll_wait(struct coll_op *op, struct coll_wait *wait)
         sched_yield();
     else if (op->context->is_at_ring) {
         let_mpi_progress(op);
-        coll_ring_doze(op->context, op->is_streamed ? DOZE_LONG_US : DOZE_US);
+        coll_ring_sleep(op->context, op->is_streamed ? SLEEP_LONG_US : SLEEP_US);
     } else
         nanosleep(&(struct timespec){.tv_nsec = nap_us(op, wait) * 1000L}, NULL);
 }
@@ -117,5 +117,5 @@ void coll_wait_in_mpi(struct coll_op *op, struct coll_wait *wait)
         wait->npolls = 0;
     wait->used_ns = used_ns;
     if (has_polled(op, wait))
-        coll_ring_doze(op->context, DOZE_SHORT_US);
+        coll_ring_sleep(op->context, SLEEP_SHORT_US);
 }

@@ -100,7 +100,7 @@ static bool advance(struct face_pending *pending)
 }
 
 /* Step a listed call, unless its file is in use. @return true when it is over. */
-static bool step(struct face_pending *pending, bool may_doze)
+static bool step(struct face_pending *pending, bool may_sleep)
 {
     struct face_file *face = pending->face;
 
@@ -114,7 +114,7 @@ static bool step(struct face_pending *pending, bool may_doze)
     if (pending->request == NULL && pending->op != NULL &&
         coll_ends_alone(pending->op))
         __atomic_store_n(&face->split.state, FACE_SPLIT_ALONE, __ATOMIC_RELEASE);
-    if (!pending->is_over && may_doze)
+    if (!pending->is_over && may_sleep)
         coll_wait_in_mpi(pending->op, &pending->wait);
     pthread_mutex_unlock(&face->lock);
     return pending->is_over;

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A meeting at the ring. The happy path:
+ * A reduction in shared memory. The happy path:
  *
- *   1. each rank writes its board, and counts itself in;
- *   2. the last one combines the boards. With one node, that is the result;
+ *   1. each rank writes its operand, and counts itself in;
+ *   2. the last one combines the operands. With one node, that is the result;
  *   3. else the first leader reduces that with the other nodes' leaders;
  *   4. each rank copies the result.
  *
- * Boards and result need no second copy: a rank comes to the next meeting only
+ * Operands and result need no second copy: a rank comes to the next reduction only
  * after step 4, and the next result waits for all ranks.
  *
  * Possible failure modes: those of messages.h.
@@ -81,7 +81,7 @@ static void climb(struct coll_context *context, const struct coll_words *words)
     struct coll_tree *tree = &context->tree;
     int rank = context->rank, size = context->nodes.size;
     int width = tree->span * COLL_FEW_RANKS, first = rank - rank % width;
-    struct coll_board *own = &tree->told[(rank - first) / tree->span];
+    struct coll_operand *own = &tree->told[(rank - first) / tree->span];
 
     memcpy(own, &tree->value, size_of(words));
     tree->stage = size <= width   ? TREE_TOP
@@ -93,7 +93,7 @@ static void climb(struct coll_context *context, const struct coll_words *words)
         return;
     }
     for (int at = first; at < first + width && at < size; at += tree->span) {
-        struct coll_board *operand = &tree->told[tree->noperands++];
+        struct coll_operand *operand = &tree->told[tree->noperands++];
 
         if (at != rank)
             post_receive(context, words, operand, at);
@@ -174,7 +174,7 @@ static bool is_near(const struct coll_context *context, uint64_t narrived)
 
     return context->nodes.nnodes == 1 &&
            narrived + (unsigned)context->nodes.cores >
-               ring->nmeetings * ring->ranks;
+               ring->nreductions * ring->ranks;
 }
 
 static void arrive(struct coll_op *op, const struct coll_words *words)
@@ -182,20 +182,20 @@ static void arrive(struct coll_op *op, const struct coll_words *words)
     struct coll_ring *ring = op->context->ring;
     struct ring_shared *shared = ring->shared;
     bool is_alone = op->context->nodes.nnodes == 1;
-    struct coll_board *out = is_alone ? &shared->all : &shared->node;
-    uint64_t n = ++ring->nmeetings, narrived;
+    struct coll_operand *out = is_alone ? &shared->all : &shared->node;
+    uint64_t n = ++ring->nreductions, narrived;
 
-    memcpy(&shared->boards[ring->rank], words->local, size_of(words));
+    memcpy(&shared->operands[ring->rank], words->local, size_of(words));
     narrived = ring_count(&shared->narrived);
     if (narrived < n * ring->ranks) {
         if (is_near(op->context, narrived))
             coll_ring_event(ring, RING_ALL);
         return;
     }
-    reduce(words, shared->boards, sizeof(*out), ring->ranks, out);
+    reduce(words, shared->operands, sizeof(*out), ring->ranks, out);
     if (words->revise != NULL)
         words->revise(op, out);
-    ring_store(is_alone ? &shared->nmet : &shared->ngathered, n);
+    ring_store(is_alone ? &shared->nreduced : &shared->ngathered, n);
     coll_ring_event(ring, is_alone ? RING_ALL : RING_LEADERS);
 }
 
@@ -211,7 +211,7 @@ static void lead(struct coll_op *op, struct coll_words words)
         context->leaders != NULL ? context->leaders : context, &words);
     if (ring->is_leading)
         return;
-    ring_store(&ring->shared->nmet, ring->nmeetings);
+    ring_store(&ring->shared->nreduced, ring->nreductions);
     coll_ring_event(ring, RING_ALL);
 }
 
@@ -226,9 +226,9 @@ bool coll_combine(struct coll_op *op, const struct coll_words *words)
     if (!op->is_entered)
         arrive(op, words);
     if (ring->leader == 0 &&
-        ring_load(&ring->shared->ngathered) == ring->nmeetings)
+        ring_load(&ring->shared->ngathered) == ring->nreductions)
         lead(op, *words);
-    if (ring_load(&ring->shared->nmet) == ring->nmeetings) {
+    if (ring_load(&ring->shared->nreduced) == ring->nreductions) {
         memcpy(words->all_out, &ring->shared->all, size_of(words));
         return true;
     }

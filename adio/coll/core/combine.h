@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A nonblocking Allreduce of a few words: within each node on shared boards,
+ * A nonblocking Allreduce of a few words: within each node in shared memory,
  * and then between the nodes' first leaders. Operands are combined in the order
  * of the nodes, and of the ranks within a node.
  *
@@ -17,7 +17,7 @@
 
 #include "adio/coll/core/op.h"
 
-/** The operands: `count` elements, no larger than a struct coll_board. */
+/** The operands: `count` elements, no larger than a struct coll_operand. */
 struct coll_words {
     const void *local;
     void *all_out; /* set when all have come */

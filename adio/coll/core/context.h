@@ -86,7 +86,7 @@ struct coll_windows {
 };
 
 /* An operand of a reduction (combine.h). */
-struct coll_board {
+struct coll_operand {
     union {
         struct coll_summary summary;
         struct adio_written written;
@@ -104,7 +104,7 @@ struct coll_tree {
     int noperands; /* in `told`, once the requests have ended */
     int nrequests;
     MPI_Request requests[2 * COLL_FEW_RANKS];
-    struct coll_board value, told[COLL_FEW_RANKS];
+    struct coll_operand value, told[COLL_FEW_RANKS];
 };
 
 struct coll_context {

@@ -7,7 +7,7 @@
 #define LINK_PAGE (COLL_PAGE / 8) /* the price of a page that is read again */
 #define LINK_PAGES_FREE 64 /* storage ends these before an exchange would end */
 #define SEARCH_RANK                                                            \
-    (64u << 10)           /* the price of a rank's messages and meetings */
+    (64u << 10)           /* the price of a rank's messages and reductions */
 #define SEARCH_PIECE 1024 /* that of sending and sorting a piece */
 #define UNSEEN_SHARE 4    /* unrelated lists may share one page in so many */
 
@@ -26,15 +26,22 @@ static bool are_unrelated(const struct coll_summary *sum)
            (sum->sketched - distinct) * UNSEEN_SHARE < sum->sketched;
 }
 
+/* True if lists cover several pages each, and their ranges overlap by at most a quarter
+ * of the whole. */
+static bool have_own_ranges(const struct coll_summary *sum)
+{
+    uint64_t span = sum->end - sum->begin;
+
+    return sum->pages > 2 * sum->asking && sum->hulls <= span + span / 4;
+}
+
 /* Estimate the pieces and pages that a hop would take from storage. */
 static struct load saved_by(const struct coll_summary *sum, enum coll_hop hop)
 {
-    bool has_own_ranges = sum->hulls / 5 <= (sum->end - sum->begin) / 4 &&
-                          sum->pages > 2 * sum->asking;
     bool is_brief = sum->remote_piece > 0 && sum->pages <= LINK_PAGES_FREE;
 
     if (are_unrelated(sum) ||
-        (hop == COLL_HOP_LINK && (has_own_ranges || is_brief)))
+        (hop == COLL_HOP_LINK && (have_own_ranges(sum) || is_brief)))
         return (struct load){0};
     return (struct load){sum->blocks, sum->pages - sum->asking};
 }
@@ -64,6 +71,11 @@ static struct load prices_of(const struct coll_summary *sum,
         price =
             (struct load){capped(price.pieces, sum->remote_piece), LINK_PAGE};
     return price;
+}
+
+bool coll_has_large_pieces(const struct coll_summary *sum)
+{
+    return sum->bytes / sum->blocks >= sum->large_piece;
 }
 
 bool coll_hop_pays(const struct coll_summary *sum, enum coll_verb verb,

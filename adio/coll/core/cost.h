@@ -24,6 +24,9 @@ enum coll_hop {
     COLL_HOP_LINK,  /* to aggregators on other nodes */
 };
 
+/** True if pieces are so large, on average, that no hop would pay. */
+bool coll_has_large_pieces(const struct coll_summary *sum);
+
 /** True if joining these lists, of ranks or of nodes, saves more than it costs. */
 bool coll_hop_pays(const struct coll_summary *sum, enum coll_verb verb,
                    enum coll_hop hop);

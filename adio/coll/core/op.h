@@ -64,7 +64,7 @@ struct coll_op {
     enum coll_state state;
     enum coll_company company;
     struct {
-        uint64_t nbefore;        /* context->peers.nalone at the start */
+        uint64_t nalone_at_start; /* in context->peers */
         uint64_t below, above;   /* the neighbours' end and begin */
         MPI_Request requests[5]; /* the summaries, and those two both ways */
     } alone;

@@ -24,7 +24,7 @@
 
 static size_t file_bytes(unsigned ranks)
 {
-    return sizeof(struct ring_shared) + ranks * sizeof(struct coll_board);
+    return sizeof(struct ring_shared) + ranks * sizeof(struct coll_operand);
 }
 
 /* A container's /dev/shm may be small, and the MPI needs it too. */
@@ -109,15 +109,17 @@ void coll_ring_return(struct coll_ring *ring)
     ring->buffer = NULL;
 }
 
+/* The waker writes nevents and reads nsleeping, and a sleeper does the reverse. Only
+ * sequential consistency makes sure that one of them sees the other. */
 void coll_ring_event(struct coll_ring *ring, enum ring_audience audience)
 {
     __atomic_add_fetch(&ring->shared->nevents, 1, __ATOMIC_SEQ_CST);
-    if (__atomic_load_n(&ring->shared->ndozing, __ATOMIC_SEQ_CST) > 0)
+    if (__atomic_load_n(&ring->shared->nsleeping, __ATOMIC_SEQ_CST) > 0)
         syscall(SYS_futex, &ring->shared->nevents, FUTEX_WAKE_BITSET, INT_MAX,
                 NULL, NULL, audience);
 }
 
-void coll_ring_look(struct coll_context *context)
+void coll_ring_snapshot(struct coll_context *context)
 {
     context->is_at_ring = false;
     context->is_near = false;
@@ -126,7 +128,7 @@ void coll_ring_look(struct coll_context *context)
             __atomic_load_n(&context->ring->shared->nevents, __ATOMIC_SEQ_CST);
 }
 
-void coll_ring_doze(struct coll_context *context, unsigned most_us)
+void coll_ring_sleep(struct coll_context *context, unsigned most_us)
 {
     const struct coll_ring *ring = context->ring;
     struct ring_shared *shared = ring->shared;
@@ -136,11 +138,11 @@ void coll_ring_doze(struct coll_context *context, unsigned most_us)
     until.tv_nsec += (long)most_us * 1000;
     until.tv_sec += until.tv_nsec / (long)NS_PER_SEC;
     until.tv_nsec %= (long)NS_PER_SEC;
-    __atomic_add_fetch(&shared->ndozing, 1, __ATOMIC_SEQ_CST);
+    __atomic_add_fetch(&shared->nsleeping, 1, __ATOMIC_SEQ_CST);
     syscall(SYS_futex, &shared->nevents, FUTEX_WAIT_BITSET, ring->nseen, &until,
             NULL,
             ring->leader == 0 || ring->is_moving ? RING_LEADERS : RING_OTHERS);
-    __atomic_sub_fetch(&shared->ndozing, 1, __ATOMIC_SEQ_CST);
+    __atomic_sub_fetch(&shared->nsleeping, 1, __ATOMIC_SEQ_CST);
 }
 
 void coll_ring_free(struct coll_ring **ring_p)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The memory that the ranks of a node share. Each file has a board for each rank's
- * part of a reduction. An operation borrows a buffer from the pool of its group:
+ * The memory that the ranks of a node share. Each file has room for each rank's
+ * operand of a reduction. An operation borrows a buffer from the pool of its group:
  * the ranks' runs and their union, and a ring of slots for data. If none is free,
  * it goes by messages, so that no file ever waits for another.
  *
@@ -10,7 +10,8 @@
  * near leader i. The first leader also speaks for the node to other nodes.
  *
  * Units    bytes.
- * Threads  as coll.h; between ranks by atomics.
+ * Threads  as coll.h; between ranks by atomics. A count publishes the plain data
+ *          that were written before it, so stores release and loads acquire.
  * Failure  it cannot be made: all ranks go on by messages.
  */
 #ifndef CAPSTAN_ADIO_COLL_RING_H
@@ -45,19 +46,19 @@ struct ring_control {
 
 /* Stream n uses controls[n % 2], and the first rank clears the other one. */
 struct ring_shared {
-    /* An idle rank dozes on `nevents` (a futex) after counting itself
-     * in; whatever may give it work adds an event, and wakes if any doze. */
+    /* An idle rank sleeps on `nevents` (a futex) after counting itself
+     * in; whatever may give it work adds an event, and wakes if any sleep. */
     uint32_t nevents;
-    uint32_t ndozing;
+    uint32_t nsleeping;
     int64_t words[2];   /* of the file: its shared pointer */
-    uint64_t narrived;  /* ranks, over all meetings */
-    uint64_t ngathered; /* meetings with a result in `node` */
-    uint64_t nmet;      /* meetings with a result in `all` */
-    struct coll_board node, all;
+    uint64_t narrived;  /* ranks, over all reductions */
+    uint64_t ngathered; /* reductions with a result in `node` */
+    uint64_t nreduced;      /* reductions with a result in `all` */
+    struct coll_operand node, all;
     struct ring_control controls[2];
     uint64_t reserved; /* the last operation's buffer; past the pool: none */
     uint64_t is_alike; /* that operation has one list on this node */
-    struct coll_board boards[]; /* one for each rank */
+    struct coll_operand operands[]; /* one for each rank */
 };
 
 struct ring_buffer {
@@ -85,7 +86,7 @@ struct coll_ring {
     unsigned rank;              /* within the node */
     unsigned leader; /* this rank's number as a leader; RING_SLOTS: none */
     uint64_t nstreams;
-    uint64_t nmeetings;
+    uint64_t nreductions;
     bool is_leading; /* this rank has a reduction with other nodes under way */
     bool is_moving;  /* it moves slots in the present stream */
     uint32_t nseen;  /* events before the present step */
@@ -105,23 +106,22 @@ struct coll_ring *coll_ring_create(const struct coll_context *context,
                                    const struct ring_pool *pool);
 void coll_ring_free(struct coll_ring **ring_p);
 
-/** Reserve a buffer for all ranks, as the last to come to a meeting.
+/** Reserve a buffer for all ranks, as the last to come to a reduction.
  *  @return false if none is free. */
 bool coll_ring_reserve(struct coll_ring *ring);
 
-/** Take that buffer, if any, after the meeting; and give it back. NULL is allowed. */
+/** Take that buffer, if any, after the reduction; and give it back. NULL is allowed. */
 void coll_ring_borrow(struct coll_ring *ring);
 void coll_ring_return(struct coll_ring *ring);
 
-/** Something has happened that other ranks may wait for. */
+/** Count an event, and wake the ranks that may wait for it. */
 void coll_ring_event(struct coll_ring *ring, enum ring_audience audience);
 
-/** A step begins: what happens at the ring from now on is news. */
-void coll_ring_look(struct coll_context *context);
+/** Remember the count of events, before a step examines the ring. */
+void coll_ring_snapshot(struct coll_context *context);
 
-/** Sleep until something happens at the ring, or has since the last step began,
- *  at most so long. */
-void coll_ring_doze(struct coll_context *context, unsigned most_us);
+/** Sleep until the count of events differs from the snapshot, at most so long. */
+void coll_ring_sleep(struct coll_context *context, unsigned most_us);
 
 static inline uint64_t ring_load(const uint64_t *word)
 {

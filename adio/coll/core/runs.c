@@ -150,19 +150,14 @@ static int push_part(struct coll_list *out, const struct run *run,
 
 static int take_one(struct coll_list *list, const struct run *run)
 {
-    struct run copy = *run;
+    struct run copy = blocks_of(run, 0, run->count);
     int rc = 0;
 
     if (run_bytes(run) == 0)
         return 0;
-    if (copy.count == 1)
-        copy.stride = 0, copy.mem_stride = 0;
-    if (copy.count > 1 && copy.stride == copy.length &&
-        copy.mem_stride == (int64_t)copy.length) {
-        copy.length *= copy.count;
-        copy.count = 1;
-        copy.stride = 0;
-        copy.mem_stride = 0;
+    if (copy.stride == copy.length && copy.mem_stride == (int64_t)copy.length) {
+        copy = blocks_of(run, 0, 1);
+        copy.length = run_bytes(run);
     }
     if (copy.count == 1 || copy.stride >= copy.length)
         return coll_list_push(list, &copy);

@@ -144,10 +144,8 @@ static void combine(const struct coll_summary *left, struct coll_summary *right)
     both.is_tangled = left->is_tangled || right->is_tangled;
     both.is_same = left->is_same && right->is_same;
     both.has_ring = left->has_ring && right->has_ring;
-    if (right->begin < both.begin)
-        both.begin = right->begin;
-    if (right->end > both.end)
-        both.end = right->end;
+    both.begin = least(both.begin, right->begin);
+    both.end = greatest(both.end, right->end);
     both.bytes += right->bytes;
     both.blocks += right->blocks;
     both.copies += right->copies;
@@ -156,16 +154,13 @@ static void combine(const struct coll_summary *left, struct coll_summary *right)
     both.most = greatest(both.most, right->most);
     both.reach = least(both.reach, right->reach);
     both.seams += right->seams;
-    if (right->runs > both.runs)
-        both.runs = right->runs;
-    if (right->longest > both.longest)
-        both.longest = right->longest;
+    both.runs = greatest(both.runs, right->runs);
+    both.longest = greatest(both.longest, right->longest);
     for (int i = 0; i < COLL_SKETCH_WORDS; i++)
         both.sketch[i] |= right->sketch[i];
     both.sketched += right->sketched;
     both.asking += right->asking;
-    if (right->failing < both.failing)
-        both.failing = right->failing;
+    both.failing = least(both.failing, right->failing);
     both.is_interleaved = left->is_interleaved || right->is_interleaved ||
                           right->first_begin < left->last_byte;
     both.last_byte = right->last_byte;

@@ -33,7 +33,7 @@ struct coll_summary {
     uint64_t most;       /* bytes of any rank */
     uint64_t reach;      /* from this offset on, some bytes are left out */
     uint64_t runs;       /* the most of any rank */
-    uint64_t first_run;  /* on a rank's board: where the ring has its runs */
+    uint64_t first_run;  /* in a rank's operand: where the ring has its runs */
     uint64_t asking;     /* ranks that ask for anything */
     uint64_t hash;       /* of the runs */
     uint64_t seams;      /* sum of mix(end) - mix(begin) over all blocks */

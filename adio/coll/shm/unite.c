@@ -18,7 +18,7 @@
 
 #include <assert.h>
 
-#define SAMPLES ADIO_WRITTEN_WORDS /* a board of them reaches past RING_RUNS */
+#define SAMPLES ADIO_WRITTEN_WORDS /* so many reach past RING_RUNS */
 #define ENTRIES_MIN 1024 /* of a table, however small cb_buffer_size is */
 
 /* Count the entries of a table that fit into a quarter of cb_buffer_size. */
@@ -66,7 +66,7 @@ static size_t count_below(const struct coll_ring *ring, uint64_t offset)
     size_t total = 0;
 
     for (unsigned rank = 0; rank < ring->ranks; rank++) {
-        const uint64_t *samples = ring->shared->boards[rank].written.word;
+        const uint64_t *samples = ring->shared->operands[rank].written.word;
         size_t run = 0;
 
         for (int i = 0; i < SAMPLES && samples[i] < offset; i++)
@@ -139,7 +139,7 @@ static uint64_t merge(const struct coll_op *op, const struct coll_summary *node,
     }
     for (size_t i = 0; i < how.nsources; i++) {
         struct segment_source *source = &how.sources[i];
-        const struct coll_summary *told = &ring->shared->boards[i].summary;
+        const struct coll_summary *told = &ring->shared->operands[i].summary;
 
         source->run = &ring->buffer->runs[told->first_run];
         source->end = source->run + told->runs;
@@ -188,7 +188,7 @@ bool coll_unite(struct coll_op *op)
             return false;
         cut = shared->cut;
         stream->is_sampling = op->is_entered =
-            false; /* another meeting follows */
+            false; /* another reduction follows */
     }
     if (!op->is_entered)
         publish(op, cut, &stream->nodes);

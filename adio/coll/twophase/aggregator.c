@@ -82,7 +82,7 @@ static void fail_memory(struct coll_op *op)
     fail(op, &error);
 }
 
-/* @return 0, or -ENOMEM when the wish of a client was lost. */
+/* @return 0, or -ENOMEM when the request of a client was lost. */
 static int take_clients(struct coll_op *op)
 {
     struct coll_agg *agg = op->agg;

@@ -74,7 +74,7 @@ void coll_agg_free(struct coll_agg **agg_p);
 /** Forget what both sides did, but not the parts, to begin again. */
 void coll_agg_restart(struct coll_op *op);
 
-/** Begin with the wishes of op->exchange. */
+/** Begin with the requests of op->exchange. */
 void coll_agg_start(struct coll_op *op);
 
 /** Move on. @return true when every client has been dealt with. */

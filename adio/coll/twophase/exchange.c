@@ -2,7 +2,7 @@
 /*
  * When every rank asks for the same as the last time (CLASSIFY tells), nothing
  * is sent: a rank splits its own runs anew, for its memory may be elsewhere,
- * and an aggregator takes the wishes that were kept. Else:
+ * and an aggregator takes the requests that were kept. Else:
  *
  * The exchange in steps: send (Issend), receive whatever comes (Improbe), enter
  * the barrier when one's sends are matched, go on receiving until it is over.
@@ -25,9 +25,9 @@
 static_assert(sizeof(struct coll_wire_run) == 4 * sizeof(uint64_t),
               "context->run_type is four MPI_UINT64_T");
 
-static int reserve_wishes(struct coll_peer_requests *wishes, size_t n)
+static int reserve_requests(struct coll_peer_requests *requests, size_t n)
 {
-    return mem_reserve(&wishes->all, &wishes->room, n, sizeof(*wishes->all));
+    return mem_reserve(&requests->all, &requests->room, n, sizeof(*requests->all));
 }
 
 int coll_exchange_create(struct coll_exchange **exchange_out)
@@ -36,7 +36,7 @@ int coll_exchange_create(struct coll_exchange **exchange_out)
 
     if (exchange == NULL)
         return -ENOMEM;
-    if (reserve_wishes(&exchange->requests, COLL_WISHES_MIN) != 0) {
+    if (reserve_requests(&exchange->requests, COLL_REQUESTS_MIN) != 0) {
         free(exchange);
         return -ENOMEM;
     }
@@ -86,21 +86,21 @@ static void undo_set_up(struct coll_op *op)
     coll_client_reset(op->client);
 }
 
-/* The wishes that were kept, as if they had just arrived. */
+/* The requests that were kept, as if they had just arrived. */
 static void take_kept(struct coll_op *op)
 {
-    struct coll_peer_requests *wishes = &op->exchange->requests;
-    struct coll_peer_requests own = *wishes;
+    struct coll_peer_requests *requests = &op->exchange->requests;
+    struct coll_peer_requests own = *requests;
 
-    *wishes = op->context->asked.exchange->requests;
+    *requests = op->context->asked.exchange->requests;
     op->context->asked.exchange->requests = own;
     coll_exchange_forget(op->context);
-    for (size_t i = 0; i < wishes->n; i++) {
-        struct coll_peer_request *wish = &wishes->all[i];
+    for (size_t i = 0; i < requests->n; i++) {
+        struct coll_peer_request *peer = &requests->all[i];
 
-        wish->request = MPI_REQUEST_NULL;
-        wish->first = 0;
-        wish->left = runs_bytes(wish->list.runs, wish->list.n);
+        peer->request = MPI_REQUEST_NULL;
+        peer->first = 0;
+        peer->left = runs_bytes(peer->list.runs, peer->list.n);
     }
     op->explain.plans_reused = 1;
 }
@@ -136,12 +136,12 @@ void coll_exchange_start(struct coll_op *op)
     }
 }
 
-static struct coll_peer_request *new_wish(struct coll_peer_requests *wishes)
+static struct coll_peer_request *new_request(struct coll_peer_requests *requests)
 {
-    if (reserve_wishes(wishes, wishes->n + 1) != 0)
+    if (reserve_requests(requests, requests->n + 1) != 0)
         return NULL;
-    wishes->all[wishes->n] = (struct coll_peer_request){.request = MPI_REQUEST_NULL};
-    return &wishes->all[wishes->n++];
+    requests->all[requests->n] = (struct coll_peer_request){.request = MPI_REQUEST_NULL};
+    return &requests->all[requests->n++];
 }
 
 struct coll_wire_run *coll_exchange_accept(struct coll_op *op, MPI_Message *message,
@@ -157,17 +157,17 @@ struct coll_wire_run *coll_exchange_accept(struct coll_op *op, MPI_Message *mess
 static void receive(struct coll_op *op, MPI_Message *message,
                     const MPI_Status *status)
 {
-    struct coll_peer_request *wish = new_wish(&op->exchange->requests);
+    struct coll_peer_request *peer = new_request(&op->exchange->requests);
 
-    if (wish == NULL) /* nowhere to remember who must be told */
+    if (peer == NULL) /* nowhere to remember who must be told */
         PMPI_Abort(op->context->comm, 1);
-    wish->rank = status->MPI_SOURCE;
-    PMPI_Get_count(status, op->context->run_type, &wish->count);
-    wish->wire = coll_exchange_accept(op, message, wish->count, &wish->request);
-    wish->is_lost = wish->wire == NULL ||
-                    coll_list_reserve(&wish->list, (size_t)wish->count) != 0;
-    if (wish->is_lost)
-        wish->count = 0;
+    peer->rank = status->MPI_SOURCE;
+    PMPI_Get_count(status, op->context->run_type, &peer->count);
+    peer->wire = coll_exchange_accept(op, message, peer->count, &peer->request);
+    peer->is_lost = peer->wire == NULL ||
+                    coll_list_reserve(&peer->list, (size_t)peer->count) != 0;
+    if (peer->is_lost)
+        peer->count = 0;
 }
 
 static void receive_all(struct coll_op *op)
@@ -180,41 +180,41 @@ static void receive_all(struct coll_op *op)
         receive(op, &message, &status);
 }
 
-static void decode(struct coll_peer_request *wish)
+static void decode(struct coll_peer_request *peer)
 {
-    wish->node = wish->is_lost ? 0 : wish->wire[0].offset;
-    wish->list.n = 0;
-    wish->left = wish->is_lost;
-    for (int i = 1; i < wish->count; i++) {
-        const struct coll_wire_run *wire = &wish->wire[i];
+    peer->node = peer->is_lost ? 0 : peer->wire[0].offset;
+    peer->list.n = 0;
+    peer->left = peer->is_lost;
+    for (int i = 1; i < peer->count; i++) {
+        const struct coll_wire_run *wire = &peer->wire[i];
 
-        wish->list.runs[wish->list.n++] = (struct run){
+        peer->list.runs[peer->list.n++] = (struct run){
             .offset = wire->offset,
             .length = wire->length,
             .stride = wire->stride,
             .count = wire->count,
         };
-        wish->left += wire->length * wire->count;
+        peer->left += wire->length * wire->count;
     }
-    free(wish->wire);
-    wish->wire = NULL;
+    free(peer->wire);
+    peer->wire = NULL;
 }
 
-bool coll_peer_requests_are_idle(struct coll_peer_requests *wishes)
+bool coll_peer_requests_are_idle(struct coll_peer_requests *requests)
 {
     int flag = 1;
 
-    for (size_t i = 0; i < wishes->n && flag; i++)
-        flag = coll_test(&wishes->all[i].request);
+    for (size_t i = 0; i < requests->n && flag; i++)
+        flag = coll_test(&requests->all[i].request);
     return flag;
 }
 
-static bool is_received(struct coll_peer_requests *wishes)
+static bool is_received(struct coll_peer_requests *requests)
 {
-    if (!coll_peer_requests_are_idle(wishes))
+    if (!coll_peer_requests_are_idle(requests))
         return false;
-    for (size_t i = 0; i < wishes->n; i++)
-        decode(&wishes->all[i]);
+    for (size_t i = 0; i < requests->n; i++)
+        decode(&requests->all[i]);
     return true;
 }
 
@@ -240,13 +240,13 @@ bool coll_exchange_step(struct coll_op *op)
 
 void coll_exchange_reset(struct coll_exchange *exchange)
 {
-    struct coll_peer_requests *wishes = &exchange->requests;
+    struct coll_peer_requests *requests = &exchange->requests;
 
-    for (size_t i = 0; i < wishes->n; i++) {
-        coll_list_fini(&wishes->all[i].list);
-        free(wishes->all[i].wire);
+    for (size_t i = 0; i < requests->n; i++) {
+        coll_list_fini(&requests->all[i].list);
+        free(requests->all[i].wire);
     }
-    wishes->n = 0;
+    requests->n = 0;
     free(exchange->wire);
     free(exchange->sends);
     exchange->wire = NULL;

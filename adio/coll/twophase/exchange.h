@@ -13,7 +13,7 @@
  * Threads  as coll.h.
  * Failure  no memory for a request: its sender is kept with is_lost, to be
  *          told; no memory for one's own: nothing is asked. Only without memory
- *          to remember the sender, past the first COLL_WISHES_MIN, is the job
+ *          to remember the sender, past the first COLL_REQUESTS_MIN, is the job
  *          aborted.
  */
 #ifndef CAPSTAN_ADIO_COLL_EXCHANGE_H
@@ -22,7 +22,7 @@
 #include "adio/coll/core/op.h"
 #include "adio/coll/core/route.h"
 
-#define COLL_WISHES_MIN 16 /* places made before anything is sent */
+#define COLL_REQUESTS_MIN 16 /* places made before anything is sent */
 
 #define COLL_SPARED (-2) /* WRITE: somebody else sends these bytes */
 
@@ -88,8 +88,8 @@ void coll_exchange_forget(struct coll_context *context);
 struct coll_wire_run *coll_exchange_accept(struct coll_op *op, MPI_Message *message,
                                            int count, MPI_Request *request_out);
 
-/** Have the requests of all wishes ended? */
-bool coll_peer_requests_are_idle(struct coll_peer_requests *wishes);
+/** True if no client's message is under way. */
+bool coll_peer_requests_are_idle(struct coll_peer_requests *requests);
 
 /** Forget all but the parts, to exchange again. */
 void coll_exchange_reset(struct coll_exchange *exchange);
