@@ -6,7 +6,7 @@
  * Possible failure modes are: the program frees a failed request after it has
  * closed the file. No call can return the error then, so it is printed.
  */
-#include "face.h"
+#include "mpiio.h"
 
 #include "base/log.h"
 #include "base/mem.h"
@@ -15,86 +15,86 @@
 #include <unistd.h>
 #include <utlist.h>
 
-struct face_failure {
-    struct face_failure *prev, *next;
-    struct face_file *face; /* NULL once it is closed */
+struct mpiio_failure {
+    struct mpiio_failure *prev, *next;
+    struct mpiio_file *mpiio; /* NULL once it is closed */
     struct adio_error error;
 };
 
 /* Keep an error for the file, unless it has one; locked. */
-static void drop(struct face_file *face, const struct adio_error *error)
+static void drop(struct mpiio_file *mpiio, const struct adio_error *error)
 {
-    if (face->dropped.code == 0)
-        face->dropped = *error;
+    if (mpiio->dropped.code == 0)
+        mpiio->dropped = *error;
 }
 
-struct face_failure *face_failure_create(struct face_file *face,
-                                         const struct adio_error *error)
+struct mpiio_failure *mpiio_failure_create(struct mpiio_file *mpiio,
+                                           const struct adio_error *error)
 {
-    struct face_failure *failure = mem_calloc(1, sizeof(*failure));
+    struct mpiio_failure *failure = mem_calloc(1, sizeof(*failure));
 
-    pthread_mutex_lock(&face_process.lock);
+    pthread_mutex_lock(&mpiio_process.lock);
     if (failure != NULL) {
-        failure->face = face;
+        failure->mpiio = mpiio;
         failure->error = *error;
-        DL_APPEND(face->failures, failure);
+        DL_APPEND(mpiio->failures, failure);
     } else {
-        drop(face, error);
+        drop(mpiio, error);
     }
-    pthread_mutex_unlock(&face_process.lock);
+    pthread_mutex_unlock(&mpiio_process.lock);
     return failure;
 }
 
-void face_failure_end(struct face_failure *failure, bool is_reported)
+void mpiio_failure_end(struct mpiio_failure *failure, bool is_reported)
 {
     if (failure == NULL)
         return;
-    pthread_mutex_lock(&face_process.lock);
-    if (failure->face != NULL)
-        DL_DELETE(failure->face->failures, failure);
-    if (is_reported && failure->face != NULL)
-        face_failure_told(failure->face, failure->error.code);
-    else if (!is_reported && failure->face != NULL)
-        drop(failure->face, &failure->error);
+    pthread_mutex_lock(&mpiio_process.lock);
+    if (failure->mpiio != NULL)
+        DL_DELETE(failure->mpiio->failures, failure);
+    if (is_reported && failure->mpiio != NULL)
+        mpiio_failure_told(failure->mpiio, failure->error.code);
+    else if (!is_reported && failure->mpiio != NULL)
+        drop(failure->mpiio, &failure->error);
     else if (!is_reported)
         log_error("a request that was freed after its file's close: %s",
                   failure->error.text);
-    pthread_mutex_unlock(&face_process.lock);
+    pthread_mutex_unlock(&mpiio_process.lock);
     free(failure);
 }
 
-void face_failure_take(struct face_file *face, struct adio_error *error_out)
+void mpiio_failure_take(struct mpiio_file *mpiio, struct adio_error *error_out)
 {
-    pthread_mutex_lock(&face_process.lock);
-    *error_out = face->dropped;
-    face->dropped.code = 0;
-    pthread_mutex_unlock(&face_process.lock);
-    pthread_mutex_lock(&face->lock);
-    face_behind_drain(face, error_out);
-    pthread_mutex_unlock(&face->lock);
+    pthread_mutex_lock(&mpiio_process.lock);
+    *error_out = mpiio->dropped;
+    mpiio->dropped.code = 0;
+    pthread_mutex_unlock(&mpiio_process.lock);
+    pthread_mutex_lock(&mpiio->lock);
+    mpiio_behind_drain(mpiio, error_out);
+    pthread_mutex_unlock(&mpiio->lock);
 }
 
 /* A refused argument says nothing about the file's data. */
-void face_failure_told(struct face_file *face, int code)
+void mpiio_failure_told(struct mpiio_file *mpiio, int code)
 {
-    if (-code < FACE_AMODE || -code > FACE_ROUNDS)
-        __atomic_store_n(&face->is_told, code != 0, __ATOMIC_RELAXED);
+    if (-code < MPIIO_AMODE || -code > MPIIO_ROUNDS)
+        __atomic_store_n(&mpiio->is_told, code != 0, __ATOMIC_RELAXED);
 }
 
 /* Not by exit(), which may be the caller. */
-void face_fail_process(void)
+void mpiio_fail_process(void)
 {
     fflush(NULL);
     _exit(EXIT_FAILURE);
 }
 
-void face_failures_detach(struct face_file *face)
+void mpiio_failures_detach(struct mpiio_file *mpiio)
 {
-    struct face_failure *failure;
+    struct mpiio_failure *failure;
 
-    pthread_mutex_lock(&face_process.lock);
-    DL_FOREACH (face->failures, failure)
-        failure->face = NULL;
-    face->failures = NULL;
-    pthread_mutex_unlock(&face_process.lock);
+    pthread_mutex_lock(&mpiio_process.lock);
+    DL_FOREACH (mpiio->failures, failure)
+        failure->mpiio = NULL;
+    mpiio->failures = NULL;
+    pthread_mutex_unlock(&mpiio_process.lock);
 }
