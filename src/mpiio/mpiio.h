@@ -215,7 +215,7 @@ const struct adio_driver *mpiio_driver_to_delete(const char *path,
 /** Make an MPI error code of an error: class and text. 0 is MPI_SUCCESS. */
 int mpiio_code(const struct adio_error *error);
 
-/** Fill an error whose sentence is the whole of it: a MPIIO_ code has no text.
+/** Fill an error whose sentence is the whole of it: an MPIIO_ code has no text.
  */
 void mpiio_refuse(struct adio_error *error, int code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));

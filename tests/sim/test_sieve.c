@@ -188,12 +188,42 @@ static void test_few_long_pieces_leave_a_list_cheap(void)
     stop();
 }
 
+/* A narrow column of a wide table has a few bytes in each stripe. */
+static void test_a_dispersed_vector_needs_no_rma(void)
+{
+    struct capstan_run run = {100, 24, 3001, 3000, fresh, 24};
+    uint64_t bytes;
+    struct rng rng;
+    size_t done;
+
+    rng_init(&rng, unit_seed());
+    start((struct sim_config){.seed = 3, .stripe_size = 8192});
+    for (uint64_t i = 0; i < run.count * run.length; i++)
+        fresh[i] = (uint8_t)rng_next(&rng);
+    CU_ASSERT_EQUAL(capstan_file_writev(clients->file, &run, 1, &bytes), 0);
+    run.memory = seen;
+    CU_ASSERT_EQUAL(capstan_file_readv(clients[1].file, &run, 1, &bytes), 0);
+    CU_ASSERT_EQUAL(bytes, run.count * run.length);
+    CU_ASSERT_EQUAL(memcmp(seen, fresh, bytes), 0);
+    CU_ASSERT_EQUAL(sim_counter(&sim, COUNTER_rma_reads), 0);
+    CU_ASSERT_EQUAL(sim_counter(&sim, COUNTER_rma_writes), 0);
+    for (uint64_t i = 0; i < run.count; i += 97) {
+        CU_ASSERT_EQUAL(capstan_file_read(clients->file,
+                                          run.offset + i * run.stride, seen,
+                                          run.length, &done),
+                        0);
+        CU_ASSERT_EQUAL(memcmp(seen, fresh + i * run.length, run.length), 0);
+    }
+    stop();
+}
+
 int main(void)
 {
     const struct unit_test tests[] = {
         UNIT_TEST(test_writers_of_one_block_keep_each_others_bytes),
         UNIT_TEST(test_a_list_costs_each_block_once),
         UNIT_TEST(test_few_long_pieces_leave_a_list_cheap),
+        UNIT_TEST(test_a_dispersed_vector_needs_no_rma),
     };
 
     return UNIT_MAIN("sieving", tests);
