@@ -11,3 +11,6 @@
     for ((el) = (head); (el) != NULL; (el) = (el)->next)
 #define LL_FOREACH_SAFE(head, el, tmp)                                         \
     for ((el) = (head); (el) != NULL; (el) = (el)->next)
+
+/* It cannot parse the checks of types in src/console/options.h. */
+#define _Generic(value, ...) (value)
