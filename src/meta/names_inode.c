@@ -15,7 +15,10 @@
  */
 #include "meta/names_private.h"
 
+#include "base/err.h"
 #include "meta/names_trash.h"
+
+#include <string.h>
 
 bool names_is_home(const struct names *names, uint64_t ino)
 {

@@ -28,6 +28,7 @@
 #include "server/witness.h"
 
 #include <assert.h>
+#include <stdio.h>
 #include <sys/stat.h>
 
 static_assert(COUNTER_COUNT <= PROTO_COUNTERS_MAX, "counters fit a reply");

@@ -21,6 +21,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/numa_pin.h"
+#include "base/number.h"
 #include "base/rng.h"
 #include "map/slices.h"
 #include "proto/records.h"

@@ -10,6 +10,7 @@
  */
 #include "admin/deploy/deploy.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>

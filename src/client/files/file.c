@@ -18,6 +18,7 @@
 #include "client/files/lock.h"
 #include "client/files/names.h"
 #include "client/files/orphans.h"
+#include "client/io/io.h"
 #include "client/io/blocks.h"
 #include "client/io/readahead.h"
 #include "client/io/unsynced.h"
@@ -26,7 +27,11 @@
 
 #include <capstan/inode.h>
 
+#include <assert.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
 #include <utlist.h>
 
 void cli_files_abandon(struct capstan_session *session)

@@ -17,6 +17,7 @@
 #include "client/session/call.h"
 
 #include <endian.h>
+#include <string.h>
 #include <utlist.h>
 
 #define RENEW_NS (600 * NS_PER_SEC) /* well within a lease */

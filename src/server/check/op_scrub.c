@@ -39,6 +39,7 @@
 #include "store/sums/format.h"
 
 #include <endian.h>
+#include <string.h>
 
 #define BUFFER_SIZE ((size_t)256 << 10)
 #define BLOCK 4096u

@@ -20,6 +20,7 @@
 #include <string.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #define FLAGS (MS_NOATIME | MS_NODEV | MS_NOSUID | MS_NOEXEC)

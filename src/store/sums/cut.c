@@ -12,6 +12,8 @@
  */
 #include "store/sums/priv.h"
 
+#include "base/err.h"
+
 #include <string.h>
 
 static uint64_t kept_units(uint64_t size)

@@ -5,6 +5,7 @@
  * need one. put and get know which side is the cluster's, and follow symbolic
  * links; cp is told by "capstan:", and copies them as they are.
  */
+#include <errno.h>
 #include <search.h>
 #include <stdlib.h>
 #include <string.h>

@@ -4,14 +4,17 @@
  * shows, not the space on devices (du -b of GNU); a file with several names
  * counts where it is met first.
  */
+#include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include <uthash.h>
 
 #include "base/mem.h"
+#include "transfer/fs/listing.h"
 #include "transfer/fs/walk.h"
 #include "console/json.h"
 #include "console/options.h"

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "transfer/fs/listing.h"
 #include "console/options.h"
 #include "console/show.h"
 #include "transfer/trees/find_expr.h"

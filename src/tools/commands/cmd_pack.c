@@ -3,6 +3,7 @@
  * capstan pack: make shards with an index of ordinary files, here or straight
  * into a cluster.
  */
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -19,6 +19,7 @@
 #include <inttypes.h>
 #include <limits.h>
 #include <search.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
