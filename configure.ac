@@ -53,6 +53,7 @@ CAPSTAN_PART([mount], [the FUSE daemon],
 AM_CONDITIONAL([HAVE_FUSE_CUSTOM_IO], [test "x$have_fuse_custom_io" = xyes])
 
 CAPSTAN_MPI
+CAPSTAN_STOP_IF_MISSING
 dnl For the tests alone, which also need all parts.
 AC_CHECK_LIB([cunit], [CU_initialize_registry], [AC_SUBST([CUNIT_LIBS], [-lcunit])])
 AM_CONDITIONAL([CAN_CHECK],

@@ -1,9 +1,16 @@
 dnl SPDX-License-Identifier: BSD-3-Clause
 dnl Checks that end with the name of the Debian package to install.
 
-dnl CAPSTAN_MISSING(what, debian-package)
+dnl CAPSTAN_MISSING(what, debian-package): note it, so that one run names all.
 AC_DEFUN([CAPSTAN_MISSING],
-  [AC_MSG_ERROR([$1 was not found. On Debian: apt install $2$capstan_remedy])])
+  [capstan_missing="$capstan_missing
+  $1$capstan_remedy" capstan_packages="$capstan_packages $2"])
+
+dnl CAPSTAN_STOP_IF_MISSING
+AC_DEFUN([CAPSTAN_STOP_IF_MISSING],
+  [AS_IF([test -n "$capstan_missing"],
+     [AC_MSG_ERROR([these were not found:$capstan_missing
+On Debian: apt install$capstan_packages])])])
 
 dnl CAPSTAN_PART(name, what, checks): a part that --disable-name leaves out, with the
 dnl libraries that only it needs. Makefiles ask for BUILD_NAME.
@@ -25,9 +32,8 @@ AC_DEFUN([CAPSTAN_HEADER],
 
 dnl CAPSTAN_LIB(VAR, header, library, function, debian-package)
 AC_DEFUN([CAPSTAN_LIB],
-  [CAPSTAN_HEADER([$2], [$5])
-   AC_CHECK_LIB([$3], [$4], [$1_LIBS=-l$3],
-                [CAPSTAN_MISSING([library lib$3], [$5])])
+  [AC_CHECK_HEADER([$2], [AC_CHECK_LIB([$3], [$4], [$1_LIBS=-l$3])])
+   AS_IF([test -z "$$1_LIBS"], [CAPSTAN_MISSING([lib$3 with $2], [$5])])
    AC_SUBST([$1_LIBS])])
 
 dnl libfabric is loaded when it is first needed (src/net/ofi/lib.c). What is
@@ -65,7 +71,7 @@ AC_DEFUN([CAPSTAN_FABRIC],
    have_fabric=no capstan_remedy=". To do without RDMA: --without-fabric"
    AS_IF([test "x$with_fabric" != xno],
      [CAPSTAN_PKG([FABRIC], [libfabric >= 1.17], [libfabric-dev])
-      CAPSTAN_FABRIC_ABI
+      AS_IF([test -z "$capstan_missing"], [CAPSTAN_FABRIC_ABI])
       have_fabric=yes])
    capstan_remedy=
    AM_CONDITIONAL([HAVE_FABRIC], [test $have_fabric = yes])])

@@ -93,6 +93,7 @@ AC_DEFUN([CAPSTAN_MPI_FIND],
    AC_PATH_PROGS([MPICC], [mpicc.openmpi mpicc $mpi_wrappers])
    AS_IF([test -z "$MPICC"], [MPICC=`set x $mpi_wrappers; command -v "${2-}"`])
    AS_IF([test -z "$MPICC"], [CAPSTAN_MISSING([mpicc], [libopenmpi-dev openmpi-bin])])
+   CAPSTAN_STOP_IF_MISSING
    AC_PATH_PROGS([MPIRUN], [mpirun.openmpi mpirun], [mpirun])
    CAPSTAN_MPI_FLAGS
    AC_MSG_CHECKING([for the MPI of $MPICC])
@@ -100,6 +101,7 @@ AC_DEFUN([CAPSTAN_MPI_FIND],
    CAPSTAN_MPI_NAME([$MPICC])
    AS_IF([test -z "$mpi_name"],
      [CAPSTAN_MISSING([a shared MPI that $CC links as $MPICC says], [libopenmpi-dev])])
+   CAPSTAN_STOP_IF_MISSING
    AC_MSG_RESULT([$mpi_name])
    AC_SUBST([MPI_NAME], [$mpi_name])
    AC_SUBST([MPI_LIBRARY], [$mpi_library])
