@@ -1,8 +1,8 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# The server builds with RHEL 9's gcc 11 and glibc 2.34, and serves in a root with that glibc.
-# With RHEL 8's glibc, configure refuses it and names the way out. The build also leaves
-# out libfabric.
+# The server builds with RHEL 9's gcc 11 and glibc 2.34, and serves from the tarball in a root
+# with only that glibc. With RHEL 8's glibc, configure refuses it and names the way out. The
+# build also leaves out libfabric.
 # shellcheck source=tests/packages/lib.sh
 . "$(dirname "$0")/lib.sh"
 
@@ -10,6 +10,7 @@ tree=$state/build-rhel9
 
 prepare() {
     deps_install
+    deps_add patchelf
     environment shell
     toolchain rhel8 "$state/rhel8"
     ! build_configure "$work/refused" -q --without-mpi --without-fabric "${toolchain[@]}" \
@@ -18,21 +19,20 @@ prepare() {
 
     toolchain rhel9 "$state/rhel9"
     "$cc" -dumpversion | grep '^11[.]'
-    build_configure "$tree" -q --prefix="$tree/installed" --without-mpi --without-fabric \
-        "${toolchain[@]}"
-    build_make "$tree" install >/dev/null
+    build_configure "$tree" -q --without-mpi --without-fabric "${toolchain[@]}"
+    build_make "$tree" tarball
+    mv "$tree"/capstan-[0-9]*.tar.gz "$work/capstan.tar.gz"
 }
 
 use() {
     toolchain rhel9 "$state/rhel9"
-    local libraries=$conda_prefix
-    needs_glibc 2.34 "$tree"/installed/{sbin/capstan-*,bin/capstan,lib/*.so}
     bare_root "$work/root"
-    show_inside "$libraries" "$tree/installed"
-    cp -L "$state"/rhel9/lib*.so.? "$root/lib64"
+    mkdir "$root/opt"
+    tar -xf capstan.tar.gz -C "$root/opt" --strip-components=1
+    needs_glibc 2.34 "$root"/opt/{sbin/capstan-*,bin/capstan,lib/*.so*,lib/capstan/*.so*}
     head -c 5000000 /dev/urandom >shared/data
     inside '/lib64/libc.so.6' | grep 'version 2.34'
-    inside "PATH=$tree/installed/bin:\$PATH
+    inside "PATH=/opt/bin:\$PATH
         capstan up --servers 2 --targets 1 --wait 300
         capstan put data /
         capstan down
@@ -40,7 +40,7 @@ use() {
         capstan get /data back
         cmp data back
         capstan down --purge"
-    inside "$tree/installed/bin/capstan up --provider 'tcp;ofi_rxm'" >said 2>&1 || :
+    inside "/opt/bin/capstan up --provider 'tcp;ofi_rxm'" >said 2>&1 || :
     grep 'built --without-fabric' said
 }
 
