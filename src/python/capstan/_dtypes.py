@@ -51,7 +51,7 @@ _TABLES = {
     "F8_E5M2": (numpy.arange(256, dtype="u2") << 8).view("f2").astype("f4"),
     "F8_E4M3": _values(3, 7, [0x7f, 0xff]),
     "F8_E8M0": numpy.append(numpy.ldexp(numpy.float32(1), numpy.arange(-127, 128)),
-                            numpy.nan).astype("f4"),
+                            numpy.float32("nan")).astype("f4"),
     "F8_E5M2FNUZ": _values(2, 16, [0x80]),
     "F8_E4M3FNUZ": _values(3, 8, [0x80]),
 }
