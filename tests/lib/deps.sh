@@ -69,7 +69,7 @@ DEPS_TESTS=(
     # a tool that rewrites cluster files
     python3-yaml
     # the wheel
-    python3-setuptools python3-wheel python3-pip python3-venv
+    python3-pip python3-venv
     # emulated machines with soft RoCE
     qemu-system-x86 kmod cpio ibverbs-providers
     # a certificate for S3 over HTTPS

@@ -45,15 +45,15 @@ main() {
         mount -t tmpfs tmpfs /dev/shm
         mkdir -p "$work/home"
         cd "$work"
-        HOME=$work/home use
+        HOME=$work/home use "${@:3}"
         return
     fi
     deps_add iproute2
     jobs_init capstan-packages
     work=$jobs_tmp
-    prepare
+    prepare "$@"
     jobs_run unshare --mount --net --pid --fork --kill-child --mount-proc \
-        bash "$top/tests/packages/${0##*/}" --use "$work"
+        bash "$top/tests/packages/${0##*/}" --use "$work" "$@"
 }
 
 # environment NAME: set $conda_prefix, or skip the test.
@@ -131,12 +131,17 @@ make_tarball() {
     echo "$stamp" >"$tarball.stamp"
 }
 
+sources_sum() {
+    (cd "$top" && find adio include src README -type f ! -name '*~' ! -name '*.pyc' | sort |
+        xargs cksum | cksum)
+}
+
 # make_packages deb | rpm: make them of this tree, in $state/deb or $state/rpm.
 make_packages() {
     local dir=$state/$1 stamp
     deps_install deb
     build_configure "$state/build-native" -q --prefix="$native" "CFLAGS=${CFLAGS:--O2}"
-    stamp=$(cd "$top" && find adio include src README -type f ! -name '*~' | sort | xargs cksum | cksum)
+    stamp=$(sources_sum)
     [ "$(cat "$dir/stamp" 2>/dev/null)" != "$stamp" ] || return 0
     make -s -C "$state/build-native" "$1"
     rm -rf --one-file-system "$dir"

@@ -30,19 +30,7 @@ def find(name: str) -> str:
 
 
 def load(name: str) -> ctypes.CDLL:
-    return _load(find(name))
-
-
-def _load(path: str) -> ctypes.CDLL:
-    """A wheel has copies of what its libraries need. They are loaded only where the
-    machine's own do not serve: the whole process gets them, by their sonames."""
-    try:
-        return ctypes.CDLL(path)
-    except OSError:
-        spares = [_HERE / "lib" / "spare" / name for name in needed(path)]
-        for spare in filter(os.path.exists, spares):
-            _load(str(spare))
-    return ctypes.CDLL(path)
+    return ctypes.CDLL(find(name))
 
 
 def needed(path: str) -> list[str]:

@@ -31,6 +31,8 @@
  * one on to PMIx, which complains of every file there in each program. */
 #define MCA_LIST "OMPI_MCA_mca_base_component_path"
 #define MCA_LIST_LONG "OMPI_MCA_opal_mca_base_component_path"
+/* The variables that Open MPI 5 hands on to other hosts. */
+#define HANDED_ON "PMIX_MCA_pmdl_ompi_include_envars"
 #define MPI_PRELOAD "libcapstan_mpi.so.0"
 
 /* Print a string for within the single quotes of a POSIX shell. */
@@ -106,6 +108,10 @@ static bool find_built(const char *own, const char *name, const char *below,
         if (access(file, R_OK) == 0)
             return true;
     }
+    /* A wheel has its own libraries, and takes nothing of an installation. */
+    tool_path(file, "%s/../__init__.py", own);
+    if (access(file, F_OK) == 0)
+        return false;
     tool_path(directory, "%s", installed);
     tool_path(file, "%s/%s", directory, name);
     return access(file, R_OK) == 0;
@@ -210,6 +216,8 @@ static void print_preload(const char *own, const struct which_mpi *mpi)
     tool_path(file, "%s/" MPI_PRELOAD, directory);
     if (strpbrk(file, " :") == NULL) {
         print_ld_preload(file);
+        if (getenv(HANDED_ON) == NULL)
+            print_export(HANDED_ON, "OMPI_*,OPAL_*,LD_PRELOAD");
         return;
     }
     tool_error(file, "LD_PRELOAD cannot name a path with a space or a colon: "
