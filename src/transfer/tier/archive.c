@@ -486,7 +486,8 @@ static int upload_sealed(struct upload *upload, uint64_t ino)
         stat_floor(archive->session, ino, &st) != 0)
         return fail_in_cluster(upload);
     upload->entry = directory_entry(upload->path + 1, &st, false);
-    upload->entry.mode = (st.mode & 0664) | 0400;
+    /* An owner who may not read must not gain that as one of the object's others. */
+    upload->entry.mode = st.mode & 0400 ? st.mode & 0664 : 0400;
     upload->entry.is_opened_by_ino = true;
     rc = store(upload);
     return rc == 0 ? set_origin(upload, ino) : rc;
