@@ -75,6 +75,33 @@ upgrade() {
     on h4 "$wanted" "$words" "$capstan" upgrade --root "$root" "$@"
 }
 
+# leaves old|new SERVERS ARG...: after `capstan upgrade ARG...`, these servers run that release.
+leaves() {
+    side=$1 servers=$2 version=$release
+    shift 2
+    [ "$side" = new ] || version=$OLD_RELEASE
+    if versions_differ; then
+        upgrade 0 "Servers of release $version: $servers" "$@"
+    else
+        # The command would skip servers that have its own version.
+        [ "$*" != servers ] || set -- servers s2 s3
+        upgrade 0 "Servers of release $version: s1, s2, s3" "$@"
+    fi
+    for number in $(echo "$servers" | tr -d s,); do
+        cmp "/proc/$(pid_of "$number")/exe" "$(build_of "$side")/src/server/capstan-server" ||
+            fail "s$number does not run the $side release"
+    done
+}
+
+# False between a release and the commit that raises the version.
+versions_differ() {
+    [ "$release" != "$OLD_RELEASE" ]
+}
+
+pid_of() {
+    cat "$HOSTS_STATE/h$1.disk/root/s$1.pid"
+}
+
 says() {
     grep -qE -- "$1" "$work/said" || fail "'$1' is not said: $(cat "$work/said")"
 }
@@ -84,7 +111,7 @@ raises_level() {
 }
 
 kill_server() {
-    kill -KILL "$(cat "$HOSTS_STATE/h$1.disk/root/s$1.pid")" || fail "s$1 does not run"
+    kill -KILL "$(pid_of "$1")" || fail "s$1 does not run"
 }
 
 hosts_up 4
@@ -94,10 +121,10 @@ start_job old
 start_job new
 start_mount
 goes_on "on the old servers"
-upgrade 0 "Servers of release $OLD_RELEASE: s1, s2, s3"
+leaves old "s1, s2, s3"
 ! raises_level || upgrade 1 "server s1 still runs release $OLD_RELEASE" finish
 
-upgrade 0 "Servers of release $release: s1" servers s1
+leaves new "s1" servers s1
 goes_on "with one new server"
 if raises_level; then
     on h4 0 "The upgrade is not finished" "$capstan" status --root "$root"
@@ -105,30 +132,32 @@ if raises_level; then
 else
     on h4 0 "" "$capstan" status --root "$root"
 fi
-says "^Servers of release $OLD_RELEASE: s2, s3$"
-says "^Clients of release $OLD_RELEASE on: ([0-9.]*\.4|(.*, )?h4.*)$"
-says "^Clients of release $release on: (.*, )?h4"
+if versions_differ; then
+    says "^Servers of release $OLD_RELEASE: s2, s3$"
+    says "^Clients of release $OLD_RELEASE on: ([0-9.]*\.4|(.*, )?h4.*)$"
+    says "^Clients of release $release on: (.*, )?h4"
+fi
 [ "$old_level" -ge 1 ] || on h4 1 "" "$capstan" mkdir --root "$root" --names 100000 /wide
 
 if [ "${CAPSTAN_TEST_SHORT:-0}" != 1 ]; then
     kill_server 2
     goes_on "without an old server"
-    upgrade 0 "Servers of release $OLD_RELEASE: s2, s3" servers --program "$old_server" s2
+    leaves old "s2, s3" servers --program "$old_server" s2
     kill_server 1
     goes_on "without the new server"
-    upgrade 0 "Servers of release $release: s1" servers s1
+    leaves new "s1" servers s1
 else
     echo "left out of a short run: servers that are killed while releases mix"
 fi
 
-upgrade 0 "Servers of release $release: s1, s2, s3" servers
+leaves new "s1, s2, s3" servers
 ! raises_level || says "capstan upgrade finish"
 goes_on "on the new servers"
 upgrade 0 "\"level\": $old_level" --json
 [ "$old_level" -ge 1 ] ||
     on h4 1 "capstan upgrade finish" "$capstan" mkdir --root "$root" --names 100000 /wide
 
-upgrade 0 "Servers of release $OLD_RELEASE: s2" servers --program "$old_server" s2
+leaves old "s2" servers --program "$old_server" s2
 for target in 1 2 3 4 5 6 7 8 9; do
     # The copy that has handed the target back to s2 needs a moment to join again.
     soon "$hosts" run h4 "$capstan" target show --root "$root" $target </dev/null
@@ -138,7 +167,7 @@ for target in 1 2 3 4 5 6 7 8 9; do
 done
 goes_on "after a server has gone back, and serves all that it has"
 ! raises_level || upgrade 1 "server s2 still runs release $OLD_RELEASE" finish
-upgrade 0 "Servers of release $release: s1, s2, s3" servers
+leaves new "s1, s2, s3" servers
 
 upgrade 0 "The upgrade is finished" finish
 [ "$old_level" -ge 3 ] || says "capstan secret --key"
@@ -151,14 +180,14 @@ goes_on "after the finish"
     upgrade 1 "the cluster needs $LEVEL_RELEASE or later" servers --program "$old_server" s2
 upgrade 1 "is no capstan-server" servers --program /bin/true
 if ! raises_level; then
-    upgrade 0 "Servers of release $OLD_RELEASE: s2" servers --program "$old_server" s2
+    leaves old "s2" servers --program "$old_server" s2
     goes_on "after a server has gone back within the level"
 elif [ "${CAPSTAN_TEST_SHORT:-0}" != 1 ]; then
     on h4 0 "" "$capstan" safe-to-stop --root "$root" --handover s2
     on h2 0 "" "$capstan" part --root "$root" --restart 2 --program "$old_server"
     upgrade 1 "s2: does not answer" # it gives no proof
     goes_on "beside a server that is too old"
-    upgrade 0 "Servers of release $release: s1, s2, s3" servers
+    leaves new "s1, s2, s3" servers
 else
     echo "left out of a short run: a server that is too old for the level"
 fi
