@@ -67,7 +67,7 @@ def members(path: str) -> None:
 
 
 def columns(path: str) -> None:
-    """The calls of Arrow's reader of Parquet."""
+    """Reads that are announced by posix_fadvise(2)."""
     with open(path, "rb", 0) as file:
         assert os.pread(file.fileno(), FOOTER, len(DATA) - FOOTER) == DATA[-FOOTER:]
         for at in PLACES:
@@ -129,8 +129,28 @@ def check_writes() -> None:
             assert reader.read(32 * KIB) == bytes(32 * KIB)
 
 
+def check_parquet() -> None:
+    """PyArrow itself reads one of eight columns, in three row groups."""
+    import pyarrow.parquet
+
+    size = len(DATA) // 8
+    table = pyarrow.table({str(i): pyarrow.Array.from_buffers(
+        pyarrow.int64(), size // 8, [None, pyarrow.py_buffer(DATA[i * size:(i + 1) * size])])
+        for i in range(8)})
+    pyarrow.parquet.write_table(table, f"{top}/table", row_group_size=MIB // 8,
+                                compression="none", use_dictionary=False)
+
+    def one_column(path: str) -> None:
+        assert pyarrow.parquet.read_table(path, columns=["3"])["3"].equals(table["3"])
+
+    time.sleep(2.2)  # other clients' changes keep grants away for 2 s
+    check(one_column, f"{top}/table", size * 1.5)
+
+
 if way == "make":
     make()
+elif way == "pyarrow":
+    check_parquet()
 else:
     check_reads("sealed")  # first, since it must not change how other files are read
     if way in ("default", "over-mount"):

@@ -4,6 +4,7 @@
 # shellcheck disable=SC2154 # the libraries set work, root and capstan
 set -eu
 export TMPDIR="${CAPSTAN_TEST_MEMORY:-/dev/shm}"
+. "$top_srcdir/tests/lib/conda.sh"
 # shellcheck source=tests/posix/lib.sh
 . "$top_srcdir/tests/posix/lib.sh"
 
@@ -22,3 +23,8 @@ done
 preloaded python3 "$check" preload /capstan || fail "the preload library"
 CAPSTAN_PREFIX=$work/default preloaded python3 "$check" over-mount "$work/default" ||
     fail "the preload library over a mount"
+if conda_env tables; then
+    timeout 300 "$conda_prefix/bin/python" "$check" pyarrow "$work/default" || fail "PyArrow"
+else
+    echo "left out: PyArrow: $conda_lacks"
+fi
