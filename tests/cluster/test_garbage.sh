@@ -9,7 +9,7 @@ echo hello >"$work/hello"
 before=$(server_pid s1)
 timeout 60 python3 - "$root/cluster.yaml" <<'END' || fail "cannot connect"
 import os, random, re, socket, sys
-seed = int.from_bytes(os.urandom(4), "little")
+seed = int(os.environ.get("CAPSTAN_SEED", os.getpid()))
 print("seed", seed)
 rng = random.Random(seed)
 ports = re.findall(r"service: [\"']?(\d+)", open(sys.argv[1]).read())

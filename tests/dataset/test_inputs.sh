@@ -11,4 +11,4 @@ find_python sys || skip "$python_lacks (Debian: python3-mpi4py python3-numpy)"
 mpi 1 "$python" "$top_srcdir/tests/dataset/test_inputs.py" "$work/inputs" "$capstan" ||
     die "inputs"
 mpi 1 "$python" "$top_srcdir/tests/dataset/test_trees.py" "$work/trees" "$capstan" \
-    "${FIRST:-0}" "${SEEDS:-24}" || die "trees"
+    "${FIRST:-${CAPSTAN_SEED:-$$}}" "${SEEDS:-24}" || die "trees"

@@ -6,7 +6,7 @@
 . "$top_srcdir/tests/cluster/lib.sh"
 
 bin=$top_builddir/tests/mpiio
-seed=${SEED:-1}
+seed=${SEED:-${CAPSTAN_SEED:-$$}}
 rounds=${ROUNDS:-$([ -n "${CAPSTAN_TEST_SHORT-}" ] && echo 20 || echo 100)}
 
 # model RANKS LEVEL [TAKEOVER]: the next seed.
@@ -16,12 +16,13 @@ model() {
     mpi "$count" "$bin/test_background" "capstan:/$seed-" "$level" $seed "$rounds" "$@"
 }
 
-# finds VARIABLE=VALUE WORDS: the model fails with this fault, at this check.
+# finds SEED VARIABLE=VALUE WORDS: the model fails with this fault, at this check. The seed is
+# fixed, because other draws might meet the fault at another check.
 finds() {
-    ! (export "${1?}" TEST_PATIENCE=1 && rounds=100 && model 2 single) >"$work/out" 2>&1 ||
-        fail "$1 is not found"
-    grep -aq "$2" "$work/out" || fail "$1 fails otherwise: $(cat "$work/out")"
-    seed=$((seed + 1))
+    ! (export "${2?}" TEST_PATIENCE=1 &&
+        mpi 2 "$bin/test_background" "capstan:/planted$1-" single "$1" 100) >"$work/out" 2>&1 ||
+        fail "$2 is not found"
+    grep -aq "$3" "$work/out" || fail "$2 fails otherwise: $(cat "$work/out")"
 }
 
 anew() {
@@ -47,9 +48,9 @@ for count in $ranks; do
     [ "$count" != 7 ] || [ -z "${CAPSTAN_TEST_SHORT-}" ] || continue
     model "$count" single && model "$count" multiple || fail "$count ranks"
 done
-finds CAPSTAN_BACKGROUND=0 'does not go on in the background: no thread runs'
-finds PLANT=early 'memcmp\|has_arrived\|count == length\|kind == REFUSED\|how >= 3'
-finds PLANT=mute 'kind == REFUSED\|how >= 3'
+finds 9 CAPSTAN_BACKGROUND=0 'does not go on in the background: no thread runs'
+finds 10 PLANT=early 'memcmp\|has_arrived\|count == length\|kind == REFUSED\|how >= 3'
+finds 11 PLANT=mute 'kind == REFUSED\|how >= 3'
 
 anew --servers 2 --targets 1 --provider 'tcp;ofi_rxm'
 model 2 single && model 2 multiple || fail "over libfabric"

@@ -5,7 +5,7 @@
 . "$top_srcdir/tests/posix/lib.sh"
 
 src=$top_srcdir/tests/mpiio
-seed=${SEED:-1}
+seed=${SEED:-${CAPSTAN_SEED:-$$}}
 seeds=${SEEDS:-12}
 need_fuse
 pkg-config --exists pnetcdf hdf5-openmpi || skip "built without PnetCDF or parallel HDF5"

@@ -5,7 +5,7 @@
 . "$top_srcdir/tests/cluster/lib.sh"
 
 bin=$top_builddir/tests/mpiio
-seed=${SEED:-1}
+seed=${SEED:-${CAPSTAN_SEED:-$$}}
 rounds=${ROUNDS:-$([ -n "${CAPSTAN_TEST_SHORT-}" ] && echo 30 || echo 200)}
 plants="write_large get_size sync_file"
 [ -n "${CAPSTAN_TEST_SHORT-}" ] ||
@@ -32,8 +32,12 @@ done
 ! OMPI_MCA_orte_allowed_exit_without_sync=1 model 1 exit_lost >"$work/out" 2>&1 &&
     grep -aq 'exit: a deferred write was lost' "$work/out" || fail "exit() hides a lost write"
 
+# These seeds are fixed, because other draws might leave a call nothing to drain.
+fixed=6
 for call in $plants; do
-    ! model 1 "$call" >"$work/out" 2>&1 || fail "a drain that $call leaves out is not found"
+    fixed=$((fixed + 1))
+    ! mpi 1 "$bin/test_write_behind" "capstan:/$call-" $fixed "$rounds" "$call" >"$work/out" 2>&1 ||
+        fail "a drain that $call leaves out is not found"
     grep -aq "bytes differ after $call\$" "$work/out" || fail "$call: $(cat "$work/out")"
 done
 

@@ -11,4 +11,4 @@ cluster_up --targets 2 --stripe-size 65536
 mount_up "$work/strict"
 mount_up "$work/buffered" --close-to-open
 python3 "$top_srcdir/tests/posix/full_project.py" "$capstan" "$preload" "$work" \
-    "${SEED:-1}" "${ROUNDS:-2}" || fail "$(cat "$work/mount.log")"
+    "${SEED:-${CAPSTAN_SEED:-$$}}" "${ROUNDS:-2}" || fail "$(cat "$work/mount.log")"

@@ -12,7 +12,7 @@ CAPSTAN_TEST_TIMEOUT=3600
 model=$top_builddir/tests/posix/model
 paths=$top_builddir/tests/posix/model_paths
 seeds=${SEEDS:-$((${CAPSTAN_TEST_SHORT:-0} ? 30 : 100))}
-first=${FIRST:-1}
+first=${FIRST:-${CAPSTAN_SEED:-$$}}
 mkdir "$work/oracle"
 "$model" "$work" "$work/oracle" "$first" 5 >/dev/null || fail "two local trees"
 "$paths" "$work" "$work/oracle" "$first" 5 >/dev/null || fail "two local trees"

@@ -1,6 +1,6 @@
 #!/bin/sh
 # SPDX-License-Identifier: BSD-3-Clause
-# AWS's files and variables mean to Capstan what they mean to botocore: SEEDS=3000 FIRST=1.
+# AWS's files and variables mean to Capstan what they mean to botocore: SEEDS=3000, from FIRST on.
 # The short form takes the system's botocore, the long one conda-forge's.
 set -eu
 . "$top_srcdir/tests/lib/conda.sh"
@@ -10,4 +10,4 @@ if [ -z "${CAPSTAN_TEST_SHORT-}" ] && conda_env botocore; then
 fi
 "$python" -c 'import botocore' || { echo "skipped: no botocore"; exit 77; }
 exec "$python" "$top_srcdir/tests/transfer/aws_files.py" "$top_builddir/tests/transfer/s3_settings" \
-    "${FIRST:-1}" "${SEEDS:-$seeds}"
+    "${FIRST:-${CAPSTAN_SEED:-$$}}" "${SEEDS:-$seeds}"

@@ -29,5 +29,5 @@ fi
 export USERS
 seeds=600
 [ "${CAPSTAN_TEST_SHORT:-}" != 1 ] || seeds=40
-python3 "$model" "$capstan" "$work/mnt" "$work" "${FIRST:-1}" "${SEEDS:-$seeds}" ||
+python3 "$model" "$capstan" "$work/mnt" "$work" "${FIRST:-${CAPSTAN_SEED:-$$}}" "${SEEDS:-$seeds}" ||
     fail "the commands differ from GNU's"

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # No command or Python call that copies or replaces a file widens rights: see rights_model.py.
-#   SEED, ROUNDS
+#   SEED, ROUNDS. A short run draws one of ten seeds, and a long one any.
 # shellcheck disable=SC2154 # the libraries set work, root, local and capstan
 . "$top_srcdir/tests/auth/users.sh"
 . "$top_srcdir/tests/posix/acl_lib.sh"
@@ -13,6 +13,8 @@ as_user "$one" test -r "$top_srcdir/src/python/capstan/export.py" ||
     skip "other users have no access to $top_srcdir"
 find_local end_users
 
+seed=${CAPSTAN_SEED:-$$}
+[ -z "${CAPSTAN_TEST_SHORT-}" ] || seed=$((seed % 10 + 1))
 cluster_up --targets 2 --auth none
 "$capstan" upkeep --trash 1d >/dev/null || fail "no trash"
 mount_up "$work/mnt" --lazy
@@ -20,4 +22,4 @@ install -m 644 "$root/cluster.yaml" "$work/all.yaml"
 CAPSTAN_CLUSTER=$work/all.yaml PYTHONPATH=$top_srcdir/src/python PYTHONDONTWRITEBYTECODE=1 \
     CAPSTAN_LOADER_LIBRARY=$top_builddir/src/loader/.libs/libcapstan_loader.so.0 \
     "$python" "$top_srcdir/tests/transfer/rights_model.py" "$capstan" "$work/mnt" "$local" \
-    "${SEED:-1}" "${ROUNDS:-1}" || fail "rights"
+    "${SEED:-$seed}" "${ROUNDS:-1}" || fail "rights"

@@ -7,7 +7,7 @@ set -eu
 . "$top_srcdir/tests/transfer/sync_lib.sh"
 
 [ -z "${CAPSTAN_TEST_SHORT-}" ] || : "${SEEDS:=1}" "${ROUNDS:=1}"
-first=${FIRST:-1}
+first=${FIRST:-${CAPSTAN_SEED:-$$}}
 s3_up
 cluster_up --servers 2
 without_privileges

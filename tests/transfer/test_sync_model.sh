@@ -6,7 +6,7 @@ set -eu
 . "$top_srcdir/tests/cluster/lib.sh"
 
 [ -z "${CAPSTAN_TEST_SHORT-}" ] || : "${SEEDS:=2}"
-first=${FIRST:-1}
+first=${FIRST:-${CAPSTAN_SEED:-$$}}
 cluster_up --servers 2
 for seed in $(seq "$first" $((first + ${SEEDS:-6} - 1))); do
     echo "seed $seed"
