@@ -84,6 +84,7 @@ struct coll_op {
     int64_t agree_all[COLL_AGREE_WORDS];
     struct adio_error failed; /* as aggregator: may be made good (TAKEOVER) */
     bool is_held;             /* by coll_start_held() */
+    double started_s;         /* when is_started was set */
     bool is_started;          /* the transfer of this rank's own runs */
     bool is_unattended;       /* only the program's tests step it */
     bool is_guessed;          /* AHEAD without a pattern */
@@ -93,6 +94,7 @@ struct coll_op {
     bool is_asked;            /* as the last time: no exchange */
     bool is_exchanged;        /* aggregators know what is wanted */
     bool is_probing;          /* UNITE only looks for overlaps */
+    bool is_sieved;           /* each node reads its range, with the holes */
     bool is_streamed;         /* through the nodes' rings, until a takeover */
     struct coll_op *inner;    /* the leaders' operation under way, or NULL */
     struct coll_passes passes;
