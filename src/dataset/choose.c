@@ -17,6 +17,7 @@
 /* If no name shows a format, at most so many files are read to find one. */
 #define FORMAT_LOOKS_MAX 1000
 #define WHY_SIZE 320
+#define DIGITS "0123456789"
 /* More files than these beside directories are no strays, but the data. */
 #define STRAYS_MAX 100
 #define REASONS_MAX 20 /* more than there are */
@@ -175,6 +176,38 @@ static int mark_by_format(const struct dataset *dataset,
     return rc;
 }
 
+/* True if two names differ only in their numbers. */
+static bool is_same_series(const char *a, const char *b)
+{
+    for (;; a++, b++) {
+        size_t a_digits = strspn(a, DIGITS), b_digits = strspn(b, DIGITS);
+
+        a += a_digits;
+        b += b_digits;
+        if (*a != *b || (a_digits == 0) != (b_digits == 0))
+            return false;
+        if (*a == '\0')
+            return true;
+    }
+}
+
+/* A shard of one line looks like any JSON document. Mark the text files that
+ * are numbered like the nearest data file before or after them. */
+static void mark_series(struct candidates *all)
+{
+    const char *nearest = "";
+
+    for (size_t i = 0; i < 2 * all->count; i++) {
+        struct candidate *candidate =
+            &all->list[i < all->count ? i : 2 * all->count - 1 - i];
+
+        if (candidate->is_data)
+            nearest = candidate->entry.name;
+        else if (candidate->content.is_text)
+            candidate->is_data = is_same_series(nearest, candidate->entry.name);
+    }
+}
+
 static int mark(struct dataset *dataset, const struct place *place,
                 struct candidates *all)
 {
@@ -185,6 +218,8 @@ static int mark(struct dataset *dataset, const struct place *place,
     if (dataset->format == INDEX_RECORDS)
         return choose_records(dataset, place, all);
     rc = mark_by_format(dataset, place, all);
+    if (dataset->format == INDEX_JSONL)
+        mark_series(all);
     if (rc == 0 && ((int)dataset->format == 0 || dataset->format == INDEX_MDS))
         rc = choose_mds(dataset, place, all);
     return rc;

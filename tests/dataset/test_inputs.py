@@ -83,6 +83,13 @@ def test_json_lines_by_content_and_after_other_formats() -> None:
     assert values() == [0, 1, 2]
 
 
+def test_shards_of_one_line_belong_to_their_series() -> None:
+    for name, numbers in ("s0", [0]), ("s10", [1, 2]), ("s2", [3]), ("s", [4]), ("t1", [5]):
+        write(f"{name}.json", b"".join(b'{"a": %d}\n' % number for number in numbers))
+    index(".", says=("left out: s.json, t1.json:",))
+    assert sorted(value["a"] for value in values()) == [0, 1, 2, 3]
+
+
 def test_lines_that_are_no_json_are_refused() -> None:
     for data, cause in ((b'{}\r\n\r\n{"a": "cu', "line 3: no JSON value, and the last line"),
                         (b'{\n  "a": 1\n}\n', "line 1: no JSON value"),

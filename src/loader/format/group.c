@@ -10,6 +10,7 @@
  * stored in another order than by name;
  *   - is a sample of its own, if it has all of them, as it is for WebDataset:
  *     archives were put together whose numbers begin anew;
+ *   - is one too if WebDataset's writer has made it, which never updates;
  *   - else takes the place of those that it has: they were stored again.
  *
  * Archives that were joined by cat(1) are first taken each for itself. Then the
@@ -58,7 +59,7 @@ struct sample {
     uint32_t first, last, count;
     uint32_t archive;
     uint32_t twin; /* with its key, in an earlier archive */
-    bool is_apart;
+    bool is_apart, is_by_webdataset;
 };
 
 #define LIST(type)                                                             \
@@ -319,7 +320,8 @@ static int close_run(struct group *g)
     if (g->samples.at[old].archive != g->archive)
         return new_sample(g, old);
     common = count_common(g, old);
-    if (common == g->samples.at[old].count) {
+    if (common == g->samples.at[old].count ||
+        (common > 0 && g->run.is_by_webdataset)) {
         g->counts->again++;
         return new_sample(g, NONE);
     }
@@ -381,9 +383,10 @@ static bool is_clash(const struct group *g, uint32_t older)
 }
 
 /* Add a member to the open run; if its key differs, start a new run first. */
-static int take_field(struct group *g, const struct members_name *name,
+static int take_field(struct group *g, const struct member *member,
                       uint32_t number)
 {
+    const struct members_name *name = member->name;
     size_t length = tar_key_length(name->text, name->length);
     uint64_t key = hash_name(0, name->text, length);
     uint32_t older = g->entries.at[number].older;
@@ -393,6 +396,7 @@ static int take_field(struct group *g, const struct members_name *name,
     if (g->run.count == 0 || g->run.key != key) {
         rc = close_run(g);
         g->run = (struct sample){.key = key, .first = NONE};
+        g->run.is_by_webdataset = member->is_by_webdataset;
     }
     if (rc == 0 && older != NONE && g->entries.at[older].sample == OPEN)
         drop_older(g, older, &g->run);
@@ -427,7 +431,7 @@ static int take_file(struct group *g, const struct member *member)
     g->entries.at[g->entries.count++] = entry;
     g->entries.at[number].older = table_put(&g->names, g->entries.at, number);
     if (tar_is_field(member->name->text, member->name->length))
-        return take_field(g, member->name, number);
+        return take_field(g, member, number);
     g->counts->left_out++;
     return 0;
 }

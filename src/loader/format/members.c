@@ -13,6 +13,7 @@
 
 #define LINK 157 /* in the header */
 #define LINK_SIZE 100
+#define OWNER 265
 
 void members_init(struct members *members, struct window *window)
 {
@@ -180,6 +181,7 @@ static int finish(struct members *m, const unsigned char *block,
     member->type =
         header->type == '7' || header->type == 'S' ? '0' : header->type;
     member->sparse = m->sparse.is_set ? &m->sparse : NULL;
+    member->is_by_webdataset = memcmp(block + OWNER, "bigdata", 8) == 0;
     member->data = at;
     member->stored = size;
     return rc;

@@ -41,6 +41,9 @@ def image(sample: Sample) -> Any:
     elif not sample.is_file:
         fields = sample.fields()
         found = [name for name in fields if name.split(".")[-1].lower() in IMAGES]
+        if isinstance(sample._type, _types.Columns) and not found and \
+                (picture := sample._type.picture(data)):
+            return picture.convert("RGB")
         if not found:
             raise ValueError(f"{sample.key}: no picture, but {', '.join(fields)}; "
                              "`capstan pack --select pictures' leaves such samples out")
@@ -158,7 +161,7 @@ class ImageFolder(Dataset):
         if self._samples.file_of(numbers[0]) is not None:
             names: list[Any] = list(map(self._samples.file_of, numbers))
             return [(name, kind.label(name)) for name in names]
-        if isinstance(kind, _types.Table):
+        if isinstance(kind, (_types.Table, _types.Columns)):
             return [(str(item[1]), Sample(*item, kind).label)
                     for item in self._samples.get(numbers)]
         for item in self._samples.get(numbers, _HEAD if kind.class_to_idx else 0):  # else .cls

@@ -266,6 +266,21 @@ class Columns(Type):
         return {name: _decode(encoding, data) for name, encoding, data
                 in zip(self.names, self.encodings, self.fields(array).values())}
 
+    def _column(self, name: str, array: numpy.ndarray) -> Any:
+        return _decode(self.encodings[self.names.index(name)], self.fields(array)[name])
+
+    def label_of(self, sample: Any) -> Any:
+        for name in filter(self.names.__contains__, ("label", "class")):
+            label = self._column(name, sample.array)
+            return label.item() if isinstance(label, numpy.generic) else label
+        return None
+
+    def picture(self, array: numpy.ndarray) -> Any:
+        """The column "image", else the first that is encoded as a picture; None without any."""
+        names = [name for name, encoding in zip(self.names, self.encodings)
+                 if encoding in ("jpeg", "png", "pil")]
+        return self._column("image" if "image" in names else names[0], array) if names else None
+
 
 def parse(text: bytes, find_classes: Callable[[], dict[str, int]]) -> Type:
     """What capstan_loader_type() says."""

@@ -117,7 +117,7 @@ class Sample:
     def label(self) -> Any:
         """The number of its class, as torchvision's ImageFolder counts: its
         directory's place in `classes`. Without those, the number in its .cls, its row
-        of y.npy, or the label column of a table or of JSON Lines. None: it has none."""
+        of y.npy, or the label column of a table, MDS or JSON Lines. None: it has none."""
         return self._type.label_of(self)
 
     @property
