@@ -16,7 +16,8 @@ from statistics import geometric_mean, median
 from table import print_table
 
 PEERS = ("moosefs", "cephfs", "gluster", "gluster-cached")
-RATES = {"io500": "phase", "mlperf": "MiB/s, or %", "random_reads": "reads a second"}
+RATES = {"io500": "phase", "mlperf": "MiB/s, or %", "random_reads": "reads a second",
+         "loaders": "samples a second"}
 Turns = dict[str, dict[str, list[float]]]  # by job and system
 
 
@@ -79,6 +80,8 @@ def is_near_fuse(figures: Turns, systems: list[str]) -> bool:
 def is_fast(benchmark: str, figures: Turns, systems: list[str]) -> bool:
     if "fuse" in systems:
         return is_near_fuse(figures, systems)
+    if benchmark == "loaders":
+        return all(1.1 * ratio >= 1 for ratio in multiples(figures, systems, True).values())
     ratios, is_near = multiples(figures, systems, False), True
     if benchmark in RATES or benchmark == "bytes" or not ratios:
         return True

@@ -178,6 +178,7 @@ start() {
     # shellcheck disable=SC2086
     case $1 in
     capstan | preload | mpi-io | sealed | plug-ins) start_build "$build" ${MOUNT:-} ;;
+    webdataset | streaming | litdata) start capstan ;;
     libfabric) UP="${UP:-} --provider tcp;ofi_rxm" start capstan ;;
     close-to-open) start_build "$build" --close-to-open ;;
     cached) start_build "$build" --cache 1 --lazy ;;

@@ -14,7 +14,8 @@ from filesystems import PEERS, RATES, cell, multiples, number, rows, select
 Data = dict[str, Any]
 AGREEMENT = 1.2  # the greatest figure of a headline's runs over the least
 TITLES = {"capstan": "Capstan", "libfabric": "over libfabric", "close-to-open": "`--close-to-open`",
-          "gluster": "GlusterFS", "moosefs": "MooseFS", "local": "local files"}
+          "gluster": "GlusterFS", "moosefs": "MooseFS", "local": "local files",
+          "webdataset": "webdataset", "streaming": "mosaicml-streaming", "litdata": "litdata"}
 COUNTS = {"packets": "packets", "MB": "MB on the links", "server-ms": "servers' CPU, ms"}
 
 
@@ -96,7 +97,14 @@ def comparison(data: Data) -> Iterator[str]:
     yield table([RATES.get(name, "seconds"), *titles, "multiple"], lines)
     if name == "kernels":
         yield table(["sum", *titles], list(counts(data)))
-    if name == "training_jobs":
+    if name == "loaders":
+        for count, title in ("first-batch", "the first batch"), ("resume", "resume"):
+            yield table([f"seconds to {title}", *titles, "multiple"],
+                        rows(select(data["turns"], count), systems, False, 0))
+        yield table(["fastest setting", *titles], [
+            [job, *(dict(key.split("@") for key in row)[system] for system in systems)]
+            for job, row in data["turns"].items() if ":" not in job])
+    if name in ("training_jobs", "loaders"):
         yield table(["bytes moved over bytes used", *titles], [
             [job, *(number(median(row[system])) for system in systems)]
             for job, row in select(data["turns"], "moved/used").items()])

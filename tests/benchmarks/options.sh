@@ -12,7 +12,7 @@ for name in backup cards collective convert copies crowd datatypes demo device_r
     digits ec everyday failover \
     figures growth hdf5_jobs ingest io500 ior limits links many_servers many_shards mdtest names \
     overlap peers quota random_reads repair sample_rate scale stalled store targets tiers \
-    kernels mlperf neighbours training training_jobs trash trees weights costs; do
+    kernels loaders mlperf neighbours training training_jobs trash trees weights costs; do
     "$top_srcdir/benchmarks/$name" --help >"$work/said" || fail "$name --help"
     grep -q -- --build "$work/said" || fail "$name has no --build"
     rc=0

@@ -6,7 +6,7 @@
 set -euo pipefail
 top=$(cd "$top_srcdir" && pwd) build=$(cd "$top_builddir" && pwd)
 while read -r _ program _; do
-    grep -qE "^ *trial [0-9]+ ${program#*/}( |$)|/$program\"" "$top"/tests/{benchmarks/*,cluster/test_links}.sh ||
+    grep -qE "^ *trial [0-9]+ ${program#*/}( |$)|/$program\"" "$top"/tests/{benchmarks/*,pip/*,cluster/test_links}.sh ||
         { echo "FAIL: $program has no trial"; exit 1; }
 done <"$top/benchmarks/results/commands"
 [ "$(id -u)" = 0 ] && unshare -nm true || { echo "no mount and network namespaces here"; exit 77; }
