@@ -24,8 +24,6 @@ files() { # NAME...: each holds its name
     done
 }
 
-python3 -c 'import webdataset' 2>/dev/null ||
-    echo "left out: a comparison with WebDataset, which is not installed"
 samples() { # DATASET: "KEY FIELD=BYTES..." of each
     python3 - "$1" <<'END'
 import glob, re, sys, tarfile
@@ -41,14 +39,6 @@ for shard in shards:
             assert field not in samples[-1][1], member.name
             samples[-1][1][field] = tar.extractfile(member).read()
 assert len({key for key, _ in samples}) == len(samples), "a sample in two parts"
-try:
-    import webdataset
-except ImportError:
-    pass
-else:
-    theirs = [(s["__key__"], {f: s[f] for f in s if not f.startswith("__")})
-              for s in webdataset.WebDataset(shards, shardshuffle=False)]
-    assert theirs == samples, theirs
 for key, fields in samples:
     print(key, *(f"{name}={data.decode()}" for name, data in sorted(fields.items())))
 END

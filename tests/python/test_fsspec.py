@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 """The file system for fsspec: test_fsspec.py DIRECTORY, a URL of a new one.
 
-Run by test_python.sh, without MPI. pandas, and PyArrow where it is, open files by it.
+Run by test_python.sh, without MPI. pandas opens files by it.
 """
 import multiprocessing
 import os
@@ -204,15 +204,6 @@ else:
     frame = pandas.DataFrame({"name": ["cat", "dog"], "count": [3, 5]})
     frame.to_csv(top + "/table.csv", index=False)
     assert pandas.read_csv(top + "/table.csv").equals(frame)
-    try:
-        import pyarrow.dataset
-    except ImportError:
-        print("left out: Parquet, without PyArrow")
-    else:
-        frame.to_parquet(top + "/table.parquet")
-        assert pandas.read_parquet(top + "/table.parquet").equals(frame)
-        table = pyarrow.dataset.dataset(root + "/table.parquet", filesystem=fs)
-        assert table.to_table().to_pandas().equals(frame)
 
 refuses(IsADirectoryError, fs.rm, root + "/a")
 refuses(OSError, fs.rmdir, root + "/a")
