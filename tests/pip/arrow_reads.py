@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: BSD-3-Clause
-"""For test_arrow.sh: arrow_reads.py make|DIRECTORY... PyArrow reads 4 of 32 columns of the cluster's
+"""For test_arrow.sh: arrow_reads.py make|DIRECTORY... PyArrow reads 4 of 32 columns of the
 tables through each directory, and the servers send little more than those."""
 import json
 import os

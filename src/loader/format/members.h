@@ -43,7 +43,7 @@ struct member {
     uint64_t data;                   /* where its bytes are */
     uint64_t stored;                 /* how many */
     uint32_t archive;                /* counted from 0 */
-    bool is_by_webdataset; /* it has the owner that TarWriter gives */
+    bool is_by_webdataset;           /* it has the owner of TarWriter */
 };
 
 void members_init(struct members *members, struct window *window);
