@@ -18,7 +18,8 @@
 #include <stdbool.h>
 #include <string.h>
 
-#define KV_CACHE_SLOTS 1024
+#define KV_CACHE_SLOTS_MIN 1024u
+#define KV_CACHE_SLOTS_MAX 16384u
 
 struct kv_cached {
     uint64_t generation; /* the slot counts while it equals the cache's */
@@ -29,10 +30,11 @@ struct kv_cached {
     char bytes[249]; /* key, then value */
 };
 
-/* Zero it, and call kv_cache_clear(), to initialize it. */
+/* Zero it, set nslots, and call kv_cache_clear(), to initialize it. */
 struct kv_cache {
     uint64_t generation;
-    struct kv_cached slots[KV_CACHE_SLOTS];
+    unsigned nslots; /* in use; the others take no memory */
+    struct kv_cached slots[KV_CACHE_SLOTS_MAX];
 };
 
 static inline void kv_cache_clear(struct kv_cache *cache)
@@ -43,7 +45,7 @@ static inline void kv_cache_clear(struct kv_cache *cache)
 static inline struct kv_cached *kv_cache_slot(struct kv_cache *cache,
                                               const void *key, size_t key_len)
 {
-    return &cache->slots[hash_name(0, key, key_len) % KV_CACHE_SLOTS];
+    return &cache->slots[hash_name(0, key, key_len) % cache->nslots];
 }
 
 /** True if a key's slot tells its value, or that it is missing. */

@@ -332,6 +332,8 @@ static int rocks_open(const struct kv_config *config, struct kv **kv_out)
     pthread_mutex_init(&rocks->sync_lock, NULL);
     pthread_mutex_init(&rocks->mark_lock, NULL);
     rocks->lock_fd = -1;
+    rocks->cache.nslots =
+        config->cache_bytes > CACHE_BYTES ? KV_CACHE_SLOTS_MAX : KV_CACHE_SLOTS_MIN;
     kv_cache_clear(&rocks->cache);
     rocks->options = make_options(config->cache_bytes);
     rocks->reads = rocksdb_readoptions_create();

@@ -114,9 +114,9 @@ static void test_the_cache_shows_values_of_every_length(void)
         CU_ASSERT_EQUAL_FATAL(kv_get(kv, "key", 3, found, n, &len), 0);
         CU_ASSERT(len == n && memcmp(found, value, n) == 0);
     }
-    for (unsigned i = 0; i < 2 * KV_CACHE_SLOTS; i++)
+    for (unsigned i = 0; i < 2 * KV_CACHE_SLOTS_MIN; i++)
         CU_ASSERT_EQUAL(kv_put(kv, &i, sizeof(i), &i, sizeof(i)), 0);
-    for (unsigned i = 0; i < 2 * KV_CACHE_SLOTS; i++) {
+    for (unsigned i = 0; i < 2 * KV_CACHE_SLOTS_MIN; i++) {
         CU_ASSERT_EQUAL(kv_get(kv, &i, sizeof(i), found, sizeof(i), &len), 0);
         CU_ASSERT_EQUAL(memcmp(found, &i, sizeof(i)), 0);
     }
@@ -151,7 +151,7 @@ static void test_writes_are_indexed_only_for_a_scan_of_their_kind(void)
 /* Reads and writes push each other out of the cache, in transactions of any size. */
 static void test_reads_see_writes_that_the_cache_has_lost(void)
 {
-    static unsigned model[3 * KV_CACHE_SLOTS]; /* 0: missing */
+    static unsigned model[3 * KV_CACHE_SLOTS_MIN]; /* 0: missing */
     struct kv *kv = fixture_open();
     struct rng rng;
 
@@ -159,7 +159,7 @@ static void test_reads_see_writes_that_the_cache_has_lost(void)
     for (unsigned round = 0; round < 60; round++) {
         CU_ASSERT_EQUAL_FATAL(kv_begin(kv), 0);
         for (unsigned n = 2u << round % 12; n > 0; n--) {
-            unsigned key = (unsigned)rng_below(&rng, 3 * KV_CACHE_SLOTS), found = 0;
+            unsigned key = (unsigned)rng_below(&rng, 3 * KV_CACHE_SLOTS_MIN), found = 0;
             uint64_t what = rng_below(&rng, 4);
             size_t len;
 
@@ -172,7 +172,7 @@ static void test_reads_see_writes_that_the_cache_has_lost(void)
             kv_get(kv, &key, sizeof(key), &found, sizeof(found), &len);
             CU_ASSERT_EQUAL_FATAL(found, model[key]);
         }
-        for (unsigned key = 0; round == 59 && key < 3 * KV_CACHE_SLOTS; key++)
+        for (unsigned key = 0; round == 59 && key < 3 * KV_CACHE_SLOTS_MIN; key++)
             kv_del(kv, &key, sizeof(key));
         CU_ASSERT_EQUAL(kv_commit(kv, false), 0);
     }
