@@ -11,7 +11,7 @@
  * give them to the driver as they are.
  *
  * Units    bytes everywhere; offsets in etypes exist above access.h only.
- * Threads  a file belongs to one thread at a time; src/mpiio serialises.
+ * Threads  a file belongs to one thread at a time; the face serialises.
  * Failure  0 or a negative code; the text is in struct adio_error.
  */
 #ifndef CAPSTAN_ADIO_H

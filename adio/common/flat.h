@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * A flattened datatype: the bytes of one instance as vectors of equal blocks,
- * in typemap order. src/mpiio pushes pieces; equal neighbours melt
+ * in typemap order. The face (src/mpiio) pushes pieces; equal neighbours melt
  * into one vector, so a vector type of a million blocks is one flat_vec.
  *
  * Units    bytes; displacements are signed and relative to the buffer.

@@ -40,21 +40,21 @@
 #define CORE_CALLS(X)                                                          \
     END_CALLS_OF(X, read)                                                      \
     END_CALLS_OF(X, write)                                                     \
-    X(set_size, mpiio_set_size)                                                \
-    X(preallocate, mpiio_preallocate)                                          \
-    X(get_size, mpiio_get_size)                                                \
-    X(get_amode, mpiio_get_amode)                                              \
+    X(set_size, face_set_size)                                                 \
+    X(preallocate, face_preallocate)                                           \
+    X(get_size, face_get_size)                                                 \
+    X(get_amode, face_get_amode)                                               \
     X(set_view, set_view)                                                      \
-    X(get_view, mpiio_get_view)                                                \
-    X(sync, mpiio_sync)                                                        \
-    X(seek, mpiio_seek)                                                        \
-    X(get_position, mpiio_get_position)                                        \
-    X(get_byte_offset, mpiio_get_byte_offset)                                  \
-    X(seek_shared, mpiio_seek_shared)                                          \
-    X(get_position_shared, mpiio_get_position_shared)                          \
-    X(get_type_extent, mpiio_get_type_extent)                                  \
-    X(set_atomicity, mpiio_set_atomicity)                                      \
-    X(get_atomicity, mpiio_get_atomicity)
+    X(get_view, face_get_view)                                                 \
+    X(sync, face_sync)                                                         \
+    X(seek, face_seek)                                                         \
+    X(get_position, face_get_position)                                         \
+    X(get_byte_offset, face_get_byte_offset)                                   \
+    X(seek_shared, face_seek_shared)                                           \
+    X(get_position_shared, face_get_position_shared)                           \
+    X(get_type_extent, face_get_type_extent)                                   \
+    X(set_atomicity, face_set_atomicity)                                       \
+    X(get_atomicity, face_get_atomicity)
 #define FILE_CALLS(X)                                                          \
     CORE_CALLS(X)                                                              \
     X(set_info, set_info)                                                      \

@@ -18,15 +18,15 @@
 #include <string.h>
 #include <strings.h>
 
-static struct mpiio_rep external32 = {.name = "external32",
+static struct face_rep external32 = {.name = "external32",
                                      .is_external32 = true};
 
 /* The program's, for as long as it runs; the standard has no way to end one.
- * Guarded by mpiio_process.lock while it grows. */
-static struct mpiio_rep users[DATAREP_USERS_MAX];
+ * Guarded by face_process.lock while it grows. */
+static struct face_rep users[DATAREP_USERS_MAX];
 static unsigned nusers;
 
-int datarep_find(const char *name, const struct mpiio_rep **rep_out)
+int datarep_find(const char *name, const struct face_rep **rep_out)
 {
     *rep_out = NULL;
     if (strcasecmp(name, "native") == 0 || strcasecmp(name, "internal") == 0)
@@ -40,12 +40,12 @@ int datarep_find(const char *name, const struct mpiio_rep **rep_out)
             *rep_out = &users[i];
             return 0;
         }
-    return -MPIIO_DATAREP;
+    return -FACE_DATAREP;
 }
 
-static int add(const struct mpiio_rep *rep)
+static int add(const struct face_rep *rep)
 {
-    const struct mpiio_rep *known;
+    const struct face_rep *known;
 
     if (datarep_find(rep->name, &known) == 0)
         return MPI_ERR_DUP_DATAREP;
@@ -55,20 +55,20 @@ static int add(const struct mpiio_rep *rep)
     return MPI_SUCCESS;
 }
 
-int datarep_register(const char *name, struct mpiio_rep rep)
+int datarep_register(const char *name, struct face_rep rep)
 {
     int rc;
 
     if (name == NULL || rep.extent_fn == NULL || strlen(name) >= sizeof(rep.name))
         return MPI_ERR_ARG;
     memcpy(rep.name, name, strlen(name) + 1);
-    pthread_mutex_lock(&mpiio_process.lock);
+    pthread_mutex_lock(&face_process.lock);
     rc = add(&rep);
-    pthread_mutex_unlock(&mpiio_process.lock);
+    pthread_mutex_unlock(&face_process.lock);
     return rc;
 }
 
-static int leaf(const struct mpiio_rep *rep, MPI_Datatype type,
+static int leaf(const struct face_rep *rep, MPI_Datatype type,
                 MPI_Datatype *type_out)
 {
     MPI_Aint size = 0;
@@ -78,7 +78,7 @@ static int leaf(const struct mpiio_rep *rep, MPI_Datatype type,
     else if (rep->extent_fn(type, &size, rep->state) != MPI_SUCCESS)
         size = 0;
     if (size <= 0 || size > INT32_MAX)
-        return -MPIIO_CONVERSION;
+        return -FACE_CONVERSION;
     PMPI_Type_contiguous((int)size, MPI_BYTE, type_out);
     return 0;
 }
@@ -125,10 +125,10 @@ static int build(const struct datatype_parts *parts, int *i,
     }
 }
 
-static int make_file_type(const struct mpiio_rep *rep, MPI_Datatype type,
+static int make_file_type(const struct face_rep *rep, MPI_Datatype type,
                           MPI_Datatype *type_out);
 
-static int rebuild(const struct mpiio_rep *rep,
+static int rebuild(const struct face_rep *rep,
                    const struct datatype_parts *parts, MPI_Datatype *type_out)
 {
     MPI_Datatype *types = mem_calloc(parts->ntypes + 1, sizeof(*types));
@@ -138,13 +138,13 @@ static int rebuild(const struct mpiio_rep *rep,
 
     for (size_t i = 0; rc == 0 && i < parts->ncounts; i++)
         if (__builtin_add_overflow(parts->numbers[i], 0, &ints[i]))
-            rc = -MPIIO_CONVERSION;
+            rc = -FACE_CONVERSION;
     while (rc == 0 && nmade < parts->ntypes) {
         rc = make_file_type(rep, parts->types[nmade], &types[nmade]);
         nmade += rc == 0;
     }
     if (rc == 0 && build(parts, ints, types, type_out) != MPI_SUCCESS)
-        rc = -MPIIO_CONVERSION;
+        rc = -FACE_CONVERSION;
     while (nmade > 0)
         PMPI_Type_free(&types[--nmade]);
     free(ints);
@@ -153,7 +153,7 @@ static int rebuild(const struct mpiio_rep *rep,
 }
 
 /* Uncommitted. */
-static int make_file_type(const struct mpiio_rep *rep, MPI_Datatype type,
+static int make_file_type(const struct face_rep *rep, MPI_Datatype type,
                           MPI_Datatype *type_out)
 {
     struct datatype_parts parts;
@@ -167,7 +167,7 @@ static int make_file_type(const struct mpiio_rep *rep, MPI_Datatype type,
     return rc;
 }
 
-int datarep_file_type(const struct mpiio_rep *rep, MPI_Datatype type,
+int datarep_file_type(const struct face_rep *rep, MPI_Datatype type,
                       MPI_Datatype *type_out)
 {
     int rc = make_file_type(rep, type, type_out);
@@ -183,7 +183,7 @@ static int pack(void *memory, MPI_Datatype type, uint64_t count, void *packed,
 {
     struct flat *flat;
     uint8_t *to = packed;
-    int rc = mpiio_flatten(type, &flat);
+    int rc = face_flatten(type, &flat);
 
     if (rc != 0)
         return rc;
@@ -219,7 +219,7 @@ static int convert_external32(void *memory, MPI_Datatype type, uint64_t count,
     return rc;
 }
 
-static int call(const struct mpiio_rep *rep, datarep_fn *fn, void *memory,
+static int call(const struct face_rep *rep, datarep_fn *fn, void *memory,
                 MPI_Datatype type, uint64_t count, void *file)
 {
     typedef int large_fn(void *, MPI_Datatype, MPI_Count, void *, MPI_Offset,
@@ -232,10 +232,10 @@ static int call(const struct mpiio_rep *rep, datarep_fn *fn, void *memory,
     else if (count <= INT32_MAX)
         rc = ((MPI_Datarep_conversion_function *)fn)(memory, type, (int)count,
                                                      file, 0, rep->state);
-    return rc == MPI_SUCCESS ? 0 : -MPIIO_CONVERSION;
+    return rc == MPI_SUCCESS ? 0 : -FACE_CONVERSION;
 }
 
-int datarep_to_file(const struct mpiio_rep *rep, const void *memory,
+int datarep_to_file(const struct face_rep *rep, const void *memory,
                     MPI_Datatype type, uint64_t count, void *file)
 {
     if (rep->is_external32)
@@ -245,7 +245,7 @@ int datarep_to_file(const struct mpiio_rep *rep, const void *memory,
     return call(rep, rep->write_fn, (void *)memory, type, count, file);
 }
 
-int datarep_from_file(const struct mpiio_rep *rep, void *memory,
+int datarep_from_file(const struct face_rep *rep, void *memory,
                       MPI_Datatype type, uint64_t count, const void *file)
 {
     if (rep->is_external32)

@@ -10,19 +10,19 @@
  * another representation than native goes through memory in the file's form.
  *
  * Units    bytes.
- * Threads  the registry: mpiio_process.lock. Else as the file.
+ * Threads  the registry: face_process.lock. Else as the file.
  * Failure  0 or a negative code; the text is in struct adio_error.
  */
 #ifndef CAPSTAN_MPIIO_DATAREP_H
 #define CAPSTAN_MPIIO_DATAREP_H
 
-#include "mpiio.h"
+#include "face.h"
 
 #define DATAREP_USERS_MAX 64
 
 typedef void datarep_fn(void); /* a conversion function of either form */
 
-struct mpiio_rep {
+struct face_rep {
     char name[MPI_MAX_DATAREP_STRING];
     datarep_fn *read_fn; /* NULL: as native */
     datarep_fn *write_fn;
@@ -32,22 +32,22 @@ struct mpiio_rep {
     bool is_external32;
 };
 
-/** Find by name. *rep_out is NULL for native. @return 0 or -MPIIO_DATAREP. */
-int datarep_find(const char *name, const struct mpiio_rep **rep_out);
+/** Find by name. *rep_out is NULL for native. @return 0 or -FACE_DATAREP. */
+int datarep_find(const char *name, const struct face_rep **rep_out);
 
 /** MPI_Register_datarep: all of rep but its name. @return an MPI error class. */
-int datarep_register(const char *name, struct mpiio_rep rep);
+int datarep_register(const char *name, struct face_rep rep);
 
 /** The file's form of a datatype; the caller frees it. @return 0,
- *  -MPIIO_CONVERSION (a type that has none, or the extent function failed). */
-int datarep_file_type(const struct mpiio_rep *rep, MPI_Datatype type,
+ *  -FACE_CONVERSION (a type that has none, or the extent function failed). */
+int datarep_file_type(const struct face_rep *rep, MPI_Datatype type,
                       MPI_Datatype *type_out);
 
 /** Between memory and count instances in the file's form.
- *  @return 0, -MPIIO_CONVERSION, -ENOMEM. */
-int datarep_to_file(const struct mpiio_rep *rep, const void *memory,
+ *  @return 0, -FACE_CONVERSION, -ENOMEM. */
+int datarep_to_file(const struct face_rep *rep, const void *memory,
                     MPI_Datatype type, uint64_t count, void *file);
-int datarep_from_file(const struct mpiio_rep *rep, void *memory,
+int datarep_from_file(const struct face_rep *rep, void *memory,
                       MPI_Datatype type, uint64_t count, const void *file);
 
 /* external32.c */

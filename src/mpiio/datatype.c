@@ -140,7 +140,7 @@ bool datatype_is_plain(MPI_Datatype type)
 
 bool datatype_is_committed(MPI_Datatype type, const struct adio_file *adio)
 {
-    const struct mpiio_shell *shell = mpiio_process.shell;
+    const struct face_shell *shell = face_process.shell;
 
     return shell->is_committed == NULL || datatype_is_predefined(type) ||
            shell->is_committed(type, adio->comm);
@@ -158,7 +158,7 @@ uint64_t datatype_size(MPI_Datatype type)
 int datatype_hold(MPI_Datatype type, MPI_Datatype *kept_out)
 {
     if (!datatype_is_predefined(type))
-        type = mpiio_process.shell->hold(type);
+        type = face_process.shell->hold(type);
     *kept_out = type != MPI_DATATYPE_NULL ? type : MPI_BYTE;
     return type != MPI_DATATYPE_NULL ? 0 : -ENOMEM;
 }
@@ -166,6 +166,6 @@ int datatype_hold(MPI_Datatype type, MPI_Datatype *kept_out)
 void datatype_drop(MPI_Datatype *kept)
 {
     if (!datatype_is_predefined(*kept))
-        mpiio_process.shell->drop(*kept);
+        face_process.shell->drop(*kept);
     *kept = MPI_BYTE;
 }

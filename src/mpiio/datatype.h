@@ -9,7 +9,7 @@
 #ifndef CAPSTAN_MPIIO_DATATYPE_H
 #define CAPSTAN_MPIIO_DATATYPE_H
 
-#include "mpiio.h"
+#include "face.h"
 
 /* The constructor arguments of a type, from MPI_Type_get_contents. */
 struct datatype_parts {

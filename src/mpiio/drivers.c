@@ -6,7 +6,7 @@
  * ad_posix opens; all others go to ad_posix if that parameter is "*", and else are
  * somebody else's and are left alone.
  */
-#include "mpiio.h"
+#include "face.h"
 
 #include <limits.h>
 #include <stdio.h>
@@ -48,7 +48,7 @@ static bool leads_below(const char *path, const char *prefix)
 
 static bool is_posix(const char *path)
 {
-    const char *prefix = mpiio_process.posix_prefix;
+    const char *prefix = face_process.posix_prefix;
 
     return prefix != NULL && *prefix != '\0' &&
            (begins_with(path, prefix) ||
@@ -58,7 +58,7 @@ static bool is_posix(const char *path)
 /* Are all local files ours? A mount is not local. */
 static bool takes_all(void)
 {
-    const char *prefix = mpiio_process.posix_prefix;
+    const char *prefix = face_process.posix_prefix;
 
     return prefix != NULL && strcmp(prefix, "*") == 0;
 }
@@ -91,30 +91,30 @@ static const struct adio_driver *driver_of(const char *path, bool is_name,
     return is_pipe(path) ? ad_posix() : driver;
 }
 
-const struct adio_driver *mpiio_driver(const char *path, const char **rest_out)
+const struct adio_driver *face_driver(const char *path, const char **rest_out)
 {
     return driver_of(path, false, rest_out);
 }
 
-bool mpiio_takes(const char *path)
+bool face_takes(const char *path)
 {
     const char *rest;
-    const struct adio_driver *driver = mpiio_driver(path, &rest);
+    const struct adio_driver *driver = face_driver(path, &rest);
 
-    if (driver != NULL && mpiio_process.verbose > 0)
+    if (driver != NULL && face_process.verbose > 0)
         fprintf(stderr, "capstan: %s: served by %s\n", path, driver->name);
     return driver != NULL;
 }
 
-const struct adio_driver *mpiio_driver_to_delete(const char *path,
-                                                 const char **rest_out)
+const struct adio_driver *face_driver_to_delete(const char *path,
+                                                const char **rest_out)
 {
     return driver_of(path, true, rest_out);
 }
 
-enum mpiio_way mpiio_way(const char *path)
+enum face_way face_way(const char *path)
 {
     if (strncmp(path, PREFIX, strlen(PREFIX)) == 0)
-        return MPIIO_BY_SCHEME;
-    return is_posix(path) || takes_all() ? MPIIO_BY_PREFIX : MPIIO_BY_MOUNT;
+        return FACE_BY_SCHEME;
+    return is_posix(path) || takes_all() ? FACE_BY_PREFIX : FACE_BY_MOUNT;
 }

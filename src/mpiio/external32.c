@@ -10,7 +10,7 @@
  * MPI_WCHAR with 4 bytes and MPI_LONG_DOUBLE as no number at all.
  *
  * Possible failure modes are: a type that the table does not know; a long or a
- * wide character that does not fit in the file's size (-MPIIO_CONVERSION); no
+ * wide character that does not fit in the file's size (-FACE_CONVERSION); no
  * memory.
  */
 #include "datarep.h"
@@ -165,7 +165,7 @@ static int push_type(struct signature *sig, MPI_Datatype type, uint64_t times);
 static int push_derived(struct signature *sig, MPI_Datatype type,
                         const struct datatype_parts *parts)
 {
-    int rc = parts->ntypes == 0 && datatype_size(type) > 0 ? -MPIIO_CONVERSION
+    int rc = parts->ntypes == 0 && datatype_size(type) > 0 ? -FACE_CONVERSION
                                                            : 0;
 
     for (size_t i = 0; i < parts->ntypes && rc == 0; i++) {
@@ -186,7 +186,7 @@ static int push_predefined(struct signature *sig, MPI_Datatype type)
     int rc;
 
     if (!find_items(type, items))
-        return -MPIIO_CONVERSION;
+        return -FACE_CONVERSION;
     rc = push(sig, &items[0], 1);
     return rc != 0 ? rc : push(sig, &items[1], 1);
 }
@@ -286,7 +286,7 @@ int external32_convert(MPI_Datatype type, uint64_t count, bool is_to_file,
         for (size_t k = 0; k < sig.nitems && rc == 0; k++)
             for (uint64_t i = 0; i < sig.items[k].count && rc == 0; i++) {
                 if (!change_one(&sig.items[k], is_to_file, from, to))
-                    rc = -MPIIO_CONVERSION;
+                    rc = -FACE_CONVERSION;
                 from += sig.items[k].native;
                 to += sig.items[k].file;
             }

@@ -10,7 +10,7 @@
  *
  * Transfers end in any order, so no two deferred writes overlap. A write that
  * would overlap one drains the file first, as do reads, calls about the size, and
- * all collective calls (mpiio_drain). That holds across all handles that the process
+ * all collective calls (face_drain). That holds across all handles that the process
  * has of one inode: PnetCDF has two. A fork and exit() drain all files.
  *
  * HDF5 and PnetCDF take a write for visible to other ranks after a barrier, which
@@ -29,7 +29,7 @@
  * write is not deferred); a transfer fails (its bytes are lost, so each later
  * access, sync and close of the handle fails, or else exit() does).
  */
-#include "mpiio.h"
+#include "face.h"
 
 #include "base/clock.h"
 #include "base/env.h"
@@ -59,7 +59,7 @@ struct behind_batch {
 
 /* It checks for errors, because a signal's handler may call exit() or fork(). */
 static pthread_mutex_t lock = PTHREAD_ERRORCHECK_MUTEX_INITIALIZER_NP;
-static struct mpiio_file
+static struct face_file
     *listed;              /* the files that have batches or have lost one */
 static unsigned nbatches; /* of the process */
 static uint64_t nopened;  /* batches so far */
@@ -67,37 +67,37 @@ static bool is_exiting;
 static bool is_used; /* some write was deferred; atomic */
 static _Thread_local bool is_holding;
 
-static void keep_error(struct mpiio_file *mpiio, const struct adio_error *error)
+static void keep_error(struct face_file *face, const struct adio_error *error)
 {
-    if (error->code != 0 && mpiio->behind.error.code == 0)
-        mpiio_refuse(&mpiio->behind.error, error->code,
-                     "a deferred write was lost (capstan_write_behind): %s",
-                     error->text);
+    if (error->code != 0 && face->behind.error.code == 0)
+        face_refuse(&face->behind.error, error->code,
+                    "a deferred write was lost (capstan_write_behind): %s",
+                    error->text);
 }
 
 /* --- Batches --- */
 
 /* Submit the open batch, if it has bytes. The oldest batch is the next to open. */
-static void send_open(struct mpiio_file *mpiio)
+static void send_open(struct face_file *face)
 {
-    struct mpiio_behind *behind = &mpiio->behind;
+    struct face_behind *behind = &face->behind;
     struct behind_batch *batch = behind->ring[behind->open];
     struct adio_error error = {0};
 
     if (batch == NULL || batch->nruns == 0 || batch->io != NULL)
         return;
-    if (mpiio->adio->driver->submit(mpiio->adio, COLL_WRITE, batch->runs,
-                                    batch->nruns, NULL, NULL, &batch->io,
-                                    &error) != 0)
+    if (face->adio->driver->submit(face->adio, COLL_WRITE, batch->runs,
+                                   batch->nruns, NULL, NULL, &batch->io,
+                                   &error) != 0)
         batch->nruns = batch->bytes = 0;
-    keep_error(mpiio, &error);
-    behind->open = (behind->open + 1) % MPIIO_BEHIND_BATCHES;
+    keep_error(face, &error);
+    behind->open = (behind->open + 1) % FACE_BEHIND_BATCHES;
 }
 
 /* Empty a batch if its transfer has ended. @return false: it is under way. */
-static bool reap(struct mpiio_file *mpiio, struct behind_batch *batch)
+static bool reap(struct face_file *face, struct behind_batch *batch)
 {
-    struct adio_file *adio = mpiio->adio;
+    struct adio_file *adio = face->adio;
     struct adio_error error;
     uint64_t bytes;
     bool is_done;
@@ -108,65 +108,65 @@ static bool reap(struct mpiio_file *mpiio, struct behind_batch *batch)
     adio->driver->test(adio, &batch->io, &is_done, &bytes, &error);
     if (!is_done)
         return false;
-    keep_error(mpiio, &error);
-    mpiio->behind.has_written = true;
+    keep_error(face, &error);
+    face->behind.has_written = true;
     batch->nruns = batch->bytes = 0;
     return true;
 }
 
 /* Wait a little, without the lock. The caller has the file's lock. */
-static void idle(struct mpiio_file *mpiio)
+static void idle(struct face_file *face)
 {
     pthread_mutex_unlock(&lock);
-    mpiio->adio->driver->idle(mpiio->adio);
+    face->adio->driver->idle(face->adio);
     pthread_mutex_lock(&lock);
 }
 
 /* Send a file's batches. @return true if those up to a serial have arrived. */
-static bool flush(struct mpiio_file *mpiio, uint64_t serial)
+static bool flush(struct face_file *face, uint64_t serial)
 {
     bool have_arrived = true;
 
-    send_open(mpiio);
-    for (unsigned i = 0; i < MPIIO_BEHIND_BATCHES; i++) {
-        struct behind_batch *batch = mpiio->behind.ring[i];
+    send_open(face);
+    for (unsigned i = 0; i < FACE_BEHIND_BATCHES; i++) {
+        struct behind_batch *batch = face->behind.ring[i];
 
-        have_arrived &= reap(mpiio, batch) || batch->serial > serial;
+        have_arrived &= reap(face, batch) || batch->serial > serial;
     }
     return have_arrived;
 }
 
 /* Free a file's batches, which are empty. */
-static void free_batches(struct mpiio_file *mpiio)
+static void free_batches(struct face_file *face)
 {
-    for (unsigned i = 0; i < MPIIO_BEHIND_BATCHES; i++) {
-        nbatches -= mpiio->behind.ring[i] != NULL;
-        free(mpiio->behind.ring[i]);
-        mpiio->behind.ring[i] = NULL;
+    for (unsigned i = 0; i < FACE_BEHIND_BATCHES; i++) {
+        nbatches -= face->behind.ring[i] != NULL;
+        free(face->behind.ring[i]);
+        face->behind.ring[i] = NULL;
     }
 }
 
 /* Free them, and unlist the file unless exit() may have to report its error. */
-static void release(struct mpiio_file *mpiio, bool is_closing)
+static void release(struct face_file *face, bool is_closing)
 {
-    free_batches(mpiio);
-    if (!mpiio->behind.is_listed ||
-        (mpiio->behind.error.code != 0 && !is_closing))
+    free_batches(face);
+    if (!face->behind.is_listed ||
+        (face->behind.error.code != 0 && !is_closing))
         return;
-    DL_DELETE2(listed, mpiio, behind.prev, behind.next);
-    mpiio->behind.is_listed = false;
+    DL_DELETE2(listed, face, behind.prev, behind.next);
+    face->behind.is_listed = false;
 }
 
 /* --- The background's thread --- */
 
 /* Send what a file has, or free its batches if it has been idle for a tick. */
-static void tick(struct mpiio_file *mpiio)
+static void tick(struct face_file *face)
 {
-    if (mpiio->behind.has_grown)
-        send_open(mpiio);
-    else if (flush(mpiio, nopened))
-        release(mpiio, false);
-    mpiio->behind.has_grown = false;
+    if (face->behind.has_grown)
+        send_open(face);
+    else if (flush(face, nopened))
+        release(face, false);
+    face->behind.has_grown = false;
 }
 
 /* As adio_step_fn. */
@@ -174,15 +174,15 @@ static uint32_t step_in_background(void)
 {
     static uint64_t due_ns; /* 0: no tick is planned */
     uint64_t now = clock_now(clock_real());
-    struct mpiio_file *mpiio, *next;
+    struct face_file *face, *next;
 
     if (now < due_ns)
         return (uint32_t)((due_ns - now) / NS_PER_US) + 1;
     if (pthread_mutex_trylock(&lock) != 0)
         return TICK_US / 10;
-    DL_FOREACH_SAFE2 (listed, mpiio, next, behind.next) {
+    DL_FOREACH_SAFE2 (listed, face, next, behind.next) {
         if (due_ns != 0)
-            tick(mpiio);
+            tick(face);
     }
     due_ns = nbatches > 0 ? now + TICK_US * NS_PER_US : 0;
     pthread_mutex_unlock(&lock);
@@ -197,25 +197,25 @@ static uint32_t step_in_background(void)
 static bool flush_all(void)
 {
     uint64_t naps = 2 * env_number(ENV_TIMEOUT_MS, TIMEOUT_MS) * 1000 / NAP_US;
-    struct mpiio_file *mpiio;
+    struct face_file *face;
 
-    DL_FOREACH2 (listed, mpiio, behind.next)
-        send_open(mpiio);
-    DL_FOREACH2 (listed, mpiio, behind.next)
-        for (; !flush(mpiio, nopened); usleep(NAP_US))
+    DL_FOREACH2 (listed, face, behind.next)
+        send_open(face);
+    DL_FOREACH2 (listed, face, behind.next)
+        for (; !flush(face, nopened); usleep(NAP_US))
             if (naps-- == 0)
                 return false;
     return true;
 }
 
-void mpiio_behind_hold(void)
+void face_behind_hold(void)
 {
     is_holding = pthread_mutex_lock(&lock) == 0;
     if (is_holding && listed != NULL)
         flush_all();
 }
 
-void mpiio_behind_resume(bool is_child)
+void face_behind_resume(bool is_child)
 {
     if (is_holding && !is_child)
         pthread_mutex_unlock(&lock);
@@ -230,36 +230,36 @@ void mpiio_behind_resume(bool is_child)
 static void at_exit(void)
 {
     bool is_lost = pthread_mutex_lock(&lock) != 0 || !flush_all();
-    struct mpiio_file *mpiio;
+    struct face_file *face;
 
     if (is_lost && nbatches == 0)
         return; /* a signal has interrupted a call that deferred nothing */
     if (is_lost) {
         log_error(
             "exit: deferred writes could not be sent (capstan_write_behind)");
-        mpiio_fail_process();
+        face_fail_process();
     }
     is_exiting = true;
-    DL_FOREACH2 (listed, mpiio, behind.next)
-        if (mpiio->behind.error.code != 0 && mpiio_expects_data(mpiio)) {
-            log_error("exit: %s", mpiio->behind.error.text);
+    DL_FOREACH2 (listed, face, behind.next)
+        if (face->behind.error.code != 0 && face_expects_data(face)) {
+            log_error("exit: %s", face->behind.error.text);
             is_lost = true;
         }
     if (is_lost)
-        mpiio_fail_process();
+        face_fail_process();
     pthread_mutex_unlock(&lock);
 }
 
 /* --- Writes --- */
 
-void mpiio_behind_check(struct mpiio_file *mpiio)
+void face_behind_check(struct face_file *face)
 {
     static bool has_warned; /* atomic */
-    struct adio_file *adio = mpiio->adio;
+    struct adio_file *adio = face->adio;
 
     if (adio->hints.write_behind != ADIO_BEHIND_UNSHARED ||
         adio->driver->submit == NULL || (adio->amode & MPI_MODE_RDONLY) != 0 ||
-        !mpiio_is_shared(mpiio))
+        !face_is_shared(face))
         return;
     adio->hints.write_behind = ADIO_BEHIND_NEVER;
     if (adio->rank == 0 && adio->size > 1 &&
@@ -269,12 +269,12 @@ void mpiio_behind_check(struct mpiio_file *mpiio)
                  adio->display);
 }
 
-static void enlist(struct mpiio_file *mpiio)
+static void enlist(struct face_file *face)
 {
     if (!__atomic_exchange_n(&is_used, true, __ATOMIC_RELAXED))
         atexit(at_exit);
-    DL_APPEND2(listed, mpiio, behind.prev, behind.next);
-    mpiio->behind.is_listed = true;
+    DL_APPEND2(listed, face, behind.prev, behind.next);
+    face->behind.is_listed = true;
     adio_step_in_background(step_in_background);
 }
 
@@ -291,17 +291,17 @@ static struct behind_batch *batch_create(void)
 }
 
 /* Return the open batch with room for a write, or NULL if there can be none. */
-static struct behind_batch *find_room(struct mpiio_file *mpiio, uint64_t bytes,
+static struct behind_batch *find_room(struct face_file *face, uint64_t bytes,
                                       uint64_t blocks)
 {
-    struct mpiio_behind *behind = &mpiio->behind;
+    struct face_behind *behind = &face->behind;
     struct behind_batch *batch = behind->ring[behind->open];
 
     if (batch != NULL && (batch->bytes + bytes > BATCH_BYTES ||
                           batch->nruns + blocks > BATCH_RUNS))
-        send_open(mpiio);
-    while (!reap(mpiio, behind->ring[behind->open]))
-        idle(mpiio);
+        send_open(face);
+    while (!reap(face, behind->ring[behind->open]))
+        idle(face);
     if (is_exiting)
         return NULL;
     if (behind->ring[behind->open] == NULL)
@@ -341,9 +341,9 @@ static void add_runs(struct behind_batch *batch, const struct run_list *list)
                       run->mem + i * (uint64_t)run->mem_stride);
 }
 
-bool mpiio_behind_take(struct mpiio_file *mpiio, const struct run_list *list)
+bool face_behind_take(struct face_file *face, const struct run_list *list)
 {
-    struct adio_file *adio = mpiio->adio;
+    struct adio_file *adio = face->adio;
     struct behind_batch *batch;
     uint64_t blocks = 0;
 
@@ -353,17 +353,16 @@ bool mpiio_behind_take(struct mpiio_file *mpiio, const struct run_list *list)
         return false;
     for (size_t i = 0; i < list->nruns; i++)
         blocks += list->runs[i].count;
-    if (!mpiio
-             ->is_connected) /* not in a handler of fork or exit, which may send it */
+    if (!face->is_connected) /* not in a handler of fork or exit, which may send it */
         adio->driver->connect(adio->path);
-    mpiio->is_connected = true;
+    face->is_connected = true;
     pthread_mutex_lock(&lock);
-    batch = blocks <= BATCH_RUNS ? find_room(mpiio, list->bytes, blocks) : NULL;
+    batch = blocks <= BATCH_RUNS ? find_room(face, list->bytes, blocks) : NULL;
     if (batch != NULL) {
         add_runs(batch, list);
-        mpiio->behind.has_grown = true;
-        if (!mpiio->behind.is_listed)
-            enlist(mpiio);
+        face->behind.has_grown = true;
+        if (!face->behind.is_listed)
+            enlist(face);
     }
     pthread_mutex_unlock(&lock);
     return batch != NULL;
@@ -383,71 +382,70 @@ static bool has_bytes(const struct behind_batch *batch, uint64_t low,
 }
 
 /* True if a write overlaps a deferred one of this handle. */
-static bool overlaps(const struct mpiio_file *mpiio,
-                     const struct run_list *list)
+static bool overlaps(const struct face_file *face, const struct run_list *list)
 {
     for (size_t k = 0; k < list->nruns; k++)
-        for (unsigned i = 0; i < MPIIO_BEHIND_BATCHES; i++)
-            if (has_bytes(mpiio->behind.ring[i], list->runs[k].offset,
+        for (unsigned i = 0; i < FACE_BEHIND_BATCHES; i++)
+            if (has_bytes(face->behind.ring[i], list->runs[k].offset,
                           run_end(&list->runs[k])))
                 return true;
     return false;
 }
 
 /* Files of two clusters may have one number, which costs only a needless drain. */
-static bool is_same_file(const struct mpiio_file *a, const struct mpiio_file *b)
+static bool is_same_file(const struct face_file *a, const struct face_file *b)
 {
     return a->adio->inode == b->adio->inode &&
            a->adio->driver->submit == b->adio->driver->submit;
 }
 
 /* Writes that other threads defer meanwhile are not waited for. */
-static void drain(struct mpiio_file *mpiio)
+static void drain(struct face_file *face)
 {
-    for (uint64_t serial = nopened;; idle(mpiio)) {
+    for (uint64_t serial = nopened;; idle(face)) {
         bool have_arrived = true;
-        struct mpiio_file *other;
+        struct face_file *other;
 
         DL_FOREACH2 (listed, other, behind.next)
-            if (is_same_file(mpiio, other))
+            if (is_same_file(face, other))
                 have_arrived &= flush(other, serial);
         if (have_arrived)
             break;
     }
-    release(mpiio, false);
+    release(face, false);
 }
 
-int mpiio_behind_order(struct mpiio_file *mpiio, enum coll_verb verb,
-                       const struct run_list *list, struct adio_error *error)
+int face_behind_order(struct face_file *face, enum coll_verb verb,
+                      const struct run_list *list, struct adio_error *error)
 {
-    struct mpiio_file *other;
+    struct face_file *other;
 
     if (!__atomic_load_n(&is_used, __ATOMIC_RELAXED))
         return error->code;
     pthread_mutex_lock(&lock);
     DL_FOREACH2 (listed, other, behind.next)
-        if (is_same_file(mpiio, other) &&
+        if (is_same_file(face, other) &&
             (verb == COLL_READ || overlaps(other, list)))
             break;
     if (other != NULL)
-        drain(mpiio);
+        drain(face);
     /* Another thread may have synced while the transfer was under way. */
-    mpiio->adio->is_dirty |= mpiio->behind.has_written;
-    mpiio->behind.has_written = false;
-    if (mpiio->behind.error.code != 0 && error->code == 0)
-        *error = mpiio->behind.error;
+    face->adio->is_dirty |= face->behind.has_written;
+    face->behind.has_written = false;
+    if (face->behind.error.code != 0 && error->code == 0)
+        *error = face->behind.error;
     pthread_mutex_unlock(&lock);
     return error->code;
 }
 
-int mpiio_behind_drain(struct mpiio_file *mpiio, struct adio_error *error)
+int face_behind_drain(struct face_file *face, struct adio_error *error)
 {
-    return mpiio_behind_order(mpiio, COLL_READ, &(struct run_list){0}, error);
+    return face_behind_order(face, COLL_READ, &(struct run_list){0}, error);
 }
 
-void mpiio_behind_close(struct mpiio_file *mpiio)
+void face_behind_close(struct face_file *face)
 {
     pthread_mutex_lock(&lock);
-    release(mpiio, true);
+    release(face, true);
     pthread_mutex_unlock(&lock);
 }

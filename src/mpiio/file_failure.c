@@ -6,7 +6,7 @@
  * Possible failure modes are: the program frees a failed request after it has
  * closed the file. No call can return the error then, so it is printed.
  */
-#include "mpiio.h"
+#include "face.h"
 
 #include "base/log.h"
 #include "base/mem.h"
@@ -15,86 +15,86 @@
 #include <unistd.h>
 #include <utlist.h>
 
-struct mpiio_failure {
-    struct mpiio_failure *prev, *next;
-    struct mpiio_file *mpiio; /* NULL once it is closed */
+struct face_failure {
+    struct face_failure *prev, *next;
+    struct face_file *face; /* NULL once it is closed */
     struct adio_error error;
 };
 
 /* Keep an error for the file, unless it has one; locked. */
-static void drop(struct mpiio_file *mpiio, const struct adio_error *error)
+static void drop(struct face_file *face, const struct adio_error *error)
 {
-    if (mpiio->dropped.code == 0)
-        mpiio->dropped = *error;
+    if (face->dropped.code == 0)
+        face->dropped = *error;
 }
 
-struct mpiio_failure *mpiio_failure_create(struct mpiio_file *mpiio,
-                                           const struct adio_error *error)
+struct face_failure *face_failure_create(struct face_file *face,
+                                         const struct adio_error *error)
 {
-    struct mpiio_failure *failure = mem_calloc(1, sizeof(*failure));
+    struct face_failure *failure = mem_calloc(1, sizeof(*failure));
 
-    pthread_mutex_lock(&mpiio_process.lock);
+    pthread_mutex_lock(&face_process.lock);
     if (failure != NULL) {
-        failure->mpiio = mpiio;
+        failure->face = face;
         failure->error = *error;
-        DL_APPEND(mpiio->failures, failure);
+        DL_APPEND(face->failures, failure);
     } else {
-        drop(mpiio, error);
+        drop(face, error);
     }
-    pthread_mutex_unlock(&mpiio_process.lock);
+    pthread_mutex_unlock(&face_process.lock);
     return failure;
 }
 
-void mpiio_failure_end(struct mpiio_failure *failure, bool is_reported)
+void face_failure_end(struct face_failure *failure, bool is_reported)
 {
     if (failure == NULL)
         return;
-    pthread_mutex_lock(&mpiio_process.lock);
-    if (failure->mpiio != NULL)
-        DL_DELETE(failure->mpiio->failures, failure);
-    if (is_reported && failure->mpiio != NULL)
-        mpiio_failure_told(failure->mpiio, failure->error.code);
-    else if (!is_reported && failure->mpiio != NULL)
-        drop(failure->mpiio, &failure->error);
+    pthread_mutex_lock(&face_process.lock);
+    if (failure->face != NULL)
+        DL_DELETE(failure->face->failures, failure);
+    if (is_reported && failure->face != NULL)
+        face_failure_told(failure->face, failure->error.code);
+    else if (!is_reported && failure->face != NULL)
+        drop(failure->face, &failure->error);
     else if (!is_reported)
         log_error("a request that was freed after its file's close: %s",
                   failure->error.text);
-    pthread_mutex_unlock(&mpiio_process.lock);
+    pthread_mutex_unlock(&face_process.lock);
     free(failure);
 }
 
-void mpiio_failure_take(struct mpiio_file *mpiio, struct adio_error *error_out)
+void face_failure_take(struct face_file *face, struct adio_error *error_out)
 {
-    pthread_mutex_lock(&mpiio_process.lock);
-    *error_out = mpiio->dropped;
-    mpiio->dropped.code = 0;
-    pthread_mutex_unlock(&mpiio_process.lock);
-    pthread_mutex_lock(&mpiio->lock);
-    mpiio_behind_drain(mpiio, error_out);
-    pthread_mutex_unlock(&mpiio->lock);
+    pthread_mutex_lock(&face_process.lock);
+    *error_out = face->dropped;
+    face->dropped.code = 0;
+    pthread_mutex_unlock(&face_process.lock);
+    pthread_mutex_lock(&face->lock);
+    face_behind_drain(face, error_out);
+    pthread_mutex_unlock(&face->lock);
 }
 
 /* A refused argument says nothing about the file's data. */
-void mpiio_failure_told(struct mpiio_file *mpiio, int code)
+void face_failure_told(struct face_file *face, int code)
 {
-    if (-code < MPIIO_AMODE || -code > MPIIO_ROUNDS)
-        __atomic_store_n(&mpiio->is_told, code != 0, __ATOMIC_RELAXED);
+    if (-code < FACE_AMODE || -code > FACE_ROUNDS)
+        __atomic_store_n(&face->is_told, code != 0, __ATOMIC_RELAXED);
 }
 
 /* Not by exit(), which may be the caller. */
-void mpiio_fail_process(void)
+void face_fail_process(void)
 {
     fflush(NULL);
     _exit(EXIT_FAILURE);
 }
 
-void mpiio_failures_detach(struct mpiio_file *mpiio)
+void face_failures_detach(struct face_file *face)
 {
-    struct mpiio_failure *failure;
+    struct face_failure *failure;
 
-    pthread_mutex_lock(&mpiio_process.lock);
-    DL_FOREACH (mpiio->failures, failure)
-        failure->mpiio = NULL;
-    mpiio->failures = NULL;
-    pthread_mutex_unlock(&mpiio_process.lock);
+    pthread_mutex_lock(&face_process.lock);
+    DL_FOREACH (face->failures, failure)
+        failure->face = NULL;
+    face->failures = NULL;
+    pthread_mutex_unlock(&face_process.lock);
 }

@@ -10,43 +10,43 @@
  *
  * Possible failure modes are: another thread of the program holds a lock of the MPI.
  */
-#include "mpiio.h"
+#include "face.h"
 
 #include <utlist.h>
 
-static struct mpiio_file *files; /* under mpiio_process.lock */
+static struct face_file *files; /* under face_process.lock */
 
 static void before_fork(void)
 {
-    mpiio_behind_hold();
-    pthread_mutex_lock(&mpiio_process.lock);
+    face_behind_hold();
+    pthread_mutex_lock(&face_process.lock);
 }
 
 static void in_parent(void)
 {
-    pthread_mutex_unlock(&mpiio_process.lock);
-    mpiio_behind_resume(false);
+    pthread_mutex_unlock(&face_process.lock);
+    face_behind_resume(false);
 }
 
 static void in_child(void)
 {
-    struct mpiio_file *mpiio;
+    struct face_file *face;
 
-    DL_FOREACH (files, mpiio) {
-        if (pthread_mutex_trylock(&mpiio->lock) == 0) {
-            pthread_mutex_unlock(&mpiio->lock);
+    DL_FOREACH (files, face) {
+        if (pthread_mutex_trylock(&face->lock) == 0) {
+            pthread_mutex_unlock(&face->lock);
         } else {
-            pthread_mutex_init(&mpiio->lock, NULL);
-            mpiio->list = (struct run_list){0};
-            mpiio->stage = (struct mpiio_stage){0};
-            mpiio->adio->caller = ADIO_BLOCKING;
+            pthread_mutex_init(&face->lock, NULL);
+            face->list = (struct run_list){0};
+            face->stage = (struct face_stage){0};
+            face->adio->caller = ADIO_BLOCKING;
         }
-        mpiio->npending = 0;
-        mpiio->split.is_active = false;
+        face->npending = 0;
+        face->split.is_active = false;
     }
-    mpiio_disown_pending();
-    pthread_mutex_unlock(&mpiio_process.lock);
-    mpiio_behind_resume(true);
+    face_disown_pending();
+    pthread_mutex_unlock(&face_process.lock);
+    face_behind_resume(true);
 }
 
 static void watch_forks(void)
@@ -54,32 +54,32 @@ static void watch_forks(void)
     pthread_atfork(before_fork, in_parent, in_child);
 }
 
-void mpiio_files_add(struct mpiio_file *mpiio)
+void face_files_add(struct face_file *face)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
 
     pthread_once(&once, watch_forks);
-    pthread_mutex_lock(&mpiio_process.lock);
-    DL_APPEND(files, mpiio);
-    pthread_mutex_unlock(&mpiio_process.lock);
+    pthread_mutex_lock(&face_process.lock);
+    DL_APPEND(files, face);
+    pthread_mutex_unlock(&face_process.lock);
 }
 
-void mpiio_files_remove(struct mpiio_file *mpiio)
+void face_files_remove(struct face_file *face)
 {
-    pthread_mutex_lock(&mpiio_process.lock);
-    DL_DELETE(files, mpiio);
-    pthread_mutex_unlock(&mpiio_process.lock);
+    pthread_mutex_lock(&face_process.lock);
+    DL_DELETE(files, face);
+    pthread_mutex_unlock(&face_process.lock);
 }
 
-bool mpiio_is_shared(const struct mpiio_file *mpiio)
+bool face_is_shared(const struct face_file *face)
 {
-    const struct mpiio_file *other;
+    const struct face_file *other;
     bool is_shared = false;
 
-    pthread_mutex_lock(&mpiio_process.lock);
+    pthread_mutex_lock(&face_process.lock);
     DL_FOREACH (files, other)
         is_shared |=
-            other->adio->inode == mpiio->adio->inode && other->adio->size > 1;
-    pthread_mutex_unlock(&mpiio_process.lock);
+            other->adio->inode == face->adio->inode && other->adio->size > 1;
+    pthread_mutex_unlock(&face_process.lock);
     return is_shared;
 }

@@ -5,51 +5,50 @@
  * Possible failure modes are: a hint whose value is no good is ignored, with one
  * warning.
  */
-#include "mpiio.h"
+#include "face.h"
 
 #include "adio/common/explain.h"
 
 #include <string.h>
 
-bool mpiio_take_info(struct adio_hints *hints, void *info)
+bool face_take_info(struct adio_hints *hints, void *info)
 {
     bool has_any;
 
-    pthread_mutex_lock(&mpiio_process.lock);
-    has_any =
-        mpiio_process.shell->take_info(info, hints, &mpiio_process.warned);
-    pthread_mutex_unlock(&mpiio_process.lock);
+    pthread_mutex_lock(&face_process.lock);
+    has_any = face_process.shell->take_info(info, hints, &face_process.warned);
+    pthread_mutex_unlock(&face_process.lock);
     return has_any;
 }
 
-void mpiio_share_info(MPI_File fh, void *info)
+void face_share_info(MPI_File fh, void *info)
 {
-    struct adio_file *adio = mpiio_of(fh)->adio;
+    struct adio_file *adio = face_of(fh)->adio;
 
     if (adio->rank == 0) {
-        mpiio_take_info(&adio->hints, info);
+        face_take_info(&adio->hints, info);
         hints_settle(&adio->hints);
     }
     adio_share_hints(adio);
-    mpiio_behind_check(mpiio_of(fh));
-    mpiio_info_changed(fh, false);
+    face_behind_check(face_of(fh));
+    face_info_changed(fh, false);
 }
 
-int mpiio_set_info(MPI_File fh, void *info)
+int face_set_info(MPI_File fh, void *info)
 {
-    struct mpiio_file *mpiio = mpiio_of(fh);
+    struct face_file *face = face_of(fh);
 
-    mpiio_drain(mpiio);
-    pthread_mutex_lock(&mpiio->lock);
-    mpiio_share_info(fh, info);
-    pthread_mutex_unlock(&mpiio->lock);
+    face_drain(face);
+    pthread_mutex_lock(&face->lock);
+    face_share_info(fh, info);
+    pthread_mutex_unlock(&face->lock);
     return MPI_SUCCESS;
 }
 
 /* Report the effective hints, automatic ones as chosen, unless unchanged. */
-static void put_hints(struct mpiio_file *mpiio, mpiio_put_fn *put, void *info)
+static void put_hints(struct face_file *face, face_put_fn *put, void *info)
 {
-    struct adio_file *adio = mpiio->adio;
+    struct adio_file *adio = face->adio;
     struct adio_hints hints = adio->hints;
     struct adio_layout layout;
     char value[HINT_VALUE_MAX];
@@ -60,19 +59,19 @@ static void put_hints(struct mpiio_file *mpiio, mpiio_put_fn *put, void *info)
     if (hints.cb_nodes == 0)
         hints.cb_nodes = adio->explain.aggregators;
     hints.cb_nodes = coll_aggregators(adio, hints.cb_nodes, layout.width);
-    if (mpiio->shown.is_valid &&
-        memcmp(&hints, &mpiio->shown.hints, sizeof(hints)) == 0)
+    if (face->shown.is_valid &&
+        memcmp(&hints, &face->shown.hints, sizeof(hints)) == 0)
         return;
-    mpiio->shown.hints = hints;
+    face->shown.hints = hints;
     for (size_t i = 0; i < hints_count(); i++)
         if (hints_print(&hints, i, value))
             put(info, hints_key(i), value);
 }
 
-static void put_explain(struct mpiio_file *mpiio, mpiio_put_fn *put, void *info)
+static void put_explain(struct face_file *face, face_put_fn *put, void *info)
 {
-    const struct adio_explain *explain = &mpiio->adio->explain;
-    struct mpiio_shown *shown = &mpiio->shown;
+    const struct adio_explain *explain = &face->adio->explain;
+    struct face_shown *shown = &face->shown;
     char value[EXPLAIN_VALUE_MAX];
 
     if (explain->collectives == 0)
@@ -87,11 +86,11 @@ static void put_explain(struct mpiio_file *mpiio, mpiio_put_fn *put, void *info)
     shown->explain = *explain;
 }
 
-void mpiio_info_show(struct mpiio_file *mpiio, mpiio_put_fn *put, void *info)
+void face_info_show(struct face_file *face, face_put_fn *put, void *info)
 {
-    if (!mpiio->shown.is_valid)
-        put(info, "capstan_driver", mpiio->adio->driver->name);
-    put_hints(mpiio, put, info);
-    put_explain(mpiio, put, info);
-    mpiio->shown.is_valid = true;
+    if (!face->shown.is_valid)
+        put(info, "capstan_driver", face->adio->driver->name);
+    put_hints(face, put, info);
+    put_explain(face, put, info);
+    face->shown.is_valid = true;
 }

@@ -23,7 +23,7 @@
  *    sends a message to the next rank, and some do not get one;
  *  - no memory for the attribute on some rank: all forget it.
  */
-#include "mpiio.h"
+#include "face.h"
 
 #include "base/clock.h"
 #include "base/env.h"
@@ -45,7 +45,7 @@ struct meeting {
     struct meeting *next;
     MPI_Comm comm;
     const char *path;
-    enum mpiio_way way;
+    enum face_way way;
     MPI_Request request;
     int most;
 };
@@ -57,16 +57,16 @@ static int keyval(void)
 {
     int key;
 
-    pthread_mutex_lock(&mpiio_process.lock);
-    if (mpiio_process.meet_keyval == MPI_KEYVAL_INVALID)
+    pthread_mutex_lock(&face_process.lock);
+    if (face_process.meet_keyval == MPI_KEYVAL_INVALID)
         PMPI_Comm_create_keyval(MPI_COMM_DUP_FN, MPI_COMM_NULL_DELETE_FN,
-                                &mpiio_process.meet_keyval, NULL);
-    key = mpiio_process.meet_keyval;
-    pthread_mutex_unlock(&mpiio_process.lock);
+                                &face_process.meet_keyval, NULL);
+    key = face_process.meet_keyval;
+    pthread_mutex_unlock(&face_process.lock);
     return key;
 }
 
-/* Return the enum mpiio_way bits already checked on this communicator. */
+/* Return the enum face_way bits already checked on this communicator. */
 static uintptr_t recall(MPI_Comm comm, int key)
 {
     void *value = NULL;
@@ -96,16 +96,16 @@ static bool is_heard(MPI_Request *request, uint64_t for_ms)
 }
 
 static void name_other(MPI_Comm comm, int rank, const char *path,
-                       enum mpiio_way way)
+                       enum face_way way)
 {
     const char *mount =
-        way == MPIIO_BY_MOUNT ? "the cluster is not mounted, or " : "";
-    const char *comma = way == MPIIO_BY_MOUNT ? "," : "";
+        way == FACE_BY_MOUNT ? "the cluster is not mounted, or " : "";
+    const char *comma = way == FACE_BY_MOUNT ? "," : "";
 
-    if (mpiio_process.shell->host != NULL)
+    if (face_process.shell->host != NULL)
         log_error("%s: open: %sOpen MPI does not find Capstan%s on host %s "
                   "(rank %d)",
-                  path, mount, comma, mpiio_process.shell->host(comm, rank),
+                  path, mount, comma, face_process.shell->host(comm, rank),
                   rank);
     else
         log_error("%s: open: %sMPI does not find Capstan%s on the host of rank "
@@ -118,7 +118,7 @@ static void name_other(MPI_Comm comm, int rank, const char *path,
  * use it call this.
  */
 static void __attribute__((noreturn)) give_up(MPI_Comm comm, const char *path,
-                                              enum mpiio_way way)
+                                              enum face_way way)
 {
     uint64_t wait_ms = env_number(ENV_TIMEOUT_MS, 2 * HEAR_MS) / 2;
     int size, rank, before;
@@ -143,7 +143,7 @@ static void __attribute__((noreturn)) give_up(MPI_Comm comm, const char *path,
     abort();
 }
 
-void mpiio_meet_progress(void)
+void face_meet_progress(void)
 {
     if (__atomic_load_n(&meetings, __ATOMIC_RELAXED) == NULL ||
         pthread_mutex_trylock(&meetings_lock) != 0)
@@ -158,7 +158,7 @@ void mpiio_meet_progress(void)
     pthread_mutex_unlock(&meetings_lock);
 }
 
-/* Add a pending check to the list of mpiio_meet_progress(), or remove it. */
+/* Add a pending check to the list of face_meet_progress(), or remove it. */
 static void watch(struct meeting *meeting, bool is_watched)
 {
     struct meeting **link = &meetings;
@@ -170,7 +170,7 @@ static void watch(struct meeting *meeting, bool is_watched)
     pthread_mutex_unlock(&meetings_lock);
 }
 
-void mpiio_meet(MPI_Comm comm, const char *path, enum mpiio_way way)
+void face_meet(MPI_Comm comm, const char *path, enum face_way way)
 {
     struct meeting meeting = {.comm = comm, .path = path, .way = way};
     int key = keyval(), ours = ALL_HERE, most = ALL_HERE, size;
@@ -180,14 +180,14 @@ void mpiio_meet(MPI_Comm comm, const char *path, enum mpiio_way way)
     PMPI_Comm_size(comm, &size);
     if (size == 1 || (known & way) != 0)
         return;
-    if (way != MPIIO_BY_MOUNT && remember(comm, key, known | way))
+    if (way != FACE_BY_MOUNT && remember(comm, key, known | way))
         ours = ALL_REMEMBER;
     is_watched = open_mpi_is_loaded() &&
                  PMPI_Iallreduce(&ours, &meeting.most, 1, MPI_INT, MPI_MAX,
                                  comm, &meeting.request) == MPI_SUCCESS;
     if (is_watched) {
         watch(&meeting, true);
-        mpiio_process.shell->wake();
+        face_process.shell->wake();
     }
     PMPI_Allreduce(&ours, &most, 1, MPI_INT, MPI_MAX, comm);
     if (is_watched)
@@ -196,6 +196,6 @@ void mpiio_meet(MPI_Comm comm, const char *path, enum mpiio_way way)
         give_up(comm, path, way);
     if (is_watched)
         PMPI_Wait(&meeting.request, MPI_STATUS_IGNORE);
-    if (most == ALL_HERE && recall(comm, key) != 0 && way != MPIIO_BY_MOUNT)
+    if (most == ALL_HERE && recall(comm, key) != 0 && way != FACE_BY_MOUNT)
         PMPI_Comm_delete_attr(comm, key);
 }

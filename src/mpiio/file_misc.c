@@ -11,10 +11,10 @@
  * (MPI_ERR_ARG); what MPI_MODE_SEQUENTIAL forbids
  * (MPI_ERR_UNSUPPORTED_OPERATION).
  */
-#include "mpiio.h"
+#include "face.h"
 
-int mpiio_check_sequential(const struct adio_file *adio, const char *what,
-                           struct adio_error *error)
+int face_check_sequential(const struct adio_file *adio, const char *what,
+                          struct adio_error *error)
 {
     if ((adio->amode & MPI_MODE_SEQUENTIAL) != 0)
         adio_error_set(error, -ENOTSUP, "%s: %s: opened SEQUENTIAL",
@@ -22,7 +22,7 @@ int mpiio_check_sequential(const struct adio_file *adio, const char *what,
     return error->code;
 }
 
-bool mpiio_is_same(const struct adio_file *adio, long long number)
+bool face_is_same(const struct adio_file *adio, long long number)
 {
     long long mine[2] = {number, ~number}, most[2];
 
@@ -34,29 +34,29 @@ bool mpiio_is_same(const struct adio_file *adio, long long number)
 static int agree_on_size(struct adio_file *adio, const char *what,
                          MPI_Offset size, struct adio_error *error)
 {
-    if (!mpiio_is_same(adio, size))
+    if (!face_is_same(adio, size))
         adio_error_set(error, -ENOTUNIQ, "%s: %s: size differs by rank",
                        adio->display, what);
     else if (size < 0)
-        mpiio_refuse(error, -MPIIO_ARG, "%s: %s %lld", adio->display, what,
-                     (long long)size);
-    else if (mpiio_check_sequential(adio, what, error) != 0)
+        face_refuse(error, -FACE_ARG, "%s: %s %lld", adio->display, what,
+                    (long long)size);
+    else if (face_check_sequential(adio, what, error) != 0)
         return error->code;
     else if ((adio->amode & MPI_MODE_RDONLY) != 0)
-        mpiio_refuse(error, -MPIIO_READ_ONLY, "%s: %s: opened RDONLY",
-                     adio->display, what);
+        face_refuse(error, -FACE_READ_ONLY, "%s: %s: opened RDONLY",
+                    adio->display, what);
     return error->code;
 }
 
 static int resize(MPI_File fh, const char *what, MPI_Offset size,
                   bool is_allocation)
 {
-    struct mpiio_file *mpiio = mpiio_of(fh);
-    struct adio_file *adio = mpiio->adio;
+    struct face_file *face = face_of(fh);
+    struct adio_file *adio = face->adio;
     struct adio_error error = {0};
 
-    mpiio_drain(mpiio);
-    pthread_mutex_lock(&mpiio->lock);
+    face_drain(face);
+    pthread_mutex_lock(&face->lock);
     if (agree_on_size(adio, what, size, &error) == 0) {
         if (adio->rank == 0 && is_allocation)
             adio->driver->allocate(adio, (uint64_t)size, &error);
@@ -65,45 +65,45 @@ static int resize(MPI_File fh, const char *what, MPI_Offset size,
         adio->is_dirty = true;
         if (adio_agree(adio->comm, &error) == 0 && size == 0 && !is_allocation)
             adio_forget_written(adio);
-        mpiio_failure_told(mpiio, error.code);
+        face_failure_told(face, error.code);
     }
-    pthread_mutex_unlock(&mpiio->lock);
-    return mpiio_code(&error);
+    pthread_mutex_unlock(&face->lock);
+    return face_code(&error);
 }
 
-int mpiio_set_size(MPI_File fh, MPI_Offset size)
+int face_set_size(MPI_File fh, MPI_Offset size)
 {
     return resize(fh, "set size", size, false);
 }
 
-int mpiio_preallocate(MPI_File fh, MPI_Offset size)
+int face_preallocate(MPI_File fh, MPI_Offset size)
 {
     return resize(fh, "preallocate", size, true);
 }
 
-int mpiio_get_size(MPI_File fh, MPI_Offset *size_out)
+int face_get_size(MPI_File fh, MPI_Offset *size_out)
 {
-    struct mpiio_file *mpiio = mpiio_of(fh);
+    struct face_file *face = face_of(fh);
     struct adio_error error = {0};
     uint64_t size;
 
-    pthread_mutex_lock(&mpiio->lock);
-    if (mpiio_behind_drain(mpiio, &error) == 0 &&
-        mpiio->adio->driver->get_size(mpiio->adio, &size, &error) == 0)
+    pthread_mutex_lock(&face->lock);
+    if (face_behind_drain(face, &error) == 0 &&
+        face->adio->driver->get_size(face->adio, &size, &error) == 0)
         *size_out = (MPI_Offset)size;
-    pthread_mutex_unlock(&mpiio->lock);
-    return mpiio_code(&error);
+    pthread_mutex_unlock(&face->lock);
+    return face_code(&error);
 }
 
-int mpiio_get_amode(MPI_File fh, int *amode_out)
+int face_get_amode(MPI_File fh, int *amode_out)
 {
-    *amode_out = mpiio_of(fh)->adio->amode;
+    *amode_out = face_of(fh)->adio->amode;
     return MPI_SUCCESS;
 }
 
 /* The end of the file is in etypes of the view, the last one counted whole. */
-int mpiio_seek_to(struct adio_file *adio, MPI_Offset current, int whence,
-                  MPI_Offset *offset_inout, struct adio_error *error)
+int face_seek_to(struct adio_file *adio, MPI_Offset current, int whence,
+                 MPI_Offset *offset_inout, struct adio_error *error)
 {
     uint64_t etype = adio->view->etype_size, size;
     MPI_Offset from = whence == MPI_SEEK_CUR ? current : 0;
@@ -113,75 +113,75 @@ int mpiio_seek_to(struct adio_file *adio, MPI_Offset current, int whence,
         from = (MPI_Offset)((view_bytes_below(adio->view, size) + etype - 1) /
                             etype);
     else if (whence != MPI_SEEK_SET && whence != MPI_SEEK_CUR && error->code == 0)
-        mpiio_refuse(error, -MPIIO_ARG, "%s: seek: whence is %d", adio->display,
-                     whence);
+        face_refuse(error, -FACE_ARG, "%s: seek: whence is %d", adio->display,
+                    whence);
     if (error->code == 0 &&
         (__builtin_add_overflow(from, *offset_inout, offset_inout) ||
          *offset_inout < 0))
-        mpiio_refuse(error, -MPIIO_ARG, "%s: seek to before the start",
-                     adio->display);
+        face_refuse(error, -FACE_ARG, "%s: seek to before the start",
+                    adio->display);
     return error->code;
 }
 
-int mpiio_seek(MPI_File fh, MPI_Offset offset, int whence)
+int face_seek(MPI_File fh, MPI_Offset offset, int whence)
 {
-    struct mpiio_file *mpiio = mpiio_of(fh);
-    struct adio_file *adio = mpiio->adio;
+    struct face_file *face = face_of(fh);
+    struct adio_file *adio = face->adio;
     struct adio_error error = {0};
 
-    pthread_mutex_lock(&mpiio->lock);
-    if (mpiio_check_sequential(adio, "seek", &error) == 0 &&
-        (whence != MPI_SEEK_END || mpiio_behind_drain(mpiio, &error) == 0) &&
-        mpiio_seek_to(adio, (MPI_Offset)adio->position, whence, &offset, &error) == 0)
+    pthread_mutex_lock(&face->lock);
+    if (face_check_sequential(adio, "seek", &error) == 0 &&
+        (whence != MPI_SEEK_END || face_behind_drain(face, &error) == 0) &&
+        face_seek_to(adio, (MPI_Offset)adio->position, whence, &offset, &error) == 0)
         adio->position = (uint64_t)offset;
-    pthread_mutex_unlock(&mpiio->lock);
-    return mpiio_code(&error);
+    pthread_mutex_unlock(&face->lock);
+    return face_code(&error);
 }
 
-int mpiio_get_position(MPI_File fh, MPI_Offset *offset_out)
+int face_get_position(MPI_File fh, MPI_Offset *offset_out)
 {
-    struct adio_file *adio = mpiio_of(fh)->adio;
+    struct adio_file *adio = face_of(fh)->adio;
     struct adio_error error = {0};
 
-    if (mpiio_check_sequential(adio, "get position", &error) == 0)
+    if (face_check_sequential(adio, "get position", &error) == 0)
         *offset_out = (MPI_Offset)adio->position;
-    return mpiio_code(&error);
+    return face_code(&error);
 }
 
-int mpiio_get_byte_offset(MPI_File fh, MPI_Offset offset, MPI_Offset *disp_out)
+int face_get_byte_offset(MPI_File fh, MPI_Offset offset, MPI_Offset *disp_out)
 {
-    struct adio_file *adio = mpiio_of(fh)->adio;
+    struct adio_file *adio = face_of(fh)->adio;
     struct adio_error error = {0};
 
-    if (mpiio_check_sequential(adio, "get byte offset", &error) != 0)
-        return mpiio_code(&error);
+    if (face_check_sequential(adio, "get byte offset", &error) != 0)
+        return face_code(&error);
     if (offset < 0)
-        mpiio_refuse(&error, -MPIIO_ARG, "%s: byte offset of %lld", adio->display,
-                     (long long)offset);
+        face_refuse(&error, -FACE_ARG, "%s: byte offset of %lld", adio->display,
+                    (long long)offset);
     else
         *disp_out = (MPI_Offset)view_file_offset(
             adio->view, (uint64_t)offset * adio->view->etype_size);
-    return mpiio_code(&error);
+    return face_code(&error);
 }
 
-int mpiio_set_atomicity(MPI_File fh, int is_atomic)
+int face_set_atomicity(MPI_File fh, int is_atomic)
 {
-    struct mpiio_file *mpiio = mpiio_of(fh);
+    struct face_file *face = face_of(fh);
     struct adio_error error = {0};
 
-    mpiio_drain(mpiio);
-    pthread_mutex_lock(&mpiio->lock);
-    if (mpiio_is_same(mpiio->adio, is_atomic != 0))
-        mpiio->adio->is_atomic = is_atomic != 0;
+    face_drain(face);
+    pthread_mutex_lock(&face->lock);
+    if (face_is_same(face->adio, is_atomic != 0))
+        face->adio->is_atomic = is_atomic != 0;
     else
         adio_error_set(&error, -ENOTUNIQ, "%s: set atomicity: differs by rank",
-                       mpiio->adio->display);
-    pthread_mutex_unlock(&mpiio->lock);
-    return mpiio_code(&error);
+                       face->adio->display);
+    pthread_mutex_unlock(&face->lock);
+    return face_code(&error);
 }
 
-int mpiio_get_atomicity(MPI_File fh, int *is_atomic_out)
+int face_get_atomicity(MPI_File fh, int *is_atomic_out)
 {
-    *is_atomic_out = mpiio_of(fh)->adio->is_atomic;
+    *is_atomic_out = face_of(fh)->adio->is_atomic;
     return MPI_SUCCESS;
 }

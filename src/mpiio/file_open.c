@@ -16,7 +16,7 @@
  *   may communicate any more; the file is then closed by each rank alone, which
  *   says so itself if that fails, and ends with a failure.
  */
-#include "mpiio.h"
+#include "face.h"
 
 #include "adio/file/comms.h"
 #include "adio/common/explain.h"
@@ -30,7 +30,7 @@
 
 #define MODES (MPI_MODE_RDONLY | MPI_MODE_WRONLY | MPI_MODE_RDWR)
 
-struct mpiio_process mpiio_process = {.lock = PTHREAD_MUTEX_INITIALIZER,
+struct face_process face_process = {.lock = PTHREAD_MUTEX_INITIALIZER,
                                     .type_keyval = MPI_KEYVAL_INVALID,
                                     .meet_keyval = MPI_KEYVAL_INVALID};
 
@@ -43,15 +43,15 @@ static void check_amode(const char *path, int amode, struct adio_error *error)
 
     if (mode != MPI_MODE_RDONLY && mode != MPI_MODE_WRONLY &&
         mode != MPI_MODE_RDWR)
-        mpiio_refuse(error, -MPIIO_AMODE,
-                     "%s: open: one of RDONLY, WRONLY and RDWR is needed", path);
+        face_refuse(error, -FACE_AMODE,
+                    "%s: open: one of RDONLY, WRONLY and RDWR is needed", path);
     else if (mode == MPI_MODE_RDONLY &&
              (amode & (MPI_MODE_CREATE | MPI_MODE_EXCL)) != 0)
-        mpiio_refuse(error, -MPIIO_AMODE,
-                     "%s: open: RDONLY does not go with CREATE or EXCL", path);
+        face_refuse(error, -FACE_AMODE,
+                    "%s: open: RDONLY does not go with CREATE or EXCL", path);
     else if (mode == MPI_MODE_RDWR && (amode & MPI_MODE_SEQUENTIAL) != 0)
-        mpiio_refuse(error, -MPIIO_AMODE,
-                     "%s: open: RDWR does not go with SEQUENTIAL", path);
+        face_refuse(error, -FACE_AMODE,
+                    "%s: open: RDWR does not go with SEQUENTIAL", path);
 }
 
 /* Only rank 0's count, so the others do not even look. */
@@ -63,128 +63,128 @@ static void gather_hints(MPI_Comm comm, void *info, struct adio_hints *hints)
     PMPI_Comm_rank(comm, &rank);
     if (rank != 0)
         return;
-    pthread_mutex_lock(&mpiio_process.lock);
-    hints_take_file(hints, HINT_FILE_SYSTEM, &mpiio_process.warned);
-    pthread_mutex_unlock(&mpiio_process.lock);
-    mpiio_take_info(hints, info);
+    pthread_mutex_lock(&face_process.lock);
+    hints_take_file(hints, HINT_FILE_SYSTEM, &face_process.warned);
+    pthread_mutex_unlock(&face_process.lock);
+    face_take_info(hints, info);
     hints_settle(hints);
     hints->has_gpu = gpu_is_loaded();
-    if (mpiio_process.shell->ending != NULL)
-        hints->ending = mpiio_process.shell->ending();
+    if (face_process.shell->ending != NULL)
+        hints->ending = face_process.shell->ending();
 }
 
-static struct mpiio_file *mpiio_new(struct adio_error *error, const char *path)
+static struct face_file *face_new(struct adio_error *error, const char *path)
 {
-    struct mpiio_file *mpiio = mem_calloc(1, sizeof(*mpiio));
+    struct face_file *face = mem_calloc(1, sizeof(*face));
     int rc = -ENOMEM;
 
-    if (mpiio != NULL)
-        rc = mpiio_flatten(MPI_BYTE, &mpiio->byte);
+    if (face != NULL)
+        rc = face_flatten(MPI_BYTE, &face->byte);
     if (rc == 0) {
-        pthread_mutex_init(&mpiio->lock, NULL);
-        mpiio->etype = MPI_BYTE;
-        mpiio->filetype = MPI_BYTE;
-        snprintf(mpiio->datarep, sizeof(mpiio->datarep), "native");
-        return mpiio;
+        pthread_mutex_init(&face->lock, NULL);
+        face->etype = MPI_BYTE;
+        face->filetype = MPI_BYTE;
+        snprintf(face->datarep, sizeof(face->datarep), "native");
+        return face;
     }
-    free(mpiio);
+    free(face);
     adio_error_set(error, rc, "%s: open", path);
     return NULL;
 }
 
-static void mpiio_free(struct mpiio_file *mpiio)
+static void face_free(struct face_file *face)
 {
-    if (mpiio == NULL)
+    if (face == NULL)
         return;
-    run_list_fini(&mpiio->list);
-    flat_put(&mpiio->byte);
-    pthread_mutex_destroy(&mpiio->lock);
-    free(mpiio);
+    run_list_fini(&face->list);
+    flat_put(&face->byte);
+    pthread_mutex_destroy(&face->lock);
+    free(face);
 }
 
-int mpiio_open(MPI_Comm comm, const char *path, int amode,
-               void *info, struct mpiio_file **mpiio_out)
+int face_open(MPI_Comm comm, const char *path, int amode,
+              void *info, struct face_file **face_out)
 {
     struct adio_error error = {0};
     struct adio_hints hints;
-    struct mpiio_file *mpiio;
+    struct face_file *face;
     const struct adio_driver *driver;
     struct adio_file *adio;
     const char *rest;
 
-    driver = mpiio_driver(path, &rest);
+    driver = face_driver(path, &rest);
     if ((amode & MPI_MODE_APPEND) != 0) { /* it asks for the size */
-        mpiio_behind_hold();
-        mpiio_behind_resume(false);
+        face_behind_hold();
+        face_behind_resume(false);
     }
-    mpiio_meet(comm, path, mpiio_way(path));
-    mpiio = mpiio_new(&error, path);
+    face_meet(comm, path, face_way(path));
+    face = face_new(&error, path);
     if (error.code == 0)
         check_amode(path, amode, &error);
-    if (mpiio_out == NULL)
-        mpiio_refuse(&error, -MPIIO_ARG, "%s: open: the place for the handle is NULL",
-                     path);
+    if (face_out == NULL)
+        face_refuse(&error, -FACE_ARG, "%s: open: the place for the handle is NULL",
+                    path);
     gather_hints(comm, info, &hints);
     if (adio_open(driver, comm, path, rest, amode, &hints, &adio, &error) !=
         0) {
-        mpiio_free(mpiio);
-        return mpiio_code(&error);
+        face_free(face);
+        return face_code(&error);
     }
-    assert(mpiio_out != NULL);
-    mpiio->adio = adio;
-    mpiio_files_add(mpiio);
-    mpiio_behind_check(mpiio);
-    *mpiio_out = mpiio;
+    assert(face_out != NULL);
+    face->adio = adio;
+    face_files_add(face);
+    face_behind_check(face);
+    *face_out = face;
     return MPI_SUCCESS;
 }
 
-int mpiio_sync(MPI_File fh)
+int face_sync(MPI_File fh)
 {
-    struct mpiio_file *mpiio = mpiio_of(fh);
+    struct face_file *face = face_of(fh);
     struct adio_error error = {0};
 
-    mpiio_drain(mpiio);
-    mpiio_failure_take(mpiio, &error);
-    pthread_mutex_lock(&mpiio->lock);
-    if ((mpiio->adio->amode & MPI_MODE_RDONLY) == 0)
-        adio_sync(mpiio->adio, &error);
-    if (mpiio->adio->driver->refresh != NULL)
-        mpiio->adio->driver->refresh(mpiio->adio);
-    mpiio_failure_told(mpiio, error.code);
-    pthread_mutex_unlock(&mpiio->lock);
-    return mpiio_code(&error);
+    face_drain(face);
+    face_failure_take(face, &error);
+    pthread_mutex_lock(&face->lock);
+    if ((face->adio->amode & MPI_MODE_RDONLY) == 0)
+        adio_sync(face->adio, &error);
+    if (face->adio->driver->refresh != NULL)
+        face->adio->driver->refresh(face->adio);
+    face_failure_told(face, error.code);
+    pthread_mutex_unlock(&face->lock);
+    return face_code(&error);
 }
 
-static int close_together(struct mpiio_file *mpiio)
+static int close_together(struct face_file *face)
 {
     struct adio_error error = {0};
-    int rank = mpiio->adio->rank;
+    int rank = face->adio->rank;
 
-    mpiio_failure_take(mpiio, &error);
-    mpiio_behind_close(mpiio);
-    if (error.code == 0 && mpiio->split.is_active)
-        error = mpiio->split.error;
-    if (mpiio->adio->hints.is_reporting)
-        explain_report(mpiio->adio);
-    if (adio_close(&mpiio->adio, &error) != 0 && rank == 0)
+    face_failure_take(face, &error);
+    face_behind_close(face);
+    if (error.code == 0 && face->split.is_active)
+        error = face->split.error;
+    if (face->adio->hints.is_reporting)
+        explain_report(face->adio);
+    if (adio_close(&face->adio, &error) != 0 && rank == 0)
         log_error("close: %s", error.text);
-    return mpiio_code(&error);
+    return face_code(&error);
 }
 
-bool mpiio_expects_data(const struct mpiio_file *mpiio)
+bool face_expects_data(const struct face_file *face)
 {
-    return (mpiio->adio->amode & (MPI_MODE_RDONLY | MPI_MODE_DELETE_ON_CLOSE)) == 0 &&
-           !__atomic_load_n(&mpiio->is_told, __ATOMIC_RELAXED);
+    return (face->adio->amode & (MPI_MODE_RDONLY | MPI_MODE_DELETE_ON_CLOSE)) == 0 &&
+           !__atomic_load_n(&face->is_told, __ATOMIC_RELAXED);
 }
 
-static void close_alone(struct mpiio_file *mpiio)
+static void close_alone(struct face_file *face)
 {
     struct adio_error errors[2] = {{0}};
-    bool expects_data = mpiio_expects_data(mpiio);
+    bool expects_data = face_expects_data(face);
 
-    mpiio_failure_take(mpiio, &errors[0]);
-    mpiio_behind_close(mpiio);
-    adio_abandon(&mpiio->adio, &errors[1]);
+    face_failure_take(face, &errors[0]);
+    face_behind_close(face);
+    adio_abandon(&face->adio, &errors[1]);
     for (int i = 0; i < 2; i++)
         if (errors[i].code != 0) {
             log_error("close in MPI_Finalize: %s", errors[i].text);
@@ -192,49 +192,49 @@ static void close_alone(struct mpiio_file *mpiio)
         }
 }
 
-int mpiio_close(struct mpiio_file *mpiio, bool has_mpi)
+int face_close(struct face_file *face, bool has_mpi)
 {
     int code = MPI_SUCCESS;
 
-    mpiio_files_remove(mpiio);
+    face_files_remove(face);
     if (!has_mpi) {
-        mpiio_forget_pending(mpiio);
-        mpiio_failures_detach(mpiio);
-        close_alone(mpiio);
+        face_forget_pending(face);
+        face_failures_detach(face);
+        close_alone(face);
     } else {
-        mpiio_drain(mpiio);
-        mpiio_failures_detach(mpiio);
-        code = close_together(mpiio);
-        mpiio_view_fini(mpiio);
+        face_drain(face);
+        face_failures_detach(face);
+        code = close_together(face);
+        face_view_fini(face);
     }
-    mpiio_free(mpiio);
+    face_free(face);
     return code;
 }
 
-int mpiio_delete(const char *path)
+int face_delete(const char *path)
 {
     struct adio_error error = {0};
     const char *rest;
-    const struct adio_driver *driver = mpiio_driver_to_delete(path, &rest);
+    const struct adio_driver *driver = face_driver_to_delete(path, &rest);
 
     if (driver != NULL)
         driver->delete(rest, &error);
     else
         adio_error_set(&error, -ENOENT, "%s: delete", path);
-    return mpiio_code(&error);
+    return face_code(&error);
 }
 
-void mpiio_forget_handles(void)
+void face_forget_handles(void)
 {
-    mpiio_process.type_keyval = mpiio_process.meet_keyval = MPI_KEYVAL_INVALID;
-    mpiio_codes_forget();
+    face_process.type_keyval = face_process.meet_keyval = MPI_KEYVAL_INVALID;
+    face_codes_forget();
     comms_forget_keys();
 }
 
-void mpiio_fini(void)
+void face_fini(void)
 {
     ad_capstan()->finalize();
     coll_finalize();
     if (has_lost_data)
-        mpiio_fail_process();
+        face_fail_process();
 }

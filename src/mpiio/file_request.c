@@ -4,7 +4,7 @@
  *
  * A call prepares its runs, starts the driver's transfer or the engine's
  * operation, and hands back a request that the shell makes. The shell has
- * mpiio_progress() called whenever the program waits or tests, and only that
+ * face_progress() called whenever the program waits or tests, and only that
  * completes requests. Calls reach it in two ways:
  *
  * - A transfer that the driver runs in the background puts itself on the stack of
@@ -14,7 +14,7 @@
  *   need no MPI, so it steps those at any level.
  *
  * Collectives of other calls on the same file wait until the file has nothing
- * pending (mpiio_drain), because another rank may sit in MPI_Wait for what only
+ * pending (face_drain), because another rank may sit in MPI_Wait for what only
  * this rank's steps can bring.
  *
  * In atomic mode the whole access is made at once, alone, by the call that
@@ -31,7 +31,7 @@
  * memory or without a request the call itself fails; a collective then still
  * takes part, with nothing to move, and blocks.
  */
-#include "mpiio.h"
+#include "face.h"
 
 #include "adio/common/world.h"
 #include "base/mem.h"
@@ -42,13 +42,13 @@
 #define STEP_MAX_US 1000u  /* while it waits for other ranks */
 #define UNTESTED_MAX 4096u /* open calls, at which a start completes some */
 
-struct mpiio_pending {
-    struct mpiio_pending *next;
+struct face_pending {
+    struct face_pending *next;
     MPI_File fh;
-    struct mpiio_file *mpiio;
+    struct face_file *face;
     enum coll_verb verb;
     struct run_list list;
-    struct mpiio_stage stage;
+    struct face_stage stage;
     struct coll_op *op; /* one of these two while it runs */
     struct adio_io *io;
     struct adio_error error;
@@ -64,10 +64,10 @@ struct mpiio_pending {
 };
 
 static pthread_mutex_t pending_lock = PTHREAD_MUTEX_INITIALIZER;
-static struct mpiio_pending *first; /* changed under that lock */
-static struct mpiio_pending **end = &first;
+static struct face_pending *first; /* changed under that lock */
+static struct face_pending **end = &first;
 static unsigned nlisted;           /* atomic */
-static struct mpiio_pending *ended; /* a stack; atomic */
+static struct face_pending *ended; /* a stack; atomic */
 static unsigned nopen;             /* calls whose requests are not complete; atomic */
 
 /* Whether the thread may call MPI. Changed under pending_lock. */
@@ -75,9 +75,9 @@ static enum { THREAD_UNASKED, THREAD_ALLOWED, THREAD_FORBIDDEN } thread_level;
 static _Thread_local bool is_background;
 
 /* One step. Under the file's lock. @return true when it is over. */
-static bool advance(struct mpiio_pending *pending)
+static bool advance(struct face_pending *pending)
 {
-    struct adio_file *adio = pending->mpiio->adio;
+    struct adio_file *adio = pending->face->adio;
     bool is_over = true;
 
     if (pending->op != NULL) {
@@ -88,7 +88,7 @@ static bool advance(struct mpiio_pending *pending)
         if (!coll_step(pending->op) || is_held)
             return false;
         coll_finish(&pending->op, &pending->bytes, &pending->error);
-        mpiio_info_changed(pending->fh, true);
+        face_info_changed(pending->fh, true);
     } else if (gpu_stage_is_chunked(pending->stage.gpu)) {
         return gpu_stage_step(pending->stage.gpu, &pending->bytes,
                               &pending->error);
@@ -100,51 +100,51 @@ static bool advance(struct mpiio_pending *pending)
 }
 
 /* Step a listed call, unless its file is in use. @return true when it is over. */
-static bool step(struct mpiio_pending *pending, bool may_sleep)
+static bool step(struct face_pending *pending, bool may_sleep)
 {
-    struct mpiio_file *mpiio = pending->mpiio;
+    struct face_file *face = pending->face;
 
-    if (pending->is_over || pthread_mutex_trylock(&mpiio->lock) != 0)
+    if (pending->is_over || pthread_mutex_trylock(&face->lock) != 0)
         return pending->is_over;
-    mpiio->adio->caller = ADIO_UNATTENDED;
+    face->adio->caller = ADIO_UNATTENDED;
     pending->is_over = advance(pending);
     pending->is_exchanging =
         pending->op != NULL && !coll_awaits_others(pending->op);
-    mpiio->adio->caller = ADIO_BLOCKING;
+    face->adio->caller = ADIO_BLOCKING;
     if (pending->request == NULL && pending->op != NULL &&
         coll_ends_alone(pending->op))
-        __atomic_store_n(&mpiio->split.state, MPIIO_SPLIT_ALONE, __ATOMIC_RELEASE);
+        __atomic_store_n(&face->split.state, FACE_SPLIT_ALONE, __ATOMIC_RELEASE);
     if (!pending->is_over && may_sleep)
         coll_wait_in_mpi(pending->op, &pending->wait);
-    pthread_mutex_unlock(&mpiio->lock);
+    pthread_mutex_unlock(&face->lock);
     return pending->is_over;
 }
 
-static void complete(struct mpiio_pending *pending)
+static void complete(struct face_pending *pending)
 {
-    struct mpiio_file *mpiio = pending->mpiio;
+    struct face_file *face = pending->face;
     struct adio_error *error = &pending->error;
 
-    mpiio_stage_end(mpiio, &pending->stage, &pending->bytes, error);
+    face_stage_end(face, &pending->stage, &pending->bytes, error);
     run_list_fini(&pending->list);
     if (pending->request != NULL) {
-        mpiio_process.shell->complete(
-            pending->request, pending->bytes, mpiio_code(error),
-            error->code != 0 ? mpiio_failure_create(mpiio, error) : NULL);
+        face_process.shell->complete(
+            pending->request, pending->bytes, face_code(error),
+            error->code != 0 ? face_failure_create(face, error) : NULL);
     } else {
-        mpiio->split.bytes = pending->bytes;
-        mpiio->split.error = *error;
-        __atomic_store_n(&mpiio->split.state, MPIIO_SPLIT_OVER, __ATOMIC_RELEASE);
+        face->split.bytes = pending->bytes;
+        face->split.error = *error;
+        __atomic_store_n(&face->split.state, FACE_SPLIT_OVER, __ATOMIC_RELEASE);
     }
     free(pending->copy);
     free(pending);
     __atomic_sub_fetch(&nopen, 1, __ATOMIC_RELAXED);
-    __atomic_sub_fetch(&mpiio->npending, 1, __ATOMIC_ACQ_REL);
+    __atomic_sub_fetch(&face->npending, 1, __ATOMIC_ACQ_REL);
 }
 
 /* --- Transfers in the background --- */
 
-static void push_ended(struct mpiio_pending *pending)
+static void push_ended(struct face_pending *pending)
 {
     pending->next = __atomic_load_n(&ended, __ATOMIC_RELAXED);
     while (!__atomic_compare_exchange_n(&ended, &pending->next, pending, true,
@@ -155,17 +155,17 @@ static void push_ended(struct mpiio_pending *pending)
 /* Drop a hold of a submitted call; it has ended after the last. */
 static void let_go(void *ctx)
 {
-    struct mpiio_pending *pending = ctx;
+    struct face_pending *pending = ctx;
 
     if (__atomic_sub_fetch(&pending->holds, 1, __ATOMIC_ACQ_REL) == 0)
         push_ended(pending);
 }
 
 /* Take all ended calls, the oldest first, with their results. */
-static struct mpiio_pending *take_ended(void)
+static struct face_pending *take_ended(void)
 {
-    struct mpiio_pending *at = __atomic_exchange_n(&ended, NULL, __ATOMIC_ACQUIRE);
-    struct mpiio_pending *oldest = NULL, *next;
+    struct face_pending *at = __atomic_exchange_n(&ended, NULL, __ATOMIC_ACQUIRE);
+    struct face_pending *oldest = NULL, *next;
 
     for (; at != NULL; at = next) {
         next = at->next;
@@ -178,7 +178,7 @@ static struct mpiio_pending *take_ended(void)
 
 /* --- Calls that are stepped --- */
 
-static void unlist(struct mpiio_pending **link)
+static void unlist(struct face_pending **link)
 {
     __atomic_sub_fetch(&nlisted, 1, __ATOMIC_RELAXED);
     *link = (*link)->next;
@@ -187,7 +187,7 @@ static void unlist(struct mpiio_pending **link)
 }
 
 /* Is a collective all that is under way? */
-static bool is_alone(const struct mpiio_pending *pending)
+static bool is_alone(const struct face_pending *pending)
 {
     return pending->op != NULL && __atomic_load_n(&nopen, __ATOMIC_RELAXED) == 1;
 }
@@ -195,7 +195,7 @@ static bool is_alone(const struct mpiio_pending *pending)
 /* Complete the calls that are over. @return how many. */
 static int walk(void)
 {
-    struct mpiio_pending **link = &first, *pending, *next;
+    struct face_pending **link = &first, *pending, *next;
     int nover = 0;
 
     if (pthread_mutex_trylock(&pending_lock) != 0)
@@ -217,24 +217,24 @@ static int walk(void)
     return nover;
 }
 
-int mpiio_progress(void)
+int face_progress(void)
 {
     if (is_background) /* called by the MPI, from within a step */
         return 0;
-    mpiio_meet_progress();
-    if (!mpiio_is_busy())
+    face_meet_progress();
+    if (!face_is_busy())
         return 0;
     ad_capstan()->progress();
     return walk();
 }
 
-bool mpiio_is_busy(void)
+bool face_is_busy(void)
 {
     return __atomic_load_n(&nopen, __ATOMIC_RELAXED) > 0 ||
-           mpiio_multifile_is_busy();
+           face_multifile_is_busy();
 }
 
-bool mpiio_needs_steps(void)
+bool face_needs_steps(void)
 {
     return __atomic_load_n(&nlisted, __ATOMIC_RELAXED) > 0;
 }
@@ -248,7 +248,7 @@ static uint32_t step_in_background(void)
     is_background = true;
     if (pthread_mutex_trylock(&pending_lock) != 0)
         return pause_us;
-    for (struct mpiio_pending *at = first; at != NULL; at = at->next) {
+    for (struct face_pending *at = first; at != NULL; at = at->next) {
         if ((thread_level != THREAD_ALLOWED &&
              !gpu_stage_is_chunked(at->stage.gpu)) ||
             step(at, false))
@@ -286,7 +286,7 @@ static bool ask_thread_level(void)
            PMPI_Comm_free_keyval(&keyval) == MPI_SUCCESS;
 }
 
-bool mpiio_thread_may_step(void)
+bool face_thread_may_step(void)
 {
     if (__atomic_load_n(&thread_level, __ATOMIC_ACQUIRE) == THREAD_UNASKED &&
         adio_has_world()) {
@@ -300,7 +300,7 @@ bool mpiio_thread_may_step(void)
     return __atomic_load_n(&thread_level, __ATOMIC_ACQUIRE) == THREAD_ALLOWED;
 }
 
-static void append(struct mpiio_pending *pending)
+static void append(struct face_pending *pending)
 {
     bool is_collective = pending->op != NULL;
     bool has_chunks = gpu_stage_is_chunked(pending->stage.gpu);
@@ -310,54 +310,54 @@ static void append(struct mpiio_pending *pending)
     end = &pending->next;
     __atomic_add_fetch(&nlisted, 1, __ATOMIC_RELAXED);
     pthread_mutex_unlock(&pending_lock);
-    if (is_collective ? mpiio_thread_may_step()
+    if (is_collective ? face_thread_may_step()
                       : has_chunks && adio_has_background())
         adio_step_in_background(step_in_background);
 }
 
 /* --- Ends and starts --- */
 
-void mpiio_drain(struct mpiio_file *mpiio)
+void face_drain(struct face_file *face)
 {
     struct adio_error kept = {0}; /* accesses, syncs and the close report it */
 
-    pthread_mutex_lock(&mpiio->lock);
-    mpiio_behind_drain(mpiio, &kept);
-    pthread_mutex_unlock(&mpiio->lock);
-    while (__atomic_load_n(&mpiio->npending, __ATOMIC_ACQUIRE) > 0)
-        mpiio_process.shell->idle();
+    pthread_mutex_lock(&face->lock);
+    face_behind_drain(face, &kept);
+    pthread_mutex_unlock(&face->lock);
+    while (__atomic_load_n(&face->npending, __ATOMIC_ACQUIRE) > 0)
+        face_process.shell->idle();
 }
 
 /* Free a call whose request cannot be completed any more. */
-static void forget(struct mpiio_pending *pending)
+static void forget(struct face_pending *pending)
 {
     if (pending->error.code != 0)
-        mpiio_failure_end(mpiio_failure_create(pending->mpiio, &pending->error),
-                          false);
+        face_failure_end(face_failure_create(pending->face, &pending->error),
+                         false);
     run_list_fini(&pending->list);
     free(pending->copy);
     free(pending);
     __atomic_sub_fetch(&nopen, 1, __ATOMIC_RELAXED);
 }
 
-void mpiio_forget_pending(struct mpiio_file *mpiio)
+void face_forget_pending(struct face_file *face)
 {
-    struct mpiio_pending **link = &first, *next;
+    struct face_pending **link = &first, *next;
 
-    if (mpiio->adio->driver->drain != NULL)
-        mpiio->adio->driver->drain(mpiio->adio);
+    if (face->adio->driver->drain != NULL)
+        face->adio->driver->drain(face->adio);
     pthread_mutex_lock(&pending_lock);
-    for (struct mpiio_pending *at = take_ended(); at != NULL; at = next) {
+    for (struct face_pending *at = take_ended(); at != NULL; at = next) {
         next = at->next;
-        if (at->mpiio == mpiio)
+        if (at->face == face)
             forget(at);
         else
             push_ended(at);
     }
     while (*link != NULL) {
-        struct mpiio_pending *pending = *link;
+        struct face_pending *pending = *link;
 
-        if (pending->mpiio != mpiio) {
+        if (pending->face != face) {
             link = &pending->next;
             continue;
         }
@@ -367,7 +367,7 @@ void mpiio_forget_pending(struct mpiio_file *mpiio)
     pthread_mutex_unlock(&pending_lock);
 }
 
-void mpiio_disown_pending(void)
+void face_disown_pending(void)
 {
     if (pthread_mutex_trylock(&pending_lock) == 0)
         pthread_mutex_unlock(&pending_lock);
@@ -380,19 +380,19 @@ void mpiio_disown_pending(void)
 }
 
 /* @param request_out  NULL for a split collective. */
-static struct mpiio_pending *pending_new(MPI_File fh, const struct mpiio_rw *rw,
-                                         MPI_Request *request_out)
+static struct face_pending *pending_new(MPI_File fh, const struct face_rw *rw,
+                                        MPI_Request *request_out)
 {
-    struct mpiio_pending *pending = mem_calloc(1, sizeof(*pending));
+    struct face_pending *pending = mem_calloc(1, sizeof(*pending));
 
     if (pending == NULL)
         return NULL;
     pending->fh = fh;
-    pending->mpiio = mpiio_of(fh);
+    pending->face = face_of(fh);
     pending->verb = rw->verb;
     if (request_out == NULL)
         return pending;
-    pending->request = mpiio_process.shell->request(fh, request_out);
+    pending->request = face_process.shell->request(fh, request_out);
     if (pending->request != NULL)
         return pending;
     free(pending);
@@ -400,7 +400,7 @@ static struct mpiio_pending *pending_new(MPI_File fh, const struct mpiio_rw *rw,
 }
 
 /* Under the file's lock. */
-static void start_alone(struct mpiio_pending *pending, struct adio_file *adio)
+static void start_alone(struct face_pending *pending, struct adio_file *adio)
 {
     struct run_list *list = &pending->list;
 
@@ -409,8 +409,8 @@ static void start_alone(struct mpiio_pending *pending, struct adio_file *adio)
     if (pending->error.code != 0 || list->nruns == 0)
         return;
     if (adio->is_atomic) {
-        mpiio_rw_move(adio, pending->verb, list, &pending->bytes,
-                      &pending->error);
+        face_rw_move(adio, pending->verb, list, &pending->bytes,
+                     &pending->error);
         return;
     }
     if (adio->driver->submit == NULL) {
@@ -425,7 +425,7 @@ static void start_alone(struct mpiio_pending *pending, struct adio_file *adio)
 }
 
 /* Under the file's lock. */
-static void start_all(struct mpiio_pending *pending, struct adio_file *adio)
+static void start_all(struct face_pending *pending, struct adio_file *adio)
 {
     struct adio_error local = pending->error;
 
@@ -441,106 +441,106 @@ static void start_all(struct mpiio_pending *pending, struct adio_file *adio)
                    &local, &pending->op);
 }
 
-typedef void start_fn(struct mpiio_pending *pending, struct adio_file *adio);
+typedef void start_fn(struct face_pending *pending, struct adio_file *adio);
 
-static int refuse(MPI_File fh, const struct mpiio_rw *rw, bool is_collective,
+static int refuse(MPI_File fh, const struct face_rw *rw, bool is_collective,
                   bool has_place)
 {
-    const char *path = mpiio_of(fh)->adio->display;
+    const char *path = face_of(fh)->adio->display;
     struct adio_error error = {0};
 
     if (has_place)
         adio_error_set(&error, -ENOMEM, "%s: request", path);
     else
-        mpiio_refuse(&error, -MPIIO_ARG, "%s: the place for the request is NULL", path);
+        face_refuse(&error, -FACE_ARG, "%s: the place for the request is NULL", path);
     if (is_collective)
-        mpiio_rw_all_fail(fh, rw, &error);
-    return mpiio_code(&error);
+        face_rw_all_fail(fh, rw, &error);
+    return face_code(&error);
 }
 
 /* Part a prepared access from a temporary buffer. @return false: it needs it. */
-static bool leave_buffer(struct mpiio_pending *pending)
+static bool leave_buffer(struct face_pending *pending)
 {
     if (pending->verb == COLL_READ || pending->stage.gpu != NULL)
         return false;
     if (pending->stage.memory != NULL)
         return true;
-    pending->copy = mpiio_split_copy(&pending->list);
+    pending->copy = face_split_copy(&pending->list);
     return pending->copy != NULL;
 }
 
-/* Start a call, which may be over and freed on return. @return as mpiio_split_start(). */
-static bool launch(struct mpiio_pending *pending, const struct mpiio_rw *rw,
+/* Start a call, which may be over and freed on return. @return as face_split_start(). */
+static bool launch(struct face_pending *pending, const struct face_rw *rw,
                    start_fn *how)
 {
-    struct mpiio_file *mpiio = pending->mpiio;
-    bool is_threaded = how == start_all && mpiio_thread_may_step();
+    struct face_file *face = pending->face;
+    bool is_threaded = how == start_all && face_thread_may_step();
     bool may_return;
 
-    pthread_mutex_lock(&mpiio->lock);
+    pthread_mutex_lock(&face->lock);
     if (how == start_all)
-        mpiio_behind_drain(mpiio, &pending->error);
-    mpiio->adio->caller = ADIO_UNATTENDED;
+        face_behind_drain(face, &pending->error);
+    face->adio->caller = ADIO_UNATTENDED;
     /* Rounds that start later would have no common order on all ranks. */
-    mpiio_rw_prepare(mpiio, rw, how == start_all ? UINT64_MAX : GPU_CHUNK_BYTES,
-                     &pending->list, &pending->stage, &pending->error);
+    face_rw_prepare(face, rw, how == start_all ? UINT64_MAX : GPU_CHUNK_BYTES,
+                    &pending->list, &pending->stage, &pending->error);
     may_return = !pending->is_temporary || leave_buffer(pending);
     if (rw->verb == COLL_WRITE)
-        mpiio_failure_told(mpiio, 0);
-    mpiio->adio->caller =
+        face_failure_told(face, 0);
+    face->adio->caller =
         is_threaded || !may_return ? ADIO_THREADED : ADIO_UNATTENDED;
-    how(pending, mpiio->adio);
-    mpiio->adio->caller = ADIO_BLOCKING;
-    mpiio_rw_moved(mpiio, rw, &pending->list, pending->error.code);
-    __atomic_add_fetch(&mpiio->npending, 1, __ATOMIC_ACQ_REL);
-    pthread_mutex_unlock(&mpiio->lock);
+    how(pending, face->adio);
+    face->adio->caller = ADIO_BLOCKING;
+    face_rw_moved(face, rw, &pending->list, pending->error.code);
+    __atomic_add_fetch(&face->npending, 1, __ATOMIC_ACQ_REL);
+    pthread_mutex_unlock(&face->lock);
     if (__atomic_add_fetch(&nopen, 1, __ATOMIC_RELAXED) % UNTESTED_MAX == 0)
         walk(); /* a program that frees its requests may never test */
     if (pending->is_submitted)
         let_go(pending);
     else
         append(pending);
-    mpiio_process.shell->wake();
+    face_process.shell->wake();
     return may_return;
 }
 
-static int start(MPI_File fh, const struct mpiio_rw *rw, start_fn *how,
+static int start(MPI_File fh, const struct face_rw *rw, start_fn *how,
                  MPI_Request *request_out)
 {
-    struct mpiio_pending *pending =
+    struct face_pending *pending =
         request_out != NULL ? pending_new(fh, rw, request_out) : NULL;
 
     if (pending == NULL)
-        return refuse(fh, rw, how == start_all && !mpiio_of(fh)->adio->is_atomic,
+        return refuse(fh, rw, how == start_all && !face_of(fh)->adio->is_atomic,
                       request_out != NULL);
     launch(pending, rw, how);
     return MPI_SUCCESS;
 }
 
-bool mpiio_split_start(MPI_File fh, const struct mpiio_rw *rw)
+bool face_split_start(MPI_File fh, const struct face_rw *rw)
 {
-    struct mpiio_pending *pending = pending_new(fh, rw, NULL);
-    struct mpiio_file *mpiio = mpiio_of(fh);
+    struct face_pending *pending = pending_new(fh, rw, NULL);
+    struct face_file *face = face_of(fh);
 
     if (pending != NULL) {
         pending->is_temporary = true;
         return launch(pending, rw, start_all);
     }
-    adio_error_set(&mpiio->split.error, -ENOMEM, "%s: split collective",
-                   mpiio->adio->display);
-    mpiio_rw_all_fail(fh, rw, &mpiio->split.error);
-    mpiio->split.state = MPIIO_SPLIT_OVER;
+    adio_error_set(&face->split.error, -ENOMEM, "%s: split collective",
+                   face->adio->display);
+    face_rw_all_fail(fh, rw, &face->split.error);
+    face->split.state = FACE_SPLIT_OVER;
     return true;
 }
 
-int mpiio_rw_request(MPI_File fh, const struct mpiio_rw *rw,
-                     MPI_Request *request_out)
+int face_rw_request(MPI_File fh, const struct face_rw *rw,
+                    MPI_Request *request_out)
 {
     return start(fh, rw, start_alone, request_out);
 }
 
-int mpiio_rw_all_request(MPI_File fh, const struct mpiio_rw *rw,
-                         MPI_Request *request_out)
+int face_rw_all_request(MPI_File fh, const struct face_rw *rw,
+                        MPI_Request *request_out)
 {
     return start(fh, rw, start_all, request_out);
 }

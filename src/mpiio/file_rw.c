@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Read and write. MPI_File_read_at_all(), MPI_File_write_all() and the other blocking
- * collectives begin in mpiio_rw_all(), and MPI_File_read_at() and its like in
- * mpiio_rw_alone(). Macros make their entry points (slots.h).
+ * collectives begin in face_rw_all(), and MPI_File_read_at() and its like in
+ * face_rw_alone(). Macros make their entry points (slots.h).
  *
  * A call is checked, its memory is flattened, view and memory become runs, and
  * the runs go to the driver (alone) or to the collective engine (together). In
@@ -35,12 +35,12 @@ static const char *verb_name(enum coll_verb verb)
 }
 
 /* NULL is also MPI_BOTTOM, whose types hold addresses. None is in the first page. */
-static bool is_null_buffer(const struct mpiio_rw *rw)
+static bool is_null_buffer(const struct face_rw *rw)
 {
     struct flat *flat;
     bool is_null;
 
-    if (rw->buf != NULL || mpiio_flatten(rw->type, &flat) != 0)
+    if (rw->buf != NULL || face_flatten(rw->type, &flat) != 0)
         return false;
     is_null = flat->nvecs > 0 && flat->vecs[0].disp < FIRST_PAGE_BYTES;
     flat_put(&flat);
@@ -53,108 +53,108 @@ static bool is_wanted(const MPI_Status *status)
     return status != NULL && (uintptr_t)status != (uintptr_t)MPI_STATUS_IGNORE;
 }
 
-static int check(const struct mpiio_file *mpiio, const struct mpiio_rw *rw,
+static int check(const struct face_file *face, const struct face_rw *rw,
                  uint64_t *bytes_out, struct adio_error *error)
 {
-    const struct adio_file *adio = mpiio->adio;
+    const struct adio_file *adio = face->adio;
 
     if (rw->count < 0)
-        mpiio_refuse(error, -MPIIO_COUNT, "%s: %s: count is %lld", adio->display,
-                     verb_name(rw->verb), (long long)rw->count);
+        face_refuse(error, -FACE_COUNT, "%s: %s: count is %lld", adio->display,
+                    verb_name(rw->verb), (long long)rw->count);
     else if (rw->type == MPI_DATATYPE_NULL)
-        mpiio_refuse(error, -MPIIO_TYPE, "%s: %s of MPI_DATATYPE_NULL",
-                     adio->display, verb_name(rw->verb));
+        face_refuse(error, -FACE_TYPE, "%s: %s of MPI_DATATYPE_NULL",
+                    adio->display, verb_name(rw->verb));
     else if (!datatype_is_committed(rw->type, adio))
-        mpiio_refuse(error, -MPIIO_TYPE, "%s: %s: the datatype is not committed",
-                     adio->display, verb_name(rw->verb));
+        face_refuse(error, -FACE_TYPE, "%s: %s: the datatype is not committed",
+                    adio->display, verb_name(rw->verb));
     else if (rw->verb == COLL_READ && (adio->amode & MPI_MODE_WRONLY) != 0)
         adio_error_set(error, -EACCES, "%s: read: opened WRONLY",
                        adio->display);
     else if (rw->verb == COLL_WRITE && (adio->amode & MPI_MODE_RDONLY) != 0)
-        mpiio_refuse(error, -MPIIO_READ_ONLY, "%s: write: opened RDONLY",
-                     adio->display);
-    else if (rw->where <= MPIIO_POINTER &&
-             mpiio_check_sequential(adio, verb_name(rw->verb), error) != 0)
+        face_refuse(error, -FACE_READ_ONLY, "%s: write: opened RDONLY",
+                    adio->display);
+    else if (rw->where <= FACE_POINTER &&
+             face_check_sequential(adio, verb_name(rw->verb), error) != 0)
         return error->code;
-    else if (rw->where == MPIIO_AT && rw->offset < 0)
-        mpiio_refuse(error, -MPIIO_ARG, "%s: %s at offset %lld", adio->display,
-                     verb_name(rw->verb), (long long)rw->offset);
-    else if (mpiio_rw_bytes(mpiio, rw, bytes_out, error) != 0)
+    else if (rw->where == FACE_AT && rw->offset < 0)
+        face_refuse(error, -FACE_ARG, "%s: %s at offset %lld", adio->display,
+                    verb_name(rw->verb), (long long)rw->offset);
+    else if (face_rw_bytes(face, rw, bytes_out, error) != 0)
         return error->code;
     else if (*bytes_out % adio->view->etype_size != 0)
-        mpiio_refuse(error, -MPIIO_TYPE, "%s: %s of a part of an etype",
-                     adio->display, verb_name(rw->verb));
+        face_refuse(error, -FACE_TYPE, "%s: %s of a part of an etype",
+                    adio->display, verb_name(rw->verb));
     else if (*bytes_out > 0 && is_null_buffer(rw))
-        mpiio_refuse(error, -MPIIO_BUFFER, "%s: %s: the buffer is NULL",
-                     adio->display, verb_name(rw->verb));
+        face_refuse(error, -FACE_BUFFER, "%s: %s: the buffer is NULL",
+                    adio->display, verb_name(rw->verb));
     return error->code;
 }
 
 /* Where the access begins, in etypes. */
-static int64_t find_start(struct mpiio_file *mpiio, const struct mpiio_rw *rw,
+static int64_t find_start(struct face_file *face, const struct face_rw *rw,
                           uint64_t bytes, struct adio_error *error)
 {
     int64_t at = rw->offset;
 
-    if (rw->where == MPIIO_POINTER)
-        at = (int64_t)mpiio->adio->position;
-    else if (rw->where == MPIIO_ORDERED ||
-             (rw->where == MPIIO_SHARED && error->code == 0))
-        mpiio_pointer_take(mpiio, rw->where, bytes, &at, error);
+    if (rw->where == FACE_POINTER)
+        at = (int64_t)face->adio->position;
+    else if (rw->where == FACE_ORDERED ||
+             (rw->where == FACE_SHARED && error->code == 0))
+        face_pointer_take(face, rw->where, bytes, &at, error);
     return at;
 }
 
 /* Memory without holes is a number of bytes, whatever type it is of. */
-static int make_runs(struct mpiio_file *mpiio, const struct mpiio_rw *rw,
+static int make_runs(struct face_file *face, const struct face_rw *rw,
                      uint64_t at, uint64_t bytes, struct run_list *list)
 {
-    const struct adio_view *view = mpiio->adio->view;
+    const struct adio_view *view = face->adio->view;
     struct flat *flat;
     int rc;
 
     if (bytes == 0 || datatype_is_plain(rw->type))
-        return view_runs(view, at, rw->buf, mpiio->byte, bytes, list);
-    rc = mpiio_flatten(rw->type, &flat);
+        return view_runs(view, at, rw->buf, face->byte, bytes, list);
+    rc = face_flatten(rw->type, &flat);
     if (rc != 0)
         return rc;
     if (flat->vecs[0].length == flat->size &&
         (rw->count == 1 || flat->extent == (int64_t)flat->size))
         rc = view_runs(view, at, datatype_at(rw->buf, flat->vecs[0].disp),
-                       mpiio->byte, bytes, list);
+                       face->byte, bytes, list);
     else
         rc = view_runs(view, at, rw->buf, flat, (uint64_t)rw->count, list);
     flat_put(&flat);
     return rc;
 }
 
-int mpiio_rw_prepare(struct mpiio_file *mpiio, const struct mpiio_rw *rw,
-                     uint64_t chunk_bytes, struct run_list *list,
-                     struct mpiio_stage *stage, struct adio_error *error)
+int face_rw_prepare(struct face_file *face, const struct face_rw *rw,
+                    uint64_t chunk_bytes, struct run_list *list,
+                    struct face_stage *stage, struct adio_error *error)
 {
-    struct adio_file *adio = mpiio->adio;
+    struct adio_file *adio = face->adio;
     uint64_t at, bytes = 0;
     int64_t start;
     int rc;
 
     list->nruns = 0;
     list->bytes = 0;
-    if (check(mpiio, rw, &bytes, error) == 0 && mpiio->rep != NULL)
-        mpiio_stage_fill(mpiio, rw, bytes, stage, error);
-    start = find_start(mpiio, rw, bytes, error);
+    if (check(face, rw, &bytes, error) == 0 && face->rep != NULL)
+        face_stage_fill(face, rw, bytes, stage, error);
+    start = find_start(face, rw, bytes, error);
     if (error->code != 0)
         return error->code;
     if (__builtin_mul_overflow((uint64_t)start, adio->view->etype_size, &at))
         rc = -EOVERFLOW;
     else if (stage->memory != NULL)
-        rc = view_runs(adio->view, at, stage->memory, mpiio->byte, bytes, list);
+        rc = view_runs(adio->view, at, stage->memory, face->byte, bytes, list);
     else
-        rc = make_runs(mpiio, rw, at, bytes, list);
+        rc = make_runs(face, rw, at, bytes, list);
     if (adio->is_atomic || adio->pipe != 0)
         chunk_bytes = UINT64_MAX; /* the access must be one step */
     if (rc != 0)
         adio_error_set(error, rc, "%s: %s at offset %lld", adio->display,
                        verb_name(rw->verb), (long long)start);
-    else if (mpiio_behind_order(mpiio, rw->verb, list, error) == 0 &&
+    else if (face_behind_order(face, rw->verb, list, error) == 0 &&
              stage->memory == NULL)
         stage->gpu = gpu_stage_create(adio, rw->verb, chunk_bytes, list, error);
     if (error->code != 0)
@@ -162,18 +162,18 @@ int mpiio_rw_prepare(struct mpiio_file *mpiio, const struct mpiio_rw *rw,
     return error->code;
 }
 
-void mpiio_rw_moved(struct mpiio_file *mpiio, const struct mpiio_rw *rw,
-                    const struct run_list *list, int code)
+void face_rw_moved(struct face_file *face, const struct face_rw *rw,
+                   const struct run_list *list, int code)
 {
-    struct adio_file *adio = mpiio->adio;
+    struct adio_file *adio = face->adio;
 
     if (rw->verb == COLL_WRITE)
         adio->is_dirty = true;
-    if (code == 0 && rw->where == MPIIO_POINTER)
+    if (code == 0 && rw->where == FACE_POINTER)
         adio->position += list->bytes / adio->view->etype_size;
 }
 
-void mpiio_set_status(MPI_Status *status, uint64_t bytes)
+void face_set_status(MPI_Status *status, uint64_t bytes)
 {
     if (is_wanted(status)) {
         PMPI_Status_set_elements_x(status, MPI_BYTE, (MPI_Count)bytes);
@@ -182,18 +182,18 @@ void mpiio_set_status(MPI_Status *status, uint64_t bytes)
 }
 
 /* After the transfer: pointer, dirt, and the memory of a long list. */
-static void settle(struct mpiio_file *mpiio, const struct mpiio_rw *rw, int code)
+static void settle(struct face_file *face, const struct face_rw *rw, int code)
 {
-    mpiio_rw_moved(mpiio, rw, &mpiio->list, code);
+    face_rw_moved(face, rw, &face->list, code);
     if (rw->verb == COLL_WRITE)
-        mpiio_failure_told(mpiio, code);
-    if (mpiio->list.room > LIST_ROOM_KEPT)
-        run_list_fini(&mpiio->list);
+        face_failure_told(face, code);
+    if (face->list.room > LIST_ROOM_KEPT)
+        run_list_fini(&face->list);
 }
 
-void mpiio_rw_move(struct adio_file *adio, enum coll_verb verb,
-                   const struct run_list *list, uint64_t *bytes_out,
-                   struct adio_error *error)
+void face_rw_move(struct adio_file *adio, enum coll_verb verb,
+                  const struct run_list *list, uint64_t *bytes_out,
+                  struct adio_error *error)
 {
     if (list->nruns == 0)
         return;
@@ -215,92 +215,92 @@ static int move_together(struct adio_file *adio, enum coll_verb verb,
         adio, verb, list->runs, list->nruns, local, bytes_out, error);
 }
 
-int mpiio_rw_alone(MPI_File fh, const struct mpiio_rw *rw, MPI_Status *status)
+int face_rw_alone(MPI_File fh, const struct face_rw *rw, MPI_Status *status)
 {
-    struct mpiio_file *mpiio = mpiio_of(fh);
+    struct face_file *face = face_of(fh);
     struct adio_error error = {0};
     uint64_t bytes = 0;
 
-    pthread_mutex_lock(&mpiio->lock);
-    mpiio_rw_prepare(mpiio, rw, GPU_CHUNK_BYTES, &mpiio->list, &mpiio->stage,
-                     &error);
-    if (gpu_stage_is_chunked(mpiio->stage.gpu)) {
-        while (!gpu_stage_step(mpiio->stage.gpu, &bytes, &error))
-            mpiio->adio->driver->idle(mpiio->adio);
+    pthread_mutex_lock(&face->lock);
+    face_rw_prepare(face, rw, GPU_CHUNK_BYTES, &face->list, &face->stage,
+                    &error);
+    if (gpu_stage_is_chunked(face->stage.gpu)) {
+        while (!gpu_stage_step(face->stage.gpu, &bytes, &error))
+            face->adio->driver->idle(face->adio);
     } else if (error.code == 0 && rw->verb == COLL_WRITE &&
-               mpiio_behind_take(mpiio, &mpiio->list)) {
-        bytes = mpiio->list.bytes;
+               face_behind_take(face, &face->list)) {
+        bytes = face->list.bytes;
     } else if (error.code == 0) {
-        mpiio_rw_move(mpiio->adio, rw->verb, &mpiio->list, &bytes, &error);
+        face_rw_move(face->adio, rw->verb, &face->list, &bytes, &error);
     }
-    mpiio_stage_end(mpiio, &mpiio->stage, &bytes, &error);
-    settle(mpiio, rw, error.code);
-    pthread_mutex_unlock(&mpiio->lock);
-    mpiio_set_status(status, bytes);
-    return mpiio_code(&error);
+    face_stage_end(face, &face->stage, &bytes, &error);
+    settle(face, rw, error.code);
+    pthread_mutex_unlock(&face->lock);
+    face_set_status(status, bytes);
+    return face_code(&error);
 }
 
 /* A rank with many chunks on a GPU needs all ranks for as many rounds. It says
  * so as it would report an error, which costs other collectives nothing. */
-static int move_in_rounds(struct mpiio_file *mpiio, enum coll_verb verb,
+static int move_in_rounds(struct face_file *face, enum coll_verb verb,
                           const struct adio_error *local, uint64_t *bytes_out,
                           struct adio_error *error)
 {
-    static const struct adio_error rounds = {-MPIIO_ROUNDS, "rounds"};
-    struct gpu_stage *gpu = mpiio->stage.gpu;
-    int rc = move_together(mpiio->adio, verb, &mpiio->list,
+    static const struct adio_error rounds = {-FACE_ROUNDS, "rounds"};
+    struct gpu_stage *gpu = face->stage.gpu;
+    int rc = move_together(face->adio, verb, &face->list,
                            gpu_stage_is_chunked(gpu) ? &rounds : local,
                            bytes_out, error);
 
-    if (rc != -MPIIO_ROUNDS)
+    if (rc != -FACE_ROUNDS)
         return rc;
     *error = *local;
-    return gpu_stage_rounds(gpu, mpiio->adio, verb, &mpiio->list, bytes_out,
+    return gpu_stage_rounds(gpu, face->adio, verb, &face->list, bytes_out,
                             error);
 }
 
-void mpiio_rw_together(MPI_File fh, const struct mpiio_rw *rw,
-                       uint64_t *bytes_out, struct adio_error *error)
+void face_rw_together(MPI_File fh, const struct face_rw *rw,
+                      uint64_t *bytes_out, struct adio_error *error)
 {
-    struct mpiio_file *mpiio = mpiio_of(fh);
+    struct face_file *face = face_of(fh);
     struct adio_error local = {0};
     int rc;
 
-    pthread_mutex_lock(&mpiio->lock);
-    mpiio_rw_prepare(mpiio, rw, GPU_ROUND_BYTES, &mpiio->list, &mpiio->stage,
-                     &local);
-    rc = move_in_rounds(mpiio, rw->verb, &local, bytes_out, error);
-    mpiio_stage_end(mpiio, &mpiio->stage, bytes_out, error);
-    settle(mpiio, rw, rc);
-    mpiio_info_changed(fh, true);
-    pthread_mutex_unlock(&mpiio->lock);
+    pthread_mutex_lock(&face->lock);
+    face_rw_prepare(face, rw, GPU_ROUND_BYTES, &face->list, &face->stage,
+                    &local);
+    rc = move_in_rounds(face, rw->verb, &local, bytes_out, error);
+    face_stage_end(face, &face->stage, bytes_out, error);
+    settle(face, rw, rc);
+    face_info_changed(fh, true);
+    pthread_mutex_unlock(&face->lock);
 }
 
 /* MPI_File_read_at_all() and the other blocking collectives begin here. */
-int mpiio_rw_all(MPI_File fh, const struct mpiio_rw *rw, MPI_Status *status)
+int face_rw_all(MPI_File fh, const struct face_rw *rw, MPI_Status *status)
 {
     struct adio_error error = {0};
     uint64_t bytes = 0;
 
-    mpiio_drain(mpiio_of(fh));
-    mpiio_rw_together(fh, rw, &bytes, &error);
-    mpiio_set_status(status, bytes);
-    return mpiio_code(&error);
+    face_drain(face_of(fh));
+    face_rw_together(fh, rw, &bytes, &error);
+    face_set_status(status, bytes);
+    return face_code(&error);
 }
 
-void mpiio_rw_all_fail(MPI_File fh, const struct mpiio_rw *rw,
-                       struct adio_error *error_inout)
+void face_rw_all_fail(MPI_File fh, const struct face_rw *rw,
+                      struct adio_error *error_inout)
 {
-    struct mpiio_file *mpiio = mpiio_of(fh);
+    struct face_file *face = face_of(fh);
     struct adio_error local = *error_inout;
     const struct run_list nothing = {0};
     uint64_t bytes;
 
-    mpiio_drain(mpiio);
-    pthread_mutex_lock(&mpiio->lock);
-    find_start(mpiio, rw, 0, &local); /* collective, if the access is ordered */
-    mpiio->adio->caller = ADIO_UNATTENDED; /* as on the other ranks */
-    move_together(mpiio->adio, rw->verb, &nothing, &local, &bytes, error_inout);
-    mpiio->adio->caller = ADIO_BLOCKING;
-    pthread_mutex_unlock(&mpiio->lock);
+    face_drain(face);
+    pthread_mutex_lock(&face->lock);
+    find_start(face, rw, 0, &local); /* collective, if the access is ordered */
+    face->adio->caller = ADIO_UNATTENDED; /* as on the other ranks */
+    move_together(face->adio, rw->verb, &nothing, &local, &bytes, error_inout);
+    face->adio->caller = ADIO_BLOCKING;
+    pthread_mutex_unlock(&face->lock);
 }

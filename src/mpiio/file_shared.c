@@ -14,7 +14,7 @@
  * fails on all ranks); it would pass 2^63 (MPI_ERR_NO_SPACE) or fall below 0
  * (MPI_ERR_ARG); a driver without counter (MPI_ERR_UNSUPPORTED_OPERATION).
  */
-#include "mpiio.h"
+#include "face.h"
 
 #include "adio/common/pointer.h"
 
@@ -48,16 +48,16 @@ static void take_in_order(struct adio_file *adio, int64_t size,
     *at_out = base.at + before[0];
 }
 
-void mpiio_pointer_take(struct mpiio_file *mpiio, enum mpiio_where where,
-                        uint64_t bytes, int64_t *at_out,
-                        struct adio_error *error)
+void face_pointer_take(struct face_file *face, enum face_where where,
+                       uint64_t bytes, int64_t *at_out,
+                       struct adio_error *error)
 {
-    struct adio_file *adio = mpiio->adio;
+    struct adio_file *adio = face->adio;
     int64_t size = (int64_t)(bytes / adio->view->etype_size);
 
     if (error->code != 0)
         size = 0;
-    if (where == MPIIO_ORDERED)
+    if (where == FACE_ORDERED)
         take_in_order(adio, size, at_out, error);
     else
         pointer_step(adio, false, size, at_out, error);
@@ -71,20 +71,20 @@ static void seek(struct adio_file *adio, MPI_Offset offset, int whence,
 
     if (whence == MPI_SEEK_CUR)
         pointer_step(adio, false, 0, &before, error);
-    if (error->code == 0 && mpiio_seek_to(adio, before, whence, &offset, error) == 0)
+    if (error->code == 0 && face_seek_to(adio, before, whence, &offset, error) == 0)
         pointer_step(adio, true, offset, &before, error);
 }
 
-int mpiio_seek_shared(MPI_File fh, MPI_Offset offset, int whence)
+int face_seek_shared(MPI_File fh, MPI_Offset offset, int whence)
 {
-    struct mpiio_file *mpiio = mpiio_of(fh);
-    struct adio_file *adio = mpiio->adio;
+    struct face_file *face = face_of(fh);
+    struct adio_file *adio = face->adio;
     struct adio_error error = {0};
 
-    mpiio_drain(mpiio);
-    pthread_mutex_lock(&mpiio->lock);
-    if (mpiio_check_sequential(adio, "seek shared", &error) == 0 &&
-        !(mpiio_is_same(adio, offset) && mpiio_is_same(adio, whence)))
+    face_drain(face);
+    pthread_mutex_lock(&face->lock);
+    if (face_check_sequential(adio, "seek shared", &error) == 0 &&
+        !(face_is_same(adio, offset) && face_is_same(adio, whence)))
         adio_error_set(&error, -ENOTUNIQ, "%s: seek shared: differs by rank",
                        adio->display);
     if (error.code == 0) {
@@ -92,20 +92,20 @@ int mpiio_seek_shared(MPI_File fh, MPI_Offset offset, int whence)
             seek(adio, offset, whence, &error);
         adio_agree(adio->comm, &error);
     }
-    pthread_mutex_unlock(&mpiio->lock);
-    return mpiio_code(&error);
+    pthread_mutex_unlock(&face->lock);
+    return face_code(&error);
 }
 
-int mpiio_get_position_shared(MPI_File fh, MPI_Offset *offset_out)
+int face_get_position_shared(MPI_File fh, MPI_Offset *offset_out)
 {
-    struct mpiio_file *mpiio = mpiio_of(fh);
+    struct face_file *face = face_of(fh);
     struct adio_error error = {0};
     int64_t before;
 
-    pthread_mutex_lock(&mpiio->lock);
-    if (mpiio_check_sequential(mpiio->adio, "get position shared", &error) == 0 &&
-        pointer_step(mpiio->adio, false, 0, &before, &error) == 0)
+    pthread_mutex_lock(&face->lock);
+    if (face_check_sequential(face->adio, "get position shared", &error) == 0 &&
+        pointer_step(face->adio, false, 0, &before, &error) == 0)
         *offset_out = (MPI_Offset)before;
-    pthread_mutex_unlock(&mpiio->lock);
-    return mpiio_code(&error);
+    pthread_mutex_unlock(&face->lock);
+    return face_code(&error);
 }

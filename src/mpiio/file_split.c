@@ -14,7 +14,7 @@
  * Possible failure modes are: those of the access, which the end call returns, or
  * else the close; a second begin call, or an end call of another kind (MPI_ERR_ARG).
  */
-#include "mpiio.h"
+#include "face.h"
 
 #include "base/mem.h"
 
@@ -22,7 +22,7 @@
 
 #define COPY_MAX (256u << 20)
 
-void *mpiio_split_copy(struct run_list *list)
+void *face_split_copy(struct run_list *list)
 {
     uint8_t *copy =
         list->bytes <= COPY_MAX ? mem_grow(NULL, list->bytes + 1, 1) : NULL;
@@ -51,67 +51,66 @@ static bool must_block(const struct adio_file *adio)
            adio->hints.ending == ADIO_END_ALONE || adio->hints.has_gpu;
 }
 
-static void await(const struct mpiio_split *split, enum mpiio_split_state state)
+static void await(const struct face_split *split, enum face_split_state state)
 {
     while (__atomic_load_n(&split->state, __ATOMIC_ACQUIRE) < state)
-        mpiio_process.shell->idle();
+        face_process.shell->idle();
 }
 
-static int activate(struct mpiio_file *mpiio, const struct mpiio_rw *rw)
+static int activate(struct face_file *face, const struct face_rw *rw)
 {
     struct adio_error error = {0};
 
-    pthread_mutex_lock(&mpiio->lock);
-    if (mpiio->split.is_active)
-        mpiio_refuse(&error, -MPIIO_ARG,
-                     "%s: a split collective is active already",
-                     mpiio->adio->display);
+    pthread_mutex_lock(&face->lock);
+    if (face->split.is_active)
+        face_refuse(&error, -FACE_ARG,
+                    "%s: a split collective is active already",
+                    face->adio->display);
     else
-        mpiio->split = (struct mpiio_split){
+        face->split = (struct face_split){
             .is_active = true, .verb = rw->verb, .where = rw->where};
-    pthread_mutex_unlock(&mpiio->lock);
-    return mpiio_code(&error);
+    pthread_mutex_unlock(&face->lock);
+    return face_code(&error);
 }
 
-int mpiio_rw_begin(MPI_File fh, const struct mpiio_rw *rw)
+int face_rw_begin(MPI_File fh, const struct face_rw *rw)
 {
-    struct mpiio_file *mpiio = mpiio_of(fh);
-    struct mpiio_split *split = &mpiio->split;
-    int code = activate(mpiio, rw);
+    struct face_file *face = face_of(fh);
+    struct face_split *split = &face->split;
+    int code = activate(face, rw);
 
     if (code != MPI_SUCCESS)
         return code;
-    mpiio_drain(mpiio);
-    if (must_block(mpiio->adio)) {
-        mpiio_rw_together(fh, rw, &split->bytes, &split->error);
-        split->state = MPIIO_SPLIT_OVER;
-    } else if (!mpiio_split_start(fh, rw)) {
-        await(split, MPIIO_SPLIT_OVER);
-    } else if (mpiio->adio->hints.ending != ADIO_END_TOGETHER &&
-               mpiio->adio->size > 1) {
-        await(split, MPIIO_SPLIT_ALONE);
+    face_drain(face);
+    if (must_block(face->adio)) {
+        face_rw_together(fh, rw, &split->bytes, &split->error);
+        split->state = FACE_SPLIT_OVER;
+    } else if (!face_split_start(fh, rw)) {
+        await(split, FACE_SPLIT_OVER);
+    } else if (face->adio->hints.ending != ADIO_END_TOGETHER &&
+               face->adio->size > 1) {
+        await(split, FACE_SPLIT_ALONE);
     }
     return MPI_SUCCESS;
 }
 
-int mpiio_rw_end(MPI_File fh, const struct mpiio_rw *rw, MPI_Status *status)
+int face_rw_end(MPI_File fh, const struct face_rw *rw, MPI_Status *status)
 {
-    struct mpiio_file *mpiio = mpiio_of(fh);
-    struct mpiio_split *split = &mpiio->split;
+    struct face_file *face = face_of(fh);
+    struct face_split *split = &face->split;
     struct adio_error error;
 
     if (!split->is_active || split->verb != rw->verb ||
         split->where != rw->where) {
-        mpiio_refuse(&error, -MPIIO_ARG,
-                     "%s: no such split collective is active",
-                     mpiio->adio->display);
-        return mpiio_code(&error);
+        face_refuse(&error, -FACE_ARG, "%s: no such split collective is active",
+                    face->adio->display);
+        return face_code(&error);
     }
-    await(split, MPIIO_SPLIT_OVER);
-    mpiio_set_status(status, split->bytes);
+    await(split, FACE_SPLIT_OVER);
+    face_set_status(status, split->bytes);
     error = split->error;
     if (rw->verb == COLL_WRITE)
-        mpiio_failure_told(mpiio, error.code);
+        face_failure_told(face, error.code);
     split->is_active = false;
-    return mpiio_code(&error);
+    return face_code(&error);
 }

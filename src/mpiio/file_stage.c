@@ -19,28 +19,28 @@
 
 #include <stdlib.h>
 
-int mpiio_rw_bytes(const struct mpiio_file *mpiio, const struct mpiio_rw *rw,
-                   uint64_t *bytes_out, struct adio_error *error)
+int face_rw_bytes(const struct face_file *face, const struct face_rw *rw,
+                  uint64_t *bytes_out, struct adio_error *error)
 {
     MPI_Datatype form = rw->type;
     int rc = 0;
 
-    if (mpiio->rep != NULL)
-        rc = datarep_file_type(mpiio->rep, rw->type, &form);
+    if (face->rep != NULL)
+        rc = datarep_file_type(face->rep, rw->type, &form);
     if (rc != 0)
-        mpiio_refuse(error, rc, "%s: datatype in \"%s\"", mpiio->adio->display,
-                     mpiio->rep->name);
+        face_refuse(error, rc, "%s: datatype in \"%s\"", face->adio->display,
+                    face->rep->name);
     else if (__builtin_mul_overflow(datatype_size(form), rw->count, bytes_out))
-        mpiio_refuse(error, -MPIIO_COUNT, "%s: count %lld: too many bytes",
-                     mpiio->adio->display, (long long)rw->count);
-    if (rc == 0 && mpiio->rep != NULL)
+        face_refuse(error, -FACE_COUNT, "%s: count %lld: too many bytes",
+                    face->adio->display, (long long)rw->count);
+    if (rc == 0 && face->rep != NULL)
         PMPI_Type_free(&form);
     return error->code;
 }
 
-int mpiio_stage_fill(const struct mpiio_file *mpiio, const struct mpiio_rw *rw,
-                     uint64_t bytes, struct mpiio_stage *stage,
-                     struct adio_error *error)
+int face_stage_fill(const struct face_file *face, const struct face_rw *rw,
+                    uint64_t bytes, struct face_stage *stage,
+                    struct adio_error *error)
 {
     struct gpu_memory gpu;
     MPI_Count lb, extent;
@@ -49,33 +49,33 @@ int mpiio_stage_fill(const struct mpiio_file *mpiio, const struct mpiio_rw *rw,
     PMPI_Type_get_true_extent_x(rw->type, &lb, &extent);
     if (bytes > 0 && gpu_find((uintptr_t)rw->buf + (uint64_t)lb, &gpu)) {
         adio_error_set(error, -ENOTSUP, "%s: \"%s\" with a buffer on a GPU",
-                       mpiio->adio->display, mpiio->rep->name);
+                       face->adio->display, face->rep->name);
         return error->code;
     }
     stage->rw = *rw;
-    stage->rep = mpiio->rep;
+    stage->rep = face->rep;
     stage->bytes = bytes;
     stage->memory = mem_calloc(1, bytes > 0 ? bytes : 1);
     if (stage->memory == NULL)
         rc = -ENOMEM;
     else if (rw->verb == COLL_WRITE)
-        rc = datarep_to_file(mpiio->rep, rw->buf, rw->type,
+        rc = datarep_to_file(face->rep, rw->buf, rw->type,
                              (uint64_t)rw->count, stage->memory);
     if (rc == 0)
         rc = datatype_hold(rw->type, &stage->rw.type);
     if (rc != 0) {
         free(stage->memory);
         stage->memory = NULL;
-        mpiio_refuse(error, rc, "%s: conversion to \"%s\"",
-                     mpiio->adio->display, mpiio->rep->name);
+        face_refuse(error, rc, "%s: conversion to \"%s\"",
+                    face->adio->display, face->rep->name);
     }
     return rc;
 }
 
-void mpiio_stage_end(const struct mpiio_file *mpiio, struct mpiio_stage *stage,
-                     uint64_t *bytes_inout, struct adio_error *error)
+void face_stage_end(const struct face_file *face, struct face_stage *stage,
+                    uint64_t *bytes_inout, struct adio_error *error)
 {
-    const struct mpiio_rw *rw = &stage->rw;
+    const struct face_rw *rw = &stage->rw;
     uint64_t form, whole;
     int rc = 0;
 
@@ -88,8 +88,8 @@ void mpiio_stage_end(const struct mpiio_file *mpiio, struct mpiio_stage *stage,
         rc = datarep_from_file(stage->rep, rw->buf, rw->type, whole,
                                stage->memory);
     if (rc != 0)
-        mpiio_refuse(error, rc, "%s: conversion from \"%s\"",
-                     mpiio->adio->display, stage->rep->name);
+        face_refuse(error, rc, "%s: conversion from \"%s\"",
+                    face->adio->display, stage->rep->name);
     *bytes_inout = rc == 0 ? whole * datatype_size(rw->type) : 0;
     free(stage->memory);
     stage->memory = NULL;

@@ -22,10 +22,10 @@
 #include <stdio.h>
 #include <string.h>
 
-void mpiio_view_fini(struct mpiio_file *mpiio)
+void face_view_fini(struct face_file *face)
 {
-    datatype_drop(&mpiio->etype);
-    datatype_drop(&mpiio->filetype);
+    datatype_drop(&face->etype);
+    datatype_drop(&face->filetype);
 }
 
 /* The view's types as they lie in the file; the native ones are themselves. */
@@ -42,7 +42,7 @@ static void forms_drop(struct forms *forms)
     PMPI_Type_free(&forms->filetype);
 }
 
-static int forms_make(const struct mpiio_rep *rep, MPI_Datatype etype,
+static int forms_make(const struct face_rep *rep, MPI_Datatype etype,
                       MPI_Datatype filetype, struct forms *forms)
 {
     int rc;
@@ -64,7 +64,7 @@ static int forms_make(const struct mpiio_rep *rep, MPI_Datatype etype,
  * get that of their MPI: Open MPI's MPI_ERR_TYPE, or ROMIO's MPI_ERR_IO. */
 static int displacement_error(void)
 {
-    return open_mpi_is_loaded() ? -MPIIO_TYPE : -EIO;
+    return open_mpi_is_loaded() ? -FACE_TYPE : -EIO;
 }
 
 static bool has_whole_etypes(const struct forms *forms)
@@ -82,60 +82,60 @@ static int make_view(const char *path, MPI_Offset disp,
     int rc;
 
     if (disp < 0) {
-        mpiio_refuse(error, -MPIIO_ARG, "%s: set view: displacement %lld", path,
-                     (long long)disp);
+        face_refuse(error, -FACE_ARG, "%s: set view: displacement %lld", path,
+                    (long long)disp);
         return error->code;
     }
-    rc = mpiio_flatten(forms->filetype, &flat);
+    rc = face_flatten(forms->filetype, &flat);
     if (rc == 0) {
         rc = view_create((uint64_t)disp, datatype_size(forms->etype), flat,
                          view_out);
         flat_put(&flat);
     }
-    if (rc == -EINVAL || rc == -MPIIO_TYPE)
-        mpiio_refuse(error,
-                     rc == -EINVAL && has_whole_etypes(forms)
-                         ? displacement_error()
-                         : -MPIIO_TYPE,
-                     "%s: set view: filetype is not made of whole etypes at "
-                     "displacements that never go back",
-                     path);
+    if (rc == -EINVAL || rc == -FACE_TYPE)
+        face_refuse(error,
+                    rc == -EINVAL && has_whole_etypes(forms)
+                        ? displacement_error()
+                        : -FACE_TYPE,
+                    "%s: set view: filetype is not made of whole etypes at "
+                    "displacements that never go back",
+                    path);
     else if (rc != 0)
         adio_error_set(error, rc, "%s: set view", path);
     return rc;
 }
 
-static void make_in_rep(struct mpiio_file *mpiio, MPI_Offset disp,
+static void make_in_rep(struct face_file *face, MPI_Offset disp,
                         MPI_Datatype etype, MPI_Datatype filetype,
-                        const char *datarep, const struct mpiio_rep **rep_out,
+                        const char *datarep, const struct face_rep **rep_out,
                         struct adio_view **view_out, struct adio_error *error)
 {
-    const char *path = mpiio->adio->display;
+    const char *path = face->adio->display;
     struct forms forms;
     int rc = datarep_find(datarep, rep_out);
 
     if (etype == MPI_DATATYPE_NULL || filetype == MPI_DATATYPE_NULL) {
-        mpiio_refuse(error, -MPIIO_TYPE, "%s: set view: MPI_DATATYPE_NULL", path);
+        face_refuse(error, -FACE_TYPE, "%s: set view: MPI_DATATYPE_NULL", path);
         return;
     }
-    if (!datatype_is_committed(etype, mpiio->adio) ||
-        !datatype_is_committed(filetype, mpiio->adio)) {
-        mpiio_refuse(error, -MPIIO_TYPE,
-                     "%s: set view: etype or filetype is not committed", path);
+    if (!datatype_is_committed(etype, face->adio) ||
+        !datatype_is_committed(filetype, face->adio)) {
+        face_refuse(error, -FACE_TYPE,
+                    "%s: set view: etype or filetype is not committed", path);
         return;
     }
     if (rc == 0)
         rc = forms_make(*rep_out, etype, filetype, &forms);
     if (rc != 0) {
-        mpiio_refuse(error, rc, "%s: set view: \"%s\"", path, datarep);
+        face_refuse(error, rc, "%s: set view: \"%s\"", path, datarep);
         return;
     }
     if (make_view(path, disp, &forms, view_out, error) == 0 &&
-        (mpiio->adio->amode & MPI_MODE_RDONLY) == 0 && view_overlaps(*view_out))
-        mpiio_refuse(error, displacement_error(),
-                     "%s: set view: blocks of the filetype overlap, which only a "
-                     "file opened RDONLY allows",
-                     path);
+        (face->adio->amode & MPI_MODE_RDONLY) == 0 && view_overlaps(*view_out))
+        face_refuse(error, displacement_error(),
+                    "%s: set view: blocks of the filetype overlap, which only a "
+                    "file opened RDONLY allows",
+                    path);
     forms_drop(&forms);
 }
 
@@ -150,88 +150,88 @@ static void find_displacement(struct adio_file *adio, MPI_Offset *disp_inout,
     int64_t at;
 
     if (is_current != is_sequential)
-        mpiio_refuse(error, -MPIIO_ARG,
-                     "%s: set view: MPI_DISPLACEMENT_CURRENT and "
-                     "MPI_MODE_SEQUENTIAL go together",
-                     adio->display);
+        face_refuse(error, -FACE_ARG,
+                    "%s: set view: MPI_DISPLACEMENT_CURRENT and "
+                    "MPI_MODE_SEQUENTIAL go together",
+                    adio->display);
     else if (is_current && pointer_step(adio, false, 0, &at, error) == 0)
         *disp_inout = (MPI_Offset)view_file_offset(
             adio->view, (uint64_t)at * adio->view->etype_size);
 }
 
 /* @param has_hints_inout  in: here, out: on any rank. */
-static int set_view(struct mpiio_file *mpiio, MPI_Offset disp,
+static int set_view(struct face_file *face, MPI_Offset disp,
                     MPI_Datatype etype, MPI_Datatype filetype,
                     const char *datarep, uint32_t *has_hints_inout,
                     struct adio_error *error)
 {
-    const struct mpiio_rep *rep = NULL;
+    const struct face_rep *rep = NULL;
     struct adio_view *view = NULL;
     MPI_Datatype kept[2] = {MPI_BYTE, MPI_BYTE};
 
-    find_displacement(mpiio->adio, &disp, error);
+    find_displacement(face->adio, &disp, error);
     if (error->code == 0)
-        make_in_rep(mpiio, disp, etype, filetype, datarep, &rep, &view, error);
+        make_in_rep(face, disp, etype, filetype, datarep, &rep, &view, error);
     if (error->code == 0 && (datatype_hold(etype, &kept[0]) != 0 ||
                              datatype_hold(filetype, &kept[1]) != 0))
-        adio_error_set(error, -ENOMEM, "%s: set view", mpiio->adio->display);
-    if (coll_agree(mpiio->adio, has_hints_inout, error) != 0) {
+        adio_error_set(error, -ENOMEM, "%s: set view", face->adio->display);
+    if (coll_agree(face->adio, has_hints_inout, error) != 0) {
         datatype_drop(&kept[0]);
         datatype_drop(&kept[1]);
         view_destroy(&view);
         return error->code;
     }
-    view_destroy(&mpiio->adio->view);
-    mpiio->adio->view = view;
-    mpiio->rep = rep;
-    snprintf(mpiio->datarep, sizeof(mpiio->datarep), "%s", datarep);
-    pointer_renew(mpiio->adio);
-    mpiio->disp = disp;
-    mpiio_view_fini(mpiio);
-    mpiio->etype = kept[0];
-    mpiio->filetype = kept[1];
+    view_destroy(&face->adio->view);
+    face->adio->view = view;
+    face->rep = rep;
+    snprintf(face->datarep, sizeof(face->datarep), "%s", datarep);
+    pointer_renew(face->adio);
+    face->disp = disp;
+    face_view_fini(face);
+    face->etype = kept[0];
+    face->filetype = kept[1];
     return 0;
 }
 
-int mpiio_set_view(MPI_File fh, MPI_Offset disp, MPI_Datatype etype,
-                   MPI_Datatype filetype, const char *datarep, void *info)
+int face_set_view(MPI_File fh, MPI_Offset disp, MPI_Datatype etype,
+                  MPI_Datatype filetype, const char *datarep, void *info)
 {
-    struct mpiio_file *mpiio = mpiio_of(fh);
+    struct face_file *face = face_of(fh);
     struct adio_error error = {0};
-    uint32_t has_hints = mpiio_take_info(NULL, info);
+    uint32_t has_hints = face_take_info(NULL, info);
 
-    mpiio_drain(mpiio);
-    pthread_mutex_lock(&mpiio->lock);
-    if (set_view(mpiio, disp, etype, filetype, datarep, &has_hints, &error) ==
+    face_drain(face);
+    pthread_mutex_lock(&face->lock);
+    if (set_view(face, disp, etype, filetype, datarep, &has_hints, &error) ==
             0 &&
         has_hints)
-        mpiio_share_info(fh, info);
-    pthread_mutex_unlock(&mpiio->lock);
-    return mpiio_code(&error);
+        face_share_info(fh, info);
+    pthread_mutex_unlock(&face->lock);
+    return face_code(&error);
 }
 
 /* The program frees the types unless they are predefined. */
-int mpiio_get_view(MPI_File fh, MPI_Offset *disp_out, MPI_Datatype *etype_out,
-                   MPI_Datatype *filetype_out, char *datarep_out)
+int face_get_view(MPI_File fh, MPI_Offset *disp_out, MPI_Datatype *etype_out,
+                  MPI_Datatype *filetype_out, char *datarep_out)
 {
-    struct mpiio_file *mpiio = mpiio_of(fh);
+    struct face_file *face = face_of(fh);
     struct adio_error error = {0};
 
-    pthread_mutex_lock(&mpiio->lock);
-    *disp_out = mpiio->disp;
-    if (datatype_hold(mpiio->etype, etype_out) != 0 ||
-        datatype_hold(mpiio->filetype, filetype_out) != 0) {
+    pthread_mutex_lock(&face->lock);
+    *disp_out = face->disp;
+    if (datatype_hold(face->etype, etype_out) != 0 ||
+        datatype_hold(face->filetype, filetype_out) != 0) {
         datatype_drop(etype_out);
-        adio_error_set(&error, -ENOMEM, "%s: get view", mpiio->adio->display);
+        adio_error_set(&error, -ENOMEM, "%s: get view", face->adio->display);
     }
-    memcpy(datarep_out, mpiio->datarep, strlen(mpiio->datarep) + 1);
-    pthread_mutex_unlock(&mpiio->lock);
-    return mpiio_code(&error);
+    memcpy(datarep_out, face->datarep, strlen(face->datarep) + 1);
+    pthread_mutex_unlock(&face->lock);
+    return face_code(&error);
 }
 
-int mpiio_get_type_extent(MPI_File fh, MPI_Datatype type, MPI_Aint *extent_out)
+int face_get_type_extent(MPI_File fh, MPI_Datatype type, MPI_Aint *extent_out)
 {
-    const struct mpiio_file *mpiio = mpiio_of(fh);
+    const struct face_file *face = face_of(fh);
     struct adio_error error = {0};
     MPI_Datatype form;
     MPI_Aint lb;
@@ -239,13 +239,13 @@ int mpiio_get_type_extent(MPI_File fh, MPI_Datatype type, MPI_Aint *extent_out)
 
     if (type == MPI_DATATYPE_NULL)
         return MPI_ERR_TYPE;
-    if (mpiio->rep == NULL)
+    if (face->rep == NULL)
         return PMPI_Type_get_extent(type, &lb, extent_out);
-    rc = datarep_file_type(mpiio->rep, type, &form);
+    rc = datarep_file_type(face->rep, type, &form);
     if (rc != 0) {
-        mpiio_refuse(&error, rc, "%s: extent in \"%s\"",
-                     mpiio->adio->display, mpiio->rep->name);
-        return mpiio_code(&error);
+        face_refuse(&error, rc, "%s: extent in \"%s\"",
+                    face->adio->display, face->rep->name);
+        return face_code(&error);
     }
     PMPI_Type_get_extent(form, &lb, extent_out);
     PMPI_Type_free(&form);

@@ -196,7 +196,7 @@ static int push_part(struct flat *flat, const struct datatype_parts *parts,
         return push_array(flat, inner, parts->combiner == MPI_COMBINER_DARRAY,
                           n);
     default:
-        return -MPIIO_TYPE;
+        return -FACE_TYPE;
     }
 }
 
@@ -246,14 +246,14 @@ static int make_flat(MPI_Datatype type, struct flat **flat_out)
 
     if (rc != 0)
         return rc;
-    rc = mpiio_process.shell->push_type != NULL
-             ? mpiio_process.shell->push_type(flat, type)
+    rc = face_process.shell->push_type != NULL
+             ? face_process.shell->push_type(flat, type)
          : datatype_is_predefined(type) ? push_predefined(flat, type)
                                         : push_derived(flat, type);
     PMPI_Type_get_extent_x(type, &lb, &extent);
     flat_end(flat, lb, extent);
     if (rc == 0 && flat->size != datatype_size(type))
-        rc = -MPIIO_TYPE;
+        rc = -FACE_TYPE;
     if (rc != 0)
         flat_put(&flat);
     *flat_out = flat;
@@ -269,16 +269,16 @@ static int delete_attribute(MPI_Datatype type, int keyval, void *value,
     return MPI_SUCCESS;
 }
 
-/* Get a type's cached flat, or make and cache it; under mpiio_process.lock. */
+/* Get a type's cached flat, or make and cache it; under face_process.lock. */
 static int find_or_make(MPI_Datatype type, struct flat **flat_out)
 {
     struct flat *flat = NULL;
     int rc, keyval, is_there = 0;
 
-    if (mpiio_process.type_keyval == MPI_KEYVAL_INVALID)
+    if (face_process.type_keyval == MPI_KEYVAL_INVALID)
         PMPI_Type_create_keyval(MPI_TYPE_NULL_COPY_FN, delete_attribute,
-                                &mpiio_process.type_keyval, NULL);
-    keyval = mpiio_process.type_keyval;
+                                &face_process.type_keyval, NULL);
+    keyval = face_process.type_keyval;
     if (keyval != MPI_KEYVAL_INVALID)
         PMPI_Type_get_attr(type, keyval, &flat, &is_there);
     if (is_there) {
@@ -295,14 +295,14 @@ static int find_or_make(MPI_Datatype type, struct flat **flat_out)
     return 0;
 }
 
-int mpiio_flatten(MPI_Datatype type, struct flat **flat_out)
+int face_flatten(MPI_Datatype type, struct flat **flat_out)
 {
     int rc;
 
     if (datatype_is_predefined(type))
         return make_flat(type, flat_out);
-    pthread_mutex_lock(&mpiio_process.lock);
+    pthread_mutex_lock(&face_process.lock);
     rc = find_or_make(type, flat_out);
-    pthread_mutex_unlock(&mpiio_process.lock);
+    pthread_mutex_unlock(&face_process.lock);
     return rc;
 }

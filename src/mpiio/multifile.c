@@ -11,7 +11,7 @@
  *
  * Possible failure modes are the drivers'.
  */
-#include "mpiio.h"
+#include "face.h"
 
 #include "adio/file/multifile.h"
 
@@ -19,7 +19,7 @@
 
 static unsigned nreads; /* under way; atomic */
 
-bool mpiio_multifile_is_busy(void)
+bool face_multifile_is_busy(void)
 {
     return __atomic_load_n(&nreads, __ATOMIC_RELAXED) > 0;
 }
@@ -40,7 +40,7 @@ static int open_files(const char *const *paths, size_t count,
     struct adio_error error = {0};
 
     for (size_t i = 0; i < count; i++) {
-        drivers[i] = mpiio_driver(paths[i], &rests[i]);
+        drivers[i] = face_driver(paths[i], &rests[i]);
         if (drivers[i] == NULL)
             drivers[i] = ad_posix();
     }
@@ -62,7 +62,7 @@ static int start(struct multifile_piece *pieces, size_t count,
 
     if (rc == 0)
         __atomic_add_fetch(&nreads, 1, __ATOMIC_RELAXED);
-    mpiio_process.shell->wake();
+    face_process.shell->wake();
     return with_text(rc, &error, text);
 }
 
@@ -78,13 +78,13 @@ static int test(struct multifile_read **read_p, bool *done_out, char *text)
 
 static void prefetch(const char *path)
 {
-    const struct adio_driver *driver = mpiio_driver(path, &path);
+    const struct adio_driver *driver = face_driver(path, &path);
 
     if (driver != NULL && driver->prefetch != NULL)
         driver->prefetch(path);
 }
 
-const struct multifile_ops mpiio_multifile = {
+const struct multifile_ops face_multifile = {
     .open = open_files,
     .close = multifile_close,
     .has_descriptor = has_descriptor,

@@ -25,7 +25,7 @@
 #include <string.h>
 
 /* NULL under another version of Open MPI, which may keep this library loaded. */
-MPIIO_EXPORT const struct multifile_ops *mca_io_capstan_component_multifile_4;
+FACE_EXPORT const struct multifile_ops *mca_io_capstan_component_multifile_4;
 
 static int priority;
 static char *cluster; /* file; "": the usual places */
@@ -64,21 +64,21 @@ static int register_parameters(void)
 {
     if (!is_our_version())
         return OMPI_ERR_NOT_AVAILABLE;
-    mca_io_capstan_component_multifile_4 = &mpiio_multifile;
-    mpiio_process.shell = &component_shell;
-    mpiio_process.verbose = 0;
-    mpiio_process.posix_prefix = "";
+    mca_io_capstan_component_multifile_4 = &face_multifile;
+    face_process.shell = &component_shell;
+    face_process.verbose = 0;
+    face_process.posix_prefix = "";
     priority = 100;
     cluster = "";
     register_one("priority", "Priority for the paths that we serve",
                  MCA_BASE_VAR_TYPE_INT, &priority);
     register_one("verbose", "1: say which files we take", MCA_BASE_VAR_TYPE_INT,
-                 &mpiio_process.verbose);
+                 &face_process.verbose);
     register_one(
         "posix_prefix",
         "Serve paths of the local file system that start so; \"*\": all "
         "of them; empty: none",
-        MCA_BASE_VAR_TYPE_STRING, &mpiio_process.posix_prefix);
+        MCA_BASE_VAR_TYPE_STRING, &face_process.posix_prefix);
     register_one("cluster",
                  "Cluster file, where CAPSTAN_CLUSTER is not set: mpirun hands "
                  "this on to other hosts",
@@ -92,7 +92,7 @@ static int register_parameters(void)
 static int close_component(void)
 {
     component_shell_fini();
-    mpiio_fini();
+    face_fini();
     return OMPI_SUCCESS;
 }
 
@@ -105,7 +105,7 @@ static const compat_module *file_query(ompi_file_t *fh,
                                        struct mca_io_base_file_t **data_out,
                                        int *priority_out)
 {
-    bool is_ours = mpiio_takes(fh->f_filename);
+    bool is_ours = face_takes(fh->f_filename);
 
     *data_out = NULL;
     *priority_out = is_ours ? priority : -1;
@@ -123,10 +123,10 @@ static int register_datarep(const char *name,
                             MPI_Datarep_extent_function *extent_fn, void *state)
 {
     return datarep_register(
-        name, (struct mpiio_rep){.read_fn = (datarep_fn *)read_fn,
-                                 .write_fn = (datarep_fn *)write_fn,
-                                 .extent_fn = extent_fn,
-                                 .state = state});
+        name, (struct face_rep){.read_fn = (datarep_fn *)read_fn,
+                                .write_fn = (datarep_fn *)write_fn,
+                                .extent_fn = extent_fn,
+                                .state = state});
 }
 
 static int accept_datarep(const char *name,
@@ -165,7 +165,7 @@ static int delete_query(const char *path, opal_info_t *info,
     const char *rest;
 
     *data_out = NULL;
-    *usable_out = mpiio_driver_to_delete(path, &rest) != NULL;
+    *usable_out = face_driver_to_delete(path, &rest) != NULL;
     *priority_out = *usable_out ? priority : -1;
     return OMPI_SUCCESS;
 }
@@ -173,7 +173,7 @@ static int delete_query(const char *path, opal_info_t *info,
 static int delete_select(const char *path, opal_info_t *info,
                          struct mca_io_base_delete_t *data)
 {
-    return mpiio_delete(path);
+    return face_delete(path);
 }
 
 static int delete_unselect(const char *path, opal_info_t *info,
@@ -182,7 +182,7 @@ static int delete_unselect(const char *path, opal_info_t *info,
     return OMPI_SUCCESS;
 }
 
-MPIIO_EXPORT compat_component mca_io_capstan_component = {
+FACE_EXPORT compat_component mca_io_capstan_component = {
     .io_version =
         {
             COMPAT_IO_VERSION,

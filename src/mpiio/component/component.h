@@ -2,18 +2,18 @@
 /*
  * Declarations shared by the files of Open MPI's io component "capstan".
  *
- * Units, threads and failure are the core's (mpiio/mpiio.h).
+ * Units, threads and failure are the core's (mpiio/face.h).
  */
 #ifndef CAPSTAN_MPIIO_COMPONENT_H
 #define CAPSTAN_MPIIO_COMPONENT_H
 
 #include "mca_compat.h"
 
-#include "mpiio/mpiio.h"
+#include "mpiio/face.h"
 
 extern compat_component mca_io_capstan_component;
 extern const compat_module component_module;
-extern const struct mpiio_shell component_shell;
+extern const struct face_shell component_shell;
 
 /** Unregister from Open MPI's progress engine. */
 void component_shell_fini(void);

@@ -34,15 +34,15 @@ bool component_take_info(void *given, struct adio_hints *hints,
 }
 
 /* Reject a hint. Rank 0 logs why, as when a file is opened. */
-static compat_info_text refuse(struct mpiio_file *mpiio, compat_info_text key,
+static compat_info_text refuse(struct face_file *face, compat_info_text key,
                                compat_info_text value)
 {
-    struct adio_hints ignored = mpiio->adio->hints;
+    struct adio_hints ignored = face->adio->hints;
 
-    if (mpiio->adio->rank == 0) {
-        pthread_mutex_lock(&mpiio_process.lock);
-        hints_take(&ignored, key, value, &mpiio_process.warned);
-        pthread_mutex_unlock(&mpiio_process.lock);
+    if (face->adio->rank == 0) {
+        pthread_mutex_lock(&face_process.lock);
+        hints_take(&ignored, key, value, &face_process.warned);
+        pthread_mutex_unlock(&face_process.lock);
     }
     return NULL;
 }
@@ -50,22 +50,22 @@ static compat_info_text refuse(struct mpiio_file *mpiio, compat_info_text key,
 static compat_info_text hear(opal_infosubscriber_t *subscriber,
                              compat_info_text key, compat_info_text value)
 {
-    struct mpiio_file *mpiio = mpiio_of((ompi_file_t *)subscriber);
+    struct face_file *face = face_of((ompi_file_t *)subscriber);
     struct adio_error kept = {0};
     struct adio_hints tried;
 
-    if (mpiio == NULL || *value == '\0') /* subscribed with nothing to say */
+    if (face == NULL || *value == '\0') /* subscribed with nothing to say */
         return NULL;
-    pthread_mutex_lock(&mpiio->lock);
-    mpiio_behind_drain(mpiio, &kept);
-    mpiio->shown.is_valid = false; /* Open MPI changes its info too */
-    tried = mpiio->adio->hints;
+    pthread_mutex_lock(&face->lock);
+    face_behind_drain(face, &kept);
+    face->shown.is_valid = false; /* Open MPI changes its info too */
+    tried = face->adio->hints;
     if (hints_set(&tried, key, value) == HINT_TAKEN)
-        mpiio->adio->hints = tried;
+        face->adio->hints = tried;
     else
-        value = refuse(mpiio, key, value);
-    mpiio_behind_check(mpiio);
-    pthread_mutex_unlock(&mpiio->lock);
+        value = refuse(face, key, value);
+    face_behind_check(face);
+    pthread_mutex_unlock(&face->lock);
     return value;
 }
 
@@ -75,7 +75,7 @@ static compat_info_text hear(opal_infosubscriber_t *subscriber,
  */
 void component_info_subscribe(ompi_file_t *fh)
 {
-    struct adio_file *adio = mpiio_of(fh)->adio;
+    struct adio_file *adio = face_of(fh)->adio;
     struct adio_hints agreed = adio->hints;
 
     for (size_t i = 0; i < hints_count(); i++)
@@ -113,5 +113,5 @@ void component_info_refresh(ompi_file_t *fh)
     if (info == NULL)
         return;
     forget_saved(info);
-    mpiio_info_show(mpiio_of(fh), put, info);
+    face_info_show(face_of(fh), put, info);
 }

@@ -25,12 +25,12 @@ END_SLOTS(write, const, COLL_WRITE)
 static int open_file(ompi_communicator_t *comm, const char *path, int amode,
                      opal_info_t *info, ompi_file_t *fh)
 {
-    struct mpiio_file *mpiio;
-    int code = mpiio_open(comm, path, amode, info, &mpiio);
+    struct face_file *face;
+    int code = face_open(comm, path, amode, info, &face);
 
     if (code != MPI_SUCCESS)
         return code;
-    fh->f_io_selected_data = (struct mca_io_base_file_t *)mpiio;
+    fh->f_io_selected_data = (struct mca_io_base_file_t *)face;
     component_info_subscribe(fh);
     component_info_refresh(fh);
     return OMPI_SUCCESS;
@@ -57,15 +57,15 @@ static void abort_if_unnoticed(ompi_file_t *fh, bool expects_data)
 
 static int close_file(ompi_file_t *fh)
 {
-    struct mpiio_file *mpiio = mpiio_of(fh);
+    struct face_file *face = face_of(fh);
     int is_finalized, code;
     bool expects_data;
 
-    if (mpiio == NULL)
+    if (face == NULL)
         return OMPI_SUCCESS; /* it was never opened */
     PMPI_Finalized(&is_finalized);
-    expects_data = mpiio_expects_data(mpiio);
-    code = mpiio_close(mpiio, !is_finalized);
+    expects_data = face_expects_data(face);
+    code = face_close(face, !is_finalized);
     fh->f_io_selected_data = NULL;
     if (code != MPI_SUCCESS && (fh->f_amode & MPI_MODE_RDONLY) == 0)
         abort_if_unnoticed(fh, expects_data);
@@ -79,7 +79,7 @@ static int set_view(ompi_file_t *fh, MPI_Offset disp, MPI_Datatype etype,
                     MPI_Datatype filetype, const char *datarep,
                     opal_info_t *info)
 {
-    return mpiio_set_view(fh, disp, etype, filetype, datarep, info);
+    return face_set_view(fh, disp, etype, filetype, datarep, info);
 }
 
 #define COUNTED(name, count) .io_module_file_##name = file_##name,

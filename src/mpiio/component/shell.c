@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Implements struct mpiio_shell with Open MPI's internals. Types are held by
+ * Implements struct face_shell with Open MPI's internals. Types are held by
  * their reference counts, and flattened from its own description, which is up
  * to 9 times as fast as by their contents. Requests are Open MPI's I/O
  * requests, whose errors go to the file's handler. Its progress engine calls
- * mpiio_progress() whenever any thread waits inside MPI.
+ * face_progress() whenever any thread waits inside MPI.
  *
  * Possible failure modes are: no memory for a request.
  */
@@ -17,7 +17,7 @@
 
 typedef struct {
     ompi_request_t super;
-    struct mpiio_failure *failure; /* or NULL */
+    struct face_failure *failure; /* or NULL */
     bool is_reported;
 } capstan_request_t;
 
@@ -26,9 +26,9 @@ static bool is_registered; /* with the progress engine; atomic */
 /* The file that got an error, since this thread began or completed a request. */
 static _Thread_local MPI_File raised_on;
 
-static struct mpiio_file *file(MPI_File fh)
+static struct face_file *file(MPI_File fh)
 {
-    return (struct mpiio_file *)fh->f_io_selected_data;
+    return (struct face_file *)fh->f_io_selected_data;
 }
 
 static MPI_Datatype hold(MPI_Datatype type)
@@ -100,7 +100,7 @@ static void construct(capstan_request_t *request)
 
 static void destruct(capstan_request_t *request)
 {
-    mpiio_failure_end(request->failure, request->is_reported);
+    face_failure_end(request->failure, request->is_reported);
 }
 
 static OBJ_CLASS_INSTANCE(capstan_request_t, ompi_request_t, construct,
@@ -173,7 +173,7 @@ static void *request_new(MPI_File fh, MPI_Request *request_out)
 }
 
 static void complete(void *state, uint64_t bytes, int code,
-                     struct mpiio_failure *failure)
+                     struct face_failure *failure)
 {
     ompi_request_t *request = state;
 
@@ -188,13 +188,13 @@ static void complete(void *state, uint64_t bytes, int code,
 static void wake(void)
 {
     if (!__atomic_exchange_n(&is_registered, true, __ATOMIC_RELAXED))
-        opal_progress_register(mpiio_progress);
+        opal_progress_register(face_progress);
 }
 
 void component_shell_fini(void)
 {
     if (__atomic_exchange_n(&is_registered, false, __ATOMIC_RELAXED))
-        opal_progress_unregister(mpiio_progress);
+        opal_progress_unregister(face_progress);
 }
 
 static void idle(void)
@@ -216,7 +216,7 @@ static const char *host(MPI_Comm comm, int rank)
     return opal_get_proc_hostname(&ompi_comm_peer_lookup(comm, rank)->super);
 }
 
-const struct mpiio_shell component_shell = {
+const struct face_shell component_shell = {
     .file = file,
     .hold = hold,
     .drop = drop,

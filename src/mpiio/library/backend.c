@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Implements the table of calls.h for one MPI, and struct mpiio_shell with
+ * Implements the table of calls.h for one MPI, and struct face_shell with
  * standard MPI: a type is held as a duplicate, and an info is read and written
  * by MPI's functions.
  *
@@ -25,9 +25,9 @@
 
 #define PARAMETER(name) getenv("OMPI_MCA_io_capstan_" name)
 
-static struct mpiio_file *file(MPI_File fh)
+static struct face_file *file(MPI_File fh)
 {
-    return ((struct handle *)fh)->mpiio;
+    return ((struct handle *)fh)->face;
 }
 
 static MPI_Datatype hold(MPI_Datatype type)
@@ -72,7 +72,7 @@ static bool take_info(void *given, struct adio_hints *hints,
     return nkeys > 0;
 }
 
-static const struct mpiio_shell shell = {
+static const struct face_shell shell = {
     .file = file,
     .hold = hold,
     .drop = drop,
@@ -95,13 +95,13 @@ END_SLOTS(write, const, COLL_WRITE)
 static int set_view(MPI_File fh, MPI_Offset disp, MPI_Datatype etype,
                     MPI_Datatype filetype, const char *datarep, MPI_Info info)
 {
-    return mpiio_set_view(fh, disp, etype, filetype,
-                          datarep != NULL ? datarep : "", &info);
+    return face_set_view(fh, disp, etype, filetype,
+                         datarep != NULL ? datarep : "", &info);
 }
 
 static int set_info(MPI_File fh, MPI_Info info)
 {
-    return mpiio_set_info(fh, &info);
+    return face_set_info(fh, &info);
 }
 
 /* Set a hint in an info, unless its value is empty, which MPI refuses. */
@@ -113,15 +113,15 @@ static void put(void *info, const char *key, const char *value)
 
 static int get_info(MPI_File fh, MPI_Info *info_out)
 {
-    struct mpiio_file *mpiio = file(fh);
+    struct face_file *face = file(fh);
     int code = PMPI_Info_create(info_out);
 
     if (code != MPI_SUCCESS)
         return code;
-    pthread_mutex_lock(&mpiio->lock);
-    mpiio->shown.is_valid = false;
-    mpiio_info_show(mpiio, put, info_out);
-    pthread_mutex_unlock(&mpiio->lock);
+    pthread_mutex_lock(&face->lock);
+    face->shown.is_valid = false;
+    face_info_show(face, put, info_out);
+    pthread_mutex_unlock(&face->lock);
     return MPI_SUCCESS;
 }
 
@@ -140,15 +140,15 @@ static int library_File_open(NEXT(File_open), MPI_Comm comm, const char *path,
     if (comm != MPI_COMM_NULL)
         PMPI_Comm_test_inter(comm, &is_inter);
     if (is_inter || path == NULL || errhandler_is_opening() ||
-        !mpiio_takes(path))
+        !face_takes(path))
         return next(comm, path, amode, info, fh_out);
     handle = handle_create();
     if (handle == NULL) {
         log_error("%s: open: %d files are open already", path, HANDLES_MAX);
         return PMPI_Abort(comm, 1);
     }
-    code = mpiio_open(comm, path, amode, &info,
-                      fh_out != NULL ? &handle->mpiio : NULL);
+    code = face_open(comm, path, amode, &info,
+                     fh_out != NULL ? &handle->face : NULL);
     if (fh_out != NULL)
         *fh_out = code == MPI_SUCCESS ? (MPI_File)handle : MPI_FILE_NULL;
     if (code != MPI_SUCCESS)
@@ -160,8 +160,8 @@ static int refuse_closed(void)
 {
     struct adio_error error;
 
-    mpiio_refuse(&error, -MPIIO_FILE, "the file of this handle is closed");
-    return mpiio_code(&error);
+    face_refuse(&error, -FACE_FILE, "the file of this handle is closed");
+    return face_code(&error);
 }
 
 static int library_File_close(NEXT(File_close), MPI_File *fh)
@@ -171,10 +171,10 @@ static int library_File_close(NEXT(File_close), MPI_File *fh)
 
     if (handle == NULL)
         return next(fh);
-    if (handle->mpiio == NULL)
+    if (handle->face == NULL)
         return handle_raise(MPI_FILE_NULL, refuse_closed());
-    code = mpiio_close(handle->mpiio, true);
-    handle->mpiio = NULL;
+    code = face_close(handle->face, true);
+    handle->face = NULL;
     *fh = MPI_FILE_NULL;
     code = handle_raise((MPI_File)handle, code);
     handle_destroy(handle);
@@ -186,9 +186,9 @@ static int library_File_delete(NEXT(File_delete), const char *path,
 {
     const char *rest;
 
-    if (path == NULL || mpiio_driver_to_delete(path, &rest) == NULL)
+    if (path == NULL || face_driver_to_delete(path, &rest) == NULL)
         return next(path, info);
-    return handle_raise(MPI_FILE_NULL, mpiio_delete(path));
+    return handle_raise(MPI_FILE_NULL, face_delete(path));
 }
 
 /* Register a representation for our files alone; no other engine can use it. */
@@ -197,8 +197,8 @@ static int library_File_delete(NEXT(File_delete), const char *path,
                         datarep_fn *write_fn,                                  \
                         MPI_Datarep_extent_function *extent_fn, void *state)   \
     {                                                                          \
-        struct mpiio_rep rep = {"",    read_fn,  write_fn, extent_fn,          \
-                                state, is_large, false};                       \
+        struct face_rep rep = {"",    read_fn,  write_fn, extent_fn,           \
+                               state, is_large, false};                        \
                                                                                \
         return handle_raise(MPI_FILE_NULL, datarep_register(name, rep));       \
     }
@@ -212,7 +212,7 @@ REGISTER_DATAREP(library_Register_datarep_c, true)
 static int library_Error_string(NEXT(Error_string), int code, char *text,
                                 int *length_out)
 {
-    if (text == NULL || length_out == NULL || !mpiio_code_text(code, text))
+    if (text == NULL || length_out == NULL || !face_code_text(code, text))
         return next(code, text, length_out);
     *length_out = (int)strlen(text);
     return MPI_SUCCESS;
@@ -226,11 +226,11 @@ static unsigned sessions; /* atomic */
 static void end_files(void)
 {
     for (size_t i = 0; i < HANDLES_MAX && handles[i].serial != 0; i++)
-        if (handles[i].mpiio != NULL) {
-            mpiio_close(handles[i].mpiio, false);
-            handles[i].mpiio = NULL;
+        if (handles[i].face != NULL) {
+            face_close(handles[i].face, false);
+            handles[i].face = NULL;
         }
-    mpiio_fini();
+    face_fini();
 }
 
 static int library_Finalize(NEXT(Finalize))
@@ -279,7 +279,7 @@ static int library_Session_init(int (*next)(MPI_Info, MPI_Errhandler, void *),
         return MPI_ERR_UNSUPPORTED_OPERATION;
     is_first = __atomic_fetch_add(&sessions, 1, __ATOMIC_RELAXED) == 0;
     if (is_first && !adio_has_world()) {
-        mpiio_forget_handles();
+        face_forget_handles();
         progress_init();
     }
     code = next(info, handler, session_out);
@@ -306,7 +306,7 @@ static int library_Session_finalize(int (*next)(void *), void *session)
         __atomic_fetch_add(&sessions, 1, __ATOMIC_RELAXED);
     } else if (is_last) {
         end_files();
-        mpiio_forget_handles(); /* MPI_Init may follow */
+        face_forget_handles(); /* MPI_Init may follow */
         progress_init();
     }
     return code;
@@ -336,17 +336,17 @@ static const uint8_t results[NCALLS] = {
 
 static int check(enum call call, const intptr_t *arguments)
 {
-    const struct mpiio_file *mpiio = file((MPI_File)arguments[0]);
+    const struct face_file *face = file((MPI_File)arguments[0]);
     struct adio_error error;
 
-    if (mpiio == NULL)
+    if (face == NULL)
         return refuse_closed();
     for (int i = 1; results[call] >> i != 0; i++)
         if ((results[call] & ARGUMENT(i)) != 0 && arguments[i] == 0) {
-            mpiio_refuse(&error, -MPIIO_ARG,
-                         "%s: argument %d, for a result, is NULL",
-                         mpiio->adio->display, i + 1);
-            return mpiio_code(&error);
+            face_refuse(&error, -FACE_ARG,
+                        "%s: argument %d, for a result, is NULL",
+                        face->adio->display, i + 1);
+            return face_code(&error);
         }
     return MPI_SUCCESS;
 }
@@ -369,24 +369,24 @@ _Static_assert(sizeof(MPI_Count) == sizeof(MPI_Aint), "for get_type_extent_c");
 static const struct backend backend = {
     .files_begin = handles,
     .files_end = handles + HANDLES_MAX,
-    .calls = {[CALL_File_get_type_extent_c] = (call_fn *)mpiio_get_type_extent,
+    .calls = {[CALL_File_get_type_extent_c] = (call_fn *)face_get_type_extent,
               COUNT_CALLS(COUNTED) FILE_CALLS(CHECKED) OTHER_CALLS(OTHER)
                   BINDING_CALLS(OTHER)},
     .check = check,
     .raise = raise_error,
-    .multifile = &mpiio_multifile,
+    .multifile = &face_multifile,
 };
 
-MPIIO_EXPORT backend_fn capstan_mpi_backend_4;
+FACE_EXPORT backend_fn capstan_mpi_backend_4;
 
 const struct backend *capstan_mpi_backend_4(void)
 {
     const char *verbose = PARAMETER("verbose"), *cluster = PARAMETER("cluster");
     const char *prefix = PARAMETER("posix_prefix");
 
-    mpiio_process.shell = &shell;
-    mpiio_process.verbose = verbose != NULL ? atoi(verbose) : 0;
-    mpiio_process.posix_prefix = prefix != NULL ? strdup(prefix) : NULL;
+    face_process.shell = &shell;
+    face_process.verbose = verbose != NULL ? atoi(verbose) : 0;
+    face_process.posix_prefix = prefix != NULL ? strdup(prefix) : NULL;
     if (cluster != NULL && *cluster != '\0')
         setenv("CAPSTAN_CLUSTER", cluster, 0);
     progress_init();

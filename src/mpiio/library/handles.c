@@ -45,7 +45,7 @@ void handle_destroy(struct handle *handle)
 {
     PMPI_Errhandler_free(&handle->handler);
     pthread_mutex_lock(&lock);
-    handle->mpiio = NULL;
+    handle->face = NULL;
     handle->serial++;
     pthread_mutex_unlock(&lock);
 }

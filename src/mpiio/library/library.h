@@ -5,12 +5,12 @@
  *
  * library_NAME() serves MPI_NAME; `next` is what the program would call without us.
  *
- * Units, threads and failure are the core's (mpiio/mpiio.h).
+ * Units, threads and failure are the core's (mpiio/face.h).
  */
 #ifndef CAPSTAN_MPIIO_LIBRARY_H
 #define CAPSTAN_MPIIO_LIBRARY_H
 
-#include "mpiio/mpiio.h"
+#include "mpiio/face.h"
 
 #define NEXT(name) __typeof__(PMPI_##name) *next
 #define HANDLES_MAX 65536 /* files that a process has open */
@@ -19,7 +19,7 @@
 
 /* An MPI_File of ours is the address of one of these. The MPI never sees it. */
 struct handle {
-    struct mpiio_file *mpiio; /* NULL unless it is open */
+    struct face_file *face; /* NULL unless it is open */
     MPI_Errhandler handler; /* we have a reference; errhandlers.c changes it */
     unsigned serial;        /* odd while it is in use */
 };
@@ -99,7 +99,7 @@ void progress_idle(void);
 /** Tell how ranks must end nonblocking collectives so that none hangs. */
 enum adio_ending progress_ending(void);
 
-/** True if waiting callers must now call mpiio_progress() themselves. */
+/** True if waiting callers must now call face_progress() themselves. */
 bool progress_needs_polls(void);
 
 /** Remove the hook; call it before MPI ends. */
@@ -107,10 +107,10 @@ void progress_stop(void);
 
 /* requests.c */
 
-/** Start a generalized request, and complete it, for struct mpiio_shell. */
+/** Start a generalized request, and complete it, for struct face_shell. */
 void *request_create(MPI_File fh, MPI_Request *request_out);
 void request_complete(void *state, uint64_t bytes, int code,
-                      struct mpiio_failure *failure);
+                      struct face_failure *failure);
 
 int library_Wait(NEXT(Wait), MPI_Request *request, MPI_Status *status);
 int library_Waitall(NEXT(Waitall), int count, MPI_Request *requests,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Arranges for mpiio_progress() to be called: standard MPI has no hook for it.
+ * Arranges for face_progress() to be called: standard MPI has no hook for it.
  *
  * Open MPI exports its own, so that all is as with the component. With other MPIs
  * the functions that wait and test do it (requests.c). From 4.3 on, MPICH also polls
@@ -57,12 +57,12 @@ static int poll_task(void *unused)
 {
     if (task.is_polling)
         return TASK_GOES_ON;
-    if (task.is_stopping || !mpiio_needs_steps()) {
+    if (task.is_stopping || !face_needs_steps()) {
         task.is_started = false;
         return TASK_DONE;
     }
     task.is_polling = true;
-    mpiio_progress();
+    face_progress();
     task.is_polling = false;
     return TASK_GOES_ON;
 }
@@ -78,8 +78,8 @@ void progress_wake(void)
 {
     if (hook.add != NULL &&
         !__atomic_exchange_n(&hook.is_added, true, __ATOMIC_RELAXED))
-        hook.add(mpiio_progress);
-    if (!task.is_started && mpiio_needs_steps() && can_have_task()) {
+        hook.add(face_progress);
+    if (!task.is_started && face_needs_steps() && can_have_task()) {
         task.is_started = true;
         task.is_stopping = false;
         task.start(poll_task, NULL, STREAM_NULL);
@@ -89,7 +89,7 @@ void progress_wake(void)
 
 enum adio_ending progress_ending(void)
 {
-    if (hook.add != NULL || can_have_task() || mpiio_thread_may_step())
+    if (hook.add != NULL || can_have_task() || face_thread_may_step())
         return ADIO_END_TOGETHER;
     return task.start != NULL || MPI_VERSION >= 5 ? ADIO_END_ALONE
                                                   : ADIO_END_ALONE_IF_APART;
@@ -99,18 +99,18 @@ void progress_idle(void)
 {
     if (hook.add != NULL)
         hook.run();
-    else if (mpiio_progress() == 0)
+    else if (face_progress() == 0)
         sched_yield();
 }
 
 bool progress_needs_polls(void)
 {
-    return hook.add == NULL && mpiio_is_busy();
+    return hook.add == NULL && face_is_busy();
 }
 
 void progress_stop(void)
 {
     task.is_stopping = true;
     if (__atomic_exchange_n(&hook.is_added, false, __ATOMIC_RELAXED))
-        hook.remove(mpiio_progress);
+        hook.remove(face_progress);
 }

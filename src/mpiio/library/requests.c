@@ -29,7 +29,7 @@ struct request {
     unsigned serial; /* of the file: it may be closed before the wait */
     uint64_t bytes;
     int code;
-    struct mpiio_failure *failure; /* or NULL */
+    struct face_failure *failure; /* or NULL */
     bool is_queried;
     bool is_reported; /* a wait or test has queried and freed it */
 };
@@ -63,7 +63,7 @@ static void put(struct request *request)
 {
     if (__atomic_sub_fetch(&request->refs, 1, __ATOMIC_ACQ_REL) > 0)
         return;
-    mpiio_failure_end(request->failure, request->is_reported);
+    face_failure_end(request->failure, request->is_reported);
     free(request);
 }
 
@@ -100,7 +100,7 @@ void *request_create(MPI_File fh, MPI_Request *request_out)
 }
 
 void request_complete(void *state, uint64_t bytes, int code,
-                      struct mpiio_failure *failure)
+                      struct face_failure *failure)
 {
     struct request *request = state;
 
@@ -114,7 +114,7 @@ void request_complete(void *state, uint64_t bytes, int code,
 static void begin(struct completion *completion)
 {
     if (progress_needs_polls())
-        mpiio_progress();
+        face_progress();
     completion->outer = current;
     completion->failed.code = MPI_SUCCESS;
     current = completion;
@@ -235,7 +235,7 @@ int library_Iprobe(NEXT(Iprobe), int source, int tag, MPI_Comm comm, int *flag,
                    MPI_Status *status)
 {
     if (progress_needs_polls())
-        mpiio_progress();
+        face_progress();
     return next(source, tag, comm, flag, status);
 }
 
