@@ -6,10 +6,9 @@
  *   1. a rank that failed before: nothing moves, its text goes to all;
  *   2. nobody asks for anything: over;
  *   3. all ranks ask for the same: share;
- *   4. long, dense lists that are read: each node sieves its range;
- *   5. lists that cost less than a second hop (core/cost.h): direct if no byte is
+ *   4. lists that cost less than a second hop (core/cost.h): direct if no byte is
  *      wanted twice, or if a search for such bytes would not pay; else share;
- *   6. the rest: two-phase.
+ *   5. the rest: two-phase.
  *
  * Two-phase begins within each node, whose ranks unite their lists. The nodes'
  * lists are then classified in turn: their leaders go straight to storage, or
@@ -186,19 +185,6 @@ static enum coll_state choose_for_lists(struct coll_op *op)
     return in_two_phases(op);
 }
 
-static bool should_sieve(const struct coll_op *op)
-{
-    const struct coll_summary *all = &op->all;
-    int nnodes = op->context->nodes.nnodes;
-    uint64_t most;
-
-    if (nnodes == 1 && coll_has_no_holes(all))
-        return false;
-    return op->verb == COLL_READ && all->cb_nodes == 0 && may_unite(op) &&
-           !__builtin_mul_overflow(all->end - all->begin, nnodes, &most) &&
-           coll_sieve_pays(all, nnodes == op->file->size ? all->hulls : most);
-}
-
 static enum coll_state choose_by_access(struct coll_op *op, bool may_direct)
 {
     const struct coll_summary *all = &op->all;
@@ -209,12 +195,6 @@ static enum coll_state choose_by_access(struct coll_op *op, bool may_direct)
     }
     if (may_direct && op->file->size == 1)
         return chosen(op, ADIO_STRATEGY_DIRECT, "one rank only");
-    if (may_direct && should_sieve(op)) {
-        coll_explain(op, ADIO_STRATEGY_TWO_PHASE,
-                     "lists cost more than their holes, so nodes read those too");
-        op->is_sieved = true;
-        return COLL_UNITE;
-    }
     if (may_direct && !coll_is_scattered(all) && !all->is_tangled &&
         !coll_hop_pays(all, op->verb, first_hop(op)))
         return choose_for_lists(op);
@@ -324,7 +304,6 @@ enum coll_state coll_classify_nodes_step(struct coll_op *op)
         op->explain.aggregators = 0;
         return chosen(op, ADIO_STRATEGY_DIRECT, COLL_WHY_APART);
     }
-    if (op->is_sieved || !has_followers(op) || needs_no_exchange(op, nodes))
-        return COLL_STREAM;
-    return COLL_LEADERS;
+    return !has_followers(op) || needs_no_exchange(op, nodes) ? COLL_STREAM
+                                                              : COLL_LEADERS;
 }

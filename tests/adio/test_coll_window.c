@@ -12,7 +12,6 @@
 
 #define RANK_BYTES (1536u << 10) /* 12 rounds, if each rank aggregates */
 #define PIECE 2048u
-#define CELL 24u
 #define ROUND_MOST (1u << 20) /* cb_buffer_size: room for 15 slots */
 
 static struct {
@@ -155,64 +154,13 @@ static void test_the_file_ends_within_the_window(struct rng *common)
     file_close(&file);
 }
 
-/* Cells belong to ranks at random, or to nobody. The last rank of many has none. */
-static void deal_cells(struct access *access, uint64_t ncells)
-{
-    uint64_t owners = (unsigned)(test.size > 2 ? test.size - 1 : test.size);
-
-    access_init(access, ncells * CELL);
-    for (uint64_t i = 0; i < ncells; i++) {
-        uint64_t draw = rng_mix(test.seed + i);
-
-        if (draw % 8 != 0 && draw / 8 % owners == (unsigned)test.rank)
-            access_add(access, 5 + i * CELL, CELL, 0, 1, access->n * CELL, 0);
-    }
-}
-
-/* Up to three nodes read the holes too, and exchange nothing. More would read too much. */
-static void test_dense_lists_are_sieved(struct rng *common)
-{
-    uint64_t ncells = 1u << 17,
-             size = ncells * CELL - rng_below(common, 1u << 20);
-    struct adio_error error;
-    struct adio_file file;
-    struct access access;
-    uint64_t bytes;
-
-    test.what = "dense lists, past the end of the file";
-    fault.layout = (struct adio_layout){
-        .stripe_size = 256u << 10, .width = 4, .remote_piece = 64};
-    file_fill(test.seed, size);
-    file_open(&file);
-    for (int nfaults = 0; nfaults <= 1; nfaults++) {
-        fault_set((struct fault){
-            .code = -EIO, .test_countdown = test.rank == 0 ? nfaults : 0});
-        deal_cells(&access, ncells);
-        CHECK(coll_run(&file, COLL_READ, access.runs, access.n, NULL, &bytes,
-                       &error) == 0);
-        CHECK(bytes == access_bytes_below(&access, size));
-        CHECK(access_holds(&access, test.seed, size));
-        bytes = sum_of(file.explain.bytes_storage);
-        if (nfaults == 0 && nodes_here() <= 3)
-            CHECK(bytes > size / 16 * 15 &&
-                  file.explain.bytes_between_nodes == 0);
-        CHECK(nfaults > 0 || bytes <= 3 * size);
-        access_fini(&access);
-    }
-    fault = (struct fault){0};
-    file_close(&file);
-}
-
 void test_windows(uint64_t seed)
 {
     struct rng common;
 
-    test.seed = seed;
-    rng_init(&common, ~seed);
-    if (test.size > 1)
-        test_dense_lists_are_sieved(&common);
     if (nodes_here() == 1)
         return;
+    test.seed = seed;
     rng_init(&common, seed);
     rng_init(&drawing.rng, seed + 1 + (unsigned)test.rank);
     drawing.is_on = true;

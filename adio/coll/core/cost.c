@@ -7,12 +7,9 @@
 #define LINK_PAGE (COLL_PAGE / 8) /* the price of a page that is read again */
 #define LINK_PAGES_FREE 64 /* storage ends these before an exchange would end */
 #define SEARCH_RANK                                                            \
-    (64u << 10)             /* the price of a rank's messages and reductions */
-#define SEARCH_PIECE 1024   /* that of sending and sorting a piece */
-#define UNSEEN_SHARE 4      /* unrelated lists may share one page in so many */
-#define SIEVE_RUN 256       /* the price of a run that travels in a list */
-#define SIEVE_RUNS_MIN 4096 /* shorter lists take few messages */
-#define SIEVE_TIMES_MAX 4   /* bytes from storage for a wanted one */
+    (64u << 10)           /* the price of a rank's messages and reductions */
+#define SEARCH_PIECE 1024 /* that of sending and sorting a piece */
+#define UNSEEN_SHARE 4    /* unrelated lists may share one page in so many */
 
 struct load {
     uint64_t pieces, pages;
@@ -88,17 +85,6 @@ bool coll_hop_pays(const struct coll_summary *sum, enum coll_verb verb,
 
     return greatest(saved.pieces * price.pieces, saved.pages * price.pages) >
            sum->bytes;
-}
-
-bool coll_sieve_pays(const struct coll_summary *sum, uint64_t total)
-{
-    uint64_t runs = least(sum->runs * sum->asking, sum->blocks);
-
-    if (sum->bytes >
-        sum->end - sum->begin) /* storage sends shared bytes once */
-        return false;
-    return sum->remote_piece > 0 && runs >= SIEVE_RUNS_MIN * sum->asking &&
-           total / SIEVE_TIMES_MAX <= sum->bytes && total <= runs * SIEVE_RUN;
 }
 
 /* Related lists are always compared: storage is to send their bytes once. */

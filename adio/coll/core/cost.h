@@ -31,9 +31,6 @@ bool coll_has_large_pieces(const struct coll_summary *sum);
 bool coll_hop_pays(const struct coll_summary *sum, enum coll_verb verb,
                    enum coll_hop hop);
 
-/** True if nodes read their ranges, `total` bytes with all holes, sooner than lists. */
-bool coll_sieve_pays(const struct coll_summary *sum, uint64_t total);
-
 /** True if the bytes that ranks may want twice are worth a comparison of lists. */
 bool coll_search_pays(const struct coll_summary *sum);
 

@@ -94,7 +94,6 @@ struct coll_op {
     bool is_asked;            /* as the last time: no exchange */
     bool is_exchanged;        /* aggregators know what is wanted */
     bool is_probing;          /* UNITE only looks for overlaps */
-    bool is_sieved;           /* each node reads its range, with the holes */
     bool is_streamed;         /* through the nodes' rings, until a takeover */
     struct coll_op *inner;    /* the leaders' operation under way, or NULL */
     struct coll_passes passes;

@@ -5,7 +5,7 @@
  *   1. each rank publishes its next runs. If all might not fit, the ranks first
  *      meet with samples of their offsets, and find an offset below which they do;
  *   2. the node's last rank to come merges them, up to the first run that some
- *      rank has left out. A node that has no holes, or sieves, needs no merge;
+ *      rank has left out. A node without holes needs no merge;
  *   3. the nodes combine the summaries of their segments.
  *
  * Possible failure modes: none.
@@ -133,7 +133,7 @@ static uint64_t merge(const struct coll_op *op, const struct coll_summary *node,
         .room = room_for(op, sizeof(struct segment), RING_SEGMENTS),
     };
 
-    if (node->bytes == 0 || op->is_sieved || coll_has_no_holes(node)) {
+    if (node->bytes == 0 || coll_has_no_holes(node)) {
         segments_span(segments, greatest(node->begin, how.lo), node->end);
         return UINT64_MAX;
     }
@@ -171,7 +171,7 @@ bool coll_unite(struct coll_op *op)
 {
     struct coll_context *context = op->context;
     struct ring_buffer *shared = context->ring->buffer;
-    uint64_t cut = op->is_sieved ? 0 : UINT64_MAX;
+    uint64_t cut = UINT64_MAX;
     struct coll_stream *stream = op->stream;
 
     if (context->nodes.nnodes == 1 && coll_has_no_holes(&op->all)) {
@@ -182,7 +182,7 @@ bool coll_unite(struct coll_op *op)
         return true;
     }
     if (!op->is_entered)
-        stream->is_sampling = !op->is_sieved && must_sample(op);
+        stream->is_sampling = must_sample(op);
     if (stream->is_sampling) {
         if (!has_cut(op))
             return false;
