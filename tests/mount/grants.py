@@ -153,6 +153,18 @@ def a_create_is_one_request() -> None:
     assert made < 1.25 * 400 and recalls < 40
 
 
+def a_new_directory_needs_no_lookups() -> None:
+    """Each target lists it once. Lookups would add six requests for each directory."""
+    def fill() -> None:
+        for i in range(20):
+            os.mkdir(f"{DEFAULT}/own/{i}")
+            for name in range(12):
+                os.mknod(f"{DEFAULT}/own/{i}/{name}")
+
+    requests, _ = count_repeated("20 directories of 12 files", fill)
+    assert requests < 20 * 23
+
+
 def attributes_come_in_pages() -> None:
     os.mkdir(f"{DEFAULT}/many")
     for i in range(1000):
@@ -325,7 +337,8 @@ def a_stopped_mount_is_passed() -> None:
     assert look(CACHED, "stopped") == (1, ["file", "new"], True)
 
 
-for check in (a_create_is_one_request, second_import_is_cheap, second_status_is_cheap,
+for check in (a_create_is_one_request, a_new_directory_needs_no_lookups,
+              second_import_is_cheap, second_status_is_cheap,
               attributes_come_in_pages, a_picture_costs_one_read,
               a_busy_neighbor_leaves_a_large_file_cached,
               old_clients_cause_recalls, many_mounts_answer,

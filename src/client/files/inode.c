@@ -6,6 +6,7 @@
  */
 #include "client/files/file.h"
 #include "client/files/names.h"
+#include "client/grants/grants.h"
 
 #include <string.h>
 
@@ -210,8 +211,11 @@ int capstan_mkdir_at(struct capstan_session *session, uint64_t dir,
                             .type = INODE_DIR,
                             .mode = cli_mode(mode, 0),
                             .stat_out = stat_out};
+    int rc = make_at(session, "mkdir", dir, &make);
 
-    return make_at(session, "mkdir", dir, &make);
+    if (rc == 0 && stat_out != NULL)
+        cli_grants_made_dir(session, stat_out->ino);
+    return rc;
 }
 
 int capstan_mknod_at(struct capstan_session *session, uint64_t dir,

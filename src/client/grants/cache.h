@@ -82,6 +82,7 @@ struct capstan_grants {
     unsigned nconfirming;
     unsigned
         full_pages; /* listings that may yet bring attributes: prefetch.c */
+    _Atomic uint64_t made_dir; /* the last one that this mount has made */
     void (*ended)(void *ctx, uint64_t first, uint64_t count); /* or NULL */
     void *ended_ctx;
     uint64_t lease_ns; /* the latest of all targets' */

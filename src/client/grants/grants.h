@@ -26,6 +26,13 @@ void cli_grants_prefetch(struct capstan_session *session,
 bool cli_grants_list_fully(struct capstan_session *session, uint16_t target,
                            uint64_t dir);
 
+/** Note a directory that this mount has made, and is likely to fill. */
+void cli_grants_made_dir(struct capstan_session *session, uint64_t dir);
+
+/** Before a lookup in that directory: fetch its names at the target instead, once. */
+void cli_grants_list_made(struct capstan_session *session,
+                          const struct cli_call *lookup, uint64_t deadline_ns);
+
 /** Return the inode that a name last stood for, or 0. */
 uint64_t cli_grants_guess(struct capstan_session *session, uint16_t target,
                           uint64_t dir, struct proto_bytes name);

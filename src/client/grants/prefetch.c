@@ -23,6 +23,16 @@
 #define FULL_PAGES (3 * FANOUT_MAX) /* after the last lookup of a listed file */
 #define LISTED_ALL UINT64_MAX
 
+static void fetch_names(struct capstan_session *session,
+                        const struct cli_call *lookup, uint64_t deadline_ns)
+{
+    struct cli_call call = {.target = lookup->target,
+                            .opcode = PROTO_OP_readdir_names,
+                            .req.readdir_names.dir = lookup->req.lookup.parent};
+
+    cli_call(session, &call, deadline_ns);
+}
+
 static int take_place(void *ctx, const union proto_rep *rep)
 {
     struct proto_req_readdir *next = ctx;
@@ -141,11 +151,36 @@ void cli_grants_prefetch(struct capstan_session *session,
     }
     pthread_mutex_unlock(&grants->lock);
     if (wants_names)
-        cli_call(session,
-                 &(struct cli_call){.target = lookup->target,
-                                    .opcode = PROTO_OP_readdir_names,
-                                    .req.readdir_names.dir = page.dir},
-                 deadline_ns);
+        fetch_names(session, lookup, deadline_ns);
     else if (page.after != LISTED_ALL)
         fetch_attributes(session, lookup->target, page, nfound, deadline_ns);
+}
+
+void cli_grants_made_dir(struct capstan_session *session, uint64_t dir)
+{
+    if (session->grants != NULL)
+        session->grants->made_dir = dir;
+}
+
+void cli_grants_list_made(struct capstan_session *session,
+                          const struct cli_call *lookup, uint64_t deadline_ns)
+{
+    struct capstan_grants *grants = session->grants;
+    uint64_t dir = lookup->req.lookup.parent;
+    const struct grant_target *target;
+    struct grant_node *node = NULL;
+    bool is_first;
+
+    if (grants == NULL || dir != grants->made_dir)
+        return;
+    pthread_mutex_lock(&grants->lock);
+    target = cache_target(grants, lookup->target);
+    if (target != NULL && target->token != 0)
+        node = cache_node(grants, target->id, grant_names_of(dir), true);
+    is_first = node != NULL && node->names == NULL && node->nmisses == 0;
+    if (is_first)
+        node->nmisses = 1; /* the next miss tries again */
+    pthread_mutex_unlock(&grants->lock);
+    if (is_first)
+        fetch_names(session, lookup, deadline_ns);
 }

@@ -204,6 +204,7 @@ static int look_once(struct capstan_session *session,
     };
     int rc;
 
+    cli_grants_list_made(session, &call, deadline_ns);
     rc = call_lookup(session, &call, deadline_ns, found);
     if (session->grants != NULL)
         cli_grants_prefetch(session, &call, deadline_ns);
