@@ -2,9 +2,9 @@
 /*
  * Linux ignores a reply's attributes if anything has touched the inode since the
  * request, even an older reply (attr_version, in fs/fuse/inode.c). So nothing here
- * rests on a reply: the mount drops the pages and raises the size itself, which voids
- * the replies on their way. A smaller size reaches the kernel by the next reply, or
- * by a short read (read.c).
+ * rests on a reply: the mount drops the pages and raises the size itself, and voids
+ * the replies on their way once for each size. A smaller size reaches the kernel by
+ * the next reply, or by a short read (read.c).
  *
  * Possible failure modes are:
  *
@@ -76,11 +76,13 @@ static void tell_kernel(struct fuse_fs *fs, struct pages_node *node,
                         const struct file_state *state, bool drops)
 {
     uint64_t spoils = node->spoils;
+    bool voids = (state->size != node->size || state->size == 0) &&
+                 clock_now(clock_real()) >= node->lent_ns;
 
     assert(!node->is_refreshing);
     node->is_refreshing = true;
     pthread_mutex_unlock(&fs->pages->lock);
-    if (drops || state->size == 0)
+    if (drops || voids)
         fuse_lowlevel_notify_inval_inode(fs->fuse, state->ino, drops ? 0 : -1,
                                          0);
     if (state->size > 0 && node->cut <= state->changes)
