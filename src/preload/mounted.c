@@ -76,7 +76,8 @@ static bool is_our_cluster(uint64_t digest)
         capstan_session_cluster(session, &ours);
         px_leave();
     }
-    return has_cluster = ours.digest == digest;
+    has_cluster = ours.digest == digest;
+    return ours.digest == digest;
 }
 
 static bool may_bypass(int fd, struct px_open *open, size_t len)
@@ -85,7 +86,8 @@ static bool may_bypass(int fd, struct px_open *open, size_t len)
 
     if (now < open->refusal_ns)
         return false;
-    if ((open->credit -= (int64_t)len) >= 0 && now < open->bypass_ns)
+    if (atomic_fetch_sub(&open->credit, (int64_t)len) >= (int64_t)len &&
+        now < open->bypass_ns)
         return true;
     word =
         (uint64_t)(CREDIT_BYTES - atomic_exchange(&open->credit, CREDIT_BYTES));
