@@ -60,6 +60,23 @@ def test_renamed_weights_load() -> None:
         assert "embed_out.weight" in load()
 
 
+def test_tensors_that_transformers_skips_are_set_aside() -> None:
+    for config, old in (
+            (transformers.GPT2Config(**TINY), "transformer.h.0.attn.bias"),
+            (transformers.LlamaConfig(**TINY), "model.layers.0.self_attn.rotary_emb.inv_freq")):
+        model = transformers.AutoModelForCausalLM.from_config(config)
+        model.save_pretrained("old")
+        stored = safetensors.torch.load_file("old/model.safetensors")
+        os.remove("old/model.safetensors")
+        safetensors.torch.save_file({**stored, old: torch.ones(1), "foreign": torch.ones(1)},
+                                    "old/model.safetensors", {"format": "pt"})
+        _, said = type(model).from_pretrained("old", output_loading_info=True)
+        found = capstan.torch.load_safetensors("old")
+        assert model.load_state_dict(found, strict=False) == ([], list(said["unexpected_keys"]))
+        assert "foreign" in found and old not in list(found) and found[old] == 1
+        assert old in list(capstan.torch.load_safetensors("old", rename=False))
+
+
 def test_transposed_weights_are_converted_or_refused() -> None:
     model = transformers.Qwen3VLMoeForConditionalGeneration(transformers.Qwen3VLMoeConfig(
         text_config={**TINY, "num_key_value_heads": 2, "head_dim": 8, "num_experts": 3,

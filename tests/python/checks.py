@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import contextlib
+import gc
 import inspect
 import multiprocessing
 import multiprocessing.connection
 import os
 import subprocess
+import sys
 import tempfile
+import traceback
 import warnings
 from typing import Any, Callable, Iterator
 
@@ -55,7 +58,7 @@ def variables(**values: Any) -> Iterator[None]:
         yield
     finally:
         for name in values:
-            del os.environ[name]
+            os.environ.pop(name, None)  # Lightning removes some itself
 
 
 def _rank(rank: int, size: int, store: str, call: Callable[[int], None]) -> None:
@@ -87,3 +90,20 @@ def gathered(value: Any) -> list[Any]:
     values = [None] * dist.get_world_size()
     dist.all_gather_object(values, value)
     return values
+
+
+def run_checks(*modules: Any) -> None:
+    """Run their test functions, or those that the command line names, and exit."""
+    failed = []
+    gc.freeze()
+    for module in modules:
+        for name, check in list(vars(module).items()):
+            if name.startswith("test_") and name in (sys.argv[1:] or [name]):
+                try:
+                    check()
+                    print(f"ok: {name}", flush=True)
+                except BaseException:  # PyTorch's is no Exception
+                    traceback.print_exc()
+                    failed.append(name)
+                gc.collect()  # else children that are forked would collect DataLoaders
+    sys.exit(f"failed: {' '.join(failed)}" if failed else 0)

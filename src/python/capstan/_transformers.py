@@ -12,6 +12,10 @@ names that were left out are known from
 
 Converted weights: transformers renames, joins or transposes the tensors of some classes when it
 loads them. Its from_pretrained() does that here, too.
+
+Unused tensors: published files keep buffers that the class no longer stores, such as GPT-2's
+masks. If that is the only difference, they are set aside without from_pretrained(), which might
+copy all other tensors.
 """
 from __future__ import annotations
 
@@ -33,6 +37,7 @@ from capstan._lib import Error
 
 _EMBEDDING = re.compile(r"(^|\.)(embed_tokens|wte|word_embeddings|tok_embeddings)\.weight$")
 _HAS_HEAD = ("ForCausalLM", "LMHeadModel")
+_COMPUTED = ("rotary_emb.inv_freq", "position_ids")  # buffers that any class may have dropped
 
 
 Shapes = dict[str, tuple[int, ...]]
@@ -42,6 +47,7 @@ class Conversion(NamedTuple):
     """What from_pretrained() has to do with a model's files."""
     config: dict[str, Any]
     misleading: list[str]  # tensors that have a name of the model's, but not its values
+    unused: frozenset[str] = frozenset()  # if there are any, nothing else is to be done
 
     def refusals(self, remedy: str) -> dict[str, Error]:
         return {name: Error(-errno.ENOTSUP, f"{name}: transformers converts it for a "
@@ -78,8 +84,17 @@ def _misleading(model: Any, stored: Shapes) -> list[str]:
     return found
 
 
+def _unused(model: Any, left_over: set[str]) -> frozenset[str]:
+    """The tensors without a place in the model that from_pretrained() skips silently."""
+    buffers = dict(model.named_buffers())
+    endings = tuple(end for end in _COMPUTED if any(name.endswith(end) for name in buffers))
+    patterns = getattr(model, "_keys_to_ignore_on_load_unexpected", None) or ()
+    return frozenset(name for name in left_over if name in buffers or name.endswith(endings) or
+                     any(re.search(pattern, name) for pattern in patterns))
+
+
 def _by_class(config: dict[str, Any], stored: Shapes) -> tuple[dict[str, str], Conversion | None]:
-    """The ties, and a conversion if names mislead or are left over on both sides."""
+    """The ties, and a conversion if names mislead, are left over on both sides, or are unused."""
     model_class, torch = _model_class(config), sys.modules["torch"]
     with torch.random.fork_rng(devices=[]), torch.device("meta"):
         model = model_class(model_class.config_class.from_dict(config))
@@ -90,9 +105,11 @@ def _by_class(config: dict[str, Any], stored: Shapes) -> tuple[dict[str, str], C
             if other in stored}
     if "quantization_config" in config:  # they are for a model that a quantizer has changed
         return ties, None
-    misleading = _misleading(model, stored)
-    is_renamed = any(same[0] not in ties for same in names.values()) and stored.keys() - ties.keys()
-    return ties, Conversion(config, misleading) if misleading or is_renamed else None
+    misleading, left_over = _misleading(model, stored), stored.keys() - ties.keys()
+    if misleading or left_over and any(same[0] not in ties for same in names.values()):
+        return ties, Conversion(config, misleading)
+    unused = _unused(model, left_over)
+    return ties, Conversion(config, [], unused) if unused else None
 
 
 def _by_config(text: bytes, stored: Shapes) -> tuple[dict[str, str], Conversion | None, str]:
@@ -173,6 +190,8 @@ def rename(conversion: Conversion, tensors: dict[str, Any],
            ties: dict[str, str]) -> tuple[dict[str, Any], dict[str, Error]]:
     """The tensors as the state_dict() of the config's class has them, and those that are
     refused. Not collective."""
+    if conversion.unused:
+        return {name: tensors[name] for name in tensors if name not in conversion.unused}, {}
     try:
         return _convert(conversion, tensors, ties), {}
     except Exception as error:  # any fault of transformers
