@@ -2,6 +2,7 @@
 """Capstan's classes when programs subclass, wrap, join and split them as they do PyTorch's."""
 from __future__ import annotations
 
+import importlib.util
 import itertools
 import os
 import random
@@ -42,6 +43,10 @@ def loaded(data: Any) -> list[Any]:
 
 def test_pictures_are_in_torchvision_s_order() -> None:
     packed = make_pictures()
+    if importlib.util.find_spec("torchvision"):  # `tests/run pip` has it
+        from torchvision import datasets
+
+        assert loaded(datasets.ImageFolder("cars", **WIDTH)) == loaded(ImageFolder(packed, **WIDTH))
     shutil.copytree("cars", "indexed-cars")
     command("index", "--format", "raw", "indexed-cars")
     for path in packed, "indexed-cars":
@@ -60,6 +65,12 @@ class Twice(ImageFolder):
 
     def __getitem__(self, number: int) -> Any:
         return self.__getitems__([number // 2])[0]
+
+
+class Decorated(Twice):
+    @torch.no_grad()
+    def __getitem__(self, number: int) -> Any:
+        return next(self.__getitems__([half])[0] for half in [number // 2])
 
 
 class Both(Coarse):
@@ -95,6 +106,7 @@ def test_a_data_loader_gives_the_items_of_subclasses_and_wrappers() -> None:
         assert loaded(Subset(data, [9, -1, 0])) == [coarse[9], coarse[-1], coarse[0]]
         assert loaded(ConcatDataset([data, plain])) == coarse + loaded(plain)
     assert loaded(Twice(path, **WIDTH))[::2] == loaded(plain)
+    assert loaded(Decorated(path, **WIDTH))[::2] == loaded(plain)
     reads = plain._samples.reads
     loaded(Subset(plain, range(8)))
     assert plain._samples.reads == reads + 2  # a batch is read together

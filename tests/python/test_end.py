@@ -22,6 +22,10 @@ with capstan.Dataset(sys.argv[1], batch=16, epochs=2) as data:
             raise KeyError("in the middle")
         if batch.step == 2 and how == "exit":
             sys.exit(3)
+        if batch.step == 2 and how == "raise":
+            raise SystemExit(3)
+        if sys.argv[2] == "raise":
+            comm.Barrier()  # as for gradients: the others do not reach the loader again
         if batch.step == 2 and how == "quit":
             quit("a reason")
         if batch.step == 2 and how == "interrupt":

@@ -15,7 +15,7 @@ make_tree
 ends() {
     rm -f "$work"/rank.*
     timeout -k 5 120 "$MPIRUN" --oversubscribe -n "$1" \
-        sh -c 'exec "$@" >"$0.$$" 2>&1' "$work/rank" "$python" \
+        sh -c 'exec "$@" >"$0.$$" 2>&1' "$work/rank" "$python" ${runner:+-m "$runner"} \
         "$top_srcdir/tests/python/test_end.py" "$work/data" "$2" \
         >"$work/mpirun" 2>&1 </dev/null
     rc=$?
@@ -37,7 +37,21 @@ ends 2 caught 0 "went on to the end"
 ! grep -q SystemExit "$work/out" || die "a thread that ends is an error"
 ends 1 middle 1 "KeyError: 'in the middle'"
 ends 1 exit 3 ""
+(runner=mpi4py ends 2 raise 3 "") || exit 1
 echo "ok: programs end"
+
+(
+    cd "$work" || exit 99
+    imports=$top_srcdir/tests/python/test_import.py
+    "$python" "$imports" os.mkdir || die "a lone process"
+    mpi 1 env CAPSTAN_PYTHON_HOOKS=exit "$python" "$imports" sys.exit || die "one hook"
+    CAPSTAN_PYTHON_HOOKS=off "$python" -c 'import capstan' 2>&1 |
+        grep -q "HOOKS=off: give all, none" || die "a wrong switch"
+    export CAPSTAN_PYTHON_HOOKS=none
+    mpi 1 "$python" "$imports" || die "no hook"
+    ends 2 middle 1 "KeyError: 'in the middle'"
+) || exit 1
+echo "ok: the switch of the hooks"
 
 echo 'print("still", "here")' |
     "$python" -i "$top_srcdir/tests/python/test_end.py" "$work/data" middle \

@@ -1,14 +1,13 @@
 # SPDX-License-Identifier: BSD-3-Clause
 """Runs the checks of check_*.py, or those that are named, by test_frameworks.sh. One process
 does them all, and ranks are forked: the frameworks take seconds to import."""
-import gc
 import sys
-import traceback
 import warnings
 
 sys.modules["mpi4py"] = None  # type: ignore
 import check_classes  # noqa: E402
 import check_epochs  # noqa: E402
+import check_hooks  # noqa: E402
 import check_memory  # noqa: E402
 import check_mixtures  # noqa: E402
 import check_newcomers  # noqa: E402
@@ -17,22 +16,12 @@ import check_resuming  # noqa: E402
 import check_states  # noqa: E402
 import check_trainers  # noqa: E402
 import check_values  # noqa: E402
+from checks import run_checks  # noqa: E402
 
 if __name__ == "__main__":
     warnings.simplefilter("ignore")
     warnings.filterwarnings("error", module="capstan|check")
     warnings.filterwarnings("ignore", category=DeprecationWarning)
-    failed = []
-    gc.freeze()
-    for module in (check_classes, check_epochs, check_memory, check_mixtures, check_newcomers,
-                   check_repeats, check_resuming, check_states, check_trainers, check_values):
-        for name, check in list(vars(module).items()):
-            if name.startswith("test_") and name in (sys.argv[1:] or [name]):
-                try:
-                    check()
-                    print(f"ok: {name}", flush=True)
-                except BaseException:  # PyTorch's is no Exception
-                    traceback.print_exc()
-                    failed.append(name)
-                gc.collect()  # else children that are forked would collect DataLoaders
-    sys.exit(f"failed: {' '.join(failed)}" if failed else 0)
+    run_checks(check_classes, check_epochs, check_hooks, check_memory, check_mixtures,
+               check_newcomers, check_repeats, check_resuming, check_states, check_trainers,
+               check_values)

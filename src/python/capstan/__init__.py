@@ -14,10 +14,12 @@ first call that can use it.
 
 capstan.torch has datasets for PyTorch, and capstan.fsspec the file system for
 pandas and others.
+
+The import wraps os.mkdir(), and under mpirun sys.exit(). CAPSTAN_PYTHON_HOOKS=none turns
+off these and the hooks for PyTorch, which the manual's page on PyTorch lists.
 """
 import importlib
 import os
-import sys
 from typing import TYPE_CHECKING
 
 from capstan import _end, _local_name, _mpi
@@ -58,5 +60,5 @@ _local_name.guard()
 if _mpi.is_worker():
     if _mpi.is_launched():
         os.environ["MPI4PY_RC_INITIALIZE"] = "false"
-elif "mpi4py.MPI" in sys.modules or _mpi.is_launched():
+else:
     _end.watch()

@@ -4,7 +4,8 @@
 PyTorch takes an id without "://" for a local directory, and would save to ./capstan:/x.
 It has no registry of storages, so install() wraps the function that chooses one, when
 PyTorch imports it: such an id gets StorageWriter or StorageReader. "capstan:///x" stays
-fsspec's. Where PyTorch has the feature but not the name that is wrapped, that is a warning.
+fsspec's. Where PyTorch has the feature but that function is missing or has other parameters, it
+is left alone, with a warning.
 """
 from __future__ import annotations
 
@@ -16,7 +17,7 @@ import os
 import sys
 from typing import Any
 
-from capstan import _frameworks
+from capstan import _hooks
 
 _PACKAGE = "torch.distributed.checkpoint"
 
@@ -29,42 +30,38 @@ def _storage(given: Any, checkpoint_id: Any, is_reader: bool) -> Any:
     return (ours.StorageReader if is_reader else ours.StorageWriter)._for_id(name)
 
 
-def _choose(original: Any, storage: Any, checkpoint_id: Any, reader: bool = False) -> Any:
-    return original(_storage(storage, checkpoint_id, reader), checkpoint_id, reader)
+def _takes(owner: Any, name: str, *parameters: str) -> bool:
+    found = getattr(owner, name, None)
+    return found is not None and inspect.signature(found).parameters.keys() >= set(parameters)
 
 
-def _execute_save(original: Any, *arguments: Any, **options: Any) -> Any:
-    """The process that saves in the background may not import this package by itself."""
-    options["storage_writer"] = _storage(options.get("storage_writer"),
-                                         options.get("checkpoint_id"), False)
-    return original(*arguments, **options)
+def _wrap(original: Any, storage: str, is_reader: bool) -> Any:
+    """Fill in the parameter that `storage` names, and pass all others on as they are."""
+    signature = inspect.signature(original)
 
+    @functools.wraps(original)
+    def wrapper(*arguments: Any, **options: Any) -> Any:
+        call = signature.bind(*arguments, **options)
+        call.arguments[storage] = _storage(call.arguments.get(storage),
+                                           call.arguments.get("checkpoint_id"), is_reader)
+        return original(*call.args, **call.kwargs)
 
-def _wrap(owner: Any, name: str, wrapper: Any) -> bool:
-    original = getattr(owner, name, None)
-    if original is not None:
-        setattr(owner, name, functools.wraps(original)(
-            lambda *arguments, **options: wrapper(original, *arguments, **options)))
-    return original is not None
-
-
-def _takes(call: str, parameter: str) -> bool:
-    """Older versions of PyTorch lack calls and parameters."""
-    found = getattr(sys.modules[_PACKAGE], call, None)
-    return found is not None and parameter in inspect.signature(found).parameters
+    return wrapper
 
 
 def _wrap_all() -> None:
-    executor = getattr(sys.modules.get(f"{_PACKAGE}._async_process_executor"),
-                       "_ProcessBasedAsyncCheckpointExecutor", None)
-    for owner, name, wrapper, call, parameter in (
-            (sys.modules.get(f"{_PACKAGE}.state_dict_saver"), "_storage_setup", _choose,
-             "save", "checkpoint_id"),
-            (sys.modules.get(f"{_PACKAGE}.state_dict_loader"), "_storage_setup", _choose,
-             "load", "checkpoint_id"),
-            (executor, "execute_save", _execute_save, "async_save", "async_checkpointer_type")):
-        if not _wrap(owner, name, wrapper) and _takes(call, parameter):
-            _frameworks.warn_missing(_PACKAGE, name, (
+    saver, loader, process = (sys.modules.get(f"{_PACKAGE}.{name}") for name in (
+        "state_dict_saver", "state_dict_loader", "_async_process_executor"))
+    # The process that saves in the background may not import this package by itself.
+    executor = getattr(process, "_ProcessBasedAsyncCheckpointExecutor", None)
+    for owner, name, storage, call, feature in (
+            (saver, "_storage_setup", "storage", "save", "checkpoint_id"),
+            (loader, "_storage_setup", "storage", "load", "checkpoint_id"),
+            (executor, "execute_save", "storage_writer", "async_save", "async_checkpointer_type")):
+        if _takes(owner, name, storage, "checkpoint_id"):
+            setattr(owner, name, _wrap(getattr(owner, name), storage, call == "load"))
+        elif _takes(sys.modules[_PACKAGE], call, feature):  # older versions lack the feature
+            _hooks.warn_missing(_PACKAGE, f"{name}({storage}, checkpoint_id)", (
                 f'{call}() takes checkpoint_id="capstan:/PATH" for a local directory: give it '
                 "capstan.torch.StorageWriter or StorageReader"))
 
@@ -88,13 +85,16 @@ class _Finder:
             spec = importlib.util.find_spec(name)
         finally:
             self._is_finding = False
-        if spec is not None:
-            _wrap(spec.loader, "exec_module", _exec_module)
+        if spec is not None and spec.loader is not None:
+            setattr(spec.loader, "exec_module",
+                    functools.partial(_exec_module, spec.loader.exec_module))
         return spec
 
 
 @functools.lru_cache(None)
 def install() -> None:
+    if "checkpoint_id" not in _hooks.ENABLED:
+        return
     if _PACKAGE in sys.modules:
         _wrap_all()
     else:

@@ -13,8 +13,10 @@ Python ends a program in this order:
     3. Functions of atexit, the last registered first.
     4. MPI_Finalize, by mpi4py.
 
-So the job is aborted in 3, or in 2 if threads might never end. A `raise
-SystemExit(1)` cannot be told from an ordinary end; sys.exit(1) can.
+So the job is aborted in 3, or in 2 if threads might never end. Python tells no hook
+the status of a SystemExit, so sys.exit() is replaced. A `raise SystemExit(1)` is seen only
+by `python3 -m mpi4py`. That would abort in 4, but open loaders wait for the other ranks
+in 3, so its set_abort_status() is wrapped too.
 """
 from __future__ import annotations
 
@@ -25,11 +27,22 @@ import os
 import signal
 import sys
 import threading
+from typing import Any
 
-from capstan import _mpi
+from capstan import _hooks, _mpi
 
 _pid = os.getpid()
 _exit_status = 0  # of the sys.exit() that ends the program
+
+
+def _note_exit(code: Any) -> None:
+    global _exit_status
+    _exit_status = code & 255 if isinstance(code, int) else int(code is not None)
+
+
+def _set_abort_status(original: Any, status: Any) -> None:
+    _note_exit(status.code if isinstance(status, SystemExit) else status)
+    original(status)
 
 
 class _Exit(SystemExit):
@@ -38,13 +51,11 @@ class _Exit(SystemExit):
 
     @property
     def code(self):
-        global _exit_status
         code = SystemExit.code.__get__(self)
         try:
             sys._getframe(1)
         except ValueError:
-            _exit_status = code & 255 if isinstance(code, int) else \
-                int(code is not None)
+            _note_exit(code)
         return code
 
     @code.setter
@@ -105,11 +116,20 @@ def _abort_before_threads() -> None:
 
 
 @functools.lru_cache(None)
-def watch() -> None:
-    """From here on, a rank that fails ends all. Only for programs of MPI: other launchers
-    do that themselves."""
-    sys.exit = _exit
-    setattr(_sitebuiltins, "SystemExit", _Exit)  # that exit() and quit() raise
+def _install() -> None:
+    if "exit" in _hooks.ENABLED:
+        sys.exit = _exit
+        setattr(_sitebuiltins, "SystemExit", _Exit)  # that exit() and quit() raise
+        runner: Any = sys.modules.get("mpi4py.run")
+        if hasattr(runner, "set_abort_status"):
+            runner.set_abort_status = functools.partial(_set_abort_status, runner.set_abort_status)
     atexit.register(abort_failed)
     if hasattr(threading, "_register_atexit"):
         threading._register_atexit(_abort_before_threads)
+
+
+def watch() -> None:
+    """From here on, a rank that fails ends all. Only for jobs of MPI: other launchers
+    do that themselves."""
+    if _mpi.is_launched() or has_others():
+        _install()

@@ -4,18 +4,24 @@
 None tells the dataset, which sees only a DataLoader. So it looks for them among its
 callers. A worker that was forked has its parent's callers still. That takes names which
 are theirs to change: one that is missing is a warning, with what the program must do.
+So is a framework that calls while this hook is off. Only their frames' variables are read.
 
 Otherwise programs would silently train on wrong data: Lightning tells only samplers its epoch,
 and Accelerate divides one rank's samples among all ranks as if they were the whole dataset.
 """
 from __future__ import annotations
 
+import functools
 import gc
+import inspect
 import math
 import sys
 import warnings
 import weakref
 from typing import Any, Iterator, NamedTuple
+
+from capstan import _hooks
+from capstan._hooks import warn_missing
 
 _LIGHTNINGS = "lightning.pytorch", "pytorch_lightning"
 _LOOPS = "_FitLoop", "_EvaluationLoop", "_PredictionLoop"
@@ -25,7 +31,23 @@ _LOADERS = "DataLoaderShard", "DataLoaderDispatcher", "IterableDatasetShard"
 _BY_ACCELERATE = ("IterableDataset may lose samples, and its state may be wrong: leave its "
                   "DataLoader out of prepare()")
 _STATEFUL = "torchdata.stateful_dataloader"
-_BY_TORCHDATA = "a state from the last step of an epoch may resume in the wrong epoch"
+_BY_TORCHDATA = ("a StatefulDataLoader may resume IterableDataset at a wrong step: give the "
+                 "dataset workers=N, and save its own state_dict()")
+_DCP = "torch.distributed.checkpoint"
+_BY_DCP = ("load() may not notice that a dataset has changed: store the dataset's state with "
+           "capstan.save_checkpoint()")
+_DATA = "torch.utils.data"
+_BY_DATA = ("a wrapper that repeats IterableDataset in a DataLoader's workers may lose or repeat "
+            "steps: give the dataset workers=N instead")
+
+# The local variables that are read, by package, module and function.
+_VARIABLES = {
+    (_DCP, "state_dict_loader"): {"load": ["storage_reader"]},
+    (_DATA, "_utils.fetch"): {"_IterableDatasetFetcher.fetch": ["self"]},
+    (_STATEFUL, "worker"): {"_worker_loop": ["r", "fetcher"]},
+    (_STATEFUL, "stateful_dataloader"): {
+        "_StatefulSingleProcessDataLoaderIter.__init__": ["self", "next_iter_state"],
+        "_StatefulMultiProcessingDataLoaderIter.__init__": ["self", "next_iter_state"]}}
 
 # The datasets into which an iterator of a StatefulDataLoader has loaded states.
 _restored: weakref.WeakKeyDictionary[Any, list[Any]] = weakref.WeakKeyDictionary()
@@ -50,36 +72,54 @@ class Restoring(NamedTuple):
     is_of_one: bool = True  # it holds the state of one of our datasets, not of several
 
 
-def warn_missing(package: str, name: str, consequence: str) -> None:
-    version = getattr(sys.modules.get(package.partition(".")[0]), "__version__", "")
-    warnings.warn(f"{package} {version} has no {name}, so {consequence}", RuntimeWarning)
+def _is_enabled() -> bool:
+    return "callers" in _hooks.ENABLED
 
 
-def _frames(module: str) -> Iterator[Any]:
-    """Of the running functions of a module, the innermost first."""
-    frame: Any = sys._getframe(1) if module in sys.modules else None
-    while frame is not None:
-        if frame.f_globals.get("__name__") == module:
-            yield frame
-        frame = frame.f_back
-
-
-def _callers(package: str) -> list[tuple[Any, str]]:
-    """Objects of this package whose methods are running, the innermost first, and the names
-    of those methods."""
+def _running(package: str) -> list[Any]:
+    """The frames of the running functions of a package or module, the innermost first."""
     found = []
-    frame: Any = sys._getframe(1)
+    frame: Any = sys._getframe(1) if package in sys.modules else None
     while frame is not None:
-        if str(frame.f_globals.get("__name__")).startswith(package + "."):
-            found.append((frame.f_locals.get("self"), frame.f_code.co_name))
+        if f"{frame.f_globals.get('__name__')}.".startswith(package + "."):
+            found.append(frame)
         frame = frame.f_back
     return found
+
+
+def _permitted(frames: list[Any], package: str, consequence: str) -> list[Any]:
+    if not frames or _is_enabled():
+        return frames
+    warnings.warn(f"{package} is calling and {_hooks.VARIABLE} lacks `callers', so {consequence}",
+                  RuntimeWarning)
+    return []
+
+
+def _variables_of(module: str, path: str) -> tuple[str, ...]:
+    try:
+        function: Any = functools.reduce(getattr, path.split("."), sys.modules.get(module))
+        code = inspect.unwrap(function).__code__
+    except AttributeError:
+        return ()
+    return code.co_varnames + code.co_cellvars
+
+
+def _frames(package: str, module: str, consequence: str) -> list[Any]:
+    """The running frames of a module of _VARIABLES. A frame cannot tell a variable that was
+    renamed from one that is not set yet, so the names are looked up in the code."""
+    if not _running(package):
+        return []
+    for path, names in _VARIABLES[package, module].items():
+        for name in set(names).difference(_variables_of(f"{package}.{module}", path)):
+            warn_missing(package, f"variable {name} in {module}.{path}()", consequence)
+    return _permitted(_running(f"{package}.{module}"), package, consequence)
 
 
 def _calling(package: str, module: str, names: tuple[str, ...],
              consequence: str) -> Iterator[tuple[str, Any, str]]:
     """The callers that are of those classes: the class's name, the object, the method."""
-    callers = _callers(package)
+    callers = [(frame.f_locals.get("self"), frame.f_code.co_name)
+               for frame in _permitted(_running(package), package, consequence)]
     classes = {name: getattr(sys.modules.get(f"{package}.{module}"), name, None) for name in names}
     for name, kind in classes.items() if callers else ():
         if kind is None:
@@ -91,7 +131,9 @@ def _calling(package: str, module: str, names: tuple[str, ...],
 def stored_keys() -> list[str] | None:
     """The keys of the checkpoint that torch.distributed.checkpoint.load() is about to read,
     or None if it is not asking."""
-    for frame in _frames("torch.distributed.checkpoint.state_dict_loader"):
+    for frame in _frames(_DCP, "state_dict_loader", _BY_DCP):
+        if "storage_reader" not in frame.f_locals:
+            continue
         try:
             return list(frame.f_locals["storage_reader"].read_metadata().state_dict_metadata)
         except Exception:  # load() reads them again, and tells what is wrong
@@ -100,11 +142,11 @@ def stored_keys() -> list[str] | None:
 
 
 def is_dcp_saving() -> bool:
-    return any(_frames("torch.distributed.checkpoint.state_dict_saver"))
+    return bool(_running(f"{_DCP}.state_dict_saver"))
 
 
 def _restoring_frame() -> Any:
-    return next((frame for frame in _frames(f"{_STATEFUL}.stateful_dataloader")
+    return next((frame for frame in _frames(_STATEFUL, "stateful_dataloader", _BY_TORCHDATA)
                  if frame.f_locals.get("next_iter_state")), None)
 
 
@@ -135,7 +177,7 @@ def restored_with(dataset: Any) -> list[Any]:
 def worker_start() -> Any:
     """In a worker of a StatefulDataLoader that prepares an iteration: an object that stands for
     that iteration. Else None."""
-    for frame in _frames(f"{_STATEFUL}.worker"):
+    for frame in _frames(_STATEFUL, "worker", _BY_TORCHDATA):
         if frame.f_code.co_name == "_worker_loop":
             request = frame.f_locals.get("r", frame.f_code)
             return None if isinstance(request, tuple) else request
@@ -144,15 +186,19 @@ def worker_start() -> Any:
 
 def fetcher() -> Any:
     """In a DataLoader's worker: an object that stands for the loader's iteration, or None."""
-    for frame in _frames("torch.utils.data._utils.fetch"):
+    if not _is_enabled() and all(frame.f_code.co_name != "fetch" for frame in _running(_DATA)):
+        return None  # the loader itself begins an iteration, so this is no repeat to warn of
+    for frame in _frames(_DATA, "_utils.fetch", _BY_DATA):
         return frame.f_locals.get("self")
-    return next((frame.f_locals["fetcher"] for frame in _frames(f"{_STATEFUL}.worker")
+    return next((frame.f_locals["fetcher"] for frame in _frames(_STATEFUL, "worker", _BY_TORCHDATA)
                  if "fetcher" in frame.f_locals), None)
 
 
 def has_items_left(base_seed: int, dataset: Any, count: float) -> bool:
     """May the DataLoader whose workers have that seed still hold some of a dataset's `count`
     items? A wrapper has another number of them."""
+    if not _is_enabled():
+        return True
     for found in gc.get_objects():
         if "MultiProcessingDataLoaderIter" in type(found).__name__ and \
                 getattr(found, "_base_seed", None) == base_seed and \
@@ -166,11 +212,12 @@ def is_batched_by_caller() -> bool:
     """For __iter__(): is its own caller a DataLoader that stacks items by default_collate()?
     A dataset in between may take the batches apart."""
     frame: Any = sys._getframe(1).f_back
-    if frame is None or frame.f_globals.get("__name__") != "torch.utils.data._utils.fetch":
+    if not _is_enabled() or frame is None or \
+            frame.f_globals.get("__name__") != f"{_DATA}._utils.fetch":
         return False
     fetcher = frame.f_locals.get("self")
     return getattr(fetcher, "auto_collation", False) and \
-        getattr(fetcher, "collate_fn", None) is sys.modules["torch.utils.data"].default_collate
+        getattr(fetcher, "collate_fn", None) is sys.modules[_DATA].default_collate
 
 
 def _accelerate() -> Iterator[tuple[str, Any, str]]:

@@ -4,13 +4,16 @@
 fsspec, and with it Lightning and PyTorch's own writer, takes "capstan:/run" for a relative
 path; so does all that knows only local files, however it is spelled. Checkpoints would go
 to the disk of one node, without a word. So guard() wraps os.mkdir(), which os.makedirs() and
-pathlib call too. An audit hook would need no wrapping, but halves the speed of deepcopy().
+pathlib call too. An audit hook would need no wrapping, but runs for every id() of the process:
+deepcopy() then takes at least half as long again.
 """
 from __future__ import annotations
 
 import functools
 import os
 from typing import Any
+
+from capstan import _hooks
 
 
 def _check(path: str) -> None:
@@ -23,15 +26,25 @@ def _check(path: str) -> None:
             "torch.distributed.checkpoint")
 
 
-def guard() -> None:
-    original = os.mkdir
+class _Mkdir:
+    """Not a function, which would become a method where a class keeps os.mkdir as an attribute."""
 
-    @functools.wraps(original)
-    def mkdir(path: Any, *arguments: Any, **options: Any) -> None:
+    def __init__(self, original: Any):
+        functools.update_wrapper(self, original)
+        self._original, self.__module__ = original, "os"
+
+    def __call__(self, path: Any, *arguments: Any, **options: Any) -> None:
         _check(os.fsdecode(path))
-        original(path, *arguments, **options)
+        self._original(path, *arguments, **options)
 
-    mkdir.__module__ = "os"  # where pickle finds it
-    if original in os.supports_dir_fd:
+    def __reduce__(self) -> str:
+        return "mkdir"
+
+
+def guard() -> None:
+    if "mkdir" not in _hooks.ENABLED:
+        return
+    mkdir = _Mkdir(os.mkdir)
+    if os.mkdir in os.supports_dir_fd:
         os.supports_dir_fd.add(mkdir)
     os.mkdir = mkdir

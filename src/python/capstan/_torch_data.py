@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import inspect
 import io
 import multiprocessing.context
 import os
@@ -51,6 +52,21 @@ def image(sample: Sample) -> Any:
     return Image.open(io.BytesIO(data.tobytes())).convert("RGB")
 
 
+def _is_own_call(kind: type, frame: Any) -> bool:
+    """True if the frame is that of a method of this class, or is called by one that gets items."""
+    def codes(*names: str) -> list[Any]:
+        found = [vars(base)[name] for base in kind.__mro__ for name in names if name in vars(base)]
+        return [getattr(inspect.unwrap(getattr(one, "fget", one)), "__code__", None)
+                for one in found]
+
+    if frame.f_code in codes(frame.f_code.co_name):
+        return True
+    getters = codes("__getitem__", "__getitems__")
+    while frame is not None and frame.f_code not in getters:
+        frame = frame.f_back
+    return frame is not None
+
+
 class _ForOwnItems:
     """Decorates __getitems__(), which PyTorch calls instead of __getitem__() wherever it finds it.
     So a wrapper that passes attributes on must not find it, and it yields to the __getitem__()
@@ -63,11 +79,10 @@ class _ForOwnItems:
         if data is None:
             return self._method
         asker = sys._getframe(1)
-        names = asker.f_code.co_varnames[:asker.f_code.co_argcount]
-        is_own = bool(names) and asker.f_locals.get(names[0]) is data
-        if not is_own and asker.f_code.co_name in ("__getattr__", "__getattribute__"):
+        if asker.f_code.co_name in ("__getattr__", "__getattribute__") and \
+                not _is_own_call(type(data), asker):
             raise AttributeError("__getitems__")
-        if is_own or type(data).__getitem__ is Dataset.__getitem__:
+        if type(data).__getitem__ is Dataset.__getitem__ or _is_own_call(type(data), asker):
             return self._method.__get__(data)
         return lambda numbers: [data[number] for number in numbers]
 
@@ -101,6 +116,7 @@ class Dataset(torch.utils.data.Dataset):
 
     @functools.cached_property
     def class_to_idx(self) -> dict[str, int]:
+        """The label of each class, by its name."""
         return self._samples.type.class_to_idx
 
     def _read(self, numbers: Sequence[int]) -> list[Sample]:
@@ -189,10 +205,12 @@ class ImageFolder(Dataset):
 
     @functools.cached_property
     def imgs(self) -> list[tuple[str, int | None]]:
+        """torchvision's other name for `samples`."""
         return self.samples
 
     @functools.cached_property
     def targets(self) -> list[int | None]:
+        """The label of each sample."""
         return [label for _, label in self.samples]
 
     def _number(self, path: Any) -> int:

@@ -175,6 +175,7 @@ class IterableDataset(torch.utils.data.IterableDataset):
 
     @staticmethod
     def tensors(batch: Batch) -> list[torch.Tensor]:
+        """The default item: the bytes of each sample as a uint8 tensor, without a copy."""
         return [torch.from_numpy(sample.array) for sample in batch]
 
     def _collate(self, batch: Batch) -> Any:
@@ -223,6 +224,7 @@ class IterableDataset(torch.utils.data.IterableDataset):
 
     @functools.cached_property
     def class_to_idx(self) -> dict[str, int]:
+        """The label of each class, by its name."""
         return _alone.Samples(self._path, self._options.get("index")).type.class_to_idx
 
     @functools.cached_property

@@ -114,6 +114,7 @@ class Mixture(IterableDataset):
 
     @functools.cached_property
     def class_to_idx(self) -> dict[str, int]:
+        """Raises AttributeError: each dataset of a mixture numbers its own classes."""
         raise AttributeError("a Mixture has no classes: each of its datasets numbers its own")
 
     def _identify(self, path: str) -> dataset.Identity:

@@ -79,7 +79,11 @@ class Sample:
     `name` and `label`, where it has them; of a tar dataset also fields(). In a
     capstan.torch.Mixture, `source` is the number of its dataset."""
 
-    __slots__ = ("array", "number", "is_padding", "source", "_type", "_file")
+    __slots__ = {"array": "The sample's bytes, as a NumPy array of uint8.",
+                 "number": "Its place in the dataset's index.",
+                 "is_padding": "True if it comes a second time, to fill an epoch's last step.",
+                 "source": "The number of its dataset in a Mixture, else 0.",
+                 "_type": None, "_file": None}
 
     def __init__(self, array: numpy.ndarray, number: int, is_padding: bool,
                  type: _types.Type = _types.Type(), file: str | None = None,
@@ -148,7 +152,9 @@ class Batch:
     """This rank's samples of a step, and where the step is: (epoch, step) is
     what Dataset() takes to go on from here; `steps` are the epoch's."""
 
-    __slots__ = ("epoch", "step", "steps", "samples")
+    __slots__ = {"epoch": "The epoch, from 0.", "step": "The step within that epoch, from 0.",
+                 "steps": "The number of steps in an epoch.",
+                 "samples": "The list of this rank's samples."}
 
     def __init__(self, epoch: int, step: int, steps: int,
                  samples: list[Sample]):
@@ -497,6 +503,7 @@ class Dataset:
 
     @property
     def class_to_idx(self) -> dict[str, int]:
+        """The label of each class, by its name."""
         return self._open_engine().type.class_to_idx
 
     def stats(self) -> dict[str, int | float]:

@@ -237,6 +237,7 @@ class SafeTensors:
         return parts
 
     def close(self) -> None:
+        """Close the file. Collective."""
         self._file.close()
 
     def __enter__(self):
