@@ -24,9 +24,7 @@ export CAPSTAN_JOIN_SECONDS=300 OMP_NUM_THREADS=1 HF_HUB_OFFLINE=1
 
 timeout 500 "$python" -m torch.distributed.run --nproc-per-node 3 --master-addr 127.0.0.1 \
     "$test" save "$work" "$capstan" </dev/null || fail "torchrun"
-if [ -z "${pip_name-}" ]; then
-    export MPIRUN=$conda_prefix/bin/mpirun
-    unset OMPI_MCA_mca_base_component_path
-fi
+[ -n "${pip_name-}" ] || export MPIRUN="$conda_prefix/bin/mpirun"
+unset OMPI_MCA_mca_base_component_path
 mpi 2 "$python" "$test" load "$work" "$capstan" || fail "mpirun"
 [ ! -e "$work/capstan:" ] || fail "a local directory has the name capstan:"
