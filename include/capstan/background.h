@@ -3,7 +3,7 @@
  * Background progress: reads and writes that run to their end while the program
  * does something else.
  *
- * A background has a lock, some sessions, and a thread that turns them while
+ * A background has a lock, some sessions, and a thread that polls them while
  * transfers are under way and no other thread does. The thread starts with the
  * first transfer, takes no signals but faults, and sleeps without a timer while there are
  * none. It also renews the leases of capstan_session_keep_files(), and so starts
@@ -25,7 +25,7 @@
  * Units    bytes, microseconds.
  * Threads  any. Every other call on an added session or its files needs the lock.
  *          A child of fork has no thread, and its transfers fail with -EPERM.
- *          A fork waits, for up to 10 s, until the thread has ended its turn.
+ *          A fork waits, for up to 10 s, until the thread has ended its poll.
  * Failure  a transfer cannot fail to start: its callback gets every error.
  */
 #ifndef CAPSTAN_BACKGROUND_H
@@ -46,7 +46,7 @@ struct capstan_transfer;
 
 /**
  * The end of a transfer. It runs once, with the lock held, in whichever thread
- * turns the session. It must not block, nor call the library, except to submit.
+ * polls the session. It must not block, nor call the library, except to submit.
  *
  * @param rc     as from capstan_file_readv() or capstan_file_writev().
  * @param bytes  that were moved, if rc is 0.
@@ -73,7 +73,7 @@ struct capstan_background_options {
     bool is_only_driver;
     /* Start no thread: transfers move only in tests and in calls that wait. */
     bool has_no_thread;
-    /* Runs in the thread without the lock: between turns, and after
+    /* Runs in the thread without the lock: between polls, and after
      * capstan_background_wake(). Returns after how many microseconds it must run
      * again; 0 if it need not. May be NULL. */
     uint32_t (*step)(void *ctx);
@@ -81,6 +81,9 @@ struct capstan_background_options {
 };
 
 /**
+ * Create a background without sessions.
+ *
+ * @param options         copied; not NULL. All zeros are the defaults.
  * @param background_out  set on success only; ended with
  *                        capstan_background_destroy().
  * @return 0 or -ENOMEM; with is_only_driver, also why there is no thread.
@@ -90,12 +93,16 @@ int capstan_background_create(const struct capstan_background_options *options,
 
 /**
  * End the thread, and close the sessions; not locked. Transfers that are under
- * way end with -ECANCELED. *background_p becomes NULL, and may be so.
+ * way end with -ECANCELED.
+ *
+ * @param background_p  becomes NULL, and may be so.
  */
 void capstan_background_destroy(struct capstan_background **background_p);
 
-/** Take the sessions over from the thread, and give them back. */
+/** Take the sessions over from the thread. The lock is not recursive. */
 void capstan_background_lock(struct capstan_background *background);
+
+/** Give the sessions back to the thread. */
 void capstan_background_unlock(struct capstan_background *background);
 
 /** Add a session; locked. @param session  taken on success. @return 0, -ENOMEM. */
@@ -107,7 +114,11 @@ int capstan_background_add(struct capstan_background *background,
 int capstan_background_sync(struct capstan_background *background,
                             struct capstan_file *file);
 
-/** Start a transfer on a file of an added session. Never waits for the thread. */
+/**
+ * Start a transfer on a file of an added session. Never waits for the thread.
+ *
+ * @param transfer  borrowed until its `done` has run.
+ */
 void capstan_background_submit(struct capstan_background *background,
                                struct capstan_transfer *transfer);
 
@@ -118,7 +129,7 @@ void capstan_background_submit(struct capstan_background *background,
 bool capstan_background_wake(struct capstan_background *background);
 
 /**
- * Turn the sessions once, unless another thread does; not locked. While a
+ * Poll the sessions once, unless another thread does; not locked. While a
  * program does this in a loop, the thread leaves the sessions to it.
  *
  * @return events handled.

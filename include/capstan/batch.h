@@ -6,7 +6,8 @@
  *
  * A batch handles only the common case. Where a file's `rc` is not 0
  * afterwards, use the ordinary calls for that file: they succeed, or name the
- * cause. Batches of fetches are in capstan/tier.h.
+ * cause. Each call takes an array `files` of `count` entries. Batches of fetches
+ * are in capstan/tier.h.
  *
  *     files[i] = (struct capstan_batch_file){.dir = dir, .name = "a",
  *                   .temporary = ".a.new", .bytes = bytes, .length = length};
@@ -33,11 +34,11 @@ extern "C" {
 
 /* One file of a batch. Strings and bytes are borrowed during a call. */
 struct capstan_batch_file {
-    uint64_t dir;
+    uint64_t dir;     /* the directory's number, as from capstan_resolve() */
     const char *name; /* a symbolic link is never followed */
-    int rc;
+    int rc;           /* 0 at first; gets the file's error */
     struct capstan_stat stat; /* of the named file; ino 0: there is none */
-    void *bytes;
+    void *bytes;              /* the contents to stage, or room for a read */
     size_t length;
 
     const char *xattr_name; /* NULL: none */
@@ -93,6 +94,7 @@ int capstan_batch_publish(struct capstan_session *session,
 int capstan_batch_clone(struct capstan_session *session,
                         struct capstan_batch_file *files, size_t count);
 
+/** Remove each `name` from its `dir`; directories are refused. */
 int capstan_batch_unlink(struct capstan_session *session,
                          struct capstan_batch_file *files, size_t count);
 

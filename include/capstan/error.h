@@ -15,11 +15,20 @@ extern "C" {
 /* Longest error text that the library makes, with its NUL. */
 #define CAPSTAN_ERROR_TEXT_MAX 512
 
-/** Name the cause of a negative code. Never NULL; static; not translated. */
+/**
+ * Name the cause of a negative code. Never NULL; static; not translated.
+ *
+ * @param code  as a call has returned it.
+ */
 const char *capstan_strerror(int code);
 
-/** The nearest plain errno (positive) for a negative code, for callers that
- *  know nothing else: EIO, ESTALE, EPROTO, ... */
+/**
+ * Convert an error code to the nearest plain errno, which is positive. Some
+ * codes are the library's own: that of damaged data gives EIO, that of a
+ * removed directory ESTALE, and that of a foreign server EPROTO.
+ *
+ * @param code  as a call has returned it.
+ */
 int capstan_errno(int code);
 
 #ifdef __cplusplus

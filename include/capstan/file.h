@@ -9,7 +9,7 @@
  * Units    bytes.
  * Threads  as the session.
  * Failure  as the session. A read beyond the end of the file is short, not an
- *          error. A write that fails has written nothing that it promises.
+ *          error. After a failed write, any part of its range may have changed.
  */
 #ifndef CAPSTAN_FILE_H
 #define CAPSTAN_FILE_H
@@ -66,74 +66,132 @@ struct capstan_run {
 };
 
 /**
- * Open a file.
+ * Open a regular file, or create it.
  *
- * @param layout  for CREATE; NULL: the defaults.
- * @return 0, -ENOENT, -EEXIST, -EISDIR, -ENOTDIR, -ENAMETOOLONG, -EACCES,
- *         -ELOOP, -EINVAL (flags, layout; no file), -ETIMEDOUT (a server cannot
- *         be reached), -ENOMEM.
+ * @param path      without "capstan:", as capstan/namespace.h describes it.
+ * @param flags     of enum capstan_open_flags, with READ, WRITE or both.
+ * @param layout    for a new file; NULL: the defaults.
+ * @param file_out  set on success only; ended with capstan_file_close().
+ * @return 0, an error of the path (capstan/namespace.h), -EEXIST (EXCL),
+ *         -EISDIR, -EACCES (the file's rights), -EPERM (WRITE, and it is
+ *         sealed), -EINVAL (flags, layout, or no regular file), -ENOSPC,
+ *         -EDQUOT (CREATE or TRUNCATE at a quota).
  */
 int capstan_file_open(struct capstan_session *session, const char *path,
                       unsigned flags, const struct capstan_layout *layout,
                       struct capstan_file **file_out);
 
-/** Close; waits for requests under way. *file_p becomes NULL.
- *  @return 0, or the code of the durability step of a written file. */
+/**
+ * Wait for a file's requests, and close it. A written file is synced, unless it
+ * has CAPSTAN_OPEN_NOSYNC.
+ *
+ * @param file_p  becomes NULL, also on failure, and may be so.
+ * @return as capstan_file_sync(), but 0 if the file was removed.
+ */
 int capstan_file_close(struct capstan_file **file_p);
 
 /**
- * Read or write runs and wait.
+ * Read runs, and wait for them. Holes read as zeros.
  *
- * @param done_out  read: bytes that lie below the end of the file, wherever
- *                  in the list; write: all bytes.
- * @return 0, -EBADF (not opened for it), -EIO, -ENOSPC, -EFBIG, -ETIMEDOUT,
- *         -ESTALE (the file was removed).
+ * @param runs      in any order; empty ones are skipped.
+ * @param nruns     their number.
+ * @param done_out  gets the number of their bytes that lie below the file's
+ *                  end.
+ * @return 0, -EBADF (not open for reading), -EFBIG (a run ends beyond 2^63 -
+ *         1), -EIO (lost bytes, or a failed fetch), -ESTALE (the file was
+ *         removed), or the code of damaged data (capstan_errno()).
  */
 int capstan_file_readv(struct capstan_file *file,
                        const struct capstan_run *runs, size_t nruns,
                        uint64_t *done_out);
+
+/**
+ * Write runs, and wait until the servers have them. They are durable only after
+ * a sync.
+ *
+ * @param runs      in any order; empty ones are skipped.
+ * @param nruns     their number.
+ * @param done_out  gets the number of all their bytes: no write is short.
+ * @return 0, -EBADF (not open for writing), -EFBIG (a run ends too far out),
+ *         -EPERM (the file is sealed), -ENOSPC, -EDQUOT, -EROFS or -EIO (a
+ *         server's disk), -ESTALE (the file was removed), or the code of
+ *         damaged data.
+ */
 int capstan_file_writev(struct capstan_file *file,
                         const struct capstan_run *runs, size_t nruns,
                         uint64_t *done_out);
 
-/** One contiguous extent. @return as capstan_file_readv(). */
+/**
+ * Read consecutive bytes.
+ *
+ * @param offset    in the file.
+ * @param memory    gets them.
+ * @param length    their number.
+ * @param done_out  gets how many were read: fewer only at the file's end.
+ * @return as capstan_file_readv().
+ */
 int capstan_file_read(struct capstan_file *file, uint64_t offset, void *memory,
                       size_t length, size_t *done_out);
+
+/**
+ * Write consecutive bytes.
+ *
+ * @param offset    in the file; beyond its end, that leaves a hole.
+ * @param memory    holds them.
+ * @param length    their number.
+ * @param done_out  gets `length`.
+ * @return as capstan_file_writev().
+ */
 int capstan_file_write(struct capstan_file *file, uint64_t offset,
                        const void *memory, size_t length, size_t *done_out);
 
 /**
- * Start a read or write of runs. The runs are copied; the memory is borrowed
- * until the request has ended.
+ * Start capstan_file_readv(), without waiting.
  *
+ * @param runs         copied; their memory is borrowed until the request has
+ *                     ended.
+ * @param nruns        their number.
  * @param request_out  set on success only; ended by capstan_request_wait() or
  *                     by capstan_request_test() when it says done.
+ * @return 0, -EBADF, -EFBIG. Other errors come at the request's end.
  */
 int capstan_file_readv_start(struct capstan_file *file,
                              const struct capstan_run *runs, size_t nruns,
                              struct capstan_request **request_out);
+
+/** As capstan_file_readv_start(), but for capstan_file_writev(). */
 int capstan_file_writev_start(struct capstan_file *file,
                               const struct capstan_run *runs, size_t nruns,
                               struct capstan_request **request_out);
 
 /**
- * Has it ended? Moves the session on. When *done_out is true the request is
- * over, *request_p is NULL, *bytes_out is set if the return value is 0.
+ * Advance the session, and test whether a request has ended.
  *
- * @return 0 (also: not yet), or the request's error; then *done_out is true.
+ * @param request_p  freed and set to NULL if it has.
+ * @param done_out   gets whether it has, also on failure.
+ * @param bytes_out  gets its bytes, once it has succeeded.
+ * @return 0 (also: not yet), or as capstan_file_readv() and
+ *         capstan_file_writev().
  */
 int capstan_request_test(struct capstan_request **request_p, bool *done_out,
                          uint64_t *bytes_out);
 
-/** Wait for its end; the session's timeout ends it when a server stops
- *  answering. *request_p becomes NULL. */
+/**
+ * Wait for a request to end.
+ *
+ * @param request_p  freed and set to NULL, also if it has failed.
+ * @param bytes_out  gets its bytes.
+ * @return as capstan_file_readv() and capstan_file_writev().
+ */
 int capstan_request_wait(struct capstan_request **request_p,
                          uint64_t *bytes_out);
 
 /**
  * Have the file fetched if it is absent (capstan/tier.h), without waiting for
- * that. The runs are not looked at.
+ * that.
  *
+ * @param runs       ignored.
+ * @param nruns      ignored.
  * @param bytes_out  set to 0.
  * @return 0, -EBADF (not opened to read) or -ETIMEDOUT.
  */
@@ -141,22 +199,35 @@ int capstan_file_plan(struct capstan_file *file, const struct capstan_run *runs,
                       size_t nruns, uint64_t *bytes_out);
 
 /**
- * Write at the end of the file, as O_APPEND does: what several programs append
- * at once stands one behind the other, nothing is overwritten, unless a server
- * is lost meanwhile (doc/guarantees.md).
+ * Write at the end of the file, as O_APPEND does. Concurrent appends do not
+ * overwrite each other, unless a server is lost meanwhile (doc/guarantees.md).
  *
- * @param end_out  where the file's end was put; may be NULL.
+ * @param memory   holds the bytes.
+ * @param length   their number.
+ * @param end_out  gets the offset behind them; may be NULL.
+ * @return as capstan_file_writev(); -ESTALE also if another append has
+ *         overwritten this one.
  */
 int capstan_file_append(struct capstan_file *file, const void *memory,
                         size_t length, uint64_t *end_out);
 
-/** The number of an open file. */
+/** Return the file's inode number. */
 uint64_t capstan_file_ino(const struct capstan_file *file);
 
-/** The file's size now. */
+/**
+ * Ask the servers for the file's size.
+ *
+ * @param size_out  gets it.
+ * @return 0, -EIO (the size is lost), -ESTALE (the file was removed).
+ */
 int capstan_file_size(struct capstan_file *file, uint64_t *size_out);
 
-/** Make the file exactly `size` bytes long; new bytes read as zeros. */
+/**
+ * Shorten or extend a file. New bytes read as zeros.
+ *
+ * @param size  the new size.
+ * @return as capstan_file_writev().
+ */
 int capstan_file_truncate(struct capstan_file *file, uint64_t size);
 
 enum capstan_allocate_flags {
@@ -164,26 +235,26 @@ enum capstan_allocate_flags {
 };
 
 /**
- * Have storage for `length` bytes from `offset` on set aside on the servers'
- * devices, and make the file long enough to hold them. Bytes that were written
- * stay.
+ * Reserve storage on the servers' devices, and make the file long enough to
+ * hold it. Bytes that were written stay.
  *
- * @param flags  of enum capstan_allocate_flags.
- * @return 0, -EBADF (not opened to write), -ENOSPC (the size is as it was, but
- *         some servers may have set storage aside), -ENOTSUP (a device whose file
- *         system cannot, or an older server), -EFBIG, -EINVAL (flags),
- *         -ETIMEDOUT.
+ * @param offset  where the range begins.
+ * @param length  its bytes.
+ * @param flags   of enum capstan_allocate_flags.
+ * @return as capstan_file_writev(), -EINVAL (flags), or -ENOTSUP (a server's
+ *         file system cannot reserve). After -ENOSPC the size is as it was, but
+ *         some storage may be reserved.
  */
 int capstan_file_allocate(struct capstan_file *file, uint64_t offset,
                           uint64_t length, unsigned flags);
 
 /**
- * Everything written to the file before, by anyone, is durable when this returns
- * 0; but of what others wrote, what a server had lost before is not told.
+ * Make all earlier writes to the file durable, also those of other clients. If
+ * a server has lost those of other clients already, that is not reported.
  *
- * @return 0; -EIO: a device failed, or a server's machine was started anew since
- *         this opening wrote what was not synced: so end all later ones, until
- *         the file is cut to size 0; -ESTALE (the file was removed), -ETIMEDOUT.
+ * @return 0, -ESTALE (the file was removed), or -EIO: a device has failed, or a
+ *         server's machine has restarted since an unsynced write through this
+ *         handle. Later syncs then fail too, until the file is truncated to 0.
  */
 int capstan_file_sync(struct capstan_file *file);
 
@@ -201,21 +272,30 @@ struct capstan_pointer {
 };
 
 /**
- * Add to a counter, or set it; takes effect once, whatever is retried.
+ * Add to a shared pointer, exactly once whatever is retried.
  *
+ * @param pointer     names the counter.
+ * @param add         may be negative.
  * @param before_out  the value before.
- * @return 0, -EINVAL (it would fall below 0), -EFBIG (or pass 2^63), -ESTALE
- *         (a higher generation has begun; or it was dropped), -ENOSPC (the
- *         target holds too many), -ETIMEDOUT.
+ * @return 0, -EINVAL (it would fall below 0), -EFBIG (or pass 2^63), -ESTALE (a
+ *         higher generation has begun; or it was dropped), -ENOSPC (the target
+ *         holds too many), -ETIMEDOUT.
  */
 int capstan_file_pointer_add(struct capstan_file *file,
                              const struct capstan_pointer *pointer,
                              int64_t add, int64_t *before_out);
+
+/** As capstan_file_pointer_add(), but set the counter to `value`. */
 int capstan_file_pointer_set(struct capstan_file *file,
                              const struct capstan_pointer *pointer,
                              int64_t value, int64_t *before_out);
 
-/** Nobody needs the counter any more. */
+/**
+ * Free a shared pointer that nobody needs any more.
+ *
+ * @param pointer  names the counter.
+ * @return 0, or an error of the session.
+ */
 int capstan_file_pointer_drop(struct capstan_file *file,
                               const struct capstan_pointer *pointer);
 
@@ -235,22 +315,36 @@ int capstan_file_pointer_drop(struct capstan_file *file,
  */
 struct capstan_lock;
 
-/** Ask for a lock. length is at least 1; one program's locks exclude each other
- *  like those of two. @return 0, -EINVAL, -ENOMEM. */
+/**
+ * Ask for a lock, without waiting. One program's locks exclude each other like
+ * those of two.
+ *
+ * @param offset     where the range begins.
+ * @param length     its bytes, at least 1.
+ * @param is_shared  true if other shared locks may overlap it.
+ * @param lock_out   set on success only; ended with capstan_lock_end(), before
+ *                   the file's close.
+ * @return 0, -EINVAL (the range is empty, or ends beyond 2^63 - 1).
+ */
 int capstan_file_lock_start(struct capstan_file *file, uint64_t offset,
                             uint64_t length, bool is_shared,
                             struct capstan_lock **lock_out);
 
-/** Is it held? It may take any time, as long as the server answers.
- *  @return 0 (also: not yet), -ESTALE (it was held and is lost), -ETIMEDOUT. */
+/**
+ * Advance the session, and test whether a lock is held. Waiting for another
+ * holder has no timeout.
+ *
+ * @param is_held_out  gets the answer.
+ * @return 0 (also: not yet), -ESTALE (it was held and is lost), -ETIMEDOUT.
+ */
 int capstan_lock_test(struct capstan_lock *lock, bool *is_held_out);
 
 /**
- * Give it back, held or not; waits for the answer. *lock_p becomes NULL.
+ * Give a lock up, held or not, and wait for the server's answer.
  *
- * @return 0 (it was held all the time), -ESTALE (it was not, or was lost, as
- *         when the server restarted: what was done under it may not have been
- *         alone), or the code of the call.
+ * @param lock_p  becomes NULL, also on failure.
+ * @return 0 (it was held all the time), or -ESTALE (it was not, as after a
+ *         server's restart, so others may have used the range).
  */
 int capstan_lock_end(struct capstan_lock **lock_p);
 
@@ -262,7 +356,11 @@ struct capstan_file_layout {
     const uint16_t *targets;
 };
 
-/** The layout as last seen; borrows the file. */
+/**
+ * Report the layout as last seen. Asks no server.
+ *
+ * @param layout_out  gets it; its list of targets lasts until the close.
+ */
 void capstan_file_layout(const struct capstan_file *file,
                          struct capstan_file_layout *layout_out);
 

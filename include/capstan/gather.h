@@ -43,6 +43,8 @@ struct capstan_piece_sum {
 /**
  * Open files for reading, with their look-ups under way at the same time.
  *
+ * @param paths       each as for capstan_file_open().
+ * @param count       their number.
  * @param files_out   `count` of them; each is ended by capstan_file_close(). On
  *                    failure none is open, and all are NULL.
  * @param failed_out  set on failure: the number of the path that failed.
@@ -55,11 +57,18 @@ int capstan_file_open_many(struct capstan_session *session,
 /**
  * Return the target that stores a byte of a file. Pieces of one target arrive
  * fastest if they are also adjacent in memory, which saves a memcpy.
+ *
+ * @param offset  of that byte.
  */
 unsigned capstan_file_target(const struct capstan_file *file, uint64_t offset);
 
-/** Read pieces and wait. Those of one file are best given in a row.
- *  @return as capstan_file_readv(), and -ENOMEM. */
+/**
+ * Read pieces, and wait for them.
+ *
+ * @param pieces  best with those of one file in a row. Each gets its `done`.
+ * @param count   their number.
+ * @return as capstan_file_readv(), and -ENOMEM.
+ */
 int capstan_gather_read(struct capstan_session *session,
                         struct capstan_piece *pieces, size_t count);
 
@@ -67,6 +76,7 @@ int capstan_gather_read(struct capstan_session *session,
  * Start to read pieces.
  *
  * @param pieces      borrowed, as their memory, until the gather has ended.
+ * @param count       their number.
  * @param gather_out  set on success only; ended by capstan_gather_wait(), or by
  *                    capstan_gather_test() when that says done.
  * @return 0, -EBADF (a file is not open for reading in this session), -EFBIG,
@@ -94,15 +104,19 @@ int capstan_gather_start_summed(struct capstan_session *session,
                                 struct capstan_gather **gather_out);
 
 /**
- * Test whether a gather has ended, and advance the session. When *done_out is
- * true, *gather_p is NULL and no server accesses the memory any more.
+ * Advance the session, and test whether a gather has ended. Then no server
+ * accesses its memory any more.
  *
+ * @param gather_p  freed and set to NULL if it has.
+ * @param done_out  gets whether it has.
  * @return 0 (also: not yet), or as capstan_file_readv().
  */
 int capstan_gather_test(struct capstan_gather **gather_p, bool *done_out);
 
 /**
- * Wait for a gather to end. *gather_p becomes NULL.
+ * Wait for a gather to end.
+ *
+ * @param gather_p  freed and set to NULL, also if it has failed.
  * @return as capstan_file_readv().
  */
 int capstan_gather_wait(struct capstan_gather **gather_p);

@@ -54,7 +54,7 @@ enum capstan_shuffle {
 /* What becomes of the last batch of an epoch when samples run out. */
 enum capstan_tail {
     CAPSTAN_TAIL_DROP,  /* it is left out */
-    CAPSTAN_TAIL_PAD,   /* filled up from the epoch's beginning; the copies are
+    CAPSTAN_TAIL_PAD,   /* filled up from the epoch's beginning; the repeats are
                            marked */
     CAPSTAN_TAIL_SHORT, /* it is smaller; ranks may get fewer samples, or none
                          */
@@ -64,7 +64,7 @@ enum capstan_tail {
 
 enum capstan_progress {
     CAPSTAN_PROGRESS_AUTO,   /* a thread if MPI_THREAD_MULTIPLE allows it, and
-                                who reads is known to bear one */
+                                the reading library is known to be safe */
     CAPSTAN_PROGRESS_CALLER, /* in capstan_loader_next() and _progress() */
     CAPSTAN_PROGRESS_THREAD
 };
@@ -72,8 +72,8 @@ enum capstan_progress {
 struct capstan_loader_options {
     uint64_t batch;  /* samples a step over all ranks; 0: 32 a rank */
     uint64_t epochs; /* how many from `epoch` on; 0: without end */
-    uint64_t epoch;  /* begin here: */
-    uint64_t step;   /* a batch's place is where it may be resumed */
+    uint64_t epoch;  /* the first epoch */
+    uint64_t step;   /* the first step of that epoch, to resume */
     uint64_t seed;
     enum capstan_shuffle shuffle;
     enum capstan_tail tail;
@@ -121,13 +121,15 @@ struct capstan_batch {
  * Open a dataset. Collective; the options agree on all ranks but for weight,
  * is_unchecked, memory_max and info.
  *
+ * @param comm        the ranks that share each batch; it is duplicated.
+ * @param dataset     the directory, as MPI_File_open takes paths.
  * @param options     NULL: all defaults.
  * @param loader_out  set also on failure, for the text, unless -ENOMEM; ended
  *                    with capstan_loader_close().
- * @return 0, -EINVAL (options, or they differ; also: a batch of more samples
- * than there are, where its tail is dropped; capstan_launch_check()), -ENOTSUP
- *         (the same), -ENOENT, -EIO, -EPROTO (not an
- *         index, or a damaged one), -ENOMEM.
+ * @return 0, -EINVAL (options are wrong or differ; an epoch would have no step;
+ *         capstan_launch_check()), -ENOTSUP (the MPI lacks Capstan, or the
+ *         build HDF5), -ENOENT (no index), -EPROTO (a damaged index), -EIO (any
+ *         other error of MPI-IO), -ENOMEM.
  */
 int capstan_loader_open(MPI_Comm comm, const char *dataset,
                         const struct capstan_loader_options *options,
@@ -136,6 +138,7 @@ int capstan_loader_open(MPI_Comm comm, const char *dataset,
 /**
  * The next batch. Collective; gives the last one back.
  *
+ * @param batch_out  gets this rank's samples, until the next call.
  * @return 0, -ENODATA (all epochs are over), -EIO (a read failed or was short),
  *         -EBADMSG (a sample does not sum to its CRC), -ENOMEM (also: a batch
  *         beyond memory_max).
@@ -167,11 +170,17 @@ void capstan_loader_progress(struct capstan_loader *loader);
  *  is allowed. */
 const char *capstan_loader_error(const struct capstan_loader *loader);
 
-/** End everything. Collective. *loader_p becomes NULL. */
+/**
+ * End all reads, and free the loader with its batch. Collective.
+ *
+ * @param loader_p  becomes NULL, and may be so.
+ */
 void capstan_loader_close(struct capstan_loader **loader_p);
 
-/** Samples of the dataset, and steps of an epoch. */
+/** Return the number of the dataset's samples. */
 uint64_t capstan_loader_samples(const struct capstan_loader *loader);
+
+/** Return the number of steps in an epoch. */
 uint64_t capstan_loader_steps(const struct capstan_loader *loader);
 
 /**
@@ -201,10 +210,16 @@ struct capstan_loader_stats {
     double wait_seconds; /* in capstan_loader_next(), first batch included */
     double first_wait_seconds;
 };
+
+/**
+ * Report what this rank has done. Local.
+ *
+ * @param stats_out  gets the counts since the open.
+ */
 void capstan_loader_stats(struct capstan_loader *loader,
                           struct capstan_loader_stats *stats_out);
 
-/* A member of a WebDataset sample, which is a run of a tar file. */
+/* A member of a WebDataset sample, which is a range of a tar file. */
 struct capstan_field {
     const char *name; /* "train/0001.jpg"; not ended by NUL */
     size_t name_length;
@@ -218,7 +233,8 @@ struct capstan_field {
 /**
  * Walk a tar sample's members.
  *
- * @param at_inout  0 at first; moved on.
+ * @param at_inout   0 at first; moved on.
+ * @param field_out  gets the next member, which points into the sample.
  * @return 0, -ENODATA (no more), -EPROTO (not a tar sample).
  */
 int capstan_sample_field(const struct capstan_sample *sample, size_t *at_inout,
@@ -228,6 +244,7 @@ int capstan_sample_field(const struct capstan_sample *sample, size_t *at_inout,
  * List a tar sample's members in one call.
  *
  * @param list       gets the first `room` of them.
+ * @param room       the length of `list`.
  * @param count_out  how many there are; on failure, how many came before it.
  * @return 0, -EPROTO (not a tar sample).
  */
@@ -239,6 +256,8 @@ int capstan_sample_fields(const struct capstan_sample *sample,
  * Find the member with an extension; of another case only if none has exactly
  * that one, so "jpg" finds a.JPG as WebDataset does.
  *
+ * @param extension  without its dot.
+ * @param field_out  gets the member, which points into the sample.
  * @return 0, -ENOENT (there is none), -EPROTO (not a tar sample).
  */
 int capstan_sample_find(const struct capstan_sample *sample,
@@ -249,24 +268,28 @@ int capstan_sample_find(const struct capstan_sample *sample,
  * of the last component, "train/cat/0001", with directories also where a header
  * keeps the name in two parts. Ended by NUL, cut where it does not fit.
  *
+ * @param buffer      gets the key.
+ * @param size        of `buffer`.
  * @param length_out  of the whole key.
  * @return 0, -EPROTO (not a tar sample).
  */
 int capstan_sample_key(const struct capstan_sample *sample, char *buffer,
                        size_t size, size_t *length_out);
 
+#define CAPSTAN_LAUNCH_TEXT_MAX 768
+
 /**
  * Find out whether this process was started so that Capstan can work. The calls
  * above do it themselves.
  *
- * @param comm  not MPI_COMM_NULL: is MPI's world of one process, though
- * something else than mpirun started several, and comm not MPI_COMM_SELF?
- * @param path  not NULL: does it begin with "capstan:", and Open MPI lacks the
- *              component for such paths? Asked when it could not be opened.
+ * @param comm  refused if MPI's world has one process although another launcher
+ *              has started several. MPI_COMM_SELF and MPI_COMM_NULL always
+ *              pass.
+ * @param path  one that could not be opened, or NULL. It is refused if it
+ *              begins with "capstan:" and the MPI lacks Capstan.
  * @param text  CAPSTAN_LAUNCH_TEXT_MAX bytes; set on failure: cause and remedy.
  * @return 0, -EINVAL (comm), -ENOTSUP (path).
  */
-#define CAPSTAN_LAUNCH_TEXT_MAX 768
 int capstan_launch_check(MPI_Comm comm, const char *path, char *text);
 
 #ifdef __cplusplus

@@ -14,8 +14,8 @@
  *
  * Permissions are those of the session's identity (capstan_session_set_cred()).
  * Every call that walks a path may return -EACCES (a directory on the way may
- * not be searched), -ENOENT, -ENOTDIR, -ELOOP, -ENAMETOOLONG, -ETIMEDOUT and
- * -ENOMEM; calls name only what they add.
+ * not be searched), -ENOENT, -ENOTDIR, -ELOOP, -ENAMETOOLONG, -EXDEV (it
+ * leaves the prefix) and the errors of the session; calls name only what they add.
  *
  * Units    bytes, nanoseconds since the epoch.
  * Threads  as the session.
@@ -78,17 +78,35 @@ struct capstan_stat {
                         quick lookup did not ask every target; stat does */
 };
 
-/** Follows a last symbolic link; capstan_lstat() does not. */
+/**
+ * Ask for attributes, as stat(2) does.
+ *
+ * @param path      a last symbolic link is followed.
+ * @param stat_out  gets them.
+ * @return 0, -EIO (the file's size is lost).
+ */
 int capstan_stat(struct capstan_session *session, const char *path,
                  struct capstan_stat *stat_out);
+
+/** As capstan_stat(), but a last symbolic link is not followed. */
 int capstan_lstat(struct capstan_session *session, const char *path,
                   struct capstan_stat *stat_out);
 
-/** @param mode  permission bits, less the umask (CAPSTAN_MODE_EXACT: not); 0:
+/**
+ * Make a directory.
+ *
+ * @param path  its parent must exist.
+ * @param mode  permission bits, less the umask (CAPSTAN_MODE_EXACT: not); 0:
  *              0777.
- *  @return 0, -EEXIST, -EACCES, -ENOSPC. */
+ * @return 0, -EEXIST, -EACCES (the parent may not be written), -ENOSPC,
+ *         -EDQUOT.
+ */
 int capstan_mkdir(struct capstan_session *session, const char *path,
                   uint32_t mode);
+
+#define CAPSTAN_DIR_NAMES_NARROW 1500
+#define CAPSTAN_XATTR_DIR_NAMES "user.capstan.dir_names"
+#define CAPSTAN_MKDIR_STRICT 1u
 
 /**
  * The same for a directory that is expected to get so many names. A directory
@@ -96,31 +114,44 @@ int capstan_mkdir(struct capstan_session *session, const char *path,
  * CAPSTAN_DIR_NAMES_NARROW it is wide: it takes a target for each 32 names, or
  * all. Clients of release 0.3 cannot enter a wide directory.
  *
- * The extended attribute CAPSTAN_XATTR_DIR_NAMES of the parent, a decimal number,
- * replaces `names`, also for capstan_mkdir(). New directories inherit it. Where
- * `names` would make a wide one, that of any ancestor replaces it.
+ * The extended attribute CAPSTAN_XATTR_DIR_NAMES of the parent, a decimal
+ * number, replaces `names`, also for capstan_mkdir(). New directories inherit
+ * it. Where `names` would make a wide one, that of any ancestor replaces it.
  *
+ * @param path   its parent must exist.
+ * @param mode   as for capstan_mkdir().
+ * @param names  the number that is expected.
  * @param flags  CAPSTAN_MKDIR_STRICT: `names` wins over the attribute, and the
  *               call fails where the directory would have to stay narrow.
- * @return as capstan_mkdir(); -ENOTSUP (strict, and the cluster's upgrade is not
- *         finished).
+ * @return as capstan_mkdir(), -EINVAL (flags), or -ENOTSUP (strict, and the
+ *         cluster's upgrade is not finished).
  */
-#define CAPSTAN_DIR_NAMES_NARROW 1500
-#define CAPSTAN_XATTR_DIR_NAMES "user.capstan.dir_names"
-#define CAPSTAN_MKDIR_STRICT 1u
 int capstan_mkdir_for(struct capstan_session *session, const char *path,
                       uint32_t mode, uint64_t names, unsigned flags);
 
-/** How many targets hold the names of a directory. Asks no server. */
+/**
+ * How many targets hold the names of a directory. Asks no server.
+ *
+ * @param ino  the directory's number.
+ */
 unsigned capstan_dir_width(const struct capstan_session *session, uint64_t ino);
 
-/** Remove an empty directory. @return 0, -ENOTEMPTY, -EBUSY (the root), -EPERM
- *  (sticky), -EACCES, -EINVAL (the path ends in "."). */
+/**
+ * Remove an empty directory.
+ *
+ * @param path  a last symbolic link is not followed.
+ * @return 0, -ENOTEMPTY, -EBUSY (the root), -EPERM (sticky), -EACCES, -EINVAL
+ *         (the path ends in ".").
+ */
 int capstan_rmdir(struct capstan_session *session, const char *path);
 
-/** Remove a name that is no directory; a file's space is given back in the
- *  background when its last name is gone and this session has it open no more.
- *  @return 0, -EISDIR, -EPERM (sticky), -EACCES. */
+/**
+ * Remove a name that is no directory. doc/guarantees.md says how long an open
+ * file outlives its last name.
+ *
+ * @param path  a last symbolic link is removed itself.
+ * @return 0, -EISDIR, -EPERM (sticky), -EACCES.
+ */
 int capstan_unlink(struct capstan_session *session, const char *path);
 
 enum capstan_rename_flags {
@@ -132,32 +163,60 @@ enum capstan_rename_flags {
  * Rename; replaces a file, or an empty directory by a directory. Both names
  * change in one step, for all clients.
  *
- * @return 0, -EEXIST (NOREPLACE), -ENOTEMPTY, -EISDIR, -ENOTDIR, -EINVAL (into
- *         itself; flags), -EBUSY (the root), -EPERM (sticky), -EACCES,
- *         -ENOSPC, -ENOTSUP (flag).
+ * @param from   the old path; a last symbolic link is renamed itself.
+ * @param to     the new path, and not a directory to move it into.
+ * @param flags  0, or one of enum capstan_rename_flags.
+ * @return 0, -EEXIST (NOREPLACE), -ENOTEMPTY, -EISDIR or -ENOTDIR (`to` cannot
+ *         be replaced), -EINVAL (into itself; flags), -EBUSY (the root), -EPERM
+ *         (sticky), -EACCES, -ENOSPC, -EDQUOT (into a full project), -ENOTSUP
+ *         (flag).
  */
 int capstan_rename(struct capstan_session *session, const char *from,
                    const char *to, unsigned flags);
 
-/** Another name for a file; a last symbolic link is not followed.
- *  @return 0, -EEXIST, -EPERM (a directory), -EMLINK, -EACCES, -ENOSPC. */
+/**
+ * Give a file another name.
+ *
+ * @param from  the file; a last symbolic link is not followed.
+ * @param to    the new path.
+ * @return 0, -EEXIST, -EPERM (a directory), -EMLINK, -EACCES, -ENOSPC, -EDQUOT.
+ */
 int capstan_link(struct capstan_session *session, const char *from,
                  const char *to);
 
-/** Make a symbolic link. @param text  1 .. 4095 bytes.
- *  @return 0, -EEXIST, -ENAMETOOLONG, -ENOENT (empty), -EACCES, -ENOSPC. */
+/**
+ * Make a symbolic link.
+ *
+ * @param text  where it leads, 1 .. 4095 bytes.
+ * @param path  the new link.
+ * @return 0, -EEXIST, -ENAMETOOLONG, -ENOENT (an empty text), -EACCES, -ENOSPC,
+ *         -EDQUOT.
+ */
 int capstan_symlink(struct capstan_session *session, const char *text,
                     const char *path);
 
-/** Read a symbolic link, without a NUL; cut to `room`.
- *  @return 0, -EINVAL (it is none). */
+/**
+ * Read a symbolic link.
+ *
+ * @param path     the link.
+ * @param text     gets its text, without a NUL.
+ * @param room     the size of `text`; a longer text is cut.
+ * @param len_out  gets the number of bytes stored.
+ * @return 0, -EINVAL (no symbolic link).
+ */
 int capstan_readlink(struct capstan_session *session, const char *path,
                      char *text, size_t room, size_t *len_out);
 
-/** Make a FIFO, socket, device record, or an empty file.
- *  @param mode  permission bits, less the umask (CAPSTAN_MODE_EXACT: not).
- *  @return 0, -EEXIST, -EPERM (a device, and not user 0), -EINVAL (type),
- *          -EACCES, -ENOSPC. */
+/**
+ * Make a FIFO, socket, device record, or an empty file.
+ *
+ * @param path  the new name.
+ * @param type  any but CAPSTAN_DIRECTORY and CAPSTAN_SYMLINK.
+ * @param mode  permission bits, less the umask (CAPSTAN_MODE_EXACT: not).
+ * @param rdev  a device's number.
+ * @return 0, -EEXIST, -EPERM (a device, and not user 0), -EINVAL (type),
+ *         -EACCES, -ENOSPC, -EDQUOT.
+ */
 int capstan_mknod(struct capstan_session *session, const char *path,
                   enum capstan_type type, uint32_t mode, uint64_t rdev);
 
@@ -189,25 +248,45 @@ enum capstan_path_flags { CAPSTAN_NOFOLLOW = 1 };
  * Change attributes, all or none. Clears set-user-id and set-group-id when
  * owner or size of a file change, as POSIX says.
  *
- * @return 0, -EPERM (not the owner), -EACCES (times to now, or size, without
- *         write permission), -EISDIR, -EINVAL (size of no file), -EFBIG.
+ * @param path    a last symbolic link is followed, unless `flags` forbids it.
+ * @param flags   0 or CAPSTAN_NOFOLLOW.
+ * @param change  the new values, of which `valid` selects.
+ * @return 0, -EPERM (not the owner; the size of a sealed file), -EACCES (times
+ *         to now, or size, without write permission), -EISDIR or -EINVAL (the
+ *         size of no regular file), -EFBIG.
  */
 int capstan_setattr(struct capstan_session *session, const char *path,
                     unsigned flags, const struct capstan_change *change);
 
-/** As access(2): may the session's identity do all of these?
- *  @param mask  R_OK | W_OK | X_OK as 4, 2, 1; 0: does it exist?
- *  @return 0, -EACCES. */
+/**
+ * Check the rights of the session's identity, as access(2) does.
+ *
+ * @param path  a last symbolic link is followed.
+ * @param mask  R_OK | W_OK | X_OK as 4, 2, 1; 0: does it exist?
+ * @return 0, -EACCES.
+ */
 int capstan_access(struct capstan_session *session, const char *path,
                    unsigned mask);
 
-/** The inode number behind a path, for the calls of capstan/inode.h.
- *  @param flags  enum capstan_path_flags. */
+/**
+ * The inode number behind a path, for the calls of capstan/inode.h.
+ *
+ * @param path     a last symbolic link is followed, unless `flags` forbids it.
+ * @param flags    0 or CAPSTAN_NOFOLLOW.
+ * @param ino_out  gets the number.
+ * @return 0, or an error of the path.
+ */
 int capstan_resolve(struct capstan_session *session, const char *path,
                     unsigned flags, uint64_t *ino_out);
 
-/** The directory that holds a path's last name, and that name.
- *  @param name_out  256 bytes; "" for the root. */
+/**
+ * The directory that holds a path's last name, and that name.
+ *
+ * @param path      its last name need not exist.
+ * @param dir_out   gets the directory's inode number.
+ * @param name_out  256 bytes; "" for the root.
+ * @return 0, or an error of the path.
+ */
 int capstan_resolve_parent(struct capstan_session *session, const char *path,
                            uint64_t *dir_out, char *name_out);
 
@@ -224,8 +303,13 @@ struct capstan_dirent {
     uint64_t cookie; /* capstan_dir_seek() to it goes on behind this entry */
 };
 
-/** Open a directory for listing. "." and ".." are not listed.
- *  @return 0, -ENOENT, -ENOTDIR, -EACCES. */
+/**
+ * Open a directory for listing. "." and ".." are not listed.
+ *
+ * @param path     a last symbolic link is followed.
+ * @param dir_out  set on success only; ended with capstan_dir_close().
+ * @return 0, -ENOENT, -ENOTDIR, -EACCES.
+ */
 int capstan_dir_open(struct capstan_session *session, const char *path,
                      struct capstan_dir **dir_out);
 
@@ -233,21 +317,35 @@ int capstan_dir_open(struct capstan_session *session, const char *path,
  *  which cost a server more than their names. Their stat is partial. */
 void capstan_dir_skip_sizes(struct capstan_dir *dir);
 
-/** The next entry, in no order. Entries that stay during the listing are seen
- *  once, whatever comes and goes. @return 0, -ENOENT at the end, or an error. */
+/**
+ * The next entry, in no order. Entries that stay during the listing are seen
+ * once, whatever comes and goes.
+ *
+ * @param entry_out  gets it.
+ * @return 0, -ENOENT (the listing has ended), or an error of the session.
+ */
 int capstan_dir_read(struct capstan_dir *dir, struct capstan_dirent *entry_out);
 
-/**
- * Go on behind the entry that had this cookie, also in another opening of the
- * directory, or after that entry was removed. 0: from the start. Cookies are
- * above CAPSTAN_COOKIE_MIN and below 2^63; smaller ones are the caller's.
- */
 #define CAPSTAN_COOKIE_MIN 15
+
+/**
+ * Go on behind an entry, also in another opening of the directory, or after
+ * that entry was removed.
+ *
+ * @param cookie  the entry's; 0: from the start. Cookies lie above
+ *                CAPSTAN_COOKIE_MIN and below 2^63; smaller ones are the
+ *                caller's.
+ */
 void capstan_dir_seek(struct capstan_dir *dir, uint64_t cookie);
 
 /** The inode number of the directory. */
 uint64_t capstan_dir_ino(const struct capstan_dir *dir);
 
+/**
+ * End a listing.
+ *
+ * @param dir_p  becomes NULL, and may be so.
+ */
 void capstan_dir_close(struct capstan_dir **dir_p);
 
 #ifdef __cplusplus

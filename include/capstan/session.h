@@ -25,6 +25,18 @@
  *          outputs unmodified; capstan_session_error() says more. No call waits
  *          longer than the session's timeout for any one answer; a transfer of
  *          any size goes on as long as answers come.
+ *
+ * Each call borrows the open handle that it acts on. Outputs must not be NULL,
+ * unless a call allows it. Any call that needs a server can also return these
+ * errors of the session:
+ *
+ * - -ETIMEDOUT: a server is silent or unreachable. A change may still take effect.
+ * - -EHOSTUNREACH: a change of names needs two servers that have no link.
+ * - -EACCES: the servers refuse this user.
+ * - -EUSERS: a target has no room for another session.
+ * - -ESTALE: the cluster was restored since the program started.
+ * - -EPERM: a child of fork(2) uses its parent's session.
+ * - -ENOMEM, or a code of the library's own, which capstan_errno() converts.
  */
 #ifndef CAPSTAN_SESSION_H
 #define CAPSTAN_SESSION_H
@@ -56,9 +68,12 @@ struct capstan_options {
  * Open a session. Reads the cluster file and opens a fabric endpoint; servers
  * are connected when first used.
  *
+ * @param options      NULL: all defaults.
  * @param session_out  set on success only; ended with capstan_session_close().
- * @return 0, -ENOENT (no cluster file), -EINVAL (malformed: the log names line
- *         and field), -ENODATA (fabric provider not here), -ENOMEM.
+ * @return 0, -ENOENT (no cluster file, or no secret), -EACCES (one of them may
+ *         not be read), -EINVAL (it is malformed), -ENODATA (this host lacks
+ *         the provider), -ENOMEM, or another error of opening the network.
+ *         capstan_open_error() has the text.
  */
 int capstan_session_open(const struct capstan_options *options,
                          struct capstan_session **session_out);
@@ -67,7 +82,12 @@ int capstan_session_open(const struct capstan_options *options,
  *  Static storage of the thread. */
 const char *capstan_open_error(void);
 
-/** Close files' and the session's resources; *session_p becomes NULL. */
+/**
+ * Close a session, and free its files, requests and locks. It syncs nothing, so
+ * close written files first.
+ *
+ * @param session_p  becomes NULL, and may be so.
+ */
 void capstan_session_close(struct capstan_session **session_p);
 
 /** The text of the last call that failed: object and cause. Never NULL. */
@@ -80,6 +100,7 @@ int capstan_session_progress(struct capstan_session *session);
  * Move requests on; if there was nothing to do, wait for something, at most
  * timeout_us. Spins a little, then sleeps: for loops that test requests.
  *
+ * @param timeout_us  the longest wait.
  * @return events handled, 0 if the time came first.
  */
 int capstan_session_wait(struct capstan_session *session, uint32_t timeout_us);
@@ -97,7 +118,11 @@ void capstan_session_plug(struct capstan_session *session);
 /** Send what has waited since capstan_session_plug(), without blocking. */
 void capstan_session_unplug(struct capstan_session *session);
 
-/** Change the longest time for requests started from now on. */
+/**
+ * Change the longest time for requests started from now on.
+ *
+ * @param timeout_ms  0: CAPSTAN_TIMEOUT_MS, else 30000.
+ */
 void capstan_session_set_timeout(struct capstan_session *session,
                                  uint32_t timeout_ms);
 
@@ -117,7 +142,11 @@ struct capstan_cred {
 };
 #define CAPSTAN_GROUPS_MAX 1024
 
-/** @param cred  NULL: the process's own again. */
+/**
+ * Set the identity for the calls that follow.
+ *
+ * @param cred  copied; NULL: the process's own again.
+ */
 void capstan_session_set_cred(struct capstan_session *session,
                               const struct capstan_cred *cred);
 
@@ -158,9 +187,10 @@ int capstan_session_set_prefix(struct capstan_session *session,
 const char *capstan_session_way_out(const struct capstan_session *session);
 
 /**
- * The directory at which paths begin that do not begin with a slash, for
- * programs with a working directory and for openat(2). At first the root.
- * Cheap: may be set before each call.
+ * Set the directory at which relative paths begin, as for a working directory
+ * or openat(2). At first it is the root. Asks no server.
+ *
+ * @param ino  its number, as from capstan_resolve().
  */
 void capstan_session_set_directory(struct capstan_session *session,
                                    uint64_t ino);
@@ -179,6 +209,12 @@ struct capstan_session_stats {
     uint64_t bytes_read;     /* payload that came from servers */
     uint64_t bytes_written;  /* payload that went to servers */
 };
+
+/**
+ * Report what the session has done so far.
+ *
+ * @param stats_out  gets the counts since its open.
+ */
 void capstan_session_stats(const struct capstan_session *session,
                            struct capstan_session_stats *stats_out);
 

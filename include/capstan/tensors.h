@@ -19,7 +19,8 @@
  * rows of their own.
  *
  * Units    bytes; rows along a tensor's first dimension.
- * Threads  one at a time a file. Every call but _find and _error is collective.
+ * Threads  one at a time a file. Opening, reading, closing and saving are
+ *          collective.
  * Failure  0 or a negative code, the same on all ranks, with the same text.
  */
 #ifndef CAPSTAN_TENSORS_H
@@ -52,19 +53,32 @@ struct capstan_tensor {
 /**
  * Open a safetensors file or a checkpoint's last generation.
  *
+ * @param comm      the ranks that read together; it is duplicated.
+ * @param path      for MPI_File_open.
+ * @param info      its hints, or MPI_INFO_NULL.
  * @param file_out  set also on failure, for the text, unless -ENOMEM; ended
- * with capstan_tensors_close().
- * @return 0, -ENOENT, -EIO, -EPROTO (neither of them, or damaged), -ENODATA (a
- *         file of checkpoints, none of which is complete), -ENOMEM.
+ *                  with capstan_tensors_close().
+ * @return 0, -ENOENT, -ENOTSUP (the MPI lacks Capstan), -EIO (any other error
+ *         of MPI-IO), -EPROTO (neither format, or damaged), -ENODATA (no save
+ *         has completed), -ENOMEM.
  */
 int capstan_tensors_open(MPI_Comm comm, const char *path, MPI_Info info,
                          struct capstan_tensors **file_out);
 
-/** All of them, ascending by place in the file. Borrowed. */
+/**
+ * Return all tensors, in the file's order. They last until the close.
+ *
+ * @param count_out  gets their number.
+ */
 const struct capstan_tensor *
 capstan_tensors_list(const struct capstan_tensors *file, size_t *count_out);
 
-/** NULL: there is none. */
+/**
+ * Find a tensor.
+ *
+ * @param name  its whole name.
+ * @return the tensor, which lasts until the close; NULL if there is none.
+ */
 const struct capstan_tensor *
 capstan_tensors_find(const struct capstan_tensors *file, const char *name);
 
@@ -75,6 +89,10 @@ uint64_t capstan_tensors_generation(const struct capstan_tensors *file);
  * Read rows of one tensor: the same on all ranks, or each its own, also none.
  * All ranks name the same tensor.
  *
+ * @param tensor     one of this file's.
+ * @param first_row  counts from 0.
+ * @param rows       their number.
+ * @param buffer     gets rows * row_length bytes.
  * @return 0, -EINVAL (no such rows), -ENOTSUP (the tensor's type is not known),
  *         -EIO (also: the file is shorter), -ESTALE (later saves have
  *         overwritten the checkpoint that was opened).
@@ -86,6 +104,11 @@ int capstan_tensors_read(struct capstan_tensors *file,
 /** What failed: object and cause. Never NULL. A NULL file is allowed. */
 const char *capstan_tensors_error(const struct capstan_tensors *file);
 
+/**
+ * Close the file, and free its list of tensors.
+ *
+ * @param file_p  becomes NULL, and may be so.
+ */
 void capstan_tensors_close(struct capstan_tensors **file_p);
 
 /* What a rank writes of a tensor: rows first_row on of all dims[0], or the
@@ -101,18 +124,26 @@ struct capstan_part {
     const void *data;
 };
 
+#define CAPSTAN_TENSORS_TEXT_MAX 1024
+
 /**
  * Write a checkpoint; the one that is there stays until this one is complete,
  * so whenever the writers end, the file holds the old one or the new one,
  * whole. Each row of each tensor is given by one rank; rows that a lower rank
  * has given already are not written again.
  *
- * @param meta  JSON, any value; NULL: null. Rank 0's counts.
- * @param text  CAPSTAN_TENSORS_TEXT_MAX bytes: why it failed, on all ranks.
- * @return 0, -EINVAL (rows that nobody gives, or ranks that differ), -EIO,
- *         -ENOSPC, -ENOMEM.
+ * @param comm    the ranks that write together.
+ * @param path    for MPI_File_open. A missing file is created.
+ * @param info    its hints, or MPI_INFO_NULL.
+ * @param parts   this rank's rows.
+ * @param nparts  their number.
+ * @param meta    JSON, any value; NULL: null. Rank 0's counts.
+ * @param text    CAPSTAN_TENSORS_TEXT_MAX bytes: why it failed, on all ranks.
+ * @return 0, -EINVAL (a wrong part, rows that nobody gives, ranks that differ,
+ *         or capstan_launch_check()), -ENOENT (no such directory), -ENOTSUP
+ *         (the MPI lacks Capstan), -EIO (any other error of MPI-IO, such as a
+ *         full disk), -ENOMEM.
  */
-#define CAPSTAN_TENSORS_TEXT_MAX 1024
 int capstan_checkpoint_save(MPI_Comm comm, const char *path, MPI_Info info,
                             const struct capstan_part *parts, size_t nparts,
                             const char *meta, char *text);
