@@ -25,7 +25,7 @@ else
 fi
 
 level_of() {
-    [ "$1" != "$THIS_RELEASE" ] || set -- "$LEVEL_RELEASE"
+    set -- "$(printf '%s\n' "$1" "$LEVEL_RELEASE" | sort -V | head -n 1)"
     echo $(($(echo "$1" | cut -d . -f 2) - 3))
 }
 
