@@ -118,21 +118,41 @@ static long read_past(int fd, struct px_open *open, void *data, size_t len,
     return rc;
 }
 
-ssize_t px_kernel_read(int fd, void *data, size_t len, const off_t *at)
+/* The entry of a large file on the mount; NULL for any other descriptor. */
+static struct px_open *get_large(int fd)
 {
-    struct px_open *open = NULL;
-    int saved_errno = errno;
     struct statx attr;
-    long rc;
 
-    if (has_cluster && len >= READ_MIN && len <= PX_IO_MAX && fd < PX_FDS_MAX &&
-        !px_is_inside() &&
+    if (has_cluster && fd < PX_FDS_MAX && !px_is_inside() &&
         px_real()->statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC,
                          STATX_BASIC_STATS, &attr) == 0 &&
         attr.stx_dev_major == mount_major &&
         attr.stx_dev_minor == mount_minor && S_ISREG(attr.stx_mode) &&
         attr.stx_size >= FILE_MIN && !px_is_borrowed())
-        open = px_get_mounted(fd, attr.stx_ino);
+        return px_get_mounted(fd, attr.stx_ino);
+    return NULL;
+}
+
+int px_kernel_advise(int fd, off_t at, off_t len, int advice)
+{
+    int saved_errno = errno;
+    struct px_open *open = advice == POSIX_FADV_WILLNEED ? get_large(fd) : NULL;
+
+    if (open != NULL) {
+        open->refusal_ns = UINT64_MAX;
+        px_put(open);
+    }
+    errno = saved_errno;
+    return px_real()->posix_fadvise(fd, at, len, advice);
+}
+
+ssize_t px_kernel_read(int fd, void *data, size_t len, const off_t *at)
+{
+    int saved_errno = errno;
+    struct px_open *open =
+        len >= READ_MIN && len <= PX_IO_MAX ? get_large(fd) : NULL;
+    long rc;
+
     if (open != NULL && may_bypass(fd, open, len))
         rc = read_past(fd, open, data, len, at);
     else

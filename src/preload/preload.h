@@ -278,6 +278,10 @@ extern const bool px_sees_vfork;
 bool px_mount_find(const char *prefix);
 bool px_is_over_mount(void);
 
+/** As posix_fadvise(2) of a kernel's descriptor. Once the kernel prefetches for it, its
+ *  reads go through the mount, so that no byte is fetched twice. */
+int px_kernel_advise(int fd, off_t at, off_t len, int advice);
+
 /** As pread(2) of a descriptor of the kernel's, or without `at` as read(2). */
 ssize_t px_kernel_read(int fd, void *data, size_t len, const off_t *at);
 

@@ -218,7 +218,7 @@ PX_EXPORT int aio_fsync(int operation, struct aiocb *request)
 /* These two return the error. Advice is always taken. */
 PX_EXPORT int posix_fadvise(int fd, off_t at, off_t len, int advice)
 {
-    return px_has(fd) ? 0 : px_real()->posix_fadvise(fd, at, len, advice);
+    return px_has(fd) ? 0 : px_kernel_advise(fd, at, len, advice);
 }
 
 PX_EXPORT int posix_fallocate(int fd, off_t at, off_t len)
