@@ -166,5 +166,6 @@ void coll_alone_finish(struct coll_op *op)
     if (op->company != COLL_ALONE)
         return;
     peers->nalone++;
-    remember_peers(op, &peers->moving[op->verb][0], &peers->moving[op->verb][1]);
+    remember_peers(op, &peers->moving[op->verb][0],
+                   &peers->moving[op->verb][1]);
 }

@@ -121,7 +121,7 @@ static long read_past(int fd, struct px_open *open, void *data, size_t len,
 /* The entry of a large file on the mount; NULL for any other descriptor. */
 static struct px_open *get_large(int fd)
 {
-    struct statx attr;
+    struct statx attr = {0};
 
     if (has_cluster && fd < PX_FDS_MAX && !px_is_inside() &&
         px_real()->statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC,

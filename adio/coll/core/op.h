@@ -65,8 +65,8 @@ struct coll_op {
     enum coll_company company;
     struct {
         uint64_t nalone_at_start; /* in context->peers */
-        uint64_t below, above;   /* the neighbours' end and begin */
-        MPI_Request requests[5]; /* the summaries, and those two both ways */
+        uint64_t below, above;    /* the neighbours' end and begin */
+        MPI_Request requests[5];  /* the summaries, and those two both ways */
     } alone;
     bool is_entered; /* the state has done its first step */
     uint64_t since;  /* when the state began, for the trace */

@@ -53,7 +53,7 @@ struct ring_shared {
     int64_t words[2];   /* of the file: its shared pointer */
     uint64_t narrived;  /* ranks, over all reductions */
     uint64_t ngathered; /* reductions with a result in `node` */
-    uint64_t nreduced;      /* reductions with a result in `all` */
+    uint64_t nreduced;  /* reductions with a result in `all` */
     struct coll_operand node, all;
     struct ring_control controls[2];
     uint64_t reserved; /* the last operation's buffer; past the pool: none */

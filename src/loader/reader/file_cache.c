@@ -21,7 +21,7 @@
 #include <utlist.h>
 
 #define FILES_MAX 65536u
-#define SHARDS_MAX 4096u /* more would delay the first batch */
+#define SHARDS_MAX 4096u    /* more would delay the first batch */
 #define MPI_FILES_MAX 1024u /* each has a communicator */
 #define BATCH_DESCRIPTORS_MIN 4u
 
@@ -237,7 +237,8 @@ static void open_missing(struct capstan_loader *loader, const uint32_t *files,
 void file_cache_hold_shards(struct capstan_loader *loader)
 {
     const struct file_cache *cache = &loader->cache;
-    uint32_t nfiles = loader->index.nfiles, files[MULTIFILE_OPEN_MAX], count = 0;
+    uint32_t nfiles = loader->index.nfiles, files[MULTIFILE_OPEN_MAX],
+             count = 0;
     bool is_remote = strncmp(loader->dataset, "capstan:", 8) == 0;
     struct note ignored = {0};
 

@@ -74,8 +74,8 @@ void independent_add(struct capstan_loader *loader, struct slot *slot,
                      uint32_t file, uint64_t n)
 {
     const struct index_row *row = &loader->index.rows[slot->order[n]];
-    bool has_sum = !loader->is_tolerating &&
-                   index_pieces(&loader->index, row) == NULL;
+    bool has_sum =
+        !loader->is_tolerating && index_pieces(&loader->index, row) == NULL;
     struct independent *own = &slot->independent;
     int rc;
 

@@ -244,6 +244,7 @@ class Samples:
         self.index, self.index_path = index, _join(self.path, index or "index")
         self.reads, self._is_tolerating = 0, False
         offer, self._shards = parent or (None, {})  # handles, by the files' numbers
+        self._memory: numpy.ndarray
         rc, data, self._memory = _shared_index.take(offer) or \
             _read_index(self.path, index, _shared_index.load)
         if offer is not None and data != offer.header:
