@@ -11,7 +11,7 @@
 # They stay in ${XDG_CACHE_HOME:-~/.cache}/capstan/released. CAPSTAN_TEST_PREVIOUS,
 # CAPSTAN_TEST_0_7, CAPSTAN_TEST_0_6, CAPSTAN_TEST_0_4 and CAPSTAN_TEST_OLDEST name built trees instead.
 
-THIS_RELEASE=0.7.0
+THIS_RELEASE=0.8.0
 LEVEL_RELEASE=0.6.0 # the first that knows this release's level
 PREVIOUS_RELEASE=0.5.0 # the last of a lower level
 OLDEST_RELEASE=0.3.0 # whose clients work with this release's servers
