@@ -18,6 +18,7 @@
 #include <capstan/cluster.h>
 
 #include <fcntl.h>
+#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -29,6 +30,13 @@ static bool is_over_mount;
 static atomic_bool
     has_cluster; /* our session would be one of the mount's cluster */
 static unsigned mount_major, mount_minor;
+
+/* An offset is private while one thread reads, and nothing has copied its descriptor. */
+static atomic_ulong epoch = 1; /* rises when descriptors are handed on */
+static struct {
+    atomic_ulong epoch; /* of the open; 0: unknown, or copied since */
+    _Atomic pthread_t reader;
+} offsets[PX_FDS_MAX];
 
 bool px_is_over_mount(void)
 {
@@ -100,7 +108,33 @@ static bool may_bypass(int fd, struct px_open *open, size_t len)
     return true;
 }
 
-/* A read claims its bytes by one seek, since other processes may share the offset. */
+void px_offset_note(int fd, bool is_private)
+{
+    if (is_over_mount && fd >= 0 && fd < PX_FDS_MAX) {
+        offsets[fd].reader = 0;
+        offsets[fd].epoch = is_private ? epoch : 0;
+    }
+}
+
+void px_offsets_share(void)
+{
+    epoch++;
+}
+
+static bool has_private_offset(int fd)
+{
+    pthread_t last;
+
+    if (fd < 0 || fd >= PX_FDS_MAX || offsets[fd].epoch != epoch)
+        return false;
+    last = atomic_exchange(&offsets[fd].reader, pthread_self());
+    if (last != 0 && last != pthread_self())
+        offsets[fd].epoch = 0;
+    return offsets[fd].epoch != 0;
+}
+
+/* A read claims its bytes by one seek, and gives back those behind the file's end. If the
+ * file grows meanwhile, a reader that we do not know of has skipped them. */
 static long read_past(int fd, struct px_open *open, void *data, size_t len,
                       const off_t *at)
 {
@@ -108,13 +142,16 @@ static long read_past(int fd, struct px_open *open, void *data, size_t len,
                       ? *at
                       : px_real()->lseek(fd, (off_t)len, SEEK_CUR) - (off_t)len;
     long rc = begin >= 0 ? px_pread(open, data, len, begin) : -EINVAL;
+    off_t done;
 
     if (rc < 0) {
         open->refusal_ns = UINT64_MAX;
         rc = px_code(px_real()->pread(fd, data, len, begin));
     }
-    if (at == NULL && begin >= 0 && rc < (long)len)
-        px_real()->lseek(fd, (rc > 0 ? rc : 0) - (off_t)len, SEEK_CUR);
+    done = rc > 0 ? rc : 0;
+    if (at == NULL && begin >= 0 && done < (off_t)len &&
+        px_real()->lseek(fd, done - (off_t)len, SEEK_CUR) != begin + done)
+        return -EIO;
     return rc;
 }
 
@@ -149,8 +186,9 @@ int px_kernel_advise(int fd, off_t at, off_t len, int advice)
 ssize_t px_kernel_read(int fd, void *data, size_t len, const off_t *at)
 {
     int saved_errno = errno;
+    bool is_safe = is_over_mount && (at != NULL || has_private_offset(fd));
     struct px_open *open =
-        len >= READ_MIN && len <= PX_IO_MAX ? get_large(fd) : NULL;
+        is_safe && len >= READ_MIN && len <= PX_IO_MAX ? get_large(fd) : NULL;
     long rc;
 
     if (open != NULL && may_bypass(fd, open, len))

@@ -2,15 +2,20 @@
 """For test_over_mount.sh: over_mount.py WAY PREFIX OTHER_MOUNT."""
 from __future__ import annotations
 
+import array
 import ctypes
 import fcntl
 import mmap
+import multiprocessing
 import os
 import random
 import shutil
 import subprocess
 import sys
+import tempfile
+import threading
 import time
+from typing import BinaryIO, Callable
 
 MIB = 1 << 20
 DATA = random.Random(1).randbytes(2 * MIB)
@@ -55,10 +60,11 @@ def unread(name: str) -> int:
     return os.open(name, os.O_RDONLY)
 
 
-def is_read_by_kernel(fd: int, length: int) -> bool:
+def is_read_by_kernel(fd: int, length: int,
+                      read: Callable[[int, int], bytes] = lambda *args: os.pread(*args, 0)) -> bool:
     watch = unwrapped.inotify_init1(os.O_NONBLOCK)
     assert unwrapped.inotify_add_watch(watch, b"/proc/self/fd/%d" % fd, 1) >= 0
-    assert os.pread(fd, length, 0) == LARGE[:length]
+    assert read(fd, length) == LARGE[:length]
     has_events = bool(unwrapped.read(watch, ctypes.create_string_buffer(999), 999) > 0)
     os.close(watch)
     return has_events
@@ -75,6 +81,13 @@ def test_only_a_first_pass_goes_past_the_mount() -> None:
     fd = unread("guarded")
     fcntl.flock(fd, fcntl.LOCK_SH)
     assert is_read_by_kernel(fd, MIB)
+
+
+def test_the_mount_serves_shared_offsets() -> None:
+    for number, share in enumerate([int, os.dup, lambda _: subprocess.run("true")]):
+        fd = unread(f"offset{number}")
+        share(fd)
+        assert is_read_by_kernel(fd, MIB, os.read) == (way == "local" or share is not int)
 
 
 def test_a_writer_waits_for_the_lease() -> None:
@@ -123,6 +136,33 @@ def test_reads_past_the_mount_share_an_offset() -> None:
         heads += child.stdout.read()
     assert (sorted(heads[at:at + 8] for at in range(0, len(heads), 8))
             == sorted(LARGE[at:at + 8] for at in range(0, len(LARGE), PIECE)))
+
+
+def test_followers_of_a_growing_file_get_each_byte_once() -> None:
+    """Two readers of one offset wait at the end, while another mount appends numbers."""
+    def follow(fd: int, to: BinaryIO) -> None:
+        while True:
+            is_last = is_whole[0]
+            if not to.write(os.read(fd, PIECE)) and is_last:
+                return
+
+    numbers = array.array("Q", range(500_000))
+    for kind in multiprocessing.get_context("fork").Process, threading.Thread:
+        fd, is_whole = unread(kind.__name__), mmap.mmap(-1, 1)
+        assert os.read(fd, len(LARGE)) == LARGE
+        outputs = [tempfile.TemporaryFile(buffering=0) for _ in range(2)]
+        readers = [kind(target=follow, args=(fd, output)) for output in outputs]
+        for reader in readers:
+            reader.start()
+        with open(f"{other}/{way}/{kind.__name__}", "ab", 0) as log:
+            for at in range(0, len(numbers), 4096):
+                log.write(numbers[at:at + 4096])
+        is_whole[0] = 1
+        found = array.array("Q")
+        for reader, output in zip(readers, outputs):
+            reader.join()
+            found.frombytes(os.pread(output.fileno(), 16 * MIB, 0))
+        assert sorted(found) == list(numbers), kind
 
 
 def test_mappings_agree_with_reads_and_writes() -> None:
