@@ -121,7 +121,7 @@ static void *watch_signals(void *ctx)
         fail(given->point, "stays mounted; another signal ends its daemon");
     sigwait(&given->signals, &number);
     point_unmount_own(given->point, given->device);
-    _exit(EXIT_FAILURE);
+    _exit(fail(given->point, "a second signal has ended its daemon"));
 }
 
 static int start_watch(struct mount_options *given)
