@@ -16,8 +16,10 @@
 
 #define OWN_XATTR "user.capstan."
 
-/* Marks a file that a program has emptied and not yet closed; has no value. */
+/* Marks a file that a program has emptied and not yet closed. It has no value,
+ * unless a mount has seen a signal end that program. */
 #define OWN_XATTR_WRITING OWN_XATTR "writing"
+#define OWN_XATTR_KILLED "killed"
 
 /* "SIZE MTIME VERSION\nREPOSITORY/KEY" of the imported file that this one has
  * replaced. */

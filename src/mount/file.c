@@ -11,6 +11,7 @@
  */
 #include "mount/lock_ops.h"
 #include "mount/open.h"
+#include "mount/procs.h"
 #include "mount/read.h"
 #include "mount/set_id.h"
 #include "mount/twins.h"
@@ -77,9 +78,11 @@ static int keep(fuse_req_t req, struct capstan_file *file,
     if (open_file->flags & CAPSTAN_OPEN_WRITE)
         behind_open(fs->behind, open_file);
 #if FUSE_VERSION >= FUSE_MAKE_VERSION(3, 11) /* saves a request */
-    /* closing then has no locks to end, and nothing to bring to the device */
-    info->noflush = fs->has_no_locks && ((fs->is_lazy && fs->behind == NULL) ||
-                                         !(open_file->flags & CAPSTAN_OPEN_WRITE));
+    /* closing then has no locks to end, and nothing to bring to the device; only a
+     * rewrite needs to know whether its program was killed */
+    info->noflush = fs->has_no_locks && (info->flags & (O_TRUNC | O_CREAT)) != O_TRUNC &&
+                    ((fs->is_lazy && fs->behind == NULL) ||
+                     !(open_file->flags & CAPSTAN_OPEN_WRITE));
 #endif
     return 0;
 }
@@ -342,6 +345,7 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
     int rc = usable_file(open_file, &file);
 
     fs_changed(fs);
+    open_file->writer = info->lock_owner;
     if (rc == 0 && !info->writepage)
         rc = behind_error(open_file);
     twins_note_size(fs->twins, ino, bytes.offset + size, !info->writepage);
@@ -489,6 +493,9 @@ static void op_flush(fuse_req_t req, fuse_ino_t ino,
 
     bool is_due = open_file->is_dirty && !fs_of(req)->is_lazy;
 
+    if (open_file->is_announced &&
+        (open_file->writer == 0 || open_file->writer == info->lock_owner))
+        open_file->is_killed = procs_is_dying(fuse_req_ctx(req)->pid);
     if (open_file->flags & CAPSTAN_OPEN_WRITE)
         append_end(&fs_of(req)->appends, ino);
     if (!is_due && open_file->behind.file != NULL)
@@ -503,7 +510,12 @@ static void op_release(fuse_req_t req, fuse_ino_t ino,
     fs_locks_release(fs_of(req), opened(info));
     if (opened(info)->is_announced) {
         fs_enter_writer(req);
-        capstan_xattr_remove(worker_self()->session, ino, OWN_XATTR_WRITING);
+        if (opened(info)->is_killed)
+            capstan_xattr_set(worker_self()->session, ino, OWN_XATTR_WRITING,
+                              OWN_XATTR_KILLED, strlen(OWN_XATTR_KILLED),
+                              CAPSTAN_XATTR_REPLACE);
+        else
+            capstan_xattr_remove(worker_self()->session, ino, OWN_XATTR_WRITING);
     }
     end_open(fs_of(req), opened(info));
     fs_reply(req, 0);

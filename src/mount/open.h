@@ -32,6 +32,8 @@ struct open_file {
     unsigned flags; /* READ, WRITE of enum capstan_open_flags */
     unsigned users; /* by opens' lock: 1 for the program, and who works on it */
     bool is_announced; /* its opening has set OWN_XATTR_WRITING */
+    _Atomic uint64_t writer; /* the lock owner of its last write; 0: unknown */
+    atomic_bool is_killed;   /* that writer's last close was its death by a signal */
     _Atomic(struct lock_user *) lock_user; /* NULL: it has asked for no lock */
     struct pages_open pages;
     struct behind_open behind;

@@ -17,10 +17,12 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #define PROGRAM "capstan-fuse"
 #define CONNECTIONS "/sys/fs/fuse/connections"
+#define STAT_EXIT_CODE 52 /* its field, by proc(5) */
 
 /* A process in question. */
 struct process {
@@ -292,6 +294,22 @@ bool procs_mounting(const char *device, char *text)
         return false;
     snprintf(text, PROCS_TEXT_MAX, "another user's process");
     return true;
+}
+
+/* `stat` would wait for a thread in execve(2). Unlike one that exits, that has memory. */
+bool procs_is_dying(pid_t thread)
+{
+    char path[32], text[2048], *field;
+
+    snprintf(path, sizeof(path), "/proc/%d/statm", (int)thread);
+    if (read_text(AT_FDCWD, path, text, sizeof(text)) <= 0 || *text != '0')
+        return false;
+    snprintf(path, sizeof(path), "/proc/%d/stat", (int)thread);
+    read_text(AT_FDCWD, path, text, sizeof(text));
+    field = strrchr(text, ')');
+    for (int i = 2; field != NULL && i < STAT_EXIT_CODE; i++)
+        field = strchr(field + 1, ' ');
+    return field != NULL && WIFSIGNALED(atoi(field));
 }
 
 size_t procs_groups(pid_t thread, uint32_t *groups, size_t room)

@@ -44,6 +44,9 @@ bool procs_mounting(const char *device, char *text);
 /** Read a thread's first supplementary groups; in any thread. @return how many. */
 size_t procs_groups(pid_t thread, uint32_t *groups, size_t room);
 
+/** True if a signal is ending the thread, so that the kernel closes its files. */
+bool procs_is_dying(pid_t thread);
+
 struct thread_read {
     off_t offset, length, file_size;
 };

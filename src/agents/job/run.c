@@ -384,7 +384,10 @@ int run_rescue(const char *root)
         PROCESS_WORDS("capstan", "up", "--wait=120", "--root", root));
     is_exported = supervise_finish_exports(root, NULL) == 0;
     supervise_down(root, &job, is_exported);
-    tool_error(root, is_exported ? "all is exported"
-                                 : "not all is exported, so the data stay");
+    tool_error(root, is_exported
+                         ? "all is exported"
+                         : "not all is exported, so the data stay; with this "
+                           "`--root`, `capstan up` serves them, and `capstan "
+                           "down --purge` deletes them");
     return is_exported ? TOOL_OK : RUN_NOT_EXPORTED;
 }

@@ -19,16 +19,19 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/array.h"
 #include "base/clock.h"
 #include "base/mem.h"
 #include "transfer/sync/pass.h"
+#include "transfer/sync/watch.h"
 #include "transfer/tier/origin.h"
 
 #define SECOND ((int64_t)NS_PER_SEC)
 #define EARLY_COPY_NS (60 * SECOND) /* from a copy's last read to its name */
 #define TICK_NS (SECOND / 100)      /* by which a file system's times may lag */
+#define CLOSE_POLL_US 20000
 
 #define CHANGED "has changed since it was last synced"
 #define NEWER "is newer than its source, which was never synced with it"
@@ -589,20 +592,36 @@ static int compare_missing(struct comparison *c)
     return copy(c->item, NULL);
 }
 
+/* Linux tells a mount of a file's last close only after the program has ended. */
+static int read_marks(struct comparison *c)
+{
+    const struct watch *watch = c->sync->watch;
+    int rc;
+
+    while ((rc = record_read(c->worker->session, c->inside.ino, c->path,
+                             &c->record, &c->marks)) == 0 &&
+           c->marks.is_open && !c->marks.is_killed &&
+           !publish_is_log(c->inside.key) && watch != NULL &&
+           tool_now_ns() < watch->closes_due_ns)
+        usleep(CLOSE_POLL_US);
+    return rc;
+}
+
 static int compare_files(struct comparison *c)
 {
     struct capstan_tier_stat tier = {.has_origin = false};
     enum origin_match match = ORIGIN_OTHER;
     bool is_imported, is_as_recorded;
-    int rc = record_read(c->worker->session, c->inside.ino, c->path, &c->record,
-                         &c->marks);
+    int rc = read_marks(c);
     bool may_be_written = rc == 0 && c->marks.has_record &&
                           heed_token(&c->record, c->inside.token, c->is_export);
 
     if (rc == 0 && !may_be_written && !is_outside_as_before(c) &&
         has_same_time(c->worker->pass, c->item))
         return leave_unchanged(c->sync, c->item);
-    c->item->is_open = c->marks.is_open && !publish_is_log(c->inside.key);
+    /* Every preemption cuts a job's metrics short, and must not stop its requeue. */
+    c->item->is_open = c->marks.is_open && !publish_is_log(c->inside.key) &&
+                       !(c->marks.is_killed && publish_is_table(c->inside.key));
     c->item->is_crowded = c->marks.is_crowded;
     c->item->lacks_acl = c->is_export && c->marks.lacks_acl;
     if (rc == 0 && !is_inside_as_recorded(c))

@@ -62,9 +62,9 @@ int exports_register(const struct tool_place *place, const char *source,
                      const char *destination, struct export_record *record)
 {
     char file[PATH_MAX], root[PATH_MAX];
+    struct job job;
 
-    record->fd = -1;
-    record->note[0] = '\0';
+    *record = (struct export_record){.fd = -1};
     tool_cluster_file(place, file);
     if (realpath(file, root) != NULL) {
         *strrchr(root, '/') = '\0';
@@ -80,6 +80,7 @@ int exports_register(const struct tool_place *place, const char *source,
     }
     if (job_export_begin(root, record->note) != 0)
         return -1;
+    record->is_of_run = job_read(root, &job) && (job.flags & JOB_RUN);
     tool_path(record->path, "%s/" PREFIX RANDOM, root);
     record->fd = mkostemp(record->path, O_CLOEXEC);
     if (record->fd >= 0 && flock(record->fd, LOCK_EX) == 0 &&

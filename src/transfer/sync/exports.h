@@ -21,6 +21,7 @@
 struct export_record {
     int fd; /* -1: `capstan up` did not make this cluster here */
     off_t size;
+    bool is_of_run; /* the cluster belongs to `capstan run` */
     char path[PATH_MAX];
     char note[PATH_MAX]; /* of job_export_begin() */
 };

@@ -134,8 +134,8 @@ bool publish_is_rewrite(const struct item *item);
 bool publish_is_log(const char *key);
 
 /** True for the name of a text file of rows, which counts as a log while a
- *  program appends to it. Unlike a log, it may be data: half of it never
- *  replaces a whole one. */
+ *  program appends to it. Unlike a log, it may be data: half of it does not
+ *  replace a whole one while that program may go on. */
 bool publish_is_table(const char *key);
 
 /** True for a table that is surely no marker, as DONE.txt may be. */

@@ -155,6 +155,10 @@ int record_read(struct capstan_session *session, uint64_t ino, const char *path,
             others += is_record(name);
     }
     marks->is_crowded = others >= RECORDS_MAX;
+    marks->is_killed = marks->is_open &&
+                       capstan_xattr_get(session, ino, OWN_XATTR_WRITING, value,
+                                         sizeof(value), &len) == 0 &&
+                       len > 0;
     if (found != NULL &&
         (rc = capstan_xattr_get(session, ino, found, value, sizeof(value) - 1,
                                 &len)) == 0) {

@@ -39,6 +39,7 @@ struct sync_record {
 struct record_marks {
     bool has_record;
     bool is_open;    /* a program rewrites the file */
+    bool is_killed;  /* and a signal has ended that program */
     bool is_crowded; /* one more record would be too many */
     bool lacks_acl;  /* false: not known */
 };

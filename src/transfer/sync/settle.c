@@ -109,6 +109,19 @@ static void survey_lost(struct survey *survey, const char *key)
         survey->signs[directory].has_lost_marker = true;
 }
 
+/* Find the markers that left before this watcher began, as in a rescue. */
+static void survey_missing(struct survey *survey)
+{
+    const struct pass *pass = survey->pass;
+
+    for (size_t i = 0; i < pass->there.count; i++) {
+        const char *key = pass->there.items[i].entry.key;
+
+        if (publish_is_marker(key) && inventory_find(pass->source, key) == NULL)
+            survey_lost(survey, key);
+    }
+}
+
 /* Return why a rewritten file must wait even in the last pass, or NULL. */
 static const char *find_obstacle(const struct survey *survey,
                                  const struct item *item)
@@ -200,6 +213,8 @@ int settle_all(struct pass *pass)
         survey_item(&survey, &source->items[i]);
     for (size_t i = 0; i < watch->lost_count; i++)
         survey_lost(&survey, watch->lost[i]);
+    if (watch->is_staged)
+        survey_missing(&survey);
     for (size_t i = 0; i < source->count; i++)
         if (source->items[i].state == ITEM_COPY &&
             publish_is_rewrite(&source->items[i]))

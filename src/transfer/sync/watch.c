@@ -300,6 +300,7 @@ static void look(struct sync *sync, struct watch *watch)
 static int last_pass(struct sync *sync, struct watch *watch)
 {
     watch->is_last = true;
+    watch->closes_due_ns = tool_now_ns() + QUIET_MS * NS_PER_MS;
     sync->counts = (struct sync_counts){.copied = sync->counts.copied,
                                         .bytes = sync->counts.bytes,
                                         .deleted = sync->counts.deleted};
@@ -366,6 +367,7 @@ int sync_watch(struct sync *sync, int ready_fd)
     if (helpers_hosts(sync) != NULL)
         helpers_start(sync);
     sync->watch = &watch;
+    watch.is_staged = record.is_of_run;
     report_end_pass(sync, false, true);
     look_until_end(sync, &record);
     report_begin_pass(sync);

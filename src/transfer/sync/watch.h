@@ -21,6 +21,7 @@ struct watch {
     struct inventory known;
     char **lost; /* keys of markers that have left the source */
     size_t lost_count, lost_room;
+    bool is_staged; /* the source began as a copy of the destination */
     unsigned looks_since_failure;
     unsigned misses; /* looks in a row at which a waiting file was overtaken */
     struct holds *holds;    /* see hold.h */
@@ -29,7 +30,8 @@ struct watch {
     bool is_newest_first, has_put_off; /* see newest.c */
     bool has_lost; /* a name has vanished since the previous look */
     bool is_behind, is_unreachable, is_hurried;
-    bool is_last; /* `capstan down` has asked for this pass */
+    uint64_t closes_due_ns; /* the last pass waits so long for open files */
+    bool is_last;           /* `capstan down` has asked for this pass */
 };
 
 /** Hold the files that wait, right after a listing.
