@@ -9,6 +9,7 @@
 
 #include <locale.h>
 #include <pthread.h>
+#include <semaphore.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -18,6 +19,9 @@
 /* From 424 on, system calls have the same number on x86 and Arm. */
 #ifndef SYS_pidfd_open
 #define SYS_pidfd_open 434
+#endif
+#ifndef SYS_clone3
+#define SYS_clone3 435
 #endif
 #ifndef SYS_close_range
 #define SYS_close_range 436
@@ -41,29 +45,49 @@ int close_range(unsigned first, unsigned last, int flags);
 #define strerrordesc_np(code)                                                  \
     strerror_l((code), newlocale(LC_ALL_MASK, "C", (locale_t)0))
 
-/* A host with a newer glibc has it at run time. */
+/* A host with a newer glibc has these at run time. */
 int pthread_cond_clockwait(pthread_cond_t *cond, pthread_mutex_t *mutex,
                            clockid_t clock, const struct timespec *until)
     __attribute__((weak));
+int sem_clockwait(sem_t *sem, clockid_t clock, const struct timespec *until)
+    __attribute__((weak));
 
 /* Else wait by the time of day. Setting that back prolongs the wait. */
-static inline int old_cond_clockwait(pthread_cond_t *cond,
-                                     pthread_mutex_t *mutex, clockid_t clock,
-                                     const struct timespec *until)
+static inline struct timespec old_time_of_day(clockid_t clock,
+                                              const struct timespec *until)
 {
     const long second = 1000000000;
     struct timespec now, due;
 
-    if (pthread_cond_clockwait != NULL)
-        return pthread_cond_clockwait(cond, mutex, clock, until);
     clock_gettime(clock, &now);
     clock_gettime(CLOCK_REALTIME, &due);
     due.tv_nsec += until->tv_nsec - now.tv_nsec + second;
     due.tv_sec += until->tv_sec - now.tv_sec - 1 + due.tv_nsec / second;
     due.tv_nsec %= second;
-    return pthread_cond_timedwait(cond, mutex, &due);
+    return due;
+}
+
+static inline int old_cond_clockwait(pthread_cond_t *cond,
+                                     pthread_mutex_t *mutex, clockid_t clock,
+                                     const struct timespec *until)
+{
+    const struct timespec due = old_time_of_day(clock, until);
+
+    return pthread_cond_clockwait != NULL
+               ? pthread_cond_clockwait(cond, mutex, clock, until)
+               : pthread_cond_timedwait(cond, mutex, &due);
+}
+
+static inline int old_sem_clockwait(sem_t *sem, clockid_t clock,
+                                    const struct timespec *until)
+{
+    const struct timespec due = old_time_of_day(clock, until);
+
+    return sem_clockwait != NULL ? sem_clockwait(sem, clock, until)
+                                 : sem_timedwait(sem, &due);
 }
 
 #define pthread_cond_clockwait old_cond_clockwait
+#define sem_clockwait old_sem_clockwait
 
 #endif
