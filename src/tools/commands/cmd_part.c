@@ -292,13 +292,13 @@ static int stop_etcd(const struct part *part)
     return deploy_etcd_stop(part->root, member_of(part));
 }
 
-static int stop_ours(const struct part *part)
+static int stop_ours(const struct part *part, uint64_t wait_sec)
 {
     bool ours[DEPLOY_SERVERS_MAX];
 
     for (unsigned i = 0; i < DEPLOY_SERVERS_MAX; i++)
         ours[i] = part->pids[i] != 0;
-    return deploy_stop(part->root, ours, DEPLOY_SERVERS_MAX, STOP_WAIT_SEC) == 0
+    return deploy_stop(part->root, ours, DEPLOY_SERVERS_MAX, wait_sec) == 0
                ? stop_etcd(part)
                : -1;
 }
@@ -338,6 +338,7 @@ static bool is_in_step(void)
 static void stay(const struct part *part)
 {
     enum supervise_end end;
+    bool is_purge;
 
     if (chdir("/") != 0) /* the caller's directory may be on a mount */
         tool_error("/", "%m");
@@ -345,9 +346,11 @@ static void stay(const struct part *part)
                          part->has_started_etcd ? member_of(part) : 0);
     if (end == SUPERVISE_GONE)
         return;
-    stop_ours(part);
+    is_purge = end == SUPERVISE_PURGE || part->is_scratch;
+    /* A server that waits for etcd would use up the time that Slurm leaves. */
+    stop_ours(part, is_purge ? 0 : STOP_WAIT_SEC);
     deploy_default_drop(part->root);
-    if (end == SUPERVISE_PURGE || part->is_scratch)
+    if (is_purge)
         purge(part);
 }
 
@@ -396,13 +399,13 @@ static int start_part(struct part *part)
     if (rc == 0 && !part->is_etcd_only)
         rc = start_missing(part, program, &started);
     if (rc != 0)
-        stop_ours(part);
+        stop_ours(part, STOP_WAIT_SEC);
     if (rc < 0)
         return TOOL_FAILED;
     if (part->wants_cards)
         print_cards(part, "");
     if (!(rc > 0 ? say("in use") : say("started %" PRIx64, started))) {
-        stop_ours(part);
+        stop_ours(part, STOP_WAIT_SEC);
         return TOOL_FAILED;
     }
     part->is_staying =
