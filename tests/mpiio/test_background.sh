@@ -8,6 +8,8 @@
 bin=$top_builddir/tests/mpiio
 seed=${SEED:-${CAPSTAN_SEED:-$$}}
 rounds=${ROUNDS:-$([ -n "${CAPSTAN_TEST_SHORT-}" ] && echo 20 || echo 100)}
+# A forked child reads by a session of its own, which starts a thread.
+export TSAN_OPTIONS="${TSAN_OPTIONS-}:die_after_fork=0"
 
 # model RANKS LEVEL [TAKEOVER]: the next seed.
 model() {
