@@ -5,6 +5,7 @@
 #include <strings.h>
 
 #include "console/tool.h"
+#include "dataset/sources.h"
 
 /* An image folder may have one other sample for so many pictures, */
 #define PICTURES_A_STRAY 4
@@ -61,7 +62,7 @@ static struct census census_of(const struct strays_sample *samples,
     for (size_t i = 0; i < count; i++) {
         size_t length = class_length(&samples[i]);
 
-        if (is_hidden(&samples[i]))
+        if (is_hidden(&samples[i]) || sources_is_system(samples[i].name))
             continue;
         count_in(length > 0 ? &census.below : &census.top, samples[i].type);
         if (length == 0)
@@ -139,7 +140,8 @@ void strays_mark(struct strays_sample *samples, size_t count,
         struct strays_sample *sample = &samples[i];
 
         sample->is_stray = select != STRAYS_ALL &&
-                           ((drops_top && class_length(sample) == 0) ||
+                           (sources_is_system(sample->name) ||
+                            (drops_top && class_length(sample) == 0) ||
                             (is_pictures && (sample->type != FILETYPE_PICTURE ||
                                              is_hidden(sample))));
     }

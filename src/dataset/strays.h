@@ -5,7 +5,8 @@
  *
  * In an image folder everything is stray but the pictures in the directories of
  * classes, as for torchvision. A tree is an image folder if it has little else.
- * In other trees only a few texts beside the classes are stray.
+ * In other trees only a few texts beside the classes are stray. What systems
+ * leave behind, such as Thumbs.db, is stray in any tree.
  *
  * Units    samples.
  * Threads  no state.

@@ -301,6 +301,16 @@ def test_classes_of_named_directories() -> None:
     assert [sample.label for sample in samples()] == [2, 0]
 
 
+def test_what_systems_leave_is_no_sample() -> None:
+    for top in "jpg", "wav":
+        names = [f"a/1.{top}", f"b/1.{top}"]
+        for name in names + ["a/Thumbs.db", "b/Thumbs.db", "b/desktop.ini", "b/@eaDir/1.jpg"]:
+            write(f"{top}/{name}", b"bytes")
+        index("--format", "raw", top, says=("left out: a/Thumbs.db",))
+        assert [sample.name for sample in samples(top)] == names
+        index("--format", "raw", "--select", "all", top, says=("6 samples",))
+
+
 for test in [test for name, test in globals().items() if name.startswith("test_")]:
     os.makedirs(f"{directory}/{test.__name__}")
     os.chdir(f"{directory}/{test.__name__}")
