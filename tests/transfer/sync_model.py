@@ -8,8 +8,8 @@ Each version of a file has contents of its own. A version may leave a name only 
   - the output has named the file.
 
 A sync that succeeds leaves no difference that it has not named. No imported file goes back
-to the repository. All files of the cluster can be read in the end, but those whose only
-copy the repository's keeper has destroyed.
+to the repository, until --overwrite makes it an exported one. All files of the cluster can be
+read in the end, but those whose only copy the repository's keeper has destroyed.
 """
 import json
 import os
@@ -31,6 +31,7 @@ class Model:
         self.contents: dict[int, bytes] = {}  # by inode
         self.inodes: dict[str, int] = {}  # by path below the top
         self.imported: set[int] = set()
+        self.sent_back: set[int] = set()
         self.archived: set[int] = set()
         self.agreed: set[tuple[str, bytes]] = set()
         self.destroyed: set[bytes] = set()
@@ -155,8 +156,10 @@ class Model:
         for name, version in source.items():
             if status == 0 and "--update" not in args:
                 assert after.get(name) == version or f"{name}: skipped" in said, name
-            if is_export and self.inodes[f"{tree}/{name}"] in self.imported:
-                assert after.get(name) == before.get(name) or "--overwrite" in args, name
+            ino = self.inodes.get(f"{tree}/{name}")
+            if is_export and ino in self.imported and after.get(name) != before.get(name):
+                assert "--overwrite" in args or ino in self.sent_back, name
+                self.sent_back.add(ino)
 
     def import_(self) -> None:
         args = ["import", "--no-mover", *self.random.choice([[], ["--delete"]]),
