@@ -422,6 +422,24 @@ def allow_narrowing(groups: dict[str, set[int]], wanted: Picture, got: Picture) 
             gnu["mode"] = oct(narrow)
 
 
+def set_gid_owners(command: Command) -> dict[str, tuple[int, int]]:
+    """For each name that -p may give a set-group-ID directory, that one's owner and group."""
+    return {
+        os.path.relpath(os.path.realpath(to)): (os.stat(source).st_uid, os.stat(source).st_gid)
+        for source, to in (all_pairs(command) if command.has("pa") else [])
+        if os.path.isdir(source) and os.stat(source).st_mode & 0o2000
+    }
+
+
+def allow_set_gid(owners: dict[str, tuple[int, int]], wanted: Picture, got: Picture) -> None:
+    """A directory keeps that bit with its group. GNU's needs its owner too."""
+    for path in owners.keys() & wanted.keys() & got.keys():
+        gnu, (uid, gid) = wanted[path], owners[path]
+        if gnu["type"] == "d" and gnu["owner"][0] != uid and gnu["owner"][1] == gid:
+            if int(got[path]["mode"], 8) == int(gnu["mode"], 8) | 0o2000:
+                gnu["mode"] = got[path]["mode"]
+
+
 def judge(command: Command, gnu: str, before: Picture, wanted: Picture, got: Picture) -> list[str]:
     if command.name == "mv" or not re.search("into itself|hard link .* to directory", gnu):
         allow_successors(before, wanted, got, len(command.sources) > 1)
@@ -450,7 +468,7 @@ def try_seed(seed: int, capstan: str, mount: str, work: str, users: list[int]) -
     command = draw_command(rng, world, users)
     while is_listed_difference(command) or is_undefined(command):
         command = draw_command(rng, world, users)
-    is_runaway, groups = runs_away(command), source_groups(command)
+    is_runaway, groups, owners = runs_away(command), source_groups(command), set_gid_owners(command)
     os.chdir(work)
     os.makedirs(f"{mount}/{seed}/far")
     os.mkdir(own_root)
@@ -462,6 +480,7 @@ def try_seed(seed: int, capstan: str, mount: str, work: str, users: list[int]) -
     gnu_after, own_after = picture(gnu_root), picture(own_root)
     if "so it gives fewer rights" in own:
         allow_narrowing(groups, gnu_after, own_after)
+    allow_set_gid(owners, gnu_after, own_after)
     wrong = judge(command, gnu, before, gnu_after, own_after)
     wrong += [f"the status is {status}, not {wanted}"] if status != wanted else []
     if wrong:
