@@ -419,16 +419,24 @@ background=
 refuses 1 "No such file" stat /many
 
 # An interruption ends it soon, as the signal would; again, and all is gone.
-cap put -r "$work/many" /many
-python3 - "$capstan" <<'END' || fail "an interrupted rm"
-import signal, subprocess, sys
-rm = subprocess.Popen([sys.argv[1], "rm", "-rv", "/many"], stdout=subprocess.PIPE)
-lines = [rm.stdout.readline()]
+# Long lines fill the pipe, which holds each worker within a batch of 512 files
+# until the signal has arrived. The workers begin after 64 files.
+many=/$(printf %0250d 0)
+cap put -r "$work/many" "$many"
+python3 - "$capstan" "$many" <<'END' || fail "an interrupted rm"
+import pathlib, re, signal, subprocess, sys, time
+rm = subprocess.Popen([sys.argv[1], "rm", "-rv", "-j", "2", sys.argv[2]],
+                      stdout=subprocess.PIPE, pipesize=4096)
+for _ in range(100):
+    assert rm.stdout.readline()
 rm.send_signal(signal.SIGINT)
-lines += rm.stdout.readlines()
+status = pathlib.Path(f"/proc/{rm.pid}/status")
+while rm.poll() is None and not re.search(r"ShdPnd:\s0+\n", status.read_text()):
+    time.sleep(0.01)
+rm.stdout.read()
 assert rm.wait() == -signal.SIGINT, rm.returncode
-assert len(lines) < 2000, len(lines)
 END
-cap rm -r -j 3 /many
-refuses 1 "No such file" stat /many
+[ "$(cap find "$many" | wc -l)" -gt 1 ] || fail "an interrupted rm has left no file"
+cap rm -r -j 3 "$many"
+refuses 1 "No such file" stat "$many"
 echo "ok: rm"
