@@ -424,9 +424,11 @@ refuses 1 "No such file" stat /many
 many=/$(printf %0250d 0)
 cap put -r "$work/many" "$many"
 python3 - "$capstan" "$many" <<'END' || fail "an interrupted rm"
-import pathlib, re, signal, subprocess, sys, time
+import fcntl, pathlib, re, signal, subprocess, sys, time
+F_SETPIPE_SZ = 1031  # Python 3.9 lacks it
 rm = subprocess.Popen([sys.argv[1], "rm", "-rv", "-j", "2", sys.argv[2]],
-                      stdout=subprocess.PIPE, pipesize=4096)
+                      stdout=subprocess.PIPE,
+                      preexec_fn=lambda: fcntl.fcntl(1, F_SETPIPE_SZ, 4096))
 for _ in range(100):
     assert rm.stdout.readline()
 rm.send_signal(signal.SIGINT)
