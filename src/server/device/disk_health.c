@@ -9,6 +9,7 @@
 #include <string.h>
 
 #define LOOK_NS (500 * NS_PER_MS)
+#define ASIDE_NS (20 * NS_PER_MS) /* a look is put off after a shared probe */
 #define STALLED_LOOKS 2
 #define HUNG_LOOKS 6
 #define FAILED_LOOKS 120
@@ -59,6 +60,7 @@ static void take_sample(struct disk_health *health,
     health->is_counted = b->reads > a->reads && requests > 0;
     if (health->is_counted)
         service_us /= requests > by_size ? requests : by_size;
+    health->was_shared = took_us >= SLOW_PROBE_US && service_us < took_us;
     health->highs[at] = service_us + 1;
     health->lows[at] = health->is_counted && took_us >= SLOW_PROBE_US &&
                                service_us >= SLOW_SERVICE_US
@@ -138,10 +140,17 @@ bool disk_health_poll(struct disk_health *health, uint64_t now)
 {
     if (now < disk_health_next_timer(health))
         return false;
-    health->look_ns = now + LOOK_NS;
-    health->nuntouched++;
     if (health->job != NULL)
         poll_probe(health);
+    /* Copies on one disk start together. Left in step, they would always count
+     * each other's probes as work, and take the disk for quicker than it is. */
+    if (health->was_shared) {
+        health->was_shared = false;
+        health->look_ns = now + ASIDE_NS;
+        return true;
+    }
+    health->look_ns = now + LOOK_NS;
+    health->nuntouched++;
     if (health->is_memory)
         health->report.high_us = 1;
     else

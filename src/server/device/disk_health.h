@@ -53,6 +53,7 @@ struct disk_health {
     uint64_t look_ns;      /* when the next look is due */
     struct probe_counts counts;
     bool is_counted;              /* the last probe has shown in the counts */
+    bool was_shared;              /* it was slow, and had others beside it */
     bool touches;                 /* the running probe does */
     unsigned nwaited, nuntouched; /* looks since a probe, and a touch, began */
     unsigned nstuck,
