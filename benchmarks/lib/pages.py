@@ -58,7 +58,7 @@ def headlines(results: Data) -> list[str]:
         f"{of('training', mean)} of the better peer's time on a mount.",
         f"Everyday work, such as tar, ls and rm, takes {of('everyday', mean)} of the better peer's "
         f"time on a default mount, and {of('everyday', mean, 'close-to-open')} with "
-        "--close-to-open. Listing and removing are slower than on MooseFS."]
+        "--close-to-open. Removing is slower than on MooseFS, and listing no faster."]
 
 
 def readme(text: str, results: Data) -> str:
