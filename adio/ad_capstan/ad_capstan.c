@@ -263,6 +263,8 @@ static int open_any(find_fn *find, struct adio_file *file, const char *path,
     if (opened == NULL)
         return adio_error_set(error, -ENOMEM, "%s: open", path);
     opened->is_save = (flags & ADIO_WRITE) && syscall(SYS_gettid) != getpid();
+    opened->rewrite =
+        (flags & ADIO_WRITE) ? ADC_REWRITE_POSSIBLE : ADC_REWRITE_NONE;
     rc = place_of(find, path, &place, error);
     if (rc == 0 && (flags & ADIO_WRITE))
         rc = check_writable(&place, path, error);
@@ -306,6 +308,8 @@ static int ad_close(struct adio_file *file, struct adio_error *error)
     int rc;
 
     adc_enter();
+    if (!adc_is_inherited(file))
+        adc_rewrite_end(file);
     rc = adc_is_deferred(file) ? 0 : capstan_file_close(&opened->file);
     rc = adc_leave_with(file, adc_is_inherited(file) ? 0 : rc, error);
     forget(file);
@@ -387,19 +391,27 @@ static void ad_prefetch_mounted(const char *path)
 static int ad_get_size(struct adio_file *file, uint64_t *size_out,
                        struct adio_error *error)
 {
+    int rc;
+
     if (adc_enter_file(file, COLL_READ, error) != 0)
         return error->code;
-    return adc_leave_with(
-        file, capstan_file_size(adc_file(file), size_out), error);
+    rc = capstan_file_size(adc_file(file), size_out);
+    if (rc == 0 && *size_out == 0)
+        adc_rewrite_found_empty(file);
+    return adc_leave_with(file, rc, error);
 }
 
 static int ad_resize(struct adio_file *file, uint64_t size,
                      struct adio_error *error)
 {
+    int rc;
+
     if (adc_enter_file(file, COLL_WRITE, error) != 0)
         return error->code;
-    return adc_leave_with(
-        file, capstan_file_truncate(adc_file(file), size), error);
+    rc = size == 0 ? adc_rewrite_begin(file) : 0;
+    if (rc == 0)
+        rc = capstan_file_truncate(adc_file(file), size);
+    return adc_leave_with(file, rc, error);
 }
 
 static int ad_allocate(struct adio_file *file, uint64_t size,

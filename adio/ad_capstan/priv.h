@@ -36,6 +36,14 @@ struct adc_deferred {
     struct capstan_place place;
 };
 
+/* Whether this open must remove the file's mark of a rewrite; see rewrite.c. */
+enum adc_rewrite {
+    ADC_REWRITE_NONE,
+    ADC_REWRITE_POSSIBLE,  /* it may write, and has not looked for a mark */
+    ADC_REWRITE_BEGUN,     /* it has set the mark */
+    ADC_REWRITE_TAKEN_OVER /* it has found the file empty and marked */
+};
+
 /* An open file of this driver; driver_data points to it. */
 struct adc_opened {
     struct capstan_file *file;
@@ -46,6 +54,7 @@ struct adc_opened {
     unsigned nsubmitted; /* transfers that have not ended; atomic */
     unsigned forks;      /* adc_forks() when it was opened */
     bool is_save;        /* a further thread has opened it for writing */
+    enum adc_rewrite rewrite;
 };
 
 static inline struct capstan_file *adc_file(struct adio_file *file)
@@ -148,6 +157,13 @@ int adc_pointer_step(struct adio_file *file, bool is_set, int64_t value,
  * expires after a long idle time.
  */
 void adc_pointer_drop(struct adio_file *file);
+
+/* --- rewrite.c; all locked --- */
+
+/** Mark a file that is about to be emptied. @return 0 or -ETIMEDOUT. */
+int adc_rewrite_begin(struct adio_file *file);
+void adc_rewrite_found_empty(struct adio_file *file);
+void adc_rewrite_end(struct adio_file *file);
 
 /* --- many_files.c --- */
 
