@@ -364,6 +364,15 @@ static int name_point(char **argv, int last, const char *path)
     return fail(path, strerror(errno));
 }
 
+/* Workers read the cluster file later, and would wait for their own mount. */
+static bool would_hide_cluster(const struct mount_options *given)
+{
+    char file[PATH_MAX];
+
+    return realpath(given->cluster, file) != NULL &&
+           mountinfo_is_below(file, given->point);
+}
+
 static int do_mount(struct mount_options *given, char **argv, int last)
 {
     enum point_state state;
@@ -374,6 +383,9 @@ static int do_mount(struct mount_options *given, char **argv, int last)
         return fail(given->point, "a Capstan mount is already there");
     if (state == POINT_DEAD && point_clear(given->point) != 0)
         return EXIT_FAILURE;
+    if (would_hide_cluster(given))
+        return fail(given->point, "a mount would hide the cluster file below "
+                                  "it; choose another directory");
     if (name_point(argv, last, given->point) != 0)
         return EXIT_FAILURE;
     prctl(PR_SET_NAME, "capstan-fuse");

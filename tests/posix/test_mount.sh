@@ -39,6 +39,7 @@ mount_up "$two"
 grep -q "^capstan:[^ ]*/cluster.yaml $one fuse.capstan " /proc/mounts ||
     fail "not in /proc/mounts: $(grep "$one" /proc/mounts)"
 says 1 "already there" "$capstan" mount --root "$root" "$one"
+says 1 "would hide the cluster file" "$capstan" mount --root "$root" "$root"
 
 # --- at once, everywhere ------------------------------------------------------
 preloaded sh -c 'mkdir /capstan/d && echo preload >/capstan/d/f' || fail preload
