@@ -226,9 +226,10 @@ int up_options_shape(const struct up_options *options,
 {
     *shape = (struct deploy_shape){
         .auth = AUTH_SECRET,
-        .servers = hosts->count > 0       ? hosts->count * hosts->each
-                   : options->servers > 0 ? (unsigned)options->servers
-                                          : 1,
+        .servers = hosts->count > 0            ? hosts->count * hosts->each
+                   : options->servers > 0      ? (unsigned)options->servers
+                   : options->servers_each > 0 ? (unsigned)options->servers_each
+                                               : 1,
         .copies = options->copies ? (unsigned)options->copies : 1,
         .stripe_size = options->stripe_size ? (uint32_t)options->stripe_size
                                             : STRIPE_SIZE_DEFAULT,
