@@ -223,6 +223,21 @@ static int copy(struct item *item, const char *loss)
     return 0;
 }
 
+/* True for an export of `capstan run`, which has no options of sync. */
+static bool is_of_run(const struct sync *sync)
+{
+    return sync->watch != NULL && sync->watch->is_staged;
+}
+
+static const char *name_remedy(const struct sync *sync, const struct item *item)
+{
+    if (item->there == NULL)
+        return "with --overwrite the source wins";
+    return is_of_run(sync) ? "move it away to let this job's file be exported"
+                           : "with --overwrite the source wins, with --update "
+                             "the newer file";
+}
+
 int compare_conflict(struct worker *worker, struct item *item, const char *what)
 {
     struct sync *sync = worker->pass->sync;
@@ -233,10 +248,8 @@ int compare_conflict(struct worker *worker, struct item *item, const char *what)
         return 0;
     if (item->history.failures == 0)
         sync_tell(sync, worker->to, item->entry.key,
-                  "conflict: %s, and is left alone; with --overwrite the "
-                  "source wins%s",
-                  what,
-                  item->there != NULL ? ", with --update the newer file" : "");
+                  "conflict: %s, and is left alone; %s", what,
+                  name_remedy(sync, item));
     sync_count(sync, SYNC_CONFLICT, &item->entry);
     return -1;
 }
@@ -479,6 +492,19 @@ static int settle_conflict(struct comparison *c, const char *what)
     return rc;
 }
 
+/* Leave a newer destination alone. A rescue purges its source, so there a file
+ * whose bytes are nowhere else is a conflict. */
+static int keep_newer(struct comparison *c)
+{
+    int rc =
+        is_of_run(c->sync) && !is_inside_as_recorded(c) ? compare_bytes(c) : 1;
+
+    if (rc != 0)
+        return rc > 0 ? skip(c->worker, c->item, NULL) : -1;
+    return compare_conflict(c->worker, c->item,
+                            "is newer than this job's file");
+}
+
 /* Decide between copy, skip and conflict for two files that differ.
  * @param is_imported  the file was imported under this name, possibly from this
  * place by another path. */
@@ -489,7 +515,7 @@ static int choose(struct comparison *c, bool is_imported)
          is_same = is_outside_as_recorded(c);
 
     if (c->sync->options.is_updating && is_newer_there(c))
-        return skip(c->worker, c->item, NULL);
+        return keep_newer(c);
     if (history->has_exported && is_outside(c, &history->exported))
         return copy(c->item, NULL);
     if (!c->marks.has_record && !history->has_exported) {
