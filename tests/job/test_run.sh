@@ -41,12 +41,21 @@ runs 0 "" --out lr=0.1=/run capstan mv /run/count /run/moved
 has lr=0.1/count 111
 runs 0 "" --delete --out lr=0.1=/run capstan rm /run/count
 [ "$(ls lr=0.1)" = moved ] || fail "--delete leaves $(ls lr=0.1)"
+runs 3 "1.pt; it is incomplete if" --out steps=/run sh -c 'capstan put next /run/1.pt; exit 3'
+runs 0 "last safe checkpoint: $work/steps/2.pt" --out steps=/run capstan put next /run/2.pt
 is_clean || fail "something is left: $(ls "$scratch" .capstan)"
 echo "ok: results come back"
 
 runs 2 "REPOSITORY=/PATH" --in in true
 runs 2 "lies within" --in in=/run/in --out out=/run true
 runs 2 "operand missing"
+ln -s "$work" link
+runs 2 "this --out lies within the --mount" --out link/new/../m/out=/run --mount m/ touch started
+runs 2 "this --in lies within the --mount" --in in=/in --mount link/in touch started
+runs 2 "this --mount lies within the --out" --out out=/run --mount out/./m touch started
+runs 2 "this --scratch lies within the --mount" --mount "$scratch" touch started
+runs 2 "this --scratch lies within the --out" --out link=/run touch started
+runs 0 "3 servers" --servers-each 3 capstan up
 runs 125 "$work/none" --in none=/in --out out=/run touch started
 runs 125 "count" --out count/below=/run touch started
 runs 125 "multiple of 4096" --stripe-size 5000 touch started
@@ -119,10 +128,20 @@ rm -rf out && : >out && : >end
 ends 75
 runs 0 "run --rescue" true
 sh -c "$(tail -n 1 report)" && fail "a rescue into a file"
-rm out && mkdir out && echo later >out/later
+rm out && mkdir out && echo later >out/later && echo newer >out/got
+sh -c "$(tail -n 1 report)" 2>said && fail "a rescue drops a result beside a newer file"
+grep "out/got: conflict.* move it away" said && has out/got newer || fail "it says $(cat said)"
+mv out/got out/moved
 sh -c "$(tail -n 1 report)" || fail "the rescue fails"
 has out/got none && has out/later later
 is_clean || fail "the rescue leaves $(ls "$scratch" .capstan)"
+
+start python3 saver
+rm -rf out && : >out && : >end
+ends 75
+rm "$(sed -n 's/.*give them up, remove \(.*\)\. To export.*/\1/p' report)"
+runs 0 "" true
+is_clean || fail "data that were given up stay: $(ls "$scratch" .capstan)"
 echo "ok: a failed export"
 
 # All is killed. Later runs keep the data until the user gives them up.

@@ -63,7 +63,15 @@ static void print_text(const struct run *run)
             print_traffic("in from", path->repository, &path->in);
         if (path->is_output)
             print_traffic("out to", path->repository, &path->out);
-        if (name_checkpoint(path, name))
+        if (!name_checkpoint(path, name))
+            continue;
+        /* Half of a new file cannot be told from a whole one. */
+        if (run->program.status != 0 && *path->out.checkpoint != '\0')
+            tool_error(
+                "last exported checkpoint",
+                "%s; it is incomplete if the program has died in its save",
+                name);
+        else
             tool_error("last safe checkpoint", "%s", name);
     }
 }
@@ -115,8 +123,10 @@ void run_report_print(const struct run *run)
         return;
     fprintf(stderr,
             "capstan: the program has ended with status %d, but not all "
-            "results are exported. They stay in the scratch directory. Once "
-            "the repository can take them, run:\n    ",
+            "results are exported. They stay in the scratch directory. ",
             run->program.status);
+    if (*run->job.state_file != '\0')
+        fprintf(stderr, "To give them up, remove %s. ", run->job.state_file);
+    fputs("To export them once the causes above are gone, run:\n    ", stderr);
     job_print_rescue(run->root, stderr);
 }

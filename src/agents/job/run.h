@@ -67,6 +67,15 @@ int run_job(struct run *run);
 /** Finish the exports of a job that has ended. @return the exit status. */
 int run_rescue(const char *root);
 
+/* --- places.c --- */
+
+/** True if a path is `top`, or lies below it. Both are taken as text. */
+bool run_is_within(const char *path, const char *top);
+
+/** Refuse a mount, scratch directory or repository that would hide or hold
+ *  another one. @return 0 or -1. */
+int run_check_places(const struct run *run);
+
 /* --- report.c --- */
 
 /** Name the file for a `sync --report`. @param file_out  PATH_MAX bytes. */

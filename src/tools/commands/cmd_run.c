@@ -19,24 +19,16 @@ static void trim_slashes(char *path)
         path[--len] = '\0';
 }
 
-static bool is_within(const char *path, const char *top)
-{
-    size_t len = strlen(top);
-
-    return strncmp(path, top, len) == 0 &&
-           (path[len] == '\0' || path[len] == '/' || top[len - 1] == '/');
-}
-
 /* An output would export what lies within it, and --delete would remove it. */
 static int check_overlap(const struct run_path *outer,
                          const struct run_path *inner)
 {
-    if (outer->is_output && is_within(inner->inside, outer->inside))
+    if (outer->is_output && run_is_within(inner->inside, outer->inside))
         return tool_fail(inner->inside,
                          "lies within the --out %s; choose another path",
                          outer->inside);
     if (outer->is_output && inner->is_output &&
-        is_within(inner->repository, outer->repository))
+        run_is_within(inner->repository, outer->repository))
         return tool_fail(inner->repository, "lies within the --out %s",
                          outer->repository);
     return 0;
@@ -178,6 +170,8 @@ int cmd_run(const struct tool_command *command, int argc, char **argv)
     if (*run.scratch == '\0' || (run.mount != NULL && *run.mount == '\0'))
         return tool_fail_usage("run",
                                "the DIR of --scratch or --mount is empty");
+    if (run_check_places(&run) != 0)
+        return TOOL_USAGE;
     run.program.argv = (const char *const *)argv + first;
     return run_job(&run);
 }

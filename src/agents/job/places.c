@@ -1,0 +1,90 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Checks how the directories of `capstan run` lie within each other. A mount hides
+ * what is below it, so an export to such a repository would end in the cluster,
+ * and be purged. A repository that holds the cluster would be copied into itself.
+ */
+#include "agents/job/run.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "admin/deploy/deploy.h"
+#include "console/tool.h"
+
+/* As `realpath -m`: the end of the path need not exist.
+ * @param real_out  PATH_MAX bytes. */
+static int resolve(const char *path, char *real_out)
+{
+    char spelled[PATH_MAX], next[PATH_MAX], *rest = spelled;
+    const char *name;
+
+    if (path[0] == '/')
+        tool_path(spelled, "%s", path);
+    else if (deploy_root_spell(path, spelled) != 0)
+        return -1;
+    real_out[0] = '\0';
+    while ((name = strsep(&rest, "/")) != NULL) {
+        char *last = strrchr(real_out, '/');
+
+        if (strcmp(name, "..") == 0 && last != NULL)
+            *last = '\0';
+        if (strcmp(name, "..") == 0 || strcmp(name, ".") == 0 || *name == '\0')
+            continue;
+        tool_path(next, "%s/%s", real_out, name);
+        if (realpath(next, real_out) == NULL)
+            tool_path(real_out, "%s", next);
+    }
+    if (real_out[0] == '\0')
+        tool_path(real_out, "/");
+    return 0;
+}
+
+bool run_is_within(const char *path, const char *top)
+{
+    size_t len = strlen(top);
+
+    return strncmp(path, top, len) == 0 &&
+           (path[len] == '\0' || path[len] == '/' || top[len - 1] == '/');
+}
+
+/* An option's directory; the path is NULL if there is none on this host. */
+struct place {
+    const char *option;
+    const char *path;
+};
+
+static int check_outside(struct place inner, struct place outer)
+{
+    char path[PATH_MAX], top[PATH_MAX];
+
+    if (inner.path == NULL || outer.path == NULL)
+        return 0;
+    if (resolve(inner.path, path) != 0 || resolve(outer.path, top) != 0)
+        return -1;
+    if (!run_is_within(path, top))
+        return 0;
+    return tool_fail(inner.path,
+                     "this %s lies within the %s %s; choose another directory "
+                     "for one of them",
+                     inner.option, outer.option, outer.path);
+}
+
+int run_check_places(const struct run *run)
+{
+    const struct place mount = {"--mount", run->mount},
+                       scratch = {"--scratch", run->scratch};
+
+    for (const struct run_path *path = run->paths;
+         path < run->paths + run->npaths; path++) {
+        const struct place repository = {
+            path->is_output ? "--out" : "--in",
+            path->repository[0] == '/' ? path->repository : NULL};
+
+        if (check_outside(repository, mount) != 0 ||
+            check_outside(mount, repository) != 0 ||
+            check_outside(scratch, repository) != 0)
+            return -1;
+    }
+    return check_outside(scratch, mount);
+}
