@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: BSD-3-Clause
-# The Python module on local files, and on a cluster.
+# The Python module on local files, and on a cluster. fsspec's abstract tests run too, where
+# CAPSTAN_TEST_PYTHON has them and pytest.
 . "$top_srcdir/tests/cluster/lib.sh"
 . "$top_srcdir/tests/loader/lib.sh"
 
