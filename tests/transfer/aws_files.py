@@ -113,6 +113,10 @@ class Draw(random.Random):
         return {name: value for percent, name, value in rows if self.maybe(percent)}
 
 
+class NoVerdict(Exception):
+    """A stray line has left `s3 =` without settings, at which botocore crashes."""
+
+
 def stop(request: Any, **_: Any) -> None:
     raise Unsent(request.url)
 
@@ -127,6 +131,8 @@ def of_botocore(bucket: str) -> Optional[list[str]]:
         if keys is None:
             return None
         region = session.get_config_variable("region") or "us-east-1"
+        if isinstance(session.get_scoped_config().get("s3"), str):
+            raise NoVerdict
         client = session.create_client("s3", region_name=region)
         client.meta.events.register_first("request-created", stop)
         client.head_object(Bucket=bucket, Key="key")
@@ -153,7 +159,11 @@ def compare(program: str, seed: int, home: str) -> bool:
         del os.environ[name]
     os.environ.update(variables, HOME=home, AWS_EC2_METADATA_DISABLED="true")
     bucket = draw.choice(["bucket", "bucket", "with.dots", "Old_Name"])
-    theirs = of_botocore(bucket)
+    try:
+        theirs = of_botocore(bucket)
+    except NoVerdict:
+        print(f"seed {seed}: {NoVerdict.__doc__}")
+        return False
     for name, text in texts.items():  # botocore refuses a byte order mark
         if draw.maybe(20):
             with open(f"{home}/.aws/{name}", "w", newline="", encoding="utf-8-sig") as file:
@@ -170,7 +180,7 @@ def main(program: str, first: int, count: int) -> None:
         os.mkdir(f"{home}/.aws")
         read = sum(compare(program, seed, home) for seed in range(first, first + count))
     print(f"botocore {botocore.__version__}, seeds {first} to {first + count - 1}: "
-          f"{read} read alike, {count - read} refused by both")
+          f"{read} read alike, {count - read} refused by both, or named above")
     assert read >= count // 3
 
 
