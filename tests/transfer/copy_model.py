@@ -273,6 +273,17 @@ def runs_away(command: Command) -> bool:
     )
 
 
+def enters_itself(command: Command) -> bool:
+    """True if a directory is copied below itself. GNU's cp may fail before it notices."""
+    source = command.sources[0]
+    to = os.path.realpath(destination_of(source, command))
+    return (
+        command.name != "mv" and command.has("ra") and len(command.sources) == 1
+        and os.path.isdir(source) and not os.path.islink(source)
+        and to.startswith(f"{os.path.realpath(source)}/")
+    )
+
+
 def picture(root: str) -> Picture:
     found: Picture = {}
     first_names: dict[tuple[int, int], str] = {}
@@ -469,6 +480,7 @@ def try_seed(seed: int, capstan: str, mount: str, work: str, users: list[int]) -
     while is_listed_difference(command) or is_undefined(command):
         command = draw_command(rng, world, users)
     is_runaway, groups, owners = runs_away(command), source_groups(command), set_gid_owners(command)
+    is_nested = enters_itself(command)
     os.chdir(work)
     os.makedirs(f"{mount}/{seed}/far")
     os.mkdir(own_root)
@@ -476,6 +488,7 @@ def try_seed(seed: int, capstan: str, mount: str, work: str, users: list[int]) -
     build(own_root, world)
     before = picture(gnu_root)
     wanted, gnu = (1, "(into itself)\n") if is_runaway else run_gnu(gnu_root, command)
+    gnu += "(into itself)\n" if is_nested and wanted != 0 else ""
     status, own = run_own(capstan, own_root, f"/{seed}", command)
     gnu_after, own_after = picture(gnu_root), picture(own_root)
     if "so it gives fewer rights" in own:
