@@ -348,6 +348,9 @@ def run_gnu(root: str, command: Command) -> tuple[int, str]:
     status, said = run([tool, *options, *command.sources, command.destination], root, command)
     if tool == "mv" and said.count("\nrenamed ") < len(command.sources):
         status = 1
+    errors = re.findall("^cp: (?!warning)(.*)", said, re.M)
+    if command.has("n") and errors and all("through dangling symlink" in e for e in errors):
+        status = 0  # capstan(1) lists that difference
     return status, said
 
 
