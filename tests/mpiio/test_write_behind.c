@@ -120,7 +120,9 @@ static void write_burst(int rank)
 
     while (count-- > 0) {
         size_t length = 1 + rng_below(&rng, limit);
-        bool is_strided = length < 700 && rng_chance(&rng, 5);
+        /* Many pieces are not deferred, and an independent write drains only if
+         * it overlaps a deferred one. The calls below overlap the last. */
+        bool is_strided = length < 700 && rng_chance(&rng, 5) && count > 0;
         MPI_File to = rng_chance(&rng, 30) ? other : file;
 
         change(rank, region_of(rank) + at, length);
