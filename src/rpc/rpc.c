@@ -124,7 +124,7 @@ void rpc_receive(void *ctx, struct net *net, void *buffer, size_t len)
 
     /* A buffer without a header has no room for the count of its users. */
     if (rpc == NULL || len < PROTO_HEADER_SIZE) {
-        if (rpc != NULL)
+        if (rpc != NULL && len > 0) /* net/ofi/hang_up.c sends empty ones */
             rpc_count(rpc, COUNTER_malformed);
         net_release(net, buffer);
         return;

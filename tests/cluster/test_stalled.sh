@@ -28,5 +28,6 @@ stall() {
 stall read 16
 stall write 16
 stall read 8 --provider 'tcp;ofi_rxm'
+stall write 8 --provider 'tcp;ofi_rxm'
 [ -z "${CAPSTAN_TEST_SHORT-}" ] || { echo "left out of a short run: the provider shm"; exit 0; }
 stall read 16 --provider shm

@@ -12,6 +12,7 @@
  */
 #include "net/ofi/ofi.h"
 
+#include "base/log.h"
 #include "base/mem.h"
 #include "base/rdma.h"
 
@@ -113,6 +114,19 @@ static int start_receiving(struct ofi_net *net)
     return rc;
 }
 
+static void close_fabric(struct ofi_net *net)
+{
+    ofi_port_close(net, &net->ports[0]);
+    ofi_port_close(net, &net->ports[1]);
+    for (size_t i = 0; net->slots != NULL && i < OFI_OPS_MAX; i++)
+        if (net->slots[i].own_mr != NULL)
+            fi_close(&net->slots[i].own_mr->fid);
+    if (net->domain != NULL)
+        ofi_close_fid(net, &net->domain->fid, "domain");
+    if (net->fabric != NULL)
+        ofi_close_fid(net, &net->fabric->fid, "fabric");
+}
+
 /* Registrations first: after that no peer touches the caller's memory. */
 static void ofi_close(struct net *base)
 {
@@ -122,17 +136,12 @@ static void ofi_close(struct net *base)
     ofi_announce_end(net->announcers[1]);
     while (net->mrs != NULL)
         ofi_mr_dereg(base, net->mrs);
-    ofi_port_close(net, &net->ports[0]);
-    ofi_port_close(net, &net->ports[1]);
+    if (ofi_may_close(net))
+        close_fabric(net);
+    else
+        log_info("fabric: a transfer is half done; the endpoint stays open");
     if (net->sleep_fd >= 0)
         close(net->sleep_fd);
-    for (size_t i = 0; net->slots != NULL && i < OFI_OPS_MAX; i++)
-        if (net->slots[i].own_mr != NULL)
-            fi_close(&net->slots[i].own_mr->fid);
-    if (net->domain != NULL)
-        ofi_close_fid(net, &net->domain->fid, "domain");
-    if (net->fabric != NULL)
-        ofi_close_fid(net, &net->fabric->fid, "fabric");
     ofi_provider_restore(net);
     net->lib->freeinfo(net->info);
     ofi_peers_free(net);
@@ -211,6 +220,7 @@ int ofi_open_unchecked(const struct net_config *config, struct net **net_out)
         return rc;
     }
     net->is_announced = config->is_announced || !ofi_info_has_ports(net->info);
+    net->must_hang_up = ofi_hang_up_is_needed(net);
     net->caps.card = config->card;
     ofi_provider_choose_card(net, config);
     see_limits(net, config);

@@ -13,6 +13,7 @@
  *   closed_keys.c  the test that a closed key is dead
  *   announce.c  addresses that are no host's, told over TCP
  *   peer.c      peers, and operations that wait for a connection
+ *   hang_up.c   ends connections that the provider cannot close safely
  *   neighbor.c  ARP, without blocking
  *   start.c     starting operations
  *   poll.c      completions, receiving, sleeping
@@ -71,6 +72,7 @@ struct ofi_slot {
     uint64_t connection;   /* the peer's, when it was posted */
     void *buffer;          /* receives only */
     struct fid_mr *own_mr; /* registered for this operation only */
+    bool is_read;
 };
 
 enum ofi_verb { OFI_SEND, OFI_WRITE, OFI_READ };
@@ -108,6 +110,11 @@ struct ofi_peer {
     /* The last operation was refused at once, as without a route. ofi_rxm of
      * libfabric 1.17 crashes if the address is removed then, so it is kept. */
     bool is_refused;
+    struct {
+        bool is_under_way; /* the connection takes no further operation */
+        uint64_t due_ns, nap_ns;
+        struct ofi_peer *prev, *next;
+    } hang_up;
     /* Over verbs: */
     uint64_t connection; /* a number that no other has had; new after a break */
     uint64_t moved_ns;   /* when `posted` last began or shrank */
@@ -191,6 +198,8 @@ struct ofi_net {
     struct ofi_peer **peers; /* by id; NULL where free */
     size_t npeers;
     struct ofi_peer *waiting; /* peers whose line is not empty */
+    bool must_hang_up;        /* ofi_hang_up_is_needed() */
+    struct ofi_peer *hanging_up;
 };
 
 /** Load a second C library into a new namespace (private.c). */
@@ -396,6 +405,9 @@ void ofi_peer_fail(struct ofi_net *net, struct ofi_peer *peer);
 /** As ofi_peer_fail(); over verbs, also never use the connection again. */
 void ofi_peer_break(struct ofi_net *net, struct ofi_peer *peer);
 
+/** Finish the removal or reset of a peer whose connection has ended. */
+void ofi_peer_hung_up(struct ofi_net *net, struct ofi_peer *peer);
+
 /** Implement net_stalled() and net_reset(). Only ofi_rxm closes a connection. */
 uint64_t ofi_stalled(struct net *net, uint64_t id);
 void ofi_reset(struct net *net, uint64_t id);
@@ -405,6 +417,18 @@ bool ofi_peer_needs_port(struct ofi_net *net, const void *name, size_t len);
 
 /** Detach the peers of a closed port; their operations fail from now on. */
 void ofi_peers_detach(struct ofi_net *net, const struct ofi_port *port);
+
+/* --- hang_up.c --- */
+
+/** True if this endpoint's provider may close only connections that have ended. */
+bool ofi_hang_up_is_needed(const struct ofi_net *net);
+
+/** Begin to end a peer's connection. A later poll calls ofi_peer_hung_up(). */
+void ofi_hang_up_start(struct ofi_net *net, struct ofi_peer *peer);
+void ofi_hang_ups_poll(struct ofi_net *net);
+
+/** False if closing the provider's endpoint could crash. No poll may follow. */
+bool ofi_may_close(struct ofi_net *net);
 
 /* --- neighbor.c --- */
 

@@ -150,8 +150,27 @@ int ofi_peer_insert(struct net *base, const void *name, size_t len,
     }
     peer->is_called |= is_called;
     peer->nrefs++;
+    if (peer->hang_up.is_under_way) /* new operations will wait for that */
+        ofi_hang_up_start(net, peer);
     *peer_out = id;
     return 0;
+}
+
+/* The posted operations still end, but their errors fail no later ones. */
+static void disown_posted(struct ofi_peer *peer)
+{
+    for (struct ofi_slot *slot = peer->posted; slot != NULL; slot = slot->next)
+        slot->peer = NULL;
+    peer->posted = NULL;
+}
+
+static void forget(struct ofi_net *net, struct ofi_peer *peer)
+{
+    disown_posted(peer);
+    if (peer->port != NULL)
+        fi_av_remove(peer->port->av, &peer->addr, 1, 0);
+    net->peers[peer->id] = NULL;
+    free(peer);
 }
 
 void ofi_peer_remove(struct net *base, uint64_t id)
@@ -166,12 +185,12 @@ void ofi_peer_remove(struct net *base, uint64_t id)
     ofi_peer_fail(net, peer);
     if ((peer->is_called || peer->is_refused) && peer->port != NULL)
         return;
-    for (struct ofi_slot *slot = peer->posted; slot != NULL; slot = slot->next)
-        slot->peer = NULL;
-    if (peer->port != NULL)
-        fi_av_remove(peer->port->av, &peer->addr, 1, 0);
-    net->peers[id] = NULL;
-    free(peer);
+    if (net->must_hang_up && net->is_server && peer->port != NULL) {
+        ofi_hang_up_start(net, peer);
+        disown_posted(peer);
+    } else {
+        forget(net, peer);
+    }
 }
 
 void ofi_peers_free(struct ofi_net *net)
@@ -264,6 +283,16 @@ static void disconnect(struct ofi_peer *peer)
         peer->port = NULL;
 }
 
+void ofi_peer_hung_up(struct ofi_net *net, struct ofi_peer *peer)
+{
+    if (peer->is_refused)
+        return;
+    if (peer->nrefs > 0)
+        disconnect(peer);
+    else
+        forget(net, peer);
+}
+
 void ofi_peer_break(struct ofi_net *net, struct ofi_peer *peer)
 {
     ofi_peer_fail(net, peer);
@@ -295,8 +324,12 @@ void ofi_reset(struct net *base, uint64_t id)
 
     peer->progress.since_ns = 0;
     ofi_peer_break(net, peer);
-    if (!net->is_verbs && !peer->is_refused && peer->posted != NULL &&
-        peer->port != NULL)
+    if (net->is_verbs || peer->is_refused || peer->posted == NULL ||
+        peer->port == NULL)
+        return;
+    if (net->must_hang_up && net->is_server)
+        ofi_hang_up_start(net, peer);
+    else
         disconnect(peer);
 }
 

@@ -25,7 +25,7 @@
 #define BATCH 32
 #define BATCHES_MAX 8 /* a poll */
 #define EVENTS_MAX 8
-#define RETRY_US 1000 /* while operations wait for a link */
+#define RETRY_US 1000 /* while a link is opened or ended */
 
 int ofi_error(int code)
 {
@@ -247,6 +247,8 @@ int ofi_poll(struct net *base)
     for (unsigned i = 0; i < 2; i++)
         if (net->ports[i].ep != NULL)
             nhandled += read_queue(net, net->ports[i].cq);
+    if (net->hanging_up != NULL)
+        ofi_hang_ups_poll(net);
     if (net->waiting != NULL)
         nhandled += ofi_peers_retry(net);
     return nhandled + call_ended(net);
@@ -263,6 +265,11 @@ int ofi_watch(struct net *base, int fd)
         return 0; /* nobody sleeps: net_wait() takes naps */
     return epoll_ctl(net->sleep_fd, EPOLL_CTL_ADD, fd, &event) == 0 ? 0
                                                                     : -errno;
+}
+
+static bool has_retries(const struct ofi_net *net)
+{
+    return net->waiting != NULL || net->hanging_up != NULL;
 }
 
 static bool may_sleep(struct ofi_net *net)
@@ -300,7 +307,7 @@ int ofi_arm(struct net *base, int for_us, int *fd_out)
     *fd_out = net->sleep_fd;
     if (!may_sleep(net) || epoll_wait(net->sleep_fd, &event, 1, 0) > 0)
         return 0;
-    return net->waiting != NULL && for_us > RETRY_US ? RETRY_US : for_us;
+    return has_retries(net) && for_us > RETRY_US ? RETRY_US : for_us;
 }
 
 bool ofi_sleep(struct net *base, int for_us)
@@ -312,11 +319,11 @@ bool ofi_sleep(struct net *base, int for_us)
     if (!may_sleep(net))
         return true;
     n = net_epoll_wait(net->sleep_fd, events, EVENTS_MAX,
-                       net->waiting == NULL ? for_us : RETRY_US);
+                       has_retries(net) ? RETRY_US : for_us);
     for (int i = 0; i < n; i++)
         if (events[i].data.u32 != 0) /* the provider's */
             return true;
-    return net->waiting != NULL;
+    return has_retries(net);
 }
 
 int ofi_wait(struct net *base, uint64_t until_ns)

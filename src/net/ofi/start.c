@@ -118,7 +118,7 @@ int ofi_post(struct ofi_net *net, struct ofi_peer *peer, struct net_op *op,
 
     if (peer->port == NULL)
         return -ERR_LINK;
-    if (slot == NULL ||
+    if (slot == NULL || peer->hang_up.is_under_way ||
         (!peer->is_connected && (peer->is_called || peer->is_broken) &&
          ofi_neighbor_is_pending(net, peer)))
         return -EAGAIN;
@@ -126,6 +126,7 @@ int ofi_post(struct ofi_net *net, struct ofi_peer *peer, struct net_op *op,
         peer->moved_ns = clock_now(net->clock);
     net->free_slots = slot->next;
     slot->op = op;
+    slot->is_read = start->verb == OFI_READ;
     push_posted(peer, slot);
     rc = register_own(net, slot, start);
     if (rc == 0) {

@@ -38,6 +38,13 @@ bool ofi_interface_is_down(const struct ofi_net *net_)
     return false;
 }
 
+void ofi_hang_up_start(struct ofi_net *net_, struct ofi_peer *peer_)
+{
+    (void)net_;
+    (void)peer_;
+    CU_FAIL("this provider closes its connections itself");
+}
+
 /* A peer for which OPS operations wait. */
 static void start(int first, int second, int third)
 {
