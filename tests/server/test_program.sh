@@ -96,7 +96,8 @@ start --nice 5 || fail "does not start again"
 files=$(sed -n 's/^Max open files *\([^ ]*\) *\([^ ]*\).*/\1 \2/p' /proc/$pid/limits)
 test "${files% *}" = "${files#* }" || fail "the limits of open files are $files"
 for stat in /proc/$pid/task/*/stat; do
-    nice=$(sed 's/.*) //' "$stat" | cut -d ' ' -f 17)
+    fields=$(sed 's/.*) //' "$stat") || continue # the thread has ended
+    nice=$(echo "$fields" | cut -d ' ' -f 17)
     test "$nice" -ge 5 || fail "nice value $nice of $stat, expected 5"
 done
 stop INT
