@@ -7,6 +7,7 @@
     for ((el) = (head); (el) != NULL; (el) = (el)->next)
 #define DL_FOREACH_SAFE(head, el, tmp)                                         \
     for ((el) = (head); (el) != NULL; (el) = (el)->next)
+#define DL_FOREACH_SAFE2(head, at, tmp, next) DL_FOREACH2 (head, at, next)
 #define LL_FOREACH(head, el)                                                   \
     for ((el) = (head); (el) != NULL; (el) = (el)->next)
 #define LL_FOREACH_SAFE(head, el, tmp)                                         \
