@@ -79,9 +79,9 @@ def draw_acl(caller: int, needed: int, owner: int) -> bytes:
     return struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
 
 
-def draw_rights(path: str, caller: int, needed: int, of_owner: int) -> None:
+def draw_rights(path: str, caller: int, needed: int) -> None:
     uid, gid = rng.choice([caller, rng.choice(USERS)]), rng.choice(GROUPS)
-    mode = rng.choice([0o660, 0o640, 0o770, rng.randrange(0o1000)]) | of_owner << 6
+    mode = rng.choice([0o660, 0o640, 0o770, rng.randrange(0o1000)])
     mode |= needed << (6 if uid == caller else 3 if gid in groups_of[caller] else 0)
     os.chown(path, uid, gid)
     os.chmod(path, mode | (rng.choice([0, 0o2000]) if os.path.isdir(path) else 0))
@@ -113,8 +113,7 @@ class Case:
 
     count = 0
 
-    def __init__(self, side: str, needed: int = 4, content: str = "text",
-                 of_owner: int = 0) -> None:
+    def __init__(self, side: str, needed: int = 4, content: str = "text") -> None:
         Case.count += 1
         self.caller = rng.choice([*USERS, 0])
         self.inside, self.outside = f"{MOUNT}/{Case.count}", f"{LOCAL}/{Case.count}"
@@ -125,7 +124,7 @@ class Case:
         for key in FILES:
             shutil.copyfile(f"{LOCAL}/{content}", f"{self.old}/{key}")
         for key, path in tree(self.old).items():
-            draw_rights(path, self.caller, needed | (key in DIRECTORIES), of_owner)
+            draw_rights(path, self.caller, needed | (key in DIRECTORIES))
         self.before = allowed(tree(self.old))
         self.ids = {key: ids(path) for key, path in tree(self.old).items()}
         os.umask(rng.choice([0, 0o002, 0o022, 0o027, 0o077]))
@@ -195,8 +194,7 @@ def archive() -> None:
 
 
 def replace(side: str, is_sealed: bool, write: Callable[[str], Any], content: str = "text") -> None:
-    # A save unseals the file, which makes the caller its owner, and then opens it.
-    case = Case(side, 6, content, 6 if is_sealed and content == "checkpoint" else 0)
+    case = Case(side, 6, content)
     if is_sealed:
         capstan("seal", "-r", case.old)
     as_user(case.caller, lambda: [write(f"{case.old}/{key}") for key in FILES])

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # No command or Python call that copies or replaces a file widens rights: see rights_model.py.
-#   SEED, ROUNDS. A short run draws one of ten seeds, and a long one any.
+#   SEED, ROUNDS
 # shellcheck disable=SC2154 # the libraries set work, root, local and capstan
 . "$top_srcdir/tests/auth/users.sh"
 . "$top_srcdir/tests/posix/acl_lib.sh"
@@ -14,7 +14,6 @@ as_user "$one" test -r "$top_srcdir/src/python/capstan/export.py" ||
 find_local end_users
 
 seed=${CAPSTAN_SEED:-$$}
-[ -z "${CAPSTAN_TEST_SHORT-}" ] || seed=$((seed % 10 + 1))
 cluster_up --targets 2 --auth none
 "$capstan" upkeep --trash 1d >/dev/null || fail "no trash"
 mount_up "$work/mnt" --lazy

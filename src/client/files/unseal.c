@@ -24,6 +24,8 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #define CHUNK (8u << 20)
 #define LOCK_OFFSET (INT64_MAX - 1) /* behind all data */
@@ -79,6 +81,22 @@ static int copy_bytes(struct unseal *u, struct capstan_file *copy)
     return rc;
 }
 
+/* A colleague who could write the sealed file owns the copy, and can write that too. */
+static int keep_writable(struct unseal *u, uint64_t ino)
+{
+    struct capstan_change change = {.valid = CAPSTAN_SET_MODE};
+    struct capstan_stat copy;
+    int rc = capstan_inode_access(u->session, u->stat.ino, W_OK);
+
+    if (rc != 0)
+        return rc == -EACCES ? 0 : rc;
+    rc = capstan_inode_stat(u->session, ino, &copy);
+    if (rc != 0 || copy.uid == u->stat.uid)
+        return rc;
+    change.mode = copy.mode | S_IRUSR | S_IWUSR;
+    return capstan_inode_setattr(u->session, ino, &change, NULL);
+}
+
 static int copy_rights(struct unseal *u, uint64_t ino)
 {
     const struct capstan_rights_target to = {.session = u->session, .ino = ino};
@@ -90,7 +108,8 @@ static int copy_rights(struct unseal *u, uint64_t ino)
 
     if (rc != 0 && rc != -ENODATA && rc != -ENOTSUP)
         return rc;
-    return capstan_rights_give(&to, &rights, CAPSTAN_RIGHTS_OWNER, &result);
+    rc = capstan_rights_give(&to, &rights, CAPSTAN_RIGHTS_OWNER, &result);
+    return rc != 0 || result.has_ids ? rc : keep_writable(u, ino);
 }
 
 /*
