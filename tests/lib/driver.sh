@@ -6,7 +6,7 @@
 #   HOME                 empty. CAPSTAN_TEST_HOME names the user's, for caches of downloads
 #   TMPDIR               MPI's launchers keep their session directories there too
 #   CAPSTAN_TEST_MEMORY  a TMPDIR in /dev/shm, or TMPDIR itself where that has little room
-#   CAPSTAN_SEED         drawn unless it is set; the first line of the log has it
+#   CAPSTAN_SEED         1 unless it is set; the first line of the log has it
 #
 # A test that takes more than TEST_SECONDS hangs, and has failed. Then a script stops its
 # servers, as soon as the command ends that it waits for: two minutes at most.
@@ -28,7 +28,7 @@ fi
 mkdir -m 700 "$own/home" && chmod 1777 "$own" "$memory" || exit 99
 
 export CAPSTAN_TEST_HOME="${CAPSTAN_TEST_HOME:-$HOME}" CAPSTAN_TEST_MEMORY="$memory"
-export HOME="$own/home" TMPDIR="$own" CAPSTAN_SEED="${CAPSTAN_SEED:-$$}"
+export HOME="$own/home" TMPDIR="$own" CAPSTAN_SEED="${CAPSTAN_SEED:-1}"
 # A site's session directories, and the cluster of README's `capstan env`.
 unset OMPI_MCA_orte_tmpdir_base PRTE_MCA_prte_tmpdir_base PMIX_SERVER_TMPDIR \
     CAPSTAN_CLUSTER CAPSTAN_ROOT OMPI_MCA_io_capstan_cluster

@@ -231,8 +231,7 @@ static inline void finish(struct world *world, struct tracked *tracked)
 
 static inline void take_seed(int argc, char **argv)
 {
-    if (argc > 1)
-        seed = strtoull(argv[1], NULL, 0);
+    seed = argc > 1 ? strtoull(argv[1], NULL, 0) : unit_seed();
     printf("seed %llu\n", (unsigned long long)seed);
 }
 

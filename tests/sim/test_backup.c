@@ -17,6 +17,8 @@
 #include "sim/backup_kit.h"
 #include "sim/operator.h"
 
+#include "tests/base/seed.h"
+
 #include <capstan/inode.h>
 #include <capstan/tier.h>
 
@@ -408,7 +410,7 @@ static bool finds_planted_faults(void)
 int main(int argc, char **argv)
 {
     const char *brief = getenv("CAPSTAN_TEST_SHORT");
-    uint64_t first = argc > 2 ? strtoull(argv[1], NULL, 10) : 1;
+    uint64_t first = argc > 2 ? strtoull(argv[1], NULL, 10) : unit_seed();
     uint64_t count = argc > 2 ? strtoull(argv[2], NULL, 10)
                      : brief != NULL && *brief == '1' ? 12
                                                       : 100;

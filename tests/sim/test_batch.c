@@ -369,7 +369,7 @@ int main(int argc, char **argv)
         UNIT_TEST(test_a_silent_target_costs_one_timeout_and_only_its_files),
     };
 
-    first_seed = argc > 1 ? strtoull(argv[1], NULL, 10) : first_seed;
+    first_seed = argc > 1 ? strtoull(argv[1], NULL, 10) : unit_seed();
     nseeds = argc > 2 ? strtoull(argv[2], NULL, 10) : nseeds;
     return UNIT_MAIN("batches", tests);
 }

@@ -366,7 +366,7 @@ static void play_seed(struct player *p, uint64_t seed, unsigned operations,
 
 int main(int argc, char **argv)
 {
-    uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 0) : 1;
+    uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 0) : unit_seed();
     uint64_t usual = UNIT_IS_ASAN ? 4 : 30;
     uint64_t count = argc > 2 ? strtoull(argv[2], NULL, 0) : usual;
     unsigned operations = argc > 3 ? (unsigned)atoi(argv[3]) : 200;

@@ -24,7 +24,7 @@ finds() {
         fail "without $2 it fails for another reason"
 }
 
-"$program" 1 "$seeds" disks >"$dir/out" 2>&1 || fail "it fails with all guards"
+"$program" "${CAPSTAN_SEED:-1}" "$seeds" disks >"$dir/out" 2>&1 || fail "it fails with all guards"
 sed -n '/^boots/,$p' "$dir/out"
 
 finds 7 "stored maps" "step"

@@ -18,6 +18,8 @@
 #include "sim/ec_planted.h"
 #include "sim/tier_faults.h"
 
+#include "tests/base/seed.h"
+
 #include <capstan/trash.h>
 
 #include <inttypes.h>
@@ -642,7 +644,7 @@ static void find_planted(enum ec_mistake mistake, const char *text)
 
 int main(int argc, char **argv)
 {
-    uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 0) : 1;
+    uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 0) : unit_seed();
     uint64_t count = getenv("CAPSTAN_TEST_SHORT") != NULL ? SHORT_SEEDS : SEEDS;
 
     if (argc > 1)

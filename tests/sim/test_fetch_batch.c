@@ -10,6 +10,8 @@
 #include "base/crc32c.h"
 #include "sim/tier_faults.h"
 
+#include "tests/base/seed.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -329,7 +331,7 @@ static void run_seed(uint64_t seed)
 
 int main(int argc, char **argv)
 {
-    uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 0) : 1;
+    uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 0) : unit_seed();
     uint64_t count = argc > 2   ? strtoull(argv[2], NULL, 0)
                      : argc > 1 ? 1
                                 : SEEDS;

@@ -15,6 +15,8 @@
 #include "capstan/gather.h"
 #include "client/io/gather.h"
 
+#include "tests/base/seed.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -270,7 +272,7 @@ static bool is_found(struct world *w, unsigned planted)
 
 int main(int argc, char **argv)
 {
-    uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 0) : 1;
+    uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 0) : unit_seed();
     uint64_t count = argc > 2 ? strtoull(argv[2], NULL, 0) : 6;
     struct world *w = calloc(1, sizeof(*w));
 

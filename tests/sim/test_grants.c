@@ -16,6 +16,8 @@
 #include "server/server.h"
 #include "sim/mounts.h"
 
+#include "tests/base/seed.h"
+
 #include <capstan/cache.h>
 
 #include <errno.h>
@@ -715,7 +717,7 @@ static bool trees_are_cheap(void)
 
 int main(int argc, char **argv)
 {
-    uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 10) : 1;
+    uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 10) : unit_seed();
     uint64_t count = getenv("CAPSTAN_TEST_SHORT") != NULL ? 16 : 240;
     bool is_right = true;
 

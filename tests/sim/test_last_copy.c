@@ -21,6 +21,8 @@
 #include "sim/kept_backups.h"
 #include "sim/operator.h"
 
+#include "tests/base/seed.h"
+
 #include <capstan/copies.h>
 #include <capstan/trash.h>
 
@@ -563,7 +565,7 @@ static void find_planted(enum mistake planted, enum kit_fault fault,
 
 int main(int argc, char **argv)
 {
-    uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 0) : 1;
+    uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 0) : unit_seed();
     uint64_t count = getenv("CAPSTAN_TEST_SHORT") != NULL ? SHORT_SEEDS : SEEDS;
 
     if (argc > 1)

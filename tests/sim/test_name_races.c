@@ -11,6 +11,8 @@
 #include "sim/history.h"
 #include "sim/mounts.h"
 
+#include "tests/base/seed.h"
+
 #include <capstan/inode.h>
 
 #include <errno.h>
@@ -262,7 +264,7 @@ static void test_first_runs_leave_nothing(void)
 
 int main(int argc, char **argv)
 {
-    uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 10) : 1;
+    uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 10) : unit_seed();
     uint64_t count = getenv("CAPSTAN_TEST_SHORT") != NULL ? 100 : 1000;
 
     if (argc > 2)

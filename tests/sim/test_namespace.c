@@ -301,7 +301,7 @@ static void play(struct player *p, uint64_t seed)
 
 int main(int argc, char **argv)
 {
-    uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 0) : 1;
+    uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 0) : unit_seed();
     uint64_t usual = UNIT_IS_ASAN ? 10 : 60;
     uint64_t count = argc > 2 ? strtoull(argv[2], NULL, 0) : usual;
     struct player *p = calloc(1, sizeof(*p));

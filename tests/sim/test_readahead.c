@@ -332,7 +332,7 @@ static bool finds(enum fault planted, uint64_t count)
 
 int main(int argc, char **argv)
 {
-    uint64_t seed = argc > 1 ? strtoull(argv[1], NULL, 10) : 1;
+    uint64_t seed = argc > 1 ? strtoull(argv[1], NULL, 10) : unit_seed();
     uint64_t usual = UNIT_IS_ASAN ? 5 : 20;
     uint64_t count = argc > 2 ? strtoull(argv[2], NULL, 10) : usual;
 

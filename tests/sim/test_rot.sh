@@ -24,7 +24,7 @@ finds() {
         fail "without $2 it fails for another reason"
 }
 
-"$program" 1 "$seeds" rot >"$dir/out" 2>&1 || fail "it fails with all guards"
+"$program" "${CAPSTAN_SEED:-1}" "$seeds" rot >"$dir/out" 2>&1 || fail "it fails with all guards"
 sed -n '/^unnoticed/,$p' "$dir/out"
 
 finds 11 "the check before a copy is deleted" "step"

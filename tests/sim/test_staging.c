@@ -12,6 +12,8 @@
 #include "capstan/file.h"
 #include "client/io/pack.h"
 
+#include "tests/base/seed.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -126,7 +128,7 @@ static void play(void)
 
 int main(int argc, char **argv)
 {
-    uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 0) : 1;
+    uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 0) : unit_seed();
     uint64_t count = argc > 2 ? strtoull(argv[2], NULL, 0) : 6;
 
     for (seed = first; seed < first + count; seed++) {

@@ -16,6 +16,8 @@
 #include "base/log.h"
 #include "sim/tier_faults.h"
 
+#include "tests/base/seed.h"
+
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -691,7 +693,7 @@ static void find_planted(enum planted mistake)
 
 int main(int argc, char **argv)
 {
-    uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 0) : 1;
+    uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 0) : unit_seed();
     uint64_t count = argc > 2   ? strtoull(argv[2], NULL, 0)
                      : argc > 1 ? 1
                                 : SEEDS;

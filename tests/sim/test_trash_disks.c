@@ -438,7 +438,7 @@ int main(int argc, char **argv)
         UNIT_TEST(test_planted_faults_are_found)};
 
     nseeds = getenv("CAPSTAN_TEST_SHORT") != NULL ? 8 : 100;
-    first_seed = argc > 1 ? strtoull(argv[1], NULL, 10) : first_seed;
+    first_seed = argc > 1 ? strtoull(argv[1], NULL, 10) : unit_seed();
     nseeds = argc > 2 ? strtoull(argv[2], NULL, 10) : nseeds;
     return UNIT_MAIN("the trash with lost disks", tests);
 }

@@ -451,7 +451,7 @@ static bool crash_at(uint64_t seed, unsigned turn)
 
 static void test_a_tree_comes_back_after_a_crash_at_any_turn(void)
 {
-    for (uint64_t seed = first_seed; seed <= first_seed + nseeds / 12; seed++) {
+    for (uint64_t seed = 1; seed <= 1 + nseeds / 12; seed++) {
         unsigned turn = 1;
 
         while (crash_at(seed * 1000 + turn, turn))
@@ -468,7 +468,7 @@ int main(int argc, char **argv)
         UNIT_TEST(test_a_tree_comes_back_after_a_crash_at_any_turn)};
 
     nseeds = getenv("CAPSTAN_TEST_SHORT") != NULL ? 12 : 100;
-    first_seed = argc > 1 ? strtoull(argv[1], NULL, 10) : first_seed;
+    first_seed = argc > 1 ? strtoull(argv[1], NULL, 10) : unit_seed();
     nseeds = argc > 2 ? strtoull(argv[2], NULL, 10) : nseeds;
     return UNIT_MAIN("the trash under crashes", tests);
 }
