@@ -1,10 +1,10 @@
 #!/bin/sh
 # SPDX-License-Identifier: BSD-3-Clause
 # Did an operation become dearer? What it sends, moves, copies, allocates and
-# computes is counted, not timed, and compared with costs.txt (compare.py).
+# computes is counted, not timed, and compared with the last release's in costs.txt (compare.py).
 #
-#     make check TESTS=tests/costs/test_costs.sh
-#     COSTS_UPDATE=1 make check TESTS=tests/costs/test_costs.sh     write the table
+#     COSTS_UPDATE=1         add the counts that have changed; a rise then needs its reason
+#     COSTS_UPDATE=release   write the table anew, for a release
 #
 # Instructions are counted by callgrind, where there is one and the compiler is
 # the table's.
@@ -30,6 +30,8 @@ if command -v valgrind >/dev/null; then
 else
     echo "left out: instructions, without valgrind"
 fi
+mode=${COSTS_UPDATE:+--update}
+[ "${COSTS_UPDATE-}" != release ] || mode=--release
 python3 "$top_srcdir/tests/costs/compare.py" \
-    ${COSTS_UPDATE:+--update} "$top_srcdir/tests/costs/costs.txt" \
+    $mode "$top_srcdir/tests/costs/costs.txt" \
     "$work/rows" $(ls "$work"/callgrind.* 2>/dev/null)
