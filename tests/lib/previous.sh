@@ -9,18 +9,19 @@
 #   level_of RELEASE               print the highest level that it knows
 #
 # They stay in ${XDG_CACHE_HOME:-~/.cache}/capstan/released. CAPSTAN_TEST_PREVIOUS,
-# CAPSTAN_TEST_0_7, CAPSTAN_TEST_0_6, CAPSTAN_TEST_0_4 and CAPSTAN_TEST_OLDEST name built trees instead.
+# CAPSTAN_TEST_OLDEST, and CAPSTAN_TEST_0_4 to CAPSTAN_TEST_0_8 name built trees instead.
 
 THIS_RELEASE=0.8.0
+LAST_RELEASE=0.8.0 # the newest that is out
 LEVEL_RELEASE=0.6.0 # the first that knows this release's level
 PREVIOUS_RELEASE=0.5.0 # the last of a lower level
 OLDEST_RELEASE=0.3.0 # whose clients work with this release's servers
 # RELEASE_BEFORE_0_5 knows neither erasure coding, nor the trash, nor etcd behind TLS.
 if [ "${CAPSTAN_TEST_SHORT:-0}" = 1 ]; then
-    EARLIER_RELEASES="0.7.0 $PREVIOUS_RELEASE $OLDEST_RELEASE"
+    EARLIER_RELEASES="$LAST_RELEASE 0.7.0 $PREVIOUS_RELEASE $OLDEST_RELEASE"
     RELEASE_BEFORE_0_5=$OLDEST_RELEASE
 else
-    EARLIER_RELEASES="0.7.0 $LEVEL_RELEASE $PREVIOUS_RELEASE 0.4.0 $OLDEST_RELEASE"
+    EARLIER_RELEASES="$LAST_RELEASE 0.7.0 $LEVEL_RELEASE $PREVIOUS_RELEASE 0.4.0 $OLDEST_RELEASE"
     RELEASE_BEFORE_0_5=0.4.0
 fi
 
@@ -43,6 +44,9 @@ previous_make() (
 
 previous_build() {
     case $2 in
+    0.8.0)
+        previous=${CAPSTAN_TEST_0_8:-}
+        previous_commit=f325d2d6447f338ba592900759fb08809399118f ;;
     0.7.0)
         previous=${CAPSTAN_TEST_0_7:-}
         previous_commit=8aca51a4fb081d73af4e53b11f2dddc5313787f6 ;;

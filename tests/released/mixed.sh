@@ -17,6 +17,7 @@ esac
 # For scripts that source this after HOME has changed.
 case $OLD_RELEASE in
 "$PREVIOUS_RELEASE") export CAPSTAN_TEST_PREVIOUS="$previous" ;;
+0.8.0) export CAPSTAN_TEST_0_8="$previous" ;;
 0.7.0) export CAPSTAN_TEST_0_7="$previous" ;;
 0.6.0) export CAPSTAN_TEST_0_6="$previous" ;;
 0.4.0) export CAPSTAN_TEST_0_4="$previous" ;;
