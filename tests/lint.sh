@@ -2,17 +2,19 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # Run a linter over the files that tests/lib/unlinted does not list.
 #
-#   tests/lint.sh cppcheck | clang-format | shellcheck | flake8 | mypy | negations
+#   tests/lint.sh cppcheck | clang-format | shellcheck | flake8 | mypy | negations  [FILE...]
 #
 # mypy looks at src/python alone. negations (tests/lib/negations.py) looks at all shell
 # scripts, listed or not. The status is 0, 1 if something was found, or 77 if the linter
 # is not installed. A planted fault is linted first: it must be found.
+# FILEs restrict the run. Results are kept by content in ${XDG_CACHE_HOME:-~/.cache}/capstan/lint.
 set -euo pipefail
 
 cd "$(dirname "$0")/.."
 dir=$(mktemp -d)
 trap 'rm -rf --one-file-system "$dir"' EXIT
 trap 'exit 1' HUP INT TERM
+wanted=("${@:2}")
 
 # language FILE: c, sh, py or nothing, by suffix or first line
 language() {
@@ -29,6 +31,7 @@ language() {
 files() {
     local file
     find adio benchmarks doc include src tests -type f ! -path '*/build/*' |
+        { [ "${#wanted[@]}" = 0 ] && cat || grep -xF -f <(printf '%s\n' "${wanted[@]}") || :; } |
         LC_ALL=C sort |
         LC_ALL=C comm -23 - <(grep -v '^#' "${2:-tests/lib/unlinted}" | LC_ALL=C sort) |
         while read -r file; do
@@ -36,11 +39,32 @@ files() {
         done
 }
 
+# sourced: print the scripts that others source, which shellcheck reads too.
+sourced() {
+    grep -rIhE '(^|[;&|{] +|^ +)(\.|source) |shellcheck source=' benchmarks doc src tests |
+        grep -oE '[A-Za-z0-9_]+\.sh' | sort -u | sed 's,^,/,' >"$dir/sourced"
+    find benchmarks doc src tests -name '*.sh' | grep -F -f "$dir/sourced" | LC_ALL=C sort |
+        xargs cat
+}
+
+# unless_clean LINTER FILE...: lint those files that have not passed with their present text.
+unless_clean() {
+    local linter=$1 clean=$cache/clean new
+    shift
+    sha256sum "$@" >"$dir/sums"
+    touch "$clean"
+    grep -vxF -f "$clean" "$dir/sums" >"$dir/new" || return 0
+    mapfile -t new < <(cut -c 67- "$dir/new")
+    "run_$linter" "${new[@]}"
+    cat "$dir/new" >>"$clean"
+}
+
 # Old headers are read, but what is found there is not reported.
 run_cppcheck() {
     sed -n 's/.*\.h$/*:&/p' tests/lib/unlinted >"$dir/old"
     cppcheck --quiet --std=c11 --error-exitcode=1 --inline-suppr \
         --enable=warning,performance,portability --include=tests/lib/cppcheck.h \
+        --cppcheck-build-dir="$cache" \
         --suppressions-list="$dir/old" --suppress=invalidPrintfArgType_uint \
         -I. -Isrc -Iinclude -Itests -Itests/mpi "$@" 2>&1
 }
@@ -68,7 +92,7 @@ run_flake8() {
 
 run_mypy() {
     mypy --follow-imports=silent --ignore-missing-imports \
-        --disable-error-code annotation-unchecked --cache-dir="$dir/mypy" "$@"
+        --disable-error-code annotation-unchecked --cache-dir="$cache" "$@"
 }
 
 run_negations() {
@@ -96,14 +120,30 @@ negations)
     program=python3 suffix=sh fault='! false'
     mapfile -t found < <(files sh /dev/null) ;;
 *)
-    sed -n '3,9s/^# \{0,1\}//p' "$0" >&2
+    sed -n '3,10s/^# \{0,1\}//p' "$0" >&2
     exit 2 ;;
 esac
 command -v "$program" >/dev/null || { echo "$program is not installed"; exit 77; }
 printf '%s\n' "$fault" >"$dir/planted.$suffix"
+cache=$dir/cache
+mkdir "$cache"
 if "run_$1" "$dir/planted.$suffix" >"$dir/planted"; then
     echo "$1 did not find the fault in: $fault"
     exit 1
 fi
-[ "${#found[@]}" = 0 ] || "run_$1" "${found[@]}"
+
+# A cache belongs to all that decides a verdict, besides the file. cppcheck and mypy follow
+# includes and imports themselves.
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/capstan/lint/$1-$({
+    "$program" --version
+    cat tests/lint.sh .clang-format tests/lib/negations.py
+    [ "$1" != cppcheck ] || { cat tests/lib/unlinted; echo "${wanted[*]:+some}"; }
+    [ "$1" != shellcheck ] || sourced
+} | sha256sum | cut -c 1-16)
+mkdir -p "$cache" && exec 9>"$cache/lock" && flock 9
+case ${#found[@]},$1 in
+0,*) ;;
+*,cppcheck | *,mypy) "run_$1" "${found[@]}" ;;
+*) unless_clean "$1" "${found[@]}" ;;
+esac
 echo "ok: ${#found[@]} files"

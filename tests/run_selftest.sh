@@ -38,8 +38,26 @@ compiles '/my own:'
 compiles '/my own:,/my own:yes' --enable-werror
 compiles '/my own:,/my own:yes'
 compiles '/my own:,/my own:yes' --enable-werror
-echo changed >../Makefile.am
-compiles '/my own:,/my own:yes,/my own:yes'
+
+# changes LINE: the Makefile gets this line, as after a change of a module.am.
+changes() {
+    echo "$1" >>../Makefile.in
+    ./config.status -q
+}
+
+twice='/my own:,/my own:yes'
+changes 'a_OBJECTS = src/a.o'
+build_configure "$PWD" && build_make "$PWD"
+echo "$twice" | tr , '\n' >src/a.o
+changes 'new_OBJECTS = src/new.o'
+changes 'new_CFLAGS = -DNEW'
+compiles "$twice"
+changes 'a_CFLAGS = -DOTHER'
+compiles "$twice,/my own:yes"
+changes 'a_LDADD = other.la'
+compiles "$twice,/my own:yes,/my own:yes"
+changes 'AM_CFLAGS = -DALL'
+compiles "$twice,/my own:yes,/my own:yes,/my own:yes"
 
 ! HOSTS_STATE=$PWD "$lib/hosts" down || fail "hosts down takes any directory"
 [ -e hello.c ] || fail "hosts down has removed a directory of the user"

@@ -7,7 +7,7 @@
 #   build_configure DIR [ARG...]  make DIR a build tree. One that is there keeps its
 #                                 options, and gets these too
 #   build_configure_strict DIR    the same with -Werror, and for MPICH if it is there
-#   build_make DIR [ARG...]       make there
+#   build_make DIR [ARG...]       make there, with ccache if it is installed
 #
 # Each is quiet but for errors of the tools it runs. None removes a file: users keep
 # their own in build/, and README mounts a cluster there.
@@ -16,10 +16,58 @@ build_cores() {
     nproc 2>/dev/null || echo 2
 }
 
-build_makefiles_sum() {
-    (cd "$top" && find configure.ac Makefile.am adio benchmarks include src tests -xdev \
-        \( -name '*.a[cm]' -o -name capstan.m4 -o -name mpi.m4 \) |
-        LC_ALL=C sort | xargs cat | cksum)
+# build_cached COMMAND...: with ccache in front of the compilers, where it is installed. Paths
+# below the tree count as relative, so that all clones share the results.
+build_cached() {
+    if [ -d /usr/lib/ccache ] && command -v ccache >/dev/null; then
+        PATH=/usr/lib/ccache:$PATH CCACHE_BASEDIR=$top CCACHE_NOHASHDIR=1 "$@"
+    else
+        "$@"
+    fi
+}
+
+# build_recipes DIR: print NAME=VALUE for make's variables that say how things are compiled and
+# linked.
+build_recipes() {
+    # shellcheck disable=SC2016
+    make -s -C "$1" --eval 'recipes: ; @: $(foreach name, $(filter COMPILE LINK LIBS %FLAGS \
+        %_OBJECTS %_LDADD %_LIBADD, $(filter-out am_% MAKEFLAGS MFLAGS, $(.VARIABLES))), \
+        $(info $(name)=$(strip $($(name)))))' recipes | LC_ALL=C sort
+}
+
+# build_stale_objects OLD NEW: print the objects to compile again after these recipes, or `all`.
+# One object is enough to have its program linked again.
+build_stale_objects() {
+    awk '{ name = $0; sub(/=.*/, "", name); value = substr($0, length(name) + 2) }
+        FILENAME == ARGV[1] { old[name] = value; next }
+        { new[name] = value }
+        END {
+            for (name in old)
+                new[name] = new[name]
+            for (name in new) {
+                target = name
+                sub(/_[A-Z]+$/, "", target)
+                if (new[name] == old[name])
+                    continue
+                if (name ~ /^(COMPILE|LINK|LIBS|AM_C(PP)?FLAGS)$/)
+                    print "all"
+                else if ((target "_OBJECTS") in new && split(new[target "_OBJECTS"], objects))
+                    print name ~ /_C(PP)?FLAGS$/ ? new[target "_OBJECTS"] : objects[1]
+            }
+        }' "$1" "$2" | xargs -rn 1 | sort -u
+}
+
+# build_follow_recipes DIR: outdate what a change of a module.am has changed.
+build_follow_recipes() {
+    local stale
+    build_recipes "$1" >"$1/.recipes.new" || return 1
+    [ ! -f "$1/.recipes" ] || stale=$(build_stale_objects "$1/.recipes" "$1/.recipes.new")
+    if grep -qx all <<<"${stale-}"; then
+        build_outdate "$1" || return 1
+    else
+        (cd "$1" && xargs -r touch -c -h -d @0 <<<"${stale-}") || return 1
+    fi
+    mv "$1/.recipes.new" "$1/.recipes"
 }
 
 # build_outdate DIR: have make compile everything again. It notices neither new flags, nor
@@ -58,7 +106,7 @@ build_is_configured() {
 }
 
 build_configure() {
-    local dir=$1 sum
+    local dir=$1
     if [ -f "$top/config.status" ]; then
         echo "build: $top is configured in place; run 'make distclean' there" >&2
         return 1
@@ -68,12 +116,7 @@ build_configure() {
         "$top/autogen.sh" || return 1
     fi
     build_is_configured "$@" || build_run_configure "$@" || return 1
-    sum=$(build_makefiles_sum)
-    if [ -f "$dir/.makefiles" ] && [ "$(cat "$dir/.makefiles")" != "$sum" ]; then
-        build_outdate "$dir" || return 1
-    fi
-    echo "$sum" >"$dir/.makefiles"
-    make -s -C "$dir" Makefile
+    make -s -C "$dir" Makefile && build_follow_recipes "$dir"
 }
 
 build_configure_strict() {
@@ -85,5 +128,5 @@ build_configure_strict() {
 build_make() {
     local dir=$1
     shift
-    make -s -C "$dir" -j"$(build_cores)" "$@"
+    build_cached make -s -C "$dir" -j"$(build_cores)" "$@"
 }

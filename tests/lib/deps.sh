@@ -48,6 +48,8 @@ DEPS_TIERS=(rclone time python3-numpy)
 DEPS_TESTS=(
     # the second build, with sanitizers
     clang libclang-rt-dev llvm
+    # the next build
+    ccache
     # MPI programs in Fortran, HDF5 and PnetCDF over MPI-IO
     gfortran libpnetcdf-dev python3-h5py-mpi
     # the same under MPICH; mpicc and mpirun stay Open MPI's, by Debian's priorities
@@ -81,7 +83,7 @@ DEPS_TESTS=(
 # No openssh-server: it would open the machine to others. Where it is, clusters by ssh
 # are tested.
 DEPS_FULL=(lintian mmdebstrap debootstrap etcd-client
-    radosgw ceph-mon ceph-osd fio)
+    radosgw ceph-mon ceph-osd fio gromacs)
 
 # deps_list [GROUP...]: print their packages.
 deps_list() {

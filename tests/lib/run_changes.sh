@@ -1,0 +1,145 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# shellcheck shell=bash disable=SC2154,SC2034,SC2046,SC2086
+# The modes of tests/run that follow changes: --changed and --gate. To be sourced by tests/run.
+# affected.py says which tests a changed file can affect.
+
+# Where the gate has passed no ancestor, it takes the commits of these hours before HEAD.
+GATE_HOURS=6
+
+in_git() {
+    git -C "$top" "$@"
+}
+
+# Print what --changed compares with.
+changed_base() {
+    local base
+    for base in "$(cat "$build/.passed" 2>/dev/null)" \
+        "$(in_git merge-base HEAD '@{upstream}' 2>/dev/null)" HEAD~ HEAD; do
+        ! in_git rev-parse -q --verify "${base:-none}^{tree}" || return 0
+    done
+}
+
+# Print what --gate compares with: the newest tree before $1 that it has passed.
+gate_base() {
+    local tree counts
+    while read -r tree; do
+        [ "$tree" != "$1" ] && read -ra counts < <(verdict_get "$tree" gate) &&
+            [ "${counts[1]}" = 0 ] && echo "$tree" && return
+    done < <(in_git log --first-parent -n 500 --format=%T)
+    in_git rev-list -1 --first-parent HEAD \
+        --before=$(($(in_git log -1 --format=%ct) - GATE_HOURS * 3600)) | grep . ||
+        in_git hash-object -t tree /dev/null
+}
+
+# find_changes BASE TREE: set the array `changes`.
+find_changes() {
+    mapfile -d '' -t changes < <(in_git diff -z --name-only --no-renames "$1" "$2")
+    wait $!
+    say "${#changes[@]} files differ from ${1:0:12}"
+}
+
+# Print the tests that `changes` can affect.
+affected() {
+    make -s -C "$build" list-tests | (cd "$top" && python3 tests/lib/affected.py "${changes[@]}")
+}
+
+# releases_for TEST...: print the earlier releases that these need. The fixed set needs the last.
+releases_for() {
+    local needing
+    needing=$(printf '%s\n' "$@" | grep -vxF -f <(make -s -C "$build" list-gate-tests) |
+        (cd "$top" && python3 tests/lib/affected.py --users tests/lib/previous.sh)) || true
+    [ -z "$needing" ] && echo "$LAST_RELEASE" || echo "$EARLIER_RELEASES"
+}
+
+changed_check() {
+    local tree tests
+    tree=$(tree_hash)
+    [ -n "$tree" ] || { echo "tests/run: --changed: $top is no checkout of git" >&2; exit 2; }
+    find_changes "${since:-$(changed_base)}" "$tree"
+    one "configure" build_configure_strict "$build" || return 0
+    [ "${#changes[@]}" -gt 0 ] || return 0
+    tests=$(affected)
+    beside lint "${changes[@]}"
+    if one "build" make_for $tests && [ -n "$tests" ]; then
+        run_tests "changed" $(slowest_first $tests)
+        failed_seeds_check $tests
+    fi
+    join
+    strays "changed"
+    [ "$failed" != 0 ] || echo "$tree" >"$build/.passed"
+}
+
+# As dist_check, without the tarball's own build.
+sanitized_check() {
+    local dir=$build/asan units
+    units=$(unit_tests "$build" | xargs)
+    one "sanitized configure" build_configure "$dir" "${sanitized[@]}" || return 0
+    check "sanitized check" "$dir" build_make "$dir" check "check_PROGRAMS=$units" \
+        noinst_PROGRAMS= "TESTS=$units tests/layers.sh tests/warnings.sh"
+    say "sanitized check has ended"
+}
+
+tarball_check() {
+    build_make "$build" dist XZ_OPT=-1 &&
+        dist_complete "$build/capstan-$(sed -n 's/^VERSION = //p' "$build/Makefile").tar.xz"
+}
+
+# True if `changes` can break the build from the tarball, other than by a missing file.
+changes_packaging() {
+    printf '%s\n' "${changes[@]}" | grep -E '^(configure\.ac|Makefile\.am|autogen\.sh|src/build/)' >/dev/null
+}
+
+gate_stages() {
+    local tests is_built=1
+    one "configure" build_configure_strict "$build" || return 0
+    tests=$({ make -s -C "$build" list-gate-tests list-unit-tests; affected; } | awk '!seen[$0]++' |
+        grep -vxF -f <(left_to_distcheck; done_before; echo none))
+    say "$(wc -l <<<"$tests") tests are chosen"
+    releases=$(releases_for $tests)
+    beside download lint
+    one "gcc build" make_tree || is_built=0
+    join
+    [ "$is_built" = 1 ] || return 0
+    # Not beside tests: it links libraries anew that they use.
+    one "install" install_check || true
+    if changes_packaging; then
+        beside dist_check
+    else
+        one "tarball" tarball_check || true
+        beside sanitized_check
+    fi
+    run_tests "gcc check" $(slowest_first $tests)
+    failed_seeds_check $(listed list-tests)
+    say "gcc check has ended"
+    join
+    strays "gcc check"
+}
+
+# Outside a checkout nothing counts as changed. A pass with --since vouches for no history.
+gate_check() {
+    local tree
+    tree=$(tree_hash)
+    changes=()
+    [ -z "$tree" ] || find_changes "${since:-$(gate_base "$tree")}" "$tree"
+    if [ -z "$since" ]; then
+        recorded "$tree" gate gate_stages
+    else
+        gate_stages
+    fi
+}
+
+# slowest_first TEST...: so that no slow test runs alone at the end. A new one counts as slow.
+slowest_first() {
+    printf '%s\n' "$@" | awk -v times="$times_file" '
+        BEGIN { while ((getline <times) > 0) seconds[$2] = $1 }
+        { print ($0 in seconds ? seconds[$0] : 999), $0 }' | sort -srn | cut -d ' ' -f 2
+}
+
+# Add this run's times to those that slowest_first() knows.
+keep_times() {
+    mkdir -p "${times_file%/*}" && touch "$times_file" &&
+        awk '{ seconds[$2] = $1 } END { for (test in seconds) print seconds[test], test }' \
+            "$times_file" "$logs/times" >"$times_file.$$" && mv "$times_file.$$" "$times_file"
+}
+
+times_file=${XDG_CACHE_HOME:-$HOME/.cache}/capstan/times
