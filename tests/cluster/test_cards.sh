@@ -128,7 +128,8 @@ narrow 1500
 
 lose_packets() {
     "$hosts" run h3 nft 'add table ip loss; add chain ip loss in { type filter hook input priority 0; };
-        add rule ip loss in ip saddr 10.213.9.2 numgen inc mod 30 == 29 drop'
+        add chain ip loss lost; add rule ip loss lost ip length > 200 counter; add rule ip loss lost drop;
+        add rule ip loss in ip saddr 10.213.9.2 numgen inc mod 30 == 29 jump lost'
 }
 
 echo "it loses packets"
@@ -157,21 +158,41 @@ sed -i 's/^    node: .*/&\n    metrics: 9470/' "$CAPSTAN_CLUSTER"
 up --targets 1
 takes 1 LOCAL_RANK=1
 
-echo "metrics name a card that loses packets"
-frames 1
-if ! grep -q "without libmicrohttpd" "$root/s2.log" && lose_packets; then
-    takes 0 LOCAL_RANK=0
-    takes 1 LOCAL_RANK=1
-    on h3 0 "" nft delete table ip loss
+# resent_by_kernel HOST
+resent_by_kernel() {
+    "$hosts" run "$1" awk '$1 == "Tcp:" && n++ { print $at }
+        $1 == "Tcp:" { for (i = 1; i <= NF; i++) if ($i == "RetransSegs") at = i }' /proc/net/snmp
+}
+
+# metrics FILE: h2's, of its cards
+metrics() {
     on h2 0 "" python3 -c 'import http.client
 server = http.client.HTTPConnection("127.0.0.1", 9470)
 server.request("GET", "/metrics")
 print(server.getresponse().read().decode())'
-    grep '^capstan_card_' "$work/said"
-    awk -F '[" ]' '/^capstan_card_packets/ { sent[$4] = $NF } /^capstan_card_resent/ { again[$4] = $NF }
+    grep '^capstan_card_' "$work/said" | tee "$1"
+}
+
+# A busy machine also resends packets that were only late, so the counts are held against the
+# firewall's and the kernel's: the lossy card has each dropped packet, and no card has it again.
+echo "metrics name a card that loses packets"
+frames 1
+if ! grep -q "without libmicrohttpd" "$root/s2.log" && lose_packets; then
+    in_all=$(resent_by_kernel h2)
+    metrics "$work/first"
+    takes 0 LOCAL_RANK=0
+    takes 1 LOCAL_RANK=1
+    dropped=$("$hosts" run h3 nft list chain ip loss lost | sed -n 's/.*packets \([0-9]*\) .*/\1/p')
+    on h3 0 "" nft delete table ip loss
+    metrics "$work/last"
+    in_all=$(($(resent_by_kernel h2) - in_all))
+    echo "$dropped packets with data were dropped, and the kernel has resent $in_all"
+    awk -F '[" ]' -v dropped="$dropped" -v in_all="$in_all" '{ n = FILENAME ~ /first$/ ? -$NF : $NF }
+        /^capstan_card_packets/ { sent[$4] += n } /^capstan_card_resent/ { again[$4] += n }
         END { bad = "10.213.9.2"; good = "10.213.8.2"
-              exit !(sent[good] > 1000 && again[bad] > sent[bad] / 200) }' \
-        "$work/said" || fail "the metrics show no loss above the alert's 0.5 %"
+              exit !(sent[good] > 1000 && again[bad] > sent[bad] / 200 && dropped > 20 &&
+                     again[bad] >= dropped && again[bad] + again[good] <= in_all) }' \
+        "$work/first" "$work/last" || fail "the metrics do not tell the cards apart"
 fi
 frames 65535
 
