@@ -7,10 +7,12 @@ Each seed draws a world of two trees, and one command with its operands, options
 and user. The world is built twice. For GNU both trees are on a local disk. For
 Capstan `far` is in the cluster, and operands reach it by `capstan:` or through
 the mount. The exit status and all that the trees then hold must be equal, except
-where capstan(1) lists a difference.
+where capstan(1) lists a difference. DIFFERENCES has those, in the manual's words. A
+command that needs one is counted, and a run fails if too few commands need none.
 """
 
 import collections
+import copy
 import dataclasses
 import os
 import random
@@ -20,7 +22,8 @@ import stat
 import subprocess
 import sys
 import zlib
-from typing import Any, Iterator
+from pathlib import Path
+from typing import Any, Callable, Iterator
 
 MIB = 1 << 20
 LONG_AGO = 1_000_000_000 * 10**9  # drawn times begin here; none is a year later
@@ -28,6 +31,32 @@ YEAR = 365 * 86400 * 10**9
 NAMES = "abcd"
 DEPTH_MAX = 40  # only a runaway copy is deeper
 Picture = dict[str, dict[str, Any]]
+
+# The functions that excuse a difference from GNU, and the words of capstan(1) that state it.
+# Mend the command rather than add to this list: users must learn each of its lines.
+DIFFERENCES = {
+    "is_listed_difference": [
+        "a symbolic link replaces none of the names of the file that it leads to",
+        "An operand that is a directory is copied through a symbolic link to a directory",
+        "That is an error also with",
+        "count as one operand that is named twice",
+        "a FIFO, socket or device replaces one of its own type, and nothing else",
+    ],
+    "is_undefined": ["their order is undefined"],
+    "allow_successors": ["An existing file is replaced by a rename"],
+    "allow_exact_modes": [
+        "gives exactly the source's mode",
+        "It keeps the group of a symbolic link",
+        "It keeps the attributes of a read-only file also over an existing one",
+    ],
+    "allow_narrowing": ["the new group and others get only the rights that both had"],
+    "allow_set_gid": ["a directory's set-group-ID bit, also without the owner"],
+    "allow_dangling": ["Neither is a dangling symbolic link that it leaves alone"],
+    "allow_no_start": ["Nothing is copied of a directory that contains its destination"],
+}
+EXACT_MIN = 0.55  # the part of the seeds that must need none of them
+EXACT_MIN_SEEDS = 400  # fewer say too little about that part
+excused: collections.Counter[str] = collections.Counter()
 
 
 @dataclasses.dataclass
@@ -337,6 +366,32 @@ def run(words: list[str], cwd: str, command: Command) -> tuple[int, str]:
     return done.returncode, f"$ {shlex.join(words)}\n{done.stdout}"
 
 
+def excuses(rule: Callable[..., bool], *arguments: Any) -> bool:
+    """Ask a function of DIFFERENCES, and count if it says yes."""
+    assert rule.__name__ in DIFFERENCES
+    does = rule(*arguments)
+    excused[rule.__name__] += does
+    return does
+
+
+def amend(rule: Callable[..., None], wanted: Picture, got: Picture, *more: Any) -> None:
+    """Let a function of DIFFERENCES change what is wanted, and count if it does."""
+    assert rule.__name__ in DIFFERENCES
+    as_gnu = copy.deepcopy(wanted)
+    rule(wanted, got, *more)
+    excused[rule.__name__] += wanted != as_gnu
+
+
+def allow_dangling(command: Command, said: str) -> bool:
+    errors = re.findall("^cp: (?!warning)(.*)", said, re.M)
+    return command.has("n") and bool(errors) and all("through dangling sym" in e for e in errors)
+
+
+def allow_no_start(command: Command, said: str) -> bool:
+    """GNU notices a copy into itself on the way, and leaves a part."""
+    return command.name != "mv" and bool(re.search("into itself|hard link .* to directory", said))
+
+
 def run_gnu(root: str, command: Command) -> tuple[int, str]:
     """With -n, mv fails if it skips an operand, and cp does not. The releases of
     coreutils disagree about that."""
@@ -348,10 +403,7 @@ def run_gnu(root: str, command: Command) -> tuple[int, str]:
     status, said = run([tool, *options, *command.sources, command.destination], root, command)
     if tool == "mv" and said.count("\nrenamed ") < len(command.sources):
         status = 1
-    errors = re.findall("^cp: (?!warning)(.*)", said, re.M)
-    if command.has("n") and errors and all("through dangling symlink" in e for e in errors):
-        status = 0  # capstan(1) lists that difference
-    return status, said
+    return 0 if excuses(allow_dangling, command, said) else status, said
 
 
 def run_own(capstan: str, root: str, top: str, command: Command) -> tuple[int, str]:
@@ -381,7 +433,7 @@ def differences(wanted: Picture, got: Picture) -> list[str]:
     return lines
 
 
-def allow_successors(before: Picture, wanted: Picture, got: Picture, has_several: bool) -> None:
+def allow_successors(wanted: Picture, got: Picture, before: Picture, has_several: bool) -> None:
     """A file is replaced by a rename. That changes its directory's time, also
     one that an earlier of several operands has set. And it
     loses set-ID bits, which it keeps if user 0 writes into it."""
@@ -397,7 +449,7 @@ def allow_successors(before: Picture, wanted: Picture, got: Picture, has_several
                 gnu["mode"] = new["mode"]
 
 
-def allow_exact_modes(before: Picture, wanted: Picture, got: Picture) -> None:
+def allow_exact_modes(wanted: Picture, got: Picture, before: Picture) -> None:
     """GNU's -p may set a mode by an access list, which leaves a file the set-ID
     and sticky bits that it had or has inherited. It keeps a link's group only with
     its owner. And -a may narrow an existing file's mode before it sets the extended
@@ -424,7 +476,7 @@ def source_groups(command: Command) -> dict[str, set[int]]:
     return groups
 
 
-def allow_narrowing(groups: dict[str, set[int]], wanted: Picture, got: Picture) -> None:
+def allow_narrowing(wanted: Picture, got: Picture, groups: dict[str, set[int]]) -> None:
     """If a copy lacks its source's group, group and others get what both had."""
     moved = {
         gnu["is"] for path, gnu in wanted.items() if groups.get(path, set()) - {gnu["owner"][1]}
@@ -445,7 +497,7 @@ def set_gid_owners(command: Command) -> dict[str, tuple[int, int]]:
     }
 
 
-def allow_set_gid(owners: dict[str, tuple[int, int]], wanted: Picture, got: Picture) -> None:
+def allow_set_gid(wanted: Picture, got: Picture, owners: dict[str, tuple[int, int]]) -> None:
     """A directory keeps that bit with its group. GNU's needs its owner too."""
     for path in owners.keys() & wanted.keys() & got.keys():
         gnu, (uid, gid) = wanted[path], owners[path]
@@ -455,12 +507,11 @@ def allow_set_gid(owners: dict[str, tuple[int, int]], wanted: Picture, got: Pict
 
 
 def judge(command: Command, gnu: str, before: Picture, wanted: Picture, got: Picture) -> list[str]:
-    if command.name == "mv" or not re.search("into itself|hard link .* to directory", gnu):
-        allow_successors(before, wanted, got, len(command.sources) > 1)
+    if not excuses(allow_no_start, command, gnu):
+        amend(allow_successors, wanted, got, before, len(command.sources) > 1)
         if command.has("pa"):
-            allow_exact_modes(before, wanted, got)
+            amend(allow_exact_modes, wanted, got, before)
         return differences(wanted, got)
-    # GNU notices that on the way, and leaves a part. Capstan does not begin.
     if len(command.sources) == 1 and not command.has("L"):
         return differences(before, got)
     return [f"{path}: nested" for path in got if path.count("/") == DEPTH_MAX][:1]
@@ -480,7 +531,7 @@ def try_seed(seed: int, capstan: str, mount: str, work: str, users: list[int]) -
     build(gnu_root, world)
     os.chdir(gnu_root)
     command = draw_command(rng, world, users)
-    while is_listed_difference(command) or is_undefined(command):
+    while excuses(is_listed_difference, command) or excuses(is_undefined, command):
         command = draw_command(rng, world, users)
     is_runaway, groups, owners = runs_away(command), source_groups(command), set_gid_owners(command)
     is_nested = enters_itself(command)
@@ -495,8 +546,8 @@ def try_seed(seed: int, capstan: str, mount: str, work: str, users: list[int]) -
     status, own = run_own(capstan, own_root, f"/{seed}", command)
     gnu_after, own_after = picture(gnu_root), picture(own_root)
     if "so it gives fewer rights" in own:
-        allow_narrowing(groups, gnu_after, own_after)
-    allow_set_gid(owners, gnu_after, own_after)
+        amend(allow_narrowing, gnu_after, own_after, groups)
+    amend(allow_set_gid, gnu_after, own_after, owners)
     wrong = judge(command, gnu, before, gnu_after, own_after)
     wrong += [f"the status is {status}, not {wanted}"] if status != wanted else []
     if wrong:
@@ -509,19 +560,32 @@ def try_seed(seed: int, capstan: str, mount: str, work: str, users: list[int]) -
     return "WRONG" if wrong else f"{command.name} {'refused' if status else 'done'}"
 
 
+def check_manual() -> None:
+    page = (Path(__file__).parents[2] / "doc/man/capstan.1").read_text()
+    text = " ".join(page.replace("\\-", "-").split())
+    for words in sum(DIFFERENCES.values(), []):
+        assert words in text, f"capstan(1) does not say: {words}"
+    assert {name for name in globals() if name.startswith("allow_")} <= DIFFERENCES.keys()
+
+
 def main() -> int:
+    check_manual()
     capstan, mount, work = sys.argv[1:4]
     first, count = map(int, sys.argv[4:6])
     users = [int(uid) for uid in os.environ["USERS"].split()]
     os.umask(0o022)
     print(f"seeds {first} to {first + count - 1}, users {users}", flush=True)
     outcomes: collections.Counter[str] = collections.Counter()
+    exact = 0
     for seed in range(first, first + count):
+        earlier = sum(excused.values())
         outcomes[try_seed(seed, capstan, mount, work, users)] += 1
+        exact += sum(excused.values()) == earlier
         if "WRONG" in outcomes:
             break
     print(dict(sorted(outcomes.items())))
-    return 1 if "WRONG" in outcomes else 0
+    print(f"{exact} of {count} seeds have needed no difference; the others:", dict(+excused))
+    return int("WRONG" in outcomes or (count >= EXACT_MIN_SEEDS and exact < EXACT_MIN * count))
 
 
 if __name__ == "__main__":

@@ -108,16 +108,20 @@ ln set/a/first set/b/second
 head -c 1M /dev/urandom >set/a/large
 (cd set/b && seq 700 | xargs touch)
 chmod 555 set/a set/b
-"$capstan" cp -a -j 1 set capstan:/ &
-background=$!
-until [ -e mnt/set/a/large ] || ! kill -0 $background; do :; done
-kill $background || :
-if wait $background; then
-    echo "left out: the copy has ended before the signal"
-elif [ ! -e mnt/set/b/second ]; then
-    [ "$(stat -c %a mnt/set/a)" = 700 ] || fail "an unfinished copy has closed a directory"
-fi
-background=
+# A lease holds the copy in its open() of b's first file, until the signal has been sent.
+python3 - "$capstan" cp -a -j 1 set capstan:/ <<'END' || fail "the copy was not interrupted"
+import fcntl, os, signal, subprocess, sys
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGIO])
+held = os.open("set/b/1", os.O_RDWR)
+fcntl.fcntl(held, fcntl.F_SETLEASE, fcntl.F_WRLCK)
+copy = subprocess.Popen(sys.argv[1:])
+has_opened = signal.sigtimedwait([signal.SIGIO], 300)
+copy.terminate()
+os.close(held)
+sys.exit(copy.wait() == 0 or not has_opened)
+END
+[ -d mnt/set/a ] && [ ! -e mnt/set/b/second ] || fail "the copy has stopped elsewhere: $(ls mnt/set/*)"
+[ "$(stat -c %a mnt/set/a)" = 700 ] || fail "an unfinished copy has closed a directory"
 cap cp -an set capstan:/
 diff -r set mnt/set || fail "the second command has not completed the copy"
 [ "$(stat -c '%a %h' mnt/set/a mnt/set/b mnt/set/b/second | xargs)" = '555 2 555 2 644 2' ] ||
