@@ -90,6 +90,7 @@ struct registry_config {
         shares_logins; /* with the process's other registries that say so: they have
                            one password. Not for a process that forks */
     const struct clock *clock;
+    uint64_t timeout_ns;     /* etcd: of an operation; 0: REGISTRY_TIMEOUT_NS */
     void (*wake)(void *ctx); /* registry_poll() has work; or NULL */
     void *wake_ctx;
     void *world;     /* simulated: the struct registry_world */

@@ -73,8 +73,8 @@ static inline void own_etcd_become(const struct own_etcd *etcd, unsigned member)
     execlp("etcd", "etcd", "--name", name, "--data-dir", data,
            "--listen-client-urls", client, "--advertise-client-urls", client,
            "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
-           "--initial-cluster", all, "--heartbeat-interval", "50",
-           "--election-timeout", "500", "--unsafe-no-fsync", "--bcrypt-cost",
+           "--initial-cluster", all, "--heartbeat-interval", "200",
+           "--election-timeout", "3000", "--unsafe-no-fsync", "--bcrypt-cost",
            "4", NULL);
     _exit(127);
 }

@@ -11,17 +11,12 @@
 #define ROUNDS 20
 #define TRIES 30
 #define CLUSTER 0xc0ffee
-#define LIMIT_MS 10000
-
-/* On a busy machine ThreadSanitizer cannot encode the largest value in time. */
-#ifdef __SANITIZE_THREAD__
-#define LARGE_BYTES (REGISTRY_VALUE_MAX / 16)
-#else
-#define LARGE_BYTES REGISTRY_VALUE_MAX
-#endif
+#define LIMIT_MS 120000 /* far more than a starved etcd needs */
 
 static struct own_etcd etcd;
 static const char *password; /* of all players */
+/* Only the test of members that hang has the usual timeout. */
+static uint64_t timeout_ns = LIMIT_MS * NS_PER_MS;
 
 /* One who uses the registry, and does one thing at a time. */
 struct player {
@@ -61,6 +56,7 @@ static void open_player(struct player *player, uint64_t cluster)
                                            .user = ETCD_USER,
                                            .password = password,
                                            .clock = clock_real(),
+                                           .timeout_ns = timeout_ns,
                                            .wake = wake,
                                            .wake_ctx = &player->is_woken};
 
@@ -111,7 +107,7 @@ static int ask_once(struct player *player, enum registry_verb verb,
     return finish(player);
 }
 
-/* On a busy machine etcd may need more than the registry's two seconds. */
+/* While the members choose a leader, they may answer that time is up. */
 static int get(struct player *player, const char *key)
 {
     int rc = -ETIMEDOUT;
@@ -178,7 +174,7 @@ static void test_the_right_version_of_another_text_is_stale(void)
 
 static void test_values_come_back_as_they_were(void)
 {
-    static unsigned char large[LARGE_BYTES];
+    static unsigned char large[REGISTRY_VALUE_MAX];
     struct player player, other;
     uint64_t version;
 
@@ -401,7 +397,9 @@ static void test_without_a_majority_operations_end(void)
 {
     struct player player;
 
+    timeout_ns = 0;
     open_player(&player, CLUSTER);
+    timeout_ns = LIMIT_MS * NS_PER_MS;
     kill(etcd.pids[0], SIGSTOP);
     kill(etcd.pids[1], SIGSTOP);
     CU_ASSERT_NOT_EQUAL(ask_once(&player, REGISTRY_PUT, "alone", "a", 1, 0), 0);
