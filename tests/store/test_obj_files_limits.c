@@ -377,6 +377,46 @@ static void test_a_removed_file_is_not_synced(void)
     obj_close(store);
 }
 
+/* While it is not 0, the reads and writes of queue_threads fail with this code. */
+static _Atomic int device_code;
+
+ssize_t preadv2(int fd, const struct iovec *iov, int n, off_t at, int flags)
+{
+    errno = device_code;
+    return errno != 0 ? -1 : syscall(SYS_preadv2, fd, iov, n, at, 0, flags);
+}
+
+ssize_t pwritev2(int fd, const struct iovec *iov, int n, off_t at, int flags)
+{
+    errno = device_code;
+    return errno != 0 ? -1 : syscall(SYS_pwritev2, fd, iov, n, at, 0, flags);
+}
+
+static void test_each_failure_of_the_block_layer_is_eio(void)
+{
+    static const int codes[] = {ETIMEDOUT,    ENOLINK,   EREMOTEIO, EBADE,
+                                ENODATA,      EILSEQ,    EBUSY,     ENODEV,
+                                ETOOMANYREFS, EOVERFLOW, EREMCHG,   ETIME};
+    struct obj_config config = obj_fixture.config;
+    struct obj_store *store;
+    char byte;
+
+    config.queue = &queue_threads;
+    CU_ASSERT_EQUAL_FATAL(obj_open(&obj_files, &config, &store), 0);
+    ((struct files_store *)store)->is_memory = false; /* also on tmpfs */
+    CU_ASSERT_EQUAL(do_io(store, OBJ_WRITE, INO, 0, "a", 1), 1);
+    for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++) {
+        device_code = codes[i];
+        CU_ASSERT_EQUAL(do_io(store, OBJ_READ, INO, 0, &byte, 1), -EIO);
+        CU_ASSERT_EQUAL(do_io(store, OBJ_WRITE, INO, 0, "a", 1), -EIO);
+    }
+    device_code = ENOSPC;
+    CU_ASSERT_EQUAL(do_io(store, OBJ_WRITE, INO, 0, "a", 1), -ENOSPC);
+    device_code = 0;
+    CU_ASSERT_EQUAL(do_io(store, OBJ_DESTROY, INO, 0, NULL, 0), 0);
+    obj_close(store);
+}
+
 static void test_a_removed_directory_is_an_error(void)
 {
     struct obj_store *store = fixture_open();
@@ -566,6 +606,7 @@ static int run_tests(const char *name)
         UNIT_TEST(test_open_names_the_cause),
         UNIT_TEST(test_a_removed_file_is_not_synced),
         UNIT_TEST(test_a_removed_directory_is_an_error),
+        UNIT_TEST(test_each_failure_of_the_block_layer_is_eio),
         UNIT_TEST(test_many_removals_end),
         UNIT_TEST(test_lasting_failures_to_remove_are_logged),
         UNIT_TEST(test_full_device_concerns_one_operation),

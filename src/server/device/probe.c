@@ -10,6 +10,7 @@
 #include "server/device/probe.h"
 
 #include "base/clock.h"
+#include "store/device_error.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -154,8 +155,7 @@ static void *run(void *arg)
 
     if (error == EROFS)
         job->result.rc = -EROFS;
-    else if (error == EIO || error == EUCLEAN || error == ENXIO ||
-             error == ENODEV || error == ENODATA)
+    else if (device_error_text(-error) != NULL)
         job->result.rc = -EIO;
     release(job);
     return NULL;

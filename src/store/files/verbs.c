@@ -10,7 +10,8 @@
  * directory. On ext4 and XFS a file that we have made needs no sync but its own.
  * DESTROY closes and unlinks. Large writes begin their own write-back.
  *
- * Possible failure modes are the device's: the operation ends with the code.
+ * Possible failure modes are the device's: the operation ends with the code,
+ * which is -EIO for each failure of the device itself (device_error.h).
  * -EINTR and -EAGAIN are tried again, RETRIES_MAX times. A write that moves
  * nothing is -EIO. A directory whose sync failed is synced by the next SYNC.
  * Files that cannot be removed keep their space: that is logged when it lasts.
@@ -21,6 +22,7 @@
 
 #include "base/log.h"
 #include "base/number.h"
+#include "store/device_error.h"
 #include "store/files/reserved.h"
 
 #include <errno.h>
@@ -58,19 +60,23 @@ static bool is_beyond_any_file(uint64_t offset, uint64_t length)
     return offset > INT64_MAX || length > INT64_MAX - offset;
 }
 
-static void log_first_error(struct files_store *store, const struct obj_io *io)
+static void classify_error(struct files_store *store, struct obj_io *io)
 {
     static const char *const verbs[] = {"read",       "write",  "stat",
                                         "truncate",   "sync",   "destroy",
                                         "allocation", "advice", "inspection"};
+    const char *cause = device_error_text((int)io->result);
 
-    if (io->result != -EIO || store->has_logged_error)
+    if (cause == NULL)
+        return;
+    io->result = -EIO;
+    if (store->has_logged_error)
         return;
     store->has_logged_error = true;
     log_error("%s of object %016llx, offset %llu, length %zu: %s; further "
               "errors of this device are answered, not logged",
               verbs[io->verb], (unsigned long long)io->ino,
-              (unsigned long long)io->offset, io->length, strerror(EIO));
+              (unsigned long long)io->offset, io->length, cause);
 }
 
 /* Copies of an object have the same time. */
@@ -96,7 +102,8 @@ void end_op(struct files_store *store, struct obj_io *io, int64_t result)
     store->active--;
     cold_note_end(&store->cold, io);
     io->result = result;
-    log_first_error(store, io);
+    if (result < 0)
+        classify_error(store, io);
     obj_line_add(&store->ended, io);
 }
 
