@@ -279,6 +279,8 @@ def main() -> None:
     for seed in range(SEED, SEED + ROUNDS):
         print("seed", seed, flush=True)
         for text, way in list_ways().items():
+            if os.getenv("WAY", "") not in text:
+                continue
             rng.seed(f"{seed} {text}")
             groups_of.update({uid: rng.sample(GROUPS, rng.randint(1, 3)) for uid in [0, *USERS]})
             try:

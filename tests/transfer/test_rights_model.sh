@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # No command or Python call that copies or replaces a file widens rights: see rights_model.py.
-#   SEED, ROUNDS
+#   SEED, ROUNDS, and WAY for only the ways that have this word, such as "sealed".
 # shellcheck disable=SC2154 # the libraries set work, root, local and capstan
 . "$top_srcdir/tests/auth/users.sh"
 . "$top_srcdir/tests/posix/acl_lib.sh"
