@@ -85,26 +85,36 @@ static uint64_t bound_by(const char *group, const char *name, uint64_t bytes)
     return bytes;
 }
 
-/*
- * Cap `bytes` by the memory limits of our cgroup and all its ancestors. Of
- * cgroup v1 only a container's own limit is found.
- */
+/* Cap `bytes` by a group's limit and those of its ancestors, with the top's.
+ * @param group  its path, which this call shortens. */
+static uint64_t bound_by_tree(const char *top, char *group, const char *name,
+                              uint64_t bytes)
+{
+    char path[PATH_MAX + 16], *slash;
+
+    do {
+        snprintf(path, sizeof(path), "%s%s", top, group);
+        bytes = bound_by(path, name, bytes);
+        if ((slash = strrchr(group, '/')) != NULL)
+            *slash = '\0';
+    } while (slash != NULL);
+    return bytes;
+}
+
+/* Cap `bytes` by the memory limits of our cgroups, of version 1 and 2. */
 static uint64_t bound_by_groups(uint64_t bytes)
 {
     FILE *file = fopen(OWN_CGROUP, "re");
-    char line[PATH_MAX], *slash;
+    char line[PATH_MAX], v1[PATH_MAX] = "", v2[PATH_MAX] = "";
 
     while (file != NULL && fgets(line, sizeof(line), file) != NULL) {
-        if (strncmp(line, "0::", 3) != 0)
-            continue;
-        line[strcspn(line, "\n")] = '\0';
-        for (; (slash = strrchr(line, '/')) != NULL; *slash = '\0')
-            bytes = bound_by(line + 3, "memory.max", bytes);
+        sscanf(line, "0::%4095[^\n]", v2);
+        sscanf(line, "%*u:memory:%4095[^\n]", v1);
     }
     if (file != NULL)
         fclose(file);
-    bytes = bound_by("", "memory.max", bytes);
-    return bound_by("/memory", "memory.limit_in_bytes", bytes);
+    bytes = bound_by_tree("", v2, "memory.max", bytes);
+    return bound_by_tree("/memory", v1, "memory.limit_in_bytes", bytes);
 }
 
 uint64_t srv_default_memory(void)

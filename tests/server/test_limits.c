@@ -71,11 +71,37 @@ static void test_a_limit_of_a_group_above_counts(void)
     CU_ASSERT_EQUAL(rmdir(top), 0);
 }
 
+/* As Slurm has it: the job's group has the limit, and its tasks' have none. */
+static void test_a_limit_of_a_job_counts_in_version_1(void)
+{
+    static const char *const made[] = {
+        "groups/memory/job/task/memory.limit_in_bytes",
+        "groups/memory/job/memory.limit_in_bytes",
+        "groups/memory/job/task",
+        "groups/memory/job",
+        "groups/memory",
+        "groups",
+        "own"};
+    char top[] = "/tmp/capstan-limits.XXXXXX";
+
+    CU_ASSERT_FATAL(mkdtemp(top) != NULL && chdir(top) == 0);
+    for (int i = 5; i >= 2; i--)
+        CU_ASSERT_EQUAL(mkdir(made[i], 0700), 0);
+    put("own", "11:memory:/job/task\n3:cpu,cpuacct:/other\n0::/\n");
+    put(made[0], "9223372036854771712\n");
+    put(made[1], "134217728\n");
+    CU_ASSERT_EQUAL(srv_default_memory(), 32 * MIB);
+    for (size_t i = 0; i < sizeof(made) / sizeof(made[0]); i++)
+        CU_ASSERT_EQUAL(remove(made[i]), 0);
+    CU_ASSERT_EQUAL(rmdir(top), 0);
+}
+
 int main(void)
 {
     const struct unit_test tests[] = {
         UNIT_TEST(test_limits_grow_with_memory_within_bounds),
         UNIT_TEST(test_a_limit_of_a_group_above_counts),
+        UNIT_TEST(test_a_limit_of_a_job_counts_in_version_1),
     };
 
     return UNIT_MAIN("limits", tests);
