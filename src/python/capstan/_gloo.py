@@ -11,7 +11,8 @@ in torchrun's. Programs also load on one rank only, so each call begins with a m
        others take it. The next round is open then.
     3. Together, the ranks connect if this is their first time, and compare their tasks.
 
-Possible failures: a rank that dies is an Error on the others, as soon as gloo notices.
+Possible failures: a rank that dies is an Error on the others, as soon as gloo notices. The
+store dies with torchrun, as of a warning: at the next save, the ranks make one of their own.
 """
 from __future__ import annotations
 
@@ -168,12 +169,15 @@ def _close_all() -> None:
         group.close()
 
 
+_own_store: list[Any] = []  # once the launcher's has gone
 _abandoned: list[Any] = []  # a forked child lacks the threads that closing would join
 
 
 def _forget() -> None:
     _abandoned.extend(_groups.values())
     _groups.clear()
+    _abandoned.extend(_own_store)
+    _own_store.clear()
     _launcher_store.cache_clear()
 
 
@@ -184,6 +188,29 @@ os.register_at_fork(after_in_child=_forget)
 def _launcher_store() -> Any:
     return dist.TCPStore(os.environ["MASTER_ADDR"], int(os.environ["MASTER_PORT"]),
                          is_master=False)
+
+
+def _replace_store() -> Any:
+    """Rank 0 listens on a free port, and tells the others by the program's process group."""
+    store = dist.TCPStore("127.0.0.1", 0, is_master=True,
+                          wait_for_workers=False) if dist.get_rank() == 0 else None
+    places: list[Any] = [None] * dist.get_world_size()
+    dist.all_gather_object(places, (socket.gethostname(), store.port if store else 0))
+    host, port = places[0]
+    return store or dist.TCPStore("127.0.0.1" if host == socket.gethostname() else host, port,
+                                  is_master=False)
+
+
+def _find_store(members: Sequence[int], is_needed: bool) -> Any:
+    if not dist.is_initialized():
+        return _launcher_store()
+    store = dist.distributed_c10d._get_default_store()
+    if is_needed and not _own_store and len(members) == dist.get_world_size():
+        try:
+            store.add("capstan/alive", 0)
+        except RuntimeError:
+            _own_store.append(_replace_store())
+    return _own_store[0] if _own_store else store
 
 
 def members_of(process_group: Any) -> list[int]:
@@ -231,8 +258,7 @@ def meet(members: Sequence[int], rank: int, use: str, task: Any,
     name = hashlib.sha256(repr((list(members), use, dist.is_initialized(), os.environ.get(
         "TORCHELASTIC_RESTART_COUNT"))).encode()).hexdigest()[:16]
     with _as_error():
-        store = dist.PrefixStore(f"capstan/{name}", dist.distributed_c10d._get_default_store()
-                                 if dist.is_initialized() else _launcher_store())
+        store = dist.PrefixStore(f"capstan/{name}", _find_store(members, is_needed))
         number, verdict = _hold_round(store, len(members), is_needed)
     if verdict != "together":
         return f"only {verdict} of {len(members)} ranks came"
