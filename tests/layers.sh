@@ -56,7 +56,7 @@ src/agents/upkeep   base console admin/placement admin/status admin/ec agents/up
 src/transfer/tier   base console admin/status transfer/fs transfer/copy transfer/trees transfer/tier capstan
 src/agents/mover    base console admin/status admin/deploy transfer/fs transfer/tier agents/mover capstan
 src/transfer/sync   base console admin/deploy dataset transfer/fs transfer/copy transfer/trees transfer/tier transfer/sync capstan
-src/agents/job      base console admin/deploy loader/format transfer/sync agents/job
+src/agents/job      base console admin/deploy loader/format transfer/fs transfer/sync agents/mover agents/job capstan
 src/transfer/backup base console agents/upkeep transfer/fs transfer/copy transfer/trees transfer/tier transfer/backup capstan
 src/tools           base auth map registry loader/format console admin/placement admin/status admin/deploy admin/save admin/ec admin/check agents/upkeep agents/mover agents/job dataset transfer/fs transfer/copy transfer/trees transfer/tier transfer/sync transfer/backup tools capstan
 src/posix      base posix capstan

@@ -29,6 +29,34 @@ void tool_error(const char *object, const char *format, ...)
     snprintf(said + len, sizeof(said) - len, "\n");
 }
 
+/* Steps need Slurm: tests/job has them. */
+pid_t step_start(const char *srun, const char *const *variables,
+                 const struct step_script *scripts, unsigned count,
+                 struct step **step_out)
+{
+    abort();
+}
+
+int step_deliver(struct step *step, unsigned index)
+{
+    abort();
+}
+
+const char *step_failure(const struct step *step, unsigned index)
+{
+    abort();
+}
+
+bool step_allows_single(struct step *step)
+{
+    abort();
+}
+
+void step_put(struct step **step_p, unsigned index, bool is_kept)
+{
+    abort();
+}
+
 bool tool_interrupted(void)
 {
     return false;

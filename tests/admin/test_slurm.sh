@@ -190,7 +190,7 @@ for options in --gpus=6 --export=HOME,SLURM_CONF "--gpus=6 --ntasks-per-gpu=1" \
         "$home/short") || fail "sbatch $options: $job"
     nothing_is_left
     grep -qx "all done" "$home/short.out" || fail "a job with $options"
-    [ "$(grep -c "capstan part" "$home/processes")" = 3 ] ||
+    [ "$(grep -c "capstan part --root" "$home/processes")" = 3 ] ||
         fail "$options: not one task a host: $(cat "$home/processes")"
     echo "ok: a job with $options"
 done

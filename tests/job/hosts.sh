@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # shellcheck shell=sh disable=SC2154,SC2034
-# Three test hosts for jobs. To be sourced by sh. The current directory becomes the shared
+# Three test hosts for jobs, or $job_hosts. To be sourced by sh. The current directory becomes the shared
 # $home of an ordinary user, and $nvme is each host's own.
 #
-#   as_user COMMAND...   run it on h1
+#   as_user COMMAND...   run it on h1, as that user or $job_user
 #   is_clean             no job has left a root or a state file
 . "$top_srcdir/tests/cluster/lib.sh"
 
@@ -16,14 +16,14 @@ home=$HOSTS_STATE/home nvme=$HOSTS_STATE/disk
 
 trap '"$hosts" down; end' EXIT
 rc=0
-"$hosts" up 3 || rc=$?
+"$hosts" up "${job_hosts:=3}" || rc=$?
 [ $rc -ne 77 ] || skip "no network namespaces here"
 [ $rc -eq 0 ] || fail "no hosts"
 cd "$home" || exit 99
 
 as_user() {
-    "$hosts" run h1 setpriv --reuid user --regid user --clear-groups \
-        env HOME="$home" USER=user "$@"
+    "$hosts" run h1 setpriv --reuid "${job_user:=user}" --regid "$job_user" --clear-groups \
+        env HOME="$home" USER="$job_user" "$@"
 }
 
 is_clean() {

@@ -5,6 +5,7 @@
 #   slurm_start TRACKER   (re)start it. `linuxproc` signals all processes of a step, and
 #                         `cgroup`, which sites use, only its tasks
 #   $slurm_trackers       those that this machine allows
+#   $slurm_more           further lines for its configuration
 #   $slurm/boot HOST      start a host's daemon
 . "$top_srcdir/tests/job/hosts.sh"
 
@@ -23,7 +24,9 @@ slurm_end() {
 }
 trap slurm_end EXIT
 slurm_trackers=linuxproc
-if [ -e "${freezer%/*}/tasks" ] && mkdir "$freezer" "$freezer/h1" "$freezer/h2" "$freezer/h3"; then
+slurm_nodes=$(seq -f h%g "$job_hosts")
+if [ -e "${freezer%/*}/tasks" ] && mkdir "$freezer"; then
+    for host in $slurm_nodes; do mkdir "$freezer/$host"; done
     slurm_trackers="cgroup $slurm_trackers"
 else
     echo "left out: Slurm's tracker cgroup, without a freezer of version 1"
@@ -35,13 +38,14 @@ show_logs() {
 }
 
 slurm_is_idle() {
-    [ "$(as_user sinfo -h -p low -t idle -o %D)" = 3 ]
+    [ "$(as_user sinfo -h -p low -t idle -o %D)" = "$job_hosts" ]
 }
 
 slurm_start() {
-    for host in h1 h2 h3; do "$hosts" crash $host && "$hosts" start $host; done
+    for host in $slurm_nodes; do "$hosts" crash $host && "$hosts" start $host; done
     rm -rf --one-file-system "$slurm"
-    mkdir -p "$slurm/cgroup/freezer" "$slurm/all" "$slurm/h1" "$slurm/h2" "$slurm/h3"
+    mkdir -p "$slurm/cgroup/freezer" "$slurm/all"
+    for host in $slurm_nodes; do mkdir "$slurm/$host"; done
     cat >"$SLURM_CONF" <<END
 ClusterName=capstan
 SlurmctldHost=h1($("$hosts" list | awk 'NR == 1 { print $1 }'))
@@ -66,7 +70,11 @@ KillWait=300
 $("$hosts" list | awk '{ print "NodeName=" $2, "NodeAddr=" $1, "CPUs=4" }')
 PartitionName=low Nodes=ALL Default=YES GraceTime=300
 PartitionName=high Nodes=ALL PriorityTier=2
+${slurm_more-}
 END
+    for host in $slurm_nodes; do
+        echo "NodeName=$host AutoBasePath=true BasePath=$slurm/$host.private"
+    done >"$slurm/job_container.conf"
     printf 'CgroupPlugin=cgroup/v1\nCgroupMountpoint=%s\n' "$slurm/cgroup" >"$slurm/cgroup.conf"
     install /dev/stdin "$slurm/boot" <<END
 #!/bin/sh -e
@@ -78,6 +86,6 @@ END
     "$hosts" run h1 munged --socket="$slurm/munge" --key-file="$slurm/key" \
         --pid-file="$slurm/munge.pid" --log-file="$slurm/munged" --seed-file="$slurm/seed" &&
         "$hosts" run h1 slurmctld -c </dev/null || fail "Slurm does not start"
-    for host in h1 h2 h3; do "$slurm/boot" $host || fail "no slurmd on $host"; done
+    for host in $slurm_nodes; do "$slurm/boot" $host || fail "no slurmd on $host"; done
     soon slurm_is_idle
 }

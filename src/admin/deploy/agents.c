@@ -13,6 +13,7 @@
  */
 #include "admin/deploy/agents.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -23,6 +24,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "admin/deploy/step.h"
+#include "base/fd.h"
 #include "base/process.h"
 #include "base/thread.h"
 #include "console/progress.h"
@@ -36,8 +39,10 @@
 
 int agent_init(struct agent *agent, const char *host)
 {
-    int fd = memfd_create("script", MFD_CLOEXEC);
+    int fd;
 
+    fd_raise_limit();
+    fd = memfd_create("script", MFD_CLOEXEC);
     *agent = (struct agent){.host = host};
     agent->said_fd = memfd_create("said", MFD_CLOEXEC);
     agent->script = fd >= 0 ? fdopen(fd, "w+") : NULL;
@@ -52,8 +57,26 @@ int agent_init(struct agent *agent, const char *host)
     return -1;
 }
 
+static void close_link(struct agent *agent)
+{
+    if (agent->link_fd > 0)
+        close(agent->link_fd);
+    agent->link_fd = 0;
+}
+
+static void leave_step(struct agent *agent, bool is_kept)
+{
+    close_link(agent);
+    step_put(&agent->step, agent->task, is_kept);
+    agent->pid = 0;
+    agent->status = -1;
+}
+
 void agent_fini(struct agent *agent)
 {
+    if (agent->step != NULL)
+        leave_step(agent, true);
+    close_link(agent);
     if (agent->script != NULL)
         fclose(agent->script);
     if (agent->said_fd > 0)
@@ -71,6 +94,30 @@ void agent_quote(FILE *script, const char *text)
         else
             fputc(*text, script);
     fputc('\'', script);
+}
+
+void agent_mute(void)
+{
+    int null = open("/dev/null", O_WRONLY | O_CLOEXEC);
+
+    fflush(stdout);
+    fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, 0); /* open until the process ends */
+    dup2(null, STDOUT_FILENO);
+    dup2(null, STDERR_FILENO);
+    close(null);
+}
+
+void agent_export_aws(FILE *script)
+{
+    for (char **variable = environ; *variable != NULL; variable++) {
+        size_t len = strspn(*variable, "ABCDEFGHIJKLMNOPQRSTUVWXYZ_3");
+
+        if (strncmp(*variable, "AWS_", 4) != 0 || (*variable)[len] != '=')
+            continue;
+        fputs("export ", script);
+        agent_quote(script, *variable);
+        fputc('\n', script);
+    }
 }
 
 /*
@@ -125,24 +172,137 @@ static int start(struct agent *agent, const char *command, int in, int out)
     return -1;
 }
 
-int agent_connect(struct agent *agent, const char *command)
+/* Start the agent's own process, with a socket for input if that is to stay. */
+static int start_alone(struct agent *agent, const char *command)
 {
-    long length = ftell(agent->script);
     int ends[2], rc;
+    long length;
 
+    if (agent->tail != NULL)
+        fputs(agent->tail, agent->script);
+    if (!agent->is_dialogue && !agent->is_held)
+        return start(agent, command, fileno(agent->script), agent->said_fd);
+    length = ftell(agent->script);
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0)
         return tool_fail(agent->host, "no agent for it: %m");
-    close(agent->said_fd);
-    agent->said_fd = ends[0];
+    *(agent->is_dialogue ? &agent->said_fd : &agent->link_fd) = ends[0];
     if (fflush(agent->script) == 0 &&
         fcntl(ends[0], F_SETFL, O_NONBLOCK) == 0 &&
         sendfile(ends[0], fileno(agent->script), &(off_t){0}, (size_t)length) ==
             length)
-        rc = start(agent, command, ends[1], ends[1]);
+        rc = start(agent, command, ends[1],
+                   agent->is_dialogue ? ends[1] : agent->said_fd);
     else
         rc = tool_fail(agent->host, "its script cannot be sent");
     close(ends[1]);
     return rc;
+}
+
+static int start_step(struct agent *const *agents, unsigned count)
+{
+    struct step_script *scripts = calloc(count, sizeof(*scripts));
+    struct step *step = NULL;
+    pid_t srun;
+
+    if (scripts == NULL)
+        return tool_fail_memory("srun");
+    for (unsigned i = 0; i < count; i++) {
+        fflush(agents[i]->script);
+        scripts[i] = (struct step_script){
+            agents[i]->host, fileno(agents[i]->script), agents[i]->tail,
+            agents[i]->is_dialogue || agents[i]->is_held};
+    }
+    srun = step_start(AGENTS_STEP, step_variables, scripts, count, &step);
+    free(scripts);
+    for (unsigned i = 0; srun > 0 && i < count; i++) {
+        agents[i]->step = step;
+        agents[i]->task = i;
+        agents[i]->pid = srun;
+        agents[i]->heard_ns = tool_now_ns();
+    }
+    return srun > 0 ? 0 : -1;
+}
+
+/* An agent that has not started has no `pid`. */
+static void start_all(const char *command, struct agent *const *agents,
+                      unsigned count)
+{
+    if (count > 1 && strcmp(command, AGENTS_SRUN) == 0)
+        start_step(agents, count);
+    else
+        for (unsigned i = 0; i < count; i++)
+            start_alone(agents[i], command);
+}
+
+void agents_connect(const char *command, struct agent *const *agents,
+                    unsigned count)
+{
+    for (unsigned i = 0; i < count; i++) {
+        close(agents[i]->said_fd);
+        agents[i]->said_fd = -1;
+        agents[i]->is_dialogue = true;
+    }
+    start_all(command, agents, count);
+    for (unsigned i = 0; i < count; i++)
+        if (agents[i]->pid == 0)
+            agent_fini(agents[i]);
+}
+
+/* srun refuses a whole step for one bad node. A step of that node's own lets the
+ * others run, and needs no connection. */
+const char *agent_advance(struct agent *agent)
+{
+    int *socket_fd = agent->is_dialogue ? &agent->said_fd : &agent->link_fd;
+    int rc;
+
+    if (agent->step == NULL || *socket_fd > 0)
+        return NULL;
+    if ((rc = step_deliver(agent->step, agent->task)) >= 0)
+        *socket_fd = rc;
+    if (rc != -EHOSTUNREACH)
+        return NULL;
+    if (!step_allows_single(agent->step))
+        return step_failure(agent->step, agent->task);
+    leave_step(agent, false);
+    return start_alone(agent, AGENTS_SRUN) == 0 ? NULL : "no agent for it";
+}
+
+/* Collect a task's new output. @return true if there will be no more. */
+static bool has_left_step(struct agent *agent)
+{
+    const char *failure = agent_advance(agent);
+    char bytes[SAID_MAX];
+    ssize_t count;
+
+    if (failure != NULL)
+        dprintf(agent->said_fd, "%s\n", failure);
+    if (failure != NULL || agent->step == NULL || agent->link_fd == 0)
+        return failure != NULL;
+    while ((count = recv(agent->link_fd, bytes, sizeof(bytes), 0)) > 0 &&
+           write(agent->said_fd, bytes, (size_t)count) == count)
+        continue;
+    return count >= 0 || errno != EAGAIN;
+}
+
+bool agent_has_ended(struct agent *agent)
+{
+    bool has_ended = agent->pid == 0;
+
+    if (agent->step != NULL)
+        has_ended = has_left_step(agent);
+    else if (!has_ended)
+        has_ended = waitpid(agent->pid, &agent->status, WNOHANG) != 0;
+    if (has_ended && agent->step != NULL)
+        leave_step(agent, agent->link_fd > 0);
+    if (has_ended)
+        agent->pid = 0;
+    return has_ended;
+}
+
+void agent_release(struct agent *agent)
+{
+    if (agent->is_held && agent->link_fd > 0)
+        shutdown(agent->link_fd, SHUT_WR);
 }
 
 /* Read the end of the agent's output. @param text  SAID_MAX + 1 bytes. */
@@ -197,12 +357,9 @@ static void note_progress(struct agent *agent, uint64_t done_bytes)
 static bool is_done(struct agent *agent)
 {
     /* Check for the end first: the output is complete then. */
-    bool has_ended = agent->pid == 0 ||
-                     waitpid(agent->pid, &agent->status, WNOHANG) == agent->pid;
+    bool has_ended = agent_has_ended(agent);
     char text[SAID_MAX + 1], *line, *end;
 
-    if (has_ended)
-        agent->pid = 0;
     read_said(agent, text);
     for (line = text; (line = strstr(line, AGENTS_VERDICT)) != NULL;
          line = end) {
@@ -221,6 +378,10 @@ void agent_end(struct agent *agent)
 {
     uint64_t deadline_ns = tool_now_ns() + END_NS;
 
+    if (agent->step != NULL && agent->link_fd > 0 && !agent->is_held)
+        send(agent->link_fd, &(char){STEP_KILL}, 1, MSG_NOSIGNAL);
+    if (agent->step != NULL)
+        leave_step(agent, false);
     if (agent->pid == 0)
         return;
     kill(-agent->pid, SIGTERM);
@@ -230,6 +391,13 @@ void agent_end(struct agent *agent)
         thread_sleep(10 * NS_PER_MS);
     }
     agent->pid = 0;
+}
+
+void agent_kill(struct agent *agent)
+{
+    if (agent->step == NULL && agent->pid != 0)
+        kill(-agent->pid, SIGKILL);
+    agent_end(agent);
 }
 
 /* Print the end of the agent's output as errors of its host. The greeting is
@@ -277,6 +445,8 @@ static void print_failure(struct agent *agent, const char *command,
              WEXITSTATUS(agent->status) == STATUS_NO_PROGRAM)
         tool_error(agent->host, "Capstan must be installed there, as it is "
                                 "here or in the PATH of ssh's commands");
+    else if (nlines == 0 && agent->status == -1)
+        tool_error(agent->host, "ended with no word");
     else if (nlines == 0)
         tool_error(agent->host, "ended with status %d, and no word",
                    WIFEXITED(agent->status) ? WEXITSTATUS(agent->status)
@@ -314,12 +484,15 @@ static void wait_all(struct agent *agents, unsigned count, uint64_t deadline_ns,
 int agents_run(const char *command, struct agent *agents, unsigned count,
                uint64_t deadline_ns, const char *noun, bool is_kept)
 {
+    struct agent **list = calloc(count + 1, sizeof(struct agent *));
     int rc = 0;
 
+    if (list == NULL)
+        return tool_fail_memory(noun);
     for (unsigned i = 0; i < count; i++)
-        if (start(&agents[i], command, fileno(agents[i].script),
-                  agents[i].said_fd) != 0)
-            rc = -1;
+        list[i] = &agents[i];
+    start_all(command, list, count);
+    free(list);
     wait_all(agents, count, deadline_ns, noun, is_kept);
     for (unsigned i = 0; i < count; i++) {
         bool is_late = agents[i].pid != 0;

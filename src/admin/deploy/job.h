@@ -34,7 +34,10 @@
 enum job_flag {
     JOB_SCRATCH = 1, /* the data go with the job, once they are exported */
     JOB_CREATOR = 2, /* the job has made the cluster */
-    JOB_RUN = 4      /* the owner is `capstan run` */
+    JOB_RUN = 4,     /* the owner is `capstan run` */
+    /* The cluster is not the job's. The root has no servers, and its cluster
+     * file is a symbolic link. */
+    JOB_GUEST = 8
 };
 
 struct job {
@@ -85,8 +88,14 @@ void job_warn_of_kept(const char *state_file);
 /* --- job_roots.c --- */
 
 /** Make and mark a new root for `capstan run`, in a scratch directory.
+ *  @param cluster  the file of a cluster whose guest the job is, or NULL.
  *  @param root_out  PATH_MAX bytes. */
-int job_root_create(const char *scratch, char *root_out, struct job *job_out);
+int job_root_create(const char *scratch, const char *cluster, char *root_out,
+                    struct job *job_out);
+
+/** Find a root in which this job's last attempt has left exports unfinished, on
+ *  nodes that this attempt has. @param root_out  PATH_MAX bytes. */
+bool job_root_find_unexported(const char *scratch, char *root_out);
 
 /** Before `up` makes a root in a Slurm job: clear an earlier attempt's root or
  *  set it aside, unless this attempt can go on with it.

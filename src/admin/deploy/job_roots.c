@@ -55,7 +55,8 @@ static void sweep_root(const char *root)
     if (lstat(root, &st) != 0 || !S_ISDIR(st.st_mode) ||
         st.st_uid != geteuid() || !job_read(root, &job) ||
         !(job.flags & JOB_SCRATCH) || job_has_owner(&job) ||
-        deploy_is_locked(root) || deploy_shape_salvage(root, &shape) < 0)
+        deploy_is_locked(root) ||
+        (!(job.flags & JOB_GUEST) && deploy_shape_salvage(root, &shape) < 0))
         return;
     for (unsigned server = 1; server <= shape.servers; server++)
         if (deploy_pid(root, server) != 0)
@@ -116,7 +117,17 @@ static int mark_scratch(const char *root, unsigned flags, struct job *job_out)
     return 0;
 }
 
-int job_root_create(const char *scratch, char *root_out, struct job *job_out)
+/* Exports and `capstan sync --root` find a guest's root as they do any other. */
+static int link_cluster(const char *root, const char *cluster)
+{
+    if (symlink(cluster, FORMATTED("%s/" HOSTS_MAP_WORD, root)) != 0 ||
+        mknod(FORMATTED("%s/lock", root), S_IFREG | 0666, 0) != 0)
+        return tool_fail(root, "%m");
+    return 0;
+}
+
+int job_root_create(const char *scratch, const char *cluster, char *root_out,
+                    struct job *job_out)
 {
     char above[PATH_MAX];
 
@@ -128,7 +139,9 @@ int job_root_create(const char *scratch, char *root_out, struct job *job_out)
     job_roots_sweep(root_out);
     if (mkdtemp(root_out) == NULL)
         return tool_fail(above, "cannot make a directory in it: %m");
-    if (mark_scratch(root_out, JOB_RUN, job_out) == 0)
+    if ((cluster == NULL || link_cluster(root_out, cluster) == 0) &&
+        mark_scratch(root_out, JOB_RUN | (cluster != NULL ? JOB_GUEST : 0),
+                     job_out) == 0)
         return 0;
     deploy_remove_rest(root_out);
     return -1;
@@ -147,6 +160,43 @@ static bool has_same_nodes(const char *root)
     hosts_destroy(&had);
     hosts_destroy(&has);
     return is_same;
+}
+
+/* Data of an older attempt stay: a later one may have gone on without them. */
+static bool is_unexported(const char *root)
+{
+    enum job_state state;
+    struct stat st;
+    struct job job;
+
+    if (lstat(root, &st) != 0 || !S_ISDIR(st.st_mode) ||
+        st.st_uid != geteuid() || !job_read(root, &job) ||
+        !is_earlier_attempt(&job) || job.attempt + 1 != slurm_attempt())
+        return false;
+    state = job_get_state(root, &job);
+    return (state == JOB_EXPORTING || state == JOB_KEPT) &&
+           job_exports_count(root) > 0 && has_same_nodes(root);
+}
+
+bool job_root_find_unexported(const char *scratch, char *root_out)
+{
+    const struct dirent *entry;
+    char above[PATH_MAX], prefix[48];
+    bool is_found = false;
+    DIR *dir;
+
+    if (slurm_attempt() == 0 || deploy_root_spell(scratch, above) != 0 ||
+        (dir = opendir(above)) == NULL)
+        return false;
+    snprintf(prefix, sizeof(prefix), "capstan-job-%u.%u.", slurm_job(),
+             slurm_attempt() - 1);
+    while (!is_found && (entry = readdir(dir)) != NULL) {
+        tool_path(root_out, "%s/%s", above, entry->d_name);
+        is_found = strncmp(entry->d_name, prefix, strlen(prefix)) == 0 &&
+                   is_unexported(root_out);
+    }
+    closedir(dir);
+    return is_found;
 }
 
 int job_root_prepare(const char *root, bool may_continue)

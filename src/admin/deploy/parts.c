@@ -26,26 +26,16 @@
 #include "admin/deploy/etcd.h"
 #include "admin/deploy/job.h"
 #include "admin/deploy/job_env.h"
-#include "admin/deploy/slurm.h"
 #include "console/tool.h"
 
 #define SSH "ssh -o BatchMode=yes -o ConnectTimeout=10"
-/* Runs one task with all the processors and memory that the job has on its
- * node, beside the job's other steps; agents.c removes the variables that would
- * say otherwise. --export=LIST would leave it without a PATH; where the job has
- * none, the shell's default is exported. It stays as long as the servers, so
- * not in the caller's directory. */
-#define SRUN                                                                   \
-    "env -C / PATH=\"$PATH\" srun --export=ALL --gres=none --overlap --mem=0 " \
-    "--nodes=1 --ntasks=1 --cpu-bind=none --mpi=none "                         \
-    "--job-name=" SLURM_STEP_NAME " --nodelist"
 #define ANSWER_SEC 15 /* for a connection, beside what the servers take */
 
 const char *hosts_agent(const struct hosts *hosts)
 {
     if (hosts->agent[0] != '\0')
         return hosts->agent;
-    return own_cluster_job() != NULL ? SRUN : SSH;
+    return own_cluster_job() != NULL ? AGENTS_SRUN : SSH;
 }
 
 /* Write script lines that exec capstan: at our own path, else from PATH. */
@@ -101,8 +91,33 @@ static void write_map(FILE *script, const struct cluster *map)
     fputc('\n', script);
 }
 
-static int write_start(FILE *script, const struct hosts_task *task,
-                       unsigned host, const struct cluster *map)
+/* @return the end of each host's script, to be freed; or NULL. */
+static char *write_files(const struct hosts_task *task)
+{
+    struct cluster *map = deploy_map_load(task->root);
+    char *text = NULL;
+    size_t length;
+    FILE *tail = map != NULL ? open_memstream(&text, &length) : NULL;
+    bool is_whole =
+        tail != NULL &&
+        (task->shape->auth == AUTH_NONE ||
+         write_file(tail, task->root, "secret") == 0) &&
+        (!task->has_mark || write_file(tail, task->root, JOB_MARK) == 0) &&
+        write_file(tail, task->root, "hosts") == 0;
+
+    if (is_whole) {
+        write_map(tail, map);
+        fputs("END\n", tail);
+    }
+    cluster_destroy(&map);
+    if (tail != NULL && fclose(tail) == 0 && is_whole)
+        return text;
+    free(text);
+    return NULL;
+}
+
+static void write_start(FILE *script, const struct hosts_task *task,
+                        unsigned host)
 {
     hosts_write_program(script, "part");
     write_options(script, task, host);
@@ -113,18 +128,10 @@ static int write_start(FILE *script, const struct hosts_task *task,
             task->wait_sec * 2 / 3 + 1, task->is_new ? " --new" : "",
             task->is_etcd_only ? " --etcd-only" : "",
             task->is_new_etcd ? " --new-etcd" : "");
-    if ((task->shape->auth != AUTH_NONE &&
-         write_file(script, task->root, "secret") != 0) ||
-        (task->has_mark && write_file(script, task->root, JOB_MARK) != 0) ||
-        write_file(script, task->root, "hosts") != 0)
-        return -1;
-    write_map(script, map);
-    fputs("END\n", script);
-    return 0;
 }
 
-static int write_stop(FILE *script, const struct hosts_task *task,
-                      unsigned host)
+static void write_stop(FILE *script, const struct hosts_task *task,
+                       unsigned host)
 {
     hosts_write_program(script, "part");
     write_options(script, task, host);
@@ -133,7 +140,6 @@ static int write_stop(FILE *script, const struct hosts_task *task,
     if (task->answers != NULL)
         fprintf(script, " --only %" PRIx64, task->answers[host].started);
     fputs(" </dev/null\n", script);
-    return 0;
 }
 
 static void free_agents(struct agent *agents, unsigned count)
@@ -155,23 +161,22 @@ static bool is_wanted(const struct hosts_task *task, unsigned host,
 }
 
 /* Make an agent for each host that has something to do.
- * @param map  to start with; NULL: stop. */
+ * @param files  to start with; NULL: stop. */
 static struct agent *make_agents(const struct hosts_task *task,
-                                 const struct cluster *map, unsigned *count_out)
+                                 const char *files, unsigned *count_out)
 {
     struct agent *agents = calloc(task->hosts->count, sizeof(*agents));
     unsigned n = 0;
 
     for (unsigned i = 0; i < task->hosts->count && agents != NULL; i++) {
-        if (!is_wanted(task, i, map == NULL))
+        if (!is_wanted(task, i, files == NULL))
             continue;
-        if (agent_init(&agents[n], task->hosts->list[i].name) != 0 ||
-            (map != NULL ? write_start(agents[n].script, task, i, map)
-                         : write_stop(agents[n].script, task, i)) != 0) {
-            free_agents(agents, n + 1);
+        if (agent_init(&agents[n], task->hosts->list[i].name) != 0) {
+            free_agents(agents, n);
             return NULL;
         }
-        n++;
+        (files != NULL ? write_start : write_stop)(agents[n].script, task, i);
+        agents[n++].tail = files;
     }
     *count_out = n;
     return agents;
@@ -210,13 +215,15 @@ int hosts_start(const struct hosts_task *task)
 {
     uint64_t deadline_ns = tool_now_ns() + task->wait_sec * 1000000000u;
     unsigned count;
-    struct cluster *map = deploy_map_load(task->root);
-    struct agent *agents = map != NULL ? make_agents(task, map, &count) : NULL;
+    char *files = write_files(task);
+    struct agent *agents =
+        files != NULL ? make_agents(task, files, &count) : NULL;
     int rc;
 
-    cluster_destroy(&map);
-    if (agents == NULL)
+    if (agents == NULL) {
+        free(files);
         return -1;
+    }
     rc = agents_run(hosts_agent(task->hosts), agents, count, deadline_ns,
                     "hosts have started", false);
     for (unsigned i = 0; i < count; i++) {
@@ -240,6 +247,7 @@ int hosts_start(const struct hosts_task *task)
             rc = 1;
     }
     free_agents(agents, count);
+    free(files);
     return rc;
 }
 

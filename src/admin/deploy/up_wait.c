@@ -9,12 +9,14 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #include <capstan/cluster.h>
 
 #include "admin/deploy/missing.h"
 #include "admin/deploy/raise.h"
+#include "admin/status/look.h"
 #include "base/thread.h"
 #include "console/tool.h"
 
@@ -142,8 +144,24 @@ static enum up_outcome wait_target(struct up *up,
     }
 }
 
+/* Ask the targets of other hosts all at once. @return their answers, or NULL. */
+static struct capstan_answer *ask_all(const struct up *up,
+                                      struct capstan_session *session)
+{
+    size_t count = capstan_target_count(session);
+    struct capstan_answer *answers =
+        up->hosts.count > 1 ? look_create(session, count) : NULL;
+
+    if (answers == NULL ||
+        capstan_cluster_counters(session, answers, count) == 0)
+        return answers;
+    free(answers);
+    return NULL;
+}
+
 enum up_outcome up_wait(struct up *up)
 {
+    struct capstan_answer *answers;
     struct capstan_session *session;
     struct tool_place place = {NULL, up->root, 0};
     enum up_outcome outcome = check_servers(up);
@@ -154,14 +172,20 @@ enum up_outcome up_wait(struct up *up)
     if (tool_session_open(&place, &session) != TOOL_OK)
         return UP_FAILED;
     capstan_session_set_timeout(session, ASK_MS);
+    answers = ask_all(up, session);
     for (size_t i = 0; i < capstan_target_count(session) && outcome <= UP_LACKS;
          i++) {
         struct capstan_target target;
 
+        if (answers != NULL && answers[i].rc == 0) {
+            outcome = UP_ANSWERS;
+            continue;
+        }
         capstan_target_info(session, i, &target);
         outcome = wait_target(up, session, &target);
         is_whole &= outcome == UP_ANSWERS;
     }
+    free(answers);
     if (outcome <= UP_LACKS && !is_whole)
         outcome = UP_FAILED;
     /* Two servers of one port: the other one's target has answered. */

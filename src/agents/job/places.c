@@ -10,6 +10,9 @@
 #include <string.h>
 
 #include "admin/deploy/deploy.h"
+#include "admin/deploy/slurm.h"
+#include "base/format.h"
+#include "base/mountinfo.h"
 #include "console/tool.h"
 
 /* As `realpath -m`: the end of the path need not exist.
@@ -78,7 +81,9 @@ int run_check_places(const struct run *run)
     for (const struct run_path *path = run->paths;
          path < run->paths + run->npaths; path++) {
         const struct place repository = {
-            path->is_output ? "--out" : "--in",
+            path->is_output   ? "--out"
+            : path->is_import ? "--import"
+                              : "--in",
             path->repository[0] == '/' ? path->repository : NULL};
 
         if (check_outside(repository, mount) != 0 ||
@@ -87,4 +92,32 @@ int run_check_places(const struct run *run)
             return -1;
     }
     return check_outside(scratch, mount);
+}
+
+/* Slurm's job_container/tmpfs mounts BASEPATH/JOB/.JOB, or a part of it, on each
+ * directory that it makes private, and then a new tmpfs on /dev/shm. */
+static bool is_private(const char *path)
+{
+    struct mountinfo mount;
+
+    return mountinfo_find(run_is_within(path, "/dev/shm") ? "/tmp" : path,
+                          &mount) &&
+           strstr(FORMATTED("%s/", mount.root),
+                  FORMATTED("/%u/.%u/", slurm_job(), slurm_job())) != NULL;
+}
+
+void run_warn_of_scratch(const struct run *run)
+{
+    char path[PATH_MAX];
+    bool has_output = false;
+
+    for (unsigned i = 0; i < run->npaths; i++)
+        has_output |= run->paths[i].is_output;
+    if (has_output && slurm_job() != 0 && !run_is_guest(run) &&
+        resolve(run->scratch, path) == 0 && is_private(path))
+        tool_error("warning",
+                   "Slurm deletes %s when this job ends (job_container/tmpfs), "
+                   "so results cannot be rescued after a failed export. Name a "
+                   "directory that stays by --scratch",
+                   run->scratch);
 }

@@ -6,7 +6,7 @@
  * the program is the witness: if it dies too, the program has got the signal.
  *
  * Launchers are passed by where that is possible. srun answers SIGTERM by
- * killing its tasks, and Open MPI's mpirun does so after a second.
+ * killing its tasks, and Open MPI's mpirun does so after a second; see ranks.h.
  *
  * If a wrapper dies of the signal, its orphans get it, and are waited for.
  */
@@ -23,6 +23,7 @@
 #include <unistd.h>
 
 #include "admin/deploy/slurm.h"
+#include "agents/job/ranks.h"
 #include "agents/job/supervise.h"
 #include "base/clock.h"
 #include "base/process.h"
@@ -33,7 +34,6 @@
 #define SAME_NS (2 * NS_PER_SEC) /* a repetition within this time is an echo */
 #define DEPTH_MAX 64
 #define FAMILY_MAX 4096
-#define RANK_VARIABLE "OMPI_COMM_WORLD_RANK"
 
 static const int warnings[] = {SUPERVISE_WARNINGS};
 static volatile sig_atomic_t has_come[NSIG], has_reached_steps[NSIG];
@@ -122,10 +122,22 @@ static bool is_srun(pid_t pid, const struct process_status *status)
     return strcmp(status->name, "srun") == 0 && status->group == getpgrp();
 }
 
-static bool is_rank(pid_t pid, const struct process_status *status)
+static bool is_mpi_rank(pid_t pid, const struct process_status *status)
 {
-    return process_has_variable(pid, RANK_VARIABLE, NULL) &&
-           !process_has_variable(status->parent, RANK_VARIABLE, NULL);
+    (void)status;
+    return ranks_is_of(pid, LAUNCHER_MPIRUN);
+}
+
+static bool is_torch_rank(pid_t pid, const struct process_status *status)
+{
+    (void)status;
+    return ranks_is_of(pid, LAUNCHER_TORCHRUN);
+}
+
+static bool is_accelerated(pid_t pid, const struct process_status *status)
+{
+    (void)status;
+    return ranks_is_of(pid, LAUNCHER_ACCELERATE);
 }
 
 /* @return true if the list is not empty. */
@@ -211,6 +223,15 @@ static void note_signal(struct program *program, int number)
     is_passing_down = false;
 }
 
+/* The step that looks for ranks must not become an orphan of the program. */
+static void signal_steps(int number)
+{
+    program_adopt_orphans(false);
+    if (!ranks_signal_nodes(number))
+        slurm_signal_steps(number);
+    program_adopt_orphans(true);
+}
+
 static void deliver(struct program *program, int number, bool is_in_steps)
 {
     pid_t found[FAMILY_MAX];
@@ -219,9 +240,11 @@ static void deliver(struct program *program, int number, bool is_in_steps)
     note_signal(program, number);
     if (slurm_job() != 0 && find(program, is_srun, found)) {
         if (!is_in_steps && slurm_time_left(&left_sec) != 1)
-            slurm_signal_steps(number);
-    } else if ((is_in_steps || program->is_one_host) &&
-               find(program, is_rank, found)) {
+            signal_steps(number);
+    } else if (find(program, is_torch_rank, found) ||
+               ((is_in_steps || program->is_one_host) &&
+                find(program, is_mpi_rank, found)) ||
+               find(program, is_accelerated, found)) {
         for (const pid_t *pid = found; *pid != 0; pid++)
             kill(*pid, number);
     } else {
@@ -234,6 +257,20 @@ static void deliver(struct program *program, int number, bool is_in_steps)
 void program_warn(struct program *program, int number)
 {
     deliver(program, number, false);
+}
+
+/* torchrun gives each rank a session of its own, which a signal to our process
+ * group misses. It passes only these on, and dies of the others. */
+static void signal_missed_ranks(const struct program *program, int number)
+{
+    pid_t found[FAMILY_MAX];
+
+    if (number == SIGTERM || number == SIGINT || number == SIGHUP ||
+        number == SIGQUIT || !find(program, is_torch_rank, found))
+        return;
+    for (const pid_t *pid = found; *pid != 0; pid++)
+        if (getpgid(*pid) != getpgrp())
+            kill(*pid, number);
 }
 
 /* Slurm repeats SIGTERM while the program may be saving. */
@@ -256,7 +293,9 @@ static void pass_on(struct program *program, int number)
     if (is_repetition(program, number))
         return;
     note_signal(program, number);
-    if (!has_it)
+    if (has_it)
+        signal_missed_ranks(program, number);
+    else
         deliver(program, number == SIGTERM ? program->term_signal : number,
                 is_in_steps);
 }

@@ -111,6 +111,7 @@ static void print_json(const struct run *run)
         json_close(&json, '}');
     }
     json_close(&json, ']');
+    run_discarded_json(&run->discarded, &json);
     json_close(&json, '}');
     json_end(&json);
     fflush(stdout);
@@ -119,12 +120,15 @@ static void print_json(const struct run *run)
 void run_report_print(const struct run *run)
 {
     (run->is_json ? print_json : print_text)(run);
+    if (!run->is_json)
+        run_discarded_print(&run->discarded);
     if (run->is_exported)
         return;
     fprintf(stderr,
             "capstan: the program has ended with status %d, but not all "
-            "results are exported. They stay in the scratch directory. ",
-            run->program.status);
+            "results are exported. They stay in the %s. ",
+            run->program.status,
+            run_is_guest(run) ? "cluster" : "scratch directory");
     if (*run->job.state_file != '\0')
         fprintf(stderr, "To give them up, remove %s. ", run->job.state_file);
     fputs("To export them once the causes above are gone, run:\n    ", stderr);

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- *  1. Make a root of this attempt's own, and start the servers.
- *  2. Copy the inputs in, and an earlier run's outputs.
- *  3. Start a watcher for each output, and the mounts.
- *  4. Run the program, and warn it in time for Slurm's limit.
+ *  1. Rescue what the last attempt has left on these nodes.
+ *  2. Make a root of this attempt's own, and start the servers. A guest of a
+ *     shared cluster has a root too, for its exports.
+ *  3. Start the mounts and movers, and bring the paths in (stage.c).
+ *  4. Run the program, prefetch behind it, and warn it in time for Slurm's limit.
  *  5. Wait for the watchers' last pass, and report.
  *  6. Stop the servers. Purge them, and requeue, only if all is exported.
  *
@@ -15,12 +16,10 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <poll.h>
 #include <stdlib.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "admin/deploy/agents.h"
 #include "admin/deploy/hosts.h"
 #include "admin/deploy/slurm.h"
 #include "agents/job/supervise.h"
@@ -28,10 +27,7 @@
 #include "console/tool.h"
 
 #define SELF "/proc/self/exe"
-#define TICK_MS 20
 #define ENVIRONMENT_MAX (1u << 20)
-#define MOUNT_NS (120 * NS_PER_SEC)
-#define UNMOUNT_NS (10 * NS_PER_SEC)
 #define REVIEW_NS (60 * NS_PER_SEC) /* of the time limit and the watchers */
 #define SAVE_SEC 60                 /* for the program's last save */
 #define EXPORTS_AHEAD 3             /* one under way, the last, and a reserve */
@@ -40,23 +36,15 @@
  * Before the program.
  */
 
-/* Run a command of ours. A signal to this process interrupts it. */
-static int run_step(const char *const *argv)
+static void rescue_last_attempt(struct run *run)
 {
-    const struct process process = {
-        .program = SELF, .argv = argv, .in = PROCESS_NULL, .out = PROCESS_NULL};
-    pid_t pid = process_start(&process);
-    bool is_told = false;
-    int status = -1;
+    char root[PATH_MAX];
 
-    if (pid < 0)
-        return tool_fail(argv[1], "%s", strerror(-pid));
-    while (waitpid(pid, &status, WNOHANG) == 0) {
-        if (!is_told && program_pending_signal() != 0)
-            is_told = kill(pid, SIGTERM) == 0;
-        poll(NULL, 0, TICK_MS);
-    }
-    return status == 0 && program_pending_signal() == 0 ? 0 : -1;
+    if (!job_root_find_unexported(run->scratch, root))
+        return;
+    tool_error(root, "the last attempt has left results here; exporting them");
+    run->has_rescued =
+        run_command(PROCESS_WORDS("capstan", "run", "--rescue", root)) == 0;
 }
 
 /* In Slurm's steps, the parts do the guard's work. */
@@ -71,7 +59,8 @@ static int start_guard(struct run *run)
     char srun[PATH_MAX];
     int ends[2];
 
-    if (slurm_job() != 0 && !run->has_agent && deploy_search_path("srun", srun))
+    if (slurm_job() != 0 && run->agent == NULL && !run_is_guest(run) &&
+        deploy_search_path("srun", srun))
         return 0;
     if (pipe2(ends, O_CLOEXEC) != 0)
         return tool_fail("run", "%m");
@@ -88,70 +77,7 @@ static int start_cluster(const struct run *run)
                                                "--root", run->root};
 
     memcpy(&words[5], run->up_words, run->nup_words * sizeof(*words));
-    return run_step(words);
-}
-
-static int sync_path(const struct run *run, unsigned index, bool is_export)
-{
-    const struct run_path *path = &run->paths[index];
-    char report[PATH_MAX];
-    const char *words[16] = {"capstan", "sync",    "--all-hosts", "--progress",
-                             "--root",  run->root, "--report",    report};
-    size_t count = 8;
-
-    if (path->is_output && path->repository[0] == '/' &&
-        access(path->repository, W_OK) != 0 && errno != ENOENT)
-        return tool_fail(path->repository, "cannot export to it: %m");
-    run_report_file(run, index, is_export, report);
-    if (path->is_output)
-        words[count++] = is_export ? "--watch" : "--if-exists";
-    else
-        words[count++] = "--copy-links";
-    if (is_export && run->is_deleting)
-        words[count++] = "--delete";
-    words[count++] = is_export ? path->inside : path->repository;
-    words[count] = is_export ? path->repository : path->inside;
-    return run_step(words);
-}
-
-/* Outputs come first, so that a wrong one is refused before a long import. */
-static int stage(const struct run *run)
-{
-    for (unsigned i = 0; i < run->npaths; i++)
-        if (run->paths[i].is_output &&
-            (sync_path(run, i, false) != 0 || sync_path(run, i, true) != 0))
-            return -1;
-    for (unsigned i = 0; i < run->npaths; i++)
-        if (!run->paths[i].is_output && sync_path(run, i, false) != 0)
-            return -1;
-    return 0;
-}
-
-static int start_mounts(struct run *run, const struct hosts *hosts)
-{
-    unsigned count = hosts->count > 0 ? hosts->count : 1;
-    char point[PATH_MAX];
-
-    if (deploy_root_spell(run->mount, point) != 0)
-        return -1;
-    if ((run->mounts = calloc(count, sizeof(*run->mounts))) == NULL)
-        return tool_fail("--mount", "%m");
-    for (unsigned i = 0; i < count; i++, run->nmounts++) {
-        struct agent *agent = &run->mounts[i];
-
-        if (agent_init(agent, hosts->count > 0 ? hosts->list[i].name
-                                               : "localhost") != 0)
-            return -1;
-        hosts_write_program(agent->script, "part --root ");
-        agent_quote(agent->script, run->root);
-        fputs(" --mount ", agent->script);
-        agent_quote(agent->script, point);
-        fprintf(agent->script, " --first %u </dev/null\n",
-                hosts->count > 0 ? hosts_first(hosts, i) : 1);
-    }
-    return agents_run(hosts->count > 0 ? hosts_agent(hosts) : "sh -c 'exec sh'",
-                      run->mounts, count, tool_now_ns() + MOUNT_NS,
-                      "hosts have mounted", false);
+    return run_is_guest(run) ? 0 : run_command(words);
 }
 
 /* Take a line's quotes away, in place. @return the next line. */
@@ -190,19 +116,31 @@ static int set_environment(const char *root)
     return rc == 0 ? 0 : tool_fail("run", "`capstan env` has failed");
 }
 
+static int start_prefetch(struct run *run)
+{
+    char byte;
+
+    if (!run_has_imports(run))
+        return 0;
+    return run_child_start(run, run_prefetch, &run->prefetch) == 0
+               ? run_child_read(&run->prefetch, &byte, 1)
+               : -1;
+}
+
 static int prepare(struct run *run)
 {
     struct hosts hosts = {0};
-    int rc = 0;
 
-    if (start_guard(run) != 0 || start_cluster(run) != 0 ||
-        hosts_read(run->root, &hosts) < 0)
+    if (program_pending_signal() != 0 || start_guard(run) != 0 ||
+        start_cluster(run) != 0 || hosts_read(run->root, &hosts) < 0)
         return -1;
-    run->program.is_one_host = hosts.count <= 1;
-    if (run->mount != NULL)
-        rc = start_mounts(run, &hosts);
+    run->program.is_one_host =
+        run_is_guest(run) ? run->hosts == NULL : hosts.count <= 1;
     hosts_destroy(&hosts);
-    return rc == 0 && stage(run) == 0 && set_environment(run->root) == 0 &&
+    if (run_services_start(run) != 0 || run_stage(run) != 0)
+        return -1;
+    run->start_ns = (int64_t)clock_wall(clock_real());
+    return start_prefetch(run) == 0 && set_environment(run->root) == 0 &&
                    program_pending_signal() == 0
                ? 0
                : -1;
@@ -268,6 +206,8 @@ static void attend(struct run *run)
 
     if (run->guard > 0)
         fcntl(run->guard_fd, F_SETFD, 0);
+    if (run->services.pid > 0)
+        fcntl(run->services.fd, F_SETFD, 0);
     program_start(&run->program);
     while (program_attend(&run->program)) {
         if (tool_now_ns() < due_ns)
@@ -289,12 +229,11 @@ static void attend(struct run *run)
 /* Mounts end by themselves when their host's servers have. */
 static void clean_up(struct run *run, bool is_purge)
 {
-    uint64_t deadline_ns;
     char file[PATH_MAX];
     bool is_down = true;
 
     tool_path(file, "%s/" HOSTS_MAP_WORD, run->root);
-    if (access(file, F_OK) == 0) {
+    if (run_is_guest(run) || access(file, F_OK) == 0) {
         is_down = supervise_down(run->root, &run->job, is_purge) == 0;
     } else if (is_purge) {
         job_set_state(run->root, &run->job, JOB_RELEASED);
@@ -304,27 +243,7 @@ static void clean_up(struct run *run, bool is_purge)
         kill(run->guard, SIGKILL);
         waitpid(run->guard, NULL, 0);
     }
-    deadline_ns = tool_now_ns() + (is_down ? UNMOUNT_NS : 0);
-    for (unsigned i = 0; i < run->nmounts; agent_fini(&run->mounts[i++]))
-        while (run->mounts[i].pid > 0 &&
-               waitpid(run->mounts[i].pid, NULL, WNOHANG) == 0 &&
-               tool_now_ns() < deadline_ns)
-            poll(NULL, 0, TICK_MS);
-    free(run->mounts);
-}
-
-/* Slurm would also requeue a job that its user has just cancelled. */
-static void requeue(const struct run *run, int number)
-{
-    uint32_t left_sec;
-
-    if (!run->is_requeueing || number == 0 || slurm_job() == 0 ||
-        slurm_time_left(&left_sec) != 0)
-        return;
-    tool_error("run", "requeueing job %u", slurm_job());
-    if (slurm_requeue() != 0)
-        tool_error("--requeue",
-                   "Slurm refuses; submit the job with `sbatch --requeue`");
+    run_services_end(run, is_down);
 }
 
 static int give_up(struct run *run)
@@ -334,32 +253,40 @@ static int give_up(struct run *run)
     program_ignore_signals();
     tool_error(run->program.argv[0], "not started%s%s", number != 0 ? ": " : "",
                number != 0 ? strsignal(number) : "");
+    run_child_end(&run->prefetch);
     if (access(run->root, F_OK) == 0)
         supervise_finish_exports(run->root, &run->job);
     clean_up(run, true);
     /* After a warning of the limit, the next attempt would get no further. */
-    requeue(run, number == SIGTERM ? number : 0);
+    run_requeue(run, number == SIGTERM ? number : 0);
     return number != 0 ? 128 + number : RUN_FAILED;
 }
 
 int run_job(struct run *run)
 {
     program_catch_signals();
-    if (job_root_create(run->scratch, run->root, &run->job) != 0)
+    run_warn_of_scratch(run);
+    rescue_last_attempt(run);
+    if (job_root_create(run->scratch, run_is_guest(run) ? run->cluster : NULL,
+                        run->root, &run->job) != 0)
         return RUN_FAILED;
     if (prepare(run) != 0)
         return give_up(run);
     attend(run);
     program_ignore_signals();
     run->is_exported = supervise_finish_exports(run->root, &run->job) == 0;
+    run_child_end(&run->prefetch);
+    if (run->is_exported && !run_is_guest(run))
+        run_child_ask(run, run_discarded_find, &run->discarded,
+                      sizeof(run->discarded));
     run_report_read(run);
     run_report_print(run);
     clean_up(run, run->is_exported);
     if (!run->is_exported)
         return RUN_NOT_EXPORTED;
     /* A relayed signal may come after the end that it has caused. */
-    requeue(run, run->program.last_signal != 0 ? run->program.last_signal
-                                               : program_pending_signal());
+    run_requeue(run, run->program.last_signal != 0 ? run->program.last_signal
+                                                   : program_pending_signal());
     return run->program.status;
 }
 
@@ -380,12 +307,14 @@ int run_rescue(const char *root)
     signal(SUPERVISE_RELAY, SIG_IGN);
     if (job_mark(root, job.flags | JOB_RUN, &job) != 0)
         return RUN_NOT_EXPORTED;
-    supervise_command(
-        PROCESS_WORDS("capstan", "up", "--wait=120", "--root", root));
+    if (!(job.flags & JOB_GUEST))
+        supervise_command(
+            PROCESS_WORDS("capstan", "up", "--wait=120", "--root", root));
     is_exported = supervise_finish_exports(root, NULL) == 0;
     supervise_down(root, &job, is_exported);
-    tool_error(root, is_exported
-                         ? "all is exported"
+    tool_error(root, is_exported ? "all is exported"
+                     : job.flags & JOB_GUEST
+                         ? "not all is exported; the data stay in the cluster"
                          : "not all is exported, so the data stay; with this "
                            "`--root`, `capstan up` serves them, and `capstan "
                            "down --purge` deletes them");

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * `capstan run`: a program with a cluster of its own. It calls the commands
- * up, sync, mount and down, and owns only their order.
+ * `capstan run`: a program with a cluster of its own, or as the guest of a
+ * shared one. It calls the commands up, sync, import, mount and down, and owns
+ * their order.
  *
  * Units    bytes, seconds.
  * Threads  one.
@@ -10,11 +11,17 @@
 #ifndef CAPSTAN_AGENTS_JOB_RUN_H
 #define CAPSTAN_AGENTS_JOB_RUN_H
 
+#include <capstan/tier.h>
+
 #include "admin/deploy/job.h"
 #include "agents/job/program.h"
+#include "base/process.h"
+#include "transfer/sync/patterns.h"
 
 #define RUN_PATHS_MAX 64
 #define RUN_UP_WORDS_MAX 64
+#define RUN_PATTERNS_MAX 256 /* options, of one path */
+#define RUN_NAMES_MAX 5      /* of discarded files, in the report */
 #define RUN_WARN_AUTO UINT64_MAX
 #define RUN_NOT_EXPORTED 75 /* EX_TEMPFAIL */
 #define RUN_FAILED 125      /* as env(1) and timeout(1) have it */
@@ -28,12 +35,29 @@ struct run_traffic {
     char checkpoint[PATH_MAX]; /* the newest whole one; "": none */
 };
 
-/* An --in or an --out. */
+/* An --in, --import or --out. */
 struct run_path {
     char repository[PATH_MAX];
     char inside[PATH_MAX]; /* with "capstan:" */
-    bool is_output;
+    bool is_output, is_import;
+    char origin[CAPSTAN_REPOSITORY_MAX]; /* an import's name among movers */
+    struct patterns patterns;
+    const char *pattern_words[RUN_PATTERNS_MAX]; /* the same, as options */
+    unsigned npattern_words;
     struct run_traffic in, out;
+};
+
+/* A forked part of `capstan run`. */
+struct run_child {
+    pid_t pid; /* 0: none */
+    int fd;    /* a socket to it */
+};
+
+/* The files that the purge discards. */
+struct run_discarded {
+    uint64_t files, bytes;
+    bool is_partial; /* there may be more */
+    char names[RUN_NAMES_MAX][PATH_MAX];
 };
 
 struct run {
@@ -44,7 +68,12 @@ struct run {
     unsigned npaths;
     const char *up_words[RUN_UP_WORDS_MAX];
     unsigned nup_words;
-    bool has_agent;
+    const char *hosts; /* NULL: as `up` chooses; for a guest, this machine */
+    const char *agent;
+    unsigned copies;        /* 0: not given */
+    char cluster[PATH_MAX]; /* the file of a shared cluster, or "" */
+    uint64_t attempts;      /* in a row without a commit; 0: any number */
+    bool is_anonymous;
     bool is_deleting;
     bool is_requeueing;
     bool is_json;
@@ -56,16 +85,103 @@ struct run {
     struct job job;
     pid_t guard; /* supervise_guard(), or 0 */
     int guard_fd;
-    struct agent *mounts;
-    unsigned nmounts;
+    char mount_point[PATH_MAX];
+    struct run_child services, prefetch;
+    unsigned fetchers; /* nodes that have movers */
+    int64_t start_ns;  /* wall time after staging; decides nothing about data */
+    bool has_rescued;  /* the last attempt's results */
     bool is_exported;
+    struct run_discarded discarded;
 };
+
+static inline bool run_is_guest(const struct run *run)
+{
+    return *run->cluster != '\0';
+}
+
+static inline bool run_has_imports(const struct run *run)
+{
+    for (unsigned i = 0; i < run->npaths; i++)
+        if (run->paths[i].is_import)
+            return true;
+    return false;
+}
 
 /** Run the whole job. @return the exit status. */
 int run_job(struct run *run);
 
 /** Finish the exports of a job that has ended. @return the exit status. */
 int run_rescue(const char *root);
+
+/* --- child.c --- */
+
+/** A child's work. @param fd  its socket. @return 0 or -1. */
+typedef int run_child_fn(const struct run *run, int fd);
+
+/** Fork. @return 0 or -1. */
+int run_child_start(const struct run *run, run_child_fn *work,
+                    struct run_child *child_out);
+
+/** Wait for a child's answer. A new signal kills it. @return 0 or -1. */
+int run_child_read(struct run_child *child, void *answer, size_t size);
+
+/** End the child's input, and wait for its end. */
+void run_child_end(struct run_child *child);
+
+/** All three, for a child that only answers. @return 0 or -1. */
+int run_child_ask(const struct run *run, run_child_fn *work, void *answer,
+                  size_t size);
+
+/** In a child: send the answer. @return 0 or -1. */
+int run_child_answer(int fd, const void *answer, size_t size);
+
+/** In a child: wait so long. @return false: its input has ended. */
+bool run_child_rests(int fd, int ms);
+
+/** In a child: open a session. @param session_out  NULL after a failure.
+ *  @return 0 or -1. */
+int run_session_open(const struct run *run,
+                     struct capstan_session **session_out);
+
+/** Run a command of ours. A signal to this process interrupts it.
+ *  @return 0 or -1. */
+int run_command(const char *const *argv);
+
+/* --- stage.c --- */
+
+/** Bring all paths in, and start the watchers. @return 0 or -1. */
+int run_stage(const struct run *run);
+
+/* --- services_start.c --- */
+
+/** Start the mounts and movers of all nodes. @return 0 or -1. */
+int run_services_start(struct run *run);
+
+/** End a guest's services, and wait for them.
+ *  @param is_down  the job's own servers have stopped: wait for theirs. */
+void run_services_end(struct run *run, bool is_down);
+
+/* --- prefetch.c --- */
+
+/** Answer with one byte, and queue the imports' files until the input ends.
+ *  Then write their reports. */
+run_child_fn run_prefetch;
+
+/* --- discarded.c --- */
+
+struct json;
+
+/** Answer with a struct run_discarded. */
+run_child_fn run_discarded_find;
+
+void run_discarded_print(const struct run_discarded *found);
+void run_discarded_json(const struct run_discarded *found, struct json *json);
+
+/* --- requeue.c --- */
+
+/** Requeue the job if the options ask for that, and it gets further.
+ *  @param number  the signal that has ended this attempt, or 0. */
+void run_requeue(const struct run *run, int number);
 
 /* --- places.c --- */
 
@@ -75,6 +191,9 @@ bool run_is_within(const char *path, const char *top);
 /** Refuse a mount, scratch directory or repository that would hide or hold
  *  another one. @return 0 or -1. */
 int run_check_places(const struct run *run);
+
+/** Warn if Slurm deletes the scratch directory with the job. */
+void run_warn_of_scratch(const struct run *run);
 
 /* --- report.c --- */
 

@@ -12,11 +12,8 @@
  */
 #include "agents/job/supervise.h"
 
-#include <dirent.h>
 #include <errno.h>
-#include <poll.h>
 #include <stdlib.h>
-#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -27,7 +24,6 @@
 #include "transfer/sync/exports.h"
 
 #define TICK_MS 200
-#define KILL_MS 10000
 
 static const int warnings[] = {SUPERVISE_WARNINGS};
 
@@ -86,9 +82,14 @@ int supervise_down(const char *root, const struct job *job, bool is_exported)
         is_exported && (job->flags & JOB_SCRATCH) ? "--purge" : NULL;
     int rc = 1;
 
-    if (can_reach_hosts(root))
+    if (job->flags & JOB_GUEST) {
+        if (is_exported)
+            deploy_remove_rest(root);
+        rc = 0;
+    } else if (can_reach_hosts(root)) {
         rc = supervise_command(
             PROCESS_WORDS("capstan", "down", "--root", root, purge));
+    }
     job_set_state(root, job, is_exported ? JOB_RELEASED : JOB_KEPT);
     return rc;
 }
@@ -169,46 +170,6 @@ static void wait_for_end_of_input(void)
     while ((len = read(STDIN_FILENO, &byte, 1)) > 0 ||
            (len < 0 && errno == EINTR))
         continue;
-}
-
-/* Kill the daemon that this process has adopted, and wait a while for its end.
- * Without servers it has nothing to save, and a dead mount goes even if busy. */
-static void kill_children(void)
-{
-    struct process_status status;
-    const struct dirent *entry;
-    DIR *dir = opendir("/proc");
-
-    while (dir != NULL && (entry = readdir(dir)) != NULL)
-        if (process_status(atoi(entry->d_name), &status) &&
-            status.parent == getpid())
-            kill(atoi(entry->d_name), SIGKILL);
-    if (dir != NULL)
-        closedir(dir);
-    for (unsigned ms = 0; ms < KILL_MS && has_children(); ms += TICK_MS)
-        poll(NULL, 0, TICK_MS);
-}
-
-int supervise_mount(const char *root, const char *point, unsigned server,
-                    void (*on_ready)(void))
-{
-    char path[PATH_MAX];
-
-    supervise_shield();
-    prctl(PR_SET_CHILD_SUBREAPER, 1L);
-    if (chdir("/") != 0 ||
-        (access(point, F_OK) != 0 && errno == ENOENT &&
-         deploy_directory_make(point) != 0) ||
-        supervise_command(
-            PROCESS_WORDS("capstan", "mount", "--root", root, point)) != 0)
-        return -1;
-    on_ready();
-    /* A server that has crashed keeps its pid file. */
-    tool_path(path, "%s/s%u.pid", root, server);
-    while (access(path, F_OK) == 0)
-        poll(NULL, 0, TICK_MS);
-    kill_children();
-    return supervise_command(PROCESS_WORDS("capstan", "umount", point));
 }
 
 int supervise_guard(const char *root)

@@ -38,12 +38,6 @@ void supervise_shield(void);
  *  @param member  of etcd, which this process has started; or 0. */
 enum supervise_end supervise_part(const char *root, unsigned member);
 
-/** Mount the cluster on this host, call `on_ready`, and unmount it when `server`
- *  has ended for good.
- *  @return 0 or -1. */
-int supervise_mount(const char *root, const char *point, unsigned server,
-                    void (*on_ready)(void));
-
 /** Wait for the end of standard input, which `capstan run` and its program hold
  *  open. Then finish the exports, and end the cluster. @return 0 or -1. */
 int supervise_guard(const char *root);
@@ -52,7 +46,8 @@ int supervise_guard(const char *root);
  *  @param job  as for job_exports_restart(). @return 0 or -1. */
 int supervise_finish_exports(const char *root, const struct job *job);
 
-/** Stop the cluster, and purge it if it is exported scratch.
+/** Stop the cluster, and purge it if it is exported scratch. A guest only
+ *  leaves it.
  *  @return 0; 1: the parts will do that once this process has ended; -1. */
 int supervise_down(const char *root, const struct job *job, bool is_exported);
 

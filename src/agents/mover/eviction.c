@@ -27,6 +27,7 @@
 #define RESERVE ((uint64_t)64 << 20)
 #define END_MS 3000
 #define IDLE_SEC 600
+#define SPARE_SEC 3 /* a reader that has waited for a file reads it sooner */
 #define SURVEY_EVERY_NS (60 * NS_PER_SEC)
 #define PATIENCE_NS (15 * NS_PER_SEC) /* of a fetch, while nothing moves */
 #define CALM_NS (5 * NS_PER_SEC)      /* without a fetch: nothing thrashes */
@@ -36,6 +37,7 @@ struct file {
     uint64_t ino, size;
     int64_t used_ns;
     bool is_pinned, is_unread, is_kept, is_finished, is_old;
+    bool is_spare; /* kept, but it can go as the last resort */
 };
 
 struct survey {
@@ -99,6 +101,16 @@ static int measure_devices(struct capstan_session *session, struct devices *all)
         all->free += trash_summarize(answers, count).bytes;
     free(answers);
     return rc;
+}
+
+int eviction_free_bytes(struct capstan_session *session, uint64_t *bytes_out)
+{
+    struct devices devices;
+
+    if (measure_devices(session, &devices) != 0)
+        return -1;
+    *bytes_out = devices.free;
+    return 0;
 }
 
 /* Recompute `space`, the bytes that files with an origin may use. Our bytes are
@@ -165,6 +177,9 @@ static void classify_file(const struct mover_options *options,
     file->is_kept =
         (st->is_unread && !is_older(st->fetched_ns, options->keep_unread)) ||
         !can_ask(options, st->origin.repository);
+    file->is_spare = options->is_of_job && st->is_unread && !st->is_pinned &&
+                     is_older(st->fetched_ns, SPARE_SEC) &&
+                     can_ask(options, st->origin.repository);
     file->is_finished = st->is_unread || st->read_bytes >= st->size ||
                         st->fetched_ns == 0 || is_older(st->used_ns, IDLE_SEC);
     file->is_old = options->release_after != 0 &&
@@ -260,6 +275,8 @@ static int release(struct eviction *eviction, struct capstan_session *session,
     struct capstan_tier_stat st;
     int rc = capstan_tier_stat(session, file->ino, &st);
 
+    if (rc == 0 && st.state == CAPSTAN_ABSENT) /* another mover was quicker */
+        eviction_count(eviction, &eviction->present, 0 - file->size);
     if (rc != 0 || st.is_pinned || st.state != CAPSTAN_SEALED)
         return -ENOENT;
     if (st.used_ns > file->used_ns)
@@ -308,8 +325,9 @@ static bool must_go(struct eviction *eviction, const struct file *file,
                    mark(eviction, *is_draining ? eviction->options->low
                                                : eviction->options->high);
     pthread_mutex_unlock(&eviction->lock);
-    return !file->is_kept &&
-           (file->is_old || is_urgent || (*is_draining && file->is_finished));
+    if (file->is_kept)
+        return is_urgent && file->is_spare;
+    return file->is_old || is_urgent || (*is_draining && file->is_finished);
 }
 
 static void release_due(struct eviction *eviction,
@@ -321,7 +339,13 @@ static void release_due(struct eviction *eviction,
     bool is_draining = false;
 
     for (size_t i = 0; i < survey->count && !tool_interrupted(); i++)
-        if (must_go(eviction, &survey->files[i], &is_draining))
+        if (!survey->files[i].is_kept &&
+            must_go(eviction, &survey->files[i], &is_draining))
+            release(eviction, session, &checker, &survey->files[i]);
+    /* The newest prefetch is needed last. */
+    for (size_t i = survey->count; i-- > 0 && !tool_interrupted();)
+        if (survey->files[i].is_kept &&
+            must_go(eviction, &survey->files[i], &is_draining))
             release(eviction, session, &checker, &survey->files[i]);
     origin_checker_reset(&checker);
 }

@@ -15,7 +15,8 @@
  *    been read.
  *
  * Pinned files stay, unread ones for --keep-unread, and so do those that their
- * repository no longer has, or has in cold storage.
+ * repository no longer has, or has in cold storage. A job's mover releases unread
+ * files too, as the last resort for a reader or a writer.
  *
  * A few files that displace each other in turn, each hardly read, *thrash*: the
  * next such fetch fails, for it would go on for every read.
@@ -60,6 +61,10 @@ struct eviction {
 /** Measure the space, and release the files that are due. Call it often.
  *  @return 0 or -1. */
 int eviction_tend(struct eviction *eviction, struct capstan_session *session);
+
+/** Get the bytes that can be written until the fullest target is full. Copies
+ *  are not counted. @return 0 or -1. */
+int eviction_free_bytes(struct capstan_session *session, uint64_t *bytes_out);
 
 /** Survey the files once more, so that the servers store their counts of reads
  *  before they may stop. */

@@ -10,6 +10,10 @@
  * to wait for one of them, so a batch ends after BATCH_NS wherever it stands,
  * and the files not yet begun are queued again. Batches are sized to take half
  * that time: from a slow repository, files come one by one on all threads.
+ *
+ * Large files that come side by side share the link, and delay the one that a
+ * reader needs. So a job's mover prefetches one, and adds more only while each
+ * comes nearly as fast as one alone, as from S3.
  */
 #include "agents/mover/mover.h"
 
@@ -39,6 +43,7 @@
 #define ARCHIVE_EVERY_SEC 3600
 #define SMALL_BYTES (256u << 10) /* a larger file is fetched by itself */
 #define BATCH_NS (200 * NS_PER_MS)
+#define SATURATED 0.7 /* of the rate of a file alone */
 
 struct mover {
     struct mover_options options;
@@ -47,6 +52,11 @@ struct mover {
     unsigned threads, idle, prefetching;
     bool is_asking_ahead;
     uint64_t batch_files; /* to claim for the next batch */
+    unsigned large;       /* files above SMALL_BYTES that are being fetched */
+    unsigned large_max;   /* from so many on, a job's mover prefetches none */
+    uint64_t large_begun;
+    double alone_rate; /* bytes a nanosecond, of the last such file alone */
+    bool is_known;     /* to the servers */
 };
 
 struct worker {
@@ -323,6 +333,34 @@ static void fetch(struct worker *worker)
     end_batch(worker);
 }
 
+/* Fetch a large file, and adjust `large_max` by its speed. */
+static void fetch_large(struct worker *worker)
+{
+    struct mover *mover = worker->mover;
+    uint64_t size = worker->batch[0].info.size, start_ns = tool_now_ns();
+    uint64_t number, took_ns;
+    bool is_alone;
+    double rate;
+
+    pthread_mutex_lock(&mover->lock);
+    number = ++mover->large_begun;
+    is_alone = mover->large == 1;
+    pthread_mutex_unlock(&mover->lock);
+    fetch(worker);
+    took_ns = tool_now_ns() - start_ns + 1;
+    rate = (double)size / (double)took_ns;
+    pthread_mutex_lock(&mover->lock);
+    if (is_alone && number == mover->large_begun)
+        mover->alone_rate = rate;
+    if (took_ns < BATCH_NS ||
+        (mover->alone_rate > 0 && rate >= SATURATED * mover->alone_rate))
+        mover->large_max += 4 * mover->large_max < mover->options.jobs;
+    else
+        mover->large_max -= mover->large_max > 1;
+    mover->large--;
+    pthread_mutex_unlock(&mover->lock);
+}
+
 static void *work(void *arg);
 
 /* Start another fetching thread. The caller holds the lock. */
@@ -349,7 +387,11 @@ static int claim(struct worker *worker, bool *is_prefetch_out)
 
     pthread_mutex_lock(&mover->lock);
     is_asking_ahead =
-        !mover->is_asking_ahead && 4 * mover->prefetching < mover->options.jobs;
+        !mover->is_asking_ahead &&
+        4 * mover->prefetching < mover->options.jobs &&
+        (!mover->options.is_of_job || mover->large < mover->large_max);
+    if (!mover->is_known)
+        wanted.wait_ms = 0;
     mover->is_asking_ahead |= is_asking_ahead;
     pthread_mutex_unlock(&mover->lock);
     wanted.ahead_bytes =
@@ -361,6 +403,12 @@ static int claim(struct worker *worker, bool *is_prefetch_out)
     mover->is_asking_ahead &= !is_asking_ahead;
     mover->prefetching += *is_prefetch_out;
     mover->idle -= rc == 0;
+    mover->large += rc == 0 && worker->batch[0].info.size > SMALL_BYTES;
+    if (!mover->is_known && (rc == 0 || rc == -EAGAIN)) {
+        mover->is_known = true;
+        if (mover->options.on_ready != NULL)
+            mover->options.on_ready();
+    }
     if (mover->idle == 0 && mover->threads < mover->options.jobs)
         start_thread(mover);
     pthread_mutex_unlock(&mover->lock);
@@ -383,7 +431,9 @@ static void *work(void *arg)
 
         pthread_mutex_unlock(&mover->lock);
         rc = claim(&worker, &is_prefetch);
-        if (rc == 0)
+        if (rc == 0 && worker.batch[0].info.size > SMALL_BYTES)
+            fetch_large(&worker);
+        else if (rc == 0)
             fetch(&worker);
         else if (rc != -EAGAIN && rc != last)
             mover_log("cannot claim: %s",
@@ -489,6 +539,7 @@ int mover_run(const struct mover_options *given)
 {
     struct mover mover = {.options = *given,
                           .lock = PTHREAD_MUTEX_INITIALIZER,
+                          .large_max = 1,
                           .eviction = {.options = &mover.options,
                                        .lock = PTHREAD_MUTEX_INITIALIZER}};
     struct mover_options *options = &mover.options;

@@ -22,6 +22,10 @@ struct mover_options {
     uint64_t jobs, high, low, space;
     uint64_t release_after, archive_after, keep_unread;
     struct fs_options how;
+    /* It is one of a job's, whose prefetches are guesses. They give way to
+     * readers on the link, and to readers and writers in the cluster. */
+    bool is_of_job;
+    void (*on_ready)(void); /* called once, when the servers know it */
 };
 
 /** Rows for an options table; `capstan import` has them too. */

@@ -42,6 +42,9 @@
 #include "admin/deploy/hosts.h"
 #include "admin/deploy/raise.h"
 #include "admin/deploy/restart.h"
+#include "admin/deploy/step.h"
+#include "agents/job/ranks.h"
+#include "agents/job/services.h"
 #include "agents/job/supervise.h"
 #include "console/options.h"
 #include "tools/commands/commands.h"
@@ -340,6 +343,7 @@ static void stay(const struct part *part)
     enum supervise_end end;
     bool is_purge;
 
+    agent_mute();
     if (chdir("/") != 0) /* the caller's directory may be on a mount */
         tool_error("/", "%m");
     end = supervise_part(part->root,
@@ -489,9 +493,42 @@ static int restart_part(const struct restart *restart, unsigned server)
     return TOOL_OK;
 }
 
-static void say_mounted(void)
+struct serve_options {
+    struct option_each movers; /* first */
+    struct services services;
+};
+
+static int take_mover(struct option_each *each, const char *name,
+                      const char *text)
 {
-    say("mounted");
+    struct services *services = &((struct serve_options *)each)->services;
+
+    if (services->nrepositories == SERVICES_MOVERS_MAX)
+        return tool_fail(name, "too many");
+    services->repositories[services->nrepositories++] = text;
+    return 0;
+}
+
+/* `capstan part --serve` has options of its own. */
+static int serve(const struct tool_command *command, int argc, char **argv)
+{
+    struct serve_options options = {.movers.take = take_mover};
+    struct services *services = &options.services;
+    const struct option_row rows[] = {
+        OPT_SIZE(0, "first", "N", &services->server, 1, DEPLOY_SERVERS_MAX,
+                 "this host's first server, with which they end"),
+        OPT_TEXT(0, "mount", "DIR", &services->point, "mount the cluster"),
+        {0, "mover", "REPOSITORY", "fetch its files", OPTION_EACH,
+         &options.movers, 0, 0},
+        OPT_FLAG(0, "anonymous", &services->is_anonymous,
+                 "without credentials"),
+        TOOL_PLACE_OPTIONS(&services->place),
+        OPTIONS_END};
+
+    options_or_exit(command, rows, argc, argv);
+    if (services->place.root == NULL && services->place.cluster == NULL)
+        return tool_fail_usage("--serve", "is for `capstan run`");
+    return services_run(services) == 0 ? TOOL_OK : TOOL_FAILED;
 }
 
 static int run(struct part *part)
@@ -526,11 +563,11 @@ static int run(struct part *part)
 int cmd_part(const struct tool_command *command, int argc, char **argv)
 {
     static struct part part = {.wait_sec = 30};
-    const char *checked = NULL, *provider = NULL, *point = NULL;
+    const char *checked = NULL, *provider = NULL;
     struct restart restart = {0};
-    uint64_t restarted = 0;
+    uint64_t restarted = 0, warning = 0;
     struct fabric_end fabric = {0};
-    bool is_for_etcd = false, is_guard = false;
+    bool is_for_etcd = false, is_guard = false, is_listening = false;
     const struct option_row rows[] = {
         OPT_TEXT(0, "root", "DIR", &part.root, "where it lives"),
         OPT_TEXT(0, "cluster-id", "ID", &part.cluster_text, "which cluster"),
@@ -574,22 +611,26 @@ int cmd_part(const struct tool_command *command, int argc, char **argv)
         OPT_SIZE(0, "release-min", "N", &restart.release_min, 0, UINT32_MAX,
                  "if it has this release, or a later one"),
         OPT_FLAG(0, "dry-run", &restart.is_dry, "only look for it"),
-        OPT_TEXT(0, "mount", "DIR", &point,
-                 "only mount it, until the servers stop"),
+        OPT_FLAG(0, "listen", &is_listening,
+                 "only wait for this node's script, in a step of Slurm"),
+        OPT_SIZE(0, "warn", "N", &warning, 1, NSIG - 1,
+                 "only send this signal to the job's ranks"),
         OPT_FLAG(0, "guard", &is_guard,
                  "only end it, after the end of standard input"),
         OPTIONS_END};
 
+    if (argc > 1 && strcmp(argv[1], "--serve") == 0)
+        return serve(command, argc - 1, argv + 1);
     options_or_exit(command, rows, argc, argv);
     if (checked != NULL)
         return check_part(checked, part.wait_sec);
     if (is_guard && part.root != NULL)
         return supervise_guard(part.root) == 0 ? TOOL_OK : TOOL_FAILED;
-    if (point != NULL && part.root != NULL)
-        return supervise_mount(part.root, point, (unsigned)part.first,
-                               say_mounted) == 0
-                   ? TOOL_OK
-                   : TOOL_FAILED;
+    if (is_listening)
+        return step_task() == 0 ? TOOL_OK : TOOL_FAILED;
+    if (warning != 0)
+        return say("%u warned", ranks_signal_here((int)warning)) ? TOOL_OK
+                                                                 : TOOL_FAILED;
     if (is_for_etcd)
         return find_etcd();
     fabric.wait_sec = part.wait_sec;

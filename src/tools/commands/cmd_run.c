@@ -2,13 +2,18 @@
 /* capstan run: its command line. The work is in agents/job. */
 #include <stdlib.h>
 #include <strings.h>
+#include <sys/stat.h>
 
-#include "admin/deploy/deploy.h"
+#include "admin/deploy/hosts.h"
 #include "agents/job/run.h"
 #include "console/options.h"
 #include "tools/commands/commands.h"
+#include "transfer/tier/origin.h"
+
+#define ATTEMPTS 3
 
 static struct run run = {.warn_sec = RUN_WARN_AUTO,
+                         .attempts = ATTEMPTS,
                          .warn_signal = SIGUSR1,
                          .program.term_signal = SIGTERM};
 
@@ -48,8 +53,10 @@ static int take_path(struct option_each *each, const char *name,
     if (equals == NULL || equals == text)
         return tool_fail(text, "--%s takes REPOSITORY=/PATH", name);
     if (run.npaths == RUN_PATHS_MAX)
-        return tool_fail(text, "more than %d of --in and --out", RUN_PATHS_MAX);
+        return tool_fail(text, "more than %d of --in, --import and --out",
+                         RUN_PATHS_MAX);
     path->is_output = strcmp(name, "out") == 0;
+    path->is_import = strcmp(name, "import") == 0;
     tool_path(repository, "%.*s", (int)(equals - text), text);
     equals = strchr(equals, '/');
     tool_path(path->inside, "capstan:/%s", equals + strspn(equals, "/"));
@@ -67,6 +74,103 @@ static int take_path(struct option_each *each, const char *name,
     return 0;
 }
 
+/* A list is read by several commands, and by a rescue. */
+static int take_pattern(struct option_each *each, const char *name,
+                        const char *text)
+{
+    bool is_list = strstr(name, "-from") != NULL;
+    char file[PATH_MAX], *word;
+    struct run_path *path;
+    struct stat st;
+
+    (void)each;
+    if (run.npaths == 0)
+        return tool_fail(text,
+                         "--%s must follow the --in, --import or --out that "
+                         "it is for",
+                         name);
+    path = &run.paths[run.npaths - 1];
+    if (is_list && (strcmp(text, "-") == 0 ||
+                    (stat(text, &st) == 0 && !S_ISREG(st.st_mode))))
+        return tool_fail(text, "--%s needs a regular file here", name);
+    if (patterns_take(&path->patterns.option, name, text) != 0 ||
+        (is_list && deploy_root_spell(text, file) != 0))
+        return -1;
+    if (path->npattern_words == RUN_PATTERNS_MAX ||
+        asprintf(&word, "--%s=%s", name, is_list ? file : text) < 0)
+        return tool_fail(text, "more than %d patterns; use --exclude-from",
+                         RUN_PATTERNS_MAX);
+    path->pattern_words[path->npattern_words++] = word;
+    return 0;
+}
+
+/* A wrong import is refused before the servers start. */
+static int check_imports(void)
+{
+    for (struct run_path *path = run.paths; path < run.paths + run.npaths;
+         path++) {
+        struct stat st = {.st_mode = S_IFDIR};
+
+        if (!path->is_import)
+            continue;
+        if (*path->repository == '/' && stat(path->repository, &st) != 0)
+            return tool_fail(path->repository, "%m");
+        if (!S_ISDIR(st.st_mode))
+            return tool_fail(path->repository,
+                             "--import takes a directory. Name this file's, "
+                             "and add `--include /%s`",
+                             basename(path->repository));
+        if (origin_repository_name(path->repository, path->origin) != 0 ||
+            patterns_anchor(&path->patterns, path->repository) != 0)
+            return -1;
+    }
+    return 0;
+}
+
+/* A guest's nodes are those of the Slurm job, if it has several. */
+static int find_nodes(void)
+{
+    struct hosts hosts = {0};
+    char *names = NULL;
+    size_t length;
+    FILE *list;
+    int rc = run.hosts == NULL ? hosts_of_job(&hosts) : 1;
+
+    if (rc == 0 && hosts.count > 1) {
+        if ((list = open_memstream(&names, &length)) == NULL)
+            return tool_fail_memory("run");
+        for (unsigned i = 0; i < hosts.count; i++)
+            fprintf(list, "%s,", hosts.list[i].name);
+        fclose(list);
+        run.hosts = names;
+    }
+    hosts_destroy(&hosts);
+    return rc < 0 ? -1 : 0;
+}
+
+/* @return OPTIONS_RUN, or the exit status. */
+static int choose_cluster(const struct tool_place *place)
+{
+    char file[PATH_MAX];
+
+    if (place->cluster == NULL && place->root == NULL)
+        return OPTIONS_RUN;
+    if (place->cluster != NULL && place->root != NULL)
+        return tool_fail_usage("--cluster", "not together with --root");
+    for (unsigned i = 0; i < run.nup_words; i++)
+        if (strncmp(run.up_words[i], "--hosts=", 8) != 0 &&
+            strncmp(run.up_words[i], "--agent=", 8) != 0)
+            return tool_fail_usage(run.up_words[i],
+                                   "is for a cluster of the job's own, so not "
+                                   "together with --cluster or --root");
+    tool_cluster_file(place, file);
+    if (realpath(file, run.cluster) == NULL) {
+        tool_cluster_file_error(file);
+        return RUN_FAILED;
+    }
+    return find_nodes() == 0 ? OPTIONS_RUN : RUN_FAILED;
+}
+
 static int take_for_up(struct option_each *each, const char *name,
                        const char *text)
 {
@@ -77,7 +181,12 @@ static int take_for_up(struct option_each *each, const char *name,
         asprintf(&word, "--%s=%s", name, text) < 0)
         return tool_fail(name, "too many options");
     run.up_words[run.nup_words++] = word;
-    run.has_agent |= strcmp(name, "agent") == 0;
+    if (strcmp(name, "agent") == 0)
+        run.agent = text;
+    else if (strcmp(name, "hosts") == 0)
+        run.hosts = text;
+    else if (strcmp(name, "copies") == 0)
+        run.copies = (unsigned)atoi(text);
     return 0;
 }
 
@@ -107,7 +216,8 @@ static int take_signal(struct option_each *each, const char *name,
 int cmd_run(const struct tool_command *command, int argc, char **argv)
 {
     struct option_each paths = {take_path}, up = {take_for_up},
-                       warning = {take_signal};
+                       warning = {take_signal}, patterns = {take_pattern};
+    struct tool_place place = {.cluster = NULL};
     const char *rescued = NULL, *tmp = getenv("TMPDIR");
     const struct option_row rows[] = {
         {0, "scratch", "DIR",
@@ -115,9 +225,24 @@ int cmd_run(const struct tool_command *command, int argc, char **argv)
          OPTION_TEXT, &run.scratch, 0, 0},
         {0, "in", "REPOSITORY=/PATH", "copy a directory or S3 prefix in first",
          OPTION_EACH, &paths, 0, 0},
+        {0, "import", "REPOSITORY=/PATH",
+         "start at once, and fetch its files behind the program, read-only",
+         OPTION_EACH, &paths, 0, 0},
         {0, "out", "REPOSITORY=/PATH",
          "bring earlier results back, and export new ones as they come",
          OPTION_EACH, &paths, 0, 0},
+        {0, "include", "PATTERN",
+         "as for `capstan sync`, for the last --in, --import or --out",
+         OPTION_EACH, &patterns, 0, 0},
+        {0, "exclude", "PATTERN", "likewise", OPTION_EACH, &patterns, 0, 0},
+        {0, "exclude-from", "FILE", "likewise", OPTION_EACH, &patterns, 0, 0},
+        {0, "files-from", "FILE", "likewise", OPTION_EACH, &patterns, 0, 0},
+        OPT_FLAG(0, "anonymous", &run.is_anonymous,
+                 "read --in and --import without credentials"),
+        OPT_TEXT(0, "cluster", "FILE", &place.cluster,
+                 "use this running cluster, and leave it and its data"),
+        OPT_TEXT(0, "root", "DIR", &place.root,
+                 "likewise, the one that `capstan up --root DIR` made"),
         {0, "delete", NULL,
          "delete from each --out's repository what its PATH does not have",
          OPTION_FLAG, &run.is_deleting, 0, 0},
@@ -133,6 +258,8 @@ int cmd_run(const struct tool_command *command, int argc, char **argv)
         {0, "requeue", NULL,
          "requeue the Slurm job after a warning or preemption", OPTION_FLAG,
          &run.is_requeueing, 0, 0},
+        OPT_SIZE(0, "attempts", "N", &run.attempts, 0, 1000000,
+                 "but not after N in a row without a new commit; 0: any (3)"),
         {0, "json", NULL, "print the report as JSON, on standard output",
          OPTION_FLAG, &run.is_json, 0, 0},
         {0, "rescue", "ROOT", "only finish the exports of an earlier run",
@@ -172,6 +299,10 @@ int cmd_run(const struct tool_command *command, int argc, char **argv)
                                "the DIR of --scratch or --mount is empty");
     if (run_check_places(&run) != 0)
         return TOOL_USAGE;
+    if ((rc = choose_cluster(&place)) != OPTIONS_RUN)
+        return rc;
+    if (check_imports() != 0)
+        return RUN_FAILED;
     run.program.argv = (const char *const *)argv + first;
     return run_job(&run);
 }

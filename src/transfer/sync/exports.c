@@ -66,7 +66,12 @@ int exports_register(const struct tool_place *place, const char *source,
 
     *record = (struct export_record){.fd = -1};
     tool_cluster_file(place, file);
-    if (realpath(file, root) != NULL) {
+    /* On a shared cluster, a job's root has only a link to the cluster file. */
+    if (place->root != NULL && job_read(place->root, &job) &&
+        (job.flags & JOB_GUEST)) {
+        tool_path(root, "%s", place->root);
+        tool_path(file, "%s/lock", root);
+    } else if (realpath(file, root) != NULL) {
         *strrchr(root, '/') = '\0';
         tool_path(file, "%s/lock", root);
     } else {

@@ -34,6 +34,7 @@
 #define RESTART_NS (60 * NS_PER_SEC)
 #define END_NS NS_PER_SEC
 #define POLL_MS 200
+#define CONNECT_MS 10 /* instead, while a helper has no socket */
 #define ANSWER_MAX 1024
 
 /* A file that helpers copy. */
@@ -83,8 +84,7 @@ static void give_up(struct helpers *helpers, struct helper *helper,
     for (unsigned i = 0; i < HELPER_SLOTS; i++)
         if (helper->slots[i].job != NULL)
             helper->slots[i].job->is_failed = true;
-    kill(-helper->agent.pid, SIGKILL);
-    agent_end(&helper->agent);
+    agent_kill(&helper->agent);
     agent_fini(&helper->agent);
     memset(helper, 0, sizeof(*helper));
 }
@@ -180,9 +180,10 @@ static void *listen_to_all(void *arg)
     struct helpers *helpers = arg;
     struct pollfd fds[HOSTS_MAX] = {{0}};
 
-    for (;; poll(fds, helpers->hosts.count, POLL_MS)) {
+    for (int wait_ms;; poll(fds, helpers->hosts.count, wait_ms)) {
         bool is_over;
 
+        wait_ms = POLL_MS;
         pthread_mutex_lock(&helpers->lock);
         is_over = helpers->ended_ns != 0;
         for (unsigned i = 0; i < helpers->hosts.count; i++) {
@@ -190,12 +191,15 @@ static void *listen_to_all(void *arg)
             const char *why = NULL;
 
             if (helper->agent.pid != 0 &&
-                ((fds[i].revents != 0 && (why = listen_to(helper)) != NULL) ||
+                ((why = agent_advance(&helper->agent)) != NULL ||
+                 (fds[i].revents != 0 && (why = listen_to(helper)) != NULL) ||
                  is_late(helpers, helper)))
                 give_up(helpers, helper, why != NULL ? why : "does not answer");
             fds[i] = (struct pollfd){
                 helper->agent.pid != 0 ? helper->agent.said_fd : -1, POLLIN, 0};
             is_over &= helper->agent.pid == 0;
+            if (helper->agent.said_fd < 0)
+                wait_ms = CONNECT_MS;
         }
         pthread_cond_broadcast(&helpers->has_news);
         pthread_mutex_unlock(&helpers->lock);
@@ -207,6 +211,8 @@ static void *listen_to_all(void *arg)
 static void start_all(struct sync *sync)
 {
     struct helpers *helpers = sync->helpers;
+    struct agent *agents[HOSTS_MAX];
+    unsigned count = 0;
 
     helpers->started_ns = tool_now_ns();
     if (!helpers->has_thread)
@@ -220,9 +226,9 @@ static void start_all(struct sync *sync)
             continue;
         helpers->all[i].heard_ns = tool_now_ns();
         spread_write_helper(agent->script, sync);
-        if (agent_connect(agent, hosts_agent(&helpers->hosts)) != 0)
-            agent_fini(agent);
+        agents[count++] = agent;
     }
+    agents_connect(hosts_agent(&helpers->hosts), agents, count);
 }
 
 void helpers_start(struct sync *sync)

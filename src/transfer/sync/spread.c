@@ -26,19 +26,6 @@ bool sync_is_large(const struct sync *sync, const struct fs_entry *entry)
                (sync->to->ops->is_flat ? fs_chunk_size(0) : SMALL_MAX);
 }
 
-static void write_variables(FILE *script)
-{
-    for (char **variable = environ; *variable != NULL; variable++) {
-        size_t len = strspn(*variable, "ABCDEFGHIJKLMNOPQRSTUVWXYZ_3");
-
-        if (strncmp(*variable, "AWS_", 4) != 0 || (*variable)[len] != '=')
-            continue;
-        fputs("export ", script);
-        agent_quote(script, *variable);
-        fputc('\n', script);
-    }
-}
-
 static void write_word(FILE *script, const char *word)
 {
     fputc(' ', script);
@@ -102,7 +89,7 @@ static void write_command(FILE *script, const struct sync *sync)
     char file[PATH_MAX];
 
     if (outside->ops->is_flat && helpers_hosts(sync) != NULL)
-        write_variables(script);
+        agent_export_aws(script);
     fprintf(script, "umask %03o\n", (unsigned)umask_read());
     hosts_write_program(script, "sync");
     fprintf(script, " --jobs %" PRIu64, options->jobs);

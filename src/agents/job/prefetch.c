@@ -1,0 +1,377 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Queues the absent files of --import behind the program, in the order of their
+ * names. The movers of all nodes take them from the servers' queues.
+ *
+ * Only a window of files is queued at a time, so a loader's own prefetches wait
+ * for little. If all files fit, a file leaves the window when it has arrived.
+ * Otherwise it leaves when it has been read: the window is a read-ahead then, and
+ * the rest of the space is for files that the program asks for.
+ *
+ * Possible failure modes are: a fetch fails, which is printed here, since a mount
+ * can give its reader only EIO; a server fails, which ends the prefetching.
+ * Reads fetch their files in any case.
+ */
+#include "agents/job/run.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <sys/prctl.h>
+
+#include "agents/mover/eviction.h"
+#include "base/array.h"
+#include "base/clock.h"
+#include "base/mem.h"
+#include "transfer/fs/walk.h"
+
+/* The window, for each node that fetches. */
+#define WINDOW_FILES 1024
+#define WINDOW_BYTES ((uint64_t)64 << 20)
+#define WINDOW_FILES_MIN 10 /* of any size */
+/* The last file of a group stands for all, which saves requests. */
+#define GROUP_FILES 32
+#define GROUP_BYTES ((uint64_t)4 << 20)
+#define FILE_BYTES 4096 /* on a disk, beside a file's own */
+#define REST_MS 20
+#define IDLE_MS 1000
+#define TIMEOUT_MS 5000
+
+struct file {
+    uint64_t ino, size;
+};
+
+struct files {
+    struct file *all;
+    size_t count, room;
+};
+
+struct group {
+    uint64_t last_ino, bytes;
+    unsigned files;
+};
+
+struct prefetch {
+    const struct run *run;
+    struct capstan_session *session;
+    int fd;                   /* to `capstan run` */
+    struct files absent;      /* of one repository, by number */
+    struct patterns patterns; /* of its path */
+    size_t top_len;
+    struct files due; /* in the order of fetching */
+    size_t next;
+    uint64_t due_bytes;
+    uint64_t limit_bytes; /* of the window; UINT64_MAX if all files fit */
+    struct group *window;
+    size_t ngroups, window_files;
+    uint64_t window_bytes;
+    uint64_t failed, looked_ns; /* the servers' count, and its time */
+    char failure[CAPSTAN_FAILURE_MAX];
+};
+
+static int append(struct files *files, struct file file)
+{
+    if (mem_reserve(&files->all, &files->room, files->count + 1,
+                    sizeof(file)) != 0)
+        return -ENOMEM;
+    files->all[files->count++] = file;
+    return 0;
+}
+
+/*
+ * The files.
+ */
+
+static int add_absent(void *ctx, const struct capstan_tier_entry *entry)
+{
+    return entry->is_absent
+               ? append(ctx, (struct file){entry->ino, entry->size})
+               : 0;
+}
+
+static int by_number(const void *a_p, const void *b_p)
+{
+    const struct file *a = a_p, *b = b_p;
+
+    return (a->ino > b->ino) - (a->ino < b->ino);
+}
+
+/* On a shared cluster, other jobs may have imported other files beside ours. */
+static int add_due(void *ctx, const struct walk_entry *entry)
+{
+    struct prefetch *prefetch = ctx;
+    const struct file key = {.ino = entry->stat->ino}, *file;
+    const char *below = entry->path + prefetch->top_len;
+
+    if (entry->depth > 0 &&
+        patterns_exclude(&prefetch->patterns, below + (*below == '/'),
+                         entry->stat->type == CAPSTAN_DIRECTORY))
+        return -1;
+    file = ARRAY_FIND(&key, prefetch->absent.all, prefetch->absent.count,
+                      by_number);
+    if (file != NULL && append(&prefetch->due, *file) == 0)
+        prefetch->due_bytes += file->size + FILE_BYTES;
+    return 0;
+}
+
+static bool is_over(void *ctx)
+{
+    return !run_child_rests(((struct prefetch *)ctx)->fd, 0);
+}
+
+static void list_path(struct prefetch *prefetch, const struct run_path *path)
+{
+    const struct walk walk = {.session = prefetch->session,
+                              .depth_max = UINT_MAX,
+                              .skips_sizes = true,
+                              .may_miss = true,
+                              .is_sorted = true,
+                              .found = add_due,
+                              .is_stopped = is_over,
+                              .ctx = prefetch};
+    const char *top = tool_remote(path->inside);
+
+    prefetch->absent.count = 0;
+    prefetch->patterns = path->patterns;
+    prefetch->top_len = strlen(top);
+    if (capstan_tier_list(prefetch->session, path->origin, add_absent,
+                          &prefetch->absent) != 0 ||
+        prefetch->absent.count == 0)
+        return;
+    ARRAY_SORT(prefetch->absent.all, prefetch->absent.count, by_number);
+    walk_tree(&walk, top);
+}
+
+/* Movers begin to evict at 81 % of the room. */
+static void choose_limit(struct prefetch *prefetch)
+{
+    uint64_t room = 0;
+
+    eviction_free_bytes(prefetch->session, &room);
+    room /= prefetch->run->copies > 1 ? prefetch->run->copies : 1;
+    prefetch->limit_bytes =
+        prefetch->due_bytes <= room / 4 * 3 ? UINT64_MAX : room / 4;
+}
+
+/*
+ * The window.
+ */
+
+static bool has_room(const struct prefetch *prefetch, uint64_t size)
+{
+    size_t nodes = prefetch->run->fetchers;
+
+    return prefetch->window_bytes + size <= prefetch->limit_bytes &&
+           (prefetch->window_files < WINDOW_FILES_MIN * nodes ||
+            (prefetch->window_files < WINDOW_FILES * nodes &&
+             prefetch->window_bytes < WINDOW_BYTES * nodes));
+}
+
+static void enter_window(struct prefetch *prefetch, const struct file *file,
+                         bool is_first)
+{
+    struct group *group = &prefetch->window[prefetch->ngroups];
+
+    if (is_first || prefetch->limit_bytes != UINT64_MAX ||
+        group[-1].files == GROUP_FILES ||
+        group[-1].bytes + file->size > GROUP_BYTES) {
+        *group = (struct group){.files = 0};
+        prefetch->ngroups++;
+    } else {
+        group--;
+    }
+    group->last_ino = file->ino;
+    group->bytes += file->size;
+    group->files++;
+    prefetch->window_bytes += file->size;
+    prefetch->window_files++;
+}
+
+/* True if the program has had the file already, which may be evicted again. */
+static bool is_past(const struct prefetch *prefetch, const struct file *file)
+{
+    struct capstan_tier_stat st;
+
+    return prefetch->limit_bytes != UINT64_MAX &&
+           (file->size > prefetch->limit_bytes ||
+            capstan_tier_stat(prefetch->session, file->ino, &st) != 0 ||
+            st.state != CAPSTAN_ABSENT ||
+            st.fetched_ns >= prefetch->run->start_ns);
+}
+
+/* @return 0, or -1 if a server does not answer. */
+static int fill_window(struct prefetch *prefetch)
+{
+    bool is_first = true;
+
+    for (; prefetch->next < prefetch->due.count && !is_over(prefetch);
+         prefetch->next++) {
+        const struct file *file = &prefetch->due.all[prefetch->next];
+        int rc;
+
+        if (file->size <= prefetch->limit_bytes &&
+            !has_room(prefetch, file->size))
+            break;
+        if (is_past(prefetch, file))
+            continue;
+        rc = capstan_want(prefetch->session, file->ino, 0);
+        if (rc == -EAGAIN || rc == -ETIMEDOUT)
+            return rc == -EAGAIN ? 0 : -1;
+        if (rc == 0)
+            enter_window(prefetch, file, is_first);
+        is_first &= rc != 0;
+    }
+    return 0;
+}
+
+static bool has_left(const struct prefetch *prefetch, const struct group *group)
+{
+    struct capstan_tier_stat st;
+
+    if (capstan_tier_stat(prefetch->session, group->last_ino, &st) != 0)
+        return true;
+    return st.state == CAPSTAN_ABSENT
+               ? !st.is_queued
+               : prefetch->limit_bytes == UINT64_MAX || !st.is_unread;
+}
+
+/* Files arrive roughly in order, so a few that have not end the search.
+ * @return true if the window has moved. */
+static bool drain_window(struct prefetch *prefetch)
+{
+    size_t kept = 0, count = prefetch->ngroups;
+
+    for (size_t i = 0; i < count; i++) {
+        const struct group *group = &prefetch->window[i];
+
+        if (kept >= 2 * prefetch->run->fetchers + 2 ||
+            !has_left(prefetch, group)) {
+            prefetch->window[kept++] = *group;
+            continue;
+        }
+        prefetch->window_bytes -= group->bytes;
+        prefetch->window_files -= group->files;
+    }
+    prefetch->ngroups = kept;
+    return kept < count;
+}
+
+/*
+ * Failures, and the report.
+ */
+
+static bool is_ours(const struct run *run, const char *failure)
+{
+    bool is_named = !run_is_guest(run);
+
+    for (unsigned i = 0; i < run->npaths; i++)
+        is_named |= run->paths[i].is_import &&
+                    strstr(failure, run->paths[i].origin) != NULL;
+    return is_named;
+}
+
+static void tell_failures(struct prefetch *prefetch)
+{
+    struct capstan_tier_summary summary;
+
+    prefetch->looked_ns = tool_now_ns();
+    if (capstan_tier_summary(prefetch->session, &summary) != 0)
+        return;
+    if (summary.failed > prefetch->failed &&
+        is_ours(prefetch->run, summary.failure) &&
+        strcmp(summary.failure, prefetch->failure) != 0) {
+        memcpy(prefetch->failure, summary.failure, CAPSTAN_FAILURE_MAX);
+        tool_error("--import", "%s", summary.failure);
+    }
+    prefetch->failed = summary.failed;
+}
+
+struct fetched {
+    int64_t since_ns, last_ns;
+    uint64_t files, bytes;
+};
+
+static int add_fetched(void *ctx, const struct capstan_tier_entry *entry)
+{
+    struct fetched *sum = ctx;
+
+    if (entry->fetched_ns < sum->since_ns)
+        return 0;
+    sum->files++;
+    sum->bytes += entry->size;
+    if (entry->fetched_ns > sum->last_ns)
+        sum->last_ns = entry->fetched_ns;
+    return 0;
+}
+
+/* Write a line as `sync --report` does. A file counts once, and for the first
+ * path that has its repository. */
+static void report(const struct prefetch *prefetch, unsigned index)
+{
+    const struct run *run = prefetch->run;
+    struct fetched sum = {run->start_ns, run->start_ns, 0, 0};
+    char path[PATH_MAX];
+    FILE *file;
+
+    for (unsigned i = 0; i < index; i++)
+        if (strcmp(run->paths[i].origin, run->paths[index].origin) == 0)
+            return;
+    run_report_file(run, index, false, path);
+    if (capstan_tier_list(prefetch->session, run->paths[index].origin,
+                          add_fetched, &sum) != 0 ||
+        (file = fopen(path, "we")) == NULL)
+        return;
+    fprintf(file,
+            "{\"files\": %" PRIu64 ", \"bytes\": %" PRIu64
+            ", \"seconds\": %.3f}\n",
+            sum.files, sum.bytes, (double)(sum.last_ns - sum.since_ns) / 1e9);
+    fclose(file);
+}
+
+static void follow_program(struct prefetch *prefetch)
+{
+    int rest_ms = REST_MS;
+
+    do {
+        bool is_due = prefetch->next < prefetch->due.count;
+
+        if (is_due && drain_window(prefetch))
+            rest_ms = REST_MS;
+        else if (rest_ms < (is_due ? IDLE_MS / 10 : IDLE_MS))
+            rest_ms *= 2;
+        if (fill_window(prefetch) != 0)
+            prefetch->next = prefetch->due.count;
+        if (tool_now_ns() - prefetch->looked_ns >= NS_PER_SEC)
+            tell_failures(prefetch);
+    } while (run_child_rests(prefetch->fd, rest_ms));
+}
+
+int run_prefetch(const struct run *run, int fd)
+{
+    /* A shared cluster's earlier failures are not this job's. */
+    struct prefetch prefetch = {
+        .run = run, .fd = fd, .failed = run_is_guest(run) ? UINT64_MAX : 0};
+
+    prctl(PR_SET_PDEATHSIG, (long)SIGKILL);
+    if (run_session_open(run, &prefetch.session) != 0)
+        return -1;
+    tell_failures(&prefetch);
+    run_child_answer(fd, "", 1);
+    for (unsigned i = 0; i < run->npaths; i++)
+        if (run->paths[i].is_import)
+            list_path(&prefetch, &run->paths[i]);
+    choose_limit(&prefetch);
+    prefetch.window =
+        calloc(WINDOW_FILES * (size_t)run->fetchers + 1, sizeof(struct group));
+    if (prefetch.window != NULL)
+        follow_program(&prefetch);
+    capstan_session_set_timeout(prefetch.session, TIMEOUT_MS);
+    tell_failures(&prefetch);
+    for (unsigned i = 0; i < run->npaths; i++)
+        if (run->paths[i].is_import)
+            report(&prefetch, i);
+    capstan_session_close(&prefetch.session);
+    free(prefetch.window);
+    free(prefetch.absent.all);
+    free(prefetch.due.all);
+    return 0;
+}

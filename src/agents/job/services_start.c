@@ -1,0 +1,162 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The side of services.h that belongs to `capstan run`. A child starts the
+ * services of all nodes by one step, and holds their agents until its socket
+ * ends. The program inherits that socket, so it keeps its mount on a shared
+ * cluster if `capstan run` is killed.
+ */
+#include "agents/job/run.h"
+
+#include <poll.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "admin/deploy/agents.h"
+#include "admin/deploy/hosts.h"
+#include "agents/job/services.h"
+#include "base/clock.h"
+
+#define TICK_MS 20
+#define START_NS (120 * NS_PER_SEC)
+#define END_NS (15 * NS_PER_SEC)
+
+static void write_option(FILE *script, const char *option, const char *text)
+{
+    fprintf(script, " %s ", option);
+    agent_quote(script, text);
+}
+
+static void write_script(FILE *script, const struct run *run, unsigned server,
+                         bool is_fetcher)
+{
+    if (is_fetcher)
+        agent_export_aws(script);
+    hosts_write_program(script, "part --serve");
+    if (run_is_guest(run))
+        write_option(script, "--cluster", run->cluster);
+    else
+        write_option(script, "--root", run->root);
+    if (run->mount != NULL)
+        write_option(script, "--mount", run->mount_point);
+    for (unsigned i = 0; is_fetcher && i < run->npaths; i++)
+        if (run->paths[i].is_import)
+            write_option(script, "--mover", run->paths[i].origin);
+    fprintf(script, " --first %u%s%s\n", server,
+            run->is_anonymous ? " --anonymous" : "",
+            run_is_guest(run) ? "" : " </dev/null");
+}
+
+/* @param hosts_out  none: this machine alone. */
+static int find_hosts(const struct run *run, struct hosts *hosts_out)
+{
+    if (!run_is_guest(run))
+        return hosts_read(run->root, hosts_out) < 0 ? -1 : 0;
+    hosts_out->each = 1;
+    if (run->agent != NULL)
+        snprintf(hosts_out->agent, HOSTS_AGENT_MAX, "%s", run->agent);
+    return run->hosts != NULL ? hosts_parse(run->hosts, hosts_out) : 0;
+}
+
+/* @return how many agents are ready to start, or 0. */
+static unsigned make_agents(const struct run *run, const struct hosts *hosts,
+                            struct agent *agents)
+{
+    unsigned nodes = hosts->count > 0 ? hosts->count : 1, count = 0;
+
+    for (unsigned i = 0; i < nodes; i++) {
+        /* They are spread evenly, and the first node is one. */
+        bool is_fetcher =
+            i * SERVICES_FETCHERS_MAX % nodes < SERVICES_FETCHERS_MAX;
+
+        if (!is_fetcher && run->mount == NULL)
+            continue;
+        if (agent_init(&agents[count], hosts->count > 0 ? hosts->list[i].name
+                                                        : "localhost") != 0)
+            return 0;
+        write_script(agents[count].script, run,
+                     hosts->count > 0 ? hosts_first(hosts, i) : 1, is_fetcher);
+        agents[count++].is_held = run_is_guest(run);
+    }
+    return count;
+}
+
+/* @return how many nodes have movers, or -1 if a repository has none. */
+static int count_fetchers(const struct run *run, const struct agent *agents,
+                          unsigned count)
+{
+    uint64_t served = 0;
+    int fetchers = 0;
+
+    for (unsigned i = 0; i < count; i++) {
+        uint64_t bits =
+            strtoull(agents[i].verdict + strlen("serves "), NULL, 16);
+
+        served |= bits;
+        fetchers += bits != 0;
+    }
+    for (unsigned i = 0; i < run->npaths; i++) {
+        if (!run->paths[i].is_import)
+            continue;
+        if (!(served & 1))
+            return tool_fail(run->paths[i].repository,
+                             "no node can enter this directory, so none could "
+                             "fetch its files; --in copies from this host");
+        served >>= 1;
+    }
+    return fetchers;
+}
+
+/* The services of a cluster that is still up stay, and are not waited for. */
+static void await_end(struct agent *agents, unsigned count, bool is_due)
+{
+    uint64_t deadline_ns = tool_now_ns() + END_NS;
+
+    for (unsigned i = 0; i < count; i++)
+        agent_release(&agents[i]);
+    for (unsigned i = 0; i < count; i++)
+        while ((is_due || agents[i].is_held) && !agent_has_ended(&agents[i]) &&
+               tool_now_ns() < deadline_ns)
+            poll(NULL, 0, TICK_MS);
+}
+
+static int hold_services(const struct run *run, int fd)
+{
+    static struct agent agents[HOSTS_MAX];
+    struct hosts hosts = {0};
+    unsigned count =
+        find_hosts(run, &hosts) == 0 ? make_agents(run, &hosts, agents) : 0;
+    int fetchers = -1;
+    char byte;
+
+    if (count > 0 &&
+        agents_run(hosts.count > 0 ? hosts_agent(&hosts) : AGENTS_HERE, agents,
+                   count, tool_now_ns() + START_NS, "hosts are ready",
+                   false) == 0)
+        fetchers = count_fetchers(run, agents, count);
+    run_child_answer(fd, &fetchers, sizeof(fetchers));
+    await_end(agents, count, read(fd, &byte, 1) == 1);
+    return 0;
+}
+
+int run_services_start(struct run *run)
+{
+    int fetchers;
+
+    if (run->mount == NULL && !run_has_imports(run))
+        return 0;
+    if ((run->mount != NULL &&
+         deploy_root_spell(run->mount, run->mount_point) != 0) ||
+        run_child_start(run, hold_services, &run->services) != 0 ||
+        run_child_read(&run->services, &fetchers, sizeof(fetchers)) != 0 ||
+        fetchers < 0)
+        return -1;
+    run->fetchers = (unsigned)fetchers;
+    return 0;
+}
+
+void run_services_end(struct run *run, bool is_down)
+{
+    if (run->services.pid > 0 && is_down)
+        run_child_answer(run->services.fd, "", 1);
+    run_child_end(&run->services);
+}

@@ -1,0 +1,307 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Brings the paths of `capstan run` into the cluster.
+ *
+ *  1. On a shared cluster, tie each path to its repository.
+ *  2. Copy earlier outputs in, and start their watchers. Outputs come first, so
+ *     that a wrong one is refused before a long copy.
+ *  3. Refuse inputs that cannot fit, by a dry run.
+ *  4. Make the names of the imports, and copy the inputs.
+ *
+ * Possible failure modes are: those of `capstan sync` and `import`, which say so.
+ */
+#include "agents/job/run.h"
+
+#include <ftw.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <capstan/inode.h>
+#include <capstan/namespace.h>
+
+#include "agents/mover/eviction.h"
+#include "console/progress.h"
+
+#define OWNER_XATTR "user.capstan.run"
+#define WORDS_MAX (RUN_PATTERNS_MAX + 24)
+#define TREE_FDS 16
+
+struct words {
+    const char *all[WORDS_MAX];
+    size_t count;
+};
+
+static void add(struct words *words, const char *word)
+{
+    words->all[words->count++] = word;
+}
+
+/* Begin a command for a path, up to its own options. */
+static struct words begin(const struct run *run, const struct run_path *path,
+                          const char *command)
+{
+    struct words words = {{"capstan", command, "--root", run->root}, 4};
+
+    for (unsigned i = 0; i < path->npattern_words; i++)
+        add(&words, path->pattern_words[i]);
+    if (!path->is_output)
+        add(&words, "--copy-links");
+    if (!path->is_output && run->is_anonymous)
+        add(&words, "--anonymous");
+    return words;
+}
+
+/* A guest's nodes copy, and not the cluster's hosts. */
+static void add_hosts(struct words *words, const struct run *run)
+{
+    if (!run_is_guest(run))
+        add(words, "--all-hosts");
+    if (!run_is_guest(run) || run->hosts == NULL)
+        return;
+    add(words, "--hosts");
+    add(words, run->hosts);
+    if (run->agent == NULL)
+        return;
+    add(words, "--agent");
+    add(words, run->agent);
+}
+
+static int sync_path(const struct run *run, unsigned index, bool is_export)
+{
+    const struct run_path *path = &run->paths[index];
+    struct words words = begin(run, path, "sync");
+    char report[PATH_MAX];
+
+    if (path->is_output && path->repository[0] == '/' &&
+        access(path->repository, W_OK) != 0 && errno != ENOENT)
+        return tool_fail(path->repository, "cannot export to it: %m");
+    run_report_file(run, index, is_export, report);
+    add_hosts(&words, run);
+    add(&words, "--progress");
+    add(&words, "--report");
+    add(&words, report);
+    if (path->is_output)
+        add(&words, is_export ? "--watch" : "--if-exists");
+    /* A killed attempt may have left newer results in a shared cluster. */
+    if (path->is_output && !is_export && run_is_guest(run))
+        add(&words, "--update");
+    if (is_export && run->is_deleting)
+        add(&words, "--delete");
+    add(&words, is_export ? path->inside : path->repository);
+    add(&words, is_export ? path->repository : path->inside);
+    return run_command(words.all);
+}
+
+static int import_path(const struct run *run, const struct run_path *path)
+{
+    struct words words = begin(run, path, "import");
+
+    add(&words, "--no-mover");
+    add(&words, path->repository);
+    add(&words, tool_remote(path->inside));
+    return run_command(words.all);
+}
+
+/*
+ * Paths of a shared cluster.
+ */
+
+static int make_directories(struct capstan_session *session, const char *whole)
+{
+    char path[PATH_MAX], *end = path;
+    int rc = 0;
+
+    tool_path(path, "%s/", whole);
+    while ((rc == 0 || rc == -EEXIST) && (end = strchr(end + 1, '/')) != NULL) {
+        *end = '\0';
+        if (capstan_stat(session, path, &(struct capstan_stat){0}) != 0)
+            rc = capstan_mkdir(session, path, 0777);
+        *end = '/';
+    }
+    return rc == -EEXIST ? 0 : rc;
+}
+
+/* Jobs that gave one path to different repositories would mix their files. */
+static int claim(struct capstan_session *session, const struct run_path *path)
+{
+    const char *inside = tool_remote(path->inside);
+    char owner[CAPSTAN_XATTR_MAX + 1] = "";
+    size_t length;
+    uint64_t ino;
+    int rc = make_directories(session, inside);
+
+    if (rc == 0)
+        rc = capstan_resolve(session, inside, 0, &ino);
+    if (rc != 0)
+        return tool_session_fail(session, inside);
+    if (capstan_xattr_get(session, ino, OWNER_XATTR, owner, CAPSTAN_XATTR_MAX,
+                          &length) != 0)
+        rc = capstan_xattr_set(session, ino, OWNER_XATTR, path->repository,
+                               strlen(path->repository), CAPSTAN_XATTR_CREATE);
+    if (rc == -EEXIST)
+        rc = capstan_xattr_get(session, ino, OWNER_XATTR, owner,
+                               CAPSTAN_XATTR_MAX, &length);
+    if (rc != 0)
+        return tool_session_fail(session, inside);
+    if (*owner == '\0' || strcmp(owner, path->repository) == 0)
+        return 0;
+    return tool_fail(
+        inside,
+        "an earlier run on this cluster has used it for %s; choose "
+        "another path for %s, or remove it by `capstan rm -r`",
+        owner, path->repository);
+}
+
+/* An import's directory is claimed once it exists: `import` chooses its width. */
+static int claim_all(const struct run *run, int fd)
+{
+    struct capstan_session *session;
+    int rc = run_session_open(run, &session);
+
+    for (const struct run_path *path = run->paths;
+         rc == 0 && path < run->paths + run->npaths; path++)
+        if (path->is_output ||
+            (path->is_import && capstan_stat(session, tool_remote(path->inside),
+                                             &(struct capstan_stat){0}) == 0))
+            rc = claim(session, path);
+    capstan_session_close(&session);
+    return run_child_answer(fd, &rc, sizeof(rc));
+}
+
+static int claim_paths(const struct run *run)
+{
+    int rc = 0;
+
+    if (run_is_guest(run) && run_child_ask(run, claim_all, &rc, sizeof(rc)))
+        return -1;
+    return rc;
+}
+
+/*
+ * Room for the inputs.
+ */
+
+static bool is_copied_input(const struct run_path *path)
+{
+    return !path->is_output && !path->is_import;
+}
+
+static int tell_room(const struct run *run, int fd)
+{
+    struct capstan_session *session;
+    uint64_t bytes = UINT64_MAX;
+
+    if (run_session_open(run, &session) != 0)
+        return -1;
+    if (eviction_free_bytes(session, &bytes) == 0 && run->copies > 1)
+        bytes /= run->copies;
+    capstan_session_close(&session);
+    return run_child_answer(fd, &bytes, sizeof(bytes));
+}
+
+static uint64_t allocated_bytes; /* nftw(3) passes no context */
+
+static int add_blocks(const char *path, const struct stat *st, int type,
+                      struct FTW *place)
+{
+    (void)path;
+    (void)place;
+    allocated_bytes += type == FTW_F ? (uint64_t)st->st_blocks * 512 : 0;
+    return program_pending_signal();
+}
+
+/* Holes stay holes, so a directory needs no more than it has allocated. */
+static uint64_t without_holes(const struct run_path *path, uint64_t bytes)
+{
+    allocated_bytes = 0;
+    return path->repository[0] == '/' &&
+                   nftw(path->repository, add_blocks, TREE_FDS, 0) == 0 &&
+                   allocated_bytes < bytes
+               ? allocated_bytes
+               : bytes;
+}
+
+static int measure(const struct run *run, const struct run_path *path,
+                   uint64_t *bytes_out)
+{
+    struct words words = begin(run, path, "sync");
+    struct run_traffic traffic;
+    char report[PATH_MAX];
+    int rc;
+
+    tool_path(report, "%s/" JOB_REPORT "dry", run->root);
+    add(&words, "--dry-run");
+    add(&words, "--report");
+    add(&words, report);
+    add(&words, path->repository);
+    add(&words, path->inside);
+    rc = run_command(words.all);
+    run_traffic_read(report, &traffic);
+    unlink(report);
+    *bytes_out = traffic.bytes;
+    return rc;
+}
+
+static int check_room(const struct run *run)
+{
+    uint64_t room = 0, sizes[RUN_PATHS_MAX] = {0}, total = 0, least = 0;
+    unsigned largest = 0;
+
+    for (unsigned i = 0; i < run->npaths; i++) {
+        if (is_copied_input(&run->paths[i]) &&
+            measure(run, &run->paths[i], &sizes[i]) != 0)
+            return -1;
+        total += sizes[i];
+        largest = sizes[i] > sizes[largest] ? i : largest;
+    }
+    if (total > 0 && run_child_ask(run, tell_room, &room, sizeof(room)) != 0)
+        return -1;
+    for (unsigned i = 0; total > room && i < run->npaths; i++)
+        least += sizes[i] > 0 ? without_holes(&run->paths[i], sizes[i]) : 0;
+    if (least <= room)
+        return 0;
+    return tool_fail(
+        run->paths[largest].repository,
+        "--in would copy %s%s, but the cluster has room for %s. Use --import "
+        "instead, which fetches files as they are read, and evicts them; or %s",
+        SIZE_TEXT(total), total > sizes[largest] ? " with the others" : "",
+        SIZE_TEXT(room),
+        run_is_guest(run) ? "free space there"
+                          : "take more nodes, or a larger --scratch");
+}
+
+/* As with `sync`, the path in the cluster is always a directory. */
+static void tell_place(const struct run_path *path)
+{
+    const char *inside = tool_remote(path->inside);
+    struct stat st;
+
+    if (strcmp(inside, "/") != 0 && stat(path->repository, &st) == 0 &&
+        S_ISREG(st.st_mode))
+        tool_error(path->repository,
+                   "is one file, and the path of --in is a directory, so the "
+                   "program finds it at %s/%s",
+                   inside, basename(path->repository));
+}
+
+int run_stage(const struct run *run)
+{
+    const struct run_path *paths = run->paths;
+    int rc = claim_paths(run);
+
+    for (unsigned i = 0; rc == 0 && i < run->npaths; i++)
+        if (paths[i].is_output && (rc = sync_path(run, i, false)) == 0)
+            rc = sync_path(run, i, true);
+    if (rc == 0)
+        rc = check_room(run);
+    for (unsigned i = 0; rc == 0 && i < run->npaths; i++)
+        if (paths[i].is_import && (rc = import_path(run, &paths[i])) == 0)
+            rc = claim_paths(run);
+    for (unsigned i = 0; rc == 0 && i < run->npaths; i++)
+        if (is_copied_input(&paths[i])) {
+            tell_place(&paths[i]);
+            rc = sync_path(run, i, false);
+        }
+    return rc;
+}
