@@ -269,6 +269,7 @@ MAKE(accept4, (int fd, __SOCKADDR_ARG from, socklen_t *len, int flags),
      (fd, from, len, flags))
 MAKE(epoll_create, (int size), (size))
 MAKE(epoll_create1, (int flags), (flags))
+MAKE(memfd_create, (const char *name, unsigned flags), (name, flags))
 MAKE(eventfd, (unsigned count, int flags), (count, flags))
 HAND(int, socketpair, (int domain, int type, int protocol, int fds[2]))
 HAND(int, pipe2, (int fds[2], int flags))

@@ -185,7 +185,7 @@ PX_EXPORT int closedir(DIR *dir)
     int rc;
 
     if (stream == NULL)
-        return px_real()->closedir(dir);
+        return px_closedir(dir);
     rc = close(stream->fd);
     stream->magic = 0;
     free(stream);

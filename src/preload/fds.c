@@ -206,8 +206,8 @@ static int make_fd(const struct px_open *open, int flags)
     TEXT_JOIN(name, "capstan.", TEXT_NUMBER(open->ino, 16), ".",
               TEXT_NUMBER((unsigned)open->flags, 16), open->is_directory ? ".1." : ".0.",
               open->pass);
-    fd = memfd_create(name, MFD_ALLOW_SEALING |
-                                (flags & O_CLOEXEC ? MFD_CLOEXEC : 0));
+    fd = px_real()->memfd_create(name, MFD_ALLOW_SEALING |
+                                           (flags & O_CLOEXEC ? MFD_CLOEXEC : 0));
     if (fd < 0)
         return -errno;
     if (is_number(fd) && px_real()->fcntl(fd, F_ADD_SEALS, SEALS) == 0)

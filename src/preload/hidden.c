@@ -260,6 +260,19 @@ int px_close_visible(int fd)
     return rc;
 }
 
+int px_closedir(DIR *dir)
+{
+    int fd = px_real()->dirfd(dir), rc;
+
+    if (!is_marked(fd))
+        return px_real()->closedir(dir);
+    px_making_begin();
+    is_hidden[fd] = false;
+    rc = px_real()->closedir(dir);
+    px_making_end();
+    return rc;
+}
+
 int px_close_visible_range(unsigned first, unsigned last, int flags)
 {
     long rc = 0;

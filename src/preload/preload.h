@@ -26,6 +26,7 @@
 #ifndef CAPSTAN_PRELOAD_H
 #define CAPSTAN_PRELOAD_H
 
+#include <dirent.h>
 #include <errno.h>
 #include <limits.h>
 #include <linux/aio_abi.h>
@@ -307,6 +308,9 @@ int px_made(int fd);
 /** Keep the set of hidden descriptors as it is, for one system call. */
 void px_closing_begin(void);
 void px_closing_end(void);
+
+/** As closedir(3), of a stream of the C library, whose descriptor may be hidden. */
+int px_closedir(DIR *dir);
 
 /** @return fd, or -1 if the calling thread must see it as closed. */
 int px_visible(int fd);

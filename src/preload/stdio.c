@@ -189,6 +189,17 @@ static FILE *mounts_for_df(FILE *real)
     return real;
 }
 
+/* The C library's own fopen() would make a descriptor that is not hidden. */
+static FILE *open_hidden(const char *path, const char *mode)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    FILE *stream = fd >= 0 ? stream_on(fd, mode) : NULL;
+
+    if (stream == NULL && fd >= 0)
+        close(fd);
+    return stream;
+}
+
 PX_EXPORT FILE *fopen(const char *path, const char *mode)
 {
     int saved_errno = errno;
@@ -196,6 +207,8 @@ PX_EXPORT FILE *fopen(const char *path, const char *mode)
     struct px_way way;
     long rc;
 
+    if (px_is_inside() && *mode == 'r' && strchr(mode, '+') == NULL)
+        return open_hidden(path, mode);
     px_begin(&way, AT_FDCWD, path, PX_FOLLOW);
     do {
         if (!way.is_ours)
