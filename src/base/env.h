@@ -26,6 +26,7 @@
  *   SITE    not Capstan's: what module files set for an installed package
  */
 #define ENV_TABLE(X)                                                           \
+    X(ANNOUNCE, SWITCH, 0, 1)                                                  \
     X(BACKGROUND, SWITCH, 0, 1)                                                \
     X(BORROW, SWITCH, 0, 1)                                                    \
     X(CARDS, TEXT, 0, 0)                                                       \

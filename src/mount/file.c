@@ -30,6 +30,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/env.h"
 #include "base/own_xattrs.h"
 
 #define OPEN_EXEC 040 /* Linux's __FMODE_EXEC: the open is for execve(2) */
@@ -225,6 +226,10 @@ static void op_create(fuse_req_t req, fuse_ino_t parent, const char *name,
         fs_reply(req, fs_make_result(req, dir, rc));
         return;
     }
+    opened(info)->is_announced =
+        (flags & CAPSTAN_OPEN_WRITE) && env_switch(ENV_ANNOUNCE, false) &&
+        capstan_xattr_set(worker_self()->session, stat.ino, OWN_XATTR_WRITING, "",
+                          0, 0) == 0;
     opens_named(fs_of(req)->opens, stat.ino, dir, name);
     pages_note_caps(fs, stat.ino, !capstan_file_lacks_xattrs(file));
     fs_entry_set(fs, &entry, &stat);

@@ -134,6 +134,7 @@
     X(230, lookup_open, PROTO_NEEDS(open_leases))                              \
     X(231, getattr_open, PROTO_NEEDS(open_leases))                             \
     X(220, read_leased, PROTO_NEEDS(read_leased)) \
+    X(243, obj_writes, PROTO_NEEDS(write_marks))                               \
     X(245, echo, PROTO_FREE | PROTO_NEEDS(health)) \
     X(246, copy_beacon, PROTO_FREE | PROTO_PROMPT | PROTO_NEEDS(health))
 
@@ -272,6 +273,9 @@
     U64(ino) U64(size) U8(how) /* enum proto_resize */
 /* The object's change counter: server/data/versions.h. */
 #define PROTO_REQ_obj_version(U8, U16, U32, U64, INODE, BYTES) U64(ino)
+/* A write mark of the object: server/data/write_marks.h. */
+#define PROTO_REQ_obj_writes(U8, U16, U32, U64, INODE, BYTES)                  \
+    U64(ino) U64(mark) U8(how) /* enum proto_write_mark */
 #define PROTO_REQ_obj_next_data(U8, U16, U32, U64, INODE, BYTES)               \
     U64(ino) U64(offset)
 #define PROTO_REQ_obj_sync(U8, U16, U32, U64, INODE, BYTES) U64(ino)
@@ -691,6 +695,11 @@
     U64(size) U64(mtime_ns)
 #define PROTO_REP_obj_truncate(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REP_obj_version(U8, U16, U32, U64, INODE, BYTES) U64(version)
+/* The ranges ascend. Unused ones are empty. */
+#define PROTO_REP_obj_writes(U8, U16, U32, U64, INODE, BYTES)                  \
+    U8(is_known)                                                               \
+    U64(begin0) U64(end0) U64(begin1) U64(end1)                                \
+    U64(begin2) U64(end2) U64(begin3) U64(end3)
 #define PROTO_REP_obj_next_data(U8, U16, U32, U64, INODE, BYTES)               \
     U64(offset) /* UINT64_MAX: no data follow */
 #define PROTO_REP_obj_sync(U8, U16, U32, U64, INODE, BYTES) U8(unused)

@@ -98,6 +98,9 @@ enum proto_sums {
  * place). */
 enum proto_resize { PROTO_RESIZE, PROTO_GROW, PROTO_ALLOCATE };
 
+/* What OBJ_WRITES does with its mark. */
+enum proto_write_mark { PROTO_WRITES_GET, PROTO_WRITES_SET, PROTO_WRITES_DROP };
+
 #define PROTO_SEALED_TEXT                                                      \
     "the file is sealed: `capstan unseal` gives this name a writable copy"
 #define PROTO_FETCH_LEASE_NS 15000000000ull

@@ -241,6 +241,9 @@ static enum needs_kind fill(unsigned opcode, const union proto_req *req,
     case PROTO_OP_obj_next_data:
         add(list, req->obj_next_data.ino, PASS_READ);
         break;
+    case PROTO_OP_obj_writes:
+        add(list, req->obj_writes.ino, PASS_READ);
+        break;
     case PROTO_OP_obj_version:
         add(list, req->obj_version.ino, 0);
         break;

@@ -119,6 +119,7 @@ static op_fn *const handlers[] = {
     [PROTO_OP_obj_state] = op_obj_state,
     [PROTO_OP_obj_verify] = op_obj_verify,
     [PROTO_OP_obj_version] = op_obj_version,
+    [PROTO_OP_obj_writes] = op_obj_writes,
     [PROTO_OP_obj_next_data] = op_obj_next_data,
     [PROTO_OP_import] = op_import,
     [PROTO_OP_tier_get] = op_tier_get,

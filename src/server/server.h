@@ -199,7 +199,7 @@ op_fn op_write;                                              /* op_write.c */
 op_fn op_obj_stat, op_obj_truncate, op_obj_allocate, op_obj_sync,
     op_obj_destroy;                                          /* op_object.c */
 op_fn op_obj_next_data;                                  /* op_next_data.c */
-op_fn op_obj_state, op_obj_version;
+op_fn op_obj_state, op_obj_version, op_obj_writes;
 op_fn op_obj_verify;                                    /* op_obj_verify.c */
 op_fn op_tier_get, op_tier_set, op_tier_list;                /* op_tier.c */
 op_fn op_want, op_fetch_wait, op_fetch_claim, op_fetch_step,

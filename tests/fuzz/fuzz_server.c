@@ -360,6 +360,11 @@ static void fill(struct fuzz *f, uint16_t opcode, union proto_req *req)
         req->obj_truncate.size = any_number(f);
         req->obj_truncate.how = (uint8_t)any(f, 4);
         break;
+    case PROTO_OP_obj_writes:
+        req->obj_writes.ino = any_ino(f);
+        req->obj_writes.mark = any(f, 3);
+        req->obj_writes.how = (uint8_t)any(f, 4);
+        break;
     case PROTO_OP_obj_next_data:
         req->obj_next_data.ino = any_ino(f);
         req->obj_next_data.offset = any_number(f);

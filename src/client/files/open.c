@@ -12,6 +12,7 @@
  */
 #include "client/files/file.h"
 
+#include "base/env.h"
 #include "base/mem.h"
 #include "base/own_xattrs.h"
 #include "base/release.h"
@@ -248,19 +249,33 @@ static int check_quota(struct capstan_session *session, struct capstan_file *fil
     return rc == -EDQUOT || rc == -ETIMEDOUT ? rc : 0;
 }
 
-/* A file whose attributes cannot be set is emptied all the same. */
+/* With CAPSTAN_ANNOUNCE, each new or emptied file is marked while it is open. A
+ * mount, whose files have NOSYNC, does that by itself. */
+static bool announces_all(const struct capstan_file *file)
+{
+    return (file->flags & CAPSTAN_OPEN_WRITE) &&
+           (file->flags & (CAPSTAN_OPEN_NOSYNC | CAPSTAN_OPEN_ANNOUNCE)) !=
+               CAPSTAN_OPEN_NOSYNC &&
+           env_switch(ENV_ANNOUNCE, false);
+}
+
+/* A file whose attributes cannot be set is opened all the same. */
+static int announce(struct capstan_session *session, struct capstan_file *file)
+{
+    int rc =
+        capstan_xattr_set(session, file->inode.ino, OWN_XATTR_WRITING, "", 0, 0);
+
+    file->is_announced = rc == 0;
+    return rc == -ETIMEDOUT ? rc : 0;
+}
+
 static int empty(struct capstan_session *session, struct capstan_file *file)
 {
     int rc = check_quota(session, file);
 
-    if (rc != 0)
-        return rc;
-    if (file->flags & CAPSTAN_OPEN_ANNOUNCE) {
-        rc = capstan_xattr_set(session, file->inode.ino, OWN_XATTR_WRITING, "", 0,
-                               0);
-        file->is_announced = rc == 0;
-    }
-    return rc == -ETIMEDOUT ? rc : capstan_file_truncate(file, 0);
+    if (rc == 0 && ((file->flags & CAPSTAN_OPEN_ANNOUNCE) || announces_all(file)))
+        rc = announce(session, file);
+    return rc != 0 ? rc : capstan_file_truncate(file, 0);
 }
 
 /* The name was opened, or not: the file joins the session, or goes. */
@@ -273,6 +288,8 @@ static int finish(struct capstan_session *session, struct open_args *args,
         cli_unsynced_seen(file->unsynced, args->found.epoch);
     if (rc == 0 && (file->flags & CAPSTAN_OPEN_TRUNCATE) && !args->is_new)
         rc = empty(session, file);
+    else if (rc == 0 && args->is_new && announces_all(file))
+        rc = announce(session, file);
     if (rc == 0)
         keep_ahead(args);
     free(args->found.data);

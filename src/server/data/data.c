@@ -132,6 +132,7 @@ void data_destroy(struct data **data_p)
     fair_fini(&data->fair);
     uses_fini(&data->uses);
     versions_fini(&data->versions);
+    write_marks_fini(&data->marks);
     free(data->job_sums);
     free(data->lines_all);
     free(data->jobs_all);

@@ -33,6 +33,7 @@
 #include "server/data/stalls.h"
 #include "server/data/uses.h"
 #include "server/data/versions.h"
+#include "server/data/write_marks.h"
 #include "store/obj.h"
 
 #include <stdbool.h>
@@ -172,6 +173,7 @@ struct data {
     struct stalls stalls;
     struct uses uses;
     struct versions versions;
+    struct write_marks marks;
     struct slot *slots_all, *slots_free;
     uint32_t *slot_sums, *job_sums;
     unsigned nslots_free;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Operations on one object: obj_stat, obj_truncate, obj_allocate, obj_sync,
- * obj_destroy, obj_state, obj_version.
+ * obj_destroy, obj_state, obj_version, obj_writes.
  *
  * The happy path: one operation of the object store, then the answer. A sync
  * is one of the names too, at the same time, for a file that is durable has a
@@ -84,8 +84,11 @@ static void answer(struct object_task *task, int rc,
 {
     struct srv_target *target = task->target;
 
-    if (task->io.verb == OBJ_TRUNCATE)
+    if (task->io.verb == OBJ_TRUNCATE) {
         versions_drop(&target->data->versions, task->io.ino);
+        write_marks_note(&target->data->marks, task->io.ino, task->io.offset,
+                         UINT64_MAX);
+    }
     if (!target->is_closing)
         srv_reply(task->request, rc, rep, NULL);
     task->next = target->objects_free;
@@ -133,6 +136,26 @@ void op_obj_version(struct srv_target *target, struct rpc_request *request)
     union proto_rep rep = {
         .obj_version = {data_version(target, request->body.obj_version.ino)}};
 
+    rpc_reply(request, 0, &rep, NULL);
+}
+
+void op_obj_writes(struct srv_target *target, struct rpc_request *request)
+{
+    const struct proto_req_obj_writes *req = &request->body.obj_writes;
+    struct write_range all[WRITE_MARK_RANGES] = {{0}};
+    struct write_mark *mark;
+    union proto_rep rep;
+
+    if (req->how == PROTO_WRITES_SET)
+        write_marks_set(&target->data->marks, req->ino, req->mark);
+    mark = write_marks_find(&target->data->marks, req->ino, req->mark);
+    for (unsigned i = 0; mark != NULL && i < mark->count; i++)
+        all[i] = mark->ranges[i];
+    if (mark != NULL && req->how == PROTO_WRITES_DROP)
+        mark->ino = 0;
+    rep.obj_writes = (struct proto_rep_obj_writes){
+        mark != NULL, all[0].begin, all[0].end,   all[1].begin, all[1].end,
+        all[2].begin, all[2].end,   all[3].begin, all[3].end};
     rpc_reply(request, 0, &rep, NULL);
 }
 
@@ -395,6 +418,7 @@ void op_obj_truncate(struct srv_target *target, struct rpc_request *request)
         target->ncuts++;
         task = task_take(target, request, OBJ_TRUNCATE, req->ino, cut);
         task->io.offset = req->size;
+        write_marks_note(&target->data->marks, req->ino, req->size, UINT64_MAX);
         obj_submit(target->objects, &task->io);
         return;
     }

@@ -272,6 +272,15 @@ bool slot_gather(struct slot *slot)
  * Extents.
  */
 
+/* Readers may see a write from its start on, and miss it until its end. So it is
+ * noted at both. */
+static void note_write(struct srv_target *target, const struct obj_io *io)
+{
+    if (io->verb == OBJ_WRITE)
+        write_marks_note(&target->data->marks, io->ino, io->offset,
+                         io->offset + io->length);
+}
+
 static void extent_done(struct obj_io *io)
 {
     struct slot *slot = ((struct slot_extent *)io)->slot;
@@ -279,6 +288,7 @@ static void extent_done(struct obj_io *io)
 
     if (io->verb == OBJ_WRITE)
         versions_drop(&job->target->data->versions, io->ino);
+    note_write(job->target, io);
     if (io->state_out == OBJ_SEALED && io->result > 0)
         uses_note(&job->target->data->uses, io->ino, (uint64_t)io->result,
                   clock_now(job->target->clock));
@@ -354,6 +364,7 @@ void slot_start_extents(struct slot *slot)
         io = &slot->extents[i].io;
         io->done = extent_done;
         slot->extents[i].slot = slot;
+        note_write(target, io);
         obj_submit(target->objects, io);
     }
     count_extents(slot);
