@@ -44,6 +44,7 @@ src/console         base console capstan
 src/transfer/s3     base registry transfer/fs transfer/s3
 src/transfer/fs     base console transfer/fs capstan
 src/transfer/copy   base console transfer/fs transfer/copy capstan
+src/transfer/commits base console transfer/fs transfer/copy transfer/commits
 src/transfer/trees  base console transfer/fs transfer/copy transfer/trees capstan
 src/dataset         base console loader/format transfer/fs transfer/copy dataset capstan
 src/admin/placement base auth map registry console admin/placement capstan
@@ -55,10 +56,11 @@ src/admin/check     base map net registry console admin/placement admin/status a
 src/agents/upkeep   base console admin/placement admin/status admin/ec agents/upkeep capstan
 src/transfer/tier   base console admin/status transfer/fs transfer/copy transfer/trees transfer/tier capstan
 src/agents/mover    base console admin/status admin/deploy transfer/fs transfer/tier agents/mover capstan
-src/transfer/sync   base console admin/deploy dataset transfer/fs transfer/copy transfer/trees transfer/tier transfer/sync capstan
+src/transfer/sync   base console admin/deploy dataset transfer/fs transfer/copy transfer/commits transfer/trees transfer/tier transfer/sync capstan
+src/transfer/watch  base console transfer/fs transfer/copy transfer/commits transfer/sync transfer/watch capstan
 src/agents/job      base console admin/deploy loader/format transfer/fs transfer/sync agents/mover agents/job capstan
 src/transfer/backup base console agents/upkeep transfer/fs transfer/copy transfer/trees transfer/tier transfer/backup capstan
-src/tools           base auth map registry loader/format console admin/placement admin/status admin/deploy admin/save admin/ec admin/check agents/upkeep agents/mover agents/job dataset transfer/fs transfer/copy transfer/trees transfer/tier transfer/sync transfer/backup tools capstan
+src/tools           base auth map registry loader/format console admin/placement admin/status admin/deploy admin/save admin/ec admin/check agents/upkeep agents/mover agents/job dataset transfer/fs transfer/copy transfer/commits transfer/trees transfer/tier transfer/sync transfer/watch transfer/backup tools capstan
 src/posix      base posix capstan
 src/mount      base posix mount capstan
 src/preload    base posix preload capstan

@@ -19,6 +19,7 @@
 #include "base/mem.h"
 #include "base/own_xattrs.h"
 
+#include <capstan/commit.h>
 #include <capstan/cluster.h>
 #include <capstan/namespace.h>
 #include <capstan/place.h>
@@ -248,6 +249,7 @@ static void forget(struct adio_file *file)
     file->driver_data = NULL;
     free(opened->deferred);
     free(opened->mount_path);
+    free(opened->commit_path);
     free(opened);
 }
 
@@ -272,6 +274,8 @@ static int open_any(find_fn *find, struct adio_file *file, const char *path,
         rc = open_at(opened, &place, path, open_flags(flags), &layout, error);
     if (rc == 0 && (flags & ADIO_WRITE) && place.cluster_file[0] != '\0')
         opened->mount_path = realpath(path, NULL);
+    if (rc == 0 && (flags & ADIO_WRITE) && file->hints.is_committing && file->rank == 0)
+        opened->commit_path = strdup(place.path);
     if (rc != 0) {
         free(opened);
         return rc;
@@ -311,6 +315,9 @@ static int ad_close(struct adio_file *file, struct adio_error *error)
     if (!adc_is_inherited(file))
         adc_rewrite_end(file);
     rc = adc_is_deferred(file) ? 0 : capstan_file_close(&opened->file);
+    if (rc == 0 && opened->commit_path != NULL && !adc_is_deferred(file) &&
+        !adc_is_inherited(file))
+        capstan_commit(opened->session, opened->commit_path, CAPSTAN_COMMIT_SOON, NULL);
     rc = adc_leave_with(file, adc_is_inherited(file) ? 0 : rc, error);
     forget(file);
     return rc;

@@ -50,7 +50,9 @@ struct adc_opened {
     struct capstan_session *session;
     struct adc_deferred *deferred; /* atomic; if set, the last two are NULL */
     uint64_t name;                 /* a hash of the user and the path */
-    char *mount_path;    /* of a file that is written past a mount; else NULL */
+    char *mount_path; /* of a file that is written past a mount; else NULL */
+    char
+        *commit_path; /* in the cluster, for the hint capstan_commit; or NULL */
     unsigned nsubmitted; /* transfers that have not ended; atomic */
     unsigned forks;      /* adc_forks() when it was opened */
     bool is_save;        /* a further thread has opened it for writing */

@@ -303,6 +303,7 @@ struct adio_hints {
     bool is_reporting; /* capstan_report: print a summary at close */
     bool is_planning;  /* capstan_access_plan: accepted; no effect */
     bool is_unsealing; /* capstan_unseal */
+    bool is_committing; /* capstan_commit */
     enum adio_behind write_behind; /* capstan_write_behind */
     enum adio_toggle map_reads; /* capstan_map_reads: the same */
     bool is_traced;             /* CAPSTAN_TRACE */

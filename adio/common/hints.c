@@ -58,6 +58,7 @@ struct hint {
     X(capstan_strategy, strategy, STRATEGY, 0, 0)                              \
     X(capstan_report, is_reporting, BOOL, 0, 0)                                \
     X(capstan_access_plan, is_planning, BOOL, 0, 0)                            \
+    X(capstan_commit, is_committing, BOOL, 0, 0)                               \
     X(capstan_unseal, is_unsealing, BOOL, 0, 0)                                \
     X(capstan_write_behind, write_behind, BEHIND, 0, 0)                        \
     X(capstan_map_reads, map_reads, TOGGLE, 0, 0)

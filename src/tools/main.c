@@ -70,6 +70,10 @@ static const struct tool_command dataset_commands[] = {
 static const struct tool_command tier_commands[] = {
     {"sync", "SOURCE DEST", "copy changed files to or from a directory or S3",
      2, 2, cmd_sync},
+    {"commit", "PATH", "have the export of a directory take its state now", 1,
+     1, cmd_commit},
+    {"commits", "REPOSITORY", "list the commits of a repository, or verify one",
+     1, 1, cmd_commits},
     {"import", "REPOSITORY DIR",
      "import a directory or S3 prefix, and fetch its data on demand", 2, 2,
      cmd_import},

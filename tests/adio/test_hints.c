@@ -46,6 +46,7 @@ static void test_good_values_are_taken(void)
         {"capstan_report", "true"},
         {"capstan_access_plan", "true"},
         {"capstan_unseal", "true"},
+        {"capstan_commit", "true"},
         {"capstan_write_behind", "true"},
         {"capstan_map_reads", "disable"},
     };

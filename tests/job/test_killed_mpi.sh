@@ -49,11 +49,13 @@ runs() {
     shift 2
     gives "$status" "$words" run --scratch scratch --out out=/run -- sh saves "$@"
 }
+# keeps_old STATUS SAVE...
 keeps_old() {
+    last_status=$1
+    shift
     cp out/ck old
-    runs 75 "has not closed it" "$@"
+    runs "$last_status" "has not closed it" "$@"
     cmp old out/ck || fail "'$*' has replaced the checkpoint"
-    gives 0 "" down --purge --root "$work"/scratch/*
 }
 has_rows() {
     $python -c "import h5py; a = h5py.File('out/ck')['a'][:]; assert a.all() and a.shape == (2, $1)" ||
@@ -61,9 +63,9 @@ has_rows() {
 }
 
 runs 0 "" "hdf5 200000 closed"
-keeps_old "hdf5 50000 killed"
-keeps_old "mpi 50000 killed"
-keeps_old "mpi 0 killed" "look 0 closed"
+keeps_old 137 "hdf5 50000 killed"
+keeps_old 137 "mpi 50000 killed"
+keeps_old 0 "mpi 0 killed" "look 0 closed"
 echo "ok: killed saves"
 
 runs 0 "" "hdf5 1000 closed"

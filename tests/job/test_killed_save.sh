@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # shellcheck disable=SC2154
-# A program is killed while it overwrites a checkpoint on the mount of `capstan run`. Neither
-# the export nor its rescue spoils the repository. Other deaths hold nothing back.
+# A program is killed while it overwrites a checkpoint on the mount of `capstan run`. The
+# repository keeps the commit before, and the newer files aside. Other deaths hold nothing back.
 . "$top_srcdir/tests/posix/lib.sh"
 
 need_fuse
@@ -19,7 +19,7 @@ mkdir mnt out
 runs() {
     for name in a.pt b.pt loss.csv latest; do printf old >out/$name; done
     gives "$1" "$2" run --scratch scratch --mount mnt --out out=/run -- python3 -Sc "
-import os, signal, subprocess, threading
+import os, signal, subprocess, threading, time
 os.chdir('mnt/run')
 threading.Thread(target=signal.pause, daemon=True).start()
 def save(name):
@@ -32,29 +32,22 @@ $3"
 has() {
     [ "$(paste -d ' ' out/*)" = "$1" ] || fail "the repository has $(grep -r '' out)"
 }
-# keeps_both WORDS PYTHON
-keeps_both() {
-    runs 75 "$@"
-    has "old old old old"
-    kept=$(echo "$work"/scratch/*)
-    gives 75 "$1" run --rescue "$kept"
-    has "old old old old"
-    gives 0 "" up --root "$kept"
-    gives 0 new get --root "$kept" /run/a.pt -
-    gives 0 "" down --purge --root "$kept"
-    [ ! -e "$kept" ] || fail "the purge leaves $(ls "$kept")"
-}
 
-keeps_both "has not closed it" "
+runs 143 "has not closed it" "
 os.close(save('b.pt')); save('a.pt'); subprocess.run('true', close_fds=False)
 os.kill(os.getpid(), signal.SIGTERM); signal.pause()"
-keeps_both "marker of its checkpoint was removed" "os.unlink('latest'); os.close(save('a.pt'))"
+has "old old old old"
+[ "$(cat out/.capstan-commits/aside/*/?.pt)" = newnew ] || fail "the newer files are lost"
 echo "ok: half a checkpoint"
 
 runs 3 "" "save('a.pt'); os._exit(3)"
 has "new old old old"
 runs 137 "" "
 fd = save('a.pt'); worker = subprocess.Popen(['sleep', '600'], stdout=fd); os.close(fd)
-worker.kill(); worker.wait(); save('loss.csv'); os.kill(os.getpid(), signal.SIGKILL)"
+worker.kill(); worker.wait(); os.kill(os.getpid(), signal.SIGKILL)"
+has "new old old old"
+runs 137 "a file that the program was writing is incomplete" "
+save('loss.csv'); time.sleep(0.1); os.close(save('a.pt')); os.kill(os.getpid(), signal.SIGKILL)"
 has "new old old new"
+gives 0 "the program died with files open" run --scratch scratch --out out=/run true
 echo "ok: exits, killed workers and metrics"

@@ -43,6 +43,7 @@ static const char *const hints[][6] = {
     {"capstan_report", "true"},
     {"capstan_access_plan", "true"},
     {"capstan_unseal", "true"},
+    {"capstan_commit", "true"},
     {"capstan_write_behind", "true", "true", "true", "true"},
     {"capstan_map_reads", "enable", "disable"},
 };

@@ -74,7 +74,7 @@ def newest(top: Path) -> int:
         return step
     if style in ("renamed", "rewritten"):
         return step_of((top / "last.ckpt").read_bytes())
-    for marker in top.glob("*/.metadata"):
+    for marker in top.glob("[!.]*/.metadata"):
         for name in "ab":
             assert step_of((marker.parent / name).read_bytes()) == int(marker.read_text()), marker
     folder = (top / "latest").read_text() if style == "rotated" else "last"
@@ -125,14 +125,14 @@ def never_rest() -> None:
 def episode(fault: str, before: int) -> int:
     """Export under a fault, kill the watcher, and return the step that the next job finds."""
     print(f"{style}: {fault}, from step {before}", flush=True)
-    renames = {"rotated": 4, "shards": 3}.get(style, 1)
-    (faults / fault).write_bytes(bytes(rng.randrange(renames)))
+    renames = {"rotated": 8, "shards": 8}.get(style, 4)
     report.write_text("")
-    save()
-    sync("--watch", "--report", str(report), *options, *["--delete"] * rng.randrange(2),
-         f"capstan:/{style}", style, preload=library)
+    sync("--watch", "--interval=1000", "--report", str(report), *options,
+         *["--delete"] * rng.randrange(2), f"capstan:/{style}", style, preload=library)
     pid = int(re.findall(r"process (\d+) exports", log.read_text())[-1])
     try:
+        (faults / fault).write_bytes(bytes(rng.randrange(renames)))
+        save()
         if fault == "full":
             until(lambda: '"complete": false' in report.read_text())
         elif fault == "kill":
@@ -156,6 +156,13 @@ def main() -> None:
     faults.mkdir()
     save()
     sync(f"capstan:/{style}", style)
+    if style == "commits":
+        whole = (run / "state").read_bytes()
+        (run / "state").write_bytes(bytes(8192) + weights(1))  # a first save that was killed
+        assert subprocess.run([program, "sync", f"capstan:/{style}", style]).returncode == 1
+        assert newest(repository) == saved
+        (run / "state").write_bytes(whole)
+        sync(f"capstan:/{style}", style)
     # A file that is written anew in place is known to be whole only when it rests.
     kinds = ["slow", "full", "kill"] + ["restless"] * (style not in ("rewritten", "shards"))
     step = saved
@@ -167,15 +174,12 @@ def main() -> None:
     line = json.loads(report.read_text().splitlines()[-1])
     names = {"commits": "state", "rotated": f"step-{saved}", "shards": "last"}
     assert line["last"] and line["checkpoint"] == names.get(style, "last.ckpt"), line
-    assert not list(repository.glob(".capstan-sync-00000000-*")), "the journal stays"
+    assert not list(repository.rglob(".capstan-stage-*")), "staged files stay"
     sync("--verify", "--report", str(report), f"capstan:/{style}", style)
     assert json.loads(report.read_text().splitlines()[-1])["files"] == 0
     if style == "commits":
         data = (repository / "state").read_bytes()
         assert line["bytes"] < SIZE + 20000 and weights(saved - 1)[:64] not in data
-        (run / "state").write_bytes(bytes(8192) + weights(1))  # a first save that was killed
-        assert subprocess.run([program, "sync", f"capstan:/{style}", style]).returncode == 1
-        assert newest(repository) == saved
 
 
 main()

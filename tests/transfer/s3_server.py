@@ -195,6 +195,22 @@ class Handler(BaseHTTPRequestHandler):
         self.reply(200, (f"<CompleteMultipartUploadResult><ETag>{etag(objects[path][0])}</ETag>"
                          "</CompleteMultipartUploadResult>").encode())
 
+    def copy(self, path: str, query: dict[str, str], mtime: str) -> None:
+        source = unquote(self.headers["x-amz-copy-source"])
+        if source not in objects:
+            return self.error(404, "NoSuchKey")
+        data, old_mtime = objects[source]
+        if self.headers.get("x-amz-copy-source-if-match", etag(data)) != etag(data):
+            return self.error(412, "PreconditionFailed")
+        if "uploadId" in query:
+            first, last = map(int, self.headers["x-amz-copy-source-range"][6:].split("-"))
+            data = uploads[query["uploadId"]][0][int(query["partNumber"])] = data[first:last + 1]
+        else:
+            is_replaced = self.headers.get("x-amz-metadata-directive") == "REPLACE"
+            objects[path] = (data, mtime if is_replaced else old_mtime)
+        result = "CopyPartResult" if "uploadId" in query else "CopyObjectResult"
+        self.reply(200, f"<{result}><ETag>{etag(data)}</ETag></{result}>".encode())
+
     def serve(self) -> None:
         path, _, text = self.path.partition("?")
         path, query = unquote(path), dict(parse_qsl(text, keep_blank_values=True))
@@ -223,6 +239,8 @@ class Handler(BaseHTTPRequestHandler):
             self.error(403, "SignatureDoesNotMatch")
         elif refusal[0]:
             self.error(*refusal)
+        elif "x-amz-copy-source" in self.headers:
+            self.copy(path, query, mtime)
         elif "list-type" in query:
             self.list_page(path, query)
         elif "uploads" in query:

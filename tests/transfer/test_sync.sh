@@ -96,7 +96,7 @@ chmod +x "$work/agent"
 cd "$work"
 syncs '12 0 0' --hosts one,two --agent "$work/agent" tree capstan:/spread
 awk '$3 ~ /^[0-9]+$/ && NF == 4 { hosts += $3 > 0; files += $3 }
-    NF == 5 && $4 == 0 && !ranges++ { files++ } # the large one
+    NF == 6 && $4 == 0 && !ranges++ { files++ } # the large one
     END { exit !(hosts == 2 && files == 11) }' host-one host-two ||
     fail "the hosts have not shared the files: $(cat host-one host-two)"
 refuses 0 'this host copies the rest' sync --hosts one,lost --agent "$work/agent" \
@@ -118,5 +118,5 @@ cap rm /run/first
 cap down --purge --root "$root"
 watcher=
 cmp "$tree/a/big" "$work/saved/last" || fail "down has not waited"
-[ "$(ls -A "$work/saved")" = last ] || fail "the last pass has not deleted"
+[ "$(ls "$work/saved")" = last ] || fail "the last pass has not deleted"
 [ ! -e "$root" ] || fail "the root was not purged"

@@ -1,7 +1,7 @@
 #!/bin/sh
 # SPDX-License-Identifier: BSD-3-Clause
-# capstan sync --hosts with large files, and with hosts that fail; the order in which
-# --watch exports several checkpoints. The agent runs its shell here.
+# capstan sync --hosts with large files, and with hosts that fail. The agent runs its
+# shell here.
 set -eu
 . "$top_srcdir/tests/cluster/lib.sh"
 . "$top_srcdir/tests/transfer/sync_lib.sh"
@@ -70,38 +70,17 @@ for signal in KILL STOP; do
     kill -$signal "$(cat stuck$signal/pid)"
 done
 
-# --- the newest checkpoint goes first, unless a possible marker would overtake others ---
-checkpoints() { # DIR LAST TEXT
-    for step in 8 9 10; do
-        cap mkdir -p "/$1/step-$step"
-        echo $step | cap put - "/$1/step-$step/shard"
-    done
-    echo "$3" | cap put - "/$1/$2"
-    watch "capstan:/$1" "s3://bucket/$1"
+# --- commits have the checksums of files that the hosts have copied in ranges ---
+for repository in committed s3://bucket/committed; do
+    cap mkdir -p /kept/new
+    cap put "tree/it's big" /kept/new/big
+    watch --hosts one,two --agent "$work/agent" capstan:/kept $repository
     kill -USR1 "$watcher"
-    others="$others $watcher"
-}
-
-has_order() { # DIR KEYS
-    sed -n "s,^PUT:/bucket/$1/\([^/?:]*\).*,\1,p" "$s3/log" | xargs | tee /dev/stderr | grep -qx "$2"
-}
-
-others=
-trap 'kill -9 $others 2>/dev/null || :; sync_end' EXIT
-checkpoints newest latest step-10
-checkpoints pointed latest step-9
-checkpoints covered DONE step-10
-soon has_order newest 'step-10 latest step-8 step-9'
-soon has_order pointed 'step-9 step-10 latest step-8'
-soon has_order covered 'step-8 step-9 step-10 DONE'
-
-# A program removes its only whole checkpoint before the next has its marker.
-mkdir -p kept/step-1
-echo 1 >kept/step-1/.metadata
-syncs '1 0 0' kept capstan:/kept
-watch --delete capstan:/kept kept
-cap put small/a /kept/shard
-cap rm -r /kept/step-1
+    cap commit --wait /kept
+    cap commits --verify $repository
+    syncs '1 0 0' --hosts one,two --agent "$work/agent" $repository capstan:/again
+    cap rm -r /again
+done
 
 for copy in $copies; do
     wait "$copy" || fail "a lost host has failed the sync: $(cat ./*.log)"
@@ -114,5 +93,4 @@ for signal in KILL STOP; do
     cmp "tree/it's big" "$signal/it's big"
 done
 cap down --root "$root"
-watcher='' others=''
-ls kept/step-1/.metadata kept/shard
+watcher=

@@ -83,41 +83,34 @@ checkpoint() { # STEP
     echo "$1" >$mnt/run/latest
 }
 quietly '4 0 0' capstan:/run run
-watch capstan:/run run
+quietly '4 0 0' capstan:/run plain
+watch --interval 200 capstan:/run run
 
-# A log holds no checkpoint back, and half of it replaces no whole one.
-exec 4>$mnt/run/metrics.jsonl
+# A file that stays open holds no checkpoint back, whatever its name.
+exec 4>$mnt/run/metrics.jsonl 5>$mnt/run/state.h5
 echo row >&4
+echo row >&5
 checkpoint 2
 soon has_text 2 run/latest
-has_text 1 run/metrics.jsonl || fail "half a table has replaced a whole one"
+has_text row run/state.h5 || fail "an open file has not gone out with the checkpoint"
+exec 5>&-
 
-# A writer pauses. When a file that seems old is out, all before it was seen.
+# A writer pauses, for longer than a file that is open holds others back.
+cap commit --wait /run
 exec 3>$mnt/run/paused/last.ckpt
 printf half >&3
-touch -d 2001-02-03 sentinel
-cap cp -p sentinel capstan:/run
-soon test -e run/sentinel
+sleep 5
 has_text 1 run/paused/last.ckpt || fail "half a file has replaced a whole one"
 refuses 1 'has not closed it' sync capstan:/run/paused run/paused
+kill -9 "$watcher"
+refuses 1 'has not closed it' sync capstan:/run run
+watch --interval 200 capstan:/run run
 echo ' and the rest' >&3
 exec 3>&-
-echo 2 >$mnt/run/latest
 soon has_text 'half and the rest' run/paused/last.ckpt
-
-# A log of any other name is known after a minute.
-if [ -z "${CAPSTAN_TEST_SHORT-}" ]; then
-    exec 5>$mnt/run/state.h5
-    echo row >&5
-    checkpoint 3
-    soon has_text 3 run/latest
-    exec 5>&-
-else
-    echo "left out of a short run: a log of any other name"
-fi
 
 kill -9 "$watcher"
 watcher=
 checkpoint 4
-refuses 1 'metrics.jsonl: a program has emptied it' sync capstan:/run run
-has_text 4 run/latest || fail "a log has held a checkpoint back"
+refuses 1 'metrics.jsonl: a program has emptied it' sync capstan:/run plain
+has_text 4 plain/latest || fail "a log has held a checkpoint back"

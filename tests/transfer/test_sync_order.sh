@@ -1,7 +1,7 @@
 #!/bin/sh
 # SPDX-License-Identifier: BSD-3-Clause
 # The order in which capstan sync publishes a checkpoint, as the log of s3_server.py has
-# it; what --watch holds back; and the job of doc/tiers.md, crashed and requeued.
+# it; --watch beside files that never rest; and the job of doc/tiers.md, crashed and requeued.
 set -eu
 . "$top_srcdir/tests/cluster/lib.sh"
 . "$top_srcdir/tests/transfer/sync_lib.sh"
@@ -67,26 +67,15 @@ refuses 1 'latest: conflict' sync capstan:/run s3://bucket/run
 syncs '1 0 0' s3://bucket/run/latest capstan:/one
 
 # --- --watch ----------------------------------------------------------------------
-cap mkdir /job /next /dcp /busy
+cap mkdir /job /next /busy
 cap put big /next/model
 write 1 /next/optimizer /next/state
 cap mv /next /job/last
-write 1 /dcp/shard /dcp/.metadata
-: >"$s3/log"
-watch capstan:/dcp dcp
-others=$watcher
-trap 'kill -9 $others 2>/dev/null || :; sync_end' EXIT
 watch capstan:/job s3://bucket/job
-first=$watcher
-soon has_changed 'last/model last/optimizer last/state'
-soon has_text 1 dcp/.metadata
-: >"$s3/log"
-
-# A file that seems old, and so waits for nothing: when it is out, all before it was seen.
-sentinel() { # NAME
-    touch -d 2001-02-03 "sentinel-$1"
-    cap cp -p "sentinel-$1" "capstan:/$1"
-}
+first=$watcher others=$watcher
+trap 'kill -9 $others 2>/dev/null || :; sync_end' EXIT
+cap commit --wait /job
+syncs '3 0 0' s3://bucket/job capstan:/job-1
 
 # A table grows all the time, beside a file that is rewritten for a while.
 watch capstan:/busy busy
@@ -105,21 +94,17 @@ soon has_text 0 busy/table
 writer=$!
 others="$others $writer"
 
-# The marker is removed first, as PyTorch's are; a directory is swapped.
-cap rm /dcp/.metadata
-write 2 /dcp/shard
-sentinel dcp
+# A directory is swapped. The bucket has both commits.
 cap mkdir /next
 cap put big /next/model
 write 2 /next/optimizer /next/state
 cap mv /job/last /old
 cap mv /next /job/last
-soon has_changed '-last/state last/model last/optimizer last/state'
-soon test -e dcp/sentinel-dcp
-has_text 1 dcp/shard || fail "a new shard stands under the old marker"
-write 2 /dcp/.metadata
-soon has_text 2 dcp/.metadata
-has_text 2 dcp/shard || fail "the marker came before its shard"
+cap commit --wait /job
+syncs '3 0 0' s3://bucket/job capstan:/job-2
+holds /job-2/last/state 2
+syncs '3 0 0' --commit 1 s3://bucket/job capstan:/job-3
+holds /job-3/last/state 1
 soon has_text 9 busy/last.ckpt
 : >rested
 wait "$writer"

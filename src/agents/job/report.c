@@ -28,15 +28,14 @@ void run_report_read(struct run *run)
     }
 }
 
-/* Name the newest whole checkpoint in the repository. @return false: none. */
-static bool name_checkpoint(const struct run_path *path, char *name_out)
+/* True if a file of the last commit may be cut short. A program that has failed
+ * may have closed half a file. */
+static bool may_be_torn(const struct run *run, const struct run_traffic *out)
 {
-    const char *key = *path->out.checkpoint != '\0' ? path->out.checkpoint
-                                                    : path->in.checkpoint;
-
-    tool_path(name_out, "%s/%s", path->repository,
-              strcmp(key, ".") != 0 ? key : "");
-    return path->is_output && *key != '\0';
+    return strcmp(out->kind, "torn") == 0 || strcmp(out->kind, "forced") == 0 ||
+           strcmp(out->kind, "busy") == 0 ||
+           (strcmp(out->kind, "last") == 0 && run->program.status != 0 &&
+            out->saves > 0);
 }
 
 static void print_traffic(const char *verb, const char *repository,
@@ -55,24 +54,19 @@ static void print_traffic(const char *verb, const char *repository,
 
 static void print_text(const struct run *run)
 {
-    char name[PATH_MAX];
-
     for (const struct run_path *path = run->paths;
          path < run->paths + run->npaths; path++) {
         if (!path->is_output || path->in.files > 0)
             print_traffic("in from", path->repository, &path->in);
         if (path->is_output)
             print_traffic("out to", path->repository, &path->out);
-        if (!name_checkpoint(path, name))
-            continue;
-        /* Half of a new file cannot be told from a whole one. */
-        if (run->program.status != 0 && *path->out.checkpoint != '\0')
+        if (path->is_output && path->out.commit != 0)
             tool_error(
-                "last exported checkpoint",
-                "%s; it is incomplete if the program has died in its save",
-                name);
-        else
-            tool_error("last safe checkpoint", "%s", name);
+                "last commit", "%" PRIu64 " in %s%s", path->out.commit,
+                path->repository,
+                may_be_torn(run, &path->out)
+                    ? "; a file that the program was writing is incomplete"
+                    : "");
     }
 }
 
@@ -104,7 +98,12 @@ static void print_json(const struct run *run)
         json_text(&json, "path", tool_remote(path->inside));
         json_traffic(&json, "in", &path->in);
         json_traffic(&json, "out", &path->out);
-        if (name_checkpoint(path, name))
+        if (path->out.commit != 0)
+            json_number(&json, "commit", path->out.commit);
+        else
+            json_null(&json, "commit");
+        tool_path(name, "%s/%s", path->repository, path->out.checkpoint);
+        if (*path->out.checkpoint != '\0' && !may_be_torn(run, &path->out))
             json_text(&json, "checkpoint", name);
         else
             json_null(&json, "checkpoint");

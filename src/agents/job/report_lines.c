@@ -21,6 +21,13 @@ static bool parse_pass(const char *line, struct run_traffic *pass)
             json_u64(&value, &pass->files);
         else if (strcmp(key, "bytes") == 0)
             json_u64(&value, &pass->bytes);
+        else if (strcmp(key, "commit") == 0)
+            json_u64(&value, &pass->commit);
+        else if (strcmp(key, "saves") == 0)
+            json_u64(&value, &pass->saves);
+        else if (strcmp(key, "kind") == 0 &&
+                 !json_read_string(&value, pass->kind, sizeof(pass->kind)))
+            pass->kind[0] = '\0';
         else if (strcmp(key, "seconds") == 0)
             pass->seconds = strtod(value.at, NULL);
         else if (strcmp(key, "checkpoint") == 0 &&
@@ -45,6 +52,11 @@ void run_traffic_read(const char *file, struct run_traffic *traffic_out)
         sum.files += pass.files;
         sum.bytes += pass.bytes;
         sum.seconds += pass.seconds;
+        sum.saves += pass.saves;
+        if (pass.commit != 0) {
+            sum.commit = pass.commit;
+            memcpy(sum.kind, pass.kind, sizeof(sum.kind));
+        }
         if (pass.bytes > 0 && pass.seconds > sum.longest_sec)
             sum.longest_sec = pass.seconds;
         if (pass.checkpoint[0] != '\0')

@@ -2,7 +2,7 @@
 /*
  * Requeues the job of `capstan run`, as long as it gets further.
  *
- *     ~/.capstan/job-ID.stalls    attempts in a row without a new commit
+ *     ~/.capstan/job-ID.stalls    attempts in a row that have committed only appends
  *
  * The file exists only between such an attempt and the next. Nodes that do not
  * share the home directory count by themselves.
@@ -33,7 +33,7 @@ static bool has_stalled(const struct run *run)
     bool has_output = false;
 
     for (unsigned i = 0; i < run->npaths; i++) {
-        if (run->paths[i].is_output && run->paths[i].out.files > 0)
+        if (run->paths[i].is_output && run->paths[i].out.saves > 0)
             return false;
         has_output |= run->paths[i].is_output;
     }

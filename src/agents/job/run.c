@@ -24,6 +24,7 @@
 #include "admin/deploy/slurm.h"
 #include "agents/job/supervise.h"
 #include "base/clock.h"
+#include "base/env.h"
 #include "console/tool.h"
 
 #define SELF "/proc/self/exe"
@@ -127,6 +128,14 @@ static int start_prefetch(struct run *run)
                : -1;
 }
 
+bool run_announces(const struct run *run)
+{
+    for (unsigned i = 0; i < run->npaths; i++)
+        if (run->paths[i].is_output)
+            return env_switch(ENV_ANNOUNCE, true);
+    return false;
+}
+
 static int prepare(struct run *run)
 {
     struct hosts hosts = {0};
@@ -140,6 +149,8 @@ static int prepare(struct run *run)
     if (run_services_start(run) != 0 || run_stage(run) != 0)
         return -1;
     run->start_ns = (int64_t)clock_wall(clock_real());
+    if (run_announces(run))
+        setenv("CAPSTAN_ANNOUNCE", "1", 1);
     return start_prefetch(run) == 0 && set_environment(run->root) == 0 &&
                    program_pending_signal() == 0
                ? 0

@@ -31,8 +31,12 @@ struct run_traffic {
     uint64_t files;
     uint64_t bytes;
     double seconds;
-    double longest_sec;        /* of one pass */
-    char checkpoint[PATH_MAX]; /* the newest whole one; "": none */
+    double longest_sec; /* of one pass */
+    uint64_t commit;    /* the last that stands; 0: none */
+    uint64_t saves;     /* commits with more than appends */
+    char kind[16];      /* of that commit, as `capstan commits` says */
+    char
+        checkpoint[PATH_MAX]; /* the name that the last save filled; "": none */
 };
 
 /* An --in, --import or --out. */
@@ -109,6 +113,9 @@ static inline bool run_has_imports(const struct run *run)
 
 /** Run the whole job. @return the exit status. */
 int run_job(struct run *run);
+
+/** True if the program and the mounts mark open files, for the cuts of an --out. */
+bool run_announces(const struct run *run);
 
 /** Finish the exports of a job that has ended. @return the exit status. */
 int run_rescue(const char *root);

@@ -29,6 +29,8 @@ static void write_option(FILE *script, const char *option, const char *text)
 static void write_script(FILE *script, const struct run *run, unsigned server,
                          bool is_fetcher)
 {
+    if (run_announces(run))
+        fputs("export CAPSTAN_ANNOUNCE=1\n", script);
     if (is_fetcher)
         agent_export_aws(script);
     hosts_write_program(script, "part --serve");

@@ -382,6 +382,7 @@ static int open_to_save(struct save *save, MPI_Info given)
     else
         MPI_Info_dup(given, &info);
     MPI_Info_set(info, "capstan_unseal", "true");
+    MPI_Info_set(info, "capstan_commit", "true");
     rc = MPI_File_open(save->comm, save->path, MPI_MODE_RDWR | MPI_MODE_CREATE,
                        info, &save->file);
     MPI_Info_free(&info);

@@ -25,6 +25,7 @@ from typing import TYPE_CHECKING
 from capstan import _end, _local_name, _mpi
 
 if TYPE_CHECKING:
+    from capstan._client import commit
     from capstan._lib import Error
     from capstan.checkpoint import Part, Saving, load_checkpoint, save_checkpoint
     from capstan.dataset import Batch, Dataset, Sample
@@ -32,13 +33,13 @@ if TYPE_CHECKING:
     from capstan.safetensors import SafeTensors, load_safetensors
 
 __all__ = ["Batch", "Dataset", "Error", "Part", "SafeTensors", "Sample", "Saving",
-           "load_checkpoint", "load_safetensors", "pack", "save_checkpoint"]
+           "commit", "load_checkpoint", "load_safetensors", "pack", "save_checkpoint"]
 
 _HOMES = {"Error": "_lib", "Part": "checkpoint", "Saving": "checkpoint",
           "load_checkpoint": "checkpoint", "save_checkpoint": "checkpoint",
           "Batch": "dataset", "Dataset": "dataset", "Sample": "dataset",
           "SafeTensors": "safetensors", "load_safetensors": "safetensors",
-          "pack": "packing"}
+          "pack": "packing", "commit": "_client"}
 
 
 def __getattr__(name):

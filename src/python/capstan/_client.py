@@ -33,6 +33,7 @@ PIECE = numpy.dtype([("file", "u8"), ("offset", "u8"), ("length", "u8"),
                      ("memory", "u8"), ("done", "u8")])
 # struct capstan_piece_sum
 PIECE_SUM = numpy.dtype([("length", "u8"), ("crc32c", "u4"), ("has_matched", "?")], align=True)
+_COMMIT_WAIT, _COMMIT_SOON = 1, 2
 _HANDLE_SIZE = 512  # struct capstan_handle
 _pointer = ctypes.c_void_p
 
@@ -129,6 +130,7 @@ def _load() -> ctypes.CDLL:
             ("rename", ctypes.c_int, [_pointer, text, text, ctypes.c_uint]),
             ("file_ino", u64, [_pointer]),
             ("rights_inherit", ctypes.c_int, [out(_RightsTarget), text]),
+            ("commit", ctypes.c_int, [_pointer, text, ctypes.c_uint, out(u64)]),
             ("place_find", ctypes.c_int, [text, out(_Place)]),
             ("dir_open", ctypes.c_int, [_pointer, text, out(_pointer)]),
             ("dir_read", ctypes.c_int, [_pointer, out(_Dirent)]),
@@ -263,7 +265,7 @@ os.register_at_fork(after_in_child=_forget)
 
 
 def session(purpose: str = "") -> Session:
-    """This process's session for "saves", for "loaders", or for all else."""
+    """This process's session for "saves", "loaders" or "commits", or for all else."""
     if purpose not in _sessions:
         with _making:
             if purpose not in _sessions:
@@ -288,6 +290,37 @@ def prefetch(path: str) -> None:
     with contextlib.suppress(OSError), session().lock:
         session().call("resolve", strip(path), 0, ino)
         session().library.capstan_want(session().handle, ino, 0)
+
+
+def _commit(own: Session, path: str | os.PathLike, flags: int) -> int:
+    number = ctypes.c_uint64()
+    mounted = None if is_remote(path) else own.find_mounted(path)
+    own.call("commit", strip(mounted or path), flags, number)
+    return number.value
+
+
+def commit(path: str | os.PathLike, wait: bool = False) -> int | None:
+    """Have the export of a directory take its state now, as `capstan commit` does.
+
+    path  an --out of `capstan run`, a source of `capstan sync --watch`, or a path below one;
+          in the cluster or on a mount
+    wait  False: return when the state is taken. True: when it is in the repository, with the
+          commit's number.
+
+    One rank calls it, after all have saved. It raises FileNotFoundError if nothing exports
+    the path, and another OSError if the export fails.
+    """
+    number = _commit(session("commits"), path, _COMMIT_WAIT if wait else 0)
+    return number if wait else None
+
+
+def hint_commit(path: str | os.PathLike) -> None:
+    """Tell an export, if there is one, that a save has ended. Outside `capstan run`, a local
+    path is not worth a session."""
+    is_main = threading.current_thread() is threading.main_thread()
+    if is_remote(path) or os.environ.get("CAPSTAN_ANNOUNCE") == "1":
+        with contextlib.suppress(OSError):
+            _commit(session("" if is_main else "saves"), path, _COMMIT_SOON)
 
 
 class File(io.RawIOBase):

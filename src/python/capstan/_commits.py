@@ -346,4 +346,7 @@ def save(group: Group, path: Any, info: Any, table: Table, more: dict[str, Any])
     with _file.opened(group, path, info, True) as file:
         writing = Writing(file, table.entries)
         write(file, table.entries, table.mine)
-        return writing.commit(file, more)
+        generation = writing.commit(file, more)
+    if group.rank == 0 and not file.is_mpi:  # MPI-IO has a hint for that
+        _client.hint_commit(path)
+    return generation

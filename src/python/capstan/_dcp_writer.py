@@ -19,7 +19,7 @@ from typing import Any
 import numpy
 import torch
 
-from capstan import _commits, _dcp, _dtypes, _file, _handles, _join, _per_rank, _shards
+from capstan import _client, _commits, _dcp, _dtypes, _file, _handles, _join, _per_rank, _shards
 from capstan._group import Group
 from capstan._lib import Error
 
@@ -142,6 +142,8 @@ class StorageWriter(_dcp.Storage, _dcp.Writer):
                    if result.storage_data is not None}
         with _file.opened(self._alone, self._name, self._info, True) as file:
             self._writing.commit(file, _more(objects, metadata.planner_data), objects)
+        if not file.is_mpi:
+            _client.hint_commit(self._name)
 
     def _save_together(self, plan: Any, planner: Any) -> None:
         group = self._mpi or _join.to_save(

@@ -118,6 +118,7 @@ class MpiFile:
         try:
             if is_writable:
                 hints.Set("capstan_unseal", "true")
+                hints.Set("capstan_commit", "true")
             self._file = group.attempt(_open, group.comm, path, mode, hints)
         finally:
             hints.Free()

@@ -12,7 +12,9 @@
 #include "admin/deploy/agents.h"
 #include "console/options.h"
 #include "transfer/sync/helpers.h"
+#include "transfer/sync/stage_in.h"
 #include "transfer/tier/origin.h"
+#include "transfer/watch/watch.h"
 #include "tools/commands/commands.h"
 
 #define JOBS 8
@@ -48,6 +50,8 @@ static int check_options(struct sync_options *options, const char *share)
     if (options->is_watching && !options->is_from_cluster)
         return tool_fail_usage(
             "--watch", "only exports: SOURCE must begin with 'capstan:'");
+    if (options->commit != 0 && options->is_from_cluster)
+        return tool_fail_usage("--commit", "only with a repository as SOURCE");
     if (options->is_watching && options->is_dry)
         return tool_fail_usage("--watch", "not together with --dry-run");
     if (options->has_all_hosts && options->hosts != NULL)
@@ -105,6 +109,7 @@ static void print_summary(struct sync *sync, bool is_complete)
 static int run_passes(struct sync *sync, int ready_fd)
 {
     const struct sync_options *options = &sync->options;
+    int rc;
 
     if (options->is_helper)
         return helper_serve(sync);
@@ -115,8 +120,11 @@ static int run_passes(struct sync *sync, int ready_fd)
         return -1;
     if (options->is_watching)
         return sync_watch(sync, ready_fd);
-    return sync->helpers != NULL ? sync_spread(sync)
-                                 : sync_once(sync, SYNC_ALL);
+    rc = sync->helpers != NULL ? sync_spread(sync) : sync_once(sync, SYNC_ALL);
+    if (rc == 0 && options->commit != 0 && sync->staging == NULL)
+        return tool_fail(options->source, "has no commits");
+    return rc == 0 && sync->has_commits ? sync_commit(sync)
+                                        : stage_in_end(sync, rc);
 }
 
 static int run_opened(struct sync *sync, int ready_fd)
@@ -207,6 +215,10 @@ int cmd_sync(const struct tool_command *command, int argc, char **argv)
                  "read copies back, and compare files that look the same"),
         OPT_FLAG(0, "watch", &options->is_watching,
                  "keep exporting in the background, until `capstan down`"),
+        OPT_SIZE(0, "interval", "MS", &options->interval_ms, 10, 86400000,
+                 "with --watch: commit after this much rest (2000)"),
+        OPT_SIZE(0, "commit", "N", &options->commit, 1, INT64_MAX,
+                 "take this commit of SOURCE, and not the last"),
         OPT_SIZE('j', "jobs", "N", &options->jobs, 1, POOL_JOBS_MAX,
                  "files to copy at once, on each host (8)"),
         OPT_TEXT(0, "hosts", "NAMES", &options->hosts,

@@ -31,6 +31,8 @@ int cmd_env(const struct tool_command *command, int argc, char **argv);
 int cmd_put(const struct tool_command *command, int argc, char **argv);
 int cmd_get(const struct tool_command *command, int argc, char **argv);
 int cmd_cp(const struct tool_command *command, int argc, char **argv);
+int cmd_commit(const struct tool_command *command, int argc, char **argv);
+int cmd_commits(const struct tool_command *command, int argc, char **argv);
 int cmd_sync(const struct tool_command *command, int argc, char **argv);
 int cmd_clone(const struct tool_command *command, int argc, char **argv);
 int cmd_seal(const struct tool_command *command, int argc, char **argv);

@@ -325,8 +325,8 @@ static int fill(struct ring *ring)
     int rc;
 
     while ((rc = create(copier, copy)) == 0) {
-        if (copier->delegate == NULL || copier->is_summing || copy->is_local ||
-            copy->bytes != NULL ||
+        copy->crc = 0;
+        if (copier->delegate == NULL || copy->is_local || copy->bytes != NULL ||
             (rc = copier->delegate(copier, copy)) == COPY_HERE)
             return move_all(ring);
         if (rc != COPY_AGAIN)
@@ -346,7 +346,12 @@ int copy_stage(struct copier *copier, struct copy *copy)
     if (rc == 0 && from != NULL)
         rc = blame(copier, from,
                    from->ops->open(from, &copy->from, &ring.limit));
-    if (rc == 0 && (rc = fill(&ring)) == 0) {
+    if (rc == 0 && (rc = fill(&ring)) == 0 && copy->wanted_crc != NULL &&
+        copy->crc != *copy->wanted_crc)
+        rc = blame(copier, copier->from,
+                   fs_fail(copier->from, -EBADMSG, copy->from.key,
+                           "has a wrong checksum"));
+    if (rc == 0) {
         copy->out.mtime_ns =
             copy->from.mtime_ns; /* reading tells an object's */
         rc = blame(copier, to, to->ops->finish(to, &copy->out));
@@ -454,6 +459,14 @@ int copy_file(struct copier *copier, struct copy *copy)
         rc = copy_publish(copier, copy);
     copy_discard(copier, copy);
     return rc;
+}
+
+int copy_fetch_dependents(struct copier *copier, const struct fs_entry *there)
+{
+    int rc = hold(copier, there);
+
+    origins_drop(&copier->guard);
+    return blame(copier, copier->to, rc);
 }
 
 int copy_remove(struct copier *copier, const struct copy *copy)

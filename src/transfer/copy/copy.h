@@ -38,7 +38,8 @@ struct copy {
     struct fs_commit commit; /* the part of the source that is copied */
     /* In a batch: an extended attribute for the file in the cluster */
     const char *xattr_name, *xattr_value;
-    uint32_t crc; /* with is_summing, once it is staged */
+    uint32_t crc;               /* with is_summing, once it is staged */
+    const uint32_t *wanted_crc; /* not NULL: another one fails with -EBADMSG */
     struct fs_output out;
 };
 
@@ -61,7 +62,7 @@ struct copier {
      *  @return 0; FS_SKIP to leave it out, and then it must lower the offsets
      *  of the later ones; or a code that fails the copy. */
     int (*filter)(void *ctx, struct fs_io *chunk);
-    /** Have others move the bytes between the open files; may be NULL.
+    /** Have others move the bytes between the open files, and sum them; may be NULL.
      *  @return 0; COPY_HERE if it has done nothing; COPY_AGAIN to be called with
      *  a new output; or a code that fails the copy. */
     int (*delegate)(struct copier *copier, struct copy *copy);
@@ -96,6 +97,9 @@ int copy_file(struct copier *copier, struct copy *copy);
 /** Check that `there` is as it was listed, or gone.
  *  @return as copy_publish(). */
 int copy_check(struct copier *copier, const struct copy *copy);
+
+/** Fetch the cluster's files that were imported from `there`, which may be NULL. */
+int copy_fetch_dependents(struct copier *copier, const struct fs_entry *there);
 
 /** Remove `there`, after fetching the cluster's files imported from it. */
 int copy_remove(struct copier *copier, const struct copy *copy);

@@ -171,6 +171,8 @@ static void describe(struct copier *copier, size_t index)
     inside->xattr_length = copy->xattr_name ? strlen(copy->xattr_value) : 0;
     if (copier->is_summing)
         fs_sum_chunk(&copy->crc, 0, from->bytes, from->length);
+    if (copy->wanted_crc != NULL && copy->crc != *copy->wanted_crc)
+        to->rc = -EAGAIN;
 }
 
 /* Set the extended attribute on the sources whose copies are staged. */

@@ -9,10 +9,12 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include <capstan/cache.h>
+#include <capstan/commit.h>
 #include <capstan/inode.h>
 
 #include "base/mem.h"
@@ -242,6 +244,19 @@ uint64_t directory_skip_hole(struct fs *repo, uint64_t offset, uint64_t size)
     return holes_skip(&dir->reading, offset, size);
 }
 
+uint64_t directory_lowest_write(struct capstan_file *file, uint64_t mark)
+{
+    struct capstan_byte_range *ranges;
+    uint64_t lowest;
+    size_t count;
+
+    if (mark == 0 || capstan_write_mark_get(file, mark, &ranges, &count) != 0)
+        return 0;
+    lowest = count > 0 ? ranges[0].begin : UINT64_MAX;
+    free(ranges);
+    return lowest;
+}
+
 /* A removed file whose lease has ended loses its columns one by one. They read as
  * zeros then, which size and time need not show. */
 static int stat_held(struct directory *dir, const struct fs_entry *entry,
@@ -250,7 +265,7 @@ static int stat_held(struct directory *dir, const struct fs_entry *entry,
     uint64_t version;
     int rc = capstan_file_version(dir->reading.remote, &version, st);
 
-    return rc == 0 && st->nlink == 0 &&
+    return rc == 0 && (st->nlink == 0 || entry->mark != 0) &&
                    (version != entry->version ||
                     version == CAPSTAN_VERSION_UNKNOWN)
                ? -ESTALE
@@ -264,13 +279,16 @@ static int directory_check(struct fs *repo, const struct fs_entry *entry)
     char path[PATH_MAX];
     int rc = fs_path(repo, entry->key, path);
 
-    if (rc != 0 || entry->is_opened_by_ino)
+    if (rc != 0 || entry->is_opened_by_ino ||
+        (entry->mark != 0 &&
+         directory_lowest_write(dir->reading.remote, entry->mark) >=
+             entry->size))
         return rc;
     rc = entry->is_held ? stat_held(dir, entry, &st)
          : repo->session != NULL
              ? side_stat(&dir->side, path, entry->is_followed, &st)
              : side_fstat(dir->reading.fd, &st);
-    if (rc == 0) {
+    if (rc == 0 && !entry->is_snapshot && !entry->is_prefix) {
         struct fs_entry now = directory_entry(entry->key, &st, false);
 
         if (now.token == CAPSTAN_TOKEN_SEALED) /* a seal is no change */
@@ -444,6 +462,16 @@ static const struct fs_ops ops = {.list = directory_list,
                                   .make = directory_make,
                                   .remove = directory_remove,
                                   .close = directory_close};
+
+struct fs *directory_open_below(const struct fs *repo, const char *key)
+{
+    char path[PATH_MAX];
+
+    tool_path(path, "%s/%s", repo->top, key);
+    return repo->ops->is_flat
+               ? fs_s3_clone_below(repo, key)
+               : directory_open(repo->session, path, repo->is_stopped);
+}
 
 struct fs *directory_open(struct capstan_session *session, const char *path,
                           fs_stopped_fn *is_stopped)

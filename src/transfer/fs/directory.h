@@ -18,6 +18,14 @@
 struct fs *directory_open(struct capstan_session *session, const char *path,
                           fs_stopped_fn *is_stopped);
 
+/** Open a directory or prefix of another repository, to be closed before it.
+ *  @return NULL without memory. */
+struct fs *directory_open_below(const struct fs *repo, const char *key);
+
+/** The lowest offset that was written since a write mark: UINT64_MAX if none was,
+ *  and 0 if that is unknown. */
+uint64_t directory_lowest_write(struct capstan_file *file, uint64_t mark);
+
 /** Convert a stat to an entry. @param key  borrowed by the result. */
 struct fs_entry directory_entry(const char *key, const struct capstan_stat *st,
                                 bool is_followed);

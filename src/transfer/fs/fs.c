@@ -21,6 +21,7 @@
 
 #include "base/clock.h"
 #include "base/crc32c.h"
+#include "base/hash.h"
 #include "base/mem.h"
 #include "base/textfile.h"
 
@@ -272,6 +273,40 @@ int fs_temporary_beside(const char *path, bool is_stream, char *temporary)
         return 0;
     *temporary = '\0';
     return -ENAMETOOLONG;
+}
+
+uint64_t fs_etag_hash(const char *etag)
+{
+    etag += *etag == '"';
+    return *etag == '\0' ? 0 : hash_name(0, etag, strcspn(etag, "\"")) | 1;
+}
+
+bool fs_time_fits(int64_t exact_ns, int64_t stored_ns)
+{
+    static const int64_t steps[] = {1,
+                                    100,
+                                    1000,
+                                    1000000,
+                                    10000000,
+                                    (int64_t)NS_PER_SEC,
+                                    2 * (int64_t)NS_PER_SEC};
+
+    for (size_t i = 0; i < sizeof(steps) / sizeof(*steps); i++)
+        if (stored_ns % steps[i] == 0 && stored_ns <= exact_ns &&
+            (uint64_t)exact_ns - (uint64_t)stored_ns < (uint64_t)steps[i])
+            return true;
+    return false;
+}
+
+bool fs_key_is_of_commits(const char *key)
+{
+    return strncmp(key, FS_COMMITS, strlen(FS_COMMITS)) == 0 &&
+           strchr("/", key[strlen(FS_COMMITS)]) != NULL;
+}
+
+bool fs_is_staged(const char *key)
+{
+    return strncmp(basename(key), FS_STAGED, strlen(FS_STAGED)) == 0;
 }
 
 bool fs_is_same_version(const struct fs_entry *a, const struct fs_entry *b)

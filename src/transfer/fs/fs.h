@@ -28,6 +28,8 @@
 #define FS_S3 "s3://"
 #define FS_MANIFESTS ".capstan-archive" /* see transfer/tier/manifest.h */
 #define FS_TEMPORARY ".capstan-sync-"   /* how temporary names begin */
+#define FS_COMMITS ".capstan-commits"   /* see transfer/commits/history.h */
+#define FS_STAGED ".capstan-stage-" /* how the names of a commit to be begin */
 
 enum fs_type { FS_DIRECTORY, FS_FILE, FS_SYMLINK, FS_SPECIAL };
 
@@ -53,6 +55,9 @@ struct fs_entry {
     bool is_opened_by_ino;
     bool is_held;     /* in the cluster: open() and check() go by `ino` */
     uint64_t version; /* then as capstan_file_version(), while it had a name */
+    uint64_t mark; /* then a write mark, by which it may have grown; 0: none */
+    bool is_snapshot; /* then only its version counts, and not its time */
+    bool is_prefix;   /* on this machine: the file may be longer, and newer */
 };
 
 /* A new file. */
@@ -186,6 +191,13 @@ struct fs *fs_s3_open(const char *url, const struct fs_options *options,
  *  @return NULL without memory. */
 struct fs *fs_s3_clone(const struct fs *repo);
 
+/** The same for a longer prefix. */
+struct fs *fs_s3_clone_below(const struct fs *repo, const char *key);
+
+/** Have the store copy an object, which must be the entry's version.
+ *  @return -EIO or -EPROTO also if the store cannot copy. */
+int fs_s3_copy(struct fs *repo, const struct fs_entry *from, const char *to);
+
 /** Name a new file's upload for other processes; NULL if it has no parts. */
 const char *fs_s3_upload(const struct fs_output *out);
 
@@ -241,6 +253,18 @@ int fs_key_compare(const char *a, const char *b);
 /** True if the path names an object or a manifest of an archive. Pass TOP/KEY
  *  if the top may lie inside an archive. */
 bool fs_key_is_archive(const char *path);
+
+/** True for FS_COMMITS in the top, and for all below it. */
+bool fs_key_is_of_commits(const char *key);
+
+/** True if the key's last name is one that an export has staged. */
+bool fs_is_staged(const char *key);
+
+/** Hash an ETag without its quotes, which only some servers send; 0 for "". */
+uint64_t fs_etag_hash(const char *etag);
+
+/** True if `stored_ns` is `exact_ns` at the resolution of some file system. */
+bool fs_time_fits(int64_t exact_ns, int64_t stored_ns);
 
 /** True if the key names a temporary file, one that is not published. */
 bool fs_is_temporary(const char *key);

@@ -228,6 +228,18 @@ int side_chmod(const struct side *side, const char *path, uint32_t mode)
     return result(chmod(path, mode));
 }
 
+int side_set_mtime(const struct side *side, const char *path, int64_t mtime_ns)
+{
+    const struct timespec times[] = {{.tv_nsec = UTIME_OMIT},
+                                     clock_timespec(mtime_ns)};
+    struct capstan_change change = {.valid = CAPSTAN_SET_MTIME,
+                                    .mtime_ns = mtime_ns};
+
+    if (side->session != NULL)
+        return capstan_setattr(side->session, path, CAPSTAN_NOFOLLOW, &change);
+    return result(utimensat(AT_FDCWD, path, times, AT_SYMLINK_NOFOLLOW));
+}
+
 int side_xattr_get(const struct side_entry *from, const char *name, void *value,
                    size_t room, size_t *length_out)
 {

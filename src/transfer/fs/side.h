@@ -73,6 +73,7 @@ int side_mknod(const struct side *side, const char *path,
                const struct capstan_stat *stat_buf);
 
 int side_chmod(const struct side *side, const char *path, uint32_t mode);
+int side_set_mtime(const struct side *side, const char *path, int64_t mtime_ns);
 
 int side_xattr_get(const struct side_entry *from, const char *name, void *value,
                    size_t room, size_t *length_out);

@@ -18,7 +18,7 @@
 #include "registry/libcurl.h"
 
 #define REPLY_MAX (32u << 20)
-#define HEADERS_MAX 16
+#define HEADERS_MAX 20
 #define ATTEMPTS 8
 #define CONNECT_SEC 10L
 #define SILENCE_SEC 60L
@@ -231,9 +231,20 @@ static void add_headers(struct attempt *attempt)
         add_header(attempt, "range:bytes=%" PRIu64 "-%" PRIu64, request->offset,
                    request->offset + request->length - 1);
     add_header(attempt, "x-amz-content-sha256:%s", attempt->hash);
+    if (request->source != NULL)
+        add_header(attempt, "x-amz-copy-source:%s", request->source);
+    if (request->source != NULL && *request->source_etag != '\0')
+        add_header(attempt, "x-amz-copy-source-if-match:%s",
+                   request->source_etag);
+    if (request->source_length > 0)
+        add_header(
+            attempt, "x-amz-copy-source-range:bytes=%" PRIu64 "-%" PRIu64,
+            request->offset, request->offset + request->source_length - 1);
     add_header(attempt, "x-amz-date:%s", stamp);
     if (request->mtime != NULL)
         add_header(attempt, "x-amz-meta-mtime:%s", request->mtime);
+    if (request->mtime != NULL && request->source != NULL)
+        add_header(attempt, "x-amz-metadata-directive:REPLACE");
     if (options->is_requester_paying)
         add_header(attempt, "x-amz-request-payer:requester");
     if (*keys->token != '\0')
@@ -260,13 +271,14 @@ static void add_headers(struct attempt *attempt)
     add_header(attempt, "%s", authorization);
 }
 
-/* How long the store may be silent. A POST gets longer, since joining the parts
- * of an upload can take minutes. */
+/* How long the store may be silent. A POST or a copy gets longer, since joining
+ * the parts of an upload can take minutes. */
 static long silence_sec(const struct attempt *attempt)
 {
     long patience_sec = attempt->connection->options.patience_sec;
 
-    if (strcmp(attempt->request->method, "POST") == 0)
+    if (strcmp(attempt->request->method, "POST") == 0 ||
+        attempt->request->source != NULL)
         return 10 * SILENCE_SEC;
     return patience_sec != 0 ? (patience_sec + 1) / 2 : SILENCE_SEC;
 }

@@ -34,6 +34,10 @@ struct s3_request {
     void *into;      /* buffer for a ranged GET, or NULL */
     uint64_t offset; /* of the range */
     size_t length;   /* of body or range */
+    /* A PUT that copies: "/BUCKET/KEY", encoded; its ETag, or ""; and for a part,
+     * the length of the range. */
+    const char *source, *source_etag;
+    uint64_t source_length;
     bool is_cleanup; /* one short attempt, also when stopped */
 };
 

@@ -19,6 +19,8 @@
 
 #define BUCKET_MAX 255
 #define ID_MAX 2048 /* of an upload, or of a listing's next page */
+#define COPY_PART                                                              \
+    (UINT64_C(512) << 20) /* 10,000 of them make the largest object */
 #define PAGES_MAX 10000000
 
 struct s3 {
@@ -368,6 +370,78 @@ static int s3_write(struct fs *repo, struct fs_output *out, struct fs_io *io)
     return 0;
 }
 
+static int copy_parts(struct s3 *s3, struct fs_output *out, const char *source,
+                      const char *etag)
+{
+    const struct upload *up = out->state;
+    char query[S3_QUERY_MAX], xml[FS_PART_MAX], part[S3_ETAG_MAX];
+    int rc = 0;
+
+    for (uint64_t at = 0; rc == 0 && at < out->size; at += COPY_PART) {
+        snprintf(query, sizeof(query), "partNumber=%" PRIu64 "&%s",
+                 at / COPY_PART + 1, up->query);
+        rc = call(
+            s3, (struct s3_request){.method = "PUT",
+                                    .key = out->key,
+                                    .query = query,
+                                    .body = "",
+                                    .source = source,
+                                    .source_etag = etag,
+                                    .offset = at,
+                                    .source_length = out->size - at < COPY_PART
+                                                         ? out->size - at
+                                                         : COPY_PART});
+        if (rc == 0 && !s3_xml_text(s3_reply_xml(&s3->connection), "ETag", part,
+                                    sizeof(part)))
+            rc = malformed(s3, out->key);
+        if (rc != 0)
+            break;
+        snprintf(xml, sizeof(xml),
+                 "<Part><PartNumber>%" PRIu64
+                 "</PartNumber><ETag>%s</ETag></Part>",
+                 at / COPY_PART + 1, part);
+        rc = add_xml(s3, out, xml);
+    }
+    return rc;
+}
+
+int fs_s3_copy(struct fs *repo, const struct fs_entry *from, const char *to)
+{
+    struct fs_output out = {
+        .key = to, .size = from->size, .mtime_ns = from->mtime_ns};
+    char whole[2 * PATH_MAX], source[6 * PATH_MAX], etag[S3_ETAG_MAX],
+        mtime[48];
+    struct timespec time = clock_timespec(from->mtime_ns);
+    struct s3 *s3 = (struct s3 *)repo;
+    int rc;
+
+    snprintf(whole, sizeof(whole), "%s/%s", repo->top + strlen(FS_S3) - 1,
+             from->key);
+    s3_encode(whole, true, source);
+    snprintf(etag, sizeof(etag), "%s", from->text);
+    if (from->size <= COPY_PART) {
+        snprintf(mtime, sizeof(mtime), "%lld.%09ld", (long long)time.tv_sec,
+                 time.tv_nsec);
+        rc = call(s3, (struct s3_request){.method = "PUT",
+                                          .key = to,
+                                          .body = "",
+                                          .mtime = mtime,
+                                          .source = source,
+                                          .source_etag = etag});
+        return rc != 0 || s3_xml_text(s3_reply_xml(&s3->connection), "ETag",
+                                      etag, sizeof(etag))
+                   ? rc
+                   : malformed(s3, to);
+    }
+    if ((rc = s3_create(repo, &out)) == 0 &&
+        (rc = copy_parts(s3, &out, source, etag)) == 0 &&
+        (rc = repo->ops->finish(repo, &out)) == 0)
+        rc = repo->ops->publish(repo, &out, NULL);
+    if (out.state != NULL)
+        repo->ops->discard(repo, &out);
+    return rc;
+}
+
 const char *fs_s3_upload(const struct fs_output *out)
 {
     return ((const struct upload *)out->state)->query;
@@ -530,6 +604,19 @@ struct fs *fs_s3_clone(const struct fs *repo)
     memcpy(s3->connection.base, from->connection.base,
            sizeof(s3->connection.base));
     return &s3->repo;
+}
+
+struct fs *fs_s3_clone_below(const struct fs *repo, const char *key)
+{
+    struct s3 *s3 = (struct s3 *)fs_s3_clone(repo);
+
+    if (s3 != NULL) {
+        size_t top = strlen(s3->repo.top), prefix = strlen(s3->prefix);
+
+        snprintf(s3->repo.top + top, sizeof(s3->repo.top) - top, "/%s", key);
+        snprintf(s3->prefix + prefix, sizeof(s3->prefix) - prefix, "%s/", key);
+    }
+    return (struct fs *)s3;
 }
 
 static void s3_close(struct fs *repo)

@@ -19,19 +19,16 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/array.h"
 #include "base/clock.h"
 #include "base/mem.h"
 #include "transfer/sync/pass.h"
-#include "transfer/sync/watch.h"
 #include "transfer/tier/origin.h"
 
 #define SECOND ((int64_t)NS_PER_SEC)
 #define EARLY_COPY_NS (60 * SECOND) /* from a copy's last read to its name */
 #define TICK_NS (SECOND / 100)      /* by which a file system's times may lag */
-#define CLOSE_POLL_US 20000
 
 #define CHANGED "has changed since it was last synced"
 #define NEWER "is newer than its source, which was never synced with it"
@@ -65,7 +62,7 @@ static bool has_same_time(const struct pass *pass, const struct item *item)
     if (from->mtime_ns == to->mtime_ns && from->mtime_ns % SECOND != 0)
         return true;
     if (sync->options.is_from_cluster)
-        return file_time_fits(from->mtime_ns, to->mtime_ns) &&
+        return fs_time_fits(from->mtime_ns, to->mtime_ns) &&
                to->ctime_ns - EARLY_COPY_NS > from->mtime_ns;
     return from->mtime_ns == to->mtime_ns &&
            to->atime_ns - EARLY_COPY_NS > from->mtime_ns;
@@ -192,10 +189,6 @@ int compare_mark_renamed(struct pass *pass)
 static int leave_unchanged(struct sync *sync, struct item *item)
 {
     item->state = ITEM_DONE;
-    item->history.has_exported = item->entry.type == FS_FILE;
-    item->history.exported = file_version_of(&item->there->entry);
-    if (item->history.exported.etag != 0)
-        item->history.exported.mtime_ns = item->entry.mtime_ns;
     sync_count(sync, SYNC_UNCHANGED, &item->entry);
     return 0;
 }
@@ -223,17 +216,11 @@ static int copy(struct item *item, const char *loss)
     return 0;
 }
 
-/* True for an export of `capstan run`, which has no options of sync. */
-static bool is_of_run(const struct sync *sync)
-{
-    return sync->watch != NULL && sync->watch->is_staged;
-}
-
 static const char *name_remedy(const struct sync *sync, const struct item *item)
 {
     if (item->there == NULL)
         return "with --overwrite the source wins";
-    return is_of_run(sync) ? "move it away to let this job's file be exported"
+    return sync->is_of_run ? "move it away to let this job's file be exported"
                            : "with --overwrite the source wins, with --update "
                              "the newer file";
 }
@@ -242,11 +229,16 @@ int compare_conflict(struct worker *worker, struct item *item, const char *what)
 {
     struct sync *sync = worker->pass->sync;
 
+    /* One conflict must not stop all commits. They set the other file aside. */
+    if (sync->options.is_watching && !sync->options.is_updating) {
+        item->is_foreign = true;
+        return copy(item, NULL);
+    }
     item->state = ITEM_FAILED;
-    item->hold = HOLD_MARKERS;
+    item->holds_back = item->is_conflict = true;
     if (sync->options.shares > 0)
         return 0;
-    if (item->history.failures == 0)
+    if (!sync->is_adopting)
         sync_tell(sync, worker->to, item->entry.key,
                   "conflict: %s, and is left alone; %s", what,
                   name_remedy(sync, item));
@@ -351,7 +343,7 @@ static bool is_outside(const struct comparison *c,
            (was->etag != 0 ? was->etag == now.etag
             : outside_of(c)->ops->is_flat
                 ? was->mtime_ns == now.mtime_ns
-                : file_time_fits(was->mtime_ns, now.mtime_ns));
+                : fs_time_fits(was->mtime_ns, now.mtime_ns));
 }
 
 static bool is_inside_as_recorded(const struct comparison *c)
@@ -488,7 +480,7 @@ static int settle_conflict(struct comparison *c, const char *what)
                     c->outside.key != NULL ? "changed" : "been removed");
     rc = compare_conflict(c->worker, c->item, what);
     if (is_stale) /* it is no part of what the source has written since */
-        c->item->hold = HOLD_NOTHING;
+        c->item->holds_back = false;
     return rc;
 }
 
@@ -497,7 +489,7 @@ static int settle_conflict(struct comparison *c, const char *what)
 static int keep_newer(struct comparison *c)
 {
     int rc =
-        is_of_run(c->sync) && !is_inside_as_recorded(c) ? compare_bytes(c) : 1;
+        c->sync->is_of_run && !is_inside_as_recorded(c) ? compare_bytes(c) : 1;
 
     if (rc != 0)
         return rc > 0 ? skip(c->worker, c->item, NULL) : -1;
@@ -510,15 +502,12 @@ static int keep_newer(struct comparison *c)
  * place by another path. */
 static int choose(struct comparison *c, bool is_imported)
 {
-    const struct item_history *history = &c->item->history;
     bool is_before = is_outside_as_before(c),
          is_same = is_outside_as_recorded(c);
 
     if (c->sync->options.is_updating && is_newer_there(c))
         return keep_newer(c);
-    if (history->has_exported && is_outside(c, &history->exported))
-        return copy(c->item, NULL);
-    if (!c->marks.has_record && !history->has_exported) {
+    if (!c->marks.has_record) {
         if (is_imported && c->is_export && is_newer_there(c))
             return settle_conflict(c, NEWER);
         if (c->sync->options.is_overwriting || c->sync->options.is_updating)
@@ -618,27 +607,13 @@ static int compare_missing(struct comparison *c)
     return copy(c->item, NULL);
 }
 
-/* Linux tells a mount of a file's last close only after the program has ended. */
-static int read_marks(struct comparison *c)
-{
-    const struct watch *watch = c->sync->watch;
-    int rc;
-
-    while ((rc = record_read(c->worker->session, c->inside.ino, c->path,
-                             &c->record, &c->marks)) == 0 &&
-           c->marks.is_open && !c->marks.is_killed &&
-           !publish_is_log(c->inside.key) && watch != NULL &&
-           tool_now_ns() < watch->closes_due_ns)
-        usleep(CLOSE_POLL_US);
-    return rc;
-}
-
 static int compare_files(struct comparison *c)
 {
     struct capstan_tier_stat tier = {.has_origin = false};
     enum origin_match match = ORIGIN_OTHER;
     bool is_imported, is_as_recorded;
-    int rc = read_marks(c);
+    int rc = record_read(c->worker->session, c->inside.ino, c->path, &c->record,
+                         &c->marks);
     bool may_be_written = rc == 0 && c->marks.has_record &&
                           heed_token(&c->record, c->inside.token, c->is_export);
 
@@ -674,14 +649,14 @@ static int compare_files(struct comparison *c)
     is_as_recorded = is_inside_as_recorded(c) && is_outside_as_recorded(c);
     if (is_as_recorded ||
         (c->outside.type == FS_FILE && c->inside.size == c->outside.size &&
-         file_time_fits(c->inside.mtime_ns, c->outside.mtime_ns)))
+         fs_time_fits(c->inside.mtime_ns, c->outside.mtime_ns)))
         return compare_alike(c, is_as_recorded);
     return choose(c, is_imported && strcmp(basename(tier.origin.key),
                                            basename(c->inside.key)) == 0);
 }
 
-/* Fail a replacement while a program is rewriting the file. --watch waits for
- * the program instead. A checkpoint file's first save counts as such a rewrite. */
+/* Fail a replacement while a program is rewriting the file. A commit has
+ * its own rule. A checkpoint file's first save counts as such a rewrite. */
 static int check_closed(const struct comparison *c)
 {
     const struct sync_options *options = &c->sync->options;
@@ -693,15 +668,13 @@ static int check_closed(const struct comparison *c)
         item->is_open |=
             fs_commit_find(c->worker->to, &c->outside, false).end != 0;
     if (item->state != ITEM_COPY || !item->is_open || item->there == NULL ||
-        options->is_watching || options->is_overwriting)
+        c->sync->is_committing || options->is_overwriting)
         return 0;
     item->state = ITEM_FAILED;
     if (publish_is_table(item->entry.key))
-        item->hold = HOLD_NOTHING;
+        item->holds_back = false;
     fs_fail(c->is_export ? c->worker->from : c->worker->to, -ESTALE,
-            item->entry.key,
-            "a program has emptied it and has not closed it; if that program "
-            "has died, --overwrite copies all the same");
+            item->entry.key, COMPARE_NOT_CLOSED);
     return sync_fail(c->sync, c->is_export ? c->worker->from : c->worker->to);
 }
 
@@ -712,7 +685,7 @@ int compare_item(struct worker *worker, void *job)
     struct fs_entry there = {.key = NULL, .text = ""};
 
     item->state = ITEM_FAILED;
-    item->hold = HOLD_MARKERS;
+    item->holds_back = true;
     if (worker == NULL)
         return -1;
     c.sync = worker->pass->sync;
@@ -731,6 +704,8 @@ int compare_item(struct worker *worker, void *job)
         return copy(item, "was no regular file");
     c.inside = c.is_export ? item->entry : there;
     c.outside = c.is_export ? there : item->entry;
+    if (item->stored != NULL)
+        c.outside.key = item->stored;
     pass_outside_path(worker->pass, item->entry.key, c.path);
     return compare_files(&c) == 0 ? check_closed(&c) : -1;
 }

@@ -131,21 +131,8 @@ static bool has_files(const struct inventory *source)
     return false;
 }
 
-static bool has_marker(const struct inventory *all, bool only_due)
-{
-    for (size_t i = 0; i < all->count; i++) {
-        const struct item *item = &all->items[i];
-
-        if (!is_directory(item) && (!only_due || item->state == ITEM_DUE) &&
-            publish_is_marker(item->entry.key) &&
-            !publish_is_pointer(item->entry.key))
-            return true;
-    }
-    return false;
-}
-
 /* Find a reason to refuse --delete: the files of an archive or cluster, an
- * empty source, the last whole checkpoint, or --max-delete.
+ * empty source, or --max-delete.
  * @param why  FS_ERROR_MAX bytes; "" if there is none.
  * @return false: the reason is not a failure. */
 static bool find_objection(struct pass *pass, char *why)
@@ -184,13 +171,7 @@ static bool find_objection(struct pass *pass, char *why)
         snprintf(why, FS_ERROR_MAX,
                  "%s has no files, as if it were not mounted or not filled yet",
                  options->source);
-        return pass->sync->watch == NULL;
-    } else if (pass->sync->watch != NULL && has_marker(&pass->there, true) &&
-               !has_marker(pass->source, false)) {
-        snprintf(why, FS_ERROR_MAX,
-                 "%s has no checkpoint with a marker, but %s has",
-                 options->source, options->destination);
-        return false;
+        return !pass->sync->is_watched;
     } else if (files > options->delete_max) {
         snprintf(why, FS_ERROR_MAX,
                  "%" PRIu64 " files would go, and --max-delete allows %" PRIu64,
@@ -213,7 +194,7 @@ int delete_check(struct pass *pass)
     }
     is_failure = find_objection(pass, why);
     pass->is_deleting = *why == '\0';
-    if (!pass->is_deleting && !(sync_is_looking(sync) && sync->has_objected))
+    if (!pass->is_deleting && !(sync->is_looking && sync->has_objected))
         tool_error("--delete", "nothing is deleted: %s", why);
     sync->has_objected = !pass->is_deleting;
     return pass->is_deleting || !is_failure ? 0 : -1;

@@ -54,7 +54,10 @@ static int open_source(struct fs *from, const struct range_order *order,
                            directory_source(from));
     if (!from->ops->is_flat && (rc = from->ops->stat(from, entry)) != 0)
         return rc == -ENOENT ? HELPER_UNSEEN : rc;
-    if (entry->size != order->size || entry->mtime_ns != order->mtime_ns)
+    entry->is_prefix = order->is_prefix;
+    if (entry->is_prefix)
+        entry->mtime_ns = order->mtime_ns;
+    else if (entry->size != order->size || entry->mtime_ns != order->mtime_ns)
         return fs_fail_changed(from, entry->key);
     return from->ops->open(from, entry, &size);
 }
@@ -67,8 +70,7 @@ static int open_temporary(struct fs *to, const struct range_order *order,
 
     if (to->session != NULL)
         return open_handle(to, key, &order->to, file);
-    tool_path(path, "%s/%.*s%s", to->top, (int)(basename(key) - key), key,
-              name);
+    tool_path(path, "%s/%s", to->top, name);
     if ((file->fd = open(path, O_WRONLY | O_NOFOLLOW | O_CLOEXEC)) >= 0 &&
         lseek(file->fd, (off_t)order->offset, SEEK_SET) >= 0)
         return 0;
@@ -118,8 +120,8 @@ static void serve_order(struct copier *copier, const struct range_order *order)
     }
     copier->from->ops->release(copier->from);
     text = rc == 0 ? part : copier->failed->error;
-    printf(AGENTS_VERDICT "%" PRIu32 " %d %" PRId64 " %.800s\n", order->slot,
-           rc, copy.from.mtime_ns, text);
+    printf(AGENTS_VERDICT "%" PRIu32 " %d %" PRId64 " %" PRIx32 " %.800s\n",
+           order->slot, rc, copy.from.mtime_ns, copy.crc, text);
     fflush(stdout);
 }
 
@@ -138,6 +140,7 @@ static void *serve(void *arg)
         _exit(TOOL_FAILED);
     for (;; read_order(&order)) {
         copier.to = order.is_snapshot ? copier.from : to;
+        copier.is_summing = order.is_summing;
         serve_order(&copier, &order);
     }
     return NULL;

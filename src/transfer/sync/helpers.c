@@ -23,6 +23,7 @@
 #include "admin/deploy/agents.h"
 #include "admin/deploy/hosts.h"
 #include "base/clock.h"
+#include "base/crc32c.h"
 #include "base/mem.h"
 #include "transfer/fs/directory.h"
 
@@ -90,7 +91,7 @@ static void give_up(struct helpers *helpers, struct helper *helper,
 }
 
 static void end_range(struct helper *helper, struct slot *slot, int code,
-                      const char *text)
+                      uint32_t crc, const char *text)
 {
     struct job *job = slot->job;
 
@@ -98,6 +99,10 @@ static void end_range(struct helper *helper, struct slot *slot, int code,
         tool_error(helper->agent.host, "%s; this host tries it", text);
     job->is_failed |= code != 0;
     job->copy->is_local |= code != 0;
+    /* A CRC is linear: ranges add what they differ by from zeros, in any order. */
+    job->copy->crc ^=
+        crc32c_join(crc ^ crc32c_zeros(slot->length), 0,
+                    job->order.size - slot->offset - slot->length);
     job->running--;
     job->unchecked++;
     if (job->parts != NULL)
@@ -114,6 +119,7 @@ static const char *take_line(struct helper *helper, const char *line)
     int64_t mtime_ns;
     char ready[64];
     unsigned index;
+    uint32_t crc;
     int code, used;
 
     if (words == NULL) {
@@ -126,8 +132,8 @@ static const char *take_line(struct helper *helper, const char *line)
              sizeof(struct range_order));
     if (*words == *ready && !(helper->is_ready = strcmp(words, ready) == 0))
         return "has another release of Capstan";
-    if (sscanf(words, "%9u %9d %" SCNd64 " %n", &index, &code, &mtime_ns,
-               &used) != 3 ||
+    if (sscanf(words, "%9u %9d %" SCNd64 " %" SCNx32 " %n", &index, &code,
+               &mtime_ns, &crc, &used) != 4 ||
         index >= HELPER_SLOTS || (slot = &helper->slots[index])->sent_ns == 0)
         return NULL;
     if (slot->job != NULL && code == HELPER_UNSEEN)
@@ -135,7 +141,7 @@ static const char *take_line(struct helper *helper, const char *line)
     if (slot->job != NULL && code == 0)
         slot->job->copy->out.mtime_ns = mtime_ns;
     if (slot->job != NULL)
-        end_range(helper, slot, code, words + used);
+        end_range(helper, slot, code, crc, words + used);
     *slot = (struct slot){.job = NULL};
     helper->load--;
     return NULL;
@@ -357,6 +363,9 @@ static void describe(struct job *job, const char *name)
     order->is_snapshot = from == job->copier->to;
     order->is_sparse = job->copy->out.is_sparse;
     order->is_followed = entry->is_followed;
+    order->is_prefix = entry->is_prefix;
+    order->is_summing = job->copier->is_summing;
+    job->copy->crc = crc32c_zeros(entry->size);
     order->size = entry->size;
     order->mtime_ns = entry->mtime_ns;
     order->commit = job->copy->commit;
@@ -404,7 +413,7 @@ static int copy_ranges(struct helpers *helpers, struct job *job, unsigned ready)
                  1) *
                 RANGE_UNIT;
     job->step = job->step < RANGE_MAX ? job->step : RANGE_MAX;
-    describe(job, basename(file->temporary));
+    describe(job, file->temporary + strlen(job->copier->to->top) + 1);
     if (file->file.remote != NULL)
         capstan_file_handle(file->file.remote, &job->order.to);
     if ((rc = run(helpers, job)) == 0)

@@ -8,7 +8,8 @@
  *
  *     ready RELEASE SIZE     once; SIZE is that of struct range_order
  *     here BYTES             every second
- *     SLOT CODE MTIME TEXT   a range is durable, or has failed; TEXT is the XML
+ *     SLOT CODE MTIME CRC TEXT
+ *                            a range is durable, or has failed; TEXT is the XML
  *                            for a part in S3, or the error
  *
  * Units    bytes.
@@ -32,12 +33,12 @@
 struct range_order {
     uint32_t length; /* the bytes that are sent: unused `texts` are not */
     uint32_t slot;
-    bool is_snapshot, is_sparse, is_followed;
+    bool is_snapshot, is_sparse, is_followed, is_prefix, is_summing;
     uint64_t offset, end, size;
     int64_t mtime_ns;
     struct fs_commit commit;
     struct capstan_handle from, to; /* for the sides in the cluster */
-    /* The key, the source's ETag, and the temporary name or the upload */
+    /* The key, the source's ETag, and the temporary key or the upload */
     char texts[3 * PATH_MAX];
 };
 

@@ -14,33 +14,82 @@ struct reader {
     struct inventory *inventory;
 };
 
+/* Give an entry its own key and text, in one allocation. */
+static bool own_texts(struct fs_entry *entry)
+{
+    size_t key_size = strlen(entry->key) + 1,
+           text_size = strlen(entry->text) + 1;
+    char *texts = malloc(key_size + text_size);
+
+    if (texts == NULL)
+        return false;
+    memcpy(texts, entry->key, key_size);
+    memcpy(texts + key_size, entry->text, text_size);
+    entry->key = texts;
+    entry->text = texts + key_size;
+    return true;
+}
+
+struct item *inventory_add(struct inventory *all, const struct fs_entry *entry)
+{
+    struct item item = {.entry = *entry};
+
+    if (mem_reserve(&all->items, &all->room, all->count + 1, sizeof(item)) !=
+            0 ||
+        !own_texts(&item.entry))
+        return NULL;
+    all->items[all->count] = item;
+    return &all->items[all->count++];
+}
+
+void inventory_set_text(struct item *item, const char *text)
+{
+    struct fs_entry entry = item->entry;
+
+    entry.text = text;
+    if (strcmp(text, item->entry.text) == 0 || !own_texts(&entry))
+        return;
+    free((char *)item->entry.key);
+    item->entry = entry;
+}
+
+int inventory_copy(const struct inventory *all, struct inventory *copy)
+{
+    *copy = (struct inventory){.has_gap = all->has_gap};
+    if ((copy->items = mem_calloc(all->count + 1, sizeof(*copy->items))) ==
+        NULL)
+        return -ENOMEM;
+    for (; copy->count < all->count; copy->count++) {
+        copy->items[copy->count] = all->items[copy->count];
+        if (!own_texts(&copy->items[copy->count].entry)) {
+            inventory_fini(copy);
+            return -ENOMEM;
+        }
+    }
+    return 0;
+}
+
 static int add(void *ctx, const struct fs_entry *entry)
 {
     const struct reader *reader = ctx;
-    struct inventory *all = reader->inventory;
-    size_t key_size = strlen(entry->key) + 1,
-           text_size = strlen(entry->text) + 1;
-    struct item item = {.entry = *entry};
-    char *texts;
-    int rc;
+    int skip = reader->repo->ops->is_flat ? 0 : FS_SKIP;
+    bool is_excluded = fs_is_staged(entry->key) ||
+                       patterns_exclude(reader->options->patterns, entry->key,
+                                        entry->type == FS_DIRECTORY);
+    struct item *item;
 
     if (tool_interrupted())
         return fs_fail(reader->repo, -ECANCELED, "", "interrupted");
-    item.is_excluded = patterns_exclude(reader->options->patterns, entry->key,
-                                        entry->type == FS_DIRECTORY);
-    rc = item.is_excluded && !reader->repo->ops->is_flat ? FS_SKIP : 0;
-    if (item.is_excluded && !reader->options->keeps_excluded)
-        return rc;
-    if (mem_reserve(&all->items, &all->room, all->count + 1, sizeof(item)) !=
-            0 ||
-        (texts = malloc(key_size + text_size)) == NULL)
+    if (fs_key_is_of_commits(entry->key)) {
+        reader->inventory->has_commits = true;
+        return skip;
+    }
+    if (is_excluded && !reader->options->keeps_excluded)
+        return skip;
+    if ((item = inventory_add(reader->inventory, entry)) == NULL)
         return fs_fail(reader->repo, -ENOMEM, "", "%s", strerror(ENOMEM));
-    memcpy(texts, entry->key, key_size);
-    memcpy(texts + key_size, entry->text, text_size);
-    item.entry.key = texts;
-    item.entry.text = texts + key_size;
-    all->items[all->count++] = item;
-    return rc;
+    item->is_excluded = is_excluded;
+    return is_excluded ? skip : 0;
 }
 
 static int compare_key(const void *key, const void *item)
@@ -120,6 +169,25 @@ static void find_parents(struct inventory *all)
     }
 }
 
+void inventory_sort(struct inventory *all)
+{
+    ARRAY_SORT(all->items, all->count, compare);
+    find_parents(all);
+}
+
+void inventory_drop_excluded(struct inventory *all)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < all->count; i++)
+        if (all->items[i].is_excluded)
+            free((char *)all->items[i].entry.key);
+        else
+            all->items[count++] = all->items[i];
+    all->count = count;
+    find_parents(all);
+}
+
 /* List only the name `only`; a directory of that name is not read.
  * @return as list(). */
 static int list_one(struct reader *reader)
@@ -148,9 +216,7 @@ int inventory_read(struct fs *repo, const struct inventory_options *options,
                                : repo->ops->list(repo, add, &reader);
     if (rc != 0)
         inventory_fini(all);
-    else if (all->count > 0)
-        qsort(all->items, all->count, sizeof(*all->items), compare);
-    find_parents(all);
+    inventory_sort(all);
     return rc;
 }
 

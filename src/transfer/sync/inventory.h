@@ -10,42 +10,38 @@
 #ifndef CAPSTAN_TRANSFER_SYNC_INVENTORY_H
 #define CAPSTAN_TRANSFER_SYNC_INVENTORY_H
 
-#include "transfer/fs/fs.h"
+#include "transfer/commits/manifest.h"
+#include "transfer/fs/commit.h"
 #include "transfer/sync/patterns.h"
 #include "transfer/sync/record.h"
 
 enum item_state {
-    ITEM_DUE,     /* to be compared; in a destination: to be deleted */
-    ITEM_COPY,    /* to be copied */
-    ITEM_WAITING, /* --watch: it has just changed, or is held back */
-    ITEM_LATER,   /* --watch: a newer checkpoint goes first */
+    ITEM_DUE,  /* to be compared; in a destination: to be deleted */
+    ITEM_COPY, /* to be copied */
     ITEM_FAILED,
     ITEM_LEFT, /* left out on purpose */
     ITEM_DONE, /* in a destination: it stays */
     ITEM_REMOVED
 };
 
-/* Which other items an item holds back as long as it is not copied. */
-enum item_hold {
-    HOLD_NOTHING,
-    HOLD_MARKERS, /* the younger markers of the directories above it */
-    HOLD_ALL      /* all that is younger */
+/* What --watch remembers of a file from look to look. Its times are looks'. */
+struct item_history {
+    uint64_t
+        begun_ns; /* it was made, emptied, or first changed after a commit */
+    uint64_t changed_ns; /* it was last changed other than by an append */
+    uint64_t grown_ns;
+    uint64_t mark, mark_size; /* a write mark, and its size at that time */
+    uint32_t changes;         /* looks that found the name changed, in a row */
+    bool is_rewritten;        /* in place */
+    bool is_open;
+    bool is_long_lived; /* it was open at a cut */
 };
 
-/* What --watch remembers of a name. */
-struct item_history {
-    uint16_t changes;    /* looks that found it changed since it was exported */
-    uint16_t streak;     /* of them, those in a row up to now */
-    uint16_t rests;      /* looks since it last changed */
-    uint16_t failures;   /* of this version */
-    uint16_t open_looks; /* since it was first found open; 0: it is not */
-    int64_t opened_ns;   /* its time then */
-    bool is_growing;     /* fast, as a log does not */
-    bool is_replaced;    /* the name has had another version */
-    bool is_rewritten;   /* one of its inodes has changed in place */
-    uint64_t generation; /* the last exported commit of a checkpoint file */
-    bool has_exported;
-    struct file_version exported; /* as it then was in the destination */
+/* What is exported for an item. */
+struct held {
+    struct fs_entry source; /* its inode, or a snapshot of it */
+    struct fs_commit commit;
+    char *bytes; /* a small file's; else NULL */
 };
 
 struct item {
@@ -58,8 +54,11 @@ struct item {
                                  directories */
     struct item *obstacle;    /* the destination's otherwise */
     const char *loss;         /* not NULL: say this when `there` is replaced */
-    struct held *held;        /* see hold.h; may be NULL */
-    enum item_hold hold;
+    /* Its entry in the repository's commit, if the repository has that version. */
+    const struct commit_entry *committed;
+    const char *stored;  /* not NULL: the key under which the source has it */
+    bool holds_back;     /* while it is not copied, younger markers are not */
+    bool is_written;     /* a directory: names in its copy change */
     bool is_open;        /* a program rewrites it */
     bool is_crowded;     /* as struct record_marks says */
     bool lacks_acl;      /* the same, in an export */
@@ -67,7 +66,22 @@ struct item {
     bool has_gap;        /* a directory: a name in it cannot be read */
     bool is_needed;      /* a directory that is to be made */
     bool may_be_renamed; /* over a file of its size and time */
+
+    /* Of a cut (transfer/watch): */
     struct item_history history;
+    struct held *held;            /* may be NULL */
+    struct commit_change *change; /* may be NULL */
+    const char *target;  /* not NULL: the key under which it is staged */
+    uint64_t mark;       /* the write mark of its capture; 0: none */
+    uint64_t known;      /* not 0: only the bytes behind these are copied */
+    int64_t recorded_ns; /* its ctime after its export */
+    bool has_grown;      /* it begins with its committed version */
+    bool is_moving;      /* it changed during the cut */
+    bool is_spoiled;     /* it changed during its export */
+    bool is_compared;    /* by this export */
+    bool has_copy;       /* after its export: the repository has this name */
+    bool is_conflict;
+    bool is_foreign; /* the file that it replaces is not ours */
 
     /* Of a destination: */
     bool is_excluded;
@@ -76,7 +90,8 @@ struct item {
 struct inventory {
     struct item *items;
     size_t count, room;
-    bool has_gap; /* of the top, as an item's */
+    bool has_gap;     /* of the top, as an item's */
+    bool has_commits; /* FS_COMMITS is there; it is never listed */
 };
 
 struct inventory_options {
@@ -91,6 +106,20 @@ struct inventory_options {
 int inventory_read(struct fs *repo, const struct inventory_options *options,
                    struct inventory *inventory_out);
 void inventory_fini(struct inventory *inventory);
+
+/** Append an item with copies of the entry's texts; inventory_sort() follows.
+ *  @return NULL without memory. */
+struct item *inventory_add(struct inventory *inventory,
+                           const struct fs_entry *entry);
+void inventory_sort(struct inventory *inventory);
+void inventory_drop_excluded(struct inventory *inventory);
+
+/** @return 0 or -ENOMEM. */
+int inventory_copy(const struct inventory *inventory,
+                   struct inventory *copy_out);
+
+/** Give a link another target, if there is memory for that. */
+void inventory_set_text(struct item *item, const char *text);
 
 /** Find the item with this key. If S3 has both a file and a directory of that
  *  name, this is the file.

@@ -77,7 +77,7 @@ static bool is_version(const struct fs_entry *now,
                        const struct fs_entry *wanted)
 {
     return now->size == wanted->size &&
-           file_time_fits(wanted->mtime_ns, now->mtime_ns);
+           fs_time_fits(wanted->mtime_ns, now->mtime_ns);
 }
 
 /* Do one record's rename, unless it is done. @return false: it cannot be. */

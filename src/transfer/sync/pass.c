@@ -27,8 +27,7 @@
 #include "transfer/fs/side.h"
 #include "transfer/fs/walk.h"
 #include "transfer/sync/helpers.h"
-#include "transfer/sync/hold.h"
-#include "transfer/sync/watch.h"
+#include "transfer/sync/stage_in.h"
 #include "transfer/tier/origin.h"
 
 struct fs *pass_reopen(const struct fs *repo, struct capstan_session *session)
@@ -57,7 +56,8 @@ static struct worker worker_of(struct pass *pass,
             .progress = &sync->progress,
             .guard = {.index = sync->import == NULL ? &pass->origins : NULL,
                       .session = session},
-            .is_summing = sync->options.is_verifying,
+            .is_summing = sync->options.is_verifying || sync->is_committing ||
+                          sync->staging != NULL,
             .is_forced = sync->options.is_overwriting,
             .announce = transfer_tell_loss,
             .delegate = sync->helpers != NULL ? helpers_copy : NULL,
@@ -219,7 +219,7 @@ static void match(struct pass *pass, struct item *item)
     item->there = there;
     item->obstacle = inventory_find_kind(&pass->there, key, !is_directory);
     if (item->state != ITEM_FAILED) /* in an earlier pass over this listing */
-        item->hold = HOLD_NOTHING;
+        item->holds_back = false;
     pass->is_incomplete |= item->state == ITEM_FAILED;
     item->loss = NULL;
     item->may_be_renamed = false;
@@ -234,7 +234,7 @@ static void visit(struct pass *pass, struct item *item)
     const struct fs_entry *entry = &item->entry;
     struct sync *sync = pass->sync;
 
-    item->hold = HOLD_MARKERS;
+    item->holds_back = true;
     if (sync->options.shares > 0 &&
         (is_second(pass, item) || !is_of_share(sync, item))) {
         item->state = ITEM_LEFT;
@@ -265,7 +265,7 @@ static void visit(struct pass *pass, struct item *item)
     }
 }
 
-static void visit_all(struct pass *pass)
+void pass_visit_all(struct pass *pass)
 {
     struct item *items = pass->source->items;
 
@@ -279,7 +279,7 @@ static void visit_all(struct pass *pass)
 /* Mark the directories that are to be made. An export skips one whose files are
  * all left out, since its owner may have removed it. With --include, empty ones
  * are skipped too. */
-static void mark_needed(struct pass *pass)
+void pass_mark_needed(struct pass *pass)
 {
     struct inventory *source = pass->source;
 
@@ -350,10 +350,13 @@ static void prepare_all(struct pass *pass)
 {
     struct inventory *source = pass->source;
 
-    mark_needed(pass);
+    pass_mark_needed(pass);
     for (size_t i = 0; i < source->count && !sync_is_stopped(pass->sync); i++) {
         struct item *item = &source->items[i];
 
+        if (item->parent < source->count &&
+            (item->state == ITEM_COPY || item->there == NULL))
+            source->items[item->parent].is_written = true;
         if (prepare(pass, item) != 0) {
             pass->is_failed = true;
             keep_below(source, item, ITEM_COPY, ITEM_FAILED);
@@ -433,94 +436,113 @@ static int list_destination(struct pass *pass)
     return rc == 0 ? 0 : sync_fail(sync, to);
 }
 
-static void name_outside(struct pass *pass)
+void pass_name_place(const struct fs *repo, char *path)
 {
-    const struct sync *sync = pass->sync;
-    const struct fs *repo =
-        sync->options.is_from_cluster ? sync->to : sync->from;
-
-    if (repo->ops->is_flat || realpath(repo->top, pass->outside) == NULL)
-        tool_path(pass->outside, "%s", repo->top);
-    if (strcmp(pass->outside, "/") == 0)
-        *pass->outside = '\0';
+    if (repo->ops->is_flat || realpath(repo->top, path) == NULL)
+        tool_path(path, "%s", repo->top);
+    if (strcmp(path, "/") == 0)
+        *path = '\0';
 }
 
-/* Choose what --watch exports in this pass, and hold it. @return 0 or -1. */
-static int select_watched(struct pass *pass)
+void pass_match(struct pass *pass)
 {
-    struct watch *watch = pass->sync->watch;
+    delete_sweep(pass);
+    for (size_t i = 0; i < pass->source->count; i++)
+        match(pass, &pass->source->items[i]);
+}
 
-    if (settle_all(pass) != 0)
-        return -1;
-    watch->has_put_off = watch->is_newest_first && newest_put_off_older(pass);
-    if (watch->is_last)
-        return 0;
-    hold_take(pass->sync, ITEM_COPY);
-    if (watch->is_outrun)
-        hold_snapshot(pass);
-    return 0;
+/* Give the directories their times, where their owner is the caller. Programs order
+ * their checkpoints by them. */
+static void set_times(struct pass *pass)
+{
+    struct fs *to = pass->sync->to;
+    char path[PATH_MAX];
+
+    for (size_t i = 0; i < pass->source->count; i++) {
+        const struct item *item = &pass->source->items[i];
+
+        if (item->entry.type == FS_DIRECTORY && item->state == ITEM_DONE &&
+            item->entry.mtime_ns != 0 &&
+            (item->there == NULL || item->is_written ||
+             !fs_time_fits(item->entry.mtime_ns,
+                           item->there->entry.mtime_ns)) &&
+            fs_path(to, item->entry.key, path) == 0)
+            side_set_mtime(&(struct side){to->session}, path,
+                           item->entry.mtime_ns);
+    }
 }
 
 static void run(struct pass *pass, enum sync_extent extent)
 {
     struct sync *sync = pass->sync;
 
-    name_outside(pass);
-    delete_sweep(pass);
-    for (size_t i = 0; i < pass->source->count; i++)
-        match(pass, &pass->source->items[i]);
+    pass_match(pass);
     pass->is_failed |= delete_check(pass) != 0;
     if (extent == SYNC_CHECK)
         return;
     if (extent == SYNC_ALL) {
         pass->is_failed |= compare_mark_renamed(pass) != 0;
-        visit_all(pass);
+        pass_visit_all(pass);
     }
-    if (sync->options.is_watching && select_watched(pass) != 0) {
-        pass->is_failed = true;
-        return;
-    }
-    if (sync->options.shares > 0)
+    if (sync->options.shares > 0) {
         leave_checkpoints(pass);
-    else if (!sync->options.is_watching)
+    } else {
         pass->is_failed |= delete_stale_markers(pass) != 0;
-    if (sync->options.shares == 0)
         prepare_all(pass);
+    }
     if (extent != SYNC_ALL || sync_is_stopped(sync))
         return;
     pass->is_failed |= publish_all(pass) != 0;
-    if (sync->report.file != NULL)
-        newest_note_exported(pass);
     if (pass->is_deleting && !pass->is_failed && !pass->is_incomplete &&
         sync->counts.failed == sync->failed_before && !sync_is_stopped(sync))
         pass->is_failed |= delete_rest(pass) != 0;
+    if (!sync->to->ops->is_flat && !sync->options.is_dry &&
+        sync->options.shares == 0 && sync->import == NULL &&
+        !sync_is_stopped(sync))
+        set_times(pass);
+}
+
+int pass_begin(struct pass *pass, struct sync *sync, struct inventory *source)
+{
+    *pass = (struct pass){
+        .sync = sync,
+        .source = source,
+        .is_deleting = sync->options.is_deleting && sync->unread == 0 &&
+                       sync->options.shares == 0,
+        .origins = ORIGIN_INDEX_INIT,
+        .ops = {&sync->options.place, pass, worker_create, worker_destroy, work,
+                drop, weigh, work_many}};
+    pass->self = worker_of(pass, sync->session, sync->from, sync->to);
+    sync->failures_in_a_row = 0;
+    sync->failed_before = sync->counts.failed;
+    if (list_destination(pass) != 0)
+        return -1;
+    pass_name_place(sync->options.is_from_cluster ? sync->to : sync->from,
+                    pass->outside);
+    return 0;
+}
+
+int pass_end(struct pass *pass)
+{
+    if (pass->pool != NULL && pool_end(&pass->pool) != 0)
+        pass->is_failed = true;
+    copier_fini(&pass->self.copier);
+    origin_index_fini(&pass->origins);
+    inventory_fini(&pass->there);
+    return pass->is_failed || sync_is_stopped(pass->sync) ? -1 : 0;
 }
 
 int sync_pass(struct sync *sync, struct inventory *source,
               enum sync_extent extent)
 {
-    struct pass pass = {.sync = sync,
-                        .source = source,
-                        .is_deleting = sync->options.is_deleting &&
-                                       sync->unread == 0 &&
-                                       sync->options.shares == 0,
-                        .origins = ORIGIN_INDEX_INIT,
-                        .ops = {&sync->options.place, &pass, worker_create,
-                                worker_destroy, work, drop, weigh, work_many}};
+    struct pass pass;
 
-    pass.self = worker_of(&pass, sync->session, sync->from, sync->to);
-    sync->failures_in_a_row = 0;
-    sync->failed_before = sync->counts.failed;
-    if (list_destination(&pass) != 0)
+    if (pass_begin(&pass, sync, source) != 0)
         return -1;
-    run(&pass, extent);
-    if (pass.pool != NULL && pool_end(&pass.pool) != 0)
-        pass.is_failed = true;
-    sync->is_behind = pass.is_incomplete;
-    copier_fini(&pass.self.copier);
-    origin_index_fini(&pass.origins);
-    inventory_fini(&pass.there);
-    return pass.is_failed || sync_is_stopped(sync) ? -1 : 0;
+    sync->has_commits = pass.there.has_commits && sync->options.is_from_cluster;
+    if (!sync->has_commits)
+        run(&pass, extent);
+    return pass_end(&pass);
 }
 
 /* The keys of the source that cannot be read, as argz(3) has them. */
@@ -631,7 +653,7 @@ static int read_source(struct sync *sync, struct inventory *source_out)
     return rc;
 }
 
-int sync_list(struct sync *sync, struct inventory *source_out)
+int pass_list(struct sync *sync, struct inventory *source_out)
 {
     int rc = read_source(sync, source_out);
 
@@ -645,6 +667,12 @@ int sync_list(struct sync *sync, struct inventory *source_out)
     return rc == 0 || sync->is_missing ? 0 : sync_fail(sync, sync->from);
 }
 
+int sync_list(struct sync *sync, struct inventory *source_out)
+{
+    return sync->options.is_from_cluster ? pass_list(sync, source_out)
+                                         : stage_in_list(sync, source_out);
+}
+
 int sync_once(struct sync *sync, enum sync_extent extent)
 {
     struct inventory source = {.count = 0};
@@ -653,7 +681,7 @@ int sync_once(struct sync *sync, enum sync_extent extent)
     if (rc == 0)
         rc = sync_pass(sync, &source, extent);
     inventory_fini(&source);
-    if (extent != SYNC_ALL || sync->options.shares > 0)
+    if (extent != SYNC_ALL || sync->options.shares > 0 || sync->has_commits)
         return rc;
     sync->counts.failed += sync->unread;
     return sync->counts.failed > 0 ? -1 : rc;

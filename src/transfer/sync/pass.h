@@ -4,9 +4,6 @@
  *
  *     pass.c       matches the two listings, and makes directories
  *     compare.c    classifies a file: unchanged, to be copied, or in conflict
- *     settle.c     holds back files that a program may still be writing
- *     newest.c     puts off older checkpoints
- *     hold.c       keeps the listed versions during their export
  *     publish.c    gives the copies their names in order
  *     journal.c    lets a later sync finish those renames
  *     transfer.c   records and counts what transfer/copy copies
@@ -22,6 +19,13 @@
 #include "transfer/sync/sync.h"
 
 #define PASS_PATH_MAX (2 * PATH_MAX)
+#define COMPARE_NOT_CLOSED                                                     \
+    "a program has emptied it and has not closed it; if that program has "     \
+    "died, --overwrite copies all the same"
+#define STAGE_IN_DAMAGED                                                       \
+    "is damaged: its bytes are not those of its commit; remove it, or "        \
+    "`touch` "                                                                 \
+    "it to use it as it is"
 
 /* A thread's own session and handles. */
 struct worker {
@@ -62,6 +66,27 @@ struct pass {
         *batching; /* of its jobs; changed between waits */
 };
 
+/** List the source's plain tree. @return 0 or -1. */
+int pass_list(struct sync *sync, struct inventory *source_out);
+
+/** List the destination. @return 0, and then pass_end() follows; or -1. */
+int pass_begin(struct pass *pass, struct sync *sync, struct inventory *source);
+
+/** @return -1 if anything has failed. */
+int pass_end(struct pass *pass);
+
+/** Set `there` and `obstacle` of the source's items. */
+void pass_match(struct pass *pass);
+
+/** Compare the files and links that are due. */
+void pass_visit_all(struct pass *pass);
+
+/** Set `is_needed` of the directories that the destination gets. */
+void pass_mark_needed(struct pass *pass);
+
+/** The name of a repository in records. @param path  PATH_MAX bytes. */
+void pass_name_place(const struct fs *repo, char *path);
+
 /** Open another handle of the same repository. @return NULL without memory. */
 struct fs *pass_reopen(const struct fs *repo, struct capstan_session *session);
 
@@ -93,21 +118,6 @@ pass_job_fn compare_item;
 int compare_conflict(struct worker *worker, struct item *item,
                      const char *what);
 
-/** Hold back files that may still be written, by setting `hold` and
- *  ITEM_WAITING. --watch calls it between comparing and publishing.
- *  @return 0 or -1. */
-int settle_all(struct pass *pass);
-
-/** Make ITEM_LATER of the checkpoints before the newest. @return true if any. */
-bool newest_put_off_older(struct pass *pass);
-
-/** The step of the checkpoint beside it that a pointer names; 0: none. */
-uint64_t newest_target(struct sync *sync, const struct inventory *all,
-                       struct item *pointer);
-
-/** Note the newest checkpoint that is exported, for --report. */
-void newest_note_exported(struct pass *pass);
-
 /** Begin a journal of renames. @return NULL if there can be none. */
 FILE *journal_create(struct fs *repo);
 
@@ -126,9 +136,6 @@ int publish_all(struct pass *pass);
 /** True for a name with which programs declare a checkpoint complete. */
 bool publish_is_marker(const char *key);
 
-/** True for a marker that names one of the checkpoints beside it. */
-bool publish_is_pointer(const char *key);
-
 /** True if the item replaces an existing one, and is not a log. */
 bool publish_is_rewrite(const struct item *item);
 bool publish_is_log(const char *key);
@@ -137,9 +144,6 @@ bool publish_is_log(const char *key);
  *  program appends to it. Unlike a log, it may be data: half of it does not
  *  replace a whole one while that program may go on. */
 bool publish_is_table(const char *key);
-
-/** True for a table that is surely no marker, as DONE.txt may be. */
-bool publish_is_rows(const char *key);
 
 /* An item that is being copied. */
 struct transfer {
@@ -155,6 +159,9 @@ void transfer_init(struct transfer *transfer, struct item *item);
  *  with copy_discard().
  *  @return 0, or the failure's code. */
 int transfer_stage(struct worker *worker, struct transfer *transfer);
+
+/** Write the sync record of a copy that the caller has made. @return 0 or -1. */
+int transfer_record(struct worker *worker, struct transfer *transfer);
 
 /** Prepare a transfer for copy_batch_stage(), in place of transfer_stage(). */
 void transfer_join_batch(struct worker *worker, struct transfer *transfer);

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Publishes copies in a safe order. Programs write the file last that declares
+ * Publishes the copies of a sync without commits in a safe order.
+ * Programs write the file last that declares
  * a checkpoint complete, so copies begin in the order of their times.
  *
  *   - A marker is the youngest file of its directory, or has a well-known name.
  *     It waits for all older files at and below that directory. One of those
  *     names is not published if any of them has failed or cannot be listed.
- *   - A copy of a tree may have lost its times. So, but for --watch, such a name
+ *   - A copy of a tree may have lost its times. So such a name
  *     also waits for the younger files beside it, and from S3 for all below it.
- *   - With --watch, every file waits for all older ones.
  *   - A pass that rewrites files under an old marker first stages them, then
  *     removes the marker, and then publishes them. So old and new files never
  *     stand together under it, and a failure leaves the old checkpoint whole.
@@ -25,14 +25,11 @@
 #include "base/mem.h"
 #include "transfer/fs/batch.h"
 #include "transfer/sync/pass.h"
-#include "transfer/sync/watch.h"
 
 #define NONE SIZE_MAX
 #define STAGED_MAX 4096 /* files that wait for a marker's removal */
 /* The bytes of those that wait in memory, for S3. */
 #define STAGED_BYTES_MAX (256 << 20)
-/* With --watch, the failures after which a file holds back only markers. */
-#define PATIENCE 5
 
 struct step {
     struct queue *queue;
@@ -47,8 +44,8 @@ struct step {
 /* The state of a directory and all below it; indices are of steps. */
 struct folder {
     struct step *markers;
-    size_t count, rewrites;        /* so far, while the steps are planned */
-    size_t youngest, last_rewrite; /* in the directory itself */
+    size_t count, rewrites; /* so far, while the steps are planned */
+    size_t youngest;        /* in the directory itself */
     size_t first_failure, first_failed_rewrite;
     int64_t files_ns, marker_ns; /* the latest that its markers await; theirs */
     bool has_gap;
@@ -60,12 +57,9 @@ struct queue {
     struct step *steps;
     size_t count;
     struct folder *folders; /* by the indices of the source's items */
-    bool is_strict;
     FILE *journal;
     pthread_mutex_t lock; /* over what changes in steps and folders, and: */
     pthread_cond_t has_ended;
-    size_t ended;   /* all before it have */
-    size_t barrier; /* the first failure that holds all */
     bool is_incomplete;
 };
 
@@ -94,13 +88,6 @@ bool publish_is_marker(const char *key)
     return has_name(key, names);
 }
 
-bool publish_is_pointer(const char *key)
-{
-    static const char *const names[] = {"latest*", "checkpoint", NULL};
-
-    return has_name(key, names);
-}
-
 bool publish_is_log(const char *key)
 {
     static const char *const names[] = {"*.log",   "*.log.[0-9]*",
@@ -121,11 +108,6 @@ bool publish_is_table(const char *key)
 
     return has_name(key, names) && !has_name(key, shards) &&
            !publish_is_marker(key);
-}
-
-bool publish_is_rows(const char *key)
-{
-    return publish_is_table(key) && fnmatch("*.txt", key, 0) != 0;
 }
 
 bool publish_is_rewrite(const struct item *item)
@@ -177,8 +159,7 @@ static int by_age(const void *a_p, const void *b_p)
 static bool takes_part(const struct item *item)
 {
     return item->state == ITEM_COPY ||
-           ((item->state == ITEM_FAILED || item->state == ITEM_WAITING) &&
-            item->hold != HOLD_NOTHING);
+           (item->state == ITEM_FAILED && item->holds_back);
 }
 
 static void raise_time(int64_t *latest_ns, int64_t time_ns)
@@ -235,14 +216,10 @@ static void collect(struct queue *queue)
                               .order_ns = item->entry.mtime_ns,
                               .is_named = publish_is_marker(item->entry.key)};
     }
-    if (!queue->pass->sync->options.is_watching)
-        postpone_markers(queue);
+    postpone_markers(queue);
     qsort(queue->steps, queue->count, sizeof(*queue->steps), by_age);
-    for (size_t i = 0; i < queue->count; i++) {
+    for (size_t i = 0; i < queue->count; i++)
         folder_of(&queue->steps[i])->youngest = i;
-        if (publish_is_rewrite(queue->steps[i].item))
-            folder_of(&queue->steps[i])->last_rewrite = i;
-    }
 }
 
 static void plan(struct step *step)
@@ -252,12 +229,9 @@ static void plan(struct step *step)
     struct folder *folder = folder_of(step);
     size_t index = index_of(step);
 
-    step->must_withdraw =
-        !options->is_dry && is_rewrite && folder->rewrites > 0 &&
-        (step->is_named ||
-         (options->is_watching && folder->last_rewrite == index));
-    step->is_marker =
-        step->is_named || step->must_withdraw || folder->youngest == index;
+    step->must_withdraw = !options->is_dry && is_rewrite &&
+                          folder->rewrites > 0 && step->is_named;
+    step->is_marker = step->is_named || folder->youngest == index;
     if (step->is_marker) {
         step->awaited = folder->count;
         step->next_marker = folder->markers;
@@ -265,10 +239,7 @@ static void plan(struct step *step)
     }
     for (; folder != NULL; folder = above(step->queue, folder)) {
         folder->count++;
-        /* Metrics are no reason to take a checkpoint away for a moment. */
-        folder->rewrites +=
-            is_rewrite &&
-            !(options->is_watching && publish_is_rows(step->item->entry.key));
+        folder->rewrites += is_rewrite;
     }
 }
 
@@ -278,13 +249,12 @@ static void lower(size_t *least, size_t index)
         *least = index;
 }
 
-/* End a step, and wake its waiters. An item that is not done holds others back,
- * as its `hold` says. */
+/* End a step, and wake its waiters. An item that is not done may hold others back. */
 static void end(struct step *step)
 {
     struct queue *queue = step->queue;
     const struct item *item = step->item;
-    enum item_hold hold = item->state == ITEM_DONE ? HOLD_NOTHING : item->hold;
+    bool holds_back = item->state != ITEM_DONE && item->holds_back;
     size_t index = index_of(step);
 
     pthread_mutex_lock(&queue->lock);
@@ -293,17 +263,13 @@ static void end(struct step *step)
         for (struct step *marker = at->markers; marker > step;
              marker = marker->next_marker)
             marker->awaited--;
-        if (hold != HOLD_NOTHING)
+        if (holds_back)
             lower(&at->first_failure, index);
-        if (hold != HOLD_NOTHING && publish_is_rewrite(item))
+        if (holds_back && publish_is_rewrite(item))
             lower(&at->first_failed_rewrite, index);
     }
-    if (hold == HOLD_ALL && queue->is_strict)
-        lower(&queue->barrier, index);
     queue->is_incomplete |= item->state != ITEM_DONE;
     step->is_over = true;
-    while (queue->ended < queue->count && queue->steps[queue->ended].is_over)
-        queue->ended++;
     pthread_cond_broadcast(&queue->has_ended);
     pthread_mutex_unlock(&queue->lock);
 }
@@ -313,8 +279,7 @@ static bool is_held(const struct step *step)
     const struct folder *folder = folder_of(step);
     size_t index = index_of(step);
 
-    if (step->queue->barrier < index ||
-        (step->is_named &&
+    if ((step->is_named &&
          (folder->first_failure < index || folder->has_gap)) ||
         (step->must_withdraw && folder->first_failed_rewrite < index))
         return true;
@@ -323,8 +288,8 @@ static bool is_held(const struct step *step)
     return folder != NULL && publish_is_rewrite(step->item);
 }
 
-/* True if the step may proceed. If it is held back, its item fails, or with
- * --watch waits. @param is_waiting  first wait for the older steps. */
+/* True if the step may proceed. If it is held back, its item fails.
+ * @param is_waiting  first wait for the older steps. */
 static bool may_go(struct step *step, bool is_waiting)
 {
     struct queue *queue = step->queue;
@@ -332,15 +297,13 @@ static bool may_go(struct step *step, bool is_waiting)
     bool is_free;
 
     pthread_mutex_lock(&queue->lock);
-    while (
-        (is_free = !is_held(step)) && is_waiting &&
-        (queue->is_strict ? queue->ended < index_of(step) : step->awaited > 0))
+    while ((is_free = !is_held(step)) && is_waiting && step->awaited > 0)
         pthread_cond_wait(&queue->has_ended, &queue->lock);
     pthread_mutex_unlock(&queue->lock);
     if (is_free)
         return true;
-    step->item->state = queue->is_strict ? ITEM_WAITING : ITEM_FAILED;
-    if (!queue->is_strict && !tool_interrupted()) {
+    step->item->state = ITEM_FAILED;
+    if (!tool_interrupted()) {
         sync_tell(sync, sync->from, step->item->entry.key,
                   "held back: it may be of one checkpoint with a file that was "
                   "not copied");
@@ -359,33 +322,13 @@ static bool is_after_markers(const struct step *step)
 }
 
 /* True if a file that changed during its copy belongs to no checkpoint: a log,
- * or a new file that is younger than all markers or, in the last pass of
- * --watch, has gone. */
-static bool is_no_part(struct worker *worker, const struct step *step)
+ * or a new file that is younger than all markers. */
+static bool is_no_part(const struct step *step)
 {
-    struct fs_entry now = step->item->entry;
+    const char *key = step->item->entry.key;
 
-    if (publish_is_log(now.key) || publish_is_table(now.key))
-        return true;
-    if (publish_is_rewrite(step->item) || step->queue->is_strict)
-        return false;
-    return worker->pass->sync->options.is_watching
-               ? worker->from->ops->stat(worker->from, &now) == -ENOENT
-               : is_after_markers(step);
-}
-
-/* Set `hold`, the files that a failed copy holds back. A file that will fail
- * again must not stop the export for ever. */
-static void handle_failure(struct worker *worker, struct step *step, int code)
-{
-    if (code == -ESTALE && is_no_part(worker, step)) {
-        step->item->hold = HOLD_NOTHING;
-        return;
-    }
-    if (code == -ESTALE && step->item->held != NULL)
-        worker->pass->sync->watch->is_outrun = true;
-    if (code != -EACCES && step->item->history.failures < PATIENCE)
-        step->item->hold = HOLD_ALL;
+    return publish_is_log(key) || publish_is_table(key) ||
+           (!publish_is_rewrite(step->item) && is_after_markers(step));
 }
 
 /* Copy a step's file, unpublished. @return false: failed, held or dropped. */
@@ -395,13 +338,13 @@ static bool stage(struct worker *worker, struct step *step,
     int rc;
 
     step->item->state = ITEM_FAILED;
-    step->item->hold = HOLD_MARKERS;
+    step->item->holds_back = true;
     if (worker == NULL || !may_go(step, false))
         return false;
     if (worker->pass->sync->options.is_dry)
         return true;
-    if ((rc = transfer_stage(worker, transfer)) != 0)
-        handle_failure(worker, step, rc);
+    if ((rc = transfer_stage(worker, transfer)) == -ESTALE && is_no_part(step))
+        step->item->holds_back = false;
     return rc == 0;
 }
 
@@ -445,16 +388,13 @@ static int copy_job(struct worker *worker, void *job)
                                : stage(worker, step, transfer)) {
         if (!may_go(step, true))
             return finish(worker, step, transfer);
-        if (step->item->history.failures < PATIENCE)
-            step->item->hold = HOLD_ALL;
         if (transfer_commit(worker, transfer) == 0)
             step->item->state = ITEM_DONE;
     }
     return finish(worker, step, transfer);
 }
 
-/* A step's size for batching, or POOL_ALONE if it cannot be batched, as with
- * --watch, which publishes one file after the other. */
+/* A step's size for batching, or POOL_ALONE if it cannot be batched. */
 static uint64_t weigh_step(const void *job)
 {
     const struct step *step = job;
@@ -462,9 +402,9 @@ static uint64_t weigh_step(const void *job)
     const struct item *item = step->item;
 
     if (step->transfer != NULL || sync->from->ops->is_flat ||
-        sync->to->ops->is_flat || sync->options.is_dry ||
-        sync->options.is_watching || sync->import != NULL ||
-        item->entry.type != FS_FILE || item->is_crowded ||
+        sync->to->ops->is_flat || sync->options.is_dry || item->held != NULL ||
+        sync->import != NULL || item->entry.type != FS_FILE ||
+        item->is_crowded ||
         (item->there != NULL && item->there->entry.type != FS_FILE))
         return POOL_ALONE;
     return item->entry.size;
@@ -505,7 +445,7 @@ static int end_batched(struct worker *worker, struct step *step,
     rc = rc == 0 ? transfer_conclude(worker, transfer)
                  : sync_fail(sync, worker->copier.failed);
     step->item->state = rc == 0 ? ITEM_DONE : ITEM_FAILED;
-    step->item->hold = HOLD_ALL;
+    step->item->holds_back = true;
     return finish(worker, step, transfer);
 }
 
@@ -687,10 +627,8 @@ int publish_all(struct pass *pass)
 {
     const struct inventory *source = pass->source;
     struct queue queue = {.pass = pass,
-                          .is_strict = sync_is_looking(pass->sync),
                           .lock = PTHREAD_MUTEX_INITIALIZER,
-                          .has_ended = PTHREAD_COND_INITIALIZER,
-                          .barrier = NONE};
+                          .has_ended = PTHREAD_COND_INITIALIZER};
     size_t count = 0;
     int rc = 0;
 

@@ -31,29 +31,10 @@
 
 enum { IS_EXPORT = 1, IS_RACY = 2, HAS_REPLACED = 4 };
 
-/* Hash an ETag without its quotes, which only some servers send. */
-static uint64_t hash_etag(const char *etag)
-{
-    etag += *etag == '"';
-    return *etag == '\0' ? 0 : hash_name(0, etag, strcspn(etag, "\"")) | 1;
-}
-
 struct file_version file_version_of(const struct fs_entry *entry)
 {
     return (struct file_version){entry->size, entry->mtime_ns,
-                                 hash_etag(entry->text)};
-}
-
-bool file_time_fits(int64_t exact_ns, int64_t stored_ns)
-{
-    static const int64_t steps[] = {1,        100,    1000,      1000000,
-                                    10000000, SECOND, 2 * SECOND};
-
-    for (size_t i = 0; i < sizeof(steps) / sizeof(*steps); i++)
-        if (stored_ns % steps[i] == 0 && stored_ns <= exact_ns &&
-            (uint64_t)exact_ns - (uint64_t)stored_ns < (uint64_t)steps[i])
-            return true;
-    return false;
+                                 fs_etag_hash(entry->text)};
 }
 
 bool file_time_is_racy(int64_t mtime_ns)
@@ -121,7 +102,7 @@ static bool decode_import(char *text, const char *path,
     *line = '\0';
     record->outside = record->inside;
     if (strncmp(path, FS_S3, strlen(FS_S3)) == 0)
-        record->outside.etag = hash_etag(text + used + 1);
+        record->outside.etag = fs_etag_hash(text + used + 1);
     return true;
 }
 

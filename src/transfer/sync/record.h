@@ -67,9 +67,6 @@ int record_write(struct capstan_session *session, uint64_t ino,
 
 struct file_version file_version_of(const struct fs_entry *entry);
 
-/** True if `stored_ns` is `exact_ns` at the resolution of some file system. */
-bool file_time_fits(int64_t exact_ns, int64_t stored_ns);
-
 /** True if a file with this mtime, in whole seconds, is so recent that it could
  *  change and keep that mtime. */
 bool file_time_is_racy(int64_t mtime_ns);

@@ -169,10 +169,32 @@ void report_stop(struct sync *sync)
 void report_begin_pass(struct sync *sync)
 {
     sync->report.before = sync->counts;
+    sync->report.has_save = false;
     pthread_mutex_lock(&sync->progress.lock);
     sync->progress.done = sync->progress.total = 0;
     sync->progress.start_ns = sync->report.start_ns = tool_now_ns();
     pthread_mutex_unlock(&sync->progress.lock);
+}
+
+void report_commit(struct sync *sync, const struct commit *commit)
+{
+    struct sync_report *report = &sync->report;
+    const struct commit_entry *largest = NULL;
+
+    report->commit = commit->number;
+    report->kind = commit->kind;
+    for (size_t i = 0; i < commit->names.count; i++) {
+        const struct commit_entry *entry = &commit->names.entries[i];
+
+        if (commit_is_staged(entry->step) && entry->type == FS_FILE &&
+            (largest == NULL || entry->size >= largest->size))
+            largest = entry;
+    }
+    report->has_save |=
+        largest != NULL && commit->kind != COMMIT_FOUND && sync->has_news;
+    if (largest != NULL && sync->has_news)
+        snprintf(report->checkpoint, sizeof(report->checkpoint), "%.*s",
+                 (int)strcspn(largest->key, "/"), largest->key);
 }
 
 void report_end_pass(struct sync *sync, bool is_last, bool is_complete)
@@ -181,20 +203,27 @@ void report_end_pass(struct sync *sync, bool is_last, bool is_complete)
     const struct sync_counts *now = &sync->counts, *before = &report->before;
     uint64_t ms = (tool_now_ns() - report->start_ns) / NS_PER_MS;
     bool has_checkpoint = *report->checkpoint != '\0';
+    char commit[24];
 
     pthread_mutex_lock(&sync->progress.lock);
     report->start_ns = 0;
     pthread_mutex_unlock(&sync->progress.lock);
-    if (report->file == NULL ||
-        (sync_is_looking(sync) && is_complete && now->copied == before->copied))
+    if (report->file == NULL || (sync->is_looking && is_complete &&
+                                 report->commit == report->commit_said))
         return;
+    report->commit_said = report->commit;
+    snprintf(commit, sizeof(commit), "%" PRIu64, report->commit);
     fprintf(report->file,
             "{\"files\": %" PRIu64 ", \"bytes\": %" PRIu64
             ", \"seconds\": %" PRIu64 ".%03" PRIu64 ", \"failed\": %" PRIu64
-            ", \"last\": %s, \"complete\": %s, \"checkpoint\": %s",
+            ", \"last\": %s, \"complete\": %s, \"commit\": %s, \"kind\": "
+            "\"%s\", \"saves\": %d, \"checkpoint\": %s",
             now->copied - before->copied, now->bytes - before->bytes, ms / 1000,
             ms % 1000, now->failed - before->failed, is_last ? "true" : "false",
-            is_complete ? "true" : "false", has_checkpoint ? "\"" : "null");
+            is_complete ? "true" : "false",
+            report->commit != 0 ? commit : "null",
+            commit_kind_word(report->kind), report->has_save,
+            has_checkpoint ? "\"" : "null");
     utf8_print_json(report->file, report->checkpoint);
     fputs(has_checkpoint ? "\"}\n" : "}\n", report->file);
     if (fflush(report->file) != 0)

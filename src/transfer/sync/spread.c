@@ -120,6 +120,8 @@ static void write_script(FILE *script, const struct sync *sync, unsigned share,
 {
     write_command(script, sync);
     fprintf(script, " --share %u/%u", share, shares);
+    if (sync->report.commit != 0)
+        fprintf(script, " --commit %" PRIu64, sync->report.commit);
     write_patterns(script, &sync->options.patterns);
     write_side(script, sync->from);
     write_side(script, sync->to);
@@ -186,7 +188,8 @@ int sync_spread(struct sync *sync)
     struct inventory source = {.count = 0};
     int rc = sync_list(sync, &source);
     bool has_shares = rc == 0 && needs_shares(sync, &source) &&
-                      (rc = sync_pass(sync, &source, SYNC_OUTLINE)) == 0;
+                      (rc = sync_pass(sync, &source, SYNC_OUTLINE)) == 0 &&
+                      !sync->has_commits;
     uint64_t copied;
 
     inventory_fini(&source);
@@ -195,8 +198,8 @@ int sync_spread(struct sync *sync)
     else if (has_shares && !tool_interrupted())
         tool_error("--hosts",
                    "not all have finished; this host copies the rest");
-    if (rc != 0 || tool_interrupted())
-        return -1;
+    if (rc != 0 || tool_interrupted() || sync->has_commits)
+        return rc != 0 || tool_interrupted() ? -1 : 0;
     copied = sync->counts.copied;
     rc = sync_once(sync, SYNC_ALL);
     sync->counts.unchanged -=

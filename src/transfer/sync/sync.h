@@ -2,8 +2,9 @@
 /*
  * capstan sync: copies changed files between the cluster and a directory or S3.
  * A pass (pass.h) compares both listings with each other and with the records
- * of the last sync (record.h). --watch repeats passes (watch.c); --hosts runs
- * parts of one on other hosts (spread.c, helpers.h).
+ * of the last sync (record.h). --hosts runs parts of one on other hosts
+ * (spread.c, helpers.h). --watch exports commits (transfer/watch), and so does any sync to
+ * a repository that has some. A sync from there takes the last one (stage_in.c).
  *
  * Units    bytes.
  * Threads  the caller's, and workers during a pass.
@@ -27,6 +28,8 @@ struct sync_options {
     const char *hosts, *agent, *report;
     uint64_t jobs;
     uint64_t delete_max; /* UINT64_MAX: no limit */
+    uint64_t interval_ms;
+    uint64_t commit; /* to stage in; 0: the last */
     struct patterns patterns;
     unsigned share, shares; /* this host's part of --hosts; 0 shares: all */
     bool is_from_cluster;
@@ -39,6 +42,7 @@ struct sync_options {
 #define SYNC_OPTIONS_INIT(jobs_)                                               \
     {.jobs = (jobs_),                                                          \
      .delete_max = UINT64_MAX,                                                 \
+     .interval_ms = 2000,                                                      \
      .patterns.option.take = patterns_take}
 
 /** Rows for an options table: what sync and import have in common. */
@@ -101,8 +105,11 @@ struct sync_report {
     FILE *file;
     struct sync_counts before; /* the counts when the pass began */
     uint64_t start_ns;
-    char checkpoint[PATH_MAX]; /* the newest that is exported; "": none */
-    int64_t checkpoint_ns;
+    uint64_t commit, commit_said; /* the last that stands, or was staged in */
+    enum commit_kind kind;        /* of that commit */
+    bool has_save;                /* one in this pass has more than appends */
+    char checkpoint[NAME_MAX +
+                    1]; /* the name in the top that the last save filled */
     pthread_t ticker;
     sem_t has_ended;
     bool has_ticker;
@@ -121,9 +128,16 @@ struct sync {
     uint64_t unread,
         unread_said;         /* parts of the source that cannot be listed */
     uint64_t failed_before;  /* failures before this pass */
-    struct watch *watch;     /* --watch, once it has passed its checks */
-    bool has_objected;       /* --delete was refused in the pass before */
-    bool is_behind;          /* the previous pass was incomplete */
+    struct staging *staging; /* the source has commits */
+    bool has_damage;         /* a file of its commit has a wrong checksum */
+    bool has_commits;        /* the destination has, so no pass has run */
+    bool is_committing;
+    bool has_news;     /* the commit under way has more than appends */
+    bool is_adopting;  /* it copies nothing, and a real one follows */
+    bool is_watched;   /* --watch has passed its checks */
+    bool is_looking;   /* more commits follow this one */
+    bool is_of_run;    /* an export of `capstan run`, which has no options */
+    bool has_objected; /* --delete was refused in the pass before */
     struct helpers *helpers; /* NULL: there are no other hosts */
     struct sync_report report;
     struct progress progress;
@@ -167,13 +181,12 @@ void report_begin_pass(struct sync *sync);
 /** Append a line to --report. */
 void report_end_pass(struct sync *sync, bool is_last, bool is_complete);
 
+/** Note a commit that this sync has made. */
+void report_commit(struct sync *sync, const struct commit *commit);
+
 /** Finish the renames of an export to this directory that was killed.
  *  @return 0 or -1. */
 int journal_replay(struct fs *repo);
-
-/** Ignore the signals that a job's program is meant to get, as far as the
- *  options call for it. Call it before tool_catch_interrupts(). */
-void sync_ignore_signals(const struct sync_options *options);
 
 /** List the source. @return 0 or -1. */
 int sync_list(struct sync *sync, struct inventory *source_out);
@@ -191,17 +204,6 @@ int sync_pass(struct sync *sync, struct inventory *source,
 
 /** List the source, and run one pass. */
 int sync_once(struct sync *sync, enum sync_extent extent);
-
-/** Fork into the background. Returns only in the child, or on failure (-1); the
- *  parent exits once sync_watch() has begun, or has failed.
- *  @return the descriptor for sync_watch(). */
-int sync_detach(void);
-
-/** Export until `capstan down` or a signal. @return 0 or -1. */
-int sync_watch(struct sync *sync, int ready_fd);
-
-/** True during any pass of --watch but the last. */
-bool sync_is_looking(const struct sync *sync);
 
 /** Open both sides, do what the options say, and print the summary.
  *  @param ready_fd  for --watch. @return the exit status. */

@@ -11,7 +11,7 @@
 
 #include "base/clock.h"
 #include "transfer/fs/batch.h"
-#include "transfer/sync/hold.h"
+#include "transfer/sync/pass.h"
 
 #define TICK_NS 20000000 /* of file systems whose times have fractions */
 
@@ -78,6 +78,17 @@ static int record_ahead(struct worker *worker, struct transfer *transfer)
  * Rights.
  */
 
+static const char *stored_key(const struct item *item)
+{
+    return item->stored != NULL ? item->stored : item->entry.key;
+}
+
+/* The key under which the copy is made. */
+static const char *target_key(const struct item *item)
+{
+    return item->target != NULL ? item->target : item->entry.key;
+}
+
 static int read_rights(struct fs *repo, const struct item *item,
                        struct rights *rights)
 {
@@ -92,7 +103,7 @@ static int read_rights(struct fs *repo, const struct item *item,
     from.stat.type = entry->type == FS_FILE ? CAPSTAN_FILE : CAPSTAN_DIRECTORY;
     if (entry->acls != NULL || item->lacks_acl)
         acls_parse(item->lacks_acl ? "" : entry->acls, &rights->acls);
-    else if ((rc = fs_path(repo, entry->key, path)) == 0)
+    else if ((rc = fs_path(repo, stored_key(item), path)) == 0)
         rc = acls_read(&from, &rights->acls);
     return rc == 0 ? 0
                    : fs_fail(repo, rc, entry->key, "%s",
@@ -107,7 +118,9 @@ static const struct heritage *parent_of(struct worker *worker, struct fs *repo,
     bool is_top = *item->entry.key == '\0'; /* its copy is yet to be made */
 
     if ((is_top || parent->number != item->parent + 2) &&
-        acls_find_heritage(repo, item->entry.key, &parent->heritage) != 0)
+        acls_find_heritage(
+            repo, repo == worker->to ? target_key(item) : item->entry.key,
+            &parent->heritage) != 0)
         return NULL;
     parent->number = is_top ? 0 : item->parent + 2;
     return &parent->heritage;
@@ -215,6 +228,7 @@ int transfer_make_directory(struct worker *worker, const struct item *item,
 
     if (is_exact < 0)
         return -1;
+    entry.key = target_key(item);
     entry.size = names;
     entry.mode = is_exact ? 0700 : entry.mode | (entry.dir_bits & S_ISVTX);
     if (worker->to->ops->make(worker->to, &entry) != 0 ||
@@ -231,19 +245,29 @@ void transfer_init(struct transfer *transfer, struct item *item)
 {
     *transfer = (struct transfer){
         .copy = {.from = item->entry,
-                 .to = item->entry.key,
+                 .to = target_key(item),
                  .there = item->there != NULL ? &item->there->entry : NULL},
         .item = item};
+    transfer->copy.from.key = stored_key(item);
 }
 
 static void begin(const struct pass *pass, struct transfer *transfer)
 {
     const struct fs_entry *entry = &transfer->item->entry;
+    const struct commit_entry *committed = transfer->item->committed;
 
     await_tick(entry->mtime_ns);
     transfer->record = (struct sync_record){
         .is_export = pass->sync->options.is_from_cluster,
         .is_racy = *entry->text == '\0' && file_time_is_racy(entry->mtime_ns)};
+    if (pass->sync->staging != NULL && committed != NULL && committed->has_crc)
+        transfer->copy.wanted_crc = &committed->crc;
+}
+
+int transfer_record(struct worker *worker, struct transfer *transfer)
+{
+    begin(worker->pass, transfer);
+    return record_ahead(worker, transfer);
 }
 
 void transfer_join_batch(struct worker *worker, struct transfer *transfer)
@@ -277,7 +301,8 @@ static int stage_export(struct worker *worker, struct transfer *transfer)
         copy->commit = held->commit;
         copy->bytes = held->bytes;
     }
-    if (copy->commit.end == 0 && listed.size > BATCH_FILE_MAX)
+    if (copy->commit.end == 0 && copy->bytes == NULL &&
+        listed.size > BATCH_FILE_MAX)
         copy->commit = fs_commit_find(worker->from, &copy->from, false);
     rc = copy_stage(&worker->copier, copy);
     copy->from = listed;
@@ -318,8 +343,19 @@ int transfer_stage(struct worker *worker, struct transfer *transfer)
         transfer->item->state = ITEM_LEFT;
         return rc;
     }
-    sync_fail(sync, worker->copier.failed);
-    return worker->copier.failed == worker->from ? rc : -EIO;
+    if (rc == -EBADMSG && transfer->copy.wanted_crc != NULL) {
+        fs_fail(worker->from, rc, transfer->copy.from.key, STAGE_IN_DAMAGED);
+        pthread_mutex_lock(&sync->lock);
+        sync->has_damage = true;
+        pthread_mutex_unlock(&sync->lock);
+    }
+    /* Another cut follows one that is spoiled. */
+    if (rc != -ESTALE || transfer->item->change == NULL)
+        sync_fail(sync, worker->copier.failed);
+    return worker->copier.failed == worker->from || rc == -ENOSPC ||
+                   rc == -EDQUOT || rc == -ENAMETOOLONG
+               ? rc
+               : -EIO;
 }
 
 /* Report each overwrite before the rename, so that a killed sync never
@@ -377,22 +413,20 @@ int transfer_conclude(struct worker *worker, struct transfer *transfer)
     struct fs *to = worker->to;
 
     back.text = copy->out.etag;
-    item->history.has_exported = true;
-    item->history.generation =
-        commit_record_decode(copy->commit.record).generation;
-    item->history.exported = file_version_of(&back);
     if (*back.text != '\0') {
-        transfer->record.outside = item->history.exported;
+        transfer->record.outside = file_version_of(&back);
         transfer->record.has_replaced = false;
         if (write_record(worker, transfer, copy->from.ino) != 0)
             return -1;
     }
-    back = (struct fs_entry){.key = back.key};
+    back = (struct fs_entry){.key = copy->to};
     if (sync->options.is_verifying &&
+        (item->known == 0 || item->committed->has_crc) &&
         (to->ops->stat(to, &back) != 0 ||
          fs_verify(to, &back, copy->from.size, copy->crc) != 0))
         return sync_fail(sync, to);
     back = item->entry;
+    back.size -= item->known;
     if (copy->commit.end != 0 && !to->ops->is_flat)
         back.size = CHECKPOINT_BEGIN + copy->commit.end - copy->commit.begin;
     sync_count(sync, SYNC_COPIED, &back);

@@ -2,13 +2,13 @@
 /*
  * A file that is renamed, replaced or removed stays readable by its inode, which
  * is kept open as a mount does it. One that is rewritten in place needs a copy:
- * a small marker in memory, any other as a snapshot, a nameless file of the
- * cluster. A clone would not do, since its seal makes the next save fail.
+ * a snapshot, which is a nameless file of the cluster.
+ * A clone would not do, since its seal makes the next save fail.
  *
  * All of this is leased, so a killed watcher leaves nothing. While the cluster
  * lacks room for another save, snapshots are emptied and no lease is renewed.
  */
-#include "transfer/sync/hold.h"
+#include "transfer/watch/hold.h"
 
 #include <errno.h>
 #include <time.h>
@@ -19,9 +19,7 @@
 
 #include "base/mem.h"
 #include "transfer/sync/helpers.h"
-#include "transfer/sync/watch.h"
 
-#define MARKER_MAX (64u << 10)
 #define TIMEOUT_SEC 3 /* a silent target must not cost the others' leases */
 
 struct inodes {
@@ -133,128 +131,112 @@ static int find_version(struct capstan_session *session, struct fs_entry *entry,
     return rc;
 }
 
-/* Hold one file. @return false if its servers do not answer. */
-static bool hold_item(struct sync *sync, struct item *item)
+void hold_find_version(struct capstan_session *session, struct item *item)
 {
-    struct holds *holds = sync->watch->holds;
-    struct fs_entry *entry = &item->entry;
-    bool is_small = entry->size <= MARKER_MAX && publish_is_marker(entry->key);
-    struct held *held =
-        mem_calloc(1, sizeof(*held) + is_small * (entry->size + 1));
     struct capstan_stat st;
 
-    if (held == NULL || find_version(sync->session, entry, &st) == -ETIMEDOUT) {
-        free(held);
-        return false;
-    }
-    item->held = held;
-    entry->is_held = true;
-    held->source = *entry;
-    if (is_small && fs_read(sync->from, entry, 0, held + 1, entry->size) == 0)
-        held->bytes = (char *)(held + 1);
-    pthread_mutex_lock(&holds->lock);
-    add(&holds->kept, entry->ino);
-    holds->bytes += entry->size;
-    pthread_mutex_unlock(&holds->lock);
-    return true;
+    if (item->held == NULL || item->entry.is_held)
+        return;
+    find_version(session, &item->entry, &st);
+    item->entry.is_held = true;
+    item->held->source = item->entry;
 }
 
-void hold_take(struct sync *sync, enum item_state state)
+int hold_take(struct cutter *cutter, struct cut *cut)
 {
-    struct watch *watch = sync->watch;
+    struct holds *holds = NULL;
 
-    for (size_t i = 0; i < watch->known.count; i++) {
-        struct item *item = &watch->known.items[i];
+    for (size_t i = 0; i < cut->tree.count; i++) {
+        struct item *item = &cut->tree.items[i];
+        const struct item *old;
 
-        if (item->state != state || item->entry.type != FS_FILE ||
-            item->held != NULL || publish_is_log(item->entry.key) ||
+        if (item->state != ITEM_DUE || item->entry.type != FS_FILE ||
             fs_is_temporary(item->entry.key))
             continue;
-        if (watch->holds == NULL &&
-            (watch->holds = holds_create(sync->options.place)) == NULL)
-            return;
-        if (!hold_item(sync, item))
-            break;
-    }
-    if (watch->holds == NULL)
-        return;
-    pthread_mutex_lock(&watch->holds->lock);
-    renew(watch->holds);
-    pthread_mutex_unlock(&watch->holds->lock);
-}
-
-/* Copy a file to a temporary one in the source's top, and remove that name. */
-static int snapshot(struct worker *worker, void *job)
-{
-    struct held *held = job;
-    struct copy copy = {.from = held->source, .to = "snapshot"};
-    struct fs_entry made = held->source;
-    struct copier copier = {.delegate = helpers_copy};
-    struct capstan_stat st;
-    struct sync *sync;
-
-    if (worker == NULL)
-        return 0;
-    copier.ctx = sync = worker->pass->sync;
-    copier.from = copier.to = worker->from;
-    if (held->commit.end == 0)
-        held->commit = fs_commit_find(worker->from, &copy.from, false);
-    copy.commit = held->commit;
-    copy.from.mode = 0600;
-    made.ino = copy_stage(&copier, &copy) == 0 ? copy.out.ino : 0;
-    if (made.ino != 0 && find_version(worker->session, &made, &st) == 0) {
-        struct holds *holds = sync->watch->holds;
-
-        held->source = made;
-        held->source.token = st.token;
-        held->commit.outlives_save = false;
+        if (holds == NULL && (holds = cut->holds = holds_create(
+                                  cutter->sync->options.place)) == NULL)
+            return -1;
+        if ((item->held = mem_calloc(1, sizeof(*item->held))) == NULL)
+            return tool_fail_memory("--watch");
+        item->held->source = item->entry;
+        old = inventory_find(&cutter->last->tree, item->entry.key);
         pthread_mutex_lock(&holds->lock);
-        add(&holds->kept, st.ino);
-        add(&holds->snapshots, st.ino);
+        add(&holds->kept, item->entry.ino);
+        holds->bytes += item->entry.size;
+        if (old != NULL && old->state == ITEM_DONE &&
+            old->entry.ino == item->entry.ino &&
+            old->entry.size < item->entry.size && !item->history.is_rewritten)
+            holds->bytes -= old->entry.size;
         pthread_mutex_unlock(&holds->lock);
     }
-    copy_discard(&copier, &copy);
-    copier_fini(&copier);
+    if (holds != NULL) {
+        pthread_mutex_lock(&holds->lock);
+        renew(holds);
+        pthread_mutex_unlock(&holds->lock);
+    }
     return 0;
 }
 
-void hold_snapshot(struct pass *pass)
+bool hold_has_room(struct cutter *cutter, const struct cut *cut)
 {
-    struct watch *watch = pass->sync->watch;
     bool has_room;
 
-    if (watch->holds == NULL)
-        return;
-    pthread_mutex_lock(&watch->holds->lock);
-    has_room = watch->holds->free_bytes / 3 >= watch->holds->bytes;
-    pthread_mutex_unlock(&watch->holds->lock);
-    if (!has_room && !watch->lacks_room)
-        tool_error(pass->sync->options.source,
+    pthread_mutex_lock(&cut->holds->lock);
+    has_room = cut->holds->free_bytes / 3 >= cut->holds->bytes;
+    pthread_mutex_unlock(&cut->holds->lock);
+    if (!has_room && !cutter->lacks_room)
+        tool_error(cutter->sync->options.source,
                    "changes faster than it is exported, and the cluster has no "
                    "room for a snapshot; save less often");
-    watch->lacks_room = !has_room;
-    file_sweep(&(struct side){pass->sync->session},
-               tool_remote(pass->sync->from->top));
-    for (size_t i = 0; has_room && i < pass->source->count; i++) {
-        struct item *item = &pass->source->items[i];
-
-        if (item->state == ITEM_COPY && item->history.is_rewritten &&
-            item->held != NULL && item->held->bytes == NULL)
-            pass_add(pass, snapshot, item->held);
-    }
-    pass_wait(pass);
+    cutter->lacks_room = !has_room;
+    return has_room;
 }
 
-void hold_release(struct sync *sync)
+/* The copy is a temporary file in the source's top, whose name is then removed. */
+void hold_snapshot(struct cutter *cutter, struct cut *cut, struct item *item)
 {
-    struct watch *watch = sync->watch;
-    struct holds *holds = watch->holds;
+    struct sync *sync = cutter->sync;
+    struct held *held = item->held;
+    struct copy copy = {
+        .from = held->source, .to = "snapshot", .commit = held->commit};
+    struct copier copier = {.from = sync->from,
+                            .to = sync->from,
+                            .delegate = helpers_copy,
+                            .ctx = sync};
+    struct fs_entry made = held->source;
+    struct capstan_stat st;
+
+    file_sweep(&(struct side){sync->session}, tool_remote(sync->from->top));
+    copy.from.is_opened_by_ino = held->commit.end == 0;
+    copy.from.mode = 0600;
+    made.ino = copy_stage(&copier, &copy) == 0 ? copy.out.ino : 0;
+    if (made.ino != 0 && find_version(sync->session, &made, &st) == 0) {
+        made.mark = 0;
+        made.is_snapshot = true;
+        held->source = made;
+        held->commit.outlives_save = false;
+        pthread_mutex_lock(&cut->holds->lock);
+        add(&cut->holds->kept, st.ino);
+        add(&cut->holds->snapshots, st.ino);
+        pthread_mutex_unlock(&cut->holds->lock);
+    }
+    copy_discard(&copier, &copy);
+    copier_fini(&copier);
+}
+
+void hold_release(struct cut *cut)
+{
+    struct holds *holds = cut->holds;
 
     if (holds == NULL)
         return;
-    for (size_t i = 0; i < watch->known.count; i++) {
-        free(watch->known.items[i].held);
-        watch->known.items[i].held = NULL;
+    for (size_t i = 0; i < cut->tree.count; i++) {
+        struct item *item = &cut->tree.items[i];
+
+        if (item->held != NULL)
+            free(item->held->bytes);
+        free(item->held);
+        item->held = NULL;
     }
     pthread_mutex_lock(&holds->lock);
     holds->is_over = true;
@@ -265,5 +247,5 @@ void hold_release(struct sync *sync)
     free(holds->kept.inos);
     free(holds->snapshots.inos);
     free(holds);
-    watch->holds = NULL;
+    cut->holds = NULL;
 }
