@@ -175,6 +175,14 @@ static bool is_stored(const struct export *export,
            commit_matches(entry, &item->there->entry);
 }
 
+/* The source came from an older commit, since a newer one is damaged. So the plain
+ * tree may lack the file, or have a version that nobody can tell from an edit. */
+static void replace_damaged(struct item *item)
+{
+    item->state = ITEM_COPY;
+    item->is_foreign = true;
+}
+
 /* Decide what the manifests can decide, and leave the rest to compare_item(). */
 static void classify(struct export *export, struct item *item)
 {
@@ -213,8 +221,10 @@ static void classify(struct export *export, struct item *item)
     else if (commit_is_leftover(export, item->entry.key) ||
              (removed != NULL && is_stored(export, removed, item)))
         item->state = ITEM_COPY;
-    else if (is_ours && committer->commits.newest != last->number)
-        item->state = ITEM_COPY, item->is_foreign = true;
+    else if (item->there == NULL
+                 ? committer->base.number != committer->base.newest
+                 : is_ours && committer->commits.newest != last->number)
+        replace_damaged(item);
 }
 
 /* Leave only those items of the repository due that --delete may take. */
