@@ -65,7 +65,7 @@ has_rows() {
 runs 0 "" "hdf5 200000 closed"
 keeps_old 137 "hdf5 50000 killed"
 keeps_old 137 "mpi 50000 killed"
-keeps_old 0 "mpi 0 killed" "look 0 closed"
+keeps_old 75 "mpi 0 killed" "look 0 closed"
 echo "ok: killed saves"
 
 runs 0 "" "hdf5 1000 closed"

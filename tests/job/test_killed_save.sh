@@ -46,7 +46,7 @@ runs 137 "" "
 fd = save('a.pt'); worker = subprocess.Popen(['sleep', '600'], stdout=fd); os.close(fd)
 worker.kill(); worker.wait(); os.kill(os.getpid(), signal.SIGKILL)"
 has "new old old old"
-runs 137 "a file that the program was writing is incomplete" "
+runs 137 "a file that the program was writing may be incomplete" "
 save('loss.csv'); time.sleep(0.1); os.close(save('a.pt')); os.kill(os.getpid(), signal.SIGKILL)"
 has "new old old new"
 gives 0 "the program died with files open" run --scratch scratch --out out=/run true

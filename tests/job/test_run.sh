@@ -41,7 +41,7 @@ runs 0 "" --out lr=0.1=/run capstan mv /run/count /run/moved
 has lr=0.1/count 111
 runs 0 "" --delete --out lr=0.1=/run sh -c '! capstan stat /run/count && capstan mv /run/moved /run/again'
 [ "$(echo lr=0.1/*)" = "lr=0.1/again lr=0.1/count" ] || fail "--delete leaves $(ls lr=0.1)"
-runs 3 "was writing is incomplete" --out steps=/run sh -c 'capstan put next /run/1.pt; exit 3'
+runs 3 "was writing may be incomplete" --out steps=/run sh -c 'capstan put next /run/1.pt; exit 3'
 runs 0 "last commit: 2 in $work/steps" --out steps=/run capstan put next /run/2.pt
 is_clean || fail "something is left: $(ls "$scratch" .capstan)"
 echo "ok: results come back"

@@ -95,8 +95,30 @@ soon has_text 2 run/latest
 has_text row run/state.h5 || fail "an open file has not gone out with the checkpoint"
 exec 5>&-
 
-# A writer pauses, for longer than a file that is open holds others back.
+# A large file never rests: its header counts the records behind it, as in netCDF.
+python3 - $mnt/run/history run/history <<'END' || fail "the history"
+import os, pathlib, sys, time
+fd, exported = os.open(sys.argv[1], os.O_RDWR | os.O_CREAT), pathlib.Path(sys.argv[2])
+os.write(fd, bytes(3 << 20))
+count, seen, deadline = 0, set(), time.monotonic() + 200
+while len(seen) < 2:
+    assert time.monotonic() < deadline, "it is not exported"
+    count += 1
+    os.write(fd, b"%09d\n" % count)
+    os.pwrite(fd, b"%09d" % count, 0)
+    time.sleep(0.05)
+    if exported.exists():
+        data = exported.read_bytes()
+        records = [int(line) for line in data[3 << 20:].split()]
+        assert records == list(range(1, len(records) + 1))
+        assert len(records) - int(data[:9].strip(b"\0") or 0) in (0, 1)
+        seen.add(len(records))
+END
 cap commit --wait /run
+cap commits --verify run
+[ ! -e run/.capstan-commits/aside ] || fail "its own file was taken for another's"
+
+# A writer pauses, for longer than a file that is open holds others back.
 exec 3>$mnt/run/paused/last.ckpt
 printf half >&3
 sleep 5

@@ -32,10 +32,10 @@ void run_report_read(struct run *run)
  * may have closed half a file. */
 static bool may_be_torn(const struct run *run, const struct run_traffic *out)
 {
-    return strcmp(out->kind, "torn") == 0 || strcmp(out->kind, "forced") == 0 ||
-           strcmp(out->kind, "busy") == 0 ||
-           (strcmp(out->kind, "last") == 0 && run->program.status != 0 &&
-            out->saves > 0);
+    return strcmp(out->kind, "forced") == 0 || strcmp(out->kind, "busy") == 0 ||
+           (run->program.status != 0 &&
+            (strcmp(out->kind, "torn") == 0 ||
+             (strcmp(out->kind, "last") == 0 && out->saves > 0)));
 }
 
 static void print_traffic(const char *verb, const char *repository,
@@ -65,7 +65,7 @@ static void print_text(const struct run *run)
                 "last commit", "%" PRIu64 " in %s%s", path->out.commit,
                 path->repository,
                 may_be_torn(run, &path->out)
-                    ? "; a file that the program was writing is incomplete"
+                    ? "; a file that the program was writing may be incomplete"
                     : "");
     }
 }

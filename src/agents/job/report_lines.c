@@ -23,6 +23,8 @@ static bool parse_pass(const char *line, struct run_traffic *pass)
             json_u64(&value, &pass->bytes);
         else if (strcmp(key, "commit") == 0)
             json_u64(&value, &pass->commit);
+        else if (strcmp(key, "aside") == 0)
+            json_u64(&value, &pass->aside);
         else if (strcmp(key, "saves") == 0)
             json_u64(&value, &pass->saves);
         else if (strcmp(key, "kind") == 0 &&
@@ -52,6 +54,7 @@ void run_traffic_read(const char *file, struct run_traffic *traffic_out)
         sum.files += pass.files;
         sum.bytes += pass.bytes;
         sum.seconds += pass.seconds;
+        sum.aside |= pass.aside;
         sum.saves += pass.saves;
         if (pass.commit != 0) {
             sum.commit = pass.commit;

@@ -298,6 +298,10 @@ int run_job(struct run *run)
     /* A relayed signal may come after the end that it has caused. */
     run_requeue(run, run->program.last_signal != 0 ? run->program.last_signal
                                                    : program_pending_signal());
+    /* A job whose last results are in no commit has not succeeded. */
+    for (unsigned i = 0; run->program.status == 0 && i < run->npaths; i++)
+        if (run->paths[i].out.aside != 0)
+            return RUN_NOT_EXPORTED;
     return run->program.status;
 }
 

@@ -34,6 +34,7 @@ struct run_traffic {
     double longest_sec; /* of one pass */
     uint64_t commit;    /* the last that stands; 0: none */
     uint64_t saves;     /* commits with more than appends */
+    uint64_t aside;     /* 1: the last cut was set aside */
     char kind[16];      /* of that commit, as `capstan commits` says */
     char
         checkpoint[PATH_MAX]; /* the name that the last save filled; "": none */

@@ -217,12 +217,12 @@ void report_end_pass(struct sync *sync, bool is_last, bool is_complete)
             "{\"files\": %" PRIu64 ", \"bytes\": %" PRIu64
             ", \"seconds\": %" PRIu64 ".%03" PRIu64 ", \"failed\": %" PRIu64
             ", \"last\": %s, \"complete\": %s, \"commit\": %s, \"kind\": "
-            "\"%s\", \"saves\": %d, \"checkpoint\": %s",
+            "\"%s\", \"saves\": %d, \"aside\": %d, \"checkpoint\": %s",
             now->copied - before->copied, now->bytes - before->bytes, ms / 1000,
             ms % 1000, now->failed - before->failed, is_last ? "true" : "false",
             is_complete ? "true" : "false",
             report->commit != 0 ? commit : "null",
-            commit_kind_word(report->kind), report->has_save,
+            commit_kind_word(report->kind), report->has_save, report->is_aside,
             has_checkpoint ? "\"" : "null");
     utf8_print_json(report->file, report->checkpoint);
     fputs(has_checkpoint ? "\"}\n" : "}\n", report->file);

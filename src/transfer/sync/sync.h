@@ -108,6 +108,7 @@ struct sync_report {
     uint64_t commit, commit_said; /* the last that stands, or was staged in */
     enum commit_kind kind;        /* of that commit */
     bool has_save;                /* one in this pass has more than appends */
+    bool is_aside; /* the last cut was set aside, and not committed */
     char checkpoint[NAME_MAX +
                     1]; /* the name in the top that the last save filled */
     pthread_t ticker;

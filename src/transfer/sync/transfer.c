@@ -309,6 +309,14 @@ static int stage_export(struct worker *worker, struct transfer *transfer)
     return rc;
 }
 
+static bool is_growing(struct fs *repo, const struct fs_entry *listed)
+{
+    struct fs_entry now = {.key = listed->key};
+
+    return !repo->ops->is_flat && repo->ops->stat(repo, &now) == 0 &&
+           now.ino == listed->ino && now.size > listed->size;
+}
+
 int transfer_stage(struct worker *worker, struct transfer *transfer)
 {
     struct sync *sync = worker->pass->sync;
@@ -336,7 +344,8 @@ int transfer_stage(struct worker *worker, struct transfer *transfer)
     }
     /* A job that brings its results back may have its own log among them. */
     if (rc == -ESTALE && !transfer->record.is_export &&
-        sync->options.may_miss && publish_is_log(transfer->copy.to)) {
+        sync->options.may_miss &&
+        is_growing(worker->from, &transfer->item->entry)) {
         sync_tell(sync, worker->from, transfer->copy.to,
                   "skipped: a log that is being written");
         sync_count(sync, SYNC_SKIPPED, &transfer->item->entry);

@@ -631,6 +631,7 @@ int commit_set_aside(struct committer *committer, struct cut *cut)
     for (size_t i = 0; i < cut->tree.count; i++)
         if (cut->tree.items[i].state != ITEM_DUE)
             cut->tree.items[i].state = ITEM_LEFT;
+    sync->report.is_aside = true;
     sync->helpers = NULL;
     sync->options.is_overwriting = true;
     sync->options.is_deleting = sync->options.is_updating = false;

@@ -195,6 +195,7 @@ static int capture_file(struct capstan_session *session,
     now.mark = item->mark;
     item->entry = now;
     if (held->source.ino != now.ino) {
+        held->source.mtime_ns = now.mtime_ns;
         rc = refresh_snapshot(session, capture, old_mark);
     } else {
         held->source = now;
