@@ -543,8 +543,8 @@ static int run(struct export *export)
     }
     if (rc == 0 || cut->kind == COMMIT_FOUND)
         return rc == 0 ? 0 : write_commit(export);
-    if (pass->sync->options.is_dry ||
-        (export->code = intend(export, &lock)) == 0)
+    export->code = pass->sync->options.is_dry ? 0 : intend(export, &lock);
+    if (export->code == 0)
         commit_stage_all(export);
     if (pass->sync->options.is_dry)
         return 0;
