@@ -17,6 +17,9 @@ listed() {
 
 # --- The fixed set, and the seeds ---
 listed list-tests >"$dir/tests"
+# Of two tests with one log, make runs only one.
+listed list-tests list-full-tests | sed 's/[.]sh$//' | sort | uniq -d >"$dir/twins"
+[ ! -s "$dir/twins" ] || fail "a script and a program share the name $(cat "$dir/twins")"
 listed list-gate-tests list-unit-tests >"$dir/gate"
 ! grep -vxF -f "$dir/tests" "$dir/gate" || fail "GATE_TESTS has these, which are no tests"
 for area in $(cut -s -d / -f 2,3 "$dir/tests" | sed -n 's,/.*[.]sh$,,p' | sort -u); do

@@ -193,7 +193,8 @@ ask unknown h9 "$capstan" ls
 ask silent 10.213.8.77 "$capstan" ls
 ask closed h2 "$capstan" ls
 ask mpi h2 "$MPIRUN" -n 1 "$top_builddir/tests/cluster/read_shared" capstan:/x 1 1
-ask mount h2 "$capstan" mount "$work"
+mkdir "$work/point"
+ask mount h2 "$capstan" mount "$work/point"
 wait
 for said in "unknown:no such host: h9" "silent:host 10.213.8.77 does not answer" \
     "closed:nothing listens on h2:40001" "mpi:nothing listens on h2:40001" \
