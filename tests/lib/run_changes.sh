@@ -75,7 +75,7 @@ sanitized_check() {
     units=$(unit_tests "$build" | xargs)
     one "sanitized configure" build_configure "$dir" "${sanitized[@]}" || return 0
     check "sanitized check" "$dir" build_make "$dir" check "check_PROGRAMS=$units" \
-        noinst_PROGRAMS= "TESTS=$units tests/layers.sh tests/warnings.sh"
+        noinst_PROGRAMS= "TESTS=$(slowest_first $units | xargs) tests/layers.sh tests/warnings.sh"
     say "sanitized check has ended"
 }
 
@@ -89,25 +89,29 @@ changes_packaging() {
     printf '%s\n' "${changes[@]}" | grep -E '^(configure\.ac|Makefile\.am|autogen\.sh|src/build/)' >/dev/null
 }
 
+lint_and_sanitize() {
+    lint
+    if changes_packaging; then
+        dist_check
+    else
+        sanitized_check
+    fi
+}
+
 gate_stages() {
-    local tests is_built=1
+    local tests
     one "configure" build_configure_strict "$build" || return 0
     tests=$({ make -s -C "$build" list-gate-tests list-unit-tests; affected; } | awk '!seen[$0]++' |
         grep -vxF -f <(left_to_distcheck; done_before; echo none))
     say "$(wc -l <<<"$tests") tests are chosen"
-    releases=$(releases_for $tests)
-    beside download lint
-    one "gcc build" make_tree || is_built=0
-    join
-    [ "$is_built" = 1 ] || return 0
+    one "gcc build" make_tree || return 0
     # Not beside tests: it links libraries anew that they use.
     one "install" install_check || true
-    if changes_packaging; then
-        beside dist_check
-    else
-        one "tarball" tarball_check || true
-        beside sanitized_check
-    fi
+    changes_packaging || one "tarball" tarball_check || true
+    beside lint_and_sanitize
+    say "downloads and earlier releases"
+    releases=$(releases_for $tests)
+    jobs_run download
     run_tests "gcc check" $(slowest_first $tests)
     failed_seeds_check $(listed list-tests)
     say "gcc check has ended"
