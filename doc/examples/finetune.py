@@ -7,6 +7,7 @@ It uses ordinary paths, and nothing of Capstan: doc/jobs.md runs it on a mount. 
 or SIGTERM it saves and ends, and the same command then resumes.
 """
 import argparse
+import os
 import pathlib
 import signal
 from typing import Any
@@ -52,6 +53,8 @@ def main() -> None:
     parser.add_argument("--steps", type=int, default=1000, help="the step at which to stop")
     args = parser.parse_args()
 
+    if not torch.cuda.is_available():  # else several ranks cannot load their checkpoint
+        os.environ["ACCELERATE_TORCH_DEVICE"] = "cpu"
     settings = transformers.TrainingArguments(
         args.results, max_steps=args.steps, save_steps=100, save_total_limit=2, logging_steps=10,
         use_cpu=not torch.cuda.is_available(), disable_tqdm=True, report_to=[])

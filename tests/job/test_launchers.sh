@@ -87,12 +87,13 @@ saved=$(sed -n 's/^stopped after step //p' trainer.out)
 [ "$state" = PENDING/BeginTime ] && [ -s "run7/checkpoint-$saved/trainer_state.json" ] ||
     fail "no save at the warning; the job is $state"
 echo $((saved + 5)) >steps
-losses=$(grep -c "'loss'" trainer.out)
+# Each rank logs the tenth step once, unless the second attempt begins anew.
+tenth=$(grep -o -m 1 "'epoch': [^}]*}" trainer.out)
 sleep 2 # Slurm refuses a start in the second of the last end
 "$hosts" run h1 scontrol update "JobId=$job" ReqNodeList=h2,h3 StartTime=now
 soon_says RUNNING as_user squeue -j "$job" -o %T
 soon has_stopped
 cat trainer.out
 [ "${state%/*}" = COMPLETED ] && [ -s "run7/checkpoint-$((saved + 5))/trainer_state.json" ] &&
-    [ "$(grep -c "'loss'" trainer.out)" -le $((losses + 1)) ] || fail "Trainer has not resumed"
+    [ "$(grep "'loss'" trainer.out | grep -cF "$tenth")" = 2 ] || fail "Trainer has not resumed"
 echo "ok: the manual's job"

@@ -205,14 +205,14 @@ static int send_rest(const struct step *step, struct delivery *to)
              to->script.is_dialogue ? STEP_DIALOGUE : STEP_OUTPUT,
              end - STEP_HEAD_LEN);
     while (to->sent < end) {
+        off_t offset = (off_t)to->sent - STEP_HEAD_LEN;
         ssize_t count;
 
         if (to->sent < STEP_HEAD_LEN)
             count = send(to->socket, head + to->sent, STEP_HEAD_LEN - to->sent,
                          MSG_NOSIGNAL);
         else if (to->sent < tail_at)
-            count = sendfile(to->socket, to->script.fd,
-                             &(off_t){(off_t)(to->sent - STEP_HEAD_LEN)},
+            count = sendfile(to->socket, to->script.fd, &offset,
                              tail_at - to->sent);
         else
             count = send(to->socket, tail + (to->sent - tail_at),
