@@ -37,11 +37,15 @@ syncs '1100 0 0' capstan:/pages s3://bucket/pages
 syncs '0 1100 0' s3://bucket/pages capstan:/pages
 
 watch capstan:/tree 's3://bucket/pre fix'
+put first /tree/last
+number=$(cap commit --wait /tree)
 cap put "$work/tree/big" /tree/last
 cap down --root "$root"
 watcher=
 cluster_up
 syncs '0 12 0' --verify 's3://bucket/pre fix' capstan:/tree
+# The store has copied the replaced object for the commit before.
+cap commits --commit "${number#commit }" 's3://bucket/pre fix'
 
 s3_tiers s3://bucket/tiers
 
