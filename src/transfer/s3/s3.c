@@ -29,6 +29,7 @@ struct s3 {
     struct s3_config *own_config; /* NULL in a clone */
     char prefix[S3_KEY_MAX + 2];  /* "" or with a slash at its end */
     char etag[S3_ETAG_MAX];       /* of the last stat() */
+    bool has_commits;             /* a listing has shown FS_COMMITS */
 };
 
 /* The state of a new file. */
@@ -104,7 +105,8 @@ static int hold(struct lister *lister, const struct fs_entry *entry)
 }
 
 /* Report the held objects that the next key shows to be files, and drop those
- * that mark directories. Keys come sorted: "a", "a.b", "a/b", "ab". */
+ * that mark directories. Keys come sorted: "a", "a.b", "a/b", "ab". Among commits,
+ * an empty file may have the name of a removed directory, so none is dropped. */
 static int settle(struct lister *lister, const char *next)
 {
     char key[sizeof(lister->last)];
@@ -119,7 +121,7 @@ static int settle(struct lister *lister, const char *next)
         snprintf(key, sizeof(key), "%.*s", (int)held->len, lister->last);
         held->entry.key = key;
         held->entry.text = held->etag;
-        if (!is_prefix || next[held->len] != '/')
+        if (!is_prefix || next[held->len] != '/' || lister->s3->has_commits)
             rc = lister->found(lister->ctx, &held->entry);
     }
     return rc;
@@ -146,6 +148,7 @@ static int list_object(struct lister *lister, struct s3_xml xml)
     etag[strcspn(etag, "\r\n")] = '\0';
     s3_xml_text(xml, "StorageClass", storage_class, sizeof(storage_class));
     lister->is_any = true;
+    lister->s3->has_commits |= fs_key_is_of_commits(key);
     rc = settle(lister, key);
     for (char *end = key; rc == 0 && (end = strchr(end, '/')) != NULL; end++) {
         if (strncmp(key, lister->last, (size_t)(end - key) + 1) == 0)

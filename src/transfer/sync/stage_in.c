@@ -231,6 +231,10 @@ static void add_unlisted(struct view *view, const struct item *item)
     bool is_ours = (removed != NULL && commit_matches(removed, &item->entry)) ||
                    is_overtaken(view, item->entry.key, NULL);
 
+    /* In S3, an empty object can stand for the directory of its name. */
+    if (!is_directory && item->entry.size == 0 &&
+        inventory_find_kind(view->listed, item->entry.key, true) != NULL)
+        return;
     if (commit_find(&view->commit->names, item->entry.key) == NULL &&
         (!is_ours || is_directory))
         show(view, &item->entry,

@@ -301,7 +301,7 @@ static bool describe(const struct export *export, struct item *item,
         item->state = ITEM_DUE; /* a directory or link that S3 has yet to get */
         return false;
     }
-    if (!is_stored(export, old, item)) {
+    if (!is_stored(export, old, item) || old->type != entry->type) {
         if (entry->type == FS_FILE && item->there != NULL)
             new->etag = fs_etag_hash(item->there->entry.text);
         return true;
