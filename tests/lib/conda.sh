@@ -40,6 +40,7 @@ conda_packages() {
     rhel9) echo "$conda_toolchain" sysroot_linux-64=2.34 libcurl zlib liburing rocksdb ;;
     shell) echo bash coreutils diffutils findutils grep tar ;;
     apptainer) echo apptainer=1 ;;
+    orbax) echo python=3.11 orbax-checkpoint=0.11 ;;
     *) return 1 ;;
     esac
 }

@@ -1,0 +1,219 @@
+# SPDX-License-Identifier: BSD-3-Clause
+"""Commits in the hands of users: odd names, people who work in the repository, and other jobs."""
+from __future__ import annotations
+
+import itertools
+import os
+import shutil
+import subprocess
+from typing import Callable
+
+from commit_gate import HERE
+from commit_lib import RECORDS, Case, Files, die, fresh, inside, plain, read, write
+
+NAMES = ["a b", " ", "ends in a blank ", "100%", "%41", "%", "-", "--delete", "+", "é ü", "模型",
+         "back\\slash", "'\"$*?[<&>#", "...", "end 0", "n" * 255, "d" * 255 + "/" + "é" * 127]
+LOCAL_NAMES = ["new\nline", "tab\t", "\r", "\x01\x7f", os.fsdecode(b"latin-\xe9"),
+               "/".join(["deep"] * 150)]
+OLD = {"log": "1\n", "latest": "step-1", "step-1/weights": "one"}
+NEW = {"log": "1\n2\n", "latest": "step-2", "step-2/weights": "two", "step-2/state": "2"}
+
+
+class Names(Case):
+    def round_trips(self, names: list[str]) -> None:
+        self.export(files := {name: "first" for name in names})
+        self.next_job(files)
+        os.symlink(names[0], self.out / "link to it")
+        self.export(files := {name: "again" for name in names})
+        self.next_job({**files, "link to it": f"-> {names[0]}"})
+        for name in names:
+            os.unlink(self.out / name)
+        self.export()
+        self.next_job({"link to it": f"-> {names[0]}"})
+
+    def test_odd_names_in_a_directory(self) -> None:
+        self.round_trips(LOCAL_NAMES + NAMES)
+
+    def test_odd_names_in_a_bucket(self) -> None:
+        self.use_bucket()
+        self.round_trips(NAMES)
+
+    def test_a_name_changes_its_kind_in_a_bucket(self) -> None:
+        self.use_bucket()
+        self.export({"a": "file", "b/b": "below"})
+        os.symlink("b", self.out / "link")
+        os.rename(self.out / "link", self.out / "a")
+        shutil.rmtree(self.out / "b")
+        self.export({"b": ""})
+        self.next_job({"a": "-> b", "b": ""})
+
+    def test_a_repository_in_the_output_spoils_no_commit(self) -> None:
+        self.export({"a": "1"})
+        for copy in self.out / "backup", self.out:
+            shutil.copytree(self.kept / RECORDS, copy / RECORDS)
+        self.export({"a": "2"})
+        self.export({"a": "3"})
+        self.capstan("commits", "--verify", self.place)
+        self.assertEqual(read(self.stage_in())["a"], "3")
+
+    def test_trees_above_and_below_a_repository_stage_in(self) -> None:
+        self.place += "/run7"
+        self.export({"step-1/weights": "old"})
+        self.export({"step-1/weights": "new"})
+        self.place = str(self.kept)
+        self.assertEqual(read(self.stage_in())["run7/step-1/weights"], "new")
+        self.place += "/run7/step-1"
+        self.next_job({"weights": "new"})
+
+
+class People(Case):
+    def setUp(self) -> None:
+        super().setUp()
+        self.others: Files = {}  # what another job has exported
+
+    def rotate(self) -> None:
+        write(self.out, {"log": "2\n"}, "a")
+        write(self.out, {name: text for name, text in NEW.items() if name != "log"})
+        shutil.rmtree(self.out / "step-1")
+
+    def two_commits(self) -> None:
+        self.export(OLD)
+        self.rotate()
+        self.export()
+
+    def test_removed_files_stay_away_for_many_commits(self) -> None:
+        self.two_commits()
+        for count in "123":
+            self.export({"count": count})
+            self.next_job({**NEW, "count": count})
+        self.assertEqual(plain(self.kept)["step-1/weights"], "one")
+
+    def test_a_copy_of_the_repository_has_its_commits(self) -> None:
+        self.two_commits()
+        for name, command in ("cp", "cp -a repository cp"), \
+                             ("tar", "mkdir tar && tar -cC repository . | tar -xC tar"):
+            with self.subTest(name):
+                subprocess.run(command, shell=True, check=True)
+                self.place = str(HERE / name)
+                self.next_job(NEW)
+                write(self.out, {"log": "3\n"}, "a")
+                self.export({"latest": "none"})
+                self.next_job({**NEW, "log": "1\n2\n3\n", "latest": "none"})
+
+    def test_added_and_edited_files_come_in(self) -> None:
+        self.two_commits()
+        write(self.kept, theirs := {"config": "lr=1", "step-2/eval": "0.9", "latest": "the best"})
+        self.next_job({**NEW, **theirs})
+        self.export({"more": ""}, "--delete")
+        self.next_job({**NEW, **theirs, "more": ""})
+
+    def test_a_renamed_old_checkpoint_comes_in(self) -> None:
+        self.two_commits()
+        os.rename(self.kept / "step-1", self.kept / "best")
+        self.next_job({**NEW, "best/weights": "one"})
+
+    def test_an_emptied_repository_starts_anew(self) -> None:
+        self.two_commits()
+        subprocess.run("rm -r repository/*", shell=True, check=True)
+        self.next_job({})
+        self.export(OLD)
+        self.next_job(OLD)
+
+    def test_a_snapshot_by_hard_links_keeps_its_bytes(self) -> None:
+        self.export({"log": "1\n" * 100_000})
+        with self.watching():
+            write(self.out, {"log": "2\n"}, "a")
+            self.commit()
+            subprocess.run(["cp", "-al", self.kept, "snapshot"], check=True)
+            before = plain(HERE / "snapshot")
+            write(self.out, {"log": "3\n"}, "a")
+            self.commit()
+        self.assertTrue(plain(HERE / "snapshot") == before)
+        self.assertTrue(plain(self.kept) == read(self.out))
+
+    def test_read_only_files_and_directories(self) -> None:
+        self.obey_modes()
+        with self.watching("--delete"), open(self.out / "log", "ab", buffering=0) as log:
+            os.chmod(self.out / "log", 0o444)
+            for step in "123":
+                log.write(b"x" * 100_000)
+                write(self.out, {f"{step}/sub/weights": step})
+                subprocess.run(["chmod", "-R", "a-w", self.out / step], check=True)
+                self.commit()
+            subprocess.run(["chmod", "-R", "u+w", self.out / "1"], check=True)
+            shutil.rmtree(self.out / "1")
+            self.commit()
+        self.assertTrue(plain(self.kept) == read(self.out))
+        self.next_job(read(self.out))
+
+    def at_each_step(self, act: Callable[[], None], check: Callable[[], None]) -> None:
+        """A short run takes every fifth step."""
+        stride = 5 if os.environ.get("CAPSTAN_TEST_SHORT") == "1" else 1
+        for step in itertools.count(int(os.environ.get("CAPSTAN_SEED", 1)) % stride, stride):
+            self.setUp()
+            self.export(OLD)
+            self.rotate()
+            with self.subTest(step=step):
+                if not self.export_until(step, act):
+                    break
+                check()
+            self.assertLess(step, 100)
+        self.assertGreater(step, 5)
+
+    def test_a_reader_without_rights_after_a_death(self) -> None:
+        def check() -> None:
+            subprocess.run(["chmod", "-R", "a-w", self.kept], check=True)
+            self.obey_modes()
+            self.assertIn(read(self.stage_in()), (OLD, NEW))
+
+        self.at_each_step(die, check)
+
+    def beside_an_export(self, act: Callable[[], None]) -> None:
+        """Once the manifest stands, other commands wait for the export's renames."""
+        def act_in_time() -> None:
+            if not (self.kept / RECORDS / "0000000002").exists():
+                act()
+
+        self.at_each_step(act_in_time, lambda: self.next_job({**NEW, **self.others}))
+
+    def test_a_reader_beside_an_export(self) -> None:
+        self.beside_an_export(lambda: self.assertEqual(read(self.stage_in()), OLD))
+
+    def test_another_job_beside_an_export(self) -> None:
+        def act() -> None:
+            self.others = {"eval/score": "0.9"}
+            self.export(self.others, "--delete", out=fresh())
+
+        self.beside_an_export(act)
+
+
+class TwoJobs(Case):
+    def share(self) -> None:
+        self.export({"config": "c", "a/0": "", "b/0": ""})
+        outs = {name: self.stage_in() for name in "ab"}
+        with self.watching("--delete", out=outs["a"]), self.watching("--delete", out=outs["b"]):
+            for step, (name, out) in itertools.product((1, 2, 3), outs.items()):
+                write(out, {f"{name}/{step}": name})
+                write(out, {f"{name}.log": f"{step}"}, "a")
+                os.unlink(out / name / str(step - 1))
+                self.commit(out)
+        self.next_job({"config": "c", "a/3": "a", "b/3": "b", "a.log": "123", "b.log": "123"})
+
+    def test_share_a_directory(self) -> None:
+        self.share()
+
+    def test_share_a_bucket(self) -> None:
+        self.use_bucket()
+        self.share()
+
+    def test_one_name_destroys_neither_file(self) -> None:
+        self.export({"last.pt": "start", "log": "start\n"})
+        one, other = self.stage_in(), self.stage_in()
+        for out, text in (one, "one"), (other, "other"):
+            write(out, {"last.pt": text, "new": f"new of {text}"})
+            write(out, {"log": text}, "a")
+            self.capstan("sync", inside(out), self.place, status=None)
+        self.assertIn("last.pt", self.said)
+        for count in "12":
+            self.export({"count": count}, out=self.stage_in())
+        self.assertLessEqual({"one", "new of one", "start\none"}, set(read(self.kept).values()))
