@@ -33,6 +33,8 @@ conda_packages() {
     openmpi) echo python=3.12 openmpi=5 mpi4py ;;
     mpich) echo python=3.12 mpich=4 mpi4py numpy ;;
     botocore) echo python=3.12 botocore ;;
+    netcdf4) echo python=3.12 mpich=4 mpi4py 'h5py=*=mpi_mpich*' 'netcdf4=*=mpi_mpich*' ;;
+    pnetcdf) echo openmpi=5 'libpnetcdf=1.15*=mpi_openmpi*' ;;
     mpich5) echo mpich=5 ;;
     rocksdb) echo rocksdb=11 ;;
     seaweedfs) echo seaweedfs=4 ;;

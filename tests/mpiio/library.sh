@@ -49,7 +49,7 @@ use_mpi() {
         fail "capstan env --mpi $launcher"
     LD_PRELOAD=$work/yield.so
     case $exports in
-    *LD_PRELOAD=*) eval "$exports" ;;
+    *libcapstan_mpi.so*) eval "$exports" ;;
     *) LD_PRELOAD=$top_builddir/src/mpiio/.libs/libcapstan_mpi.so.0 ;; # the component's
     esac
     export LD_PRELOAD="$work/yield.so:${LD_PRELOAD#"$work/yield.so"}"

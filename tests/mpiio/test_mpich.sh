@@ -34,7 +34,8 @@ ln -s mpiexec "$work/site/bin/mpicc_abi"
     [ "$(echo "$LD_LIBRARY_PATH" | tr : '\n' | grep -cv '/src/[a-z]*/\.libs$')" = 0 ]) || fail "env: LD_LIBRARY_PATH"
 
 # Tools that are preloaded stay before the library, and an MPI stays behind it.
-library=$(cd "$libs" && pwd -P)/libcapstan_mpi.so.0
+library=$(cd "$libs" && pwd -P)
+library=$library/libcapstan_mpi.so.0:$library/libcapstan_names.so
 for preloaded in "libdl.so.2 libm.so.6:libmpich.so.12" "libdl.so.2:libm.so.6:$library:libmpich.so.12"; do
     LD_PRELOAD=$preloaded "$capstan" env --mpi mpich >"$work/out" &&
         grep -qxF "export LD_PRELOAD='libdl.so.2:libm.so.6:$library:libmpich.so.12'" \

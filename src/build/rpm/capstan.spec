@@ -129,6 +129,7 @@ getent passwd capstan >/dev/null ||
 %{_sbindir}/mount.fuse.capstan
 %{_libdir}/libcapstan.so.*
 %{_libdir}/libcapstan_mpi.so.*
+%{_libdir}/libcapstan_names.so
 %{_libdir}/libcapstan_posix.so
 %{_libdir}/libcapstan_samples.so.*
 %{_datadir}/bash-completion/

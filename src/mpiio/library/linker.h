@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Queries the dynamic linker for libcapstan_mpi: the loaded objects, their
- * order, and the symbols that they define and import.
+ * Queries the dynamic linker for libcapstan_mpi and libcapstan_names: the loaded
+ * objects, their order, and the symbols that they define and import.
  *
  * Units    none.
  * Threads  any.

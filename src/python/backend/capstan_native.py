@@ -31,6 +31,7 @@ WITHOUT_MPI = {
 WITH_MPI = {
     "mpiio/.libs/libcapstan_mpi.so.0": "lib",
     "mpiio/.libs/libcapstan_mpi_*.so": "lib",
+    "mpiio/.libs/libcapstan_names.so": "lib",
     "loader/.libs/libcapstan_loader*.so.0": "lib",
     "loader/.libs/libcapstan_loader_hdf5.so": "lib",
 }

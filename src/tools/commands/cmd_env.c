@@ -2,14 +2,16 @@
 /*
  * capstan env: what a shell must export so that MPI programs find Capstan and the
  * cluster. The Open MPI that the component was built for is told of that; any
- * other MPI gets libcapstan_mpi preloaded. Neither disturbs other programs.
+ * other MPI gets libcapstan_mpi preloaded. Both get libcapstan_names, by which
+ * libraries see capstan: names. None of these disturbs other programs.
  *
  * Works for an installed tree and for a build tree, where the component lies in
  * src/mpiio/.libs and the program itself in src/tools/.libs. A directory that a
  * list in the environment holds already is moved, not added, so the output may
  * be evaluated twice. PATH keeps its order.
  *
- * mca_base_env_list is not set, since mpirun would then refuse every -x.
+ * mca_base_env_list is not set, since mpirun would then refuse every -x. The list
+ * that Open MPI 4 keeps for the -x of its parameter files has no such fault.
  */
 #include <dlfcn.h>
 #include <libgen.h>
@@ -31,9 +33,11 @@
  * one on to PMIx, which complains of every file there in each program. */
 #define MCA_LIST "OMPI_MCA_mca_base_component_path"
 #define MCA_LIST_LONG "OMPI_MCA_opal_mca_base_component_path"
-/* The variables that Open MPI 5 hands on to other hosts. */
-#define HANDED_ON "PMIX_MCA_pmdl_ompi_include_envars"
+/* The variables that Open MPI 4 and 5 hand on to other hosts. */
+#define HANDED_ON_4 "OMPI_MCA_mca_base_env_list_internal"
+#define HANDED_ON_5 "PMIX_MCA_pmdl_ompi_include_envars"
 #define MPI_PRELOAD "libcapstan_mpi.so.0"
+#define NAMES_PRELOAD "libcapstan_names.so"
 
 /* Print a string for within the single quotes of a POSIX shell. */
 static void print_escaped(const char *text)
@@ -152,11 +156,11 @@ static void print_engines(const struct which_mpi *mpi)
     print_export("OMPI_MCA_io", value);
 }
 
-/* Would this library serve MPI_File before libcapstan_mpi could? */
+/* Is this one of our libraries, or would it serve MPI_File before them? */
 static bool is_mpi_library(const char *path)
 {
     static const char *const names[] = {"libmpi.", "libmpi_", "libmpich",
-                                        "libcapstan_mpi."};
+                                        "libcapstan_mpi.", NAMES_PRELOAD};
     const char *name = strrchr(path, '/') != NULL ? strrchr(path, '/') + 1 : path;
 
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
@@ -166,7 +170,7 @@ static bool is_mpi_library(const char *path)
 }
 
 /* Profiling tools that are preloaded stay in front, where they see our files. */
-static void print_ld_preload(const char *library)
+static void print_ld_preload(const char *libraries)
 {
     const char *list = getenv("LD_PRELOAD");
     char item[PATH_MAX];
@@ -182,9 +186,43 @@ static void print_ld_preload(const char *library)
         putchar(':');
         list += n;
     }
-    print_escaped(library);
-    print_others(list, library);
+    print_escaped(libraries);
+    print_others(list, libraries);
     puts("'");
+}
+
+/* Append an item to a list that lacks it. */
+static void append(char *list, const char *separator, const char *item)
+{
+    char joined[PATH_MAX];
+
+    if (strstr(list, item) != NULL)
+        return;
+    tool_path(joined, "%s%s%s", list, *list != '\0' ? separator : "", item);
+    tool_path(list, "%s", joined);
+}
+
+/* Add LD_PRELOAD to a list of the variables that mpirun hands on. */
+static void print_handed_on(const char *name, const char *separator,
+                            const char *usual)
+{
+    char list[PATH_MAX];
+
+    tool_path(list, "%s", getenv(name) != NULL ? getenv(name) : usual);
+    append(list, separator, "LD_PRELOAD");
+    print_export(name, list);
+}
+
+/* Add a library to a list for LD_PRELOAD. @return false: that cannot name it. */
+static bool add_preloaded(char *list, const char *directory, const char *name)
+{
+    char file[PATH_MAX];
+
+    tool_path(file, "%s/%s", directory, name);
+    if (strpbrk(file, " :") != NULL)
+        return false;
+    append(list, ":", file);
+    return true;
 }
 
 static bool has_backend(const char *directory, const char *name)
@@ -195,15 +233,20 @@ static bool has_backend(const char *directory, const char *name)
     return access(file, R_OK) == 0;
 }
 
-/* @param mpi  NULL: not known; the library finds out in each process. */
-static void print_preload(const char *own, const struct which_mpi *mpi)
+/*
+ * Add libcapstan_mpi to a list for LD_PRELOAD.
+ * @param mpi  NULL: not known; the library finds out in each process.
+ * @return false: the MPI's programs will not know Capstan.
+ */
+static bool add_mpi_library(const char *own, const struct which_mpi *mpi,
+                            char *preloaded)
 {
-    char directory[PATH_MAX], file[PATH_MAX];
+    char directory[PATH_MAX];
 
     if (!find_built(own, MPI_PRELOAD, "../lib", TOOLS_LIBDIR, directory)) {
         tool_error(MPI_PRELOAD,
                    "not found; MPI programs will not know capstan: names");
-        return;
+        return false;
     }
     if (mpi != NULL && !has_backend(directory, mpi->name)) {
         tool_error(mpi->library,
@@ -211,22 +254,18 @@ static void print_preload(const char *own, const struct which_mpi *mpi)
                    "./configure --with-mpi=%s && make && make install",
                    mpi->wrapper);
         if (!has_backend(directory, mpi->abi_name))
-            return; /* else programs of its standard ABI are served */
+            return false; /* else programs of its standard ABI are served */
     }
-    tool_path(file, "%s/" MPI_PRELOAD, directory);
-    if (strpbrk(file, " :") == NULL) {
-        print_ld_preload(file);
-        if (getenv(HANDED_ON) == NULL)
-            print_export(HANDED_ON, "OMPI_*,OPAL_*,LD_PRELOAD");
-        return;
-    }
-    tool_error(file, "LD_PRELOAD cannot name a path with a space or a colon: "
-                     "link programs with -lcapstan_mpi");
+    if (!add_preloaded(preloaded, directory, MPI_PRELOAD))
+        tool_error(directory,
+                   "LD_PRELOAD cannot name a path with a space or a colon: "
+                   "link programs with -lcapstan_mpi");
+    return true;
 }
 
 static void print_mpi(const char *own, const struct which_mpi *mpi)
 {
-    char directory[PATH_MAX], built_for[PATH_MAX];
+    char directory[PATH_MAX], built_for[PATH_MAX], preloaded[PATH_MAX] = "";
 
     if ((mpi == NULL || (realpath(TOOLS_MPI_LIBRARY, built_for) != NULL &&
                          strcmp(built_for, mpi->library) == 0)) &&
@@ -234,9 +273,19 @@ static void print_mpi(const char *own, const struct which_mpi *mpi)
                    directory)) {
         print_component(directory);
         print_engines(mpi);
-    } else {
-        print_preload(own, mpi);
+    } else if (!add_mpi_library(own, mpi, preloaded)) {
+        return;
     }
+    if (find_built(own, NAMES_PRELOAD, "../lib", TOOLS_LIBDIR, directory) &&
+        !add_preloaded(preloaded, directory, NAMES_PRELOAD))
+        tool_error(directory,
+                   "LD_PRELOAD cannot name a path with a space or a colon: "
+                   "give netCDF and PnetCDF only paths on a mount");
+    if (*preloaded == '\0')
+        return;
+    print_ld_preload(preloaded);
+    print_handed_on(HANDED_ON_4, ";", "");
+    print_handed_on(HANDED_ON_5, ",", "OMPI_*,OPAL_*");
 }
 
 /* libtool's wrapper may have put the system's directory behind the build tree's.
