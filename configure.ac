@@ -72,7 +72,14 @@ AM_CONDITIONAL([HAVE_PNETCDF], [test "$have_pnetcdf" = yes])
 
 dnl Parallel HDF5 is needed by one program alone, which is left out without it.
 AS_IF([test $have_mpi = yes],
-  [PKG_CHECK_MODULES([HDF5], [$mpi_hdf5], [have_hdf5=yes], [have_hdf5=no])])
+  [PKG_CHECK_MODULES([HDF5], [$mpi_hdf5], [have_hdf5=yes],
+     [AC_MSG_CHECKING([for another parallel HDF5 of $MPICC])
+      AS_IF([found=`CC="$CC" "$srcdir/src/build/find-hdf5" "$MPICC" "$MPI_NAME"`],
+        [have_hdf5=yes
+         HDF5_CFLAGS=`AS_ECHO(["$found"]) | sed -n 1p`
+         HDF5_LIBS=`AS_ECHO(["$found"]) | sed -n 2p`],
+        [have_hdf5=no])
+      AC_MSG_RESULT([$have_hdf5])])])
 AM_CONDITIONAL([HAVE_HDF5], [test "x$have_hdf5" = xyes])
 
 AC_SUBST([mcadir], ['${libdir}/openmpi'])

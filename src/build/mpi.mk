@@ -16,15 +16,18 @@ map = -Wl,--version-script=$(srcdir)/src/loader/libcapstan_loader.map
 link = $(say) $(WRAPPER) -shared -pthread $(LINK_FLAGS) -Wl,-soname,$(@F) -o $@
 say = @echo '  MPICC   ' $@;
 
-# Only Debian's HDF5 is known to be of this very MPI.
-ifeq ($(NAME),mpich12)
-hdf5_libs := $(shell pkg-config --libs hdf5-mpich 2>/dev/null)
-endif
-ifneq ($(hdf5_libs),)
-$(call objects,$(HDF5)): more_flags := $(shell pkg-config --cflags hdf5-mpich)
-endif
+# Sets hdf5_cflags and hdf5_libs, if this MPI has an HDF5.
+-include $(dir)/hdf5.mk
 
 all: $(backend) $(loader) $(if $(hdf5_libs),$(hdf5))
+
+$(call objects,$(HDF5)): more_flags = $(hdf5_cflags)
+
+$(dir)/hdf5.mk: config.status
+	@mkdir -p $(@D)
+	@CC='$(CC)' $(srcdir)/src/build/find-hdf5 $(WRAPPER) $(NAME) | \
+	    sed '1s/^/hdf5_cflags = /; 2s/^/hdf5_libs = /' >$@.new && mv $@.new $@
+	@test -s $@ || echo '  $(WRAPPER) has no parallel HDF5: its loader will not read chunked datasets'
 
 $(dir)/%.o: $(srcdir)/%.c
 	@mkdir -p $(@D)
