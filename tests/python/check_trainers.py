@@ -22,6 +22,7 @@ from transformers import LlamaForCausalLM, Trainer  # noqa: F401  (once, for all
 
 import capstan.fsspec
 import capstan.torch
+from capstan import _lightning
 from checks import command, gathered, on_ranks, raises, warns, without
 
 TINY = {"vocab_size": 64, "hidden_size": 16, "intermediate_size": 16, "num_hidden_layers": 1,
@@ -166,13 +167,15 @@ class Model(lightning.LightningModule):
 def test_lightning_saves_into_the_cluster() -> None:
     quiet = {"logger": False, "enable_progress_bar": False, "enable_model_summary": False}
 
-    def fit(epochs: int, last: str | None = None) -> list[int]:
+    def fit(epochs: int) -> list[int]:
         return run_lines("lightning_lines", capstan=capstan, lightning=lightning, model=Model(),
-                         decode=lambda sample: sample.number, last=last,
+                         decode=lambda sample: sample.number,
                          StatefulDataLoader=StatefulDataLoader,
                          options={"max_epochs": epochs, **quiet})["model"].seen
 
-    seen = fit(1) + fit(2, "capstan:///run/last.ckpt")
+    with warns("no last checkpoint"):
+        seen = fit(1)
+    seen += fit(2)
     assert seen == [sample.number for batch in capstan.Dataset(
         "capstan:///images", batch=24, epochs=2) for sample in batch]
     with raises("capstan:///PATH as a string"):
@@ -182,4 +185,30 @@ def test_lightning_saves_into_the_cluster() -> None:
         fsspec.open("capstan:/run/file", "wb").open()
     assert not os.path.exists("capstan:")
     with mock.patch("capstan._frameworks._LOOPS", ("_Renamed",)), warns("call its set_epoch()"):
-        fit(1)
+        fit(3)
+
+
+def test_lightning_keeps_and_finds_checkpoints_as_in_a_local_directory() -> None:
+    def fit(top: str, name: str | None, epochs: int, start: str | None = None) -> int:
+        model = Model()
+        saver = lightning.pytorch.callbacks.ModelCheckpoint(name and f"{top}/{name}", save_last=True)
+        lightning.Trainer(max_epochs=epochs, callbacks=[saver], default_root_dir=top, logger=False,
+                          enable_progress_bar=False, enable_model_summary=False).fit(
+            model, torch.utils.data.DataLoader(torch.arange(3)), ckpt_path=start)
+        return len(model.seen)
+
+    def runs(top: str) -> tuple[list[int], list[str]]:
+        with warns("no last checkpoint"):
+            steps = [fit(top, "first", 1, "last"),
+                     fit(top, "tuned", 3, f"{top}/first/epoch=0-step=3.ckpt"),
+                     fit(top, "tuned", 4, "last"),
+                     fit(top, "tuned", 6, f"{top}/tuned/epoch=3-step=12.ckpt"),
+                     fit(top, None, 1), fit(top, None, 2, "last")]
+        system, path = fsspec.core.url_to_fs(top)
+        return steps, [name[len(path):] for name in system.find(path)]
+
+    assert runs("capstan:///rules") == runs(os.path.abspath("rules"))
+    kind = lightning.pytorch.callbacks.ModelCheckpoint
+    with without(kind, "_should_remove_checkpoint"), without(kind, "_find_last_checkpoints"), \
+            warns("save to a mount"):
+        _lightning._wrap(kind.__module__)

@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import functools
 import importlib
-import importlib.util
 import inspect
 import os
 import sys
@@ -66,37 +65,7 @@ def _wrap_all() -> None:
                 "capstan.torch.StorageWriter or StorageReader"))
 
 
-def _exec_module(original: Any, module: Any) -> None:
-    original(module)
-    _wrap_all()
-
-
-class _Finder:
-    """Calls _wrap_all() after the package is imported, which takes a second: programs
-    that do not use it shall not pay."""
-
-    _is_finding = False
-
-    def find_spec(self, name: str, *_: Any) -> Any:
-        if name != _PACKAGE or self._is_finding:
-            return None
-        self._is_finding = True
-        try:
-            spec = importlib.util.find_spec(name)
-        finally:
-            self._is_finding = False
-        if spec is not None and spec.loader is not None:
-            setattr(spec.loader, "exec_module",
-                    functools.partial(_exec_module, spec.loader.exec_module))
-        return spec
-
-
 @functools.lru_cache(None)
 def install() -> None:
-    if "checkpoint_id" not in _hooks.ENABLED:
-        return
-    if _PACKAGE in sys.modules:
-        _wrap_all()
-    else:
-        finder: Any = _Finder()
-        sys.meta_path.insert(0, finder)
+    if "checkpoint_id" in _hooks.ENABLED:
+        _hooks.after_import(_PACKAGE, _wrap_all)

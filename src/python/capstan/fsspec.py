@@ -20,7 +20,7 @@ from typing import Any
 import fsspec
 from fsspec.spec import AbstractFileSystem
 
-from capstan import _client, _fsspec_files
+from capstan import _client, _fsspec_files, _lightning
 
 _BLOCK = 1 << 20
 _WILDCARD = re.compile(r"[*?[]")
@@ -351,3 +351,4 @@ class FileSystem(AbstractFileSystem):
 
 
 fsspec.register_implementation("capstan", FileSystem, clobber=True)
+_lightning.install()
