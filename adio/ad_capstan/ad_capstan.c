@@ -116,7 +116,9 @@ static void ad_connect_mounted(const char *path)
     connect_at(capstan_place_find, path);
 }
 
-static unsigned open_flags(unsigned flags)
+/* Only an MPI_File of one rank gets bytes with its open. A collective, or a gather of
+ * many files, would fetch them again. */
+static unsigned open_flags(unsigned flags, bool is_alone)
 {
     static const struct {
         unsigned adio;
@@ -134,6 +136,8 @@ static unsigned open_flags(unsigned flags)
     for (i = 0; i < sizeof(map) / sizeof(map[0]); i++)
         if (flags & map[i].adio)
             out |= map[i].capstan;
+    if (flags == ADIO_READ)
+        out |= is_alone ? CAPSTAN_OPEN_AHEAD : CAPSTAN_OPEN_PIECES;
     return out;
 }
 
@@ -271,7 +275,9 @@ static int open_any(find_fn *find, struct adio_file *file, const char *path,
     if (rc == 0 && (flags & ADIO_WRITE))
         rc = check_writable(&place, path, error);
     if (rc == 0 && !defer(opened, &place, create))
-        rc = open_at(opened, &place, path, open_flags(flags), &layout, error);
+        rc = open_at(opened, &place, path,
+                     open_flags(flags, file->size == 1 && create != NULL),
+                     &layout, error);
     if (rc == 0 && (flags & ADIO_WRITE) && place.cluster_file[0] != '\0')
         opened->mount_path = realpath(path, NULL);
     if (rc == 0 && (flags & ADIO_WRITE) && file->hints.is_committing && file->rank == 0)
@@ -481,6 +487,17 @@ static void ad_layout(struct adio_file *file, struct adio_layout *layout_out)
     layout_out->large_piece = LARGE_PIECE;
 }
 
+static void ad_traffic(struct adio_file *file, struct adio_traffic *traffic_out)
+{
+    struct capstan_file_traffic traffic = {0};
+
+    adc_enter();
+    if (!adc_is_deferred(file))
+        capstan_file_traffic(adc_file(file), &traffic);
+    adc_leave();
+    *traffic_out = (struct adio_traffic){traffic.requests, traffic.bytes};
+}
+
 #define DRIVER(open_, delete_, prepare_, open_many_, prefetch_, connect_)      \
     {                                                                          \
         .name = "capstan",                                                     \
@@ -500,6 +517,7 @@ static void ad_layout(struct adio_file *file, struct adio_layout *layout_out)
         .test_gather = adc_test_gather, .progress = adc_progress,              \
         .source_of = adc_source_of, .resolve = ad_resolve,                     \
         .prefetch = prefetch_, .connect = connect_, .share = ad_share,         \
+        .traffic = ad_traffic,                                                 \
     }
 
 const struct adio_driver *ad_capstan(void)

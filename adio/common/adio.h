@@ -112,6 +112,12 @@ struct multifile_file {
     char path[];
 };
 
+/* What a file's reads and writes have cost. */
+struct adio_traffic {
+    uint64_t requests;
+    uint64_t bytes; /* from or to storage */
+};
+
 /** A submitted transfer has ended. Runs in any thread, and calls no MPI. */
 typedef void adio_ended_fn(void *ctx);
 
@@ -203,6 +209,8 @@ struct adio_driver {
      * drivers that would gain nothing.
      */
 
+    /** Tell this rank's traffic since the open. */
+    void (*traffic)(struct adio_file *file, struct adio_traffic *traffic_out);
     /** Get ready to reach a path's storage. The open reports what fails. */
     void (*connect)(const char *path);
     /** Describe an open file for other ranks. Goes with connect. */
@@ -333,6 +341,15 @@ struct adio_explain {
     uint64_t bytes_delivered_total;
 };
 
+#define ADIO_SAMPLED_READS 32
+
+/* A rank's independent calls, counted only for the report: independent.h. */
+struct adio_independent {
+    uint64_t calls[2], bytes[2];    /* by enum coll_verb */
+    struct adio_traffic collective; /* the file's traffic that is not theirs */
+    uint64_t sampled[ADIO_SAMPLED_READS];
+};
+
 struct adio_view; /* view.h */
 
 /* The shared file pointer of one collective open: pointer.h. */
@@ -375,6 +392,7 @@ struct adio_file {
     uint64_t pipe; /* which pipe it is, as rank 0's driver says; 0: it can seek */
     bool is_dirty; /* this rank wrote since an adio_sync() went well */
     struct adio_explain explain;
+    struct adio_independent independent;
     void *coll; /* adio/coll/file.c: what it keeps between operations */
     struct comms_slot *slot; /* adio/file/comms.h; NULL: comm and coll go */
 };

@@ -38,7 +38,8 @@ enum capstan_open_flags {
     CAPSTAN_OPEN_AHEAD = 128,   /* with READ, without CREATE: size and first 8 KiB of
         a small file come along, and serve for 10 ms, in which other clients'
         changes wait. A sealed file below 8 KiB needs no further request. While
-        the program reads on, later opens bring files of up to 256 KiB whole */
+        the program reads on, later opens bring files of up to 256 KiB whole. It
+        implies CAPSTAN_OPEN_PIECES */
     CAPSTAN_OPEN_UNSEAL = 256, /* with WRITE, by path: call capstan_unseal() of
         capstan/tier.h first; with TRUNCATE no bytes are copied */
     CAPSTAN_OPEN_ANNOUNCE = 512 /* with TRUNCATE, of a file that is there: until
@@ -364,8 +365,27 @@ struct capstan_file_layout {
 void capstan_file_layout(const struct capstan_file *file,
                          struct capstan_file_layout *layout_out);
 
+/* What the reads and writes of an open file have cost, read-ahead included. */
+struct capstan_file_traffic {
+    uint64_t requests; /* one that gathers several files counts for the first */
+    uint64_t bytes;    /* from or to servers */
+};
+
+/**
+ * Report the traffic since the open. Asks no server.
+ *
+ * @param traffic_out  gets it.
+ */
+void capstan_file_traffic(const struct capstan_file *file,
+                          struct capstan_file_traffic *traffic_out);
+
 #ifdef __cplusplus
 }
 #endif
+
+/* A flag of an open without WRITE: the file may be read in many small pieces, as by
+ * HDF5. Its header is fetched at once, and a file of up to 32 MiB is cached whole when
+ * its reads have cost as much. Reads still see every write. */
+#define CAPSTAN_OPEN_PIECES 1024
 
 #endif

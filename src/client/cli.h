@@ -35,6 +35,7 @@
 
 #include "base/clock.h"
 #include "base/err.h"
+#include "client/io/crops.h"
 #include "net/net.h"
 #include "map/cluster.h"
 #include "rpc/rpc.h"
@@ -45,6 +46,7 @@
 #define CLI_RECEIVES 32u   /* receive buffers posted */
 #define CLI_DIRS_MAX 1024u /* directories cached */
 #define CLI_DIRS_TTL_NS NS_PER_SEC
+#define CLI_REQUEST_BYTES 32768u /* moving them takes as long as a small request */
 #define CLI_AHEAD_MAX 8192u /* bytes of a file that can come when it is opened */
 #define CLI_AWAY_NS NS_PER_SEC /* a program that is away longer computes */
 #define CLI_FIRST_LEASE_MS 140u /* on an entry; renewals are longer */
@@ -171,8 +173,10 @@ struct capstan_session {
     struct block_cache {   /* client/io/blocks.h */
         struct block *used, *spares;
         unsigned nused, nspares;
-        uint64_t unused[2]; /* bytes fetched in vain so far, by enum block_kind */
+        unsigned nresident; /* those of nused that are BLOCK_RESIDENT */
+        uint64_t unused[3]; /* bytes fetched in vain so far, by enum block_kind */
     } blocks;
+    struct crops crops;
     struct silent_target *silent; /* client/io/silent.h */
     size_t source_bytes;          /* client/io/coded_gather.h */
     struct cli_measured measured[CLI_MEASURED];

@@ -20,6 +20,7 @@
 
 #include "adio/file/comms.h"
 #include "adio/common/explain.h"
+#include "adio/common/independent.h"
 #include "adio/gpu/gpu.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -164,8 +165,10 @@ static int close_together(struct face_file *face)
     face_behind_close(face);
     if (error.code == 0 && face->split.is_active)
         error = face->split.error;
-    if (face->adio->hints.is_reporting)
+    if (face->adio->hints.is_reporting) {
         explain_report(face->adio);
+        independent_report(face->adio);
+    }
     if (adio_close(&face->adio, &error) != 0 && rank == 0)
         log_error("close: %s", error.text);
     return face_code(&error);

@@ -33,6 +33,7 @@
  */
 #include "face.h"
 
+#include "adio/common/independent.h"
 #include "adio/common/world.h"
 #include "base/mem.h"
 
@@ -484,6 +485,9 @@ static bool launch(struct face_pending *pending, const struct face_rw *rw,
     /* Rounds that start later would have no common order on all ranks. */
     face_rw_prepare(face, rw, how == start_all ? UINT64_MAX : GPU_CHUNK_BYTES,
                     &pending->list, &pending->stage, &pending->error);
+    if (face->adio->hints.is_reporting && how == start_alone)
+        independent_count(face->adio, rw->verb, pending->list.runs,
+                          pending->list.nruns);
     may_return = !pending->is_temporary || leave_buffer(pending);
     if (rw->verb == COLL_WRITE)
         face_failure_told(face, 0);

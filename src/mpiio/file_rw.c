@@ -23,6 +23,7 @@
 #include "datatype.h"
 
 #include "adio/common/atomic.h"
+#include "adio/common/independent.h"
 
 #include <stdlib.h>
 
@@ -224,6 +225,9 @@ int face_rw_alone(MPI_File fh, const struct face_rw *rw, MPI_Status *status)
     pthread_mutex_lock(&face->lock);
     face_rw_prepare(face, rw, GPU_CHUNK_BYTES, &face->list, &face->stage,
                     &error);
+    if (face->adio->hints.is_reporting)
+        independent_count(face->adio, rw->verb, face->list.runs,
+                          face->list.nruns);
     if (gpu_stage_is_chunked(face->stage.gpu)) {
         while (!gpu_stage_step(face->stage.gpu, &bytes, &error))
             face->adio->driver->idle(face->adio);
@@ -269,7 +273,9 @@ void face_rw_together(MPI_File fh, const struct face_rw *rw,
     pthread_mutex_lock(&face->lock);
     face_rw_prepare(face, rw, GPU_ROUND_BYTES, &face->list, &face->stage,
                     &local);
+    independent_leave_out(face->adio, -1);
     rc = move_in_rounds(face, rw->verb, &local, bytes_out, error);
+    independent_leave_out(face->adio, 1);
     face_stage_end(face, &face->stage, bytes_out, error);
     settle(face, rw, rc);
     face_info_changed(fh, true);

@@ -33,7 +33,7 @@ trial 8 io500 --files 8 "$build/benchmarks/names_load" capstan
 "$top/benchmarks/targets" --build "$build" 4 | grep -E '^ +4( +[0-9.]+){7}$'
 [ "${CAPSTAN_TEST_SHORT-}" != 1 ] || exit 0
 
-trial 6 hdf5_jobs capstan
+trial 16 hdf5_jobs capstan
 trial 2 kernels --ranks 2 --mib 1 --patterns slabs
 WANT=0 "$top/benchmarks/cards" --build "$build" --turns 1 --mib 8 capstan-tcp | grep read-blocks
 trial 3 random_reads --seconds 1 --mib 4 capstan # A kernel may forbid io_uring.

@@ -18,8 +18,18 @@ pkg-config --exists hdf5-openmpi && /usr/bin/python3 -c 'import h5py, mpi4py' ||
 trap '"$capstan" umount "$work/mnt" 2>/dev/null; end' EXIT
 stand_in python3 /usr/bin/python3
 follow doc/hdf5.md
-follow doc/hdf5.md "h5py with MPI"
-[ "$(grep -o '0, 1' said | wc -l)" = 2 ] || fail "the ranks have not read the rows"
+CAPSTAN_REPORT=1 follow doc/hdf5.md "h5py with MPI" 2>report
+unset CAPSTAN_REPORT
+grep -Fq '[0, 0, 0]' said && grep -Fq '[1, 1, 1]' said || fail "the ranks have not read the rows"
+grep '2 ranks, 1 collectives' report || fail "not one collective: $(cat report)"
+if /usr/bin/python3 -c 'import importlib.util as u; exit(not u.find_spec("torch"))'; then
+    follow doc/hdf5.md "Training on HDF5 files"
+    grep -q '^epoch 0: 128 samples' said || fail "volumes.py has not seen all samples"
+    awk '$2 == "0:" { first = $NF } $2 == "4:" { last = $NF } END { exit !(last > 0 && last < first / 4) }' said ||
+        fail "volumes.py has not learned"
+else
+    echo "left out: volumes.py, for want of PyTorch"
+fi
 for way in 1 2; do
     follow doc/hdf5.md "h5py without MPI" "$way"
     grep -Fqx '[1, 1, 1]' said || fail "h5py has not read the row"

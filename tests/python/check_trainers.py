@@ -191,7 +191,8 @@ def test_lightning_saves_into_the_cluster() -> None:
 def test_lightning_keeps_and_finds_checkpoints_as_in_a_local_directory() -> None:
     def fit(top: str, name: str | None, epochs: int, start: str | None = None) -> int:
         model = Model()
-        saver = lightning.pytorch.callbacks.ModelCheckpoint(name and f"{top}/{name}", save_last=True)
+        saver = lightning.pytorch.callbacks.ModelCheckpoint(name and f"{top}/{name}",
+                                                            save_last=True)
         lightning.Trainer(max_epochs=epochs, callbacks=[saver], default_root_dir=top, logger=False,
                           enable_progress_bar=False, enable_model_summary=False).fit(
             model, torch.utils.data.DataLoader(torch.arange(3)), ckpt_path=start)

@@ -8,6 +8,7 @@
 
 #include "capstan/file.h"
 #include "capstan/tier.h"
+#include "client/io/blocks.h"
 
 #include <string.h>
 
@@ -288,6 +289,148 @@ static void test_removals_behind_a_reader_wait_once_a_target(void)
     stop();
 }
 
+/* Read `count` crops of random places, each of planes of rows. */
+static void read_crops(unsigned count, unsigned nplanes, unsigned nrows,
+                       size_t length, size_t stride)
+{
+    size_t distance = (nrows + 9) * stride;
+
+    for (unsigned i = 0; i < count; i++) {
+        uint64_t first = rng_below(&rng, BYTES - nplanes * distance);
+
+        for (unsigned plane = 0; plane < nplanes; plane++)
+            for (unsigned row = 0; row < nrows; row++)
+                read_at(first + plane * distance + row * stride, length);
+    }
+}
+
+static void test_a_crop_takes_three_requests_and_its_own_bytes(void)
+{
+    static const struct {
+        unsigned nplanes, nrows;
+        size_t length, stride;
+    } cases[] = {{8, 64, 256, 720},
+                 {1, 224, 896, 5760},
+                 {32, 32, 128, 512},
+                 {3, 5, 8192, 9000},
+                 {2, 16, 4, 4000}};
+
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        start(BYTES);
+        open_reader("/f", CAPSTAN_OPEN_AHEAD);
+        read_crops(50, cases[i].nplanes, cases[i].nrows, cases[i].length,
+                   cases[i].stride);
+        printf("crops %zu: %.2f requests, %.3f times the bytes\n", i,
+               (double)sim_counter(&sim, COUNTER_reads) / 50,
+               (double)sim_counter(&sim, COUNTER_bytes_sent) / (double)asked);
+        CU_ASSERT(sim_counter(&sim, COUNTER_reads) <= 50 * 3);
+        CU_ASSERT(sim_counter(&sim, COUNTER_bytes_sent) <= asked * 6 / 5);
+        stop();
+    }
+}
+
+static void test_crops_of_changing_sizes_take_a_tenth_of_the_requests(void)
+{
+    unsigned nreads = 0;
+
+    start(BYTES);
+    open_reader("/f", CAPSTAN_OPEN_AHEAD);
+    for (unsigned i = 0; i < 100; i++) {
+        unsigned nrows = 40 + (unsigned)rng_below(&rng, 60);
+
+        read_crops(1, 3, nrows, 100 + rng_below(&rng, 400), 720);
+        nreads += 3 * nrows;
+    }
+    CU_ASSERT(sim_counter(&sim, COUNTER_reads) <= nreads / 10);
+    CU_ASSERT(sim_counter(&sim, COUNTER_bytes_sent) <= 3 * asked);
+    stop();
+}
+
+/* As HDF5 reads datasets in a shuffled order: a header, and then the values. */
+static void test_scattered_pieces_make_a_file_resident(void)
+{
+    struct capstan_file_traffic traffic;
+
+    start(BYTES);
+    seal();
+    open_reader("/f", CAPSTAN_OPEN_AHEAD);
+    for (unsigned i = 0; i < 4000; i++) {
+        read_at(rng_below(&rng, BYTES - 512), 512);
+        read_at(rng_below(&rng, BYTES - 4096), 4096);
+    }
+    capstan_file_traffic(reader, &traffic);
+    CU_ASSERT_EQUAL(traffic.requests, sim_counter(&sim, COUNTER_reads));
+    CU_ASSERT_EQUAL(traffic.bytes, sim_counter(&sim, COUNTER_bytes_sent));
+    CU_ASSERT(traffic.requests <= 250 && traffic.bytes <= BYTES + MIB);
+    stop();
+}
+
+static void test_resident_blocks_are_bounded(void)
+{
+    struct capstan_file *files[8];
+    const struct block_cache *cache;
+
+    start(BYTES);
+    cache = &sim.clients[0]->blocks;
+    for (unsigned i = 0; i < 8; i++) {
+        open_reader("/f", CAPSTAN_OPEN_AHEAD);
+        files[i] = reader;
+    }
+    for (unsigned i = 0; i < 8 * 1000; i++) {
+        reader = files[i % 8];
+        read_at(rng_below(&rng, BYTES - 2000), 1000 + rng_below(&rng, 1000));
+    }
+    CU_ASSERT_EQUAL(cache->nresident, BLOCKS_RESIDENT_MAX);
+    CU_ASSERT(sim_counter(&sim, COUNTER_bytes_sent) <=
+              asked + (BLOCKS_RESIDENT_MAX + 1) * MIB);
+    for (unsigned i = 0; i < 8; i++)
+        CU_ASSERT_EQUAL(capstan_file_close(&files[i]), 0);
+    CU_ASSERT(cache->nused == 0 && cache->nresident == 0);
+    reader = NULL;
+    stop();
+}
+
+static void test_sparse_samples_move_their_own_bytes(void)
+{
+    start(BYTES);
+    open_reader("/f", CAPSTAN_OPEN_AHEAD);
+    read_at(0, 8);
+    read_crops(3, 2, 8, 2048, 4096);
+    for (unsigned i = 1; i <= 8000; i++) {
+        read_at(rng_below(&rng, BYTES / 2048) * 2048, 2048);
+        if (i >= 500)
+            CU_ASSERT_FATAL(sim_counter(&sim, COUNTER_bytes_sent) <=
+                            asked * 6 / 5);
+    }
+    stop();
+}
+
+/* One sample from each file of 200 KB: the opens bring only their first bytes. */
+static void test_a_sparse_reader_gets_no_whole_files(void)
+{
+    start(200000);
+    for (unsigned i = 0; i < 100; i++) {
+        open_reader("/f", CAPSTAN_OPEN_AHEAD);
+        read_at(rng_below(&rng, 97) * 2048, 2048);
+        CU_ASSERT_EQUAL(capstan_file_close(&reader), 0);
+    }
+    CU_ASSERT(sim_counter(&sim, COUNTER_bytes_sent) <=
+              asked + 100 * CLI_AHEAD_MAX);
+    stop();
+}
+
+static void test_a_signature_brings_the_header(void)
+{
+    start(BYTES);
+    open_reader("/f", CAPSTAN_OPEN_AHEAD);
+    read_at(0, 8);
+    read_at(0, 9);
+    read_at(96, 512);
+    read_at(1400, 328);
+    CU_ASSERT_EQUAL(sim_counter(&sim, COUNTER_reads), 1);
+    stop();
+}
+
 int main(void)
 {
     static const struct unit_test tests[] = {
@@ -300,6 +443,13 @@ int main(void)
         UNIT_TEST(test_a_small_file_takes_one_request_and_a_picture_two),
         UNIT_TEST(test_removals_behind_a_reader_wait_once_a_target),
         UNIT_TEST(test_a_small_file_is_not_stale_after_its_open),
+        UNIT_TEST(test_a_crop_takes_three_requests_and_its_own_bytes),
+        UNIT_TEST(test_crops_of_changing_sizes_take_a_tenth_of_the_requests),
+        UNIT_TEST(test_scattered_pieces_make_a_file_resident),
+        UNIT_TEST(test_resident_blocks_are_bounded),
+        UNIT_TEST(test_sparse_samples_move_their_own_bytes),
+        UNIT_TEST(test_a_sparse_reader_gets_no_whole_files),
+        UNIT_TEST(test_a_signature_brings_the_header),
     };
 
     return UNIT_MAIN("sim/blocks", tests);

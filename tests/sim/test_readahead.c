@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Small reads come from blocks, and yet never see old bytes or an old size. A client
- * reads records, or streams with tiny reads beside them, and pauses for longer than a
- * lease. In between, it and others write, cut and extend the file, and each read is
+ * reads records, crops, scattered pieces, or streams with tiny reads beside them, and
+ * pauses for longer than a lease.
+ * In between, it and others write, cut and extend the file, and each read is
  * compared with all changes that have returned. Messages are dropped, repeated and
  * reordered, connections break, servers are killed.
  *
@@ -34,7 +35,8 @@ struct play {
     struct sim_cluster sim;
     struct rng rng;
     uint64_t seed;
-    struct capstan_file *files[CLIENTS]; /* the first one's is read */
+    struct capstan_file *files[CLIENTS];
+    struct capstan_file *reader; /* of the first client, which may also write */
     uint32_t length, stride;
     uint8_t file[RECORDS * 2 * LENGTH_MAX]; /* as it must be */
     uint64_t size;
@@ -43,7 +45,7 @@ struct play {
     uint64_t from, to;               /* where that may have written or not */
 };
 
-static uint64_t leases, awaited;
+static uint64_t leases, awaited, nresident;
 
 static enum fault {
     SOUND,
@@ -100,8 +102,8 @@ enum blocks_answer __wrap_blocks_read(struct capstan_request *request)
     while (end < run_end(run) && has_byte(request, end))
         end++;
     if (end == run->offset || !has_byte(request, end - 1) ||
-        blocks_next(request->file, end - 1) != UINT64_MAX ||
-        blocks_next(request->file, end) != UINT64_MAX)
+        blocks_next(request->file, end - 1, 1) != UINT64_MAX ||
+        blocks_next(request->file, end, 1) != UINT64_MAX)
         return answer;
     run->length = request->total = end - run->offset;
     return __real_blocks_read(request);
@@ -211,7 +213,7 @@ static void read_at(struct play *p, uint64_t offset, size_t length)
     int rc;
 
     memset(p->got, 0xa5, sizeof(p->got));
-    rc = capstan_file_read(p->files[0], offset, p->got, length, &done);
+    rc = capstan_file_read(p->reader, offset, p->got, length, &done);
     require(p, rc == 0, "read", rc);
     require(p, done == wanted, "bytes read", (long long)done);
     for (uint64_t at = offset; at < offset + done; at++)
@@ -243,18 +245,36 @@ static void follow(struct play *p)
     }
 }
 
+/* Read a crop of three planes. Now and then it has fewer rows than the last. */
+static void read_crop(struct play *p, uint64_t offset)
+{
+    unsigned nrows = rng_chance(&p->rng, 5) ? 3 : 5;
+
+    for (unsigned plane = 0; plane < 3; plane++)
+        for (unsigned row = 0; row < nrows; row++)
+            read_at(p, offset + (plane * 7ull + row) * (p->stride / 3 + 2),
+                    p->length / 3 + 1);
+}
+
 /* Most passes are left in peace for long enough that leases are given. */
 static void pass(struct play *p, unsigned percent)
 {
-    bool has_records = rng_chance(&p->rng, 40);
+    enum { BY_RECORDS, BY_STREAM, BY_CROPS, SCATTERED } how = rng_below(&p->rng, 4);
 
+    read_at(p, 0, 8);
     for (unsigned i = 0; i < RECORDS; i++) {
-        if (has_records)
-            read_at(p, (uint64_t)i * p->stride, p->length);
-        else
-            read_near(p, (uint64_t)i * p->stride);
+        uint64_t offset = how < BY_CROPS ? (uint64_t)i * p->stride
+                                         : rng_below(&p->rng, p->size + 1);
+
+        if (how == BY_RECORDS)
+            read_at(p, offset, p->length);
+        else if (how != BY_CROPS)
+            read_near(p, offset);
+        else if (i % 4 == 0)
+            read_crop(p, offset);
+        nresident += p->reader->nresident > 0;
         if (rng_chance(&p->rng, percent))
-            disturb(p, (uint64_t)i * p->stride);
+            disturb(p, offset);
         if (rng_chance(&p->rng, 20))
             end_write(p);
         if (p->writing == NULL && rng_chance(&p->rng, 3))
@@ -277,6 +297,12 @@ static void open_files(struct play *p)
 
         require(p, rc == 0, "open", rc);
     }
+    require(p,
+            capstan_file_open(p->sim.clients[0], "/f",
+                              CAPSTAN_OPEN_READ |
+                                  (p->seed % 3 != 0 ? CAPSTAN_OPEN_AHEAD : 0),
+                              NULL, &p->reader) == 0,
+            "open to read", 0);
 }
 
 static void play(uint64_t seed)
@@ -312,6 +338,7 @@ static void play(uint64_t seed)
     awaited += sim_counter(&p.sim, COUNTER_leases_awaited);
     for (unsigned i = 0; i < CLIENTS; i++)
         require(&p, capstan_file_close(&p.files[i]) == 0, "close", i);
+    require(&p, capstan_file_close(&p.reader) == 0, "close", 0);
     sim_fini(&p.sim);
 }
 
@@ -338,15 +365,17 @@ int main(int argc, char **argv)
 
     for (uint64_t i = 0; i < count; i++)
         play(seed + i);
-    printf("seeds %llu to %llu: %llu leases, %llu awaited\n",
+    printf("seeds %llu to %llu: %llu leases, %llu awaited, %llu reads beside "
+           "resident blocks\n",
            (unsigned long long)seed, (unsigned long long)(seed + count - 1),
-           (unsigned long long)leases, (unsigned long long)awaited);
+           (unsigned long long)leases, (unsigned long long)awaited,
+           (unsigned long long)nresident);
     for (enum fault planted = NO_WAIT; argc == 1 && planted < FAULTS; planted++)
         if (!finds(planted, 40)) {
             fprintf(stderr, "test_readahead: fault %d is not found\n", planted);
             return 1;
         }
-    if (leases > 0 && awaited > 0)
+    if (leases > 0 && awaited > 0 && (nresident > 0 || count < 20))
         return 0;
     fprintf(stderr,
             "test_readahead: nothing was read ahead, or no write met it\n");

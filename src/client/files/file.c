@@ -368,6 +368,12 @@ uint64_t capstan_file_ino(const struct capstan_file *file)
     return file->inode.ino;
 }
 
+void capstan_file_traffic(const struct capstan_file *file,
+                          struct capstan_file_traffic *traffic_out)
+{
+    *traffic_out = file->traffic;
+}
+
 void capstan_file_layout(const struct capstan_file *file,
                          struct capstan_file_layout *layout_out)
 {

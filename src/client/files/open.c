@@ -222,7 +222,7 @@ static struct capstan_file *file_new(struct capstan_session *session,
     file->path = (char *)(file + 1) + record;
     memcpy(file->path, path, strlen(path) + 1);
     file->session = session;
-    file->flags = flags;
+    file->flags = flags | (flags & CAPSTAN_OPEN_AHEAD ? CAPSTAN_OPEN_PIECES : 0);
     return file;
 }
 
@@ -231,6 +231,7 @@ static void keep_ahead(const struct open_args *args)
 {
     const struct cli_found *found = &args->found;
 
+    args->file->traffic.bytes = found->moved != 0 ? found->moved : found->data_len;
     if (found->open_ns != 0)
         leased_files_put(args->file->session, found);
     if (found->data_len > 0 && inode_is_sealed(&found->inode) &&
@@ -538,7 +539,8 @@ void capstan_file_handle(const struct capstan_file *file,
     handle.cluster = file->session->cluster->id;
     handle.release = release_number();
     handle.flags = file->flags &
-                   (CAPSTAN_OPEN_READ | CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_NOSYNC);
+                   (CAPSTAN_OPEN_READ | CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_NOSYNC |
+                    CAPSTAN_OPEN_PIECES);
     handle.is_set_id = file->is_set_id;
     handle.inode = file->inode;
     capstan_pass_tell(file->session, file->inode.ino, handle.flags, handle.pass);

@@ -18,9 +18,8 @@
  * that has just started delays changes for 10 ms, since it may have given leases
  * before.
  *
- * The cache takes 12 MiB a file and 32 MiB a session. Reads without a pattern
- * move only their own bytes, and a misleading pattern costs at most an eighth
- * more, plus 11 MiB. Lists and reads of over 256 KiB are not read ahead. Where a
+ * The cache takes 12 MiB a file and 32 MiB a session, and 32 MiB more for resident
+ * blocks. Lists and reads of over 256 KiB are not read ahead. Where a
  * round trip takes more than 10 ms, only sealed files gain. A truncation takes 20
  * to 40 ms, and closing a file whose server has died up to a second. A machine
  * that is suspended during a lease may read old bytes for the rest of it.
@@ -42,13 +41,15 @@
 #include "client/io/open_file.h"
 #include "client/paths/leased_files.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <utlist.h>
 
 #define SESSION_BLOCKS_MAX 32u
 #define FILE_BLOCKS_MAX 12u
-#define SPARES_MAX 2u /* they keep their pages for the next blocks */
+#define PLANES_MAX 64u /* of one block */
+#define SPARES_MAX 2u  /* they keep their pages for the next blocks */
 #define FAILED_NS NS_PER_SEC
 #define WAIT_NS (NS_PER_SEC / 4) /* for a block on the read's own columns */
 #define CLOSE_NS NS_PER_SEC
@@ -59,6 +60,8 @@ struct block {
     struct capstan_file *file;
     struct capstan_request *request; /* under way, or NULL */
     struct run run;
+    uint64_t nplanes, distance; /* the run is repeated so often, so far apart */
+    uint64_t columns;           /* that have its bytes */
     uint64_t eof; /* bytes from here on are missing; 0: it has failed */
     uint64_t sent_ns;
     enum block_kind kind;
@@ -71,6 +74,25 @@ struct block {
     } leases[LAYOUT_WIDTH_MAX]; /* by column */
     char memory[];
 };
+
+static uint64_t last_plane(const struct block *block)
+{
+    return (block->nplanes - 1) * block->distance;
+}
+
+static uint64_t block_end(const struct block *block)
+{
+    return last_plane(block) + run_end(&block->run);
+}
+
+static uint64_t columns_of(const struct capstan_file *file,
+                           const struct run *run)
+{
+    const struct layout *layout = &file->inode.layout;
+
+    return split_columns(
+        &(struct split_map){layout->stripe_size, layout->width}, run);
+}
 
 static void count_used(const struct block *block, uint64_t bytes)
 {
@@ -107,6 +129,8 @@ static void drop(struct block *block)
     DL_DELETE(cache->used, block);
     cache->nused--;
     block->file->nblocks--;
+    cache->nresident -= block->kind == BLOCK_RESIDENT;
+    block->file->nresident -= block->kind == BLOCK_RESIDENT;
     if (cache->nspares == SPARES_MAX) {
         free(block);
         return;
@@ -116,16 +140,19 @@ static void drop(struct block *block)
 }
 
 /* Drop the oldest idle block if there are too many. @return false: none is idle. */
-static bool make_room(const struct capstan_file *file)
+static bool make_room(const struct capstan_file *file, enum block_kind kind)
 {
     const struct block_cache *cache = &file->session->blocks;
-    bool is_own = file->nblocks == FILE_BLOCKS_MAX;
+    bool is_own = file->nblocks - file->nresident == FILE_BLOCKS_MAX;
     struct block *block, *oldest = NULL;
 
-    if (!is_own && cache->nused < SESSION_BLOCKS_MAX)
+    if (kind == BLOCK_RESIDENT)
+        return cache->nresident < BLOCKS_RESIDENT_MAX;
+    if (!is_own && cache->nused - cache->nresident < SESSION_BLOCKS_MAX)
         return true;
     DL_FOREACH (cache->used, block)
-        if ((!is_own || block->file == file) && settle(block))
+        if ((!is_own || block->file == file) && block->kind != BLOCK_RESIDENT &&
+            settle(block))
             oldest = block;
     if (oldest != NULL)
         drop(oldest);
@@ -133,12 +160,13 @@ static bool make_room(const struct capstan_file *file)
 }
 
 /* @return NULL without room or memory. */
-static struct block *create(struct capstan_file *file, const struct run *run)
+static struct block *create(struct capstan_file *file, const struct run *run,
+                            enum block_kind kind)
 {
     struct block_cache *cache = &file->session->blocks;
     struct block *block;
 
-    if (!make_room(file))
+    if (!make_room(file, kind))
         return NULL;
     block = cache->spares;
     if (block != NULL) {
@@ -149,12 +177,16 @@ static struct block *create(struct capstan_file *file, const struct run *run)
     }
     *block = (struct block){.file = file,
                             .run = *run,
+                            .nplanes = 1,
+                            .kind = kind,
                             .eof = UINT64_MAX,
                             .sent_ns = file->session->left_ns,
                             .is_sealed = inode_is_sealed(&file->inode)};
     DL_PREPEND(cache->used, block);
     cache->nused++;
     file->nblocks++;
+    cache->nresident += kind == BLOCK_RESIDENT;
+    file->nresident += kind == BLOCK_RESIDENT;
     return block;
 }
 
@@ -169,33 +201,64 @@ static bool is_writing(const struct capstan_session *session, uint64_t ino)
     return false;
 }
 
-bool blocks_fetch(struct capstan_file *file, const struct run *run,
-                  enum block_kind kind)
+static bool start(struct block *block)
 {
-    struct capstan_run wanted = {.offset = run->offset,
-                                 .length = run->length,
-                                 .stride = run->stride,
-                                 .count = run->count,
-                                 .mem_stride = (int64_t)run->length};
-    struct block *block;
+    struct capstan_run planes[PLANES_MAX];
+    struct capstan_file *file = block->file;
+    struct run run = block->run;
 
-    if (is_writing(file->session, file->inode.ino) ||
-        (block = create(file, run)) == NULL)
-        return false;
-    block->kind = kind;
-    wanted.memory = block->memory;
-    if (cli_read_block(file, &wanted, block, &block->request) != 0) {
+    for (uint64_t i = 0; i < block->nplanes; i++) {
+        planes[i] =
+            (struct capstan_run){.offset = run.offset,
+                                 .length = run.length,
+                                 .stride = run.stride,
+                                 .count = run.count,
+                                 .memory = block->memory + i * run_bytes(&run),
+                                 .mem_stride = (int64_t)run.length};
+        block->columns |= columns_of(file, &run);
+        run.offset += block->distance;
+    }
+    if (cli_read_block(file, planes, block->nplanes, block, &block->request) !=
+        0) {
         drop(block);
         return false;
     }
-    file->session->blocks.unused[kind] += run_bytes(run);
+    file->session->blocks.unused[block->kind] +=
+        block->nplanes * run_bytes(&run);
     return true;
+}
+
+bool blocks_fetch(struct capstan_file *file, const struct run *run,
+                  enum block_kind kind)
+{
+    struct block *block;
+
+    return !is_writing(file->session, file->inode.ino) &&
+           (block = create(file, run, kind)) != NULL && start(block);
+}
+
+bool blocks_fetch_crop(struct capstan_file *file, const struct crop *crop)
+{
+    const struct run run = {.offset = crop->plane.offset,
+                            .length = crop->plane.length,
+                            .stride = crop->plane.stride,
+                            .count = crop->plane.nrows};
+    struct block *block;
+
+    static_assert(CROP_PLANE_MAX <= BLOCK_BYTES, "a block holds any plane");
+    if (is_writing(file->session, file->inode.ino) ||
+        (block = create(file, &run, BLOCK_AHEAD)) == NULL)
+        return false;
+    block->nplanes =
+        least(least(crop->nplanes, PLANES_MAX), BLOCK_BYTES / run_bytes(&run));
+    block->distance = crop->distance;
+    return start(block);
 }
 
 void blocks_put(struct capstan_file *file, const void *bytes, size_t length)
 {
     struct block *block =
-        create(file, &(struct run){.length = length, .count = 1});
+        create(file, &(struct run){.length = length, .count = 1}, BLOCK_AHEAD);
 
     if (block == NULL)
         return;
@@ -212,19 +275,28 @@ static uint64_t covered(const struct block *block, uint64_t offset,
                         uint64_t *at_out)
 {
     const struct run *run = &block->run;
-    uint64_t within = offset - run->offset, record = 0;
+    uint64_t within = offset - run->offset, plane = 0, record = 0;
 
-    if (offset < run->offset || offset >= run_end(run))
+    if (offset < run->offset || offset >= block_end(block))
         return 0;
+    if (block->nplanes > 1) {
+        plane = within / block->distance;
+        within %= block->distance;
+    }
     if (run->count > 1) {
         record = within / run->stride;
         within %= run->stride;
     }
-    *at_out = record * run->length + within;
+    if (record >= run->count)
+        return 0;
+    *at_out = (plane * run->count + record) * run->length + within;
     return within < run->length ? run->length - within : 0;
 }
 
-static struct block *find(const struct capstan_file *file, uint64_t offset)
+/* Find the block that has a read's first byte. A record must hold all of the read,
+ * since no block follows it. */
+static struct block *find(const struct capstan_file *file, uint64_t offset,
+                          uint64_t length)
 {
     struct capstan_session *session = file->session;
     struct block *block, *next;
@@ -239,37 +311,30 @@ static struct block *find(const struct capstan_file *file, uint64_t offset)
             (settle(block) && block->eof == 0 &&
              session->left_ns >= block->sent_ns + FAILED_NS))
             drop(block);
-        else if (covered(block, offset, &at) > 0)
+        else if (covered(block, offset, &at) >=
+                 (block->run.count > 1 ? length : 1))
             return block;
     }
     return NULL;
 }
 
-uint64_t blocks_next(struct capstan_file *file, uint64_t offset)
+uint64_t blocks_next(struct capstan_file *file, uint64_t offset,
+                     uint64_t length)
 {
-    const struct block *block = find(file, offset);
+    const struct block *block = find(file, offset, length);
 
     if (block == NULL)
         return 0;
-    if (block->eof <= run_end(&block->run))
+    if (block->eof <= block_end(block))
         return UINT64_MAX;
-    return block->run.count == 1
-               ? run_end(&block->run)
-               : block->run.offset + block->run.count * block->run.stride;
+    return block->run.count == 1 ? run_end(&block->run)
+                                 : last_plane(block) + block->run.offset +
+                                       block->run.count * block->run.stride;
 }
 
 /*
  * Reads.
  */
-
-static uint64_t columns_of(const struct capstan_file *file,
-                           const struct run *run)
-{
-    const struct layout *layout = &file->inode.layout;
-
-    return split_columns(
-        &(struct split_map){layout->stripe_size, layout->width}, run);
-}
 
 /*
  * True if the leases of these columns lasted when the read began. Otherwise the
@@ -309,7 +374,7 @@ static void start_renewal(struct block *block, const struct run *piece,
         request->began_ns <= block->sent_ns || run_end(piece) > block->eof)
         return;
     block->sent_ns = request->session->left_ns;
-    cli_read_block(block->file, &byte, block, &block->request);
+    cli_read_block(block->file, &byte, 1, block, &block->request);
 }
 
 /* Copy the first bytes of `rest` from a block, and advance it. */
@@ -325,7 +390,7 @@ static enum blocks_answer take(struct block *block, struct run *rest,
     if (request->total > REREAD_MAX && !block->is_sealed && settle(block))
         start_renewal(block, &piece, request);
     if (!settle(block)) {
-        bool needs_others = columns_of(block->file, &block->run) != columns;
+        bool needs_others = block->columns != columns;
 
         if (session->will_ask !=
             NULL) /* the block's request is this read's now */
@@ -339,7 +404,7 @@ static enum blocks_answer take(struct block *block, struct run *rest,
         return BLOCKS_MISSED;
     copy_bytes((void *)(uintptr_t)rest->mem, block->memory + at, piece.length);
     if (piece.length == rest->length)
-        count_used(block, io_request_bytes(request));
+        count_used(block, greatest(io_request_bytes(request), BLOCK_HIT_BYTES));
     DL_DELETE(session->blocks.used, block);
     DL_PREPEND(session->blocks.used, block);
     rest->offset += piece.length;
@@ -371,7 +436,7 @@ enum blocks_answer blocks_read(struct capstan_request *request)
     if (leased != NULL && rest.length > 0)
         take_leased(leased, &rest);
     while (rest.length > 0 && answer == BLOCKS_TAKEN) {
-        struct block *block = find(request->file, rest.offset);
+        struct block *block = find(request->file, rest.offset, rest.length);
 
         answer = block != NULL ? take(block, &rest, request) : BLOCKS_MISSED;
     }
@@ -409,9 +474,10 @@ void blocks_renew(const struct capstan_request *request, unsigned column,
 
 void blocks_drop_behind(struct capstan_file *file, uint64_t end)
 {
-    struct block *block = find(file, end - 1);
+    struct block *block = find(file, end - 1, 1);
 
-    if (block != NULL && run_end(&block->run) == end)
+    if (block != NULL && block->kind != BLOCK_RESIDENT &&
+        block_end(block) == end)
         drop(block);
 }
 

@@ -16,10 +16,16 @@
 
 #include "client/io/io.h"
 
-#define BLOCK_BYTES (1u << 20) /* at most */
+#define BLOCK_BYTES (1u << 20)  /* at most */
+#define BLOCKS_RESIDENT_MAX 32u /* of a session */
+#define BLOCK_HIT_BYTES 2048u   /* a shorter read counts as using so many */
 
 /* Why a block is fetched. The unused bytes of each kind are counted apart. */
-enum block_kind { BLOCK_AHEAD, BLOCK_AROUND };
+enum block_kind {
+    BLOCK_AHEAD,
+    BLOCK_AROUND,
+    BLOCK_RESIDENT, /* stays until its file is changed or closed */
+};
 
 /**
  * Start to fetch a block, unless this session is writing the file.
@@ -29,15 +35,19 @@ enum block_kind { BLOCK_AHEAD, BLOCK_AROUND };
 bool blocks_fetch(struct capstan_file *file, const struct run *run,
                   enum block_kind kind);
 
+/** The same for as many planes of a crop as one block holds, as BLOCK_AHEAD. */
+bool blocks_fetch_crop(struct capstan_file *file, const struct crop *crop);
+
 /** Keep the bytes of a small sealed file, which came with its open. */
 void blocks_put(struct capstan_file *file, const void *bytes, size_t length);
 
 /**
- * Find the block that covers an offset, even if it is under way or has failed.
+ * Find the block that answers the first bytes of a read, even if it is under way or has failed.
  * @return the offset behind it, or of the record after its last; 0 if there is no
  *         such block; UINT64_MAX if it has failed, or the file ends in it.
  */
-uint64_t blocks_next(struct capstan_file *file, uint64_t offset);
+uint64_t blocks_next(struct capstan_file *file, uint64_t offset,
+                     uint64_t length);
 
 /** Drop the blocks that end with a read, which will not be repeated. */
 void blocks_drop_behind(struct capstan_file *file, uint64_t end);

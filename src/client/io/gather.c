@@ -59,6 +59,9 @@ static void collect_message(struct capstan_gather *gather,
 
     if (message->rc == 0) {
         session->bytes_read += message->bytes;
+        for (unsigned i = 0; i < message->nchunks; i++)
+            gather->pieces[message->chunks[i].piece].file->traffic.bytes +=
+                message->chunks[i].length;
         nwrong = gather_message_compare(message);
     } else if (message->rc == -ETIMEDOUT && !message->chunks->is_slice) {
         fail_silent(gather, message);

@@ -296,6 +296,7 @@ static void collect_part(struct capstan_request *request, struct io_part *part)
     io_part_let_go(part);
     request->nsent--;
     request->moved += part->moved;
+    request->file->traffic.bytes += part->moved;
     if (part->rc != 0 && request->coded != NULL) {
         coded_file_note(request->file, part->req.read.ino, &part->call, part->rc);
         request->is_absent = true;

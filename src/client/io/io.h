@@ -164,8 +164,9 @@ void io_request_fail(struct capstan_request *request, int rc, const char *said,
     __attribute__((format(printf, 4, 5)));
 
 /** Start the read that fills a block. @return 0, -EFBIG or -ENOMEM. */
-int cli_read_block(struct capstan_file *file, const struct capstan_run *run,
-                   struct block *block, struct capstan_request **request_out);
+int cli_read_block(struct capstan_file *file, const struct capstan_run *runs,
+                   size_t nruns, struct block *block,
+                   struct capstan_request **request_out);
 
 /** Write one stripe after the other, so that a reader of a growing file never
  *  finds a later byte without the earlier ones. @return as capstan_file_write. */

@@ -16,6 +16,7 @@ struct capstan_file {
     struct capstan_file *prev, *next; /* of the session */
     uint16_t flags;                   /* enum capstan_open_flags */
     uint16_t nblocks;                 /* client/io/blocks.h */
+    uint16_t nresident;               /* those that are BLOCK_RESIDENT */
     bool is_dirty;                    /* written and not yet synced */
     bool is_announced; /* it has set OWN_XATTR_WRITING */
     bool is_set_id; /* a write takes set-user-id and set-group-id away */
@@ -28,6 +29,7 @@ struct capstan_file {
     unsigned active;                  /* requests under way */
     bool has_caller; /* else its requests count for the session's */
     struct capstan_caller caller;
+    struct capstan_file_traffic traffic;
     struct readahead *readahead;     /* NULL: nothing was read yet */
     struct coded_file *coded;        /* NULL: it was never read as a coded file */
     struct inode inode; /* its layout only ever goes from stuffed to striped */
@@ -37,8 +39,9 @@ struct capstan_file {
 };
 
 /** Start a request that reads or writes a file, for that file's caller. */
-static inline void cli_io_start(const struct capstan_file *file, struct rpc_call *call)
+static inline void cli_io_start(struct capstan_file *file, struct rpc_call *call)
 {
+    file->traffic.requests++;
     cli_rpc_start_for(file->session, call,
                       file->has_caller ? &file->caller : &file->session->caller);
 }

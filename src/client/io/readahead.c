@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * There are four patterns:
+ * There are seven patterns:
  *
  * - A small file that was just opened, and is read in pieces beyond the bytes that
  *   came along, as by a decoder of pictures. One block holds all the rest.
@@ -8,11 +8,24 @@
  * - Records: reads of one length at one stride. Blocks hold the next records,
  *   without the gaps.
  *
+ * - Crops: short series of records that repeat one shape (crops.h). One block holds
+ *   a whole crop, without the gaps.
+ *
  * - A stream: reads of any length, each near the bytes that the earlier ones have
  *   covered. Other reads may come between. Blocks hold the bytes that follow.
  *
  * - Tiny reads of varied lengths beside a stream, as of HDF5's metadata. Blocks
  *   hold the aligned bytes around them, which the stream is likely to reach.
+ *
+ * The last two need CAPSTAN_OPEN_PIECES, and a file that is only read:
+ *
+ * - A header: a signature of a few bytes at offset 0, or unequal pieces near that.
+ *   One block holds the file's first bytes.
+ *
+ * - Scattered reads of a file that the cache can hold, as of HDF5's objects or
+ *   compressed chunks. Each pays *rent*, and once that equals the bytes that the reads
+ *   span, resident blocks hold these. A small read of a new length pays what its
+ *   request costs. Others may be sparse samples, and pay a part of their length.
  *
  * The blocks of records and streams grow with the bytes read so far, and the next
  * one is fetched while the program reads the current one.
@@ -45,6 +58,8 @@
 #define AHEAD_UNUSED_MAX (3 * BLOCK_BYTES)
 #define AROUND_UNUSED_MAX (8 * BLOCK_BYTES)
 #define FORGIVEN_PART 16u /* of each read's length, for each kind of block */
+#define SIGNATURE_MAX 16u
+#define RENT_PART 8u /* of a sample's length */
 
 struct stream {
     uint64_t first, end; /* of the bytes that its reads have covered */
@@ -60,6 +75,10 @@ struct readahead {
     uint64_t streamed_read;  /* the last one of a long stream; 0: none */
     uint64_t pattern_bytes;  /* read so far; 0: the last read continues none */
     bool is_varied;          /* the last two reads differ in length */
+    bool is_cropped;         /* the last read lies in a predicted plane */
+    uint64_t span;           /* the end of the farthest read, in whole blocks */
+    uint64_t rent;           /* bytes */
+    uint64_t resident_bytes; /* fetched so far */
     struct stream streams[STREAMS];
 };
 
@@ -128,6 +147,9 @@ static void note(struct readahead *ahead, const struct run *run)
     if (++stream->nreads >= STREAM_READS_MIN)
         ahead->streamed_read = ahead->nreads;
     note_record(ahead, run);
+    ahead->span =
+        greatest(ahead->span,
+                 (run_end(run) - 1) / BLOCK_BYTES * BLOCK_BYTES + BLOCK_BYTES);
     if (has_records(ahead))
         ahead->pattern_bytes = ahead->nrecords * ahead->length;
     else if (advances && stream->nreads >= STREAM_READS_MIN)
@@ -140,12 +162,14 @@ static void note(struct readahead *ahead, const struct run *run)
  * Blocks.
  */
 
-/* Return how long the pattern's next block may be. */
+/* Return how long the pattern's next block may be. Tiny records risk few bytes. */
 static uint64_t next_bytes(const struct capstan_file *file)
 {
-    uint64_t bytes =
-        GROWTH * least(file->readahead->pattern_bytes, BLOCK_BYTES);
-    uint64_t most = least(2 * bytes, AHEAD_UNUSED_MAX);
+    const struct readahead *ahead = file->readahead;
+    uint64_t bytes = GROWTH * least(ahead->pattern_bytes, BLOCK_BYTES);
+    uint64_t most = has_records(ahead) && ahead->length < BLOCK_HIT_BYTES
+                        ? AHEAD_UNUSED_MAX
+                        : least(2 * bytes, AHEAD_UNUSED_MAX);
     uint64_t unused = least(file->session->blocks.unused[BLOCK_AHEAD], most);
 
     return least(least(bytes, BLOCK_BYTES), most - unused);
@@ -189,18 +213,81 @@ static bool fetch_around(struct capstan_file *file, uint64_t offset)
            blocks_fetch(file, &run, BLOCK_AROUND);
 }
 
+static bool is_only_read(const struct capstan_file *file)
+{
+    return (file->flags & (CAPSTAN_OPEN_PIECES | CAPSTAN_OPEN_WRITE)) ==
+           CAPSTAN_OPEN_PIECES;
+}
+
+/* Pay the rent of a read that no block has, and fetch its block if that suffices. */
+static bool fetch_resident(struct capstan_file *file, uint64_t offset)
+{
+    struct readahead *ahead = file->readahead;
+    const struct run run = {.offset = offset - offset % BLOCK_BYTES,
+                            .length = BLOCK_BYTES,
+                            .count = 1};
+
+    ahead->rent += ahead->is_varied && ahead->length <= CLI_REQUEST_BYTES
+                       ? CLI_REQUEST_BYTES
+                       : ahead->length / RENT_PART;
+    if (!is_only_read(file) ||
+        ahead->span > (uint64_t)BLOCKS_RESIDENT_MAX * BLOCK_BYTES ||
+        ahead->rent <
+            greatest(ahead->span, ahead->resident_bytes + BLOCK_BYTES) ||
+        !blocks_fetch(file, &run, BLOCK_RESIDENT))
+        return false;
+    ahead->resident_bytes += BLOCK_BYTES;
+    return true;
+}
+
+/* Ranks that share a file often read one header and then the rest together, so a
+ * signature is not enough for them. */
+static bool begins_header(const struct capstan_file *file,
+                          const struct run *run)
+{
+    const struct readahead *ahead = file->readahead;
+
+    if (run->offset == 0)
+        return run->length <= SIGNATURE_MAX &&
+               (file->flags & CAPSTAN_OPEN_AHEAD) != 0;
+    return ahead != NULL && ahead->nreads == 1 && ahead->offset < TINY_MAX &&
+           run_end(run) <= TINY_MAX && run->length != ahead->length;
+}
+
+static void fetch_head(struct capstan_file *file, const struct run *run)
+{
+    if (file->nblocks == 0 && is_only_read(file) && begins_header(file, run) &&
+        file->session->blocks.unused[BLOCK_AROUND] < AROUND_UNUSED_MAX)
+        blocks_fetch(file, &(struct run){.length = CLI_AHEAD_MAX, .count = 1},
+                     BLOCK_AROUND);
+}
+
+/* Fetch the crop that a read begins. @return true if the read lies in one. */
+static bool fetch_crop(struct capstan_file *file, const struct run *run)
+{
+    struct capstan_session *session = file->session;
+    struct crop crop;
+
+    if (crops_note(&session->crops, run->offset, run->length, &crop) &&
+        session->blocks.unused[BLOCK_AHEAD] < AHEAD_UNUSED_MAX &&
+        blocks_next(file, run->offset, run->length) == 0)
+        blocks_fetch_crop(file, &crop);
+    return crops_is_within(&session->crops);
+}
+
 /* Fetch what blocks lack of a read. */
 static void cover(struct capstan_file *file, const struct run *run)
 {
     uint64_t at = run->offset;
 
     while (at < run_end(run)) {
-        uint64_t next = blocks_next(file, at);
+        uint64_t next = blocks_next(file, at, run_end(run) - at);
 
         if (next == 0 &&
-            (file->readahead->pattern_bytes > 0 ? fetch_ahead(file, at)
-                                                : fetch_around(file, at)))
-            next = blocks_next(file, at);
+            (file->readahead->pattern_bytes > 0
+                 ? fetch_ahead(file, at)
+                 : fetch_resident(file, at) || fetch_around(file, at)))
+            next = blocks_next(file, at, run_end(run) - at);
         at = next != 0 ? next : UINT64_MAX;
     }
 }
@@ -230,13 +317,15 @@ static bool note_read(struct capstan_file *file, const struct run *runs,
 {
     struct capstan_session *session = file->session;
     struct readahead *ahead = file->readahead;
-    bool is_one = nruns == 1 && runs->count == 1;
+    bool is_one = nruns == 1 && runs->count == 1, is_cropped;
 
     if (!is_one || runs->length > SMALL_MAX || session->no_readahead) {
         if (ahead != NULL)
             ahead->nrecords = ahead->pattern_bytes = 0;
         return is_one && file->nblocks > 0 && inode_is_sealed(&file->inode);
     }
+    fetch_head(file, runs);
+    is_cropped = fetch_crop(file, runs);
     if (ahead == NULL && runs->offset > 0) /* many files are read in one call */
         ahead = file->readahead = mem_calloc(1, sizeof(*ahead));
     if (ahead == NULL)
@@ -244,6 +333,7 @@ static bool note_read(struct capstan_file *file, const struct run *runs,
     if (has_records(ahead))
         blocks_drop_behind(file, ahead->offset + ahead->length);
     note(ahead, runs);
+    ahead->is_cropped = is_cropped;
     /* The next block reuses that memory while the processor still caches it. */
     if (is_long_stream(ahead) && ahead->length >= BUFFER_MIN &&
         runs->offset >= BLOCK_BYTES)
@@ -262,9 +352,9 @@ bool readahead_note(struct capstan_file *file, const struct run *runs,
             ? leased_files_find(file->session, file->inode.ino)
             : NULL;
 
-    if (leased != NULL && leased_size(leased) <= PROTO_OPEN_BYTES_MAX &&
-        least(run_end(runs), leased_size(leased)) > CLI_AHEAD_MAX)
-        leased_files_want_whole(file->session);
+    if (leased != NULL)
+        leased_files_note_read(file->session, leased, runs->offset,
+                               runs->length);
     if (leased != NULL &&
         least(run_end(runs), leased_size(leased)) <= leased->data_len)
         return true;
@@ -278,10 +368,11 @@ void readahead_go_on(struct capstan_file *file)
     const struct readahead *ahead = file->readahead;
     uint64_t next;
 
-    if (ahead == NULL || ahead->pattern_bytes == 0)
+    if (ahead == NULL || ahead->pattern_bytes == 0 || ahead->is_cropped)
         return;
-    next = blocks_next(file, ahead->offset + ahead->length - 1);
-    if (next != 0 && next != UINT64_MAX && blocks_next(file, next) == 0)
+    next = blocks_next(file, ahead->offset + ahead->length - 1, 1);
+    if (next != 0 && next != UINT64_MAX &&
+        blocks_next(file, next, ahead->length) == 0)
         fetch_ahead(file, next);
 }
 

@@ -3,7 +3,9 @@
  * Finds the pattern in a file's small reads, and fetches blocks (blocks.h) for it.
  *
  * Reads without a pattern fetch nothing. With any pattern, a session moves at most
- * an eighth more than its small reads ask for, and 11 MiB.
+ * an eighth more than its small reads ask for, and 12 MiB; a read that a block answers
+ * counts as at least 2 KiB. A file becomes resident only after its reads have cost as
+ * much as moving it.
  *
  * Units    bytes.
  * Threads  the session's owner.

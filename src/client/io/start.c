@@ -282,10 +282,11 @@ static int begin(struct capstan_file *file, const struct capstan_run *runs, size
     return 0;
 }
 
-int cli_read_block(struct capstan_file *file, const struct capstan_run *run,
-                   struct block *block, struct capstan_request **request_out)
+int cli_read_block(struct capstan_file *file, const struct capstan_run *runs,
+                   size_t nruns, struct block *block,
+                   struct capstan_request **request_out)
 {
-    return begin(file, run, 1, false, block, request_out);
+    return begin(file, runs, nruns, false, block, request_out);
 }
 
 static int start(struct capstan_file *file, const struct capstan_run *runs,

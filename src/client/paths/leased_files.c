@@ -17,7 +17,9 @@
 struct leased_files {
     unsigned newest;
     struct leased_file {
-        struct cli_found found;
+        struct cli_found found; /* first */
+        uint64_t worth;   /* of its reads: their bytes, and further requests */
+        unsigned nbeyond; /* reads that went beyond the first bytes */
         uint64_t changes; /* the session's count */
         uint8_t bytes[CLI_AHEAD_MAX];
     } ring[FILES];
@@ -25,9 +27,24 @@ struct leased_files {
     uint8_t whole[PROTO_OPEN_BYTES_MAX];
 };
 
-void leased_files_want_whole(struct capstan_session *session)
+void leased_files_note_read(struct capstan_session *session,
+                            const struct cli_found *found, uint64_t offset,
+                            uint64_t length)
 {
-    session->leased->noffers = net_caps(session->net)->pins_memory ? 0 : OFFERS;
+    struct leased_files *files = session->leased;
+    struct leased_file *file =
+        &files->ring[(const struct leased_file *)found - files->ring];
+    uint64_t size = leased_size(found), end = least(offset + length, size);
+
+    if (size > PROTO_OPEN_BYTES_MAX || offset >= end)
+        return;
+    file->worth += end - offset;
+    if (end <= CLI_AHEAD_MAX)
+        return;
+    if (file->nbeyond++ > 0)
+        file->worth += CLI_REQUEST_BYTES;
+    if (file->worth >= (offset <= CLI_AHEAD_MAX ? CLI_AHEAD_MAX : size / 2))
+        files->noffers = net_caps(session->net)->pins_memory ? 0 : OFFERS;
 }
 
 struct net_mr *leased_files_offer(struct capstan_session *session,
@@ -81,6 +98,7 @@ void leased_files_put(struct capstan_session *session,
     file->found = *found;
     file->found.data = memcpy(file->bytes, found->data, found->data_len);
     file->changes = session->changes;
+    file->worth = file->nbeyond = 0;
     if (found->moved == 0)
         return;
     session->leased->noffers = 0;

@@ -4,8 +4,8 @@
  * and first bytes. Other clients' changes wait for that lease. The session's own do not,
  * so any request of its own that may change something ends all of them.
  *
- * While a program reads on beyond those bytes, as a loader of pictures does, its next open
- * brings the whole file.
+ * While a program reads on beyond those bytes, as a loader of pictures does, or reads much of
+ * the file in pieces, its next open brings the whole file.
  *
  * Units    bytes, nanoseconds.
  * Threads  the session's owner.
@@ -16,8 +16,10 @@
 
 #include "client/paths/lookup.h"
 
-/** Note that a program reads beyond the first bytes of a file that could come whole. */
-void leased_files_want_whole(struct capstan_session *session);
+/** Note a read of a file that leased_files_find() has just found. */
+void leased_files_note_read(struct capstan_session *session,
+                            const struct cli_found *found, uint64_t offset,
+                            uint64_t length);
 
 /** Name memory for the whole file in an open, if that is wanted.
  *  @return its registration, which the caller ends before the put; or NULL. */

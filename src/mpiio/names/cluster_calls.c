@@ -25,13 +25,30 @@
 #include <unistd.h>
 
 #define CLIENT_NAME "libcapstan.so.0"
-#define CLIENT(function) ((__typeof__(&function))dlsym(state.client, #function))
 #define NS_PER_SEC 1000000000
 #define SECTOR 512u /* the unit of st_blocks */
 
+#define CLIENT_CALLS(X)                                                        \
+    X(capstan_access)                                                          \
+    X(capstan_errno)                                                           \
+    X(capstan_lstat)                                                           \
+    X(capstan_mkdir)                                                           \
+    X(capstan_open_error)                                                      \
+    X(capstan_rename)                                                          \
+    X(capstan_rmdir)                                                           \
+    X(capstan_session_open)                                                    \
+    X(capstan_setattr)                                                         \
+    X(capstan_stat)                                                            \
+    X(capstan_unlink)
+
+/* The functions of libcapstan, once it is loaded. Every release has them. */
+static struct {
+#define DECLARE(name) __typeof__(name) *name;
+    CLIENT_CALLS(DECLARE)
+} client;
+
 static struct {
     pthread_mutex_t lock;
-    void *client;
     struct capstan_session *session;
     bool has_warned;
 } state = {.lock = PTHREAD_MUTEX_INITIALIZER};
@@ -44,19 +61,25 @@ static void forget_session(void)
 }
 
 /* Look beside this library, then as a build tree has it, then as usual. */
-static void *load_client(void)
+static bool load_client(void)
 {
     static const char *const places[] = {"", "../../client/.libs/"};
     const char *us = linker_self()->l_name, *slash = strrchr(us, '/');
     char path[PATH_MAX];
-    void *client = NULL;
+    void *object = NULL;
 
-    for (size_t i = 0; slash != NULL && client == NULL && i < 2; i++) {
+    for (size_t i = 0; slash != NULL && object == NULL && i < 2; i++) {
         snprintf(path, sizeof(path), "%.*s%s" CLIENT_NAME,
                  (int)(slash + 1 - us), us, places[i]);
-        client = dlopen(path, RTLD_NOW | RTLD_LOCAL);
+        object = dlopen(path, RTLD_NOW | RTLD_LOCAL);
     }
-    return client != NULL ? client : dlopen(CLIENT_NAME, RTLD_NOW | RTLD_LOCAL);
+    if (object == NULL &&
+        (object = dlopen(CLIENT_NAME, RTLD_NOW | RTLD_LOCAL)) == NULL)
+        return false;
+#define FIND(name) client.name = dlsym(object, #name);
+    CLIENT_CALLS(FIND)
+    pthread_atfork(NULL, NULL, forget_session);
+    return true;
 }
 
 /* Open the session with MPI-IO's cluster. @return NULL, or why that has failed. */
@@ -66,16 +89,12 @@ static const char *need_session(void)
 
     if (state.session != NULL)
         return NULL;
-    if (state.client == NULL) {
-        state.client = load_client();
-        if (state.client == NULL)
-            return dlerror();
-        pthread_atfork(NULL, NULL, forget_session);
-    }
+    if (client.capstan_stat == NULL && !load_client())
+        return dlerror();
     if (getenv("CAPSTAN_CLUSTER") == NULL)
         options.cluster_file = getenv("OMPI_MCA_io_capstan_cluster");
-    if (CLIENT(capstan_session_open)(&options, &state.session) != 0)
-        return CLIENT(capstan_open_error)();
+    if (client.capstan_session_open(&options, &state.session) != 0)
+        return client.capstan_open_error();
     return NULL;
 }
 
@@ -94,9 +113,9 @@ static int get_attributes(const char *path, bool is_followed,
         [CAPSTAN_SYMLINK] = S_IFLNK, [CAPSTAN_FIFO] = S_IFIFO,
         [CAPSTAN_SOCKET] = S_IFSOCK, [CAPSTAN_CHAR] = S_IFCHR,
         [CAPSTAN_BLOCK] = S_IFBLK};
-    struct capstan_stat found;
-    int rc = (is_followed ? CLIENT(capstan_stat)
-                          : CLIENT(capstan_lstat))(state.session, path, &found);
+    struct capstan_stat found = {0};
+    int rc = (is_followed ? client.capstan_stat
+                          : client.capstan_lstat)(state.session, path, &found);
 
     if (rc != 0)
         return rc;
@@ -122,7 +141,7 @@ static int set_size(const char *path, intptr_t size)
                                           .size = (uint64_t)size};
 
     return size < 0 ? -EINVAL
-                    : CLIENT(capstan_setattr)(state.session, path, 0, &change);
+                    : client.capstan_setattr(state.session, path, 0, &change);
 }
 
 static int call(enum names_verb verb, const char *path, intptr_t argument)
@@ -135,20 +154,20 @@ static int call(enum names_verb verb, const char *path, intptr_t argument)
     case NAMES_LSTAT:
         return get_attributes(path, verb == NAMES_STAT, (void *)argument);
     case NAMES_ACCESS:
-        return CLIENT(capstan_access)(session, path, (unsigned)argument);
+        return client.capstan_access(session, path, (unsigned)argument);
     case NAMES_MKDIR:
-        return CLIENT(capstan_mkdir)(session, path, argument & 07777);
+        return client.capstan_mkdir(session, path, argument & 07777);
     case NAMES_TRUNCATE:
         return set_size(path, argument);
     case NAMES_RENAME:
-        return CLIENT(capstan_rename)(session, path, (const char *)argument, 0);
+        return client.capstan_rename(session, path, (const char *)argument, 0);
     case NAMES_RMDIR:
-        return CLIENT(capstan_rmdir)(session, path);
+        return client.capstan_rmdir(session, path);
     case NAMES_UNLINK:
     case NAMES_REMOVE:
         break;
     }
-    rc = CLIENT(capstan_unlink)(session, path);
+    rc = client.capstan_unlink(session, path);
     return rc == -EISDIR && verb == NAMES_REMOVE
                ? call(NAMES_RMDIR, path, argument)
                : rc;
@@ -164,7 +183,7 @@ int names_call(enum names_verb verb, const char *path, intptr_t argument)
     if (why_not == NULL) {
         int rc = call(verb, path, argument);
 
-        error = rc != 0 ? CLIENT(capstan_errno)(rc) : 0;
+        error = rc != 0 ? client.capstan_errno(rc) : 0;
     } else if (!state.has_warned) {
         state.has_warned = true;
         fprintf(stderr, "capstan: capstan:%s: %s\n", path, why_not);
