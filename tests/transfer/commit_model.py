@@ -56,7 +56,7 @@ class Chain:
         self.hosts = ["--hosts", "one,two", "--agent", str(HERE / "agent")] * has_nodes
         kinds = [[Posix], [Python], [Mpi], [Posix], [Posix, Python, Mpi]][seed % 5]
         self.ways = [kind(top) for top in self.tops[:1 + has_nodes] for kind in kinds]
-        self.largest = rng.choice([1_300_000, 140_000] if has_nodes else [140_000, 9000, 9000])
+        self.largest = rng.choice([1_300_000, 140_000] if has_nodes else [250_000, 250_000, 9000])
         self.history: list[Tree] = [{}]
         self.calls = ["start"]
         self.floor = 0  # the next job sees this moment or a later one

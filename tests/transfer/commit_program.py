@@ -82,9 +82,6 @@ class Posix:
     def symlink(self, target: str, new: str) -> None:
         os.symlink(target, self.top / new)
 
-    def backdate(self, name: str) -> None:
-        os.utime(self.top / name, (10**9, 10**9))
-
 
 class Python(Posix):
     """Calls of capstan.fsspec, where it has them."""
@@ -137,6 +134,7 @@ class Files:
 
     def __init__(self) -> None:
         self.open: dict[int, tuple[Posix, Any]] = {}
+        self.time_ns = 0
 
     def call(self, way: Posix, verb: str, *arguments: Any) -> None:
         if verb == "open":
@@ -144,6 +142,10 @@ class Files:
         elif verb in ("write", "truncate", "close"):
             way, file = self.open.pop(arguments[0]) if verb == "close" else self.open[arguments[0]]
             getattr(way, verb)(file, *arguments[1:])
+        elif verb == "note_time":
+            self.time_ns = os.stat(way.top / arguments[0]).st_mtime_ns
+        elif verb == "restore_time":
+            os.utime(way.top / arguments[0], ns=(self.time_ns, self.time_ns))
         else:
             getattr(way, verb)(*arguments)
 
@@ -227,7 +229,7 @@ class Program:
         return name
 
     def data(self) -> bytes:
-        size = self.rng.randint(1, self.rng.choice([9, 9, 300, 300, 9000, self.largest]))
+        size = self.rng.randint(1, self.rng.choice([9, 300, 9000, self.largest]))
         return bytes(size) if self.rng.random() < 0.05 else self.rng.randbytes(size)
 
     # Actions, which yield their calls. An action ends at its first invalid call.
@@ -270,13 +272,13 @@ class Program:
     def rewrite(self) -> Iterator[Call]:
         """Change both ends in place. The size stays, and sometimes the time too."""
         name, is_backdated = self.old(), self.rng.random() < 0.3
-        yield from [("backdate", name)] * is_backdated
+        yield from [("note_time", name)] * is_backdated
         yield from self.opened(name, "r+")
         last = max(self.stat(self.opens).st_size - 1, 0)
         for offset in self.rng.sample([0, last, self.rng.randint(0, last)], self.rng.randint(1, 3)):
             yield "write", self.opens, offset, self.rng.randbytes(1)
         yield "close", self.opens
-        yield from [("backdate", name)] * is_backdated
+        yield from [("restore_time", name)] * is_backdated
 
     def regrow(self) -> Iterator[Call]:
         """Cut a file, and write behind its old end. By its size alone, it has only grown."""
