@@ -68,6 +68,14 @@ void capstan_session_lease_entries(struct capstan_session *session,
                                    uint64_t mount, unsigned ms);
 
 /**
+ * As capstan_session_set_mount(), and let the versions of files (capstan/cache.h)
+ * outlast the changes that sessions of this `mount` make. Servers up to release 0.8
+ * count those changes too.
+ */
+void capstan_session_ignore_own_changes(struct capstan_session *session,
+                                        uint64_t mount);
+
+/**
  * Let the identity of the last capstan_session_set_cred() lack its supplementary
  * groups until they can decide something. The session then calls `set_groups`, which
  * must give capstan_session_set_cred() the same identity with its groups.

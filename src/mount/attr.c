@@ -8,7 +8,6 @@
 #include "posix/attr.h"
 #include "mount/refresh.h"
 #include "mount/set_id.h"
-#include "mount/twins.h"
 
 #include <errno.h>
 
@@ -27,7 +26,7 @@ static void op_getattr(fuse_req_t req, fuse_ino_t node,
 
     behind_drain(fs->behind, ino);
     if (file != NULL && file->pages.is_cached) {
-        refresh_for_read(req, file);
+        refresh_for_read(req, file, changes);
         return;
     }
     if (node == ino && pages_io_size(fs, ino) == ATTR_IO_PAGES)
@@ -36,10 +35,8 @@ static void op_getattr(fuse_req_t req, fuse_ino_t node,
         (pages_has_size(fs, ino) ||
          !recent_take(&fs->recent, fuse_req_ctx(req)->pid, changes, ino, &stat, NULL)))
         rc = capstan_inode_stat(fs_enter(req), ino, &stat);
-    if (rc == 0)
-        refresh_readers(fs, &stat, changes);
     if (rc == 0 || (rc == -ESTALE && keep_removed(&fs->keep, ino, &stat)))
-        refresh_reply(req, &stat, info == NULL, &loan);
+        refresh_reply(req, &stat, info == NULL, &loan, changes);
     else
         fs_reply(req, rc);
 }
@@ -121,18 +118,19 @@ static void op_setattr(fuse_req_t req, fuse_ino_t node, struct stat *attr,
     if (rc == -EPERM)
         rc = apply_for_writer(req, ino, info, &change, &stat);
     fs_changed(fs_of(req));
-    if (rc == 0)
-        twins_note_size(fs_of(req)->twins, ino, stat.size, true);
-    if (rc == 0 && (change.valid & CAPSTAN_SET_SIZE))
-        refresh_note_cut(fs_of(req), ino);
+    if (rc == 0 && stat.type == CAPSTAN_FILE)
+        refresh_note_size(fs_of(req), ino, stat.size,
+                          (change.valid & CAPSTAN_SET_SIZE) != 0);
     if (rc == 0 && (stat.mode & (S_ISUID | S_ISGID)))
         opens_mark_set_id(fs_of(req)->opens, ino);
     if (rc == 0 && stat.type == CAPSTAN_DIRECTORY)
         fs_rights_changed(req, &stat);
-    if (rc == 0)
-        refresh_reply(req, &stat, false, &(struct loan){0});
-    else
+    if (rc != 0) {
         fs_reply(req, rc);
+        return;
+    }
+    attr_set(attr, &stat, pages_io_size(fs_of(req), ino));
+    fuse_reply_attr(req, attr, 0);
 }
 
 static void op_access(fuse_req_t req, fuse_ino_t node, int mask)

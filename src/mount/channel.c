@@ -2,6 +2,7 @@
 #include "mount/channel.h"
 
 #include "mount/direct_mmap.h"
+#include "mount/twins.h"
 
 #include <stdio.h>
 #include <unistd.h>
@@ -11,6 +12,7 @@
 #define MAX_BACKGROUND 512u
 #define MINOR_MAX_PAGES 28u /* Linux 4.20: requests may be larger than this: */
 #define OLD_REQUEST_PAGES 32u
+#define MINOR_NO_COPIES 44u /* Linux 6.16: a page itself is written back */
 
 int channel_mount(struct fuse_session *fuse, const char *point)
 {
@@ -44,6 +46,8 @@ void channel_want(void *ctx, struct fuse_conn_info *conn)
     conn->time_gran = 1;
     if (conn->proto_minor < MINOR_MAX_PAGES)
         fs->appends.request_max = OLD_REQUEST_PAGES * (size_t)getpagesize();
+    if (conn->proto_minor >= MINOR_NO_COPIES)
+        twins_trust_drops(fs->twins);
     if (!fs->is_mmap_direct)
         fs->has_pages = true;
 }

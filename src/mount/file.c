@@ -1,20 +1,18 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Open files on a mount: data.
+ * Opens, syncs and closes files on a mount. Reads are in read.h, and writes in write.c.
  *
- * A write of the kernel (up to 1 MiB) is one call of the library, from where the
- * request lies; reads are in read.h. close(2)
- * of a written file brings it to the device, as the library's close does. With
- * --close-to-open most writes are buffered instead (write_behind.h).
+ * close(2) of a written file brings it to the device, as the library's close does.
  *
  * Possible failure modes are the library's; a read beyond the end is short.
  */
+#include "mount/file.h"
+
+#include "mount/flush.h"
 #include "mount/lock_ops.h"
-#include "mount/open.h"
+#include "mount/parked.h"
 #include "mount/procs.h"
 #include "mount/read.h"
-#include "mount/set_id.h"
-#include "mount/twins.h"
 #include "posix/attr.h"
 
 #include "base/log.h"
@@ -35,12 +33,7 @@
 
 #define OPEN_EXEC 040 /* Linux's __FMODE_EXEC: the open is for execve(2) */
 
-static struct open_file *opened(const struct fuse_file_info *info)
-{
-    return (struct open_file *)(uintptr_t)info->fh;
-}
-
-static int usable_file(struct open_file *open_file, struct capstan_file **file_out)
+int file_usable(struct open_file *open_file, struct capstan_file **file_out)
 {
     int rc = fs_locks_check(open_file);
 
@@ -55,7 +48,7 @@ static void end_open(struct fuse_fs *fs, struct open_file *file)
     opens_end(fs->opens, file);
 }
 
-/* Remember an opened file. @return as pages_open(); the file is then closed. */
+/* Remember an opened file. @return as pages_open(); a failure closes the file. */
 static int keep(fuse_req_t req, struct capstan_file *file,
                 const struct capstan_stat *stat, bool is_fresh,
                 struct fuse_file_info *info)
@@ -72,7 +65,7 @@ static int keep(fuse_req_t req, struct capstan_file *file,
     open_file->is_sync = (info->flags & O_DSYNC) != 0;
     info->fh = (uintptr_t)open_file;
     rc = pages_open(req, open_file, stat, is_fresh, info);
-    if (rc != 0) {
+    if (rc < 0) {
         end_open(fs, open_file);
         return rc;
     }
@@ -85,7 +78,7 @@ static int keep(fuse_req_t req, struct capstan_file *file,
                     ((fs->is_lazy && fs->behind == NULL) ||
                      !(open_file->flags & CAPSTAN_OPEN_WRITE));
 #endif
-    return 0;
+    return rc;
 }
 
 /* As it was looked up for this very open(2). @return -ENOENT: it was not, or
@@ -144,7 +137,7 @@ static int open_ino(fuse_req_t req, fuse_ino_t ino, unsigned flags,
  * reads they will not see, but the program does not wait for that. */
 static bool reply_open(fuse_req_t req, const struct fuse_file_info *info)
 {
-    struct open_file *file = opened(info);
+    struct open_file *file = opens_of(info);
     struct fuse_fs *fs = fs_of(req);
     bool is_use = file->pages.is_use;
     uint64_t ino = file->ino;
@@ -158,6 +151,41 @@ static bool reply_open(fuse_req_t req, const struct fuse_file_info *info)
     return true;
 }
 
+struct open_answer {
+    fuse_req_t req;
+    struct fuse_file_info info;
+};
+
+static void answer_open(void *ctx, int rc)
+{
+    struct open_answer *answer = ctx;
+    struct fuse_fs *fs = fs_of(answer->req);
+
+    if (rc != 0)
+        fs_reply(answer->req, rc);
+    if (rc != 0 || fuse_reply_open(answer->req, &answer->info) != 0)
+        end_open(fs, opens_of(&answer->info));
+    free(answer);
+}
+
+/* Answer once the kernel has the file's size and no stale page. */
+static void park_open(fuse_req_t req, const struct fuse_file_info *info)
+{
+    struct open_answer *answer = mem_calloc(1, sizeof(*answer));
+    struct open_file *file = opens_of(info);
+
+    if (answer == NULL) {
+        end_open(fs_of(req), file);
+        fs_reply(req, -ENOMEM);
+        return;
+    }
+    if (file->pages.is_use)
+        capstan_inode_used(worker_self()->session, file->ino);
+    *answer = (struct open_answer){req, *info};
+    parked_refresh(fs_of(req), &file->pages.state,
+                   (struct sequel){answer_open, answer, req});
+}
+
 static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *info)
 {
     static const struct capstan_change to_nothing = {.valid = CAPSTAN_SET_SIZE};
@@ -166,10 +194,13 @@ static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *info)
     struct capstan_session *session;
     int rc = 0;
 
+    if (flush_answer_open(req, info))
+        return;
     if (fs_ino(req, ino) != ino) { /* an alias: the kernel looks again */
         fs_reply(req, -ESTALE);
         return;
     }
+    worker_self()->changes = fs_of(req)->changes;
     behind_drain(fs_of(req)->behind, ino);
     session = is_cut ? fs_enter_change(req) : fs_enter(req);
     if (is_cut && (flags & CAPSTAN_OPEN_WRITE)) {
@@ -183,11 +214,15 @@ static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *info)
     }
     if (rc == 0)
         rc = open_ino(req, ino, flags, info);
+    if (rc > 0) { /* never after a truncation */
+        park_open(req, info);
+        return;
+    }
     if (rc == -EPERM)
         log_warn("inode %#llx is sealed; `capstan unseal` makes it writable",
                  (unsigned long long)ino);
     if (rc == 0)
-        opened(info)->is_announced = is_announced;
+        opens_of(info)->is_announced = is_announced;
     if (rc != 0)
         fs_reply(req, rc);
     else if (reply_open(req, info))
@@ -210,6 +245,7 @@ static void op_create(fuse_req_t req, fuse_ino_t parent, const char *name,
     struct capstan_stat stat;
     int rc;
 
+    worker_self()->changes = fs->changes;
     if (info->flags & O_EXCL)
         flags |= CAPSTAN_OPEN_EXCL;
     if ((info->flags & O_TRUNC) && (flags & CAPSTAN_OPEN_WRITE))
@@ -226,7 +262,7 @@ static void op_create(fuse_req_t req, fuse_ino_t parent, const char *name,
         fs_reply(req, fs_make_result(req, dir, rc));
         return;
     }
-    opened(info)->is_announced =
+    opens_of(info)->is_announced =
         (flags & CAPSTAN_OPEN_WRITE) && env_switch(ENV_ANNOUNCE, false) &&
         capstan_xattr_set(worker_self()->session, stat.ino, OWN_XATTR_WRITING, "",
                           0, 0) == 0;
@@ -234,32 +270,31 @@ static void op_create(fuse_req_t req, fuse_ino_t parent, const char *name,
     pages_note_caps(fs, stat.ino, !capstan_file_lacks_xattrs(file));
     fs_entry_set(fs, &entry, &stat);
     if (fuse_reply_create(req, &entry, info) != 0)
-        end_open(fs, opened(info));
+        end_open(fs, opens_of(info));
 }
 
 static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
                     struct fuse_file_info *info)
 {
-    const struct file_read read = {.file = opened(info),
+    const struct file_read read = {.file = opens_of(info),
                                    .offset = (uint64_t)offset,
                                    .size = least(size, WORKER_IO_MAX),
                                    .is_for_pages = info->lock_owner == 0};
-    int rc = fs_locks_check(opened(info));
+    int rc = fs_locks_check(opens_of(info));
 
     if (rc != 0) {
         fs_reply(req, rc);
         return;
     }
-    behind_drain(fs_of(req)->behind, ino);
     if (read.is_for_pages)
-        pages_read(req, read.file, size);
+        pages_fill(req, read.file, size);
     fs_read(req, &read);
 }
 
-static int sync_file(fuse_req_t req, struct open_file *open_file)
+int file_sync(fuse_req_t req, struct open_file *open_file)
 {
     struct capstan_file *file;
-    int delayed, rc = usable_file(open_file, &file);
+    int delayed, rc = file_usable(open_file, &file);
 
     worker_busy();
     /* what is written from here on is not in it */
@@ -274,203 +309,13 @@ static int sync_file(fuse_req_t req, struct open_file *open_file)
     return rc == -ESTALE ? 0 : rc; /* removed: there is nothing to keep */
 }
 
-/* No close follows the write of a mapped page, to tell of its error. */
-static bool may_wait(struct fuse_fs *fs, const struct open_file *file,
-                     const struct fuse_file_info *info)
-{
-    return file->behind.file != NULL && !info->writepage &&
-           !(info->flags & (O_APPEND | O_DSYNC | O_DIRECT)) &&
-           !pages_are_bypassed(fs, file);
-}
-
-/* Prepares a change of the file's bytes that is not buffered. */
-static void begin_write(fuse_req_t req, struct open_file *file)
-{
-    behind_drain(fs_of(req)->behind, file->ino);
-    set_id_drop(req, file);
-    fs_enter_writer(req);
-    file->is_dirty = true;
-}
-
-struct write_answer {
-    fuse_req_t req;
-    size_t size;
-};
-
-static void answer_write(void *ctx)
-{
-    struct write_answer *answer = ctx;
-
-    fuse_reply_write(answer->req, answer->size);
-    free(answer);
-}
-
-/* Not every kernel drops the pages that a write past them has made stale. */
-static void reply_write(fuse_req_t req, const struct open_file *file,
-                        const struct fuse_file_info *info, off_t offset, size_t size)
-{
-    struct write_answer *answer = NULL;
-
-    if (!info->writepage && pages_are_bypassed(fs_of(req), file))
-        answer = mem_calloc(1, sizeof(*answer));
-    if (answer == NULL) {
-        fuse_reply_write(req, size);
-        return;
-    }
-    *answer = (struct write_answer){req, size};
-    pages_drop_then(fs_of(req), file->ino, (uint64_t)offset, answer_write, answer);
-}
-
-/* The kernel syncs only after writes through the page cache. O_SYNC includes the
- * bit of O_DSYNC, and RWF_DSYNC sets it. */
-static bool must_sync(const struct open_file *file,
-                      const struct fuse_file_info *info)
-{
-    return (info->flags & O_DSYNC) &&
-           (!file->pages.is_cached || (info->flags & O_DIRECT));
-}
-
-/* A write(2) through the page cache has changed its pages already. */
-static int fill_twins(struct fuse_fs *fs, const struct page_bytes *bytes)
-{
-    uint64_t ticket = twins_begin(fs->twins, bytes);
-
-    return ticket != 0 ? twins_fill(fs->twins, bytes, ticket) : 0;
-}
-
-static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
-                     size_t size, off_t offset, struct fuse_file_info *info)
-{
-    struct open_file *open_file = opened(info);
-    struct fuse_fs *fs = fs_of(req);
-    const struct page_bytes bytes = {ino, (uint64_t)offset, size, data};
-    struct append_hold *hold = NULL;
-    struct capstan_file *file;
-    size_t done = size;
-    int rc = usable_file(open_file, &file);
-
-    fs_changed(fs);
-    open_file->writer = info->lock_owner;
-    if (rc == 0 && !info->writepage)
-        rc = behind_error(open_file);
-    twins_note_size(fs->twins, ino, bytes.offset + size, !info->writepage);
-    if (rc == 0 && !info->writepage && info->lock_owner == 0)
-        rc = fill_twins(fs, &bytes);
-    if (rc == 0 && may_wait(fs, open_file, info)) {
-        set_id_drop(req, open_file);
-        open_file->is_dirty = true;
-        if (behind_write(req, open_file, data, size, (uint64_t)offset))
-            return;
-    }
-    if (rc == 0) {
-        begin_write(req, open_file);
-        if (info->writepage)
-            rc = twins_write_back(fs->twins, &bytes, file);
-        else if (info->flags & O_APPEND)
-            rc = append_write(&fs->appends, file, data, size, &hold);
-        else
-            rc = capstan_file_write(file, (uint64_t)offset, data, size, &done);
-    }
-    if (rc == 0 && must_sync(open_file, info))
-        rc = sync_file(req, open_file);
-    fs_changed(fs); /* a lookup meanwhile may have missed the write */
-    if (rc != 0 && info->writepage)
-        log_error("inode %#llx: %zu mapped bytes at %lld were not written: %s",
-                  (unsigned long long)ino, size, (long long)offset,
-                  strerror(capstan_errno(rc)));
-    if (rc == -EDQUOT)
-        behind_note_quota(fs->behind, fs_writer(req).uid);
-    if (rc != 0) {
-        pages_spoil(fs, ino);
-        fs_reply(req, rc);
-    } else {
-        reply_write(req, open_file, info, offset, done);
-    }
-    append_hold(&fs->appends, hold);
-}
-
-/* Copies through the thread's buffer, up to the source's end or a signal. */
-static int copy_range(fuse_req_t req, struct capstan_file *from, uint64_t from_at,
-                      struct capstan_file *to, uint64_t to_at, size_t length,
-                      size_t *done)
-{
-    void *buffer = worker_self()->buffer;
-    size_t part, got = 0, put = 0;
-    int rc;
-
-    capstan_session_set_nowait(worker_self()->session, true);
-    do {
-        part = length - *done < WORKER_IO_MAX ? length - *done : WORKER_IO_MAX;
-        rc = capstan_file_read(from, from_at + *done, buffer, part, &got);
-        if (rc == 0 && got > 0)
-            rc = capstan_file_write(to, to_at + *done, buffer, got, &put);
-        if (rc == 0)
-            *done += got;
-    } while (rc == 0 && got == part && *done < length &&
-             !fuse_req_interrupted(req));
-    return rc;
-}
-
-/* After EOPNOTSUPP the kernel copies by itself, from the page cache. That is right
- * for a sealed source, and so for an absent one. */
-static void op_copy_file_range(fuse_req_t req, fuse_ino_t from_ino, off_t from_at,
-                               struct fuse_file_info *from_info, fuse_ino_t to_ino,
-                               off_t to_at, struct fuse_file_info *to_info,
-                               size_t length, int flags)
-{
-    struct open_file *source = opened(from_info), *target = opened(to_info);
-    struct capstan_file *from = NULL, *to = NULL;
-    size_t done = 0;
-    int rc = source->pages.is_sealed ? -EOPNOTSUPP : usable_file(source, &from);
-
-    fs_changed(fs_of(req));
-    if (rc == 0)
-        rc = usable_file(target, &to);
-    if (rc == 0) {
-        behind_drain(fs_of(req)->behind, from_ino);
-        begin_write(req, target);
-        rc = copy_range(req, from, (uint64_t)from_at, to, (uint64_t)to_at, length,
-                        &done);
-        fs_changed(fs_of(req));
-    }
-    twins_note_size(fs_of(req)->twins, to_ino, done > 0 ? (uint64_t)to_at + done : 0, true);
-    if (done > 0)
-        rc = target->is_sync ? sync_file(req, target) : 0;
-    if (rc != 0)
-        fs_reply(req, rc == -ENODATA ? -EOPNOTSUPP : rc);
-    else
-        fuse_reply_write(req, done);
-}
-
-/* The kernel has looked at offset and length, and whether it may be written. */
-static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset,
-                         off_t length, struct fuse_file_info *info)
-{
-    unsigned flags = mode != 0 ? CAPSTAN_ALLOCATE_KEEP_SIZE : 0;
-    struct open_file *open_file = opened(info);
-    struct capstan_file *file;
-    int rc = (mode & ~FALLOC_FL_KEEP_SIZE) != 0 ? -EOPNOTSUPP
-                                                : usable_file(open_file, &file);
-
-    fs_changed(fs_of(req));
-    if (rc == 0) {
-        begin_write(req, open_file);
-        rc = capstan_file_allocate(file, (uint64_t)offset, (uint64_t)length,
-                                   flags);
-        fs_changed(fs_of(req));
-    }
-    if (rc == 0 && mode == 0)
-        twins_note_size(fs_of(req)->twins, ino, (uint64_t)(offset + length), true);
-    fs_reply(req, rc);
-}
-
 /* What counts is how the file was opened. */
 int fs_file_resize(fuse_req_t req, struct fuse_file_info *info, uint64_t size,
                    struct capstan_stat *stat_out)
 {
     struct capstan_session *session = fs_enter_checked(req);
     struct capstan_file *file;
-    int rc = usable_file(opened(info), &file);
+    int rc = file_usable(opens_of(info), &file);
 
     if (rc == 0)
         rc = capstan_file_truncate(file, size);
@@ -486,18 +331,27 @@ static void op_fsync(fuse_req_t req, fuse_ino_t ino, int is_data_only,
 {
     int rc;
 
+    if (info->fh == FLUSH_HANDLE) {
+        fs_reply(req, 0);
+        return;
+    }
     append_end(&fs_of(req)->appends, ino);
-    rc = sync_file(req, opened(info));
+    rc = file_sync(req, opens_of(info));
     fs_reply(req, rc != 0 ? rc : capstan_sync_names(fs_enter_checked(req), 0));
 }
 
 static void op_flush(fuse_req_t req, fuse_ino_t ino,
                      struct fuse_file_info *info)
 {
-    struct open_file *open_file = opened(info);
+    struct open_file *open_file = opens_of(info);
+    bool is_due;
+    int rc, lost;
 
-    bool is_due = open_file->is_dirty && !fs_of(req)->is_lazy;
-
+    if (info->fh == FLUSH_HANDLE) {
+        fs_reply(req, 0);
+        return;
+    }
+    is_due = open_file->is_dirty && !fs_of(req)->is_lazy;
     if (open_file->is_announced &&
         (open_file->writer == 0 || open_file->writer == info->lock_owner))
         open_file->is_killed = procs_is_dying(fuse_req_ctx(req)->pid);
@@ -505,24 +359,29 @@ static void op_flush(fuse_req_t req, fuse_ino_t ino,
         append_end(&fs_of(req)->appends, ino);
     if (!is_due && open_file->behind.file != NULL)
         behind_drain(fs_of(req)->behind, ino);
-    fs_locks_close(req, info,
-                   is_due ? sync_file(req, open_file) : behind_error(open_file));
+    rc = is_due ? file_sync(req, open_file) : behind_error(open_file);
+    lost = pages_take_error(fs_of(req), open_file);
+    fs_locks_close(req, info, rc != 0 ? rc : lost);
 }
 
 static void op_release(fuse_req_t req, fuse_ino_t ino,
                        struct fuse_file_info *info)
 {
-    fs_locks_release(fs_of(req), opened(info));
-    if (opened(info)->is_announced) {
+    if (info->fh == FLUSH_HANDLE) {
+        fs_reply(req, 0);
+        return;
+    }
+    fs_locks_release(fs_of(req), opens_of(info));
+    if (opens_of(info)->is_announced) {
         fs_enter_writer(req);
-        if (opened(info)->is_killed)
+        if (opens_of(info)->is_killed)
             capstan_xattr_set(worker_self()->session, ino, OWN_XATTR_WRITING,
                               OWN_XATTR_KILLED, strlen(OWN_XATTR_KILLED),
                               CAPSTAN_XATTR_REPLACE);
         else
             capstan_xattr_remove(worker_self()->session, ino, OWN_XATTR_WRITING);
     }
-    end_open(fs_of(req), opened(info));
+    end_open(fs_of(req), opens_of(info));
     fs_reply(req, 0);
 }
 
@@ -531,9 +390,6 @@ void fs_file_ops(struct fuse_lowlevel_ops *ops)
     ops->open = op_open;
     ops->create = op_create;
     ops->read = op_read;
-    ops->write = op_write;
-    ops->fallocate = op_fallocate;
-    ops->copy_file_range = op_copy_file_range;
     ops->fsync = op_fsync;
     ops->flush = op_flush;
     ops->release = op_release;

@@ -12,7 +12,6 @@
 #include "mount/write_behind.h"
 #include "mount/procs.h"
 #include "mount/refresh.h"
-#include "mount/twins.h"
 
 #include <capstan/mount.h>
 
@@ -182,6 +181,7 @@ void fs_adopt_session(void *ctx, struct capstan_session *session)
 
     capstan_session_lease_entries(session, fs->holder,
                                   (unsigned)(((sec < 1 ? sec : 1) + LEASE_MARGIN_SEC) * 1000));
+    capstan_session_ignore_own_changes(session, fs->holder);
     capstan_session_use_grants(session, fs->grants);
 }
 
@@ -189,7 +189,6 @@ void fs_entry_set(struct fuse_fs *fs, struct fuse_entry_param *entry_out,
                   const struct capstan_stat *stat)
 {
     *entry_out = (struct fuse_entry_param){.ino = stat->ino};
-    twins_note_size(fs->twins, stat->ino, stat->size, false);
     attr_set(&entry_out->attr, stat, pages_io_size(fs, stat->ino));
 }
 
@@ -243,6 +242,7 @@ void fs_ops(struct fuse_lowlevel_ops *ops_out)
     fs_attr_ops(ops_out);
     fs_xattr_ops(ops_out);
     fs_file_ops(ops_out);
+    fs_write_ops(ops_out);
     fs_dir_ops(ops_out);
     fs_lock_ops(ops_out);
     fs_pages_ops(ops_out);

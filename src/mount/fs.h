@@ -45,7 +45,16 @@ struct pages;
 struct reads;
 struct twins;
 
+/* The threads in flush_file(). */
+struct flushes {
+    pthread_mutex_t lock;
+    struct flush *list;
+    atomic_bool is_empty;
+};
+
 struct fuse_fs {
+    const char *point;
+    const struct capstan_options *options; /* of all sessions */
     double cache_sec;    /* how long the kernel may keep directories' names */
     uint32_t timeout_ms; /* as in capstan_options */
     bool is_lazy;        /* close(2) does not wait for the device */
@@ -65,6 +74,7 @@ struct fuse_fs {
     bool is_shared;     /* other users may use the mount */
     struct pages *pages;
     struct twins *twins;
+    struct flushes flushes;
     struct behind *behind; /* NULL without --close-to-open */
     struct recent recent;
     struct keep keep;
@@ -160,6 +170,7 @@ void fs_names_ops(struct fuse_lowlevel_ops *ops);
 void fs_attr_ops(struct fuse_lowlevel_ops *ops);
 void fs_xattr_ops(struct fuse_lowlevel_ops *ops);
 void fs_file_ops(struct fuse_lowlevel_ops *ops);
+void fs_write_ops(struct fuse_lowlevel_ops *ops);
 void fs_dir_ops(struct fuse_lowlevel_ops *ops);
 void fs_lock_ops(struct fuse_lowlevel_ops *ops);
 

@@ -16,6 +16,8 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "mount/open.h"
+#include "mount/parked.h"
+#include "mount/refresh.h"
 
 #include <capstan/cache.h>
 #include <capstan/mount.h>
@@ -54,7 +56,7 @@ static struct capstan_session *need_session(struct leases *leases)
     if (*session != NULL)
         return *session;
     if (capstan_session_open(leases->options, session) == 0)
-        capstan_session_set_mount(*session);
+        capstan_session_ignore_own_changes(*session, leases->locked.fs->holder);
     else if (!leases->has_failed)
         log_error("a session for locks and open files: %s",
                   capstan_open_error());
@@ -118,11 +120,11 @@ static bool take_arrived(struct leases *leases, uint64_t until_ns)
            (leases->locked.files != NULL && clock_now(clock_real()) < end_ns);
 }
 
-static void answer_grant(void *ctx)
+static void answer_grant(void *ctx, int rc)
 {
     struct lock_request *request = ctx;
 
-    fs_reply(request->req, 0);
+    fs_reply(request->req, rc);
     free(request);
 }
 
@@ -134,7 +136,11 @@ static void end_grant(struct lock_request *request)
     capstan_lease_call_cancel(&request->version_call);
     capstan_lease_call_cancel(&request->size_call);
     fs_changed(fs);
-    pages_refresh_then(fs, &request->state, answer_grant, request);
+    if (refresh_is_due_for_lock(fs, &request->state))
+        parked_refresh(fs, &request->state,
+                       (struct sequel){answer_grant, request, NULL});
+    else
+        answer_grant(request, 0);
 }
 
 void leases_grant(struct lock_request *request)
@@ -145,7 +151,8 @@ void leases_grant(struct lock_request *request)
     struct file_state *state = &request->state;
 
     request->retry_ns = clock_now(clock_real()) + VERSION_NS;
-    *state = (struct file_state){.ino = request->ino, .changes = fs->changes};
+    *state = (struct file_state){
+        .ino = request->ino, .size = SIZE_UNKNOWN, .changes = fs->changes};
     if (session != NULL && version != CAPSTAN_VERSION_SEALED)
         capstan_size_start(session, state->ino, &state->size,
                            &request->size_call);
@@ -241,7 +248,6 @@ void leases_stop(struct fuse_fs *fs)
     pthread_cond_signal(&leases->changed);
     pthread_mutex_unlock(&leases->lock);
     pthread_join(leases->thread, NULL);
-    pages_await_drops(fs->pages);
     free(leases);
     fs->leases = NULL;
 }

@@ -20,6 +20,7 @@
 #include "base/mem.h"
 #include "base/rng.h"
 #include "mount/leases.h"
+#include "mount/parked.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -29,11 +30,6 @@
 
 #define RETAKE_NAP_US 10000
 #define RETAKE_NAPS 3000 /* a read waits so often, once the servers answer */
-
-static struct open_file *opened(const struct fuse_file_info *info)
-{
-    return (struct open_file *)(uintptr_t)info->fh;
-}
 
 static atomic_uint *users_of(struct fuse_fs *fs, uint64_t ino)
 {
@@ -91,43 +87,46 @@ static void stamp_user(const struct lock_request *request,
     user->checked = user->lapses;
 }
 
-static void hand_over(void *ctx)
+static void hand_over(void *ctx, int flush_rc)
 {
     struct lock_request *request = ctx;
 
+    if (flush_rc != 0)
+        pages_note_error(fs_of(request->req), request->ino, flush_rc);
     leases_submit(fs_of(request->req)->leases, request);
 }
 
 /* Hand a lock request to the thread of leases, after draining buffered writes.
  * An unlock or shared lock may give up an exclusive one, so it first has the
- * kernel drop, and so write, dirty mapped pages: the next holder needs them. */
+ * kernel write dirty mapped pages: the next holder needs them. */
 static void submit(const struct lock_request *filled,
                    const struct fuse_file_info *info)
 {
     struct fuse_fs *fs = fs_of(filled->req);
     struct lock_request *request = mem_calloc(1, sizeof(*request));
     struct lock_user *user = filled->verb == LOCK_SET
-                                 ? need_user(fs, opened(info))
-                                 : atomic_load(&opened(info)->lock_user);
+                                 ? need_user(fs, opens_of(info))
+                                 : atomic_load(&opens_of(info)->lock_user);
 
     if (request == NULL || (filled->verb == LOCK_SET && user == NULL)) {
         free(request);
         fs_reply(filled->req, -ENOLCK);
         return;
     }
-    behind_drain(fs->behind, opened(info)->ino);
+    behind_drain(fs->behind, opens_of(info)->ino);
     *request = *filled;
-    request->ino = opened(info)->ino;
+    request->ino = opens_of(info)->ino;
     request->lock.owner = info->lock_owner;
     request->lock.user = user;
-    stamp_user(request, opened(info));
+    stamp_user(request, opens_of(info));
     if ((request->verb == LOCK_UNSET ||
          (request->verb == LOCK_SET &&
           (request->lock.range.flags & FILE_LOCK_SHARED))) &&
-        pages_may_be_dirty(fs, request->ino))
-        pages_drop_then(fs, request->ino, 0, hand_over, request);
+        twins_may_be_dirty(fs->twins, request->ino))
+        parked_flush(fs, request->ino,
+                     (struct sequel){hand_over, request, NULL});
     else
-        hand_over(request);
+        hand_over(request, 0);
 }
 
 static void change_lock(struct lock_request *request,
@@ -239,7 +238,7 @@ int fs_locks_check(const struct open_file *file)
 
 void fs_locks_close(fuse_req_t req, const struct fuse_file_info *info, int rc)
 {
-    if (atomic_load(users_of(fs_of(req), opened(info)->ino)) == 0)
+    if (atomic_load(users_of(fs_of(req), opens_of(info)->ino)) == 0)
         fs_reply(req, rc);
     else
         submit(&(struct lock_request){.req = req,

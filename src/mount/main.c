@@ -17,6 +17,7 @@
 #include "mount/leases.h"
 #include "mount/log_relay.h"
 #include "mount/open.h"
+#include "mount/parked.h"
 #include "mount/point.h"
 #include "mount/read.h"
 #include "mount/recalls.h"
@@ -209,18 +210,21 @@ static int serve(struct mount_options *given, struct fuse_fs *fs, int ready)
         goto end_session;
     point_device(given->point, given->device);
     fs->fuse = fuse;
+    fs->point = given->point;
+    fs->options = &options;
     if (start_watch(given) != 0) {
         fail("mount", "no thread for signals");
         goto end_mount;
     }
     fs->reads = reads_create(&options);
     fs->pages = pages_create();
-    fs->twins = twins_create(fuse);
+    fs->twins = twins_create(&(struct twins_config){fuse, &fs->changes, twins_bound()});
     if (fs->pages != NULL)
         capstan_grants_on_end(fs->grants, refresh_recall, fs);
     if (given->is_close_to_open)
         fs->behind = behind_create(fs, &options);
     if (fs->reads == NULL || fs->pages == NULL || fs->twins == NULL ||
+        parked_start(fs) != 0 ||
         (given->is_close_to_open && fs->behind == NULL) ||
         leases_start(fs, &options) != 0 || recalls_start(&listener, &recalls) != 0) {
         fail("mount", strerror(ENOMEM));
@@ -236,6 +240,7 @@ static int serve(struct mount_options *given, struct fuse_fs *fs, int ready)
 end_mount:
     behind_destroy(&fs->behind);
     leases_stop(fs);
+    parked_stop(fs);
     reads_destroy(&fs->reads);
     twins_destroy(&fs->twins);
     recalls_stop(&recalls);
@@ -301,6 +306,7 @@ static int serve_all(struct mount_options *given, int ready)
         nodes_destroy(&fs.nodes);
         return fail("mount", strerror(ENOMEM));
     }
+    fs.flushes = (struct flushes){PTHREAD_MUTEX_INITIALIZER, NULL, true};
     recent_init(&fs.recent);
     keep_init(&fs.keep);
     appends_init(&fs.appends);

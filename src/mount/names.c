@@ -6,7 +6,7 @@
  * A name that goes while programs here have its file open: see open.h.
  */
 #include "posix/attr.h"
-#include "mount/fs.h"
+#include "mount/flush.h"
 #include "mount/open.h"
 #include "mount/refresh.h"
 
@@ -95,6 +95,8 @@ static void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     pid_t thread = fuse_req_ctx(req)->pid;
     int rc;
 
+    if (flush_answer_lookup(req))
+        return;
     if (nodes_take_timeout(fs->nodes, thread, &(struct node_name){parent, name})) {
         fs_reply(req, -ETIMEDOUT);
         return;
@@ -113,7 +115,11 @@ static void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     if (rc == 0 && dir == CAPSTAN_ROOT && stat.type == CAPSTAN_DIRECTORY)
         fs_know_dir(req, dir); /* nobody looks the root up */
     if (rc == 0) {
-        refresh_readers(fs, &stat, changes);
+        if (stat.type == CAPSTAN_FILE)
+            refresh_guard(fs, &(struct file_state){.ino = stat.ino,
+                                                   .size = stat.size,
+                                                   .changes = changes,
+                                                   .mtime_ns = stat.mtime_ns});
         recent_keep(&fs->recent, fuse_req_ctx(req)->pid, changes, &stat, opened);
         if (stat.type == CAPSTAN_DIRECTORY)
             keep_named(&fs->keep, &stat, dir, name);
@@ -197,10 +203,20 @@ static int check_link(fuse_req_t req, uint64_t ino)
     return rc == 0 && stat.uid != uid ? -EPERM : rc;
 }
 
+/* Linux learns the count of links only from this answer. So it gets the attributes,
+ * unless they would cost stores or change the size of a file with twins. */
+static void guard_link(struct fuse_fs *fs, const struct file_state *state)
+{
+    if (twins_see_size(fs->twins, state) != TWINS_SAME ||
+        (twins_see_stores(fs->twins) && twins_may_be_dirty(fs->twins, state->ino)))
+        refresh_guard(fs, state);
+}
+
 static void op_link(fuse_req_t req, fuse_ino_t node, fuse_ino_t parent,
                     const char *name)
 {
     uint64_t ino = fs_ino(req, node), dir = fs_ino(req, parent);
+    uint64_t changes = fs_of(req)->changes;
     struct capstan_stat stat;
     int rc;
 
@@ -208,6 +224,10 @@ static void op_link(fuse_req_t req, fuse_ino_t node, fuse_ino_t parent,
     rc = check_link(req, ino);
     if (rc == 0)
         rc = capstan_link_at(fs_enter_change(req), ino, dir, name, &stat);
+    if (rc == 0 && stat.type == CAPSTAN_FILE)
+        guard_link(fs_of(req), &(struct file_state){.ino = ino,
+                                                    .size = stat.size,
+                                                    .changes = changes});
     reply_made(req, rc, &(struct node_name){parent, name}, &stat);
 }
 

@@ -149,6 +149,7 @@ int opens_add(struct opens *opens, struct capstan_file *file, uint64_t ino,
         opened->ino = ino;
         opened->flags = flags;
         opened->users = 1;
+        opened->pool = worker_self()->pool;
         *handle = file;
         capstan_file_share(file, &opened->unsynced);
         pthread_mutex_lock(&opens->lock);
@@ -175,10 +176,10 @@ static void close_all(struct open_file *file)
     for (unsigned i = 0; i < count; i++) {
         struct capstan_file **handle = handle_of(file, i);
 
-        if (i == self->index)
+        if (self != NULL && i == self->index)
             capstan_file_close(handle);
         else if (*handle != NULL)
-            thread_pool_close_later(self->pool, i, *handle);
+            thread_pool_close_later(file->pool, i, *handle);
     }
 }
 

@@ -42,12 +42,18 @@ struct open_file {
     atomic_bool is_set_id; /* set-user-id or set-group-id, when last seen */
     atomic_bool may_have_caps; /* it had extended attributes when opened */
     bool is_sync;              /* opened with O_SYNC or O_DSYNC */
+    struct thread_pool *pool;
     struct capstan_file *files[WORKERS_USUAL];  /* only worker i uses [i] */
     _Atomic(struct capstan_file **) more_files; /* of further workers; or NULL */
     _Atomic(struct queued_file *) queued; /* in the read queue; or NULL */
     struct capstan_opened *opened;        /* for those that have none yet */
     struct capstan_unsynced unsynced; /* by all of files: any may be synced */
 };
+
+static inline struct open_file *opens_of(const struct fuse_file_info *info)
+{
+    return (struct open_file *)(uintptr_t)info->fh;
+}
 
 /** @return 0 or -ENOMEM. */
 int opens_create(struct opens **opens_out);
@@ -63,7 +69,7 @@ void opens_destroy(struct opens **opens_p);
 int opens_add(struct opens *opens, struct capstan_file *file, uint64_t ino,
               unsigned flags, struct open_file **file_out);
 
-/** The program has closed it. */
+/** The program has closed it. Any thread. */
 void opens_end(struct opens *opens, struct open_file *file);
 
 /** The file in the calling thread's session. @return 0 or -ENOMEM. */

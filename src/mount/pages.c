@@ -4,9 +4,13 @@
  * it lives on until the kernel forgets the inode. Losing a node only costs the
  * pages.
  *
- * By default only readers use the page cache, and not beside a writer. Without a
- * grant each cached read would ask the servers, so they use it only if a mapping
- * has left current pages, or with --close-to-open.
+ * Linux drops all pages when a program maps an opening that goes past the page cache.
+ * So an updater uses the cache, and beside it every other opening does (twins.h).
+ *
+ * Otherwise only readers use it by default, and not beside a writer. Without a grant
+ * each cached read would ask the servers, so they use it only if a mapping has left
+ * current pages, with --close-to-open, or while programs store into mappings: a
+ * cached read pins no buffer.
  *
  * In every mode an opening for appends goes past it, for the kernel would end a
  * request at the edge of a page.
@@ -15,10 +19,11 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "base/number.h"
 #include "mount/open.h"
 #include "mount/pages_node.h"
+#include "mount/parked.h"
 #include "mount/refresh.h"
-#include "mount/twins.h"
 
 #include <capstan/cache.h>
 #include <capstan/cluster.h>
@@ -73,6 +78,7 @@ struct pages_node *pages_need(struct pages *pages, uint64_t ino)
 static void drop(struct pages *pages, struct pages_node *node)
 {
     HASH_DEL(pages->nodes, node);
+    capstan_opened_free(&node->opened);
     free(node);
 }
 
@@ -90,7 +96,8 @@ struct pages *pages_create(void)
     if (pages != NULL)
         *pages = (struct pages){.lock = PTHREAD_MUTEX_INITIALIZER,
                                 .stamp = CAPSTAN_VERSION_SEALED,
-                                .dropped = PTHREAD_COND_INITIALIZER};
+                                .resumed = PTHREAD_COND_INITIALIZER,
+                                .watcher_due = PTHREAD_COND_INITIALIZER};
     return pages;
 }
 
@@ -103,6 +110,8 @@ void pages_destroy(struct pages **pages_p)
         return;
     HASH_ITER (hh, pages->nodes, node, next)
         drop(pages, node);
+    while (pages->nspares > 0)
+        capstan_session_close(&pages->spares[--pages->nspares]);
     free(pages);
     *pages_p = NULL;
 }
@@ -187,11 +196,18 @@ static bool is_updater(const struct open_file *file)
 
 /* True if the opening goes past the page cache. Without is_mmap_direct that would
  * forbid shared mappings, which need an opening for reading. */
-static bool is_direct(const struct fuse_fs *fs, const struct opening *opening)
+static bool is_direct(const struct fuse_fs *fs, const struct pages_node *node,
+                      const struct opening *opening)
 {
-    return !fs->has_pages ||
-           ((opening->flags & O_APPEND) && is_writer(opening->file) &&
-            (!is_updater(opening->file) || fs->is_mmap_direct));
+    const struct open_file *file = opening->file;
+
+    if ((opening->flags & O_APPEND) && is_writer(file) &&
+        (!is_updater(file) || fs->is_mmap_direct))
+        return true;
+    if (fs->has_pages || (opening->flags & O_DIRECT))
+        return !fs->has_pages;
+    return !is_updater(file) && node->cached_updaters == 0 &&
+           (is_writer(file) || !twins_see_stores(fs->twins));
 }
 
 /* Count the opening, and choose between cached and direct I/O. The lock is held. */
@@ -200,7 +216,7 @@ static void join(const struct fuse_fs *fs, struct pages_node *node,
 {
     struct pages_open *ours = &opening->file->pages;
 
-    ours->is_cached = ours->is_sealed || !is_direct(fs, opening);
+    ours->is_cached = ours->is_sealed || !is_direct(fs, node, opening);
     opening->had_pages = node->has_pages;
     opening->may_cache = node->writers == 0 && !is_writer(opening->file) &&
                          !(opening->flags & O_DIRECT) &&
@@ -212,7 +228,25 @@ static void join(const struct fuse_fs *fs, struct pages_node *node,
     node->writers += is_writer(opening->file);
     node->updaters += is_updater(opening->file);
     node->is_kept |= ours->is_cached;
-    node->has_pages |= ours->is_cached && is_writer(opening->file);
+    node->cached_updaters += ours->is_cached && is_updater(opening->file);
+    node->has_pages |=
+        ours->is_cached && is_writer(opening->file) && node->updaters == 0;
+}
+
+/* Begin an updater's twins. The lock is held. @return as twins_open(). */
+static int add_twins(struct fuse_fs *fs, struct pages_node *node,
+                     const struct opening *opening, bool is_fresh)
+{
+    int rc = 0;
+
+    if (node->opened == NULL)
+        rc = capstan_file_opened(opening->handle, &node->opened);
+    if (rc == 0)
+        rc = twins_open(fs->twins, &(struct twin_opening){
+                                       node->ino, opening->stat.size, is_fresh,
+                                       opening->had_pages});
+    opening->file->pages.has_twins = rc >= 0;
+    return rc;
 }
 
 /* A mount's first request to a target brings no grant, so a large file is worth
@@ -261,23 +295,23 @@ int pages_open(fuse_req_t req, struct open_file *file,
     struct fuse_fs *fs = fs_of(req);
     struct opening opening = {
         .file = file, .stat = *stat, .flags = info->flags};
-    uint64_t changes = fs->changes;
     struct pages_node *node;
+    bool had_twins;
     int rc = opens_file(file, &opening.handle);
 
-    if (rc == 0 && is_updater(file))
-        rc = twins_open(fs->twins, file->ino);
     if (rc != 0)
         return rc;
-    file->pages.has_twins = is_updater(file);
     file->pages.is_sealed =
         capstan_file_state(opening.handle) >= CAPSTAN_SEALED;
     pthread_mutex_lock(&fs->pages->lock);
     node = pages_need(fs->pages, file->ino);
     if (node != NULL)
         join(fs, node, &opening);
+    if (node != NULL && is_updater(file))
+        rc = add_twins(fs, node, &opening, is_fresh);
+    had_twins = node != NULL && node->updaters > 0 && rc == 0;
     pthread_mutex_unlock(&fs->pages->lock);
-    if (node == NULL)
+    if (node == NULL || rc < 0)
         return -ENOMEM;
     while (is_writer(file) && now() < node->bypass_ns) {
         worker_busy();
@@ -289,21 +323,26 @@ int pages_open(fuse_req_t req, struct open_file *file,
         return rc;
     pthread_mutex_lock(&fs->pages->lock);
     choose_cache(node, &opening);
-    /* The kernel drops the pages that lack twins, or that a lost node has left. */
-    info->keep_cache = node->has_pages && !is_fresh && !file->pages.has_twins;
+    /* The kernel drops the pages that a lost node has left. */
+    info->keep_cache = had_twins || (!is_fresh && (node->has_pages ||
+                                                   file->pages.has_twins));
     pthread_mutex_unlock(&fs->pages->lock);
     info->direct_io = !file->pages.is_cached;
-    if (is_fresh)
-        refresh_note_cut(fs, file->ino);
+    file->pages.state = (struct file_state){file->ino, opening.version,
+                                            opening.stat.size, worker_self()->changes, 0};
+    if (!is_fresh)
+        return refresh_is_due(fs, &file->pages.state) &&
+               !parked_refresh_alone(fs, &file->pages.state);
+    if (had_twins && !(info->flags & O_TRUNC))
+        refresh_guard(fs, &file->pages.state);
     else
-        refresh_file(fs, &(struct file_state){file->ino, opening.version,
-                                              opening.stat.size, changes});
+        refresh_note_size(fs, file->ino, stat->size, true);
     return 0;
 }
 
 /* Each thread that finds neither pages nor a version asks, so that none reads before
  * an answer. */
-void pages_read(fuse_req_t req, struct open_file *file, size_t size)
+void pages_fill(fuse_req_t req, struct open_file *file, size_t size)
 {
     struct pages *pages = fs_of(req)->pages;
     struct pages_node *node = pages_lock(pages, file->ino);
@@ -330,16 +369,17 @@ void pages_close(struct fuse_fs *fs, struct open_file *file)
 {
     struct pages_node *node = file->pages.node;
 
-    if (file->pages.has_twins)
-        twins_close(fs->twins, file->ino);
     if (node == NULL)
         return;
     pthread_mutex_lock(&fs->pages->lock);
+    if (file->pages.has_twins)
+        twins_close(fs->twins, file->ino);
     assert(node->opens > 0 && node->cached_opens <= node->opens);
     assert(node->updaters <= node->writers && node->writers <= node->opens);
     node->writers -= is_writer(file);
     node->cached_opens -= file->pages.is_cached;
     node->updaters -= is_updater(file);
+    node->cached_updaters -= file->pages.is_cached && is_updater(file);
     node->opens--;
     pages_let_go(fs->pages, node);
     pthread_mutex_unlock(&fs->pages->lock);
@@ -384,111 +424,60 @@ void pages_spoil(struct fuse_fs *fs, uint64_t ino)
     pthread_mutex_unlock(&fs->pages->lock);
 }
 
-struct page_drop {
-    struct fuse_fs *fs;
-    struct file_state state;
-    off_t offset; /* -1: refresh the file by that state */
-    void (*then)(void *ctx);
-    void *ctx;
-};
-
-static void run_drop(const struct page_drop *job)
+void pages_note_write(struct fuse_fs *fs, uint64_t ino, uint64_t end)
 {
-    struct pages *pages = job->fs->pages;
+    struct pages_node *node = pages_lock(fs->pages, ino);
 
-    fuse_lowlevel_notify_inval_inode(job->fs->fuse, job->state.ino, job->offset,
-                                     0);
-    if (job->offset < 0)
-        refresh_file(job->fs, &job->state);
-    job->then(job->ctx);
-    pthread_mutex_lock(&pages->lock);
-    pages->drops--;
-    pthread_cond_broadcast(&pages->dropped);
-    pthread_mutex_unlock(&pages->lock);
-}
-
-static void *drop_thread(void *job)
-{
-    run_drop(job);
-    free(job);
-    return NULL;
-}
-
-/* Count a pending drop. @return false: the kernel keeps nothing mutable. */
-static bool begin_drop(struct fuse_fs *fs, const struct file_state *state)
-{
-    struct pages_node *node = pages_lock(fs->pages, state->ino);
-    bool is_needed;
-
-    is_needed = node != NULL && node->version != CAPSTAN_VERSION_SEALED &&
-                (node->has_pages || fs->has_pages || state->size > 0);
-    fs->pages->drops += is_needed;
-    pthread_mutex_unlock(&fs->pages->lock);
-    return is_needed;
-}
-
-static bool start_drop(const struct page_drop *job)
-{
-    struct page_drop *copy = mem_calloc(1, sizeof(*copy));
-    pthread_t thread;
-
-    if (copy != NULL)
-        *copy = *job;
-    if (copy != NULL && pthread_create(&thread, NULL, drop_thread, copy) == 0) {
-        pthread_detach(thread);
-        return true;
+    if (node != NULL) {
+        node->version = node->size_version = CAPSTAN_VERSION_UNKNOWN;
+        node->spoils++;
+        node->size = greatest(node->size, end);
     }
-    free(copy);
-    return false;
+    pthread_mutex_unlock(&fs->pages->lock);
 }
 
-static void submit_drop(const struct page_drop *job)
+void pages_note_error(struct fuse_fs *fs, uint64_t ino, int rc)
 {
-    if (!begin_drop(job->fs, &job->state))
-        job->then(job->ctx);
-    else if (!start_drop(job))
-        run_drop(job);
+    struct pages_node *node = pages_lock(fs->pages, ino);
+
+    if (node != NULL)
+        node->error = rc;
+    pthread_mutex_unlock(&fs->pages->lock);
 }
 
-void pages_drop_then(struct fuse_fs *fs, uint64_t ino, uint64_t offset,
-                     void (*then)(void *ctx), void *ctx)
+int pages_take_error(struct fuse_fs *fs, const struct open_file *file)
 {
-    submit_drop(
-        &(struct page_drop){fs, {.ino = ino}, (off_t)offset, then, ctx});
+    int rc;
+
+    if (!file->pages.has_twins)
+        return 0;
+    pthread_mutex_lock(&fs->pages->lock);
+    rc = file->pages.node->error;
+    file->pages.node->error = 0;
+    pthread_mutex_unlock(&fs->pages->lock);
+    return rc;
 }
 
-void pages_refresh_then(struct fuse_fs *fs, const struct file_state *state,
-                        void (*then)(void *ctx), void *ctx)
+bool pages_are_mutable(struct fuse_fs *fs, uint64_t ino)
 {
-    submit_drop(&(struct page_drop){fs, *state, -1, then, ctx});
+    const struct pages_node *node = pages_lock(fs->pages, ino);
+    bool are_mutable = node != NULL &&
+                       node->version != CAPSTAN_VERSION_SEALED &&
+                       (node->has_pages || fs->has_pages);
+
+    pthread_mutex_unlock(&fs->pages->lock);
+    return are_mutable;
 }
 
 uint64_t pages_version(struct fuse_fs *fs, uint64_t ino)
 {
     const struct pages_node *node = pages_lock(fs->pages, ino);
-    uint64_t version = node != NULL && node->has_pages && node->updaters == 0
+    uint64_t version = node != NULL && node->has_pages
                            ? node->version
                            : CAPSTAN_VERSION_UNKNOWN;
 
     pthread_mutex_unlock(&fs->pages->lock);
     return version;
-}
-
-void pages_await_drops(struct pages *pages)
-{
-    pthread_mutex_lock(&pages->lock);
-    while (pages->drops > 0)
-        pthread_cond_wait(&pages->dropped, &pages->lock);
-    pthread_mutex_unlock(&pages->lock);
-}
-
-bool pages_may_be_dirty(struct fuse_fs *fs, uint64_t ino)
-{
-    const struct pages_node *node = pages_lock(fs->pages, ino);
-    bool may_be = node != NULL && node->has_pages && node->updaters > 0;
-
-    pthread_mutex_unlock(&fs->pages->lock);
-    return may_be;
 }
 
 bool pages_are_bypassed(struct fuse_fs *fs, const struct open_file *file)
@@ -516,7 +505,7 @@ void pages_note_caps(struct fuse_fs *fs, uint64_t ino, bool may_have)
 {
     struct pages_node *node = pages_lock(fs->pages, ino);
 
-    if (node != NULL && fs->behind != NULL)
+    if (node != NULL)
         node->no_caps_ns = may_have ? 0 : now() + NS_PER_SEC;
     pthread_mutex_unlock(&fs->pages->lock);
 }

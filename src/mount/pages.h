@@ -7,29 +7,23 @@
  * read. An opening asks for the version again, and the pages stay if it is the same.
  *
  * Units    seconds, nanoseconds.
- * Threads  any worker; pages_spoil() and pages_drop_then() any; create and
- *          destroy the main thread.
+ * Threads  pages_open() and pages_fill() any worker; create and destroy the main
+ *          thread; the rest any.
  * Failure  without a version, as from servers of release 0.3, the pages go.
  */
 #ifndef CAPSTAN_MOUNT_PAGES_H
 #define CAPSTAN_MOUNT_PAGES_H
 
 #include "mount/fs.h"
+#include "mount/twins.h"
 #include "posix/attr.h"
 
 struct open_file;
 
-/* What the servers have said of a file. */
-struct file_state {
-    uint64_t ino;
-    uint64_t version; /* may be unknown */
-    uint64_t size;    /* 0 if it is unknown */
-    uint64_t changes; /* the mount's, before they were asked */
-};
-
 /* Part of an open file. */
 struct pages_open {
     struct pages_node *node;
+    struct file_state state; /* at its opening */
     bool is_sealed;
     bool has_twins;
     bool is_cached; /* read(2) and write(2) go through the page cache */
@@ -45,14 +39,16 @@ void pages_destroy(struct pages **pages_p);
  * have been drained.
  *
  * @param is_fresh  it has made or emptied the file, or answers with its attributes.
- * @return 0, -ENOMEM, or as capstan_file_version().
+ * @return 0; 1 if the answer must wait for parked_refresh() of file->pages.state;
+ *         -ENOMEM, or as capstan_file_version().
  */
 int pages_open(fuse_req_t req, struct open_file *file,
                const struct capstan_stat *stat, bool is_fresh,
                struct fuse_file_info *info);
 
-/** Record the file's version, before a read for pages is served. */
-void pages_read(fuse_req_t req, struct open_file *file, size_t size);
+/** Record the file's version, before a read or write(2) fills pages.
+ *  @param size  of a read; else 0. */
+void pages_fill(fuse_req_t req, struct open_file *file, size_t size);
 
 /** End what pages_open() began. */
 void pages_close(struct fuse_fs *fs, struct open_file *file);
@@ -66,36 +62,27 @@ enum attr_io_size pages_io_size(struct fuse_fs *fs, uint64_t ino);
 /** Mark the pages as possibly wrong, so that the next opening drops them. */
 void pages_spoil(struct fuse_fs *fs, uint64_t ino);
 
-/**
- * Drop the attributes of an open file, and its pages from an offset on, unless it
- * is sealed; then call `then`. The kernel first writes changed pages and waits for
- * reads, which the thread pool must be free to serve. So this takes a thread of its own,
- * if there is anything to drop.
- */
-void pages_drop_then(struct fuse_fs *fs, uint64_t ino, uint64_t offset,
-                     void (*then)(void *ctx), void *ctx);
+/** The same after a write to a file without twins, which ends at `end`. */
+void pages_note_write(struct fuse_fs *fs, uint64_t ino, uint64_t end);
 
-/** The same for a lock: drop the attributes, and do as refresh_file(). */
-void pages_refresh_then(struct fuse_fs *fs, const struct file_state *state,
-                        void (*then)(void *ctx), void *ctx);
+/** Keep the error of a write-back that Linux has reported to the mount itself. */
+void pages_note_error(struct fuse_fs *fs, uint64_t ino, int rc);
 
-/**
- * Return the version that a file's pages have, for a lock to compare. It is unknown
- * if there are none, or if the file is open in a way that lets mappings write.
- */
+/** Return that error once, if the opening is an updater; else 0. */
+int pages_take_error(struct fuse_fs *fs, const struct open_file *file);
+
+/** True if the kernel may have pages of the file that can become stale. */
+bool pages_are_mutable(struct fuse_fs *fs, uint64_t ino);
+
+/** Return the version that a file's pages have, for a lock to compare. It is unknown
+ *  if there are none. */
 uint64_t pages_version(struct fuse_fs *fs, uint64_t ino);
-
-/** Wait for the end of the threads that drop pages. */
-void pages_await_drops(struct pages *pages);
-
-/** True if the file has pages, and is open in a way that lets mappings write. */
-bool pages_may_be_dirty(struct fuse_fs *fs, uint64_t ino);
 
 /** True if another opening reads this file through the page cache, and this one
  *  writes past it. */
 bool pages_are_bypassed(struct fuse_fs *fs, const struct open_file *file);
 
-/** True if a file with buffered writes had no capabilities within the last second.
+/** True if a file that is being written had no capabilities within the last second.
  *  The kernel asks for them before each write through the page cache. */
 bool pages_lacks_caps(struct fuse_fs *fs, uint64_t ino);
 void pages_note_caps(struct fuse_fs *fs, uint64_t ino, bool may_have);

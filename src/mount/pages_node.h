@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What the mount knows of the kernel's cache of each file, for pages.c and
- * refresh.c.
+ * What the mount knows of the kernel's cache of each file, for pages.c, refresh.c
+ * and parked.c.
  *
  * Units    bytes, nanoseconds.
  * Threads  any, under the table's lock.
@@ -12,6 +12,10 @@
 
 #include "base/table.h"
 #include "mount/pages.h"
+
+#include <capstan/cache.h>
+
+#define SPARE_SESSIONS 4u
 
 struct pages_node {
     uint64_t ino; /* key */
@@ -26,6 +30,9 @@ struct pages_node {
     _Atomic uint64_t silent_ns; /* until then, a server counts as silent */
     unsigned opens, cached_opens, writers;
     unsigned updaters; /* openings for both reading and writing */
+    unsigned cached_updaters;
+    struct capstan_opened *opened; /* since its first updater; to compare pages */
+    int error; /* of a write-back, for the next close of an updater */
     bool has_pages;    /* perhaps */
     bool is_kept;      /* beyond the last close */
     bool is_quick;     /* cached reads mostly ask nobody */
@@ -41,9 +48,25 @@ struct pages {
     pthread_mutex_t lock; /* no server is asked under it */
     struct pages_node *nodes;
     uint64_t stamp;         /* the last one that a node has got */
-    unsigned drops;         /* threads that drop pages */
-    pthread_cond_t dropped; /* one of them has ended, or a refresh */
+    struct capstan_session *spares[SPARE_SESSIONS]; /* to compare pages */
+    unsigned nspares;
+    /* The rest is for parked.c. */
+    struct parked *parked;
+    uint64_t njobs; /* so far */
+    unsigned nthreads;
+    pthread_cond_t resumed; /* a job has ended */
+    pthread_t watcher;
+    pthread_cond_t watcher_due;
+    bool has_watcher, is_watcher_idle;
 };
+
+/** True if another client may have changed the file since its pages were read. */
+static inline bool pages_have_changed(const struct pages_node *node,
+                                      const struct file_state *state)
+{
+    return node->has_pages && (state->version == CAPSTAN_VERSION_UNKNOWN ||
+                               state->version != node->version);
+}
 
 struct pages_node *pages_find(struct pages *pages, uint64_t ino);
 

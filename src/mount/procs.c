@@ -24,6 +24,9 @@
 #define CONNECTIONS "/sys/fs/fuse/connections"
 #define STAT_EXIT_CODE 52 /* its field, by proc(5) */
 
+#define LOOKS_MAX 1000u /* at a thread that has yet to fall asleep */
+#define LOOK_US 50
+
 /* A process in question. */
 struct process {
     int dir; /* of /proc */
@@ -334,6 +337,21 @@ size_t procs_groups(pid_t thread, uint32_t *groups, size_t room)
     free(line);
     fclose(file);
     return count;
+}
+
+bool procs_is_seeking(pid_t thread)
+{
+    char path[64], line[PROCS_TEXT_MAX];
+
+    snprintf(path, sizeof(path), "/proc/%d/syscall", thread);
+    for (unsigned i = 0; i < LOOKS_MAX; i++) {
+        if (read_text(AT_FDCWD, path, line, sizeof(line)) <= 0)
+            return false;
+        if (strncmp(line, "running", strlen("running")) != 0)
+            return strtol(line, NULL, 10) == SYS_lseek;
+        usleep(LOOK_US);
+    }
+    return false;
 }
 
 /* The workers of io_uring show the call that has started them, but no stack. */

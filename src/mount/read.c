@@ -226,24 +226,24 @@ void fs_read(fuse_req_t req, const struct file_read *asked)
     const struct page_bytes pages = {asked->file->ino, asked->offset,
                                      (asked->size + page - 1) / page * page,
                                      buffer};
-    uint64_t ticket = asked->is_for_pages ? twins_begin(fs->twins, &pages) : 0;
+    struct twin_io io = {.file = NULL};
     int rc;
 
     if (read == NULL) {
         fs_reply(req, -ENOMEM);
         return;
     }
+    if (asked->is_for_pages)
+        twins_begin_read(fs->twins, &pages, &io);
+    behind_drain(fs->behind, pages.ino);
     rc = streams_read(reads->streams, asked, &done);
     if (rc == -EAGAIN) {
-        if (ticket == 0 && asked->size <= SMALL_MAX && reads->under_way > 0 &&
-            !reads->has_failed && enqueue(read, asked->file))
+        if (io.file == NULL && asked->size <= SMALL_MAX &&
+            reads->under_way > 0 && !reads->has_failed && enqueue(read, asked->file))
             return;
         rc = read_here(reads, asked->file, asked->offset, asked->size, &done);
     }
-    if (rc == 0 && ticket != 0) {
-        memset(buffer + done, 0, pages.size - done);
-        rc = twins_fill(fs->twins, &pages, ticket);
-    }
+    twins_end_read(fs->twins, &io, &pages, rc == 0 ? buffer : NULL, done);
     if (rc != -ENODATA)
         answer(read, buffer, rc != 0 ? rc : (long)done);
     else if (!enqueue(read, asked->file))

@@ -4,7 +4,8 @@
  * request, even an older reply (attr_version, in fs/fuse/inode.c). So nothing here
  * rests on a reply: the mount drops the pages and raises the size itself, and voids
  * the replies on their way once for each size. A smaller size reaches the kernel by
- * the next reply, or by a short read (read.c).
+ * the next reply, or by a short read (read.c). A drop would void that reply, so a seek
+ * gets it first, and the next read does the drop.
  *
  * Possible failure modes are:
  *
@@ -17,19 +18,19 @@
 #include "mount/refresh.h"
 
 #include "base/clock.h"
+#include "base/mem.h"
 #include "mount/lock_ops.h"
 #include "mount/open.h"
 #include "mount/pages_node.h"
+#include "mount/parked.h"
 #include "mount/procs.h"
-#include "mount/twins.h"
 
 #include <capstan/cache.h>
 #include <capstan/mount.h>
 
 #include <assert.h>
 #include <errno.h>
-#include <linux/fuse.h>
-#include <sys/uio.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #define LOAN_SEC 0.1
@@ -39,29 +40,15 @@
 #define SILENT_NS (3 * NS_PER_SEC) /* until it is asked again */
 #define LEASE_LEFT_NS (NS_PER_SEC * 6 / 10) /* at least, when a loan begins */
 
-/*
- * Only FUSE_NOTIFY_STORE raises the size unasked, and only if it has a byte. That
- * byte could overwrite a program's store. But Linux sets the size before it copies,
- * so the byte gets no memory: the call ends with EFAULT, and changes no page.
- */
-static void raise_size(struct fuse_fs *fs, const struct file_state *state)
+static uint64_t size_of(const struct file_state *state)
 {
-    struct {
-        struct fuse_out_header header;
-        struct fuse_notify_store_out store;
-    } message = {{.len = sizeof(message) + 1, .error = FUSE_NOTIFY_STORE},
-                 {.nodeid = state->ino, .offset = state->size - 1, .size = 1}};
-    const struct iovec parts[] = {{&message, sizeof(message)}, {NULL, 1}};
-
-    (void)!writev(fuse_session_fd(fs->fuse), parts, 2);
+    return state->size != SIZE_UNKNOWN ? state->size : 0;
 }
 
-static bool must_drop(const struct pages_node *node,
+static bool has_grown(const struct pages_node *node,
                       const struct file_state *state)
 {
-    return node->has_pages && (state->size > node->size ||
-                               state->version == CAPSTAN_VERSION_UNKNOWN ||
-                               state->version != node->version);
+    return node->has_pages && size_of(state) > node->size;
 }
 
 static bool has_size(const struct pages_node *node,
@@ -71,69 +58,129 @@ static bool has_size(const struct pages_node *node,
            state->version != CAPSTAN_VERSION_UNKNOWN;
 }
 
-/* The lock is held, but not while the kernel works. */
-static void tell_kernel(struct fuse_fs *fs, struct pages_node *node,
-                        const struct file_state *state, bool drops)
+static bool is_due(struct fuse_fs *fs, struct pages_node *node,
+                   const struct file_state *state)
 {
-    uint64_t spoils = node->spoils;
-    bool voids = (state->size != node->size || state->size == 0) &&
+    bool has_changed = pages_have_changed(node, state);
+
+    if (!node->has_pages)
+        node->version = state->version;
+    if (node->updaters == 0)
+        return has_changed || has_grown(node, state) || !has_size(node, state);
+    twins_see_size(fs->twins, state);
+    if (node->is_refreshing ||
+        twins_check(fs->twins, state, has_changed) != TWINS_CURRENT)
+        return true;
+    if (state->version != CAPSTAN_VERSION_UNKNOWN) /* no page is there */
+        node->version = state->version;
+    return false;
+}
+
+bool refresh_is_due(struct fuse_fs *fs, const struct file_state *state)
+{
+    struct pages_node *node = pages_lock(fs->pages, state->ino);
+    bool is_needed = node != NULL && is_due(fs, node, state);
+
+    pthread_mutex_unlock(&fs->pages->lock);
+    return is_needed;
+}
+
+bool refresh_is_due_for_lock(struct fuse_fs *fs, const struct file_state *state)
+{
+    if (pages_version(fs, state->ino) == CAPSTAN_VERSION_SEALED ||
+        (size_of(state) == 0 && !pages_are_mutable(fs, state->ino)))
+        return false;
+    notify_void(fs->fuse, state->ino);
+    return refresh_is_due(fs, state);
+}
+
+/* Refresh a file without twins. */
+static void refresh_plain(struct fuse_fs *fs, const struct pages_node *node,
+                          const struct file_state *state, bool drops)
+{
+    uint64_t size = size_of(state);
+    bool voids = (size != node->size || size == 0) &&
                  clock_now(clock_real()) >= node->lent_ns;
 
-    assert(!node->is_refreshing);
-    node->is_refreshing = true;
     pthread_mutex_unlock(&fs->pages->lock);
-    if (drops || voids)
-        fuse_lowlevel_notify_inval_inode(fs->fuse, state->ino, drops ? 0 : -1,
-                                         0);
-    if (state->size > 0 && node->cut <= state->changes)
-        raise_size(fs, state);
-    if (state->size > 0 && drops) /* an empty page would hinder read-ahead */
-        fuse_lowlevel_notify_inval_inode(fs->fuse, state->ino,
-                                         (off_t)state->size - 1, 0);
+    if (drops)
+        twins_drop(fs->twins, state->ino, WHOLE_FILE);
+    else if (voids)
+        notify_void(fs->fuse, state->ino);
+    if (size > 0 && node->cut <= state->changes)
+        notify_raise(fs->fuse, state->ino, size);
+    if (size > 0 && drops) /* an empty page would hinder read-ahead */
+        twins_drop(fs->twins, state->ino,
+                   (struct byte_range){size - 1, FILE_END});
     pthread_mutex_lock(&fs->pages->lock);
-    if (drops && node->spoils == spoils)
-        node->version = state->version;
-    node->size = state->size;
-    node->size_version =
-        node->cut <= state->changes ? state->version : CAPSTAN_VERSION_UNKNOWN;
-    node->is_refreshing = false;
-    pthread_cond_broadcast(&fs->pages->dropped);
-    pages_let_go(fs->pages, node);
 }
 
-void refresh_file(struct fuse_fs *fs, const struct file_state *state)
+/* A worker refreshes only files that nobody maps, so it need not compare. */
+static void refresh_twins(struct fuse_fs *fs, const struct pages_node *node,
+                          const struct file_state *state, bool has_changed)
 {
-    struct pages_node *node;
+    struct pages *pages = fs->pages;
+    bool compares = worker_self() == NULL &&
+                    twins_check(fs->twins, state, has_changed) == TWINS_STALE;
+    struct capstan_session *session =
+        compares && pages->nspares > 0 ? pages->spares[--pages->nspares] : NULL;
+    struct capstan_file *handle = NULL;
 
-    twins_note_size(fs->twins, state->ino, state->size, false);
-    node = pages_lock(fs->pages, state->ino);
-    if (node != NULL && !node->has_pages)
-        node->version = state->version;
-    while ((node = pages_find(fs->pages, state->ino)) != NULL &&
-           (must_drop(node, state) || !has_size(node, state))) {
-        if (worker_self() != NULL)
-            worker_busy();
-        if (!node->is_refreshing) {
-            tell_kernel(fs, node, state, must_drop(node, state));
-            break;
-        }
-        pthread_cond_wait(&fs->pages->dropped, &fs->pages->lock);
+    pthread_mutex_unlock(&pages->lock);
+    if (compares && session == NULL)
+        capstan_session_open(fs->options, &session);
+    if (session != NULL)
+        capstan_opened_open(session, node->opened, CAPSTAN_OPEN_READ, &handle);
+    twins_refresh(fs->twins, state, has_changed, handle);
+    capstan_file_close(&handle);
+    pthread_mutex_lock(&pages->lock);
+    if (session != NULL && pages->nspares < SPARE_SESSIONS) {
+        pages->spares[pages->nspares++] = session;
+    } else if (session != NULL) {
+        pthread_mutex_unlock(&pages->lock);
+        capstan_session_close(&session);
+        pthread_mutex_lock(&pages->lock);
     }
-    pthread_mutex_unlock(&fs->pages->lock);
 }
 
-void refresh_readers(struct fuse_fs *fs, const struct capstan_stat *stat,
-                     uint64_t changes)
+void refresh_kernel(struct fuse_fs *fs, struct pages_node *node,
+                    const struct file_state *state, bool has_changed)
 {
-    const struct file_state state = {
-        .ino = stat->ino, .size = stat->size, .changes = changes};
-    const struct pages_node *node = pages_lock(fs->pages, stat->ino);
-    bool has_grown = node != NULL && node->cached_opens > 0 &&
-                     node->has_pages && stat->size > node->size;
+    uint64_t spoils = node->spoils;
+    bool is_plain = node->updaters == 0;
+
+    assert(node->is_refreshing);
+    has_changed |= is_plain && has_grown(node, state);
+    if (!is_plain)
+        refresh_twins(fs, node, state, has_changed);
+    else if (has_changed || !has_size(node, state))
+        refresh_plain(fs, node, state, has_changed);
+    if (has_changed && node->spoils == spoils &&
+        (is_plain || state->version != CAPSTAN_VERSION_UNKNOWN))
+        node->version = state->version;
+    node->size = size_of(state);
+    node->size_version = is_plain && node->cut <= state->changes
+                             ? state->version
+                             : CAPSTAN_VERSION_UNKNOWN;
+}
+
+/* Linux would set a larger size first, and show readers zeros from the old last page. */
+static bool would_show_zeros(struct fuse_fs *fs, const struct file_state *state)
+{
+    const struct pages_node *node = pages_lock(fs->pages, state->ino);
+    bool would = node != NULL && node->cached_opens > 0 && has_grown(node, state);
 
     pthread_mutex_unlock(&fs->pages->lock);
-    if (has_grown)
-        refresh_file(fs, &state);
+    return would;
+}
+
+void refresh_guard(struct fuse_fs *fs, const struct file_state *state)
+{
+    enum twins_size verdict = twins_see_size(fs->twins, state);
+
+    if (verdict == TWINS_NONE ? would_show_zeros(fs, state)
+                              : verdict != TWINS_SMALLER)
+        notify_void(fs->fuse, state->ino);
 }
 
 /* Grants that hold before a question, and are not recalled, cover its answer. */
@@ -211,20 +258,98 @@ static double lend(struct fuse_fs *fs, uint64_t ino, const struct loan *loan)
     return is_lent ? LOAN_SEC : 0;
 }
 
-void refresh_reply(fuse_req_t req, const struct capstan_stat *stat,
-                   bool is_for_stat, const struct loan *loan)
-{
-    struct fuse_fs *fs = fs_of(req);
+/* The answer to a GETATTR. */
+struct attr_answer {
+    fuse_req_t req;
     struct stat attr;
+};
 
-    twins_note_size(fs->twins, stat->ino, stat->size, false);
-    attr_set(&attr, stat, pages_io_size(fs, stat->ino));
+static struct attr_answer prepare(fuse_req_t req,
+                                  const struct capstan_stat *stat,
+                                  bool is_for_stat, const struct loan *loan)
+{
+    struct attr_answer answer = {.req = req};
+
+    attr_set(&answer.attr, stat, pages_io_size(fs_of(req), stat->ino));
     if ((is_for_stat || loan->is_sealed || loan->until_ns > 0) &&
         stat->size >= CAPSTAN_BLOCKS_SIZE_MIN)
-        attr.st_blocks = (blkcnt_t)capstan_stat_blocks(fs_enter(req), stat);
-    fuse_reply_attr(req, &attr,
-                    loan->is_sealed ? SEALED_LOAN_SEC
-                                    : lend(fs, stat->ino, loan));
+        answer.attr.st_blocks =
+            (blkcnt_t)capstan_stat_blocks(fs_enter(req), stat);
+    return answer;
+}
+
+/* Nobody sees the time in the answer to a read or seek. With a fixed one, the kernel can
+ * take a smaller size again and again, and keep its pages. */
+static void answer_now(struct attr_answer *answer, enum twins_size verdict,
+                       bool is_for_stat, const struct loan *loan)
+{
+    struct fuse_fs *fs = fs_of(answer->req);
+    uint64_t ino = answer->attr.st_ino;
+    double sec = 0;
+
+    if (verdict == TWINS_NONE)
+        sec = loan->is_sealed ? SEALED_LOAN_SEC : lend(fs, ino, loan);
+    else if (verdict >= TWINS_SHRUNK && !is_for_stat)
+        answer->attr.st_mtim = clock_timespec(twins_shrunk_ns(fs->twins, ino));
+    else if (verdict != TWINS_SMALLER)
+        notify_void(fs->fuse, ino);
+    fuse_reply_attr(answer->req, &answer->attr, sec);
+}
+
+static void answer_refreshed(void *ctx, int rc)
+{
+    struct attr_answer *answer = ctx;
+    struct fuse_fs *fs = fs_of(answer->req);
+
+    if (rc != 0) {
+        fs_reply(answer->req, rc);
+    } else {
+        if (twins_are_open(fs->twins, answer->attr.st_ino))
+            notify_void(fs->fuse, answer->attr.st_ino);
+        fuse_reply_attr(answer->req, &answer->attr, 0);
+    }
+    free(answer);
+}
+
+/* @return false: there is no memory, and the request has failed. */
+static bool make_sequel(const struct attr_answer *answer,
+                        struct sequel *sequel_out)
+{
+    struct attr_answer *copy = mem_calloc(1, sizeof(*copy));
+
+    if (copy == NULL) {
+        fs_reply(answer->req, -ENOMEM);
+        return false;
+    }
+    *copy = *answer;
+    *sequel_out = (struct sequel){answer_refreshed, copy, answer->req};
+    return true;
+}
+
+static void answer_later(const struct attr_answer *answer,
+                         const struct file_state *state)
+{
+    struct sequel sequel;
+
+    if (make_sequel(answer, &sequel))
+        parked_refresh(fs_of(answer->req), state, sequel);
+}
+
+/* A program may map the size that it gets. */
+void refresh_reply(fuse_req_t req, const struct capstan_stat *stat,
+                   bool is_for_stat, const struct loan *loan, uint64_t changes)
+{
+    const struct file_state state = {
+        .ino = stat->ino, .size = stat->size, .changes = changes,
+        .mtime_ns = stat->mtime_ns};
+    struct attr_answer answer = prepare(req, stat, is_for_stat, loan);
+    enum twins_size verdict = twins_see_size(fs_of(req)->twins, &state);
+
+    if (verdict == TWINS_NONE ? would_show_zeros(fs_of(req), &state)
+                              : verdict == TWINS_LARGER)
+        answer_later(&answer, &state);
+    else
+        answer_now(&answer, verdict, is_for_stat, loan);
 }
 
 /* Without a GETATTR between them, the lookups of two links would look like a rename
@@ -251,12 +376,49 @@ double refresh_lend(fuse_req_t req, struct capstan_stat *stat)
     return lend(fs_of(req), stat->ino, &loan);
 }
 
-/* Check the pages, and answer unless that fails. */
-static int answer_checked(fuse_req_t req, struct open_file *file,
-                          uint32_t timeout_ms)
+/* True if the request is that of a seek, which needs no pages, and no larger size. On
+ * old kernels, a look at a thread in execve(2) would wait for this answer. */
+static bool is_mere_seek(fuse_req_t req, const struct open_file *file,
+                         const struct file_state *state, enum twins_size verdict)
 {
     struct fuse_fs *fs = fs_of(req);
-    struct file_state state = {.ino = file->ino, .changes = fs->changes};
+    bool is_larger, has_pages;
+
+    pthread_mutex_lock(&fs->pages->lock);
+    is_larger = verdict == TWINS_NONE ? state->size > file->pages.node->size
+                                      : verdict == TWINS_LARGER;
+    has_pages = file->pages.node->has_pages;
+    pthread_mutex_unlock(&fs->pages->lock);
+    return !is_larger &&
+           (!has_pages ||
+            (fs->is_mmap_direct && procs_is_seeking(fuse_req_ctx(req)->pid)));
+}
+
+static void answer_read(fuse_req_t req, const struct open_file *file,
+                        const struct capstan_stat *stat,
+                        const struct file_state *state, struct loan loan)
+{
+    struct fuse_fs *fs = fs_of(req);
+    enum twins_size verdict = twins_see_size(fs->twins, state);
+    bool is_needed = refresh_is_due(fs, state);
+    struct attr_answer answer;
+
+    if (verdict != TWINS_NONE)
+        loan.until_ns = 0;
+    answer = prepare(req, stat, false, &loan);
+    if (is_needed && !is_mere_seek(req, file, state, verdict))
+        answer_later(&answer, state);
+    else
+        answer_now(&answer, verdict, false, &loan);
+}
+
+/* Check the pages, and answer unless that fails.
+ * @param changes  the mount's, from before its writes were drained. */
+static int answer_checked(fuse_req_t req, struct open_file *file,
+                          uint64_t changes, uint32_t timeout_ms)
+{
+    struct fuse_fs *fs = fs_of(req);
+    struct file_state state = {.ino = file->ino, .changes = changes};
     struct loan loan = {.is_sealed = file->pages.is_sealed};
     struct capstan_stat stat = {.size = UINT64_MAX};
     int rc;
@@ -267,8 +429,8 @@ static int answer_checked(fuse_req_t req, struct open_file *file,
         rc = refresh_version(fs, file, &loan, &state.version, &stat);
     if (rc == 0) {
         state.size = stat.size;
-        refresh_file(fs, &state);
-        refresh_reply(req, &stat, false, &loan);
+        state.mtime_ns = stat.mtime_ns;
+        answer_read(req, file, &stat, &state, loan);
     }
     capstan_session_set_timeout(worker_self()->session, fs->timeout_ms);
     return rc;
@@ -278,20 +440,27 @@ static int answer_checked(fuse_req_t req, struct open_file *file,
  * also makes Linux ignore the reply's attributes. */
 static bool answer_unchecked(fuse_req_t req, const struct open_file *file)
 {
+    struct attr_answer answer = {req, {.st_ino = file->ino, .st_mode = S_IFREG}};
     struct thread_read read;
+    struct sequel sequel;
 
     worker_busy();
-    if (!procs_reading(fuse_req_ctx(req)->pid, file->ino, &read) ||
-        fuse_lowlevel_notify_inval_inode(
-            fs_of(req)->fuse, file->ino,
-            file->pages.is_sealed ? -1 : read.offset, read.length) != 0)
+    if (!procs_reading(fuse_req_ctx(req)->pid, file->ino, &read))
         return false;
-    fuse_reply_attr(
-        req, &(struct stat){.st_mode = S_IFREG, .st_size = read.file_size}, 0);
+    answer.attr.st_size = read.file_size;
+    if (file->pages.is_sealed || read.length == 0) {
+        notify_void(fs_of(req)->fuse, file->ino);
+        fuse_reply_attr(req, &answer.attr, 0);
+    } else if (make_sequel(&answer, &sequel)) {
+        parked_drop(fs_of(req), file->ino,
+                    (struct byte_range){(uint64_t)read.offset,
+                                        (uint64_t)(read.offset + read.length)},
+                    sequel);
+    }
     return true;
 }
 
-void refresh_for_read(fuse_req_t req, struct open_file *file)
+void refresh_for_read(fuse_req_t req, struct open_file *file, uint64_t changes)
 {
     struct fuse_fs *fs = fs_of(req);
     struct pages_node *node = file->pages.node;
@@ -301,7 +470,7 @@ void refresh_for_read(fuse_req_t req, struct open_file *file)
     if (rc == 0 && fs->is_mmap_direct) {
         if ((clock_now(clock_real()) < node->silent_ns &&
              answer_unchecked(req, file)) ||
-            (rc = answer_checked(req, file, PATIENCE_MS)) == 0)
+            (rc = answer_checked(req, file, changes, PATIENCE_MS)) == 0)
             return;
         if (rc == -ETIMEDOUT) {
             node->silent_ns = clock_now(clock_real()) + SILENT_NS;
@@ -310,16 +479,20 @@ void refresh_for_read(fuse_req_t req, struct open_file *file)
             rc = 0;
         }
     }
-    if (rc != 0 || (rc = answer_checked(req, file, fs->timeout_ms)) != 0)
+    if (rc != 0 || (rc = answer_checked(req, file, changes, fs->timeout_ms)) != 0)
         fs_reply(req, rc);
 }
 
-void refresh_note_cut(struct fuse_fs *fs, uint64_t ino)
+void refresh_note_size(struct fuse_fs *fs, uint64_t ino, uint64_t size,
+                       bool is_cut)
 {
     struct pages_node *node = pages_lock(fs->pages, ino);
 
-    if (node != NULL)
+    if (node != NULL && is_cut) {
         node->cut = ++fs->changes;
+        node->size_version = CAPSTAN_VERSION_UNKNOWN;
+    }
+    twins_set_size(fs->twins, ino, size);
     pthread_mutex_unlock(&fs->pages->lock);
 }
 

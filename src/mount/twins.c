@@ -1,77 +1,30 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The happy path: a read makes twins, a write-back compares with them and updates
- * them, and the last close frees them. The kernel never reads a page while it
- * writes it.
+ * The table of twins, and the kernel's sizes of their files.
  *
- * Possible failure modes are:
- *
- * - A page is read again while it is being evicted, or the read of a killed program
- *   ends late. Tickets tell which twin is the newer one.
- *
- * - A page has another client's bytes behind the end that the kernel knows. Linux
- *   zeroes those when it writes the page or extends the file, which is no change.
- *
- * - Older kernels write a copy of a dirty page, and drop the page without waiting
- *   for that. So evicted twins stay until write-back has paused.
+ * The happy path: an updater's opening makes a file, reads fill it (twins_io.c), and
+ * the evictor frees it some time after the last close (twins_drop.c). A twin outlives
+ * its page, since older kernels drop a page while they write a copy of it.
  */
-#include "mount/twins.h"
+#include "mount/twins_table.h"
 
 #include "base/clock.h"
-#include "base/log.h"
 #include "base/mem.h"
 #include "base/number.h"
-#include "base/table.h"
-
-#include <capstan/mount.h>
 
 #include <assert.h>
 #include <errno.h>
-#include <string.h>
+#include <sys/mman.h>
 #include <sys/resource.h>
 #include <unistd.h>
+#include <utlist.h>
 
 #define BYTES_MIN (4u << 20)
 #define BYTES_MAX (1u << 30)
-#define RUNS_MAX 1024u           /* in one write */
-#define RANGE_PAGES 256u         /* that are dropped at once */
-#define ROOM_NS (5 * NS_PER_SEC) /* a read waits so long for room */
-#define PAUSE_US 100000u
-#define PAUSES_MAX 40u
+#define SPARE_BYTES (256u << 20) /* for reads that cannot wait for room */
+#define STORES_NS (60 * NS_PER_SEC)
 
-struct twin {
-    uint64_t offset;     /* key */
-    UT_hash_handle hh;   /* oldest first */
-    uint64_t ticket;     /* 0: its page was evicted */
-    size_t cut, cut_end; /* the kernel may have zeroed these bytes */
-    char *bytes;         /* NULL: zeros */
-};
-
-struct twin_file {
-    uint64_t ino; /* key */
-    UT_hash_handle hh;
-    struct twin *twins;
-    unsigned users;
-    uint64_t size;                 /* the largest that the kernel has got */
-    uint64_t drop_begin, drop_end; /* the pages that are being dropped */
-    bool has_warned;
-};
-
-struct twins {
-    struct fuse_session *fuse;
-    size_t page, bytes_max;
-    pthread_t evictor;
-    pthread_mutex_t lock; /* guards the rest, and all twins */
-    pthread_cond_t filled, evicting;
-    struct twin_file *files;
-    uint64_t ticket;
-    _Atomic uint64_t nbegun, nended; /* write-backs */
-    size_t bytes;
-    bool is_ending;
-};
-
-/* Take the lock. @return the file, or NULL. */
-static struct twin_file *lock_file(struct twins *twins, uint64_t ino)
+struct twin_file *twins_lock(struct twins *twins, uint64_t ino)
 {
     struct twin_file *file;
 
@@ -80,417 +33,353 @@ static struct twin_file *lock_file(struct twins *twins, uint64_t ino)
     return file;
 }
 
-static struct twin *find(const struct twin_file *file, uint64_t offset)
+struct twin *twin_find(const struct twins *twins, const struct twin_file *file,
+                       uint64_t offset)
 {
     struct twin *twin;
 
+    offset = twins_page_of(twins, offset);
     HASH_FIND(hh, file->twins, &offset, sizeof(offset), twin);
     return twin;
 }
 
-static void forget(struct twins *twins, struct twin_file *file,
-                   struct twin *twin)
-{
-    twins->bytes -= sizeof(*twin) + (twin->bytes != NULL ? twins->page : 0);
-    HASH_DEL(file->twins, twin);
-    free(twin->bytes);
-    free(twin);
-}
-
-static void put_file(struct twins *twins, struct twin_file *file)
-{
-    assert(file != NULL && file->users > 0);
-    if (--file->users > 0)
-        return;
-    while (file->twins != NULL)
-        forget(twins, file, file->twins);
-    HASH_DEL(twins->files, file);
-    free(file);
-}
-
-int twins_open(struct twins *twins, uint64_t ino)
-{
-    struct twin_file *file = lock_file(twins, ino);
-    int rc = 0;
-
-    if (file == NULL && (file = mem_calloc(1, sizeof(*file))) != NULL) {
-        file->ino = ino;
-        HASH_ADD(hh, twins->files, ino, sizeof(ino), file);
-    }
-    if (file != NULL && file->hh.tbl != NULL) {
-        file->users++;
-    } else {
-        free(file);
-        rc = -ENOMEM;
-    }
-    pthread_mutex_unlock(&twins->lock);
-    return rc;
-}
-
-void twins_close(struct twins *twins, uint64_t ino)
-{
-    put_file(twins, lock_file(twins, ino));
-    pthread_cond_broadcast(&twins->evicting);
-    pthread_mutex_unlock(&twins->lock);
-}
-
-void twins_note_size(struct twins *twins, uint64_t ino, uint64_t size,
-                     bool is_own)
-{
-    struct twin_file *file = lock_file(twins, ino);
-
-    if (file != NULL && size > file->size) {
-        size_t at = file->size % twins->page;
-        struct twin *twin = is_own ? find(file, file->size - at) : NULL;
-
-        if (twin != NULL) {
-            twin->cut = at;
-            twin->cut_end = twins->page;
-        }
-        file->size = size;
-    }
-    pthread_mutex_unlock(&twins->lock);
-}
-
-/*
- * Filling.
- */
-
-static bool is_crowded(const struct twins *twins)
-{
-    return twins->bytes > twins->bytes_max / 4 * 3;
-}
-
-/* The pages are locked meanwhile, so those that the evictor needs cannot wait. */
-uint64_t twins_begin(struct twins *twins, const struct page_bytes *bytes)
-{
-    struct twin_file *file = lock_file(twins, bytes->ino);
-    uint64_t ticket = 0;
-
-    if (file != NULL) {
-        uint64_t until_ns = clock_now(clock_real()) + ROOM_NS;
-
-        ticket = ++twins->ticket;
-        file->users++;
-        while (twins->bytes > twins->bytes_max &&
-               clock_now(clock_real()) < until_ns &&
-               (bytes->offset >= file->drop_end ||
-                bytes->offset + bytes->size <= file->drop_begin)) {
-            worker_busy();
-            cond_wait_for(&twins->evicting, &twins->lock, NS_PER_SEC);
-        }
-        put_file(twins, file);
-    }
-    pthread_mutex_unlock(&twins->lock);
-    return ticket;
-}
-
 static struct twin *add(struct twins *twins, struct twin_file *file,
-                        uint64_t offset, uint64_t ticket)
+                        uint64_t offset, size_t index)
 {
-    struct twin *twin = mem_calloc(1, sizeof(*twin));
+    struct twin *twin = &twins->array[index];
 
-    if (twin == NULL)
-        return NULL;
-    *twin = (struct twin){.offset = offset, .ticket = ticket};
+    *twin = (struct twin){.offset = offset, .file = file};
     HASH_ADD(hh, file->twins, offset, sizeof(offset), twin);
     if (twin->hh.tbl == NULL) {
-        free(twin);
+        item_pool_give(&twins->pool, index);
         return NULL;
     }
-    twins->bytes += sizeof(*twin);
+    DL_APPEND(twins->oldest, twin);
     return twin;
 }
 
-/* Copy bytes of one page to its twin. @param ticket  0 after a write-back. */
-static int fill_page(struct twins *twins, struct twin_file *file,
-                     const struct page_bytes *part, uint64_t ticket)
+struct twin *twin_need(struct twins *twins, struct twin_file *file,
+                       uint64_t offset, uint64_t ticket)
 {
-    size_t at = part->offset % twins->page, end = at + part->size;
-    struct twin *twin = find(file, part->offset - at);
+    struct twin *twin = twin_find(twins, file, offset);
+    size_t index;
 
-    if (ticket != 0 && part->size == twins->page) {
-        if (twin != NULL && twin->ticket > ticket)
-            return 0;
-        if (twin != NULL)
-            forget(twins, file, twin);
-        if ((twin = add(twins, file, part->offset, ticket)) == NULL)
-            return -ENOMEM;
-    }
+    assert(ticket != 0 && offset % twins->page == 0);
+    if (twin == NULL && item_pool_take(&twins->pool, &index))
+        twin = add(twins, file, offset, index);
     if (twin == NULL)
-        return 0;
-    if (ticket == 0) /* a write-back stops at the end that the kernel knows */
-        twin->cut_end = twins->page;
-    else if (at > twin->cut)
-        twin->cut_end = least(twin->cut_end, at);
-    if (ticket == 0 || (at <= twin->cut && twin->cut < end))
-        twin->cut = end;
-    if (twin->bytes == NULL) {
-        if (part->data[0] == 0 &&
-            memcmp(part->data, part->data + 1, part->size - 1) == 0)
-            return 0;
-        if ((twin->bytes = mem_calloc(1, twins->page)) == NULL)
-            return -ENOMEM;
-        twins->bytes += twins->page;
-    }
-    memcpy(twin->bytes + at, part->data, part->size);
-    return 0;
+        return NULL;
+    file->nlive += twin->ticket == 0;
+    twin->ticket = ticket;
+    twin_touch(twins, twin);
+    if (twins_are_crowded(twins))
+        pthread_cond_signal(&twins->wake);
+    return twin;
 }
 
-/* Return the bytes from `at` to the end of its page. */
-static struct page_bytes part_at(const struct twins *twins,
-                                 const struct page_bytes *bytes, size_t at)
+void twin_commit(struct twins *twins, struct twin *twin)
 {
-    uint64_t offset = bytes->offset + at;
+    struct twin_record *record = twin_record(twins, twin);
+    uint64_t raised = twin->file->raised;
 
-    return (struct page_bytes){
-        bytes->ino, offset,
-        least(bytes->size - at, twins->page - offset % twins->page),
-        bytes->data + at};
+    record->offset = twin->offset;
+    record->doubt =
+        (uint32_t)least(twins->page, raised - least(raised, twin->offset));
+    twin->file->has_doubts |= record->doubt < twins->page;
+    record->is_stored = false;
+    record->ino = twin->file->ino;
 }
 
-int twins_fill(struct twins *twins, const struct page_bytes *bytes,
-               uint64_t ticket)
+void twin_touch(struct twins *twins, struct twin *twin)
 {
-    struct twin_file *file = lock_file(twins, bytes->ino);
-    struct page_bytes part;
-    int rc = 0;
+    twin->touched = ++twins->ticket;
+    DL_DELETE(twins->oldest, twin);
+    DL_APPEND(twins->oldest, twin);
+}
 
-    for (size_t at = 0; file != NULL && rc == 0 && at < bytes->size;
-         at += part.size) {
-        part = part_at(twins, bytes, at);
-        rc = fill_page(twins, file, &part, ticket);
-    }
-    if (is_crowded(twins))
-        pthread_cond_signal(&twins->filled);
-    pthread_mutex_unlock(&twins->lock);
-    return rc;
+void twin_forget(struct twins *twins, struct twin *twin)
+{
+    assert(twin->writes == 0);
+    twin_record(twins, twin)->ino = 0;
+    twin->file->nlive -= twin->ticket != 0;
+    HASH_DEL(twin->file->twins, twin);
+    DL_DELETE(twins->oldest, twin);
+    item_pool_give(&twins->pool, (size_t)(twin - twins->array));
+    twins->has_freed = true;
 }
 
 /*
- * Writing back.
+ * Files.
  */
 
-/* Set a flag for each byte of one page that a program has changed. */
-static void compare(const struct twins *twins, struct twin_file *file,
-                    const struct page_bytes *part, char *flags)
+void twins_discard(struct twins *twins, struct twin_file *file)
 {
-    size_t at = part->offset % twins->page;
-    const struct twin *twin = find(file, part->offset - at);
-
-    if (twin == NULL) {
-        if (!file->has_warned)
-            log_error(
-                "inode %#llx: the mapped page at %llu is written whole, which "
-                "can undo other clients' writes to it",
-                (unsigned long long)part->ino,
-                (unsigned long long)part->offset);
-        file->has_warned = true;
-        memset(flags, 1, part->size);
+    assert(file->updaters == 0);
+    file->lacks_twins = true;
+    if (file->users > 0)
         return;
-    }
-    for (size_t i = 0; i < part->size; i++, at++)
-        flags[i] =
-            part->data[i] != (twin->bytes != NULL ? twin->bytes[at] : 0) &&
-            (at < twin->cut || at >= twin->cut_end || part->data[i] != 0);
+    while (file->twins != NULL)
+        twin_forget(twins, file->twins);
+    assert(file->nlive == 0 && file->reads == NULL);
+    HASH_DEL(twins->files, file);
+    twins->nfiles--;
+    free(file);
+    pthread_cond_signal(&twins->wake);
 }
 
-/* Add an extent to a run, if it has that run's length and stride. */
-static bool extend(struct capstan_run *run, uint64_t offset, uint64_t length)
+static struct twin_file *add_file(struct twins *twins, uint64_t ino)
 {
-    if (run->count == 1)
-        run->mem_stride = (int64_t)(run->stride = offset - run->offset);
-    if (length != run->length ||
-        offset != run->offset + run->count * run->stride)
-        return false;
-    run->count++;
-    return true;
+    struct twin_file *file = mem_calloc(1, sizeof(*file));
+
+    if (file == NULL)
+        return NULL;
+    *file =
+        (struct twin_file){.ino = ino, .raised = FILE_END, .lacks_twins = true};
+    HASH_ADD(hh, twins->files, ino, sizeof(ino), file);
+    if (file->hh.tbl == NULL) {
+        free(file);
+        return NULL;
+    }
+    twins->nfiles++;
+    return file;
 }
 
-static int write_flagged(struct capstan_file *handle,
-                         const struct page_bytes *bytes, const char *flags)
+int twins_open(struct twins *twins, const struct twin_opening *opening)
 {
-    struct capstan_run runs[RUNS_MAX];
-    size_t count = 0;
+    struct twin_file *file = twins_lock(twins, opening->ino);
+    int rc = -ENOMEM;
 
-    for (size_t at = 0, length; at < bytes->size; at += length + 1) {
-        length = strnlen(flags + at, bytes->size - at);
-        if (length == 0 ||
-            (count > 0 && extend(&runs[count - 1], bytes->offset + at, length)))
-            continue;
-        if (count == RUNS_MAX) {
-            int rc = capstan_file_writev_back(handle, runs, count);
-
-            if (rc != 0)
-                return rc;
-            count = 0;
-        }
-        runs[count] = (struct capstan_run){
-            .offset = bytes->offset + at,
-            .length = length,
-            .count = 1,
-            .memory = (void *)(uintptr_t)(bytes->data + at)};
-        count++;
+    if (file != NULL || (file = add_file(twins, opening->ino)) != NULL) {
+        rc = file->updaters == 0 && (file->lacks_twins || !opening->has_pages ||
+                                     file->size != opening->size);
+        file->updaters++;
     }
-    return count > 0 ? capstan_file_writev_back(handle, runs, count) : 0;
-}
-
-int twins_write_back(struct twins *twins, const struct page_bytes *bytes,
-                     struct capstan_file *handle)
-{
-    struct twin_file *file = lock_file(twins, bytes->ino);
-    char *flags = worker_self()->buffer;
-    struct page_bytes part;
-    int rc;
-
-    if (file == NULL || bytes->size > WORKER_IO_MAX) {
-        pthread_mutex_unlock(&twins->lock);
-        return -EINVAL;
-    }
-    twins->nbegun++;
-    for (size_t at = 0; at < bytes->size; at += part.size) {
-        part = part_at(twins, bytes, at);
-        compare(twins, file, &part, flags + at);
+    if (rc > 0) {
+        file->size = opening->size;
+        file->size_max = 0;
+        file->lacks_twins = !opening->is_fresh;
     }
     pthread_mutex_unlock(&twins->lock);
-    rc = write_flagged(handle, bytes, flags);
-    if (rc == 0)
-        rc = twins_fill(twins, bytes, 0);
-    twins->nended++;
     return rc;
 }
 
+/* After write(2) the next lookup shows a new time, and the kernel drops the pages. */
+void twins_close(struct twins *twins, uint64_t ino)
+{
+    struct twin_file *file = twins_lock(twins, ino);
+
+    assert(file != NULL && file->updaters > 0);
+    if (--file->updaters == 0) {
+        file->closed_ns = clock_now(clock_real());
+        if (file->nlive == 0 || (file->is_written && !file->is_stored))
+            twins_discard(twins, file);
+        else
+            pthread_cond_signal(&twins->wake);
+    }
+    pthread_mutex_unlock(&twins->lock);
+}
+
+bool twins_are_open(struct twins *twins, uint64_t ino)
+{
+    const struct twin_file *file = twins_lock(twins, ino);
+    bool are_open = file != NULL && file->updaters > 0;
+
+    pthread_mutex_unlock(&twins->lock);
+    return are_open;
+}
+
+bool twins_may_be_dirty(struct twins *twins, uint64_t ino)
+{
+    const struct twin_file *file = twins_lock(twins, ino);
+    bool may_be = file != NULL && file->updaters > 0 && file->twins != NULL;
+
+    pthread_mutex_unlock(&twins->lock);
+    return may_be;
+}
+
+bool twins_see_stores(struct twins *twins)
+{
+    uint64_t stored_ns = twins->stored_ns;
+
+    return stored_ns != 0 && twins->nfiles > 0 &&
+           clock_now(clock_real()) < stored_ns + STORES_NS;
+}
+
 /*
- * Evicting. The lock is held, but not while the kernel works.
+ * Sizes.
  */
 
-/* Drop a run of pages from `first` on, and set the tickets of their twins to 0
- * unless they were filled again. */
-static void drop_run(struct twins *twins, struct twin_file *file,
-                     const struct twin *first)
+void twins_lower(struct twins *twins, struct twin_file *file, uint64_t size)
 {
-    uint64_t ticket = twins->ticket, begin = first->offset, end = begin;
+    for (const struct twin *twin = file->twins; twin != NULL;
+         twin = twin->hh.next) {
+        struct twin_record *record = twin_record(twins, twin);
 
-    for (unsigned i = 0;
-         i < RANGE_PAGES && first != NULL && first->offset == end;
-         i++, first = first->hh.next)
-        end += twins->page;
-    file->drop_begin = begin;
-    file->drop_end = end;
-    pthread_cond_broadcast(&twins->evicting);
+        if (twin->offset + twins->page > size)
+            record->doubt = (uint32_t)least(
+                record->doubt, size - least(size, twin->offset));
+    }
+    file->size_max = greatest(file->size_max, file->size);
+    file->size = size;
+}
+
+void twins_raise(struct twins *twins, struct twin_file *file, uint64_t size)
+{
+    if (size <= file->size)
+        return;
+    file->size = size;
+    file->grown = ++*twins->config.changes;
+}
+
+static enum twins_size judge_size(struct twins *twins, struct twin_file *file,
+                                  const struct file_state *state)
+{
+    if (file == NULL ||
+        (file->updaters == 0 && (!file->is_stored || file->lacks_twins)))
+        return TWINS_NONE;
+    if (file->cut <= state->changes && state->size != SIZE_UNKNOWN) {
+        if (state->size > greatest(file->size, file->promised))
+            return file->updaters > 0 ? TWINS_LARGER : TWINS_NONE;
+        if (state->size < file->size && file->grown <= state->changes &&
+            file->promised == 0) {
+            twins_lower(twins, file, state->size);
+            file->shrunk_ns = state->mtime_ns;
+            file->is_stale = true;
+            return TWINS_SMALLER;
+        }
+    }
+    return twins_is_shrunk(file) ? TWINS_SHRUNK : TWINS_SAME;
+}
+
+enum twins_size twins_see_size(struct twins *twins,
+                               const struct file_state *state)
+{
+    enum twins_size verdict;
+
+    if (twins->nfiles == 0)
+        return TWINS_NONE;
+    verdict = judge_size(twins, twins_lock(twins, state->ino), state);
     pthread_mutex_unlock(&twins->lock);
-    fuse_lowlevel_notify_inval_inode(twins->fuse, file->ino, (off_t)begin,
-                                     (off_t)(end - begin));
-    pthread_mutex_lock(&twins->lock);
-    file->drop_end = 0;
-    for (; begin < end; begin += twins->page) {
-        struct twin *twin = find(file, begin);
-
-        if (twin != NULL && twin->ticket <= ticket)
-            twin->ticket = 0;
-    }
+    return verdict;
 }
 
-static void drop_oldest(struct twins *twins, struct twin_file *file)
+int64_t twins_shrunk_ns(struct twins *twins, uint64_t ino)
 {
-    const struct twin *twin = file->twins;
+    const struct twin_file *file = twins_lock(twins, ino);
+    int64_t shrunk_ns = file != NULL ? file->shrunk_ns : 0;
 
-    for (unsigned left = HASH_COUNT(twin) / 3 + 1; twin != NULL && left > 0;
-         left--) {
-        uint64_t offset = twin->offset;
-
-        if (twin->ticket != 0)
-            drop_run(twins, file, twin);
-        twin = find(file, offset);
-        twin = twin != NULL ? twin->hh.next : NULL;
-    }
+    pthread_mutex_unlock(&twins->lock);
+    return shrunk_ns;
 }
 
-static void await_pause(struct twins *twins)
+void twins_set_size(struct twins *twins, uint64_t ino, uint64_t size)
 {
-    for (unsigned i = 0; i < PAUSES_MAX; i++) {
-        uint64_t nended = twins->nended;
+    struct twin_file *file = twins_lock(twins, ino);
 
-        pthread_mutex_unlock(&twins->lock);
-        usleep(PAUSE_US);
-        pthread_mutex_lock(&twins->lock);
-        if (twins->nbegun == nended)
-            return;
-    }
-}
-
-/* Free about a third of each file's twins. */
-static void evict(struct twins *twins)
-{
-    struct twin_file *file, *next_file;
-    struct twin *twin, *next;
-
-    for (file = twins->files; file != NULL; file = next_file) {
-        file->users++;
-        drop_oldest(twins, file);
-        next_file = file->hh.next;
-        put_file(twins, file);
-    }
-    await_pause(twins);
-    for (file = twins->files; file != NULL; file = file->hh.next)
-        HASH_ITER (hh, file->twins, twin, next)
-            if (twin->ticket == 0)
-                forget(twins, file, twin);
-    pthread_cond_broadcast(&twins->evicting);
-}
-
-static void *run_evictor(void *ctx)
-{
-    struct twins *twins = ctx;
-
-    pthread_mutex_lock(&twins->lock);
-    while (!twins->is_ending) {
-        if (is_crowded(twins))
-            evict(twins);
-        else
-            pthread_cond_wait(&twins->filled, &twins->lock);
+    if (file != NULL) {
+        if (size < file->size)
+            twins_lower(twins, file, size);
+        file->size = size;
+        file->cut = ++*twins->config.changes;
+        file->size_max = 0;
     }
     pthread_mutex_unlock(&twins->lock);
-    return NULL;
 }
 
-struct twins *twins_create(struct fuse_session *fuse)
+void twins_grow(struct twins *twins, uint64_t ino, uint64_t size)
+{
+    struct twin_file *file = twins_lock(twins, ino);
+
+    if (file != NULL)
+        twins_raise(twins, file, size);
+    pthread_mutex_unlock(&twins->lock);
+}
+
+/*
+ * The whole.
+ */
+
+size_t twins_bound(void)
+{
+    uint64_t memory =
+        (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)getpagesize();
+    struct rlimit limit;
+
+    if (getrlimit(RLIMIT_RSS, &limit) == 0)
+        memory = least(memory, limit.rlim_cur);
+    return greatest(least(memory / 16, BYTES_MAX), BYTES_MIN);
+}
+
+void twins_trust_drops(struct twins *twins)
+{
+    twins->are_drops_final = true;
+}
+
+static void *map_array(size_t count, size_t item_bytes)
+{
+    void *array = mmap(NULL, count * item_bytes, PROT_READ | PROT_WRITE,
+                       MAP_SHARED | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+
+    return array != MAP_FAILED ? array : NULL;
+}
+
+static void twins_free(struct twins *twins)
+{
+    size_t count = twins->pool.capacity;
+
+    if (twins->array != NULL)
+        munmap(twins->array, count * sizeof(*twins->array));
+    if (twins->records != NULL)
+        munmap(twins->records, count * sizeof(*twins->records));
+    if (twins->bytes != NULL)
+        munmap(twins->bytes, count * twins->page);
+    item_pool_fini(&twins->pool);
+    free(twins);
+}
+
+struct twins *twins_create(const struct twins_config *config)
 {
     struct twins *twins = mem_calloc(1, sizeof(*twins));
     size_t page = (size_t)getpagesize();
-    uint64_t memory = (uint64_t)sysconf(_SC_PHYS_PAGES) * page;
-    struct rlimit limit;
+    size_t count = (config->bytes_max + SPARE_BYTES) / page;
 
     if (twins == NULL)
         return NULL;
-    if (getrlimit(RLIMIT_RSS, &limit) == 0)
-        memory = least(memory, limit.rlim_cur);
     *twins = (struct twins){
-        .fuse = fuse,
+        .config = *config,
         .page = page,
-        .bytes_max = greatest(least(memory / 16, BYTES_MAX), BYTES_MIN),
+        .bound = config->bytes_max /
+                 (page + sizeof(struct twin) + sizeof(struct twin_record)),
         .lock = PTHREAD_MUTEX_INITIALIZER,
-        .filled = PTHREAD_COND_INITIALIZER,
-        .evicting = PTHREAD_COND_INITIALIZER};
-    if (pthread_create(&twins->evictor, NULL, run_evictor, twins) == 0)
+        .wake = PTHREAD_COND_INITIALIZER,
+        .moved = PTHREAD_COND_INITIALIZER,
+        .array = map_array(count, sizeof(struct twin)),
+        .records = map_array(count, sizeof(struct twin_record)),
+        .bytes = map_array(count, page)};
+    if (item_pool_init(&twins->pool, count) == 0 && twins->array != NULL &&
+        twins->records != NULL && twins->bytes != NULL &&
+        pthread_create(&twins->evictor, NULL, twins_run_evictor, twins) == 0)
         return twins;
-    free(twins);
+    twins_free(twins);
     return NULL;
 }
 
 void twins_destroy(struct twins **twins_p)
 {
     struct twins *twins = *twins_p;
+    struct twin_file *file, *next;
 
     if (twins == NULL)
         return;
     pthread_mutex_lock(&twins->lock);
     twins->is_ending = true;
-    pthread_cond_signal(&twins->filled);
+    pthread_cond_signal(&twins->wake);
     pthread_mutex_unlock(&twins->lock);
     pthread_join(twins->evictor, NULL);
-    while (twins->files != NULL)
-        put_file(twins, twins->files);
-    free(twins);
+    HASH_ITER (hh, twins->files, file, next) {
+        file->updaters = 0;
+        twins_discard(twins, file);
+    }
+    twins_free(twins);
     *twins_p = NULL;
 }

@@ -403,6 +403,8 @@ struct write {
     struct buffer *spares[PER_WRITE];
     struct buffer *full[PER_WRITE + 1]; /* to be sent, in this order */
     unsigned nfull;
+    void (*answer)(void *ctx);
+    void *ctx;
 };
 
 static bool continues(const struct buffer *buffer, const struct write *write)
@@ -460,33 +462,36 @@ static void copy_in(struct behind *behind, struct behind_file *file,
  * comes last, so that the writer waits and leaves threads to others.
  */
 static void answer_and_send(fuse_req_t req, struct behind_file *file,
-                            const struct write *write, size_t size)
+                            const struct write *write)
 {
     struct behind *behind = fs_of(req)->behind;
     bool is_early = behind->senders++ < SENDERS_MAX;
 
     file_get(behind, file->ino, false); /* the writer may close it */
     if (is_early)
-        fuse_reply_write(req, size);
+        write->answer(write->ctx);
     for (unsigned i = 0; i < write->nfull; i++)
         send_buffer(behind, worker_self()->session, file, write->full[i]);
     behind->senders--;
     file_put(behind, file);
     if (!is_early)
-        fuse_reply_write(req, size);
+        write->answer(write->ctx);
 }
 
-bool behind_write(fuse_req_t req, struct open_file *writer, const char *data,
-                  size_t size, uint64_t offset)
+bool behind_write(fuse_req_t req, struct open_file *writer, 
+                  const struct page_bytes *bytes, void (*answer)(void *ctx),
+                  void *ctx)
 {
     struct behind_file *file = writer->behind.file;
     struct behind *behind = fs_of(req)->behind;
     struct write write = {.writer = writer,
                           .cred = fs_writer(req),
-                          .data = data,
-                          .size = size,
-                          .offset = offset};
-    bool has_room = file != NULL && size <= BUFFER_SIZE &&
+                          .data = bytes->data,
+                          .size = bytes->size,
+                          .offset = bytes->offset,
+                          .answer = answer,
+                          .ctx = ctx};
+    bool has_room = file != NULL && bytes->size <= BUFFER_SIZE &&
                     now() >= behind->unbuffered_ns[write.cred.uid % SLOTS];
 
     for (unsigned i = 0; has_room && i < PER_WRITE; i++)
@@ -499,9 +504,9 @@ bool behind_write(fuse_req_t req, struct open_file *writer, const char *data,
     for (unsigned i = 0; i < PER_WRITE; i++)
         buffer_put(behind, write.spares[i]);
     if (write.nfull > 0)
-        answer_and_send(req, file, &write, size);
+        answer_and_send(req, file, &write);
     else if (has_room)
-        fuse_reply_write(req, size);
+        answer(ctx);
     return has_room;
 }
 
@@ -521,7 +526,8 @@ void behind_close(struct behind *behind, struct open_file *writer)
 {
     if (writer->behind.file == NULL)
         return;
-    behind_drain(behind, writer->ino);
+    if (worker_self() != NULL) /* else the kernel has never got the opening */
+        behind_drain(behind, writer->ino);
     file_put(behind, writer->behind.file);
     writer->behind.file = NULL;
 }

@@ -25,6 +25,7 @@
 #include "mount/fs.h"
 
 struct open_file;
+struct page_bytes;
 
 /* Part of an open file. Zero: its writes are not buffered. */
 struct behind_open {
@@ -50,10 +51,11 @@ void behind_open(struct behind *behind, struct open_file *file);
 /** Drain the file, and end what behind_open() began. */
 void behind_close(struct behind *behind, struct open_file *file);
 
-/** Buffer a write of at most WORKER_IO_MAX, and answer the request.
+/** Buffer a write of at most WORKER_IO_MAX, and have `answer` answer the request.
  *  @return false: there is no buffer; the caller drains, writes and answers. */
-bool behind_write(fuse_req_t req, struct open_file *file, const char *data,
-                  size_t size, uint64_t offset);
+bool behind_write(fuse_req_t req, struct open_file *file,
+                  const struct page_bytes *bytes, void (*answer)(void *ctx),
+                  void *ctx);
 
 /**
  * Send the inode's buffered writes, and wait until all answered writes have

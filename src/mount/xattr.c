@@ -9,7 +9,7 @@
 
 #include "base/mem.h"
 #include "base/own_xattrs.h"
-#include "mount/pages.h"
+#include "mount/parked.h"
 #include "mount/set_id.h"
 
 #include <capstan/mount.h>
@@ -90,9 +90,24 @@ static void answer(fuse_req_t req, fuse_ino_t ino, const char *name,
     free(value);
 }
 
-static void reply_refreshed(void *req)
+static void reply_refreshed(void *req, int rc)
 {
-    fs_reply(req, -ENODATA);
+    fs_reply(req, rc != 0 ? rc : -ENODATA);
+}
+
+/* Another client of this node has changed the file, as MPI-IO does. */
+static void refresh(fuse_req_t req, uint64_t ino)
+{
+    const struct sequel sequel = {reply_refreshed, req, req};
+    struct fuse_fs *fs = fs_of(req);
+
+    if (twins_are_open(fs->twins, ino))
+        parked_refresh(fs, &(struct file_state){.ino = ino, .size = SIZE_UNKNOWN},
+                       sequel);
+    else if (pages_are_mutable(fs, ino))
+        parked_drop(fs, ino, WHOLE_FILE, sequel);
+    else
+        reply_refreshed(req, 0);
 }
 
 static void op_getxattr(fuse_req_t req, fuse_ino_t node, const char *name,
@@ -101,7 +116,7 @@ static void op_getxattr(fuse_req_t req, fuse_ino_t node, const char *name,
     uint64_t ino = fs_ino(req, node);
 
     if (strcmp(name, OWN_XATTR_REFRESH) == 0)
-        pages_drop_then(fs_of(req), ino, 0, reply_refreshed, req);
+        refresh(req, ino);
     else if (strcmp(name, XATTR_CAPS) == 0 && pages_lacks_caps(fs_of(req), ino))
         reply_missing(req, name);
     else

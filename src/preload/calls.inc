@@ -22,12 +22,12 @@
 #endif
 
 /* --- data ----------------------------------------------------------------- */
-FD_OR(ssize_t, read, (int fd, void *data, size_t len),
-      px_kernel_read(fd, data, len, NULL), px_read(fd, open, data, len))
+FD(ssize_t, read, (int fd, void *data, size_t len), (fd, data, len),
+   px_read(fd, open, data, len))
 FD(ssize_t, write, (int fd, const void *data, size_t len), (fd, data, len),
    px_write(fd, open, data, len))
 FD_OR(ssize_t, pread, (int fd, void *data, size_t len, off_t at),
-      px_kernel_read(fd, data, len, &at), px_pread(open, data, len, at))
+      px_kernel_pread(fd, data, len, at), px_pread(open, data, len, at))
 FD(ssize_t, pwrite, (int fd, const void *data, size_t len, off_t at),
    (fd, data, len, at), px_pwrite(open, data, len, at))
 FD(ssize_t, readv, (int fd, const struct iovec *iov, int count),

@@ -305,7 +305,6 @@ bool px_fd_share(int fd)
 
 void px_fds_share(void)
 {
-    px_offsets_share();
     share_range(0, PX_FDS_MAX);
 }
 
@@ -363,8 +362,6 @@ void px_fd_copied(int fd, int new_fd)
 {
     struct px_open *open = px_get(fd);
 
-    px_offset_note(fd, false);
-    px_offset_note(new_fd, false);
     if (open == NULL && !px_has(new_fd))
         return;
     if (open != NULL && !is_number(new_fd)) {

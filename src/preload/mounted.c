@@ -2,8 +2,9 @@
 /*
  * The library over a mount: the prefix shows the same cluster already, or one of its
  * directories. All paths and descriptors are then the kernel's, so they mean the same
- * as without the library. Large reads of large files go past the mount while it allows
- * that (ATTR_BYPASS), which saves copies.
+ * as without the library. A large pread(2) of a large file goes past the mount while it
+ * allows that (ATTR_BYPASS), which saves copies. read(2) never does: only the kernel can
+ * move an offset that other processes may share.
  *
  * Possible failure modes are: a container lacks the mount's cluster file. The mount
  * then counts as one of the same cluster. If the library fails to read, the mount does.
@@ -18,7 +19,6 @@
 #include <capstan/cluster.h>
 
 #include <fcntl.h>
-#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -30,13 +30,6 @@ static bool is_over_mount;
 static atomic_bool
     has_cluster; /* our session would be one of the mount's cluster */
 static unsigned mount_major, mount_minor;
-
-/* An offset is private while one thread reads, and nothing has copied its descriptor. */
-static atomic_ulong epoch = 1; /* rises when descriptors are handed on */
-static struct {
-    atomic_ulong epoch; /* of the open; 0: unknown, or copied since */
-    _Atomic pthread_t reader;
-} offsets[PX_FDS_MAX];
 
 bool px_is_over_mount(void)
 {
@@ -108,53 +101,6 @@ static bool may_bypass(int fd, struct px_open *open, size_t len)
     return true;
 }
 
-void px_offset_note(int fd, bool is_private)
-{
-    if (is_over_mount && fd >= 0 && fd < PX_FDS_MAX) {
-        offsets[fd].reader = 0;
-        offsets[fd].epoch = is_private ? epoch : 0;
-    }
-}
-
-void px_offsets_share(void)
-{
-    epoch++;
-}
-
-static bool has_private_offset(int fd)
-{
-    pthread_t last;
-
-    if (fd < 0 || fd >= PX_FDS_MAX || offsets[fd].epoch != epoch)
-        return false;
-    last = atomic_exchange(&offsets[fd].reader, pthread_self());
-    if (last != 0 && last != pthread_self())
-        offsets[fd].epoch = 0;
-    return offsets[fd].epoch != 0;
-}
-
-/* A read claims its bytes by one seek, and gives back those behind the file's end. If the
- * file grows meanwhile, a reader that we do not know of has skipped them. */
-static long read_past(int fd, struct px_open *open, void *data, size_t len,
-                      const off_t *at)
-{
-    off_t begin = at != NULL
-                      ? *at
-                      : px_real()->lseek(fd, (off_t)len, SEEK_CUR) - (off_t)len;
-    long rc = begin >= 0 ? px_pread(open, data, len, begin) : -EINVAL;
-    off_t done;
-
-    if (rc < 0) {
-        open->refusal_ns = UINT64_MAX;
-        rc = px_code(px_real()->pread(fd, data, len, begin));
-    }
-    done = rc > 0 ? rc : 0;
-    if (at == NULL && begin >= 0 && done < (off_t)len &&
-        px_real()->lseek(fd, done - (off_t)len, SEEK_CUR) != begin + done)
-        return -EIO;
-    return rc;
-}
-
 /* The entry of a large file on the mount; NULL for any other descriptor. */
 static struct px_open *get_large(int fd)
 {
@@ -183,19 +129,20 @@ int px_kernel_advise(int fd, off_t at, off_t len, int advice)
     return px_real()->posix_fadvise(fd, at, len, advice);
 }
 
-ssize_t px_kernel_read(int fd, void *data, size_t len, const off_t *at)
+ssize_t px_kernel_pread(int fd, void *data, size_t len, off_t at)
 {
     int saved_errno = errno;
-    bool is_safe = is_over_mount && (at != NULL || has_private_offset(fd));
     struct px_open *open =
-        is_safe && len >= READ_MIN && len <= PX_IO_MAX ? get_large(fd) : NULL;
-    long rc;
+        is_over_mount && at >= 0 && len >= READ_MIN && len <= PX_IO_MAX
+            ? get_large(fd)
+            : NULL;
+    long rc = -EAGAIN;
 
-    if (open != NULL && may_bypass(fd, open, len))
-        rc = read_past(fd, open, data, len, at);
-    else
-        rc = px_code(at != NULL ? px_real()->pread(fd, data, len, *at)
-                                : px_real()->read(fd, data, len));
+    if (open != NULL && may_bypass(fd, open, len) &&
+        (rc = px_pread(open, data, len, at)) < 0)
+        open->refusal_ns = UINT64_MAX;
+    if (rc < 0)
+        rc = px_code(px_real()->pread(fd, data, len, at));
     if (open != NULL)
         px_put(open);
     errno = rc < 0 ? (int)-rc : saved_errno;

@@ -77,7 +77,6 @@ static int open_at(int dir, const char *path, int flags, mode_t mode)
     }
     if (rc >= 0 && !way.is_ours)
         rc = open_behind((int)rc, flags);
-    px_offset_note((int)rc, true);
     return (int)px_result(rc, saved_errno);
 }
 
@@ -346,7 +345,6 @@ PX_EXPORT int close(int fd)
     long rc;
 
     let_go((unsigned)fd, (unsigned)fd);
-    px_offset_note(fd, false);
     if (open == NULL)
         return px_close_visible(fd);
     rc = px_close(fd, open);

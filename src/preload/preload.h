@@ -283,14 +283,8 @@ bool px_is_over_mount(void);
  *  reads go through the mount, so that no byte is fetched twice. */
 int px_kernel_advise(int fd, off_t at, off_t len, int advice);
 
-/** Note a kernel's descriptor that was just opened, or else copied or closed. */
-void px_offset_note(int fd, bool is_private);
-
-/** Note that another process may get all descriptors. The mount then serves read(2). */
-void px_offsets_share(void);
-
-/** As pread(2) of a descriptor of the kernel's, or without `at` as read(2). */
-ssize_t px_kernel_read(int fd, void *data, size_t len, const off_t *at);
+/** As pread(2) of a descriptor of the kernel's. */
+ssize_t px_kernel_pread(int fd, void *data, size_t len, off_t at);
 
 /* --- hidden.c ----------------------------------------------------- */
 

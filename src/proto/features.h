@@ -14,7 +14,7 @@
 #ifndef CAPSTAN_PROTO_FEATURES_H
 #define CAPSTAN_PROTO_FEATURES_H
 
-/* X(number, name): numbers are 1 to 63, and are never used again. */
+/* X(number, name): numbers are 1 to 62, and are never used again. */
 #define PROTO_FEATURES(X)                                                      \
     X(1, release) /* answers RELEASE */                                        \
     X(2, level_1) /* knows the formats of that level: wide directories */      \
@@ -63,6 +63,9 @@ enum proto_feature {
 
 /* Bit 0 is no feature: it marks a mount, which reports its open files. */
 #define PROTO_IS_MOUNT 1ull
+
+/* Nor is bit 63: OBJ_VERSION may ignore the changes of this caller's holder. */
+#define PROTO_OWN_CHANGES (1ull << 63)
 
 /*
  * Message flag that names the feature which a server must have. A call to a

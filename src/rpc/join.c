@@ -264,6 +264,11 @@ void rpc_be_mount(struct rpc *rpc, uint64_t holder)
     rpc->is_mount = true;
 }
 
+void rpc_know_own_changes(struct rpc *rpc)
+{
+    rpc->knows_own_changes = true;
+}
+
 int join_prove(struct rpc_link *link, uint8_t *room,
                struct proto_bytes *more_out, char text[AUTH_TEXT_MAX])
 {
@@ -295,7 +300,8 @@ int join_prove(struct rpc_link *link, uint8_t *room,
     }
     number_put(&out, MORE_TERM, link->term);
     number_put(&out, MORE_FEATURES,
-               PROTO_FEATURES_ALL | (rpc->is_mount ? PROTO_IS_MOUNT : 0));
+               PROTO_FEATURES_ALL | (rpc->is_mount ? PROTO_IS_MOUNT : 0) |
+                   (rpc->knows_own_changes ? PROTO_OWN_CHANGES : 0));
     number_put(&out, MORE_HOLDER, rpc->holder);
     program_put(rpc, &out);
     if (rpc->config.serve == NULL)

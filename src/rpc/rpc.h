@@ -303,6 +303,9 @@ void rpc_reply(struct rpc_request *request, int rc, const union proto_rep *rep,
  *  sessions hold leases on entries together as `holder`. */
 void rpc_be_mount(struct rpc *rpc, uint64_t holder);
 
+/** Ask for versions that ignore that holder's changes, before the first call. */
+void rpc_know_own_changes(struct rpc *rpc);
+
 /** Show all calls from now on to a tracker, which is borrowed. */
 void rpc_track(struct rpc *rpc, const struct rpc_tracker *tracker, void *ctx);
 

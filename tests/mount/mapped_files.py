@@ -2,7 +2,9 @@
 """For test_mappings.sh: mapped_files.py WAY MOUNT DAEMON_PID MOUNT DAEMON_PID."""
 from __future__ import annotations
 
+import concurrent.futures
 import ctypes
+import fcntl
 import json
 import mmap
 import os
@@ -10,6 +12,7 @@ import pathlib
 import random
 import subprocess
 import sys
+import threading
 import time
 
 MIB = 1 << 20
@@ -35,6 +38,10 @@ def daemon_count(file: str, name: str) -> int:
     return int(words[words.index(name + ":") + 1])
 
 
+def memory_kib() -> int:
+    return daemon_count("status", "RssAnon") + daemon_count("status", "RssShmem")
+
+
 def a_file_is_fetched_once() -> None:
     (here, there), data = paths("weights"), os.urandom(2 * MIB)
     here.write_bytes(data)
@@ -50,6 +57,63 @@ def a_file_is_fetched_once() -> None:
         with there.open("rb") as file:
             assert mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_COPY)[:] == data == file.read()
     assert sent() - before < len(data) // 2
+
+
+def an_array_is_fetched_once() -> None:
+    """As numpy.memmap does by default, each epoch maps it for writing too."""
+    (here, there), data = paths("epochs"), os.urandom(4 * MIB)
+    here.write_bytes(data)
+    before = sent()
+    for _ in range(3):
+        with mapped(there) as array:
+            assert array[:] == data
+    assert sent() - before < 2 * len(data)
+
+
+def own_changes_drop_no_page() -> None:
+    here = paths("own")[0]
+    with here.open("w+b", 0) as file:
+        file.truncate(4 * MIB)
+        with mmap.mmap(file.fileno(), 0) as array:
+            array[:] = b"1" * len(array)
+            before = sent()
+            for act in (array.flush, lambda: file.write(b"1"), here.stat, lambda: mapped(here).close(),
+                        lambda: fcntl.flock(file, fcntl.LOCK_EX), lambda: file.read(1),
+                        lambda: fcntl.flock(file, fcntl.LOCK_UN)) * 2:
+                array[-1] ^= 1
+                act()
+                assert array.find(b"2", 0) < 0
+            assert sent() - before < len(array) // 2
+
+
+def a_seek_finds_a_smaller_size() -> None:
+    for mode in "rb", "r+b":
+        here, there = paths(f"shrunk{mode}")
+        here.write_bytes(b"x" * 300_000)
+        with there.open(mode, 0) as file:
+            for size in 200_000, 1000:
+                assert file.seek(0) == 0 and file.read(100) == b"x" * 100
+                os.truncate(here, size)
+                assert file.seek(0, os.SEEK_END) == size and file.seek(0) == 0
+                assert file.read() == b"x" * size
+
+
+def more_opens_than_workers_wait_for_the_kernel() -> None:
+    """Each of them finds another node's change in pages that must be written first."""
+    (here, there), barrier = paths("crowded"), threading.Barrier(600)
+    here.write_bytes(bytes(MIB))
+
+    def visit() -> None:
+        barrier.wait()
+        here.open("rb").close()
+
+    with mapped(here) as ours, mapped(there) as theirs:
+        ours[::2], theirs[1::2] = b"a" * (MIB // 2), b"b" * (MIB // 2)
+        theirs.flush()
+        with concurrent.futures.ThreadPoolExecutor(barrier.parties) as pool:
+            for done in [pool.submit(visit) for _ in range(barrier.parties)]:
+                done.result()
+        assert ours[:] == b"ab" * (MIB // 2)
 
 
 def cached_reads_do_not_reach_the_daemon() -> None:
@@ -106,19 +170,23 @@ def twins_are_bounded() -> None:
     with mapped(there) as array, here.open("r+b", 0) as other:
         for at in range(0, len(data), MIB // 4):
             if at == 12 * MIB:
-                before_kib = daemon_count("status", "RssAnon")
+                before_kib = memory_kib()
             assert array[at:at + MIB // 4] == data[at:at + MIB // 4]
             array[at] = data[at] = 1
             data[at + 1] = os.pwrite(other.fileno(), b"\1", at + 1)
-        growth_kib = daemon_count("status", "RssAnon") - before_kib
+        growth_kib = memory_kib() - before_kib
     print(f"the daemon has grown by {growth_kib} KiB")
     is_sanitized = "san.so" in pathlib.Path(f"/proc/{DAEMONS[1]}/maps").read_text()
     assert here.read_bytes() == data and (growth_kib < 30 << 10 or is_sanitized)
 
 
 a_file_is_fetched_once()
+an_array_is_fetched_once()
+own_changes_drop_no_page()
+a_seek_finds_a_smaller_size()
 nodes_share_the_bytes_of_a_page()
 growth_spares_another_nodes_bytes()
 if WAY == "default":
     cached_reads_do_not_reach_the_daemon()
+    more_opens_than_workers_wait_for_the_kernel()
     twins_are_bounded()

@@ -87,7 +87,7 @@ def test_the_mount_serves_shared_offsets() -> None:
     for number, share in enumerate([int, os.dup, lambda _: subprocess.run("true")]):
         fd = unread(f"offset{number}")
         share(fd)
-        assert is_read_by_kernel(fd, MIB, os.read) == (way == "local" or share is not int)
+        assert is_read_by_kernel(fd, MIB, os.read)
 
 
 def test_a_writer_waits_for_the_lease() -> None:
@@ -108,14 +108,14 @@ def test_reads_past_the_mount_are_current() -> None:
     """Each change follows such a read at once. The files take turns with one number."""
     for name in ["remote", "buffered", "stored"] * 2:
         fd = unread(name)
-        assert all(os.read(fd, PIECE) == LARGE[i * PIECE:][:PIECE] for i in range(8))
+        assert all(os.pread(fd, PIECE, i * PIECE) == LARGE[i * PIECE:][:PIECE] for i in range(8))
         with open(f"{other}/{way}/{name}" if name == "remote" else name, "r+b", 0) as file, \
                 mmap.mmap(file.fileno(), 0) as pages:
             if name == "stored":
                 pages[8 * PIECE:8 * PIECE + 3] = b"new"
             else:
                 os.pwrite(file.fileno(), b"new", 8 * PIECE)
-            assert os.read(fd, PIECE)[:3] == b"new", name
+            assert os.pread(fd, PIECE, 8 * PIECE)[:3] == b"new", name
         unwrapped.close(fd)
         os.unlink(name)
     fd = unread("grown")

@@ -69,10 +69,10 @@ bool __wrap_lease_is_out(struct srv_target *target, uint64_t ino, uint64_t clien
     return fault != NO_WAIT && __real_lease_is_out(target, ino, client);
 }
 
-void __wrap_versions_drop(struct versions *versions, uint64_t ino)
+void __wrap_versions_drop(struct versions *versions, uint64_t ino, uint64_t holder)
 {
     if (fault != NO_VERSIONS)
-        __real_versions_drop(versions, ino);
+        __real_versions_drop(versions, ino, holder);
 }
 
 void __wrap_readahead_drop(struct capstan_session *session, uint64_t ino)

@@ -59,6 +59,13 @@ void capstan_session_lease_entries(struct capstan_session *session,
         ms < PROTO_ENTRY_LEASE_MS ? ms : PROTO_ENTRY_LEASE_MS;
 }
 
+void capstan_session_ignore_own_changes(struct capstan_session *session,
+                                        uint64_t mount)
+{
+    rpc_be_mount(session->rpc, mount);
+    rpc_know_own_changes(session->rpc);
+}
+
 void capstan_session_on_request(struct capstan_session *session,
                                 void (*will_ask)(void))
 {

@@ -85,7 +85,8 @@ static void answer(struct object_task *task, int rc,
     struct srv_target *target = task->target;
 
     if (task->io.verb == OBJ_TRUNCATE) {
-        versions_drop(&target->data->versions, task->io.ino);
+        versions_drop(&target->data->versions, task->io.ino,
+                      target->is_closing ? 0 : task->request->holder);
         write_marks_note(&target->data->marks, task->io.ino, task->io.offset,
                          UINT64_MAX);
     }
@@ -124,17 +125,25 @@ void op_obj_stat(struct srv_target *target, struct rpc_request *request)
     obj_submit(target->objects, &task->io);
 }
 
-uint64_t data_version(struct srv_target *target, uint64_t ino)
+static uint64_t version_for(struct srv_target *target, uint64_t ino,
+                            uint64_t holder)
 {
     uint64_t seed = rng_mix(target->config.boot) ^ clock_wall(target->clock);
 
-    return versions_get(&target->data->versions, ino, seed);
+    return versions_get(&target->data->versions, ino, seed, holder);
+}
+
+uint64_t data_version(struct srv_target *target, uint64_t ino)
+{
+    return version_for(target, ino, 0);
 }
 
 void op_obj_version(struct srv_target *target, struct rpc_request *request)
 {
     union proto_rep rep = {
-        .obj_version = {data_version(target, request->body.obj_version.ino)}};
+        .obj_version = {version_for(
+            target, request->body.obj_version.ino,
+            request->features & PROTO_OWN_CHANGES ? request->holder : 0)}};
 
     rpc_reply(request, 0, &rep, NULL);
 }

@@ -287,7 +287,10 @@ static void extent_done(struct obj_io *io)
     struct job *job = slot->job;
 
     if (io->verb == OBJ_WRITE)
-        versions_drop(&job->target->data->versions, io->ino);
+        versions_drop(&job->target->data->versions, io->ino,
+                      job->request != NULL && !job->target->is_closing
+                          ? job->request->holder
+                          : 0);
     note_write(job->target, io);
     if (io->state_out == OBJ_SEALED && io->result > 0)
         uses_note(&job->target->data->uses, io->ino, (uint64_t)io->result,

@@ -9,6 +9,7 @@
 #include "server/data/versions.h"
 
 #include "base/mem.h"
+#include "base/number.h"
 #include "base/rng.h"
 
 #include <stdlib.h>
@@ -18,8 +19,15 @@
 
 struct version {
     uint64_t ino;
-    uint64_t number; /* 0: free */
+    uint64_t number; /* 0: none was given since the last change */
+    uint64_t writer; /* the holder of the last changes; 0: unknown */
+    uint64_t before; /* the version from before those changes; or 0 */
 };
+
+static uint64_t age_of(const struct version *version)
+{
+    return greatest(version->number, version->before);
+}
 
 void versions_fini(struct versions *versions)
 {
@@ -37,15 +45,17 @@ static struct version *place_of(const struct versions *versions, uint64_t ino)
     for (unsigned i = 0; i < WAYS; i++) {
         if (set[i].ino == ino)
             return &set[i];
-        if (set[i].number < oldest->number)
+        if (age_of(&set[i]) < age_of(oldest))
             oldest = &set[i];
     }
     return oldest;
 }
 
-uint64_t versions_get(struct versions *versions, uint64_t ino, uint64_t seed)
+uint64_t versions_get(struct versions *versions, uint64_t ino, uint64_t seed,
+                      uint64_t holder)
 {
     struct version *version;
+    uint64_t *number;
 
     if (versions->count == 0)
         versions->base = rng_mix(seed);
@@ -54,18 +64,26 @@ uint64_t versions_get(struct versions *versions, uint64_t ino, uint64_t seed)
     if (versions->table == NULL)
         return versions->base + ++versions->count;
     version = place_of(versions, ino);
-    if (version->ino != ino || version->number == 0)
-        *version = (struct version){ino, ++versions->count};
-    return versions->base + version->number;
+    if (version->ino != ino)
+        *version = (struct version){.ino = ino};
+    number = holder != 0 && holder == version->writer ? &version->before
+                                                      : &version->number;
+    if (*number == 0)
+        *number = ++versions->count;
+    return versions->base + *number;
 }
 
-void versions_drop(struct versions *versions, uint64_t ino)
+void versions_drop(struct versions *versions, uint64_t ino, uint64_t holder)
 {
     struct version *version;
 
     if (versions->table == NULL)
         return;
     version = place_of(versions, ino);
-    if (version->ino == ino)
-        version->number = 0;
+    if (version->ino != ino)
+        return;
+    if (version->writer != holder)
+        version->before = version->number;
+    version->writer = holder;
+    version->number = 0;
 }

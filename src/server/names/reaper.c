@@ -595,7 +595,7 @@ static void ask_here(struct reap *reap)
     reap->io = (struct obj_io){
         .verb = OBJ_DESTROY, .ino = reap->req.ino, .done = here_done};
     /* A reader of the nameless file must be able to tell that parts are gone. */
-    versions_drop(&reap->reaper->target->data->versions, reap->req.ino);
+    versions_drop(&reap->reaper->target->data->versions, reap->req.ino, 0);
     write_marks_note(&reap->reaper->target->data->marks, reap->req.ino, 0,
                      UINT64_MAX);
     if (sums_is_unwritten(reap->reaper->target->objects, reap->req.ino)) {

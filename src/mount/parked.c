@@ -1,0 +1,350 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A parked request is in one list, under the lock of the pages' table. It has the
+ * number of the job that serves it, or 0 while it waits for its file's next refresh.
+ * A job knows its requests only by that number, so they can leave early.
+ */
+#include "mount/parked.h"
+
+#include "base/clock.h"
+#include "base/mem.h"
+#include "mount/flush.h"
+#include "mount/in_flight.h"
+#include "mount/pages_node.h"
+#include "mount/refresh.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <utlist.h>
+
+#define BRIEF_NS (20 * NS_PER_MS)
+#define LOOK_NS (NS_PER_SEC / 10) /* between two looks for killed programs */
+
+struct parked {
+    struct parked *prev, *next;
+    struct file_state state;
+    struct sequel sequel;
+    uint64_t job;
+};
+
+struct job {
+    struct fuse_fs *fs;
+    enum { JOB_REFRESH, JOB_DROP, JOB_FLUSH } kind;
+    uint64_t ino;
+    struct byte_range range;
+    uint64_t number;
+};
+
+/* Run the sequels of a list. The lock is held, but not meanwhile. */
+static void resume(struct pages *pages, struct parked *list, int rc)
+{
+    struct parked *parked, *next;
+
+    pthread_mutex_unlock(&pages->lock);
+    DL_FOREACH_SAFE (list, parked, next) {
+        if (parked->sequel.run != NULL)
+            parked->sequel.run(parked->sequel.ctx, rc);
+        free(parked);
+    }
+    pthread_mutex_lock(&pages->lock);
+}
+
+static void end_job(struct pages *pages, uint64_t number, int rc)
+{
+    struct parked *ended = NULL, *parked, *next;
+
+    DL_FOREACH_SAFE (pages->parked, parked, next) {
+        if (parked->job != number)
+            continue;
+        DL_DELETE(pages->parked, parked);
+        DL_APPEND(ended, parked);
+    }
+    pthread_cond_broadcast(&pages->resumed);
+    resume(pages, ended, rc);
+}
+
+static bool is_newer(const struct file_state *state,
+                     const struct file_state *other, uint64_t cut)
+{
+    if ((state->changes >= cut) != (other->changes >= cut))
+        return state->changes >= cut;
+    return other->size == SIZE_UNKNOWN ||
+           (state->size != SIZE_UNKNOWN && state->size >= other->size);
+}
+
+/* Give a number to the requests that wait for a file. One refresh serves them all, for
+ * it sees every change before it. @return 0 if there are none. */
+static uint64_t take_waiting(struct pages *pages, const struct pages_node *node,
+                             struct file_state *state_out, bool *has_changed_out)
+{
+    struct parked *parked;
+    uint64_t number = 0;
+
+    *has_changed_out = false;
+    DL_FOREACH (pages->parked, parked) {
+        if (parked->job != 0 || parked->state.ino != node->ino)
+            continue;
+        if (number == 0 || is_newer(&parked->state, state_out, node->cut))
+            *state_out = parked->state;
+        if (number == 0)
+            number = ++pages->njobs;
+        *has_changed_out |= pages_have_changed(node, &parked->state);
+        parked->job = number;
+    }
+    return number;
+}
+
+static void refresh_all(struct fuse_fs *fs, struct pages_node *node)
+{
+    struct file_state state = {.ino = node->ino};
+    bool has_changed;
+    uint64_t number;
+
+    assert(node->is_refreshing);
+    while ((number = take_waiting(fs->pages, node, &state, &has_changed)) != 0) {
+        refresh_kernel(fs, node, &state, has_changed);
+        end_job(fs->pages, number, 0);
+    }
+    node->is_refreshing = false;
+    pages_let_go(fs->pages, node);
+}
+
+/* The lock is held, but not while the kernel works. */
+static void run_job(const struct job *job)
+{
+    struct fuse_fs *fs = job->fs;
+    int rc = -ENOENT;
+
+    if (job->kind == JOB_REFRESH) {
+        refresh_all(fs, pages_find(fs->pages, job->ino));
+        return;
+    }
+    pthread_mutex_unlock(&fs->pages->lock);
+    if (job->kind == JOB_FLUSH)
+        rc = flush_file(fs, job->ino);
+    if (rc == -ENOENT)
+        twins_drop(fs->twins, job->ino, job->range);
+    pthread_mutex_lock(&fs->pages->lock);
+    end_job(fs->pages, job->number, rc == -ENOENT ? 0 : rc);
+}
+
+static void *run_thread(void *ctx)
+{
+    struct job *job = ctx;
+    struct pages *pages = job->fs->pages;
+
+    pthread_mutex_lock(&pages->lock);
+    run_job(job);
+    free(job);
+    pages->nthreads--;
+    pthread_cond_broadcast(&pages->resumed);
+    pthread_mutex_unlock(&pages->lock);
+    return NULL;
+}
+
+static bool start_thread(const struct job *job)
+{
+    struct job *copy = mem_calloc(1, sizeof(*copy));
+    pthread_t thread;
+
+    if (copy == NULL)
+        return false;
+    *copy = *job;
+    if (pthread_create(&thread, NULL, run_thread, copy) != 0) {
+        free(copy);
+        return false;
+    }
+    pthread_detach(thread);
+    job->fs->pages->nthreads++;
+    return true;
+}
+
+static void start_job(const struct job *job)
+{
+    if (start_thread(job))
+        return;
+    if (worker_self() != NULL)
+        worker_busy();
+    run_job(job);
+}
+
+/* Enter a request, under the lock. @return false: there is no memory. */
+static bool park(struct pages *pages, const struct file_state *state,
+                 struct sequel sequel, uint64_t job)
+{
+    struct parked *parked = mem_calloc(1, sizeof(*parked));
+
+    if (parked == NULL)
+        return false;
+    *parked = (struct parked){.state = *state, .sequel = sequel, .job = job};
+    DL_APPEND(pages->parked, parked);
+    if (sequel.req != NULL && pages->is_watcher_idle)
+        pthread_cond_signal(&pages->watcher_due);
+    return true;
+}
+
+void parked_refresh(struct fuse_fs *fs, const struct file_state *state,
+                    struct sequel sequel)
+{
+    struct pages_node *node = pages_lock(fs->pages, state->ino);
+    bool is_parked = node != NULL && park(fs->pages, state, sequel, 0);
+
+    if (is_parked && !node->is_refreshing) {
+        node->is_refreshing = true;
+        start_job(&(struct job){fs, JOB_REFRESH, .ino = state->ino});
+    }
+    pthread_mutex_unlock(&fs->pages->lock);
+    if (!is_parked)
+        sequel.run(sequel.ctx, node != NULL ? -ENOMEM : 0);
+}
+
+static bool has_waiting(const struct pages *pages, uint64_t ino)
+{
+    for (const struct parked *at = pages->parked; at != NULL; at = at->next)
+        if (at->job == 0 && at->state.ino == ino)
+            return true;
+    return false;
+}
+
+bool parked_refresh_alone(struct fuse_fs *fs, const struct file_state *state)
+{
+    struct pages_node *node = pages_lock(fs->pages, state->ino);
+    bool is_alone = node->opens == 1 && !node->is_refreshing;
+
+    if (is_alone) {
+        node->is_refreshing = true;
+        refresh_kernel(fs, node, state, pages_have_changed(node, state));
+        if (has_waiting(fs->pages, state->ino))
+            start_job(&(struct job){fs, JOB_REFRESH, .ino = state->ino});
+        else
+            node->is_refreshing = false;
+    }
+    pthread_mutex_unlock(&fs->pages->lock);
+    return is_alone;
+}
+
+static void submit(struct job job, struct sequel sequel)
+{
+    struct pages *pages = job.fs->pages;
+    bool is_parked;
+
+    pthread_mutex_lock(&pages->lock);
+    job.number = ++pages->njobs;
+    is_parked = park(pages, &(struct file_state){0}, sequel, job.number);
+    if (is_parked)
+        start_job(&job);
+    else
+        run_job(&job);
+    pthread_mutex_unlock(&pages->lock);
+    if (!is_parked && sequel.run != NULL)
+        sequel.run(sequel.ctx, 0);
+}
+
+void parked_drop(struct fuse_fs *fs, uint64_t ino, struct byte_range range,
+                 struct sequel sequel)
+{
+    submit((struct job){fs, JOB_DROP, ino, range, 0}, sequel);
+}
+
+void parked_flush(struct fuse_fs *fs, uint64_t ino, struct sequel sequel)
+{
+    submit((struct job){fs, JOB_FLUSH, ino, WHOLE_FILE, 0}, sequel);
+}
+
+static bool is_under_way(const struct pages *pages, uint64_t number)
+{
+    const struct parked *parked;
+
+    DL_SEARCH_SCALAR(pages->parked, parked, job, number);
+    return parked != NULL;
+}
+
+bool parked_drop_briefly(struct fuse_fs *fs, uint64_t ino,
+                         struct byte_range range)
+{
+    uint64_t now = clock_now(clock_real()), until_ns = now + BRIEF_NS;
+    struct job job = {fs, JOB_DROP, ino, range, 0};
+    struct pages *pages = fs->pages;
+    bool is_done = false;
+
+    worker_busy();
+    pthread_mutex_lock(&pages->lock);
+    job.number = ++pages->njobs;
+    if (park(pages, &(struct file_state){0}, (struct sequel){0}, job.number)) {
+        if (!start_thread(&job)) {
+            end_job(pages, job.number, 0);
+            until_ns = 0;
+        }
+        for (; now < until_ns && !is_done; now = clock_now(clock_real())) {
+            cond_wait_for(&pages->resumed, &pages->lock, until_ns - now);
+            is_done = !is_under_way(pages, job.number);
+        }
+    }
+    pthread_mutex_unlock(&pages->lock);
+    return is_done;
+}
+
+/*
+ * Linux lets no program end before its request is answered.
+ */
+
+static void end_killed(struct pages *pages)
+{
+    struct parked *ended = NULL, *parked, *next;
+
+    DL_FOREACH_SAFE (pages->parked, parked, next) {
+        fuse_req_t req = parked->sequel.req;
+
+        if (req == NULL || !fuse_req_interrupted(req) ||
+            !in_flight_is_killed(fuse_req_ctx(req)->pid))
+            continue;
+        DL_DELETE(pages->parked, parked);
+        DL_APPEND(ended, parked);
+    }
+    resume(pages, ended, -EINTR);
+}
+
+static void *watch(void *ctx)
+{
+    struct pages *pages = ctx;
+
+    pthread_mutex_lock(&pages->lock);
+    while (pages->has_watcher) {
+        pages->is_watcher_idle = pages->parked == NULL;
+        if (pages->is_watcher_idle)
+            pthread_cond_wait(&pages->watcher_due, &pages->lock);
+        pages->is_watcher_idle = false;
+        if (pages->has_watcher)
+            cond_wait_for(&pages->watcher_due, &pages->lock, LOOK_NS);
+        end_killed(pages);
+    }
+    pthread_mutex_unlock(&pages->lock);
+    return NULL;
+}
+
+int parked_start(struct fuse_fs *fs)
+{
+    struct pages *pages = fs->pages;
+
+    pages->has_watcher = true;
+    if (pthread_create(&pages->watcher, NULL, watch, pages) == 0)
+        return 0;
+    pages->has_watcher = false;
+    return -EAGAIN;
+}
+
+void parked_stop(struct fuse_fs *fs)
+{
+    struct pages *pages = fs->pages;
+
+    if (pages == NULL || !pages->has_watcher)
+        return;
+    pthread_mutex_lock(&pages->lock);
+    while (pages->nthreads > 0)
+        pthread_cond_wait(&pages->resumed, &pages->lock);
+    pages->has_watcher = false;
+    pthread_cond_signal(&pages->watcher_due);
+    pthread_mutex_unlock(&pages->lock);
+    pthread_join(pages->watcher, NULL);
+}

@@ -1,0 +1,409 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Keeps twins in step with the reads, writes and write-backs of their pages.
+ *
+ * The happy path: a read or a write(2) makes twins, and a write-back compares with
+ * them and updates them. The kernel never reads a page while it writes it back.
+ *
+ * Possible failure modes are:
+ *
+ * - A page is read again while it is being dropped, or the read of a killed program
+ *   ends late. Tickets tell which twin is the newer one.
+ *
+ * - write(2) fills its pages first, and sends its request later. A page that was
+ *   dropped and read in between lacks the bytes. So may a last page that was written
+ *   back in between, since Linux zeroes it behind the old size. Such a write leaves
+ *   the twins alone, and its pages are dropped.
+ */
+#include "mount/twins_table.h"
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/number.h"
+#include "mount/threads.h"
+
+#include <capstan/mount.h>
+
+#include <assert.h>
+#include <errno.h>
+#include <string.h>
+#include <utlist.h>
+
+#define RUNS_MAX 1024u           /* in one write */
+#define ROOM_NS (5 * NS_PER_SEC) /* a read waits so long for room */
+#define WAITING_MAX (WORKERS_MAX / 4)
+
+static bool overlaps(struct byte_range range, const struct page_bytes *bytes)
+{
+    return range.begin < bytes->offset + bytes->size &&
+           bytes->offset < range.end;
+}
+
+/* The pages are locked meanwhile, so those that a drop needs cannot wait. */
+static void await_room(struct twins *twins, const struct twin_file *file,
+                       const struct page_bytes *bytes)
+{
+    uint64_t until_ns = clock_now(clock_real()) + ROOM_NS;
+
+    twins->nwaiting++;
+    while (twins->pool.count > twins->bound && twins->nwaiting <= WAITING_MAX &&
+           clock_now(clock_real()) < until_ns &&
+           !overlaps(file->dropping, bytes)) {
+        worker_busy();
+        cond_wait_for(&twins->moved, &twins->lock, NS_PER_SEC);
+    }
+    twins->nwaiting--;
+}
+
+/* Take the lock, and hold the file if it has an updater. Without one, pages are about
+ * to lack their twins. */
+static struct twin_file *begin_io(struct twins *twins,
+                                  const struct page_bytes *bytes, bool fills)
+{
+    struct twin_file *file = twins_lock(twins, bytes->ino);
+
+    if (file == NULL)
+        return NULL;
+    if (file->updaters == 0) {
+        twins_discard(twins, file);
+        return NULL;
+    }
+    file->users++;
+    if (fills)
+        await_room(twins, file, bytes);
+    return file;
+}
+
+/* Return the bytes from `at` to the end of its page. */
+static struct page_bytes part_at(const struct twins *twins,
+                                 const struct page_bytes *bytes, size_t at)
+{
+    uint64_t offset = bytes->offset + at;
+
+    return (struct page_bytes){
+        bytes->ino, offset,
+        least(bytes->size - at, twins->page - offset % twins->page),
+        bytes->data + at};
+}
+
+/* Copy bytes to their twins. A whole page gets a new one, unless the ticket is 0. */
+static void fill(struct twins *twins, struct twin_file *file,
+                 const struct page_bytes *bytes, uint64_t ticket)
+{
+    struct page_bytes part;
+
+    for (size_t at = 0; at < bytes->size; at += part.size) {
+        struct twin *twin = twin_find(twins, file, bytes->offset + at);
+        bool is_new;
+
+        part = part_at(twins, bytes, at);
+        is_new = ticket != 0 && part.size == twins->page;
+        if (is_new && twin != NULL && twin->ticket > ticket)
+            continue;
+        if (is_new)
+            twin = twin_need(twins, file, part.offset, ticket);
+        if (twin == NULL)
+            continue;
+        memcpy(twin_bytes(twins, twin) + (part.offset - twin->offset),
+               part.data, part.size);
+        if (is_new)
+            twin_commit(twins, twin);
+        else
+            twin_touch(twins, twin);
+    }
+}
+
+static bool is_zero(const char *bytes, size_t size)
+{
+    return size == 0 ||
+           (bytes[0] == 0 && memcmp(bytes, bytes + 1, size - 1) == 0);
+}
+
+/*
+ * Reads.
+ */
+
+void twins_begin_read(struct twins *twins, const struct page_bytes *pages,
+                      struct twin_io *io)
+{
+    *io = (struct twin_io){.file = NULL};
+    if (twins->nfiles == 0)
+        return;
+    io->file = begin_io(twins, pages, true);
+    if (io->file != NULL) {
+        io->ticket = ++twins->ticket;
+        io->changes = *twins->config.changes;
+        DL_APPEND(io->file->reads, io);
+    }
+    pthread_mutex_unlock(&twins->lock);
+}
+
+/* Linux reads no page behind its size, so only the last page can have the end. It
+ * takes a short read for the end too. */
+static void fit_to_size(struct twins *twins, const struct twin_io *io,
+                        const struct page_bytes *pages, char *buffer,
+                        size_t done)
+{
+    struct twin_file *file = io->file;
+    uint64_t end = pages->offset + done, last = pages->offset + pages->size;
+    uint64_t size = greatest(file->size, file->promised);
+
+    if (size < end && size + twins->page > last &&
+        !is_zero(buffer + (size - pages->offset), end - size)) {
+        memset(buffer + (size - pages->offset), 0, end - size);
+        file->is_stale = true;
+    }
+    if (done < pages->size && end < file->size && file->promised == 0 &&
+        greatest(file->grown, file->cut) <= io->changes) {
+        twins_lower(twins, file, end);
+        file->is_stale = true;
+    }
+}
+
+void twins_end_read(struct twins *twins, struct twin_io *io,
+                    const struct page_bytes *pages, char *buffer, size_t done)
+{
+    if (io->file == NULL)
+        return;
+    assert(pages->data == buffer || buffer == NULL);
+    pthread_mutex_lock(&twins->lock);
+    if (buffer != NULL) {
+        memset(buffer + done, 0, pages->size - done);
+        fit_to_size(twins, io, pages, buffer, done);
+        fill(twins, io->file, pages, io->ticket);
+    }
+    DL_DELETE(io->file->reads, io);
+    io->file->users--;
+    pthread_cond_broadcast(&twins->moved);
+    pthread_mutex_unlock(&twins->lock);
+}
+
+/*
+ * Writes. The kernel lets one at a time into a file, apart from those of O_DIRECT.
+ */
+
+static bool extends_stored_page(const struct twins *twins,
+                                const struct twin_file *file,
+                                const struct page_bytes *bytes)
+{
+    const struct twin *last = twin_find(twins, file, file->size);
+
+    return last != NULL && last->ticket != 0 &&
+           twin_record(twins, last)->is_stored &&
+           bytes->offset + bytes->size > file->size &&
+           bytes->offset < last->offset + twins->page;
+}
+
+void twins_begin_write(struct twins *twins, const struct page_bytes *bytes,
+                       bool is_cached, struct twin_io *io)
+{
+    struct twin_file *file;
+
+    *io = (struct twin_io){.is_cached = is_cached};
+    if (twins->nfiles == 0)
+        return;
+    file = io->file = begin_io(twins, bytes, is_cached);
+    if (file != NULL) {
+        file->promised = bytes->offset + bytes->size;
+        file->is_written = true;
+        io->is_filled = is_cached && !overlaps(file->dropped, bytes) &&
+                        !extends_stored_page(twins, file, bytes);
+        if (io->is_filled)
+            fill(twins, file, bytes, ++twins->ticket);
+    }
+    pthread_mutex_unlock(&twins->lock);
+}
+
+/* Return the pages of a write that may be in the cache. A cached write holds the lock
+ * of its last page if that was not there. */
+static struct byte_range cached_part(const struct twins *twins,
+                                     const struct twin_io *io,
+                                     const struct page_bytes *bytes)
+{
+    struct byte_range range = {0, 0};
+    struct page_bytes part;
+
+    for (size_t at = 0; at < bytes->size; at += part.size) {
+        const struct twin *twin =
+            twin_find(twins, io->file, bytes->offset + at);
+
+        part = part_at(twins, bytes, at);
+        if ((twin == NULL || twin->ticket == 0) && io->file->reads == NULL &&
+            (!io->is_cached || part.size < twins->page))
+            continue;
+        if (range.end == 0)
+            range.begin = part.offset;
+        range.end = part.offset + part.size;
+    }
+    return range;
+}
+
+struct byte_range twins_end_write(struct twins *twins, struct twin_io *io,
+                                  const struct page_bytes *bytes, bool is_done)
+{
+    struct twin_file *file = io->file;
+    struct byte_range range = {0, 0};
+
+    if (file == NULL)
+        return range;
+    pthread_mutex_lock(&twins->lock);
+    file->grown = ++*twins->config.changes;
+    if (is_done)
+        twins_raise(twins, file, bytes->offset + bytes->size);
+    else
+        file->is_stale = true;
+    if (!io->is_filled || overlaps(file->dropped, bytes))
+        range = cached_part(twins, io, bytes);
+    file->dropped = file->dropping;
+    file->promised = 0;
+    file->users--;
+    pthread_mutex_unlock(&twins->lock);
+    return range;
+}
+
+void twins_fill_late(struct twins *twins, const struct page_bytes *bytes)
+{
+    struct twin_file *file = twins_lock(twins, bytes->ino);
+
+    if (file != NULL)
+        fill(twins, file, bytes, ++twins->ticket);
+    pthread_mutex_unlock(&twins->lock);
+}
+
+/*
+ * Write-backs.
+ */
+
+static void warn_whole(struct twin_file *file, const struct page_bytes *part)
+{
+    if (!file->has_warned)
+        log_error("inode %#llx: the mapped page at %llu is written whole, which "
+                  "can undo other clients' writes to it",
+                  (unsigned long long)part->ino,
+                  (unsigned long long)part->offset);
+    file->has_warned = true;
+}
+
+/* Set a flag for each byte of one page that a program has changed. */
+static void compare(const struct twins *twins, const struct twin *twin,
+                    const struct page_bytes *part, char *flags)
+{
+    size_t at = part->offset - twin->offset;
+    const char *old = twin_bytes(twins, twin) + at;
+
+    for (size_t i = 0; i < part->size; i++)
+        flags[i] = part->data[i] != old[i];
+    for (size_t i = greatest(twin_record(twins, twin)->doubt, at) - at;
+         i < part->size; i++)
+        flags[i] &= part->data[i] != 0;
+}
+
+/* A write-back stops at the kernel's size. @return true if the twin goes on. */
+static bool doubt_rest(struct twins *twins, const struct twin *twin,
+                       uint64_t end)
+{
+    struct twin_record *record = twin_record(twins, twin);
+    size_t at = end - twin->offset;
+
+    if (is_zero(twin_bytes(twins, twin) + at, twins->page - at))
+        return false;
+    record->doubt = (uint32_t)least(record->doubt, at);
+    return true;
+}
+
+/* Hold or release the twins of a write-back, and compare if there are flags.
+ * @return true if the last page is in doubt. */
+static bool hold_twins(struct twins *twins, struct twin_file *file,
+                       const struct page_bytes *bytes, char *flags)
+{
+    struct page_bytes part;
+    bool is_doubted = false;
+
+    for (size_t at = 0; at < bytes->size; at += part.size) {
+        struct twin *twin = twin_find(twins, file, bytes->offset + at);
+
+        part = part_at(twins, bytes, at);
+        if (flags == NULL) {
+            if (twin != NULL && twin->writes > 0)
+                twin->writes--;
+        } else if (twin == NULL) {
+            warn_whole(file, &part);
+            memset(flags + at, 1, part.size);
+        } else {
+            twin->writes++;
+            twin_record(twins, twin)->is_stored = true;
+            compare(twins, twin, &part, flags + at);
+            is_doubted = doubt_rest(twins, twin, part.offset + part.size);
+        }
+    }
+    return is_doubted;
+}
+
+/* Add an extent to a run, if it has that run's length and stride. */
+static bool extend(struct capstan_run *run, uint64_t offset, uint64_t length)
+{
+    if (run->count == 1)
+        run->mem_stride = (int64_t)(run->stride = offset - run->offset);
+    if (length != run->length ||
+        offset != run->offset + run->count * run->stride)
+        return false;
+    run->count++;
+    return true;
+}
+
+static int write_flagged(struct capstan_file *handle,
+                         const struct page_bytes *bytes, const char *flags)
+{
+    struct capstan_run runs[RUNS_MAX];
+    size_t count = 0;
+
+    for (size_t at = 0, length; at < bytes->size; at += length + 1) {
+        length = strnlen(flags + at, bytes->size - at);
+        if (length == 0 ||
+            (count > 0 && extend(&runs[count - 1], bytes->offset + at, length)))
+            continue;
+        if (count == RUNS_MAX) {
+            int rc = capstan_file_writev_back(handle, runs, count);
+
+            if (rc != 0)
+                return rc;
+            count = 0;
+        }
+        runs[count] = (struct capstan_run){
+            .offset = bytes->offset + at,
+            .length = length,
+            .count = 1,
+            .memory = (void *)(uintptr_t)(bytes->data + at)};
+        count++;
+    }
+    return count > 0 ? capstan_file_writev_back(handle, runs, count) : 0;
+}
+
+int twins_write_back(struct twins *twins, const struct page_bytes *bytes,
+                     struct capstan_file *handle, char *flags)
+{
+    struct twin_file *file = twins_lock(twins, bytes->ino);
+    bool is_doubted;
+    int rc;
+
+    if (file == NULL) {
+        pthread_mutex_unlock(&twins->lock);
+        return -EINVAL;
+    }
+    file->users++;
+    file->is_stored = true;
+    twins->stored_ns = clock_now(clock_real());
+    twins->nbegun++;
+    is_doubted = hold_twins(twins, file, bytes, flags);
+    pthread_mutex_unlock(&twins->lock);
+    rc = write_flagged(handle, bytes, flags);
+    pthread_mutex_lock(&twins->lock);
+    if (rc == 0)
+        fill(twins, file, bytes, 0);
+    hold_twins(twins, file, bytes, NULL);
+    twins->nended++;
+    file->users--;
+    pthread_cond_broadcast(&twins->moved);
+    pthread_mutex_unlock(&twins->lock);
+    return rc != 0 ? rc : is_doubted;
+}

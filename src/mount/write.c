@@ -1,0 +1,270 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Changes the bytes of open files: writes, write-backs, copies and allocations.
+ *
+ * A write of the kernel (up to 1 MiB) is one call of the library, from where the request
+ * lies. With --close-to-open most writes are buffered instead (write_behind.h).
+ *
+ * Possible failure modes are the library's.
+ */
+#include "mount/file.h"
+
+#include "base/log.h"
+#include "base/mem.h"
+#include "mount/parked.h"
+#include "mount/set_id.h"
+
+#include <capstan/tier.h>
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <unistd.h>
+
+static bool may_wait(struct fuse_fs *fs, const struct open_file *file,
+                     const struct fuse_file_info *info)
+{
+    return file->behind.file != NULL &&
+           !(info->flags & (O_APPEND | O_DSYNC | O_DIRECT)) &&
+           !pages_are_bypassed(fs, file);
+}
+
+/* Prepares a change of the file's bytes that is not buffered. */
+static void begin_write(fuse_req_t req, struct open_file *file)
+{
+    behind_drain(fs_of(req)->behind, file->ino);
+    set_id_drop(req, file);
+    fs_enter_writer(req);
+    file->is_dirty = true;
+}
+
+/* A write(2) under way. */
+struct file_write {
+    fuse_req_t req;
+    struct open_file *file;
+    struct page_bytes bytes;
+    struct twin_io io;
+};
+
+static void answer_dropped(void *ctx, int rc)
+{
+    struct file_write *write = ctx;
+
+    fuse_reply_write(write->req, write->bytes.size);
+    free(write);
+}
+
+/* Not every kernel drops the pages that a write past them has made stale. */
+static bool park_write(const struct file_write *write, struct byte_range range)
+{
+    struct file_write *copy = mem_calloc(1, sizeof(*copy));
+
+    if (copy == NULL) {
+        pages_spoil(fs_of(write->req), write->bytes.ino);
+        return false;
+    }
+    *copy = *write;
+    parked_drop(fs_of(write->req), write->bytes.ino, range,
+                (struct sequel){answer_dropped, copy, NULL});
+    return true;
+}
+
+/* Answer a write that has succeeded, once no page is stale. */
+static void answer_write(void *ctx)
+{
+    struct file_write *write = ctx;
+    const struct page_bytes *bytes = &write->bytes;
+    struct fuse_fs *fs = fs_of(write->req);
+    struct byte_range stale = twins_end_write(fs->twins, &write->io, bytes, true);
+
+    if (write->io.file == NULL) {
+        pages_note_write(fs, bytes->ino, bytes->offset + bytes->size);
+        if (pages_are_bypassed(fs, write->file) &&
+            pages_are_mutable(fs, bytes->ino))
+            stale = (struct byte_range){bytes->offset, FILE_END};
+    }
+    if (stale.end != 0 && !write->io.is_cached && park_write(write, stale))
+        return;
+    if (stale.end != 0 && write->io.is_cached &&
+        !parked_drop_briefly(fs, bytes->ino, stale) && !write->io.is_filled)
+        twins_fill_late(fs->twins, bytes);
+    fuse_reply_write(write->req, bytes->size);
+}
+
+/* The kernel syncs only after writes through the page cache. O_SYNC includes the
+ * bit of O_DSYNC, and RWF_DSYNC sets it. */
+static bool must_sync(const struct open_file *file,
+                      const struct fuse_file_info *info)
+{
+    return (info->flags & O_DSYNC) &&
+           (!file->pages.is_cached || (info->flags & O_DIRECT));
+}
+
+/* No close follows the write of a mapped page, to tell of its error. So it is never
+ * buffered. */
+static void write_back(fuse_req_t req, struct open_file *open_file,
+                       const struct page_bytes *bytes)
+{
+    struct fuse_fs *fs = fs_of(req);
+    uint64_t end = bytes->offset + bytes->size;
+    struct capstan_file *file;
+    int rc = bytes->size <= WORKER_IO_MAX ? file_usable(open_file, &file) : -EINVAL;
+
+    if (rc == 0) {
+        begin_write(req, open_file);
+        rc = twins_write_back(fs->twins, bytes, file, worker_self()->buffer);
+    }
+    fs_changed(fs);
+    if (rc < 0) {
+        log_error("inode %#llx: %zu mapped bytes at %llu were not written: %s",
+                  (unsigned long long)bytes->ino, bytes->size,
+                  (unsigned long long)bytes->offset, strerror(capstan_errno(rc)));
+        fs_reply(req, rc);
+    } else {
+        fuse_reply_write(req, bytes->size);
+    }
+    if (rc != 0) /* the pages show what the servers lack, or the other way round */
+        parked_drop(fs, bytes->ino,
+                    (struct byte_range){rc < 0 ? bytes->offset : end - 1, end},
+                    (struct sequel){0});
+}
+
+static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
+                     size_t size, off_t offset, struct fuse_file_info *info)
+{
+    struct open_file *open_file = opens_of(info);
+    struct file_write write = {
+        req, open_file, .bytes = {ino, (uint64_t)offset, size, data}};
+    bool is_cached = info->lock_owner == 0;
+    struct fuse_fs *fs = fs_of(req);
+    struct append_hold *hold = NULL;
+    struct capstan_file *file;
+    size_t done;
+    int rc;
+
+    fs_changed(fs);
+    open_file->writer = info->lock_owner;
+    if (info->writepage) {
+        write_back(req, open_file, &write.bytes);
+        return;
+    }
+    rc = file_usable(open_file, &file);
+    if (rc == 0)
+        rc = behind_error(open_file);
+    if (rc == 0 && is_cached && size >= (size_t)getpagesize() &&
+        twins_are_open(fs->twins, ino))
+        pages_fill(req, open_file, 0);
+    twins_begin_write(fs->twins, &write.bytes, is_cached, &write.io);
+    if (rc == 0 && may_wait(fs, open_file, info)) {
+        set_id_drop(req, open_file);
+        open_file->is_dirty = true;
+        if (behind_write(req, open_file, &write.bytes, answer_write, &write))
+            return;
+    }
+    if (rc == 0) {
+        begin_write(req, open_file);
+        rc = info->flags & O_APPEND
+                 ? append_write(&fs->appends, file, data, size, &hold)
+                 : capstan_file_write(file, (uint64_t)offset, data, size, &done);
+    }
+    if (rc == 0 && must_sync(open_file, info))
+        rc = file_sync(req, open_file);
+    fs_changed(fs); /* a lookup meanwhile may have missed the write */
+    if (rc == -EDQUOT)
+        behind_note_quota(fs->behind, fs_writer(req).uid);
+    if (rc != 0) {
+        twins_end_write(fs->twins, &write.io, &write.bytes, false);
+        pages_spoil(fs, ino);
+        fs_reply(req, rc);
+    } else {
+        answer_write(&write);
+    }
+    append_hold(&fs->appends, hold);
+}
+
+/* Copies through the thread's buffer, up to the source's end or a signal. */
+static int copy_range(fuse_req_t req, struct capstan_file *from, uint64_t from_at,
+                      struct capstan_file *to, uint64_t to_at, size_t length,
+                      size_t *done)
+{
+    void *buffer = worker_self()->buffer;
+    size_t part, got = 0, put = 0;
+    int rc;
+
+    capstan_session_set_nowait(worker_self()->session, true);
+    do {
+        part = length - *done < WORKER_IO_MAX ? length - *done : WORKER_IO_MAX;
+        rc = capstan_file_read(from, from_at + *done, buffer, part, &got);
+        if (rc == 0 && got > 0)
+            rc = capstan_file_write(to, to_at + *done, buffer, got, &put);
+        if (rc == 0)
+            *done += got;
+    } while (rc == 0 && got == part && *done < length &&
+             !fuse_req_interrupted(req));
+    return rc;
+}
+
+/* After EOPNOTSUPP the kernel copies by itself, from the page cache. That is right
+ * for a sealed source, and so for an absent one. It also spares the target's mappings:
+ * after a copy here, Linux discards the first and last page with their stores. */
+static void op_copy_file_range(fuse_req_t req, fuse_ino_t from_ino, off_t from_at,
+                               struct fuse_file_info *from_info, fuse_ino_t to_ino,
+                               off_t to_at, struct fuse_file_info *to_info,
+                               size_t length, int flags)
+{
+    struct open_file *source = opens_of(from_info), *target = opens_of(to_info);
+    struct capstan_file *from = NULL, *to = NULL;
+    size_t done = 0;
+    int rc = source->pages.is_sealed || twins_may_be_dirty(fs_of(req)->twins, to_ino)
+                 ? -EOPNOTSUPP
+                 : file_usable(source, &from);
+
+    fs_changed(fs_of(req));
+    if (rc == 0)
+        rc = file_usable(target, &to);
+    if (rc == 0) {
+        behind_drain(fs_of(req)->behind, from_ino);
+        begin_write(req, target);
+        rc = copy_range(req, from, (uint64_t)from_at, to, (uint64_t)to_at, length,
+                        &done);
+        fs_changed(fs_of(req));
+    }
+    if (done > 0) {
+        twins_grow(fs_of(req)->twins, to_ino, (uint64_t)to_at + done);
+        pages_note_write(fs_of(req), to_ino, (uint64_t)to_at + done);
+        rc = target->is_sync ? file_sync(req, target) : 0;
+    }
+    if (rc != 0)
+        fs_reply(req, rc == -ENODATA ? -EOPNOTSUPP : rc);
+    else
+        fuse_reply_write(req, done);
+}
+
+/* The kernel has looked at offset and length, and whether it may be written. */
+static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset,
+                         off_t length, struct fuse_file_info *info)
+{
+    unsigned flags = mode != 0 ? CAPSTAN_ALLOCATE_KEEP_SIZE : 0;
+    struct open_file *open_file = opens_of(info);
+    struct capstan_file *file;
+    int rc = (mode & ~FALLOC_FL_KEEP_SIZE) != 0 ? -EOPNOTSUPP
+                                                : file_usable(open_file, &file);
+
+    fs_changed(fs_of(req));
+    if (rc == 0) {
+        begin_write(req, open_file);
+        rc = capstan_file_allocate(file, (uint64_t)offset, (uint64_t)length,
+                                   flags);
+        fs_changed(fs_of(req));
+    }
+    if (rc == 0 && mode == 0)
+        twins_grow(fs_of(req)->twins, ino, (uint64_t)(offset + length));
+    fs_reply(req, rc);
+}
+
+void fs_write_ops(struct fuse_lowlevel_ops *ops)
+{
+    ops->write = op_write;
+    ops->fallocate = op_fallocate;
+    ops->copy_file_range = op_copy_file_range;
+}
