@@ -29,6 +29,7 @@
 #include "client/io/pack.h"
 #include "client/io/blocks.h"
 #include "client/paths/dirs.h"
+#include "client/session/journal.h"
 #include "client/session/passes.h"
 #include "client/tier/tier.h"
 
@@ -259,7 +260,14 @@ static int read_secret(const struct cluster *cluster,
 int capstan_session_open(const struct capstan_options *options,
                          struct capstan_session **session_out)
 {
+    return cli_session_open_as(options, 0, session_out);
+}
+
+int cli_session_open_as(const struct capstan_options *options, uint64_t client,
+                        struct capstan_session **session_out)
+{
     struct cli_config config = {
+        .client = client,
         .net_driver = &net_real,
         .clock = clock_real(),
         .owns_cluster = true,

@@ -18,7 +18,7 @@ static void op_getattr(fuse_req_t req, fuse_ino_t node,
 {
     uint64_t ino = fs_ino(req, node);
     struct fuse_fs *fs = fs_of(req);
-    struct open_file *file = info != NULL ? (void *)(uintptr_t)info->fh : NULL;
+    struct open_file *file = info != NULL ? opens_of(req, info) : NULL;
     struct capstan_stat stat;
     uint64_t changes = fs->changes;
     struct loan loan = {0};

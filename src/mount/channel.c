@@ -1,10 +1,14 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "mount/channel.h"
 
+#include "base/mountinfo.h"
+#include "base/number.h"
 #include "mount/direct_mmap.h"
 #include "mount/twins.h"
 
+#include <errno.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 /* Read-ahead of absent files counts while it waits, though it takes no thread.
@@ -14,19 +18,17 @@
 #define OLD_REQUEST_PAGES 32u
 #define MINOR_NO_COPIES 44u /* Linux 6.16: a page itself is written back */
 
-int channel_mount(struct fuse_session *fuse, const char *point)
+static void save_init(const struct fuse_fs *fs, const struct request_slot *slot)
 {
-    if (fuse_session_mount(fuse, point) != 0) {
-        fprintf(stderr,
-                "capstan: %s: FUSE cannot mount it. The preload library needs "
-                "no FUSE: LD_PRELOAD=libcapstan_posix.so ls /capstan\n",
-                point);
-        return -1;
-    }
-    return direct_mmap_negotiate(fuse);
+    struct state_head *head = fs->state->head;
+    size_t len = least(requests_len(slot), sizeof(head->init));
+
+    head->is_mmap_direct = fs->is_mmap_direct;
+    memcpy(head->init, slot->request, len);
+    head->init_len = (uint32_t)len;
 }
 
-void channel_want(void *ctx, struct fuse_conn_info *conn)
+static void want_capabilities(void *ctx, struct fuse_conn_info *conn)
 {
     struct fuse_fs *fs = ctx;
     unsigned want = FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_PARALLEL_DIROPS |
@@ -50,4 +52,86 @@ void channel_want(void *ctx, struct fuse_conn_info *conn)
         twins_trust_drops(fs->twins);
     if (!fs->is_mmap_direct)
         fs->has_pages = true;
+    if (worker_self() != NULL)
+        save_init(fs, worker_self()->slot);
+}
+
+static struct fuse_session *new_session(const char *options,
+                                        const struct fuse_lowlevel_ops *ops,
+                                        struct fuse_fs *fs)
+{
+    struct fuse_args args = FUSE_ARGS_INIT(0, NULL);
+    struct fuse_session *fuse = NULL;
+
+    if (options == NULL || fuse_opt_add_arg(&args, "capstan-fuse") != 0 ||
+        fuse_opt_add_arg(&args, "-o") != 0 ||
+        fuse_opt_add_arg(&args, options) != 0)
+        mount_fail("mount", strerror(ENOMEM));
+    else
+        fuse = fuse_session_new(&args, ops, sizeof(*ops), fs);
+    fuse_opt_free_args(&args);
+    return fuse;
+}
+
+/* The kernel lets everybody open a device file, so those need the option `dev`. A
+ * later option overrides an earlier one. @return NULL without memory. */
+static char *kernel_options(const struct mount_options *given)
+{
+    char *fsname = NULL, *options = NULL, *escaped = NULL;
+
+    if (asprintf(&fsname, "fsname=" MOUNTINFO_SOURCE "%s", given->cluster) < 0)
+        return NULL;
+    if (fuse_opt_add_opt_escaped(&escaped, fsname) != 0 ||
+        asprintf(&options, "%s,subtype=capstan,max_read=%u%s%s%s", escaped,
+                 WORKER_IO_MAX, geteuid() == 0 ? ",allow_other,nodev,suid" : "",
+                 given->for_kernel != NULL ? "," : "",
+                 given->for_kernel != NULL ? given->for_kernel : "") < 0)
+        options = NULL;
+    free(fsname);
+    free(escaped);
+    return options;
+}
+
+struct fuse_session *channel_mount(const struct mount_options *given)
+{
+    char *options = kernel_options(given);
+    struct fuse_session *fuse =
+        new_session(options, &(struct fuse_lowlevel_ops){.init = NULL}, NULL);
+
+    free(options);
+    if (fuse == NULL || fuse_session_mount(fuse, given->point) == 0)
+        return fuse;
+    mount_fail(given->point, "FUSE cannot mount it. The preload library needs no "
+                             "FUSE: LD_PRELOAD=libcapstan_posix.so ls /capstan");
+    fuse_session_destroy(fuse);
+    return NULL;
+}
+
+struct fuse_session *channel_attach(struct fuse_fs *fs, int device)
+{
+    struct fuse_lowlevel_ops ops;
+    struct fuse_session *fuse;
+    char text[32];
+
+    fs_ops(&ops);
+    ops.init = want_capabilities;
+    snprintf(text, sizeof(text), "max_read=%u", WORKER_IO_MAX);
+    fuse = new_session(text, &ops, fs);
+    snprintf(text, sizeof(text), "/dev/fd/%d", device);
+    return fuse != NULL && fuse_session_mount(fuse, text) == 0 &&
+                   direct_mmap_negotiate(fuse) == 0
+               ? fuse
+               : NULL;
+}
+
+/* The kernel refuses the answer with ENOENT, which libfuse ignores. */
+void channel_resume(struct fuse_fs *fs)
+{
+    struct state_head *head = fs->state->head;
+
+    if (head->init_len == 0)
+        return;
+    fs->is_mmap_direct = head->is_mmap_direct != 0;
+    fuse_session_process_buf(
+        fs->fuse, &(struct fuse_buf){.size = head->init_len, .mem = head->init});
 }

@@ -10,7 +10,7 @@
  * Possible failure modes are: entries that come and go (seen or not); a target
  * that does not answer (an error, never a silent part).
  */
-#include "mount/fs.h"
+#include "mount/dir.h"
 
 #include "base/mem.h"
 #include "posix/attr.h"
@@ -38,6 +38,7 @@ struct item {
 };
 
 struct open_dir {
+    struct handle_record *record;
     uint64_t ino;
     uint64_t parent;
     pthread_mutex_t lock; /* guards what follows */
@@ -49,45 +50,66 @@ struct open_dir {
     char names[NAMES_ROOM];
 };
 
-static struct open_dir *opened(const struct fuse_file_info *info)
+static struct open_dir *opened(fuse_req_t req, const struct fuse_file_info *info)
 {
-    return (struct open_dir *)(uintptr_t)info->fh;
+    return handles_find(&fs_of(req)->handles, info->fh);
+}
+
+int dir_restore(struct fuse_fs *fs, struct handle_record *record)
+{
+    struct open_dir *dir = mem_grow(NULL, 1, sizeof(*dir));
+
+    if (dir == NULL)
+        return -ENOMEM;
+    memset(dir, 0, offsetof(struct open_dir, items));
+    dir->record = record;
+    dir->ino = record->ino;
+    dir->parent = record->parent;
+    pthread_mutex_init(&dir->lock, NULL);
+    handles_commit(&fs->handles, record, dir);
+    return 0;
+}
+
+static void close_dir(struct fuse_fs *fs, struct open_dir *dir)
+{
+    if (dir == NULL) /* the last daemon has closed it */
+        return;
+    handles_give(&fs->handles, dir->record);
+    pthread_mutex_destroy(&dir->lock);
+    free(dir);
 }
 
 static void op_opendir(fuse_req_t req, fuse_ino_t node,
                        struct fuse_file_info *info)
 {
     uint64_t ino = fs_ino(req, node);
-    struct open_dir *dir = mem_grow(NULL, 1, sizeof(*dir));
+    struct fuse_fs *fs = fs_of(req);
+    struct handle_record *record = handles_take(&fs->handles, ino);
     struct capstan_session *session = fs_enter(req);
     struct capstan_dir *listing;
     struct capstan_stat stat;
-    int rc = -ENOMEM;
+    int rc = record != NULL ? capstan_inode_dir_open(session, ino, &listing) : -ENFILE;
 
-    if (dir != NULL)
-        rc = capstan_inode_dir_open(session, ino, &listing);
+    if (rc == 0) {
+        capstan_dir_close(&listing);
+        rc = capstan_lookup_at(session, ino, "..", CAPSTAN_LOOKUP_QUICK, &stat);
+        record->parent = rc == 0 ? stat.ino : ino;
+        rc = dir_restore(fs, record);
+    }
     if (rc != 0) {
-        free(dir);
+        handles_give(&fs->handles, record);
         fs_reply(req, rc);
         return;
     }
-    capstan_dir_close(&listing);
-    memset(dir, 0, offsetof(struct open_dir, items));
-    dir->ino = dir->parent = ino;
-    if (capstan_lookup_at(session, ino, "..", CAPSTAN_LOOKUP_QUICK, &stat) == 0)
-        dir->parent = stat.ino;
-    pthread_mutex_init(&dir->lock, NULL);
-    info->fh = (uintptr_t)dir;
-    fuse_reply_open(req, info);
+    info->fh = record->fh;
+    if (fuse_reply_open(req, info) != 0)
+        close_dir(fs, handles_find(&fs->handles, info->fh));
 }
 
 static void op_releasedir(fuse_req_t req, fuse_ino_t ino,
                           struct fuse_file_info *info)
 {
-    struct open_dir *dir = opened(info);
-
-    pthread_mutex_destroy(&dir->lock);
-    free(dir);
+    close_dir(fs_of(req), opened(req, info));
     fs_reply(req, 0);
 }
 
@@ -213,7 +235,7 @@ static int fill(struct out *out, struct open_dir *dir, uint64_t cookie)
 static void op_readdir(fuse_req_t req, fuse_ino_t ino, size_t room,
                        off_t offset, struct fuse_file_info *info)
 {
-    struct open_dir *dir = opened(info);
+    struct open_dir *dir = opened(req, info);
     struct out out = {.req = req};
     int rc;
 
@@ -231,7 +253,7 @@ static void op_readdir(fuse_req_t req, fuse_ino_t ino, size_t room,
 static void op_fsyncdir(fuse_req_t req, fuse_ino_t ino, int is_data_only,
                         struct fuse_file_info *info)
 {
-    fs_reply(req, capstan_sync_names(fs_enter_checked(req), opened(info)->ino));
+    fs_reply(req, capstan_sync_names(fs_enter_checked(req), opened(req, info)->ino));
 }
 
 void fs_dir_ops(struct fuse_lowlevel_ops *ops)

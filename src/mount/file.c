@@ -63,7 +63,6 @@ static int keep(fuse_req_t req, struct capstan_file *file,
     open_file->is_set_id = (stat->mode & (S_ISUID | S_ISGID)) != 0;
     open_file->may_have_caps = fs->is_shared && !capstan_file_lacks_xattrs(file);
     open_file->is_sync = (info->flags & O_DSYNC) != 0;
-    info->fh = (uintptr_t)open_file;
     rc = pages_open(req, open_file, stat, is_fresh, info);
     if (rc < 0) {
         end_open(fs, open_file);
@@ -71,6 +70,10 @@ static int keep(fuse_req_t req, struct capstan_file *file,
     }
     if (open_file->flags & CAPSTAN_OPEN_WRITE)
         behind_open(fs->behind, open_file);
+    open_file->record->is_cached = open_file->pages.is_cached;
+    open_file->record->is_sealed = open_file->pages.is_sealed;
+    open_file->record->is_sync = open_file->is_sync;
+    info->fh = handles_commit(&fs->handles, open_file->record, open_file);
 #if FUSE_VERSION >= FUSE_MAKE_VERSION(3, 11) /* saves a request */
     /* closing then has no locks to end, and nothing to bring to the device; only a
      * rewrite needs to know whether its program was killed */
@@ -79,6 +82,25 @@ static int keep(fuse_req_t req, struct capstan_file *file,
                      !(open_file->flags & CAPSTAN_OPEN_WRITE));
 #endif
     return rc;
+}
+
+/* What is not known any more is taken to need care. */
+int file_restore(struct fuse_fs *fs, struct handle_record *record)
+{
+    struct open_file *file;
+    int rc = opens_restore(fs->opens, record, &file);
+
+    if (rc != 0)
+        return rc;
+    file->is_set_id = true;
+    file->may_have_caps = fs->is_shared;
+    file->is_dirty = (file->flags & CAPSTAN_OPEN_WRITE) != 0;
+    file->is_sync = record->is_sync;
+    handles_commit(&fs->handles, record, file);
+    if (file->flags & CAPSTAN_OPEN_WRITE)
+        behind_open(fs->behind, file);
+    rc = pages_restore(fs, file);
+    return rc != 0 ? rc : fs_locks_restore(fs, file);
 }
 
 /* As it was looked up for this very open(2). @return -ENOENT: it was not, or
@@ -137,7 +159,7 @@ static int open_ino(fuse_req_t req, fuse_ino_t ino, unsigned flags,
  * reads they will not see, but the program does not wait for that. */
 static bool reply_open(fuse_req_t req, const struct fuse_file_info *info)
 {
-    struct open_file *file = opens_of(info);
+    struct open_file *file = opens_of(req, info);
     struct fuse_fs *fs = fs_of(req);
     bool is_use = file->pages.is_use;
     uint64_t ino = file->ino;
@@ -154,6 +176,7 @@ static bool reply_open(fuse_req_t req, const struct fuse_file_info *info)
 struct open_answer {
     fuse_req_t req;
     struct fuse_file_info info;
+    struct open_file *file;
 };
 
 static void answer_open(void *ctx, int rc)
@@ -164,7 +187,7 @@ static void answer_open(void *ctx, int rc)
     if (rc != 0)
         fs_reply(answer->req, rc);
     if (rc != 0 || fuse_reply_open(answer->req, &answer->info) != 0)
-        end_open(fs, opens_of(&answer->info));
+        end_open(fs, answer->file);
     free(answer);
 }
 
@@ -172,7 +195,7 @@ static void answer_open(void *ctx, int rc)
 static void park_open(fuse_req_t req, const struct fuse_file_info *info)
 {
     struct open_answer *answer = mem_calloc(1, sizeof(*answer));
-    struct open_file *file = opens_of(info);
+    struct open_file *file = opens_of(req, info);
 
     if (answer == NULL) {
         end_open(fs_of(req), file);
@@ -181,7 +204,7 @@ static void park_open(fuse_req_t req, const struct fuse_file_info *info)
     }
     if (file->pages.is_use)
         capstan_inode_used(worker_self()->session, file->ino);
-    *answer = (struct open_answer){req, *info};
+    *answer = (struct open_answer){req, *info, file};
     parked_refresh(fs_of(req), &file->pages.state,
                    (struct sequel){answer_open, answer, req});
 }
@@ -222,13 +245,21 @@ static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *info)
         log_warn("inode %#llx is sealed; `capstan unseal` makes it writable",
                  (unsigned long long)ino);
     if (rc == 0)
-        opens_of(info)->is_announced = is_announced;
+        opens_of(req, info)->record->is_announced = is_announced;
     if (rc != 0)
         fs_reply(req, rc);
     else if (reply_open(req, info))
         return;
     if (is_announced && rc != -ETIMEDOUT)
         capstan_xattr_remove(session, ino, OWN_XATTR_WRITING);
+}
+
+/* Open a file that the last daemon has made, whatever its mode allows. */
+static int open_made(fuse_req_t req, uint64_t ino, unsigned flags,
+                     struct capstan_file **file, struct capstan_stat *stat)
+{
+    flags &= CAPSTAN_OPEN_READ | CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_NOSYNC;
+    return capstan_inode_open(fs_enter_checked(req), ino, flags, file, stat);
 }
 
 static void op_create(fuse_req_t req, fuse_ino_t parent, const char *name,
@@ -239,7 +270,7 @@ static void op_create(fuse_req_t req, fuse_ino_t parent, const char *name,
         attr_access(info->flags) | CAPSTAN_OPEN_NOSYNC | CAPSTAN_OPEN_CREATE;
     struct capstan_layout layout = {.mode = fs_mode(req, mode)};
     struct fuse_fs *fs = fs_of(req);
-    uint64_t mark = behind_mark(fs->behind);
+    uint64_t mark = behind_mark(fs->behind), made;
     struct fuse_entry_param entry;
     struct capstan_file *file;
     struct capstan_stat stat;
@@ -250,8 +281,12 @@ static void op_create(fuse_req_t req, fuse_ino_t parent, const char *name,
         flags |= CAPSTAN_OPEN_EXCL;
     if ((info->flags & O_TRUNC) && (flags & CAPSTAN_OPEN_WRITE))
         flags |= CAPSTAN_OPEN_TRUNCATE;
-    rc = capstan_create_at(fs_enter_change(req), dir, name, flags, &layout,
-                           &file, &stat);
+    rc = fs_earlier_result(req, &made);
+    if (rc == 0 && made != 0)
+        rc = open_made(req, made, flags, &file, &stat);
+    else if (rc == 0 || rc == -EAGAIN) /* at most an old file was announced */
+        rc = capstan_create_at(fs_enter_change(req), dir, name, flags, &layout,
+                               &file, &stat);
     if (rc == 0 &&
         (rc = fs_change_result(req, fs_settle(req, mark, &stat))) != 0)
         capstan_file_close(&file);
@@ -262,7 +297,7 @@ static void op_create(fuse_req_t req, fuse_ino_t parent, const char *name,
         fs_reply(req, fs_make_result(req, dir, rc));
         return;
     }
-    opens_of(info)->is_announced =
+    opens_of(req, info)->record->is_announced =
         (flags & CAPSTAN_OPEN_WRITE) && env_switch(ENV_ANNOUNCE, false) &&
         capstan_xattr_set(worker_self()->session, stat.ino, OWN_XATTR_WRITING, "",
                           0, 0) == 0;
@@ -270,17 +305,17 @@ static void op_create(fuse_req_t req, fuse_ino_t parent, const char *name,
     pages_note_caps(fs, stat.ino, !capstan_file_lacks_xattrs(file));
     fs_entry_set(fs, &entry, &stat);
     if (fuse_reply_create(req, &entry, info) != 0)
-        end_open(fs, opens_of(info));
+        end_open(fs, handles_find(&fs->handles, info->fh));
 }
 
 static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
                     struct fuse_file_info *info)
 {
-    const struct file_read read = {.file = opens_of(info),
+    const struct file_read read = {.file = opens_of(req, info),
                                    .offset = (uint64_t)offset,
                                    .size = least(size, WORKER_IO_MAX),
                                    .is_for_pages = info->lock_owner == 0};
-    int rc = fs_locks_check(opens_of(info));
+    int rc = fs_locks_check(opens_of(req, info));
 
     if (rc != 0) {
         fs_reply(req, rc);
@@ -315,7 +350,7 @@ int fs_file_resize(fuse_req_t req, struct fuse_file_info *info, uint64_t size,
 {
     struct capstan_session *session = fs_enter_checked(req);
     struct capstan_file *file;
-    int rc = file_usable(opens_of(info), &file);
+    int rc = file_usable(opens_of(req, info), &file);
 
     if (rc == 0)
         rc = capstan_file_truncate(file, size);
@@ -336,14 +371,14 @@ static void op_fsync(fuse_req_t req, fuse_ino_t ino, int is_data_only,
         return;
     }
     append_end(&fs_of(req)->appends, ino);
-    rc = file_sync(req, opens_of(info));
+    rc = file_sync(req, opens_of(req, info));
     fs_reply(req, rc != 0 ? rc : capstan_sync_names(fs_enter_checked(req), 0));
 }
 
 static void op_flush(fuse_req_t req, fuse_ino_t ino,
                      struct fuse_file_info *info)
 {
-    struct open_file *open_file = opens_of(info);
+    struct open_file *open_file = opens_of(req, info);
     bool is_due;
     int rc, lost;
 
@@ -352,9 +387,9 @@ static void op_flush(fuse_req_t req, fuse_ino_t ino,
         return;
     }
     is_due = open_file->is_dirty && !fs_of(req)->is_lazy;
-    if (open_file->is_announced &&
+    if (open_file->record->is_announced &&
         (open_file->writer == 0 || open_file->writer == info->lock_owner))
-        open_file->is_killed = procs_is_dying(fuse_req_ctx(req)->pid);
+        open_file->record->is_killed = procs_is_dying(fuse_req_ctx(req)->pid);
     if (open_file->flags & CAPSTAN_OPEN_WRITE)
         append_end(&fs_of(req)->appends, ino);
     if (!is_due && open_file->behind.file != NULL)
@@ -367,21 +402,21 @@ static void op_flush(fuse_req_t req, fuse_ino_t ino,
 static void op_release(fuse_req_t req, fuse_ino_t ino,
                        struct fuse_file_info *info)
 {
-    if (info->fh == FLUSH_HANDLE) {
+    if (opens_of(req, info) == NULL) { /* also FLUSH_HANDLE */
         fs_reply(req, 0);
         return;
     }
-    fs_locks_release(fs_of(req), opens_of(info));
-    if (opens_of(info)->is_announced) {
+    fs_locks_release(fs_of(req), opens_of(req, info));
+    if (opens_of(req, info)->record->is_announced) {
         fs_enter_writer(req);
-        if (opens_of(info)->is_killed)
+        if (opens_of(req, info)->record->is_killed)
             capstan_xattr_set(worker_self()->session, ino, OWN_XATTR_WRITING,
                               OWN_XATTR_KILLED, strlen(OWN_XATTR_KILLED),
                               CAPSTAN_XATTR_REPLACE);
         else
             capstan_xattr_remove(worker_self()->session, ino, OWN_XATTR_WRITING);
     }
-    end_open(fs_of(req), opens_of(info));
+    end_open(fs_of(req), opens_of(req, info));
     fs_reply(req, 0);
 }
 

@@ -10,6 +10,10 @@
 
 #include "mount/open.h"
 
+/** Open a file again that the last daemon has left; in the main thread.
+ *  @return 0, -ENOMEM or -EINVAL. */
+int file_restore(struct fuse_fs *fs, struct handle_record *record);
+
 /** Get the file in the thread's session, unless it has lost its locks. */
 int file_usable(struct open_file *open_file, struct capstan_file **file_out);
 

@@ -79,9 +79,9 @@ bool flush_answer_lookup(fuse_req_t req)
     if (ino == 0)
         return false;
     notify_void(fs_of(req)->fuse, ino);
-    fuse_reply_entry(req, &(struct fuse_entry_param){
-                              .ino = ino,
-                              .attr = {.st_ino = ino, .st_mode = S_IFREG}});
+    fuse_reply_entry(
+        req, &(struct fuse_entry_param){
+                 .ino = ino, .attr = {.st_ino = ino, .st_mode = S_IFREG}});
     return true;
 }
 

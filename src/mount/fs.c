@@ -57,7 +57,7 @@ static struct capstan_session *fresh_session(fuse_req_t req)
     if (self->epoch != epoch)
         capstan_session_forget(self->session);
     self->epoch = epoch;
-    capstan_session_share_names(self->session, &fs_of(req)->unsynced_names);
+    capstan_session_share_names(self->session, fs_of(req)->unsynced_names);
     return self->session;
 }
 
@@ -120,6 +120,14 @@ struct capstan_session *fs_enter_change(fuse_req_t req)
 {
     fs_changed(fs_of(req));
     return fs_enter(req);
+}
+
+int fs_earlier_result(fuse_req_t req, uint64_t *ino_out)
+{
+    uint64_t ino;
+
+    return capstan_journal_outcome(fresh_session(req),
+                                   ino_out != NULL ? ino_out : &ino);
 }
 
 int fs_make_result(fuse_req_t req, uint64_t dir, int rc)

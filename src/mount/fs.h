@@ -31,6 +31,7 @@
 #include <capstan/unsynced.h>
 
 #include "mount/append.h"
+#include "mount/handles.h"
 #include "mount/threads.h"
 #include "mount/keep.h"
 #include "mount/nodes.h"
@@ -54,6 +55,9 @@ struct flushes {
 
 struct fuse_fs {
     const char *point;
+    struct state *state;
+    struct requests requests;
+    struct handles handles;
     const struct capstan_options *options; /* of all sessions */
     double cache_sec;    /* how long the kernel may keep directories' names */
     uint32_t timeout_ms; /* as in capstan_options */
@@ -81,7 +85,7 @@ struct fuse_fs {
     struct capstan_grants *grants;
     uint64_t holder; /* of its grants, and of its leases on entries */
     struct appends appends;
-    struct capstan_unsynced_names unsynced_names; /* of all sessions */
+    struct capstan_unsynced_names *unsynced_names; /* of all sessions */
     atomic_uint_fast64_t changes; /* operations that changed or locked */
     atomic_uint_fast64_t epoch;   /* and those that other sessions, which
                                      remember directories, must hear of */
@@ -108,6 +112,13 @@ struct capstan_cred fs_writer(fuse_req_t req);
 
 /** As fs_enter(), for an operation that changes something. */
 struct capstan_session *fs_enter_change(fuse_req_t req);
+
+/**
+ * Tell whether the last daemon has made the change that this request asks for.
+ * @param ino_out  the inode that it has made; may be NULL.
+ * @return as capstan_journal_outcome(): -EAGAIN if it is yet to be made.
+ */
+int fs_earlier_result(fuse_req_t req, uint64_t *ino_out);
 
 /** A change has ended, or a lock was granted: before the answer. Attributes that
  *  were asked for earlier are not used any more. */

@@ -13,7 +13,7 @@
 int item_pool_init(struct item_pool *pool, size_t capacity)
 {
     *pool = (struct item_pool){.taken = mem_calloc(capacity / 64 + 1, 8),
-                          .capacity = capacity};
+                               .capacity = capacity};
     return pool->taken != NULL ? 0 : -ENOMEM;
 }
 

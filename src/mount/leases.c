@@ -55,7 +55,9 @@ static struct capstan_session *need_session(struct leases *leases)
 
     if (*session != NULL)
         return *session;
-    if (capstan_session_open(leases->options, session) == 0)
+    if (capstan_journal_open(leases->options,
+                             &leases->locked.fs->state->head->leases,
+                             session) == 0)
         capstan_session_ignore_own_changes(*session, leases->locked.fs->holder);
     else if (!leases->has_failed)
         log_error("a session for locks and open files: %s",
@@ -125,7 +127,7 @@ static void answer_grant(void *ctx, int rc)
     struct lock_request *request = ctx;
 
     fs_reply(request->req, rc);
-    free(request);
+    lock_request_free(request);
 }
 
 /* Answer a granted lock, once the kernel has dropped what may be stale. */
@@ -190,6 +192,8 @@ static void *serve(void *ctx)
     struct leases *leases = ctx;
     uint64_t until_ns = 0;
 
+    if (leases->locked.files != NULL)
+        need_session(leases);
     while (take_arrived(leases, until_ns)) {
         bool has_calls = false;
 
@@ -229,7 +233,9 @@ int leases_start(struct fuse_fs *fs, const struct capstan_options *options)
                               .locked.fs = fs,
                               .lock = PTHREAD_MUTEX_INITIALIZER,
                               .changed = PTHREAD_COND_INITIALIZER};
-    rc = -pthread_create(&leases->thread, NULL, serve, leases);
+    rc = lock_leases_restore(&leases->locked);
+    if (rc == 0)
+        rc = -pthread_create(&leases->thread, NULL, serve, leases);
     if (rc == 0)
         fs->leases = leases;
     else

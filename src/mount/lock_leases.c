@@ -45,23 +45,27 @@
 #define DEADLOCK_STEPS 10 /* as Linux */
 
 struct locked_file {
-    uint64_t ino;
+    struct lock_set set; /* its ino is the key */
+    struct lock_records *saved;
     UT_hash_handle hh;
-    struct lock_table table;
     struct lock_request *queue;
     struct capstan_lease_call *call; /* or NULL */
     enum capstan_locks_how how;      /* of that call */
     struct lock_request *current;    /* waits for it; or NULL */
     uint64_t sent_ns;
-    uint64_t until_ns;   /* of the lease; 0: none is needed */
     uint64_t renew_ns;   /* when to tell the table; 0: no need */
     uint64_t closing_ns; /* when the marks of closing locks end */
-    bool is_local;       /* the home keeps no locks */
 };
 
 static uint64_t now(void)
 {
     return clock_now(clock_real());
+}
+
+void lock_request_free(struct lock_request *request)
+{
+    requests_end(request->requests, request->deferred);
+    free(request);
 }
 
 static void finish(struct lock_request *request, int rc)
@@ -73,7 +77,7 @@ static void finish(struct lock_request *request, int rc)
     if (request->req != NULL)
         fs_reply(request->req,
                  request->verb == LOCK_CLOSE ? request->close_rc : rc);
-    free(request);
+    lock_request_free(request);
 }
 
 /*
@@ -93,7 +97,7 @@ static void finish_test(struct lock_request *request,
                          : (off_t)(conflict->last - conflict->first + 1),
             .l_pid = pid};
     fuse_reply_lock(request->req, &lock);
-    free(request);
+    lock_request_free(request);
 }
 
 /*
@@ -102,8 +106,8 @@ static void finish_test(struct lock_request *request,
 
 static void tell_users(const struct locked_file *file, uint64_t until_ns)
 {
-    for (size_t i = 0; i < file->table.count; i++)
-        atomic_store(&file->table.locks[i].user->until_ns, until_ns);
+    for (size_t i = 0; i < file->set.table.count; i++)
+        atomic_store(&file->set.table.locks[i].user->until_ns, until_ns);
 }
 
 /*
@@ -116,13 +120,13 @@ static void retell_users(const struct locked_file *file,
     for (size_t i = 0; i < count; i++) {
         size_t at = 0;
 
-        while (at < file->table.count &&
-               file->table.locks[at].user != before[i])
+        while (at < file->set.table.count &&
+               file->set.table.locks[at].user != before[i])
             at++;
-        if (at == file->table.count)
+        if (at == file->set.table.count)
             atomic_store(&before[i]->until_ns, 0);
     }
-    tell_users(file, file->until_ns);
+    tell_users(file, file->set.until_ns);
 }
 
 static bool is_lost(const struct lock_request *request)
@@ -146,34 +150,36 @@ static int change_table(struct locked_file *file,
     const struct held_lock *lock = &request->lock;
     struct lock_user *before[CAPSTAN_LOCKS_MAX];
     bool is_unlock = request->verb == LOCK_UNSET, shrinks;
-    size_t count = file->table.count;
+    size_t count = file->set.table.count;
     int rc = 0;
 
     for (size_t i = 0; i < count; i++)
-        before[i] = file->table.locks[i].user;
+        before[i] = file->set.table.locks[i].user;
     if (request->verb == LOCK_CLOSE) {
-        shrinks = lock_table_close(&file->table, lock->owner, lock->user);
+        shrinks = lock_table_close(&file->set.table, lock->owner, lock->user);
         file->closing_ns = now() + CLOSING_NS;
     } else if (request->verb == LOCK_RELEASE) {
-        shrinks = lock_table_release(&file->table, lock->user);
+        shrinks = lock_table_release(&file->set.table, lock->user);
     } else {
-        shrinks = lock_table_would_shrink(&file->table, lock, is_unlock);
-        rc = lock_table_set(&file->table, lock, is_unlock, TABLE_MAX);
+        shrinks = lock_table_would_shrink(&file->set.table, lock, is_unlock);
+        rc = lock_table_set(&file->set.table, lock, is_unlock, TABLE_MAX);
     }
     retell_users(file, before, count);
+    lock_records_save(file->saved, &file->set);
     if (shrinks)
         wake_waiters(file);
-    return rc != 0 ? rc : shrinks && !file->is_local;
+    return rc != 0 ? rc : shrinks && !file->set.is_local;
 }
 
 static void lose(struct locked_file *file, const char *why)
 {
     log_error("the locks on inode %#llx are lost: %s; the files that held them "
               "fail until they are opened again",
-              (unsigned long long)file->ino, why);
+              (unsigned long long)file->set.ino, why);
+    lock_records_lose(file->saved, &file->set);
     tell_users(file, LOCK_USER_LOST);
-    file->table.count = 0;
-    file->until_ns = 0;
+    file->set.table.count = 0;
+    file->set.until_ns = 0;
     file->renew_ns = now(); /* the home may have them yet */
     wake_waiters(file);
 }
@@ -187,14 +193,15 @@ static bool can_be_retaken(const struct held_lock *lock)
 /* Handle the end of a file's lease. @return false: its locks are lost. */
 static bool lapse(struct locked_file *file, const char *why)
 {
-    for (size_t i = 0; i < file->table.count; i++) {
-        if (!can_be_retaken(&file->table.locks[i])) {
+    for (size_t i = 0; i < file->set.table.count; i++) {
+        if (!can_be_retaken(&file->set.table.locks[i])) {
             lose(file, why);
             return false;
         }
-        file->table.locks[i].user->lapses++;
+        file->set.table.locks[i].user->lapses++;
     }
-    file->until_ns = LAPSED_NS;
+    file->set.until_ns = LAPSED_NS;
+    lock_records_save(file->saved, &file->set);
     tell_users(file, LAPSED_NS);
     return true;
 }
@@ -216,16 +223,18 @@ static void start_call(struct lock_leases *all, struct locked_file *file,
                        enum capstan_locks_how how, struct lock_request *request)
 {
     struct capstan_range_lock locks[CAPSTAN_LOCKS_MAX];
-    struct capstan_locks set = {file->ino, how, locks, 0};
+    struct capstan_locks set = {file->set.ino, how, locks, 0};
 
-    for (size_t i = 0; how != CAPSTAN_LOCKS_TEST && i < file->table.count; i++)
-        locks[set.count++] = public_lock(&file->table.locks[i].range);
+    for (size_t i = 0; how != CAPSTAN_LOCKS_TEST && i < file->set.table.count;
+         i++)
+        locks[set.count++] = public_lock(&file->set.table.locks[i].range);
     if (how != CAPSTAN_LOCKS_KEEP && request != NULL)
         locks[set.count++] = public_lock(&request->lock.range);
     file->sent_ns = now();
     file->how = how;
     if (how == CAPSTAN_LOCKS_KEEP)
-        file->renew_ns = file->table.count > 0 ? file->sent_ns + RENEW_NS : 0;
+        file->renew_ns =
+            file->set.table.count > 0 ? file->sent_ns + RENEW_NS : 0;
     if (all->session != NULL &&
         capstan_locks_start(all->session, &set, &file->call) == 0)
         file->current = request;
@@ -260,7 +269,7 @@ static bool drop_flock(struct locked_file *file,
     struct lock_request unlock = {.verb = LOCK_UNSET, .lock = request->lock};
 
     if (!(request->lock.range.flags & FILE_LOCK_FLOCK) ||
-        !lock_table_would_shrink(&file->table, &request->lock, true))
+        !lock_table_would_shrink(&file->set.table, &request->lock, true))
         return false;
     if (change_table(file, &unlock) > 0)
         file->renew_ns = now();
@@ -283,8 +292,9 @@ static void refuse(struct locked_file *file, struct lock_request *request,
 
 static void renewed(struct locked_file *file)
 {
-    file->until_ns = file->sent_ns + CAPSTAN_LEASE_MS * NS_PER_MS;
-    tell_users(file, file->until_ns);
+    file->set.until_ns = file->sent_ns + CAPSTAN_LEASE_MS * NS_PER_MS;
+    lock_records_renew(&file->set);
+    tell_users(file, file->set.until_ns);
 }
 
 static void go_local(struct lock_leases *all, struct locked_file *file)
@@ -292,8 +302,8 @@ static void go_local(struct lock_leases *all, struct locked_file *file)
     if (!all->has_warned)
         log_warn("locks hold within this mount only, until the cluster's "
                  "upgrade is finished (`capstan upgrade finish`)");
-    all->has_warned = file->is_local = true;
-    file->until_ns = file->renew_ns = 0;
+    all->has_warned = file->set.is_local = true;
+    file->set.until_ns = file->renew_ns = 0;
 }
 
 /* Handle the answer to a call that asked for a lock, or tested for one. */
@@ -303,7 +313,7 @@ static void take_verdict(struct lock_leases *all, struct locked_file *file,
 {
     struct file_lock conflict = {theirs->first, theirs->last, theirs->flags};
 
-    if (rc == -ENOTSUP && file->table.count == 0) {
+    if (rc == -ENOTSUP && file->set.table.count == 0) {
         go_local(all, file);
         rc = 0;
     } else if (rc == 0 && request->verb == LOCK_SET) {
@@ -334,7 +344,7 @@ static void take_unawaited(struct locked_file *file, int rc,
 {
     bool is_taken = rc == -EAGAIN && !(theirs->flags & FILE_LOCK_CLOSING);
 
-    if (file->until_ns == LAPSED_NS && (is_taken || rc == -ESTALE))
+    if (file->set.until_ns == LAPSED_NS && (is_taken || rc == -ESTALE))
         lose(file, "another mount has locked the file meanwhile");
     file->renew_ns = now() + (rc == 0 ? 0 : RETRY_MAX_NS);
 }
@@ -362,7 +372,7 @@ static void take_answer(struct lock_leases *all, struct locked_file *file)
     }
     if (rc == 0)
         renewed(file);
-    else if (rc == -ESTALE && file->table.count > 0 &&
+    else if (rc == -ESTALE && file->set.table.count > 0 &&
              lapse(file, "the server no longer knows them"))
         start_call(all, file, CAPSTAN_LOCKS_TAKE, NULL);
     if (request != NULL)
@@ -405,7 +415,7 @@ static void ask(struct lock_leases *all, struct locked_file *file,
                 struct lock_request *request)
 {
     const struct held_lock *held =
-        lock_table_find(&file->table, &request->lock);
+        lock_table_find(&file->set.table, &request->lock);
     bool is_test = request->verb == LOCK_TEST;
 
     request->waits_for_owner = held != NULL && request->is_blocking &&
@@ -415,11 +425,12 @@ static void ask(struct lock_leases *all, struct locked_file *file,
         finish(request, -EDEADLK);
     else if (held != NULL)
         refuse(file, request, &held->range, held->pid);
-    else if (is_test && file->is_local)
+    else if (is_test && file->set.is_local)
         finish_test(request, NULL, 0);
     else if (is_test)
         start_call(all, file, CAPSTAN_LOCKS_TEST, request);
-    else if (file->is_local || lock_table_covers(&file->table, &request->lock))
+    else if (file->set.is_local ||
+             lock_table_covers(&file->set.table, &request->lock))
         apply(all, file, request);
     else
         start_call(all, file, CAPSTAN_LOCKS_TAKE, request);
@@ -470,10 +481,10 @@ static void serve_without_home(struct locked_file *file)
 static void end_closing(struct locked_file *file)
 {
     file->closing_ns = 0;
-    for (size_t i = 0; i < file->table.count; i++) {
-        struct file_lock *range = &file->table.locks[i].range;
+    for (size_t i = 0; i < file->set.table.count; i++) {
+        struct file_lock *range = &file->set.table.locks[i].range;
 
-        if ((range->flags & FILE_LOCK_CLOSING) && !file->is_local)
+        if ((range->flags & FILE_LOCK_CLOSING) && !file->set.is_local)
             file->renew_ns = now();
         range->flags &= ~(uint32_t)FILE_LOCK_CLOSING;
     }
@@ -510,8 +521,8 @@ static uint64_t step_file(struct lock_leases *all, struct locked_file *file,
 {
     uint64_t next_ns = UINT64_MAX;
 
-    if (file->table.count > 0 && file->until_ns > LAPSED_NS &&
-        at >= file->until_ns)
+    if (file->set.table.count > 0 && file->set.until_ns > LAPSED_NS &&
+        at >= file->set.until_ns)
         lapse(file, "their lease could not be renewed");
     if (file->closing_ns != 0 && at >= file->closing_ns)
         end_closing(file);
@@ -529,7 +540,8 @@ static uint64_t step_file(struct lock_leases *all, struct locked_file *file,
 static void file_free(struct lock_leases *all, struct locked_file *file)
 {
     HASH_DELETE(hh, all->files, file);
-    free(file->table.locks);
+    lock_records_drop(file->saved, &file->set);
+    free(file->set.table.locks);
     free(file);
 }
 
@@ -542,11 +554,44 @@ uint64_t lock_leases_step(struct lock_leases *all, bool *has_calls_out)
         next_ns = least(next_ns, step_file(all, file, at));
         if (file->call != NULL)
             *has_calls_out = true;
-        else if (file->table.count == 0 && file->queue == NULL &&
+        else if (file->set.table.count == 0 && file->queue == NULL &&
                  file->renew_ns == 0)
             file_free(all, file);
     }
     return next_ns;
+}
+
+/* @return NULL without memory. */
+static struct locked_file *add_file(struct lock_leases *all,
+                                    const struct lock_set *set)
+{
+    struct locked_file *file = mem_calloc(1, sizeof(*file));
+
+    if (file == NULL)
+        return NULL;
+    *file = (struct locked_file){.set = *set, .saved = &all->saved};
+    HASH_ADD(hh, all->files, set.ino, sizeof(set->ino), file);
+    if (file->hh.tbl != NULL)
+        return file;
+    free(file);
+    return NULL;
+}
+
+/* The home may have more than the table, so it is told at once. */
+static int take_set(void *ctx, const struct lock_set *set)
+{
+    struct locked_file *file = add_file(ctx, set);
+
+    if (file == NULL)
+        return -ENOMEM;
+    file->renew_ns = set->is_local ? 0 : now();
+    file->closing_ns = now() + CLOSING_NS;
+    return 0;
+}
+
+int lock_leases_restore(struct lock_leases *all)
+{
+    return lock_records_init(&all->saved, all->fs, take_set, all);
 }
 
 void lock_leases_add(struct lock_leases *all, struct lock_request *request)
@@ -555,17 +600,11 @@ void lock_leases_add(struct lock_leases *all, struct lock_request *request)
 
     HASH_FIND(hh, all->files, &request->ino, sizeof(request->ino), file);
     if (file == NULL &&
-        (request->verb == LOCK_SET || request->verb == LOCK_TEST)) {
-        file = mem_calloc(1, sizeof(*file));
-        if (file != NULL) {
-            file->ino = request->ino;
-            HASH_ADD(hh, all->files, ino, sizeof(file->ino), file);
-        }
-        if (file == NULL || file->hh.tbl == NULL) {
-            free(file);
-            finish(request, -ENOLCK);
-            return;
-        }
+        (request->verb == LOCK_SET || request->verb == LOCK_TEST) &&
+        (file = add_file(all, &(struct lock_set){.ino = request->ino})) ==
+            NULL) {
+        finish(request, -ENOLCK);
+        return;
     }
     request->begun_ns = now();
     if (file != NULL)
@@ -587,4 +626,5 @@ void lock_leases_fini(struct lock_leases *all)
             finish(request, -EIO);
         file_free(all, file);
     }
+    records_fini(&all->saved.records);
 }

@@ -15,7 +15,7 @@
 #define CAPSTAN_MOUNT_LOCK_LEASES_H
 
 #include "mount/pages.h"
-#include "mount/lock_table.h"
+#include "mount/lock_records.h"
 
 #define LOCK_USER_LOST 1u
 
@@ -30,6 +30,8 @@ enum lock_verb {
 struct lock_request {
     struct lock_request *prev, *next;
     fuse_req_t req; /* NULL for LOCK_RELEASE */
+    struct requests *requests;
+    struct deferred *deferred; /* of req */
     enum lock_verb verb;
     uint64_t ino;
     struct held_lock lock;
@@ -47,6 +49,7 @@ struct lock_request {
 /* An open file through which locks were asked for. */
 struct lock_user {
     struct lock_request release; /* first: freeing it frees the user */
+    uint64_t fh;
     /* Any thread reads it: the end of its locks' lease; 0: it holds none;
      * LOCK_USER_LOST for ever once they were lost. */
     atomic_uint_fast64_t until_ns;
@@ -62,8 +65,15 @@ struct lock_leases {
     struct fuse_fs *fs;
     struct capstan_session *session; /* borrowed; NULL: there is none */
     struct locked_file *files;
+    struct lock_records saved;
     bool has_warned; /* of a cluster that keeps no locks */
 };
+
+/** Take over the locks that the last daemon held. @return 0 or -ENOMEM. */
+int lock_leases_restore(struct lock_leases *all);
+
+/** Free a request that has been answered. Any thread. */
+void lock_request_free(struct lock_request *request);
 
 /** Queue a request, and take it: it is answered and freed later. */
 void lock_leases_add(struct lock_leases *all, struct lock_request *request);

@@ -36,8 +36,7 @@ static atomic_uint *users_of(struct fuse_fs *fs, uint64_t ino)
     return &fs->lock_users[hash_ino(ino) % FS_LOCK_SLOTS];
 }
 
-/* Get the file's lock user, or create it. @return NULL without memory. */
-static struct lock_user *need_user(struct fuse_fs *fs, struct open_file *file)
+struct lock_user *fs_locks_user(struct fuse_fs *fs, struct open_file *file)
 {
     struct lock_user *user = atomic_load(&file->lock_user), *other = NULL;
 
@@ -46,12 +45,26 @@ static struct lock_user *need_user(struct fuse_fs *fs, struct open_file *file)
     user = mem_calloc(1, sizeof(*user));
     if (user == NULL)
         return NULL;
+    user->fh = file->record->fh;
     atomic_fetch_add(users_of(fs, file->ino), 1);
     if (atomic_compare_exchange_strong(&file->lock_user, &other, user))
         return user;
     atomic_fetch_sub(users_of(fs, file->ino), 1);
     free(user);
     return other;
+}
+
+int fs_locks_restore(struct fuse_fs *fs, struct open_file *file)
+{
+    struct lock_user *user;
+
+    if (!file->record->has_lost_locks)
+        return 0;
+    user = fs_locks_user(fs, file);
+    if (user == NULL)
+        return -ENOMEM;
+    user->until_ns = LOCK_USER_LOST;
+    return 0;
 }
 
 /* Get a digest of what any write to a file changes. It is never 0. */
@@ -104,21 +117,24 @@ static void submit(const struct lock_request *filled,
 {
     struct fuse_fs *fs = fs_of(filled->req);
     struct lock_request *request = mem_calloc(1, sizeof(*request));
-    struct lock_user *user = filled->verb == LOCK_SET
-                                 ? need_user(fs, opens_of(info))
-                                 : atomic_load(&opens_of(info)->lock_user);
+    struct lock_user *user =
+        filled->verb == LOCK_SET
+            ? fs_locks_user(fs, opens_of(filled->req, info))
+            : atomic_load(&opens_of(filled->req, info)->lock_user);
 
     if (request == NULL || (filled->verb == LOCK_SET && user == NULL)) {
         free(request);
         fs_reply(filled->req, -ENOLCK);
         return;
     }
-    behind_drain(fs->behind, opens_of(info)->ino);
+    behind_drain(fs->behind, opens_of(filled->req, info)->ino);
     *request = *filled;
-    request->ino = opens_of(info)->ino;
+    request->ino = opens_of(filled->req, info)->ino;
     request->lock.owner = info->lock_owner;
     request->lock.user = user;
-    stamp_user(request, opens_of(info));
+    request->requests = &fs->requests;
+    request->deferred = requests_defer(&fs->requests);
+    stamp_user(request, opens_of(filled->req, info));
     if ((request->verb == LOCK_UNSET ||
          (request->verb == LOCK_SET &&
           (request->lock.range.flags & FILE_LOCK_SHARED))) &&
@@ -238,7 +254,7 @@ int fs_locks_check(const struct open_file *file)
 
 void fs_locks_close(fuse_req_t req, const struct fuse_file_info *info, int rc)
 {
-    if (atomic_load(users_of(fs_of(req), opens_of(info)->ino)) == 0)
+    if (atomic_load(users_of(fs_of(req), opens_of(req, info)->ino)) == 0)
         fs_reply(req, rc);
     else
         submit(&(struct lock_request){.req = req,

@@ -19,6 +19,13 @@
  */
 int fs_locks_check(const struct open_file *file);
 
+/** Get the file's lock user, or create it. @return NULL without memory. */
+struct lock_user *fs_locks_user(struct fuse_fs *fs, struct open_file *file);
+
+/** Let a file stay without the locks that it has lost under the last daemon.
+ *  @return 0 or -ENOMEM. */
+int fs_locks_restore(struct fuse_fs *fs, struct open_file *file);
+
 /** Release the process's locks when it closes a descriptor; answer with rc. */
 void fs_locks_close(fuse_req_t req, const struct fuse_file_info *info, int rc);
 

@@ -140,14 +140,26 @@ static void reply_made(fuse_req_t req, int rc, const struct node_name *name,
     fs_reply_leased(req, rc, name, stat, 0);
 }
 
+/* As fs_earlier_result(), with the attributes of what was made. */
+static int made_earlier(fuse_req_t req, struct capstan_stat *stat_out)
+{
+    uint64_t ino;
+    int rc = fs_earlier_result(req, &ino);
+
+    return rc != 0 ? rc
+                   : gone(capstan_inode_stat(fs_enter_checked(req), ino, stat_out));
+}
+
 static void op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name,
                      mode_t mode)
 {
     uint64_t dir = fs_ino(req, parent);
     struct capstan_stat stat;
-    int rc = capstan_mkdir_at(fs_enter_change(req), dir, name,
-                              fs_mode(req, mode), &stat);
+    int rc = made_earlier(req, &stat);
 
+    if (rc == -EAGAIN)
+        rc = capstan_mkdir_at(fs_enter_change(req), dir, name, fs_mode(req, mode),
+                              &stat);
     if (rc == 0)
         keep_named(&fs_of(req)->keep, &stat, dir, name);
     reply_made(req, rc, &(struct node_name){parent, name}, &stat);
@@ -158,10 +170,11 @@ static void op_mknod(fuse_req_t req, fuse_ino_t parent, const char *name,
 {
     uint64_t dir = fs_ino(req, parent);
     struct capstan_stat stat;
-    int rc = capstan_mknod_at(fs_enter_change(req), dir, name,
-                              attr_type_of(mode), fs_mode(req, mode), rdev,
-                              &stat);
+    int rc = made_earlier(req, &stat);
 
+    if (rc == -EAGAIN)
+        rc = capstan_mknod_at(fs_enter_change(req), dir, name, attr_type_of(mode),
+                              fs_mode(req, mode), rdev, &stat);
     reply_made(req, rc, &(struct node_name){parent, name}, &stat);
 }
 
@@ -170,8 +183,10 @@ static void op_symlink(fuse_req_t req, const char *text, fuse_ino_t parent,
 {
     uint64_t dir = fs_ino(req, parent);
     struct capstan_stat stat;
-    int rc = capstan_symlink_at(fs_enter_change(req), text, dir, name, &stat);
+    int rc = made_earlier(req, &stat);
 
+    if (rc == -EAGAIN)
+        rc = capstan_symlink_at(fs_enter_change(req), text, dir, name, &stat);
     reply_made(req, rc, &(struct node_name){parent, name}, &stat);
 }
 
@@ -221,8 +236,10 @@ static void op_link(fuse_req_t req, fuse_ino_t node, fuse_ino_t parent,
     int rc;
 
     behind_drain(fs_of(req)->behind, ino);
-    rc = check_link(req, ino);
+    rc = fs_earlier_result(req, NULL);
     if (rc == 0)
+        rc = capstan_inode_stat(fs_enter_checked(req), ino, &stat);
+    else if (rc == -EAGAIN && (rc = check_link(req, ino)) == 0)
         rc = capstan_link_at(fs_enter_change(req), ino, dir, name, &stat);
     if (rc == 0 && stat.type == CAPSTAN_FILE)
         guard_link(fs_of(req), &(struct file_state){.ino = ino,
@@ -250,10 +267,10 @@ static void op_readlink(fuse_req_t req, fuse_ino_t node)
 static void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     uint64_t dir = fs_ino(req, parent);
-    int rc;
+    int rc = fs_earlier_result(req, NULL);
 
-    rc = opens_hold(fs_of(req)->opens, fs_enter_checked(req), dir, name);
-    if (rc == 0)
+    if (rc == -EAGAIN &&
+        (rc = opens_hold(fs_of(req)->opens, fs_enter_checked(req), dir, name)) == 0)
         rc = capstan_unlink_at(fs_enter_change(req), dir, name);
     fs_changed(fs_of(req));
     fs_reply(req, fs_change_result(req, rc));
@@ -282,8 +299,10 @@ static int leave_removal(fuse_req_t req, int rc)
 static void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     uint64_t dir = fs_ino(req, parent);
-    int rc = capstan_rmdir_at(enter_removal(req, parent, name), dir, name);
+    int rc = fs_earlier_result(req, NULL);
 
+    if (rc == -EAGAIN)
+        rc = capstan_rmdir_at(enter_removal(req, parent, name), dir, name);
     rc = leave_removal(req, rc);
     if (rc == 0) {
         keep_remove(&fs_of(req)->keep, dir, name);
@@ -312,7 +331,7 @@ static void op_rename(fuse_req_t req, fuse_ino_t from_node, const char *from,
 {
     uint64_t from_dir = fs_ino(req, from_node), to_dir = fs_ino(req, to_node);
     unsigned ours = 0;
-    int rc = 0;
+    int rc;
 
     if ((flags & ~(unsigned)(RENAME_NOREPLACE | RENAME_EXCHANGE)) != 0) {
         fuse_reply_err(req, EINVAL);
@@ -323,9 +342,10 @@ static void op_rename(fuse_req_t req, fuse_ino_t from_node, const char *from,
     if (flags & RENAME_EXCHANGE)
         ours |= CAPSTAN_RENAME_EXCHANGE;
     drain_if_directory(req, from_dir, from);
-    if (flags == 0)
-        rc = opens_hold(fs_of(req)->opens, fs_enter_checked(req), to_dir, to);
-    if (rc == 0)
+    rc = fs_earlier_result(req, NULL);
+    if (rc == -EAGAIN &&
+        (flags != 0 || (rc = opens_hold(fs_of(req)->opens, fs_enter_checked(req),
+                                        to_dir, to)) == 0))
         rc = capstan_rename_at(flags == 0 ? enter_removal(req, to_node, to)
                                           : fs_enter_change(req),
                                from_dir, from, to_dir, to, ours);

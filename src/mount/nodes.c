@@ -2,7 +2,7 @@
 /*
  * Directories and aliases have a record for as long as the kernel refers to them.
  * A directory's record has the name that the kernel's entry has. Other files need
- * no record.
+ * no record. The next daemon learns directories anew, but needs the aliases.
  *
  * Invalidating a moved directory's old entry would need a lock that the caller
  * may hold, and would leave an entry that is in use. Aliases cost a record for
@@ -15,6 +15,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/table.h"
+#include "mount/state.h"
 
 #include <capstan/inode.h>
 
@@ -36,8 +37,9 @@ struct node {
         uint64_t parent; /* 0: the node is never given out again */
         uint64_t hash;   /* of the name */
     } key;
-    bool is_named;  /* it is in by_name */
-    bool is_missed; /* the last lookup of that name found nothing */
+    bool is_named;              /* it is in by_name */
+    bool is_missed;             /* the last lookup of that name found nothing */
+    struct alias_record *saved; /* or NULL */
     UT_hash_handle by_id, by_name;
 };
 
@@ -53,6 +55,8 @@ struct nodes {
     pthread_mutex_t lock; /* guards all */
     struct node *by_id, *by_name;
     uint64_t last_alias;
+    uint64_t *saved_last; /* NULL: no alias is saved */
+    struct records aliases;
     uint64_t nlookups;
     struct lookups threads[THREAD_SETS][THREAD_WAYS];
     pid_t refused[THREAD_SETS]; /* by nodes_refuse() */
@@ -88,11 +92,30 @@ static struct node *find(struct nodes *nodes, uint64_t id)
     return node;
 }
 
+/* Bring an alias's record up to date. */
+static void save(struct nodes *nodes, struct node *node)
+{
+    if (node->id == node->ino || nodes->saved_last == NULL)
+        return;
+    *nodes->saved_last = nodes->last_alias;
+    if (node->saved == NULL &&
+        (node->saved = records_take(&nodes->aliases)) == NULL)
+        return;
+    node->saved->ino = node->ino;
+    node->saved->references = node->references;
+    node->saved->parent = node->key.parent;
+    node->saved->hash = node->key.hash;
+    node->saved->is_named = node->is_named;
+    node->saved->id = node->id;
+}
+
 static void unname(struct nodes *nodes, struct node *node)
 {
     if (node->is_named)
         HASH_DELETE(by_name, nodes->by_name, node);
     node->is_named = false;
+    if (node->saved != NULL)
+        node->saved->is_named = false;
 }
 
 static struct node *find_named(struct nodes *nodes, struct node_key key)
@@ -122,6 +145,7 @@ static void set_name(struct nodes *nodes, struct node *node,
     node->is_missed = false;
     HASH_ADD(by_name, nodes->by_name, key, sizeof(key), node);
     node->is_named = node->by_name.tbl != NULL;
+    save(nodes, node);
 }
 
 static struct node *add(struct nodes *nodes, uint64_t id, uint64_t ino)
@@ -143,7 +167,32 @@ static void drop(struct nodes *nodes, struct node *node)
 {
     unname(nodes, node);
     HASH_DELETE(by_id, nodes->by_id, node);
+    records_give(&nodes->aliases, node->saved);
     free(node);
+}
+
+int nodes_keep_aliases(struct nodes *nodes, struct records_place place,
+                       uint64_t *last_alias)
+{
+    struct alias_record *saved = NULL;
+
+    if (records_init(&nodes->aliases, place) != 0)
+        return -ENOMEM;
+    while ((saved = records_next(&place, saved)) != NULL) {
+        struct node *node = add(nodes, saved->id, saved->ino);
+
+        if (node == NULL)
+            return -ENOMEM;
+        node->references = saved->references;
+        if (saved->is_named)
+            set_name(nodes, node,
+                     (struct node_key){saved->parent, saved->hash});
+        node->saved = saved;
+    }
+    if (*last_alias != 0)
+        nodes->last_alias = *last_alias;
+    nodes->saved_last = last_alias;
+    return 0;
 }
 
 void nodes_destroy(struct nodes **nodes_p)
@@ -154,6 +203,7 @@ void nodes_destroy(struct nodes **nodes_p)
         return;
     while (nodes->by_id != NULL)
         drop(nodes, nodes->by_id);
+    records_fini(&nodes->aliases);
     pthread_mutex_destroy(&nodes->lock);
     free(nodes);
     *nodes_p = NULL;
@@ -229,6 +279,7 @@ static int get_locked(struct nodes *nodes, struct lookups *slot,
     if (node == NULL)
         return -ENOMEM;
     node->references++;
+    save(nodes, node);
     slot->last = node->id;
     return 0;
 }
@@ -254,10 +305,12 @@ void nodes_put(struct nodes *nodes, uint64_t id, uint64_t count)
 
     pthread_mutex_lock(&nodes->lock);
     node = find(nodes, id);
-    if (node != NULL && node->references > count)
+    if (node != NULL && node->references > count) {
         node->references -= count;
-    else if (node != NULL)
+        save(nodes, node);
+    } else if (node != NULL) {
         drop(nodes, node);
+    }
     pthread_mutex_unlock(&nodes->lock);
 }
 

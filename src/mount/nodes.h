@@ -27,6 +27,8 @@
 
 #include <capstan/namespace.h>
 
+#include "mount/records.h"
+
 struct nodes;
 
 /* A name as the kernel gives it. */
@@ -37,6 +39,11 @@ struct node_name {
 
 /** @return NULL without memory. */
 struct nodes *nodes_create(void);
+
+/** Keep the aliases in records from now on, and take over those that are there.
+ *  @param last_alias  borrowed. @return 0 or -ENOMEM. */
+int nodes_keep_aliases(struct nodes *nodes, struct records_place place,
+                       uint64_t *last_alias);
 
 /** Free *nodes_p and set it to NULL. A NULL *nodes_p is allowed. */
 void nodes_destroy(struct nodes **nodes_p);

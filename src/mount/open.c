@@ -37,18 +37,20 @@ struct open_node {
 };
 
 struct opens {
+    struct handles *handles;
     pthread_mutex_t lock;
     struct open_node *nodes;
     /* What was looked up is often opened next: by its number modulo this. */
     struct seen seen[SEEN_SLOTS];
 };
 
-int opens_create(struct opens **opens_out)
+int opens_create(struct handles *handles, struct opens **opens_out)
 {
     struct opens *opens = mem_calloc(1, sizeof(*opens));
 
     if (opens == NULL)
         return -ENOMEM;
+    opens->handles = handles;
     pthread_mutex_init(&opens->lock, NULL);
     *opens_out = opens;
     return 0;
@@ -137,35 +139,69 @@ static struct open_node *need_node(struct opens *opens, uint64_t ino)
     return NULL;
 }
 
+/* @return false: there is no memory. */
+static bool enter(struct opens *opens, struct open_file *file, bool is_old)
+{
+    struct open_node *node;
+
+    file->ino = file->record->ino;
+    file->flags = file->record->flags;
+    file->users = 1;
+    pthread_mutex_lock(&opens->lock);
+    node = need_node(opens, file->ino);
+    if (node != NULL)
+        DL_APPEND(node->files, file);
+    if (node != NULL && is_old)
+        node->opened_ns = 0;
+    pthread_mutex_unlock(&opens->lock);
+    return node != NULL;
+}
+
 int opens_add(struct opens *opens, struct capstan_file *file, uint64_t ino,
               unsigned flags, struct open_file **file_out)
 {
+    struct handle_record *record = handles_take(opens->handles, ino);
     struct open_file *opened = mem_calloc(1, sizeof(*opened));
     struct capstan_file **handle =
         opened != NULL ? handle_of(opened, worker_self()->index) : NULL;
-    struct open_node *node = NULL;
 
-    if (handle != NULL && capstan_file_opened(file, &opened->opened) == 0) {
-        opened->ino = ino;
-        opened->flags = flags;
-        opened->users = 1;
+    if (record != NULL && handle != NULL &&
+        capstan_file_opened(file, &opened->opened) == 0) {
+        record->flags = flags;
+        capstan_opened_save(opened->opened, &record->file);
+        opened->record = record;
         opened->pool = worker_self()->pool;
         *handle = file;
-        capstan_file_share(file, &opened->unsynced);
-        pthread_mutex_lock(&opens->lock);
-        node = need_node(opens, ino);
-        if (node != NULL)
-            DL_APPEND(node->files, opened);
-        pthread_mutex_unlock(&opens->lock);
+        capstan_file_share(file, &record->unsynced);
+        if (enter(opens, opened, false)) {
+            *file_out = opened;
+            return 0;
+        }
     }
-    if (node == NULL) {
-        if (opened != NULL)
-            file_free(opened);
-        capstan_file_close(&file);
-        return -ENOMEM;
-    }
-    *file_out = opened;
-    return 0;
+    if (opened != NULL)
+        file_free(opened);
+    capstan_file_close(&file);
+    handles_give(opens->handles, record);
+    return record != NULL ? -ENOMEM : -ENFILE;
+}
+
+int opens_restore(struct opens *opens, struct handle_record *record,
+                  struct open_file **file_out)
+{
+    struct open_file *file = mem_calloc(1, sizeof(*file));
+    int rc = -ENOMEM;
+
+    if (file == NULL)
+        return rc;
+    file->record = record;
+    rc = capstan_opened_load(&record->file, &file->opened);
+    if (rc == 0 && !enter(opens, file, true))
+        rc = -ENOMEM;
+    if (rc != 0)
+        file_free(file);
+    else
+        *file_out = file;
+    return rc;
 }
 
 static void close_all(struct open_file *file)
@@ -200,6 +236,7 @@ void opens_end(struct opens *opens, struct open_file *file)
     if (!is_last)
         return;
     close_all(file);
+    handles_give(opens->handles, file->record);
     file_free(file);
 }
 
@@ -213,8 +250,9 @@ int opens_file(struct open_file *file, struct capstan_file **file_out)
     if (*slot == NULL) {
         rc = capstan_opened_open(worker_self()->session, file->opened,
                                  file->flags | CAPSTAN_OPEN_NOSYNC, slot);
+        file->pool = worker_self()->pool;
         if (rc == 0)
-            capstan_file_share(*slot, &file->unsynced);
+            capstan_file_share(*slot, &file->record->unsynced);
     }
     *file_out = *slot;
     return rc;
@@ -245,6 +283,19 @@ void opens_mark_set_id(struct opens *opens, uint64_t ino)
     for (struct open_file *file = node != NULL ? node->files : NULL; file != NULL;
          file = file->next)
         file->is_set_id = true;
+    pthread_mutex_unlock(&opens->lock);
+}
+
+void opens_note_error(struct opens *opens, uint64_t ino, int rc)
+{
+    const struct open_node *node;
+
+    pthread_mutex_lock(&opens->lock);
+    node = find(opens, ino);
+    for (const struct open_file *file = node != NULL ? node->files : NULL;
+         file != NULL; file = file->next)
+        if (file->flags & CAPSTAN_OPEN_WRITE)
+            file->record->error = rc;
     pthread_mutex_unlock(&opens->lock);
 }
 

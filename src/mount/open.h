@@ -31,9 +31,7 @@ struct open_file {
     uint64_t ino;
     unsigned flags; /* READ, WRITE of enum capstan_open_flags */
     unsigned users; /* by opens' lock: 1 for the program, and who works on it */
-    bool is_announced; /* its opening has set OWN_XATTR_WRITING */
     _Atomic uint64_t writer; /* the lock owner of its last write; 0: unknown */
-    atomic_bool is_killed;   /* that writer's last close was its death by a signal */
     _Atomic(struct lock_user *) lock_user; /* NULL: it has asked for no lock */
     struct pages_open pages;
     struct behind_open behind;
@@ -42,21 +40,23 @@ struct open_file {
     atomic_bool is_set_id; /* set-user-id or set-group-id, when last seen */
     atomic_bool may_have_caps; /* it had extended attributes when opened */
     bool is_sync;              /* opened with O_SYNC or O_DSYNC */
-    struct thread_pool *pool;
+    struct handle_record *record; /* counts once the kernel is to be answered */
+    _Atomic(struct thread_pool *) pool; /* of the workers that have it open */
     struct capstan_file *files[WORKERS_USUAL];  /* only worker i uses [i] */
     _Atomic(struct capstan_file **) more_files; /* of further workers; or NULL */
     _Atomic(struct queued_file *) queued; /* in the read queue; or NULL */
     struct capstan_opened *opened;        /* for those that have none yet */
-    struct capstan_unsynced unsynced; /* by all of files: any may be synced */
 };
 
-static inline struct open_file *opens_of(const struct fuse_file_info *info)
+/** Return the file of a request; NULL if a RELEASE is served a second time. */
+static inline struct open_file *opens_of(fuse_req_t req,
+                                         const struct fuse_file_info *info)
 {
-    return (struct open_file *)(uintptr_t)info->fh;
+    return handles_find(&fs_of(req)->handles, info->fh);
 }
 
-/** @return 0 or -ENOMEM. */
-int opens_create(struct opens **opens_out);
+/** @param handles  borrowed. @return 0 or -ENOMEM. */
+int opens_create(struct handles *handles, struct opens **opens_out);
 void opens_destroy(struct opens **opens_p);
 
 /**
@@ -64,10 +64,17 @@ void opens_destroy(struct opens **opens_p);
  *
  * @param file      of the calling thread's session; taken, also on failure.
  * @param file_out  ended with opens_end().
- * @return 0 or -ENOMEM.
+ * @return 0, -ENOMEM or -ENFILE.
  */
 int opens_add(struct opens *opens, struct capstan_file *file, uint64_t ino,
               unsigned flags, struct open_file **file_out);
+
+/** Enter a file that the last daemon had open. @return 0, -ENOMEM or -EINVAL. */
+int opens_restore(struct opens *opens, struct handle_record *record,
+                  struct open_file **file_out);
+
+/** Let the files that are open for writing keep the error of a buffered write. */
+void opens_note_error(struct opens *opens, uint64_t ino, int rc);
 
 /** The program has closed it. Any thread. */
 void opens_end(struct opens *opens, struct open_file *file);

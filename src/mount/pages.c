@@ -141,9 +141,9 @@ static void op_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned command,
                      void *address, struct fuse_file_info *info, unsigned flags,
                      const void *bytes, size_t in_size, size_t out_size)
 {
-    const struct open_file *file = (void *)(uintptr_t)info->fh;
+    const struct open_file *file = opens_of(req, info);
     struct pages_node *node = pages_lock(fs_of(req)->pages, ino);
-    bool may_bypass = command == ATTR_BYPASS && node != NULL &&
+    bool may_bypass = command == ATTR_BYPASS && node != NULL && file != NULL &&
                       node->writers == 0 && !file->pages.is_sealed &&
                       file->lock_user == NULL &&
                       (!file->pages.is_cached || node->fetched < node->size);
@@ -210,6 +210,17 @@ static bool is_direct(const struct fuse_fs *fs, const struct pages_node *node,
            (is_writer(file) || !twins_see_stores(fs->twins));
 }
 
+static void count_opening(struct pages_node *node, struct open_file *file)
+{
+    file->pages.node = node;
+    node->opens++;
+    node->cached_opens += file->pages.is_cached;
+    node->writers += is_writer(file);
+    node->updaters += is_updater(file);
+    node->cached_updaters += file->pages.is_cached && is_updater(file);
+    node->is_kept |= file->pages.is_cached;
+}
+
 /* Count the opening, and choose between cached and direct I/O. The lock is held. */
 static void join(const struct fuse_fs *fs, struct pages_node *node,
                  struct opening *opening)
@@ -222,13 +233,7 @@ static void join(const struct fuse_fs *fs, struct pages_node *node,
                          !(opening->flags & O_DIRECT) &&
                          opening->stat.size > 0 && !opening->stat.is_partial;
     ours->is_cached |= opening->may_cache && fs->behind != NULL;
-    ours->node = node;
-    node->opens++;
-    node->cached_opens += ours->is_cached;
-    node->writers += is_writer(opening->file);
-    node->updaters += is_updater(opening->file);
-    node->is_kept |= ours->is_cached;
-    node->cached_updaters += ours->is_cached && is_updater(opening->file);
+    count_opening(node, opening->file);
     node->has_pages |=
         ours->is_cached && is_writer(opening->file) && node->updaters == 0;
 }
@@ -242,9 +247,9 @@ static int add_twins(struct fuse_fs *fs, struct pages_node *node,
     if (node->opened == NULL)
         rc = capstan_file_opened(opening->handle, &node->opened);
     if (rc == 0)
-        rc = twins_open(fs->twins, &(struct twin_opening){
-                                       node->ino, opening->stat.size, is_fresh,
-                                       opening->had_pages});
+        rc = twins_open(fs->twins,
+                        &(struct twin_opening){node->ino, opening->stat.size,
+                                               is_fresh, opening->had_pages});
     opening->file->pages.has_twins = rc >= 0;
     return rc;
 }
@@ -324,12 +329,13 @@ int pages_open(fuse_req_t req, struct open_file *file,
     pthread_mutex_lock(&fs->pages->lock);
     choose_cache(node, &opening);
     /* The kernel drops the pages that a lost node has left. */
-    info->keep_cache = had_twins || (!is_fresh && (node->has_pages ||
-                                                   file->pages.has_twins));
+    info->keep_cache =
+        had_twins || (!is_fresh && (node->has_pages || file->pages.has_twins));
     pthread_mutex_unlock(&fs->pages->lock);
     info->direct_io = !file->pages.is_cached;
-    file->pages.state = (struct file_state){file->ino, opening.version,
-                                            opening.stat.size, worker_self()->changes, 0};
+    file->pages.state =
+        (struct file_state){file->ino, opening.version, opening.stat.size,
+                            worker_self()->changes, 0};
     if (!is_fresh)
         return refresh_is_due(fs, &file->pages.state) &&
                !parked_refresh_alone(fs, &file->pages.state);
@@ -338,6 +344,32 @@ int pages_open(fuse_req_t req, struct open_file *file,
     else
         refresh_note_size(fs, file->ino, stat->size, true);
     return 0;
+}
+
+int pages_restore(struct fuse_fs *fs, struct open_file *file)
+{
+    struct pages_node *node;
+    int rc = -ENOMEM;
+
+    file->pages.is_cached = file->record->is_cached;
+    file->pages.is_sealed = file->record->is_sealed;
+    pthread_mutex_lock(&fs->pages->lock);
+    node = pages_need(fs->pages, file->ino);
+    if (node != NULL) {
+        count_opening(node, file);
+        node->has_pages = true;
+        node->is_quick = file->pages.is_sealed;
+        if (file->pages.is_sealed)
+            node->version = CAPSTAN_VERSION_SEALED;
+        rc = is_updater(file) && node->opened == NULL
+                 ? capstan_opened_load(&file->record->file, &node->opened)
+                 : 0;
+    }
+    pthread_mutex_unlock(&fs->pages->lock);
+    if (rc == 0 && is_updater(file))
+        rc = twins_reopen(fs->twins, file->ino);
+    file->pages.has_twins = is_updater(file);
+    return rc;
 }
 
 /* Each thread that finds neither pages nor a version asks, so that none reads before

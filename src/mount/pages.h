@@ -46,6 +46,9 @@ int pages_open(fuse_req_t req, struct open_file *file,
                const struct capstan_stat *stat, bool is_fresh,
                struct fuse_file_info *info);
 
+/** Count an opening that the last daemon has left. @return 0, -ENOMEM or -EINVAL. */
+int pages_restore(struct fuse_fs *fs, struct open_file *file);
+
 /** Record the file's version, before a read or write(2) fills pages.
  *  @param size  of a read; else 0. */
 void pages_fill(fuse_req_t req, struct open_file *file, size_t size);

@@ -31,11 +31,12 @@ struct pages_node {
     unsigned opens, cached_opens, writers;
     unsigned updaters; /* openings for both reading and writing */
     unsigned cached_updaters;
-    struct capstan_opened *opened; /* since its first updater; to compare pages */
-    int error; /* of a write-back, for the next close of an updater */
-    bool has_pages;    /* perhaps */
-    bool is_kept;      /* beyond the last close */
-    bool is_quick;     /* cached reads mostly ask nobody */
+    struct capstan_opened
+        *opened;    /* since its first updater; to compare pages */
+    int error;      /* of a write-back, for the next close of an updater */
+    bool has_pages; /* perhaps */
+    bool is_kept;   /* beyond the last close */
+    bool is_quick;  /* cached reads mostly ask nobody */
     bool is_refreshing;
     uint64_t lent_ns;    /* a loan ends by then; 0: it was taken back */
     uint64_t used_ns;    /* when servers last heard of a read; 0: never */
@@ -47,7 +48,7 @@ struct pages_node {
 struct pages {
     pthread_mutex_t lock; /* no server is asked under it */
     struct pages_node *nodes;
-    uint64_t stamp;         /* the last one that a node has got */
+    uint64_t stamp; /* the last one that a node has got */
     struct capstan_session *spares[SPARE_SESSIONS]; /* to compare pages */
     unsigned nspares;
     /* The rest is for parked.c. */

@@ -25,6 +25,7 @@ struct parked {
     struct parked *prev, *next;
     struct file_state state;
     struct sequel sequel;
+    struct deferred *deferred;
     uint64_t job;
 };
 
@@ -37,21 +38,24 @@ struct job {
 };
 
 /* Run the sequels of a list. The lock is held, but not meanwhile. */
-static void resume(struct pages *pages, struct parked *list, int rc)
+static void resume(struct fuse_fs *fs, struct parked *list, int rc)
 {
+    struct pages *pages = fs->pages;
     struct parked *parked, *next;
 
     pthread_mutex_unlock(&pages->lock);
     DL_FOREACH_SAFE (list, parked, next) {
         if (parked->sequel.run != NULL)
             parked->sequel.run(parked->sequel.ctx, rc);
+        requests_end(&fs->requests, parked->deferred);
         free(parked);
     }
     pthread_mutex_lock(&pages->lock);
 }
 
-static void end_job(struct pages *pages, uint64_t number, int rc)
+static void end_job(struct fuse_fs *fs, uint64_t number, int rc)
 {
+    struct pages *pages = fs->pages;
     struct parked *ended = NULL, *parked, *next;
 
     DL_FOREACH_SAFE (pages->parked, parked, next) {
@@ -61,7 +65,7 @@ static void end_job(struct pages *pages, uint64_t number, int rc)
         DL_APPEND(ended, parked);
     }
     pthread_cond_broadcast(&pages->resumed);
-    resume(pages, ended, rc);
+    resume(fs, ended, rc);
 }
 
 static bool is_newer(const struct file_state *state,
@@ -76,7 +80,8 @@ static bool is_newer(const struct file_state *state,
 /* Give a number to the requests that wait for a file. One refresh serves them all, for
  * it sees every change before it. @return 0 if there are none. */
 static uint64_t take_waiting(struct pages *pages, const struct pages_node *node,
-                             struct file_state *state_out, bool *has_changed_out)
+                             struct file_state *state_out,
+                             bool *has_changed_out)
 {
     struct parked *parked;
     uint64_t number = 0;
@@ -102,9 +107,10 @@ static void refresh_all(struct fuse_fs *fs, struct pages_node *node)
     uint64_t number;
 
     assert(node->is_refreshing);
-    while ((number = take_waiting(fs->pages, node, &state, &has_changed)) != 0) {
+    while ((number = take_waiting(fs->pages, node, &state, &has_changed)) !=
+           0) {
         refresh_kernel(fs, node, &state, has_changed);
-        end_job(fs->pages, number, 0);
+        end_job(fs, number, 0);
     }
     node->is_refreshing = false;
     pages_let_go(fs->pages, node);
@@ -126,7 +132,7 @@ static void run_job(const struct job *job)
     if (rc == -ENOENT)
         twins_drop(fs->twins, job->ino, job->range);
     pthread_mutex_lock(&fs->pages->lock);
-    end_job(fs->pages, job->number, rc == -ENOENT ? 0 : rc);
+    end_job(fs, job->number, rc == -ENOENT ? 0 : rc);
 }
 
 static void *run_thread(void *ctx)
@@ -170,14 +176,17 @@ static void start_job(const struct job *job)
 }
 
 /* Enter a request, under the lock. @return false: there is no memory. */
-static bool park(struct pages *pages, const struct file_state *state,
+static bool park(struct fuse_fs *fs, const struct file_state *state,
                  struct sequel sequel, uint64_t job)
 {
     struct parked *parked = mem_calloc(1, sizeof(*parked));
+    struct pages *pages = fs->pages;
 
     if (parked == NULL)
         return false;
     *parked = (struct parked){.state = *state, .sequel = sequel, .job = job};
+    if (sequel.req != NULL)
+        parked->deferred = requests_defer(&fs->requests);
     DL_APPEND(pages->parked, parked);
     if (sequel.req != NULL && pages->is_watcher_idle)
         pthread_cond_signal(&pages->watcher_due);
@@ -188,7 +197,7 @@ void parked_refresh(struct fuse_fs *fs, const struct file_state *state,
                     struct sequel sequel)
 {
     struct pages_node *node = pages_lock(fs->pages, state->ino);
-    bool is_parked = node != NULL && park(fs->pages, state, sequel, 0);
+    bool is_parked = node != NULL && park(fs, state, sequel, 0);
 
     if (is_parked && !node->is_refreshing) {
         node->is_refreshing = true;
@@ -231,7 +240,7 @@ static void submit(struct job job, struct sequel sequel)
 
     pthread_mutex_lock(&pages->lock);
     job.number = ++pages->njobs;
-    is_parked = park(pages, &(struct file_state){0}, sequel, job.number);
+    is_parked = park(job.fs, &(struct file_state){0}, sequel, job.number);
     if (is_parked)
         start_job(&job);
     else
@@ -271,9 +280,9 @@ bool parked_drop_briefly(struct fuse_fs *fs, uint64_t ino,
     worker_busy();
     pthread_mutex_lock(&pages->lock);
     job.number = ++pages->njobs;
-    if (park(pages, &(struct file_state){0}, (struct sequel){0}, job.number)) {
+    if (park(fs, &(struct file_state){0}, (struct sequel){0}, job.number)) {
         if (!start_thread(&job)) {
-            end_job(pages, job.number, 0);
+            end_job(fs, job.number, 0);
             until_ns = 0;
         }
         for (; now < until_ns && !is_done; now = clock_now(clock_real())) {
@@ -289,8 +298,9 @@ bool parked_drop_briefly(struct fuse_fs *fs, uint64_t ino,
  * Linux lets no program end before its request is answered.
  */
 
-static void end_killed(struct pages *pages)
+static void end_killed(struct fuse_fs *fs)
 {
+    struct pages *pages = fs->pages;
     struct parked *ended = NULL, *parked, *next;
 
     DL_FOREACH_SAFE (pages->parked, parked, next) {
@@ -302,12 +312,13 @@ static void end_killed(struct pages *pages)
         DL_DELETE(pages->parked, parked);
         DL_APPEND(ended, parked);
     }
-    resume(pages, ended, -EINTR);
+    resume(fs, ended, -EINTR);
 }
 
 static void *watch(void *ctx)
 {
-    struct pages *pages = ctx;
+    struct fuse_fs *fs = ctx;
+    struct pages *pages = fs->pages;
 
     pthread_mutex_lock(&pages->lock);
     while (pages->has_watcher) {
@@ -317,7 +328,7 @@ static void *watch(void *ctx)
         pages->is_watcher_idle = false;
         if (pages->has_watcher)
             cond_wait_for(&pages->watcher_due, &pages->lock, LOOK_NS);
-        end_killed(pages);
+        end_killed(fs);
     }
     pthread_mutex_unlock(&pages->lock);
     return NULL;
@@ -328,7 +339,7 @@ int parked_start(struct fuse_fs *fs)
     struct pages *pages = fs->pages;
 
     pages->has_watcher = true;
-    if (pthread_create(&pages->watcher, NULL, watch, pages) == 0)
+    if (pthread_create(&pages->watcher, NULL, watch, fs) == 0)
         return 0;
     pages->has_watcher = false;
     return -EAGAIN;

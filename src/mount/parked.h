@@ -21,7 +21,8 @@ struct sequel {
     /* rc is 0; -EINTR if the program was killed; or as flush_file(). */
     void (*run)(void *ctx, int rc);
     void *ctx;
-    fuse_req_t req; /* ends early if its program is killed; or NULL */
+    fuse_req_t req; /* the worker's own, to be deferred, and ended early if its
+                       program is killed; or NULL */
 };
 
 /** Start the thread that looks for killed programs. @return 0 or -EAGAIN. */

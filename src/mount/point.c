@@ -14,6 +14,7 @@
 #include "mount/procs.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <poll.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -21,6 +22,7 @@
 #include <string.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -80,10 +82,38 @@ static bool find_mount(const char *directory, char *path, char *device)
     return realpath(directory, path) != NULL && point_device(path, device);
 }
 
-static bool is_dead(const char *path)
+/* A daemon that was killed together with its keeper may wait for its own mount, and so
+ * keep the connection open. */
+static void end_stuck(const char *path, const char *device)
+{
+    pid_t pids[PROCS_DAEMONS_MAX];
+    char file[64];
+    int fd;
+
+    if (procs_serving(PROCS_KEEPER, path, pids) > 0 ||
+        procs_serving(PROCS_DAEMON, path, pids) > 0 || !procs_is_stuck(path))
+        return;
+    snprintf(file, sizeof(file), "/sys/fs/fuse/connections/%s/abort",
+             device + strcspn(device, ":") + 1);
+    fd = open(file, O_WRONLY | O_CLOEXEC);
+    if (fd >= 0) {
+        (void)!write(fd, "1", 1);
+        close(fd);
+        return;
+    }
+    /* This aborts it too. The descriptor keeps the mount, which hides what is below. */
+    fd = open(path, O_PATH | O_CLOEXEC);
+    if (umount2(path, UMOUNT_NOFOLLOW | MNT_FORCE) != 0 && errno == EPERM)
+        fail(path, "its dead daemon holds it; root ends that by `umount -f`");
+    if (fd >= 0)
+        close(fd);
+}
+
+static bool is_dead(const char *path, const char *device)
 {
     struct stat stat_buf;
 
+    end_stuck(path, device);
     return stat(path, &stat_buf) != 0 &&
            (errno == ENOTCONN || errno == ECONNABORTED);
 }
@@ -94,7 +124,7 @@ int point_look(const char *directory, char *path, enum point_state *state_out)
     struct stat stat_buf;
 
     if (find_mount(directory, path, device)) {
-        *state_out = is_dead(path) ? POINT_DEAD : POINT_MOUNTED;
+        *state_out = is_dead(path, device) ? POINT_DEAD : POINT_MOUNTED;
         return 0;
     }
     if (realpath(directory, path) == NULL || stat(path, &stat_buf) != 0)
@@ -171,6 +201,23 @@ static int wait_end(const char *path, const char *device, struct pollfd *fds,
     return 0;
 }
 
+/* Get descriptors that become readable when the processes of a mount end. A keeper ends
+ * after its daemon. @return how many. */
+static unsigned find_servers(const char *path, struct pollfd *fds)
+{
+    pid_t pids[PROCS_DAEMONS_MAX];
+    unsigned found = procs_serving(PROCS_KEEPER, path, pids), count = 0;
+
+    if (found == 0)
+        found = procs_serving(PROCS_DAEMON, path, pids);
+    for (unsigned i = 0; i < found; i++) {
+        fds[count] = (struct pollfd){(int)syscall(SYS_pidfd_open, pids[i], 0),
+                                     POLLIN, 0};
+        count += fds[count].fd >= 0;
+    }
+    return count;
+}
+
 int point_unmount(const char *directory, uint64_t wait_sec)
 {
     struct pollfd fds[PROCS_DAEMONS_MAX];
@@ -180,8 +227,8 @@ int point_unmount(const char *directory, uint64_t wait_sec)
 
     if (!find_mount(directory, path, device))
         return fail(directory, "no Capstan mount");
-    count = procs_serving(path, fds);
-    rc = take_away(path, count == 0 && is_dead(path));
+    count = find_servers(path, fds);
+    rc = take_away(path, count == 0 && is_dead(path, device));
     if (rc == 0)
         rc = wait_end(path, device, fds, count, wait_sec);
     for (unsigned i = 0; i < count; i++)

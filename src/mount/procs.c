@@ -20,7 +20,6 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define PROGRAM "capstan-fuse"
 #define CONNECTIONS "/sys/fs/fuse/connections"
 #define STAT_EXIT_CODE 52 /* its field, by proc(5) */
 
@@ -115,10 +114,18 @@ static void add_name(const struct process *process, char *text)
  */
 
 struct serving {
-    const char *point;
-    struct pollfd *fds;
+    const char *name, *point;
+    pid_t *pids;
     unsigned count;
 };
+
+static bool has_name(int dir, const char *name)
+{
+    char text[64];
+
+    return read_text(dir, "comm", text, sizeof(text)) > 0 &&
+           strncmp(text, name, strlen(name)) == 0 && text[strlen(name)] == '\n';
+}
 
 static bool see_serving(const struct process *process, void *ctx)
 {
@@ -126,28 +133,62 @@ static bool see_serving(const struct process *process, void *ctx)
     char text[2 * PATH_MAX];
     const char *last;
     ssize_t len;
-    int fd;
 
-    if (read_text(process->dir, "comm", text, sizeof(text)) <= 0 ||
-        strcmp(text, PROGRAM "\n") != 0 || !is_beside_us(process))
+    if (!has_name(process->dir, serving->name) || !is_beside_us(process))
         return false;
     len = read_text(process->dir, "cmdline", text, sizeof(text));
     last = len > 0 ? memrchr(text, '\0', (size_t)len - 1) : NULL;
-    if (last == NULL || strcmp(last + 1, serving->point) != 0)
-        return false;
-    fd = (int)syscall(SYS_pidfd_open, process->pid, 0);
-    if (fd >= 0)
-        serving->fds[serving->count++] =
-            (struct pollfd){.fd = fd, .events = POLLIN};
+    if (last != NULL && strcmp(last + 1, serving->point) == 0)
+        serving->pids[serving->count++] = process->pid;
     return serving->count == PROCS_DAEMONS_MAX;
 }
 
-unsigned procs_serving(const char *point, struct pollfd *fds)
+unsigned procs_serving(const char *name, const char *point, pid_t *pids)
 {
-    struct serving serving = {.point = point, .fds = fds};
+    struct serving serving = {name, point, pids, 0};
 
     visit_all(see_serving, &serving);
     return serving.count;
+}
+
+/* A process whose first thread has ended shows its arguments only through the others. */
+static void visit_survivors(int dir, struct serving *serving)
+{
+    int fd = openat(dir, "task", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    DIR *threads = fd >= 0 ? fdopendir(fd) : NULL;
+    struct dirent *entry;
+
+    while (threads != NULL && serving->count == 0 &&
+           (entry = readdir(threads)) != NULL)
+        visit_one(dirfd(threads), entry->d_name, see_serving, serving);
+    if (threads != NULL)
+        closedir(threads);
+}
+
+bool procs_is_stuck(const char *point)
+{
+    pid_t pids[PROCS_DAEMONS_MAX];
+    struct serving serving = {PROCS_DAEMON, point, pids, 0};
+    DIR *proc = opendir("/proc");
+    struct dirent *entry;
+    char text[8];
+
+    while (proc != NULL && (entry = readdir(proc)) != NULL) {
+        int dir = atoi(entry->d_name) <= 0
+                      ? -1
+                      : openat(dirfd(proc), entry->d_name,
+                               O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+        if (dir < 0)
+            continue;
+        if (has_name(dir, PROCS_DAEMON) &&
+            read_text(dir, "cmdline", text, sizeof(text)) == 0)
+            visit_survivors(dir, &serving);
+        close(dir);
+    }
+    if (proc != NULL)
+        closedir(proc);
+    return serving.count > 0;
 }
 
 /*

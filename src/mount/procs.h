@@ -12,7 +12,6 @@
 #ifndef CAPSTAN_MOUNT_PROCS_H
 #define CAPSTAN_MOUNT_PROCS_H
 
-#include <poll.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -21,13 +20,19 @@
 #define PROCS_DAEMONS_MAX 8 /* of one mount point: one, but for copies */
 #define PROCS_TEXT_MAX 256
 
+/* Names of processes. They have one length. */
+#define PROCS_DAEMON "capstan-fuse"
+#define PROCS_KEEPER "capstan-keep"
+
 /**
- * Find the daemons that were started for a mount point.
- * @param fds  room for PROCS_DAEMONS_MAX descriptors; each becomes readable
- *             when its daemon exits.
+ * Find the daemons or keepers that were started for a mount point.
+ * @param pids  room for PROCS_DAEMONS_MAX.
  * @return how many.
  */
-unsigned procs_serving(const char *point, struct pollfd *fds);
+unsigned procs_serving(const char *name, const char *point, pid_t *pids);
+
+/** True if a daemon of that point was killed, but has a thread that cannot end. */
+bool procs_is_stuck(const char *point);
 
 /** List the processes with open files, a working directory or a program on a mount.
  *  @param text  PROCS_TEXT_MAX bytes: "vim (1234), bash (1250)", "" for nobody.

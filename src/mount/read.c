@@ -48,7 +48,9 @@ struct mount_read {
     struct queued_read queued; /* first */
     struct reads *reads;
     fuse_req_t req; /* NULL: answered */
-    uint64_t ino;   /* 0 unless it is for pages */
+    struct requests *requests;
+    struct deferred *deferred; /* if another thread answers it */
+    uint64_t ino;              /* 0 unless it is for pages */
     struct mount_read *prev, *next;
 };
 
@@ -62,6 +64,7 @@ static void end_read(struct mount_read *read)
         pthread_cond_broadcast(&reads->answered);
         pthread_mutex_unlock(&reads->order_lock);
     }
+    requests_end(read->requests, read->deferred);
     free(read->queued.buffer);
     free(read);
 }
@@ -96,6 +99,8 @@ static void answer(struct mount_read *read, const char *bytes, long result)
 
     if (read->req != NULL && result == 0 && read->ino != 0 &&
         read->queued.offset > 0) {
+        if (read->deferred == NULL)
+            read->deferred = requests_defer(read->requests);
         result = -pthread_create(&thread, NULL, answer_behind_end, read);
         if (result == 0) {
             pthread_detach(thread);
@@ -170,6 +175,7 @@ static bool enqueue(struct mount_read *read, struct open_file *file)
         (read->queued.buffer = malloc(read->queued.size)) == NULL)
         return false;
     read->reads->under_way++;
+    read->deferred = requests_defer(read->requests);
     read_queue_submit(&read->queued);
     return true;
 }
@@ -206,7 +212,8 @@ static struct mount_read *begin_read(fuse_req_t req,
                                            .done = on_done,
                                            .waiting = on_waiting},
                                 .reads = reads,
-                                .req = req};
+                                .req = req,
+                                .requests = &fs_of(req)->requests};
     if (asked->is_for_pages) {
         read->ino = asked->file->ino;
         pthread_mutex_lock(&reads->order_lock);
@@ -239,7 +246,8 @@ void fs_read(fuse_req_t req, const struct file_read *asked)
     rc = streams_read(reads->streams, asked, &done);
     if (rc == -EAGAIN) {
         if (io.file == NULL && asked->size <= SMALL_MAX &&
-            reads->under_way > 0 && !reads->has_failed && enqueue(read, asked->file))
+            reads->under_way > 0 && !reads->has_failed &&
+            enqueue(read, asked->file))
             return;
         rc = read_here(reads, asked->file, asked->offset, asked->size, &done);
     }

@@ -168,7 +168,8 @@ void refresh_kernel(struct fuse_fs *fs, struct pages_node *node,
 static bool would_show_zeros(struct fuse_fs *fs, const struct file_state *state)
 {
     const struct pages_node *node = pages_lock(fs->pages, state->ino);
-    bool would = node != NULL && node->cached_opens > 0 && has_grown(node, state);
+    bool would =
+        node != NULL && node->cached_opens > 0 && has_grown(node, state);
 
     pthread_mutex_unlock(&fs->pages->lock);
     return would;
@@ -339,9 +340,10 @@ static void answer_later(const struct attr_answer *answer,
 void refresh_reply(fuse_req_t req, const struct capstan_stat *stat,
                    bool is_for_stat, const struct loan *loan, uint64_t changes)
 {
-    const struct file_state state = {
-        .ino = stat->ino, .size = stat->size, .changes = changes,
-        .mtime_ns = stat->mtime_ns};
+    const struct file_state state = {.ino = stat->ino,
+                                     .size = stat->size,
+                                     .changes = changes,
+                                     .mtime_ns = stat->mtime_ns};
     struct attr_answer answer = prepare(req, stat, is_for_stat, loan);
     enum twins_size verdict = twins_see_size(fs_of(req)->twins, &state);
 
@@ -379,7 +381,8 @@ double refresh_lend(fuse_req_t req, struct capstan_stat *stat)
 /* True if the request is that of a seek, which needs no pages, and no larger size. On
  * old kernels, a look at a thread in execve(2) would wait for this answer. */
 static bool is_mere_seek(fuse_req_t req, const struct open_file *file,
-                         const struct file_state *state, enum twins_size verdict)
+                         const struct file_state *state,
+                         enum twins_size verdict)
 {
     struct fuse_fs *fs = fs_of(req);
     bool is_larger, has_pages;
@@ -440,7 +443,8 @@ static int answer_checked(fuse_req_t req, struct open_file *file,
  * also makes Linux ignore the reply's attributes. */
 static bool answer_unchecked(fuse_req_t req, const struct open_file *file)
 {
-    struct attr_answer answer = {req, {.st_ino = file->ino, .st_mode = S_IFREG}};
+    struct attr_answer answer = {req,
+                                 {.st_ino = file->ino, .st_mode = S_IFREG}};
     struct thread_read read;
     struct sequel sequel;
 
@@ -479,7 +483,8 @@ void refresh_for_read(fuse_req_t req, struct open_file *file, uint64_t changes)
             rc = 0;
         }
     }
-    if (rc != 0 || (rc = answer_checked(req, file, changes, fs->timeout_ms)) != 0)
+    if (rc != 0 ||
+        (rc = answer_checked(req, file, changes, fs->timeout_ms)) != 0)
         fs_reply(req, rc);
 }
 

@@ -26,6 +26,7 @@
 #include "base/spin.h"
 #include "mount/in_flight.h"
 #include "mount/jobs.h"
+#include "mount/requests.h"
 
 #include <errno.h>
 #include <fuse3/fuse_lowlevel.h>
@@ -64,6 +65,8 @@ struct member {
 
 struct thread_pool {
     struct fuse_session *fuse;
+    struct requests *requests;
+    unsigned nresuming; /* the first workers serve what the last daemon has left */
     const struct capstan_options *options;
     void (*adopt)(void *ctx, struct capstan_session *session);
     void *adopt_ctx;
@@ -271,6 +274,29 @@ static void process(struct member *member)
         fuse_session_process_buf(pool->fuse, &member->buf);
     }
     in_flight_end(pool->in_flight, &request);
+    requests_clear(member->face.slot);
+}
+
+static void resume(struct member *member)
+{
+    struct requests *requests = member->face.pool->requests;
+    struct request_slot *slot = member->face.slot;
+
+    while (requests_len(slot) != 0 || requests_take_left(requests, slot)) {
+        member->buf.size = requests_len(slot);
+        requests_ask_interrupt(requests, slot);
+        process(member);
+    }
+}
+
+/* The kernel fails a request if its thread is killed while it needs a new page. */
+static void touch_slot(const struct worker *worker)
+{
+    volatile char *request = worker->slot->request;
+    size_t size = worker->index < WORKERS_USUAL ? WORKER_IO_MAX : 0;
+
+    for (size_t at = 0; at <= size + (size_t)getpagesize(); at += (size_t)getpagesize())
+        request[at] = request[at];
 }
 
 static void serve(struct member *member)
@@ -278,6 +304,9 @@ static void serve(struct member *member)
     struct thread_pool *pool = member->face.pool;
     int rc;
 
+    member->buf.mem = member->face.slot->request;
+    if (member->face.index < pool->nresuming)
+        resume(member);
     while (!fuse_session_exited(pool->fuse)) {
         if (become_reader(member) && spin_begin(&member->spin))
             spin_end(&member->spin, spin_for_request(pool));
@@ -310,7 +339,8 @@ static int open_session(struct member *member)
     face->buffer = mem_pages(WORKER_IO_MAX);
     if (face->buffer == NULL)
         return -ENOMEM;
-    rc = capstan_session_open(face->pool->options, &face->session);
+    rc = capstan_journal_open(face->pool->options, &face->slot->journal,
+                              &face->session);
     if (rc != 0) {
         free(face->buffer);
         face->buffer = NULL;
@@ -325,9 +355,13 @@ static void *run(void *ctx)
 {
     struct member *member = ctx;
     struct thread_pool *pool = member->face.pool;
+    pthread_mutex_t *alive =
+        &pool->requests->state->head->workers_alive[member->face.index];
     int rc;
 
+    pthread_mutex_lock(alive);
     self = &member->face;
+    touch_slot(self);
     rc = open_session(member);
     pthread_mutex_lock(&pool->lock);
     pool->resting--;
@@ -339,8 +373,12 @@ static void *run(void *ctx)
     } else if (!atomic_exchange(&pool->is_failing, true)) {
         log_error("one more session: %s", capstan_open_error());
     }
+    while (rc != 0 && member->face.index < pool->nresuming &&
+           (requests_len(member->face.slot) != 0 ||
+            requests_take_left(pool->requests, member->face.slot)))
+        requests_fail(pool->requests, member->face.slot, EIO);
     free(member->face.buffer);
-    free(member->buf.mem);
+    pthread_mutex_unlock(alive);
     return NULL;
 }
 
@@ -353,8 +391,13 @@ static int start_member(struct thread_pool *pool)
 
     pthread_mutex_lock(&pool->lock);
     if (pool->count < WORKERS_MAX && !pool->is_ended &&
-        pool->count < WORKERS_USUAL + 2 * pool->nslow) {
+        (pool->count < WORKERS_USUAL + 2 * pool->nslow ||
+         pool->count <= pool->nresuming)) {
+        _Atomic uint64_t *used = pool->requests->state->parts[PART_SLOTS].used;
+
         member = &pool->members[pool->count];
+        if (*used <= pool->count)
+            *used = pool->count + 1;
         rc = -pthread_create(&member->thread, NULL, run, member);
         pool->count += rc == 0;
         pool->resting += rc == 0;
@@ -369,6 +412,7 @@ static void member_init(struct thread_pool *pool, unsigned index)
 
     member->face.pool = pool;
     member->face.index = index;
+    member->face.slot = state_slot(pool->requests->state, index);
     pthread_mutex_init(&member->lock, NULL);
 }
 
@@ -456,8 +500,7 @@ static void thread_pool_free(struct thread_pool *pool)
     free(pool);
 }
 
-int thread_pool_start(struct fuse_session *fuse, const struct capstan_options *options,
-               void (*adopt)(void *ctx, struct capstan_session *session), void *ctx,
+int thread_pool_start(const struct pool_config *config,
                       struct thread_pool **pool_out)
 {
     struct thread_pool *pool = mem_calloc(1, sizeof(*pool));
@@ -465,11 +508,13 @@ int thread_pool_start(struct fuse_session *fuse, const struct capstan_options *o
 
     if (pool == NULL)
         return rc;
-    pool->fuse = fuse;
+    pool->fuse = config->fuse;
+    pool->requests = config->requests;
+    pool->nresuming = config->requests->nworkers;
     pool->uid = geteuid();
-    pool->options = options;
-    pool->adopt = adopt;
-    pool->adopt_ctx = ctx;
+    pool->options = config->options;
+    pool->adopt = config->adopt;
+    pool->adopt_ctx = config->ctx;
     pthread_mutex_init(&pool->lock, NULL);
     for (unsigned i = 0; i < WORKERS_MAX; i++)
         member_init(pool, i);
@@ -477,7 +522,7 @@ int thread_pool_start(struct fuse_session *fuse, const struct capstan_options *o
     if (rc == 0)
         rc = catch_wake();
     if (rc == 0)
-        rc = in_flight_create(&(struct in_flight_config){fuse_session_fd(fuse),
+        rc = in_flight_create(&(struct in_flight_config){fuse_session_fd(pool->fuse),
                                                          worker_busy, on_slow, pool},
                               &pool->in_flight);
     if (rc == 0)
@@ -487,6 +532,10 @@ int thread_pool_start(struct fuse_session *fuse, const struct capstan_options *o
     rc = start_member(pool);
     if (rc != 0)
         goto err_thread;
+    /* Each left request needs its own worker, and new ones another. */
+    for (unsigned i = 0; i < pool->nresuming; i++)
+        if (start_member(pool) != 0)
+            abort(); /* the keeper tries again */
     *pool_out = pool;
     return 0;
 

@@ -30,6 +30,8 @@
 struct fuse_session;
 struct thread_pool;
 struct capstan_file;
+struct requests;
+struct request_slot;
 
 struct worker {
     struct thread_pool *pool;
@@ -38,20 +40,27 @@ struct worker {
     uint64_t changes; /* the mount's, when an opening began */
     struct capstan_session *session;
     struct capstan_caller caller; /* of the request that it serves */
+    struct request_slot *slot; /* has that request (requests.h) */
     void *buffer; /* WORKER_IO_MAX, page-aligned */
 };
 
+/* All of it is borrowed until thread_pool_wait() has returned. */
+struct pool_config {
+    struct fuse_session *fuse;
+    const struct capstan_options *options; /* of the sessions */
+    struct requests *requests;
+    /* Called with `ctx` for each new session. */
+    void (*adopt)(void *ctx, struct capstan_session *session);
+    void *ctx;
+};
+
 /**
- * Start to serve.
+ * Start to serve, beginning with the requests that the last daemon has left.
  *
- * @param fuse     borrowed until thread_pool_wait() has returned.
- * @param options  of the sessions; borrowed as well.
- * @param adopt    called with `ctx` for each new session.
  * @return 0, -ENOMEM, or what capstan_session_open() says of the first session
  *         (capstan_open_error() has the text).
  */
-int thread_pool_start(struct fuse_session *fuse, const struct capstan_options *options,
-               void (*adopt)(void *ctx, struct capstan_session *session), void *ctx,
+int thread_pool_start(const struct pool_config *config,
                       struct thread_pool **pool_out);
 
 /** Wait until the mount has ended and all threads with it; frees the thread pool. */

@@ -21,7 +21,6 @@
 
 #define BYTES_MIN (4u << 20)
 #define BYTES_MAX (1u << 30)
-#define SPARE_BYTES (256u << 20) /* for reads that cannot wait for room */
 #define STORES_NS (60 * NS_PER_SEC)
 
 struct twin_file *twins_lock(struct twins *twins, uint64_t ino)
@@ -65,8 +64,13 @@ struct twin *twin_need(struct twins *twins, struct twin_file *file,
     size_t index;
 
     assert(ticket != 0 && offset % twins->page == 0);
-    if (twin == NULL && item_pool_take(&twins->pool, &index))
+    if (twin == NULL && item_pool_take(&twins->pool, &index)) {
+        _Atomic uint64_t *used = twins->config.state->parts[PART_TWINS].used;
+
+        if (*used <= index)
+            *used = index + 1;
         twin = add(twins, file, offset, index);
+    }
     if (twin == NULL)
         return NULL;
     file->nlive += twin->ticket == 0;
@@ -115,7 +119,7 @@ void twin_forget(struct twins *twins, struct twin *twin)
 void twins_discard(struct twins *twins, struct twin_file *file)
 {
     assert(file->updaters == 0);
-    file->lacks_twins = true;
+    file->saved->lacks_twins = true;
     if (file->users > 0)
         return;
     while (file->twins != NULL)
@@ -123,20 +127,28 @@ void twins_discard(struct twins *twins, struct twin_file *file)
     assert(file->nlive == 0 && file->reads == NULL);
     HASH_DEL(twins->files, file);
     twins->nfiles--;
+    records_give(&twins->file_records, file->saved);
     free(file);
     pthread_cond_signal(&twins->wake);
 }
 
-static struct twin_file *add_file(struct twins *twins, uint64_t ino)
+/* @param saved  the last daemon's record; NULL: a new one is taken. */
+static struct twin_file *add_file(struct twins *twins, uint64_t ino,
+                                  struct twin_file_record *saved)
 {
     struct twin_file *file = mem_calloc(1, sizeof(*file));
 
     if (file == NULL)
         return NULL;
-    *file =
-        (struct twin_file){.ino = ino, .raised = FILE_END, .lacks_twins = true};
-    HASH_ADD(hh, twins->files, ino, sizeof(ino), file);
+    if (saved == NULL && (saved = records_take(&twins->file_records)) != NULL) {
+        saved->lacks_twins = true;
+        saved->ino = ino;
+    }
+    *file = (struct twin_file){.ino = ino, .saved = saved, .raised = FILE_END};
+    if (saved != NULL)
+        HASH_ADD(hh, twins->files, ino, sizeof(ino), file);
     if (file->hh.tbl == NULL) {
+        records_give(&twins->file_records, saved);
         free(file);
         return NULL;
     }
@@ -149,15 +161,16 @@ int twins_open(struct twins *twins, const struct twin_opening *opening)
     struct twin_file *file = twins_lock(twins, opening->ino);
     int rc = -ENOMEM;
 
-    if (file != NULL || (file = add_file(twins, opening->ino)) != NULL) {
-        rc = file->updaters == 0 && (file->lacks_twins || !opening->has_pages ||
-                                     file->size != opening->size);
+    if (file != NULL || (file = add_file(twins, opening->ino, NULL)) != NULL) {
+        rc = file->updaters == 0 &&
+             (file->saved->lacks_twins || !opening->has_pages ||
+              file->saved->size != opening->size);
         file->updaters++;
     }
     if (rc > 0) {
-        file->size = opening->size;
-        file->size_max = 0;
-        file->lacks_twins = !opening->is_fresh;
+        file->saved->size = opening->size;
+        file->saved->size_max = 0;
+        file->saved->lacks_twins = !opening->is_fresh;
     }
     pthread_mutex_unlock(&twins->lock);
     return rc;
@@ -171,7 +184,7 @@ void twins_close(struct twins *twins, uint64_t ino)
     assert(file != NULL && file->updaters > 0);
     if (--file->updaters == 0) {
         file->closed_ns = clock_now(clock_real());
-        if (file->nlive == 0 || (file->is_written && !file->is_stored))
+        if (file->nlive == 0 || (file->is_written && !file->saved->is_stored))
             twins_discard(twins, file);
         else
             pthread_cond_signal(&twins->wake);
@@ -216,31 +229,31 @@ void twins_lower(struct twins *twins, struct twin_file *file, uint64_t size)
         struct twin_record *record = twin_record(twins, twin);
 
         if (twin->offset + twins->page > size)
-            record->doubt = (uint32_t)least(
-                record->doubt, size - least(size, twin->offset));
+            record->doubt = (uint32_t)least(record->doubt,
+                                            size - least(size, twin->offset));
     }
-    file->size_max = greatest(file->size_max, file->size);
-    file->size = size;
+    file->saved->size_max = greatest(file->saved->size_max, file->saved->size);
+    file->saved->size = size;
 }
 
 void twins_raise(struct twins *twins, struct twin_file *file, uint64_t size)
 {
-    if (size <= file->size)
+    if (size <= file->saved->size)
         return;
-    file->size = size;
+    file->saved->size = size;
     file->grown = ++*twins->config.changes;
 }
 
 static enum twins_size judge_size(struct twins *twins, struct twin_file *file,
                                   const struct file_state *state)
 {
-    if (file == NULL ||
-        (file->updaters == 0 && (!file->is_stored || file->lacks_twins)))
+    if (file == NULL || (file->updaters == 0 &&
+                         (!file->saved->is_stored || file->saved->lacks_twins)))
         return TWINS_NONE;
     if (file->cut <= state->changes && state->size != SIZE_UNKNOWN) {
-        if (state->size > greatest(file->size, file->promised))
+        if (state->size > greatest(file->saved->size, file->promised))
             return file->updaters > 0 ? TWINS_LARGER : TWINS_NONE;
-        if (state->size < file->size && file->grown <= state->changes &&
+        if (state->size < file->saved->size && file->grown <= state->changes &&
             file->promised == 0) {
             twins_lower(twins, file, state->size);
             file->shrunk_ns = state->mtime_ns;
@@ -277,11 +290,11 @@ void twins_set_size(struct twins *twins, uint64_t ino, uint64_t size)
     struct twin_file *file = twins_lock(twins, ino);
 
     if (file != NULL) {
-        if (size < file->size)
+        if (size < file->saved->size)
             twins_lower(twins, file, size);
-        file->size = size;
+        file->saved->size = size;
         file->cut = ++*twins->config.changes;
-        file->size_max = 0;
+        file->saved->size_max = 0;
     }
     pthread_mutex_unlock(&twins->lock);
 }
@@ -315,53 +328,112 @@ void twins_trust_drops(struct twins *twins)
     twins->are_drops_final = true;
 }
 
-static void *map_array(size_t count, size_t item_bytes)
-{
-    void *array = mmap(NULL, count * item_bytes, PROT_READ | PROT_WRITE,
-                       MAP_SHARED | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
-
-    return array != MAP_FAILED ? array : NULL;
-}
-
 static void twins_free(struct twins *twins)
 {
-    size_t count = twins->pool.capacity;
-
-    if (twins->array != NULL)
-        munmap(twins->array, count * sizeof(*twins->array));
-    if (twins->records != NULL)
-        munmap(twins->records, count * sizeof(*twins->records));
-    if (twins->bytes != NULL)
-        munmap(twins->bytes, count * twins->page);
+    if (twins->array != MAP_FAILED)
+        munmap(twins->array, twins->pool.capacity * sizeof(*twins->array));
+    records_fini(&twins->file_records);
     item_pool_fini(&twins->pool);
     free(twins);
 }
 
+/* A refresh or a write of the last daemon may have stopped anywhere. */
+static int inherit_files(struct twins *twins)
+{
+    struct twin_file_record *saved = NULL;
+
+    while ((saved = records_next(&twins->file_records.place, saved)) != NULL) {
+        struct twin_file *file = add_file(twins, saved->ino, saved);
+
+        if (file == NULL)
+            return -ENOMEM;
+        file->is_inherited = file->is_stale = true;
+        file->dropped = WHOLE_FILE;
+    }
+    return 0;
+}
+
 struct twins *twins_create(const struct twins_config *config)
 {
+    const struct state *state = config->state;
     struct twins *twins = mem_calloc(1, sizeof(*twins));
-    size_t page = (size_t)getpagesize();
-    size_t count = (config->bytes_max + SPARE_BYTES) / page;
+    size_t page = state->head->page, count = state->parts[PART_TWINS].capacity;
 
     if (twins == NULL)
         return NULL;
     *twins = (struct twins){
         .config = *config,
         .page = page,
-        .bound = config->bytes_max /
+        .bound = state->head->twins_bytes /
                  (page + sizeof(struct twin) + sizeof(struct twin_record)),
         .lock = PTHREAD_MUTEX_INITIALIZER,
         .wake = PTHREAD_COND_INITIALIZER,
         .moved = PTHREAD_COND_INITIALIZER,
-        .array = map_array(count, sizeof(struct twin)),
-        .records = map_array(count, sizeof(struct twin_record)),
-        .bytes = map_array(count, page)};
-    if (item_pool_init(&twins->pool, count) == 0 && twins->array != NULL &&
-        twins->records != NULL && twins->bytes != NULL &&
-        pthread_create(&twins->evictor, NULL, twins_run_evictor, twins) == 0)
+        .array = mmap(NULL, count * sizeof(struct twin), PROT_READ | PROT_WRITE,
+                      MAP_SHARED | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0),
+        .records = state->parts[PART_TWINS].items,
+        .bytes = state->parts[PART_TWIN_BYTES].items};
+    if (item_pool_init(&twins->pool, count) == 0 &&
+        twins->array != MAP_FAILED &&
+        records_init(&twins->file_records, state->parts[PART_TWIN_FILES]) ==
+            0 &&
+        inherit_files(twins) == 0)
         return twins;
     twins_free(twins);
     return NULL;
+}
+
+int twins_reopen(struct twins *twins, uint64_t ino)
+{
+    struct twin_file *file = twins_lock(twins, ino);
+
+    if (file != NULL || (file = add_file(twins, ino, NULL)) != NULL)
+        file->updaters++;
+    pthread_mutex_unlock(&twins->lock);
+    return file != NULL ? 0 : -ENOMEM;
+}
+
+static int inherit_twin(struct twins *twins, struct twin_record *record)
+{
+    size_t index = (size_t)(record - twins->records);
+    uint64_t ino = record->ino;
+    struct twin_file *file;
+    struct twin *twin;
+
+    HASH_FIND(hh, twins->files, &ino, sizeof(ino), file);
+    if (file == NULL || record->offset % twins->page != 0 ||
+        twin_find(twins, file, record->offset) != NULL) {
+        record->ino = 0;
+        return 0;
+    }
+    item_pool_claim(&twins->pool, index);
+    twin = add(twins, file, record->offset, index);
+    if (twin == NULL)
+        return -ENOMEM;
+    twin->ticket = twin->touched = ++twins->ticket;
+    file->nlive++;
+    if (record->is_stored)
+        twins->stored_ns = clock_now(clock_real());
+    return 0;
+}
+
+int twins_restore(struct twins *twins)
+{
+    const struct records_place *place = &twins->config.state->parts[PART_TWINS];
+    struct twin_record *record = NULL;
+    struct twin_file *file, *next;
+    int rc = 0;
+
+    HASH_ITER (hh, twins->files, file, next)
+        if (file->updaters == 0)
+            twins_discard(twins, file);
+    while (rc == 0 && (record = records_next(place, record)) != NULL)
+        rc = inherit_twin(twins, record);
+    twins->pool.high = least(*place->used, place->capacity);
+    twins->has_freed = twins->pool.high > 0;
+    return rc != 0 ? rc
+                   : -pthread_create(&twins->evictor, NULL, twins_run_evictor,
+                                     twins);
 }
 
 void twins_destroy(struct twins **twins_p)

@@ -39,6 +39,7 @@
 
 #define SIZE_UNKNOWN UINT64_MAX
 
+struct state;
 struct twins;
 
 /* What the servers have said of a file. */
@@ -71,15 +72,22 @@ struct twin_io {
 struct twins_config {
     struct fuse_session *fuse;
     atomic_uint_fast64_t *changes; /* the mount's count; borrowed */
-    size_t bytes_max;
+    const struct state *state;     /* has the twins, and their bound */
 };
 
 /** Return the bound for this machine and process. */
 size_t twins_bound(void);
 
-/** @return NULL without memory or a thread. */
+/** Make the table, which works after twins_restore(). @return NULL without memory. */
 struct twins *twins_create(const struct twins_config *config);
 void twins_destroy(struct twins **twins_p);
+
+/** Count an updater that the last daemon has left. @return 0 or -ENOMEM. */
+int twins_reopen(struct twins *twins, uint64_t ino);
+
+/** Take over the twins of those files, and free the others.
+ *  @return 0, -ENOMEM or -EAGAIN. */
+int twins_restore(struct twins *twins);
 
 /** Note that the kernel drops no page before its write-back has been answered. */
 void twins_trust_drops(struct twins *twins);
@@ -90,8 +98,10 @@ void twins_trust_drops(struct twins *twins);
 
 struct twin_opening {
     uint64_t ino, size;
-    bool is_fresh;  /* the kernel takes this size, and drops its pages by itself */
-    bool has_pages; /* the kernel may have kept pages, and the mount knows which */
+    bool
+        is_fresh; /* the kernel takes this size, and drops its pages by itself */
+    bool
+        has_pages; /* the kernel may have kept pages, and the mount knows which */
 };
 
 /** Keep a file's twins, and for a while after the last twins_close().
@@ -113,8 +123,8 @@ bool twins_see_stores(struct twins *twins);
  */
 
 enum twins_size {
-    TWINS_NONE,   /* the file needs no care: the kernel may take the attributes */
-    TWINS_SAME,   /* it must not take them, for a new time would drop all pages */
+    TWINS_NONE, /* the file needs no care: the kernel may take the attributes */
+    TWINS_SAME, /* it must not take them, for a new time would drop all pages */
     TWINS_LARGER, /* nor these; twins_refresh() raises the size */
     TWINS_SHRUNK, /* as TWINS_SAME, but the kernel may still have a larger size */
     TWINS_SMALLER /* another client has cut the file: it is to take them */

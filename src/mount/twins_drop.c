@@ -22,9 +22,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#define BATCH 256u              /* pages that are compared or dropped at once */
-#define NEWEST_BYTES (4u << 20) /* stay, of a file that no mapping has written */
-#define TRIES_MAX 64u           /* to compare a page between its write-backs */
+#define BATCH 256u /* pages that are compared or dropped at once */
+#define NEWEST_BYTES                                                           \
+    (4u << 20)        /* stay, of a file that no mapping has written */
+#define TRIES_MAX 64u /* to compare a page between its write-backs */
 #define KEEP_NS (30 * NS_PER_SEC) /* after the last close */
 #define TRIM_NS NS_PER_SEC        /* of rest, before memory is returned */
 #define PAUSE_US 100000u
@@ -131,14 +132,15 @@ static bool fetch(struct comparison *job, struct page_list batch)
     uint64_t done;
 
     for (size_t i = 0; i < batch.count; i++) {
-        if (i > 0 && batch.offsets[i] == batch.offsets[i - 1] + page)
+        if (i > 0 && batch.offsets[i] == batch.offsets[i - 1] + page) {
             runs[count - 1].length += page;
-        else
-            runs[count++] =
-                (struct capstan_run){.offset = batch.offsets[i],
-                                     .length = page,
-                                     .count = 1,
-                                     .memory = job->buffer + i * page};
+            continue;
+        }
+        runs[count] = (struct capstan_run){.offset = batch.offsets[i],
+                                           .length = page,
+                                           .count = 1,
+                                           .memory = job->buffer + i * page};
+        count++;
     }
     pthread_mutex_unlock(&job->twins->lock);
     memset(job->buffer, 0, batch.count * page);
@@ -247,10 +249,11 @@ static void compare_file(struct twins *twins, struct twin_file *file,
     job.buffer = malloc(BATCH * twins->page);
     if (job.buffer != NULL && list_live(file, &all)) {
         old = (struct page_list){all.offsets, 0};
-        if (!file->is_stored)
-            old.count = all.count - least(all.count, NEWEST_BYTES / twins->page);
-        newest = (struct page_list){all.offsets + old.count,
-                                    all.count - old.count};
+        if (!file->saved->is_stored && !file->is_inherited)
+            old.count =
+                all.count - least(all.count, NEWEST_BYTES / twins->page);
+        newest =
+            (struct page_list){all.offsets + old.count, all.count - old.count};
         sort(old);
         sort(newest);
         drop_listed(twins, file, old);
@@ -270,7 +273,7 @@ static bool has_grown(const struct twin_file *file,
                       const struct file_state *state)
 {
     return state->size != SIZE_UNKNOWN && file->cut <= state->changes &&
-           state->size > greatest(file->size, file->promised);
+           state->size > greatest(file->saved->size, file->promised);
 }
 
 enum twins_need twins_check(struct twins *twins, const struct file_state *state,
@@ -281,11 +284,11 @@ enum twins_need twins_check(struct twins *twins, const struct file_state *state,
 
     if (file == NULL || file->updaters == 0)
         need = TWINS_ABSENT;
-    else if (!file->lacks_twins && (has_changed || file->is_stale) &&
+    else if (!file->saved->lacks_twins && (has_changed || file->is_stale) &&
              (file->nlive > 0 || file->reads != NULL))
         need = TWINS_STALE;
-    else if (file->lacks_twins || has_grown(file, state) ||
-             (twins_is_shrunk(file) && has_changed))
+    else if (file->saved->lacks_twins || file->is_inherited ||
+             has_grown(file, state) || (twins_is_shrunk(file) && has_changed))
         need = TWINS_UNREAD;
     pthread_mutex_unlock(&twins->lock);
     return need;
@@ -294,14 +297,14 @@ enum twins_need twins_check(struct twins *twins, const struct file_state *state,
 /* The raise can undo a truncation that comes meanwhile. */
 static void tell_size(struct twins *twins, struct twin_file *file)
 {
-    uint64_t size = file->size;
+    uint64_t size = file->saved->size;
 
     pthread_mutex_unlock(&twins->lock);
     if (size > 0)
         notify_raise(twins->config.fuse, file->ino, size);
     pthread_mutex_lock(&twins->lock);
-    if (file->size < size)
-        file->size_max = greatest(file->size_max, size);
+    if (file->saved->size < size)
+        file->saved->size_max = greatest(file->saved->size_max, size);
 }
 
 /* No mapping can write yet, since the first updater waits for this. */
@@ -310,20 +313,21 @@ static void start_anew(struct twins *twins, struct twin_file *file,
 {
     if (state->size != SIZE_UNKNOWN && file->cut <= state->changes &&
         file->grown <= state->changes) {
-        file->size_max = greatest(file->size_max, file->size);
-        file->size = state->size;
+        file->saved->size_max =
+            greatest(file->saved->size_max, file->saved->size);
+        file->saved->size = state->size;
     }
     twins_drop_locked(twins, file, WHOLE_FILE);
     tell_size(twins, file);
     twins_drop_locked(twins, file, WHOLE_FILE);
-    file->lacks_twins = false;
+    file->saved->lacks_twins = false;
 }
 
 /* The old last page has zeros for the new bytes, which readers must not see. Pages that
  * are read before the kernel has the size are in doubt, and go afterwards. */
 static void grow(struct twins *twins, struct twin_file *file, uint64_t size)
 {
-    uint64_t old = file->size;
+    uint64_t old = file->saved->size;
     const struct twin *last = twin_find(twins, file, old);
 
     file->raised = old;
@@ -351,17 +355,20 @@ void twins_refresh(struct twins *twins, const struct file_state *state,
     file->users++;
     has_changed |= file->is_stale;
     file->is_stale = false;
-    if (file->lacks_twins) {
+    if (file->saved->lacks_twins) {
         start_anew(twins, file, state);
     } else {
         if (twins_is_shrunk(file) && has_changed)
             twins_drop_locked(twins, file,
-                              (struct byte_range){file->size, FILE_END});
+                              (struct byte_range){file->saved->size, FILE_END});
         if (has_changed)
             compare_file(twins, file, handle);
         if (has_grown(file, state))
             grow(twins, file, state->size);
+        else if (file->is_inherited)
+            tell_size(twins, file);
     }
+    file->is_inherited = false;
     file->users--;
     pthread_mutex_unlock(&twins->lock);
 }
@@ -435,7 +442,7 @@ static bool expire(struct twins *twins, uint64_t closed_ns)
         if (file->updaters > 0)
             continue;
         if (file->users == 0 &&
-            (file->closed_ns <= closed_ns || file->lacks_twins))
+            (file->closed_ns <= closed_ns || file->saved->lacks_twins))
             twins_discard(twins, file);
         else
             has_more = true;

@@ -146,14 +146,14 @@ static void fit_to_size(struct twins *twins, const struct twin_io *io,
 {
     struct twin_file *file = io->file;
     uint64_t end = pages->offset + done, last = pages->offset + pages->size;
-    uint64_t size = greatest(file->size, file->promised);
+    uint64_t size = greatest(file->saved->size, file->promised);
 
     if (size < end && size + twins->page > last &&
         !is_zero(buffer + (size - pages->offset), end - size)) {
         memset(buffer + (size - pages->offset), 0, end - size);
         file->is_stale = true;
     }
-    if (done < pages->size && end < file->size && file->promised == 0 &&
+    if (done < pages->size && end < file->saved->size && file->promised == 0 &&
         greatest(file->grown, file->cut) <= io->changes) {
         twins_lower(twins, file, end);
         file->is_stale = true;
@@ -186,11 +186,11 @@ static bool extends_stored_page(const struct twins *twins,
                                 const struct twin_file *file,
                                 const struct page_bytes *bytes)
 {
-    const struct twin *last = twin_find(twins, file, file->size);
+    const struct twin *last = twin_find(twins, file, file->saved->size);
 
     return last != NULL && last->ticket != 0 &&
            twin_record(twins, last)->is_stored &&
-           bytes->offset + bytes->size > file->size &&
+           bytes->offset + bytes->size > file->saved->size &&
            bytes->offset < last->offset + twins->page;
 }
 
@@ -277,10 +277,10 @@ void twins_fill_late(struct twins *twins, const struct page_bytes *bytes)
 static void warn_whole(struct twin_file *file, const struct page_bytes *part)
 {
     if (!file->has_warned)
-        log_error("inode %#llx: the mapped page at %llu is written whole, which "
-                  "can undo other clients' writes to it",
-                  (unsigned long long)part->ino,
-                  (unsigned long long)part->offset);
+        log_error(
+            "inode %#llx: the mapped page at %llu is written whole, which "
+            "can undo other clients' writes to it",
+            (unsigned long long)part->ino, (unsigned long long)part->offset);
     file->has_warned = true;
 }
 
@@ -391,7 +391,7 @@ int twins_write_back(struct twins *twins, const struct page_bytes *bytes,
         return -EINVAL;
     }
     file->users++;
-    file->is_stored = true;
+    file->saved->is_stored = true;
     twins->stored_ns = clock_now(clock_real());
     twins->nbegun++;
     is_doubted = hold_twins(twins, file, bytes, flags);

@@ -10,18 +10,10 @@
 #define CAPSTAN_MOUNT_TWINS_TABLE_H
 
 #include "base/table.h"
-#include "mount/item_pool.h"
+#include "mount/state.h"
 #include "mount/twins.h"
 
 #include <pthread.h>
-
-/* The part of a twin that lies beside its bytes, in shared memory. */
-struct twin_record {
-    _Atomic uint64_t ino; /* 0: free */
-    uint64_t offset;
-    uint32_t doubt; /* Linux may have zeroed the page from here on */
-    uint32_t is_stored; /* it was written back since it was filled */
-};
 
 struct twin {
     uint64_t offset; /* key */
@@ -42,20 +34,19 @@ struct twin_file {
     unsigned updaters;
     unsigned users;     /* calls that have let go of the lock */
     uint64_t closed_ns; /* of the last updater */
-    uint64_t size;      /* the kernel's */
-    uint64_t size_max;  /* the kernel may still have this one; or 0 */
-    int64_t shrunk_ns;  /* the file's time when it became smaller */
-    uint64_t promised;  /* the end of the write(2) under way; or 0 */
-    uint64_t raised;    /* the size from which it is being raised; or FILE_END */
-    uint64_t grown, cut; /* the mount's changes when the size last rose or was set */
-    unsigned drops;      /* under way */
+    struct twin_file_record *saved;
+    int64_t shrunk_ns; /* the file's time when it became smaller */
+    uint64_t promised; /* the end of the write(2) under way; or 0 */
+    uint64_t raised;   /* the size from which it is being raised; or FILE_END */
+    uint64_t grown,
+        cut;        /* the mount's changes when the size last rose or was set */
+    unsigned drops; /* under way */
     struct byte_range dropping; /* covers those */
-    struct byte_range dropped; /* covers all drops since the last write(2) */
-    bool lacks_twins;          /* the kernel may have pages from before */
-    bool is_stale;             /* a twin may differ from the servers */
-    bool is_stored;            /* a page was written back */
-    bool is_written;           /* by write(2) */
-    bool has_doubts;           /* a page was filled behind `raised` */
+    struct byte_range dropped;  /* covers all drops since the last write(2) */
+    bool is_inherited;          /* no refresh has followed the last daemon */
+    bool is_stale;              /* a twin may differ from the servers */
+    bool is_written;            /* by write(2) */
+    bool has_doubts;            /* a page was filled behind `raised` */
     bool has_warned;
 };
 
@@ -71,6 +62,7 @@ struct twins {
     pthread_cond_t wake;  /* for the evictor */
     pthread_cond_t moved; /* a drop, read or write-back has begun or ended */
     struct twin_file *files;
+    struct records file_records;
     struct twin *oldest;
     struct item_pool pool;
     struct twin *array; /* these three by the pool's numbers */
@@ -107,7 +99,7 @@ static inline bool twins_are_crowded(const struct twins *twins)
 
 static inline bool twins_is_shrunk(const struct twin_file *file)
 {
-    return file->size < file->size_max;
+    return file->saved->size < file->saved->size_max;
 }
 
 /** Take the lock. @return the file, or NULL. */

@@ -44,13 +44,16 @@ struct file_write {
     struct open_file *file;
     struct page_bytes bytes;
     struct twin_io io;
+    struct deferred *deferred;
 };
 
 static void answer_dropped(void *ctx, int rc)
 {
     struct file_write *write = ctx;
+    struct requests *requests = &fs_of(write->req)->requests;
 
     fuse_reply_write(write->req, write->bytes.size);
+    requests_end(requests, write->deferred);
     free(write);
 }
 
@@ -64,6 +67,7 @@ static bool park_write(const struct file_write *write, struct byte_range range)
         return false;
     }
     *copy = *write;
+    copy->deferred = requests_defer(&fs_of(write->req)->requests);
     parked_drop(fs_of(write->req), write->bytes.ino, range,
                 (struct sequel){answer_dropped, copy, NULL});
     return true;
@@ -75,7 +79,8 @@ static void answer_write(void *ctx)
     struct file_write *write = ctx;
     const struct page_bytes *bytes = &write->bytes;
     struct fuse_fs *fs = fs_of(write->req);
-    struct byte_range stale = twins_end_write(fs->twins, &write->io, bytes, true);
+    struct byte_range stale =
+        twins_end_write(fs->twins, &write->io, bytes, true);
 
     if (write->io.file == NULL) {
         pages_note_write(fs, bytes->ino, bytes->offset + bytes->size);
@@ -108,7 +113,8 @@ static void write_back(fuse_req_t req, struct open_file *open_file,
     struct fuse_fs *fs = fs_of(req);
     uint64_t end = bytes->offset + bytes->size;
     struct capstan_file *file;
-    int rc = bytes->size <= WORKER_IO_MAX ? file_usable(open_file, &file) : -EINVAL;
+    int rc =
+        bytes->size <= WORKER_IO_MAX ? file_usable(open_file, &file) : -EINVAL;
 
     if (rc == 0) {
         begin_write(req, open_file);
@@ -118,12 +124,14 @@ static void write_back(fuse_req_t req, struct open_file *open_file,
     if (rc < 0) {
         log_error("inode %#llx: %zu mapped bytes at %llu were not written: %s",
                   (unsigned long long)bytes->ino, bytes->size,
-                  (unsigned long long)bytes->offset, strerror(capstan_errno(rc)));
+                  (unsigned long long)bytes->offset,
+                  strerror(capstan_errno(rc)));
         fs_reply(req, rc);
     } else {
         fuse_reply_write(req, bytes->size);
     }
-    if (rc != 0) /* the pages show what the servers lack, or the other way round */
+    if (rc !=
+        0) /* the pages show what the servers lack, or the other way round */
         parked_drop(fs, bytes->ino,
                     (struct byte_range){rc < 0 ? bytes->offset : end - 1, end},
                     (struct sequel){0});
@@ -132,9 +140,9 @@ static void write_back(fuse_req_t req, struct open_file *open_file,
 static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
                      size_t size, off_t offset, struct fuse_file_info *info)
 {
-    struct open_file *open_file = opens_of(info);
-    struct file_write write = {
-        req, open_file, .bytes = {ino, (uint64_t)offset, size, data}};
+    struct open_file *open_file = opens_of(req, info);
+    struct file_write write = {req, open_file,
+                               .bytes = {ino, (uint64_t)offset, size, data}};
     bool is_cached = info->lock_owner == 0;
     struct fuse_fs *fs = fs_of(req);
     struct append_hold *hold = NULL;
@@ -163,9 +171,10 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
     }
     if (rc == 0) {
         begin_write(req, open_file);
-        rc = info->flags & O_APPEND
-                 ? append_write(&fs->appends, file, data, size, &hold)
-                 : capstan_file_write(file, (uint64_t)offset, data, size, &done);
+        rc =
+            info->flags & O_APPEND
+                ? append_write(&fs->appends, file, data, size, &hold)
+                : capstan_file_write(file, (uint64_t)offset, data, size, &done);
     }
     if (rc == 0 && must_sync(open_file, info))
         rc = file_sync(req, open_file);
@@ -183,9 +192,9 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
 }
 
 /* Copies through the thread's buffer, up to the source's end or a signal. */
-static int copy_range(fuse_req_t req, struct capstan_file *from, uint64_t from_at,
-                      struct capstan_file *to, uint64_t to_at, size_t length,
-                      size_t *done)
+static int copy_range(fuse_req_t req, struct capstan_file *from,
+                      uint64_t from_at, struct capstan_file *to, uint64_t to_at,
+                      size_t length, size_t *done)
 {
     void *buffer = worker_self()->buffer;
     size_t part, got = 0, put = 0;
@@ -207,17 +216,20 @@ static int copy_range(fuse_req_t req, struct capstan_file *from, uint64_t from_a
 /* After EOPNOTSUPP the kernel copies by itself, from the page cache. That is right
  * for a sealed source, and so for an absent one. It also spares the target's mappings:
  * after a copy here, Linux discards the first and last page with their stores. */
-static void op_copy_file_range(fuse_req_t req, fuse_ino_t from_ino, off_t from_at,
-                               struct fuse_file_info *from_info, fuse_ino_t to_ino,
-                               off_t to_at, struct fuse_file_info *to_info,
-                               size_t length, int flags)
+static void op_copy_file_range(fuse_req_t req, fuse_ino_t from_ino,
+                               off_t from_at, struct fuse_file_info *from_info,
+                               fuse_ino_t to_ino, off_t to_at,
+                               struct fuse_file_info *to_info, size_t length,
+                               int flags)
 {
-    struct open_file *source = opens_of(from_info), *target = opens_of(to_info);
+    struct open_file *source = opens_of(req, from_info),
+                     *target = opens_of(req, to_info);
     struct capstan_file *from = NULL, *to = NULL;
     size_t done = 0;
-    int rc = source->pages.is_sealed || twins_may_be_dirty(fs_of(req)->twins, to_ino)
-                 ? -EOPNOTSUPP
-                 : file_usable(source, &from);
+    int rc =
+        source->pages.is_sealed || twins_may_be_dirty(fs_of(req)->twins, to_ino)
+            ? -EOPNOTSUPP
+            : file_usable(source, &from);
 
     fs_changed(fs_of(req));
     if (rc == 0)
@@ -225,8 +237,8 @@ static void op_copy_file_range(fuse_req_t req, fuse_ino_t from_ino, off_t from_a
     if (rc == 0) {
         behind_drain(fs_of(req)->behind, from_ino);
         begin_write(req, target);
-        rc = copy_range(req, from, (uint64_t)from_at, to, (uint64_t)to_at, length,
-                        &done);
+        rc = copy_range(req, from, (uint64_t)from_at, to, (uint64_t)to_at,
+                        length, &done);
         fs_changed(fs_of(req));
     }
     if (done > 0) {
@@ -245,7 +257,7 @@ static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset,
                          off_t length, struct fuse_file_info *info)
 {
     unsigned flags = mode != 0 ? CAPSTAN_ALLOCATE_KEEP_SIZE : 0;
-    struct open_file *open_file = opens_of(info);
+    struct open_file *open_file = opens_of(req, info);
     struct capstan_file *file;
     int rc = (mode & ~FALLOC_FL_KEEP_SIZE) != 0 ? -EOPNOTSUPP
                                                 : file_usable(open_file, &file);

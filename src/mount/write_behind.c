@@ -19,6 +19,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/number.h"
 #include "base/rng.h"
 #include "base/table.h"
 #include "mount/open.h"
@@ -29,10 +30,10 @@
 #include <errno.h>
 #include <pthread.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <utlist.h>
 
 #define BUFFER_SIZE WORKER_IO_MAX
-#define BUFFERS_MAX 128u
 #define SPARES_MAX 8u  /* buffers that are kept for the next writes */
 #define SENDERS_MAX 6u /* threads that send after they have answered */
 #define PER_WRITE 2u   /* buffers that one write can touch */
@@ -49,7 +50,8 @@ struct buffer {
     uint64_t number;          /* its place in the queue */
     uint64_t offset;
     size_t length;
-    char *data;
+    char *data; /* this and the record lie in the mount's state */
+    struct buffer_record *record;
 };
 
 struct behind_file {
@@ -62,8 +64,6 @@ struct behind_file {
     struct buffer *filling;
     struct buffer *queue;
     uint64_t queued; /* buffers so far */
-    uint64_t failures;
-    int error; /* of the last one */
 };
 
 struct behind {
@@ -71,6 +71,8 @@ struct behind {
     const struct capstan_options *options;
     pthread_t timer;
     struct capstan_session *session; /* the timer's */
+    struct records records;
+    _Atomic uint64_t serial; /* of the last buffer that was begun */
     atomic_uint senders;
     atomic_uint_fast64_t ended; /* buffers so far */
     struct slot {               /* files by a hash: looked at without a lock */
@@ -101,10 +103,24 @@ static struct slot *slot_of(struct behind *behind, uint64_t ino)
  * Buffers and files.
  */
 
-static void buffer_free(struct buffer *buffer)
+static char *data_of(const struct behind *behind,
+                     const struct buffer_record *record)
+{
+    return (char *)behind->fs->state->parts[PART_BUFFER_BYTES].items +
+           records_index(&behind->records, record) * BUFFER_SIZE;
+}
+
+static void record_free(struct behind *behind, struct buffer_record *record)
+{
+    record->fh = 0;
+    madvise(data_of(behind, record), BUFFER_SIZE, MADV_REMOVE);
+    records_give(&behind->records, record);
+}
+
+static void buffer_free(struct behind *behind, struct buffer *buffer)
 {
     if (buffer != NULL)
-        free(buffer->data);
+        record_free(behind, buffer->record);
     free(buffer);
 }
 
@@ -117,10 +133,10 @@ static struct buffer *buffer_get(struct behind *behind)
     if (buffer != NULL) {
         behind->spares = buffer->next;
         behind->nspares--;
-    } else if (behind->nbuffers < BUFFERS_MAX &&
-               (buffer = mem_calloc(1, sizeof(*buffer))) != NULL) {
-        buffer->data = mem_calloc(1, BUFFER_SIZE);
-        if (buffer->data != NULL) {
+    } else if ((buffer = mem_calloc(1, sizeof(*buffer))) != NULL) {
+        buffer->record = records_take(&behind->records);
+        if (buffer->record != NULL) {
+            buffer->data = data_of(behind, buffer->record);
             behind->nbuffers++;
         } else {
             free(buffer);
@@ -144,7 +160,7 @@ static void buffer_put(struct behind *behind, struct buffer *buffer)
         behind->nbuffers--;
     }
     pthread_mutex_unlock(&behind->lock);
-    buffer_free(buffer);
+    buffer_free(behind, buffer);
 }
 
 static struct behind_file *file_add(struct behind *behind, uint64_t ino)
@@ -246,7 +262,7 @@ static int write_out(struct behind *behind, struct capstan_session *session,
              : capstan_opened_open(session, writer->opened,
                                    writer->flags | CAPSTAN_OPEN_NOSYNC, &file);
     if (rc == 0 && !is_worker)
-        capstan_file_share(file, &writer->unsynced);
+        capstan_file_share(file, &writer->record->unsynced);
     if (rc == 0)
         rc = capstan_file_write(file, buffer->offset, buffer->data,
                                 buffer->length, &done);
@@ -283,13 +299,12 @@ static void send_buffer(struct behind *behind, struct capstan_session *session,
         pthread_cond_wait(&file->sent, &file->lock);
     pthread_mutex_unlock(&file->lock);
     rc = write_out(behind, session, buffer);
-    if (rc != 0)
-        pages_spoil(behind->fs, file->ino);
-    pthread_mutex_lock(&file->lock);
     if (rc != 0) {
-        file->error = rc;
-        file->failures++;
+        pages_spoil(behind->fs, file->ino);
+        opens_note_error(behind->fs->opens, file->ino, rc);
     }
+    buffer->record->fh = 0;
+    pthread_mutex_lock(&file->lock);
     LL_DELETE(file->queue, buffer);
     pthread_mutex_lock(&behind->lock);
     slot->ended = ++behind->ended;
@@ -423,7 +438,14 @@ static void start_buffer(struct behind *behind, struct behind_file *file,
                               .cred = write->cred,
                               .job = worker_self()->caller.job,
                               .offset = write->offset,
-                              .data = (*spare)->data};
+                              .data = (*spare)->data,
+                              .record = (*spare)->record};
+    *(*spare)->record = (struct buffer_record){.serial = ++behind->serial,
+                                               .offset = write->offset,
+                                               .uid = write->cred.uid,
+                                               .gid = write->cred.gid,
+                                               .job = (*spare)->job};
+    (*spare)->record->fh = write->writer->record->fh;
     file->filling = *spare;
     *spare = NULL;
     slot_of(behind, file->ino)->buffers++;
@@ -449,6 +471,7 @@ static void copy_in(struct behind *behind, struct behind_file *file,
         assert(file->filling->length + part <= BUFFER_SIZE);
         memcpy(file->filling->data + file->filling->length, write->data, part);
         file->filling->length += part;
+        file->filling->record->length = file->filling->length;
         write->data += part;
         write->offset += part;
         write->size -= part;
@@ -478,7 +501,7 @@ static void answer_and_send(fuse_req_t req, struct behind_file *file,
         write->answer(write->ctx);
 }
 
-bool behind_write(fuse_req_t req, struct open_file *writer, 
+bool behind_write(fuse_req_t req, struct open_file *writer,
                   const struct page_bytes *bytes, void (*answer)(void *ctx),
                   void *ctx)
 {
@@ -512,14 +535,8 @@ bool behind_write(fuse_req_t req, struct open_file *writer,
 
 void behind_open(struct behind *behind, struct open_file *writer)
 {
-    struct behind_file *file =
-        behind != NULL ? file_get(behind, writer->ino, true) : NULL;
-
-    if (file == NULL)
-        return;
-    pthread_mutex_lock(&file->lock);
-    writer->behind = (struct behind_open){file, file->failures, false};
-    pthread_mutex_unlock(&file->lock);
+    if (behind != NULL)
+        writer->behind.file = file_get(behind, writer->ino, true);
 }
 
 void behind_close(struct behind *behind, struct open_file *writer)
@@ -534,14 +551,8 @@ void behind_close(struct behind *behind, struct open_file *writer)
 
 int behind_error(struct open_file *writer)
 {
-    struct behind_file *file = writer->behind.file;
-    int rc;
+    int rc = writer->record->error;
 
-    if (file == NULL)
-        return 0;
-    pthread_mutex_lock(&file->lock);
-    rc = file->failures != writer->behind.failures ? file->error : 0;
-    pthread_mutex_unlock(&file->lock);
     if (rc == 0 && atomic_exchange(&writer->behind.has_met_quota, false))
         rc = -EDQUOT;
     return rc;
@@ -638,10 +649,56 @@ struct behind *behind_create(struct fuse_fs *fs,
     behind->options = options;
     pthread_mutex_init(&behind->lock, NULL);
     pthread_cond_init(&behind->due, NULL);
-    if (pthread_create(&behind->timer, NULL, run_timer, behind) == 0)
+    if (records_init(&behind->records, fs->state->parts[PART_BUFFERS]) == 0 &&
+        pthread_create(&behind->timer, NULL, run_timer, behind) == 0)
         return behind;
+    records_fini(&behind->records);
     free(behind);
     return NULL;
+}
+
+static struct buffer_record *oldest_record(const struct behind *behind)
+{
+    struct buffer_record *record = NULL, *oldest = NULL;
+
+    while ((record = records_next(&behind->records.place, record)) != NULL)
+        if (oldest == NULL || record->serial < oldest->serial)
+            oldest = record;
+    return oldest;
+}
+
+static void send_left(struct behind *behind, struct buffer_record *record)
+{
+    const struct buffer buffer = {
+        .writer = handles_find(&behind->fs->handles, record->fh),
+        .cred = {.uid = record->uid, .gid = record->gid, .is_checked = true},
+        .job = record->job,
+        .offset = record->offset,
+        .length = least(record->length, BUFFER_SIZE),
+        .data = data_of(behind, record)};
+    int rc = buffer.writer != NULL && buffer.length > 0
+                 ? write_out(behind, behind->session, &buffer)
+                 : 0;
+
+    if (rc != 0)
+        opens_note_error(behind->fs->opens, buffer.writer->ino, rc);
+    record_free(behind, record);
+}
+
+int behind_restore(struct behind *behind)
+{
+    struct buffer_record *record;
+    int rc;
+
+    if (behind == NULL || oldest_record(behind) == NULL)
+        return 0;
+    rc = capstan_session_open(behind->options, &behind->session);
+    if (rc != 0)
+        return rc;
+    fs_adopt_session(behind->fs, behind->session);
+    while ((record = oldest_record(behind)) != NULL)
+        send_left(behind, record);
+    return 0;
 }
 
 void behind_destroy(struct behind **behind_p)
@@ -660,10 +717,11 @@ void behind_destroy(struct behind **behind_p)
     pthread_join(behind->timer, NULL);
     HASH_ITER (hh, behind->files, file, next_file) {
         HASH_DEL(behind->files, file);
-        buffer_free(file->filling);
+        buffer_free(behind, file->filling);
         free(file);
     }
     LL_FOREACH_SAFE (behind->spares, buffer, next)
-        buffer_free(buffer);
+        buffer_free(behind, buffer);
+    records_fini(&behind->records);
     free(behind);
 }

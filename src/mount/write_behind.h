@@ -30,7 +30,6 @@ struct page_bytes;
 /* Part of an open file. Zero: its writes are not buffered. */
 struct behind_open {
     struct behind_file *file;
-    uint64_t failures;         /* of the file, before this opening */
     atomic_bool has_met_quota; /* and the program has not heard of it */
 };
 
@@ -41,6 +40,10 @@ struct behind_open {
  */
 struct behind *behind_create(struct fuse_fs *fs,
                              const struct capstan_options *options);
+
+/** Send the buffers that the last daemon has left, once their files are open again.
+ *  @return 0, or the error of a session that cannot be opened. */
+int behind_restore(struct behind *behind);
 
 /** Send the remaining buffers, and free. Call it after the thread pool has ended. */
 void behind_destroy(struct behind **behind_p);

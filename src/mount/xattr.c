@@ -48,7 +48,9 @@ static void op_setxattr(fuse_req_t req, fuse_ino_t node, const char *name,
         ours |= CAPSTAN_XATTR_CREATE;
     if (flags & XATTR_REPLACE)
         ours |= CAPSTAN_XATTR_REPLACE;
-    rc = capstan_xattr_set(fs_enter_change(req), ino, name, value, len, ours);
+    rc = fs_earlier_result(req, NULL);
+    if (rc == -EAGAIN)
+        rc = capstan_xattr_set(fs_enter_change(req), ino, name, value, len, ours);
     pages_note_caps(fs_of(req), ino, true);
     fs_reply(req, rc);
 }
@@ -132,11 +134,14 @@ static void op_listxattr(fuse_req_t req, fuse_ino_t node, size_t room)
 static void op_removexattr(fuse_req_t req, fuse_ino_t node, const char *name)
 {
     struct capstan_session *session = fs_enter_change(req);
+    int rc = fs_earlier_result(req, NULL);
 
     if (strcmp(name, XATTR_CAPS) == 0)
         fs_enter_checked(req);
     if (capstan_xattr_is_acl(name))
         set_acl(req, fs_ino(req, node), name, NULL, 0);
+    else if (rc != -EAGAIN)
+        fs_reply(req, rc);
     else
         fs_reply(req, capstan_xattr_remove(session, fs_ino(req, node), name));
 }

@@ -285,6 +285,8 @@ struct rpc {
     struct rpc_load *load;         /* a server's; one allocation */
     unsigned active;
     uint64_t holder; /* of a mount's leases on entries; else 0 */
+    uint64_t first_number;  /* of each link's calls; 0: the usual */
+    bool tells_restart;     /* until a JOIN has been answered */
     bool knows_own_changes; /* it sends PROTO_OWN_CHANGES */
     const struct rpc_tracker *tracker; /* or NULL */
     void *tracker_ctx;

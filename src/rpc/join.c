@@ -55,7 +55,8 @@ enum more_kind {
     MORE_CHALLENGE_PROOF = 47, /* as MORE_PROOF, of a bond with a challenge */
     MORE_CHALLENGE_CREDENTIAL = 48, /* as MORE_CREDENTIAL, likewise */
     MORE_SIGNATURE = 49,            /* the answer to that credential */
-    MORE_KEY = 50, /* an answer: the servers' key, from level 3 on */
+    MORE_KEY = 50,     /* an answer: the servers' key, from level 3 on */
+    MORE_RESTART = 56, /* u64: 1, the caller is a mount's new daemon */
     MORE_PLEA =
         57, /* padding: the caller does not reach the primary (paths.c) */
 };
@@ -269,6 +270,11 @@ void rpc_know_own_changes(struct rpc *rpc)
     rpc->knows_own_changes = true;
 }
 
+void rpc_tell_restart(struct rpc *rpc)
+{
+    rpc->tells_restart = true;
+}
+
 int join_prove(struct rpc_link *link, uint8_t *room,
                struct proto_bytes *more_out, char text[AUTH_TEXT_MAX])
 {
@@ -303,6 +309,7 @@ int join_prove(struct rpc_link *link, uint8_t *room,
                PROTO_FEATURES_ALL | (rpc->is_mount ? PROTO_IS_MOUNT : 0) |
                    (rpc->knows_own_changes ? PROTO_OWN_CHANGES : 0));
     number_put(&out, MORE_HOLDER, rpc->holder);
+    number_put(&out, MORE_RESTART, rpc->tells_restart);
     program_put(rpc, &out);
     if (rpc->config.serve == NULL)
         incarnations_put(link, &out);
@@ -360,6 +367,7 @@ int join_accepted(struct rpc_link *link, const struct proto_bytes *more)
     if (link->first != NULL && term < link->term)
         return -ERR_ELSEWHERE;
     link->term = term;
+    rpc->tells_restart = false;
     link->features = number_find(more, MORE_FEATURES);
     return 0;
 }
@@ -484,6 +492,8 @@ static void welcome(struct rpc *rpc, const struct proto_header *to,
         return;
     }
     program_take(more, session);
+    if (!session->is_joined && number_find(more, MORE_RESTART) != 0)
+        rpc_count(rpc, COUNTER_mount_restarts);
     if (rpc->config.secret != NULL)
         proof_put(rpc, session, more, &out);
     more_put(&out, MORE_TRUST, &is_trusted, 1);

@@ -9,6 +9,8 @@
 #include "base/mem.h"
 #include "base/rng.h"
 
+#include <assert.h>
+
 void link_init(struct rpc *rpc, struct rpc_link *link,
                const struct cluster_target *target, uint64_t place)
 {
@@ -17,10 +19,10 @@ void link_init(struct rpc *rpc, struct rpc_link *link,
     link->address = target->id | place << 16;
     link->client = rpc->config.client ^ place << 56; /* a session of its own */
     link->peer = NET_PEER_NONE;
-    link->next_number = 1;
+    link->next_number = rpc->first_number != 0 ? rpc->first_number : 1;
     /* An answer to HELLO does not say whose it is, and one for an earlier caller
      * at this address may still come. */
-    link->hello_number = rng_mix(link->client) >> 1;
+    link->hello_number = (rng_mix(link->client) >> 1) + rpc->first_number;
     link->hello_first = link->hello_number + 1;
 }
 
@@ -186,4 +188,23 @@ size_t rpc_eager_max(const struct rpc *rpc, uint16_t target)
     if (link == NULL || link->peer == NET_PEER_NONE)
         return 0;
     return net_eager_max(rpc->config.net, link->peer);
+}
+
+uint64_t rpc_next_number(const struct rpc *rpc, uint16_t target)
+{
+    const struct rpc_link *link = link_find(rpc, target);
+
+    return link != NULL ? link->next_number : 0;
+}
+
+void rpc_number_from(struct rpc *rpc, uint64_t first)
+{
+    rpc->first_number = first;
+    for (unsigned i = 0; i < rpc->nlinks; i++) {
+        assert(rpc->links[i].calls == NULL);
+        rpc->links[i].next_number = first;
+        /* The server compares these with those of the client's last process. */
+        rpc->links[i].hello_number += first;
+        rpc->links[i].hello_first = rpc->links[i].hello_number + 1;
+    }
 }

@@ -306,6 +306,15 @@ void rpc_be_mount(struct rpc *rpc, uint64_t holder);
 /** Ask for versions that ignore that holder's changes, before the first call. */
 void rpc_know_own_changes(struct rpc *rpc);
 
+/** Have the first server that is joined count a mount's restart. */
+void rpc_tell_restart(struct rpc *rpc);
+
+/** Return the number that a target's next call gets, if it takes effect once. */
+uint64_t rpc_next_number(const struct rpc *rpc, uint16_t target);
+
+/** Number the calls to all targets from `first` on. None is under way. */
+void rpc_number_from(struct rpc *rpc, uint64_t first);
+
 /** Show all calls from now on to a tracker, which is borrowed. */
 void rpc_track(struct rpc *rpc, const struct rpc_tracker *tracker, void *ctx);
 

@@ -273,7 +273,8 @@ def many_mounts_answer() -> None:
 def daemon_of(mount: str) -> int:
     for path in glob.glob("/proc/[0-9]*/cmdline"):
         with contextlib.suppress(OSError), open(path) as words:
-            if words.read().endswith(f"\0{mount}\0"):
+            line = words.read()
+            if line.endswith(f"\0{mount}\0") and "capstan-fuse\0" in line:
                 return int(path.split("/")[2])
     raise AssertionError(mount)
 

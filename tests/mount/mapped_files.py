@@ -77,7 +77,8 @@ def own_changes_drop_no_page() -> None:
         with mmap.mmap(file.fileno(), 0) as array:
             array[:] = b"1" * len(array)
             before = sent()
-            for act in (array.flush, lambda: file.write(b"1"), here.stat, lambda: mapped(here).close(),
+            for act in (array.flush, lambda: file.write(b"1"), here.stat,
+                        lambda: mapped(here).close(),
                         lambda: fcntl.flock(file, fcntl.LOCK_EX), lambda: file.read(1),
                         lambda: fcntl.flock(file, fcntl.LOCK_UN)) * 2:
                 array[-1] ^= 1

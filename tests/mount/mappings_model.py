@@ -128,8 +128,9 @@ class Actor:
 
     def map_for_reading(self) -> None:
         extent = self.mapped_extent()
-        with open(self.path, "rb") as file, mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ) as pages:
-            self.expect(extent, pages[extent.start:extent.stop])
+        with open(self.path, "rb") as file:
+            with mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ) as pages:
+                self.expect(extent, pages[extent.start:extent.stop])
 
     def sync(self) -> None:
         self.pages.flush()
@@ -207,6 +208,8 @@ def play(plan: Plan) -> bool:
         member.start()
     for member in group:
         member.join()
+        if (member.exitcode or 0) < 0:
+            print(f"a process has died of signal {-(member.exitcode or 0)}")
     for top in ORACLE, MOUNTS[0]:
         os.unlink(f"{top}/{plan.name}")
     return not any(member.exitcode for member in group)

@@ -2,7 +2,9 @@
 /*
  * Which node the kernel gets for an inode, and how long its record lives.
  */
+#include "mount/item_pool.c"
 #include "mount/nodes.c"
+#include "mount/records.c"
 
 #include "tests/base/unit.h"
 

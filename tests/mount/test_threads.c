@@ -4,6 +4,9 @@
  * request, and its opcode.
  */
 #include "mount/in_flight.c"
+#include "mount/item_pool.c"
+#include "mount/records.c"
+#include "mount/state.c"
 #include "mount/threads.c"
 
 #include "tests/base/unit.h"
@@ -35,8 +38,6 @@ int fuse_session_receive_buf(struct fuse_session *fuse, struct fuse_buf *buf)
     if (len <= 0)
         return len < 0 ? -errno : 0;
     header.opcode = byte;
-    if (buf->mem == NULL)
-        buf->mem = malloc(sizeof(header));
     memcpy(buf->mem, &header, sizeof(header));
     buf->size = sizeof(header);
     return (int)buf->size;
@@ -62,7 +63,32 @@ void fuse_session_process_buf(struct fuse_session *fuse,
     processed++;
 }
 
-int capstan_session_open(const struct capstan_options *options,
+/* No daemon has left a request. */
+
+size_t requests_len(const struct request_slot *slot)
+{
+    return 0;
+}
+
+bool requests_take_left(struct requests *all, struct request_slot *slot)
+{
+    return false;
+}
+
+void requests_clear(struct request_slot *slot)
+{
+}
+
+void requests_fail(struct requests *all, struct request_slot *slot, int error)
+{
+}
+
+void requests_ask_interrupt(struct requests *all, const struct request_slot *slot)
+{
+}
+
+int capstan_journal_open(const struct capstan_options *options,
+                         struct capstan_journal *journal,
                          struct capstan_session **session_out)
 {
     *session_out = mem_calloc(1, 1);
@@ -118,10 +144,17 @@ static bool is_late(uint64_t begin)
 
 static void start(struct thread_pool **pool_out)
 {
+    static struct state state;
+    static struct requests none = {.state = &state};
+
+    if (state.head == NULL)
+        CU_ASSERT_EQUAL_FATAL(state_create(0, &state), 0);
+    state_reset(&state);
     progressed = processed = closed = slow = 0;
     sem_init(&answer, 0, 0);
     CU_ASSERT_EQUAL_FATAL(pipe(requests), 0);
-    CU_ASSERT_EQUAL_FATAL(thread_pool_start(NULL, NULL, adopt, NULL, pool_out), 0);
+    CU_ASSERT_EQUAL_FATAL(thread_pool_start(
+        &(struct pool_config){.requests = &none, .adopt = adopt}, pool_out), 0);
 }
 
 static void stop(struct thread_pool **pool_p)

@@ -38,7 +38,7 @@ mount_up "$one"
 mount_up "$two"
 grep -q "^capstan:[^ ]*/cluster.yaml $one fuse.capstan " /proc/mounts ||
     fail "not in /proc/mounts: $(grep "$one" /proc/mounts)"
-says 1 "already there" "$capstan" mount --root "$root" "$one"
+says 1 "already there" "$capstan" mount --root "$root" --lazy "$one"
 says 1 "would hide the cluster file" "$capstan" mount --root "$root" "$root"
 
 # --- at once, everywhere ------------------------------------------------------
@@ -225,16 +225,16 @@ mount_up "$work/three" --no-locks
     fail "locks that were to be refused"
 "$capstan" umount "$work/three" || fail "umount"
 
-# --- a daemon that was killed -------------------------------------------------
+# --- a daemon that was killed with its keeper----------------------------------
 daemon=$(pgrep -f "capstan-fuse .*$one\$") || fail "no daemon"
-kill -9 $daemon
+kill -9 "$(pgrep -f "capstan-keep .*$one\$")" $daemon
 until ! kill -0 $daemon 2>/dev/null || grep -q '^State:.Z' /proc/$daemon/status; do
     sleep 0.05
 done
 mount_up "$one"
 [ -e "$one/big" ] || fail "a mount in place of a dead one"
 daemon=$(pgrep -f "capstan-fuse .*$one\$")
-kill -9 $daemon
+kill -9 "$(pgrep -f "capstan-keep .*$one\$")" $daemon
 says 0 "" "$capstan" umount "$one"
 
 # --- the end ------------------------------------------------------------------

@@ -15,8 +15,10 @@
 #include <capstan/mount.h>
 #pragma GCC visibility pop
 
+#include "base/number.h"
 #include "client/files/file.h"
 #include "client/io/io.h"
+#include "client/session/journal.h"
 
 #include <string.h>
 
@@ -74,12 +76,42 @@ static int compare(struct capstan_file *file, uint64_t offset,
     return rc;
 }
 
+/* Let a repeated append keep its place, if the file has nothing else there. */
+static int find_place(struct capstan_file *file, uint64_t *offset,
+                      const void *memory, size_t length)
+{
+    const struct cli_journal *journal = file->session->journal;
+    uint64_t at = journal->append_end - length;
+    int rc;
+
+    if (journal->append_end == 0 || at >= *offset)
+        return 0;
+    rc = compare(file, at, memory, least(length, *offset - at));
+    if (rc == 0)
+        *offset = at;
+    return rc == -ESTALE ? 0 : rc;
+}
+
 static int add(struct capstan_file *file, uint64_t *offset, const void *memory,
                size_t length)
 {
+    struct cli_journal *journal = file->session->journal;
     int rc = capstan_file_size(file, offset);
 
-    return rc != 0 ? rc : cli_write_in_order(file, *offset, memory, length);
+    if (rc == 0 && journal != NULL &&
+        (rc = find_place(file, offset, memory, length)) == 0)
+        journal->append_end = *offset + length;
+    if (rc == 0)
+        rc = cli_write_in_order(file, *offset, memory, length);
+    if (rc == 0 && journal != NULL)
+        journal->is_appended = true;
+    return rc;
+}
+
+/* True if an earlier process has made this very append. */
+static bool is_made(const struct capstan_file *file)
+{
+    return file->session->journal != NULL && file->session->journal->is_appended;
 }
 
 int capstan_file_append_locked(struct capstan_file *file, const void *memory,
@@ -87,7 +119,7 @@ int capstan_file_append_locked(struct capstan_file *file, const void *memory,
 {
     uint64_t offset;
 
-    return add(file, &offset, memory, length);
+    return is_made(file) ? 0 : add(file, &offset, memory, length);
 }
 
 int capstan_file_append(struct capstan_file *file, const void *memory,
@@ -100,6 +132,11 @@ int capstan_file_append(struct capstan_file *file, const void *memory,
 
     if (!(file->flags & CAPSTAN_OPEN_WRITE))
         return cli_fail(file->session, -EBADF, "append to %s", file->path);
+    if (is_made(file)) {
+        if (end_out != NULL)
+            *end_out = file->session->journal->append_end;
+        return 0;
+    }
     do {
         rc = capstan_file_lock_appends(file, &lock);
         if (rc != 0)

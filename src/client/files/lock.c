@@ -18,7 +18,7 @@
 
 #include "base/mem.h"
 #include "client/files/file.h"
-#include "client/session/call.h"
+#include "client/session/journal.h"
 
 #include <string.h>
 #include <utlist.h>
@@ -93,6 +93,11 @@ int capstan_file_lock_start(struct capstan_file *file, uint64_t offset,
     lock->length = length;
     lock->is_shared = is_shared;
     DL_APPEND(session->locks, lock);
+    if (session->journal != NULL) {
+        session->journal->lock_id = lock->id;
+        session->journal->lock_target = file->inode.layout.targets[0];
+        session->journal->lock_ino = file->inode.ino;
+    }
     ask(lock);
     *lock_out = lock;
     return 0;
@@ -220,7 +225,10 @@ int capstan_lock_end(struct capstan_lock **lock_p)
     call_init(lock, PROTO_OP_unlock, &call);
     rc = lock->rc;
     lock_free(session, lock);
-    if (cli_call(session, &call, cli_deadline(session)) != 0)
+    cli_call(session, &call, cli_deadline(session));
+    if (session->journal != NULL)
+        session->journal->lock_ino = 0;
+    if (call.rc != 0)
         return cli_call_fail(session, &call, file->path);
     return rc == 0 ? 0 : cli_fail(session, rc, "lock of %s", file->path);
 }

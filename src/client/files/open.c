@@ -10,6 +10,10 @@
  * file is there already (it is looked up instead); a symbolic link (followed,
  * also by a creating open whose link leads nowhere yet).
  */
+#pragma GCC visibility push(default)
+#include <capstan/journal.h>
+#pragma GCC visibility pop
+
 #include "client/files/file.h"
 
 #include "base/env.h"
@@ -507,6 +511,31 @@ void capstan_opened_free(struct capstan_opened **opened_p)
 {
     free(*opened_p);
     *opened_p = NULL;
+}
+
+/* The first word has the length, and the rest a reply to MAKE, as on the wire. */
+void capstan_opened_save(const struct capstan_opened *opened,
+                         struct capstan_saved_file *saved_out)
+{
+    const union proto_rep rep = {.make = {opened->inode}};
+    size_t len = 0;
+    int rc = proto_rep_encode(PROTO_OP_make, &rep, (uint8_t *)&saved_out->opaque[1],
+                              sizeof(*saved_out) - sizeof(uint64_t), &len);
+
+    assert(rc == 0);
+    saved_out->opaque[0] = len;
+}
+
+int capstan_opened_load(const struct capstan_saved_file *saved,
+                        struct capstan_opened **opened_out)
+{
+    union proto_rep rep;
+
+    if (saved->opaque[0] > sizeof(*saved) - sizeof(uint64_t) ||
+        proto_rep_decode(PROTO_OP_make, (const uint8_t *)&saved->opaque[1],
+                         saved->opaque[0], &rep) != 0)
+        return -EINVAL;
+    return cli_opened(&rep.make.inode, opened_out);
 }
 
 /* Since then the file may have been striped, as may happen to any open file. */

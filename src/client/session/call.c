@@ -16,6 +16,7 @@
 #include "client/session/call.h"
 
 #include "base/text.h"
+#include "client/session/journal.h"
 #include "proto/inherit.h"
 
 #include <string.h>
@@ -33,7 +34,11 @@ void cli_call_end(struct cli_call *call, int rc, const union proto_rep *rep)
 
 static void on_done(struct rpc_call *rpc, int rc, const union proto_rep *rep)
 {
-    cli_call_end(rpc->ctx, rc, rep);
+    struct cli_call *call = rpc->ctx;
+
+    if (call->journal != NULL)
+        cli_journal_end(call, rc, rep);
+    cli_call_end(call, rc, rep);
 }
 
 void cli_call_start(struct capstan_session *session, struct cli_call *call,
@@ -53,6 +58,8 @@ void cli_call_start(struct capstan_session *session, struct cli_call *call,
         call->rpc.deadline_ns = session->postponed.to_ns;
     call->rpc.done = on_done;
     call->rpc.ctx = call;
+    if (session->journal != NULL)
+        cli_journal_call(session, call);
     if (session->answer != NULL && session->answer(session, call))
         session->has_cached_answer = true;
     else

@@ -33,6 +33,7 @@ struct cli_call {
     union proto_rep rep; /* byte fields are dead; use take */
     uint64_t deadline_ns; /* as it was started with */
     struct rpc_call rpc;
+    struct cli_journal *journal; /* records its end; or NULL */
     struct cli_granted { /* of a session with grants: client/grants */
         struct capstan_session *session;
         struct proto_req_grant_read read;

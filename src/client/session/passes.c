@@ -7,6 +7,10 @@
  * brings a pass with the new rights. So the last pass that allows reading and
  * the last that allows writing are kept beside the newest one.
  */
+#pragma GCC visibility push(default)
+#include <capstan/journal.h>
+#pragma GCC visibility pop
+
 #include "client/session/passes.h"
 
 #include "base/mem.h"
@@ -18,7 +22,23 @@
 
 enum slot { LAST, READER, WRITER, SLOTS };
 
+/* An entry in the memory of capstan_passes_keep_in(). Its layout never changes. */
+struct saved {
+    _Atomic uint64_t ino; /* 0: free */
+    uint32_t next_free;   /* its index + 1 */
+    bool has[SLOTS];
+    uint8_t pass[SLOTS][PASS_SIZE];
+};
+
+struct saved_passes {
+    uint64_t count; /* of those ever used */
+    struct saved all[];
+};
+
+#define SAVED_MAX ((CAPSTAN_PASSES_BYTES - 8) / sizeof(struct saved))
+
 struct entry {
+    struct saved *saved; /* or NULL */
     uint64_t ino;
     unsigned nholds;
     bool is_used; /* since it was the oldest */
@@ -33,12 +53,15 @@ struct passes {
     unsigned nrefs;
     unsigned nheld;
     struct entry *entries;
+    struct saved_passes *saved; /* or NULL */
+    uint32_t first_free;
     struct passes *next;
 };
 
 /* What a program's sessions share. */
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
 static struct passes *tables;
+static struct saved_passes *unclaimed; /* for the next table */
 
 static void lock(void)
 {
@@ -60,6 +83,56 @@ static void __attribute__((constructor(101))) mind_forks(void)
     pthread_atfork(lock, unlock, unlock);
 }
 
+void capstan_passes_keep_in(void *memory)
+{
+    lock();
+    unclaimed = memory;
+    unlock();
+}
+
+static struct entry *find_or_make(struct passes *passes, uint64_t ino);
+
+static void free_saved(struct passes *passes, struct saved *saved)
+{
+    saved->ino = 0;
+    saved->next_free = passes->first_free;
+    passes->first_free = (uint32_t)(saved - passes->saved->all) + 1;
+}
+
+static void load(struct passes *passes)
+{
+    passes->saved = unclaimed;
+    unclaimed = NULL;
+    for (uint64_t i = 0; i < passes->saved->count && i < SAVED_MAX; i++) {
+        struct saved *saved = &passes->saved->all[i];
+        struct entry *entry =
+            saved->ino != 0 ? find_or_make(passes, saved->ino) : NULL;
+
+        if (entry == NULL || entry->saved != NULL) {
+            free_saved(passes, saved);
+            continue;
+        }
+        memcpy(entry->has, saved->has, sizeof(entry->has));
+        memcpy(entry->pass, saved->pass, sizeof(entry->pass));
+        entry->saved = saved;
+    }
+}
+
+static void save(struct passes *passes, struct entry *entry)
+{
+    if (entry->saved == NULL && passes->first_free != 0) {
+        entry->saved = &passes->saved->all[passes->first_free - 1];
+        passes->first_free = entry->saved->next_free;
+    } else if (entry->saved == NULL && passes->saved->count < SAVED_MAX) {
+        entry->saved = &passes->saved->all[passes->saved->count++];
+    }
+    if (entry->saved == NULL)
+        return;
+    memcpy(entry->saved->pass, entry->pass, sizeof(entry->pass));
+    memcpy(entry->saved->has, entry->has, sizeof(entry->has));
+    entry->saved->ino = entry->ino;
+}
+
 struct passes *passes_get(uint64_t cluster, uint32_t user)
 {
     struct passes *passes;
@@ -75,6 +148,8 @@ struct passes *passes_get(uint64_t cluster, uint32_t user)
         passes->user = user;
         passes->next = tables;
         tables = passes;
+        if (unclaimed != NULL)
+            load(passes);
     }
     unlock();
     return passes;
@@ -101,6 +176,8 @@ void passes_put(struct passes **passes_p)
         *at = passes->next;
         HASH_ITER (hh, passes->entries, entry, next)
             drop(passes, entry);
+        if (passes->saved != NULL)
+            unclaimed = passes->saved;
         free(passes);
     }
     unlock();
@@ -125,6 +202,8 @@ static void make_room(struct passes *passes)
     while (HASH_COUNT(passes->entries) >= PASSES_MAX + passes->nheld) {
         oldest = passes->entries;
         if (oldest->nholds == 0 && !oldest->is_used) {
+            if (oldest->saved != NULL)
+                free_saved(passes, oldest->saved);
             drop(passes, oldest);
             return;
         }
@@ -209,6 +288,8 @@ static void keep(struct passes *passes, const uint8_t *bytes)
         put(entry, READER, bytes);
     if (pass.type != INODE_DIR && (pass.rights & PASS_WRITE))
         put(entry, WRITER, bytes);
+    if (passes->saved != NULL)
+        save(passes, entry);
 }
 
 void passes_keep(void *ctx, const uint8_t *passes, unsigned count)

@@ -19,6 +19,7 @@
 struct up_options {
     struct tool_place place;
     bool is_foreground;
+    bool is_upgrade;
     bool is_close_to_open;
     bool has_pages;
     bool is_lazy;
@@ -120,6 +121,9 @@ int cmd_mount(const struct tool_command *command, int argc, char **argv)
     const struct option_row rows[] = {
         OPT_FLAG('f', "foreground", &wish.is_foreground,
                  "run in the foreground until the unmount"),
+        OPT_FLAG(0, "upgrade", &wish.is_upgrade,
+                 "give a mount in use a daemon of this release; the mount keeps "
+                 "its options"),
         OPT_FLAG(0, "close-to-open", &wish.is_close_to_open,
                  "write behind, as NFS does: others see what was written "
                  "before a close"),
@@ -145,6 +149,15 @@ int cmd_mount(const struct tool_command *command, int argc, char **argv)
     double seconds = 0;
     int first = options_or_exit(command, rows, argc, argv), rc;
 
+    if (wish.is_upgrade) {
+        if (wish.is_foreground || wish.is_close_to_open || wish.has_pages ||
+            wish.is_lazy || wish.has_no_locks || wish.cache_sec != NULL ||
+            wish.mount_options != NULL || wish.log != NULL)
+            return tool_fail_usage("--upgrade", "a mount keeps its options");
+        add(&args, "--upgrade", NULL);
+        add(&args, "--", argv[first]);
+        return become(&args);
+    }
     if ((wish.cache_sec != NULL && !read_seconds(wish.cache_sec, &seconds)) ||
         (wish.mount_options != NULL && !check_mount_options(wish.mount_options)))
         return TOOL_USAGE;

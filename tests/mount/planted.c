@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Faults for the model of mappings to find. This is linked into a copy of the mount's
+ * daemon, and the variable PLANTED names one.
+ */
+#include "mount/flush.h"
+#include "mount/twins.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* With the linker's --wrap, calls from other files go to __wrap_NAME. */
+#define WRAP(name) __typeof__(name) __real_##name, __wrap_##name
+
+WRAP(flush_file);
+WRAP(twins_see_size);
+WRAP(twins_refresh);
+WRAP(twins_end_read);
+
+static bool is_planted(const char *fault)
+{
+    const char *planted = getenv("PLANTED");
+
+    return planted != NULL && strcmp(planted, fault) == 0;
+}
+
+/* An unlock does not write the mapped pages. */
+int __wrap_flush_file(struct fuse_fs *fs, uint64_t ino)
+{
+    return is_planted("no-flush") ? 0 : __real_flush_file(fs, ino);
+}
+
+/* The kernel takes each new time, and so drops pages that only it has changed. */
+enum twins_size __wrap_twins_see_size(struct twins *twins,
+                                      const struct file_state *state)
+{
+    enum twins_size verdict = __real_twins_see_size(twins, state);
+
+    return verdict == TWINS_SAME && is_planted("own-drops") ? TWINS_NONE
+                                                            : verdict;
+}
+
+/* Pages stay after another node's change. */
+void __wrap_twins_refresh(struct twins *twins, const struct file_state *state,
+                          bool has_changed, struct capstan_file *handle)
+{
+    __real_twins_refresh(twins, state, has_changed && !is_planted("no-compare"),
+                         handle);
+}
+
+/* A page gets no twin, and so is written whole. */
+void __wrap_twins_end_read(struct twins *twins, struct twin_io *io,
+                           const struct page_bytes *pages, char *buffer,
+                           size_t done)
+{
+    __real_twins_end_read(twins, io, pages,
+                          is_planted("no-twins") ? NULL : buffer, done);
+}

@@ -1,0 +1,407 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Twins between a simulated kernel and a simulated server, in one thread.
+ *
+ * This node owns the even records of a file, and another node the odd ones. Reads and
+ * writes are split into their steps, and further steps run wherever the twins give up
+ * their lock. The kernel zeroes a page behind its size whenever it writes or extends it.
+ *
+ * The invariants are: the server never gets a byte of the other node's; a page goes only
+ * if another node has written to the file; after a refresh the pages are the file's; and
+ * in the end the server has every store.
+ */
+#include <pthread.h>
+
+static int sim_wait(void);
+#define pthread_cond_wait(cond, lock) sim_wait()
+#define pthread_create(thread, attr, run, ctx) ((void)(run), 0)
+#define pthread_join(thread, result) ((void)0)
+
+#include "mount/item_pool.c"
+#include "mount/records.c"
+#include "mount/state.c"
+#include "mount/twins.c"
+#include "mount/twins_drop.c"
+#include "mount/twins_io.c"
+
+#include "base/rng.h"
+#include "tests/base/unit.h"
+
+#define INO 7u
+#define PAGES 5u
+#define PAGE_MAX (64u << 10)
+#define RECORD 700u
+#define STEPS 150u
+#define DEPTH_MAX 2u
+
+struct page {
+    bool is_there, is_dirty, is_writing;
+    bool is_reading, is_fetched; /* it is locked meanwhile */
+    struct twin_io io;
+    size_t done;
+    char bytes[PAGE_MAX];
+};
+
+static struct {
+    uint64_t random;
+    size_t page;
+    struct twins *twins;
+    atomic_uint_fast64_t changes;
+    char right[PAGES * PAGE_MAX], server[PAGES * PAGE_MAX];
+    uint64_t server_size, kernel_size;
+    struct page pages[PAGES];
+    bool has_other,
+        has_changed; /* another node writes; since the last refresh */
+    bool is_refreshing, is_writing;
+    unsigned depth, nwriting;
+} sim;
+
+static uint64_t draw(uint64_t below)
+{
+    return rng_mix(++sim.random) % below;
+}
+
+static bool is_ours(uint64_t at)
+{
+    return at / RECORD % 2 == 0;
+}
+
+/* Draw the end of a record of one node's, from `*at_out` on and below `end`. */
+static size_t draw_extent(bool is_own, uint64_t end, uint64_t *at_out)
+{
+    uint64_t at = *at_out =
+        end - 1 - draw(draw(2) ? end : least(end, 3 * RECORD));
+
+    return is_ours(at) == is_own ? least(RECORD - at % RECORD, end - at) : 0;
+}
+
+static void draw_bytes(uint64_t at, size_t size)
+{
+    memset(sim.right + at, draw(4) == 0 ? 0 : (int)draw(256), size);
+}
+
+static void step(void);
+
+static void let_others_run(void)
+{
+    sim.depth++;
+    while (sim.depth <= DEPTH_MAX && draw(2) == 0)
+        step();
+    sim.depth--;
+}
+
+/*
+ * The server.
+ */
+
+static void server_write(uint64_t at, const char *bytes, size_t size)
+{
+    memcpy(sim.server + at, bytes, size);
+    sim.server_size = greatest(sim.server_size, at + size);
+}
+
+int capstan_file_writev_back(struct capstan_file *file,
+                             const struct capstan_run *runs, size_t nruns)
+{
+    sim.nwriting++;
+    let_others_run();
+    for (const struct capstan_run *run = runs; run < runs + nruns; run++) {
+        for (uint64_t i = 0; i < run->count; i++) {
+            uint64_t at = run->offset + i * run->stride;
+
+            CU_ASSERT_FATAL(is_ours(at) &&
+                            at / RECORD == (at + run->length - 1) / RECORD);
+            server_write(at, (char *)run->memory + i * run->stride,
+                         run->length);
+        }
+    }
+    sim.nwriting--;
+    return 0;
+}
+
+int capstan_file_readv(struct capstan_file *file,
+                       const struct capstan_run *runs, size_t nruns,
+                       uint64_t *done_out)
+{
+    for (size_t i = 0; i < nruns; i++)
+        memcpy(runs[i].memory, sim.server + runs[i].offset, runs[i].length);
+    let_others_run();
+    return 0;
+}
+
+static void other_writes(void)
+{
+    uint64_t at;
+    size_t size = draw_extent(
+        false, least(sim.server_size + 2 * RECORD, PAGES * sim.page), &at);
+
+    if (!sim.has_other || size == 0)
+        return;
+    draw_bytes(at, size);
+    server_write(at, sim.right + at, size);
+    sim.has_changed = true;
+}
+
+/*
+ * The kernel.
+ */
+
+static uint64_t offset_of(const struct page *page)
+{
+    return (uint64_t)(page - sim.pages) * sim.page;
+}
+
+static void zero_behind_end(void)
+{
+    size_t at = sim.kernel_size % sim.page;
+    struct page *last = &sim.pages[sim.kernel_size / sim.page];
+
+    if (at != 0 && last->is_there)
+        memset(last->bytes + at, 0, sim.page - at);
+}
+
+/* Take the next step of a page's read. */
+static void read_page(struct page *page)
+{
+    const struct page_bytes bytes = {INO, offset_of(page), sim.page,
+                                     page->bytes};
+
+    if (page->is_there || bytes.offset >= sim.kernel_size)
+        return;
+    if (!page->is_reading) {
+        twins_begin_read(sim.twins, &bytes, &page->io);
+        page->is_reading = true;
+    } else if (!page->is_fetched) {
+        page->done = least(sim.page, sim.server_size - bytes.offset);
+        memcpy(page->bytes, sim.server + bytes.offset, page->done);
+        page->is_fetched = true;
+    } else {
+        twins_end_read(sim.twins, &page->io, &bytes, page->bytes, page->done);
+        page->is_reading = page->is_fetched = false;
+        page->is_there = true;
+    }
+}
+
+static void write_page(struct page *page)
+{
+    static char copies[PAGES][PAGE_MAX], flags[PAGES][PAGE_MAX];
+    size_t index = (size_t)(page - sim.pages);
+    const struct page_bytes bytes = {
+        INO, offset_of(page),
+        least(sim.page, sim.kernel_size - offset_of(page)), copies[index]};
+    int rc;
+
+    if (!page->is_dirty || page->is_writing)
+        return;
+    if (bytes.size < sim.page)
+        zero_behind_end();
+    memcpy(copies[index], page->bytes, sim.page);
+    page->is_dirty = false;
+    page->is_writing = true;
+    rc = twins_write_back(sim.twins, &bytes, NULL, flags[index]);
+    page->is_writing = false;
+    if (rc > 0)
+        twins_drop(sim.twins, INO,
+                   (struct byte_range){bytes.offset, bytes.offset + 1});
+}
+
+static int sim_wait(void)
+{
+    pthread_mutex_unlock(&sim.twins->lock);
+    for (struct page *page = sim.pages; page < sim.pages + PAGES; page++)
+        if (page->is_reading)
+            read_page(page);
+    return pthread_mutex_lock(&sim.twins->lock);
+}
+
+void notify_drop(struct fuse_session *fuse, uint64_t ino,
+                 struct byte_range range)
+{
+    let_others_run();
+    for (struct page *page = sim.pages; page < sim.pages + PAGES; page++) {
+        if (offset_of(page) < range.begin || offset_of(page) >= range.end)
+            continue;
+        while (page->is_reading)
+            read_page(page);
+        write_page(page);
+        page->is_there = false;
+    }
+    let_others_run();
+}
+
+void notify_raise(struct fuse_session *fuse, uint64_t ino, uint64_t size)
+{
+    let_others_run();
+    sim.kernel_size = greatest(sim.kernel_size, size);
+    let_others_run();
+}
+
+void worker_busy(void)
+{
+}
+
+void cond_wait_for(pthread_cond_t *cond, pthread_mutex_t *lock, uint64_t ns)
+{
+    CU_FAIL_FATAL("the twins have room");
+}
+
+/*
+ * The programs of this node. They use no byte that it may not know of yet.
+ */
+
+static uint64_t usable_size;
+
+static void store(void)
+{
+    uint64_t at;
+    size_t size = draw_extent(true, usable_size, &at);
+    struct page *page = &sim.pages[at / sim.page];
+
+    size = least(size, sim.page - at % sim.page);
+    if (size == 0 || !page->is_there || page->is_writing || sim.is_writing)
+        return;
+    draw_bytes(at, size);
+    memcpy(page->bytes + at % sim.page, sim.right + at, size);
+    page->is_dirty = true;
+}
+
+/* A write(2) within one page that is there. */
+static void write_cached(void)
+{
+    struct page_bytes bytes = {.ino = INO};
+    struct byte_range stale;
+    struct twin_io io;
+    struct page *page;
+
+    bytes.size = draw_extent(
+        true, least(usable_size + RECORD, PAGES * sim.page), &bytes.offset);
+    bytes.size = least(bytes.size, sim.page - bytes.offset % sim.page);
+    bytes.data = sim.right + bytes.offset;
+    page = &sim.pages[bytes.offset / sim.page];
+    if (bytes.size == 0 || !page->is_there || sim.is_writing ||
+        sim.nwriting > 0)
+        return;
+    if (bytes.offset > sim.kernel_size)
+        zero_behind_end();
+    draw_bytes(bytes.offset, bytes.size);
+    memcpy(page->bytes + bytes.offset % sim.page, bytes.data, bytes.size);
+    sim.is_writing = true;
+    let_others_run();
+    twins_begin_write(sim.twins, &bytes, true, &io);
+    let_others_run();
+    server_write(bytes.offset, bytes.data, bytes.size);
+    stale = twins_end_write(sim.twins, &io, &bytes, true);
+    if (stale.end != 0)
+        twins_drop(sim.twins, INO, stale);
+    sim.kernel_size = greatest(sim.kernel_size, bytes.offset + bytes.size);
+    usable_size = greatest(usable_size, bytes.offset + bytes.size);
+    sim.is_writing = false;
+}
+
+static void allocate(void)
+{
+    uint64_t size = least(sim.kernel_size + draw(RECORD), PAGES * sim.page);
+
+    if (sim.is_writing || sim.nwriting > 0)
+        return;
+    sim.server_size = greatest(sim.server_size, size);
+    twins_grow(sim.twins, INO, size);
+    zero_behind_end();
+    sim.kernel_size = size;
+    if (!sim.is_refreshing)
+        usable_size = size;
+}
+
+static void refresh(void)
+{
+    const struct file_state state = {INO, 0, sim.server_size, sim.changes, 0};
+    bool has_changed = sim.has_changed;
+
+    if (sim.is_refreshing || sim.nwriting > 0)
+        return;
+    sim.is_refreshing = true;
+    sim.has_changed = false;
+    twins_see_size(sim.twins, &state);
+    if (twins_check(sim.twins, &state, has_changed) != TWINS_CURRENT) {
+        CU_ASSERT(sim.has_other || usable_size == 0);
+        twins_refresh(sim.twins, &state, has_changed, (void *)&sim);
+    }
+    CU_ASSERT_FATAL(sim.kernel_size >= state.size || sim.is_writing);
+    usable_size = greatest(usable_size, least(state.size, sim.kernel_size));
+    sim.is_refreshing = false;
+}
+
+static void step(void)
+{
+    static void (*const acts[])(void) = {store,        store,    other_writes,
+                                         write_cached, allocate, refresh};
+    uint64_t choice = draw(12);
+
+    if (usable_size == 0)
+        return;
+    if (choice < 6)
+        acts[choice]();
+    else if (choice < 11)
+        read_page(&sim.pages[draw(PAGES)]);
+    else
+        write_page(&sim.pages[draw(PAGES)]);
+}
+
+static void check_at_rest(void)
+{
+    sim.depth = DEPTH_MAX;
+    refresh();
+    CU_ASSERT_EQUAL_FATAL(sim.kernel_size, sim.server_size);
+    for (struct page *page = sim.pages; offset_of(page) < sim.kernel_size;
+         page++) {
+        while (!page->is_there)
+            read_page(page);
+        CU_ASSERT_FATAL(
+            memcmp(page->bytes, sim.right + offset_of(page),
+                   least(sim.page, sim.kernel_size - offset_of(page))) == 0);
+        write_page(page);
+    }
+    CU_ASSERT_FATAL(memcmp(sim.server, sim.right, PAGES * sim.page) == 0);
+    sim.depth = 0;
+}
+
+static void play(uint64_t seed, const struct state *state)
+{
+    memset(&sim, 0, sizeof(sim));
+    sim.random = rng_mix(seed);
+    sim.page = state->head->page;
+    sim.has_other = seed % 4 != 0;
+    sim.server_size = sim.kernel_size = 1 + draw(2 * sim.page);
+    sim.twins = twins_create(&(struct twins_config){NULL, &sim.changes, state});
+    CU_ASSERT_FATAL(sim.twins != NULL && twins_restore(sim.twins) == 0);
+    twins_open(sim.twins,
+               &(struct twin_opening){.ino = INO, .size = sim.server_size});
+    usable_size = 0;
+    refresh();
+    for (unsigned i = 1; i <= STEPS; i++) {
+        step();
+        if (i % (STEPS / 3) == 0)
+            check_at_rest();
+    }
+    twins_close(sim.twins, INO);
+    twins_destroy(&sim.twins);
+}
+
+static void test_no_order_of_steps_loses_a_store_or_undoes_a_write(void)
+{
+    uint64_t first = unit_seed();
+    struct state state;
+
+    CU_ASSERT_EQUAL_FATAL(state_create(BYTES_MIN, &state), 0);
+    for (uint64_t seed = first; seed < first + 3000; seed++)
+        play(seed, &state);
+}
+
+int main(void)
+{
+    static const struct unit_test tests[] = {
+        UNIT_TEST(test_no_order_of_steps_loses_a_store_or_undoes_a_write),
+    };
+
+    return UNIT_MAIN("twins", tests);
+}
