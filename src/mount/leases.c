@@ -6,7 +6,8 @@
  *
  * A program that gets a lock must see the writes of its last holder. So before it
  * is answered, the file's pages are dropped, unless their version is still the
- * file's, and the kernel gets its size.
+ * file's, and the kernel gets its size. A grant that has held since before a reader
+ * asked for its lock shows both without a request.
  *
  * The thread must never wait for one server, or leases at the others would end.
  */
@@ -152,6 +153,11 @@ void leases_grant(struct lock_request *request)
     uint64_t version = pages_version(fs, request->ino);
     struct file_state *state = &request->state;
 
+    if (refresh_is_needless(fs, request->ino, &request->loan)) {
+        fs_changed(fs);
+        answer_grant(request, 0);
+        return;
+    }
     request->retry_ns = clock_now(clock_real()) + VERSION_NS;
     *state = (struct file_state){
         .ino = request->ino, .size = SIZE_UNKNOWN, .changes = fs->changes};

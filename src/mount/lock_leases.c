@@ -6,7 +6,8 @@
  *
  * A request that must wait asks again, after an eighth of its wait so far. The
  * kernel ends the locks of flock(2) only some time after close(2) has returned,
- * so even a request that may not block waits briefly for one that is closing.
+ * so even a request that may not block waits briefly for one that is closing. The
+ * home knows a reader's flock(2) as closing from the start, which saves a request.
  *
  * An unlock or close is answered when the home knows of it, so that another mount
  * can take the lock next. A home that is silent for SILENT_NS is told later.
@@ -142,6 +143,17 @@ static void wake_waiters(struct locked_file *file)
         request->retry_ns = 0;
 }
 
+/* True if all locks of an open file are a reader's flock(2). */
+static bool is_reader(const struct locked_file *file,
+                      const struct lock_user *user)
+{
+    for (size_t i = 0; i < file->set.table.count; i++)
+        if (file->set.table.locks[i].user == user &&
+            !is_readers_flock(&file->set.table.locks[i]))
+            return false;
+    return true;
+}
+
 /* Apply a request to the table.
  * @return 1 if the home must hear of it, 0, or -ENOLCK. */
 static int change_table(struct locked_file *file,
@@ -156,7 +168,9 @@ static int change_table(struct locked_file *file,
     for (size_t i = 0; i < count; i++)
         before[i] = file->set.table.locks[i].user;
     if (request->verb == LOCK_CLOSE) {
-        shrinks = lock_table_close(&file->set.table, lock->owner, lock->user);
+        shrinks =
+            lock_table_close(&file->set.table, lock->owner, lock->user) &&
+            (file->set.table.count < count || !is_reader(file, lock->user));
         file->closing_ns = now() + CLOSING_NS;
     } else if (request->verb == LOCK_RELEASE) {
         shrinks = lock_table_release(&file->set.table, lock->user);
@@ -184,17 +198,11 @@ static void lose(struct locked_file *file, const char *why)
     wake_waiters(file);
 }
 
-static bool can_be_retaken(const struct held_lock *lock)
-{
-    return (lock->range.flags & FILE_LOCK_FLOCK) &&
-           (lock->range.flags & FILE_LOCK_SHARED) && lock->user->stamp != 0;
-}
-
 /* Handle the end of a file's lease. @return false: its locks are lost. */
 static bool lapse(struct locked_file *file, const char *why)
 {
     for (size_t i = 0; i < file->set.table.count; i++) {
-        if (!can_be_retaken(&file->set.table.locks[i])) {
+        if (!is_readers_flock(&file->set.table.locks[i])) {
             lose(file, why);
             return false;
         }
@@ -210,9 +218,11 @@ static bool lapse(struct locked_file *file, const char *why)
  * Calls.
  */
 
-static struct capstan_range_lock public_lock(const struct file_lock *lock)
+static struct capstan_range_lock public_lock(const struct held_lock *lock)
 {
-    return (struct capstan_range_lock){lock->first, lock->last, lock->flags};
+    return (struct capstan_range_lock){
+        lock->range.first, lock->range.last,
+        lock->range.flags | (is_readers_flock(lock) ? FILE_LOCK_CLOSING : 0)};
 }
 
 /*
@@ -227,9 +237,9 @@ static void start_call(struct lock_leases *all, struct locked_file *file,
 
     for (size_t i = 0; how != CAPSTAN_LOCKS_TEST && i < file->set.table.count;
          i++)
-        locks[set.count++] = public_lock(&file->set.table.locks[i].range);
+        locks[set.count++] = public_lock(&file->set.table.locks[i]);
     if (how != CAPSTAN_LOCKS_KEEP && request != NULL)
-        locks[set.count++] = public_lock(&request->lock.range);
+        locks[set.count++] = public_lock(&request->lock);
     file->sent_ns = now();
     file->how = how;
     if (how == CAPSTAN_LOCKS_KEEP)

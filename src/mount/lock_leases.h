@@ -16,6 +16,7 @@
 
 #include "mount/pages.h"
 #include "mount/lock_records.h"
+#include "mount/refresh.h"
 
 #define LOCK_USER_LOST 1u
 
@@ -37,6 +38,8 @@ struct lock_request {
     struct held_lock lock;
     bool is_blocking;
     int close_rc; /* LOCK_CLOSE: what the program is told */
+    struct loan
+        loan; /* a reader's flock(2): the file's grant, before the lock */
     /* The thread's own. */
     uint64_t begun_ns;
     uint64_t retry_ns;
@@ -59,6 +62,13 @@ struct lock_user {
     atomic_uint lapses;  /* times that its lease has ended */
     atomic_uint checked; /* those after which the file was found unchanged */
 };
+
+/** True for the shared flock(2) of a file that is only read, as HDF5 takes it. */
+static inline bool is_readers_flock(const struct held_lock *lock)
+{
+    return (lock->range.flags & FILE_LOCK_FLOCK) &&
+           (lock->range.flags & FILE_LOCK_SHARED) && lock->user->stamp != 0;
+}
 
 /* All files with locks or lock requests. Empty if zeroed except for `fs`. */
 struct lock_leases {

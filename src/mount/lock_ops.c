@@ -135,6 +135,8 @@ static void submit(const struct lock_request *filled,
     request->requests = &fs->requests;
     request->deferred = requests_defer(&fs->requests);
     stamp_user(request, opens_of(filled->req, info));
+    if (request->verb == LOCK_SET && is_readers_flock(&request->lock))
+        refresh_begin_loan(request->req, request->ino, &request->loan);
     if ((request->verb == LOCK_UNSET ||
          (request->verb == LOCK_SET &&
           (request->lock.range.flags & FILE_LOCK_SHARED))) &&

@@ -529,3 +529,17 @@ void refresh_recall(void *ctx, uint64_t first, uint64_t count)
             take_back(fs, node);
     pthread_mutex_unlock(&fs->pages->lock);
 }
+
+bool refresh_is_needless(struct fuse_fs *fs, uint64_t ino,
+                         const struct loan *loan)
+{
+    const struct pages_node *node = pages_lock(fs->pages, ino);
+    bool is_needless =
+        is_covered(node, loan) && clock_now(clock_real()) < loan->until_ns &&
+        node->writers == 0 && node->updaters == 0 && !node->is_refreshing &&
+        is_current(node) && node->granted_version != CAPSTAN_VERSION_UNKNOWN &&
+        node->size_version == node->granted_version;
+
+    pthread_mutex_unlock(&fs->pages->lock);
+    return is_needless;
+}

@@ -75,4 +75,9 @@ void refresh_note_size(struct fuse_fs *fs, uint64_t ino, uint64_t size,
 /** Take lent attributes back, for capstan_grants_on_end(). Any thread. */
 void refresh_recall(void *fs, uint64_t first, uint64_t count);
 
+/** True if a loan's grant still holds, and the kernel has the pages and the size of the
+ *  version that it covers. Any thread. */
+bool refresh_is_needless(struct fuse_fs *fs, uint64_t ino,
+                         const struct loan *loan);
+
 #endif

@@ -8,6 +8,7 @@ CHECK names a function of this file. CAPSTAN is the command, whose environment n
 import errno
 import fcntl
 import json
+import mmap
 import os
 import signal
 import subprocess
@@ -32,9 +33,9 @@ def make(path: str, value: int = 1) -> None:
         file["rows"] = numpy.full((ROWS, WIDTH), value, "i4")
 
 
-def bytes_sent(job: Callable[[], object]) -> int:
+def bytes_sent(job: Callable[[], object], counter: str = "bytes_sent") -> int:
     def sent() -> int:
-        return sum(target["bytes_sent"]
+        return sum(target[counter]
                    for target in json.loads(capstan("status", "--json"))["targets"])
 
     before = sent()
@@ -59,6 +60,36 @@ def cache(cached: str, other: str) -> None:
         fcntl.flock(held, fcntl.LOCK_SH)
         assert os.pread(held, 1, offset) == bytes([value])
         fcntl.flock(held, fcntl.LOCK_UN)
+
+
+def small_files(mount: str, other: str) -> None:
+    """An epoch over cached files costs their locks alone, and still sees another mount's write.
+    A busy machine can let grants end, so the best of some epochs counts."""
+    values = list(range(50))
+
+    def make_small(number: int) -> None:
+        with h5py.File(f"{other}/small{number}.h5", "w") as file:
+            file["sample"] = numpy.full(32768, values[number], "u1")
+
+    def epoch() -> None:
+        for number, value in enumerate(values):
+            with h5py.File(f"{mount}/small{number}.h5", "r") as file:
+                assert (file["sample"][:] == value).all()
+
+    for number in values:
+        make_small(number)
+    assert any(bytes_sent(epoch) < 32768 for _ in range(50))
+    asking = bytes_sent(lambda: None, "requests")
+    assert any(bytes_sent(epoch, "requests") - asking <= 2.5 * len(values) for _ in range(50))
+    with open(f"{mount}/small7.h5", "rb") as file, \
+            mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ) as mapped:
+        assert mapped[-1] == 7
+        values[7] = 77
+        make_small(7)
+        fcntl.flock(file, fcntl.LOCK_SH)
+        assert mapped[-1] == 77 and is_locked(f"{other}/small7.h5")
+    assert not is_locked(f"{other}/small7.h5")
+    epoch()
 
 
 def no_locks(mount: str) -> None:

@@ -31,6 +31,7 @@ fi
 mount_up "$work/cached" --close-to-open
 mount_up "$work/free" --no-locks
 check cache "$work/cached" "$work/two"
+check small_files "$work/one" "$work/two"
 check no_locks "$work/free"
 check cut_off "$work/one" "$work/two" "$(pgrep -f "capstan-fuse .*$work/one\$")"
 grep -q "has changed while a reader's lock had lapsed" "$work/mount.log" ||
