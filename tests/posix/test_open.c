@@ -81,6 +81,31 @@ int capstan_opened_open(struct capstan_session *session,
     return *file_out == NULL ? -ENOMEM : 0;
 }
 
+void capstan_opened_save(const struct capstan_opened *opened,
+                         struct capstan_saved_file *saved_out)
+{
+}
+
+int capstan_opened_load(const struct capstan_saved_file *saved,
+                        struct capstan_opened **opened_out)
+{
+    return -EINVAL;
+}
+
+struct handle_record *handles_take(struct handles *handles, uint64_t ino)
+{
+    struct handle_record *record = mem_calloc(1, sizeof(*record));
+
+    if (record != NULL)
+        record->ino = ino;
+    return record;
+}
+
+void handles_give(struct handles *handles, struct handle_record *record)
+{
+    free(record);
+}
+
 void capstan_file_share(struct capstan_file *file,
                         struct capstan_unsynced *record)
 {
@@ -100,7 +125,7 @@ static void begin(void)
     memset(files, 0, sizeof(files));
     lookups = 0;
     member.index = 0;
-    CU_ASSERT_EQUAL_FATAL(opens_create(&opens), 0);
+    CU_ASSERT_EQUAL_FATAL(opens_create(NULL, &opens), 0);
 }
 
 static struct open_file *open_one(uint64_t ino)
