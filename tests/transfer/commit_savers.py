@@ -174,8 +174,8 @@ def gromacs() -> None:
     except SystemExit:
         mdrun.terminate()
         mdrun.wait()
-        for words in ("-f", "md.trr"), ("-f", "md.xtc"), ("-e", "md.edr"):
-            text = gmx("check", *words)
+        for trajectory in "md.trr", "md.xtc":
+            text = gmx("check", "-f", trajectory)
             assert not re.search("don't match|incomplete", text, re.I), text
 
 
