@@ -466,9 +466,9 @@ static void etcd_submit(struct registry *registry, struct registry_op *op)
     op->found.value = NULL;
     op->found.len = 0;
     op->found.version = 0;
-    op->due_ns = clock_now(self->config.clock) +
-                 (self->config.timeout_ns != 0 ? self->config.timeout_ns
-                                               : REGISTRY_TIMEOUT_NS);
+    op->due_ns = clock_now(self->config.clock) + (self->config.timeout_ns != 0
+                                                      ? self->config.timeout_ns
+                                                      : REGISTRY_TIMEOUT_NS);
     pthread_mutex_lock(&self->mutex);
     LL_APPEND(self->given, op);
     pthread_cond_signal(&self->is_given);
