@@ -1,35 +1,11 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The happy path: a change is recorded with its number before it leaves, and its result
- * before any later request, which would let the server forget the reply. A successor
- * sends an unanswered change again as the same client, so the server's reply cache
- * answers it.
- *
- * Possible failure modes are: that server is silent (the result stays unknown, as after
- * any timeout).
+ * Records the changes of names in a session's journal. client/resume.c reads them.
  */
-#pragma GCC visibility push(default)
-#include <capstan/journal.h>
-#include <capstan/mount.h>
-#pragma GCC visibility pop
-
 #include "client/session/journal.h"
-
-#include "base/rng.h"
-#include "client/files/names.h"
 
 #include <assert.h>
 #include <errno.h>
-
-#define SESSION_SHIFT 40 /* a session may use so many bits of numbers */
-
-static_assert(sizeof(struct cli_journal) <= sizeof(struct capstan_journal),
-              "room");
-
-static struct cli_journal *inside(struct capstan_journal *journal)
-{
-    return (struct cli_journal *)journal;
-}
 
 /* True for the changes whose repetition would fail, or do more. */
 static bool is_recorded(unsigned opcode)
@@ -94,117 +70,4 @@ void cli_journal_end(struct cli_call *call, int rc, const union proto_rep *rep)
     /* The replies of CREATE, MKDIR and MAKE begin alike. */
     journal->ino = makes ? rep->make.inode.ino : 0;
     journal->state = JOURNAL_DONE;
-}
-
-void capstan_journal_begin(struct capstan_journal *outside)
-{
-    struct cli_journal *journal = inside(outside);
-
-    atomic_store_explicit(&journal->state, JOURNAL_IDLE, memory_order_release);
-    atomic_store_explicit(&journal->append_end, 0, memory_order_release);
-    atomic_store_explicit(&journal->is_appended, false, memory_order_release);
-}
-
-static void number_anew(struct capstan_session *session,
-                        struct cli_journal *journal)
-{
-    rpc_number_from(session->rpc, ++journal->sessions << SESSION_SHIFT);
-}
-
-int capstan_journal_open(const struct capstan_options *options,
-                         struct capstan_journal *outside,
-                         struct capstan_session **session_out)
-{
-    struct cli_journal *journal = inside(outside);
-    int rc;
-
-    if (journal->client == 0)
-        journal->client = rng_id();
-    rc = cli_session_open_as(options, journal->client, session_out);
-    if (rc != 0)
-        return rc;
-    number_anew(*session_out, journal);
-    (*session_out)->journal = journal;
-    /* The repeated append asks for the lock that it may hold already. */
-    (*session_out)->next_lock = journal->lock_id - (journal->lock_ino != 0);
-    return 0;
-}
-
-static void repeat(struct capstan_session *session, struct cli_journal *journal)
-{
-    struct cli_call call = {.target = (uint16_t)journal->target,
-                            .opcode = (uint16_t)journal->opcode,
-                            .journal = journal};
-
-    if (journal->len > sizeof(journal->request) ||
-        cluster_target(session->cluster, call.target) == NULL ||
-        proto_req_decode(call.opcode, journal->request, journal->len,
-                         &call.req) != 0)
-        return;
-    capstan_session_set_caller(
-        session, &(struct capstan_caller){journal->user, journal->job});
-    rpc_number_from(session->rpc, journal->number);
-    cli_call(session, &call, cli_deadline(session));
-}
-
-static void unlock(struct capstan_session *session, struct cli_journal *journal)
-{
-    struct cli_call call = {
-        .target = (uint16_t)journal->lock_target,
-        .opcode = PROTO_OP_unlock,
-        .req.unlock = {journal->lock_ino, journal->lock_id}};
-
-    number_anew(session, journal);
-    if (cluster_target(session->cluster, call.target) != NULL)
-        cli_call(session, &call, cli_deadline(session));
-    journal->lock_ino = 0;
-}
-
-bool capstan_journal_is_open(const struct capstan_journal *outside)
-{
-    const struct cli_journal *journal = (const struct cli_journal *)outside;
-
-    return journal->state == JOURNAL_SENT || journal->lock_ino != 0;
-}
-
-void capstan_journal_settle(const struct capstan_options *options,
-                            struct capstan_journal *outside, uint64_t mount,
-                            bool is_pending)
-{
-    struct cli_journal *journal = inside(outside);
-    bool unlocks =
-        journal->lock_ino != 0 && (!is_pending || journal->is_appended);
-    struct capstan_session *session = NULL;
-
-    if (!is_pending)
-        capstan_journal_begin(outside);
-    if ((journal->state == JOURNAL_SENT || unlocks) &&
-        cli_session_open_as(options, journal->client, &session) == 0) {
-        capstan_session_ignore_own_changes(session, mount);
-        if (journal->state == JOURNAL_SENT)
-            repeat(session, journal);
-        if (unlocks)
-            unlock(session, journal);
-    }
-    if (journal->state == JOURNAL_SENT)
-        journal->state = JOURNAL_UNKNOWN;
-    capstan_session_close(&session);
-}
-
-int capstan_journal_outcome(struct capstan_session *session, uint64_t *ino_out)
-{
-    const struct cli_journal *journal = session->journal;
-
-    if (journal == NULL || journal->state == JOURNAL_IDLE)
-        return -EAGAIN;
-    if (journal->state != JOURNAL_DONE)
-        return -ETIMEDOUT;
-    cli_names_changed(session, (uint16_t)journal->target);
-    *ino_out = journal->ino;
-    return 0;
-}
-
-void capstan_session_count_restart(struct capstan_session *session)
-{
-    rpc_tell_restart(session->rpc);
 }
