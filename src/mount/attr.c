@@ -118,6 +118,8 @@ static void op_setattr(fuse_req_t req, fuse_ino_t node, struct stat *attr,
     if (rc == -EPERM)
         rc = apply_for_writer(req, ino, info, &change, &stat);
     fs_changed(fs_of(req));
+    if (rc == 0 && (change.valid & CAPSTAN_SET_SIZE))
+        twins_truncate(fs_of(req)->twins, ino, stat.size);
     if (rc == 0 && stat.type == CAPSTAN_FILE)
         refresh_note_size(fs_of(req), ino, stat.size,
                           (change.valid & CAPSTAN_SET_SIZE) != 0);

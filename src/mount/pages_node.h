@@ -38,6 +38,7 @@ struct pages_node {
     bool is_kept;   /* beyond the last close */
     bool is_quick;  /* cached reads mostly ask nobody */
     bool is_refreshing;
+    uint64_t job;        /* the number of the running refresh; or 0 */
     uint64_t lent_ns;    /* a loan ends by then; 0: it was taken back */
     uint64_t used_ns;    /* when servers last heard of a read; 0: never */
     uint64_t fetched;    /* bytes, for pages or past the mount */

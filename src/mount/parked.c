@@ -18,7 +18,6 @@
 #include <stdlib.h>
 #include <utlist.h>
 
-#define BRIEF_NS (20 * NS_PER_MS)
 #define LOOK_NS (NS_PER_SEC / 10) /* between two looks for killed programs */
 
 struct parked {
@@ -109,7 +108,9 @@ static void refresh_all(struct fuse_fs *fs, struct pages_node *node)
     assert(node->is_refreshing);
     while ((number = take_waiting(fs->pages, node, &state, &has_changed)) !=
            0) {
+        node->job = number;
         refresh_kernel(fs, node, &state, has_changed);
+        node->job = 0;
         end_job(fs, number, 0);
     }
     node->is_refreshing = false;
@@ -208,6 +209,18 @@ void parked_refresh(struct fuse_fs *fs, const struct file_state *state,
         sequel.run(sequel.ctx, node != NULL ? -ENOMEM : 0);
 }
 
+void parked_follow(struct fuse_fs *fs, uint64_t ino, struct sequel sequel)
+{
+    const struct pages_node *node = pages_lock(fs->pages, ino);
+    bool is_running = node != NULL && node->job != 0;
+    bool is_parked =
+        is_running && park(fs, &(struct file_state){0}, sequel, node->job);
+
+    pthread_mutex_unlock(&fs->pages->lock);
+    if (!is_parked)
+        sequel.run(sequel.ctx, is_running ? -ENOMEM : 0);
+}
+
 static bool has_waiting(const struct pages *pages, uint64_t ino)
 {
     for (const struct parked *at = pages->parked; at != NULL; at = at->next)
@@ -269,10 +282,10 @@ static bool is_under_way(const struct pages *pages, uint64_t number)
     return parked != NULL;
 }
 
-bool parked_drop_briefly(struct fuse_fs *fs, uint64_t ino,
-                         struct byte_range range)
+bool parked_drop_within(struct fuse_fs *fs, uint64_t ino,
+                        struct byte_range range, uint64_t patience_ns)
 {
-    uint64_t now = clock_now(clock_real()), until_ns = now + BRIEF_NS;
+    uint64_t now = clock_now(clock_real()), until_ns = now + patience_ns;
     struct job job = {fs, JOB_DROP, ino, range, 0};
     struct pages *pages = fs->pages;
     bool is_done = false;

@@ -7,7 +7,7 @@
  * and then answers. All refreshes of a file share one such thread, and those that come
  * together share its work.
  *
- * Units    bytes.
+ * Units    bytes, nanoseconds.
  * Threads  any, but start and stop the main thread.
  * Failure  without memory or a thread, the caller does the work itself.
  */
@@ -39,14 +39,17 @@ void parked_refresh(struct fuse_fs *fs, const struct file_state *state,
  *  can hold a page then. @return false: the file has others. */
 bool parked_refresh_alone(struct fuse_fs *fs, const struct file_state *state);
 
+/** Go on after the file's running refresh, if it has one. */
+void parked_follow(struct fuse_fs *fs, uint64_t ino, struct sequel sequel);
+
 /** Drop the attributes and pages of a range. */
 void parked_drop(struct fuse_fs *fs, uint64_t ino, struct byte_range range,
                  struct sequel sequel);
 
-/** The same for a write that may itself hold one of the pages: wait 20 ms at most.
+/** The same for a write that may itself hold one of the pages, so the wait is bounded.
  *  @return false: the drop goes on. */
-bool parked_drop_briefly(struct fuse_fs *fs, uint64_t ino,
-                         struct byte_range range);
+bool parked_drop_within(struct fuse_fs *fs, uint64_t ino,
+                        struct byte_range range, uint64_t patience_ns);
 
 /** Have dirty pages written; they are dropped only if flush_file() cannot reach them. */
 void parked_flush(struct fuse_fs *fs, uint64_t ino, struct sequel sequel);

@@ -345,13 +345,18 @@ void refresh_reply(fuse_req_t req, const struct capstan_stat *stat,
                                      .changes = changes,
                                      .mtime_ns = stat->mtime_ns};
     struct attr_answer answer = prepare(req, stat, is_for_stat, loan);
-    enum twins_size verdict = twins_see_size(fs_of(req)->twins, &state);
+    struct fuse_fs *fs = fs_of(req);
+    enum twins_size verdict = twins_see_size(fs->twins, &state);
+    struct sequel sequel;
 
-    if (verdict == TWINS_NONE ? would_show_zeros(fs_of(req), &state)
+    if (verdict == TWINS_NONE ? would_show_zeros(fs, &state)
                               : verdict == TWINS_LARGER)
         answer_later(&answer, &state);
-    else
+    else if (verdict == TWINS_SMALLER ||
+             !twins_are_resizing(fs->twins, state.ino))
         answer_now(&answer, verdict, is_for_stat, loan);
+    else if (make_sequel(&answer, &sequel))
+        parked_follow(fs, state.ino, sequel);
 }
 
 /* Without a GETATTR between them, the lookups of two links would look like a rename
@@ -392,7 +397,7 @@ static bool is_mere_seek(fuse_req_t req, const struct open_file *file,
                                       : verdict == TWINS_LARGER;
     has_pages = file->pages.node->has_pages;
     pthread_mutex_unlock(&fs->pages->lock);
-    return !is_larger &&
+    return !is_larger && !twins_are_resizing(fs->twins, state->ino) &&
            (!has_pages ||
             (fs->is_mmap_direct && procs_is_seeking(fuse_req_ctx(req)->pid)));
 }

@@ -8,6 +8,7 @@
  */
 #include "mount/twins_table.h"
 
+#include "base/array.h"
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/number.h"
@@ -222,15 +223,23 @@ bool twins_see_stores(struct twins *twins)
  * Sizes.
  */
 
+bool twin_doubt_rest(struct twins *twins, const struct twin *twin, uint64_t end)
+{
+    struct twin_record *record = twin_record(twins, twin);
+    size_t at = end - twin->offset;
+
+    if (array_is_zero(twin_bytes(twins, twin) + at, twins->page - at))
+        return false;
+    record->doubt = (uint32_t)least(record->doubt, at);
+    return true;
+}
+
 void twins_lower(struct twins *twins, struct twin_file *file, uint64_t size)
 {
     for (const struct twin *twin = file->twins; twin != NULL;
          twin = twin->hh.next) {
-        struct twin_record *record = twin_record(twins, twin);
-
         if (twin->offset + twins->page > size)
-            record->doubt = (uint32_t)least(record->doubt,
-                                            size - least(size, twin->offset));
+            twin_doubt_rest(twins, twin, greatest(size, twin->offset));
     }
     file->saved->size_max = greatest(file->saved->size_max, file->saved->size);
     file->saved->size = size;
@@ -283,6 +292,35 @@ int64_t twins_shrunk_ns(struct twins *twins, uint64_t ino)
 
     pthread_mutex_unlock(&twins->lock);
     return shrunk_ns;
+}
+
+bool twins_are_resizing(struct twins *twins, uint64_t ino)
+{
+    const struct twin_file *file;
+    bool are;
+
+    if (twins->nfiles == 0)
+        return false;
+    file = twins_lock(twins, ino);
+    are = file != NULL &&
+          (file->raised != FILE_END || file->dropping.end == FILE_END);
+    pthread_mutex_unlock(&twins->lock);
+    return are;
+}
+
+/* During a raise the kernel may have this size already, and then zeroes nothing. */
+void twins_truncate(struct twins *twins, uint64_t ino, uint64_t size)
+{
+    const struct twin_file *file = twins_lock(twins, ino);
+    bool zeroes = file != NULL && size < least(file->saved->size, file->raised);
+
+    for (const struct twin *twin = zeroes ? file->twins : NULL; twin != NULL;
+         twin = twin->hh.next) {
+        size_t at = least(size - least(size, twin->offset), twins->page);
+
+        memset(twin_bytes(twins, twin) + at, 0, twins->page - at);
+    }
+    pthread_mutex_unlock(&twins->lock);
 }
 
 void twins_set_size(struct twins *twins, uint64_t ino, uint64_t size)

@@ -17,6 +17,7 @@
  * 2. Neither has bytes behind the kernel's size, which Linux zeroes at times of its
  *    own. So the kernel gets such a file's size only by the calls here.
  * 3. Where a race may have broken one of these, the page is dropped.
+ * 4. No program learns or raises the size while pages behind it are being dropped.
  *
  * Twins take a sixteenth of the memory, or of `ulimit -m`, and 1 GiB at most. Near
  * that bound a thread has the kernel write and drop the oldest pages.
@@ -136,6 +137,13 @@ enum twins_size twins_see_size(struct twins *twins,
 
 /** Return the time with which a file was last found TWINS_SMALLER. */
 int64_t twins_shrunk_ns(struct twins *twins, uint64_t ino);
+
+/** True while a refresh raises the size, or drops the pages behind it. */
+bool twins_are_resizing(struct twins *twins, uint64_t ino);
+
+/** Zero the twins behind a size, before twins_set_size(). Only for a truncation by
+ *  SETATTR: Linux zeroes the pages too, and holds write-backs meanwhile. */
+void twins_truncate(struct twins *twins, uint64_t ino, uint64_t size);
 
 /** Note the size that the kernel takes from the reply to a SETATTR. */
 void twins_set_size(struct twins *twins, uint64_t ino, uint64_t size);

@@ -17,6 +17,7 @@
  */
 #include "mount/twins_table.h"
 
+#include "base/array.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/number.h"
@@ -113,12 +114,6 @@ static void fill(struct twins *twins, struct twin_file *file,
     }
 }
 
-static bool is_zero(const char *bytes, size_t size)
-{
-    return size == 0 ||
-           (bytes[0] == 0 && memcmp(bytes, bytes + 1, size - 1) == 0);
-}
-
 /*
  * Reads.
  */
@@ -149,7 +144,7 @@ static void fit_to_size(struct twins *twins, const struct twin_io *io,
     uint64_t size = greatest(file->saved->size, file->promised);
 
     if (size < end && size + twins->page > last &&
-        !is_zero(buffer + (size - pages->offset), end - size)) {
+        !array_is_zero(buffer + (size - pages->offset), end - size)) {
         memset(buffer + (size - pages->offset), 0, end - size);
         file->is_stale = true;
     }
@@ -298,21 +293,8 @@ static void compare(const struct twins *twins, const struct twin *twin,
         flags[i] &= part->data[i] != 0;
 }
 
-/* A write-back stops at the kernel's size. @return true if the twin goes on. */
-static bool doubt_rest(struct twins *twins, const struct twin *twin,
-                       uint64_t end)
-{
-    struct twin_record *record = twin_record(twins, twin);
-    size_t at = end - twin->offset;
-
-    if (is_zero(twin_bytes(twins, twin) + at, twins->page - at))
-        return false;
-    record->doubt = (uint32_t)least(record->doubt, at);
-    return true;
-}
-
 /* Hold or release the twins of a write-back, and compare if there are flags.
- * @return true if the last page is in doubt. */
+ * @return true if the last page is in doubt: a write-back stops at the kernel's size. */
 static bool hold_twins(struct twins *twins, struct twin_file *file,
                        const struct page_bytes *bytes, char *flags)
 {
@@ -333,7 +315,7 @@ static bool hold_twins(struct twins *twins, struct twin_file *file,
             twin->writes++;
             twin_record(twins, twin)->is_stored = true;
             compare(twins, twin, &part, flags + at);
-            is_doubted = doubt_rest(twins, twin, part.offset + part.size);
+            is_doubted = twin_doubt_rest(twins, twin, part.offset + part.size);
         }
     }
     return is_doubted;

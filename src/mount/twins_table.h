@@ -123,6 +123,11 @@ void twin_forget(struct twins *twins, struct twin *twin);
 /** Free a file that has no updater, unless a call uses it. */
 void twins_discard(struct twins *twins, struct twin_file *file);
 
+/** Doubt a twin's bytes from `end` on, which Linux may zero.
+ *  @return false: they are zeros. */
+bool twin_doubt_rest(struct twins *twins, const struct twin *twin,
+                     uint64_t end);
+
 /** Lower a file's size, which the kernel may not take, and doubt the bytes behind it. */
 void twins_lower(struct twins *twins, struct twin_file *file, uint64_t size);
 

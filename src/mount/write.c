@@ -9,8 +9,10 @@
  */
 #include "mount/file.h"
 
+#include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/number.h"
 #include "mount/parked.h"
 #include "mount/set_id.h"
 
@@ -20,6 +22,9 @@
 #include <fcntl.h>
 #include <string.h>
 #include <unistd.h>
+
+#define UNLOCKED_NS (2 * NS_PER_SEC) /* a write waits so long for a drop */
+#define LOCKED_NS (20 * NS_PER_MS)   /* the same, if it may hold the page */
 
 static bool may_wait(struct fuse_fs *fs, const struct open_file *file,
                      const struct fuse_file_info *info)
@@ -73,6 +78,23 @@ static bool park_write(const struct file_write *write, struct byte_range range)
     return true;
 }
 
+/* Drop pages of a cached write. Linux may keep the page locked in which the write ends,
+ * or a larger folio around that page. @return false: a drop goes on. */
+static bool drop_written(struct fuse_fs *fs, const struct page_bytes *bytes,
+                         struct byte_range range)
+{
+    uint64_t end = bytes->offset + bytes->size;
+    uint64_t edge = least(end - end % (uint64_t)getpagesize(), range.end);
+    const struct byte_range unlocked = {range.begin, edge},
+                            last = {greatest(range.begin, edge), range.end};
+    bool is_done = unlocked.begin >= unlocked.end ||
+                   parked_drop_within(fs, bytes->ino, unlocked, UNLOCKED_NS);
+
+    return (last.begin >= last.end ||
+            parked_drop_within(fs, bytes->ino, last, LOCKED_NS)) &&
+           is_done;
+}
+
 /* Answer a write that has succeeded, once no page is stale. */
 static void answer_write(void *ctx)
 {
@@ -91,7 +113,7 @@ static void answer_write(void *ctx)
     if (stale.end != 0 && !write->io.is_cached && park_write(write, stale))
         return;
     if (stale.end != 0 && write->io.is_cached &&
-        !parked_drop_briefly(fs, bytes->ino, stale) && !write->io.is_filled)
+        !drop_written(fs, bytes, stale) && !write->io.is_filled)
         twins_fill_late(fs->twins, bytes);
     fuse_reply_write(write->req, bytes->size);
 }
@@ -252,6 +274,11 @@ static void op_copy_file_range(fuse_req_t req, fuse_ino_t from_ino,
         fuse_reply_write(req, done);
 }
 
+static void answer_allocated(void *req, int rc)
+{
+    fs_reply(req, rc);
+}
+
 /* The kernel has looked at offset and length, and whether it may be written. */
 static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset,
                          off_t length, struct fuse_file_info *info)
@@ -271,7 +298,11 @@ static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset,
     }
     if (rc == 0 && mode == 0)
         twins_grow(fs_of(req)->twins, ino, (uint64_t)(offset + length));
-    fs_reply(req, rc);
+    if (rc == 0 && twins_are_resizing(fs_of(req)->twins, ino))
+        parked_follow(fs_of(req), ino,
+                      (struct sequel){answer_allocated, req, req});
+    else
+        fs_reply(req, rc);
 }
 
 void fs_write_ops(struct fuse_lowlevel_ops *ops)

@@ -7,8 +7,8 @@ The file is a row of records with one owner each, whose borders lie within pages
 the steps must leave the oracle's bytes. Only a counter is shared, under a lock. Between the rounds
 one process truncates the file, and all open it again.
 
-Reads with O_DIRECT go into whole pages of the reader's own record: capstan-posix(7) says that
-Linux can lose them in a page that another node changes.
+Reads with O_DIRECT avoid what capstan-posix(7) lists as limits of Linux. They go into whole pages
+of the reader's own record, but not into the last page of a write, and a seek follows a truncation.
 """
 from __future__ import annotations
 
@@ -50,6 +50,7 @@ class Actor:
         self.oracle = os.open(f"{ORACLE}/{plan.name}", os.O_RDWR)
         self.fd, self.pages = os.open(self.path, os.O_RDWR), mmap.mmap(-1, 1)
         self.counts = 0
+        self.written_to = 0  # the end of the last write
         self.history: list[str] = []
         self.remap()
 
@@ -112,7 +113,7 @@ class Actor:
     def read_directly_into_mapping(self) -> None:
         extent = self.mapped_extent()
         whole = range(-(-extent.start // PAGE) * PAGE, extent.stop // PAGE * PAGE)
-        if whole:
+        if whole and not (self.written_to % PAGE and self.written_to in whole):
             self.read_into(whole, f"{self.draw.choice((self.mount, ORACLE))}/source", os.O_DIRECT)
 
     def write(self) -> None:
@@ -121,6 +122,7 @@ class Actor:
         for fd in self.draw.choice((self.fd, other)), self.oracle:
             assert os.pwrite(fd, data, extent.start) == len(data)
         os.close(other)
+        self.written_to = extent.stop
 
     def read(self) -> None:
         extent = self.extent()
@@ -167,6 +169,10 @@ class Actor:
         self.history.append(f"truncated to {size}")
         self.reopen()
         assert len(self.pages) == size, len(self.pages)
+        barrier.wait()
+        self.plan.lock(self.oracle, fcntl.LOCK_EX)
+        assert os.lseek(self.fd, 0, os.SEEK_END) == size
+        self.plan.lock(self.oracle, fcntl.LOCK_UN)
         barrier.wait()
 
 

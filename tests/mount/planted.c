@@ -1,13 +1,17 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Faults for the model of mappings to find. This is linked into a copy of the mount's
- * daemon, and the variable PLANTED names one.
+ * daemon, and the variable PLANTED names one. "delays" is no fault, but a busy machine.
  */
 #include "mount/flush.h"
+#include "mount/read.h"
 #include "mount/twins.h"
 
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
+
+#define DELAY_MAX_US 12000
 
 /* With the linker's --wrap, calls from other files go to __wrap_NAME. */
 #define WRAP(name) __typeof__(name) __real_##name, __wrap_##name
@@ -16,6 +20,9 @@ WRAP(flush_file);
 WRAP(twins_see_size);
 WRAP(twins_refresh);
 WRAP(twins_end_read);
+WRAP(notify_drop);
+WRAP(notify_raise);
+WRAP(fs_read);
 
 static bool is_planted(const char *fault)
 {
@@ -55,4 +62,32 @@ void __wrap_twins_end_read(struct twins *twins, struct twin_io *io,
 {
     __real_twins_end_read(twins, io, pages,
                           is_planted("no-twins") ? NULL : buffer, done);
+}
+
+static void delay(void)
+{
+    if (is_planted("delays"))
+        usleep((useconds_t)(random() % DELAY_MAX_US));
+}
+
+void __wrap_notify_drop(struct fuse_session *fuse, uint64_t ino,
+                        struct byte_range range)
+{
+    delay();
+    __real_notify_drop(fuse, ino, range);
+}
+
+void __wrap_notify_raise(struct fuse_session *fuse, uint64_t ino, uint64_t size)
+{
+    delay();
+    __real_notify_raise(fuse, ino, size);
+    delay();
+}
+
+/* A read past the cache pins its buffer meanwhile. */
+void __wrap_fs_read(fuse_req_t req, const struct file_read *asked)
+{
+    if (!asked->is_for_pages)
+        delay();
+    __real_fs_read(req, asked);
 }
