@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import random
 import shutil
+import time
 import zlib
 from collections import deque
 from pathlib import Path
@@ -21,6 +22,7 @@ Call = tuple[Any, ...]
 NAMES = ["a", "a-wal", "b", "latest", ".metadata", "step-1", "step-2", "x.tmp", "log.txt", "é 1"]
 PIECE = 1 << 16  # a write within one aligned piece is atomic
 DEPTH_MAX = 3
+KEPT_SEC = 0.15  # by capstan-posix(7), a mount may so long see a directory that another has removed
 FOREIGN = "notes-"  # the program leaves such files alone
 
 
@@ -169,6 +171,7 @@ class Program:
         self.planned: deque[tuple[Call, Tree]] = deque()
         self.logs: list[int] = []
         self.opens = 0
+        self.removed: dict[str, float] = {}  # when a directory of this last name has gone
 
     @property
     def now(self) -> int:
@@ -183,8 +186,17 @@ class Program:
             way = self.rng.choice(self.ways)
             words = (describe(word) if isinstance(word, bytes) else word for word in call)
             self.calls.append(f"{type(way).__name__} {tuple(words)}")
+            self.outwait_kernel(call)
             self.files.call(way, *call)
+            if call[0] in ("rmdir", "rename") and self.history[-1].get(call[-1]) == "directory":
+                self.removed[os.path.basename(call[-1])] = time.monotonic()
             self.history.append(tree)
+
+    def outwait_kernel(self, call: Call) -> None:
+        for word in call[1:] if len(self.ways) > 1 or type(self.ways[0]) is not Posix else ():
+            if isinstance(word, str) and call[0] != "rmdir":
+                time.sleep(max(0, self.removed.get(os.path.basename(word), 0) + KEPT_SEC
+                               - time.monotonic()))
 
     def come_to_rest(self) -> None:
         """Finish the planned calls, and close all files."""

@@ -7,8 +7,9 @@
  *      small file. Copy a large one within the cluster if it is rewritten in place.
  *   3. Go round them, and capture again what has changed, until a round finds
  *      nothing. A file that has only grown counts up to its captured length.
- *   4. List the tree again. If the names and all other files are the same, the
- *      tree had the captured state when that round began.
+ *   4. List the tree again. If the names, the times of all directories and all
+ *      other files are the same, the tree had the captured state when that round
+ *      began. A listing can show both names of a rename, so those are looked up.
  *
  * Afterwards a file may grow, move or go. If the program overwrites bytes that
  * have no copy, their export notices that by the write mark, and fails.
@@ -300,8 +301,23 @@ static int settle(const struct taking *taking)
     return rc == 0 ? -EAGAIN : rc;
 }
 
-/* @return 0, -EAGAIN (they do not stand still), or a code of the session. */
-static int capture_young(struct cutter *cutter, struct cut *cut)
+/* No listing has the top's time. @return 0 if a change of it does not count. */
+static int64_t top_time(const struct sync *sync)
+{
+    const char *top = sync->from->top;
+    struct capstan_stat st;
+
+    return sync->only == NULL &&
+                   capstan_stat(sync->session, *top != '\0' ? top : "/", &st) ==
+                       0
+               ? st.mtime_ns
+               : 0;
+}
+
+/* @param top_ns_out  the top's time, after the snapshots were made there.
+ * @return 0, -EAGAIN (they do not stand still), or a code of the session. */
+static int capture_young(struct cutter *cutter, struct cut *cut,
+                         int64_t *top_ns_out)
 {
     struct taking taking = {cutter, cut, NULL, 0};
     struct item **young = cut_find_young(&cut->tree, &taking.count);
@@ -316,6 +332,7 @@ static int capture_young(struct cutter *cutter, struct cut *cut)
         taking.all[i].item = young[i];
         rc = begin_capture(&taking, &taking.all[i]);
     }
+    *top_ns_out = top_time(cutter->sync);
     if (rc == 0)
         rc = settle(&taking);
     for (size_t i = 0; taking.all != NULL && i < taking.count; i++)
@@ -329,8 +346,47 @@ static int capture_young(struct cutter *cutter, struct cut *cut)
  * The whole tree.
  */
 
+/* A lookup of a rename's old name waits for the end of that rename. */
+static bool is_still_named(struct sync *sync, const struct item *item)
+{
+    struct fs_entry entry = {.key = item->entry.key,
+                             .is_followed = item->entry.is_followed};
+
+    return sync->from->ops->stat(sync->from, &entry) == 0 &&
+           entry.ino == item->entry.ino;
+}
+
+/* Check all names of each inode that has several, and a changed one among them.
+ * @return 1 if they are there, 0 if not, or -1. */
+static int check_links(struct sync *sync, const struct inventory *tree)
+{
+    uint64_t *due = mem_calloc(tree->count + 1, sizeof(*due));
+    size_t *names = mem_calloc(tree->count + 1, sizeof(*names)), count = 0;
+    int rc = due != NULL && names != NULL ? 1 : tool_fail_memory("--watch");
+
+    for (size_t i = 0; rc > 0 && i < tree->count; i++)
+        if (tree->items[i].state == ITEM_DUE)
+            due[count++] = tree->items[i].entry.ino;
+    ARRAY_SORT(due, count, array_by_number);
+    for (unsigned turn = 0; turn < 2; turn++) {
+        for (size_t i = 0; rc > 0 && i < tree->count; i++) {
+            const uint64_t *found = ARRAY_FIND(&tree->items[i].entry.ino, due,
+                                               count, array_by_number);
+
+            if (found != NULL && turn == 0)
+                names[found - due]++;
+            else if (found != NULL && names[found - due] > 1)
+                rc = is_still_named(sync, &tree->items[i]);
+        }
+    }
+    free(names);
+    free(due);
+    return rc;
+}
+
 /* @return 1 if a new listing agrees with the cut, 0 if not, or -1. */
-static int list_again(struct cutter *cutter, const struct cut *cut)
+static int list_again(struct cutter *cutter, const struct cut *cut,
+                      int64_t top_ns)
 {
     struct inventory now = {.count = 0};
     int rc =
@@ -338,25 +394,28 @@ static int list_again(struct cutter *cutter, const struct cut *cut)
 
     for (size_t i = 0; rc > 0 && i < now.count; i++) {
         const struct fs_entry *old = &cut->tree.items[i].entry,
-                              *new = &now.items[i].entry;
+                              *next = &now.items[i].entry;
 
-        rc = old->ino == new->ino &&strcmp(old->key, new->key) == 0 &&
+        rc = next->ino == old->ino && strcmp(old->key, next->key) == 0 &&
              (old->is_held || fs_is_temporary(old->key) ||
-              fs_is_same_version(old, new));
+              fs_is_same_version(old, next));
     }
     inventory_fini(&now);
-    return rc;
+    if (rc > 0)
+        rc = check_links(cutter->sync, &cut->tree);
+    return rc > 0 ? top_time(cutter->sync) == top_ns : rc;
 }
 
 static int fill(struct cutter *cutter, struct cut *cut, bool is_lenient)
 {
+    int64_t top_ns;
     int rc, agrees;
 
     if (inventory_copy(&cutter->seen, &cut->tree) != 0)
         return tool_fail_memory("--watch");
     if (hold_take(cutter, cut) != 0)
         return -1;
-    rc = capture_young(cutter, cut);
+    rc = capture_young(cutter, cut, &top_ns);
     if (rc == -ESTALE || rc == -ENOENT || rc == -ENODATA ||
         (rc == -EAGAIN && !is_lenient))
         return -EAGAIN;
@@ -365,7 +424,7 @@ static int fill(struct cutter *cutter, struct cut *cut, bool is_lenient)
                          rc == -ENOMEM
                              ? strerror(ENOMEM)
                              : capstan_session_error(cutter->sync->session));
-    if ((agrees = list_again(cutter, cut)) < 0)
+    if ((agrees = list_again(cutter, cut, top_ns)) < 0)
         return -1;
     if (rc != 0 || agrees == 0)
         cut->kind = COMMIT_BUSY;

@@ -118,6 +118,16 @@ static uint64_t tick_ns(const struct watch *watch)
                                                : TICK_NS;
 }
 
+static struct commit_status read_status(struct watch *watch)
+{
+    struct commit_status status;
+
+    pthread_mutex_lock(&watch->lock);
+    status = watch->status;
+    pthread_mutex_unlock(&watch->lock);
+    return status;
+}
+
 static bool take_request(struct watch *watch, uint64_t ino, const char *prefix,
                          const char *names, size_t length)
 {
@@ -128,31 +138,36 @@ static bool take_request(struct watch *watch, uint64_t ino, const char *prefix,
            capstan_xattr_remove(watch->desk_session, ino, name) == 0;
 }
 
-/* Take the requests, and show the status. @param shown  the status as last set. */
+/* Take the requests, and show the status. A cut begins only after its ticket is
+ * shown, so that no later caller takes the cut for its own.
+ * @param shown  the status as last set. */
 static void serve_requests(struct watch *watch, uint64_t ino, char *shown)
 {
     char names[CAPSTAN_XATTRS_MAX], text[COMMIT_STATUS_MAX];
-    struct commit_status *status = &watch->status;
+    struct commit_status status;
     size_t length = 0;
     bool is_now, is_soon;
 
     capstan_xattr_list(watch->desk_session, ino, names, sizeof(names), &length);
     is_now = take_request(watch, ino, COMMIT_XATTR_NOW, names, length);
     is_soon = take_request(watch, ino, COMMIT_XATTR_SOON, names, length);
-    pthread_mutex_lock(&watch->lock);
-    status->begun += is_now;
-    watch->is_hinted |= is_soon;
-    if (status->begun > status->safe && status->begun > status->failed)
-        status->beat = tool_now_ns() / NS_PER_MS / COMMIT_BEAT_MS;
-    if (is_now || is_soon)
-        pthread_cond_broadcast(&watch->has_news);
-    commit_status_format(status, text);
-    pthread_mutex_unlock(&watch->lock);
+    status = read_status(watch);
+    status.begun += is_now;
+    if (status.begun > status.safe && status.begun > status.failed)
+        status.beat = tool_now_ns() / NS_PER_MS / COMMIT_BEAT_MS;
+    commit_status_format(&status, text);
     name_xattr(watch, COMMIT_XATTR_STATUS, names);
     if (strcmp(text, shown) != 0 &&
         capstan_xattr_set(watch->desk_session, ino, names, text, strlen(text),
                           0) == 0)
         memcpy(shown, text, sizeof(text));
+    pthread_mutex_lock(&watch->lock);
+    watch->status.begun = status.begun;
+    watch->status.beat = status.beat;
+    watch->is_hinted |= is_soon;
+    if (is_now || is_soon)
+        pthread_cond_broadcast(&watch->has_news);
+    pthread_mutex_unlock(&watch->lock);
 }
 
 static uint64_t find_top(struct watch *watch)
@@ -221,16 +236,6 @@ static void answer(struct watch *watch, uint64_t *counter, uint64_t ticket)
     watch->has_status = true;
     pthread_cond_broadcast(&watch->has_news);
     pthread_mutex_unlock(&watch->lock);
-}
-
-static struct commit_status read_status(struct watch *watch)
-{
-    struct commit_status status;
-
-    pthread_mutex_lock(&watch->lock);
-    status = watch->status;
-    pthread_mutex_unlock(&watch->lock);
-    return status;
 }
 
 /*
