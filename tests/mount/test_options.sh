@@ -81,3 +81,16 @@ set +e
 gives 2 "not a number" mount --cache -1 "$mnt"
 gives 2 "not a number" mount --cache 1.2.3 "$mnt"
 gives 2 "'allow_root' is not known" mount -o ro,allow_root "$mnt"
+
+# A mount from fstab waits for late servers.
+"$capstan" down || fail "down"
+gives 1 "nothing listens" mount --wait 1 "$mnt"
+helper -o defaults 2>"$work/late" &
+waiting=$!
+until grep -q "waiting up to 55 s" "$work/late"; do
+    kill -0 $waiting || fail "the mount has not waited: $(cat "$work/late")"
+    sleep 0.1
+done
+"$capstan" up >/dev/null || fail "up"
+wait $waiting && [ -e "$mnt/file" ] || fail "no mount after the servers' start: $(cat "$work/late")"
+"$capstan" umount "$mnt"

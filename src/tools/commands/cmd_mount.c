@@ -3,6 +3,7 @@
  * capstan mount and umount: run capstan-fuse, the daemon of a mount, which does
  * the work and says what goes wrong.
  */
+#include <errno.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,11 +11,14 @@
 #include <unistd.h>
 
 #include "admin/deploy/deploy.h"
+#include "base/clock.h"
+#include "capstan/namespace.h"
 #include "console/options.h"
 #include "tools/commands/commands.h"
 
 #define ARGS_MAX 24
 #define CACHE_SEC_MAX 86400
+#define TRY_MS 3000 /* to reach the cluster, with --wait */
 
 struct up_options {
     struct tool_place place;
@@ -27,6 +31,7 @@ struct up_options {
     const char *cache_sec;
     const char *mount_options;
     const char *log;
+    uint64_t wait_sec;
 };
 
 struct args {
@@ -67,6 +72,45 @@ static int true_cluster_file(const struct tool_place *place, char *path)
         return TOOL_OK;
     tool_cluster_file_error(named);
     return TOOL_FAILED;
+}
+
+/* True for the errors of a host whose network, name service or servers are late.
+ * libfabric has no provider for a card that is down. */
+static bool is_late(int rc)
+{
+    static const int codes[] = {EADDRNOTAVAIL, EAGAIN,   ECONNREFUSED,
+                                EHOSTUNREACH,  ENETDOWN, ENETUNREACH,
+                                ENODATA,       ENXIO,    ETIMEDOUT};
+
+    for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++)
+        if (rc == -codes[i])
+            return true;
+    return false;
+}
+
+/* Return when the cluster answers, or the time is over. The daemon reports failures. */
+static void await_cluster(const char *cluster, uint64_t wait_sec)
+{
+    const struct capstan_options options = {cluster, TRY_MS};
+    uint64_t until_ns = tool_now_ns() + wait_sec * NS_PER_SEC;
+
+    for (bool is_first = true; tool_now_ns() < until_ns; is_first = false) {
+        struct capstan_session *session = NULL;
+        struct capstan_stat stat;
+        int rc = capstan_session_open(&options, &session);
+
+        if (rc == 0)
+            rc = capstan_stat(session, "/", &stat);
+        if (is_first && is_late(rc))
+            fprintf(stderr, "capstan: %s; waiting up to %llu s\n",
+                    session != NULL ? capstan_session_error(session)
+                                    : capstan_open_error(),
+                    (unsigned long long)wait_sec);
+        capstan_session_close(&session);
+        if (!is_late(rc))
+            return;
+        sleep(1);
+    }
 }
 
 /* Parse --cache. Like every number of a command, it may end in k or K. */
@@ -142,6 +186,9 @@ int cmd_mount(const struct tool_command *command, int argc, char **argv)
             0, "no-locks", &wish.has_no_locks,
             "refuse flock and fcntl locks, which otherwise hold across mounts"),
         OPT_TEXT(0, "log", "FILE", &wish.log, "the daemon's log file (syslog)"),
+        OPT_SIZE(0, "wait", "SECONDS", &wish.wait_sec, 0, 86400,
+                 "wait so long for the network and the servers (0; from fstab "
+                 "55)"),
         TOOL_PLACE_OPTIONS(&wish.place),
         OPTIONS_END};
     char cluster[PATH_MAX], timeout[24], cache[24];
@@ -164,6 +211,7 @@ int cmd_mount(const struct tool_command *command, int argc, char **argv)
     rc = true_cluster_file(&wish.place, cluster);
     if (rc != TOOL_OK)
         return rc;
+    await_cluster(cluster, wish.wait_sec);
     snprintf(timeout, sizeof(timeout), "%llu",
              (unsigned long long)wish.place.timeout_sec);
     add(&args, "--cluster", cluster);
