@@ -10,9 +10,10 @@
 #include <string.h>
 #include <unistd.h>
 
+#include <capstan/namespace.h>
+
 #include "admin/deploy/deploy.h"
 #include "base/clock.h"
-#include "capstan/namespace.h"
 #include "console/options.h"
 #include "tools/commands/commands.h"
 
