@@ -468,6 +468,17 @@ void pages_note_write(struct fuse_fs *fs, uint64_t ino, uint64_t end)
     pthread_mutex_unlock(&fs->pages->lock);
 }
 
+void pages_begin_write(fuse_req_t req, const struct open_file *file)
+{
+    file->pages.node->writer = fuse_req_ctx(req)->pid;
+    file->pages.node->writes_begun++;
+}
+
+void pages_end_write(const struct open_file *file)
+{
+    file->pages.node->writes_ended++;
+}
+
 void pages_note_error(struct fuse_fs *fs, uint64_t ino, int rc)
 {
     struct pages_node *node = pages_lock(fs->pages, ino);

@@ -68,6 +68,10 @@ void pages_spoil(struct fuse_fs *fs, uint64_t ino);
 /** The same after a write to a file without twins, which ends at `end`. */
 void pages_note_write(struct fuse_fs *fs, uint64_t ino, uint64_t end);
 
+/** Enclose a call that may extend the file. The end comes just before its answer. */
+void pages_begin_write(fuse_req_t req, const struct open_file *file);
+void pages_end_write(const struct open_file *file);
+
 /** Keep the error of a write-back that Linux has reported to the mount itself. */
 void pages_note_error(struct fuse_fs *fs, uint64_t ino, int rc);
 

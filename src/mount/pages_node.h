@@ -28,6 +28,10 @@ struct pages_node {
     uint64_t
         granted_version; /* the file's, until the next recall; or unknown */
     _Atomic uint64_t silent_ns; /* until then, a server counts as silent */
+    /* Calls that may extend the file, and the thread of the last one. */
+    _Atomic uint64_t writes_begun, writes_ended;
+    _Atomic pid_t writer;
+    uint64_t shown_size; /* the kernel had it when stat(2) last showed it */
     unsigned opens, cached_opens, writers;
     unsigned updaters; /* openings for both reading and writing */
     unsigned cached_updaters;

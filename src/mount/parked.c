@@ -30,10 +30,11 @@ struct parked {
 
 struct job {
     struct fuse_fs *fs;
-    enum { JOB_REFRESH, JOB_DROP, JOB_FLUSH } kind;
+    enum { JOB_REFRESH, JOB_DROP, JOB_FLUSH, JOB_RAISE } kind;
     uint64_t ino;
     struct byte_range range;
     uint64_t number;
+    struct file_state state; /* of JOB_RAISE */
 };
 
 /* Run the sequels of a list. The lock is held, but not meanwhile. */
@@ -125,6 +126,11 @@ static void run_job(const struct job *job)
 
     if (job->kind == JOB_REFRESH) {
         refresh_all(fs, pages_find(fs->pages, job->ino));
+        return;
+    }
+    if (job->kind == JOB_RAISE) {
+        refresh_raise(fs, &job->state);
+        end_job(fs, job->number, 0);
         return;
     }
     pthread_mutex_unlock(&fs->pages->lock);
@@ -266,12 +272,18 @@ static void submit(struct job job, struct sequel sequel)
 void parked_drop(struct fuse_fs *fs, uint64_t ino, struct byte_range range,
                  struct sequel sequel)
 {
-    submit((struct job){fs, JOB_DROP, ino, range, 0}, sequel);
+    submit((struct job){fs, JOB_DROP, ino, .range = range}, sequel);
 }
 
 void parked_flush(struct fuse_fs *fs, uint64_t ino, struct sequel sequel)
 {
-    submit((struct job){fs, JOB_FLUSH, ino, WHOLE_FILE, 0}, sequel);
+    submit((struct job){fs, JOB_FLUSH, ino, .range = WHOLE_FILE}, sequel);
+}
+
+void parked_raise(struct fuse_fs *fs, const struct file_state *state,
+                  struct sequel sequel)
+{
+    submit((struct job){fs, JOB_RAISE, .state = *state}, sequel);
 }
 
 static bool is_under_way(const struct pages *pages, uint64_t number)
@@ -286,7 +298,7 @@ bool parked_drop_within(struct fuse_fs *fs, uint64_t ino,
                         struct byte_range range, uint64_t patience_ns)
 {
     uint64_t now = clock_now(clock_real()), until_ns = now + patience_ns;
-    struct job job = {fs, JOB_DROP, ino, range, 0};
+    struct job job = {fs, JOB_DROP, ino, .range = range};
     struct pages *pages = fs->pages;
     bool is_done = false;
 

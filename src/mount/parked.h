@@ -42,6 +42,10 @@ bool parked_refresh_alone(struct fuse_fs *fs, const struct file_state *state);
 /** Go on after the file's running refresh, if it has one. */
 void parked_follow(struct fuse_fs *fs, uint64_t ino, struct sequel sequel);
 
+/** Go on after refresh_raise(). */
+void parked_raise(struct fuse_fs *fs, const struct file_state *state,
+                  struct sequel sequel);
+
 /** Drop the attributes and pages of a range. */
 void parked_drop(struct fuse_fs *fs, uint64_t ino, struct byte_range range,
                  struct sequel sequel);

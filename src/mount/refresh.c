@@ -19,6 +19,7 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "base/number.h"
 #include "mount/lock_ops.h"
 #include "mount/open.h"
 #include "mount/pages_node.h"
@@ -35,6 +36,7 @@
 
 #define LOAN_SEC 0.1
 #define INODE_NAP_US 200
+#define WRITE_NAP_US 500
 #define SEALED_LOAN_SEC 1.0
 #define PATIENCE_MS 500u           /* until a server counts as silent */
 #define SILENT_NS (3 * NS_PER_SEC) /* until it is asked again */
@@ -164,6 +166,49 @@ void refresh_kernel(struct fuse_fs *fs, struct pages_node *node,
                              : CAPSTAN_VERSION_UNKNOWN;
 }
 
+/* Linux takes the size of a write only when the writer runs again. Until then it would
+ * show that size to stat(2), but give SIGBUS to a mapping of it. */
+static bool may_lack_size(fuse_req_t req, const struct file_state *state)
+{
+    pid_t caller = fuse_req_ctx(req)->pid;
+    struct pages_node *node;
+    bool may;
+
+    if (state->size == 0)
+        return false;
+    node = pages_lock(fs_of(req)->pages, state->ino);
+    may = node != NULL && node->writes_begun > 0 &&
+          state->size != node->shown_size &&
+          (node->opens > node->writers || node->updaters > 0);
+    if (may && caller != 0 && caller == node->writer) {
+        node->shown_size = state->size;
+        may = false;
+    }
+    pthread_mutex_unlock(&fs_of(req)->pages->lock);
+    return may;
+}
+
+/* A write that is not answered may have left zeros in the old last page. */
+void refresh_raise(struct fuse_fs *fs, const struct file_state *state)
+{
+    struct pages_node *node = pages_find(fs->pages, state->ino);
+    uint64_t begun = node != NULL ? node->writes_begun : 0;
+
+    while (node != NULL &&
+           node->writes_ended < least(begun, node->writes_begun)) {
+        pthread_mutex_unlock(&fs->pages->lock);
+        usleep(WRITE_NAP_US);
+        node = pages_lock(fs->pages, state->ino);
+    }
+    if (node == NULL || node->cut > state->changes)
+        return;
+    pthread_mutex_unlock(&fs->pages->lock);
+    twins_tell_size(fs->twins, state->ino, state->size);
+    node = pages_lock(fs->pages, state->ino);
+    if (node != NULL && node->cut <= state->changes)
+        node->shown_size = state->size;
+}
+
 /* Linux would set a larger size first, and show readers zeros from the old last page. */
 static bool would_show_zeros(struct fuse_fs *fs, const struct file_state *state)
 {
@@ -263,6 +308,7 @@ static double lend(struct fuse_fs *fs, uint64_t ino, const struct loan *loan)
 struct attr_answer {
     fuse_req_t req;
     struct stat attr;
+    struct file_state shown; /* for may_lack_size(); else its size is 0 */
 };
 
 static struct attr_answer prepare(fuse_req_t req,
@@ -301,7 +347,14 @@ static void answer_refreshed(void *ctx, int rc)
 {
     struct attr_answer *answer = ctx;
     struct fuse_fs *fs = fs_of(answer->req);
+    const struct file_state shown = answer->shown;
 
+    if (rc == 0 && may_lack_size(answer->req, &shown)) {
+        answer->shown.size = 0;
+        parked_raise(fs, &shown,
+                     (struct sequel){answer_refreshed, answer, answer->req});
+        return;
+    }
     if (rc != 0) {
         fs_reply(answer->req, rc);
     } else {
@@ -349,11 +402,14 @@ void refresh_reply(fuse_req_t req, const struct capstan_stat *stat,
     enum twins_size verdict = twins_see_size(fs->twins, &state);
     struct sequel sequel;
 
+    if (is_for_stat)
+        answer.shown = state;
     if (verdict == TWINS_NONE ? would_show_zeros(fs, &state)
                               : verdict == TWINS_LARGER)
         answer_later(&answer, &state);
     else if (verdict == TWINS_SMALLER ||
-             !twins_are_resizing(fs->twins, state.ino))
+             (!twins_are_resizing(fs->twins, state.ino) &&
+              !may_lack_size(req, &answer.shown)))
         answer_now(&answer, verdict, is_for_stat, loan);
     else if (make_sequel(&answer, &sequel))
         parked_follow(fs, state.ino, sequel);
@@ -448,8 +504,8 @@ static int answer_checked(fuse_req_t req, struct open_file *file,
  * also makes Linux ignore the reply's attributes. */
 static bool answer_unchecked(fuse_req_t req, const struct open_file *file)
 {
-    struct attr_answer answer = {req,
-                                 {.st_ino = file->ino, .st_mode = S_IFREG}};
+    struct attr_answer answer = {
+        req, .attr = {.st_ino = file->ino, .st_mode = S_IFREG}};
     struct thread_read read;
     struct sequel sequel;
 
@@ -500,6 +556,7 @@ void refresh_note_size(struct fuse_fs *fs, uint64_t ino, uint64_t size,
 
     if (node != NULL && is_cut) {
         node->cut = ++fs->changes;
+        node->shown_size = 0;
         node->size_version = CAPSTAN_VERSION_UNKNOWN;
     }
     twins_set_size(fs->twins, ino, size);

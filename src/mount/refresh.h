@@ -61,6 +61,9 @@ bool refresh_is_due_for_lock(struct fuse_fs *fs,
 void refresh_kernel(struct fuse_fs *fs, struct pages_node *node,
                     const struct file_state *state, bool has_changed);
 
+/** Give the kernel a size that this mount's own calls have made; likewise. */
+void refresh_raise(struct fuse_fs *fs, const struct file_state *state);
+
 /** Have the kernel ignore the attributes of an entry, if they would harm its pages. */
 void refresh_guard(struct fuse_fs *fs, const struct file_state *state);
 

@@ -148,6 +148,9 @@ void twins_truncate(struct twins *twins, uint64_t ino, uint64_t size);
 /** Note the size that the kernel takes from the reply to a SETATTR. */
 void twins_set_size(struct twins *twins, uint64_t ino, uint64_t size);
 
+/** As notify_raise(), but not beyond the size that twins have. This waits. */
+void twins_tell_size(struct twins *twins, uint64_t ino, uint64_t size);
+
 /** Note that the kernel is about to raise its size for a call of a program. */
 void twins_grow(struct twins *twins, uint64_t ino, uint64_t size);
 

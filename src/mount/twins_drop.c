@@ -295,16 +295,30 @@ enum twins_need twins_check(struct twins *twins, const struct file_state *state,
 }
 
 /* The raise can undo a truncation that comes meanwhile. */
-static void tell_size(struct twins *twins, struct twin_file *file)
+static void tell_size(struct twins *twins, struct twin_file *file,
+                      uint64_t size)
 {
-    uint64_t size = file->saved->size;
-
     pthread_mutex_unlock(&twins->lock);
     if (size > 0)
         notify_raise(twins->config.fuse, file->ino, size);
     pthread_mutex_lock(&twins->lock);
     if (file->saved->size < size)
         file->saved->size_max = greatest(file->saved->size_max, size);
+}
+
+void twins_tell_size(struct twins *twins, uint64_t ino, uint64_t size)
+{
+    struct twin_file *file = twins_lock(twins, ino);
+
+    if (file != NULL && file->updaters > 0) {
+        file->users++;
+        tell_size(twins, file, least(size, file->saved->size));
+        file->users--;
+        size = 0;
+    }
+    pthread_mutex_unlock(&twins->lock);
+    if (size > 0)
+        notify_raise(twins->config.fuse, ino, size);
 }
 
 /* No mapping can write yet, since the first updater waits for this. */
@@ -318,7 +332,7 @@ static void start_anew(struct twins *twins, struct twin_file *file,
         file->saved->size = state->size;
     }
     twins_drop_locked(twins, file, WHOLE_FILE);
-    tell_size(twins, file);
+    tell_size(twins, file, file->saved->size);
     twins_drop_locked(twins, file, WHOLE_FILE);
     file->saved->lacks_twins = false;
 }
@@ -335,7 +349,7 @@ static void grow(struct twins *twins, struct twin_file *file, uint64_t size)
     twins_raise(twins, file, size);
     if (last != NULL && last->ticket != 0)
         twins_drop_locked(twins, file, (struct byte_range){old, old + 1});
-    tell_size(twins, file);
+    tell_size(twins, file, file->saved->size);
     file->raised = FILE_END;
     file->grown = ++*twins->config.changes;
     if (file->has_doubts)
@@ -366,7 +380,7 @@ void twins_refresh(struct twins *twins, const struct file_state *state,
         if (has_grown(file, state))
             grow(twins, file, state->size);
         else if (file->is_inherited)
-            tell_size(twins, file);
+            tell_size(twins, file, file->saved->size);
     }
     file->is_inherited = false;
     file->users--;

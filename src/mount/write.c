@@ -52,12 +52,18 @@ struct file_write {
     struct deferred *deferred;
 };
 
+static void reply_written(const struct file_write *write)
+{
+    pages_end_write(write->file);
+    fuse_reply_write(write->req, write->bytes.size);
+}
+
 static void answer_dropped(void *ctx, int rc)
 {
     struct file_write *write = ctx;
     struct requests *requests = &fs_of(write->req)->requests;
 
-    fuse_reply_write(write->req, write->bytes.size);
+    reply_written(write);
     requests_end(requests, write->deferred);
     free(write);
 }
@@ -115,7 +121,7 @@ static void answer_write(void *ctx)
     if (stale.end != 0 && write->io.is_cached &&
         !drop_written(fs, bytes, stale) && !write->io.is_filled)
         twins_fill_late(fs->twins, bytes);
-    fuse_reply_write(write->req, bytes->size);
+    reply_written(write);
 }
 
 /* The kernel syncs only after writes through the page cache. O_SYNC includes the
@@ -178,6 +184,7 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
         write_back(req, open_file, &write.bytes);
         return;
     }
+    pages_begin_write(req, open_file);
     rc = file_usable(open_file, &file);
     if (rc == 0)
         rc = behind_error(open_file);
@@ -206,6 +213,7 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
     if (rc != 0) {
         twins_end_write(fs->twins, &write.io, &write.bytes, false);
         pages_spoil(fs, ino);
+        pages_end_write(open_file);
         fs_reply(req, rc);
     } else {
         answer_write(&write);
@@ -254,6 +262,7 @@ static void op_copy_file_range(fuse_req_t req, fuse_ino_t from_ino,
             : file_usable(source, &from);
 
     fs_changed(fs_of(req));
+    pages_begin_write(req, target);
     if (rc == 0)
         rc = file_usable(target, &to);
     if (rc == 0) {
@@ -268,6 +277,7 @@ static void op_copy_file_range(fuse_req_t req, fuse_ino_t from_ino,
         pages_note_write(fs_of(req), to_ino, (uint64_t)to_at + done);
         rc = target->is_sync ? file_sync(req, target) : 0;
     }
+    pages_end_write(target);
     if (rc != 0)
         fs_reply(req, rc == -ENODATA ? -EOPNOTSUPP : rc);
     else
@@ -290,6 +300,7 @@ static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset,
                                                 : file_usable(open_file, &file);
 
     fs_changed(fs_of(req));
+    pages_begin_write(req, open_file);
     if (rc == 0) {
         begin_write(req, open_file);
         rc = capstan_file_allocate(file, (uint64_t)offset, (uint64_t)length,
@@ -298,6 +309,7 @@ static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset,
     }
     if (rc == 0 && mode == 0)
         twins_grow(fs_of(req)->twins, ino, (uint64_t)(offset + length));
+    pages_end_write(open_file);
     if (rc == 0 && twins_are_resizing(fs_of(req)->twins, ino))
         parked_follow(fs_of(req), ino,
                       (struct sequel){answer_allocated, req, req});

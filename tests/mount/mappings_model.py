@@ -12,9 +12,11 @@ of the reader's own record, but not into the last page of a write, and a seek fo
 """
 from __future__ import annotations
 
+import faulthandler
 import fcntl
 import mmap
 import multiprocessing
+import multiprocessing.connection
 import os
 import random
 import sys
@@ -49,6 +51,7 @@ class Actor:
         self.path, self.records = f"{self.mount}/{plan.name}", plan.records[rank::len(plan.nodes)]
         self.oracle = os.open(f"{ORACLE}/{plan.name}", os.O_RDWR)
         self.fd, self.pages = os.open(self.path, os.O_RDWR), mmap.mmap(-1, 1)
+        self.touches_end = self.draw.random() < 0.5  # of each new mapping, which must have that page
         self.counts = 0
         self.written_to = 0  # the end of the last write
         self.history: list[str] = []
@@ -58,6 +61,8 @@ class Actor:
         """Map the size that fstat(2) gives."""
         self.pages, old = mmap.mmap(self.fd, 0), self.pages
         old.close()
+        if self.touches_end:
+            self.pages[-1:]
 
     def reopen(self) -> None:
         self.fd, old = os.open(self.path, os.O_RDWR), self.fd
@@ -212,16 +217,20 @@ def play(plan: Plan) -> bool:
              for rank in range(len(plan.nodes))]
     for member in group:
         member.start()
-    for member in group:
+    running = {member.sentinel: member for member in group}
+    while running:
+        member = running.pop(multiprocessing.connection.wait(list(running))[0])
         member.join()
         if (member.exitcode or 0) < 0:
             print(f"a process has died of signal {-(member.exitcode or 0)}")
+            barrier.abort()
     for top in ORACLE, MOUNTS[0]:
         os.unlink(f"{top}/{plan.name}")
     return not any(member.exitcode for member in group)
 
 
 def main() -> None:
+    faulthandler.enable()
     for seed in range(FIRST, FIRST + SEEDS):
         if seed == FIRST or seed % 2:  # a mount does not cache a file that has just changed
             for top in ORACLE, MOUNTS[seed // 2 % 2]:

@@ -20,9 +20,11 @@ WRAP(flush_file);
 WRAP(twins_see_size);
 WRAP(twins_refresh);
 WRAP(twins_end_read);
+WRAP(twins_tell_size);
 WRAP(notify_drop);
 WRAP(notify_raise);
 WRAP(fs_read);
+WRAP(fuse_reply_write);
 
 static bool is_planted(const char *fault)
 {
@@ -64,9 +66,16 @@ void __wrap_twins_end_read(struct twins *twins, struct twin_io *io,
                           is_planted("no-twins") ? NULL : buffer, done);
 }
 
+/* stat(2) shows the size of a write before the kernel has it. */
+void __wrap_twins_tell_size(struct twins *twins, uint64_t ino, uint64_t size)
+{
+    if (!is_planted("early-size"))
+        __real_twins_tell_size(twins, ino, size);
+}
+
 static void delay(void)
 {
-    if (is_planted("delays"))
+    if (is_planted("delays") || is_planted("early-size"))
         usleep((useconds_t)(random() % DELAY_MAX_US));
 }
 
@@ -82,6 +91,14 @@ void __wrap_notify_raise(struct fuse_session *fuse, uint64_t ino, uint64_t size)
     delay();
     __real_notify_raise(fuse, ino, size);
     delay();
+}
+
+/* The kernel takes the size of a write only after this. */
+int __wrap_fuse_reply_write(fuse_req_t req, size_t count)
+{
+    if (fuse_req_ctx(req)->pid != 0) /* no write-back */
+        delay();
+    return __real_fuse_reply_write(req, count);
 }
 
 /* A read past the cache pins its buffer meanwhile. */
