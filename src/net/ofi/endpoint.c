@@ -200,7 +200,8 @@ static void see_limits(struct ofi_net *net, const struct net_config *config)
         info->rx_attr->size < POSTED_MAX ? info->rx_attr->size : POSTED_MAX;
 }
 
-int ofi_open_unchecked(const struct net_config *config, struct net **net_out)
+int ofi_open_untested(const struct net_config *config, bool may_wait,
+                      struct net **net_out)
 {
     struct ofi_net *net;
     int rc;
@@ -211,6 +212,7 @@ int ofi_open_unchecked(const struct net_config *config, struct net **net_out)
     if (net == NULL)
         return -ENOMEM;
     init(net, config);
+    net->may_wait = may_wait;
     net->lib = ofi_lib_get(config);
     ofi_signals_free();
     rc = net->lib == NULL ? -ENODATA
@@ -243,9 +245,10 @@ int ofi_open_unchecked(const struct net_config *config, struct net **net_out)
 
 static int ofi_open(const struct net_config *config, struct net **net_out)
 {
-    int rc = ofi_check_closed_keys(config);
+    bool may_wait;
+    int rc = ofi_test_provider(config, &may_wait);
 
-    return rc != 0 ? rc : ofi_open_unchecked(config, net_out);
+    return rc != 0 ? rc : ofi_open_untested(config, may_wait, net_out);
 }
 
 /* --- The rest of the table --- */

@@ -10,7 +10,7 @@
  *   signals.c   what one of its libraries takes from the process
  *   info.c      which provider, which address, what was granted
  *   provider.c  what single providers need: their keys and settings
- *   closed_keys.c  the test that a closed key is dead
+ *   trial.c     tests of a provider: closed keys, and its descriptor
  *   announce.c  addresses that are no host's, told over TCP
  *   peer.c      peers, and operations that wait for a connection
  *   hang_up.c   ends connections that the provider cannot close safely
@@ -171,6 +171,7 @@ struct ofi_net {
     struct ofi_port ports[2]; /* the first listens; the second may be closed */
     struct ofi_port *caller;  /* of the peers that we look up */
     bool is_verbs;
+    bool may_wait;      /* the trial has found no fault of the descriptor */
     char interface[16]; /* of our IPv4 address, over verbs; or "" */
     uint64_t nconnections;
     uint64_t called_mark; /* follows the names that we looked up, over verbs */
@@ -257,14 +258,17 @@ void ofi_provider_choose_card(struct ofi_net *net,
 
 /* --- endpoint.c --- */
 
-/** As net_open(), without the test of closed keys. */
-int ofi_open_unchecked(const struct net_config *config, struct net **net_out);
+/** As net_open(), without the trial. @param may_wait  use the descriptor. */
+int ofi_open_untested(const struct net_config *config, bool may_wait,
+                      struct net **net_out);
 
-/* --- closed_keys.c --- */
+/* --- trial.c --- */
 
-/** Test once in a process that the provider refuses RMA with a closed key. Any
- *  thread. @return 0, also if it cannot tell; -ENOTSUP (net_explain()). */
-int ofi_check_closed_keys(const struct net_config *config);
+/** Test a provider, once in a process. Any thread.
+ *  @param may_wait_out  false if its descriptor does not wake.
+ *  @return 0, also if it cannot tell; -ENOTSUP: it takes closed keys
+ *          (net_explain()). */
+int ofi_test_provider(const struct net_config *config, bool *may_wait_out);
 
 /* --- provider.c --- */
 

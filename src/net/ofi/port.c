@@ -30,7 +30,7 @@ static int open_queue(struct ofi_net *net, struct ofi_port *port)
                               .size = 2 * OFI_OPS_MAX + net->pool.nbuffers};
     int fd, rc;
 
-    rc = ofi_provider_may_wait(net)
+    rc = net->may_wait && ofi_provider_may_wait(net)
              ? fi_cq_open(net->domain, &attr, &port->cq, NULL)
              : -FI_ENOSYS;
     if (rc == 0 && fi_control(&port->cq->fid, FI_GETWAIT, &fd) == 0) {
