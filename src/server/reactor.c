@@ -229,9 +229,14 @@ void target_watch_disk(struct srv_target *target, uint64_t now)
     struct disk_health *disk = &target->disk;
     bool was_hung = disk->report.state == DISK_HUNG;
     int before = disk->rc;
+    struct obj_stats stats = {0};
 
-    if (!disk_health_poll(disk, now))
+    if (now < disk_health_next_timer(disk))
         return;
+    if (target->unchecked != NULL)
+        obj_stats(target->unchecked, &stats);
+    disk->read_round = stats.read_round;
+    disk_health_poll(disk, now);
     if (!was_hung && disk->report.state == DISK_HUNG)
         log_warn("target %u: the disk of %s hangs", target->config.target,
                  disk->place.directory);

@@ -167,6 +167,9 @@ struct obj_stats {
     uint64_t reads_joined;   /* answered by another read of the same block */
     uint64_t objects_dirty;  /* now */
     uint64_t headers_damaged; /* so all of their objects was summed again */
+    /* Below the sums: 0 if the device has no read. It changes as reads end, but
+     * at most once while one read stays there. */
+    uint64_t read_round;
 };
 
 struct obj_config {

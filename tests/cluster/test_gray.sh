@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: BSD-3-Clause
-# A real disk that turns slow and then hangs, with two copies: its server gives way, status names
+# A real disk that turns slow, hangs and loses a read, with two copies: its server gives way, status names
 # the disk, and the bytes stay right. tests/sim/test_gray.c has the timing, and faults of links.
 # shellcheck disable=SC2154
 . "$top_srcdir/tests/cluster/hosts.sh"
@@ -13,7 +13,7 @@ export CAPSTAN_CLUSTER="$root/cluster.yaml" CAPSTAN_TIMEOUT_MS=100000
 head -c 4000000 /dev/urandom >"$work/data"
 
 delay_ms() { truncate -s "$1" "$work/delay"; }
-trap 'delay_ms 0; end_hosts' EXIT
+trap 'delay_ms 0; chmod -x "$work/delay"; end_hosts' EXIT
 
 # shellcheck disable=SC2046
 cc -o "$work/paced_disk" "$top_srcdir/tests/lib/paced_disk.c" $(pkg-config --cflags --libs fuse3)
@@ -66,3 +66,17 @@ delay_ms 0
 await 'redundancy.*full' status
 on h3 0 "" "$capstan" scrub
 has_data /second
+
+echo "a lost read"
+for stripe in 0 1; do
+    printf 'this block is lost' | dd of="$work/data" bs=256k seek=$stripe conv=notrunc status=none
+done
+on h3 0 "" "$capstan" put "$work/data" /lost
+await '' safe-to-stop --handover s1
+await 's2.*serves' target show 2
+on h2 0 "" sh -c 'sync -f "$1"; find "$1" -type f -exec dd if={} iflag=nocache count=0 status=none \;' - "$root/s2"
+chmod +x "$work/delay"
+has_data /lost
+await 's1.*serves' target show 2
+chmod -x "$work/delay"
+await 'redundancy.*full' status

@@ -3,20 +3,24 @@
  * paced_disk IMAGE DELAY FILE: shows IMAGE at FILE by FUSE, for a loop device
  * that turns slow or hangs. Each read and write takes as many milliseconds as the
  * file DELAY has bytes, so `truncate` sets that, also for requests that wait.
+ * While DELAY is executable, reads that meet the text LOST_TEXT get no answer.
  *
  * Mount the loop device in another mount namespace than this program's: the end
  * of a namespace that has both would wait for itself.
  */
+#define _GNU_SOURCE
 #define FUSE_USE_VERSION 31
 
 #include <errno.h>
 #include <fcntl.h>
 #include <fuse.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #define STEP_MS 10
+#define LOST_TEXT "this block is lost"
 
 static int image_fd, delay_fd;
 
@@ -43,8 +47,15 @@ static int disk_getattr(const char *path, struct stat *out,
 static int disk_read(const char *path, char *bytes, size_t len, off_t offset,
                      struct fuse_file_info *file)
 {
+    struct stat delay;
+    int rc;
+
     wait_delay();
-    return result_of(pread(image_fd, bytes, len, offset));
+    rc = result_of(pread(image_fd, bytes, len, offset));
+    if (rc > 0 && memmem(bytes, (size_t)rc, LOST_TEXT, strlen(LOST_TEXT)))
+        while (fstat(delay_fd, &delay) == 0 && (delay.st_mode & S_IXUSR))
+            usleep(STEP_MS * 1000);
+    return rc;
 }
 
 static int disk_write(const char *path, const char *bytes, size_t len,

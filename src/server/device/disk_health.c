@@ -12,6 +12,7 @@
 #define ASIDE_NS (20 * NS_PER_MS) /* a look is put off after a shared probe */
 #define STALLED_LOOKS 2
 #define HUNG_LOOKS 6
+#define LOST_LOOKS 24 /* a read may wait for seconds in a sound disk's queue */
 #define FAILED_LOOKS 120
 #define TOUCH_LOOKS 20
 #define WARY_LOOKS 4       /* after a stall */
@@ -124,9 +125,19 @@ static unsigned count_stuck(struct disk_health *health)
                : health->nunwritten / WEAK_SIGN;
 }
 
+static bool has_lost_read(struct disk_health *health)
+{
+    bool is_same =
+        health->read_round != 0 && health->read_round == health->seen_round;
+
+    health->seen_round = health->read_round;
+    health->nunread = is_same ? health->nunread + 1 : 0;
+    return health->nunread >= LOST_LOOKS;
+}
+
 static enum disk_state judge(struct disk_health *health, unsigned nstuck)
 {
-    if (nstuck >= HUNG_LOOKS) {
+    if (has_lost_read(health) || nstuck >= HUNG_LOOKS) {
         health->nwary = WARY_HUNG_LOOKS;
         return DISK_HUNG;
     }

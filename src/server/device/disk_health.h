@@ -8,6 +8,9 @@
  * and do not depend on this process getting a CPU. For the same reason waits are
  * counted in looks, and not by the clock.
  *
+ * A disk that serves others but leaves one of our reads unanswered counts as hung
+ * too. Linux aborts a lost NVMe command only after 30 s, when its client has failed.
+ *
  * Without such counts, as on btrfs or ZFS, a disk is never slow, and a hang takes
  * longer to find.
  *
@@ -45,6 +48,8 @@ struct disk_health {
     struct probe_place place;
     bool is_memory; /* it can only fail, so it is seldom probed */
 
+    uint64_t read_round; /* of struct obj_stats; set it before each look */
+
     int rc; /* 0, -EIO, -EROFS, or -ETIMEDOUT after a minute's hang */
     struct disk_report report;
 
@@ -62,6 +67,8 @@ struct disk_health {
     uint32_t lows[DISK_SAMPLES], highs[DISK_SAMPLES];
     uint64_t nsamples;
     uint32_t best_us; /* the least high_us so far */
+    unsigned nunread; /* looks for which one read has been at the device */
+    uint64_t seen_round;
 };
 
 /** Look at the disk if that is due. @return true if it was. */

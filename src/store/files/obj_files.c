@@ -306,6 +306,16 @@ static unsigned files_pending(const struct obj_store *base)
     return store->queue.n + store->active + store->ended.n;
 }
 
+static void files_stats(const struct obj_store *base,
+                        struct obj_stats *stats_out)
+{
+    const struct files_store *store = store_of(base);
+    bool has_reads = store->nreads[0] + store->nreads[1] > 0;
+
+    *stats_out =
+        (struct obj_stats){.read_round = has_reads ? store->read_round + 1 : 0};
+}
+
 static int files_wait_fd(struct obj_store *base)
 {
     const struct files_store *store = store_of(base);
@@ -559,4 +569,5 @@ const struct obj_driver obj_files = {
     .space = files_space,
     .list = files_list,
     .fresh = files_fresh,
+    .stats = files_stats,
 };

@@ -92,8 +92,23 @@ static void set_mtime(const struct obj_io *io)
                   (unsigned long long)io->ino);
 }
 
+static void count_read(struct files_store *store, struct files_op *op)
+{
+    op->is_counted = true;
+    op->parity = store->read_round % 2;
+    store->nreads[op->parity]++;
+}
+
+static void uncount_read(struct files_store *store, const struct files_op *op)
+{
+    store->nreads[op->parity]--;
+    store->read_round += store->nreads[(store->read_round + 1) % 2] == 0;
+}
+
 void end_op(struct files_store *store, struct obj_io *io, int64_t result)
 {
+    if (op_of(io)->is_counted)
+        uncount_read(store, op_of(io));
     if (io->mtime_ns != 0 && result >= 0 &&
         (io->verb == OBJ_WRITE || io->verb == OBJ_TRUNCATE ||
          io->verb == OBJ_ALLOCATE))
@@ -269,6 +284,8 @@ static void start_transfer(struct files_store *store, struct obj_io *io)
 {
     bool is_read = io->verb == OBJ_READ;
 
+    if (is_read && !store->is_memory)
+        count_read(store, op_of(io));
     if (is_read && io->finds_data && op_of(io)->file->fd >= 0)
         find_data(io, op_of(io)->file->fd);
     if (io->length == 0 || (is_read && op_of(io)->file->fd < 0))

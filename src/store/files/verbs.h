@@ -45,6 +45,10 @@ struct files_store {
     unsigned sharers; /* stores that share the descriptors, at the last look */
     unsigned active;  /* admitted and not ended */
     unsigned unremoved; /* removals that failed since the last that did not */
+    /* Reads at the device, by the parity of the round in which they began. A round
+     * ends when all reads of the round before have ended. */
+    unsigned nreads[2];
+    uint64_t read_round;
     struct obj_line queue; /* not admitted */
     struct obj_line ended; /* to be called back */
     struct sync_lines syncs;
@@ -67,6 +71,8 @@ struct __attribute__((may_alias)) files_op {
     unsigned nsyncs; /* SYNC: under way */
     int rc;          /* SYNC: of those that have ended */
     bool reads_blocks; /* READ: into io->blocks, past the page cache */
+    bool is_counted;   /* READ: in nreads[parity] */
+    bool parity;
 };
 
 static_assert(sizeof(struct files_op) <= sizeof(((struct obj_io *)0)->driver),

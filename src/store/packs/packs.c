@@ -440,6 +440,12 @@ static void packs_fresh(struct obj_store *base, uint64_t ino)
     obj_over_fresh(base, ino);
 }
 
+static void packs_stats(const struct obj_store *base,
+                        struct obj_stats *stats_out)
+{
+    obj_stats(packs_of(base)->over.below, stats_out);
+}
+
 static void packs_close(struct obj_store *base)
 {
     struct packs *packs = packs_of(base);
@@ -461,6 +467,7 @@ static const struct obj_driver packs_driver = {
     .space = obj_over_space,
     .list = obj_over_list,
     .fresh = packs_fresh,
+    .stats = packs_stats,
 };
 
 int packs_open(const struct obj_driver *engine, const struct obj_config *config,
