@@ -6,6 +6,7 @@ import itertools
 import os
 import shutil
 import subprocess
+import time
 from typing import Callable
 
 from commit_gate import HERE
@@ -47,6 +48,15 @@ class Names(Case):
         self.export({"b": ""})
         self.next_job({"a": "-> b", "b": ""})
 
+    def test_a_directory_and_a_file_swap_names_beside_looks(self) -> None:
+        write(self.out, files := {"a/weights": "1", "b": "2"})
+        with self.watching("--interval", "10"):
+            for _ in range(400):
+                for old, new in ("a", "c"), ("b", "a"), ("c", "b"):
+                    os.rename(self.out / old, self.out / new)
+            self.commit()
+        self.next_job(files)
+
     def test_a_repository_in_the_output_spoils_no_commit(self) -> None:
         self.export({"a": "1"})
         for copy in self.out / "backup", self.out:
@@ -87,6 +97,12 @@ class People(Case):
             self.export({"count": count})
             self.next_job({**NEW, "count": count})
         self.assertEqual(plain(self.kept)["step-1/weights"], "one")
+
+    def test_a_killed_copy_brings_no_removed_directory_back(self) -> None:
+        self.two_commits()
+        write(self.kept, {f"step-1/.capstan-sync-00000001-1-{time.time_ns():x}0": "half"})
+        self.next_job(NEW)
+        self.assertFalse((self.out / "step-1").exists())
 
     def test_a_copy_of_the_repository_has_its_commits(self) -> None:
         self.two_commits()

@@ -72,14 +72,14 @@ struct lister {
 };
 
 /* Handle an entry that cannot be read. Entries that were removed meanwhile are
- * left out. */
+ * left out, also if another kind of file has taken their name. */
 static void list_failed(void *ctx, const char *path, int code)
 {
     struct lister *lister = ctx;
     const struct fs *repo = &lister->dir->repo;
     const char *key = path + lister->top_length;
 
-    if (code == -ENOENT && *key != '\0')
+    if ((code == -ENOENT || code == -ENOTDIR) && *key != '\0')
         return;
     check(lister->dir, code, key);
     if (*key != '\0' && repo->pass_over != NULL &&
@@ -103,7 +103,7 @@ static int list_entry(void *ctx, const struct walk_entry *found)
     if (entry.type == FS_SYMLINK) {
         rc = side_readlink(&lister->dir->side, found->path, link, sizeof(link));
         if (rc != 0) {
-            list_failed(lister, found->path, rc);
+            list_failed(lister, found->path, rc == -EINVAL ? -ENOENT : rc);
             return -1;
         }
         entry.text = link;

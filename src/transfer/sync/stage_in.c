@@ -229,6 +229,7 @@ static void add_unlisted(struct view *view, const struct item *item)
         commit_find(&view->commit->removed, item->entry.key);
     bool is_directory = item->entry.type == FS_DIRECTORY;
     bool is_ours = (removed != NULL && commit_matches(removed, &item->entry)) ||
+                   fs_is_temporary(item->entry.key) ||
                    is_overtaken(view, item->entry.key, NULL);
 
     /* In S3, an empty object can stand for the directory of its name. */
