@@ -11,14 +11,19 @@
 #include "mount/flush.h"
 #include "mount/in_flight.h"
 #include "mount/pages_node.h"
+#include "mount/procs.h"
 #include "mount/refresh.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
+#include <unistd.h>
 #include <utlist.h>
 
 #define LOOK_NS (NS_PER_SEC / 10) /* between two looks for killed programs */
+#define DROP_LOOK_NS (4 * NS_PER_MS)
+#define LOCKED_LOOKS 5             /* in a row, that find a raise blocked */
+#define DROP_NS (10 * NS_PER_SEC) /* the longest wait of a write */
 
 struct parked {
     struct parked *prev, *next;
@@ -26,11 +31,12 @@ struct parked {
     struct sequel sequel;
     struct deferred *deferred;
     uint64_t job;
+    pid_t raiser; /* of JOB_WRITTEN: its thread, while that raises the size */
 };
 
 struct job {
     struct fuse_fs *fs;
-    enum { JOB_REFRESH, JOB_DROP, JOB_FLUSH, JOB_RAISE } kind;
+    enum { JOB_REFRESH, JOB_DROP, JOB_WRITTEN, JOB_FLUSH, JOB_RAISE } kind;
     uint64_t ino;
     struct byte_range range;
     uint64_t number;
@@ -118,6 +124,26 @@ static void refresh_all(struct fuse_fs *fs, struct pages_node *node)
     pages_let_go(fs->pages, node);
 }
 
+static struct parked *find_job(const struct pages *pages, uint64_t number)
+{
+    struct parked *parked;
+
+    DL_SEARCH_SCALAR(pages->parked, parked, job, number);
+    return parked;
+}
+
+static void raise_written(const struct job *job)
+{
+    struct pages *pages = job->fs->pages;
+    struct parked *parked = find_job(pages, job->number);
+
+    parked->raiser = gettid();
+    pthread_mutex_unlock(&pages->lock);
+    twins_tell_size(job->fs->twins, job->ino, job->range.end);
+    pthread_mutex_lock(&pages->lock);
+    parked->raiser = 0;
+}
+
 /* The lock is held, but not while the kernel works. */
 static void run_job(const struct job *job)
 {
@@ -133,6 +159,8 @@ static void run_job(const struct job *job)
         end_job(fs, job->number, 0);
         return;
     }
+    if (job->kind == JOB_WRITTEN)
+        raise_written(job);
     pthread_mutex_unlock(&fs->pages->lock);
     if (job->kind == JOB_FLUSH)
         rc = flush_file(fs, job->ino);
@@ -286,37 +314,42 @@ void parked_raise(struct fuse_fs *fs, const struct file_state *state,
     submit((struct job){fs, JOB_RAISE, .state = *state}, sequel);
 }
 
-static bool is_under_way(const struct pages *pages, uint64_t number)
+/* The raise needs the lock of the range's last page, but waits for no write-back. So
+ * only a lock blocks it for long, however busy the machine is. */
+bool parked_drop_written(struct fuse_fs *fs, uint64_t ino,
+                         struct byte_range range)
 {
-    const struct parked *parked;
-
-    DL_SEARCH_SCALAR(pages->parked, parked, job, number);
-    return parked != NULL;
-}
-
-bool parked_drop_within(struct fuse_fs *fs, uint64_t ino,
-                        struct byte_range range, uint64_t patience_ns)
-{
-    uint64_t now = clock_now(clock_real()), until_ns = now + patience_ns;
-    struct job job = {fs, JOB_DROP, ino, .range = range};
+    uint64_t until_ns = clock_now(clock_real()) + DROP_NS;
+    struct job job = {fs, JOB_WRITTEN, ino, .range = range};
     struct pages *pages = fs->pages;
-    bool is_done = false;
+    const struct parked *parked;
+    unsigned nblocked = 0;
+    bool is_started;
 
     worker_busy();
     pthread_mutex_lock(&pages->lock);
     job.number = ++pages->njobs;
-    if (park(fs, &(struct file_state){0}, (struct sequel){0}, job.number)) {
-        if (!start_thread(&job)) {
-            end_job(fs, job.number, 0);
-            until_ns = 0;
+    is_started =
+        park(fs, &(struct file_state){0}, (struct sequel){0}, job.number) &&
+        start_thread(&job);
+    if (!is_started)
+        end_job(fs, job.number, 0);
+    for (uint64_t look_ns = clock_now(clock_real()) + DROP_LOOK_NS;
+         (parked = find_job(pages, job.number)) != NULL &&
+         nblocked < LOCKED_LOOKS && look_ns < until_ns;) {
+        uint64_t now = clock_now(clock_real());
+
+        if (now < look_ns) {
+            cond_wait_for(&pages->resumed, &pages->lock, look_ns - now);
+            continue;
         }
-        for (; now < until_ns && !is_done; now = clock_now(clock_real())) {
-            cond_wait_for(&pages->resumed, &pages->lock, until_ns - now);
-            is_done = !is_under_way(pages, job.number);
-        }
+        look_ns = now + DROP_LOOK_NS;
+        nblocked = parked->raiser != 0 && procs_is_blocked(parked->raiser)
+                       ? nblocked + 1
+                       : 0;
     }
     pthread_mutex_unlock(&pages->lock);
-    return is_done;
+    return is_started && parked == NULL;
 }
 
 /*

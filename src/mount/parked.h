@@ -50,10 +50,14 @@ void parked_raise(struct fuse_fs *fs, const struct file_state *state,
 void parked_drop(struct fuse_fs *fs, uint64_t ino, struct byte_range range,
                  struct sequel sequel);
 
-/** The same for a write that may itself hold one of the pages, so the wait is bounded.
- *  @return false: the drop goes on. */
-bool parked_drop_within(struct fuse_fs *fs, uint64_t ino,
-                        struct byte_range range, uint64_t patience_ns);
+/**
+ * The same for a cached write, before its answer. The kernel first gets the size up to
+ * the range's end, so that no later write-back zeroes those bytes.
+ *
+ * @return false: the write seems to hold the last page itself, and the drop goes on.
+ */
+bool parked_drop_written(struct fuse_fs *fs, uint64_t ino,
+                         struct byte_range range);
 
 /** Have dirty pages written; they are dropped only if flush_file() cannot reach them. */
 void parked_flush(struct fuse_fs *fs, uint64_t ino, struct sequel sequel);

@@ -340,6 +340,15 @@ bool procs_mounting(const char *device, char *text)
     return true;
 }
 
+bool procs_is_blocked(pid_t thread)
+{
+    char path[64], text[PROCS_TEXT_MAX];
+
+    snprintf(path, sizeof(path), "/proc/self/task/%d/stat", (int)thread);
+    return read_text(AT_FDCWD, path, text, sizeof(text)) <= 0 ||
+           strstr(text, ") D ") != NULL;
+}
+
 /* `stat` would wait for a thread in execve(2). Unlike one that exits, that has memory. */
 bool procs_is_dying(pid_t thread)
 {

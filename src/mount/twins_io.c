@@ -177,14 +177,14 @@ void twins_end_read(struct twins *twins, struct twin_io *io,
  * Writes. The kernel lets one at a time into a file, apart from those of O_DIRECT.
  */
 
-static bool extends_stored_page(const struct twins *twins,
+/* Any cached page may be mapped, and dirty. */
+static bool extends_cached_page(const struct twins *twins,
                                 const struct twin_file *file,
                                 const struct page_bytes *bytes)
 {
     const struct twin *last = twin_find(twins, file, file->saved->size);
 
     return last != NULL && last->ticket != 0 &&
-           twin_record(twins, last)->is_stored &&
            bytes->offset + bytes->size > file->saved->size &&
            bytes->offset < last->offset + twins->page;
 }
@@ -202,7 +202,7 @@ void twins_begin_write(struct twins *twins, const struct page_bytes *bytes,
         file->promised = bytes->offset + bytes->size;
         file->is_written = true;
         io->is_filled = is_cached && !overlaps(file->dropped, bytes) &&
-                        !extends_stored_page(twins, file, bytes);
+                        !extends_cached_page(twins, file, bytes);
         if (io->is_filled)
             fill(twins, file, bytes, ++twins->ticket);
     }

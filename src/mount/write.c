@@ -9,7 +9,6 @@
  */
 #include "mount/file.h"
 
-#include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/number.h"
@@ -22,9 +21,6 @@
 #include <fcntl.h>
 #include <string.h>
 #include <unistd.h>
-
-#define UNLOCKED_NS (2 * NS_PER_SEC) /* a write waits so long for a drop */
-#define LOCKED_NS (20 * NS_PER_MS)   /* the same, if it may hold the page */
 
 static bool may_wait(struct fuse_fs *fs, const struct open_file *file,
                      const struct fuse_file_info *info)
@@ -94,10 +90,10 @@ static bool drop_written(struct fuse_fs *fs, const struct page_bytes *bytes,
     const struct byte_range unlocked = {range.begin, edge},
                             last = {greatest(range.begin, edge), range.end};
     bool is_done = unlocked.begin >= unlocked.end ||
-                   parked_drop_within(fs, bytes->ino, unlocked, UNLOCKED_NS);
+                   parked_drop_written(fs, bytes->ino, unlocked);
 
     return (last.begin >= last.end ||
-            parked_drop_within(fs, bytes->ino, last, LOCKED_NS)) &&
+            parked_drop_written(fs, bytes->ino, last)) &&
            is_done;
 }
 
