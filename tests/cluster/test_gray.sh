@@ -72,8 +72,7 @@ for stripe in 0 1; do
     printf 'this block is lost' | dd of="$work/data" bs=256k seek=$stripe conv=notrunc status=none
 done
 on h3 0 "" "$capstan" put "$work/data" /lost
-await '' safe-to-stop --handover s1
-await 's2.*serves' target show 2
+on h3 0 "" "$capstan" target handover 2 s2
 on h2 0 "" sh -c 'sync -f "$1"; find "$1" -type f -exec dd if={} iflag=nocache count=0 status=none \;' - "$root/s2"
 chmod +x "$work/delay"
 has_data /lost
