@@ -22,7 +22,7 @@
 
 #define LOOK_NS (NS_PER_SEC / 10) /* between two looks for killed programs */
 #define DROP_LOOK_NS (4 * NS_PER_MS)
-#define LOCKED_LOOKS 5             /* in a row, that find a raise blocked */
+#define LOCKED_LOOKS 5            /* in a row, that find a raise blocked */
 #define DROP_NS (10 * NS_PER_SEC) /* the longest wait of a write */
 
 struct parked {
