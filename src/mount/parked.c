@@ -132,11 +132,15 @@ static struct parked *find_job(const struct pages *pages, uint64_t number)
     return parked;
 }
 
+/* A read holds the locks of its pages, and may lack the write. */
 static void raise_written(const struct job *job)
 {
     struct pages *pages = job->fs->pages;
     struct parked *parked = find_job(pages, job->number);
 
+    pthread_mutex_unlock(&pages->lock);
+    twins_await_reads(job->fs->twins, job->ino);
+    pthread_mutex_lock(&pages->lock);
     parked->raiser = gettid();
     pthread_mutex_unlock(&pages->lock);
     twins_tell_size(job->fs->twins, job->ino, job->range.end);
@@ -316,7 +320,7 @@ void parked_raise(struct fuse_fs *fs, const struct file_state *state,
 
 /* The raise needs the lock of the range's last page, but waits for no write-back. So
  * only a lock blocks it for long, however busy the machine is. */
-bool parked_drop_written(struct fuse_fs *fs, uint64_t ino,
+void parked_drop_written(struct fuse_fs *fs, uint64_t ino,
                          struct byte_range range)
 {
     uint64_t until_ns = clock_now(clock_real()) + DROP_NS;
@@ -324,15 +328,12 @@ bool parked_drop_written(struct fuse_fs *fs, uint64_t ino,
     struct pages *pages = fs->pages;
     const struct parked *parked;
     unsigned nblocked = 0;
-    bool is_started;
 
     worker_busy();
     pthread_mutex_lock(&pages->lock);
     job.number = ++pages->njobs;
-    is_started =
-        park(fs, &(struct file_state){0}, (struct sequel){0}, job.number) &&
-        start_thread(&job);
-    if (!is_started)
+    if (!park(fs, &(struct file_state){0}, (struct sequel){0}, job.number) ||
+        !start_thread(&job))
         end_job(fs, job.number, 0);
     for (uint64_t look_ns = clock_now(clock_real()) + DROP_LOOK_NS;
          (parked = find_job(pages, job.number)) != NULL &&
@@ -349,7 +350,6 @@ bool parked_drop_written(struct fuse_fs *fs, uint64_t ino,
                        : 0;
     }
     pthread_mutex_unlock(&pages->lock);
-    return is_started && parked == NULL;
 }
 
 /*

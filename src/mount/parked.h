@@ -50,13 +50,10 @@ void parked_raise(struct fuse_fs *fs, const struct file_state *state,
 void parked_drop(struct fuse_fs *fs, uint64_t ino, struct byte_range range,
                  struct sequel sequel);
 
-/**
- * The same for a cached write, before its answer. The kernel first gets the size up to
- * the range's end, so that no later write-back zeroes those bytes.
- *
- * @return false: the write seems to hold the last page itself, and the drop goes on.
- */
-bool parked_drop_written(struct fuse_fs *fs, uint64_t ino,
+/** The same for a cached write, before its answer. The kernel first gets the size up to
+ *  the range's end, so that no later write-back zeroes those bytes. If the write seems to
+ *  hold the last page itself, the drop goes on without the caller. */
+void parked_drop_written(struct fuse_fs *fs, uint64_t ino,
                          struct byte_range range);
 
 /** Have dirty pages written; they are dropped only if flush_file() cannot reach them. */

@@ -177,9 +177,6 @@ void twins_begin_write(struct twins *twins, const struct page_bytes *bytes,
 struct byte_range twins_end_write(struct twins *twins, struct twin_io *io,
                                   const struct page_bytes *bytes, bool is_done);
 
-/** Enter a cached write after all, since it holds the lock of a page to be dropped. */
-void twins_fill_late(struct twins *twins, const struct page_bytes *bytes);
-
 /**
  * Write what has changed in dirty pages.
  * @param flags  room for a byte for each of theirs.
@@ -191,6 +188,9 @@ int twins_write_back(struct twins *twins, const struct page_bytes *bytes,
 /*
  * Dropping.
  */
+
+/** Wait for the reads of a file's pages that are under way. */
+void twins_await_reads(struct twins *twins, uint64_t ino);
 
 /** As notify_drop(), for a file with or without twins. This waits. */
 void twins_drop(struct twins *twins, uint64_t ino, struct byte_range range);

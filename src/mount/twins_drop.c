@@ -92,6 +92,26 @@ void twins_drop(struct twins *twins, uint64_t ino, struct byte_range range)
         notify_drop(twins->config.fuse, ino, range);
 }
 
+static void await_reads(struct twins *twins, const struct twin_file *file)
+{
+    uint64_t ticket = twins->ticket;
+
+    while (file->reads != NULL && file->reads->ticket <= ticket)
+        pthread_cond_wait(&twins->moved, &twins->lock);
+}
+
+void twins_await_reads(struct twins *twins, uint64_t ino)
+{
+    struct twin_file *file = twins_lock(twins, ino);
+
+    if (file != NULL) {
+        file->users++;
+        await_reads(twins, file);
+        file->users--;
+    }
+    pthread_mutex_unlock(&twins->lock);
+}
+
 /* Drop pages, which are sorted, by runs. */
 static void drop_listed(struct twins *twins, struct twin_file *file,
                         struct page_list list)
@@ -242,8 +262,7 @@ static void compare_file(struct twins *twins, struct twin_file *file,
     struct comparison job = {twins, file, handle, NULL, twins->ticket};
     struct page_list all = {NULL, 0}, old, newest;
 
-    while (file->reads != NULL && file->reads->ticket <= job.ticket)
-        pthread_cond_wait(&twins->moved, &twins->lock);
+    await_reads(twins, file);
     if (file->nlive == 0)
         return;
     job.buffer = malloc(BATCH * twins->page);

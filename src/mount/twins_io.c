@@ -256,15 +256,6 @@ struct byte_range twins_end_write(struct twins *twins, struct twin_io *io,
     return range;
 }
 
-void twins_fill_late(struct twins *twins, const struct page_bytes *bytes)
-{
-    struct twin_file *file = twins_lock(twins, bytes->ino);
-
-    if (file != NULL)
-        fill(twins, file, bytes, ++twins->ticket);
-    pthread_mutex_unlock(&twins->lock);
-}
-
 /*
  * Write-backs.
  */

@@ -46,6 +46,7 @@ struct file_write {
     struct page_bytes bytes;
     struct twin_io io;
     struct deferred *deferred;
+    struct byte_range stale; /* pages to drop before the answer */
 };
 
 static void reply_written(const struct file_write *write)
@@ -81,43 +82,46 @@ static bool park_write(const struct file_write *write, struct byte_range range)
 }
 
 /* Drop pages of a cached write. Linux may keep the page locked in which the write ends,
- * or a larger folio around that page. @return false: a drop goes on. */
-static bool drop_written(struct fuse_fs *fs, const struct page_bytes *bytes,
+ * or a larger folio around that page. */
+static void drop_written(struct fuse_fs *fs, const struct page_bytes *bytes,
                          struct byte_range range)
 {
     uint64_t end = bytes->offset + bytes->size;
     uint64_t edge = least(end - end % (uint64_t)getpagesize(), range.end);
-    const struct byte_range unlocked = {range.begin, edge},
-                            last = {greatest(range.begin, edge), range.end};
-    bool is_done = unlocked.begin >= unlocked.end ||
-                   parked_drop_written(fs, bytes->ino, unlocked);
 
-    return (last.begin >= last.end ||
-            parked_drop_written(fs, bytes->ino, last)) &&
-           is_done;
+    if (range.begin < edge)
+        parked_drop_written(fs, bytes->ino,
+                            (struct byte_range){range.begin, edge});
+    if (edge < range.end)
+        parked_drop_written(
+            fs, bytes->ino,
+            (struct byte_range){greatest(range.begin, edge), range.end});
 }
 
 /* Answer a write that has succeeded, once no page is stale. */
-static void answer_write(void *ctx)
+static bool answer_write(void *ctx, bool is_early)
 {
     struct file_write *write = ctx;
     const struct page_bytes *bytes = &write->bytes;
     struct fuse_fs *fs = fs_of(write->req);
-    struct byte_range stale =
-        twins_end_write(fs->twins, &write->io, bytes, true);
 
+    if (write->stale.end == 0)
+        write->stale = twins_end_write(fs->twins, &write->io, bytes, true);
     if (write->io.file == NULL) {
         pages_note_write(fs, bytes->ino, bytes->offset + bytes->size);
         if (pages_are_bypassed(fs, write->file) &&
             pages_are_mutable(fs, bytes->ino))
-            stale = (struct byte_range){bytes->offset, FILE_END};
+            write->stale = (struct byte_range){bytes->offset, FILE_END};
     }
-    if (stale.end != 0 && !write->io.is_cached && park_write(write, stale))
-        return;
-    if (stale.end != 0 && write->io.is_cached &&
-        !drop_written(fs, bytes, stale) && !write->io.is_filled)
-        twins_fill_late(fs->twins, bytes);
+    if (write->stale.end != 0 && write->io.is_cached) {
+        if (is_early)
+            return false;
+        drop_written(fs, bytes, write->stale);
+    } else if (write->stale.end != 0 && park_write(write, write->stale)) {
+        return true;
+    }
     reply_written(write);
+    return true;
 }
 
 /* The kernel syncs only after writes through the page cache. O_SYNC includes the
@@ -212,7 +216,7 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
         pages_end_write(open_file);
         fs_reply(req, rc);
     } else {
-        answer_write(&write);
+        answer_write(&write, false);
     }
     append_hold(&fs->appends, hold);
 }

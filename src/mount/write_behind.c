@@ -418,7 +418,7 @@ struct write {
     struct buffer *spares[PER_WRITE];
     struct buffer *full[PER_WRITE + 1]; /* to be sent, in this order */
     unsigned nfull;
-    void (*answer)(void *ctx);
+    behind_answer_fn *answer;
     void *ctx;
 };
 
@@ -491,18 +491,17 @@ static void answer_and_send(fuse_req_t req, struct behind_file *file,
     bool is_early = behind->senders++ < SENDERS_MAX;
 
     file_get(behind, file->ino, false); /* the writer may close it */
-    if (is_early)
-        write->answer(write->ctx);
+    is_early = is_early && write->answer(write->ctx, true);
     for (unsigned i = 0; i < write->nfull; i++)
         send_buffer(behind, worker_self()->session, file, write->full[i]);
     behind->senders--;
     file_put(behind, file);
     if (!is_early)
-        write->answer(write->ctx);
+        write->answer(write->ctx, false);
 }
 
 bool behind_write(fuse_req_t req, struct open_file *writer,
-                  const struct page_bytes *bytes, void (*answer)(void *ctx),
+                  const struct page_bytes *bytes, behind_answer_fn *answer,
                   void *ctx)
 {
     struct behind_file *file = writer->behind.file;
@@ -529,7 +528,7 @@ bool behind_write(fuse_req_t req, struct open_file *writer,
     if (write.nfull > 0)
         answer_and_send(req, file, &write);
     else if (has_room)
-        answer(ctx);
+        answer(ctx, false);
     return has_room;
 }
 

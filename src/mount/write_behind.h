@@ -54,10 +54,14 @@ void behind_open(struct behind *behind, struct open_file *file);
 /** Drain the file, and end what behind_open() began. */
 void behind_close(struct behind *behind, struct open_file *file);
 
+/** Answer a write. @param is_early  its buffers have yet to be sent, so behind_drain()
+ *  would wait for the caller. @return false: call again after that. */
+typedef bool behind_answer_fn(void *ctx, bool is_early);
+
 /** Buffer a write of at most WORKER_IO_MAX, and have `answer` answer the request.
  *  @return false: there is no buffer; the caller drains, writes and answers. */
 bool behind_write(fuse_req_t req, struct open_file *file,
-                  const struct page_bytes *bytes, void (*answer)(void *ctx),
+                  const struct page_bytes *bytes, behind_answer_fn *answer,
                   void *ctx);
 
 /**
