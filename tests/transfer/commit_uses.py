@@ -98,6 +98,17 @@ class People(Case):
             self.next_job({**NEW, "count": count})
         self.assertEqual(plain(self.kept)["step-1/weights"], "one")
 
+    def test_a_sync_that_dies_adopts_no_removed_directory(self) -> None:
+        self.two_commits()
+        self.next_job(NEW)
+        write(self.out, {"step-1/new": "1", "latest": "step-1"})
+        for step in itertools.count(1):
+            has_died = self.export_until(step, die)
+            seen = self.stage_in()
+            self.assertEqual((seen / "step-1").exists(), read(seen) != NEW)
+            if not has_died:
+                break
+
     def test_a_killed_copy_brings_no_removed_directory_back(self) -> None:
         self.two_commits()
         write(self.kept, {f"step-1/.capstan-sync-00000001-1-{time.time_ns():x}0": "half"})

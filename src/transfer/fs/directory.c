@@ -162,8 +162,9 @@ static int check_source(struct directory *dir, int rc, const char *key)
     if (rc == -ENOTDIR || rc == -ELOOP)
         return fs_fail(&dir->repo, -ESTALE, key,
                        "a symbolic link or a file is in its way");
-    return rc == -ENOENT || rc == -ESTALE ? fs_fail_changed(&dir->repo, key)
-                                          : check(dir, rc, key);
+    return rc == -ENOENT || rc == -ESTALE || rc == -EISDIR
+               ? fs_fail_changed(&dir->repo, key)
+               : check(dir, rc, key);
 }
 
 static bool is_stream(const struct fs *repo, const char *key)

@@ -297,8 +297,13 @@ static bool describe(const struct export *export, struct item *item,
         new->id = new->step == STEP_APPEND ? old->id : new->id;
         return !is_found;
     }
-    if (!is_stored(export, old, item) && is_found && item->there == NULL) {
-        item->state = ITEM_DUE; /* a directory or link that S3 has yet to get */
+    /* S3 has yet to get a directory or link, or the last commit has removed it. */
+    if (!is_stored(export, old, item) && is_found &&
+        (item->there == NULL ||
+         is_stored(export,
+                   commit_find(&committer->commits.last.removed, entry->key),
+                   item))) {
+        item->state = ITEM_DUE;
         return false;
     }
     if (!is_stored(export, old, item) || old->type != entry->type) {
