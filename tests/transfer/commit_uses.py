@@ -98,6 +98,17 @@ class People(Case):
             self.next_job({**NEW, "count": count})
         self.assertEqual(plain(self.kept)["step-1/weights"], "one")
 
+    def test_a_file_returns_to_its_deleted_name(self) -> None:
+        self.export(OLD)
+        self.next_job(OLD)
+        with self.watching("--delete"):
+            for old, new in ("latest", "away"), ("away", "latest"):
+                os.rename(self.out / old, self.out / new)
+                self.commit()
+                write(self.out, {"log": old})
+                self.commit()
+        self.next_job({**OLD, "log": "away"})
+
     def test_a_sync_that_dies_adopts_no_removed_directory(self) -> None:
         self.two_commits()
         self.next_job(NEW)

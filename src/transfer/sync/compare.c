@@ -590,7 +590,8 @@ static int compare_imported(struct comparison *c, enum origin_match match,
     if (match == ORIGIN_SAME && rc > 0)
         return is_doubted ? record_agreement(c, false)
                           : leave_unchanged(c->sync, c->item);
-    if (!c->is_export || c->sync->options.is_overwriting)
+    if (!c->is_export || c->sync->options.is_overwriting ||
+        (c->outside.key == NULL && c->item->is_arrived))
         return copy(c->item, NULL);
     return skip(c->worker, c->item,
                 c->outside.key != NULL ? "changed" : "been removed");
@@ -602,7 +603,7 @@ static int compare_imported(struct comparison *c, enum origin_match match,
 static int compare_missing(struct comparison *c)
 {
     if (is_inside_as_recorded(c) && !c->record.is_export &&
-        c->worker->pass->there.count > 0)
+        c->worker->pass->there.count > 0 && !c->item->is_arrived)
         return settle_conflict(c, "has been removed since it was last synced");
     return copy(c->item, NULL);
 }

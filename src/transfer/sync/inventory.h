@@ -81,6 +81,8 @@ struct item {
     bool is_compared;    /* by this export */
     bool has_copy;       /* after its export: the repository has this name */
     bool is_conflict;
+    /* Its name was away at an earlier cut, so --delete may have taken its copy. */
+    bool is_arrived;
     bool is_foreign; /* the file that it replaces is not ours */
 
     /* Of a destination: */

@@ -215,6 +215,8 @@ static void classify(struct export *export, struct item *item)
         sync_count(sync, SYNC_UNCHANGED, &item->entry);
     if (item->state != ITEM_DUE)
         return;
+    item->is_arrived =
+        (old == NULL || removed != NULL) && export->cut->kind != COMMIT_FOUND;
     item->committed = is_ours && is_stored(export, entry, item) ? entry : NULL;
     if (item->committed != NULL)
         pass_add(&export->pass, commit_examine, item);
@@ -587,7 +589,7 @@ static int try_commit(struct committer *committer, struct cut *cut,
         item->target = NULL;
         item->committed = NULL;
         item->known = 0;
-        item->is_foreign = item->has_grown = false;
+        item->is_foreign = item->has_grown = item->is_arrived = false;
     }
     for (size_t i = 0; i < export.intent.names.count; i++)
         free((char *)export.intent.names.entries[i].key);
