@@ -32,6 +32,7 @@ struct parked {
     struct deferred *deferred;
     uint64_t job;
     pid_t raiser; /* of JOB_WRITTEN: its thread, while that raises the size */
+    bool is_needless; /* likewise: the drop */
 };
 
 struct job {
@@ -132,8 +133,9 @@ static struct parked *find_job(const struct pages *pages, uint64_t number)
     return parked;
 }
 
-/* A read holds the locks of its pages, and may lack the write. */
-static void raise_written(const struct job *job)
+/* A read holds the locks of its pages, and may lack the write.
+ * @return false: the drop has turned out needless. */
+static bool raise_written(const struct job *job)
 {
     struct pages *pages = job->fs->pages;
     struct parked *parked = find_job(pages, job->number);
@@ -146,6 +148,7 @@ static void raise_written(const struct job *job)
     twins_tell_size(job->fs->twins, job->ino, job->range.end);
     pthread_mutex_lock(&pages->lock);
     parked->raiser = 0;
+    return !parked->is_needless;
 }
 
 /* The lock is held, but not while the kernel works. */
@@ -163,8 +166,10 @@ static void run_job(const struct job *job)
         end_job(fs, job->number, 0);
         return;
     }
-    if (job->kind == JOB_WRITTEN)
-        raise_written(job);
+    if (job->kind == JOB_WRITTEN && !raise_written(job)) {
+        end_job(fs, job->number, 0);
+        return;
+    }
     pthread_mutex_unlock(&fs->pages->lock);
     if (job->kind == JOB_FLUSH)
         rc = flush_file(fs, job->ino);
@@ -326,7 +331,8 @@ void parked_drop_written(struct fuse_fs *fs, uint64_t ino,
     uint64_t until_ns = clock_now(clock_real()) + DROP_NS;
     struct job job = {fs, JOB_WRITTEN, ino, .range = range};
     struct pages *pages = fs->pages;
-    const struct parked *parked;
+    uint64_t page = (uint64_t)getpagesize();
+    struct parked *parked;
     unsigned nblocked = 0;
 
     worker_busy();
@@ -349,6 +355,9 @@ void parked_drop_written(struct fuse_fs *fs, uint64_t ino,
                        ? nblocked + 1
                        : 0;
     }
+    /* Since Linux 5.13 a write holds only a page that is not filled, and stays so. */
+    if (parked != NULL && nblocked == LOCKED_LOOKS && fs->is_mmap_direct)
+        parked->is_needless = range.begin / page == (range.end - 1) / page;
     pthread_mutex_unlock(&pages->lock);
 }
 

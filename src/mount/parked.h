@@ -52,7 +52,7 @@ void parked_drop(struct fuse_fs *fs, uint64_t ino, struct byte_range range,
 
 /** The same for a cached write, before its answer. The kernel first gets the size up to
  *  the range's end, so that no later write-back zeroes those bytes. If the write seems to
- *  hold the last page itself, the drop goes on without the caller. */
+ *  hold the last page itself, the call returns early. */
 void parked_drop_written(struct fuse_fs *fs, uint64_t ino,
                          struct byte_range range);
 

@@ -8,7 +8,7 @@ the steps must leave the oracle's bytes. Only a counter is shared, under a lock.
 one process truncates the file, and all open it again.
 
 Reads with O_DIRECT avoid what capstan-posix(7) lists as limits of Linux. They go into whole pages
-of the reader's own record, but not into the last page of a write, and a seek follows a truncation.
+of the reader's own record, and a seek follows a truncation.
 """
 from __future__ import annotations
 
@@ -53,7 +53,6 @@ class Actor:
         self.fd, self.pages = os.open(self.path, os.O_RDWR), mmap.mmap(-1, 1)
         self.touches_end = self.draw.random() < 0.5  # of each new mapping, which must have that page
         self.counts = 0
-        self.written_to = 0  # the end of the last write
         self.history: list[str] = []
         self.remap()
 
@@ -118,7 +117,7 @@ class Actor:
     def read_directly_into_mapping(self) -> None:
         extent = self.mapped_extent()
         whole = range(-(-extent.start // PAGE) * PAGE, extent.stop // PAGE * PAGE)
-        if whole and not (self.written_to % PAGE and self.written_to in whole):
+        if whole:
             self.read_into(whole, f"{self.draw.choice((self.mount, ORACLE))}/source", os.O_DIRECT)
 
     def write(self) -> None:
@@ -127,7 +126,6 @@ class Actor:
         for fd in self.draw.choice((self.fd, other)), self.oracle:
             assert os.pwrite(fd, data, extent.start) == len(data)
         os.close(other)
-        self.written_to = extent.stop
 
     def read(self) -> None:
         extent = self.extent()
