@@ -48,6 +48,15 @@ class Names(Case):
         self.export({"b": ""})
         self.next_job({"a": "-> b", "b": ""})
 
+    def test_a_removed_file_stays_away_from_a_removed_prefix(self) -> None:
+        self.use_bucket()
+        self.export({"a": "file", "b": "stays"})
+        os.unlink(self.out / "a")
+        self.export({"a/below": "1"})
+        shutil.rmtree(self.out / "a")
+        self.export()
+        self.next_job({"b": "stays"})
+
     def test_a_directory_and_a_file_swap_names_beside_looks(self) -> None:
         write(self.out, files := {"a/weights": "1", "b": "2"})
         with self.watching("--interval", "10"):

@@ -126,7 +126,8 @@ int acls_find_heritage(struct fs *repo, const char *key,
             *slash = '\0';
         dir.path = slash == NULL ? "." : slash == path ? "/" : path;
         rc = side_stat(&dir.side, dir.path, true, &dir.stat);
-    } while ((rc == -ENOENT || rc == -ENOTDIR) && dir.path == path);
+    } while ((rc == -ENOENT || rc == -ENOTDIR || rc == -ELOOP) &&
+             dir.path == path);
     if (rc != 0 || (rc = read_one(&dir, ACL_KIND_DEFAULT, &acl)) != 0)
         return fs_fail(repo, rc, key, "%s", side_cause(&dir.side, rc));
     heritage->is_set_gid = (dir.stat.mode & S_ISGID) != 0;

@@ -79,7 +79,8 @@ static void list_failed(void *ctx, const char *path, int code)
     const struct fs *repo = &lister->dir->repo;
     const char *key = path + lister->top_length;
 
-    if ((code == -ENOENT || code == -ENOTDIR) && *key != '\0')
+    if (*key != '\0' && (code == -ENOENT || code == -ENOTDIR ||
+                         (code == -ELOOP && !repo->is_following)))
         return;
     check(lister->dir, code, key);
     if (*key != '\0' && repo->pass_over != NULL &&

@@ -301,10 +301,9 @@ static bool describe(const struct export *export, struct item *item,
     }
     /* S3 has yet to get a directory or link, or the last commit has removed it. */
     if (!is_stored(export, old, item) && is_found &&
-        (item->there == NULL ||
-         is_stored(export,
-                   commit_find(&committer->commits.last.removed, entry->key),
-                   item))) {
+        (item->there == NULL || item->there->entry.type != entry->type ||
+         (entry->type == FS_DIRECTORY &&
+          commit_find(&committer->commits.last.removed, entry->key) != NULL))) {
         item->state = ITEM_DUE;
         return false;
     }

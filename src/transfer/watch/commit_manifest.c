@@ -84,6 +84,22 @@ static bool is_deleted(const struct builder *builder, const struct item *there)
     return builder->export->pass.is_deleting && there->state == ITEM_DUE;
 }
 
+/* S3 can have a removed or leftover file beside a directory or link of its name. The file
+ * needs the list's one entry: a prefix goes with its objects, and a link has none. */
+static bool hides_object(const struct builder *builder,
+                         const struct commit_entry *entry)
+{
+    const struct commit_entry *old =
+        commit_find(&builder->last->removed, entry->key);
+    const struct item *object =
+        inventory_find_kind(&builder->export->pass.there, entry->key, false);
+
+    return entry->type != FS_FILE && object != NULL &&
+           object->entry.type == FS_FILE &&
+           ((old != NULL && old->type == FS_FILE) ||
+            commit_is_leftover(builder->export, entry->key));
+}
+
 /* List a name that has left the source, if the repository still has our file. */
 static void add_removed(struct builder *builder, struct commit_entry entry,
                         bool is_listed)
@@ -91,7 +107,7 @@ static void add_removed(struct builder *builder, struct commit_entry entry,
     const struct item *there = find_there(builder, &entry);
 
     builder->differs |= is_listed;
-    if (there == NULL)
+    if (there == NULL || hides_object(builder, &entry))
         return;
     if (!is_listed || !commit_matches(&entry, &there->entry)) {
         if (!commit_is_leftover(builder->export, entry.key))
@@ -165,8 +181,7 @@ static void add_lists(struct builder *builder)
                                                      entry->key);
         const struct item *item = inventory_find(tree, entry->key);
 
-        if ((old == NULL ||
-             (old->type != FS_FILE && find_there(builder, old) == NULL)) &&
+        if ((old == NULL || old->type != FS_FILE) &&
             (item == NULL || item->entry.type != FS_FILE))
             add_removed(builder, *entry, false);
     }
