@@ -99,7 +99,7 @@ exec 5>&-
 python3 - $mnt/run/history run/history <<'END' || fail "the history"
 import os, pathlib, sys, time
 fd, exported = os.open(sys.argv[1], os.O_RDWR | os.O_CREAT), pathlib.Path(sys.argv[2])
-os.write(fd, bytes(3 << 20))
+os.write(fd, bytes(9 << 17))
 count, seen, deadline = 0, set(), time.monotonic() + 200
 while len(seen) < 2:
     assert time.monotonic() < deadline, "it is not exported"
@@ -109,7 +109,7 @@ while len(seen) < 2:
     time.sleep(0.05)
     if exported.exists():
         data = exported.read_bytes()
-        records = [int(line) for line in data[3 << 20:].split()]
+        records = [int(line) for line in data[9 << 17:].split()]
         assert records == list(range(1, len(records) + 1))
         assert len(records) - int(data[:9].strip(b"\0") or 0) in (0, 1)
         seen.add(len(records))
@@ -126,7 +126,7 @@ has_text 1 run/paused/last.ckpt || fail "half a file has replaced a whole one"
 refuses 1 'has not closed it' sync capstan:/run/paused run/paused
 kill -9 "$watcher"
 refuses 1 'has not closed it' sync capstan:/run run
-watch --interval 200 capstan:/run run
+watch --interval 200 capstan:/run run 3>&- # or the watcher would keep the file open
 echo ' and the rest' >&3
 exec 3>&-
 soon has_text 'half and the rest' run/paused/last.ckpt

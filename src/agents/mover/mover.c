@@ -13,7 +13,8 @@
  *
  * Large files that come side by side share the link, and delay the one that a
  * reader needs. So a job's mover prefetches one, and adds more only while each
- * comes nearly as fast as one alone, as from S3.
+ * comes nearly as fast as one alone, as from S3. With more than that under way, it
+ * lets the movers of other nodes claim first.
  */
 #include "agents/mover/mover.h"
 
@@ -28,6 +29,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/number.h"
 #include "base/textfile.h"
 #include "transfer/tier/actions.h"
 #include "agents/mover/background.h"
@@ -37,6 +39,7 @@
 #define IDLE_MAX 2 /* threads */
 #define CLAIM_WAIT_MS 200
 #define TICK_US 20000
+#define YIELD_US 100000 /* before a claim, for each large file too many */
 #define REFUSALS_MAX 20 /* ENOSPC in a row, though the file seems to fit */
 #define PATIENCE_SEC 60 /* with a store that is silent */
 #define COARSE_NS (2100 * (int64_t)NS_PER_MS)
@@ -375,6 +378,22 @@ static void start_thread(struct mover *mover)
     mover->idle++;
 }
 
+/* Pause while this node's link has more large files than it carries at full speed.
+ * @return true if it had. */
+static bool yield_to_others(struct mover *mover)
+{
+    for (unsigned waited_us = 0;; waited_us += TICK_US) {
+        unsigned excess;
+
+        pthread_mutex_lock(&mover->lock);
+        excess = mover->large - least(mover->large, mover->large_max);
+        pthread_mutex_unlock(&mover->lock);
+        if (!mover->options.is_of_job || waited_us >= excess * YIELD_US)
+            return excess > 0 && waited_us > 0;
+        usleep(TICK_US);
+    }
+}
+
 /* Claim the next file to fetch, and start another thread if none is idle.
  * @param is_prefetch_out  set if it counts among `prefetching`. */
 static int claim(struct worker *worker, bool *is_prefetch_out)
@@ -382,7 +401,7 @@ static int claim(struct worker *worker, bool *is_prefetch_out)
     struct mover *mover = worker->mover;
     struct capstan_claim wanted = {.repository = mover->options.repository,
                                    .wait_ms = CLAIM_WAIT_MS};
-    bool is_asking_ahead;
+    bool is_asking_ahead, has_yielded = yield_to_others(mover);
     int rc;
 
     pthread_mutex_lock(&mover->lock);
@@ -390,7 +409,7 @@ static int claim(struct worker *worker, bool *is_prefetch_out)
         !mover->is_asking_ahead &&
         4 * mover->prefetching < mover->options.jobs &&
         (!mover->options.is_of_job || mover->large < mover->large_max);
-    if (!mover->is_known)
+    if (!mover->is_known || has_yielded)
         wanted.wait_ms = 0;
     mover->is_asking_ahead |= is_asking_ahead;
     pthread_mutex_unlock(&mover->lock);
