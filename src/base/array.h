@@ -20,6 +20,29 @@
 #define ARRAY_FIND(key, items, count, compare)                                 \
     ((count) > 0 ? bsearch(key, items, count, sizeof(*(items)), compare) : NULL)
 
+/**
+ * As bsearch(3), but in constant time for keys that come in the array's order.
+ * @param finger  the index of the last find, which threads may share; any value will do.
+ */
+static inline void *array_find_next(const void *key, const void *items,
+                                    size_t count, size_t size,
+                                    int (*compare)(const void *, const void *),
+                                    const size_t *finger)
+{
+    size_t at = __atomic_load_n(finger, __ATOMIC_RELAXED);
+    const char *first = items, *found = NULL;
+
+    for (size_t i = at; found == NULL && i < count && i < at + 3; i++)
+        if (compare(key, first + i * size) == 0)
+            found = first + i * size;
+    if (found == NULL && count > 0)
+        found = bsearch(key, items, count, size, compare);
+    if (found != NULL)
+        __atomic_store_n((size_t *)(uintptr_t)finger,
+                         (size_t)(found - first) / size, __ATOMIC_RELAXED);
+    return (void *)(uintptr_t)found;
+}
+
 /** Order elements of the type uint64_t. */
 static inline int array_by_number(const void *left, const void *right)
 {

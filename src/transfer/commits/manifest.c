@@ -68,7 +68,8 @@ const struct commit_entry *commit_find(const struct commit_list *list,
 {
     const struct commit_entry wanted = {.key = key};
 
-    return ARRAY_FIND(&wanted, list->entries, list->count, by_key);
+    return array_find_next(&wanted, list->entries, list->count, sizeof(wanted),
+                           by_key, &list->finger);
 }
 
 bool commit_matches(const struct commit_entry *entry,

@@ -66,7 +66,7 @@ struct commit_entry {
 
 struct commit_list {
     struct commit_entry *entries;
-    size_t count, room;
+    size_t count, room, finger;
 };
 
 struct commit {

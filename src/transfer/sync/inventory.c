@@ -230,7 +230,8 @@ void inventory_fini(struct inventory *inventory)
 
 struct item *inventory_find(const struct inventory *all, const char *key)
 {
-    struct item *item = ARRAY_FIND(key, all->items, all->count, compare_key);
+    struct item *item = array_find_next(
+        key, all->items, all->count, sizeof(*item), compare_key, &all->finger);
 
     while (item != NULL && item + 1 < all->items + all->count &&
            compare_key(key, item + 1) == 0)

@@ -91,7 +91,7 @@ struct item {
 
 struct inventory {
     struct item *items;
-    size_t count, room;
+    size_t count, room, finger;
     bool has_gap;     /* of the top, as an item's */
     bool has_commits; /* FS_COMMITS is there; it is never listed */
 };

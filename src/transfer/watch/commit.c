@@ -69,8 +69,8 @@ bool commit_is_ours(const struct committer *committer,
 
 bool commit_is_leftover(const struct export *export, const char *key)
 {
-    const struct commit_list leftovers = {export->intent.names.entries,
-                                          export->leftovers, 0};
+    struct commit_list leftovers = {export->intent.names.entries,
+                                    .count = export->leftovers};
 
     return commit_find(&leftovers, key) != NULL;
 }

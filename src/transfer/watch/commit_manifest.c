@@ -188,8 +188,9 @@ static void add_lists(struct builder *builder)
     commit_sort(&next->removed);
     fresh = next->removed.count;
     for (size_t i = 0; i < builder->last->removed.count; i++)
-        carry_removed(builder, &builder->last->removed.entries[i],
-                      &(struct commit_list){next->removed.entries, fresh, 0});
+        carry_removed(
+            builder, &builder->last->removed.entries[i],
+            &(struct commit_list){next->removed.entries, .count = fresh});
     for (const struct item *item = tree->items;
          item < tree->items + tree->count; item++)
         if (item->state == ITEM_FAILED && next->kind != COMMIT_FOUND)

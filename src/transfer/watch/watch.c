@@ -17,6 +17,7 @@
 #include "base/clock.h"
 #include "base/commit_status.h"
 #include "base/mem.h"
+#include "base/number.h"
 #include "base/own_cluster.h"
 #include "transfer/watch/commit.h"
 #include "transfer/sync/exports.h"
@@ -45,6 +46,7 @@ struct watch {
     uint64_t number;                       /* of the last commit */
     uint64_t start_ns;                     /* of the last export */
     uint64_t look_ns, append_ns, retry_ns; /* when these are due */
+    uint64_t spent_ns;                     /* by the last look */
     unsigned spoils; /* exports in a row that were spoiled */
     bool was_overtaken, has_seen_hint, has_desk;
     struct capstan_session *desk_session;
@@ -279,7 +281,7 @@ static void end_export(struct watch *watch)
     watch->has_result = false;
     watch->was_overtaken = watch->rc == -ESTALE && cut->is_overtaken;
     watch->spoils = is_spoiled ? watch->spoils + 1 : 0;
-    watch->look_ns = 0;
+    watch->look_ns = least(watch->look_ns, now_ns + watch->spent_ns);
     watch->append_ns = now_ns + APPEND_INTERVALS * cutter->rest_ns +
                        APPEND_SHARE * (now_ns - watch->start_ns);
     if (watch->spoils == SPOILS_MAX)
@@ -376,6 +378,7 @@ static void look(struct watch *watch)
     int rc = choose_look(cutter);
     uint64_t spent_ns = tool_now_ns() - start_ns;
 
+    watch->spent_ns = spent_ns;
     if (rc == 0 && watch->running != NULL &&
         watch->running->kind == COMMIT_REST && !watch->was_overtaken &&
         choose_is_overtaken(cutter, watch->running))
