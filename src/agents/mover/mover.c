@@ -394,6 +394,16 @@ static bool yield_to_others(struct mover *mover)
     }
 }
 
+/* A job's prefetches fill only the room that its readers' fetches leave. Beyond that they
+ * would lengthen the link's queue, in which a reader's file waits several times. */
+static bool may_prefetch(const struct mover *mover)
+{
+    if (!mover->options.is_of_job)
+        return 4 * mover->prefetching < mover->options.jobs;
+    return 4 * (mover->threads - mover->idle) < mover->options.jobs &&
+           mover->large < mover->large_max;
+}
+
 /* Claim the next file to fetch, and start another thread if none is idle.
  * @param is_prefetch_out  set if it counts among `prefetching`. */
 static int claim(struct worker *worker, bool *is_prefetch_out)
@@ -405,10 +415,7 @@ static int claim(struct worker *worker, bool *is_prefetch_out)
     int rc;
 
     pthread_mutex_lock(&mover->lock);
-    is_asking_ahead =
-        !mover->is_asking_ahead &&
-        4 * mover->prefetching < mover->options.jobs &&
-        (!mover->options.is_of_job || mover->large < mover->large_max);
+    is_asking_ahead = !mover->is_asking_ahead && may_prefetch(mover);
     if (!mover->is_known || has_yielded)
         wanted.wait_ms = 0;
     mover->is_asking_ahead |= is_asking_ahead;
