@@ -162,6 +162,7 @@ struct capstan_session {
     bool is_writing_back;             /* in capstan_file_write_back() */
     bool (*is_stopped)(void);         /* ends such a wait; may be NULL */
     struct cli_journal *journal;      /* or NULL: session/journal.h */
+    bool is_resumed;                  /* an earlier process had that journal */
     uint64_t next_lock;               /* and of claims */
     uint64_t started;                 /* calls so far */
     uint64_t bytes_read;

@@ -51,15 +51,17 @@ int capstan_journal_open(const struct capstan_options *options,
                          struct capstan_session **session_out)
 {
     struct cli_journal *journal = inside(outside);
+    bool is_resumed = journal->client != 0;
     int rc;
 
-    if (journal->client == 0)
+    if (!is_resumed)
         journal->client = rng_id();
     rc = cli_session_open_as(options, journal->client, session_out);
     if (rc != 0)
         return rc;
     number_anew(*session_out, journal);
     (*session_out)->journal = journal;
+    (*session_out)->is_resumed = is_resumed;
     /* The repeated append asks for the lock that it may hold already. */
     (*session_out)->next_lock = journal->lock_id - (journal->lock_ino != 0);
     return 0;

@@ -180,11 +180,29 @@ int cli_grants_pump(struct capstan_session *session)
     return count;
 }
 
+/* Take the recalls of the last process's grants, or changes would wait for its leases. */
+static void succeed(struct capstan_session *session)
+{
+    const struct cluster *cluster = session->cluster;
+    struct capstan_grants *grants = session->grants;
+
+    grants->lease_ns = clock_now(session->clock) + GRANT_LEASE_NS;
+    for (unsigned i = 0; i < cluster->ntargets; i++) {
+        struct grant_target *target =
+            cache_target(grants, cluster->target_ids[i]);
+
+        if (target != NULL)
+            listener_call(grants, target);
+    }
+}
+
 void capstan_session_keep_grants(struct capstan_session *session, int event_fd)
 {
     session->keeps_grants = true;
     pthread_mutex_lock(&session->grants->lock);
     session->grants->event_fd = event_fd;
+    if (session->is_resumed)
+        succeed(session);
     pthread_mutex_unlock(&session->grants->lock);
 }
 
