@@ -51,7 +51,7 @@ class Actor:
         self.path, self.records = f"{self.mount}/{plan.name}", plan.records[rank::len(plan.nodes)]
         self.oracle = os.open(f"{ORACLE}/{plan.name}", os.O_RDWR)
         self.fd, self.pages = os.open(self.path, os.O_RDWR), mmap.mmap(-1, 1)
-        self.touches_end = self.draw.random() < 0.5  # of each new mapping, which must have that page
+        self.touches_end = self.draw.random() < 0.5  # each new mapping must have its last page
         self.counts = 0
         self.history: list[str] = []
         self.remap()

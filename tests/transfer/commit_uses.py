@@ -107,6 +107,12 @@ class People(Case):
             self.next_job({**NEW, "count": count})
         self.assertEqual(plain(self.kept)["step-1/weights"], "one")
 
+    def test_the_repository_s_directories_have_their_times(self) -> None:
+        write(self.out, OLD)
+        os.utime(self.out / "step-1", (1e9, 1e9))
+        self.export()
+        self.assertEqual((self.kept / "step-1").stat().st_mtime, 1e9)
+
     def test_a_file_returns_to_its_deleted_name(self) -> None:
         self.export(OLD)
         self.next_job(OLD)
