@@ -48,6 +48,13 @@ class Names(Case):
         self.export({"b": ""})
         self.next_job({"a": "-> b", "b": ""})
 
+    def test_a_looping_link_replaces_a_directory(self) -> None:
+        self.export({"a/below": "1", "b": "2"})
+        shutil.rmtree(self.out / "a")
+        os.symlink("a", self.out / "a")
+        self.export({}, "--delete")
+        self.next_job({"a": "-> a", "b": "2"})
+
     def test_a_removed_file_stays_away_from_a_removed_prefix(self) -> None:
         self.use_bucket()
         self.export({"a": "file", "b": "stays"})

@@ -116,7 +116,9 @@ static int look(struct apply *apply, const char *key, struct fs_entry *found)
         (rc = side_readlink(&(struct side){NULL}, path, apply->link,
                             sizeof(apply->link))) == 0)
         found->text = apply->link;
-    return rc == 0 ? 1 : rc == -ENOENT || rc == -ENOTDIR ? 0 : rc;
+    if (rc == -ENOENT || rc == -ENOTDIR || rc == -ELOOP)
+        return 0;
+    return rc == 0 ? 1 : rc;
 }
 
 static void touch_parent(struct apply *apply, const char *key)
