@@ -412,17 +412,25 @@ static bool run_seed(uint64_t seed)
     return !run.has_failed;
 }
 
+/* A few seeds may all miss an outcome. A run for one seed need meet none. */
+static bool lacks_an_outcome(void)
+{
+    return nseeds >= 8 &&
+           (nrestored == 0 || nreported == 0 || nunreadable == 0);
+}
+
 static void test_no_byte_is_wrong_and_every_loss_is_named(void)
 {
-    for (uint64_t seed = first_seed; seed < first_seed + nseeds; seed++)
-        CU_ASSERT(run_seed(seed));
+    uint64_t done = 0;
+
+    for (; done < nseeds || (done < 100 && lacks_an_outcome()); done++)
+        CU_ASSERT(run_seed(first_seed + done));
     printf("seeds %llu to %llu: %u restored, %u reported, %u unreadable, %u "
            "promotions ... ",
            (unsigned long long)first_seed,
-           (unsigned long long)(first_seed + nseeds - 1), nrestored, nreported,
+           (unsigned long long)(first_seed + done - 1), nrestored, nreported,
            nunreadable, npromotions);
-    CU_ASSERT(nseeds < 8 ||
-              (nrestored > 0 && nreported > 0 && nunreadable > 0));
+    CU_ASSERT(!lacks_an_outcome());
 }
 
 static void test_planted_faults_are_found(void)
