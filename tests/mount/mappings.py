@@ -27,11 +27,14 @@ SIZE_MAX, FILES = 400_000, 4
 STEPS, RECORDS, PAUSE_SEC = (100, 20, 0.1) if "EMULATED" in os.environ else (150, 255, 0.001)
 QUIET_SEC = 2.2  # after a change, until other mounts get grants again
 MS_SYNC = 4
+EXCUSED_MAX = 2  # reads with zeros behind the end, which capstan-posix(7) calls rare
 draw = random.Random(SEED)
 processes = multiprocessing.get_context("fork")
 libc = ctypes.CDLL(None)  # Python's mmap would ask for the size
 libc.mmap.restype = ctypes.c_void_p
 history: list[str] = []
+watched: list[str] = []  # another process calls stat on these paths
+excused: list[str] = []
 
 
 class View:
@@ -42,6 +45,7 @@ class View:
         self.reader = os.open(path, os.O_RDONLY)
         self.writer = self.memory = self.size = 0
         self.stores: list[range] = []  # not yet written back
+        self.is_cut = False  # by the other mount, since the last read here
 
     def map(self) -> None:
         self.writer = os.open(self.path, os.O_RDWR)
@@ -90,13 +94,24 @@ class File:
             wrong = [i for i, pair in enumerate(zip(*sides)) if pair[0] != pair[1]]
             raise AssertionError(f"bytes {wrong[0]} to {wrong[-1]}: {sides[0][wrong[0]:][:8]}")
 
+    def read_at(self, view: View, fd: int, at: int, length: int) -> None:
+        """Beside a stat, the first read after a truncation may have zeros behind the end."""
+        got, end = os.pread(fd, length, at), max(self.size() - at, 0)
+        if view.is_cut and view.path in watched and len(got) > end and not any(got[end:]):
+            excused.append(history[-1])
+            print(f"zeros behind the end: {history[-1]}", flush=True)
+            assert len(excused) <= EXCUSED_MAX, excused
+            got = got[:end]
+        view.is_cut = False
+        self.compare(got, at, length)
+
     def read(self, view: View) -> None:
         at = draw.choice((0, draw.randrange(self.size() + 100)))
         length = draw.choice((5000, SIZE_MAX))
-        self.compare(os.pread(draw.choice((view.reader, view.writer)), length, at), at, length)
+        self.read_at(view, draw.choice((view.reader, view.writer)), at, length)
 
     def read_all(self, view: View) -> None:
-        self.compare(os.pread(view.reader, SIZE_MAX, 0), 0, SIZE_MAX)
+        self.read_at(view, view.reader, 0, SIZE_MAX)
 
     def write(self, view: View) -> None:
         extent = self.extent(min(SIZE_MAX, self.size() + 20000))
@@ -124,6 +139,7 @@ class File:
             if any(store.stop > size for store in other.stores):
                 other.sync()
             other.size = min(other.size, size)
+            other.is_cut |= other is not view and size < self.size()
         for fd in view.writer, self.oracle:
             os.ftruncate(fd, size)
 
@@ -271,8 +287,8 @@ def main() -> None:
     readers_beside_a_writer(log)
     faults = [("", "stop")[number % 2] for number in range(ROUNDS)]
     for fault in faults + ["kill"] * ("TAKEOVER" in os.environ):
-        print(f"a round with the fault '{fault}'", flush=True)
-        watched = [f"{mount}/{name}" for mount in MOUNTS for name in names if draw.random() < 0.3]
+        watched[:] = [f"{top}/{name}" for top in MOUNTS for name in names if draw.random() < 0.3]
+        print(f"a round with the fault '{fault}', and stat on {watched}", flush=True)
         with beside(lambda: [os.stat(path) for path in watched]):
             play_round(names, fault)
 
