@@ -287,9 +287,10 @@ static int restore(struct fuse_fs *fs)
          rc == 0 && (record = handles_next(&fs->handles, record)) != NULL;)
         rc = record->parent != 0 ? dir_restore(fs, record)
                                  : file_restore(fs, record);
-    if (rc == 0)
-        rc = twins_restore(fs->twins);
-    return rc;
+    if (rc != 0)
+        return rc;
+    channel_resume(fs); /* until then, libfuse sends no drop of the twins' */
+    return twins_restore(fs->twins);
 }
 
 static int start_threads(struct fuse_fs *fs)
@@ -335,7 +336,6 @@ static int serve(struct fuse_fs *fs)
         return refuse("libfuse cannot serve it");
     if (rc != 0 || (rc = restore(fs)) != 0 || (rc = start_threads(fs)) != 0)
         return refuse(strerror(-rc));
-    channel_resume(fs);
     if (thread_pool_start(&(struct pool_config){fs->fuse, &self.options,
                                                 &fs->requests, fs_adopt_session,
                                                 fs},

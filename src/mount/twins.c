@@ -301,6 +301,8 @@ static enum twins_size judge_size(struct twins *twins, struct twin_file *file,
         if (is_current && twins_is_shrunk(file) && state->mtime_ns != 0 &&
             state->mtime_ns == file->saved->shrunk_ns)
             return TWINS_SMALLER;
+        if (file->inherits_raise && file->updaters > 0)
+            return TWINS_LARGER;
     }
     return twins_is_shrunk(file) ? TWINS_SHRUNK : TWINS_SAME;
 }
@@ -500,11 +502,11 @@ int twins_restore(struct twins *twins)
             twins_discard(twins, file);
     while (rc == 0 && (record = records_next(place, record)) != NULL)
         rc = inherit_twin(twins, record);
-    /* The kernel may not have got a raise, so the next refresh repeats it. */
+    /* In a raise the kernel may have any size between the two, so the raise goes on. */
     HASH_ITER (hh, twins->files, file, next) {
-        if (file->saved->raised < file->saved->size)
-            twins_lower(twins, file, file->saved->raised);
-        file->saved->raised = FILE_END;
+        file->raised = file->saved->raised;
+        file->has_doubts = file->inherits_raise = file->raised != FILE_END;
+        file->users += file->inherits_raise;
     }
     twins->pool.high = least(*place->used, place->capacity);
     twins->has_freed = twins->pool.high > 0;

@@ -361,21 +361,41 @@ static void start_anew(struct twins *twins, struct twin_file *file,
 
 /* The old last page has zeros for the new bytes, which readers must not see. Pages that
  * are read before the kernel has the size are in doubt, and go afterwards. */
-static void grow(struct twins *twins, struct twin_file *file, uint64_t size)
+static void finish_raise(struct twins *twins, struct twin_file *file)
 {
-    uint64_t old = file->saved->size;
+    uint64_t old = file->raised;
     const struct twin *last = twin_find(twins, file, old);
 
-    file->raised = file->saved->raised = old;
-    file->has_doubts = false;
-    twins_raise(twins, file, size);
     if (last != NULL && last->ticket != 0)
         twins_drop_locked(twins, file, (struct byte_range){old, old + 1});
     tell_size(twins, file, file->saved->size);
-    file->raised = file->saved->raised = FILE_END;
+    file->raised = FILE_END;
     file->grown = ++*twins->config.changes;
     if (file->has_doubts)
         twins_drop_locked(twins, file, (struct byte_range){old, FILE_END});
+    file->saved->raised = FILE_END;
+}
+
+static void grow(struct twins *twins, struct twin_file *file, uint64_t size)
+{
+    file->raised = file->saved->raised = file->saved->size;
+    file->has_doubts = false;
+    twins_raise(twins, file, size);
+    finish_raise(twins, file);
+}
+
+/* This cannot wait for a refresh: a program that only uses its mapping causes none. */
+static void finish_inherited_raises(struct twins *twins)
+{
+    for (struct twin_file *file = twins->files; file != NULL;
+         file = file->hh.next) {
+        if (!file->inherits_raise)
+            continue;
+        finish_raise(twins, file);
+        file->inherits_raise = false;
+        file->users--;
+        pthread_cond_broadcast(&twins->moved);
+    }
 }
 
 void twins_refresh(struct twins *twins, const struct file_state *state,
@@ -389,6 +409,8 @@ void twins_refresh(struct twins *twins, const struct file_state *state,
         return;
     }
     file->users++;
+    while (file->inherits_raise)
+        pthread_cond_wait(&twins->moved, &twins->lock);
     has_changed |= file->is_stale;
     file->is_stale = false;
     if (file->saved->lacks_twins) {
@@ -513,6 +535,7 @@ void *twins_run_evictor(void *ctx)
     uint64_t due_ns = 0, ticket = 0;
 
     pthread_mutex_lock(&twins->lock);
+    finish_inherited_raises(twins);
     while (!twins->is_ending) {
         uint64_t now = clock_now(clock_real());
 

@@ -46,6 +46,7 @@ struct twin_file {
     bool is_inherited;          /* no refresh has followed the last daemon */
     bool is_stale;              /* a twin may differ from the servers */
     bool is_written;            /* by write(2) */
+    bool inherits_raise;        /* the last daemon has died in a raise */
     bool has_doubts;            /* a page was filled behind `raised` */
     bool has_warned;
 };
@@ -138,7 +139,8 @@ void twins_raise(struct twins *twins, struct twin_file *file, uint64_t size);
 void twins_drop_locked(struct twins *twins, struct twin_file *file,
                        struct byte_range range);
 
-/** The thread that keeps the bound, and returns memory. @param ctx  the twins. */
+/** The thread that keeps the bound, and returns memory. It first finishes the raises
+ *  of the last daemon. @param ctx  the twins. */
 void *twins_run_evictor(void *ctx);
 
 #endif

@@ -366,6 +366,11 @@ static void restart(void)
                     twins_restore(sim.twins) == 0);
     /* A dropped page must not go again, for a read may have pinned its successor. */
     CU_ASSERT_EQUAL_FATAL(sim.twins->files->nlive, nlive);
+    let_others_run();
+    pthread_mutex_lock(&sim.twins->lock); /* as the evictor begins */
+    finish_inherited_raises(sim.twins);
+    pthread_mutex_unlock(&sim.twins->lock);
+    CU_ASSERT_EQUAL_FATAL(sim.twins->files->saved->size, sim.kernel_size);
     sim.is_refreshing = false;
 }
 
