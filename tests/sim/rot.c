@@ -136,10 +136,6 @@ static void damage(struct round *self, unsigned spared)
             harm = BYTES;
         while (offset > 0 && !has_byte(server->disk, inos[n], offset))
             offset /= 2;
-        /* Only a current copy proves a size that a truncation has raised. */
-        if (self->act == RESTORE && harm == END &&
-            obj_mem_disk_ends_in_zeros(server->disk, inos[n], offset))
-            harm = BYTES;
         if (offset == 0 || !apply(server, inos[n], offset, harm))
             continue;
         if (p->is_verbose)

@@ -27,7 +27,7 @@
 #include <utlist.h>
 
 #define DROP_SCAN_MAX 16 /* objects looked at to find one to forget */
-#define REST_TIMES 3u /* as long as the cleaning before it */
+#define REST_TIMES 3u    /* as long as the cleaning before it */
 #define REST_MAX_NS 100000000u
 
 void object_unlist(struct sums_store *store, struct sum_object *object)
@@ -60,8 +60,7 @@ static bool write_units(struct sum_op *op)
 {
     struct sum_unit *unit;
 
-    DL_FOREACH2(op->object->units, unit, sibling_next)
-    {
+    DL_FOREACH2 (op->object->units, unit, sibling_next) {
         if (unit->is_writing) {
             assert(unit->writer == NULL);
             unit->writer = op;
@@ -207,6 +206,12 @@ static bool has_fresh_regions(const struct sum_object *object)
     return false;
 }
 
+/* A truncation that extends an object dirties no region. */
+static bool has_outgrown_header(const struct sum_object *object)
+{
+    return object->seal.state == OBJ_OPEN && object->size > object->seal.size;
+}
+
 static void cleaner_take(struct sums_store *store, struct sum_object *object)
 {
     struct sum_op *op = &store->cleaner;
@@ -240,7 +245,7 @@ static void clean_one(struct sums_store *store, struct sum_object *object)
         return;
     }
     if (!has_fresh_regions(object) && object->has_header &&
-        !object->is_repaired) {
+        !object->is_repaired && !has_outgrown_header(object)) {
         object_unlist(store, object);
         return;
     }
@@ -256,8 +261,7 @@ static bool has_unwritten_units(const struct sum_object *object)
 {
     const struct sum_unit *unit;
 
-    DL_FOREACH2(object->units, unit, sibling_next)
-    {
+    DL_FOREACH2 (object->units, unit, sibling_next) {
         if (unit->is_dirty || unit->is_writing)
             return true;
     }

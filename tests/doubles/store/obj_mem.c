@@ -42,7 +42,7 @@ struct obj_mem_disk {
     const struct clock *clock; /* or NULL */
     uint64_t syncs_ns;         /* no sync ends before */
     uint64_t rate, due_ns;     /* due_ns 0: no operation is in service */
-    int fault_after;           /* operations; -1: never */
+    int fault_after; /* operations; -1: never */
     int fault_code;
     uint64_t service_ns,
         begun_ns; /* of each operation, and of the present one */
@@ -80,8 +80,7 @@ static uint64_t key_of(const struct obj_io *io)
 /* An object's slot, if it is in use: the tests' damage and comparisons go there. */
 static char *slot_of(const struct image *image, uint64_t ino)
 {
-    const struct image_object *pack =
-        image_find(image, pack_of(ino) | PACK_BIT);
+    const struct image_object *pack = image_find(image, pack_of(ino) | PACK_BIT);
     char *slot = image_byte(pack, slot_offset(ino));
 
     return slot == NULL || slots_are_free(slot, SLOT_SIZE) ? NULL : slot;
@@ -140,8 +139,8 @@ static int64_t do_write(struct obj_mem_disk *disk, const struct obj_io *io)
         return -EFBIG;
     if (is_full(disk, io))
         return -ENOSPC;
-    rc =
-        image_write(&disk->now, key_of(io), io->offset, io->memory, io->length);
+    rc = image_write(&disk->now, key_of(io), io->offset, io->memory,
+                     io->length);
     if (rc == 0)
         rc = note(disk, CHANGE_WRITE, io);
     if (rc == 0 && io->is_durable)
@@ -512,16 +511,6 @@ int obj_mem_disk_lose(struct obj_mem_disk *disk, uint64_t ino, uint64_t size,
     if (size == 0 && with_sums)
         image_destroy(&disk->now, ino | PART_BIT);
     return rc != 0 ? rc : make_durable(disk);
-}
-
-bool obj_mem_disk_ends_in_zeros(const struct obj_mem_disk *disk, uint64_t ino,
-                                uint64_t offset)
-{
-    char byte = 0;
-
-    while (byte == 0 && image_read(&disk->now, ino, offset, &byte, 1) == 1)
-        offset++;
-    return byte == 0;
 }
 
 void obj_mem_disk_clock(struct obj_mem_disk *disk, const struct clock *clock)

@@ -65,10 +65,6 @@ int obj_mem_disk_copy(const struct obj_mem_disk *from, struct obj_mem_disk *to);
 int obj_mem_disk_lose(struct obj_mem_disk *disk, uint64_t ino, uint64_t size,
                       bool with_sums);
 
-/** Are all of an object's bytes from this offset on zeros? */
-bool obj_mem_disk_ends_in_zeros(const struct obj_mem_disk *disk, uint64_t ino,
-                                uint64_t offset);
-
 /** Flip a bit of a page that is there, of bytes or of sums, from a seed. @return
  *  whether there was one. */
 bool obj_mem_disk_flip(struct obj_mem_disk *disk, uint64_t seed);
