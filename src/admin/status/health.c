@@ -558,8 +558,9 @@ static void check_links(const struct health_target *targets, size_t count,
     }
     if (trouble != NULL)
         snprintf(trouble->remedy, sizeof(trouble->remedy),
+                 "if a server has just started, ask again; else "
                  "look at the network between their hosts: routes, firewalls, "
-                 "switches; just after a server's start, ask again");
+                 "switches");
 }
 
 /* Warn of a stalled or unfinished move. No other check does, since an unfilled

@@ -39,7 +39,7 @@ int follower_start(struct follower *follower, struct host *host,
         return rc;
     server = cluster_server(host->cluster, host->name);
     if (server == NULL) {
-        log_error("the cluster has no server %s", host->name);
+        log_error("the cluster of %s has no server %s", file, host->name);
         return -EINVAL;
     }
     warn_of_admins(&host->cluster->auth);
