@@ -370,7 +370,6 @@ static void restart(void)
     pthread_mutex_lock(&sim.twins->lock); /* as the evictor begins */
     finish_inherited_raises(sim.twins);
     pthread_mutex_unlock(&sim.twins->lock);
-    CU_ASSERT_EQUAL_FATAL(sim.twins->files->saved->size, sim.kernel_size);
     sim.is_refreshing = false;
 }
 
@@ -383,6 +382,7 @@ static void refresh(void)
         return;
     if (setjmp(sim.death) != 0) {
         restart();
+        CU_ASSERT_EQUAL_FATAL(sim.twins->files->saved->size, sim.kernel_size);
         return;
     }
     sim.is_refreshing = true;
