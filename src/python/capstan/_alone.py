@@ -19,6 +19,7 @@ import multiprocessing.context
 import os
 import re
 import resource
+import sys
 import threading
 import warnings
 import weakref
@@ -534,6 +535,7 @@ def walk(samples: Any, epoch: int, step: int, epochs: int | None, depth: int,
          ) -> Generator[tuple[Any, ...], None, None]:
     """(epoch, step, samples) of each step from there on; a thread is `depth` reads ahead.
     Of several workers each takes every `stride`-th, from `first` on."""
+    is_finalizing = sys.is_finalizing
     end = None if epochs is None else (epoch + epochs) * samples.steps
     groups = _groups(samples, epoch * samples.steps + step + first, end, stride)
     if depth == 0:
@@ -554,8 +556,9 @@ def walk(samples: Any, epoch: int, step: int, epochs: int | None, depth: int,
                 if not group:
                     return
         finally:
-            for future in ahead:
-                future.cancel()
-            pool.shutdown()
-            if isinstance(samples, Samples):
-                samples.drain()
+            if not is_finalizing():  # else the thread has ended, and modules may be gone
+                for future in ahead:
+                    future.cancel()
+                pool.shutdown()
+                if isinstance(samples, Samples):
+                    samples.drain()

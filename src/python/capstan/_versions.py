@@ -78,6 +78,7 @@ def _warn_of_replaced(sources: Sequence[_alone.Samples]) -> None:
 def guard(steps: Generator[Any, None, None], sources: Sequence[_alone.Samples], ranks: int,
           epoch: int) -> Generator[Any, None, None]:
     """The steps of one of so many ranks. A rank's first worker compares for all its workers."""
+    is_finalizing = sys.is_finalizing  # at the program's end the module may be gone
     data: Any = sys.modules.get("torch.utils.data")
     worker = data and data.get_worker_info()
     with contextlib.closing(steps):
@@ -93,5 +94,5 @@ def guard(steps: Generator[Any, None, None], sources: Sequence[_alone.Samples], 
                 yield step
             except GeneratorExit:
                 break
-    if not sys.is_finalizing():
+    if not is_finalizing():
         _warn_of_replaced(sources)
