@@ -193,7 +193,9 @@ static int wait_end(const char *path, const char *device, struct pollfd *fds,
     char text[PROCS_TEXT_MAX];
 
     if (procs_mounting(device, text)) {
-        fprintf(stderr, "capstan: %s: unmounted; a copy keeps its daemon: %s\n",
+        fprintf(stderr,
+                "capstan: %s: unmounted; the daemon goes on for a bind mount "
+                "or a container: %s\n",
                 path, text);
         return 0;
     }

@@ -46,7 +46,7 @@ tutorial() {
         cat "$steps/$n.out" "$steps/$n.err"
         tutorial_lines "$steps/$n.expected" >"$steps/wanted"
         # Another test's new mount namespace can hold a copy of this test's mount.
-        tutorial_lines "$steps/$n.out" "$steps/$n.err" | sed '/unmounted; a copy keeps its daemon/d' |
+        tutorial_lines "$steps/$n.out" "$steps/$n.err" | sed '/unmounted; the daemon goes on/d' |
             diff "$steps/wanted" - || wrong="$wrong $n"
     done
     [ $status = 0 ] || fail "$page: the last step above has ended with status $status"

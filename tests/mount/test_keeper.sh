@@ -106,7 +106,7 @@ if unshare --mount true 2>/dev/null; then
     container=$!
     disown
     soon test -e "$work/copied"
-    gives 0 "a copy keeps its daemon" umount "$mnt"
+    gives 0 "the daemon goes on" umount "$mnt"
     mount_up "$mnt"
 fi
 kill -9 "$(keeper)"

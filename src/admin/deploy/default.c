@@ -87,10 +87,13 @@ void deploy_default_set(const char *root)
     }
     if (is_there && strcmp(leads, root) == 0)
         return;
-    if (replace(link, root) == 0)
-        printf("%s now leads to it\n", link);
-    else
+    if (replace(link, root) != 0)
         tool_error(link, "cannot make it lead to %s: %m", root);
+    else if (is_there)
+        printf("%s now leads to it, and no longer to the cluster under %s\n",
+               link, leads);
+    else
+        printf("%s now leads to it\n", link);
 }
 
 void deploy_default_drop(const char *root)
