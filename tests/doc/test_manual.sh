@@ -43,6 +43,9 @@ if find_python numpy && [ -e "$CAPSTAN_LOADER_LIBRARY" ]; then
     mv images photos
     follow doc/datasets.md
     [ "$(grep -Ec '^class([0-9])/[0-9]{4} \1$' said)" = 20 ] || fail "not every sample was read"
+    example doc/datasets.md "Order and resuming" >resume.py
+    [ "$("$python" resume.py | wc -l)" = 10 ] || fail "two epochs have other than ten batches"
+    "$python" resume.py >said && [ ! -s said ] || fail "a finished run does not stay finished"
 else
     lacks=$python_lacks
 fi
