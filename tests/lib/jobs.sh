@@ -13,7 +13,8 @@
 # On exit, also by SIGHUP, SIGINT or SIGTERM, the running jobs' groups are ended,
 # the at-end commands run, strays are ended and the directory is removed. Only
 # processes are ended that descend from this one: those of the job's group, and
-# those which inherited a TMPDIR that nobody else has, or one below it.
+# those which inherited a TMPDIR that nobody else has, or one below it. Tests that move
+# their TMPDIR into memory are known by $JOBS_OWNER.
 
 jobs_tmp=
 jobs_pid=
@@ -24,7 +25,7 @@ jobs_end=()
 jobs_init() {
     jobs_tmp=$(mktemp -d "${TMPDIR:-/tmp}/$1.XXXXXX")
     chmod 711 "$jobs_tmp" # tests run programs as other users
-    export TMPDIR=$jobs_tmp
+    export TMPDIR=$jobs_tmp JOBS_OWNER=$jobs_tmp
     trap jobs_fini EXIT
     trap 'exit 129' HUP
     trap 'exit 130' INT
@@ -64,12 +65,14 @@ jobs_join() {
     return "$rc"
 }
 
+# jobs_strays [VARIABLE]: that variable may name $jobs_tmp instead of TMPDIR.
+# shellcheck disable=SC2120
 jobs_strays() {
     local entry pid
     for entry in /proc/[0-9]*; do
         pid=${entry#/proc/}
         [ "$pid" != $$ ] && [ "$pid" != "$BASHPID" ] || continue
-        if grep -qszF "TMPDIR=$jobs_tmp" "$entry/environ"; then
+        if grep -qszF -e "TMPDIR=$jobs_tmp" -e "${1:-TMPDIR}=$jobs_tmp" "$entry/environ"; then
             printf '%s\n' "$pid"
         fi
     done 2>/dev/null
@@ -103,7 +106,7 @@ jobs_fini() {
     for ((i = ${#jobs_end[@]} - 1; i >= 0; i--)); do
         eval "${jobs_end[i]}"
     done
-    mapfile -t strays < <(jobs_strays)
+    mapfile -t strays < <(jobs_strays JOBS_OWNER)
     if [ "${#strays[@]}" -gt 0 ]; then
         kill -TERM "${strays[@]}" 2>/dev/null
         jobs_wait_gone 5 "${strays[@]}" || kill -KILL "${strays[@]}" 2>/dev/null
