@@ -41,6 +41,19 @@ static bool need_queue(void)
     return queue != NULL;
 }
 
+/* Without the lock, a file on its way into the queue would seem unopened too. */
+static bool is_unopened(const struct px_open *open)
+{
+    bool is;
+
+    px_set_inside(true);
+    pthread_mutex_lock(&lock);
+    is = open->queued == NULL && open->opened == NULL;
+    pthread_mutex_unlock(&lock);
+    px_set_inside(false);
+    return is;
+}
+
 struct queued_file *px_queued_file(struct px_open *open)
 {
     struct capstan_file *file;
@@ -50,7 +63,7 @@ struct queued_file *px_queued_file(struct px_open *open)
     if (open->queued != NULL)
         return open->queued;
     /* A file that was inherited, or opened before a fork, is opened first. */
-    if (open->opened == NULL && px_enter_file(open, &file) == 0)
+    if (is_unopened(open) && px_enter_file(open, &file) == 0)
         px_leave();
     px_set_inside(true);
     pthread_mutex_lock(&lock);
