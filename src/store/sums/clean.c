@@ -27,7 +27,7 @@
 #include <utlist.h>
 
 #define DROP_SCAN_MAX 16 /* objects looked at to find one to forget */
-#define REST_TIMES 3u    /* as long as the cleaning before it */
+#define REST_TIMES 3u /* as long as the cleaning before it */
 #define REST_MAX_NS 100000000u
 
 void object_unlist(struct sums_store *store, struct sum_object *object)
@@ -60,7 +60,8 @@ static bool write_units(struct sum_op *op)
 {
     struct sum_unit *unit;
 
-    DL_FOREACH2 (op->object->units, unit, sibling_next) {
+    DL_FOREACH2(op->object->units, unit, sibling_next)
+    {
         if (unit->is_writing) {
             assert(unit->writer == NULL);
             unit->writer = op;
@@ -261,7 +262,8 @@ static bool has_unwritten_units(const struct sum_object *object)
 {
     const struct sum_unit *unit;
 
-    DL_FOREACH2 (object->units, unit, sibling_next) {
+    DL_FOREACH2(object->units, unit, sibling_next)
+    {
         if (unit->is_dirty || unit->is_writing)
             return true;
     }
