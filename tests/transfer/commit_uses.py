@@ -142,6 +142,22 @@ class People(Case):
             if not has_died:
                 break
 
+    def test_a_dead_exports_objects_bring_no_directory(self) -> None:
+        """A later job makes the directory again, and dies before its first commit."""
+        for name in "log", "step-1":
+            self.use_bucket()
+            write(self.out, {"step-1/rank-0/weights": "one"})
+            self.assertTrue(self.export_until(2, die))  # the intent and the object are written
+            self.next_job({})
+            self.export({name: "a file"})
+            self.next_job({name: "a file"})
+            (self.out / name).unlink()
+            write(self.out, {"step-1/rank-0/state": "1"})
+            with self.watching("--interval", "600000"):
+                pass
+            self.next_job({name: "a file"})
+            self.assertEqual(os.listdir(self.out), [name])
+
     def test_a_killed_copy_brings_no_removed_directory_back(self) -> None:
         self.two_commits()
         write(self.kept, {f"step-1/.capstan-sync-00000001-1-{time.time_ns():x}0": "half"})

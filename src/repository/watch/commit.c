@@ -275,6 +275,33 @@ static enum commit_step choose_step(const struct export *export,
                : STEP_OVERWRITE;
 }
 
+/* True if staging in brings this directory of the repository, which the last commit
+ * lacks. In S3 a directory exists by its objects, and those may all be removed. */
+static bool is_staged_in(const struct export *export, const struct item *top)
+{
+    const struct inventory *there = &export->pass.there;
+    const struct commit *last = &export->committer->commits.last;
+    const struct item *behind = inventory_behind(there, (struct item *)top);
+
+    if (commit_find(&last->removed, top->entry.key) != NULL)
+        return false;
+    if (!export->pass.sync->to->ops->is_flat)
+        return true;
+    for (const struct item *item = top; item < behind; item++) {
+        const struct commit_entry *removed =
+            commit_find(&last->removed, item->entry.key);
+        bool is_leaf = item + 1 == behind ||
+                       item[1].parent != (size_t)(item - there->items);
+
+        /* An object may have the name of the directory. */
+        if (is_leaf &&
+            (item == top || strcmp(item->entry.key, top->entry.key) != 0) &&
+            (removed == NULL || !commit_matches(removed, &item->entry)))
+            return true;
+    }
+    return false;
+}
+
 /* Make the entry for an item that is copied, or found to be in the repository.
  * @return false if the last manifest's will do. */
 static bool describe(const struct export *export, struct item *item,
@@ -303,8 +330,7 @@ static bool describe(const struct export *export, struct item *item,
     /* S3 has yet to get a directory or link, or the last commit has removed it. */
     if (!is_stored(export, old, item) && is_found &&
         (item->there == NULL || item->there->entry.type != entry->type ||
-         (entry->type == FS_DIRECTORY &&
-          commit_find(&committer->commits.last.removed, entry->key) != NULL))) {
+         (entry->type == FS_DIRECTORY && !is_staged_in(export, item->there)))) {
         item->state = ITEM_DUE;
         return false;
     }
