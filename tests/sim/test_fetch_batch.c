@@ -18,6 +18,7 @@
 #include <string.h>
 
 #define SEEDS 6
+#define SEEDS_MAX 200
 #define FILES 48
 #define STRIPE 8192u
 #define LEN_MAX (2 * STRIPE)
@@ -344,6 +345,9 @@ int main(int argc, char **argv)
     printf("seeds %" PRIu64 " to %" PRIu64 "\n", first, first + count - 1);
     for (uint64_t i = 0; i < count; i++)
         run_seed(first + i);
+    /* Few seeds lose power within a batch, so go on until one does. */
+    while (argc == 1 && nlost == 0 && count < SEEDS_MAX)
+        run_seed(first + count++);
     tier_faults_report();
     printf("%lu files ended in batches; %lu more had lost power\n", nbatched,
            nlost);
