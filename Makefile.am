@@ -4,7 +4,7 @@ ACLOCAL_AMFLAGS = -I src/build/m4
 
 AM_CPPFLAGS = -I$(top_srcdir)/include -I$(top_srcdir)/src -I$(top_srcdir) \
 	-I$(top_srcdir)/tests -I$(top_builddir)/src/build -D_GNU_SOURCE
-AM_CFLAGS = -std=gnu11 -fvisibility=hidden $(WARN_CFLAGS) $(SAN_CFLAGS)
+AM_CFLAGS = -fvisibility=hidden $(WARN_CFLAGS) $(SAN_CFLAGS)
 AM_LDFLAGS = $(SAN_CFLAGS)
 
 bin_PROGRAMS =
@@ -36,7 +36,8 @@ SH_LOG_COMPILER = $(LOG_COMPILER) $(SHELL)
 AM_TESTS_ENVIRONMENT = \
 	top_srcdir=`cd '$(abs_top_srcdir)' && pwd`; export top_srcdir; \
 	top_builddir='$(abs_top_builddir)'; export top_builddir; \
-	MPIRUN='$(MPIRUN)'; export MPIRUN;
+	MPIRUN='$(MPIRUN)'; export MPIRUN; \
+	export CC='$(CC)' OMPI_CC='$(CC)' MPICH_CC='$(CC)';
 
 # Hundreds of jobs start. None needs to look for adapters and accelerators, which takes
 # half of a start, nor threads of numerical libraries that spin beside other ranks.

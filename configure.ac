@@ -8,6 +8,7 @@ AC_CONFIG_HEADERS([src/build/config.h])
 AM_INIT_AUTOMAKE([1.16 foreign subdir-objects dist-xz no-dist-gzip parallel-tests -Wall])
 AM_SILENT_RULES([yes])
 
+CAPSTAN_FIND_CC
 AC_PROG_CC
 AC_USE_SYSTEM_EXTENSIONS
 AM_PROG_AR
@@ -21,6 +22,7 @@ AC_PATH_PROG([PYTHON3], [python3])
 
 CAPSTAN_WARNINGS
 CAPSTAN_SANITIZE
+CAPSTAN_HARDENING
 
 dnl Libraries; each failure names the Debian package.
 CAPSTAN_GLIBC

@@ -16,7 +16,7 @@ delay_ms() { truncate -s "$1" "$work/delay"; }
 trap 'delay_ms 0; chmod -x "$work/delay"; end_hosts' EXIT
 
 # shellcheck disable=SC2046
-cc -o "$work/paced_disk" "$top_srcdir/tests/lib/paced_disk.c" $(pkg-config --cflags --libs fuse3)
+$CC -o "$work/paced_disk" "$top_srcdir/tests/lib/paced_disk.c" $(pkg-config --cflags --libs fuse3)
 touch "$work/device"
 on h3 0 "" sh -ec 'truncate -s 1G /dev/shm/image; mkfs.ext4 -q -b 4096 -J size=4 /dev/shm/image'
 on h3 0 "" "$work/paced_disk" /dev/shm/image "$work/delay" "$work/device"

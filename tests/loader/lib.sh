@@ -114,7 +114,7 @@ hdf5_have() {
     hdf5_lacks="no hdf5-openmpi"
     hdf5_flags=$(pkg-config --cflags --libs hdf5-openmpi) || return 1
     # shellcheck disable=SC2086
-    "$MPICC" -std=gnu11 "$top_srcdir/tests/loader/make_hdf5.c" \
+    "$MPICC" "$top_srcdir/tests/loader/make_hdf5.c" \
         -o "$work/make_hdf5" $hdf5_flags || die "make_hdf5 does not build"
 }
 

@@ -36,7 +36,7 @@ refuses "none.h5: cannot open it" capstan:/h /group/rows none.h5
 
 # As serial programs leave them: with fewer chunks than rows, with none.
 # shellcheck disable=SC2086
-"$MPICC" -std=gnu11 "$top_srcdir/tests/loader/make_gaps.c" \
+"$MPICC" "$top_srcdir/tests/loader/make_gaps.c" \
     -o "$work/make_gaps" $hdf5_flags || fail "make_gaps does not build"
 mkdir "$work/gaps" "$work/changed"
 "$work/make_gaps" "$work/gaps" "$work/rows" || fail "make_gaps"
@@ -53,7 +53,7 @@ export HDF5_PLUGIN_PATH="$work/plugins"
 : >"$HDF5_PLUGIN_PATH/libsqueeze.so"
 refuses "filter squeeze does not load" capstan:/gaps rows squeezed.h5
 # shellcheck disable=SC2086
-"$MPICC" -std=gnu11 -shared -fPIC "$top_srcdir/tests/loader/make_gaps.c" \
+"$MPICC" -shared -fPIC "$top_srcdir/tests/loader/make_gaps.c" \
     -o "$HDF5_PLUGIN_PATH/libsqueeze.so" $hdf5_flags || fail "no plugin"
 mpi 1 "$tool" capstan:/gaps rows squeezed.h5 >"$work/out" ||
     fail "a filter with a plugin"

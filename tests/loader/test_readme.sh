@@ -45,7 +45,7 @@ int main(int argc, char **argv)
 END
 libs=$top_builddir/src/loader/.libs
 [ -e "$libs/libcapstan_loader.so" ] || skip "the loader is built without sharing"
-"$MPICC" -std=gnu11 -Wall -Werror -I"$top_srcdir/include" -I"$work" \
+"$MPICC" -std=c11 -Wall -Werror -I"$top_srcdir/include" -I"$work" \
     "$work/readme.c" -o "$work/readme" -L"$libs" -Wl,-rpath,"$libs" \
     -lcapstan_loader || fail "the loop in C does not compile"
 mpi 2 "$work/readme" || fail "the loop in C does not run"

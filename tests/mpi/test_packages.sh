@@ -28,7 +28,7 @@ build() {
         "$mpifort" -o "$work/sections-program" "$src/test_sections.f90" -J "$work" || exit 1
     if pkg-config --exists pnetcdf 2>/dev/null; then
         # shellcheck disable=SC2046
-        "$MPICC" -std=gnu11 -I"$src" "$src/test_pnetcdf.c" -o "$work/pnetcdf-program" \
+        "$MPICC" -I"$src" "$src/test_pnetcdf.c" -o "$work/pnetcdf-program" \
             $(pkg-config --cflags --libs pnetcdf) || exit 1
     else
         missing="$missing libpnetcdf-dev"

@@ -59,7 +59,7 @@ use_mpi() {
 build() {
     name=$1
     shift
-    "$wrapper" -std=gnu11 -w -D_GNU_SOURCE -I"$top_srcdir/src" -I"$top_srcdir/include" \
+    "$wrapper" -w -D_GNU_SOURCE -I"$top_srcdir/src" -I"$top_srcdir/include" \
         -I"$top_srcdir" -I"$standard" -o "$work/$name" "$@" ${rpath:+"-Wl,-rpath,$rpath"} ||
         fail "$name does not build"
 }

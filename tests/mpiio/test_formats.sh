@@ -15,7 +15,7 @@ build() {
     name=$1
     shift
     # shellcheck disable=SC2046
-    "$MPICC" -std=gnu11 -I"$top_srcdir/src" $(pkg-config --cflags pnetcdf hdf5-openmpi) \
+    "$MPICC" -I"$top_srcdir/src" $(pkg-config --cflags pnetcdf hdf5-openmpi) \
         "$src/test_formats.c" -o "$work/$name" "$@" || fail "test_formats.c does not build"
 }
 

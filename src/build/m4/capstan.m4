@@ -76,12 +76,17 @@ AC_DEFUN([CAPSTAN_FABRIC],
    capstan_remedy=
    AM_CONDITIONAL([HAVE_FABRIC], [test $have_fabric = yes])])
 
+dnl CC gets the option for the C standard, so that it reaches all that CC compiles.
+AC_DEFUN([CAPSTAN_FIND_CC],
+  [AS_IF([test -z "$CC" && test "$cross_compiling" = yes], [CC=$host_alias-gcc])
+   CC=`"$srcdir/src/build/find-cc" "$CC"` || AC_MSG_ERROR([no suitable C compiler])])
+
 dnl CAPSTAN_GLIBC_IS(minor, if-so, if-not): the C library is glibc 2.minor or newer.
 AC_DEFUN([CAPSTAN_GLIBC_IS],
   [AC_MSG_CHECKING([for glibc 2.$1 or newer])
    AC_COMPILE_IFELSE(
      [AC_LANG_PROGRAM([[#include <features.h>
-                        _Static_assert(__GLIBC_PREREQ(2, $1), "too old");]])],
+                        static_assert(__GLIBC_PREREQ(2, $1), "too old");]])],
      [AC_MSG_RESULT([yes]); $2], [AC_MSG_RESULT([no]); $3])])
 
 dnl Before 2.34, glibc has threads and dlopen() in libraries of their own, and lacks
@@ -114,3 +119,17 @@ AC_DEFUN([CAPSTAN_SANITIZE],
    AS_IF([test -n "$enable_sanitize" && test "x$enable_sanitize" != xno],
          [SAN_CFLAGS="-fsanitize=$enable_sanitize -fno-omit-frame-pointer"])
    AC_SUBST([SAN_CFLAGS])])
+
+dnl --enable-hardening, which all packages use: the parts of -fhardened. That option itself is
+dnl GCC's alone, and meant for programs: beside -fPIC it warns. glibc before 2.34 takes level 3
+dnl of _FORTIFY_SOURCE for 2, with a warning. Stack variables are not zeroed, since the data path
+dnl has buffers of many KiB there.
+AC_DEFUN([CAPSTAN_HARDENING],
+  [AC_ARG_ENABLE([hardening],
+     [AS_HELP_STRING([--enable-hardening], [protect stacks, buffers and relocations])])
+   AS_IF([test "x$enable_hardening" = xyes],
+     [CAPSTAN_GLIBC_IS([35], [fortify=3], [fortify=2])
+      CPPFLAGS="$CPPFLAGS -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=$fortify"
+      CFLAGS="$CFLAGS -fstack-protector-strong -fstack-clash-protection"
+      AS_CASE([$host_cpu], [x86_64], [CFLAGS="$CFLAGS -fcf-protection=full"])
+      LDFLAGS="$LDFLAGS -Wl,-z,relro,-z,now"])])
