@@ -87,7 +87,7 @@ static void test_an_empty_value_is_no_acl(void)
 static void test_the_longest_acl_comes_back_whole(void)
 {
     char text[2048] = "u::6", *end = text + strlen(text);
-    uint8_t bytes[ACL_PAIR_MAX];
+    uint8_t bytes[ACL_PAIR_MAX] = {};
     struct acl acls[ACL_KINDS], again;
     struct acl_value value;
 

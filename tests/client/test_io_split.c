@@ -220,7 +220,7 @@ static void advance(struct walker *walker, uint64_t by)
 
 static void check_portion(const struct run *portion, struct walker *walker)
 {
-    uint64_t offset, mem, left;
+    uint64_t offset = 0, mem = 0, left = 0;
 
     for (uint64_t i = 0; i < portion->count; i++) {
         CU_ASSERT_TRUE_FATAL(walk(walker, &offset, &mem, &left));

@@ -48,13 +48,13 @@
 
 /* The announcement that a caller receives. */
 struct card {
-    char magic[8];
+    [[gnu::nonstring]] char magic[8];
     uint32_t format; /* FI_ADDR_* */
     uint32_t len;
     char name[NET_NAME_MAX];
 };
 
-_Static_assert(sizeof(struct card) == 144, "travels on the wire");
+static_assert(sizeof(struct card) == 144, "travels on the wire");
 
 struct ofi_announcer {
     int fd;

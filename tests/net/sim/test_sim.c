@@ -246,7 +246,7 @@ static void test_a_broken_link_takes_all_that_is_under_way(void)
     struct net_sim_config odds = {
         .seed = 1, .delay_min_ns = 1000, .delay_max_ns = 1000,
         .break_percent = 100};
-    static char memory[8] = "01234567";
+    [[gnu::nonstring]] static char memory[8] = "01234567";
     struct net_remote remote;
     struct seen at_a, at_b;
     struct call write, send;
