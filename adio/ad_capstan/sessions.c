@@ -154,7 +154,7 @@ struct capstan_background *adc_background_thread(void)
 
 void adc_enter(void)
 {
-    static _Thread_local bool is_counted;
+    static thread_local bool is_counted;
 
     if (!is_counted)
         count_thread();

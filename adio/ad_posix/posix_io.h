@@ -12,7 +12,6 @@
 
 #include "base/run.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -8,7 +8,6 @@
 #ifndef CAPSTAN_ADIO_COLL_WAIT_H
 #define CAPSTAN_ADIO_COLL_WAIT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct coll_op;

@@ -21,7 +21,6 @@
 #include "base/run.h"
 
 #include <mpi.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -38,8 +37,8 @@ struct adio_error {
 };
 
 /** Fill an error: "<path>: <what>: <cause of code>". @return code. */
-int adio_error_set(struct adio_error *error, int code, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
+[[gnu::format(printf, 3, 4)]] int
+adio_error_set(struct adio_error *error, int code, const char *format, ...);
 
 enum adio_open_flags {
     ADIO_READ = 1,

@@ -12,7 +12,6 @@
 #ifndef CAPSTAN_ADIO_FLAT_H
 #define CAPSTAN_ADIO_FLAT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

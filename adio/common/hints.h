@@ -12,7 +12,6 @@
 
 #include "adio/common/adio.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #define HINT_VALUE_MAX 256

@@ -19,6 +19,7 @@
 #include "adio/common/pointer.h"
 
 #include <errno.h>
+#include <stdckdint.h>
 
 static void make(struct adio_file *file, struct adio_error *error)
 {
@@ -88,7 +89,7 @@ static int step_shared(struct adio_file *file, bool is_set, int64_t value,
 
     do {
         after = value;
-        if (!is_set && __builtin_add_overflow(before, value, &after))
+        if (!is_set && ckd_add(&after, before, value))
             return -EFBIG;
     } while (!__atomic_compare_exchange_n(place, &before, after, false,
                                           __ATOMIC_ACQ_REL, __ATOMIC_ACQUIRE));

@@ -14,7 +14,6 @@
 #include "adio/common/flat.h"
 #include "base/run.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

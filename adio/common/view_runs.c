@@ -24,6 +24,7 @@
 #include "base/number.h"
 
 #include <errno.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 
 struct side {
@@ -209,11 +210,11 @@ static bool fits(const struct adio_view *view, uint64_t at, uint64_t bytes)
     const struct flat *type = view->filetype;
     uint64_t end, file_end;
 
-    if (__builtin_add_overflow(at, bytes, &end) || end > INT64_MAX)
+    if (ckd_add(&end, at, bytes) || end > INT64_MAX)
         return false;
-    if (__builtin_mul_overflow((end - 1) / type->size + 1,
-                               (uint64_t)type->extent, &file_end) ||
-        __builtin_add_overflow(file_end, view->disp, &file_end))
+    if (ckd_mul(&file_end, (end - 1) / type->size + 1,
+                (uint64_t)type->extent) ||
+        ckd_add(&file_end, file_end, view->disp))
         return false;
     return file_end <= INT64_MAX;
 }
@@ -296,7 +297,7 @@ int view_runs(const struct adio_view *view, uint64_t at, const void *memory,
 
     list_out->nruns = 0;
     list_out->bytes = 0;
-    if (__builtin_mul_overflow(memtype->size, count, &left))
+    if (ckd_mul(&left, memtype->size, count))
         return -EOVERFLOW;
     if (left == 0)
         return 0;

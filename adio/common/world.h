@@ -11,7 +11,6 @@
 #define CAPSTAN_ADIO_WORLD_H
 
 #include <mpi.h>
-#include <stdbool.h>
 
 /** True between MPI_Init and the end of MPI_Finalize. */
 static inline bool adio_has_world(void)

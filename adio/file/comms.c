@@ -21,7 +21,6 @@
 #include "base/mem.h"
 
 #include <pthread.h>
-#include <stdbool.h>
 
 struct comms {
     unsigned refs;

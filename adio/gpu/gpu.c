@@ -133,7 +133,7 @@ static void unlock_libraries(void)
 
 /* A child must not inherit the lock that dl_iterate_phdr() takes in every access.
  * Handlers that are registered first lock last, when the background's thread rests. */
-static void __attribute__((constructor)) watch_forks(void)
+[[gnu::constructor]] static void watch_forks(void)
 {
     pthread_atfork(lock_libraries, unlock_libraries, unlock_libraries);
 }

@@ -24,7 +24,6 @@
 
 #include <malloc.h>
 #include <mpi.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -68,8 +68,7 @@ struct load_result {
 };
 
 /** Print "load: rank R: ..." and end all ranks. */
-void load_die(const char *format, ...)
-    __attribute__((noreturn, format(printf, 1, 2)));
+[[noreturn, gnu::format(printf, 1, 2)]] void load_die(const char *format, ...);
 
 /** load_die() with MPI's text, if rc is not MPI_SUCCESS. */
 void load_check(int rc, const char *what, const char *object);

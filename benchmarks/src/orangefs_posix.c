@@ -11,7 +11,6 @@
 #include <fcntl.h>
 #include <pvfs2.h>
 #include <stdarg.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -19,7 +18,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#define NEXT(call) ((__typeof__(&(call)))dlsym(RTLD_NEXT, #call))
+#define NEXT(call) ((typeof(&(call)))dlsym(RTLD_NEXT, #call))
 #define OUR_FD 1000000
 
 static PVFS_credential credential;

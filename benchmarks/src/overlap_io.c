@@ -14,7 +14,6 @@
  */
 #include <mpi.h>
 #include <sched.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

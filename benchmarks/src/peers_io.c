@@ -27,7 +27,6 @@
 #include "base/rng.h"
 
 #include <mpi.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>

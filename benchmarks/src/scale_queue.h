@@ -13,7 +13,6 @@
 #ifndef CAPSTAN_SCALE_QUEUE_H
 #define CAPSTAN_SCALE_QUEUE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

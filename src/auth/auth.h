@@ -21,7 +21,6 @@
 
 #include "base/cred.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

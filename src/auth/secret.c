@@ -32,7 +32,7 @@ static_assert(AUTH_SECRET_SIZE == crypto_auth_hmacsha256_KEYBYTES, "a key");
 static_assert(AUTH_PROOF_SIZE == crypto_auth_hmacsha256_BYTES, "a proof");
 
 /* Format an error text about the secret's file. @return code. */
-static int __attribute__((format(printf, 4, 5)))
+[[gnu::format(printf, 4, 5)]] static int
 refuse(const char *path, int code, char *text, const char *format, ...)
 {
     va_list args;

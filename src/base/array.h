@@ -9,7 +9,6 @@
 #ifndef CAPSTAN_BASE_ARRAY_H
 #define CAPSTAN_BASE_ARRAY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>

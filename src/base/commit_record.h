@@ -16,7 +16,6 @@
 #define CAPSTAN_BASE_COMMIT_RECORD_H
 
 #include <endian.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
@@ -26,7 +25,7 @@
 /* The writer erases a record before it overwrites that record's data. */
 #define CHECKPOINT_ERASES 'R'
 
-struct commit_record {
+struct [[gnu::packed]] commit_record {
     char magic[8];
     uint64_t generation;
     uint64_t at; /* of the index */
@@ -34,7 +33,7 @@ struct commit_record {
     uint32_t index_crc;
     uint32_t crc;
     char erases;
-} __attribute__((packed));
+};
 
 /** The CRC32 of zlib, PNG and Ethernet. */
 static inline uint32_t crc32_ieee(uint32_t crc, const void *bytes,

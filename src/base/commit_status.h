@@ -16,7 +16,6 @@
 #define CAPSTAN_BASE_COMMIT_STATUS_H
 
 #include <inttypes.h>
-#include <stdbool.h>
 #include <stdio.h>
 
 #include "base/own_xattrs.h"

@@ -11,7 +11,6 @@
 
 #include "base/inode.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define CRED_GROUPS_MAX 1024

@@ -8,7 +8,6 @@
 #ifndef CAPSTAN_BASE_DEVICE_H
 #define CAPSTAN_BASE_DEVICE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The label of a file system that `capstan format` has made. */

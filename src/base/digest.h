@@ -9,7 +9,6 @@
 #ifndef CAPSTAN_BASE_DIGEST_H
 #define CAPSTAN_BASE_DIGEST_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -28,8 +28,6 @@
 
 #include "base/erasure.h"
 
-#include <stdbool.h>
-
 #define EC_STRIPE_MAX (1u << 20)
 #define EC_FAILURE_MAX 200u /* with its NUL */
 #define EC_LAYOUT_MAX (5u + 14u * ERASURE_SLICES_MAX)

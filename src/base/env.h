@@ -10,7 +10,6 @@
 #ifndef CAPSTAN_BASE_ENV_H
 #define CAPSTAN_BASE_ENV_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

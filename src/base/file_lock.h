@@ -9,7 +9,6 @@
 #ifndef CAPSTAN_BASE_FILE_LOCK_H
 #define CAPSTAN_BASE_FILE_LOCK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* These values are part of the wire protocol. */

@@ -12,8 +12,8 @@
 #include <stddef.h>
 
 /** Append to a string, as by snprintf(3). @return text. */
-char *format_append(char *text, size_t room, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
+[[gnu::format(printf, 3, 4)]] char *format_append(char *text, size_t room,
+                                                  const char *format, ...);
 
 /** Append an item to a list, with ", " between. */
 void format_item(char *list, size_t room, const char *item);

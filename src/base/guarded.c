@@ -36,8 +36,8 @@ struct guard {
     uintptr_t end;
 };
 
-static _Thread_local struct guard *volatile guard
-    __attribute__((tls_model("initial-exec")));
+[[gnu::tls_model(
+    "initial-exec")]] static thread_local struct guard *volatile guard;
 
 /* Mappings that become zeros. One is free while its length is 0. */
 static struct {

@@ -14,7 +14,6 @@
 #ifndef CAPSTAN_BASE_GUARDED_H
 #define CAPSTAN_BASE_GUARDED_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #define GUARDED_HELD_MAX 256

@@ -10,7 +10,6 @@
 #ifndef CAPSTAN_BASE_INODE_H
 #define CAPSTAN_BASE_INODE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define NAME_LEN_MAX 255       /* bytes in one name */

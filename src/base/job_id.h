@@ -11,7 +11,6 @@
 #ifndef CAPSTAN_BASE_JOB_ID_H
 #define CAPSTAN_BASE_JOB_ID_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Slurm's MaxJobId is 0x03ff0000 by default, and a federation sets the top six bits. */

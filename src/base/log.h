@@ -13,8 +13,6 @@
 #ifndef CAPSTAN_BASE_LOG_H
 #define CAPSTAN_BASE_LOG_H
 
-#include <stdbool.h>
-
 enum log_level { LOG_LEVEL_ERROR, LOG_LEVEL_WARN, LOG_LEVEL_INFO, LOG_LEVEL_DEBUG };
 
 /** Is it the name of a level? */
@@ -36,8 +34,8 @@ bool log_enabled(enum log_level level);
 void log_as_service(void);
 
 /** Print one line when its level is enabled. errno is left as it was. */
-void log_line(enum log_level level, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
+[[gnu::format(printf, 2, 3)]] void log_line(enum log_level level,
+                                            const char *format, ...);
 
 #define log_error(...) log_line(LOG_LEVEL_ERROR, __VA_ARGS__)
 #define log_warn(...) log_line(LOG_LEVEL_WARN, __VA_ARGS__)

@@ -12,7 +12,6 @@
 #ifndef CAPSTAN_BASE_MEMBERS_H
 #define CAPSTAN_BASE_MEMBERS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -9,7 +9,6 @@
 #define CAPSTAN_BASE_MOUNTINFO_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdio.h>
 
 /* What a Capstan mount is called there, and how its source begins: the name of

@@ -16,7 +16,6 @@
 #ifndef CAPSTAN_BASE_MULTIFILE_H
 #define CAPSTAN_BASE_MULTIFILE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

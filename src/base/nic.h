@@ -10,7 +10,6 @@
 #ifndef CAPSTAN_BASE_NIC_H
 #define CAPSTAN_BASE_NIC_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define NICS_MAX 64     /* interfaces of a host */

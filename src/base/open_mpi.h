@@ -11,7 +11,6 @@
 #define CAPSTAN_BASE_OPEN_MPI_H
 
 #include <dlfcn.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 /** True if Open MPI is loaded. The caller's library must link the MPI. */

@@ -9,7 +9,6 @@
 
 #include <endian.h>
 #include <errno.h>
-#include <stdbool.h>
 #include <string.h>
 
 #define FLAGS_ALL (2u * ORIGIN_IS_UNREAD - 1)

@@ -13,7 +13,6 @@
 #ifndef CAPSTAN_BASE_OWN_CLUSTER_H
 #define CAPSTAN_BASE_OWN_CLUSTER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /** The number of the Slurm job that this process belongs to, as text, or NULL.

@@ -21,8 +21,6 @@
 
 #include "base/placement.h"
 
-#include <stdbool.h>
-
 #define PART_CHILDREN 8u
 #define PART_DEPTH_MAX 4u
 

@@ -11,7 +11,6 @@
 #ifndef CAPSTAN_BASE_PROCESS_H
 #define CAPSTAN_BASE_PROCESS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

@@ -62,7 +62,7 @@ bool rdma_is_card(const char *provider)
 }
 
 /* Read the first line of a file, or "". */
-__attribute__((format(printf, 2, 3))) static const char *
+[[gnu::format(printf, 2, 3)]] static const char *
 read_line(char line[LINE_BYTES], const char *format, ...)
 {
     char path[PATH_BYTES];
@@ -219,7 +219,7 @@ unsigned rdma_list_ports(struct rdma_port ports[RDMA_PORTS_MAX])
 }
 
 /* Fill in a fault and its remedy. @return false. */
-__attribute__((format(printf, 3, 4))) static bool
+[[gnu::format(printf, 3, 4)]] static bool
 fail(struct rdma_fault *fault, const char *remedy, const char *format, ...)
 {
     va_list args;

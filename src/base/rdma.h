@@ -11,7 +11,6 @@
 #ifndef CAPSTAN_BASE_RDMA_H
 #define CAPSTAN_BASE_RDMA_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define RDMA_PROVIDER "verbs;ofi_rxm"

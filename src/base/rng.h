@@ -9,7 +9,6 @@
 #ifndef CAPSTAN_BASE_RNG_H
 #define CAPSTAN_BASE_RNG_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/random.h>
 

@@ -12,8 +12,6 @@
 #ifndef CAPSTAN_SPIN_H
 #define CAPSTAN_SPIN_H
 
-#include <stdbool.h>
-
 #define SPIN_TRUST_MAX 8u
 #define SPIN_TRY_EVERY 32u /* waits, of which one tries a spin */
 

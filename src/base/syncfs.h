@@ -10,8 +10,6 @@
 #ifndef CAPSTAN_BASE_SYNCFS_H
 #define CAPSTAN_BASE_SYNCFS_H
 
-#include <stdbool.h>
-
 /** True if syncfs(2) makes this file system durable and reports its errors:
  *  ext4, XFS or Btrfs, from Linux 5.8 on. */
 bool syncfs_is_reliable(int fd);

@@ -17,12 +17,12 @@
 ssize_t textfile_read(const char *path, char *text, size_t room);
 
 /** As fscanf(3). @return the number of fields, which is 0 for an empty file. */
-int textfile_scan(const char *path, const char *format, ...)
-    __attribute__((format(scanf, 2, 3)));
+[[gnu::format(scanf, 2, 3)]] int textfile_scan(const char *path,
+                                               const char *format, ...);
 
 /** Create or overwrite a file, as by fprintf(3). It is not synced. */
-int textfile_print(const char *path, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
+[[gnu::format(printf, 2, 3)]] int textfile_print(const char *path,
+                                                 const char *format, ...);
 
 /** Read up to EOF, and add a NUL. @param text_out  freed by the caller.
  *  @return the length; -EFBIG for more than `length_max`. */

@@ -222,12 +222,13 @@ int cli_enter(struct capstan_session *session);
 bool cli_is_ours(const struct capstan_session *session);
 
 /** Keep the text of a failure: "<what>: <cause of rc>". @return rc. */
-int cli_fail(struct capstan_session *session, int rc, const char *what, ...)
-    __attribute__((format(printf, 3, 4)));
+[[gnu::format(printf, 3, 4)]] int cli_fail(struct capstan_session *session,
+                                           int rc, const char *what, ...);
 
 /** As cli_fail(), with the words a server added; "" if it added none. */
-int cli_fail_said(struct capstan_session *session, int rc, const char *said,
-                  const char *what, ...) __attribute__((format(printf, 4, 5)));
+[[gnu::format(printf, 4, 5)]] int cli_fail_said(struct capstan_session *session,
+                                                int rc, const char *said,
+                                                const char *what, ...);
 
 /** rpc_call_start(), and see to it that nobody sleeps before it is on its way:
  *  calls start between rpc_poll() and net_wait(). */

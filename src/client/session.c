@@ -41,7 +41,7 @@
 
 #define NODES_MAX 8 /* that the choice of our address looks at */
 
-static __thread char open_error[CLUSTER_TEXT_MAX + CAPSTAN_ERROR_TEXT_MAX];
+static thread_local char open_error[CLUSTER_TEXT_MAX + CAPSTAN_ERROR_TEXT_MAX];
 
 /* The first few nodes of the cluster, each once if they are neighbours. */
 static unsigned list_nodes(const struct cluster *cluster,

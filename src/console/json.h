@@ -10,7 +10,6 @@
 #ifndef CAPSTAN_CONSOLE_JSON_H
 #define CAPSTAN_CONSOLE_JSON_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 

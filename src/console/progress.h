@@ -10,7 +10,6 @@
 #define CAPSTAN_CONSOLE_PROGRESS_H
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct progress {

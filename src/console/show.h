@@ -9,8 +9,6 @@
 #ifndef CAPSTAN_CONSOLE_SHOW_H
 #define CAPSTAN_CONSOLE_SHOW_H
 
-#include <stdbool.h>
-
 #include <capstan/namespace.h>
 
 #include "console/json.h"

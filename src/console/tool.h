@@ -12,7 +12,6 @@
 #define CAPSTAN_CONSOLE_TOOL_H
 
 #include <errno.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 
@@ -52,8 +51,8 @@ struct tool_place {
                  "timeout of each request")
 
 /** Print "capstan: object: cause". */
-void tool_error(const char *object, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
+[[gnu::format(printf, 2, 3)]] void tool_error(const char *object,
+                                              const char *format, ...);
 
 /** Call tool_error(), and evaluate to -1, TOOL_FAILED or TOOL_USAGE. */
 #define tool_fail(...) (tool_error(__VA_ARGS__), -1)
@@ -82,7 +81,7 @@ int tool_session_open(const struct tool_place *place,
 struct capstan_session *tool_session_or_exit(const struct tool_place *place);
 
 /** Exit; with TOOL_FAILED if standard output did not reach its file. */
-_Noreturn void tool_exit(int status);
+[[noreturn]] void tool_exit(int status);
 
 /** Name the cluster file that a place stands for, for display.
  *  @param path  PATH_MAX bytes. */
@@ -113,7 +112,7 @@ uint64_t tool_now_ns(void);
 
 /** Print to PATH_MAX bytes; what is too long is cut, and then does not exist.
  */
-void tool_path(char *path, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
+[[gnu::format(printf, 2, 3)]] void tool_path(char *path, const char *format,
+                                             ...);
 
 #endif

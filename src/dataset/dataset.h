@@ -16,7 +16,6 @@
 #define CAPSTAN_DATASET_DATASET_H
 
 #include <pthread.h>
-#include <stdbool.h>
 
 #include "loader/format/index.h"
 #include "dataset/place.h"

@@ -8,7 +8,6 @@
 #ifndef CAPSTAN_DATASET_FILETYPE_H
 #define CAPSTAN_DATASET_FILETYPE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* A sample of several files has the greatest of their types. */

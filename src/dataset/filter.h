@@ -11,7 +11,6 @@
 #ifndef CAPSTAN_DATASET_FILTER_H
 #define CAPSTAN_DATASET_FILTER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

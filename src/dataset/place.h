@@ -11,7 +11,6 @@
 #ifndef CAPSTAN_DATASET_PLACE_H
 #define CAPSTAN_DATASET_PLACE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "loader/format/window.h"

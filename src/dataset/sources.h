@@ -9,7 +9,6 @@
 #ifndef CAPSTAN_DATASET_SOURCES_H
 #define CAPSTAN_DATASET_SOURCES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -58,7 +58,6 @@
 #include "base/members.h"
 #include "base/placement.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

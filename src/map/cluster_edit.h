@@ -19,7 +19,7 @@
 
 #define ENTRY_TEXT_MAX 4200 /* of a directory */
 
-static inline int __attribute__((format(printf, 2, 3)))
+[[gnu::format(printf, 2, 3)]] static inline int
 refuse(struct cluster_editor *editor, const char *format, ...)
 {
     va_list args;

@@ -11,7 +11,6 @@
 #ifndef CAPSTAN_MAP_CLUSTER_RAW_H
 #define CAPSTAN_MAP_CLUSTER_RAW_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -243,8 +242,8 @@ int cluster_truth(const struct cluster_source *source, const char *path,
  * @param path  e.g. "servers[1].targets[0].id"; "" for the file as a whole.
  * @return -EINVAL, always.
  */
-int cluster_refuse(const struct cluster_source *source, const char *path,
-                   const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
+[[gnu::format(printf, 3, 4)]] int
+cluster_refuse(const struct cluster_source *source, const char *path,
+               const char *format, ...);
 
 #endif

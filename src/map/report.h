@@ -15,7 +15,6 @@
 #ifndef CAPSTAN_MAP_REPORT_H
 #define CAPSTAN_MAP_REPORT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 

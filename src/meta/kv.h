@@ -22,7 +22,6 @@
 #define CAPSTAN_META_KV_H
 
 #include <errno.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>

@@ -15,7 +15,6 @@
 
 #include "base/hash.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 #define KV_CACHE_SLOTS_MIN 1024u

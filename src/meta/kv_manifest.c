@@ -56,7 +56,7 @@ static bool check_block(const uint8_t *block, size_t len, uint64_t wanted)
 
 bool kv_manifest_is_whole(const char *path, uint64_t bytes)
 {
-    static _Thread_local uint8_t block[BLOCK];
+    static thread_local uint8_t block[BLOCK];
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     bool is_whole = fd >= 0;
     ssize_t n;

@@ -12,7 +12,6 @@
 #ifndef CAPSTAN_META_KV_MANIFEST_H
 #define CAPSTAN_META_KV_MANIFEST_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /** @return whether every record that begins in the first `bytes` of the file

@@ -21,7 +21,6 @@
 #ifndef CAPSTAN_META_KV_MARK_H
 #define CAPSTAN_META_KV_MARK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct kv_mark {

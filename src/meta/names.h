@@ -31,7 +31,6 @@
 #include "base/origin.h"
 #include "meta/kv.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

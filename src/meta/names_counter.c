@@ -20,6 +20,7 @@
 
 #include <endian.h>
 #include <errno.h>
+#include <stdckdint.h>
 #include <string.h>
 
 #define SWEEP_AT_ONCE 64
@@ -145,7 +146,7 @@ int names_counter_step(struct names *names,
 
     if (rc != 0)
         return rc;
-    if (!step->is_set && __builtin_add_overflow(before, step->value, &after))
+    if (!step->is_set && ckd_add(&after, before, step->value))
         return -EFBIG;
     if (after < 0)
         return -EINVAL;

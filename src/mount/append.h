@@ -16,7 +16,6 @@
 #define CAPSTAN_MOUNT_APPEND_H
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -37,7 +37,7 @@ static void set_groups(void *ctx)
 static void set_cred(fuse_req_t req, struct capstan_session *session,
                      bool is_checked)
 {
-    static __thread struct fuse_ctx caller;
+    static thread_local struct fuse_ctx caller;
 
     caller = *fuse_req_ctx(req);
     capstan_session_set_cred(session,

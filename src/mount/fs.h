@@ -19,7 +19,6 @@
 #define CAPSTAN_MOUNT_FS_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/stat.h>
 

@@ -16,7 +16,6 @@
 #ifndef CAPSTAN_MOUNT_IN_FLIGHT_H
 #define CAPSTAN_MOUNT_IN_FLIGHT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

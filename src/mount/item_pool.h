@@ -10,7 +10,6 @@
 #ifndef CAPSTAN_MOUNT_ITEM_POOL_H
 #define CAPSTAN_MOUNT_ITEM_POOL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

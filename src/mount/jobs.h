@@ -8,7 +8,6 @@
 #ifndef CAPSTAN_MOUNT_JOBS_H
 #define CAPSTAN_MOUNT_JOBS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -19,7 +19,6 @@
 #define CAPSTAN_MOUNT_KEEP_H
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

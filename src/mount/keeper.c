@@ -106,8 +106,8 @@ static void close_fd(int *fd)
     *fd = -1;
 }
 
-__attribute__((format(printf, 2, 3))) static void
-say(const struct keeper *keeper, const char *format, ...)
+[[gnu::format(printf, 2, 3)]] static void say(const struct keeper *keeper,
+                                              const char *format, ...)
 {
     const struct mount_options *given = keeper->given;
     char text[512];

@@ -22,7 +22,6 @@
 #ifndef CAPSTAN_MOUNT_NODES_H
 #define CAPSTAN_MOUNT_NODES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -46,7 +46,7 @@ struct job {
     uint64_t ticket;         /* of JOB_WRITTEN */
 };
 
-static _Thread_local struct parked *resumed; /* whose sequel this thread runs */
+static thread_local struct parked *resumed; /* whose sequel this thread runs */
 
 /* Run the sequels of a list. The lock is held, but not meanwhile. */
 static void resume(struct fuse_fs *fs, struct parked *list, int rc)

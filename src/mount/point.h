@@ -12,7 +12,6 @@
 #define CAPSTAN_MOUNT_POINT_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 enum point_state {

@@ -12,7 +12,6 @@
 #ifndef CAPSTAN_MOUNT_PROCS_H
 #define CAPSTAN_MOUNT_PROCS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

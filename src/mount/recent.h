@@ -17,7 +17,6 @@
 #define CAPSTAN_MOUNT_RECENT_H
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -58,7 +58,7 @@ struct state_head {
     _Atomic uint32_t crash;     /* the signal of its own fault; or 0 */
     uint32_t is_mmap_direct;
     _Atomic uint32_t init_len;
-    _Alignas(8) char init[STATE_INIT_BYTES]; /* the kernel's first request */
+    alignas(8) char init[STATE_INIT_BYTES]; /* the kernel's first request */
     _Atomic uint64_t used[PARTS];
     /* Robust: the keeper gets them when these threads are dead. */
     pthread_mutex_t main_alive, workers_alive[WORKERS_MAX];
@@ -71,7 +71,7 @@ struct request_slot {
         crashed_unique; /* this request was under way in `crashes` crashes */
     uint64_t crashes;
     struct capstan_journal journal;
-    _Alignas(8) char request[SLOT_BYTES]; /* its header's len is 0: none */
+    alignas(8) char request[SLOT_BYTES]; /* its header's len is 0: none */
 };
 
 /* A request that is answered after its worker has gone on. */

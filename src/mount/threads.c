@@ -85,7 +85,7 @@ struct thread_pool {
     struct member members[WORKERS_MAX];
 };
 
-static __thread struct worker *self;
+static thread_local struct worker *self;
 
 struct worker *worker_self(void)
 {

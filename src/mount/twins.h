@@ -33,7 +33,6 @@
 #include "mount/notify.h"
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 #include <capstan/file.h>

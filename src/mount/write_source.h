@@ -15,7 +15,6 @@
 #ifndef CAPSTAN_MOUNT_WRITE_SOURCE_H
 #define CAPSTAN_MOUNT_WRITE_SOURCE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

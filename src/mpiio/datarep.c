@@ -14,6 +14,7 @@
 
 #include "base/mem.h"
 
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -137,7 +138,7 @@ static int rebuild(const struct face_rep *rep,
     size_t nmade = 0;
 
     for (size_t i = 0; rc == 0 && i < parts->ncounts; i++)
-        if (__builtin_add_overflow(parts->numbers[i], 0, &ints[i]))
+        if (ckd_add(&ints[i], parts->numbers[i], 0))
             rc = -FACE_CONVERSION;
     while (rc == 0 && nmade < parts->ntypes) {
         rc = make_file_type(rep, parts->types[nmade], &types[nmade]);

@@ -77,8 +77,7 @@ static void fill(struct datatype_parts *parts, MPI_Datatype type,
     MPI_Aint *wide = parts->numbers + before;
 
 #if MPI_VERSION >= 4
-    _Static_assert(sizeof(MPI_Count) == sizeof(MPI_Aint),
-                   "they share an array");
+    static_assert(sizeof(MPI_Count) == sizeof(MPI_Aint), "they share an array");
     PMPI_Type_get_contents_c(type, e->nints, e->naddrs, e->nlarge, e->ntypes,
                              ints, wide, (MPI_Count *)wide, parts->types);
 #else

@@ -33,7 +33,7 @@
 
 #define FACE_CODES_PER_CLASS 8 /* error texts of a class that live at a time */
 #define FACE_BEHIND_BATCHES 4u
-#define FACE_EXPORT __attribute__((visibility("default")))
+#define FACE_EXPORT [[gnu::visibility("default")]]
 
 /* Causes that errno has no word for; error_class.c maps them. */
 enum {
@@ -217,8 +217,8 @@ int face_code(const struct adio_error *error);
 
 /** Fill an error whose sentence is the whole of it: a FACE_ code has no text.
  */
-void face_refuse(struct adio_error *error, int code, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
+[[gnu::format(printf, 3, 4)]] void
+face_refuse(struct adio_error *error, int code, const char *format, ...);
 
 /** Copy the text of a code that face_code() made. @return false: it made none
  *  such. */
@@ -277,7 +277,7 @@ void face_failure_take(struct face_file *face, struct adio_error *error_out);
 void face_failure_told(struct face_file *face, int code);
 
 /** End the process with a failure: data are lost, and no call can return that. */
-void face_fail_process(void) __attribute__((noreturn));
+[[noreturn]] void face_fail_process(void);
 
 /** Part the failures from a file that is being closed. */
 void face_failures_detach(struct face_file *face);

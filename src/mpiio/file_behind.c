@@ -69,7 +69,7 @@ static unsigned nbatches; /* of the process */
 static uint64_t nopened;  /* batches so far */
 static bool is_exiting;
 static bool is_used; /* some write was deferred; atomic */
-static _Thread_local bool is_holding;
+static thread_local bool is_holding;
 
 static void keep_error(struct face_file *face, const struct adio_error *error)
 {

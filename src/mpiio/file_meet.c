@@ -117,8 +117,8 @@ static void name_other(MPI_Comm comm, int rank, const char *path,
  * Abort the job, and name a rank that does not use Capstan. All ranks that do
  * use it call this.
  */
-static void __attribute__((noreturn)) give_up(MPI_Comm comm, const char *path,
-                                              enum face_way way)
+[[noreturn]] static void give_up(MPI_Comm comm, const char *path,
+                                 enum face_way way)
 {
     uint64_t wait_ms = env_number(ENV_TIMEOUT_MS, 2 * HEAR_MS) / 2;
     int size, rank, before;

@@ -13,6 +13,8 @@
  */
 #include "face.h"
 
+#include <stdckdint.h>
+
 int face_check_sequential(const struct adio_file *adio, const char *what,
                           struct adio_error *error)
 {
@@ -116,8 +118,7 @@ int face_seek_to(struct adio_file *adio, MPI_Offset current, int whence,
         face_refuse(error, -FACE_ARG, "%s: seek: whence is %d", adio->display,
                     whence);
     if (error->code == 0 &&
-        (__builtin_add_overflow(from, *offset_inout, offset_inout) ||
-         *offset_inout < 0))
+        (ckd_add(offset_inout, from, *offset_inout) || *offset_inout < 0))
         face_refuse(error, -FACE_ARG, "%s: seek to before the start",
                     adio->display);
     return error->code;

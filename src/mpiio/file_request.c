@@ -73,7 +73,7 @@ static unsigned nopen;             /* calls whose requests are not complete; ato
 
 /* Whether the thread may call MPI. Changed under pending_lock. */
 static enum { THREAD_UNASKED, THREAD_ALLOWED, THREAD_FORBIDDEN } thread_level;
-static _Thread_local bool is_background;
+static thread_local bool is_background;
 
 /* One step. Under the file's lock. @return true when it is over. */
 static bool advance(struct face_pending *pending)

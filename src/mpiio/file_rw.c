@@ -25,6 +25,7 @@
 #include "adio/common/atomic.h"
 #include "adio/common/independent.h"
 
+#include <stdckdint.h>
 #include <stdlib.h>
 
 #define LIST_ROOM_KEPT 4096 /* runs a file keeps memory for between calls */
@@ -144,7 +145,7 @@ int face_rw_prepare(struct face_file *face, const struct face_rw *rw,
     start = find_start(face, rw, bytes, error);
     if (error->code != 0)
         return error->code;
-    if (__builtin_mul_overflow((uint64_t)start, adio->view->etype_size, &at))
+    if (ckd_mul(&at, (uint64_t)start, adio->view->etype_size))
         rc = -EOVERFLOW;
     else if (stage->memory != NULL)
         rc = view_runs(adio->view, at, stage->memory, face->byte, bytes, list);

@@ -18,6 +18,8 @@
 
 #include "adio/common/pointer.h"
 
+#include <stdckdint.h>
+
 /* What the last rank tells: where the access of rank 0 begins, or why not. */
 struct base {
     int64_t at;
@@ -36,7 +38,7 @@ static void take_in_order(struct adio_file *adio, int64_t size,
     if (adio->rank == 0)
         before[0] = before[1] = 0;
     if (adio->rank == last && before[1] + mine[1] == 0) {
-        if (__builtin_add_overflow(before[0], mine[0], &sum))
+        if (ckd_add(&sum, before[0], mine[0]))
             adio_error_set(&base.error, -EFBIG, "%s: ordered access",
                            adio->display);
         else

@@ -17,6 +17,7 @@
 #include "adio/gpu/gpu.h"
 #include "base/mem.h"
 
+#include <stdckdint.h>
 #include <stdlib.h>
 
 int face_rw_bytes(const struct face_file *face, const struct face_rw *rw,
@@ -30,7 +31,7 @@ int face_rw_bytes(const struct face_file *face, const struct face_rw *rw,
     if (rc != 0)
         face_refuse(error, rc, "%s: datatype in \"%s\"", face->adio->display,
                     face->rep->name);
-    else if (__builtin_mul_overflow(datatype_size(form), rw->count, bytes_out))
+    else if (ckd_mul(bytes_out, datatype_size(form), rw->count))
         face_refuse(error, -FACE_COUNT, "%s: count %lld: too many bytes",
                     face->adio->display, (long long)rw->count);
     if (rc == 0 && face->rep != NULL)

@@ -34,7 +34,6 @@
 #include "base/clock.h"
 #include "base/nic.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

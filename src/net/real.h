@@ -35,8 +35,8 @@ static inline bool net_is_server(const struct net_config *config)
 }
 
 /** Say why an endpoint cannot be opened: in config->why, else in the log. */
-void net_explain(const struct net_config *config, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
+[[gnu::format(printf, 2, 3)]] void net_explain(const struct net_config *config,
+                                               const char *format, ...);
 
 #define NET_NO_SLINGSHOT                                                       \
     "provider cxi: this process has no Slingshot network. Slurm gives one to " \

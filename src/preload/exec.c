@@ -181,7 +181,7 @@ PX_EXPORT int posix_spawnp(pid_t *pid, const char *file,
 
 #if defined(__x86_64__)
 #define HANDS_ON(name)                                                         \
-    __attribute__((used)) void (*px_before_##name(void))(void)                 \
+    [[gnu::used]] void (*px_before_##name(void))(void)                         \
     {                                                                          \
         px_fds_share();                                                        \
         return px_real()->name;                                                \

@@ -32,6 +32,7 @@
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -322,7 +323,7 @@ long px_fd_seek(int fd, struct px_open *open, off_t offset, int whence)
         pthread_mutex_lock(&table.lock);
         is_here = open->is_blank;
         if (is_here && whence == SEEK_CUR &&
-            __builtin_add_overflow(offset, open->offset, &offset))
+            ckd_add(&offset, offset, open->offset))
             offset = -1;
         if (is_here && offset >= 0)
             open->offset = offset;

@@ -384,7 +384,7 @@ static long read_one(int fd, struct px_open *open, const struct iovec *iov, off_
 }
 
 /* A signal handler must not wait for an offset_lock of its own thread. */
-static __thread bool has_offset_lock __attribute__((tls_model("initial-exec")));
+[[gnu::tls_model("initial-exec")]] static thread_local bool has_offset_lock;
 
 static long transfer(int fd, struct px_open *open, const struct iovec *iov,
                      int count, off_t at, bool is_write)

@@ -32,7 +32,6 @@
 #include <linux/aio_abi.h>
 #include <pthread.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>
@@ -43,7 +42,7 @@
 #include <capstan/session.h>
 #include <capstan/unsynced.h>
 
-#define PX_EXPORT __attribute__((visibility("default")))
+#define PX_EXPORT [[gnu::visibility("default")]]
 #define PX_FDS_MAX 65536    /* descriptors that can be ours */
 #define PX_IO_MAX (1 << 30) /* bytes of one read or write; more is short */
 

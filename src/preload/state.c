@@ -41,7 +41,7 @@ static struct {
 /* A child inherits its parent's. */
 static struct capstan_unsynced_names unsynced_names;
 
-static __thread bool is_inside __attribute__((tls_model("initial-exec")));
+[[gnu::tls_model("initial-exec")]] static thread_local bool is_inside;
 
 bool px_is_inside(void)
 {
@@ -252,7 +252,7 @@ static void in_child(void)
     is_inside = false;
 }
 
-static void __attribute__((constructor)) start(void)
+[[gnu::constructor]] static void start(void)
 {
     mode_t mask;
 
@@ -279,7 +279,7 @@ static void sync_names(void)
 }
 
 /* exit(3) closes files, and a close makes what was written durable. */
-static void __attribute__((destructor)) end(void)
+[[gnu::destructor]] static void end(void)
 {
     if (state.session == NULL || state.pid != getpid() || is_inside)
         return;

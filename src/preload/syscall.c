@@ -75,7 +75,7 @@ static long dispatch(long number, const long args[ARGS])
     case SYS_execve:
     case SYS_execveat:
         px_fds_share();
-        /* fall through */
+        [[fallthrough]];
     default:
         return px_real()->syscall(number, args[0], args[1], args[2], args[3],
                                   args[4], args[5]);

@@ -10,7 +10,6 @@
 #ifndef CAPSTAN_PROTO_COUNTERS_H
 #define CAPSTAN_PROTO_COUNTERS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* How long requests took, from their arrival to their answer: each is counted

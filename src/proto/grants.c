@@ -105,7 +105,7 @@ bool grant_read_wrap(unsigned opcode, const union proto_req *req,
     switch (opcode) {
     case PROTO_OP_lookup_leased:
         read->lease_ms = req->lookup_leased.lease_ms;
-        /* fall through */
+        [[fallthrough]];
     case PROTO_OP_lookup:
         read->name = req->lookup.text;
         return req->lookup.want == 0;

@@ -20,7 +20,6 @@
 #include "proto/features.h"
 #include "proto/msgs.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

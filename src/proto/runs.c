@@ -19,6 +19,8 @@
 #include "proto/inode_wire.h"
 #include "proto/wire.h"
 
+#include <stdckdint.h>
+
 enum { KIND_VECTOR = 1, KIND_LENGTH = 2, KIND_MEMORY = 4 };
 
 #define REACH_MAX (1ull << 62) /* no offset, length or product beyond */
@@ -69,8 +71,8 @@ static bool is_within_reach(uint64_t at, uint64_t count, uint64_t stride,
     if (at > REACH_MAX || length > REACH_MAX || count > REACH_MAX ||
         stride > REACH_MAX)
         return false;
-    return !__builtin_mul_overflow(count - 1, stride, &reach) &&
-           reach <= REACH_MAX && at + reach + length <= REACH_MAX;
+    return !ckd_mul(&reach, count - 1, stride) && reach <= REACH_MAX &&
+           at + reach + length <= REACH_MAX;
 }
 
 /* Memory offsets stay at or above 0, strides may be negative. */
@@ -85,8 +87,7 @@ static bool is_sane(const struct run *run)
         !is_within_reach(0, run->count, magnitude, run->length) ||
         run->mem > REACH_MAX)
         return false;
-    if (__builtin_mul_overflow(run->count, run->length, &bytes) ||
-        bytes > REACH_MAX)
+    if (ckd_mul(&bytes, run->count, run->length) || bytes > REACH_MAX)
         return false;
     return run->mem_stride >= 0 || run->mem >= (run->count - 1) * magnitude;
 }

@@ -10,7 +10,6 @@
 #define CAPSTAN_PROTO_WIRE_H
 
 #include <endian.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>

@@ -35,7 +35,6 @@
 #include <inttypes.h>
 #include <pthread.h>
 #include <stdarg.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/eventfd.h>
@@ -81,8 +80,8 @@ struct attempt {
     bool is_last;
 };
 
-static int __attribute__((format(printf, 3, 4)))
-fail(struct attempt *attempt, int rc, const char *format, ...)
+[[gnu::format(printf, 3, 4)]] static int fail(struct attempt *attempt, int rc,
+                                              const char *format, ...)
 {
     char *text = attempt->op->text;
     va_list args;

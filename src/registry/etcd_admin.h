@@ -16,7 +16,6 @@
 
 #include "registry/etcd_json.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /**

@@ -13,7 +13,6 @@
 
 #include "registry/http.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

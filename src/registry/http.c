@@ -12,7 +12,6 @@
 #include "registry/libcurl.h"
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>

@@ -35,7 +35,7 @@
     X(multi_info_read, curl_multi_info_read)
 
 struct libcurl {
-#define X(field, name) __typeof__(name) *field;
+#define X(field, name) typeof(name) *field;
     LIBCURL_FUNCTIONS(X)
 #undef X
 };

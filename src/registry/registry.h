@@ -25,7 +25,6 @@
 
 #include "base/clock.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -4,7 +4,6 @@
 #include "base/mem.h"
 #include "base/thread.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 #define NAP_NS NS_PER_MS

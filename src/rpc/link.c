@@ -30,6 +30,7 @@
 #include "base/log.h"
 
 #include <assert.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <utlist.h>
 
@@ -445,8 +446,7 @@ static void postpone_queued(const struct rpc_link *link, struct rpc_call *call)
     uint64_t deadline_ns;
 
     if (link->advanced_ns == 0 || call->is_prompt ||
-        __builtin_add_overflow(link->advanced_ns, call->patience_ns,
-                               &deadline_ns) ||
+        ckd_add(&deadline_ns, link->advanced_ns, call->patience_ns) ||
         deadline_ns <= call->deadline_ns)
         return;
     call->deadline_ns = deadline_ns;

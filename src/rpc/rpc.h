@@ -38,7 +38,6 @@
 
 #include <capstan/requests.h>
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -20,7 +20,6 @@
 #include "server/target_config.h"
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -28,7 +28,6 @@
 
 #include "meta/names_upkeep.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct cluster;

@@ -20,7 +20,6 @@
 #ifndef CAPSTAN_STORE_OBJ_H
 #define CAPSTAN_STORE_OBJ_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -58,7 +58,7 @@ static void make_access(struct access *access, enum shape shape,
     case SOME_EMPTY:
         if (rng_chance(&own, 50))
             return;
-        /* fall through */
+        [[fallthrough]];
     case ALIKE:
     case OVERLAPPING:
         access_random(access, &own, FILE_SPAN);

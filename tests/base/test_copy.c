@@ -20,7 +20,7 @@ static void check(void (*copy)(void *, const void *, size_t))
 {
     static const size_t lengths[] = {0,  1,   15,   63,   64,   65,
                                      96, 127, 4095, 4096, 4097, 2 * 4096 + 33};
-    static _Alignas(4096) char from[ROOM], to[ROOM];
+    static alignas(4096) char from[ROOM], to[ROOM];
 
     for (size_t i = 0; i < ROOM; i++)
         from[i] = (char)(i * 7 + i / 256);

@@ -14,7 +14,6 @@
 
 #include <ftw.h>
 #include <sched.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -19,7 +19,6 @@
 #include <capstan/namespace.h>
 #include <capstan/session.h>
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -57,8 +57,8 @@ static struct cost count(struct world *w)
 }
 
 /* Called for callgrind, which starts and ends at its borders. */
-__attribute__((noinline)) void costs_measured(struct world *w,
-                                              const struct operation *op);
+[[gnu::noinline]] void costs_measured(struct world *w,
+                                      const struct operation *op);
 
 void costs_measured(struct world *w, const struct operation *op)
 {

@@ -10,7 +10,6 @@
 #ifndef CAPSTAN_DOUBLES_PAIRS_MEM_H
 #define CAPSTAN_DOUBLES_PAIRS_MEM_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct pair {

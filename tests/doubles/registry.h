@@ -12,8 +12,6 @@
 
 #include "registry/registry.h"
 
-#include <stdbool.h>
-
 #define REGISTRY_MEMBERS_MAX 64
 
 struct registry_world;

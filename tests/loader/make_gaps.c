@@ -45,7 +45,7 @@ static const struct written {
     {"junk", CHUNKED | NEVER_FILLED, H5D_ALLOC_TIME_INCR, 0, {0}, {1, 3, 4}},
 };
 
-static void __attribute__((noreturn)) fail(const char *what)
+[[noreturn]] static void fail(const char *what)
 {
     fprintf(stderr, "make_gaps: %s\n", what);
     exit(1);

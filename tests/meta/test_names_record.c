@@ -7,8 +7,6 @@
 #include "base/rng.h"
 #include "tests/base/unit.h"
 
-#include <stdbool.h>
-
 static struct layout random_layout(struct rng *rng)
 {
     struct layout layout = {

@@ -24,7 +24,7 @@
 #define LATE_PAGE_US 600000
 
 /* With the linker's --wrap, calls from other files go to __wrap_NAME. */
-#define WRAP(name) __typeof__(name) __real_##name, __wrap_##name
+#define WRAP(name) typeof(name) __real_##name, __wrap_##name
 
 WRAP(flush_file);
 WRAP(twins_see_size);

@@ -133,8 +133,8 @@ void conf_where(const struct run *run);
 /* conformance_verdict.c */
 
 /** Note a fault of this rank; the first of a step stays. */
-void conf_fault(struct run *run, enum fault fault, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
+[[gnu::format(printf, 3, 4)]] void conf_fault(struct run *run, enum fault fault,
+                                              const char *format, ...);
 
 /** Look at a return code. @return true when the call succeeded. */
 bool conf_ok(struct run *run, int rc, const char *call);
@@ -147,8 +147,8 @@ bool conf_begun(struct run *run, int rc, const char *call);
 bool conf_agree(struct run *run);
 
 /** Add to what the step says it does. */
-void conf_tell(struct run *run, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
+[[gnu::format(printf, 2, 3)]] void conf_tell(struct run *run,
+                                             const char *format, ...);
 
 const char *conf_fault_word(enum fault fault);
 

@@ -9,7 +9,6 @@
 #ifndef CAPSTAN_TESTS_CONFORMANCE_IMAGE_H
 #define CAPSTAN_TESTS_CONFORMANCE_IMAGE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define IMAGE_PAGE 4096

@@ -17,7 +17,6 @@
 #include "base/rng.h"
 
 #include <mpi.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -106,7 +105,7 @@ int64_t type_elements(const struct ctype *type, int64_t bytes);
 void type_free(struct ctype **type_p);
 
 /** snprintf into fresh memory. */
-char *text_make(const char *format, ...) __attribute__((format(printf, 1, 2)));
+[[gnu::format(printf, 1, 2)]] char *text_make(const char *format, ...);
 
 /** Memory, zeroed; the program ends when there is none. */
 void *must_alloc(size_t size);

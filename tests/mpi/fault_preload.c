@@ -53,7 +53,7 @@ static size_t half(size_t n)
     return n > 1 ? n / 2 : n;
 }
 
-#define REAL(name) ((__typeof__(name) *)dlsym(RTLD_NEXT, #name))
+#define REAL(name) ((typeof(name) *)dlsym(RTLD_NEXT, #name))
 
 /* Fails by the armed errno, or ends the file, or leaves `how` FAULT_SHORT. */
 #define STRIKE(fd)                                                             \

@@ -25,7 +25,6 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <mpi.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

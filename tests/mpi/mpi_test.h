@@ -11,7 +11,6 @@
 #define CAPSTAN_TESTS_MPI_TEST_H
 
 #include <mpi.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 

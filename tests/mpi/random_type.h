@@ -13,7 +13,6 @@
 #include "base/rng.h"
 
 #include <mpi.h>
-#include <stdbool.h>
 
 /**
  * Make a committed type; the caller frees it.

@@ -27,7 +27,7 @@ enum {
 struct stand_in stand_in;
 static int context; /* its address is the only one */
 
-static _Thread_local int capture_mode;
+static thread_local int capture_mode;
 
 static bool is_device(uint64_t address)
 {
@@ -141,7 +141,7 @@ int cuMemcpy2DUnaligned_v2(const struct memcpy_2d *p)
 
 /* --- Streams, events and pinned memory, of both vendors --- */
 
-#define ALSO(name, as) __typeof__(as) name __attribute__((alias(#as)))
+#define ALSO(name, as) [[gnu::alias(#as)]] typeof(as) name
 
 struct stream {
     bool follows_default;

@@ -9,7 +9,6 @@
 #ifndef CAPSTAN_TESTS_GPU_STAND_IN_H
 #define CAPSTAN_TESTS_GPU_STAND_IN_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct stand_in {

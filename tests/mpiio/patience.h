@@ -12,7 +12,6 @@
 #include "../mpi/mpi_test.h"
 
 #include <glob.h>
-#include <stdbool.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
@@ -66,7 +65,7 @@ static inline void be_patient(time_t begun, const char *what)
 
 /** Wait until a buffer that is being read into has these bytes. MPI forbids the
  *  look, so ThreadSanitizer must not see it. */
-__attribute__((no_sanitize("thread"))) static inline void
+[[gnu::no_sanitize("thread")]] static inline void
 await_bytes(const volatile unsigned char *buffer, const unsigned char *wanted,
             size_t length)
 {

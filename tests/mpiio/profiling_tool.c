@@ -12,7 +12,7 @@
 #include <string.h>
 
 #ifdef LIKE_DARSHAN
-#define REAL(name) ((__typeof__(PMPI_##name) *)dlsym(RTLD_NEXT, "PMPI_" #name))
+#define REAL(name) ((typeof(PMPI_##name) *)dlsym(RTLD_NEXT, "PMPI_" #name))
 #else
 #define REAL(name) PMPI_##name
 #endif
@@ -69,8 +69,7 @@ int MPI_Finalize(void)
 }
 
 #ifdef LIKE_DARSHAN
-#define ALIAS(name)                                                            \
-    __typeof__(MPI_##name) PMPI_##name __attribute__((alias("MPI_" #name)));
+#define ALIAS(name) [[gnu::alias("MPI_" #name)]] typeof(MPI_##name) PMPI_##name;
 ALIAS(Init)
 ALIAS(File_open)
 ALIAS(File_write_at_all)

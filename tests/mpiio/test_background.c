@@ -79,12 +79,12 @@ static void mute_done(struct capstan_transfer *transfer, int rc, uint64_t bytes,
     true_done(transfer, 0, rc == 0 ? bytes : transfer->runs->length, text);
 }
 
-__attribute__((visibility("default"))) void
+[[gnu::visibility("default")]] void
 capstan_background_submit(struct capstan_background *background,
                           struct capstan_transfer *transfer)
 {
     static _Atomic unsigned count;
-    __typeof__(capstan_background_submit) *submit =
+    typeof(capstan_background_submit) *submit =
         dlsym(RTLD_NEXT, "capstan_background_submit");
     const char *plant = getenv("PLANT");
 

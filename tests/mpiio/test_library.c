@@ -274,8 +274,8 @@ static void test_looking_at_many_requests(void)
     OK(MPI_File_close(&file));
 }
 #else
-int MPI_Request_get_status_all(int, MPI_Request *, int *, MPI_Status *)
-    __attribute__((weak));
+[[gnu::weak]] int MPI_Request_get_status_all(int, MPI_Request *, int *,
+                                             MPI_Status *);
 
 /* A program that looks for the name, as mpi4py does, finds the library's. */
 static void test_looking_at_many_requests(void)

@@ -29,8 +29,8 @@
 #define ROWS 512
 #define RANKS_MAX 7
 #define ROUNDS_MAX 200
-#define INTERPOSED __attribute__((visibility("default")))
-#define NEXT(name) ((__typeof__(name) *)dlsym(RTLD_NEXT, #name))
+#define INTERPOSED [[gnu::visibility("default")]]
+#define NEXT(name) ((typeof(name) *)dlsym(RTLD_NEXT, #name))
 
 struct mpi_test test;
 
@@ -47,7 +47,7 @@ static const char *planted = "";
 static char name[4200], aside[4300];
 static int version; /* the latest that has had the name */
 static bool is_named;
-static _Thread_local bool is_armed; /* the name is replaced within the open */
+static thread_local bool is_armed; /* the name is replaced within the open */
 
 static void write_aside(void)
 {

@@ -46,11 +46,11 @@ static const char *planted;
 static _Atomic bool is_losing;
 static _Atomic unsigned nsubmitted;
 
-__attribute__((visibility("default"))) void
+[[gnu::visibility("default")]] void
 capstan_background_submit(struct capstan_background *background,
                           struct capstan_transfer *transfer)
 {
-    __typeof__(capstan_background_submit) *submit =
+    typeof(capstan_background_submit) *submit =
         dlsym(RTLD_NEXT, "capstan_background_submit");
 
     nsubmitted++;

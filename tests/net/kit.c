@@ -17,8 +17,7 @@
 
 /* libfabric's tcp (1.17) forgets a message that nobody received. */
 const char *__lsan_default_suppressions(void);
-__attribute__((visibility("default"))) const char *
-__lsan_default_suppressions(void)
+[[gnu::visibility("default")]] const char *__lsan_default_suppressions(void)
 {
     return "leak:libfabric.so";
 }

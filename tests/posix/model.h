@@ -12,7 +12,6 @@
 
 #include <errno.h>
 #include <stdarg.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -57,8 +56,7 @@ static inline unsigned below(unsigned limit)
     return (unsigned)(next_random() % limit);
 }
 
-static inline void __attribute__((format(printf, 1, 2)))
-note(const char *format, ...)
+[[gnu::format(printf, 1, 2)]] static inline void note(const char *format, ...)
 {
     va_list args;
 
@@ -68,7 +66,7 @@ note(const char *format, ...)
     va_end(args);
 }
 
-static inline void __attribute__((noreturn)) fail(const char *what)
+[[noreturn]] static inline void fail(const char *what)
 {
     unsigned first = m.nhistory > HISTORY ? m.nhistory - HISTORY : 0;
 

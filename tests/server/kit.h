@@ -16,7 +16,6 @@
 #include "rpc/rpc.h"
 #include "server/target.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -13,7 +13,7 @@
 
 #define LIST_MAX 256
 
-__typeof__(ec_want) __real_ec_want, __wrap_ec_want;
+typeof(ec_want) __real_ec_want, __wrap_ec_want;
 
 struct sim_cluster sim;
 

@@ -26,8 +26,7 @@ struct ec_file {
 
 extern struct sim_cluster sim;
 
-void ec_fail(const char *format, ...)
-    __attribute__((format(printf, 1, 2), noreturn));
+[[gnu::format(printf, 1, 2), noreturn]] void ec_fail(const char *format, ...);
 
 /** Fail with the session's text unless rc is 0. */
 void ec_must(struct capstan_session *session, int rc, const char *what);

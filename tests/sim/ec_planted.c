@@ -9,7 +9,7 @@
 
 #include <inttypes.h>
 
-#define WRAP(name) __typeof__(name) __real_##name, __wrap_##name
+#define WRAP(name) typeof(name) __real_##name, __wrap_##name
 #define CLAIMS_MAX 4096
 #define PLANTED_NUMBER (1ull << 38) /* above those that homes issue here */
 

@@ -16,7 +16,6 @@
 #define CAPSTAN_TESTS_SIM_HISTORY_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define HISTORY_CLIENTS 4

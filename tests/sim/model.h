@@ -9,7 +9,6 @@
 #ifndef CAPSTAN_TESTS_SIM_MODEL_H
 #define CAPSTAN_TESTS_SIM_MODEL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

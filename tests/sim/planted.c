@@ -10,7 +10,7 @@
 #include "store/sums/sums.h"
 
 /* With the linker's --wrap, calls from other files go to __wrap_NAME. */
-#define WRAP(name) __typeof__(name) __real_##name, __wrap_##name
+#define WRAP(name) typeof(name) __real_##name, __wrap_##name
 
 WRAP(secondary_dispatch);
 WRAP(copies_may_answer);

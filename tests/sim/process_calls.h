@@ -20,7 +20,7 @@
 #include <sys/random.h>
 #include <unistd.h>
 
-#define HOSTED(name) extern __typeof__(name) hosted_##name
+#define HOSTED(name) extern typeof(name) hosted_##name
 
 HOSTED(clock_real);
 HOSTED(getrandom);

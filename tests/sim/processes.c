@@ -15,7 +15,7 @@ static struct fiber {
     struct process process;
     ucontext_t context;
     const struct net *net; /* news there end its wait; or NULL */
-    _Alignas(64) char stack[STACK_SIZE];
+    alignas(64) char stack[STACK_SIZE];
 } fibers[MACHINES_MAX], *current;
 
 static ucontext_t scheduler;

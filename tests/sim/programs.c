@@ -8,7 +8,7 @@
 
 #define STACK_SIZE ((size_t)256 << 10)
 
-__typeof__(net_sim_step) __real_net_sim_step, __wrap_net_sim_step;
+typeof(net_sim_step) __real_net_sim_step, __wrap_net_sim_step;
 
 static struct program {
     program_fn *run; /* NULL: it has ended */
@@ -16,7 +16,7 @@ static struct program {
     uint64_t until_ns; /* it waits so long, or for news */
     uint64_t stalled_ns;
     bool has_left_news; /* it sleeps, and does not look */
-    _Alignas(64) char stack[STACK_SIZE];
+    alignas(64) char stack[STACK_SIZE];
 } programs[SIM_CLIENTS_MAX], *current;
 
 static struct sim_cluster *world;

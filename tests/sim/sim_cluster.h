@@ -22,7 +22,6 @@
 #include "server/copies/record/record.h"
 #include "server/target.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define SIM_TARGETS_MAX 16

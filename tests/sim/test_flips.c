@@ -47,7 +47,7 @@ static struct {
 /* Planted mistakes. The linker puts them between the product's files. */
 static enum { SOUND, NO_RECHECK, NO_GATHER_RECHECK, DUPLICATES_RUN } mistake;
 
-#define WRAP(name) __typeof__(name) __real_##name, __wrap_##name
+#define WRAP(name) typeof(name) __real_##name, __wrap_##name
 WRAP(io_part_recheck);
 WRAP(gather_message_recheck);
 WRAP(proto_header_decode);

@@ -25,7 +25,7 @@
 #define CALL_NS (10 * NS_PER_SEC) /* the longest that is allowed */
 #define CROWD 2000u               /* operations of others on a busy disk */
 
-#define WRAP(name) __typeof__(name) __real_##name, __wrap_##name
+#define WRAP(name) typeof(name) __real_##name, __wrap_##name
 WRAP(give_way_poll);
 WRAP(give_way_if_isolated);
 

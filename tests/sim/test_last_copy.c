@@ -39,7 +39,7 @@
 #define ROUNDS 4
 #define TRIES 600 /* seconds, for whatever is waited for */
 #define HOUR_NS (3600 * (int64_t)NS_PER_SEC)
-#define WRAP(name) __typeof__(name) __real_##name, __wrap_##name
+#define WRAP(name) typeof(name) __real_##name, __wrap_##name
 
 /* The search for each begins at a seed near its first finding. */
 #define MISTAKES(X)                                                            \

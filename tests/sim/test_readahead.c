@@ -57,7 +57,7 @@ static enum fault {
 } fault;
 
 /* With the linker's --wrap, calls from other files go to __wrap_NAME. */
-#define WRAP(name) __typeof__(name) __real_##name, __wrap_##name
+#define WRAP(name) typeof(name) __real_##name, __wrap_##name
 
 WRAP(lease_is_out);
 WRAP(versions_drop);

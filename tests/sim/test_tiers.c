@@ -59,7 +59,7 @@ static struct file files[FILES];
 static bool is_ending, may_movers_end;
 static unsigned long nreads, nbytes, nfetches, nrefused, nfailed;
 
-static void __attribute__((format(printf, 2, 3), noreturn))
+[[gnu::format(printf, 2, 3), noreturn]] static void
 fail(int status, const char *format, ...)
 {
     va_list args;

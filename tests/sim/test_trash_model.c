@@ -60,8 +60,8 @@ static struct {
 static uint64_t first_seed = 1, nseeds;
 static unsigned nrestored, npurged, nexpired, ncuts;
 
-static __attribute__((format(printf, 2, 3))) void
-expect(bool holds, const char *format, ...)
+[[gnu::format(printf, 2, 3)]] static void expect(bool holds, const char *format,
+                                                 ...)
 {
     va_list args;
 

@@ -9,7 +9,7 @@
 #include <stdio.h>
 
 /* With the linker's --wrap, calls from other files go to __wrap_NAME. */
-#define WRAP(name) __typeof__(name) __real_##name, __wrap_##name
+#define WRAP(name) typeof(name) __real_##name, __wrap_##name
 
 WRAP(op_dispatch);
 WRAP(state_refusal);
@@ -212,7 +212,7 @@ void tier_faults_only(bool power, bool stalls)
 
 void tier_faults_start(struct sim_cluster *sim, bool is_verbose)
 {
-    faults = (__typeof__(faults)){.sim = sim, .is_verbose = is_verbose};
+    faults = (typeof(faults)){.sim = sim, .is_verbose = is_verbose};
     if (sim == NULL)
         return;
     cut_until_ns = 0;

@@ -5,7 +5,7 @@
 #include "meta/names_trash.h"
 #include "server/server.h"
 
-#define WRAP(name) __typeof__(name) __real_##name, __wrap_##name
+#define WRAP(name) typeof(name) __real_##name, __wrap_##name
 
 WRAP(op_list_columns);
 WRAP(op_loss_bound);

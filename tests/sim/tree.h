@@ -10,7 +10,6 @@
 #ifndef CAPSTAN_TESTS_SIM_TREE_H
 #define CAPSTAN_TESTS_SIM_TREE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -5,7 +5,6 @@
 #include "tests/base/unit.h"
 
 #include <fcntl.h>
-#include <stdbool.h>
 
 static bool is_open(int fd)
 {

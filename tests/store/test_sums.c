@@ -43,7 +43,7 @@ static void clean(struct obj_store *store)
 static void test_direct_and_cached_io_agree(void)
 {
     enum { SIZE = 16 * SUMS_BLOCK };
-    static _Alignas(4096) char bytes[SIZE], out[SIZE];
+    static alignas(4096) char bytes[SIZE], out[SIZE];
     struct obj_store *store = fixture_open();
     struct rng rng;
     uint64_t at, n;
@@ -131,7 +131,7 @@ static int64_t read_with_margins(struct obj_store *store, char *room,
 static void test_margins_take_the_rest_of_blocks_and_no_more(void)
 {
     enum { BLOCKS = 12, SIZE = BLOCKS * SUMS_BLOCK + 1000 };
-    static _Alignas(4096) char room[(BLOCKS + 4) * SUMS_BLOCK];
+    static alignas(4096) char room[(BLOCKS + 4) * SUMS_BLOCK];
     static char bytes[SIZE];
     struct obj_store *store = fixture_open();
     struct rng rng;

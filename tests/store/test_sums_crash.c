@@ -124,7 +124,7 @@ static void crash_cold_reads(struct obj_store *store, struct rng *rng,
                              unsigned i)
 {
     enum { IOS = 6, ROOM = (DISK_BYTES / 4096 + 2) * 4096 };
-    static _Alignas(4096) char memory[IOS][ROOM], wanted[IOS][ROOM];
+    static alignas(4096) char memory[IOS][ROOM], wanted[IOS][ROOM];
     struct victim *v = &victims[i];
     struct obj_io ios[IOS];
     uint64_t size = v->size;

@@ -14,7 +14,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -23,12 +22,12 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#define NEXT(name) ((__typeof__(&name))dlsym(RTLD_NEXT, #name))
+#define NEXT(name) ((typeof(&name))dlsym(RTLD_NEXT, #name))
 
 static bool is_sync;
 
 /* The other processes of `capstan run` inherit this library too. */
-__attribute__((constructor)) static void begin(int argc, char **argv)
+[[gnu::constructor]] static void begin(int argc, char **argv)
 {
     is_sync = argc > 1 && strcmp(argv[1], "sync") == 0;
 }

@@ -20,7 +20,7 @@
 
 static const char *path_of(const char *name)
 {
-    static _Thread_local char path[4096];
+    static thread_local char path[4096];
 
     snprintf(path, sizeof(path), "%s/%s", getenv("FAULTS"), name);
     return path;
@@ -52,7 +52,7 @@ int open(const char *path, int flags, ...)
     return fd;
 }
 
-int open64(const char *path, int flags, ...) __attribute__((alias("open")));
+[[gnu::alias("open")]] int open64(const char *path, int flags, ...);
 
 int fsync(int fd)
 {

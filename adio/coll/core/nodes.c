@@ -16,7 +16,6 @@
 #include "base/numa_pin.h"
 
 #include <errno.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <unistd.h>
 

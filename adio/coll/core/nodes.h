@@ -25,7 +25,6 @@
 #define CAPSTAN_ADIO_COLL_NODES_H
 
 #include <mpi.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define NODE_CANDIDATES 8

@@ -34,10 +34,10 @@
  * is (u + 1) * ranks (READ) or `moved` is step + 1 (WRITE).
  */
 struct ring_slot {
-    uint64_t copied; /* ranks that have copied, over all uses */
+    alignas(64) uint64_t copied; /* ranks that have copied, over all uses */
     uint64_t moved;  /* step + 1 that storage is done with */
     uint64_t bytes;  /* READ: of that step, before the file's end */
-} __attribute__((aligned(64)));
+};
 
 struct ring_control {
     uint64_t is_failed;
@@ -62,7 +62,7 @@ struct ring_shared {
 };
 
 struct ring_buffer {
-    char data[RING_SLOTS * RING_SLOT_BYTES] __attribute__((aligned(4096)));
+    alignas(4096) char data[RING_SLOTS * RING_SLOT_BYTES];
     uint64_t nholders; /* ranks that have yet to return it */
     uint64_t cut;      /* ranks publish the runs that begin below this offset */
     uint64_t nruns;    /* published, and not yet merged */

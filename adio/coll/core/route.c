@@ -7,7 +7,6 @@
  */
 #include "adio/coll/core/route.h"
 
-#include <stdbool.h>
 #include <stdlib.h>
 
 #define CHUNK_MIN (60u << 10) /* Open MPI sends it over TCP without asking */

@@ -12,8 +12,6 @@
 
 #include "base/run.h"
 
-#include <stdbool.h>
-
 /* Runs in order. Zero it to start; coll_list_fini() to end. */
 struct coll_list {
     struct run *runs;

@@ -11,7 +11,6 @@
 #define CAPSTAN_ADMIN_CHECK_CHECK_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -41,8 +40,8 @@ struct check {
 };
 
 /** Add a fault; if it is listed already, add the current host to it. */
-void check_add(struct check *check, const char *remedy, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
+[[gnu::format(printf, 3, 4)]] void
+check_add(struct check *check, const char *remedy, const char *format, ...);
 
 /** Check the cluster file, this host, and the servers' answers. */
 void check_here(struct check *check, uint32_t timeout_ms);

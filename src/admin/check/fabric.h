@@ -14,7 +14,6 @@
 #define CAPSTAN_ADMIN_CHECK_FABRIC_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define FABRIC_SECONDS                                                         \

@@ -42,8 +42,8 @@ struct client {
 };
 
 /* Set the test's result text, unless it is set already. @return rc. */
-__attribute__((format(printf, 3, 4))) static int
-say(struct client *client, int rc, const char *format, ...)
+[[gnu::format(printf, 3, 4)]] static int say(struct client *client, int rc,
+                                             const char *format, ...)
 {
     va_list args;
 

@@ -16,7 +16,6 @@
 #ifndef CAPSTAN_ADMIN_DEPLOY_AGENTS_H
 #define CAPSTAN_ADMIN_DEPLOY_AGENTS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <sys/types.h>

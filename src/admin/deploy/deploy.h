@@ -30,7 +30,6 @@
 #include "map/cluster.h"
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>

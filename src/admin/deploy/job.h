@@ -21,7 +21,6 @@
 #define CAPSTAN_ADMIN_DEPLOY_JOB_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <sys/types.h>

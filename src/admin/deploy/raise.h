@@ -8,8 +8,6 @@
 #ifndef CAPSTAN_ADMIN_DEPLOY_RAISE_H
 #define CAPSTAN_ADMIN_DEPLOY_RAISE_H
 
-#include <stdbool.h>
-
 #include <capstan/session.h>
 
 #include "map/cluster.h"

@@ -10,7 +10,6 @@
 #ifndef CAPSTAN_ADMIN_DEPLOY_RESTART_H
 #define CAPSTAN_ADMIN_DEPLOY_RESTART_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct restart {

@@ -9,7 +9,6 @@
 #ifndef CAPSTAN_ADMIN_DEPLOY_SLURM_H
 #define CAPSTAN_ADMIN_DEPLOY_SLURM_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -21,7 +21,6 @@
 #ifndef CAPSTAN_ADMIN_DEPLOY_STEP_H
 #define CAPSTAN_ADMIN_DEPLOY_STEP_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 #define STEP_TOKEN_LEN 32

@@ -115,7 +115,8 @@ static bool runs(pid_t task, uint64_t start_ticks)
     return process_status(task, &status) && status.start_ticks == start_ticks;
 }
 
-static _Noreturn void await_kill(int caller, pid_t task, uint64_t start_ticks)
+[[noreturn]] static void await_kill(int caller, pid_t task,
+                                    uint64_t start_ticks)
 {
     sigset_t all;
     char byte;

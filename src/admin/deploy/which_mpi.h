@@ -10,7 +10,6 @@
 #define CAPSTAN_ADMIN_DEPLOY_WHICH_MPI_H
 
 #include <limits.h>
-#include <stdbool.h>
 
 struct which_mpi {
     char library[PATH_MAX]; /* without symbolic links */

@@ -11,8 +11,6 @@
 #include <capstan/copies.h>
 #include <capstan/map.h>
 
-#include <stdbool.h>
-
 struct copy_status {
     uint16_t target;
     size_t count;

@@ -12,8 +12,6 @@
 
 #include <capstan/map.h>
 
-#include <stdbool.h>
-
 #include "auth/auth.h"
 #include "map/cluster.h"
 #include "registry/registry.h"

@@ -33,7 +33,7 @@
 #define PORT_SKIPS                                                             \
     16u /* after a copy that did not start: its port may be taken */
 
-static void __attribute__((format(printf, 3, 4)))
+[[gnu::format(printf, 3, 4)]] static void
 say(const struct moves *moves, const struct move *move, const char *format, ...)
 {
     va_list args;
@@ -49,8 +49,8 @@ say(const struct moves *moves, const struct move *move, const char *format, ...)
     fflush(stdout);
 }
 
-static void __attribute__((format(printf, 2, 3))) fail(struct move *move,
-                                                       const char *format, ...)
+[[gnu::format(printf, 2, 3)]] static void fail(struct move *move,
+                                               const char *format, ...)
 {
     char object[32], text[CAPSTAN_ERROR_TEXT_MAX];
     va_list args;
@@ -66,7 +66,7 @@ static void __attribute__((format(printf, 2, 3))) fail(struct move *move,
 /* Mark a move as waiting, and record the reason. Does not block.
  * @param is_silent  it waits for a peer that does not answer, and fails after
  * SILENT_NS. */
-static void __attribute__((format(printf, 3, 4)))
+[[gnu::format(printf, 3, 4)]] static void
 wait_for(struct move *move, bool is_silent, const char *format, ...)
 {
     va_list args;

@@ -16,8 +16,6 @@
 #ifndef CAPSTAN_ADMIN_PLACEMENT_ORDERS_H
 #define CAPSTAN_ADMIN_PLACEMENT_ORDERS_H
 
-#include <stdbool.h>
-
 #include <capstan/session.h>
 
 /* The options of a subcommand; NULL: not given. */

@@ -10,7 +10,6 @@
 #ifndef CAPSTAN_ADMIN_STATUS_COPIES_H
 #define CAPSTAN_ADMIN_STATUS_COPIES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -12,7 +12,6 @@
 #ifndef CAPSTAN_ADMIN_STATUS_HEALTH_H
 #define CAPSTAN_ADMIN_STATUS_HEALTH_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include <capstan/cluster.h>
@@ -64,9 +63,10 @@ int troubles_init(struct troubles *troubles, size_t ntargets);
 struct trouble *troubles_add(struct troubles *troubles, bool is_fault);
 
 /** Append a trouble with this remedy and a formatted text. */
-void troubles_report(struct troubles *troubles, bool is_fault,
-                     const char *remedy, const char *format, ...)
-    __attribute__((format(printf, 4, 5)));
+[[gnu::format(printf, 4, 5)]] void troubles_report(struct troubles *troubles,
+                                                   bool is_fault,
+                                                   const char *remedy,
+                                                   const char *format, ...);
 
 enum health health_of(const struct capstan_answer *answer);
 

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "admin/status/overview.h"
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

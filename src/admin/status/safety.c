@@ -82,8 +82,8 @@ const struct capstan_copy *safety_heir(const struct safety_stop *stop,
     return heir;
 }
 
-__attribute__((format(printf, 2, 3))) static void
-add_reason(struct safety *out, const char *format, ...)
+[[gnu::format(printf, 2, 3)]] static void add_reason(struct safety *out,
+                                                     const char *format, ...)
 {
     va_list args;
 

@@ -11,7 +11,6 @@
 #ifndef CAPSTAN_ADMIN_STATUS_SAFETY_H
 #define CAPSTAN_ADMIN_STATUS_SAFETY_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "admin/status/copies.h"

@@ -10,7 +10,6 @@
 #define CAPSTAN_AGENTS_JOB_PROGRAM_H
 
 #include <signal.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct program {

@@ -11,7 +11,6 @@
 #ifndef CAPSTAN_AGENTS_JOB_RANKS_H
 #define CAPSTAN_AGENTS_JOB_RANKS_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 /* The innermost comes first. */

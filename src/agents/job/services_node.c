@@ -64,7 +64,8 @@ static void say_ready(void)
     send(parent_fd, "", 1, MSG_NOSIGNAL);
 }
 
-static _Noreturn void be_mover(const struct services *services, unsigned index)
+[[noreturn]] static void be_mover(const struct services *services,
+                                  unsigned index)
 {
     struct mover_options options = {.place = services->place,
                                     .how.is_anonymous = services->is_anonymous,

@@ -78,7 +78,7 @@ struct worker {
 };
 
 /* The repository's callback has no argument. */
-static _Thread_local struct worker *this_worker;
+static thread_local struct worker *this_worker;
 
 void mover_log(const char *format, ...)
 {

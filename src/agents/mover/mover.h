@@ -57,6 +57,6 @@ int mover_options_check(const struct mover_options *options);
 int mover_run(const struct mover_options *options);
 
 /** Print a line with the time on stderr. */
-void mover_log(const char *format, ...) __attribute__((format(printf, 1, 2)));
+[[gnu::format(printf, 1, 2)]] void mover_log(const char *format, ...);
 
 #endif

@@ -46,11 +46,12 @@ int close_range(unsigned first, unsigned last, int flags);
     strerror_l((code), newlocale(LC_ALL_MASK, "C", (locale_t)0))
 
 /* A host with a newer glibc has these at run time. */
-int pthread_cond_clockwait(pthread_cond_t *cond, pthread_mutex_t *mutex,
-                           clockid_t clock, const struct timespec *until)
-    __attribute__((weak));
-int sem_clockwait(sem_t *sem, clockid_t clock, const struct timespec *until)
-    __attribute__((weak));
+[[gnu::weak]] int pthread_cond_clockwait(pthread_cond_t *cond,
+                                         pthread_mutex_t *mutex,
+                                         clockid_t clock,
+                                         const struct timespec *until);
+[[gnu::weak]] int sem_clockwait(sem_t *sem, clockid_t clock,
+                                const struct timespec *until);
 
 /* Else wait by the time of day. Setting that back prolongs the wait. */
 static inline struct timespec old_time_of_day(clockid_t clock,

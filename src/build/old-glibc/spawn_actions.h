@@ -34,7 +34,7 @@ static inline int old_add_closefrom(posix_spawn_file_actions_t *actions,
 }
 
 /* Where this thread's next child starts; NULL: where the process is. */
-static __thread const char *old_spawn_directory __attribute__((unused));
+[[maybe_unused]] static thread_local const char *old_spawn_directory;
 
 struct old_spawn {
     const char *directory;

@@ -16,7 +16,6 @@
 #include <limits.h>
 #include <link.h>
 #include <sched.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -82,12 +82,12 @@ struct capstan_background {
 };
 
 static atomic_uint forks;
-static _Thread_local bool is_the_thread;
+static thread_local bool is_the_thread;
 
 /* Threads read-lock this for each turn, and a fork write-locks it. */
 static pthread_rwlock_t turns =
     PTHREAD_RWLOCK_WRITER_NONRECURSIVE_INITIALIZER_NP;
-static _Thread_local bool has_stopped_turns;
+static thread_local bool has_stopped_turns;
 
 static void before_fork(void)
 {

@@ -14,7 +14,6 @@
 #ifndef CAPSTAN_CLIENT_CROPS_H
 #define CAPSTAN_CLIENT_CROPS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define CROP_SHAPES 4u            /* a sample may consist of several arrays */

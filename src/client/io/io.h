@@ -159,9 +159,9 @@ void cli_requests_extend(struct capstan_session *session, uint64_t ns);
 void cli_requests_abandon(struct capstan_session *session);
 
 /** Keep the first failure and its text. */
-void io_request_fail(struct capstan_request *request, int rc, const char *said,
-                     const char *what, ...)
-    __attribute__((format(printf, 4, 5)));
+[[gnu::format(printf, 4, 5)]] void
+io_request_fail(struct capstan_request *request, int rc, const char *said,
+                const char *what, ...);
 
 /** Start the read that fills a block. @return 0, -EFBIG or -ENOMEM. */
 int cli_read_block(struct capstan_file *file, const struct capstan_run *runs,

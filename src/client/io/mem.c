@@ -17,7 +17,6 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <stdbool.h>
 
 static struct io_span span_of(const struct run *run)
 {

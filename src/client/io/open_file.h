@@ -20,17 +20,17 @@ struct capstan_file {
     bool is_dirty;                    /* written and not yet synced */
     bool is_announced; /* it has set OWN_XATTR_WRITING */
     bool is_set_id; /* a write takes set-user-id and set-group-id away */
-    enum __attribute__((packed)) {
+    enum : uint8_t {
         KEEP_NEVER,
         KEEP_YOUNG, /* opened since the last round of leases */
         KEEP_NAMED, /* each round names it */
     } keep;
-    enum __attribute__((
-        packed)) { /* client/io/first_write.h */
-                   FIRST_WRITE_NONE,
-                   FIRST_WRITE_DUE,  /* the file is new and unchanged */
-                   FIRST_WRITE_ONLY, /* one short write is all that it has had */
-                   FIRST_WRITE_MORE,
+    /* See client/io/first_write.h. */
+    enum : uint8_t {
+        FIRST_WRITE_NONE,
+        FIRST_WRITE_DUE,  /* the file is new and unchanged */
+        FIRST_WRITE_ONLY, /* one short write is all that it has had */
+        FIRST_WRITE_MORE,
     } first_write;
     uint32_t turn;   /* of the fetch that writes it, or 0 */
     unsigned active; /* requests under way */

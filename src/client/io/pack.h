@@ -28,8 +28,6 @@
 #include "base/run.h"
 #include "net/net.h"
 
-#include <stdbool.h>
-
 #define IO_BOUNCE_BYTES (512u << 10)
 #define IO_BOUNCES_MAX 32u /* of a session; made when first needed */
 #define IO_PACK_LENGTH_MAX (16u << 10) /* longer: worth a transfer */

@@ -18,7 +18,6 @@
 #include "base/inode.h"
 #include "base/run.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

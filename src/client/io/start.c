@@ -20,6 +20,7 @@
 #include "client/io/open_file.h"
 #include "client/io/readahead.h"
 
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -35,10 +36,9 @@ static int check_run(const struct capstan_run *run)
 {
     uint64_t reach, bytes, end;
 
-    if (__builtin_mul_overflow(run->length, run->count, &bytes) ||
-        __builtin_mul_overflow(run->count - 1, run->stride, &reach) ||
-        __builtin_add_overflow(run->offset, reach, &end) ||
-        __builtin_add_overflow(end, run->length, &end))
+    if (ckd_mul(&bytes, run->length, run->count) ||
+        ckd_mul(&reach, run->count - 1, run->stride) ||
+        ckd_add(&end, run->offset, reach) || ckd_add(&end, end, run->length))
         return -EFBIG;
     return end > INT64_MAX || bytes > INT64_MAX ? -EFBIG : 0;
 }

@@ -14,7 +14,6 @@
 
 #include "proto/proto.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -78,7 +78,7 @@ static void unlock(void)
  * could unlock it. These handlers are registered first, so they lock last, and
  * unlock before other handlers close sessions.
  */
-static void __attribute__((constructor(101))) mind_forks(void)
+[[gnu::constructor(101)]] static void mind_forks(void)
 {
     pthread_atfork(lock, unlock, unlock);
 }

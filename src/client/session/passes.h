@@ -17,7 +17,6 @@
 
 #include "rpc/rpc.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define PASSES_MAX 262144u

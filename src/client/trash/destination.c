@@ -104,9 +104,9 @@ static uint32_t plain_mode(const struct inode *dir)
 /* Check that a directory may be restored into `now`, which has its name: same owner
  * and no wider access, or the caller's own directory under the option `to`. It is not
  * inlined, since its callers recurse. @return 0, -EEXIST, or a call's code. */
-static __attribute__((noinline)) int check_merge(const struct trash_walk *walk,
-                                                 struct cli_trash_dir *removed,
-                                                 const struct inode *now)
+[[gnu::noinline]] static int check_merge(const struct trash_walk *walk,
+                                         struct cli_trash_dir *removed,
+                                         const struct inode *now)
 {
     struct cli_trash_dir there = {.ino = now->ino, .inode = *now};
     struct rights had, has;
@@ -147,9 +147,9 @@ int trash_find_dest(struct trash_walk *walk, struct trash_place *place)
 
 /* Prepare the MKDIR that copies a directory that was never removed. An ordinary
  * user will own the copy, and must be able to fill it. */
-static __attribute__((noinline)) void
-copy_init(const struct capstan_session *session,
-          const struct trash_place *place, struct cli_call *call)
+[[gnu::noinline]] static void copy_init(const struct capstan_session *session,
+                                        const struct trash_place *place,
+                                        struct cli_call *call)
 {
     const struct inode *old = &place->dir.inode;
     struct proto_req_mkdir *req = &call->req.mkdir;

@@ -11,7 +11,7 @@
 
 #include <string.h>
 
-_Static_assert(CAPSTAN_JOB_UPKEEP == PROTO_JOB_UPKEEP, "it travels as it is");
+static_assert(CAPSTAN_JOB_UPKEEP == PROTO_JOB_UPKEEP, "it travels as it is");
 
 /* capstan_load.counts has these. In its `rows`, the id is the mean wait. */
 struct timed_row {

@@ -16,7 +16,7 @@
 #include <endian.h>
 #include <errno.h>
 #include <inttypes.h>
-#include <stdbool.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -54,11 +54,11 @@ struct settled {
     uint32_t has_type;
 };
 
-_Static_assert(sizeof(struct header) == INDEX_HEADER_SIZE, "on disk");
-_Static_assert(sizeof(struct settled) == INDEX_HEADER_SIZE, "in its place");
-_Static_assert(sizeof(struct index_file) == INDEX_FILE_SIZE, "on disk");
-_Static_assert(sizeof(struct index_row) == INDEX_ROW_SIZE, "on disk");
-_Static_assert(sizeof(struct index_piece) == INDEX_ROW_SIZE, "on disk");
+static_assert(sizeof(struct header) == INDEX_HEADER_SIZE, "on disk");
+static_assert(sizeof(struct settled) == INDEX_HEADER_SIZE, "in its place");
+static_assert(sizeof(struct index_file) == INDEX_FILE_SIZE, "on disk");
+static_assert(sizeof(struct index_row) == INDEX_ROW_SIZE, "on disk");
+static_assert(sizeof(struct index_piece) == INDEX_ROW_SIZE, "on disk");
 
 static const char magic[8] = {'C', 'A', 'P', 'I', 'N', 'D', 'E', 'X'};
 
@@ -641,8 +641,8 @@ static uint64_t strided_length(const struct index_piece *first, unsigned ndims,
         const struct index_piece *piece = &first[k];
 
         if (length > INDEX_SAMPLE_MAX || piece->length < 2 ||
-            __builtin_mul_overflow(piece->offset, piece->length - 1, &reach) ||
-            __builtin_add_overflow(last, reach, &last))
+            ckd_mul(&reach, piece->offset, piece->length - 1) ||
+            ckd_add(&last, last, reach))
             return 0;
         length *= piece->length;
     }

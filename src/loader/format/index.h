@@ -49,7 +49,6 @@
 #ifndef CAPSTAN_LOADER_INDEX_H
 #define CAPSTAN_LOADER_INDEX_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

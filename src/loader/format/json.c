@@ -5,6 +5,7 @@
 
 #include "base/utf8.h"
 
+#include <stdckdint.h>
 #include <string.h>
 
 void json_begin(struct json *json, const char *text, size_t length)
@@ -164,8 +165,8 @@ bool json_u64(struct json *json, uint64_t *out)
         return bad(json);
     for (; json->at < json->end && *json->at >= '0' && *json->at <= '9';
          json->at++)
-        if (__builtin_mul_overflow(value, 10, &value) ||
-            __builtin_add_overflow(value, (uint64_t)(*json->at - '0'), &value))
+        if (ckd_mul(&value, value, 10) ||
+            ckd_add(&value, value, (uint64_t)(*json->at - '0')))
             return bad(json);
     if (json->at < json->end && strchr(".eE", *json->at) != NULL &&
         *json->at != '\0')

@@ -17,7 +17,6 @@
 #ifndef CAPSTAN_LOADER_JSON_H
 #define CAPSTAN_LOADER_JSON_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -13,8 +13,6 @@
 
 #include "loader/format/scan.h"
 
-#include <stdbool.h>
-
 /* For capstan_loader_type(). */
 #define JSONL_TYPE "{\"json\": {}}"
 

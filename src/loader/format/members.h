@@ -15,8 +15,6 @@
 #include "loader/format/tar.h"
 #include "loader/format/window.h"
 
-#include <stdbool.h>
-
 #define MEMBERS_NAME_MAX 4096u
 
 struct members_name {

@@ -10,7 +10,7 @@
 #include <endian.h>
 #include <errno.h>
 #include <inttypes.h>
-#include <stdbool.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -152,7 +152,7 @@ static bool take_shape(struct literal *text, int64_t *dims, unsigned *ndims)
 static bool multiply(uint64_t *size, const int64_t *dims, unsigned ndims)
 {
     for (unsigned i = 0; i < ndims; i++)
-        if (__builtin_mul_overflow(*size, (uint64_t)dims[i], size))
+        if (ckd_mul(size, *size, (uint64_t)dims[i]))
             return false;
     return true;
 }
@@ -231,8 +231,7 @@ static bool take_type(struct literal *text, uint64_t *bytes)
 
         if (!is_first)
             fputs(", ", text->json);
-        if (!take_field(text, &field) ||
-            __builtin_add_overflow(*bytes, field, bytes) ||
+        if (!take_field(text, &field) || ckd_add(bytes, *bytes, field) ||
             (!take(text, ',') && peek(text) != ']'))
             return false;
     }
@@ -299,7 +298,7 @@ static int check_header(const struct parsed *parsed, uint64_t size,
     npy->rows = inner ? (uint64_t)parsed->dims[0] : 1;
     npy->length = parsed->bytes;
     if (!multiply(&npy->length, parsed->dims + inner, parsed->ndims - inner) ||
-        __builtin_mul_overflow(npy->length, npy->rows, &all))
+        ckd_mul(&all, npy->length, npy->rows))
         return -EPROTO;
     npy->is_fortran = parsed->is_fortran && npy->length > parsed->bytes;
     if (npy->length == 0)

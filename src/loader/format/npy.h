@@ -18,8 +18,6 @@
 #include "loader/format/type.h"
 #include "loader/format/window.h"
 
-#include <stdbool.h>
-
 #define NPY_MAGIC "\x93NUMPY"
 
 struct npy {

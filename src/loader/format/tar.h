@@ -10,7 +10,6 @@
 #ifndef CAPSTAN_LOADER_TAR_H
 #define CAPSTAN_LOADER_TAR_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -3,7 +3,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <stdbool.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -95,7 +95,7 @@ uint64_t type_sample_size(const struct type *type)
     uint64_t size = type->bytes;
 
     for (unsigned i = 0; i < type->ndims; i++)
-        if (__builtin_mul_overflow(size, (uint64_t)type->dims[i], &size))
+        if (ckd_mul(&size, size, (uint64_t)type->dims[i]))
             return 0;
     return size;
 }

@@ -33,7 +33,6 @@
 #include <hdf5.h>
 #include <mpi.h>
 #include <stdarg.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -44,8 +43,7 @@
 
 static int rank, ranks;
 
-static void __attribute__((noreturn, format(printf, 1, 2)))
-die(const char *format, ...)
+[[noreturn, gnu::format(printf, 1, 2)]] static void die(const char *format, ...)
 {
     va_list args;
 
@@ -60,8 +58,8 @@ die(const char *format, ...)
 
 /* Die of the last call to HDF5. @param set  the dataset that was read, or -1.
  */
-static void __attribute__((noreturn))
-die_of_hdf5(const char *path, const char *verb, const char *name, hid_t set)
+[[noreturn]] static void die_of_hdf5(const char *path, const char *verb,
+                                     const char *name, hid_t set)
 {
     char text[REASON_ROOM];
 

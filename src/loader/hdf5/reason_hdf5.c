@@ -2,7 +2,6 @@
 #include "loader/hdf5/reason_hdf5.h"
 
 #include <hdf5.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

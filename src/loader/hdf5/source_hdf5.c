@@ -21,7 +21,6 @@
 
 #include <errno.h>
 #include <hdf5.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

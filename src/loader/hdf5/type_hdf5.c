@@ -7,7 +7,6 @@
 
 #include <hdf5.h>
 #include <inttypes.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -20,8 +20,6 @@
 
 #include "loader/public.h"
 
-#include <stdbool.h>
-
 struct plan_shape {
     uint64_t batch; /* at least 1 */
     uint64_t seed;

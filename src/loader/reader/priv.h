@@ -47,7 +47,6 @@
 
 #include <mpi.h>
 #include <pthread.h>
-#include <stdbool.h>
 
 #define NOTE_SIZE 1024
 #define DEPTH_MAX 64u
@@ -63,8 +62,8 @@ struct note {
 };
 
 /** Note a failure unless there is one. @return the code that is noted. */
-int note_set(struct note *note, int code, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
+[[gnu::format(printf, 3, 4)]] int note_set(struct note *note, int code,
+                                           const char *format, ...);
 
 /** Note what MPI returned, as -EIO, -ENOENT or -ENOMEM, if it is an error. */
 int note_mpi(struct note *note, int rc, const char *what, const char *object);

@@ -293,8 +293,7 @@ static void note_uses(struct slot *slot, uint32_t n)
 }
 
 /* Where samples lie that have no bytes, if no other has any. */
-static const unsigned char nothing[SAMPLE_ALIGN]
-    __attribute__((aligned(SAMPLE_ALIGN)));
+alignas(SAMPLE_ALIGN) static const unsigned char nothing[SAMPLE_ALIGN];
 
 /* Tell the samples where they lie: the start of the reads has settled that. */
 static void point(struct slot *slot)

@@ -37,7 +37,7 @@ struct source {
 
 /* The symbol that such a shared object has. */
 #define SOURCE_SYMBOL capstan_loader_source
-extern const struct source SOURCE_SYMBOL __attribute__((visibility("default")));
+[[gnu::visibility("default")]] extern const struct source SOURCE_SYMBOL;
 
 /**
  * Find the source for HDF5. @return NULL: there is none; `text` says why.

@@ -20,6 +20,7 @@
 #include <endian.h>
 #include <errno.h>
 #include <limits.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -79,11 +80,11 @@ static int describe(struct save *save, const struct capstan_part *part,
     range->rows = part->rows;
     for (unsigned i = 0; i < part->ndims; i++) {
         range->dims[i] = part->dims[i];
-        if (i > 0 && __builtin_mul_overflow(range->row_length, part->dims[i],
-                                            &range->row_length))
+        if (i > 0 &&
+            ckd_mul(&range->row_length, range->row_length, part->dims[i]))
             range->row_length = UINT64_MAX;
     }
-    if (__builtin_mul_overflow(range->row_length, total_rows(range), &bytes) ||
+    if (ckd_mul(&bytes, range->row_length, total_rows(range)) ||
         bytes > INT64_MAX / 4 || range->rows > total_rows(range) ||
         range->first > total_rows(range) - range->rows)
         return note_set(&save->note, -EINVAL, "%s: rows %llu of %llu",

@@ -18,6 +18,7 @@
 
 #include <endian.h>
 #include <errno.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -103,7 +104,7 @@ static bool check_unknown(const struct capstan_tensors *file,
 {
     return file->generation == 0 && tensor->type[0] != '\0' && end != NO_END &&
            tensor->offset <= end && end <= file->size - file->data &&
-           !__builtin_add_overflow(tensor->offset, file->data, &tensor->offset);
+           !ckd_add(&tensor->offset, tensor->offset, file->data);
 }
 
 /* Does it lie in the file, and end where it says? Sets the rows. */
@@ -117,13 +118,11 @@ static bool check_entry(const struct capstan_tensors *file,
     if (tensor->row_length == 0)
         return check_unknown(file, tensor, end);
     for (unsigned i = 1; i < tensor->ndims; i++)
-        if (__builtin_mul_overflow(tensor->row_length, tensor->dims[i],
-                                   &tensor->row_length))
+        if (ckd_mul(&tensor->row_length, tensor->row_length, tensor->dims[i]))
             return false;
-    return !__builtin_mul_overflow(tensor->row_length, tensor->rows, &bytes) &&
+    return !ckd_mul(&bytes, tensor->row_length, tensor->rows) &&
            (end == NO_END || end - tensor->offset == bytes) &&
-           !__builtin_add_overflow(tensor->offset, file->data,
-                                   &tensor->offset) &&
+           !ckd_add(&tensor->offset, tensor->offset, file->data) &&
            tensor->offset <= file->size && bytes <= file->size - tensor->offset;
 }
 

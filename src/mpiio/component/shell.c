@@ -24,7 +24,7 @@ typedef struct {
 static bool is_registered; /* with the progress engine; atomic */
 
 /* The file that got an error, since this thread began or completed a request. */
-static _Thread_local MPI_File raised_on;
+static thread_local MPI_File raised_on;
 
 static struct face_file *file(MPI_File fh)
 {

@@ -364,7 +364,7 @@ static int raise_error(void *fh, int code)
     [CALL_File_##name##_c] = (call_fn *)file_##name##_c,
 #define OTHER(name, loads) [CALL_##name] = (call_fn *)library_##name,
 
-_Static_assert(sizeof(MPI_Count) == sizeof(MPI_Aint), "for get_type_extent_c");
+static_assert(sizeof(MPI_Count) == sizeof(MPI_Aint), "for get_type_extent_c");
 
 static const struct backend backend = {
     .files_begin = handles,

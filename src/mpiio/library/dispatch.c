@@ -31,8 +31,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define EXPORT __attribute__((visibility("default")))
-#define UNTYPED __attribute__((no_sanitize("undefined")))
+#define EXPORT [[gnu::visibility("default")]]
+#define UNTYPED [[gnu::no_sanitize("undefined")]]
 #define ERR_COUNT 2 /* MPI_ERR_COUNT of Open MPI, MPICH and the standard ABI */
 
 typedef intptr_t word;

@@ -41,7 +41,7 @@ struct callback {
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct callback *callbacks; /* one for each value of a handle */
 static size_t ncallbacks;
-static _Thread_local bool is_opening;
+static thread_local bool is_opening;
 
 /* Take a reference to a handler, under the lock. The MPI checks its kind. */
 static int retain(MPI_Errhandler handler, MPI_Errhandler *handler_out)

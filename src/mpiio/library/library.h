@@ -12,7 +12,7 @@
 
 #include "mpiio/face.h"
 
-#define NEXT(name) __typeof__(PMPI_##name) *next
+#define NEXT(name) typeof(PMPI_##name) *next
 #define HANDLES_MAX 65536 /* files that a process has open */
 
 /* handles.c */

@@ -11,7 +11,6 @@
 #define CAPSTAN_MPIIO_LINKER_H
 
 #include <link.h>
-#include <stdbool.h>
 
 const struct link_map *linker_object_of(const void *address);
 

@@ -40,7 +40,7 @@ struct completion {
     struct request failed;    /* the first one; code 0: none */
 };
 
-static _Thread_local struct completion *current;
+static thread_local struct completion *current;
 
 static int query(void *state, MPI_Status *status)
 {

@@ -43,7 +43,7 @@
 
 /* The functions of libcapstan, once it is loaded. Every release has them. */
 static struct {
-#define DECLARE(name) __typeof__(name) *name;
+#define DECLARE(name) typeof(name) *name;
     CLIENT_CALLS(DECLARE)
 } client;
 

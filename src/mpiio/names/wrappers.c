@@ -24,7 +24,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define EXPORT __attribute__((visibility("default")))
+#define EXPORT [[gnu::visibility("default")]]
 #define PREFIX "capstan:"
 #define PREFIX_LEN (sizeof(PREFIX) - 1)
 #define PNETCDF_HINTS "PNETCDF_HINTS"
@@ -56,7 +56,7 @@ typedef int words_fn(word, word, word, word, word);
     X(remove, NAMES_REMOVE, 0)
 
 /* The path of a running ncmpi_create(), without its prefix; or NULL. */
-static __thread const char *created_path;
+static thread_local const char *created_path;
 
 static int fail(int error)
 {
@@ -149,10 +149,10 @@ static void choose_mpi_io(void)
 }
 
 /* Not NULL in a program that was linked with an MPI, perhaps with a static PnetCDF. */
-EXPORT words_fn PMPI_Get_library_version __attribute__((weak));
+[[gnu::weak]] EXPORT words_fn PMPI_Get_library_version;
 
 /* Signal handlers call the wrapped functions too, and must not call dlsym(). */
-static void __attribute__((constructor)) start(void)
+[[gnu::constructor]] static void start(void)
 {
 #define FIND(name, verb, at) find_next(&next_##name, #name);
     WRAPPED(FIND)

@@ -12,7 +12,6 @@
 #ifndef CAPSTAN_NET_LOCAL_BACKING_H
 #define CAPSTAN_NET_LOCAL_BACKING_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -46,9 +46,9 @@ struct local_start {
     int rc; /* with which it ends */
 };
 
-_Static_assert(sizeof(struct local_start) <=
-                   sizeof(((struct net_op *)0)->driver),
-               "an operation's room is too small");
+static_assert(sizeof(struct local_start) <=
+                  sizeof(((struct net_op *)0)->driver),
+              "an operation's room is too small");
 
 struct local_peer {
     uint64_t id; /* the driver's too */
@@ -178,9 +178,9 @@ enum { LOCAL_LANE_FREE, LOCAL_LANE_OPEN, LOCAL_LANE_SHUT };
 
 /* A ring buffer's state and running byte counts, each on a cache line. */
 struct local_lane {
-    _Alignas(64) _Atomic uint32_t state;
-    _Alignas(64) _Atomic uint64_t tail; /* the sender's */
-    _Alignas(64) _Atomic uint64_t head; /* the owner's */
+    alignas(64) _Atomic uint32_t state;
+    alignas(64) _Atomic uint64_t tail; /* the sender's */
+    alignas(64) _Atomic uint64_t head; /* the owner's */
 };
 
 struct local_table {
@@ -190,11 +190,11 @@ struct local_table {
     int64_t pid;
     uint64_t network;        /* the owner's network: namespace number */
     _Atomic int32_t wake_fd; /* the owner's number for it; -1: no lanes */
-    _Alignas(64) _Atomic uint32_t is_asleep; /* wake it, and set to 0 */
-    _Alignas(64) _Atomic uint32_t nopened;   /* lanes ever opened */
+    alignas(64) _Atomic uint32_t is_asleep; /* wake it, and set to 0 */
+    alignas(64) _Atomic uint32_t nopened;   /* lanes ever opened */
     struct local_entry entries[LOCAL_KEYS_MAX];
     struct local_lane lanes[LOCAL_LANES_MAX];
-    _Alignas(4096) uint8_t rings[LOCAL_LANES_MAX][LOCAL_LANE_BYTES]; /* a hole,
+    alignas(4096) uint8_t rings[LOCAL_LANES_MAX][LOCAL_LANE_BYTES]; /* a hole,
                                                      but for what is in use */
 };
 

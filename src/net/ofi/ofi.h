@@ -89,8 +89,8 @@ struct ofi_start {
     int rc; /* with which it ends */
 };
 
-_Static_assert(sizeof(struct ofi_start) <= sizeof(((struct net_op *)0)->driver),
-               "an operation's room is too small");
+static_assert(sizeof(struct ofi_start) <= sizeof(((struct net_op *)0)->driver),
+              "an operation's room is too small");
 
 struct ofi_peer {
     uint64_t id;

@@ -17,7 +17,7 @@
 #include <unistd.h>
 
 #define BLOCK_KEYS 32u /* glibc allocates a thread's table in such blocks */
-#define FIND(handle, name) ((__typeof__(name) *)dlsym(handle, #name))
+#define FIND(handle, name) ((typeof(name) *)dlsym(handle, #name))
 
 /* Reserve a whole block of the program's keys. */
 static bool reserve_keys(pthread_key_t *first_out)
@@ -42,7 +42,7 @@ static bool reserve_keys(pthread_key_t *first_out)
 /* Use up the second library's keys, but for those behind `first` in its block. */
 static void confine_keys(void *handle, pthread_key_t first)
 {
-    __typeof__(pthread_key_create) *create = FIND(handle, pthread_key_create);
+    typeof(pthread_key_create) *create = FIND(handle, pthread_key_create);
     pthread_key_t key;
 
     while (create(&key, NULL) == 0)
@@ -54,7 +54,7 @@ static void confine_keys(void *handle, pthread_key_t first)
 /* The second library starts with our array of variables, and would change it. */
 static void copy_environment(void *handle)
 {
-    __typeof__(putenv) *put = FIND(handle, putenv);
+    typeof(putenv) *put = FIND(handle, putenv);
 
     FIND(handle, clearenv)();
     for (char **at = environ; at != NULL && *at != NULL; at++)

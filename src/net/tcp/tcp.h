@@ -61,7 +61,7 @@ struct tcp_head {
     uint64_t addr; /* from the first byte of the registration */
 };
 
-_Static_assert(sizeof(struct tcp_head) == 32, "a head has 32 bytes");
+static_assert(sizeof(struct tcp_head) == 32, "a head has 32 bytes");
 
 /* An endpoint's name: the address at which it listens, and a number that proves
  * the name: address.c. */

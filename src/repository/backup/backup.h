@@ -86,9 +86,10 @@ void backup_list(struct backup *backup);
 void backup_prune(struct backup *backup);
 
 /** Print and count a problem with one name. */
-void backup_report(struct backup *backup, enum backup_count kind,
-                   const char *path, const char *format, ...)
-    __attribute__((format(printf, 4, 5)));
+[[gnu::format(printf, 4, 5)]] void backup_report(struct backup *backup,
+                                                 enum backup_count kind,
+                                                 const char *path,
+                                                 const char *format, ...);
 
 /** Report a failed call on a name. Stops the command if the cause concerns all
  *  names, as a silent server does. */
@@ -96,8 +97,8 @@ void backup_fail(struct backup *backup, struct capstan_session *session,
                  const char *path, int code);
 
 /** Stop the command; only the first cause is printed. @return -ECANCELED. */
-int backup_stop(struct backup *backup, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
+[[gnu::format(printf, 2, 3)]] int backup_stop(struct backup *backup,
+                                              const char *format, ...);
 
 /** Stop the command if `rc`, the result of a call on `repo`, is a failure.
  *  @return 0 or -ECANCELED. */

@@ -156,7 +156,7 @@ bool entry_decode(char *line, struct entry *entry)
     TEXTS(X)
 #undef X
 #define X(name, base)                                                          \
-    entry->name = (__typeof__(entry->name))take_number(&line, base, &is_bad);
+    entry->name = (typeof(entry->name))take_number(&line, base, &is_bad);
     NUMBERS(X)
 #undef X
     entry->xattrs = line;

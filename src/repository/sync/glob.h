@@ -13,8 +13,6 @@
 #ifndef CAPSTAN_REPOSITORY_SYNC_GLOB_H
 #define CAPSTAN_REPOSITORY_SYNC_GLOB_H
 
-#include <stdbool.h>
-
 /** True if the pattern is well formed: not empty, brackets and braces closed,
  *  and none of rclone's regular expressions, {{.*}} and \d. */
 bool glob_is_valid(const char *pattern);

@@ -14,7 +14,6 @@
 #ifndef CAPSTAN_REPOSITORY_SYNC_PATTERNS_H
 #define CAPSTAN_REPOSITORY_SYNC_PATTERNS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "console/options.h"

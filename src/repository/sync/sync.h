@@ -162,8 +162,10 @@ void sync_count(struct sync *sync, enum sync_event event,
                 const struct fs_entry *entry);
 
 /** Print a message about a file. Any thread. */
-void sync_tell(struct sync *sync, const struct fs *repo, const char *key,
-               const char *format, ...) __attribute__((format(printf, 4, 5)));
+[[gnu::format(printf, 4, 5)]] void sync_tell(struct sync *sync,
+                                             const struct fs *repo,
+                                             const char *key,
+                                             const char *format, ...);
 
 /** Print and count the repository's error. Any thread. @return -1. */
 int sync_fail(struct sync *sync, const struct fs *repo);

@@ -17,7 +17,6 @@
 #include "rpc/rpc.h"
 #include "server/copies/record/record.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct secondary;

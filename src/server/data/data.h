@@ -37,7 +37,6 @@
 #include "server/data/write_marks.h"
 #include "store/obj.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -15,7 +15,6 @@
 #ifndef CAPSTAN_LEASES_H
 #define CAPSTAN_LEASES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define LEASES_PLACES 1024u

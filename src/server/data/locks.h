@@ -24,7 +24,6 @@
 #include "base/clock.h"
 #include "base/file_lock.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define LOCKS_LEASE_NS (15 * NS_PER_SEC)

@@ -12,7 +12,6 @@
 #define CAPSTAN_SERVER_DATA_PACER_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Zero it before the first call. */

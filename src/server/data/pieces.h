@@ -19,7 +19,6 @@
 #include "base/run.h"
 #include "proto/proto.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define PIECES_NO_SPAN UINT64_MAX

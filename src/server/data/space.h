@@ -23,7 +23,6 @@
 
 #include <errno.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define SPACE_RESERVE ((uint64_t)64 << 20)   /* or a third of a small device */

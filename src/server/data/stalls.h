@@ -14,7 +14,6 @@
 #ifndef CAPSTAN_SERVER_DATA_STALLS_H
 #define CAPSTAN_SERVER_DATA_STALLS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct srv_target;

@@ -13,7 +13,6 @@
 #define CAPSTAN_SERVER_DATA_WINDOW_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct window {

@@ -11,8 +11,6 @@
 
 #include "map/cluster.h"
 
-#include <stdbool.h>
-
 /**
  * See to it that the target's directory lies on its device. Nothing to do if it
  * has none, or if that is so already.

@@ -13,7 +13,6 @@
 #ifndef CAPSTAN_SERVER_MOUNT_MARK_H
 #define CAPSTAN_SERVER_MOUNT_MARK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /** Does the mark say that a file system is missing here? */

@@ -10,7 +10,6 @@
 #ifndef CAPSTAN_SERVER_DEVICE_PROBE_H
 #define CAPSTAN_SERVER_DEVICE_PROBE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

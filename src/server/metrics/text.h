@@ -15,7 +15,6 @@
 #include "net/net.h"
 #include "proto/counters.h"
 
-#include <stdbool.h>
 #include <stdio.h>
 
 #define METRICS_OPENMETRICS                                                    \

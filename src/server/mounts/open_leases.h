@@ -14,7 +14,6 @@
 #ifndef CAPSTAN_SERVER_MOUNTS_OPEN_LEASES_H
 #define CAPSTAN_SERVER_MOUNTS_OPEN_LEASES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define OPEN_LEASE_SLOTS 4096u

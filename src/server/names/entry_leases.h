@@ -20,7 +20,6 @@
 #include "meta/names.h"
 #include "proto/parts.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Clients of 0.3 and 0.4 cache an entry for a second from the reply, which takes

@@ -25,7 +25,6 @@
 #include "meta/names.h"
 #include "meta/names_upkeep.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define NAMES_BATCH_MAX 256 /* operations of one transaction */

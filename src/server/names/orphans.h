@@ -17,7 +17,6 @@
 
 #include "base/clock.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define ORPHAN_LEASE_NS (3600 * NS_PER_SEC) /* a program may compute for long */

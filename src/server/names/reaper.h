@@ -10,7 +10,6 @@
 #ifndef CAPSTAN_SERVER_REAPER_H
 #define CAPSTAN_SERVER_REAPER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct reaper;

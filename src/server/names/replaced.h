@@ -17,7 +17,6 @@
 
 #include "base/clock.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define REPLACED_GRACE_NS (10 * NS_PER_SEC)

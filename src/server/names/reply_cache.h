@@ -16,7 +16,6 @@
 #include "meta/names.h"
 #include "proto/proto.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct reply_cache;

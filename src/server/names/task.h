@@ -30,7 +30,7 @@ struct names_task {
     struct own_part own;    /* in which the request names an entry */
     bool is_fresh;          /* run() made a file, with a number of its own */
     /* That the reply's byte fields point to. */
-    _Alignas(uint64_t) uint8_t data[PROTO_INLINE_MAX];
+    alignas(uint64_t) uint8_t data[PROTO_INLINE_MAX];
     uint8_t extent[PROTO_EXTENT_SIZE]; /* for names_task_sends_bytes() */
     struct names_task *next;
 };

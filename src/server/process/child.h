@@ -16,7 +16,6 @@
 #ifndef CAPSTAN_SERVER_CHILD_H
 #define CAPSTAN_SERVER_CHILD_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -29,8 +29,6 @@
 
 #include "server/process/target_threads.h"
 
-#include <stdbool.h>
-
 struct map {
     struct host *host;
     struct registry *registry;     /* NULL: the cluster has none */

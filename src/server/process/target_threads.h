@@ -23,7 +23,6 @@
 
 #include <semaphore.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 
 struct target_thread;
 

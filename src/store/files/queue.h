@@ -15,7 +15,6 @@
 #ifndef CAPSTAN_STORE_QUEUE_H
 #define CAPSTAN_STORE_QUEUE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

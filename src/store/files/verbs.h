@@ -62,7 +62,7 @@ struct files_store {
 };
 
 /* What the driver keeps in an operation. */
-struct __attribute__((may_alias)) files_op {
+struct [[gnu::may_alias]] files_op {
     struct file *file;
     uint64_t moved;   /* READ, WRITE: bytes so far */
     uint64_t changed; /* SYNC: the change of the shard that it covers */

@@ -15,7 +15,6 @@
 #ifndef CAPSTAN_STORE_SUMS_FORMAT_H
 #define CAPSTAN_STORE_SUMS_FORMAT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -307,7 +307,7 @@ static int stop_ours(const struct part *part, uint64_t wait_sec)
 }
 
 /* Print the verdict. @return false: the caller no longer listens. */
-static bool __attribute__((format(printf, 1, 2))) say(const char *format, ...)
+[[gnu::format(printf, 1, 2)]] static bool say(const char *format, ...)
 {
     va_list args;
 

@@ -17,7 +17,6 @@
 #define CAPSTAN_TRANSFER_COPY_ORIGINS_H
 
 #include <pthread.h>
-#include <stdbool.h>
 
 #include "transfer/fs/file.h"
 

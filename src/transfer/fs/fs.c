@@ -174,7 +174,7 @@ static uint32_t find_space(void)
 
 static uint32_t own_space(void)
 {
-    static _Thread_local uint32_t space;
+    static thread_local uint32_t space;
 
     return space != 0 ? space : (space = find_space());
 }

@@ -283,8 +283,8 @@ void fs_init(struct fs *repo, const struct fs_ops *ops, const char *top,
              fs_stopped_fn *is_stopped);
 
 /** Set `error` to "TOP/KEY: cause". @return code. */
-int fs_fail(struct fs *repo, int code, const char *key, const char *format, ...)
-    __attribute__((format(printf, 4, 5)));
+[[gnu::format(printf, 4, 5)]] int
+fs_fail(struct fs *repo, int code, const char *key, const char *format, ...);
 
 /** Set `error` to say that the file has changed. @return -ESTALE. */
 int fs_fail_changed(struct fs *repo, const char *key);

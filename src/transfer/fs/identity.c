@@ -33,8 +33,8 @@ static uint64_t digest_of(const struct capstan_session *session)
  * Each thread remembers the last mount's. */
 static uint64_t mounted_digest(const struct side_entry *local)
 {
-    static _Thread_local char last_file[CAPSTAN_PLACE_MAX];
-    static _Thread_local uint64_t last_digest;
+    static thread_local char last_file[CAPSTAN_PLACE_MAX];
+    static thread_local uint64_t last_digest;
     struct capstan_options options = CAPSTAN_OPTIONS_INIT;
     struct capstan_session *session;
     struct capstan_place place;

@@ -9,7 +9,6 @@
 #ifndef CAPSTAN_TRANSFER_FS_LISTING_H
 #define CAPSTAN_TRANSFER_FS_LISTING_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include <capstan/namespace.h>

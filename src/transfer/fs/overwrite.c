@@ -206,7 +206,7 @@ void file_sweep(const struct side *side, const char *directory)
  * thread has swept that directory last. */
 static void sweep_beside(const struct old_file *old, bool is_by_age)
 {
-    static _Thread_local char last[PATH_MAX];
+    static thread_local char last[PATH_MAX];
     char parent[PATH_MAX];
     struct sweep sweep = {old->side, parent, is_by_age, 0};
 

@@ -10,7 +10,6 @@
 #ifndef CAPSTAN_TRANSFER_FS_SIDE_H
 #define CAPSTAN_TRANSFER_FS_SIDE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include <capstan/namespace.h>

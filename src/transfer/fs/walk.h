@@ -13,8 +13,6 @@
 #ifndef CAPSTAN_TRANSFER_FS_WALK_H
 #define CAPSTAN_TRANSFER_FS_WALK_H
 
-#include <stdbool.h>
-
 #include <capstan/namespace.h>
 
 struct walk_entry {

@@ -11,7 +11,6 @@
 #ifndef CAPSTAN_TRANSFER_S3_INI_H
 #define CAPSTAN_TRANSFER_S3_INI_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* A section's header, or one of its settings. */

@@ -180,8 +180,8 @@ static size_t on_body(char *bytes, size_t size, size_t n, void *ctx)
     return len;
 }
 
-static void __attribute__((format(printf, 2, 3)))
-add_header(struct attempt *attempt, const char *format, ...)
+[[gnu::format(printf, 2, 3)]] static void add_header(struct attempt *attempt,
+                                                     const char *format, ...)
 {
     char line[S3_TOKEN_MAX + 32];
     struct curl_slist *list;

@@ -10,7 +10,6 @@
 #ifndef CAPSTAN_TRANSFER_S3_TEXT_H
 #define CAPSTAN_TRANSFER_S3_TEXT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #define S3_HASH_MAX 65 /* SHA-256 in hexadecimal digits */

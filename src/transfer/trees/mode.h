@@ -8,7 +8,6 @@
 #ifndef CAPSTAN_TRANSFER_TREES_MODE_H
 #define CAPSTAN_TRANSFER_TREES_MODE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /**

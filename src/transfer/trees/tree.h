@@ -11,7 +11,6 @@
 #ifndef CAPSTAN_TRANSFER_TREES_TREE_H
 #define CAPSTAN_TRANSFER_TREES_TREE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "transfer/fs/side.h"

@@ -21,7 +21,6 @@
 #include "doubles/clock.h"
 #include "net/net.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 extern const struct net_driver net_sim;

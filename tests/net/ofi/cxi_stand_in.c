@@ -14,7 +14,7 @@
 #include <string.h>
 
 #define REAL(name)                                                             \
-    ((__typeof__(name) *)dlsym(dlopen("libfabric.so.1", RTLD_NOW), #name))
+    ((typeof(name) *)dlsym(dlopen("libfabric.so.1", RTLD_NOW), #name))
 
 struct cxi_auth_key {
     uint32_t service;

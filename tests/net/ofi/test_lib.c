@@ -244,8 +244,8 @@ static void test_a_child_takes_tcp_where_there_is_that(void)
     see_apart(take_tcp);
 }
 
-static __typeof__(pthread_key_create) *create_private;
-static __typeof__(pthread_setspecific) *set_private;
+static typeof(pthread_key_create) *create_private;
+static typeof(pthread_setspecific) *set_private;
 
 /* Fill all keys that the second C library has. @return NULL if ours are intact. */
 static void *fill_keys(void *libc)

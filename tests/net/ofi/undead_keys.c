@@ -51,8 +51,8 @@ static int open_domain(struct fid_fabric *fabric, struct fi_info *info,
 int fi_fabric(struct fi_fabric_attr *attr, struct fid_fabric **fabric_out,
               void *context)
 {
-    static __thread int depth; /* ofi_rxm opens the fabric below it */
-    __typeof__(fi_fabric) *real;
+    static thread_local int depth; /* ofi_rxm opens the fabric below it */
+    typeof(fi_fabric) *real;
     int rc;
 
     *(void **)&real = dlsym(dlopen("libfabric.so.1", RTLD_NOW), "fi_fabric");

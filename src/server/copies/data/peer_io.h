@@ -18,7 +18,6 @@
 #include "server/copies/record/record.h"
 #include "store/obj_line.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define PEER_IO_WAIT_NS (2 * NS_PER_SEC)  /* for one copy's answer */

@@ -33,7 +33,6 @@
 
 #include "meta/names_position.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -12,7 +12,6 @@
 
 #include "base/hash.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define LANES 131072u

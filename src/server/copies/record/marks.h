@@ -24,7 +24,6 @@
 #include "proto/proto.h"
 #include "map/cluster.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define MARK_TERM_SHIFT 44

@@ -28,7 +28,6 @@
 #include "store/obj.h"
 
 #include <assert.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 static_assert(LANE_SHARDS == OBJ_SHARDS, "a lane belongs to one shard");

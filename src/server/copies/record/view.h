@@ -22,7 +22,6 @@
 #include "registry/registry.h"
 #include "map/cluster.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define VIEW_TEXT_MAX 256
