@@ -241,8 +241,7 @@ bool procs_is_stuck(const char *point, const char *device)
  * Users.
  */
 
-struct using
-{
+struct using {
     const char *point;
     char *text;
 };

@@ -239,7 +239,7 @@ static void compare_listed(struct comparison *job, struct page_list list)
 /* List a file's live pages, least recently used first. @return false: no memory. */
 static bool list_live(const struct twin_file *file, struct page_list *list_out)
 {
-    uint64_t(*pairs)[2] = mem_calloc(file->nlive + 1, sizeof(*pairs));
+    uint64_t (*pairs)[2] = mem_calloc(file->nlive + 1, sizeof(*pairs));
     size_t count = 0;
 
     if (pairs == NULL)

@@ -21,8 +21,8 @@ disconnect_fn ucp_disconnect_nb;
 destroy_fn ucp_worker_destroy;
 progress_fn ucp_worker_progress;
 
-static void *created;               /* MPICH makes one worker */
-static thread_local void *closing;  /* it, from the first disconnect on */
+static void *created;              /* MPICH makes one worker */
+static thread_local void *closing; /* it, from the first disconnect on */
 
 int ucp_worker_create(void *context, const void *params, void **worker_out)
 {

@@ -22,8 +22,7 @@
 #define LIST 4u
 
 /* A class gets the bits, and the others those that it does not get. */
-static const struct class
-{
+static const struct class {
     uint32_t uid, gid, group;
     unsigned shift;
 } classes[] = {

@@ -16,32 +16,29 @@
 #define AT_RING (TO(UNITE) | TO(STREAM) | TO(LEADERS))
 
 /* The states that may follow each, by the operation's company. */
-static const unsigned moves[COLL_ALONE + 1][COLL_OVER + 1] =
-    {
-        [COLL_TOGETHER] =
-            {
-                [COLL_NEW] = TO(CLASSIFY) | TO(AHEAD) | TO(AGREE),
-                [COLL_CLASSIFY] = TO(TEXT) | TO(DIRECT) | TO(UNITE) |
-                                  TO(READY) | TO(REQUEST) | TO(AGREE) |
-                                  TO(OVER),
-                [COLL_AHEAD] = TO(CLASSIFY),
-                [COLL_DIRECT] = TO(AGREE),
-                [COLL_ASSIGN] = TO(READY),
-                [COLL_READY] = TO(SHARE) | TO(DIRECT) | TO(REQUEST) | TO(MOVE),
-                [COLL_SHARE] = TO(AGREE),
-                [COLL_UNITE] =
-                    TO(STREAM) | TO(LEADERS) | TO(DIRECT) | TO(REQUEST),
-                [COLL_STREAM] = TO(UNITE) | TO(AGREE) | TO(OVER),
-                [COLL_LEADERS] = TO(AGREE),
-                [COLL_REQUEST] = TO(MOVE) | TO(ASSIGN),
-                [COLL_MOVE] = TO(AGREE),
-                [COLL_AGREE] = TO(UNITE) | TO(REQUEST) |
-                               TO(TAKEOVER) | TO(TEXT) | TO(OVER),
-                [COLL_TAKEOVER] = TO(REQUEST) | TO(TEXT),
-                [COLL_TEXT] = TO(OVER),
-            },
-        [COLL_UNDECIDED] = {[COLL_NEW] = TO(CLASSIFY) | TO(AHEAD)},
-        [COLL_ALONE] = {[COLL_CLASSIFY] = TO(OVER), [COLL_AHEAD] = TO(OVER)},
+static const unsigned moves[COLL_ALONE + 1][COLL_OVER + 1] = {
+    [COLL_TOGETHER] =
+        {
+            [COLL_NEW] = TO(CLASSIFY) | TO(AHEAD) | TO(AGREE),
+            [COLL_CLASSIFY] = TO(TEXT) | TO(DIRECT) | TO(UNITE) | TO(READY) |
+                              TO(REQUEST) | TO(AGREE) | TO(OVER),
+            [COLL_AHEAD] = TO(CLASSIFY),
+            [COLL_DIRECT] = TO(AGREE),
+            [COLL_ASSIGN] = TO(READY),
+            [COLL_READY] = TO(SHARE) | TO(DIRECT) | TO(REQUEST) | TO(MOVE),
+            [COLL_SHARE] = TO(AGREE),
+            [COLL_UNITE] = TO(STREAM) | TO(LEADERS) | TO(DIRECT) | TO(REQUEST),
+            [COLL_STREAM] = TO(UNITE) | TO(AGREE) | TO(OVER),
+            [COLL_LEADERS] = TO(AGREE),
+            [COLL_REQUEST] = TO(MOVE) | TO(ASSIGN),
+            [COLL_MOVE] = TO(AGREE),
+            [COLL_AGREE] =
+                TO(UNITE) | TO(REQUEST) | TO(TAKEOVER) | TO(TEXT) | TO(OVER),
+            [COLL_TAKEOVER] = TO(REQUEST) | TO(TEXT),
+            [COLL_TEXT] = TO(OVER),
+        },
+    [COLL_UNDECIDED] = {[COLL_NEW] = TO(CLASSIFY) | TO(AHEAD)},
+    [COLL_ALONE] = {[COLL_CLASSIFY] = TO(OVER), [COLL_AHEAD] = TO(OVER)},
 };
 
 void coll_op_move(struct coll_op *op, enum coll_state next)

@@ -35,8 +35,8 @@
  */
 struct ring_slot {
     alignas(64) uint64_t copied; /* ranks that have copied, over all uses */
-    uint64_t moved;  /* step + 1 that storage is done with */
-    uint64_t bytes;  /* READ: of that step, before the file's end */
+    uint64_t moved;              /* step + 1 that storage is done with */
+    uint64_t bytes;              /* READ: of that step, before the file's end */
 };
 
 struct ring_control {

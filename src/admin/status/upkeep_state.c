@@ -153,7 +153,7 @@ static void add_backup(struct json *json, const char *key,
 
 void upkeep_add_json(struct json *json, const struct upkeep_state *state)
 {
-    const uint64_t(*values)[CAPSTAN_RECORD_VALUES] = state->values;
+    const uint64_t (*values)[CAPSTAN_RECORD_VALUES] = state->values;
     const uint64_t *ended = values[UPKEEP_SCRUB_ENDED];
 
     json_open(json, "upkeep", '{');

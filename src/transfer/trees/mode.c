@@ -67,9 +67,9 @@ static void act(struct state *state, char operator, struct classes classes,
 {
     uint32_t kept = state->is_directory ? SET_ID : 0;
 
-    if (operator== '-')
+    if (operator == '-')
         state->mode &= ~(bits & classes.given);
-    else if (operator== '+')
+    else if (operator == '+')
         state->mode |= bits & classes.given;
     else /* a directory keeps its set-id bits unless they are named */
         state->mode =
@@ -89,7 +89,7 @@ static int clause(const char **at, struct state *state)
     if (**at == '\0' || strchr("+-=", **at) == NULL)
         return -EINVAL;
     while (**at != '\0' && strchr("+-=", **at) != NULL) {
-        operator= *(*at)++;
+        operator = *(*at)++;
         act(state, operator, classes, permissions(at, state));
     }
     return 0;

@@ -116,7 +116,7 @@ static void note_error(struct view_store *store)
 {
     snprintf(store->error, sizeof(store->error), "%s",
              store->op.rc == 0 || store->op.rc == -ESTALE ? ""
-             : store->op.text[0] != '\0'                  ? store->op.text
+             : store->op.text[0] != '\0' ? store->op.text
                                          : err_text(store->op.rc));
 }
 
