@@ -12,6 +12,9 @@ CAPSTAN_FIND_CC
 AC_PROG_CC
 AC_USE_SYSTEM_EXTENSIONS
 AM_PROG_AR
+dnl Some linkers default to DT_RPATH, which LD_LIBRARY_PATH cannot override. libtool would then
+dnl link each program of the build tree anew at its first start.
+LDFLAGS="-Wl,--enable-new-dtags $LDFLAGS"
 LT_INIT([disable-static])
 dnl libtool takes longer than the linker: less in a small shell, and when told at once
 dnl that this shell cuts names itself, where it otherwise starts sed for each.
