@@ -136,10 +136,6 @@ static void damage(struct round *self, unsigned spared)
             harm = BYTES;
         while (offset > 0 && !has_byte(server->disk, inos[n], offset))
             offset /= 2;
-        /* Another copy's zeros prove nothing: a lost object reads as zeros. */
-        if (harm == BOTH &&
-            obj_mem_disk_has_zeros(server->disk, inos[n], offset))
-            harm = BYTES;
         if (offset == 0 || !apply(server, inos[n], offset, harm))
             continue;
         if (p->is_verbose)

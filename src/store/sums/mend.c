@@ -10,8 +10,8 @@
  * The sum may be what is damaged. It is made anew if another place holds the
  * same bytes, and the sum differs from theirs in a single bit, which no one or
  * two wrong bits of a block do; or if a place has every change, and keeps a
- * sum that fits its own block. But zeros are not taken so: a place that has lost
- * the object shows zeros too.
+ * sum that fits its own block. A place that has lost the object shows zeros
+ * too, so zeros count only if the damaged sum is still nearly that of zeros.
  *
  * Possible failure modes are: no place has a block that fits (the operation
  * fails, as without other places); it cannot be written here (the caller gets
@@ -27,6 +27,9 @@
 #include <string.h>
 
 #define LOGGED_MAX 100u /* of a store's blocks, one by one */
+
+/* Of a million sums of other data, one is as near to the sum of zeros. */
+constexpr int NEARLY_ZERO_BITS = 3;
 
 static bool fits(const struct sum_op *op, uint32_t sum)
 {
@@ -221,13 +224,15 @@ static void compare(struct sum_op *op, int rc, uint32_t there)
     const struct sums_others *others = &op->store->config.others;
     struct sum_mend *mend = &op->mend;
     uint32_t wrong = there ^ unit_sum(op->unit, mend->block / SUMS_BLOCK);
+    bool may_be_lost =
+        there == 0 && __builtin_popcount(wrong) > NEARLY_ZERO_BITS;
     bool is_current =
         others->is_current(others->ctx, mend->nth, op->object->ino);
     bool is_twin = mend->rc == -ERR_CORRUPT && there == mend->here;
 
     if (mend->rc == 0) { /* it is here */
         mend->differs |= is_current && (rc == -EIO || (rc == 0 && wrong != 0));
-    } else if (rc == 0 && (is_twin || there != 0) && mend->nth < PLACES_MAX) {
+    } else if (rc == 0 && (is_twin || !may_be_lost) && mend->nth < PLACES_MAX) {
         mend->has_wrong_sum |= is_twin && (wrong & (wrong - 1)) == 0;
         mend->voters |= (unsigned)is_current << mend->nth;
         mend->there[mend->nth] = there;

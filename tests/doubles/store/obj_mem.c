@@ -606,17 +606,6 @@ static void read_page(const struct image *image, uint64_t key, uint64_t at,
         slot_read(slot, at, page, IMAGE_PAGE);
 }
 
-bool obj_mem_disk_has_zeros(const struct obj_mem_disk *disk, uint64_t ino,
-                            uint64_t offset)
-{
-    static const char zeros[IMAGE_PAGE];
-    char page[IMAGE_PAGE];
-
-    read_page(&disk->now, key_of(&(struct obj_io){.ino = ino}),
-              offset - offset % IMAGE_PAGE, page);
-    return memcmp(page, zeros, IMAGE_PAGE) == 0;
-}
-
 static bool has_same_page(const struct image *one, const struct image *other,
                           uint64_t key, uint64_t at)
 {

@@ -73,10 +73,6 @@ bool obj_mem_disk_flip(struct obj_mem_disk *disk, uint64_t seed);
 bool obj_mem_disk_flip_at(struct obj_mem_disk *disk, uint64_t ino, uint8_t part,
                           uint64_t offset, unsigned bit);
 
-/** True if the object's page with this offset has only zeros. */
-bool obj_mem_disk_has_zeros(const struct obj_mem_disk *disk, uint64_t ino,
-                            uint64_t offset);
-
 /** Do two devices hold the same bytes? What the sums keep of themselves (object
  * 0) is left out. @param ino_out  an object that differs. */
 bool obj_mem_disk_is_same(const struct obj_mem_disk *a,
