@@ -555,9 +555,7 @@ bool sim_ep_has_news(const struct sim_ep *ep)
 
 static uint64_t sim_losses(const struct net *net, uint64_t peer)
 {
-    (void)net;
-    (void)peer;
-    return 0;
+    return ((const struct sim_ep *)net)->fabric->addresses[peer].nlosses;
 }
 
 static uint64_t sim_breaks(struct net *net, uint64_t peer)

@@ -210,6 +210,7 @@ static void toss_link(struct net_sim_fabric *fabric, struct sim_event *event)
     if (fabric->config.break_percent == 0 || event->to == NULL ||
         !rng_chance(&fabric->rng, fabric->config.break_percent))
         return;
+    fabric->addresses[event->to->address].nlosses++;
     sim_queue_cut(&fabric->queue, event->from, event->to);
     event->to = NULL;
 }

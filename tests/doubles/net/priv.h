@@ -114,6 +114,7 @@ struct sim_address {
     char service[SIM_NODE_MAX];
     struct sim_ep *ep; /* NULL: nobody listens */
     uint64_t nbreaks;  /* endpoints that have gone */
+    uint64_t nlosses;  /* connections that broke under RMA to it */
 };
 
 struct sim_actor {
