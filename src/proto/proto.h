@@ -223,8 +223,10 @@ enum proto_opcode {
 enum proto_flag {
     PROTO_FLAG_REPLY = 1,
     PROTO_FLAG_SYNC = 1 << 5, /* a WRITE is followed by the work of OBJ_SYNC */
-    PROTO_FLAG_WRITE_BACK = 1 << 6, /* a program was told that this is written */
-    PROTO_FLAG_RESENT = 1 << 7, /* an earlier try has had no answer */
+    PROTO_FLAG_WRITE_BACK = 1
+                            << 6, /* a program was told that this is written */
+    PROTO_FLAG_RESENT = 1 << 7,   /* an earlier try has had no answer */
+    PROTO_FLAG_BROKEN = 1 << 8,   /* with BUSY: the request's RMA has failed */
     PROTO_FLAG_PASS = 1 << 16
 };
 

@@ -275,6 +275,52 @@ static uint64_t window_end(const struct rpc_link *link)
     return link_floor(link) + RPC_WINDOW;
 }
 
+/* The server's part ends in its socket's buffer. A PING under the call's number
+ * tells it that we still wait, so that its status can say "slow". */
+static void remind(struct rpc_link *link, const struct rpc_call *call)
+{
+    static const union proto_req ping;
+    struct proto_header header = {.opcode = PROTO_OP_ping,
+                                  .epoch = call->user,
+                                  .request = call->number,
+                                  .session = link->session,
+                                  .floor = link_floor(link),
+                                  .target = link->address};
+    struct rpc_message *message;
+    size_t len;
+    int rc;
+
+    if (link->state != LINK_READY || !call->is_sent ||
+        (proto_op_flags(call->opcode) & PROTO_ONCE) != 0)
+        return;
+    if (link_has_feature(link, PROTO_FEATURE_load))
+        header.epoch |= (uint64_t)call->job << 32;
+    message = message_get(link->rpc, false);
+    if (message == NULL)
+        return;
+    rc = proto_req_encode(PROTO_OP_ping, &ping, message_body(message),
+                          message_room(message), &len);
+    assert(rc == 0);
+    message_seal(message, &header, len);
+    message->link = link;
+    message_send(message, link->peer);
+}
+
+static bool is_lost_too_often(const struct rpc_call *call)
+{
+    return call->losses_max > 0 &&
+           call->tries >= call->nbusy + call->losses_max;
+}
+
+/* A server answers this PING only if it does not work on the call. So no call
+ * is given up because its server is slow. */
+static void probe(struct rpc_link *link, struct rpc_call *call)
+{
+    call->is_sent = call->is_probed = true;
+    call->resend_ns = rpc_later(link->rpc, resend_wait(call));
+    remind(link, call);
+}
+
 /* Send what may go: unsent, within the window, not told to wait. */
 static int pump(struct rpc_link *link)
 {
@@ -300,6 +346,13 @@ static int pump(struct rpc_link *link)
         }
         if (!may_leave(link, call)) {
             link->has_unsent = true;
+            break;
+        }
+        if (is_lost_too_often(call)) {
+            probe(link, call);
+            moved++;
+            if (link->state == LINK_READY)
+                continue;
             break;
         }
         rc = send_call(link, call, true);
@@ -366,37 +419,6 @@ static const struct rpc_call *oldest_call(const struct rpc_link *link)
     while (call != NULL && call->is_prompt)
         call = call->next;
     return call != NULL && call->tries > 0 ? call : NULL;
-}
-
-/* The server's part ends in its socket's buffer. A PING under the call's number
- * tells it that we still wait, so that its status can say "slow". */
-static void remind(struct rpc_link *link, const struct rpc_call *call)
-{
-    static const union proto_req ping;
-    struct proto_header header = {.opcode = PROTO_OP_ping,
-                                  .epoch = call->user,
-                                  .request = call->number,
-                                  .session = link->session,
-                                  .floor = link_floor(link),
-                                  .target = link->address};
-    struct rpc_message *message;
-    size_t len;
-    int rc;
-
-    if (link->state != LINK_READY || !call->is_sent ||
-        (proto_op_flags(call->opcode) & PROTO_ONCE) != 0)
-        return;
-    if (link_has_feature(link, PROTO_FEATURE_load))
-        header.epoch |= (uint64_t)call->job << 32;
-    message = message_get(link->rpc, false);
-    if (message == NULL)
-        return;
-    rc = proto_req_encode(PROTO_OP_ping, &ping, message_body(message),
-                          message_room(message), &len);
-    assert(rc == 0);
-    message_seal(message, &header, len);
-    message->link = link;
-    message_send(message, link->peer);
 }
 
 /* Answers, also to HELLO, stand behind the bytes that are coming. A congested link
@@ -639,13 +661,20 @@ static void call_answered(struct rpc_link *link,
     union proto_rep rep;
 
     if (call == NULL || call->number != header->request ||
-        call->opcode != header->opcode || header->session != link->session ||
+        header->session != link->session ||
         header->session != link->joined_session)
         return; /* the answer of an answered call, or not our server's */
+    if (call->opcode != header->opcode) {
+        if (call->is_probed && header->opcode == PROTO_OP_ping && rc == 0)
+            end_call(call, -ECONNRESET, NULL);
+        return;
+    }
     link->nsilent = 0;
     if (rc == -ERR_BUSY) {
         take_text(call, body, header->body);
         put_off(link, call);
+        if (call->losses_max > 0 && (header->flags & PROTO_FLAG_BROKEN))
+            call->nbusy--; /* this try counts as lost */
         return;
     }
     if (rc == -ERR_SESSION) {
@@ -710,7 +739,7 @@ void rpc_call_start(struct rpc *rpc, struct rpc_call *call)
     call->resend_ns = 0;
     call->tries = 0;
     call->nbusy = 0;
-    call->is_sent = call->is_resent = false;
+    call->is_sent = call->is_probed = call->is_resent = false;
     call->epoch = 0;
     call->text[0] = '\0';
     call->is_prompt = (proto_op_flags(call->opcode) & PROTO_PROMPT) != 0;

@@ -77,6 +77,9 @@ struct rpc_call {
         uint64_t key, addr;
         size_t len; /* 0: nothing */
     } offer;
+    /* After so many tries were lost, it is not resent: it ends with -ECONNRESET
+     * once its server is seen not to work on it. 0: no limit. */
+    uint8_t losses_max;
     bool has_more; /* others follow: it may wait for them, as in a burst */
     char text[PROTO_TEXT_MAX]; /* on failure: what the server said, or "" */
     uint64_t epoch;            /* the answer's; 0: there was none */
@@ -91,6 +94,7 @@ struct rpc_call {
     uint32_t tries;
     uint32_t nbusy; /* answers that said so */
     bool is_sent;
+    bool is_probed; /* a PING has taken the place of a resend */
     bool is_prompt; /* as PROTO_PROMPT says */
     uint8_t ntracked; /* these two are the tracker's */
     uint16_t tracked[4];
@@ -180,6 +184,7 @@ struct rpc_request {
     unsigned npasses;
     rpc_replying_fn *replying; /* the server's own; it gets serve_ctx */
     bool is_granted;           /* the same: the request came in GRANT_READ */
+    bool has_broken_transfer;  /* PROTO_FLAG_BROKEN */
     struct proto_rep_grant_read grant;
     struct proto_bytes acl; /* the same: the default ACL that it brought */
     uint64_t judged_ino;    /* the same: an inode with an ACL, or 0; and */

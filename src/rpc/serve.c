@@ -337,7 +337,7 @@ static bool serve_session(struct rpc *rpc, struct rpc_session *session,
     request->npasses = header->flags / PROTO_FLAG_PASS;
     request->passes = body + header->body;
     request->replying = NULL;
-    request->is_granted = false;
+    request->is_granted = request->has_broken_transfer = false;
     request->is_write_back = (header->flags & PROTO_FLAG_WRITE_BACK) != 0;
     request->wants_sync = (header->flags & PROTO_FLAG_SYNC) != 0;
     request->judged_ino = 0;
@@ -481,6 +481,8 @@ void rpc_reply(struct rpc_request *request, int rc, const union proto_rep *rep,
     header.session = session->id;
     if (rc == 0)
         header.flags |= npasses * PROTO_FLAG_PASS;
+    else if (request->has_broken_transfer)
+        header.flags |= PROTO_FLAG_BROKEN;
     message_seal(message, &header, len);
     message->is_answer = (proto_op_flags(request->opcode) & PROTO_FREE) == 0;
     settle_slot(request, rc, message);

@@ -26,8 +26,7 @@ static void play(struct player *p, uint64_t seed)
     rng_init(&rng, seed);
     config.ntargets = 1 + (unsigned)rng_below(&rng, 9);
     config.nclients = 1 + (unsigned)rng_below(&rng, 3);
-    /* If every tenth transfer breaks, a large read succeeds once in a hundred tries. */
-    config.timeout_ms = 36000000;
+    config.timeout_ms = 600000;
     if (rng_chance(&rng, 60)) {
         config.drop_percent = (unsigned)rng_below(&rng, 10);
         config.duplicate_percent = (unsigned)rng_below(&rng, 10);

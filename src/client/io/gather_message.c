@@ -16,6 +16,7 @@
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "client/io/coded_gather.h"
+#include "client/io/reread.h"
 #include "client/io/silent.h"
 #include "client/session/passes.h"
 
@@ -221,6 +222,8 @@ bool gather_message_send(struct gather_message *message)
     if (message->chunks->is_slice)
         call->deadline_ns = silent_deadline(
             session, gather->attempt != NULL ? gather->attempt->waited_ns : 0);
+    else
+        call->losses_max = REREAD_LOSSES; /* single reads can shrink */
     call->done = on_done;
     call->ctx = message;
     message->state = GATHER_SENT;

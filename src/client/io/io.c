@@ -22,6 +22,9 @@
  * its record or by a column's answer, waits for a mover (IO_WANT) and then reads
  * all again. Only a column that says that it is sealed may have holes.
  *
+ * A part of a read whose link keeps breaking is read anew in smaller parts
+ * (reread.h).
+ *
  * Offsets are always mapped over the layout's full width. Of a stuffed file
  * only column 0 is asked, whose first stripe is the same in both states, so a
  * file that becomes striped under a read never gives it wrong bytes.
@@ -39,6 +42,7 @@
 #include "client/io/blocks.h"
 #include "client/io/first_write.h"
 #include "client/io/open_file.h"
+#include "client/io/reread.h"
 #include "client/io/size.h"
 #include "client/session/call.h"
 
@@ -46,6 +50,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 #include <utlist.h>
 
@@ -125,6 +130,8 @@ static void release(struct capstan_request *request)
     if (request->coded != NULL)
         coded_read_end(request);
     io_memory_fini(request->session->net, &request->memory);
+    if (request->rereads != nullptr)
+        reread_clear(request);
     free(request->size);
     free(request->stripe);
     free(request->want);
@@ -203,17 +210,20 @@ static uint64_t portion_limit(const struct capstan_request *request)
     uint64_t limit = IO_BOUNCE_BYTES / request->map.columns;
 
     if (!request->is_packed)
-        return IO_PART_BYTES;
+        return request->part_bytes;
     limit -= limit % STRIPE_SIZE_MIN;
-    if (request->is_staged) /* every portion must fit */
-        return limit;
-    return limit < IO_PACK_LENGTH_MAX ? IO_PACK_LENGTH_MAX : limit;
+    if (!request->is_staged) /* else every portion must fit */
+        limit = MAX(limit, IO_PACK_LENGTH_MAX);
+    return MIN(limit, request->part_bytes);
 }
 
 /* @return false when there is none. */
 static bool next_portion(struct capstan_request *request)
 {
-    while (split_next(&request->map, &request->cursor, portion_limit(request),
+    request->portion_limit = portion_limit(request);
+    if (request->rereads != nullptr && reread_next(request))
+        return true;
+    while (split_next(&request->map, &request->cursor, request->portion_limit,
                       &request->portion)) {
         if (request->has_eof && request->portion.offset >= request->eof)
             continue;
@@ -300,7 +310,12 @@ static void collect_part(struct capstan_request *request, struct io_part *part)
     request->nsent--;
     request->moved += part->moved;
     request->file->traffic.bytes += part->moved;
-    if (part->rc != 0 && request->coded != NULL) {
+    if (part->rc == -ECONNRESET && part->call.losses_max != 0) {
+        int rc = reread_add(part);
+
+        if (rc != 0)
+            fail_part(request, part, rc);
+    } else if (part->rc != 0 && request->coded != NULL) {
         coded_file_note(request->file, part->req.read.ino, &part->call, part->rc);
         request->is_absent = true;
     } else if (part->rc == -ERR_ABSENT && request->is_sealed &&
@@ -428,6 +443,7 @@ static void restart(struct capstan_request *request)
         io_part_let_go(&request->parts[i]);
         request->parts[i].state = IO_PART_FREE;
     }
+    reread_clear(request);
     memset(request->open, 0, sizeof(request->open));
     request->cursor.at = 0;
     request->cursor.block = 0;

@@ -56,6 +56,7 @@ struct io_part {
     uint64_t nsums_most; /* it may have, by its runs */
     uint8_t *data;  /* write: room for inline data */
     uint64_t bytes; /* on this column, or more (split_bytes) */
+    uint64_t bytes_limit; /* the portion_limit of its first portion */
     uint64_t end;   /* of the farthest run, in the file */
     bool is_repeated; /* its bytes did not fit their sums: once more */
     bool is_resent;   /* read: a second transfer may follow its answer */
@@ -108,7 +109,10 @@ struct capstan_request {
 
     struct split_cursor cursor;
     struct run portion;       /* the one being given to parts */
+    uint64_t portion_limit;   /* at which it was cut */
     uint64_t portion_columns; /* which have not had it */
+    uint64_t part_bytes;      /* IO_PART_BYTES, or less on a link that breaks */
+    struct reread *rereads;   /* client/io/reread.h */
 
     struct io_part *parts; /* their runs and data follow them */
     unsigned nparts;

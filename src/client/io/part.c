@@ -35,6 +35,7 @@
 #include "client/io/coded_read.h"
 #include "client/io/first_write.h"
 #include "client/io/open_file.h"
+#include "client/io/reread.h"
 #include "client/io/unsynced.h"
 
 #include <assert.h>
@@ -122,6 +123,7 @@ bool io_part_open(struct io_part *part, uint16_t column)
     part->span = NULL;
     part->runs_len = 0;
     part->bytes = 0;
+    part->bytes_limit = part->request->portion_limit;
     part->nsums_most = 0;
     part->end = 0;
     part->is_repeated = part->is_resent = false;
@@ -153,9 +155,11 @@ static bool is_full(const struct io_part *part, const struct run *run,
     if (part->bytes <= PROTO_INLINE_MAX && part->bytes + bytes > PROTO_INLINE_MAX &&
         split_is_dispersed(&part->request->map, run))
         return true;
+    if (part->bytes + bytes > part->request->part_bytes)
+        return true;
     if (part->bounce != NULL)
         return part->packed + run_bytes(run) > IO_BOUNCE_BYTES;
-    return part->span != span || part->bytes + bytes > IO_PART_BYTES;
+    return part->span != span;
 }
 
 static bool encode_packed(struct io_part *part, const struct run *run)
@@ -533,6 +537,8 @@ static void on_done(struct rpc_call *call, int rc, const union proto_rep *rep)
     if (call->is_resent && !request->is_write && part->bounce == NULL &&
         part->req.read.sums_kind != PROTO_SUMS_NONE && rc != -ETIMEDOUT)
         request->has_resent = part->is_resent = true;
+    if (rc == -ECONNRESET && part->bounce == nullptr)
+        request->has_resent = true; /* its transfers may still arrive */
     if (rc == 0 && request->is_write) {
         part->moved = rep->write.bytes;
         if (!first_write_take(request->file, call, part->moved))
@@ -628,6 +634,7 @@ static int fill_read(struct io_part *part)
     req->span = span_to_send(part);
     req->sums_kind = sums_kind(part);
     req->wants_lease = request->lease;
+    part->call.losses_max = reread_is_possible(part) ? REREAD_LOSSES : 0;
     return req->is_inline
                ? 0
                : fill_remote(part, &req->key, &req->addr, &req->span);

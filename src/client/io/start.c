@@ -261,6 +261,7 @@ static int begin(struct capstan_file *file, const struct capstan_run *runs, size
     request->file = file;
     request->is_write = is_write;
     request->block = block;
+    request->part_bytes = IO_PART_BYTES;
     if (block != NULL && !inode_is_sealed(&file->inode))
         request->lease = PROTO_LEASE_NEEDED;
     request->began_ns = file->session->left_ns;

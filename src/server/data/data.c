@@ -286,8 +286,11 @@ static void answer(struct job *job)
 {
     if (job->request != NULL)
         count_latency(job);
-    if (job->rc == -ERR_LINK)
+    if (job->rc == -ERR_LINK) {
         job->rc = -ERR_BUSY;
+        if (job->request != NULL)
+            job->request->has_broken_transfer = true;
+    }
     if (job->request != NULL && !job->target->is_closing)
         job->answer(job);
     job->request = NULL;
