@@ -95,6 +95,10 @@ static inline bool wire_get_varint(struct wire_in *in, uint64_t *value_out)
     unsigned shift;
     uint8_t byte;
 
+    if (in->at < in->end && *in->at < 0x80) { /* most have one byte */
+        *value_out = *in->at++;
+        return true;
+    }
     for (shift = 0; shift < 64 && in->at < in->end; shift += 7) {
         byte = *in->at++;
         if (shift == 63 && byte > 1)

@@ -82,11 +82,11 @@ uint64_t rpc_request_tenant(const struct rpc_request *request)
            UINT64_C(1) << 63;
 }
 
-static struct load_row *row_of(const struct rpc_request *request, unsigned by)
+static struct load_row *row_of(const struct rpc_request *request, uint32_t user,
+                               unsigned by)
 {
     struct rpc_load *load = request->rpc->load;
     const struct rpc_session *session = request->session;
-    uint32_t user = user_of(request);
     uint32_t job = by == PROTO_LOAD_JOB && !job_id_is_launch(request->job)
                        ? request->job
                        : 0;
@@ -134,6 +134,8 @@ void load_count(const struct rpc_request *request, const union proto_rep *rep,
 {
     struct rpc_session *session = request->session;
     unsigned op = request->opcode;
+    uint32_t user = user_of(request);
+    uint64_t took_ns = request->took_ns;
     uint64_t read = rep != NULL ? bytes_read(op, rep) : 0;
     uint64_t wrote = rep != NULL && op == PROTO_OP_write ? rep->write.bytes : 0;
 
@@ -142,11 +144,11 @@ void load_count(const struct rpc_request *request, const union proto_rep *rep,
         return;
     halve_scores(request->rpc->load, now);
     for (unsigned by = 0; by < PROTO_LOAD_KINDS; by++) {
-        struct load_row *row = row_of(request, by);
+        struct load_row *row = row_of(request, user, by);
 
         row->operations++;
-        row->took_ns += request->took_ns;
-        row->ntimed += request->took_ns != 0;
+        row->took_ns += took_ns;
+        row->ntimed += took_ns != 0;
         row->bytes_read += read;
         row->bytes_written += wrote;
         row->score += PROTO_LOAD_OP_BYTES + read + wrote;
