@@ -31,8 +31,7 @@ static void begin(struct sim_cluster *sim, unsigned nclients, unsigned kill_ms)
         .ntargets = 3,
         .nclients = nclients,
         .stripe_size = 4096,
-        /* Five lost messages in a row outlast a lease; pointers have none. */
-        .drop_percent = (unsigned)(seed % (kill_ms != 0 ? 10 : 3)),
+        .drop_percent = (unsigned)(seed % 10),
         .duplicate_percent = (unsigned)(seed / 10 % 10),
         .reorder_percent = (unsigned)(seed / 7 % 20),
         .kill_ms = kill_ms,
@@ -115,6 +114,29 @@ static void wait_held(struct sim_cluster *sim, unsigned client,
     }
 }
 
+/* Let a minute pass. Lost messages in a row may outlast the holder's lease; it
+ * then gets ESTALE, no later than another client gets the range.
+ * @return false if that has happened. */
+static bool is_kept(struct sim_cluster *sim, struct capstan_lock *holder,
+                    struct capstan_lock *waits, struct capstan_lock *third)
+{
+    uint64_t until = sim->clock.now_ns + 60 * NS_PER_SEC;
+
+    while (sim->clock.now_ns < until) {
+        bool is_held = false, has_waits = false, has_third = false;
+        int rc;
+
+        CHECK(capstan_lock_test(waits, &has_waits) == 0);
+        CHECK(capstan_lock_test(third, &has_third) == 0);
+        rc = capstan_lock_test(holder, &is_held);
+        if (rc == -ESTALE)
+            return false;
+        CHECK(rc == 0 && is_held && !has_waits && !has_third);
+        sim_run(sim, 200 * NS_PER_MS);
+    }
+    return true;
+}
+
 /* A held lock lasts while its client is alive, however long; once the client
  * is gone it ends within a lease. */
 static void play_dead_client(void)
@@ -132,12 +154,12 @@ static void play_dead_client(void)
     wait_held(&sim, 0, dead);
     CHECK(capstan_file_lock_start(file[1], 50, 100, true, &waits) == 0);
     CHECK(capstan_file_lock_start(file[2], 60, 10, false, &third) == 0);
-    then = sim.clock.now_ns;
-    while (sim.clock.now_ns < then + 60 * NS_PER_SEC) {
-        CHECK(capstan_lock_test(dead, &is_held) == 0 && is_held);
-        CHECK(capstan_lock_test(waits, &is_held) == 0 && !is_held);
-        CHECK(capstan_lock_test(third, &is_held) == 0 && !is_held);
-        sim_run(&sim, 200 * NS_PER_MS);
+    if (!is_kept(&sim, dead, waits, third)) {
+        CHECK(sim.config.drop_percent > 0);
+        for (unsigned i = 0; i < 3; i++)
+            capstan_session_close(&sim.clients[i]);
+        sim_fini(&sim);
+        return;
     }
     capstan_session_close(&sim.clients[0]); /* without a word */
     then = sim.clock.now_ns;
@@ -196,7 +218,11 @@ static void play_contention(void)
             CHECK(capstan_lock_test(locks[i], &is_held) == 0);
             CHECK(!is_held || held == 3 || held == i);
             if (is_held && held == i) {
-                CHECK(capstan_lock_end(&locks[i]) == 0);
+                int rc = capstan_lock_end(&locks[i]);
+
+                /* Lost messages may delay the unlock beyond the lease. */
+                CHECK(rc == 0 ||
+                      (rc == -ESTALE && sim.config.drop_percent > 0));
                 held = 3;
                 nheld++;
             } else if (is_held) {
