@@ -43,7 +43,7 @@ HEAD = """\
 # all ranks, requests to a driver, messages between ranks; MPI's own are not
 # counted, nor are instructions. "registered" counts registrations of memory; in
 # the rows "RDMA" they pin it, as on a card. A row with RMA that registers nothing
-# copies those bytes once, by inlined code: that shows in its instructions alone.
+# copies those bytes once. Where the compiler inlines a copy, only instructions show it.
 """
 
 
@@ -176,10 +176,8 @@ def main():
     table, table_compiler, changes = read_table(path)
     skipped = COMPILED if compiler != table_compiler else []
     if skipped:
-        print(f"SKIP: {', '.join(skipped)}: built by {compiler}, the table is of "
+        print(f"left out: {', '.join(skipped)}: built by {compiler}, the table is of "
               f"{table_compiler}")
-    elif len(args) == 2:
-        print("SKIP: instructions: there is no valgrind")
     if mode == "--update":
         table = update(rows, table, changes, skipped)
         write_table(path, table, table_compiler, changes)

@@ -16,6 +16,7 @@
 #include "costs/counting.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 /* Under callgrind what goes before need not be slow. */
 #if __has_include(<valgrind/callgrind.h>)
@@ -27,7 +28,11 @@
 #define START_COUNTING() (void)0
 #endif
 
-#define SETTLE_NS (100 * NS_PER_MS)
+/* Between operations, so that their short leases end. */
+constexpr uint64_t SETTLE_NS = 50 * NS_PER_MS;
+/* Servers clean the checksums of an object that has rested for 2 s. That work
+ * would count for the operation that happens to run then. */
+constexpr uint64_t ALL_NS_MAX = 1900 * NS_PER_MS;
 
 #ifdef __clang__
 #define COMPILER_NAME "clang"
@@ -74,8 +79,8 @@ static void measure(struct world *w, const struct operation *op)
 {
     struct cost before, after;
 
-    sim_run(&w->sim, SETTLE_NS);
     before = count(w);
+    before.library = counting_now(); /* without the copies of count() */
     costs_measured(w, op);
     sim_run(&w->sim, SETTLE_NS);
     after = count(w);
@@ -91,6 +96,19 @@ static void measure(struct world *w, const struct operation *op)
     PRINT("allocations", library.allocations);
     PRINT("allocated", library.allocated);
     printf("}\n");
+}
+
+static void measure_all(struct world *w, const struct operation *list, size_t n)
+{
+    uint64_t began_ns = w->sim.clock.now_ns;
+
+    sim_run(&w->sim, SETTLE_NS);
+    for (size_t i = 0; i < n; i++)
+        measure(w, &list[i]);
+    if (w->sim.clock.now_ns - began_ns > ALL_NS_MAX) {
+        fputs("FAIL: the operations meet the cleaning of checksums\n", stderr);
+        exit(1);
+    }
 }
 
 /* What the counts of instructions and of copies depend on. */
@@ -115,12 +133,10 @@ int main(void)
     print_compiler();
     world_init(&w, false);
     START_COUNTING();
-    for (size_t i = 0; i < noperations; i++)
-        measure(&w, &operations[i]);
+    measure_all(&w, operations, noperations);
     world_fini(&w);
     world_init(&w, true);
-    for (size_t i = 0; i < nrdma_operations; i++)
-        measure(&w, &rdma_operations[i]);
+    measure_all(&w, rdma_operations, nrdma_operations);
     world_fini(&w);
     return 0;
 }
