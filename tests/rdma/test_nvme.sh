@@ -59,16 +59,14 @@ case_slow_drive() {
         sh -c "while dd if=$(device_of $n) of=/dev/null iflag=direct bs=4M status=none; do :; done" &
         loads+=($!)
     done
-    sleep 10
     before=$(megabytes_read 1) began=$SECONDS
-    if tells 'is slow' status || ! order 2 rate 50000000; then
-        found=1
-    elif ! patience_s=${SLOW_S:-300} soon tells "server s2: the disk of .* is slow" status; then
-        # On a busy machine the processors limit the sound drive, and the two differ too little.
-        rate=$((($(megabytes_read 1) - before) / (SECONDS - began)))
-        echo "the sound drive has read $rate MB/s"
-        [ $rate -ge 400 ] && found=1 || echo "left out: a slow drive, since the emulation is too slow"
-    fi
+    sleep 10
+    rate=$((($(megabytes_read 1) - before) * 1000000 / (SECONDS - began)))
+    echo "a sound drive reads $rate bytes a second"
+    # On a busy machine the processors limit both drives. Neither then counts as flash, and a
+    # slow one must differ by a factor of 20.
+    ! tells 'is slow' status && order 2 rate $((rate / (rate < 400000000 ? 40 : 10))) &&
+        patience_s=${SLOW_S:-300} soon tells "server s2: the disk of .* is slow" status || found=1
     kill "${loads[@]}"
     return $found
 }
