@@ -17,7 +17,8 @@ DELAYS_MS = {"hang": 10**8, "slow": 100}
 SIGNS = {"hang": "disk.* hangs|left: ", "slow": "disk.* is slow", "deaf": "left: ",
          "card": "card .* is not reached", "frames": "left: ",
          "etcd": "etcd .*: no connection in time"}
-DEVICE = """cc -O2 -o "$2.program" "$1" $(pkg-config --cflags --libs fuse3) &&
+DEVICE = """$("${1%/tests/lib/*}/src/build/find-cc") -O2 -o "$2.program" "$1" \
+    $(pkg-config --cflags --libs fuse3) &&
 image=$(mktemp -p /dev/shm) && truncate -s 16G "$image" && touch "$2" &&
 mkfs.ext4 -q -J size=16 -E lazy_journal_init "$image" &&
 "$2.program" "$image" "$2.delay" "$2" && losetup -f --show --direct-io=on "$2"

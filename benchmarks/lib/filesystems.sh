@@ -26,6 +26,8 @@
 . "${BASH_SOURCE[0]%/*}/hpc_peers.sh"
 hosts=${tree:?}/tests/lib/hosts build=${build:-$tree/build}
 [ "$(id -u)" = 0 ] || { echo "${0##*/}: test hosts need root" >&2; exit 2; }
+CC=$("$tree/src/build/find-cc" "${CC-}") || exit 2
+export CC OMPI_CC=$CC
 work=$(mktemp -d)
 mount -t tmpfs -o size=75%,mode=755 tmpfs "$work"
 data=$work/data mnt=$work/mnt agent="$hosts agent" mounter=() disk=

@@ -69,7 +69,7 @@ make_native() {
     build_make "$state/build-native" install noinst_PROGRAMS= >/dev/null
 }
 
-# toolchain NAME DIR: set $toolchain to configure's arguments for conda-forge's gcc 11 and
+# toolchain NAME DIR: set $toolchain to configure's arguments for conda-forge's GCC and
 # glibc, $cc and $sysroot. DIR gets what conda-forge lacks from Debian: uthash, libfabric's
 # headers, libcyaml, which needs glibc 2.14, and libblkid, which needs 2.33.
 toolchain() {
@@ -87,7 +87,7 @@ toolchain() {
             "Version: $(pkg-config --modversion $library)" >"$extra/$library.pc"
     done
     toolchain=("CC=$(! command -v ccache >/dev/null || echo 'ccache ')$cc"
-        "CFLAGS=${CFLAGS:--O2} -Werror=implicit-function-declaration"
+        "CFLAGS=${CFLAGS:--O2}"
         "CPPFLAGS=-isystem $extra -isystem $conda_prefix/include"
         "LDFLAGS=-L$extra -L$conda_prefix/lib -Wl,-rpath,$conda_prefix/lib,-rpath-link,$search"
         "PKG_CONFIG_LIBDIR=$extra:$conda_prefix/lib/pkgconfig")
@@ -109,12 +109,14 @@ cross_sysroot() {
     echo "$packages" >"$sysroot/packages"
 }
 
-# cross_configure TRIPLET OPTION...: configure $tree for that processor.
+# cross_configure TRIPLET OPTION...: configure $tree for that processor. Debian's cross
+# compilers are too old, and only give clang their linker and start files.
 cross_configure() {
+    deps_add clang-22
     export PKG_CONFIG_SYSROOT_DIR=$sysroot
     export PKG_CONFIG_LIBDIR=$sysroot/usr/lib/$1/pkgconfig:$sysroot/usr/share/pkgconfig
     build_configure "$tree" -q --host="$1" --build="$(gcc -dumpmachine)" --without-mpi \
-        "CC=$1-gcc --sysroot=$sysroot" "CFLAGS=${CFLAGS:--O2}" "${@:2}"
+        "CC=clang-22 --target=$1 --sysroot=$sysroot" "CFLAGS=${CFLAGS:--O2}" "${@:2}"
 }
 
 # readme_job [COMMAND...]: run it in a shell below that command, with the capstan on PATH.

@@ -93,8 +93,7 @@ inside() {
         die "two ranks did not print README's first word"
     grep -qx README /tmp/said || die "the mount did not list README"
     grep -q '^Every sample of every row was compared' /tmp/said || die "no demo ran"
-    for package in python3-torch python3-sklearn etcd-server munge clang cppcheck \
-        shellcheck flake8 mypy; do
+    for package in python3-torch python3-sklearn etcd-server munge clang-format-22; do
         [ -n "$(deps_missing $package)" ] || die "$package was installed"
     done
     # shellcheck disable=SC2046

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# The server builds with RHEL 9's gcc 11 and glibc 2.34, and serves from the tarball in a root
+# The server builds with RHEL 9's glibc 2.34, and serves from the tarball in a root
 # with only that glibc. The build also leaves out libfabric.
 # shellcheck source=tests/packages/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -12,7 +12,6 @@ prepare() {
     deps_add patchelf
     environment shell
     toolchain rhel9 "$state/rhel9"
-    "$cc" -dumpversion | grep '^11[.]'
     build_configure "$tree" -q --without-mpi --without-fabric "${toolchain[@]}"
     build_make "$tree" tarball
     mv "$tree"/capstan-[0-9]*.tar.gz "$work/capstan.tar.gz"

@@ -22,7 +22,7 @@ Release:        1%{?dist}
 Summary:        Files of a parallel storage cluster for every program
 License:        BSD-3-Clause
 Source0:        capstan-%{version}.tar.xz
-BuildRequires:  gcc make python3-devel systemd-rpm-macros
+BuildRequires:  (gcc >= 16 or clang >= 22) make python3-devel systemd-rpm-macros
 BuildRequires:  mpich-devel numactl-devel openmpi-devel uthash-devel
 BuildRequires:  pkgconfig(blkid) pkgconfig(fuse3) pkgconfig(jansson) pkgconfig(libcurl)
 BuildRequires:  pkgconfig(libcyaml) pkgconfig(libfabric) pkgconfig(libisal)
@@ -96,7 +96,7 @@ checkpoints and safetensors.
 %setup -q
 
 %build
-%configure MPICC=%{openmpi_cc} --with-mpi=%{mpich_cc}
+%configure --enable-hardening MPICC=%{openmpi_cc} --with-mpi=%{mpich_cc}
 # Debian's libtool would write this directory into each program.
 sed -i 's|^sys_lib_dlsearch_path_spec="|&%{_libdir} |' libtool
 %make_build %{places}

@@ -92,7 +92,8 @@ def build(scratch: Path) -> Path:
     run("sh", "autogen.sh", cwd=scratch)
     options = [*usual_options(), *shlex.split(os.environ.get("CAPSTAN_CONFIGURE", ""))]
     print("capstan: configure", shlex.join(options), flush=True)
-    run("../configure", "--quiet", "--with-ompi-headers=no", *options, cwd=tree)
+    run("../configure", "--quiet", "--enable-hardening", "--with-ompi-headers=no", *options,
+        cwd=tree)
     run("make", "-s", f"-j{len(os.sched_getaffinity(0))}", "noinst_PROGRAMS=", cwd=tree)
     return tree
 
@@ -138,7 +139,9 @@ def stage(tree: Path, to: Path) -> None:
         sys.exit(f"capstan: {tree} has no build with shared libraries")
     take(tree, WITH_MPI, package)
     add_other_mpich(package / "lib")
-    run("bash", TOP / "src/build/copy-licenses", licenses, *files)
+    # The compiler's own libraries are the host's, by the manylinux standard.
+    run("env", "NOT_SHIPPED=^lib(gcc_s|stdc[+][+])[.]", "bash", TOP / "src/build/copy-licenses",
+        licenses, *files)
     shutil.copy(TOP / "COPYING", licenses)
     shutil.copytree(TOP / "doc/examples", share / "doc" / "capstan/examples")
     for page in TOP.glob("doc/man/*.[1578]"):

@@ -25,6 +25,9 @@ class Capstan(AutotoolsPackage):
     variant("verbs", default=True, when="+fabric", description="InfiniBand and RoCE in libfabric")
     variant("munge", default=False, description="Authenticate users by an external munge")
 
+    conflicts("%gcc@:15", msg="Capstan is C23")
+    conflicts("%clang@:21", msg="Capstan is C23")
+
     depends_on("c", type="build")
     depends_on("autoconf@2.71:", type="build")
     depends_on("automake@1.16:", type="build")
