@@ -67,4 +67,23 @@ run_test tests/x 0 "left out: a mount" "packed 2 samples; left out: nothing" "le
     "left out of a short run: seeds" "  Test: test_y ...left out: root ... passed"
 [ ! -e "$dir/skips" ] || fail "a test that has passed is recorded as skipped"
 printf 'tests/x %s\n' "a mount" root | diff - "$dir/left-out" || fail "parts that were left out"
+
+# judged RESULT STATUS SEED LINE...: the test of a known fault ends so, and gets this result.
+read -r faulty seed fault <<END
+$(grep -E '^tests/[^ ]+ +[0-9]' "$lib/known_faults.txt")
+END
+judged() {
+    result=$1 status=$2
+    export CAPSTAN_SEED="$3"
+    shift 3
+    run_test "$faulty" "$status" "$@"
+    grep -qx ":test-result: $result" "$dir/test.trs" || fail "not $result: $status, $*"
+}
+
+if [ -n "$faulty" ]; then
+    judged XFAIL 1 1 "FAIL: $fault"
+    judged FAIL 1 "$seed" "FAIL: $fault" "FAIL: another fault"
+    judged XPASS 0 "$seed" ok
+    judged PASS 0 1 ok
+fi
 echo "ok"

@@ -5,12 +5,13 @@
 
 failed_seeds=$top/tests/lib/failed_seeds.txt
 
-# failed_seeds_check TEST...: run each of these with the seeds at which it has once failed.
+# failed_seeds_check TEST...: run each of these with the seeds at which it has once failed,
+# or shows a known fault.
 failed_seeds_check() {
     local seed
     printf '%s\n' "$@" >"$TMPDIR/chosen"
-    awk 'NR == FNR { chosen[$0] = 1; next } $1 in chosen' "$TMPDIR/chosen" "$failed_seeds" \
-        >"$TMPDIR/seeds"
+    awk 'NR == FNR { chosen[$0] = 1; next } $1 in chosen && $2 != "-"' "$TMPDIR/chosen" \
+        "$failed_seeds" "$top/tests/lib/known_faults.txt" >"$TMPDIR/seeds"
     for seed in $(awk '{ print $2 }' "$TMPDIR/seeds" | sort -un); do
         CAPSTAN_SEED=$seed CAPSTAN_TEST_SHORT=1 run_tests "seed $seed" \
             $(awk -v seed="$seed" '$2 == seed { print $1 }' "$TMPDIR/seeds" | sort -u)

@@ -27,14 +27,13 @@ SIZE_MAX, FILES = 400_000, 4
 STEPS, RECORDS, PAUSE_SEC = (100, 20, 0.1) if "EMULATED" in os.environ else (150, 255, 0.001)
 QUIET_SEC = 2.2  # after a change, until other mounts get grants again
 MS_SYNC = 4
-EXCUSED_MAX = 2  # reads with zeros behind the end, which capstan-posix(7) calls rare
 draw = random.Random(SEED)
 processes = multiprocessing.get_context("fork")
 libc = ctypes.CDLL(None)  # Python's mmap would ask for the size
 libc.mmap.restype = ctypes.c_void_p
 history: list[str] = []
 watched: list[str] = []  # another process calls stat on these paths
-excused: list[str] = []
+overlong: list[str] = []  # reads with zeros behind the end: a fault of known_faults.txt
 
 
 class View:
@@ -95,12 +94,10 @@ class File:
             raise AssertionError(f"bytes {wrong[0]} to {wrong[-1]}: {sides[0][wrong[0]:][:8]}")
 
     def read_at(self, view: View, fd: int, at: int, length: int) -> None:
-        """Beside a stat, the first read after a truncation may have zeros behind the end."""
         got, end = os.pread(fd, length, at), max(self.size() - at, 0)
         if view.is_cut and view.path in watched and len(got) > end and not any(got[end:]):
-            excused.append(history[-1])
+            overlong.append(history[-1])
             print(f"zeros behind the end: {history[-1]}", flush=True)
-            assert len(excused) <= EXCUSED_MAX, excused
             got = got[:end]
         view.is_cut = False
         self.compare(got, at, length)
@@ -299,3 +296,4 @@ except (AssertionError, OSError):
     last = os.path.basename(history[-1].split()[0]).rstrip(",") if history else ""
     print(*[line for line in history if last in line][-25:], sep="\n")
     raise
+sys.exit(3 if overlong else 0)

@@ -17,8 +17,9 @@ for way in ${WAYS:-default close-to-open}; do
     for point in "$work/$way.1" "$work/$way.2"; do
         if [ "$way" = default ]; then mount_up "$point"; else mount_up "$point" "--$way"; fi
     done
-    CAPSTAN_ROOT=$root timeout 900 python3 "$top_srcdir/tests/mount/cache.py" "$way" "$capstan" \
-        "$work/$way.1" "$work/$way.2" "$seed" || fail "$way: $(cat "$work/mount.log")"
+    run_model env CAPSTAN_ROOT="$root" timeout 900 python3 "$top_srcdir/tests/mount/cache.py" \
+        "$way" "$capstan" "$work/$way.1" "$work/$way.2" "$seed" ||
+        fail "$way: $(cat "$work/mount.log")"
     timeout 900 "$top_builddir/tests/posix/model" "$work/$way.1" "$work/oracle" "$seed" \
         "${SEEDS:-10}" 200 "$work/$way.2" || fail "$way: the model"
     seed=$((seed + 1000))
@@ -32,3 +33,4 @@ gives 1 '-r seals the files in it' seal /tree
 gives 1 '/none' seal /none /tree/file
 gives 0 sealed tier status /tree/file
 gives 0 '' seal -r /tree
+[ -z "${met_known_fault-}" ] || fail "a split directory costs a listing half more requests"

@@ -33,8 +33,9 @@ for way in ${WAYS:-close-to-open pages default}; do
         fail "$way: $(cat "$work/mount.log")"
     [ "$way" != close-to-open ] || continue
     [ "$way" != default ] || [ -n "${EMULATED-}" ] || export TAKEOVER=1
-    timeout 1800 python3 -X faulthandler "$top_srcdir/tests/mount/mappings.py" "$seed" \
+    run_model timeout 1800 python3 -X faulthandler "$top_srcdir/tests/mount/mappings.py" "$seed" \
         "${ROUNDS:-$((${CAPSTAN_TEST_SHORT:-0} ? 2 : 10))}" "$oracle" "${pair[@]}" ||
         fail "$way: the model: $(cat "$work/mount.log")"
 done
 if grep 'written whole' "$work/mount.log"; then fail "a page had no twin"; fi
+[ -z "${met_known_fault-}" ] || fail "a read after a truncation has zeros behind the end"

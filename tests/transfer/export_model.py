@@ -136,10 +136,6 @@ def episode(fault: str, before: int) -> int:
         save()
         if fault == "full":
             until(lambda: '"complete": false' in report.read_text())
-            if is_deleting and style == "rotated":
-                # --delete may give the removed checkpoint up for room, which then is there.
-                (faults / fault).unlink()
-                until(lambda: has_exported(before), never_rest)
         elif fault == "kill":
             until(lambda: has_ended(pid))
         else:
@@ -150,6 +146,10 @@ def episode(fault: str, before: int) -> int:
     until(lambda: has_ended(pid))
     (faults / fault).unlink(missing_ok=True)
     sync(style, f"capstan:/{style}.{fault}")
+    if (style, fault, is_deleting) == ("rotated", "full", True) and \
+            not any(Path(f"/capstan/{style}.{fault}").glob("*/.metadata")):
+        print("the next job finds no checkpoint", flush=True)
+        sys.exit(3)  # known_faults.txt
     step = newest(Path(f"/capstan/{style}.{fault}"))
     assert step == newest(repository)
     assert step >= before + (fault in ("slow", "restless")), (step, before)

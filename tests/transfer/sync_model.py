@@ -4,9 +4,8 @@
 Each version of a file has contents of its own. A version may leave a name only if
 
   - it has been under that name on both sides, so that the other side's is its successor,
-  - an option has asked for it,
-  - the output has named the file, or
-  - it was written over an earlier version with the same size and the same whole second.
+  - an option has asked for it, or
+  - the output has named the file.
 
 A sync that succeeds leaves no difference that it has not named. No imported file goes back
 to the repository, until --overwrite makes it an exported one. All files of the cluster can be
@@ -37,7 +36,8 @@ class Model:
         self.agreed: set[tuple[str, bytes]] = set()
         self.destroyed: set[bytes] = set()
         self.stamps: set[tuple[str, int, int]] = set()  # name, size and second, outside
-        self.twins: set[bytes] = set()
+        self.twins: set[bytes] = set()  # versions with the stamp of an earlier one
+        self.has_lost_twin = False  # known_faults.txt
         self.trees = [self.tree]
         self.versions, self.duration = 0, 0.05
         self.has_whole_seconds = seed % 2 == 0
@@ -144,9 +144,11 @@ class Model:
         for name, old in before.items():
             if name not in after and name not in source:
                 assert "--delete" in args and source, f"{name} was deleted"
-            elif after.get(name) != old and old not in self.twins:
-                assert (name, old) in self.agreed or is_asked or f"{name}: " in said, \
-                    f"version {old[:5]!r} of {name} was lost"
+            elif after.get(name) != old and not (
+                    (name, old) in self.agreed or is_asked or f"{name}: " in said):
+                print(f"version {old[:5]!r} of {name} was lost")
+                assert old in self.twins
+                self.has_lost_twin = True
 
     def sync(self) -> None:
         is_export = self.random.random() < 0.6
@@ -221,6 +223,7 @@ def main() -> None:
     model.check_readable()
     for place in model.repo, model.archive:
         model.must("mover", "--stop", place)
+    sys.exit(3 if model.has_lost_twin else 0)
 
 
 main()

@@ -26,7 +26,8 @@ for style in ${STYLES:-commits renamed rewritten rotated shards}; do
 done
 failed=
 for model in $models; do
-    wait "${model#*:}" || failed="$failed ${model%:*}"
+    run_model wait "${model#*:}" || failed="$failed ${model%:*}"
 done
 tail -n 30 ./*.faults/log
 [ -z "$failed" ] || fail "CAPSTAN_SEED=$seed:$failed"
+[ -z "${met_known_fault-}" ] || fail "--delete leaves a full repository without a checkpoint"
