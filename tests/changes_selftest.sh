@@ -8,7 +8,11 @@ dir=$(mktemp -d)
 trap 'rm -rf --one-file-system "$dir"' EXIT
 trap 'exit 1' HUP INT TERM
 unset MAKEFLAGS
+# Results are forgotten, but the linters themselves are not downloaded again.
+downloads=${XDG_CACHE_HOME:-$CAPSTAN_TEST_HOME/.cache}/capstan
 export XDG_CACHE_HOME=$dir/cache
+mkdir -p "$XDG_CACHE_HOME/capstan" "$downloads"/{conda,pip}
+ln -s "$downloads"/{conda,pip} "$XDG_CACHE_HOME/capstan"
 cd "$top_srcdir"
 
 listed() {
@@ -53,6 +57,7 @@ top=$dir/tree
 mkdir -p "$top/tests/packages" "$top"/{adio,benchmarks,doc,include,src}
 cp -R tests/run tests/lint.sh tests/lib "$top/tests"
 cp .clang-format "$top"
+install -D -t "$top/tests/pip" tests/pip/lint.txt
 chmod -R u+w "$top"
 cd "$top"
 echo build/ >.gitignore
@@ -62,6 +67,9 @@ END
 sed -i 's/^while \[ \$# -gt 0 \]; do$/. "$top\/tests\/stages.sh"\n&/' tests/run
 cat >tests/stages.sh <<END
 all_stages=(lint readme)
+[ ! -e "$dir/soak" ] || all_stages=(mounts soak)
+download() { :; }
+make_tree() { :; }
 run_stage() {
     echo "\$1" >>"$dir/ran"
     [ ! -e "$dir/interrupt-\$1" ] || kill -TERM \$\$
@@ -93,6 +101,19 @@ grep -qx '2 passed, 0 failed, 0 skipped' "$dir/said" || fail "the sum: $(cat "$d
 runs 0 '' --status
 echo 'true' >src/new.sh
 runs 0 'lint readme' --full
+
+# An edit of the manual voids only the stages whose tests name that page.
+touch "$dir/soak"
+mkdir tests/mount
+echo 'example doc/named.md' >tests/mount/test_page.sh
+touch README doc/{named,other}.md
+runs 0 'mounts soak' --full
+echo more | tee -a README >>doc/other.md
+runs 0 '' --full
+echo more >>doc/named.md
+runs 0 mounts --full
+echo 'true' >>src/new.sh
+runs 0 'mounts soak' --full
 
 # --- A linter's cache hides no fault ---
 # lints LINTER FILE GOOD BAD: the file passes twice with one text, and fails twice with the other.

@@ -6,7 +6,8 @@
 #
 # mypy looks at src/python alone. negations (tests/lib/negations.py) looks at all shell
 # scripts, listed or not. The status is 0, 1 if something was found, or 77 if the linter
-# is not installed. A planted fault is linted first: it must be found.
+# cannot be had. tests/lib/conda.sh and tests/pip/lint.txt name their releases.
+# A planted fault is linted first: it must be found.
 # FILEs restrict the run. Results are kept by content in ${XDG_CACHE_HOME:-~/.cache}/capstan/lint.
 set -euo pipefail
 
@@ -62,7 +63,7 @@ unless_clean() {
 # Old headers are read, but what is found there is not reported.
 run_cppcheck() {
     sed -n 's/.*\.h$/*:&/p' tests/lib/unlinted >"$dir/old"
-    cppcheck --quiet --std=c11 --error-exitcode=1 --inline-suppr \
+    cppcheck --quiet --std=c23 --error-exitcode=1 --inline-suppr \
         --enable=warning,performance,portability --include=tests/lib/cppcheck.h \
         --cppcheck-build-dir="$cache" \
         --suppressions-list="$dir/old" --suppress=invalidPrintfArgType_uint \
@@ -105,7 +106,7 @@ cppcheck)
     suffix=c fault='int f(void); int f(void) { int a[2]; a[2] = 0; return a[1]; }'
     mapfile -t found < <(files c) ;;
 clang-format) # its releases differ; Debian 12 and 13 both have this one
-    program=clang-format-19 suffix=c fault='int  f( void );'
+    program=clang-format-22 suffix=c fault='int  f( void );'
     mapfile -t found < <(files c) ;;
 shellcheck)
     suffix=sh fault='echo $unheard_of'
@@ -120,8 +121,19 @@ negations)
     program=python3 suffix=sh fault='! false'
     mapfile -t found < <(files sh /dev/null) ;;
 *)
-    sed -n '3,10s/^# \{0,1\}//p' "$0" >&2
+    sed -n '3,11s/^# \{0,1\}//p' "$0" >&2
     exit 2 ;;
+esac
+top_srcdir=$PWD
+case $program in
+cppcheck | shellcheck)
+    . tests/lib/conda.sh
+    conda_env lint || { echo "$conda_lacks"; exit 77; }
+    PATH=$conda_prefix/bin:$PATH ;;
+flake8 | mypy)
+    . tests/lib/pip.sh
+    pip_env lint || { echo "$pip_lacks"; exit 77; }
+    PATH=$pip_prefix/bin:$PATH ;;
 esac
 command -v "$program" >/dev/null || { echo "$program is not installed"; exit 77; }
 printf '%s\n' "$fault" >"$dir/planted.$suffix"

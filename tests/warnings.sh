@@ -1,38 +1,23 @@
 #!/bin/sh
 # SPDX-License-Identifier: BSD-3-Clause
-# Do all programs' sources compile here without warnings? The build has shown it of
-# those that it compiled. Of others, which a build for unit tests alone leaves out,
-# the compiler checks syntax and types.
+# Do all sources compile without warnings by clang too? It checks syntax and types. ccache
+# remembers only compilations, so each file becomes an object, which is thrown away.
 set -eu
+. "$top_srcdir/tests/lib/common.sh"
 
-# shellcheck disable=SC2154
+need clang-22
+objects=$(mktemp -d)
+compiler=$("$top_srcdir/src/build/find-cc" clang-22)
+! command -v ccache >/dev/null || compiler="ccache $compiler"
+export HOME="$CAPSTAN_TEST_HOME" CCACHE_BASEDIR="$top_srcdir"
+
 cd "$top_builddir"
-
-# Sources without an object: dir/name.c has dir/name.o, dir/PROGRAM-name.o or .lo.
-left_out() {
-    {
-        find . -name '*.o' -o -name '*.lo' | sed 's,^[.]/,,'
-        MAKEFLAGS='' make -s list-sources
-    } | awk '
-        /[.]l?o$/ {
-            sub(/[.]l?o$/, "")
-            built[$0] = 1
-            sub(/[^\/]*-/, "")
-            built[$0] = 1
-            next
-        }
-        /[.]c$/ {
-            name = $0
-            sub(/[.]c$/, "", name)
-            if (!(name in built))
-                print
-        }' | sort -u
-}
-
-sources=$(left_out)
-if [ -n "$sources" ]; then
-    # shellcheck disable=SC2086
-    (cd "$top_srcdir" && $CC -fsyntax-only $LAYERS_CFLAGS \
-        -I"$top_srcdir/tests" -I"$top_srcdir/tests/mpi" $sources)
-fi
-echo "ok: $(echo "$sources" | grep -c .) sources read, the others are built"
+MAKEFLAGS='' make -s list-sources | grep '[.]c$' | sort -u >"$objects/sources"
+# The texts that single programs get from their module.am.
+texts=$(printf ' -D%s=""' KIT_PROVIDER OMPI_MCA_DIR TOOLS_SBINDIR TOOLS_LIBDIR TOOLS_MCADIR \
+    TOOLS_MPI_LIBRARY)
+# shellcheck disable=SC2086
+sed "s,^,$top_srcdir/," "$objects/sources" | xargs -P 2 -n 1 \
+    $compiler -c -o /dev/null -Werror $LAYERS_CFLAGS $LAYERS_OMPI_CFLAGS $WARNINGS_CFLAGS \
+    $texts
+echo "ok: $(wc -l <"$objects/sources") sources"

@@ -3,6 +3,7 @@
 
     affected.py FILE...          in the top of the tree
     affected.py --users FILE...  without the table
+    affected.py --unread         print the manual's files that none of these tests names
     affected.py --check          print what is wrong with the table
 
 A file affects the tests of its line in affected.txt. A file outside src, adio and include also
@@ -11,6 +12,7 @@ affects the tests that name it, directly or through other files of tests.
 from __future__ import annotations
 
 import collections
+import functools
 import os
 import re
 import sys
@@ -45,6 +47,7 @@ def patterns_of(path: str, rules: list[Rule]) -> list[str] | None:
     return next((tests for paths, tests in rules if any(fnmatchcase(path, p) for p in paths)), None)
 
 
+@functools.cache
 def read_mentions() -> dict[str, set[str]]:
     """For each `directory/name` without its suffix, the files of tests whose code has it.
 
@@ -90,6 +93,10 @@ def main(arguments: list[str]) -> int:
         faults = [f"{TABLE}: {fault}\n" for fault in check(rules, tests)]
         sys.stdout.writelines(faults)
         return bool(faults)
+    if arguments == ["--unread"]:
+        pages = ["README", *files_below("doc")]
+        sys.stdout.writelines(f"{page}\n" for page in pages if users_of([page]).isdisjoint(tests))
+        return 0
     if arguments[:1] == ["--users"]:
         arguments, rules = arguments[1:], []
     chosen = users_of(path for path in arguments if not path.startswith(PRODUCT))

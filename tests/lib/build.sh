@@ -7,6 +7,7 @@
 #   build_configure DIR [ARG...]  make DIR a build tree. One that is there keeps its
 #                                 options, and gets these too
 #   build_configure_strict DIR    the same with -Werror, and for MPICH if it is there
+#   build_compiler DIR            print its compiler, with the option for the C standard
 #   build_make DIR [ARG...]       make there, with ccache if it is installed
 #
 # Each is quiet but for errors of the tools it runs. None removes a file: users keep
@@ -123,6 +124,10 @@ build_configure_strict() {
     local mpich=()
     ! command -v mpicc.mpich >/dev/null || mpich=(--with-mpi=mpicc.mpich)
     build_configure "$1" --enable-werror "${mpich[@]}"
+}
+
+build_compiler() {
+    sed -n 's/^CC = //p' "$1/Makefile"
 }
 
 build_make() {

@@ -33,7 +33,7 @@ DEPS_BUILD=(
     # README's example and benchmarks/demo
     python3 python3-mpi4py
     # tests/run
-    libcunit1-dev procps
+    libcunit1-dev iproute2 procps
 )
 
 DEPS_DEB=(build-essential debhelper dh-python libmpich-dev libhdf5-mpich-dev)
@@ -46,8 +46,8 @@ DEPS_TRAINING=(python3-numpy python3-torch python3-sklearn python3-pil iproute2 
 DEPS_TIERS=(rclone time python3-numpy)
 
 DEPS_TESTS=(
-    # the second build, with sanitizers
-    clang libclang-rt-dev llvm
+    # the other compiler, and its sanitizers for hosts without GCC 16; C++ programs
+    clang-22 libclang-rt-22-dev g++
     # the next build
     ccache
     # MPI programs in Fortran, HDF5 and PnetCDF over MPI-IO
@@ -61,7 +61,7 @@ DEPS_TESTS=(
     # how AWS's files are read
     python3-botocore
     # tests/lint.sh
-    cppcheck clang-format-19 shellcheck flake8 mypy
+    clang-format-22
     # instructions of operations
     valgrind strace
     # devices of files, formatted
@@ -85,9 +85,15 @@ DEPS_TESTS=(
 DEPS_FULL=(lintian mmdebstrap debootstrap etcd-client
     radosgw ceph-mon ceph-osd fio gromacs)
 
+deps_have_compiler() {
+    "$deps_top/src/build/find-cc" "${CC-}" >/dev/null
+}
+
 # deps_list [GROUP...]: print their packages.
 deps_list() {
     local group packages=("${DEPS_BUILD[@]}")
+    # Debian 12 and 13 have no GCC that is new enough.
+    [ -n "${CC-}" ] || deps_have_compiler 2>/dev/null || packages+=(clang-22)
     for group in "$@"; do
         case $group in
         deb) packages+=("${DEPS_DEB[@]}") ;;
@@ -150,8 +156,9 @@ deps_too_old() {
 
 # Print a line for each thing without which the build fails.
 deps_lacking() {
-    local name programs=("${CC:-cc}" make pkg-config "${MPICC:-mpicc}" mpirun python3)
+    local name programs=(make pkg-config "${MPICC:-mpicc}" mpirun python3)
     [ -x "$deps_top/configure" ] || programs+=(autoconf automake libtoolize)
+    deps_have_compiler 2>&1 | sed '1s/.* needs //'
     for name in "${programs[@]}"; do
         command -v "${name%% *}" >/dev/null || echo "the program $name"
     done

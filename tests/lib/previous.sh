@@ -41,7 +41,7 @@ previous_make() (
     git -C "$1" archive "$previous_commit" | tar -x -C "$previous" || exit 1
     unset MAKEFLAGS MFLAGS MAKELEVEL
     cd "$previous" && ./autogen.sh && cd build &&
-        ../configure --disable-dependency-tracking CFLAGS=-O0 &&
+        ../configure --disable-dependency-tracking CFLAGS=-O0 LDFLAGS=-Wl,--enable-new-dtags &&
         make -s -j"$(nproc)" noinst_PROGRAMS= && touch ../.whole
 )
 

@@ -3,9 +3,6 @@
 # The modes of tests/run that follow changes: --changed and --gate. To be sourced by tests/run.
 # affected.py says which tests a changed file can affect.
 
-# Where the gate has passed no ancestor, it takes the commits of these hours before HEAD.
-GATE_HOURS=6
-
 in_git() {
     git -C "$top" "$@"
 }
@@ -17,18 +14,6 @@ changed_base() {
         "$(in_git merge-base HEAD '@{upstream}' 2>/dev/null)" HEAD~ HEAD; do
         ! in_git rev-parse -q --verify "${base:-none}^{tree}" || return 0
     done
-}
-
-# Print what --gate compares with: the newest tree before $1 that it has passed.
-gate_base() {
-    local tree counts
-    while read -r tree; do
-        [ "$tree" != "$1" ] && read -ra counts < <(verdict_get "$tree" gate) &&
-            [ "${counts[1]}" = 0 ] && echo "$tree" && return
-    done < <(in_git log --first-parent -n 500 --format=%T)
-    in_git rev-list -1 --first-parent HEAD \
-        --before=$(($(in_git log -1 --format=%ct) - GATE_HOURS * 3600)) | grep . ||
-        in_git hash-object -t tree /dev/null
 }
 
 # find_changes BASE TREE: set the array `changes`.
@@ -69,33 +54,9 @@ changed_check() {
     [ "$failed" != 0 ] || echo "$tree" >"$build/.passed"
 }
 
-# As dist_check, without the tarball's own build.
-sanitized_check() {
-    local dir=$build/asan units
-    units=$(unit_tests "$build" | xargs)
-    one "sanitized configure" build_configure "$dir" "${sanitized[@]}" || return 0
-    check "sanitized check" "$dir" build_make "$dir" check "check_PROGRAMS=$units" \
-        noinst_PROGRAMS= "TESTS=$(slowest_first $units | xargs) tests/layers.sh tests/warnings.sh"
-    say "sanitized check has ended"
-}
-
-tarball_check() {
-    build_make "$build" dist XZ_OPT=-1 &&
-        dist_complete "$build/capstan-$(sed -n 's/^VERSION = //p' "$build/Makefile").tar.xz"
-}
-
-# True if `changes` can break the build from the tarball, other than by a missing file.
-changes_packaging() {
-    printf '%s\n' "${changes[@]}" | grep -E '^(configure\.ac|Makefile\.am|autogen\.sh|src/build/)' >/dev/null
-}
-
 lint_and_sanitize() {
     lint
-    if changes_packaging; then
-        dist_check
-    else
-        sanitized_check
-    fi
+    dist_check
 }
 
 gate_stages() {
@@ -107,7 +68,6 @@ gate_stages() {
     one "gcc build" make_tree || return 0
     # Not beside tests: it links libraries anew that they use.
     one "install" install_check || true
-    changes_packaging || one "tarball" tarball_check || true
     beside lint_and_sanitize
     say "downloads and earlier releases"
     releases=$(releases_for $tests)
@@ -119,17 +79,11 @@ gate_stages() {
     strays "gcc check"
 }
 
-# Outside a checkout nothing counts as changed. A pass with --since vouches for no history.
+# Without --since, the tests follow from the tree alone.
 gate_check() {
-    local tree
-    tree=$(tree_hash)
     changes=()
-    [ -z "$tree" ] || find_changes "${since:-$(gate_base "$tree")}" "$tree"
-    if [ -z "$since" ]; then
-        recorded "$tree" gate gate_stages
-    else
-        gate_stages
-    fi
+    [ -z "$since" ] || find_changes "$since" "$(tree_hash)"
+    gate_stages
 }
 
 # slowest_first TEST...: so that no slow test runs alone at the end. A new one counts as slow.
