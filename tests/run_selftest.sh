@@ -72,6 +72,49 @@ while read -r own; do
     [ ! -e "$own" ] || fail "$own is shared, or has stayed"
 done <"$dir/said"
 
+# Two tests at once take one port and one path, and see nothing of each other.
+cat >"$dir/test.py" <<'END'
+import os, socket, subprocess, sys, time
+held = socket.create_server(("127.0.0.1", 4711)), open("/tmp/own", "x"), open("/dev/shm/own", "x")
+subprocess.Popen(["sleep", "4711"], start_new_session=True)
+open(sys.argv[1], "x").close()
+time.sleep(600)
+END
+isolated() {
+    NAMED=$dir setsid sh "$lib/driver.sh" python3 "$dir/test.py" "$dir/$1" &
+    soon test -e "$dir/$1"
+}
+
+none_sleeps() {
+    ! pgrep -fx 'sleep 4711'
+}
+
+if [ -n "${CAPSTAN_TEST_OUTSIDE-}" ]; then
+    export work=$dir
+    . "$lib/soon.sh"
+    isolated interrupted && first=$!
+    isolated killed && second=$!
+    sh "$lib/driver.sh" sh -c '! pgrep -x sleep' || fail "a test sees the processes of another"
+    kill -TERM -- "-$first"
+    wait "$first" || :
+    [ "$(find "$TMPDIR" -maxdepth 1 -name 't.??????' | wc -l)" = 1 ] ||
+        fail "an interrupted test has left its directory"
+    kill -KILL "$second"
+    soon none_sleeps || fail "a process has outlived its driver"
+    ! TEST_LINGER_SECONDS=1 sh "$lib/driver.sh" setsid -f sleep 4711 ||
+        fail "a test passes that leaves a process behind"
+    [ "$(sh "$lib/driver.sh" "$lib/outside" readlink /proc/self/ns/net | tail -n 1)" = \
+        "$(readlink /proc/self/ns/net)" ] || fail "a download does not leave the test's network"
+else
+    echo "left out: isolation, since this machine allows no namespaces"
+fi
+
+# --- The compiler ---
+printf '#!/bin/sh\nexec %s -U__clang__ -U__GNUC__ -D__GNUC__=15 -w "$@"\n' "$CC" >"$dir/old-cc"
+! "$top_srcdir/src/build/find-cc" "sh $dir/old-cc" 2>"$dir/said" || fail "GCC 15 is accepted"
+grep 'apt install clang-22' "$dir/said" || fail "the refusal has no remedy: $(cat "$dir/said")"
+[ "$("$top_srcdir/src/build/find-cc" "$CC")" = "$CC" ] || fail "a good compiler's name changes"
+
 # --- Other systems ---
 # shellcheck source=tests/lib/deps.sh
 . "$lib/deps.sh"

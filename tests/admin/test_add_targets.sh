@@ -3,12 +3,11 @@
 # data in new directories; names move between the generations. Then the old target opens again.
 # Its last server starts by hand on stored ports, so the test has its own network.
 . "$top_srcdir/tests/lib/common.sh"
-unshared --mount --net
+as_namespace_root
 . "$top_srcdir/tests/posix/lib.sh"
 PATH=$PATH:/usr/sbin:/sbin
 need etcd ip
 need_fuse
-ip link set lo up || skip "no loopback interface"
 
 end_all() {
     "$capstan" down --root "$root" >/dev/null 2>&1

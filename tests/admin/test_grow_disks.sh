@@ -3,12 +3,11 @@
 # a move that balance or upkeep has begun deletes the old directory, whoever finishes it.
 # Moved copies take ports that nobody has tried, so the test has its own network.
 . "$top_srcdir/tests/lib/common.sh"
-unshared --mount --net
+as_namespace_root
 . "$top_srcdir/tests/cluster/lib.sh"
 . "$top_srcdir/tests/agents/upkeep.sh"
 PATH=$PATH:/usr/sbin:/sbin
 command -v etcd >/dev/null || skip "no etcd (Debian: apt install etcd-server)"
-ip link set lo up || skip "no loopback interface"
 
 end_all() {
     [ -z "$background" ] || kill "$background" 2>/dev/null

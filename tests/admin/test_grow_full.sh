@@ -3,11 +3,10 @@
 # balance that is interrupted or killed goes on. Nothing leaves a server without a place.
 # Moved copies take ports that nobody has tried, so the test has its own network.
 . "$top_srcdir/tests/lib/common.sh"
-unshared --mount --net
+as_namespace_root
 . "$top_srcdir/tests/cluster/lib.sh"
 PATH=$PATH:/usr/sbin:/sbin
 command -v etcd >/dev/null || skip "no etcd (Debian: apt install etcd-server)"
-ip link set lo up || skip "no loopback interface"
 
 end_all() {
     [ -z "$background" ] || kill "$background" 2>/dev/null

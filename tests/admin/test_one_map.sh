@@ -3,11 +3,10 @@
 # grown by `capstan join`, loses etcd, meets files with raised versions, is edited, shrunk
 # and restored. Each "host" is a directory; the test has its own network.
 . "$top_srcdir/tests/lib/common.sh"
-unshared --net
+as_namespace_root
 . "$top_srcdir/tests/cluster/lib.sh"
 PATH=$PATH:/usr/sbin:/sbin
 command -v etcd >/dev/null || skip "no etcd (Debian: apt install etcd-server)"
-ip link set lo up || skip "no loopback interface"
 mkdir "$root"
 
 start() {

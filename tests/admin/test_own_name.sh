@@ -3,11 +3,11 @@
 # `safe-to-stop` sees the member of etcd at the host's address, and `check` with an earlier
 # cluster file does not take the server for another program. The test has its own network.
 . "$top_srcdir/tests/lib/common.sh"
-unshared --mount --net --uts
+as_namespace_root
 . "$top_srcdir/tests/cluster/lib.sh"
 PATH=$PATH:/usr/sbin:/sbin
 command -v etcd >/dev/null || skip "no etcd (Debian: apt install etcd-server)"
-ip link set lo up && ip address add 192.0.2.1/32 dev lo && ip address add 192.0.2.2/32 dev lo ||
+ip address add 192.0.2.1/32 dev lo && ip address add 192.0.2.2/32 dev lo ||
     skip "no loopback interface"
 printf '127.0.0.1 localhost\n127.0.1.1 own\n' >"$work/hosts"
 hostname own && mount --bind "$work/hosts" /etc/hosts || skip "/etc/hosts cannot be covered"

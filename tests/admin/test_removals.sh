@@ -3,12 +3,11 @@
 # that fallocate has reserved, and give holes neither storage nor time. Moved copies take
 # ports that nobody has tried, so the test has its own network.
 . "$top_srcdir/tests/lib/common.sh"
-unshared --mount --net
+as_namespace_root
 . "$top_srcdir/tests/posix/lib.sh"
 PATH=$PATH:/usr/sbin:/sbin
 need_fuse
 need etcd ip fallocate
-ip link set lo up || skip "no loopback interface"
 
 # stored_mib: in the objects of all copies
 stored_mib() {

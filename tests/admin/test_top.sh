@@ -3,6 +3,7 @@
 # by each way into the cluster; ordinary users see only their own.
 . "$top_srcdir/tests/auth/users.sh"
 need_fuse
+need_isolation
 
 munge_up --servers 2 --stripe-size 65536
 { "$capstan" mkdir /d && "$capstan" chmod 777 /d; } || fail "directory"
@@ -69,9 +70,8 @@ for asker in "$one $as_one" "$two $as_two" "0 env"; do
     $as_one flock "$work/locks/d/shared" sh -c "touch $work/locks/d/held.$who
         until [ -e $work/locks/d/seen.$who ]; do sleep 0.05; done" &
     soon test -e "$work/locks/d/held.$who"
-    # Other tests have mounts on this host too.
-    "$@" "$capstan" requests --rows 100 >"$work/listed" || :
-    held=$(grep "^held .* flock" "$work/listed" | grep -cE " s[12]:| $work/") || :
+    "$@" "$capstan" requests >"$work/listed" || :
+    held=$(grep -c "^held .* flock" "$work/listed") || :
     touch "$work/locks/d/seen.$who"
     wait $!
     [ "$held" = $((who == two ? 0 : 2)) ] || fail "user $who sees $held locks of user $one: $(cat "$work/listed")"

@@ -4,9 +4,9 @@
 set -eu
 [ "$(id -u)" = 0 ] && unshare -nm true || { echo "no mount and network namespaces here"; exit 77; }
 [ -c /dev/fuse ] || { echo "no /dev/fuse"; exit 77; }
-# shellcheck source=tests/lib/conda.sh
-. "$top_srcdir/tests/lib/conda.sh"
-loopback_only "$@"
+# shellcheck source=tests/lib/common.sh
+. "$top_srcdir/tests/lib/common.sh"
+need_isolation
 json=$(mktemp)
 trap 'rm -f "$json"' EXIT
 

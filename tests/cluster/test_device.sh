@@ -3,14 +3,10 @@
 # unless told twice; a server mounts what it has made, and nothing else, keeps data
 # there through kills, and lets it go when it stops. One that fails under a copy of a
 # target is missed by nobody.
-#
-# In a mount namespace of its own: test hosts that begin meanwhile would keep copies of
-# its mounts, and so the device busy.
-[ "$1" = inside ] || ! unshare --mount true 2>/dev/null ||
-    exec unshare --mount sh "$0" inside
 . "$top_srcdir/tests/cluster/lib.sh"
 
 [ "$(id -u)" = 0 ] || skip "block devices need root"
+need_isolation
 for program in losetup mkfs.ext4 mkfs.xfs; do
     PATH=$PATH:/usr/sbin:/sbin command -v $program >/dev/null ||
         [ $program = mkfs.xfs ] || skip "no $program"

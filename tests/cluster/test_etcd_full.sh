@@ -2,11 +2,10 @@
 # A full etcd is told, and the commands under "A full etcd" in the manual, as they stand
 # there, mend it: a copy takes over afterwards. The test has its own network.
 . "$top_srcdir/tests/lib/common.sh"
-unshared --mount --net
+as_namespace_root
 . "$top_srcdir/tests/posix/lib.sh"
 PATH=$PATH:/usr/sbin:/sbin
 need etcd etcdctl ip
-ip link set lo up || skip "no loopback interface"
 
 # answers STATUS WORDS ARG...: true if the command ends so
 answers() {

@@ -6,8 +6,8 @@
 . "$top_srcdir/tests/lib/previous.sh"
 previous_build "$top_srcdir" "$RELEASE_BEFORE_0_5" ||
     { previous=; echo "left out: $previous_lacks"; }
-. "$top_srcdir/tests/lib/conda.sh"
-loopback_only "$@"
+. "$top_srcdir/tests/lib/common.sh"
+need_isolation
 . "$top_srcdir/tests/posix/lib.sh"
 need etcd openssl
 pids=

@@ -7,16 +7,13 @@
 
 [ "$(id -u)" = 0 ] || skip "network namespaces need root"
 command -v ip >/dev/null || skip "no ip(8) (Debian: iproute2)"
+need_isolation
 there=capstan-s$$
 here=capstan-c$$
 server=
 
 end_all() {
     [ -z "$server" ] || { kill "$server" && wait "$server"; } 2>/dev/null
-    ip netns del "$there" 2>/dev/null
-    ip netns del "$here" 2>/dev/null
-    rm -rf "/etc/netns/$there" "/etc/netns/$here"
-    rmdir /etc/netns 2>/dev/null
     end
 }
 trap end_all EXIT

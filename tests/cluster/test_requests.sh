@@ -8,14 +8,9 @@
 
 need etcd nft flock
 need_fuse
+need_isolation
 losetup -f >/dev/null 2>&1 || skip "no loop device"
 hosts_up 4
-# `requests' asks all mounts, and a new host has copies of those of other tests.
-# Those tests remove theirs meanwhile, so the table decides, and not umount's status.
-for host in h1 h2 h3 h4; do
-    on $host 1 "" sh -c 'umount --all --lazy --no-canonicalize --types fuse.capstan
-        grep " fuse.capstan " /proc/self/mounts'
-done
 root=$work/site mnt=$work/mnt
 export CAPSTAN_CLUSTER="$root/cluster.yaml" CAPSTAN_TIMEOUT_MS=100000
 unset SLURM_JOB_ID
@@ -25,7 +20,7 @@ delay_ms() { truncate -s "$1" "$work/delay"; }
 trap 'touch "$work/stop"; delay_ms 0; end_hosts' EXIT
 
 # shellcheck disable=SC2046
-cc -o "$work/paced_disk" "$top_srcdir/tests/lib/paced_disk.c" $(pkg-config --cflags --libs fuse3)
+$CC -o "$work/paced_disk" "$top_srcdir/tests/lib/paced_disk.c" $(pkg-config --cflags --libs fuse3)
 touch "$work/device"
 on h3 0 "" sh -ec 'truncate -s 1G /dev/shm/image; mkfs.ext4 -q -b 4096 -J size=4 /dev/shm/image'
 on h3 0 "" "$work/paced_disk" /dev/shm/image "$work/delay" "$work/device"

@@ -3,7 +3,7 @@
 # The two targets have disks of their own, so a file's home may have room while the other lacks it.
 # shellcheck disable=SC2154 # the library sets work, root and capstan
 . "$top_srcdir/tests/lib/common.sh"
-unshared --mount
+as_namespace_root
 . "$top_srcdir/tests/posix/lib.sh"
 need_fuse
 

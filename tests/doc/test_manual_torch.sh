@@ -1,10 +1,13 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # The first examples of doc/pytorch.md and doc/checkpoints.md, as they stand there.
 # shellcheck disable=SC2154
+# shellcheck source=tests/lib/common.sh
+. "$top_srcdir/tests/lib/common.sh"
 # shellcheck source=tests/lib/conda.sh
 . "$top_srcdir/tests/lib/conda.sh"
 conda_env torch || { echo "skipped: $conda_lacks"; exit 77; }
-loopback_only "$@"
+need_isolation
+export GLOO_SOCKET_IFNAME=lo
 # shellcheck source=tests/cluster/lib.sh
 . "$top_srcdir/tests/cluster/lib.sh"
 # shellcheck source=tests/loader/lib.sh

@@ -45,9 +45,7 @@ tutorial() {
         echo "--- $page, step $n"
         cat "$steps/$n.out" "$steps/$n.err"
         tutorial_lines "$steps/$n.expected" >"$steps/wanted"
-        # Another test's new mount namespace can hold a copy of this test's mount.
-        tutorial_lines "$steps/$n.out" "$steps/$n.err" | sed '/unmounted; the daemon goes on/d' |
-            diff "$steps/wanted" - || wrong="$wrong $n"
+        tutorial_lines "$steps/$n.out" "$steps/$n.err" | diff "$steps/wanted" - || wrong="$wrong $n"
     done
     [ $status = 0 ] || fail "$page: the last step above has ended with status $status"
     [ -z "$wrong" ] || fail "$page promises other output for step$wrong"

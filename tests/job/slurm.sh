@@ -14,7 +14,7 @@ for program in munged slurmctld slurmd sbatch setpriv; do
 done
 as_user test -x "$capstan" || skip "other users have no access to $top_builddir"
 slurm=$HOSTS_STATE/slurm
-freezer=/sys/fs/cgroup/freezer/capstan-test-$$
+freezer=/sys/fs/cgroup/freezer/capstan-test-${TMPDIR##*/}
 export SLURM_CONF="$slurm/slurm.conf"
 
 slurm_end() {

@@ -3,16 +3,25 @@
 # What all test scripts share. To be sourced by sh.
 #
 #   fail TEXT...          end as failed. It calls show_logs, if the script defines that
+#   run_model COMMAND...  run it. Its status 3 says that it has gone on after a fault of
+#                         known_faults.txt, and found no other: that sets $met_known_fault
 #   skip REASON...        end as skipped
 #   need PROGRAM...       skip unless all are on PATH
-#   unshared OPTION...    run the script again in these namespaces of unshare(1), as their
-#                         root; skip where they cannot be made
-#   own_mounts            the same with a mount namespace, but only for the real root
+#   need_isolation        skip unless the test has namespaces of its own (driver.sh), in which
+#                         a launcher that listens everywhere reaches only loopback
+#   own_mounts            the same, and skip unless the user is the real root
+#   as_namespace_root     the same; for an ordinary user, run the script again as the root of
+#                         a further user namespace, which can mount and set up networks
 
 fail() {
     echo "FAIL: $*" >&2
     ! command -v show_logs >/dev/null || show_logs >&2 || :
     exit 1
+}
+
+# shellcheck disable=SC2034
+run_model() {
+    "$@" || { [ $? = 3 ] && met_known_fault=1; }
 }
 
 skip() {
@@ -26,14 +35,17 @@ need() {
     done
 }
 
-unshared() {
-    [ "${IS_UNSHARED-}" != $$ ] || return 0
-    [ "$(id -u)" = 0 ] || set -- --map-root-user "$@"
-    unshare "$@" true || skip "no namespaces here: unshare $*"
-    IS_UNSHARED=$$ exec unshare "$@" sh "$0"
+need_isolation() {
+    [ -n "${CAPSTAN_TEST_OUTSIDE-}" ] || skip "this machine allows no namespaces"
 }
 
 own_mounts() {
-    [ "$(id -u)" = 0 ] || skip "a mount namespace needs root"
-    unshared --mount
+    [ "$(id -u)" = 0 ] || skip "these mounts need root"
+    need_isolation
+}
+
+as_namespace_root() {
+    need_isolation
+    [ "$(id -u)" = 0 ] || exec unshare --map-root-user --mount --net --uts sh "$0"
+    PATH=$PATH:/usr/sbin:/sbin ip link set lo up
 }

@@ -1,15 +1,12 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # shellcheck shell=sh disable=SC2034
-# Environments from conda-forge, as users have them. To be sourced by sh, and called,
-# before HOME changes and before the network is left.
+# Environments from conda-forge, as users have them. To be sourced by sh.
 #
 #   conda_env NAME      make or reuse it, and set $conda_prefix; else fail and set
 #                       $conda_lacks to the reason
 #   conda_env_all       make those of CONDA_DEFAULT; prints what became of each
 #   torch_env           conda_env torch, or skip the test. If $pip_name is set, $conda_prefix
 #                       is that environment of pip.sh instead, or the test fails
-#   loopback_only ARG...  run this script again, with these arguments, in a network
-#                       namespace that has only loopback: launchers listen everywhere
 #
 # Environments stay in ${XDG_CACHE_HOME:-~/.cache}/capstan/conda, under a name that changes
 # with their packages. CAPSTAN_TEST_CONDA_name gives a ready one instead, and
@@ -18,15 +15,15 @@
 CONDA_DEFAULT="torch tables"
 conda_root=${XDG_CACHE_HOME:-${CAPSTAN_TEST_HOME:-$HOME}/.cache}/capstan/conda
 conda_seconds=400 # within a test's own limit
-conda_toolchain="gcc_impl_linux-64=11 isa-l yaml xxhash libsodium jansson libnuma libfuse3"
+conda_toolchain="gcc_impl_linux-64=16 isa-l yaml xxhash libsodium jansson libnuma libfuse3"
 
 conda_packages() {
     case $1 in
     torch)
-        echo python=3.12 pip numpy pillow openmpi=5 mpi4py pytorch-cpu=2.13 lightning=2.6 \
+        echo python=3.12 pip numpy pillow openmpi=5 mpi4py pytorch-cpu=2.14 lightning=2.6 \
             torchdata=0.11 accelerate=1 transformers=5 safetensors ;;
     tables) echo python=3.12 numpy pillow pyarrow pandas datasets pyyaml ;;
-    training_jobs) echo python=3.12 numpy pytorch-cpu=2.13 safetensors pyarrow ;;
+    training_jobs) echo python=3.12 numpy pytorch-cpu=2.14 safetensors pyarrow ;;
     least_tables) echo python=3.9 numpy pillow pyarrow=15 pandas datasets=3.2 pyyaml ;;
     delta) echo python=3.12 numpy pyarrow deltalake python-duckdb ;;
     iceberg) echo python=3.13 numpy pyarrow pyiceberg sqlalchemy ;;
@@ -41,6 +38,7 @@ conda_packages() {
     rhel8) echo "$conda_toolchain" sysroot_linux-64=2.28 libcurl=7.61 ;;
     rhel9) echo "$conda_toolchain" sysroot_linux-64=2.34 libcurl zlib liburing rocksdb ;;
     manylinux) echo libstdcxx-ng=8 libgcc-ng=8 zlib=1.2.11 ;;
+    lint) echo cppcheck=2.20 shellcheck=0.11 ;;
     shell) echo bash coreutils diffutils findutils grep tar ;;
     apptainer) echo apptainer=1 ;;
     orbax) echo python=3.11 orbax-checkpoint=0.11 ;;
@@ -49,8 +47,7 @@ conda_packages() {
 }
 
 # conda_create PREFIX PACKAGE...: one at a time, for they share a cache of packages. An
-# environment cannot be renamed, so a file marks it as whole. micromamba inherits the
-# lock: it holds while one that was left behind still writes.
+# environment cannot be renamed, so a file marks it as whole.
 conda_create() (
     prefix=$1
     shift
@@ -58,7 +55,8 @@ conda_create() (
     [ ! -e "$prefix/.whole" ] || exit 0
     rm -rf --one-file-system "$prefix"
     export HOME="${CAPSTAN_TEST_HOME:-$HOME}" # has the settings of mirrors
-    timeout --foreground -k 10 "$conda_seconds" micromamba create --quiet --yes \
+    "${top_srcdir:-${top:?}}/tests/lib/outside" \
+        timeout --foreground -k 10 "$conda_seconds" micromamba create --quiet --yes \
         --root-prefix "$conda_root/mamba" --prefix "$prefix" \
         --override-channels -c conda-forge "$@" >"$prefix.log" 2>&1 </dev/null &&
         touch "$prefix/.whole"
@@ -103,19 +101,4 @@ torch_env() {
     . "${top_srcdir:?}/tests/lib/pip.sh"
     pip_env "$pip_name" || { echo "FAIL: $pip_lacks"; exit 1; }
     conda_prefix=$pip_prefix
-}
-
-loopback_only() {
-    if [ "${CAPSTAN_TEST_LOOPBACK-}" = $$ ]; then
-        PATH=$PATH:/usr/sbin:/sbin ip link set lo up || exit 99
-        export GLOO_SOCKET_IFNAME=lo
-        return
-    fi
-    export CAPSTAN_TEST_LOOPBACK=$$
-    for loopback_how in -n -rn; do
-        ! unshare "$loopback_how" true 2>/dev/null ||
-            exec unshare "$loopback_how" "${BASH:-sh}" "$0" "$@"
-    done
-    echo "skipped: no network namespace can be made for launchers"
-    exit 77
 }

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # shellcheck shell=sh disable=SC2034,SC2154
 # Virtual environments from Python's package index, for `tests/run pip`. To be sourced by sh
-# with $top_srcdir set, and called before HOME changes and before the network is left.
+# with $top_srcdir set.
 #
 #   pip_env NAME     make or reuse it, and set $pip_prefix; else fail and set $pip_lacks
 #   pip_model NAME   download a model from Hugging Face, and set $pip_model to its directory;
@@ -28,9 +28,10 @@ pip_sync() (
     "${CAPSTAN_TEST_PIP_PYTHON:-/usr/bin/python3}" -m venv "$prefix" || exit 1
     [ -z "$below" ] || echo "$pip_root/$below"/lib/python*/site-packages \
         >"$(echo "$prefix"/lib/python*/site-packages)/below.pth"
-    "$prefix/bin/pip" freeze --local | grep -vixF -f "$pins" |
+    "$prefix/bin/pip" freeze --local | { grep -vixF -f "$pins" || :; } |
         xargs -r "$prefix/bin/pip" uninstall --yes &&
-        "$prefix/bin/pip" install --no-deps --no-compile --use-pep517 -r "$pins" &&
+        "$top_srcdir/tests/lib/outside" \
+            "$prefix/bin/pip" install --no-deps --no-compile --use-pep517 -r "$pins" &&
         cp "$pins" "$prefix/.whole"
 )
 
@@ -47,7 +48,8 @@ pip_model() {
     pip_lacks="could not download $1: see $pip_root/models.log"
     [ ! -e "$pip_model.whole" ] || return 0
     mkdir -p "$pip_root" && {
-        pip_sync torch && "$pip_root/torch/bin/hf" download --local-dir "$pip_model" "$1" \
+        pip_sync torch && "$top_srcdir/tests/lib/outside" \
+            "$pip_root/torch/bin/hf" download --local-dir "$pip_model" "$1" \
             config.json model.safetensors tokenizer.json && touch "$pip_model.whole"
     } >>"$pip_root/models.log" 2>&1 </dev/null
 }

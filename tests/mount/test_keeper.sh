@@ -7,7 +7,7 @@ set -eu
 . "$top_srcdir/tests/posix/lib.sh"
 
 need_fuse
-hide_mounts
+need_isolation
 need python3 pgrep
 cluster_up --servers 1 --targets 2
 ulimit -c 0

@@ -2,12 +2,13 @@
 # conda-forge's netCDF4, PnetCDF 1.15 and HDF5, each under its own MPI, in a build that is
 # made as `capstan env` advises.
 # shellcheck shell=sh disable=SC2154,SC2034 # the libraries set and read these
+. "$top_srcdir/tests/lib/common.sh"
 . "$top_srcdir/tests/lib/conda.sh"
 for name in netcdf4 pnetcdf; do
     conda_env $name || { echo "skipped: $conda_lacks"; exit 77; }
     export "CAPSTAN_TEST_CONDA_$name=$conda_prefix"
 done
-loopback_only "$@"
+need_isolation
 . "$top_srcdir/tests/cluster/lib.sh"
 . "$top_srcdir/tests/loader/lib.sh"
 mpich=$(printenv CAPSTAN_TEST_CONDA_netcdf4)

@@ -2,12 +2,13 @@
 # conda-forge's Open MPI 5 and MPICH: the conformance program and mpi4py, in a build
 # that is made as `capstan env` advises; and programs that do not use Capstan.
 # For a longer run, set CONDA_SEEDS=300.
+. "$top_srcdir/tests/lib/common.sh"
 . "$top_srcdir/tests/lib/conda.sh"
 for name in openmpi mpich; do
     conda_env $name || { echo "skipped: $conda_lacks"; exit 77; }
     export "CAPSTAN_TEST_CONDA_$name=$conda_prefix"
 done
-loopback_only "$@"
+need_isolation
 . "$top_srcdir/tests/cluster/lib.sh"
 openmpi=$(printenv CAPSTAN_TEST_CONDA_openmpi)
 mpich=$(printenv CAPSTAN_TEST_CONDA_mpich)

@@ -8,7 +8,8 @@ seed=${CAPSTAN_SEED:-$$} rounds=90
 [ -z "${CAPSTAN_TEST_SHORT-}" ] || rounds=18
 echo "CAPSTAN_SEED=$seed"
 "$MPICC" -O2 "$top_srcdir/tests/mpiio/test_fresh_reads.c" -o "$work/program" || exit 1
-mpi 3 --mca io ompio "$work/program" "$work/local" "$seed" 6 || fail "on a local file"
+mpi 3 --mca btl self,vader --mca io ompio "$work/program" "$work/local" "$seed" 6 ||
+    fail "on a local file"
 
 hosts_up 3
 on h1 0 "" "$capstan" up --root "$root" --agent "$hosts agent" --hosts h3 --targets 2

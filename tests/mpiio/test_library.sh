@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # libcapstan_mpi in place of the component, under the Open MPI of the build.
-. "$top_srcdir/tests/lib/conda.sh"
-loopback_only "$@"
+. "$top_srcdir/tests/lib/common.sh"
+need_isolation
 . "$top_srcdir/tests/cluster/lib.sh"
 cluster_up --servers 2
 . "$top_srcdir/tests/mpiio/library.sh"

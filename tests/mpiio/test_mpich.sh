@@ -2,8 +2,8 @@
 # Debian's MPICH over libcapstan_mpi, on a cluster: the conformance program, requests,
 # mistakes, profiling tools, Fortran, C++, the loader, and `capstan env`.
 # test_mpich_more.sh runs this with more seeds, ranks and programs.
-. "$top_srcdir/tests/lib/conda.sh"
-loopback_only "$@"
+. "$top_srcdir/tests/lib/common.sh"
+need_isolation
 . "$top_srcdir/tests/cluster/lib.sh"
 . "$top_srcdir/tests/loader/lib.sh"
 

@@ -3,10 +3,11 @@
 # conformance program, handles and handlers, in a build that is made as `capstan env`
 # advises.
 # For a longer run, set CONDA_SEEDS=300.
+. "$top_srcdir/tests/lib/common.sh"
 . "$top_srcdir/tests/lib/conda.sh"
 conda_env mpich5 || { echo "skipped: $conda_lacks"; exit 77; }
 export CAPSTAN_TEST_CONDA_mpich5="$conda_prefix"
-loopback_only "$@"
+need_isolation
 . "$top_srcdir/tests/cluster/lib.sh"
 cluster_up --servers 2
 . "$top_srcdir/tests/mpiio/library.sh"

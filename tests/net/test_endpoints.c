@@ -546,34 +546,21 @@ static void test_bad_configurations_are_refused(void)
     CU_ASSERT_EQUAL(kit_open(&a, provider, "no such/service", 1), -EINVAL);
 }
 
-/* Find a service that stays free: by default, Linux hands out no port above 60999. */
-static void find_unused(char service[NET_NAME_MAX])
-{
-    int rc = -EADDRINUSE;
-
-    for (unsigned i = 0; i < 100 && rc == -EADDRINUSE; i++) {
-        if (strcmp(provider, "shm") == 0)
-            snprintf(service, NET_NAME_MAX, "%s", kit_service(provider));
-        else
-            snprintf(service, NET_NAME_MAX, "%u",
-                     61000 + ((unsigned)getpid() + i) % 4500);
-        rc = kit_open(&b, provider, service, 1);
-    }
-    CU_ASSERT_EQUAL_FATAL(rc, 0);
-    net_close(b.net);
-}
-
 /* Our own driver says why. */
 static void test_message_to_nobody_ends(void)
 {
     int cause = strncmp(provider, "tcp", 3) == 0 ? -ERR_LINK : -ECONNREFUSED;
-    char service[NET_NAME_MAX];
+    char service[NET_NAME_MAX], name[NET_NAME_MAX] = {0};
+    size_t len = sizeof(name);
     struct kit_call calls[3];
     uint64_t peer;
 
     open_both(4);
     net_close(b.net);
-    find_unused(service);
+    CU_ASSERT_EQUAL_FATAL(kit_open(&b, provider, kit_service(provider), 1), 0);
+    net_name(b.net, name, &len);
+    snprintf(service, sizeof(service), "%s", kit_service_of(provider, name));
+    net_close(b.net);
     CU_ASSERT_EQUAL(net_peer_resolve(a.net, "127.0.0.1", service, &peer), 0);
     for (unsigned i = 0; i < 3; i++)
         CU_ASSERT_EQUAL(kit_send(&a, NULL, &calls[i], peer, "abcd", 4), 0);

@@ -6,8 +6,6 @@
 #   allocates PATH RUN...      storage can be set aside for a new file, run by RUN
 #   keeps_old_times DIR RUN... times before 1970, in an empty directory
 #   need_fuse                  skip where it is missing
-#   hide_mounts                as root, start again in a mount namespace: a copy of a mount
-#                              in another test's namespace would keep its daemon alive
 #
 # And what tests/cluster/lib.sh gives.
 . "$top_srcdir/tests/cluster/lib.sh"
@@ -29,15 +27,6 @@ trap end_mounts EXIT
 need_fuse() {
     [ -c /dev/fuse ] || skip "no /dev/fuse on this machine"
     [ -r /dev/fuse ] && [ -w /dev/fuse ] || skip "/dev/fuse is not for us"
-}
-
-hide_mounts() {
-    if [ -n "${CAPSTAN_TEST_HIDDEN-}" ]; then
-        findmnt -rno TARGET -t fuse.capstan | xargs -r umount -cl || : # they may be gone
-    elif unshare --mount true 2>/dev/null; then
-        end
-        CAPSTAN_TEST_HIDDEN=1 exec unshare --mount "${BASH:-sh}" "$0"
-    fi
 }
 
 mount_up() {

@@ -5,7 +5,7 @@
 set -eu
 . "$top_srcdir/tests/posix/lib.sh"
 need_fuse
-hide_mounts
+need_isolation
 
 # says STATUS WORDS COMMAND...
 says() {
@@ -246,8 +246,7 @@ says 1 "busy: used by " "$capstan" umount "$one"
 grep -q " ($$)" "$work/out" || fail "we are not named: $(cat "$work/out")"
 exec 3<&-
 says 0 "" "$capstan" umount "$one"
-# The namespace of a test that runs beside this one may have a copy of the mount.
-grep -q "the daemon goes on" "$work/out" || ! grep -qs '^State:.[^ZX]' /proc/$daemon/status ||
+! grep -qs '^State:.[^ZX]' /proc/$daemon/status ||
     fail "the daemon outlives umount"
 kill -TERM "$(pgrep -nf "capstan-fuse .*$two\$")"
 until ! grep -q "$two" /proc/mounts; do sleep 0.05; done

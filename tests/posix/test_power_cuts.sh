@@ -7,13 +7,11 @@
 # A short run cuts only after each recipe's last step, and leaves out ext4 and two recipes under the
 # preload library. WAYS names the ways.
 # shellcheck disable=SC2154 # the libraries set work, root, preload and capstan
-[ "${1-}" = inside ] || ! unshare --mount true 2>/dev/null ||
-    exec unshare --mount sh "$0" inside
 set -eu
 . "$top_srcdir/tests/posix/lib.sh"
 
 PATH=$PATH:/usr/sbin:/sbin
-[ "${1-}" = inside ] || skip "loop devices need root"
+own_mounts
 need_fuse
 need mkfs.ext4 git /usr/bin/python3
 disk=$root/s1

@@ -2,10 +2,13 @@
 # Weights and checkpoints with PyTorch 2 from conda-forge, whose MPI is not Capstan's:
 # three ranks of torchrun load and save, and two of mpirun load what they saved.
 # shellcheck disable=SC2154
+# shellcheck source=tests/lib/common.sh
+. "$top_srcdir/tests/lib/common.sh"
 # shellcheck source=tests/lib/conda.sh
 . "$top_srcdir/tests/lib/conda.sh"
 torch_env
-loopback_only "$@"
+need_isolation
+export GLOO_SOCKET_IFNAME=lo
 # shellcheck source=tests/cluster/lib.sh
 . "$top_srcdir/tests/cluster/lib.sh"
 # shellcheck source=tests/loader/lib.sh

@@ -15,7 +15,8 @@ cd "$work" || exit 99
 
 # The user's home has the settings of mirrors.
 pip() {
-    HOME=${CAPSTAN_TEST_HOME:-$HOME} "$python" -m pip --quiet --disable-pip-version-check "$@"
+    HOME=${CAPSTAN_TEST_HOME:-$HOME} "$top_srcdir/tests/lib/outside" \
+        "$python" -m pip --quiet --disable-pip-version-check "$@"
 }
 
 if ! CAPSTAN_BUILD_TREE=$top_builddir pip wheel --no-deps -w wheel "$top_srcdir/src/python"; then

@@ -6,9 +6,11 @@
 # capstan:/images (96 pictures) and capstan:/model, and with $python of the environment.
 #
 #   quiet WHAT COMMAND...   it succeeds, and prints no traceback; $work/out is its output
+. "$top_srcdir/tests/lib/common.sh"
 . "$top_srcdir/tests/lib/conda.sh"
 torch_env
-loopback_only "$@"
+need_isolation
+export GLOO_SOCKET_IFNAME=lo
 . "$top_srcdir/tests/cluster/lib.sh"
 . "$top_srcdir/tests/loader/lib.sh"
 

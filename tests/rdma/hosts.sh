@@ -20,8 +20,8 @@ hosts_fetch() (
     local deb name
     [ ! -d "$GUEST_STATE/hosts" ] || return 0
     mkdir -p "$work"/hosts/{apt,root,udev/DEBIAN} "$GUEST_STATE" && cd "$work/hosts" &&
-        apt-get -qq -o APT::Sandbox::User="$(id -un)" download openssh-server libwrap0 \
-            sudo rdma-core || return 1
+        "$top_srcdir/tests/lib/outside" apt-get -qq -o APT::Sandbox::User="$(id -un)" \
+            download openssh-server libwrap0 sudo rdma-core || return 1
     mv rdma-core*.deb apt
     for deb in *.deb; do
         dpkg-deb -x "$deb" root || return 1

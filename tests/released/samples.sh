@@ -23,7 +23,6 @@ unpack_at_srv() {
     case :$top_srcdir:$top_builddir:$work in
     *:/srv/*) skip "the test would hide /srv, which it uses" ;;
     esac
-    ip link set lo up || fail "no loopback interface"
     mount -t tmpfs sample /srv || skip "nothing can be mounted on /srv"
     mkdir /srv/sample
     tar -xJf "$sample/store.tar.xz" --no-same-owner -C /srv/sample

@@ -3,7 +3,7 @@
 # compared, continued and pruned. The map in etcd names /srv/sample and fixed ports, so the
 # test has its own mounts and network.
 . "$top_srcdir/tests/lib/common.sh"
-unshared --mount --net
+as_namespace_root
 sample=$top_srcdir/tests/released/sample-0.5
 . "$top_srcdir/tests/released/samples.sh"
 root=/srv/sample/cluster repository=/srv/sample/backup

@@ -5,7 +5,7 @@
 # and a checkpoint. The map in etcd names /srv/sample and fixed ports, so the test has its
 # own mounts and network.
 . "$top_srcdir/tests/lib/common.sh"
-unshared --mount --net
+as_namespace_root
 sample=$top_srcdir/tests/released/sample-0.4
 . "$top_srcdir/tests/released/samples.sh"
 root=/srv/sample/cluster

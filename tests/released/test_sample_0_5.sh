@@ -5,7 +5,7 @@
 # a slice target and codes a file, and 0.5 takes the cluster back. The map in etcd names
 # /srv/sample and fixed ports, so the test has its own mounts and network.
 . "$top_srcdir/tests/lib/common.sh"
-unshared --mount --net
+as_namespace_root
 . "$top_srcdir/tests/lib/previous.sh"
 previous_build "$top_srcdir" 0.5.0 || case $? in
 77) echo "left out: the way back: $previous_lacks"; previous= ;;

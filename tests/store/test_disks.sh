@@ -2,13 +2,11 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # The tests of cold reads, and the model test of bytes with lost power, on an ext4 and an XFS of
 # their own. SEEDS (12) seeds from FIRST on.
-[ "${1-}" = inside ] || ! unshare --mount true 2>/dev/null ||
-    exec unshare --mount sh "$0" inside
 set -eu
 . "$top_srcdir/tests/lib/common.sh"
 PATH=$PATH:/usr/sbin:/sbin
 
-[ "${1-}" = inside ] || skip "no mount namespace"
+own_mounts
 work=$(mktemp -d)
 trap 'umount "$work/disk" 2>/dev/null || :; rm -rf --one-file-system "$work"' EXIT
 trap 'exit 1' HUP INT TERM

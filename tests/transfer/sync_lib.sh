@@ -15,7 +15,7 @@
 #   without_privileges            from now on modes bind $capstan, also for user 0
 #   faults_library                compile repository_preload.c to $work/faults.so
 #   s3_up                         start s3_server.py in $s3; sets AWS's variables
-#   seaweedfs_up                  start it from $conda_prefix, after loopback_only
+#   seaweedfs_up                  start it from $conda_prefix, after need_isolation
 #   faults LINE...                its next faults; those before must have struck
 #   s3_round_trip URL             what any S3 server must do with a tree
 

@@ -3,12 +3,13 @@
 # capstan backup against a real S3 server, in a network namespace that has only loopback:
 # the model, and a whole tree in a bucket with Object Lock.
 set -eu
+. "$top_srcdir/tests/lib/common.sh"
 . "$top_srcdir/tests/lib/conda.sh"
 conda_env seaweedfs || {
     echo "skipped: $conda_lacks"
     exit 77
 }
-loopback_only "$@"
+need_isolation
 . "$top_srcdir/tests/posix/lib.sh"
 . "$top_srcdir/tests/transfer/backup_lib.sh"
 tree=$top_srcdir/tests/transfer/backup_tree.py

@@ -11,7 +11,8 @@ need gmx
 conda_env orbax || skip "$conda_lacks"
 with_orbax=$conda_prefix/bin/python
 conda_env torch || skip "$conda_lacks"
-loopback_only
+need_isolation
+export GLOO_SOCKET_IFNAME=lo
 . "$top_srcdir/tests/posix/lib.sh"
 need_fuse
 set -eu

@@ -3,14 +3,14 @@
 # capstan sync, import and tier against Ceph's gateway, with one monitor and one disk in
 # memory, in a network namespace that has only loopback.
 set -eu
-. "$top_srcdir/tests/lib/conda.sh"
+. "$top_srcdir/tests/lib/common.sh"
 for program in ceph-mon ceph-osd monmaptool radosgw radosgw-admin curl; do
     command -v $program >/dev/null || {
         echo "skipped: no $program; Debian has radosgw, ceph-mon and ceph-osd"
         exit 77
     }
 done
-loopback_only "$@"
+need_isolation
 . "$top_srcdir/tests/cluster/lib.sh"
 . "$top_srcdir/tests/transfer/tier_lib.sh"
 

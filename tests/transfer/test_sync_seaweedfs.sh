@@ -3,12 +3,13 @@
 # capstan sync, import and tier against a real S3 server, in a network namespace that
 # has only loopback: so its usual ports are free.
 set -eu
+. "$top_srcdir/tests/lib/common.sh"
 . "$top_srcdir/tests/lib/conda.sh"
 conda_env seaweedfs || {
     echo "skipped: $conda_lacks"
     exit 77
 }
-loopback_only "$@"
+need_isolation
 . "$top_srcdir/tests/cluster/lib.sh"
 . "$top_srcdir/tests/transfer/tier_lib.sh"
 

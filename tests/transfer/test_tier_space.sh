@@ -3,7 +3,7 @@
 # The mover's policy on real, small and unequal devices, and an archive that is full.
 set -eu
 . "$top_srcdir/tests/lib/common.sh"
-unshared --mount
+as_namespace_root
 . "$top_srcdir/tests/cluster/lib.sh"
 . "$top_srcdir/tests/transfer/tier_lib.sh"
 . "$top_srcdir/tests/loader/lib.sh"
