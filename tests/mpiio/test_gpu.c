@@ -255,7 +255,7 @@ static void test_requests_wait_for_no_kernel_and_spoil_no_graph(void)
 {
     gpu->is_capturing = has_kernels = true;
     set_view(1000);
-    for (int bytes = 5000; bytes < 6 * MIB; bytes *= 1000) {
+    for (long bytes = 5000; bytes < 6 * MIB; bytes *= 1000) {
         MPI_Datatype type;
 
         MPI_Type_contiguous(bytes, MPI_BYTE, &type);

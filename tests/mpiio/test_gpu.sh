@@ -3,7 +3,6 @@
 # Buffers on a GPU, with a stand-in under the names of the vendors' libraries: on
 # local files and on servers.
 # shellcheck source=tests/mpi/lib.sh
-export TMPDIR="${CAPSTAN_TEST_MEMORY:-/dev/shm}"
 . "$top_srcdir/tests/mpi/lib.sh"
 
 program=$top_builddir/tests/mpiio/test_gpu
