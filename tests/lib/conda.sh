@@ -19,11 +19,11 @@ conda_toolchain="gcc_impl_linux-64=16 isa-l yaml xxhash libsodium jansson libnum
 
 conda_packages() {
     case $1 in
-    torch)
-        echo python=3.12 pip numpy pillow openmpi=5 mpi4py pytorch-cpu=2.14 lightning=2.6 \
+    torch) # the newest PyTorch that conda-forge has for a Python with torchdata
+        echo python=3.12 pip numpy pillow openmpi=5 mpi4py pytorch-cpu=2.13 lightning=2.6 \
             torchdata=0.11 accelerate=1 transformers=5 safetensors ;;
     tables) echo python=3.12 numpy pillow pyarrow pandas datasets pyyaml ;;
-    training_jobs) echo python=3.12 numpy pytorch-cpu=2.14 safetensors pyarrow ;;
+    training_jobs) echo python=3.13 numpy pytorch-cpu=2.14 safetensors pyarrow ;;
     least_tables) echo python=3.9 numpy pillow pyarrow=15 pandas datasets=3.2 pyyaml ;;
     delta) echo python=3.12 numpy pyarrow deltalake python-duckdb ;;
     iceberg) echo python=3.13 numpy pyarrow pyiceberg sqlalchemy ;;
@@ -56,7 +56,7 @@ conda_create() (
     rm -rf --one-file-system "$prefix"
     export HOME="${CAPSTAN_TEST_HOME:-$HOME}" # has the settings of mirrors
     "${top_srcdir:-${top:?}}/tests/lib/outside" \
-        timeout --foreground -k 10 "$conda_seconds" micromamba create --quiet --yes \
+        timeout --foreground -k 10 "$conda_seconds" micromamba create --yes \
         --root-prefix "$conda_root/mamba" --prefix "$prefix" \
         --override-channels -c conda-forge "$@" >"$prefix.log" 2>&1 </dev/null &&
         touch "$prefix/.whole"

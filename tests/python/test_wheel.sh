@@ -81,8 +81,10 @@ for tree in os.path.dirname(os.__file__), os.path.dirname(numpy.__file__):
     programs += glob.glob(tree + "/**/*.so", recursive=True)
 needed = re.findall(r"(/\S+) \(0x", subprocess.check_output(["ldd", *programs], text=True))
 for file in {sys.executable, *needed}:
-    os.makedirs(os.path.dirname(image + file), exist_ok=True)
-    shutil.copy(file, image + file)
+    # The image has no ld.so.cache, which names further directories of libraries.
+    place = file if file.startswith(("/usr/", "/lib")) else "/usr/lib/" + os.path.basename(file)
+    os.makedirs(os.path.dirname(image + place), exist_ok=True)
+    shutil.copy(file, image + place)
 subprocess.run([sys.executable, "-m", "pip", "install", "--quiet", "--no-index", "--no-deps",
                 "--no-compile",
                 "--target", image + os.path.dirname(os.path.dirname(numpy.__file__)), wheel],
