@@ -34,8 +34,8 @@ static hid_t create_file(const char *path)
 static void write_row(hid_t file, int rank, int ranks)
 {
     int values[COLUMNS] = {rank, rank, rank};
-    hsize_t shape[] = {ranks, COLUMNS};
-    hsize_t start[] = {rank, 0}, count[] = {1, COLUMNS};
+    hsize_t shape[] = {(hsize_t)ranks, COLUMNS};
+    hsize_t start[] = {(hsize_t)rank, 0}, count[] = {1, COLUMNS};
     hid_t space = H5Screate_simple(2, shape, NULL);
     hid_t row = H5Screate_simple(2, count, NULL);
     hid_t transfer = H5Pcreate(H5P_DATASET_XFER);

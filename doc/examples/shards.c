@@ -40,7 +40,7 @@ static void start_reading(struct shard *shard, const char *path)
 
     shard->file = open_file(path, MPI_MODE_RDONLY);
     MPI_File_get_size(shard->file, &size);
-    shard->bytes = size < INT_MAX ? malloc(size + 1) : NULL;
+    shard->bytes = size < INT_MAX ? (char *)malloc(size + 1) : NULL;
     if (shard->bytes == NULL) {
         fprintf(stderr, "%s: too large for one read\n", path);
         MPI_Abort(MPI_COMM_WORLD, 1);
