@@ -131,7 +131,7 @@ static void serve_hello(struct rpc *rpc, const struct proto_header *to, int rc,
 {
     struct rpc_session *session;
     union proto_req req;
-    union proto_rep rep = {0};
+    union proto_rep rep = {};
     char text[PROTO_TEXT_MAX] = "";
 
     if (proto_req_decode(PROTO_OP_hello, body, to->body, &req) != 0) {

@@ -210,7 +210,7 @@ void op_dispatch(void *ctx, struct rpc_request *request)
 
 void op_ping(struct srv_target *target, struct rpc_request *request)
 {
-    union proto_rep rep = {0};
+    union proto_rep rep = {};
 
     data_note_repeat(target->data, request, clock_now(target->clock));
     rpc_reply(request, 0, &rep, NULL);

@@ -47,7 +47,7 @@ void op_requests(struct srv_target *target, struct rpc_request *request)
     uint8_t page[PROTO_ENTRIES_MAX];
     struct listing listing = {
         target, request->caller, {page, page + sizeof(page)}, 0};
-    union proto_rep rep = {0};
+    union proto_rep rep = {};
 
     if (request->body.requests.state == CAPSTAN_REQUEST_ACTIVE) {
         stages_each_active(target->rpc, add_row, &listing);

@@ -497,7 +497,7 @@ static void cut_runs(struct job *job, const struct proto_bytes *bytes,
 
 static void job_end(struct job *job, int rc, const struct proto_bytes *data)
 {
-    union proto_rep rep = {0};
+    union proto_rep rep = {};
 
     if (job->is_write) {
         rep.write.bytes = job->bytes;
@@ -632,7 +632,7 @@ static void serve(void *ctx, struct rpc_request *request)
 {
     struct fake_target *target = ctx;
     struct fake *fake = target->fake;
-    union proto_rep rep = {0};
+    union proto_rep rep = {};
     void (*hook)(struct fake *) = fake->before_read;
     int rc;
 

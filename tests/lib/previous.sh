@@ -40,6 +40,7 @@ previous_make() (
     rm -rf --one-file-system "$previous" && mkdir -p "$previous/build" || exit 1
     git -C "$1" archive "$previous_commit" | tar -x -C "$previous" || exit 1
     unset MAKEFLAGS MFLAGS MAKELEVEL
+    CC=$("$1/src/build/find-cc" "${CC-}") && export CC || exit 1
     cd "$previous" && ./autogen.sh && cd build &&
         ../configure --disable-dependency-tracking CFLAGS=-O0 LDFLAGS=-Wl,--enable-new-dtags &&
         make -s -j"$(nproc)" noinst_PROGRAMS= && touch ../.whole

@@ -162,7 +162,7 @@ static void expect_version_answer(uint16_t version)
                                   .request = 1};
     uint8_t message[512], name[NET_NAME_MAX];
     size_t name_len = sizeof(name), len;
-    union proto_req req = {0};
+    union proto_req req = {};
     struct net_op op = {.done = stranger_sent};
     struct world world;
     struct net *net;
@@ -240,7 +240,7 @@ static void test_nothing_is_served_before_join(void)
     struct by_hand client = {.peer = 0};
     uint8_t name[NET_NAME_MAX];
     size_t name_len = sizeof(name);
-    union proto_req req = {0};
+    union proto_req req = {};
     struct world world;
     uint64_t session;
 
@@ -297,7 +297,7 @@ static void test_strangers_keep_nobody_out(void)
     struct by_hand client = {.peer = 0};
     uint8_t name[NET_NAME_MAX];
     size_t name_len = sizeof(name);
-    union proto_req req = {0};
+    union proto_req req = {};
     struct tracked tracked;
     struct world world;
 

@@ -137,7 +137,7 @@ static void test_a_deadline_ends_a_call(void)
     struct net_sim_config odds = calm();
     struct tracked first, second;
     struct world world;
-    union proto_rep rep = {0};
+    union proto_rep rep = {};
     uint64_t began;
 
     world_init(&world, &odds);
@@ -163,7 +163,7 @@ static void ask_beside(struct world *world)
 {
     static struct tracked writes[CALLS];
     struct tracked sync, question;
-    union proto_rep rep = {0};
+    union proto_rep rep = {};
     unsigned i, nended = 0;
 
     world->server.is_slow = true;

@@ -58,7 +58,7 @@ struct world {
 static inline void serve(void *ctx, struct rpc_request *request)
 {
     struct server *server = ctx;
-    union proto_rep rep = {0};
+    union proto_rep rep = {};
 
     if (server->is_holding ||
         (server->is_slow && request->opcode == PROTO_OP_obj_sync)) {

@@ -61,7 +61,7 @@ static_assert(PROTO_ENTRIES_MAX >= (CENSUS_INOS_MAX + 1) * 64,
 
 static void answer(struct check_page *page, int rc)
 {
-    union proto_rep rep = {0};
+    union proto_rep rep = {};
 
     page->is_busy = false;
     rep.check.is_end = page->place.shard == OBJ_SHARDS;

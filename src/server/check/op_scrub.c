@@ -357,7 +357,7 @@ static void answer(struct scrub *scrub, int rc)
 {
     struct scrub_task *task = (struct scrub_task *)scrub;
     struct rpc_request *request = task->request;
-    union proto_rep rep = {0};
+    union proto_rep rep = {};
 
     task->request = NULL;
     if (scrub->target->is_closing)

@@ -146,7 +146,7 @@ static int take_piece(struct secondary *secondary,
 static void op_names(struct secondary *secondary, struct rpc_request *request)
 {
     const struct proto_req_copy_names *req = &request->body.copy_names;
-    union proto_rep rep = {0};
+    union proto_rep rep = {};
     int rc;
 
     if (!secondary_admits(secondary, request, req->term) ||
@@ -296,7 +296,7 @@ static void op_tell(struct secondary *secondary, struct rpc_request *request)
     struct copy_record *record = secondary->record;
     struct copy_state *state = &record->state;
     uint8_t lanes[4 * PROTO_COPY_LANES_MAX];
-    union proto_rep rep = {0};
+    union proto_rep rep = {};
     int rc;
 
     if (req->term < state->view.term) {

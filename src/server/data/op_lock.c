@@ -72,7 +72,7 @@ void op_unlock(struct srv_target *target, struct rpc_request *request)
 {
     const struct proto_req_unlock *req = &request->body.unlock;
     struct lock_key key = {req->ino, request->client, req->id};
-    union proto_rep rep = {0};
+    union proto_rep rep = {};
 
     rpc_reply(request,
               locks_release(target->locks, &key, clock_now(target->clock)),

@@ -106,7 +106,7 @@ static int code_of(const struct obj_io *io)
 /* The answer of an operation that says nothing but how it ended. */
 static void plain_done(struct obj_io *io)
 {
-    union proto_rep rep = {0};
+    union proto_rep rep = {};
 
     answer((struct object_task *)io, code_of(io), &rep);
 }
@@ -294,7 +294,7 @@ void op_obj_sync(struct srv_target *target, struct rpc_request *request)
 static void grow_end(struct object_task *task, int rc)
 {
     struct object_task **at = &task->target->grows;
-    union proto_rep rep = {0};
+    union proto_rep rep = {};
 
     while (*at != task)
         at = &(*at)->next;

@@ -62,7 +62,7 @@ static bool has_lost(const struct job *job)
 static void answer(struct job *job)
 {
     struct srv_target *target = job->target;
-    union proto_rep rep = {0};
+    union proto_rep rep = {};
     uint64_t fold;
 
     if (job->rc == 0 && has_lost(job))

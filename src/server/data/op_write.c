@@ -35,7 +35,7 @@ static uint64_t given_fold(const struct job *job)
 
 static void answer(struct job *job)
 {
-    union proto_rep rep = {0};
+    union proto_rep rep = {};
 
     if (job->has_fold && job->rc == 0 && job->fold != given_fold(job)) {
         srv_count(job->target, COUNTER_sums_on_the_way, 1);

@@ -113,7 +113,7 @@ void op_keep_open(struct srv_target *target, struct rpc_request *request)
 {
     const struct proto_bytes *inos = &request->body.keep_open.inos;
     struct wire_in in = {inos->data, inos->data + inos->len};
-    union proto_rep rep = {0};
+    union proto_rep rep = {};
     uint64_t ino;
 
     if (target->level < LEVEL_1) {

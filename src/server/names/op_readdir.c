@@ -140,7 +140,7 @@ static void run_page(struct names_op *op, struct names *names)
 static void finish(struct listing *listing, int rc)
 {
     struct srv_target *target = listing->target;
-    union proto_rep rep = {0};
+    union proto_rep rep = {};
 
     rep.readdir.is_end = listing->is_end ? 1 + listing->depth : 0;
     rep.readdir.count = listing->count;

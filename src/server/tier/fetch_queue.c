@@ -146,7 +146,7 @@ static struct fetch *next_for(const struct fetch_queue *queue,
 static void reply_work(const struct fetch_queue *queue,
                        struct rpc_request *request, const struct fetch *fetch)
 {
-    union proto_rep rep = {0};
+    union proto_rep rep = {};
 
     if (fetch != NULL) {
         rep.fetch_wait.work = fetch_is_awaited(queue, fetch)

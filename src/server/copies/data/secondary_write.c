@@ -207,7 +207,7 @@ void secondary_list_objects(struct secondary *secondary,
     uint64_t inos[PROTO_COPY_INOS_MAX];
     uint8_t bytes[sizeof(inos)];
     struct wire_out out = {bytes, bytes + sizeof(bytes)};
-    union proto_rep rep = {0};
+    union proto_rep rep = {};
     unsigned count = 0;
     int rc;
 
