@@ -291,8 +291,8 @@ class Writing:
         size = file.size()
         self._entries, self._records = entries, _read_records(file, size)
         last = _find_last(file, size, self._records)
-        self._slot, self._generation = (last.slot, last.record.generation + 1) \
-            if last is not None else (0, 1)
+        self._slot: int = last.slot if last is not None else 0
+        self._generation: int = last.record.generation + 1 if last is not None else 1
         self._begin, self._limit, self._behind = _BEGIN, None, 0
         self._end = _lay_out(entries, _BEGIN)
         if last is not None:

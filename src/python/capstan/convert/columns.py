@@ -37,7 +37,7 @@ def _is_list_view(type: pyarrow.DataType) -> bool:
 
 def _fields(fields: Iterable[pyarrow.Field], json: str) -> Columns:
     found = [[field.name, kind_of(field.type, json)] for field in fields]
-    if len(dict(found)) < len(found):
+    if len({name for name, _ in found}) < len(found):
         names = [name for name, _ in found]
         raise Refused("several columns or fields are named "
                       f"{next(name for name in names if names.count(name) > 1)!r}")

@@ -90,6 +90,8 @@ class _Progress:
 class _Conversion:
     def __init__(self, options: argparse.Namespace):
         self._options, self._dest = options, destination.Destination(options.dest, options.dry_run)
+        self._rank: int
+        self._ranks: int
         self._rank, self._ranks = (options.rank, options.ranks) if options.ranks else \
             _ranks.find()[:2]
         neighbours = max(int(os.environ.get(name) or 1) for name in _LOCAL_SIZES)
