@@ -66,7 +66,8 @@ run_cppcheck() {
     cppcheck --quiet --std=c23 --error-exitcode=1 --inline-suppr \
         --enable=warning,performance,portability --include=tests/lib/cppcheck.h \
         --cppcheck-build-dir="$cache" \
-        --suppressions-list="$dir/old" --suppress=invalidPrintfArgType_uint \
+        --suppressions-list="$dir/old" --suppressions-list=tests/lib/cppcheck.supp \
+        --suppress=invalidPrintfArgType_uint \
         -I. -Isrc -Iinclude -Itests -Itests/mpi "$@" 2>&1
 }
 

@@ -97,7 +97,7 @@ if [ -n "${CAPSTAN_TEST_OUTSIDE-}" ]; then
     sh "$lib/driver.sh" sh -c '! pgrep -x sleep' || fail "a test sees the processes of another"
     kill -TERM -- "-$first"
     wait "$first" || :
-    [ "$(find "$TMPDIR" -maxdepth 1 -name 't.??????' | wc -l)" = 1 ] ||
+    [ "$(find "$TMPDIR" -mindepth 1 -maxdepth 1 -name 't.??????' | wc -l)" = 1 ] ||
         fail "an interrupted test has left its directory"
     kill -KILL "$second"
     soon none_sleeps || fail "a process has outlived its driver"

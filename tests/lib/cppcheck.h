@@ -15,3 +15,9 @@
 
 /* It cannot parse the checks of types in src/console/options.h. */
 #define _Generic(value, ...) (value)
+
+/* From headers that it does not read. */
+#define PACKAGE_VERSION ""
+#define FUSE_MAKE_VERSION(major, minor) ((major) * 100 + (minor))
+#define CURL_AT_LEAST_VERSION(major, minor, patch) 1
+#define __GLIBC_PREREQ(major, minor) 1
