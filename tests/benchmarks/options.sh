@@ -8,11 +8,11 @@ export PYTHONDONTWRITEBYTECODE=1
 work=$(mktemp -d)
 trap 'rm -rf --one-file-system "$work"' EXIT
 
-for name in backup cards collective convert copies crowd datatypes demo device_rate \
+for name in backup cards convert copies crowd datatypes demo device_rate \
     digits ec everyday failover \
-    figures growth hdf5_jobs ingest io500 ior limits links many_servers many_shards mdtest names \
+    growth hdf5_jobs ingest io500 links many_servers many_shards \
     overlap peers quota random_reads repair sample_rate scale stalled store targets tiers \
-    kernels loaders mlperf neighbours training training_jobs trash trees weights costs; do
+    kernels loaders mlperf neighbours training_jobs trash weights costs; do
     "$top_srcdir/benchmarks/$name" --help >"$work/said" || fail "$name --help"
     grep -q -- --build "$work/said" || fail "$name has no --build"
     rc=0

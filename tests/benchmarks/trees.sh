@@ -1,14 +1,14 @@
 #!/bin/sh
 # SPDX-License-Identifier: BSD-3-Clause
-# benchmarks/trees, short and beside the same build: each row has a figure of both.
+# The loads of trees of benchmarks/ingest, short and beside the same build: each row has a figure of both.
 set -eu
 
 dir=$(mktemp -d)
 trap 'rm -rf --one-file-system "$dir"' EXIT
 trap 'exit 1' HUP INT TERM
 
-python3 -B "$top_srcdir/benchmarks/trees" --quick --build "$top_builddir" \
-    --beside "$top_builddir" --json "$dir/figures"
+"$top_srcdir/benchmarks/ingest" --loads many,kinds --turns 1 --files 200 --mib 2 --rest 0 \
+    --dir "$dir" --build "$top_builddir" --beside "$top_builddir" --json "$dir/figures"
 python3 - "$dir/figures" <<'END'
 import json, sys
 found = json.load(open(sys.argv[1]))
