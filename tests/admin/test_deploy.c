@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
+#undef TOOLS_SBINDIR /* tests/warnings.sh gives it to all files */
 #define TOOLS_SBINDIR "/nowhere"
 #include "admin/deploy/cluster_file.c"
 #include "admin/deploy/copies.c"

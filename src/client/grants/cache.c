@@ -214,8 +214,9 @@ struct grant_answer *cache_find(struct capstan_grants *grants,
                                 const struct proto_req_grant_read *read)
 {
     struct answer_key key;
+    uint32_t len = make_key(node, read, &key);
 
-    return find_key(grants, &key, make_key(node, read, &key));
+    return find_key(grants, &key, len);
 }
 
 struct grant_answer *cache_find_entry(struct capstan_grants *grants,
@@ -223,8 +224,9 @@ struct grant_answer *cache_find_entry(struct capstan_grants *grants,
                                       const struct proto_bytes *name)
 {
     struct answer_key key;
+    uint32_t len = make_entry_key(target, dir, name, &key);
 
-    return find_key(grants, &key, make_entry_key(target, dir, name, &key));
+    return find_key(grants, &key, len);
 }
 
 static struct grant_answer *store_key(struct capstan_grants *grants,
@@ -267,8 +269,8 @@ struct grant_answer *cache_store(struct capstan_grants *grants,
                                  int rc, const struct proto_bytes *reply)
 {
     struct answer_key key;
-    struct grant_answer *answer =
-        store_key(grants, node, &key, make_key(node, read, &key), reply);
+    uint32_t len = make_key(node, read, &key);
+    struct grant_answer *answer = store_key(grants, node, &key, len, reply);
 
     if (answer != NULL)
         answer->rc = rc;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "client/io/reread.h"
 
+#include "base/counted_by.h"
 #include "base/mem.h"
 
 #include <stdlib.h>
@@ -13,7 +14,7 @@ struct reread {
     struct split_cursor cursor;
     uint16_t column;
     size_t nruns;
-    [[gnu::counted_by(nruns)]] struct run runs[];
+    struct run runs[] COUNTED_BY(nruns);
 };
 
 /* Decode a part's runs, or only count them if `runs` is null. */
