@@ -113,8 +113,9 @@ static void plain_done(struct obj_io *io)
 
 static void stat_done(struct obj_io *io)
 {
-    union proto_rep rep = {.obj_stat = {io->size_out, io->mtime_ns_out}};
+    union proto_rep rep; /* an initializer would zero all of it */
 
+    rep.obj_stat = (struct proto_rep_obj_stat){io->size_out, io->mtime_ns_out};
     answer((struct object_task *)io,
            io->state_out == OBJ_ABSENT ? -ERR_ABSENT : code_of(io), &rep);
 }
@@ -243,8 +244,9 @@ static void run_nothing(struct names_op *op, struct names *names)
 /* The object or the names are durable: the second to be so answers. */
 static void half_synced(struct object_task *task, int rc)
 {
-    union proto_rep rep = {.write.bytes = task->size};
+    union proto_rep rep;
 
+    rep.write = (struct proto_rep_write){.bytes = task->size};
     if (task->rc == 0)
         task->rc = rc;
     if (--task->nsyncs == 0)
