@@ -6,6 +6,8 @@
 [ -n "${BASH_VERSION:-}" ] || exec bash "$0" "$@"
 set -eu
 . "$top_srcdir/tests/lib/common.sh"
+as_namespace_root
+ip address add 192.0.2.1/32 dev lo # a host needs an address besides loopback's
 capstan=$(realpath "$top_builddir/src/tools/capstan")
 config=$(realpath "$top_builddir/src/build/config.h")
 stand_in=$(realpath "$top_srcdir/tests/net/ofi/cxi_stand_in.c")
