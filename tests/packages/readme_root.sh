@@ -39,6 +39,10 @@ make_root() {
     mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)
     [ -n "$mirror" ] || die "apt knows no mirror of Debian: run apt-get update"
     debootstrap --variant=minbase --include=sudo,mount "$release" "$root" "$mirror"
+    # shellcheck disable=SC2016
+    mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian-Security' | sed -n 1p)
+    [ -n "$mirror" ] || die "apt knows no mirror of Debian's security updates, which have clang 22"
+    echo "deb $mirror $release-security main" >>"$root/etc/apt/sources.list"
     cp /etc/hosts "$root/etc"
     apt-config dump Acquire::http Acquire::https >"$root/etc/apt/apt.conf.d/proxy"
     echo 'APT::Get::Assume-Yes "true";' >"$root/etc/apt/apt.conf.d/yes"
