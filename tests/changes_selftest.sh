@@ -105,12 +105,13 @@ runs 0 'lint readme' --full
 # An edit of the manual voids only the stages whose tests name that page.
 touch "$dir/soak"
 mkdir tests/mount
-echo 'example doc/named.md' >tests/mount/test_page.sh
-touch README doc/{named,other}.md
+named=$top/doc/named other=$top/doc/other
+echo "example ${named#"$top"/}" >tests/mount/test_page.sh
+touch README "$named" "$other"
 runs 0 'mounts soak' --full
-echo more | tee -a README >>doc/other.md
+echo more | tee -a README >>"$other"
 runs 0 '' --full
-echo more >>doc/named.md
+echo more >>"$named"
 runs 0 mounts --full
 echo 'true' >>src/new.sh
 runs 0 'mounts soak' --full
