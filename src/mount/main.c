@@ -22,6 +22,7 @@
 #include <getopt.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define USAGE 2
@@ -82,7 +83,13 @@ static int serve_in_background(struct mount_options *given)
     }
     prctl(PR_SET_NAME, "capstan-mount"); /* not the daemon, for umount */
     close(ends[1]);
-    return read(ends[0], &word, 1) == 1 ? EXIT_SUCCESS : EXIT_FAILURE;
+    if (read(ends[0], &word, 1) != 1)
+        return EXIT_FAILURE;
+    /* Until its first stat, Linux takes the mount's root for user 0's. In a user
+     * namespace without that user, it then refuses all changes there. */
+    if (geteuid() != 0)
+        (void)!stat(given->point, &(struct stat){});
+    return EXIT_SUCCESS;
 }
 
 /* The command line must end with the true name of the mount point, by which
