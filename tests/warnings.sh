@@ -1,7 +1,7 @@
 #!/bin/sh
 # SPDX-License-Identifier: BSD-3-Clause
 # Do all sources compile without warnings by clang too? It checks syntax and types. ccache
-# remembers only compilations, so each file becomes an object, which is thrown away.
+# remembers only compilations into a regular file, so each gets one, which is thrown away.
 set -eu
 . "$top_srcdir/tests/lib/common.sh"
 
@@ -17,7 +17,7 @@ MAKEFLAGS='' make -s list-sources | grep '[.]c$' | sort -u >"$objects/sources"
 texts=$(printf ' -D%s=""' KIT_PROVIDER OMPI_MCA_DIR TOOLS_SBINDIR TOOLS_LIBDIR TOOLS_MCADIR \
     TOOLS_MPI_LIBRARY)
 # shellcheck disable=SC2086
-sed "s,^,$top_srcdir/," "$objects/sources" | xargs -P 2 -n 1 \
-    $compiler -c -o /dev/null -Werror $LAYERS_CFLAGS $LAYERS_OMPI_CFLAGS $WARNINGS_CFLAGS \
-    $texts
+awk -v top="$top_srcdir" -v objects="$objects" '{ print top "/" $0, "-o", objects "/" NR ".o" }' \
+    "$objects/sources" | xargs -P 2 -n 3 \
+    $compiler -c -Werror $LAYERS_CFLAGS $LAYERS_OMPI_CFLAGS $WARNINGS_CFLAGS $texts
 echo "ok: $(wc -l <"$objects/sources") sources"
