@@ -97,6 +97,7 @@ numa.h         src/base/numa
 blkid/         src/base/device_blkid[.]c
 sodium.h       src/auth/ src/registry/etcd_json[.]c src/transfer/s3/text[.]c
 curl/          src/registry/libcurl[.]h
+iconv.h        src/base/textfile[.]c
 jansson.h      src/registry/etcd_json[.]c src/transfer/s3/config[.]c
 munge.h        src/auth/munge[.]c
 microhttpd.h   src/server/metrics/http[.]c

@@ -15,14 +15,15 @@
 
 #include "base/env.h"
 #include "base/log.h"
+#include "base/textfile.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#define BYTE_ORDER_MARK "\xef\xbb\xbf"
+#include <unistd.h>
 
 enum hint_kind {
     KIND_U32,
@@ -366,8 +367,6 @@ void hints_take_text(struct adio_hints *hints, const char *path, char *text,
     unsigned number = 1;
     char *next;
 
-    if (strncmp(text, BYTE_ORDER_MARK, strlen(BYTE_ORDER_MARK)) == 0)
-        text += strlen(BYTE_ORDER_MARK);
     for (char *line = text; line != NULL; line = next, number++) {
         char *key, *value;
 
@@ -387,48 +386,22 @@ void hints_take_text(struct adio_hints *hints, const char *path, char *text,
         hints->write_behind = ADIO_BEHIND_UNSHARED;
 }
 
-/* Turn UTF-16 with a byte-order mark, as PowerShell saves text, into ASCII.
- * Other characters belong to no hint. @return the new length. */
-static size_t narrow(char *text, size_t length)
-{
-    const unsigned char *bytes = (const unsigned char *)text;
-    size_t low, used = 0;
-
-    if (length < 2 || (memcmp(text, "\xff\xfe", 2) != 0 &&
-                       memcmp(text, "\xfe\xff", 2) != 0))
-        return length;
-    low = bytes[0] == 0xfe;
-    for (size_t i = 2; i + 1 < length; i += 2)
-        text[used++] = bytes[i + 1 - low] == 0 && bytes[i + low] < 0x80
-                           ? text[i + low]
-                           : '?';
-    return used;
-}
-
 /* @return whether the file could be opened. */
 static bool take_file(struct adio_hints *hints, const char *path,
                       struct hint_warned *warned)
 {
-    FILE *file = fopen(path, "re");
-    size_t used;
-    char *text;
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    char *text = NULL;
 
-    if (file == NULL)
+    if (fd < 0)
         return false;
-    text = malloc(HINT_FILE_MAX + 1);
-    if (text != NULL) {
-        used = fread(text, 1, HINT_FILE_MAX, file);
-        text[narrow(text, used)] = '\0';
-        if (ferror(file))
-            tell(warned, path, "hints file %s: %s", path, strerror(errno));
-        else if (fgetc(file) != EOF)
-            tell(warned, path,
-                 "hints file %s: longer than %d bytes, the rest is ignored",
-                 path, HINT_FILE_MAX);
+    if (textfile_load(fd, HINT_FILE_MAX, &text) >= 0)
         hints_take_text(hints, path, text, warned);
-    }
+    else
+        tell(warned, path, "hints file %s: %s, ignored", path,
+             errno == EILSEQ ? "not a text" : strerror(errno));
     free(text);
-    fclose(file);
+    close(fd);
     return true;
 }
 

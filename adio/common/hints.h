@@ -17,7 +17,7 @@
 #define HINT_VALUE_MAX 256
 #define HINT_WARNED_MAX 32
 #define HINT_KEY_MAX 64
-#define HINT_FILE_MAX 65536 /* bytes of a hints file that are read */
+#define HINT_FILE_MAX (16 << 20) /* bytes */
 #define HINT_FILE_SYSTEM "/etc/romio-hints"
 
 enum hint_verdict {

@@ -22,6 +22,7 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "base/textfile.h"
 #include "loader/format/json.h"
 #include "dataset/excerpt.h"
 
@@ -162,17 +163,23 @@ static int take_shards(struct survey *survey, struct json *json,
 static int take_manifest(struct survey *survey, const char *manifest)
 {
     struct json json;
-    size_t size, mark;
-    void *text;
-    int rc = place_load(survey->place, manifest, &text, &size);
+    size_t size;
+    ssize_t length;
+    char *text = NULL;
+    void *bytes;
+    int rc = place_load(survey->place, manifest, &bytes, &size);
 
     if (rc == -ENOENT)
         tool_error(manifest, "%s", strerror(ENOENT));
     if (rc != 0)
         return -1;
-    mark = size >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
-    json_begin(&json, (const char *)text + mark, size - mark);
-    rc = take_shards(survey, &json, manifest);
+    length = textfile_decode(bytes, size, &text);
+    free(bytes);
+    rc = -EPROTO;
+    if (length >= 0) {
+        json_begin(&json, text, (size_t)length);
+        rc = take_shards(survey, &json, manifest);
+    }
     if (rc == -EPROTO)
         tool_error(manifest,
                    "no list of MDS shards, or damaged: fetch it again" REMEDY);

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/crc32c.h"
+#include "base/textfile.h"
 #include "base/utf8.h"
 #include "loader/format/jsonl.h"
 #include "loader/format/megatron.h"
@@ -187,7 +188,7 @@ static bool is_jsonl(struct place_file *file, const unsigned char *head)
 {
     struct scan_source source = place_source(file);
 
-    return (head[0] == '{' || memcmp(head, "\xef\xbb\xbf{", 4) == 0) &&
+    return head[textfile_mark_length(head, TAR_BLOCK)] == '{' &&
            jsonl_is_likely(&source);
 }
 

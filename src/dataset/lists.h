@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Reads lists of names, one a line, as any system's programs save them: lines
- * that end in LF, CR LF or CR, with or without a byte-order mark, in UTF-8 or
- * UTF-16.
+ * that end in LF, CR LF or CR, in the encodings of textfile_load().
  *
  * Units    lines, counted from 1.
  * Threads  no state.

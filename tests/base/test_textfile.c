@@ -6,6 +6,7 @@
 #include "tests/base/unit.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
@@ -56,12 +57,59 @@ static void test_a_whole_file_is_read_up_to_its_limit(void)
     close(fd);
 }
 
+/* Load these bytes from a file. @return the length, and checks the text. */
+static ssize_t load(const void *bytes, size_t size, const char *wanted)
+{
+    int fd = memfd_create("text", 0);
+    char *text = NULL;
+    ssize_t length;
+
+    CU_ASSERT_EQUAL(pwrite(fd, bytes, size, 0), (ssize_t)size);
+    length = textfile_load(fd, 100, &text);
+    if (length >= 0)
+        CU_ASSERT_STRING_EQUAL(text, wanted);
+    free(text);
+    close(fd);
+    return length;
+}
+
+#define LOAD(literal, wanted)                                                  \
+    load(literal, sizeof(literal) - sizeof(*literal), wanted)
+
+static void test_texts_of_any_editor_become_utf8(void)
+{
+    CU_ASSERT_EQUAL(LOAD("", ""), 0);
+    CU_ASSERT_EQUAL(LOAD("\xff\xfe", ""), 0);
+    CU_ASSERT_EQUAL(LOAD("\ufeffä\r\n", "ä\r\n"), 4);
+    CU_ASSERT_EQUAL(LOAD(u"\ufeff€€€€\U0001f600", "€€€€\U0001f600"), 16);
+    CU_ASSERT_EQUAL(LOAD(U"\ufeffä\n", "ä\n"), 3);
+    CU_ASSERT_EQUAL(LOAD("\xfe\xff\0\xe4\0\n", "ä\n"), 3);
+    CU_ASSERT_EQUAL(LOAD("\0\0\xfe\xff\0\0\0\xe4", "ä"), 2);
+    CU_ASSERT_EQUAL(LOAD("latin-\xe9", "latin-\xe9"), 7);
+}
+
+static void test_other_bytes_are_no_text(void)
+{
+    int fd = open("/dev/zero", O_RDONLY);
+    char *text = NULL;
+
+    CU_ASSERT_EQUAL(LOAD("a\0", ""), -EILSEQ);
+    CU_ASSERT_EQUAL(LOAD(u"no mark", ""), -EILSEQ);
+    CU_ASSERT_EQUAL(LOAD(u"\ufeffa\0b", ""), -EILSEQ);
+    CU_ASSERT_EQUAL(LOAD("\xff\xfe\xe4\0\n", ""), -EILSEQ);
+    CU_ASSERT_EQUAL(textfile_load(fd, 1 << 20, &text), -EILSEQ);
+    CU_ASSERT_PTR_NULL(text);
+    close(fd);
+}
+
 int main(void)
 {
     static const struct unit_test tests[] = {
         UNIT_TEST(test_what_is_printed_is_read),
         UNIT_TEST(test_failures_have_their_cause),
         UNIT_TEST(test_a_whole_file_is_read_up_to_its_limit),
+        UNIT_TEST(test_texts_of_any_editor_become_utf8),
+        UNIT_TEST(test_other_bytes_are_no_text),
     };
 
     return UNIT_MAIN("base/textfile", tests);

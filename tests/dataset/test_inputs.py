@@ -97,7 +97,7 @@ def test_lines_that_are_no_json_are_refused() -> None:
                         (gzip.compress(b"{}\n"), "compressed by gzip")):
         write("a.jsonl", data)
         refused(".", says=cause)
-    for encoding in "UTF-16", "CP1252":
+    for encoding in "UTF-16", "UTF-32", "CP1252":
         write("a.jsonl", '{"a": "é"}\r\n'.encode(encoding))
         refused(".", says=f"iconv -f {encoding} -t UTF-8")
         assert not os.path.exists("index")

@@ -7,6 +7,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "base/textfile.h"
 #include "base/utf8.h"
 #include "loader/format/json.h"
 
@@ -14,8 +15,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define BYTE_ORDER_MARK "\xef\xbb\xbf"
 #define SEARCH_STEP 4096u
+#define CONVERT(encoding)                                                      \
+    "not UTF-8, as JSON Lines must be: convert the file, as by `iconv "        \
+    "-f " encoding " -t UTF-8 <OLD >NEW'"
 
 struct lines {
     struct window window;
@@ -95,6 +98,7 @@ static int next_line(struct lines *lines, struct line *line)
 {
     do {
         uint64_t end = 0;
+        size_t mark;
         int rc;
 
         if (lines->next >= lines->window.source->size)
@@ -109,9 +113,9 @@ static int next_line(struct lines *lines, struct line *line)
         if (rc != 0)
             return rc;
         /* On any line, for files get joined by cat. */
-        if (line->length >= 3 && memcmp(line->text, BYTE_ORDER_MARK, 3) == 0)
-            *line = (struct line){line->text + 3, line->length - 3,
-                                  line->offset + 3};
+        mark = textfile_mark_length(line->text, line->length);
+        *line = (struct line){line->text + mark, line->length - mark,
+                              line->offset + mark};
     } while (is_blank(line));
     return 0;
 }
@@ -140,15 +144,15 @@ static bool is_json(const struct line *line)
 /* Validate a line. @return why it is no sample, or NULL if it is one. */
 static const char *fault_of(const struct lines *lines, const struct line *line)
 {
-    if (line->offset == 0 && line->length >= 2 &&
-        (memcmp(line->text, "\xff\xfe", 2) == 0 ||
-         memcmp(line->text, "\xfe\xff", 2) == 0))
-        return "UTF-16, and JSON Lines are UTF-8: convert the file by "
-               "`iconv -f UTF-16 -t UTF-8 <OLD >NEW'";
+    const char *wide = line->offset == 0
+                           ? textfile_wide_encoding(line->text, line->length)
+                           : NULL;
+
+    if (wide != NULL)
+        return strcmp(wide, "UTF-16") == 0 ? CONVERT("UTF-16")
+                                           : CONVERT("UTF-32");
     if (is_json(line))
-        return is_utf8(line) ? NULL
-                             : "not UTF-8: convert the file, as by `iconv -f "
-                               "CP1252 -t UTF-8 <OLD >NEW'";
+        return is_utf8(line) ? NULL : CONVERT("CP1252");
     if (lines->next > lines->window.source->size && lines->number > 1)
         return "no JSON value, and the last line: the file may be cut short";
     return "no JSON value, or one nested deeper than 64; `jq -c .' puts "

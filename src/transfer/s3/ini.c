@@ -8,11 +8,14 @@
 
 #include <ctype.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/mem.h"
+#include "base/textfile.h"
 
 #define BLANKS " \t\f\v"
 #define DEFAULTS "DEFAULT"
@@ -110,16 +113,12 @@ static const char *parse_line(struct parser *parser, char *line)
     return add_row(parser, NULL, NULL);
 }
 
-static const char *parse(struct ini *ini, size_t size, unsigned *line_out)
+static const char *parse(struct ini *ini, unsigned *line_out)
 {
     struct parser parser = {.ini = ini};
     char *line = ini->text;
     const char *cause = NULL;
 
-    if (strlen(line) != size)
-        return "no text in UTF-8; with a byte order mark it may be UTF-16";
-    if (strncmp(line, "\xef\xbb\xbf", 3) == 0)
-        line += 3;
     for (*line_out = 0; cause == NULL && *line != '\0'; ++*line_out) {
         char *end = line + strcspn(line, "\r\n");
         char *next = end + (*end != '\0') + (strncmp(end, "\r\n", 2) == 0);
@@ -136,20 +135,17 @@ int ini_read(const char *path, struct ini *ini, char *error, size_t room)
     const char *cause;
     unsigned line = 1;
     struct stat st;
-    FILE *file;
+    int fd;
 
     *ini = (struct ini){.count = 0};
     if (stat(path, &st) != 0 || !S_ISREG(st.st_mode) ||
-        (file = fopen(path, "re")) == NULL)
+        (fd = open(path, O_RDONLY | O_CLOEXEC)) < 0)
         return 0;
-    if (st.st_size > FILE_MAX)
-        cause = strerror(EFBIG);
-    else if ((ini->text = mem_calloc(1, (size_t)st.st_size + 1)) == NULL)
-        cause = strerror(ENOMEM);
+    if (textfile_load(fd, FILE_MAX, &ini->text) >= 0)
+        cause = parse(ini, &line);
     else
-        cause =
-            parse(ini, fread(ini->text, 1, (size_t)st.st_size, file), &line);
-    fclose(file);
+        cause = errno == EILSEQ ? "not a text" : strerror(errno);
+    close(fd);
     if (cause != NULL)
         snprintf(error, room, "%.250s:%u: %s", path, line, cause);
     return cause != NULL ? -1 : 0;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Parses AWS's config and credentials files as botocore does: by the rules of
- * Python's configparser, with one level of nested settings. A byte order mark,
- * which botocore refuses, is skipped.
+ * Python's configparser, with one level of nested settings. Unlike botocore, it
+ * takes the encodings of textfile_load().
  *
  * Units    bytes.
  * Threads  any; a parsed file is not changed.
