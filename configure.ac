@@ -36,6 +36,8 @@ CAPSTAN_PKG([YAML], [yaml-0.1 >= 0.2], [libyaml-dev])
 CAPSTAN_PKG([XXHASH], [libxxhash >= 0.8], [libxxhash-dev])
 CAPSTAN_LIB([NUMA], [numa.h], [numa], [numa_available], [libnuma-dev])
 CAPSTAN_PKG([SODIUM], [libsodium >= 1.0.18], [libsodium-dev])
+CAPSTAN_PKG([MUNGE], [munge >= 0.5.13], [libmunge-dev])
+CAPSTAN_PKG([MD], [libmd >= 1.0], [libmd-dev])
 dnl Loaded when it is needed (src/registry/http.c).
 CAPSTAN_PKG([CURL], [libcurl >= 7.61], [libcurl4-openssl-dev])
 CAPSTAN_PKG([JANSSON], [jansson >= 2.11], [libjansson-dev])
@@ -47,6 +49,7 @@ AC_CHECK_DECL([_libiconv_version], [AC_SUBST([ICONV_LIBS], [-liconv])], [],
 CAPSTAN_PART([server], [the server and the command that formats devices],
   [CAPSTAN_PKG([URING], [liburing >= 2.2], [liburing-dev])
    CAPSTAN_PKG([ROCKSDB], [rocksdb >= 7.0], [librocksdb-dev])
+   CAPSTAN_PKG([MICROHTTPD], [libmicrohttpd >= 0.9.71], [libmicrohttpd-dev])
    CAPSTAN_PKG([BLKID], [blkid >= 2.36], [libblkid-dev])])
 CAPSTAN_PART([mount], [the FUSE daemon],
   [CAPSTAN_PKG([FUSE3], [fuse3 >= 3.10], [libfuse3-dev])
@@ -62,13 +65,6 @@ AC_CHECK_LIB([cunit], [CU_initialize_registry], [AC_SUBST([CUNIT_LIBS], [-lcunit
 AM_CONDITIONAL([CAN_CHECK],
   [test "$enable_server $enable_mount $have_mpi $have_fabric $CUNIT_LIBS" = \
      "yes yes yes yes -lcunit"])
-dnl Without it 'auth: munge' is refused.
-PKG_CHECK_MODULES([MUNGE], [munge], [have_munge=yes], [have_munge=no])
-AM_CONDITIONAL([HAVE_MUNGE], [test "$have_munge" = yes])
-dnl Without it servers have no metrics.
-PKG_CHECK_MODULES([MICROHTTPD], [libmicrohttpd >= 0.9.71],
-    [have_microhttpd=yes], [have_microhttpd=no])
-AM_CONDITIONAL([HAVE_MICROHTTPD], [test "$have_microhttpd" = yes])
 dnl For a test: a program of PnetCDF on a mount.
 PKG_CHECK_MODULES([PNETCDF], [pnetcdf], [have_pnetcdf=yes], [have_pnetcdf=no])
 AM_CONDITIONAL([HAVE_PNETCDF], [test "$have_pnetcdf" = yes])

@@ -99,6 +99,7 @@ sodium.h       src/auth/ src/registry/etcd_json[.]c src/transfer/s3/text[.]c
 curl/          src/registry/libcurl[.]h
 iconv.h        src/base/textfile[.]c
 jansson.h      src/registry/etcd_json[.]c src/transfer/s3/config[.]c
+md5.h          src/transfer/s3/text[.]c
 munge.h        src/auth/munge[.]c
 microhttpd.h   src/server/metrics/http[.]c
 cyaml/         src/map/cluster_yaml[.]c

@@ -56,7 +56,7 @@ refused tests/released/test_mixed.sh \
 refused tests/admin/test_map.sh "skipped: no etcd (Debian: apt install etcd-server)"
 refused tests/admin/test_map.sh "skipped: no promtool here"
 refused tests/admin/test_ssh.sh "skipped: no sshd" "skipped: the rest: no munged"
-refused tests/server/test_metrics.sh "SKIPPED: built without libmicrohttpd"
+refused tests/posix/test_mpi.sh "SKIPPED: built without PnetCDF"
 refused tests/posix/test_tools.sh "skipped: no rsync on this machine"
 refused tests/rdma/test_verbs.sh "guest: package qemu-system-x86 is not installed"
 refused tests/net/test_shm "skipped: fabric provider shm is not available"

@@ -146,7 +146,7 @@ struct auth_driver {
      * Create a credential for the calling process. May block for some ms, or
      * for seconds if the service is down.
      * @param room  AUTH_CREDENTIAL_MAX suffices.
-     * @return 0; -EACCES or -ENOTSUP (not built in), with a text.
+     * @return 0; -EACCES, with a text.
      */
     int (*encode)(const struct auth_bond *bond, uint8_t *credential,
                   size_t room, size_t *len_out, char *text);
@@ -156,7 +156,7 @@ struct auth_driver {
      * @param wake  called from any thread, check()'s own included, when poll()
      *              has work; must not call the checker. Not called any more
      *              once destroy() has returned.
-     * @return 0, -ENOMEM, -ENOTSUP, -EAGAIN (no thread).
+     * @return 0, -ENOMEM, -EAGAIN (no thread).
      */
     int (*create)(void (*wake)(void *ctx), void *ctx,
                   struct auth_checker **checker_out);

@@ -73,10 +73,7 @@ echo "ok: secret, none"
 PATH=$PATH:/usr/sbin
 command -v munged >/dev/null || skip "the rest: no munged (Debian: munge)"
 munged_up right
-if ! "$capstan" up --auth munge >"$work/said" 2>&1; then
-    grep -q "not supported" "$work/said" || fail "$(cat "$work/said")"
-    skip "the rest: this build knows no munge"
-fi
+"$capstan" up --auth munge >"$work/said" 2>&1 || fail "$(cat "$work/said")"
 $as "$capstan" get /file - | grep -q data || fail "closed with --auth munge"
 refused "Permission denied" "$capstan" put /etc/hostname /new
 munged_up wrong

@@ -53,10 +53,7 @@ serve() {
     tries=0
     until grep -q ready "$root/s1.log"; do
         tries=$((tries + 1))
-        [ $tries -lt 600 ] && kill -0 "$server" || {
-            need_munge "$root/s1.log"
-            fail "no server"
-        }
+        [ $tries -lt 600 ] && kill -0 "$server" || fail "no server"
         sleep 0.1
     done
 }

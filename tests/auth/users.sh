@@ -10,7 +10,6 @@
 #                                 one of the test's own, with a key and a socket NAME.
 #                                 Each process asks that of CAPSTAN_MUNGE_SOCKET
 #   munge_up ARG...               cluster_up --auth munge, with a munged `munge'
-#   need_munge LOG                skip if that says that this build has none
 . "$top_srcdir/tests/posix/lib.sh"
 
 # shellcheck disable=SC2034  # for those who source this
@@ -83,14 +82,8 @@ munged_stop() {
     munged_pids=$left
 }
 
-need_munge() {
-    ! grep -q "not supported" "$1" || skip "this build knows no munge"
-}
-
 munge_up() {
     munged_start munge
     export CAPSTAN_MUNGE_SOCKET="$work/munge"
-    "$capstan" up --root "$root" --auth munge "$@" >"$work/said" 2>&1 ||
-        need_munge "$work/said"
-    cluster_up
+    cluster_up --auth munge "$@"
 }

@@ -177,7 +177,7 @@ print(server.getresponse().read().decode())'
 # firewall's and the kernel's: the lossy card has each dropped packet, and no card has it again.
 echo "metrics name a card that loses packets"
 frames 1
-if ! grep -q "without libmicrohttpd" "$root/s2.log" && lose_packets; then
+if lose_packets; then
     in_all=$(resent_by_kernel h2)
     metrics "$work/first"
     takes 0 LOCAL_RANK=0

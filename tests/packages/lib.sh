@@ -71,25 +71,28 @@ make_native() {
 
 # toolchain NAME DIR: set $toolchain to configure's arguments for conda-forge's GCC and
 # glibc, $cc and $sysroot. DIR gets what conda-forge lacks from Debian: uthash, libfabric's
-# headers, libcyaml, which needs glibc 2.14, and libblkid, which needs 2.33.
+# headers, libcyaml, which needs glibc 2.14, and libblkid, which needs 2.33. It also gets
+# conda-forge's libmunge.
 toolchain() {
     local extra=$2 libraries search
+    mkdir -p "$extra"
+    environment munge
+    ln -sf "$conda_prefix"/{include/munge.h,lib/libmunge.so*} "$extra"
     environment "$1"
     cc=$conda_prefix/bin/x86_64-conda-linux-gnu-gcc
     search=$extra:$conda_prefix/lib
     sysroot=$("$cc" -print-sysroot)
     libraries=$(pkg-config --variable=libdir blkid)
-    mkdir -p "$extra"
     ln -sf /usr/include/{cyaml,blkid,rdma,ut{hash,list,array}.h} \
         "$libraries"/lib{cyaml,blkid}.so* "$extra"
-    for library in libcyaml blkid; do
+    for library in libcyaml blkid munge; do
         printf '%s\n' "Name: $library" Description: "Libs: -l${library#lib}" \
             "Version: $(pkg-config --modversion $library)" >"$extra/$library.pc"
     done
     toolchain=("CC=$(! command -v ccache >/dev/null || echo 'ccache ')$cc"
         "CFLAGS=${CFLAGS:--O2}"
         "CPPFLAGS=-isystem $extra -isystem $conda_prefix/include"
-        "LDFLAGS=-L$extra -L$conda_prefix/lib -Wl,-rpath,$conda_prefix/lib,-rpath-link,$search"
+        "LDFLAGS=-L$extra -L$conda_prefix/lib -Wl,-rpath,$search,-rpath-link,$search"
         "PKG_CONFIG_LIBDIR=$extra:$conda_prefix/lib/pkgconfig")
 }
 

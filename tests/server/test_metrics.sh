@@ -2,15 +2,11 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # Metrics of a real server on the loopback interface: both formats, nothing but
 # reading, and what promtool says of them and of the alerts in doc/deploy.md.
-# Exits 77 without libmicrohttpd, and where promtool is missing after all else.
+# Exits 77 where promtool is missing after all else.
 set -eu
 . "$top_srcdir/tests/lib/common.sh"
 
 server=$top_builddir/src/server/capstan-server
-grep -q '^MICROHTTPD_LIBS = .*-lmicrohttpd' "$top_builddir/Makefile" || {
-    echo "SKIPPED: built without libmicrohttpd"
-    exit 77
-}
 dir=$(mktemp -d)
 pid=
 trap 'test -z "$pid" || kill "$pid" 2>/dev/null; rm -rf --one-file-system "$dir"' EXIT

@@ -8,6 +8,7 @@
  */
 #include "transfer/s3/text.h"
 
+#include <md5.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,7 +16,6 @@
 
 #include "base/utf8.h"
 #include "transfer/s3/config.h"
-#include "transfer/s3/md5.h"
 
 #define HASH_BYTES crypto_hash_sha256_BYTES
 #define ALGORITHM "AWS4-HMAC-SHA256"
@@ -30,9 +30,12 @@ void s3_hash(const void *bytes, size_t length, char *hash_out)
 
 void s3_md5(const void *bytes, size_t length, char *md5_out)
 {
-    unsigned char digest[MD5_BYTES];
+    unsigned char digest[MD5_DIGEST_LENGTH];
+    MD5_CTX context;
 
-    md5(bytes, length, digest);
+    MD5Init(&context);
+    MD5Update(&context, length > 0 ? bytes : "", length);
+    MD5Final(digest, &context);
     sodium_bin2base64(md5_out, S3_MD5_MAX, digest, sizeof(digest),
                       sodium_base64_VARIANT_ORIGINAL);
 }

@@ -23,7 +23,6 @@ class Capstan(AutotoolsPackage):
     variant("mpi", default=True, description="Build MPI-IO and the loader for MPI")
     variant("fabric", default=True, description="Use libfabric for RDMA")
     variant("verbs", default=True, when="+fabric", description="InfiniBand and RoCE in libfabric")
-    variant("munge", default=False, description="Authenticate users by an external munge")
 
     conflicts("%gcc@:15", msg="Capstan is C23")
     conflicts("%clang@:21", msg="Capstan is C23")
@@ -38,8 +37,10 @@ class Capstan(AutotoolsPackage):
     depends_on("isa-l@2.30:")
     depends_on("jansson@2.11:")
     depends_on("libcyaml@1.3:")
+    depends_on("libmd")
     depends_on("libsodium@1.0.18:")
     depends_on("libyaml@0.2:")
+    depends_on("munge@0.5.13:")
     depends_on("numactl")
     depends_on("uthash")
     depends_on("xxhash@0.8:")
@@ -50,7 +51,6 @@ class Capstan(AutotoolsPackage):
     depends_on("libmicrohttpd@0.9.71:", when="+server")
     depends_on("liburing@2.2:", when="+server")
     depends_on("mpi", when="+mpi")
-    depends_on("munge", when="+munge")
     depends_on("rocksdb@7: +snappy", when="+server")
     depends_on("util-linux@2.36:", when="+server")
 
