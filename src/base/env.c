@@ -10,13 +10,13 @@
 #include "base/env.h"
 
 #include "base/log.h"
+#include "base/thread.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
-#include <sys/single_threaded.h>
 #include <unistd.h>
 
 #define OURS "CAPSTAN_"
@@ -229,6 +229,6 @@ void env_check(void)
         name[len] = '\0';
         is_fine &= check_one(name, *at + len + 1);
     }
-    if (!is_fine && __libc_single_threaded)
+    if (!is_fine && thread_is_alone())
         setenv(MARK, "1", 1);
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "base/err.h"
 
+#include <locale.h>
 #include <string.h>
 
 static const struct {
@@ -16,13 +17,12 @@ static const struct {
 const char *err_text(int code)
 {
     size_t i;
-    const char *text;
 
     for (i = 0; i < sizeof(table) / sizeof(table[0]); i++)
         if (table[i].value == -code)
             return table[i].text;
-    text = strerrordesc_np(-code);
-    return text != NULL ? text : "unknown error";
+    /* In glibc the "C" locale is a constant object: nothing is allocated. */
+    return strerror_l(-code, newlocale(LC_ALL_MASK, "C", (locale_t)0));
 }
 
 enum err_action err_action(int code)

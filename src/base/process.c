@@ -4,14 +4,15 @@
 #include "base/mem.h"
 #include "base/textfile.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <signal.h>
-#include <spawn.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -53,77 +54,84 @@ static const char **make_environment(const struct process *process)
     return all;
 }
 
-/* Add the child's redirections, closes and chdir to the spawn actions.
- * @param kept_fd  stays open until then, also in a detached child.
- * @return 0 or a positive errno. */
-static int add_actions(posix_spawn_file_actions_t *actions,
-                       const struct process *process, int kept_fd)
-{
-    const int streams[] = {process->in, process->out, process->err};
-    int rc = 0, fd;
+/*
+ * The child, up to its exec. It shares the caller's memory, so it allocates
+ * nothing, and runs no handler of the caller's. A failure leaves an errno.
+ */
 
-    for (fd = 0; rc == 0 && fd <= STDERR_FILENO; fd++)
-        if (streams[fd] == PROCESS_NULL)
-            rc = posix_spawn_file_actions_addopen(actions, fd, "/dev/null",
-                                                  O_RDWR, 0);
-        else if (streams[fd] != 0)
-            rc = posix_spawn_file_actions_adddup2(actions, streams[fd], fd);
-    for (; rc == 0 && process->is_detached && fd <= kept_fd; fd++)
-        if (fd != kept_fd)
-            rc = posix_spawn_file_actions_addclose(actions, fd);
-    if (rc == 0 && process->is_detached)
-        rc = posix_spawn_file_actions_addclosefrom_np(actions, fd);
-    if (rc == 0 && process->directory != NULL)
-        rc = posix_spawn_file_actions_addchdir_np(actions, process->directory);
-    return rc;
+static bool redirect(int from, int to)
+{
+    if (from == 0)
+        return true;
+    if (from == PROCESS_NULL)
+        from = open("/dev/null", O_RDWR | O_CLOEXEC);
+    return from >= 0 && dup2(from, to) == to && fcntl(to, F_SETFD, 0) == 0;
 }
 
-static pid_t spawn(const struct process *process, int kept_fd)
+/* Have the exec close all descriptors but the standard streams. */
+static bool close_others(void)
 {
-    const char *program =
-        process->program != NULL ? process->program : process->argv[0];
-    const char **environment = make_environment(process);
-    posix_spawn_file_actions_t actions;
-    posix_spawnattr_t attributes;
-    sigset_t defaults;
-    pid_t pid = 0;
-    int rc;
+    alignas(struct dirent64) char list[2048];
+    int dir = open("/proc/self/fd", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    const struct dirent64 *entry;
+    long size;
 
-    sigemptyset(&defaults);
-    sigaddset(&defaults, SIGPIPE);
-    posix_spawnattr_init(&attributes);
-    posix_spawnattr_setsigdefault(&attributes, &defaults);
-    if (process->is_detached)
-        posix_spawnattr_setflags(&attributes,
-                                 POSIX_SPAWN_SETSID | POSIX_SPAWN_SETSIGDEF);
-    posix_spawn_file_actions_init(&actions);
-    rc = environment != NULL ? add_actions(&actions, process, kept_fd) : ENOMEM;
-    if (rc == 0)
-        rc = posix_spawnp(&pid, program, &actions, &attributes,
-                          (char **)(uintptr_t)process->argv,
-                          (char **)(uintptr_t)environment);
-    posix_spawn_file_actions_destroy(&actions);
-    posix_spawnattr_destroy(&attributes);
-    free(environment);
-    return rc == 0 ? pid : -rc;
+    while ((size = syscall(SYS_getdents64, dir, list, sizeof(list))) > 0)
+        for (long at = 0; at < size; at += entry->d_reclen) {
+            entry = (const struct dirent64 *)(list + at);
+            if (atoi(entry->d_name) > STDERR_FILENO)
+                fcntl(atoi(entry->d_name), F_SETFD, FD_CLOEXEC);
+        }
+    return size == 0;
 }
 
-/* Spawn the child and wait, by a pipe, for its exec. posix_spawn(3) may return
- * earlier, while the child still shares the caller's command line. */
-pid_t process_start(const struct process *process)
+static void reset_signals(const struct process *process, sigset_t mask)
 {
-    int ends[2];
-    char byte;
+    struct sigaction action;
+
+    for (int number = 1; number < NSIG; number++)
+        if (sigaction(number, NULL, &action) == 0 &&
+            action.sa_handler != SIG_DFL &&
+            (action.sa_handler != SIG_IGN ||
+             (number == SIGPIPE && process->is_detached)))
+            signal(number, SIG_DFL);
+    if (process->is_clean)
+        sigemptyset(&mask);
+    sigprocmask(SIG_SETMASK, &mask, NULL);
+}
+
+/* Execute the program, or else write the errno to `report`. */
+[[noreturn]] static void become(const struct process *process,
+                                const char **environment, const sigset_t *mask,
+                                int report)
+{
+    reset_signals(process, *mask);
+    if (redirect(process->in, STDIN_FILENO) &&
+        redirect(process->out, STDOUT_FILENO) &&
+        redirect(process->err, STDERR_FILENO) &&
+        (!process->is_detached || setsid() >= 0) &&
+        (!(process->is_detached || process->is_clean) || close_others()) &&
+        (process->directory == NULL || chdir(process->directory) == 0))
+        execvpe(process->program != NULL ? process->program : process->argv[0],
+                (char **)(uintptr_t)process->argv,
+                (char **)(uintptr_t)environment);
+    (void)!write(report, &errno, sizeof(errno));
+    _exit(127);
+}
+
+[[gnu::noinline]] static pid_t spawn(const struct process *process,
+                                     const char **environment, int report)
+{
+    sigset_t all, mask;
     pid_t pid;
 
-    if (pipe2(ends, O_CLOEXEC) != 0)
-        return -errno;
-    pid = spawn(process, ends[1]);
-    close(ends[1]);
-    while (read(ends[0], &byte, 1) < 0 && errno == EINTR)
-        continue;
-    close(ends[0]);
-    return pid;
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &mask);
+    pid = vfork();
+    if (pid == 0)
+        become(process, environment, &mask, report);
+    pthread_sigmask(SIG_SETMASK, &mask, NULL);
+    return pid > 0 ? pid : -errno;
 }
 
 /* Wait for a child and return its status; a negative pid is returned as is. */
@@ -137,10 +145,33 @@ static int reap(pid_t pid)
     return status;
 }
 
+/* The pipe ends with the exec. vfork(2) may return earlier, while the child still
+ * shows the caller's command line. */
+pid_t process_start(const struct process *process)
+{
+    const char **environment = make_environment(process);
+    int ends[2], error = 0;
+    pid_t pid = -ENOMEM;
+
+    if (environment != NULL && pipe2(ends, O_CLOEXEC) != 0) {
+        pid = -errno;
+    } else if (environment != NULL) {
+        pid = spawn(process, environment, ends[1]);
+        close(ends[1]);
+        while (read(ends[0], &error, sizeof(error)) < 0 && errno == EINTR)
+            continue;
+        close(ends[0]);
+    }
+    free(environment);
+    if (error != 0)
+        reap(pid);
+    return error != 0 ? -error : pid;
+}
+
 int process_run(const struct process *process)
 {
     fflush(stdout);
-    return reap(spawn(process, -1));
+    return reap(process_start(process));
 }
 
 int process_read(const struct process *process, size_t length_max,
@@ -156,7 +187,7 @@ int process_read(const struct process *process, size_t length_max,
     if (pipe2(ends, O_CLOEXEC) != 0)
         return -errno;
     writer.out = ends[1];
-    pid = spawn(&writer, -1);
+    pid = process_start(&writer);
     close(ends[1]);
     length = textfile_read_all(ends[0], length_max, &text);
     close(ends[0]); /* this ends a program that has more to say */

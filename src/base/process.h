@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Starts other programs, for all commands. It uses posix_spawn(3), since
- * fork(2) is slow or unsafe with threads and with memory registered for RDMA.
+ * Starts other programs, for all commands. It uses vfork(2): fork(2) is slow or
+ * unsafe with threads and with memory registered for RDMA, and posix_spawn(3)
+ * of glibc 2.28 can neither change the directory nor close all descriptors.
  *
  * Units    bytes.
  * Threads  any.
@@ -29,6 +30,7 @@ struct process {
     const char *directory;     /* a relative program starts there too */
     int in, out, err;          /* borrowed descriptors, or PROCESS_NULL */
     bool has_bare_environment; /* inherit no variable */
+    bool is_clean; /* inherit no other descriptor, and no blocked signal */
     /* Give it its own session, the default for SIGPIPE, and no other
      * descriptors. It then gets no signal from the terminal, and can outlive
      * the caller. */

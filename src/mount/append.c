@@ -11,6 +11,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/thread.h"
 #include "mount/threads.h"
 
 #include <capstan/mount.h>
@@ -22,8 +23,8 @@
 void appends_init(struct appends *appends)
 {
     *appends = (struct appends){.request_max = WORKER_IO_MAX,
-                                .lock = PTHREAD_MUTEX_INITIALIZER,
-                                .changed = PTHREAD_COND_INITIALIZER};
+                                .lock = PTHREAD_MUTEX_INITIALIZER};
+    thread_cond_init(&appends->changed);
 }
 
 /* Find an inode's hold, or NULL. The lock is held. */

@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/thread.h"
 #include "base/utf8.h"
 #include "mount/slow_requests.h"
 #include "mount/threads.h"
@@ -414,8 +415,8 @@ int in_flight_create(const struct in_flight_config *config,
         return -ENOMEM;
     *table = (struct in_flight){.config = *config,
                                 .lock = PTHREAD_MUTEX_INITIALIZER,
-                                .ended = PTHREAD_COND_INITIALIZER,
-                                .wake = PTHREAD_COND_INITIALIZER};
+                                .ended = PTHREAD_COND_INITIALIZER};
+    thread_cond_init(&table->wake);
     rc = -pthread_create(&table->watcher, NULL, watch, table);
     if (rc != 0)
         free(table);

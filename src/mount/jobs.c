@@ -15,6 +15,7 @@
 
 #include "base/clock.h"
 #include "base/job_id.h"
+#include "base/thread.h"
 #include "mount/threads.h"
 
 #include <stdio.h>
@@ -40,8 +41,12 @@ static struct {
     pthread_cond_t has_read;
     unsigned nreaders;
     struct job_slot slots[SLOTS];
-} cache = {.lock = PTHREAD_MUTEX_INITIALIZER,
-           .has_read = PTHREAD_COND_INITIALIZER};
+} cache = {.lock = PTHREAD_MUTEX_INITIALIZER};
+
+[[gnu::constructor]] static void init_cache(void)
+{
+    thread_cond_init(&cache.has_read);
+}
 
 static uint32_t job_in_environment(pid_t thread)
 {

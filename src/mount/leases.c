@@ -16,6 +16,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/thread.h"
 #include "mount/open.h"
 #include "mount/parked.h"
 #include "mount/refresh.h"
@@ -260,8 +261,8 @@ int leases_start(struct fuse_fs *fs, const struct capstan_options *options)
     *leases = (struct leases){.options = options,
                               .locked.fs = fs,
                               .lock = PTHREAD_MUTEX_INITIALIZER,
-                              .listed = PTHREAD_COND_INITIALIZER,
-                              .changed = PTHREAD_COND_INITIALIZER};
+                              .listed = PTHREAD_COND_INITIALIZER};
+    thread_cond_init(&leases->changed);
     rc = lock_leases_restore(&leases->locked);
     if (rc == 0)
         rc = -pthread_create(&leases->thread, NULL, serve, leases);

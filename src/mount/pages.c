@@ -20,6 +20,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/number.h"
+#include "base/thread.h"
 #include "mount/open.h"
 #include "mount/pages_node.h"
 #include "mount/parked.h"
@@ -119,9 +120,9 @@ struct pages *pages_create(void)
 
     if (pages != NULL)
         *pages = (struct pages){.lock = PTHREAD_MUTEX_INITIALIZER,
-                                .stamp = CAPSTAN_VERSION_SEALED,
-                                .resumed = PTHREAD_COND_INITIALIZER,
-                                .watcher_due = PTHREAD_COND_INITIALIZER};
+                                .stamp = CAPSTAN_VERSION_SEALED};
+    thread_cond_init(&pages->resumed);
+    thread_cond_init(&pages->watcher_due);
     return pages;
 }
 

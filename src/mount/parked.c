@@ -18,6 +18,7 @@
 #include <errno.h>
 #include <poll.h>
 #include <stdlib.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 #include <utlist.h>
 
@@ -159,7 +160,7 @@ static bool raise_written(const struct job *job)
     pthread_mutex_unlock(&pages->lock);
     twins_await_reads(job->fs->twins, job->ino);
     pthread_mutex_lock(&pages->lock);
-    parked->raiser = gettid();
+    parked->raiser = (pid_t)syscall(SYS_gettid);
     pthread_mutex_unlock(&pages->lock);
     twins_tell_size(job->fs->twins, job->ino, job->range.end);
     pthread_mutex_lock(&pages->lock);

@@ -10,6 +10,7 @@
  */
 #include "mount/point.h"
 
+#include "base/linux.h"
 #include "base/mountinfo.h"
 #include "mount/procs.h"
 
@@ -21,7 +22,6 @@
 #include <string.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 

@@ -24,6 +24,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/spin.h"
+#include "base/thread.h"
 #include "mount/in_flight.h"
 #include "mount/jobs.h"
 #include "mount/requests.h"
@@ -94,11 +95,9 @@ struct worker *worker_self(void)
 
 void cond_wait_for(pthread_cond_t *cond, pthread_mutex_t *lock, uint64_t ns)
 {
-    struct timespec until;
+    const struct timespec due = thread_due(ns);
 
-    clock_gettime(CLOCK_MONOTONIC, &until);
-    until = clock_timespec(clock_stamp(&until) + (int64_t)ns);
-    pthread_cond_clockwait(cond, lock, CLOCK_MONOTONIC, &until);
+    pthread_cond_timedwait(cond, lock, &due);
 }
 
 void thread_pool_close_later(struct thread_pool *pool, unsigned index,

@@ -82,9 +82,9 @@ void worker_busy(void);
 void thread_pool_close_later(struct thread_pool *pool, unsigned index,
                       struct capstan_file *file);
 
-/** Wait on a condition for at most `ns`; for any thread of the mount. The time is
- * relative, since our clock also counts while the machine is suspended, and a
- * condition variable cannot wait by it. */
+/** Wait on a condition of thread_cond_init() for at most `ns`; for any thread of
+ * the mount. The time is relative, since our clock also counts while the machine
+ * is suspended, and a condition variable cannot wait by it. */
 void cond_wait_for(pthread_cond_t *cond, pthread_mutex_t *lock, uint64_t ns);
 
 #endif

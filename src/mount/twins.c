@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/number.h"
+#include "base/thread.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -439,12 +440,12 @@ struct twins *twins_create(const struct twins_config *config)
         .bound = state->head->twins_bytes /
                  (page + sizeof(struct twin) + sizeof(struct twin_record)),
         .lock = PTHREAD_MUTEX_INITIALIZER,
-        .wake = PTHREAD_COND_INITIALIZER,
-        .moved = PTHREAD_COND_INITIALIZER,
         .array = mmap(NULL, count * sizeof(struct twin), PROT_READ | PROT_WRITE,
                       MAP_SHARED | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0),
         .records = state->parts[PART_TWINS].items,
         .bytes = state->parts[PART_TWIN_BYTES].items};
+    thread_cond_init(&twins->wake);
+    thread_cond_init(&twins->moved);
     if (item_pool_init(&twins->pool, count) == 0 &&
         twins->array != MAP_FAILED &&
         records_init(&twins->file_records, state->parts[PART_TWIN_FILES]) ==

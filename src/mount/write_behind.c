@@ -22,6 +22,7 @@
 #include "base/number.h"
 #include "base/rng.h"
 #include "base/table.h"
+#include "base/thread.h"
 #include "mount/open.h"
 
 #include <capstan/mount.h>
@@ -647,7 +648,7 @@ struct behind *behind_create(struct fuse_fs *fs,
     behind->fs = fs;
     behind->options = options;
     pthread_mutex_init(&behind->lock, NULL);
-    pthread_cond_init(&behind->due, NULL);
+    thread_cond_init(&behind->due);
     if (records_init(&behind->records, fs->state->parts[PART_BUFFERS]) == 0 &&
         pthread_create(&behind->timer, NULL, run_timer, behind) == 0)
         return behind;

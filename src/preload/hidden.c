@@ -24,11 +24,11 @@
 
 #include "base/clock.h"
 #include "base/fd.h"
+#include "base/linux.h"
 #include "base/mem.h"
 #include "preload/real.h"
 
 #include <fcntl.h>
-#include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
 

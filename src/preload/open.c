@@ -9,6 +9,8 @@
  */
 #include "preload/preload.h"
 
+#include "base/linux.h"
+
 #include "preload/real.h"
 
 #include <errno.h>
@@ -20,7 +22,6 @@
 #include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/random.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 #define TEMPORARY_TRIES 100

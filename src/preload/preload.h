@@ -312,6 +312,9 @@ int px_visible(int fd);
  *  any file of the program's. */
 void px_set_stderr_closed(bool value);
 
+/* The library defines it, and glibc declares it only since 2.34. */
+int close_range(unsigned first, unsigned last, int flags);
+
 /** close(2), close_range(2) and closefrom(3) that spare hidden descriptors. */
 int px_close_visible(int fd);
 int px_close_visible_range(unsigned first, unsigned last, int flags);

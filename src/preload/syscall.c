@@ -6,12 +6,13 @@
  */
 #include "preload/preload.h"
 
+#include "base/linux.h"
+
 #include "preload/real.h"
 
 #include <fcntl.h>
 #include <stdarg.h>
 #include <sys/sendfile.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 enum { ARGS = 6 };

@@ -183,7 +183,12 @@ static struct login {
     char token[ETCD_TOKEN_MAX]; /* of the last; "": it has failed */
 } logins[LOGINS];
 static pthread_mutex_t logins_mutex = PTHREAD_MUTEX_INITIALIZER;
-static pthread_cond_t login_has_ended = PTHREAD_COND_INITIALIZER;
+static pthread_cond_t login_has_ended;
+
+[[gnu::constructor]] static void init_logins(void)
+{
+    thread_cond_init(&login_has_ended);
+}
 
 /*
  * Wait for another thread's login. Called with logins_mutex held.
@@ -193,19 +198,14 @@ static int await_login(struct attempt *attempt, const struct login *login)
 {
     struct etcd *self = attempt->self;
     const uint64_t nended = login->nended;
-    uint64_t now_ns = clock_now(self->config.clock), ns;
-    struct timespec due;
+    const uint64_t now_ns = clock_now(self->config.clock);
+    const struct timespec due =
+        thread_due(attempt->due_ns > now_ns ? attempt->due_ns - now_ns : 0);
 
-    clock_gettime(CLOCK_MONOTONIC, &due);
-    ns = (uint64_t)due.tv_nsec +
-         (attempt->due_ns > now_ns ? attempt->due_ns - now_ns : 0);
-    due.tv_sec += (time_t)(ns / NS_PER_SEC);
-    due.tv_nsec = (long)(ns % NS_PER_SEC);
     while (login->nended == nended || login->token[0] == '\0') {
         if (!login->is_running)
             return 1;
-        if (pthread_cond_clockwait(&login_has_ended, &logins_mutex,
-                                   CLOCK_MONOTONIC, &due) != 0)
+        if (pthread_cond_timedwait(&login_has_ended, &logins_mutex, &due) != 0)
             return fail(attempt, -ETIMEDOUT, "a login has no answer in time");
     }
     memcpy(self->token, login->token, sizeof(self->token));

@@ -17,6 +17,7 @@
 #include "base/err.h"
 #include "base/fd.h"
 #include "base/log.h"
+#include "base/thread.h"
 #include "config.h"
 #include "server/device/priority.h"
 #include "server/limits.h"
@@ -57,7 +58,7 @@ struct follower_thread {
     struct follower follower;
     pthread_t thread;
     bool is_started;
-    sem_t over;
+    struct thread_stop over;
 };
 
 static const char usage[] =
@@ -193,23 +194,11 @@ static int parse_options(int argc, char **argv, struct options *options_out)
  * Threads.
  */
 
-/* @return false: the process ends. */
-static bool nap(struct follower_thread *self)
-{
-    struct timespec until;
-
-    clock_gettime(CLOCK_MONOTONIC, &until);
-    until.tv_nsec += (long)FOLLOWER_TURN_NS;
-    until.tv_sec += until.tv_nsec / (long)NS_PER_SEC;
-    until.tv_nsec %= (long)NS_PER_SEC;
-    return sem_clockwait(&self->over, CLOCK_MONOTONIC, &until) != 0;
-}
-
 static void *follow(void *arg)
 {
     struct follower_thread *self = arg;
 
-    while (nap(self))
+    while (!thread_stop_wait(&self->over, FOLLOWER_TURN_NS))
         if (!follower_turn(&self->follower)) {
             sigqueue(getpid(), SIGTERM, (union sigval){0});
             break;
@@ -221,7 +210,7 @@ static void start_following(struct follower_thread *self)
 {
     int rc;
 
-    sem_init(&self->over, 0, 0);
+    thread_stop_init(&self->over);
     rc = pthread_create(&self->thread, NULL, follow, self);
     self->is_started = rc == 0;
     if (rc != 0)
@@ -232,7 +221,7 @@ static void stop_following(struct follower_thread *self)
 {
     if (!self->is_started)
         return;
-    sem_post(&self->over);
+    thread_stop_raise(&self->over);
     pthread_join(self->thread, NULL);
 }
 

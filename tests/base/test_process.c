@@ -106,6 +106,21 @@ static void test_a_detached_program_is_on_its_own(void)
     close(high);
 }
 
+static void test_a_clean_program_has_no_blocked_signal(void)
+{
+    struct process process = {
+        .argv = PROCESS_WORDS("grep", "SigBlk", "/proc/self/status")};
+    sigset_t usr1, before;
+
+    sigemptyset(&usr1);
+    sigaddset(&usr1, SIGUSR1);
+    sigprocmask(SIG_SETMASK, &usr1, &before);
+    expect_output(process, "SigBlk:\t0000000000000200\n");
+    process.is_clean = true;
+    expect_output(process, "SigBlk:\t0000000000000000\n");
+    sigprocmask(SIG_SETMASK, &before, NULL);
+}
+
 static void test_output_is_read_up_to_its_limit(void)
 {
     const struct process zeros = {
@@ -148,6 +163,7 @@ int main(void)
         UNIT_TEST(test_variables_are_set_removed_and_inherited),
         UNIT_TEST(test_streams_and_directory_are_the_given_ones),
         UNIT_TEST(test_a_detached_program_is_on_its_own),
+        UNIT_TEST(test_a_clean_program_has_no_blocked_signal),
         UNIT_TEST(test_output_is_read_up_to_its_limit),
         UNIT_TEST(test_no_memory_leaves_no_child),
     };

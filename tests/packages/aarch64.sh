@@ -23,19 +23,13 @@ prepare() {
     build_make "$tree" $(unit_tests)
 }
 
-# qemu-user runs vfork(2) as fork(2), so posix_spawn(3) cannot report a failed exec: that one
-# case may fail. With QEMU_LD_PREFIX, a test's "/" would be the sysroot.
+# With QEMU_LD_PREFIX, a test's "/" would be the sysroot.
 unit_test() {
-    local failed libraries=$sysroot/lib/aarch64-linux-gnu
-    if env -u QEMU_LD_PREFIX qemu-aarch64 "$libraries/ld-linux-aarch64.so.1" --library-path \
-        "$libraries:$sysroot/usr/lib/aarch64-linux-gnu" "$tree/$1" >said 2>&1; then
-        echo "ok: $1"
-        return
-    fi
-    failed=$(sed -n 's/.*Test: \([^ ]*\) .*FAILED$/\1/p' said)
-    [ "$1 $failed" = "tests/base/test_process test_a_failed_start_gives_its_cause" ] &&
-        grep -qE '^ +tests .* 1 +0$' said || fail "$1: $(cat said)"
-    echo "ok: $1, but for $failed, which qemu-user cannot run"
+    local libraries=$sysroot/lib/aarch64-linux-gnu
+    env -u QEMU_LD_PREFIX qemu-aarch64 "$libraries/ld-linux-aarch64.so.1" --library-path \
+        "$libraries:$sysroot/usr/lib/aarch64-linux-gnu" "$tree/$1" >said 2>&1 ||
+        fail "$1: $(cat said)"
+    echo "ok: $1"
 }
 
 arm() {

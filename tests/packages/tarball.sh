@@ -29,7 +29,6 @@ check_files() {
         fail "the root has a library of Capstan's"
 }
 
-# `up` starts the servers by the fallbacks for posix_spawn(3).
 start_servers() {
     local pid
     CAPSTAN_SERVER=$native/sbin/capstan-server "$client/bin/capstan" up --root "$cluster" \

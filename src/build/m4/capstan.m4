@@ -89,18 +89,15 @@ AC_DEFUN([CAPSTAN_GLIBC_IS],
                         static_assert(__GLIBC_PREREQ(2, $1), "too old");]])],
      [AC_MSG_RESULT([yes]); $2], [AC_MSG_RESULT([no]); $3])])
 
-dnl Before 2.34, glibc has threads and dlopen() in libraries of their own, and lacks
-dnl what src/build/old-glibc supplies.
+dnl Before 2.34, glibc has threads and dlopen() in libraries of their own, and its headers
+dnl inline stat().
 AC_DEFUN([CAPSTAN_GLIBC],
   [CAPSTAN_GLIBC_IS([28], [:],
      [AC_MSG_ERROR([Capstan needs glibc 2.28 or newer, as RHEL 8 has it])])
    CAPSTAN_GLIBC_IS([34], [have_old_glibc=no],
      [have_old_glibc=yes LIBS="$LIBS -lpthread -ldl -lrt"])
    AM_CONDITIONAL([HAVE_OLD_GLIBC], [test $have_old_glibc = yes])
-   CAPSTAN_HEADER([linux/close_range.h], [linux-libc-dev])
-   AC_CHECK_DECL([FUSE_SUPER_MAGIC], [],
-     [AC_SUBST([KERNEL_CPPFLAGS], [-DFUSE_SUPER_MAGIC=0x65735546])],
-     [#include <linux/magic.h>])])
+   CAPSTAN_HEADER([linux/close_range.h], [linux-libc-dev])])
 
 dnl Warnings, and --enable-werror.
 AC_DEFUN([CAPSTAN_WARNINGS],

@@ -39,6 +39,7 @@
 #include "base/env.h"
 #include "base/err.h"
 #include "base/fd.h"
+#include "base/linux.h"
 #include "base/log.h"
 
 #include <fcntl.h>
@@ -47,7 +48,6 @@
 #include <sys/eventfd.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 #define HEAD 8u /* bytes in front of a message: its length */

@@ -28,6 +28,7 @@
 
 #include "base/mem.h"
 #include "base/rdma.h"
+#include "base/thread.h"
 
 #include "config.h"
 
@@ -36,7 +37,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/single_threaded.h>
 #include <unistd.h>
 
 #define LIBRARY "libfabric.so.1"
@@ -214,7 +214,7 @@ static bool lacks_universe(const char *provider)
 
 static void *open_shared(const char *name, const char *provider)
 {
-    setenv_fn *set = __libc_single_threaded ? setenv : add_variable;
+    setenv_fn *set = thread_is_alone() ? setenv : add_variable;
 
     take_less_memory(set);
     if (lacks_universe(provider))

@@ -130,14 +130,10 @@ static void tick(struct sync *sync)
 static void *tick_each_second(void *arg)
 {
     struct sync *sync = arg;
-    struct timespec due;
 
-    for (;; tick(sync)) {
-        clock_gettime(CLOCK_MONOTONIC, &due);
-        due.tv_sec++;
-        if (sem_clockwait(&sync->report.has_ended, CLOCK_MONOTONIC, &due) == 0)
-            return NULL;
-    }
+    while (!thread_stop_wait(&sync->report.has_ended, NS_PER_SEC))
+        tick(sync);
+    return NULL;
 }
 
 int report_start(struct sync *sync)
@@ -149,7 +145,7 @@ int report_start(struct sync *sync)
         (report->file = fopen(options->report, "ae")) == NULL)
         return tool_fail(options->report, "%m");
     report->start_ns = tool_now_ns();
-    sem_init(&report->has_ended, 0, 0);
+    thread_stop_init(&report->has_ended);
     report->has_ticker =
         (options->shows_progress || options->shares > 0) &&
         pthread_create(&report->ticker, NULL, tick_each_second, sync) == 0;
@@ -159,7 +155,7 @@ int report_start(struct sync *sync)
 void report_stop(struct sync *sync)
 {
     if (sync->report.has_ticker) {
-        sem_post(&sync->report.has_ended);
+        thread_stop_raise(&sync->report.has_ended);
         pthread_join(sync->report.ticker, NULL);
     }
     if (sync->report.file != NULL)

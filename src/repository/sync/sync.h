@@ -13,9 +13,9 @@
 #ifndef CAPSTAN_REPOSITORY_SYNC_SYNC_H
 #define CAPSTAN_REPOSITORY_SYNC_SYNC_H
 
-#include <semaphore.h>
-
 #include "console/json.h"
+
+#include "base/thread.h"
 #include "console/progress.h"
 #include "transfer/fs/acls.h"
 #include "repository/sync/inventory.h"
@@ -112,7 +112,7 @@ struct sync_report {
     char checkpoint[NAME_MAX +
                     1]; /* the name in the top that the last save filled */
     pthread_t ticker;
-    sem_t has_ended;
+    struct thread_stop has_ended;
     bool has_ticker;
 };
 

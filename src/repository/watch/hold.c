@@ -18,6 +18,7 @@
 #include <capstan/mount.h>
 
 #include "base/mem.h"
+#include "base/thread.h"
 #include "repository/sync/helpers.h"
 
 #define TIMEOUT_SEC 3 /* a silent target must not cost the others' leases */
@@ -85,10 +86,8 @@ static void *keep(void *arg)
 
     pthread_mutex_lock(&holds->lock);
     while (!holds->is_over) {
-        clock_gettime(CLOCK_MONOTONIC, &due);
-        due.tv_sec++;
-        if (pthread_cond_clockwait(&holds->has_ended, &holds->lock,
-                                   CLOCK_MONOTONIC, &due) != 0)
+        due = thread_due(NS_PER_SEC);
+        if (pthread_cond_timedwait(&holds->has_ended, &holds->lock, &due) != 0)
             renew(holds);
     }
     empty_snapshots(holds);
@@ -105,7 +104,7 @@ static struct holds *holds_create(struct tool_place place)
         tool_session_open(&place, &holds->session) == TOOL_OK) {
         capstan_session_set_mount(holds->session);
         pthread_mutex_init(&holds->lock, NULL);
-        pthread_cond_init(&holds->has_ended, NULL);
+        thread_cond_init(&holds->has_ended);
         if (pthread_create(&holds->thread, NULL, keep, holds) == 0)
             return holds;
         capstan_session_close(&holds->session);

@@ -20,6 +20,7 @@
 #include "base/mem.h"
 #include "base/number.h"
 #include "base/own_cluster.h"
+#include "base/thread.h"
 #include "repository/watch/commit.h"
 #include "repository/sync/exports.h"
 #include "repository/sync/helpers.h"
@@ -109,10 +110,9 @@ static void name_xattr(const struct watch *watch, const char *prefix,
 /* Wait for news from another thread, with the lock held. */
 static void await_news(struct watch *watch, uint64_t ns)
 {
-    struct timespec due = clock_timespec((int64_t)(tool_now_ns() + ns));
+    struct timespec due = thread_due(ns);
 
-    pthread_cond_clockwait(&watch->has_news, &watch->lock, CLOCK_MONOTONIC,
-                           &due);
+    pthread_cond_timedwait(&watch->has_news, &watch->lock, &due);
 }
 
 static uint64_t tick_ns(const struct watch *watch)
@@ -565,7 +565,7 @@ static int watch_init(struct watch *watch, struct sync *sync)
     struct sync *eye = &watch->eye;
 
     pthread_mutex_init(&watch->lock, NULL);
-    pthread_cond_init(&watch->has_news, NULL);
+    thread_cond_init(&watch->has_news);
     *eye = (struct sync){.options = sync->options,
                          .only = sync->only,
                          .parent = sync->parent,

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "server/metrics/inquiry.h"
 
+#include "base/thread.h"
+
 void inquiry_init(struct inquiry *inquiry)
 {
     atomic_init(&inquiry->is_open, false);
     pthread_mutex_init(&inquiry->lock, NULL);
-    pthread_cond_init(&inquiry->answered, NULL);
+    thread_cond_init(&inquiry->answered);
 }
 
 void inquiry_fini(struct inquiry *inquiry)
@@ -36,8 +38,7 @@ bool inquiry_await(struct inquiry *inquiry, const struct timespec *until,
 
     pthread_mutex_lock(&inquiry->lock);
     while (inquiry_is_open(inquiry) && rc == 0)
-        rc = pthread_cond_clockwait(&inquiry->answered, &inquiry->lock,
-                                    CLOCK_MONOTONIC, until);
+        rc = pthread_cond_timedwait(&inquiry->answered, &inquiry->lock, until);
     is_answered = !inquiry_is_open(inquiry);
     if (is_answered)
         *look_out = inquiry->look;

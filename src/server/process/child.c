@@ -2,20 +2,17 @@
 #include "server/process/child.h"
 
 #include "base/err.h"
+#include "base/format.h"
 #include "base/log.h"
+#include "base/process.h"
 #include "server/target_config.h"
 
 #include <limits.h>
 #include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
-
-#if !__GLIBC_PREREQ(2, 34)
-#include <spawn_actions.h> /* src/build/old-glibc */
-#endif
 
 #define FIRST_S (15 * 60)
 #define DOUBLINGS_MAX 10 /* of the wait after a failure */
@@ -39,34 +36,20 @@ static void find_program(char *path)
     snprintf(path, PATH_MAX, "capstan");
 }
 
-/* Spawn the keeper or coder. No fork(2): memory may be registered for RDMA. */
+/* Start the keeper or coder. */
 static int spawn(struct srv_child *child)
 {
-    char path[PATH_MAX], pid[16], upkeep[] = "upkeep", run[8];
-    char option[] = "--cluster", rest[] = "--", file[PATH_MAX], server[256];
-    char *words[] = {path, upkeep, option, file, rest, run, server, pid, NULL};
-    posix_spawn_file_actions_t actions;
-    posix_spawnattr_t attributes;
-    sigset_t none;
-    int rc;
+    char path[PATH_MAX];
+    pid_t pid;
 
     find_program(path);
-    snprintf(run, sizeof(run), "%s", child->is_coder ? "code" : "run");
-    snprintf(file, sizeof(file), "%s", child->file);
-    snprintf(server, sizeof(server), "%s", child->server);
-    snprintf(pid, sizeof(pid), "%d", (int)getpid());
-    sigemptyset(&none);
-    posix_spawnattr_init(&attributes);
-    posix_spawnattr_setsigmask(&attributes, &none);
-    posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK);
-    posix_spawn_file_actions_init(&actions);
-    rc = posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1);
-    if (rc == 0)
-        rc = posix_spawnp(&child->pid, path, &actions, &attributes, words,
-                          environ);
-    posix_spawn_file_actions_destroy(&actions);
-    posix_spawnattr_destroy(&attributes);
-    return -rc;
+    pid = process_start(&(struct process){
+        .argv = PROCESS_WORDS(path, "upkeep", "--cluster", child->file, "--",
+                              child->is_coder ? "code" : "run", child->server,
+                              FORMATTED("%d", (int)getpid())),
+        .is_clean = true});
+    child->pid = pid > 0 ? pid : 0;
+    return pid > 0 ? 0 : pid;
 }
 
 static void fail(struct srv_child *child, const char *why)

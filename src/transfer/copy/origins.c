@@ -19,7 +19,6 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
-#include <linux/magic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -31,6 +30,7 @@
 
 #include "base/array.h"
 #include "base/hash.h"
+#include "base/linux.h"
 #include "base/mem.h"
 #include "base/mountinfo.h"
 #include "console/tool.h"

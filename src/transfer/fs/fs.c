@@ -17,6 +17,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -275,7 +276,7 @@ int fs_temporary_beside(const char *path, bool is_stream, char *temporary)
                  "%.*s" FS_TEMPORARY "%08" PRIx32 "-%d-%s%" PRIx64 "%x",
                  (int)(basename(path) - path), path, own_space(), (int)getpid(),
                  is_stream ? "0" : "", clock_wall(clock_real()),
-                 (unsigned)gettid()) < PATH_MAX)
+                 (unsigned)syscall(SYS_gettid)) < PATH_MAX)
         return 0;
     *temporary = '\0';
     return -ENAMETOOLONG;

@@ -11,9 +11,10 @@
  */
 #include "transfer/fs/file.h"
 
+#include "base/linux.h"
+
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/magic.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
