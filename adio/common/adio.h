@@ -300,19 +300,14 @@ struct adio_hints {
     enum adio_toggle cb_read;  /* romio_cb_read */
     enum adio_toggle cb_write; /* romio_cb_write */
     enum adio_toggle ds_read;  /* romio_ds_read: data sieving */
-    enum adio_toggle ds_write;
     bool no_indep_rw;
-    uint32_t ind_rd_buffer_size;
-    uint32_t ind_wr_buffer_size;
     uint32_t striping_unit;
     uint32_t striping_factor;
     enum adio_strategy strategy; /* capstan_strategy */
     bool is_reporting; /* capstan_report: print a summary at close */
-    bool is_planning;  /* capstan_access_plan: accepted; no effect */
     bool is_unsealing; /* capstan_unseal */
     bool is_committing; /* capstan_commit */
     enum adio_behind write_behind; /* capstan_write_behind */
-    enum adio_toggle map_reads; /* capstan_map_reads: the same */
     bool is_traced;             /* CAPSTAN_TRACE */
     enum adio_ending ending;    /* what rank 0's MPI allows */
     bool has_gpu;               /* rank 0 had loaded a GPU's library at the open */
@@ -326,7 +321,6 @@ struct adio_explain {
     uint32_t rounds;
     uint32_t takeovers;       /* realms of others that this rank moved */
     uint64_t bytes_storage;   /* this rank moved to or from storage */
-    uint64_t bytes_mapped;    /* 0; programs may ask for it */
     uint64_t bytes_delivered; /* this rank wanted and got */
     uint64_t bytes_exchanged; /* this rank sent to other ranks */
     uint64_t bytes_between_nodes; /* of them, of a read, to other nodes */
@@ -336,7 +330,6 @@ struct adio_explain {
     uint64_t collectives;     /* so far on this file, totals in the *_total */
     uint64_t plans_reused_total;
     uint64_t bytes_storage_total;
-    uint64_t bytes_mapped_total;
     uint64_t bytes_delivered_total;
 };
 

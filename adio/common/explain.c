@@ -20,7 +20,6 @@ enum explain_kind { KIND_STRATEGY, KIND_TEXT, KIND_U32, KIND_U64 };
     X(capstan_last_rounds, U32, rounds)                                        \
     X(capstan_last_takeovers, U32, takeovers)                                  \
     X(capstan_last_bytes_storage, U64, bytes_storage)                          \
-    X(capstan_last_bytes_mapped, U64, bytes_mapped)                            \
     X(capstan_last_bytes_delivered, U64, bytes_delivered)                      \
     X(capstan_last_bytes_exchanged, U64, bytes_exchanged)                      \
     X(capstan_last_bytes_between_nodes, U64, bytes_between_nodes)              \
@@ -30,7 +29,6 @@ enum explain_kind { KIND_STRATEGY, KIND_TEXT, KIND_U32, KIND_U64 };
     X(capstan_total_collectives, U64, collectives)                             \
     X(capstan_total_plans_reused, U64, plans_reused_total)                     \
     X(capstan_total_bytes_storage, U64, bytes_storage_total)                   \
-    X(capstan_total_bytes_mapped, U64, bytes_mapped_total)                     \
     X(capstan_total_bytes_delivered, U64, bytes_delivered_total)
 
 static const struct {

@@ -50,19 +50,14 @@ struct hint {
     X(romio_cb_read, cb_read, TOGGLE, 0, 0)                                    \
     X(romio_cb_write, cb_write, TOGGLE, 0, 0)                                  \
     X(romio_ds_read, ds_read, TOGGLE, 0, 0)                                    \
-    X(romio_ds_write, ds_write, TOGGLE, 0, 0)                                  \
     X(romio_no_indep_rw, no_indep_rw, BOOL, 0, 0)                              \
-    X(ind_rd_buffer_size, ind_rd_buffer_size, U32, 1, 1u << 30)                \
-    X(ind_wr_buffer_size, ind_wr_buffer_size, U32, 1, 1u << 30)                \
     X(striping_unit, striping_unit, U32, 4096, 1u << 30)                       \
     X(striping_factor, striping_factor, U32, 1, 1u << 16)                      \
     X(capstan_strategy, strategy, STRATEGY, 0, 0)                              \
     X(capstan_report, is_reporting, BOOL, 0, 0)                                \
-    X(capstan_access_plan, is_planning, BOOL, 0, 0)                            \
     X(capstan_commit, is_committing, BOOL, 0, 0)                               \
     X(capstan_unseal, is_unsealing, BOOL, 0, 0)                                \
-    X(capstan_write_behind, write_behind, BEHIND, 0, 0)                        \
-    X(capstan_map_reads, map_reads, TOGGLE, 0, 0)
+    X(capstan_write_behind, write_behind, BEHIND, 0, 0)
 
 static const struct hint table[] = {
 #define X(key, field, kind, least, most)                                       \
@@ -101,8 +96,6 @@ void hints_init(struct adio_hints *hints)
 {
     *hints = (struct adio_hints){
         .cb_buffer_size = 16u << 20,
-        .ind_rd_buffer_size = 4u << 20,
-        .ind_wr_buffer_size = 512u << 10,
         .is_reporting = env_switch(ENV_REPORT, false),
         .is_traced = env_text(ENV_TRACE) != NULL,
     };

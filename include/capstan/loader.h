@@ -86,7 +86,7 @@ struct capstan_loader_options {
                             and the caller's do not fit, fewer are read ahead */
     uint32_t files_max;  /* files that stay open, for each batch read; 0: up to
                             65536 in all, or 64 each for collective reads */
-    uint32_t plan;       /* no effect; at most 1024 */
+    uint32_t reserved;   /* not read */
     enum capstan_progress progress;
     int is_unchecked;   /* a wrong CRC32C gives one warning, and no error */
     int is_independent; /* 1: each rank reads its own samples; -1: all ranks read

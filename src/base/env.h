@@ -27,7 +27,6 @@
 #define ENV_TABLE(X)                                                           \
     X(ANNOUNCE, SWITCH, 0, 1)                                                  \
     X(BACKGROUND, SWITCH, 0, 1)                                                \
-    X(BORROW, SWITCH, 0, 1)                                                    \
     X(CARDS, TEXT, 0, 0)                                                       \
     X(CHECKSUMS, SWITCH, 0, 1)                                                 \
     X(CLUSTER, TEXT, 0, 0)                                                     \

@@ -86,10 +86,8 @@ static void choose_hints(struct adio_file *file, struct rng *common)
     file->hints.cb_nodes = (uint32_t)rng_below(common, (unsigned)test.size + 2);
     file->hints.cb_read = (enum adio_toggle)rng_below(common, 3);
     file->hints.ds_read = rng_below(common, 2) ? ADIO_DISABLE : ADIO_ENABLE;
-    if (rng_chance(common, 30)) { /* where nothing else is asked for */
+    if (rng_chance(common, 30)) /* where nothing else is asked for */
         memset(&file->hints, 0, sizeof(file->hints));
-        file->hints.map_reads = (enum adio_toggle)rng_below(common, 3);
-    }
     fault.layout = (struct adio_layout){0};
     if (rng_chance(common, 40))
         fault.layout.cheap_piece = 1 + (uint32_t)rng_below(common, 2000);

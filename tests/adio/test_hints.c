@@ -16,8 +16,6 @@ static void test_defaults_are_romios(void)
     unsetenv("CAPSTAN_REPORT");
     hints_init(&hints);
     CU_ASSERT_EQUAL(hints.cb_buffer_size, 16777216);
-    CU_ASSERT_EQUAL(hints.ind_rd_buffer_size, 4194304);
-    CU_ASSERT_EQUAL(hints.ind_wr_buffer_size, 524288);
     CU_ASSERT_EQUAL(hints.cb_read, ADIO_AUTOMATIC);
     CU_ASSERT_EQUAL(hints.cb_nodes, 0);
     CU_ASSERT_FALSE(hints.is_reporting);
@@ -36,19 +34,14 @@ static void test_good_values_are_taken(void)
         {"romio_cb_read", "enable"},
         {"romio_cb_write", "disable"},
         {"romio_ds_read", "disable"},
-        {"romio_ds_write", "automatic"},
         {"romio_no_indep_rw", "true"},
-        {"ind_rd_buffer_size", "65536"},
-        {"ind_wr_buffer_size", "65536"},
         {"striping_unit", "1048576"},
         {"striping_factor", "4"},
         {"capstan_strategy", "two_phase"},
         {"capstan_report", "true"},
-        {"capstan_access_plan", "true"},
         {"capstan_unseal", "true"},
         {"capstan_commit", "true"},
         {"capstan_write_behind", "true"},
-        {"capstan_map_reads", "disable"},
     };
     size_t npairs = sizeof(pairs) / sizeof(pairs[0]), found = 0;
     struct adio_hints hints;

@@ -47,8 +47,8 @@ static void test_bad_values_are_none(void)
     }
     setenv("CAPSTAN_LAZY", "yes", 1);
     CU_ASSERT_FALSE(env_switch(ENV_LAZY, false));
-    setenv("CAPSTAN_BORROW", "off", 1);
-    CU_ASSERT_TRUE(env_switch(ENV_BORROW, true));
+    setenv("CAPSTAN_LANES", "off", 1);
+    CU_ASSERT_TRUE(env_switch(ENV_LANES, true));
 }
 
 /* What env_check() says in a process with these variables only. */
@@ -124,7 +124,7 @@ static void test_what_is_right_is_not_warned_of(void)
 {
     static const char *const vars[] = {"CAPSTAN_TIMEOUT_MS",
                                        "60000",
-                                       "CAPSTAN_BORROW",
+                                       "CAPSTAN_LANES",
                                        "0",
                                        "CAPSTAN_LOG",
                                        "Warn",

@@ -511,7 +511,7 @@ def check(directory, copy=None):
     directory = copy or directory
     for name, (samples, is_typed) in expected.items():
         for options in ({"batch": 16}, {"batch": 1}, {"batch": 9, "independent": True},
-                        {"batch": 7, "plan": 3, "progress": "caller"})[2 * is_typed:]:
+                        {"batch": 7, "progress": "caller"})[2 * is_typed:]:
             found = {}
             with capstan.Dataset(os.path.join(directory, name), tail="short", seed=3,
                                  **options) as data:

@@ -39,7 +39,7 @@ for n in $ranks; do
 done
 
 # The option plan is accepted.
-load 2 capstan:/raw epochs=1 tail=2 batch=20 plan=6 list="$work/list"
+load 2 capstan:/raw epochs=1 tail=2 batch=20 list="$work/list"
 
 # Packed here and packed into a cluster is the same, and nothing else is left.
 "$capstan" pack --shards 3 --format raw "$work/tree" "$work/raw" || fail "pack"

@@ -82,7 +82,7 @@ done
 # test_matrix.sh's.
 for n in $ranks; do
     common="epochs=3 tail=$((n / 2 % 3)) seed=$n"
-    load "$n" "$work/tar" $common batch=16 tree="$work/tree" plan=3 -- \
+    load "$n" "$work/tar" $common batch=16 tree="$work/tree" -- \
         "$work/tfrecord" $common batch=50 list="$work/list" shuffle=1 \
         window=2 depth=1 files=1 weights=1 -- \
         "$work/raw" $common batch=40 list="$work/list" progress=1 -- \

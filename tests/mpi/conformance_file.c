@@ -18,14 +18,10 @@ static const struct {
     {"romio_cb_read", {"enable", "disable", "automatic"}},
     {"romio_cb_write", {"enable", "disable", "automatic"}},
     {"romio_ds_read", {"enable", "disable", "automatic"}},
-    {"romio_ds_write", {"enable", "disable", "automatic"}},
-    {"ind_rd_buffer_size", {"4096", "65536"}},
-    {"ind_wr_buffer_size", {"4096", "65536"}},
     {"striping_unit", {"65536", "131072"}},
     {"striping_factor", {"1", "2"}},
     {"capstan_strategy",
      {"automatic", "share", "direct", "two_phase", "independent"}},
-    {"capstan_map_reads", {"enable", "disable", "automatic"}},
 };
 
 #define NHINTS (sizeof(hints) / sizeof(hints[0]))

@@ -180,7 +180,6 @@ static void explain_all(const char *name, bool is_printing)
                   test.size > 1 ? "all ranks read the same" : "one rank only"));
     CHECK(sum_of(number_of(file, "capstan_last_bytes_storage")) == MINE);
     CHECK(is_number(file, "capstan_last_bytes_delivered", MINE));
-    CHECK(is_number(file, "capstan_last_bytes_mapped", 0));
     hint(file, "romio_cb_read", "disable");
     OK(MPI_File_read_at_all(file, 0, buffer, MINE, MPI_BYTE,
                             MPI_STATUS_IGNORE));
@@ -198,8 +197,7 @@ static void explain_all(const char *name, bool is_printing)
     free(buffer);
 }
 
-/* The hint is accepted, and changes nothing. */
-static void explain_map_reads(void)
+static void explain_repeated_reads(void)
 {
     char *buffer = calloc(MINE, 1);
     MPI_File file;
@@ -207,13 +205,9 @@ static void explain_map_reads(void)
     CHECK(buffer != NULL);
     OK(MPI_File_open(MPI_COMM_WORLD, test_path("explained"), MPI_MODE_RDONLY,
                      MPI_INFO_NULL, &file));
-    hint(file, "capstan_map_reads", "enable");
-    CHECK(is_text(file, "capstan_map_reads", "enable"));
     for (unsigned i = 1; i <= 2; i++) {
         OK(MPI_File_read_at_all(file, 0, buffer, MINE, MPI_BYTE,
                                 MPI_STATUS_IGNORE));
-        CHECK(is_number(file, "capstan_last_bytes_mapped", 0));
-        CHECK(is_number(file, "capstan_total_bytes_mapped", 0));
         CHECK(is_number(file, "capstan_last_bytes_delivered", MINE));
         CHECK(sum_of(number_of(file, "capstan_last_bytes_storage")) == MINE);
     }
@@ -226,7 +220,7 @@ int main(int argc, char **argv)
     test_start(&argc, &argv);
     explain_all("explained", true);
     explain_all("again", false);
-    explain_map_reads();
+    explain_repeated_reads();
     MPI_Finalize();
     return 0;
 }

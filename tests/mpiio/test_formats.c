@@ -41,11 +41,9 @@ static const char *const hints[][6] = {
     {"striping_factor", "1", "2"},
     {"capstan_strategy", "share", "direct", "two_phase", "independent"},
     {"capstan_report", "true"},
-    {"capstan_access_plan", "true"},
     {"capstan_unseal", "true"},
     {"capstan_commit", "true"},
     {"capstan_write_behind", "true", "true", "true", "true"},
-    {"capstan_map_reads", "enable", "disable"},
 };
 
 struct part {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A program written against release 1: it uses a hint and a function that have
- * little to do today, through MPI_File and through libcapstan.
+ * A program that names hints which Capstan does not have, one of its own and three
+ * of ROMIO's. It reads through MPI_File and through libcapstan.
  *
  *     options PATH    "capstan:/name" of a new file; one rank
  */
@@ -26,7 +26,6 @@ static void must(int is_so, const char *what)
     MPI_Abort(MPI_COMM_WORLD, 1);
 }
 
-/* A view with the hint tells the servers what it shows. */
 static void use_mpi(const char *path)
 {
     MPI_Datatype every_second;
@@ -37,6 +36,9 @@ static void use_mpi(const char *path)
 
     MPI_Info_create(&info);
     MPI_Info_set(info, "capstan_access_plan", "true");
+    MPI_Info_set(info, "romio_ds_write", "disable");
+    MPI_Info_set(info, "ind_rd_buffer_size", "65536");
+    MPI_Info_set(info, "ind_wr_buffer_size", "65536");
     must(MPI_File_open(MPI_COMM_WORLD, path, MPI_MODE_CREATE | MPI_MODE_RDWR,
                        info, &file) == MPI_SUCCESS,
          "cannot open the file");
@@ -57,9 +59,8 @@ static void use_mpi(const char *path)
     MPI_Type_free(&every_second);
     MPI_Info_free(&info);
     MPI_File_get_info(file, &info);
-    MPI_Info_get(info, "capstan_access_plan", sizeof(value) - 1, value,
-                 &is_set);
-    must(is_set && strcmp(value, "true") == 0, "the hint is not known");
+    MPI_Info_get(info, "capstan_driver", sizeof(value) - 1, value, &is_set);
+    must(is_set, "the key by which the loader knows this MPI-IO is missing");
     MPI_Info_free(&info);
     MPI_File_close(&file);
 }

@@ -179,7 +179,7 @@ static void spread(const struct nodes *nodes, struct block *block,
 /*
  * True if this MPI-IO allows reads from a second thread. Open MPI's own walks
  * its list of requests while another thread changes it, which corrupts the heap
- * (capstan_loader(3)). Capstan's is recognized by its hints; other engines
+ * (capstan_loader(3)). Capstan's is recognized by a key; other engines
  * under Open MPI are unknown, and count as unsafe.
  */
 static int bears_thread(MPI_File file)
@@ -191,8 +191,7 @@ static int bears_thread(MPI_File file)
     if (!open_mpi_is_loaded())
         return true;
     if (MPI_File_get_info(file, &info) == MPI_SUCCESS) {
-        MPI_Info_get(info, "capstan_access_plan", sizeof(value) - 1, value,
-                     &bears);
+        MPI_Info_get(info, "capstan_driver", sizeof(value) - 1, value, &bears);
         MPI_Info_free(&info);
     }
     return bears != 0;

@@ -22,7 +22,6 @@
 #define BATCH_A_RANK 32u
 #define WINDOW_DEFAULT 8u
 #define DEPTH_DEFAULT 2u
-#define PLAN_MAX 1024u
 #define FILES_DEFAULT 64u
 #define MEMORY_DEFAULT ((uint64_t)1 << 30)
 
@@ -65,7 +64,7 @@ static void set_options(struct capstan_loader *loader,
     loader->has_files_max = own->files_max != 0;
     DEFAULT(own->files_max, FILES_DEFAULT);
     if (own->batch > UINT32_MAX || own->depth > DEPTH_MAX ||
-        own->plan > PLAN_MAX || (unsigned)own->shuffle > CAPSTAN_SHUFFLE_NONE ||
+        (unsigned)own->shuffle > CAPSTAN_SHUFFLE_NONE ||
         (unsigned)own->tail > CAPSTAN_TAIL_EACH ||
         (unsigned)own->progress > CAPSTAN_PROGRESS_THREAD)
         note_set(&loader->note, -EINVAL, "an option has no such value");
@@ -90,7 +89,6 @@ static uint32_t digest(const struct capstan_loader *loader)
                          own->group,
                          own->depth,
                          own->files_max,
-                         own->plan,
                          (uint64_t)own->progress,
                          (uint64_t)own->is_independent};
 

@@ -320,7 +320,6 @@ class Dataset:
     depth       reads ahead, each of a batch or of several small ones
     memory_max  bytes of this rank's buffers (0: 1 GiB): fewer batches are read
                 ahead where so many do not fit
-    plan        has no effect
     progress    "auto", "thread", "caller"
     independent True: each rank reads its own samples; False: all ranks read
                 together, file by file; None: the ranks of a group read in turn
@@ -352,7 +351,7 @@ class Dataset:
                  step: int = 0, seed: int = 0, shuffle: str = "full",
                  tail: str | None = None, window: int = 0, weight: int = 0,
                  group: int = 0, depth: int = 0, memory_max: int = 0,
-                 files_max: int = 0, plan: int = 0, progress: str = "auto",
+                 files_max: int = 0, progress: str = "auto",
                  check: bool = True, independent: bool | None = None,
                  index: str | os.PathLike | None = None,
                  info: Any = None, copy: bool = True,
@@ -373,7 +372,7 @@ class Dataset:
             "epochs": 0 if epochs is None else epochs,
             "epoch": epoch, "step": step, "seed": seed, "window": window,
             "weight": weight, "group": group, "depth": depth,
-            "memory_max": memory_max, "files_max": files_max, "plan": plan}
+            "memory_max": memory_max, "files_max": files_max}
         self._options = _lib.Options(
             shuffle=_choice(_SHUFFLES, shuffle, "shuffle"),
             tail=_choice(_TAILS, "drop" if tail is None else tail, "tail"),
