@@ -98,7 +98,7 @@ blkid/         src/base/device_blkid[.]c
 sodium.h       src/auth/ src/registry/etcd_json[.]c src/transfer/s3/text[.]c
 curl/          src/registry/libcurl[.]h
 iconv.h        src/base/textfile[.]c
-jansson.h      src/registry/etcd_json[.]c src/transfer/s3/config[.]c
+jansson.h      src/dataset/choose_mds[.]c src/registry/etcd_json[.]c src/transfer/s3/config[.]c
 md5.h          src/transfer/s3/text[.]c
 munge.h        src/auth/munge[.]c
 microhttpd.h   src/server/metrics/http[.]c

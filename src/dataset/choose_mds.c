@@ -17,28 +17,21 @@
 
 #include <endian.h>
 #include <errno.h>
+#include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/array.h"
 #include "base/textfile.h"
-#include "loader/format/json.h"
 #include "dataset/excerpt.h"
 
 #define MANIFEST "index.json"
-#define KEY_MAX 256
 #define REMEDY "; or name the shards that are to be indexed"
 
-struct shard_file {
-    char name[INDEX_NAME_MAX]; /* "": there is none */
-    uint64_t bytes;
-};
-
 struct shard {
-    char format[KEY_MAX];
-    struct shard_file raw, zip;
-    uint64_t samples;
+    char raw[INDEX_NAME_MAX], zip[INDEX_NAME_MAX]; /* "": there is none */
+    uint64_t bytes, samples;
 };
 
 struct survey {
@@ -59,69 +52,48 @@ static size_t directory_length(const char *manifest)
     return strlen(manifest) - strlen(MANIFEST);
 }
 
-static void read_file(struct json *json, const char *manifest,
-                      struct shard_file *file)
+/* Name a file of a shard. @return false: it has no name, or too long a one. */
+static bool read_name(const json_t *file, const char *manifest, char *name)
 {
-    struct json before = *json;
-    size_t length = directory_length(manifest);
-    char key[KEY_MAX];
+    const char *base = json_string_value(json_object_get(file, "basename"));
 
-    if (length >= sizeof(file->name) || !json_enter(json, '{')) { /* null */
-        *json = before;
-        json_skip(json);
-        return;
-    }
-    while (json_more(json, '}') && json_key(json, key, sizeof(key)))
-        if (strcmp(key, "basename") == 0) {
-            memcpy(file->name, manifest, length);
-            json_read_string(json, file->name + length,
-                             sizeof(file->name) - length);
-        } else if (strcmp(key, "bytes") == 0) {
-            json_u64(json, &file->bytes);
-        } else {
-            json_skip(json);
-        }
+    name[0] = '\0';
+    return base != NULL && snprintf(name, INDEX_NAME_MAX, "%.*s%s",
+                                    (int)directory_length(manifest), manifest,
+                                    base) < (int)INDEX_NAME_MAX;
 }
 
-static bool read_shard(struct json *json, const char *manifest,
-                       struct shard *shard)
+static bool read_shard(json_t *json, const char *manifest, struct shard *shard)
 {
-    char key[KEY_MAX];
+    json_int_t bytes, samples;
+    const char *format;
 
-    *shard = (struct shard){.samples = 0};
-    json_enter(json, '{');
-    while (json_more(json, '}') && json_key(json, key, sizeof(key)))
-        if (strcmp(key, "raw_data") == 0)
-            read_file(json, manifest, &shard->raw);
-        else if (strcmp(key, "zip_data") == 0)
-            read_file(json, manifest, &shard->zip);
-        else if (strcmp(key, "samples") == 0)
-            json_u64(json, &shard->samples);
-        else if (strcmp(key, "format") == 0)
-            json_read_string(json, shard->format, sizeof(shard->format));
-        else
-            json_skip(json);
-    return !json->is_bad && shard->raw.name[0] != '\0' &&
-           strcmp(shard->format, "mds") == 0;
+    if (json_unpack(json, "{s:s, s:I, s:{s:I}}", "format", &format, "samples",
+                    &samples, "raw_data", "bytes", &bytes) != 0)
+        return false;
+    shard->bytes = (uint64_t)bytes;
+    shard->samples = (uint64_t)samples;
+    read_name(json_object_get(json, "zip_data"), manifest, shard->zip);
+    return read_name(json_object_get(json, "raw_data"), manifest, shard->raw) &&
+           strcmp(format, "mds") == 0;
 }
 
 /* Add a shard to the survey; note if its file is missing, zipped or differs. */
 static int take_shard(struct survey *survey, const struct shard *shard)
 {
-    struct place_entry entry = {.size = shard->raw.bytes, .has_size = true};
+    struct place_entry entry = {.size = shard->bytes, .has_size = true};
     struct place_file file;
     const char *name;
     uint32_t samples = 0;
-    int rc = place_entries_add(&survey->listed, shard->raw.name, &entry);
+    int rc = place_entries_add(&survey->listed, shard->raw, &entry);
 
     if (rc != 0)
         return rc;
     name = survey->listed.list[survey->listed.count - 1].name;
     rc = place_read_open(survey->place, name, &file);
     if (rc == -ENOENT) {
-        bool is_zipped =
-            shard->zip.name[0] != '\0' &&
-            place_look(survey->place, shard->zip.name, &entry) == 0;
+        bool is_zipped = shard->zip[0] != '\0' &&
+                         place_look(survey->place, shard->zip, &entry) == 0;
 
         excerpt_add(is_zipped ? &survey->compressed : &survey->missing, name);
         return 0;
@@ -130,7 +102,7 @@ static int take_shard(struct survey *survey, const struct shard *shard)
         return rc;
     if (file.size >= sizeof(samples))
         rc = place_read(&file, 0, &samples, sizeof(samples));
-    if (file.size != shard->raw.bytes || le32toh(samples) != shard->samples)
+    if (file.size != shard->bytes || le32toh(samples) != shard->samples)
         excerpt_add(&survey->other, name);
     place_file_close(&file);
     return rc;
@@ -138,33 +110,25 @@ static int take_shard(struct survey *survey, const struct shard *shard)
 
 /* Add all shards of a manifest.
  * @return 0, -1, or -EPROTO, which is not printed. */
-static int take_shards(struct survey *survey, struct json *json,
+static int take_shards(struct survey *survey, const char *text,
                        const char *manifest)
 {
+    json_t *all = json_loads(text, 0, NULL);
+    json_t *list = json_object_get(all, "shards");
+    int rc = json_is_array(list) ? 0 : -EPROTO;
     struct shard shard;
-    char key[KEY_MAX];
-    int rc = -EPROTO;
 
-    json_enter(json, '{');
-    while (json_more(json, '}') && json_key(json, key, sizeof(key))) {
-        if (strcmp(key, "shards") != 0) {
-            json_skip(json);
-            continue;
-        }
-        for (rc = 0, json_enter(json, '['); rc == 0 && json_more(json, ']');)
-            rc = read_shard(json, manifest, &shard) ? take_shard(survey, &shard)
-                                                    : -EPROTO;
-        if (rc != 0)
-            return rc;
-    }
-    return json_is_over(json) ? rc : -EPROTO;
+    for (size_t i = 0; rc == 0 && i < json_array_size(list); i++)
+        rc = read_shard(json_array_get(list, i), manifest, &shard)
+                 ? take_shard(survey, &shard)
+                 : -EPROTO;
+    json_decref(all);
+    return rc;
 }
 
 static int take_manifest(struct survey *survey, const char *manifest)
 {
-    struct json json;
     size_t size;
-    ssize_t length;
     char *text = NULL;
     void *bytes;
     int rc = place_load(survey->place, manifest, &bytes, &size);
@@ -173,13 +137,10 @@ static int take_manifest(struct survey *survey, const char *manifest)
         tool_error(manifest, "%s", strerror(ENOENT));
     if (rc != 0)
         return -1;
-    length = textfile_decode(bytes, size, &text);
+    rc = textfile_decode(bytes, size, &text) >= 0
+             ? take_shards(survey, text, manifest)
+             : -EPROTO;
     free(bytes);
-    rc = -EPROTO;
-    if (length >= 0) {
-        json_begin(&json, text, (size_t)length);
-        rc = take_shards(survey, &json, manifest);
-    }
     if (rc == -EPROTO)
         tool_error(manifest,
                    "no list of MDS shards, or damaged: fetch it again" REMEDY);
