@@ -21,22 +21,21 @@
 
 #include "base/crc32c.h"
 #include "base/hash.h"
+#include "base/hashmap.h"
 #include "base/mem.h"
 #include "loader/format/members.h"
 #include "loader/format/splice.h"
-#include "loader/format/table.h"
 
 #include <ctype.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
-#define NONE TABLE_NONE
+#define NONE UINT32_MAX
 #define OPEN (UINT32_MAX - 1) /* the sample of members of the run */
 
 /* A file in the archive. */
 struct entry {
-    uint64_t name;  /* its hash; first, for the table */
     uint64_t begin; /* of its headers */
     uint64_t size;  /* holes included */
     uint32_t head;  /* length of its headers */
@@ -54,7 +53,7 @@ struct made {
 };
 
 struct sample {
-    uint64_t key;    /* its hash; first, for the table */
+    uint64_t key;    /* its hash */
     uint64_t fields; /* as in struct group_key */
     uint32_t first, last, count;
     uint32_t archive;
@@ -65,7 +64,7 @@ struct sample {
 #define LIST(type)                                                             \
     struct {                                                                   \
         type *at;                                                              \
-        uint64_t count, room;                                                  \
+        size_t count, room;                                                    \
     }
 
 struct group {
@@ -77,34 +76,30 @@ struct group {
     LIST(struct sample) samples;
     LIST(struct made) made;
     LIST(struct index_piece) pieces;
-    struct table names, keys;
-    struct sample run; /* the one that is open; count 0: none */
+    struct hashmap names, keys; /* by hash, the latest entry and sample */
+    struct sample run;          /* the one that is open; count 0: none */
     uint32_t archive;
     uint32_t archive_first; /* its first sample */
     bool has_clash;         /* a member of it was in an earlier archive */
 };
 
-/* Make room for one more element in the array whose pointer is at `list`. */
-static int grow(void *list, uint64_t count, uint64_t *room, size_t size)
-{
-    uint64_t more = *room == 0 ? 64 : *room * 2;
-    void *at;
+/* Make room for one more element. */
+#define GROW(list)                                                             \
+    ((list)->count >= OPEN                                                     \
+         ? -E2BIG                                                              \
+         : mem_reserve(&(list)->at, &(list)->room, (list)->count + 1,          \
+                       sizeof(*(list)->at)))
 
-    if (count < *room)
-        return 0;
-    if (count >= OPEN)
-        return -E2BIG;
-    memcpy(&at, list, sizeof(at));
-    at = mem_grow(at, more, size);
-    if (at == NULL)
-        return -ENOMEM;
-    memcpy(list, &at, sizeof(at));
-    *room = more;
-    return 0;
+/* @return the number that was stored last for a hash, or NONE. */
+static uint32_t find(const struct hashmap *map, uint64_t hash)
+{
+    return (uint32_t)(hashmap_get(map, hash) - 1);
 }
 
-#define GROW(list)                                                             \
-    grow(&(list)->at, (list)->count, &(list)->room, sizeof(*(list)->at))
+static int store(struct hashmap *map, uint64_t hash, uint32_t number)
+{
+    return hashmap_put(map, hash, (uint64_t)number + 1);
+}
 
 /* Compute the checksum of a sparse member's data, holes included. */
 static int sum_sparse(struct group *g, const struct member *member,
@@ -215,7 +210,7 @@ static int follow_link(struct group *g, const struct member *member,
                        struct entry *entry)
 {
     uint64_t hash = hash_name(0, member->link->text, member->link->length);
-    uint32_t found = table_find(&g->names, g->entries.at, hash);
+    uint32_t found = find(&g->names, hash);
     const struct entry *to;
     uint64_t first = g->pieces.count;
     int rc;
@@ -294,7 +289,7 @@ static int new_sample(struct group *g, uint32_t twin)
     int rc = GROW(&g->samples);
 
     if (rc == 0)
-        rc = table_grow(&g->keys, g->samples.at);
+        rc = store(&g->keys, g->run.key, number);
     if (rc != 0)
         return rc;
     g->run.archive = g->archive;
@@ -303,7 +298,6 @@ static int new_sample(struct group *g, uint32_t twin)
     for (uint32_t i = g->run.first; i != NONE; i = g->entries.at[i].next)
         if (g->entries.at[i].sample == OPEN)
             g->entries.at[i].sample = number;
-    table_put(&g->keys, g->samples.at, number);
     return 0;
 }
 
@@ -314,7 +308,7 @@ static int close_run(struct group *g)
 
     if (g->run.count == 0)
         return 0;
-    old = table_find(&g->keys, g->samples.at, g->run.key);
+    old = find(&g->keys, g->run.key);
     if (old == NONE)
         return new_sample(g, NONE);
     if (g->samples.at[old].archive != g->archive)
@@ -354,7 +348,7 @@ static int close_archive(struct group *g)
             continue;
         join(g, sample->twin, sample);
         sample->count = 0;
-        table_put(&g->keys, g->samples.at, sample->twin);
+        rc = store(&g->keys, sample->key, sample->twin);
     }
     g->run.count = 0;
     g->archive_first = (uint32_t)g->samples.count;
@@ -408,17 +402,15 @@ static int take_field(struct group *g, const struct member *member,
 
 static int take_file(struct group *g, const struct member *member)
 {
-    struct entry entry = {
-        .name = hash_name(0, member->name->text, member->name->length),
-        .begin = member->begin,
-        .made = NONE,
-        .sample = NONE,
-        .next = NONE};
+    uint64_t name = hash_name(0, member->name->text, member->name->length);
+    struct entry entry = {.begin = member->begin,
+                          .made = NONE,
+                          .sample = NONE,
+                          .next = NONE,
+                          .older = find(&g->names, name)};
     uint32_t number = (uint32_t)g->entries.count;
     int rc = GROW(&g->entries);
 
-    if (rc == 0)
-        rc = table_grow(&g->names, g->entries.at);
     if (rc == 0)
         rc = member->type == '1' ? follow_link(g, member, &entry)
                                  : read_file(g, member, &entry);
@@ -426,10 +418,11 @@ static int take_file(struct group *g, const struct member *member)
         g->counts->lost++;
         return 0;
     }
+    if (rc == 0)
+        rc = store(&g->names, name, number);
     if (rc != 0)
         return rc;
     g->entries.at[g->entries.count++] = entry;
-    g->entries.at[number].older = table_put(&g->names, g->entries.at, number);
     if (tar_is_field(member->name->text, member->name->length))
         return take_field(g, member, number);
     g->counts->left_out++;
@@ -517,7 +510,8 @@ static int write_sample(struct group *g, const struct sample *sample)
 
 int group_add_key(struct group_keys *keys, const struct group_key *key)
 {
-    int rc = grow(&keys->list, keys->count, &keys->room, sizeof(*keys->list));
+    int rc = mem_reserve(&keys->list, &keys->room, keys->count + 1,
+                         sizeof(*keys->list));
 
     if (rc == 0)
         keys->list[keys->count++] = *key;
@@ -558,8 +552,6 @@ int group_scan(const struct scan_source *source, struct index *index,
         return rc;
     g->index = index;
     g->counts = counts;
-    g->names.stride = sizeof(struct entry);
-    g->keys.stride = sizeof(struct sample);
     rc = window_init(&g->window, source);
     if (rc == 0) {
         members_init(&g->members, &g->window);
@@ -575,8 +567,8 @@ int group_scan(const struct scan_source *source, struct index *index,
         free(g->made.at[i].name);
     free(g->made.at);
     free(g->pieces.at);
-    table_fini(&g->names);
-    table_fini(&g->keys);
+    hashmap_fini(&g->names);
+    hashmap_fini(&g->keys);
     free(g);
     return rc;
 }

@@ -38,7 +38,7 @@ struct group_key {
 struct group_keys {
     struct group_key *list;
     uint64_t count;
-    uint64_t room;
+    size_t room;
 };
 
 /**

@@ -24,7 +24,7 @@
 
 #include "repository/backup/backup.h"
 #include "repository/backup/entry.h"
-#include "repository/backup/hashmap.h"
+#include "base/hashmap.h"
 
 #define REPOSITORY_KEY_MAX 192
 #define REPOSITORY_USAGE "usage"

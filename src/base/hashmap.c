@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Open addressing with linear probing; the table doubles when 3/4 full. */
-#include "repository/backup/hashmap.h"
+#include "base/hashmap.h"
 
 #include <errno.h>
 

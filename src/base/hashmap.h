@@ -5,8 +5,8 @@
  * Threads  any may read while none writes.
  * Failure  a call that fails leaves the table as it was.
  */
-#ifndef CAPSTAN_REPOSITORY_BACKUP_HASHMAP_H
-#define CAPSTAN_REPOSITORY_BACKUP_HASHMAP_H
+#ifndef CAPSTAN_BASE_HASHMAP_H
+#define CAPSTAN_BASE_HASHMAP_H
 
 #include <stddef.h>
 #include <stdint.h>
