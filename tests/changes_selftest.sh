@@ -46,7 +46,7 @@ affects src/mount/new_file.c mount/test_cache.sh transfer/test_backup.sh
 affects tests/mount/test_locks.sh mount/test_locks.sh mount/test_options.sh
 affects tests/mount/locks.py mount/test_locks.sh mount/test_options.sh
 affects tests/base/test_acl.c base/test_acl base/test_pool
-affects tests/posix/model.c released/test_clients_0_8.sh transfer/test_backup.sh
+affects tests/posix/model.c released/test_clients.sh transfer/test_backup.sh
 affects tests/registry/own_etcd.h registry/test_etcd base/test_pool
 affects README loader/test_readme.sh base/test_pool
 

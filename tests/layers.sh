@@ -36,9 +36,10 @@ src/auth       base auth
 src/registry   base registry
 src/store      base store
 src/meta       base meta
+src/migrate    base meta migrate
 src/map        base auth map
 src/rpc        base auth capstan map net proto rpc
-src/server     base auth map net proto registry rpc store meta server server/copies/record server/copies/names
+src/server     base auth map net proto registry rpc store meta migrate server server/copies/record server/copies/names
 src/server/copies/record base map proto registry store server/copies/record
 src/server/copies/names  base meta rpc server server/copies/names
 src/client     base auth map net proto registry rpc client capstan

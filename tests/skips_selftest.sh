@@ -51,8 +51,8 @@ refused tests/dataset/test_pack.sh "left out: a mount, without /dev/fuse"
 refused tests/auth/test_users.sh "skipped: to run programs as several users needs root"
 refused tests/rdma/test_verbs.sh "guest: cannot download them"
 refused tests/python/test_torchrun.sh "skipped: micromamba is not on PATH, to take: python"
-refused tests/released/test_mixed.sh \
-    "skipped: release 0.5.0 is built from git's history, which this tree lacks"
+refused tests/released/test_clients.sh \
+    "skipped: release 0.9.0 is built from git's history, which this tree lacks"
 refused tests/admin/test_map.sh "skipped: no etcd (Debian: apt install etcd-server)"
 refused tests/admin/test_map.sh "skipped: no promtool here"
 refused tests/admin/test_ssh.sh "skipped: no sshd" "skipped: the rest: no munged"

@@ -43,7 +43,7 @@
 
 #define OPEN_TRIES 100
 /* Counts changes to what ranks tell each other, since builds between two releases have
- * the older one's number. Release 0.7 has 0 in its place. */
+ * the older one's number. */
 #define REVISION 1u
 #define AMODE_BITS 24
 
@@ -53,7 +53,7 @@ enum { DIRTY = 1, POINTER_USED = 2, FAILED = 4 }; /* what ranks tell each other 
  * if its largest is not the complement of the largest complement. */
 enum {
     WORD_FAILING, /* the larger, the lower the rank; 0: it did not fail */
-    WORD_AMODE,   /* below REVISION and the release; 0.3 has neither */
+    WORD_AMODE,   /* below REVISION and the release */
     WORD_AMODE_NOT,
     WORD_PLACE,
     WORD_PLACE_NOT,
@@ -149,12 +149,12 @@ static void name_releases(const char *display, uint32_t oldest, uint32_t newest,
 {
     char texts[2][RELEASE_TEXT_MAX];
 
-    adio_error_set(error, -ENOTUNIQ,
-                   "%s: the ranks run different releases of Capstan, %s and %s: "
-                   "give all hosts of a job the same",
-                   display,
-                   release_text(oldest != 0 ? oldest : RELEASE_UNTOLD, texts[0]),
-                   oldest == newest ? "a later build" : release_text(newest, texts[1]));
+    adio_error_set(
+        error, -ENOTUNIQ,
+        "%s: the ranks run different releases of Capstan, %s and %s: "
+        "give all hosts of a job the same",
+        display, release_text(oldest, texts[0]),
+        oldest == newest ? "a later build" : release_text(newest, texts[1]));
 }
 
 /* May the file be opened? @return the error's code, the same on all ranks. */

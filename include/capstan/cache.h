@@ -21,7 +21,7 @@
 extern "C" {
 #endif
 
-/* The version from a server of release 0.3. It matches none, even itself. */
+/* A version that could not be learned. It matches none, even itself. */
 #define CAPSTAN_VERSION_UNKNOWN 0u
 /* The version of every sealed file. */
 #define CAPSTAN_VERSION_SEALED 1u

@@ -175,8 +175,7 @@ struct capstan_verify {
  *
  * @param leaves  the number of that copy.
  * @param age_ns  a check that has ended at most so long ago will do.
- * @return 0, -ETIMEDOUT, -EINVAL (no such target, or it has one copy), or
- *         -ENOTSUP (a server of 0.4: use capstan_target_scrub()).
+ * @return 0, -ETIMEDOUT or -EINVAL (no such target, or it has one copy).
  */
 int capstan_target_verify(struct capstan_session *session, uint16_t id,
                           unsigned leaves, uint64_t age_ns,

@@ -51,8 +51,7 @@ struct capstan_byte_range {
 };
 
 /** Have the servers note the file's writes and truncations from now on.
- *  @param mark  a random number that the caller chooses.
- *  @return 0, or -ENOTSUP for a server of release 0.8 or earlier. */
+ *  @param mark  a random number that the caller chooses. */
 int capstan_write_mark_set(struct capstan_file *file, uint64_t mark);
 
 /**

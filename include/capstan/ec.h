@@ -11,7 +11,7 @@
  *
  * Units    bytes.
  * Threads  as the session.
- * Failure  as capstan/inode.h; -ENOTSUP from a server of release 0.4. Calls
+ * Failure  as capstan/inode.h. Calls
  *          for administrators give others -EPERM. Every call may be repeated.
  */
 #ifndef CAPSTAN_EC_H
@@ -35,8 +35,7 @@ enum capstan_ec_state {
     CAPSTAN_EC_ENCODING, /* ordered, or under way */
     CAPSTAN_EC_CODED,
     CAPSTAN_EC_DECODING, /* still coded */
-    CAPSTAN_EC_FETCHED,  /* decoded for a client of 0.3 or 0.4; it is coded
-                            again when nobody has read it for an hour */
+    CAPSTAN_EC_FETCHED,  /* no file has this state */
 };
 
 enum capstan_slice_state {

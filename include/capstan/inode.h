@@ -44,8 +44,7 @@ int capstan_inode_stat(struct capstan_session *session, uint64_t ino,
 
 /** The bytes that one copy of a file takes on the servers' devices, without
  *  checksums. Holes take none.
- *  @return 0, -EINVAL (no file), -ENOTSUP (it is absent or coded, or a server of
- *          an earlier release does not tell). */
+ *  @return 0, -EINVAL (no file), -ENOTSUP (it is absent or coded). */
 int capstan_inode_allocated(struct capstan_session *session, uint64_t ino,
                             uint64_t *bytes_out);
 
@@ -192,7 +191,7 @@ int capstan_inode_dir_open(struct capstan_session *session, uint64_t ino,
  * "system.posix_acl_default", in Linux's format and of at most
  * CAPSTAN_ACL_ENTRIES_MAX entries. As on Linux, an access ACL sets the mode, flags
  * are ignored, and removing a missing ACL succeeds. Symbolic links and devices
- * have none. They give -EOPNOTSUPP until the upgrade to release 0.6 is finished.
+ * have none.
  */
 #define CAPSTAN_ACL_ENTRIES_MAX 128
 #define CAPSTAN_XATTR_MAX 4096
@@ -239,8 +238,7 @@ struct capstan_statfs {
 int capstan_statfs(struct capstan_session *session,
                    struct capstan_statfs *statfs_out);
 
-/* The inodes of the same file systems. Those of servers up to release 0.5, and
- * those that have no limit, count as 0. */
+/* The inodes of the same file systems. Those that have no limit count as 0. */
 struct capstan_inodes {
     uint64_t total;
     uint64_t free;

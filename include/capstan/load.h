@@ -48,7 +48,7 @@ enum capstan_load_by { CAPSTAN_LOAD_USER, CAPSTAN_LOAD_JOB, CAPSTAN_LOAD_HOST };
 
 struct capstan_load_row {
     struct capstan_caller caller; /* by user, its job is 0; by host, both are */
-    char host[CAPSTAN_HOST_MAX];  /* only by host; "" for release 0.3 */
+    char host[CAPSTAN_HOST_MAX];  /* only by host */
     uint64_t operations, bytes_read, bytes_written;
     uint64_t id; /* the library's */
 };
@@ -73,14 +73,14 @@ struct capstan_load {
  * and the others' numbers may be too low.
  *
  * @param by  the same in all samples of one *load.
- * @return 0, or why a target is left out: -ENOTSUP (a server of 0.5), -ETIMEDOUT,
- *         -EINVAL or -ENOMEM. *load then has the other targets.
+ * @return 0, or why a target is left out: -ETIMEDOUT, -EINVAL or -ENOMEM.
+ *         *load then has the other targets.
  */
 int capstan_load_sample(struct capstan_session *session,
                         enum capstan_load_by by, struct capstan_load *load);
 
 /** Return the mean time that a row's reads and writes spent in servers; 0 if it
- *  has none, or if the servers are older than 0.8. */
+ *  has none. */
 uint64_t capstan_load_wait_ns(const struct capstan_load_row *row);
 
 /** Free what the samples have allocated. */

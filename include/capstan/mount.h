@@ -3,8 +3,7 @@
  * Leased state that a mount holds at the servers: the locks of flock(2) and
  * fcntl(2), and removed files that programs still have open.
  *
- * Both need a cluster whose upgrade to release 0.4 is finished. A session of the
- * same process must have the file open.
+ * For both, a session of the same process must have the file open.
  *
  * Units    bytes, milliseconds.
  * Threads  as the session.
@@ -69,8 +68,7 @@ void capstan_session_lease_entries(struct capstan_session *session,
 
 /**
  * As capstan_session_set_mount(), and let the versions of files (capstan/cache.h)
- * outlast the changes that sessions of this `mount` make. Servers up to release 0.8
- * count those changes too.
+ * outlast the changes that sessions of this `mount` make.
  */
 void capstan_session_ignore_own_changes(struct capstan_session *session,
                                         uint64_t mount);
@@ -100,9 +98,8 @@ void capstan_session_expect_victim(struct capstan_session *session,
 
 /*
  * A cache of names and attributes that is never stale. Servers grant what it holds,
- * and recall that before they let another client change it. That needs a cluster whose
- * upgrade to release 0.6 is finished, and a caller that may act for others. Otherwise
- * the cache stays empty.
+ * and recall that before they let another client change it. That needs a caller that
+ * may act for others. Otherwise the cache stays empty.
  */
 struct capstan_grants;
 
@@ -255,8 +252,8 @@ int capstan_size_start(struct capstan_session *session, uint64_t ino,
  * @param conflict_out  set with -EAGAIN; may be NULL.
  * @return -EINPROGRESS (not yet) or 0. For locks, with nothing changed: -EAGAIN
  *         (another session's lock conflicts), -EBUSY (ask again: after a
- *         takeover, holders reclaim their locks first), -ENOSPC, -ENOTSUP (the
- *         upgrade is not finished). -ESTALE: the session's locks are lost.
+ *         takeover, holders reclaim their locks first), -ENOSPC. -ESTALE:
+ *         the session's locks are lost.
  *         After -ETIMEDOUT it is unknown which locks the session holds.
  */
 int capstan_lease_call_test(struct capstan_lease_call **call_p,
@@ -293,7 +290,7 @@ int capstan_file_write_first(struct capstan_file *file, const void *memory,
                              size_t length, bool *is_synced_out);
 
 /** Write bytes that a program takes for written, such as a mapping's. No quota
- *  refuses them, except at servers up to release 0.6.
+ *  refuses them.
  *  @return as capstan_file_write(). */
 int capstan_file_write_back(struct capstan_file *file, uint64_t offset,
                             const void *memory, size_t length);

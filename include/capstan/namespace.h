@@ -110,10 +110,9 @@ int capstan_mkdir(struct capstan_session *session, const char *path,
 
 /**
  * The same for a directory that is expected to get so many names. A directory
- * begins on one target and splits as it grows; before the upgrade to release 0.9
- * is finished, it lies on 8 targets. With more than CAPSTAN_DIR_NAMES_NARROW it is
- * wide: from the start it takes a target for each 32 names, or all. Clients of
- * release 0.3 can enter neither a wide directory nor one that splits.
+ * begins on one target and splits as it grows. With more than
+ * CAPSTAN_DIR_NAMES_NARROW it is wide: from the start it takes a target for each
+ * 32 names, or all.
  *
  * The extended attribute CAPSTAN_XATTR_DIR_NAMES of the parent, a decimal
  * number, replaces `names`, also for capstan_mkdir(). New directories inherit
@@ -122,11 +121,9 @@ int capstan_mkdir(struct capstan_session *session, const char *path,
  * @param path   its parent must exist.
  * @param mode   as for capstan_mkdir().
  * @param names  the number that is expected.
- * @param flags  CAPSTAN_MKDIR_STRICT: `names` wins over the attribute, and the
- *               call fails where the directory would have to stay narrow. With
- *               0 names the directory lies on 8 targets, as release 0.3 needs.
- * @return as capstan_mkdir(), -EINVAL (flags), or -ENOTSUP (strict, and the
- *         cluster's upgrade is not finished).
+ * @param flags  CAPSTAN_MKDIR_STRICT: `names` wins over the attribute. With 0
+ *               names the directory is narrow: it lies on 8 targets for good.
+ * @return as capstan_mkdir(), or -EINVAL (flags).
  */
 int capstan_mkdir_for(struct capstan_session *session, const char *path,
                       uint32_t mode, uint64_t names, unsigned flags);

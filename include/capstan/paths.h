@@ -32,8 +32,7 @@ typedef void capstan_path_fn(void *ctx, const char *server, const char *address,
  * Send large messages over all paths at once, and report the faulty ones.
  *
  * Servers with one card are tested only if the session has reached them before.
- * Servers of releases up to 0.7 get no large messages. Lost packets are seen only
- * with the provider capstan-tcp.
+ * Lost packets are seen only with the provider capstan-tcp.
  *
  * @param timeout_ms  for each answer. The call takes at most twice as long.
  * @return 0 or -ENOMEM.

@@ -9,7 +9,7 @@
  *
  * Units    bytes; times in nanoseconds since 1970.
  * Threads  as the session.
- * Failure  as the session; -ENOTSUP if the cluster's upgrade is not finished.
+ * Failure  as the session.
  */
 #ifndef CAPSTAN_TRASH_H
 #define CAPSTAN_TRASH_H

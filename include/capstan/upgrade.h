@@ -36,14 +36,13 @@ struct capstan_server_release {
 struct capstan_client_release {
     uint32_t release;
     uint32_t sessions;           /* at the target that has the most */
-    char host[CAPSTAN_HOST_MAX]; /* of release 0.3 an address, or "unknown" */
+    char host[CAPSTAN_HOST_MAX];
 };
 
 struct capstan_releases {
     struct capstan_server_release *servers; /* that have a target or a copy */
     size_t nservers;
-    /* By release and host. Only for callers that may act for others, and only
-     * from servers of release 0.4 or later. */
+    /* By release and host. Only for callers that may act for others. */
     struct capstan_client_release *clients;
     size_t nclients;
     bool has_more_clients; /* a target has more hosts than one answer holds */
@@ -82,10 +81,6 @@ void capstan_releases_free(struct capstan_releases **releases_p);
  *         -EPERM (no administrator), -ETIMEDOUT, -ENOMEM.
  */
 int capstan_upgrade_finish(struct capstan_session *session);
-
-/** Raise targets that are below the first target's level, such as added ones,
- *  to that level. Returns as capstan_upgrade_finish() does. */
-int capstan_upgrade_resume(struct capstan_session *session);
 
 #ifdef __cplusplus
 }

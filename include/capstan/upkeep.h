@@ -119,8 +119,7 @@ int capstan_quota_list(struct capstan_session *session,
 
 /**
  * Store a quota's limits; `used` is ignored. They take effect at the next scan.
- * @return 0; -ENOTSUP for a group or project before `capstan upgrade finish` to
- *         release 0.6; -EEXIST if two projects hash to one record.
+ * @return 0, or -EEXIST if two projects hash to one record.
  */
 int capstan_quota_limit(struct capstan_session *session,
                         const struct capstan_quota *quota);

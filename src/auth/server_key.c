@@ -8,10 +8,9 @@
  *
  * A credential of munge would name the servers' user, whose number differs
  * between hosts and is unknown on clients. The cluster file names the key, since
- * nothing else can tell a client before its first call that no server is too old
- * for a proof. It is a comment, since earlier releases refuse unknown fields. A
- * new secret needs a new line. A connection costs a signature and its check, but
- * no round trip.
+ * nothing else can tell a client before its first call whom to believe. A new
+ * secret needs a new line. A connection costs a signature and its check, but no
+ * round trip.
  */
 #include "auth/bond.h"
 

@@ -4,7 +4,7 @@
  * rights and u32 id, all little-endian.
  *
  * `special` of an inode with ACLs has MARK in its upper 16 bits, which no device
- * number that an earlier release left there has. The permission bits lie at
+ * number that is stored there has. The permission bits lie at
  * MODE_SHIFT, and flags below them.
  */
 #include "base/acl.h"
@@ -282,7 +282,7 @@ void inode_mark_xattrs(struct inode *inode)
     inode->special = (inode_has_acls(inode) ? inode->special : 0) | HAS_XATTRS;
 }
 
-/* Old clients know no inheritance, so the floor keeps them from creating. */
+/* With a default ACL the floor allows no creation, which must inherit that ACL. */
 void inode_set_mode(struct inode *inode, uint32_t mode,
                     const struct acl *access, bool has_default)
 {

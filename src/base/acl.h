@@ -3,9 +3,9 @@
  * POSIX access control lists, with the rules of acl(5) and the encoding of
  * Linux's extended attributes.
  *
- * An ACL has no room in its inode, and clients up to release 0.5 judge by the
- * mode alone. So the `mode` of an inode with an ACL is a *floor*, which grants
- * nobody more than the ACL. Its `special` says which ACLs it has, and holds the
+ * An ACL has no room in its inode, and code that has only the inode judges by the
+ * mode. So the `mode` of an inode with an ACL is a *floor*, which grants nobody
+ * more than the ACL. Its `special` says which ACLs it has, and holds the
  * permission bits that stat(2) shows.
  *
  * Units    bytes.

@@ -14,13 +14,15 @@
 #include <errno.h>
 #include <string.h>
 
-enum { IS_AWAITED = 1, HAS_LEFTOVER = 2 };
+/* Stored records may also have flag 1, which means nothing, and order 3, which
+ * means EC_ORDER_ENCODE. */
+enum { HAS_LEFTOVER = 2, FLAGS_MAX = 3, ORDER_MAX = 3 };
 
 enum ec_job ec_job_of(const struct ec_record *record)
 {
     if (record->layout.data_count == 0)
         return record->order != EC_ORDER_NONE ? EC_JOB_ENCODE : EC_JOB_NONE;
-    if (record->is_awaited || record->order == EC_ORDER_DECODE)
+    if (record->order == EC_ORDER_DECODE)
         return EC_JOB_DECODE;
     if ((record->lost | record->moving) != 0)
         return EC_JOB_REPLACE;
@@ -29,7 +31,7 @@ enum ec_job ec_job_of(const struct ec_record *record)
 
 enum ec_priority ec_priority_of(const struct ec_record *record)
 {
-    if (record->is_awaited || __builtin_popcount(record->lost) > 1)
+    if (__builtin_popcount(record->lost) > 1)
         return EC_PRIORITY_FIRST;
     if (record->lost != 0)
         return EC_PRIORITY_REPAIR;
@@ -155,10 +157,7 @@ uint32_t ec_record_encode(const struct ec_record *record,
     put(&end, record->lost, 4);
     put(&end, record->moving, 4);
     put(&end, record->order, 1);
-    put(&end,
-        (record->is_awaited ? IS_AWAITED : 0u) |
-            (record->has_leftover ? HAS_LEFTOVER : 0u),
-        1);
+    put(&end, record->has_leftover ? HAS_LEFTOVER : 0u, 1);
     put(&end, record->tries, 1);
     put(&end, record->claim, 8);
     put(&end, record->due_ns, 8);
@@ -184,11 +183,10 @@ int ec_record_decode(const void *at, size_t len, struct ec_record *record_out)
     record->claim = take(&in, 8);
     record->due_ns = take(&in, 8);
     record->failed_ns = take(&in, 8);
-    if (in.has_failed || in.left >= EC_FAILURE_MAX || order > EC_ORDER_RECODE ||
-        flags > (IS_AWAITED | HAS_LEFTOVER))
+    if (in.has_failed || in.left >= EC_FAILURE_MAX || order > ORDER_MAX ||
+        flags > FLAGS_MAX)
         return -EINVAL;
-    record->order = (enum ec_order)order;
-    record->is_awaited = (flags & IS_AWAITED) != 0;
+    record->order = order == ORDER_MAX ? EC_ORDER_ENCODE : (enum ec_order)order;
     record->has_leftover = (flags & HAS_LEFTOVER) != 0;
     memcpy(record->failure, in.at, in.left);
     record->failure[in.left] = '\0';

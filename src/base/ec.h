@@ -50,7 +50,6 @@ enum ec_order {
     EC_ORDER_NONE,
     EC_ORDER_ENCODE,
     EC_ORDER_DECODE,
-    EC_ORDER_RECODE, /* encode once old clients have stopped reading it */
 };
 
 struct ec_record {
@@ -58,7 +57,6 @@ struct ec_record {
     uint32_t lost;           /* slices that are damaged or out of reach */
     uint32_t moving;         /* slices that are to go to other targets */
     enum ec_order order;
-    bool is_awaited;        /* an old client waits for the file's columns */
     bool has_leftover;      /* the columns of the coded file may hold bytes */
     uint64_t claim;         /* of the worker that has the job; 0: none has */
     struct ec_layout draft; /* slices that a claim writes; others are zeros */
@@ -79,7 +77,7 @@ enum ec_job {
 
 /* Jobs are claimed in this order. On disk and on the wire too. */
 enum ec_priority {
-    EC_PRIORITY_FIRST,  /* a reader waits, or no parity is left */
+    EC_PRIORITY_FIRST,  /* no parity is left */
     EC_PRIORITY_REPAIR, /* one slice is lost */
     EC_PRIORITY_MOVE,
     EC_PRIORITY_ORDER,

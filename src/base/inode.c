@@ -5,7 +5,7 @@
  * shows every write. Its 32 bits lie where struct capstan_stat had padding. A
  * sync reads the record of each striped file, and a backup asks for the
  * attributes of each that was written last. Both read such a file once more when
- * it is sealed, or was last seen by 0.5.
+ * it is sealed, or was last recorded without a token.
  */
 #include "base/inode.h"
 

@@ -30,7 +30,7 @@
 
 /*
  * Prefixed to the value of the two attributes above when the file is replaced
- * or its time is set: size and time then prove nothing. Release 0.4 skips it.
+ * or its time is set: size and time then prove nothing.
  */
 #define OWN_XATTR_TOUCHED ' '
 

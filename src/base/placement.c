@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * An inode number tells a directory's width. So the parent's number alone gives a
- * name's target, and an older client can list a wide directory's parent. In
- * return, the width is fixed at mkdir, and half of the inode numbers are
- * reserved.
+ * name's target. In return, the width is fixed at mkdir, and half of the inode
+ * numbers are reserved.
  */
 #include "base/placement.h"
 

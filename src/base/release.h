@@ -10,7 +10,8 @@
 
 #include <stdint.h>
 
-#define RELEASE_UNTOLD 3000u /* 0.3.0 tells none when it joins */
+#define RELEASE_FLOOR 9000u /* the oldest that works with this one */
+#define RELEASE_FLOOR_TEXT "0.9"
 #define RELEASE_TEXT_MAX 16
 
 /** The release of this program. */

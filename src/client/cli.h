@@ -131,10 +131,8 @@ struct capstan_session {
     struct routing_hints *hints, *own_hints; /* session/routing.h; or NULL */
     struct leased_files *leased; /* client/paths/leased_files.h; or NULL */
     uint64_t changes;            /* calls so far that may change a file */
-    uint64_t plain_opens_ns;     /* until then: a server leases no files */
     uint64_t missed_at; /* `started` when a living directory lacked a name */
     struct capstan_unsynced_names *unsynced_names; /* borrowed; or NULL */
-    uint64_t unleased_until_ns; /* a server gives no leases on entries */
     unsigned mount_lease_ms;    /* that lookups by a directory's number ask for */
     uint64_t mount_leased_ns;   /* the end of the last one's lease, or 0 */
     uint64_t mount_victim;      /* capstan_session_expect_victim() */

@@ -43,6 +43,7 @@ struct names;
 /**
  * The names of target `target` in kv; borrows kv. Commits a transaction of its
  * own: a new store is given its format, an old one's inode counter moves on.
+ * migrate_names() must follow.
  *
  * @return 0, -EINVAL (not a store of this format and target; logged), -EIO,
  *         -ENOSPC, -ENOMEM.
@@ -53,12 +54,6 @@ void names_destroy(struct names **names_p);
 /** Move the inode counter on as `nopens` more opens of the store would. Commits
  *  a transaction of its own. @return 0, -EIO or -ENOSPC. */
 int names_skip_numbers(struct names *names, unsigned nopens);
-
-/* What a store is to its cluster. */
-struct names_role {
-    bool keeps_root;    /* the root directory belongs here */
-    unsigned level_new; /* that it begins at, should it be new */
-};
 
 /* How a store stands to its cluster's list of targets. */
 struct names_standing {
@@ -84,16 +79,12 @@ void names_announce(struct names *names, uint64_t dir_ino);
  *         -ENOSPC.
  */
 int names_members_check(struct names *names, const struct members *members,
-                        const struct names_role *role,
                         struct names_standing *standing_out);
 
 /** The store's level (base/level.h), in the open transaction. It never falls.
  *  @return 0, -EIO. */
 int names_level_get(struct names *names, unsigned *level_out);
 int names_level_put(struct names *names, unsigned level);
-
-/** A store that begins anew does not know its cluster's: level 0, likewise. */
-int names_level_forget(struct names *names);
 
 /** Keep the list, in the open transaction. */
 int names_members_put(struct names *names, const struct members *members,

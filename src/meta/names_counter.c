@@ -10,7 +10,7 @@
  * used for NAMES_COUNTER_IDLE_NS are dropped. A file that has been open for
  * longer than that and whose counter is not there gets -ESTALE, for the counter
  * must not silently begin anew. So that no wrong clock drops one early, its use
- * is stamped by the target's uptime. Release 0.5 stamps by the time of day.
+ * is stamped by the target's uptime. A stored stamp may also be a time of day.
  *
  * ncounters only rises between two walks, as a transaction with a begin or a
  * drop may yet be rolled back: there are never more than it says.

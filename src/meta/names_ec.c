@@ -256,11 +256,14 @@ int names_ec_next(struct names *names, unsigned priorities, uint64_t now_ns,
     *ino_out = names_key_number_at(key.bytes, 9);
     rc = names_ec_get(names, *ino_out, &record);
     expected = job_key(*ino_out, &record);
-    if (rc == 0 && is_queued(&record) &&
-        memcmp(key.bytes, expected.bytes, JOB_KEY_LEN) == 0)
+    if (rc != 0 || !is_queued(&record)) {
+        rc = names_del(names, &key);
+        return rc != 0 ? rc : -EIO;
+    }
+    if (memcmp(key.bytes, expected.bytes, JOB_KEY_LEN) == 0)
         return 0;
-    rc = names_del(names, &key);
-    return rc != 0 ? rc : -EIO;
+    rc = names_del(names, &key); /* it was stored with another priority */
+    return rc != 0 ? rc : move_job(names, *ino_out, &record, &record);
 }
 
 struct records {

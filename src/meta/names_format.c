@@ -2,14 +2,12 @@
 /*
  * Opening the name store: its format, its owner and the inode counter.
  *
- * The happy path: a store of format 1 is converted (names_convert.c), and one of
- * format 2 only gets version 3, which older servers refuse. Later versions are
- * the cluster's levels, and are written by names_level_put() alone. A new
- * store is given a format record and a counter of 1. An old one is of our
- * version and target; its counter is moved on by COUNTER_JUMP, past every
- * number that may have been issued and then lost with the power. Either is
- * synced before the first number is issued. The same transaction forgets the
- * store's position among copies; a store with copies gets a new one with it.
+ * The happy path: a new store is given a format record and a counter of 1. An old
+ * one is of a known version and of our target; its counter is moved on by
+ * COUNTER_JUMP, past every number that may have been issued and then lost with the
+ * power. Either is synced before the first number is issued. The same transaction
+ * forgets the store's position among copies; a store with copies gets a new one
+ * with it.
  *
  * Possible failure modes are:
  *
@@ -18,7 +16,7 @@
  *
  * - The store is a copy that was never finished: -EINVAL.
  *
- * - Release 0.3 has issued numbers that belong to wide directories, which takes
+ * - The counter lies among the numbers of wide directories, which takes
  *   half a million opens: -EINVAL.
  *
  * - The counter is damaged: -EIO. Guessing one could issue a number twice.
@@ -57,7 +55,7 @@ static int put_counter(struct names *names, uint64_t next, uint64_t ahead)
     return rc;
 }
 
-static int put_format(struct names *names, unsigned level)
+int names_format_put(struct names *names, unsigned level)
 {
     struct names_key key = names_key_kind(NAMES_FORMAT);
     unsigned char value[6];
@@ -66,6 +64,9 @@ static int put_format(struct names *names, unsigned level)
                      names_format_encode(NAMES_FORMAT_LEVEL_0 + level,
                                          names->target, value));
 }
+
+static_assert(LEVEL_FLOOR == LEVEL_MAX,
+              "with two levels, a new store must learn which its cluster has");
 
 static int make_new(struct names *names)
 {
@@ -80,7 +81,7 @@ static int make_new(struct names *names)
                   names->target);
         return -EINVAL;
     }
-    rc = put_format(names, LEVEL_0);
+    rc = names_format_put(names, LEVEL_FLOOR);
     if (rc == 0) /* an empty list: names_members_check() fills it in */
         rc = names_members_put(names, &(struct members){0}, false);
     return rc == 0 ? put_counter(names, 1, 0) : rc;
@@ -101,7 +102,7 @@ static int get_format(struct names *names, uint32_t *version_out)
     if (names_format_decode(value, len, &version, &target) != 0)
         return names_damaged(names, key.bytes, key.len);
     *version_out = version;
-    if (version > NAMES_FORMAT_VERSION || version < NAMES_FORMAT_OLD) {
+    if (version > NAMES_FORMAT_VERSION || version < NAMES_FORMAT_FIRST) {
         log_error("names of target %u: the store has format version %u, this "
                   "program knows version %u",
                   names->target, version, NAMES_FORMAT_VERSION);
@@ -126,10 +127,11 @@ static int move_counter(struct names *names, uint64_t jump)
     if (next == 0 || next > COUNTER_MAX + 1)
         return names_damaged(names, key.bytes, key.len);
     if (ino_is_wide(next)) {
-        log_error("names of target %u: the store was opened more than half a "
-                  "million times, and has inode numbers that this release "
-                  "reserves; copy the files out with release 0.3",
-                  names->target);
+        log_error(
+            "names of target %u: the store was opened more than half a "
+            "million times, and has inode numbers that this release "
+            "reserves; copy the files out with the release that wrote them",
+            names->target);
         return -EINVAL;
     }
     next = next + jump > COUNTER_MAX ? COUNTER_MAX + 1 : next + jump;
@@ -150,14 +152,14 @@ static int leave_copies(struct names *names)
     return rc == 0 && position.run != 0 ? names_position_forget(names->kv) : rc;
 }
 
-static int prepare(struct names *names, uint32_t *version_out)
+static int prepare(struct names *names)
 {
     int rc = leave_copies(names);
 
-    *version_out = NAMES_FORMAT_LEVEL_0;
+    names->format = NAMES_FORMAT_VERSION;
     if (rc != 0)
         return rc;
-    rc = get_format(names, version_out);
+    rc = get_format(names, &names->format);
     if (rc == -ENOENT)
         return make_new(names);
     return rc == 0 ? move_counter(names, COUNTER_JUMP) : rc;
@@ -172,22 +174,6 @@ static int commit(struct names *names, int rc)
     return rc;
 }
 
-static int open_store(struct names *names)
-{
-    uint32_t version;
-    int rc = kv_begin(names->kv);
-
-    if (rc == 0)
-        rc = commit(names, prepare(names, &version));
-    if (rc != 0 || version >= NAMES_FORMAT_LEVEL_0)
-        return rc;
-    if (version == NAMES_FORMAT_OLD)
-        rc = names_convert(names);
-    if (rc == 0)
-        rc = kv_begin(names->kv);
-    return rc == 0 ? commit(names, put_format(names, LEVEL_0)) : rc;
-}
-
 int names_create(struct kv *kv, uint16_t target, struct names **names_out)
 {
     struct names *names = mem_calloc(1, sizeof(*names));
@@ -198,7 +184,9 @@ int names_create(struct kv *kv, uint16_t target, struct names **names_out)
     names->kv = kv;
     names->target = target;
     names_undone(names);
-    rc = open_store(names);
+    rc = kv_begin(kv);
+    if (rc == 0)
+        rc = commit(names, prepare(names));
     if (rc != 0) {
         free(names);
         return rc;
@@ -242,7 +230,7 @@ int names_follow_restore(struct names *names, struct names_restore *restore)
     return commit(names, rc == 0 ? move_counter(names, restore->skip) : rc);
 }
 
-/* The mark is the inode counter, which each open of any release moves on. */
+/* The mark is the inode counter, which each open moves on. */
 int names_ungranted_put(struct names *names, bool is_ungranted)
 {
     struct names_key key = names_key_number(NAMES_UPKEEP, UNGRANTED_RECORD);
@@ -287,12 +275,7 @@ int names_level_put(struct names *names, unsigned level)
     unsigned before;
     int rc = names_level_get(names, &before);
 
-    return rc == 0 && level > before ? put_format(names, level) : rc;
-}
-
-int names_level_forget(struct names *names)
-{
-    return put_format(names, LEVEL_0);
+    return rc == 0 && level > before ? names_format_put(names, level) : rc;
 }
 
 int names_begin_generation(struct names *names, unsigned generation)

@@ -6,15 +6,8 @@
  * first start fills it in, and each later one finds the same, or a later
  * generation of it. That one is stored, and inode numbers tell it from then on.
  *
- * Possible failure modes are:
- *
- * - The cluster file lists other targets: -ERR_CLUSTER, and nothing was
- * written.
- *
- * - A store of an earlier version has no list. Whether the cluster file's fits
- * is then judged by what the store keeps: no inode, stripe or directory of a
- *   target that is not listed, and the root directory where it should be. What
- *   the others keep is for the server to ask (server/adopt.h).
+ * Possible failure modes are: the cluster file lists other targets (-ERR_CLUSTER,
+ * and nothing was written); a store has no list (migrate/name_store.h).
  */
 #include "meta/names_private.h"
 
@@ -24,7 +17,6 @@
 
 #include <assert.h>
 #include <endian.h>
-#include <inttypes.h>
 #include <string.h>
 
 #define VERSION 1
@@ -78,115 +70,6 @@ int names_members_put(struct names *names, const struct members *members,
     return names_put(names, &key, value, sizeof(head) + members->len);
 }
 
-/*
- * A store without a list.
- */
-
-struct search {
-    const struct members *members;
-    enum names_kind kind;
-    uint64_t stranger; /* a target that is named and not listed; 0: none */
-};
-
-/*
- * True if the target is listed, or is 0 as in the root's inode number.
- * Otherwise records it in search->stranger.
- */
-static bool is_listed(struct search *search, uint64_t target)
-{
-    if (target == 0 || members_has(search->members, target))
-        return true;
-    search->stranger = target;
-    return false;
-}
-
-static bool check_layout(struct search *search, const struct layout *layout)
-{
-    for (unsigned i = 0; i < layout->width; i++)
-        if (!is_listed(search, layout->targets[i]))
-            return false;
-    return true;
-}
-
-/*
- * Check that a record names only listed targets. Damaged records pass: they are
- * left to fsck.
- */
-static bool look(void *ctx, const void *key, size_t key_len, const void *value,
-                 size_t value_len)
-{
-    struct search *search = ctx;
-    enum inode_type type;
-    struct inode inode;
-    struct layout layout;
-    uint64_t ino;
-
-    if (key_len >= 9 &&
-        !is_listed(search, ino_target(names_key_number_at(key, 1))))
-        return false;
-    switch (search->kind) {
-    case NAMES_ENTRY:
-        return names_entry_decode(value, value_len, &ino, &type) != 0 ||
-               is_listed(search, ino_target(ino));
-    case NAMES_INODE:
-        return names_record_decode(value, value_len, &inode) != 0 ||
-               check_layout(search, &inode.layout);
-    case NAMES_ORPHAN:
-        return names_layout_decode(value, value_len, &layout) != 0 ||
-               check_layout(search, &layout);
-    default:
-        return true;
-    }
-}
-
-static int find_stranger(struct names *names, const struct members *members,
-                         uint64_t *stranger_out)
-{
-    static const enum names_kind kinds[] = {NAMES_ENTRY, NAMES_FROZEN,
-                                            NAMES_INODE, NAMES_ORPHAN};
-    struct search search = {.members = members};
-    int rc = 0;
-
-    for (size_t i = 0; rc == 0 && search.stranger == 0 &&
-                       i < sizeof(kinds) / sizeof(kinds[0]);
-         i++) {
-        struct names_key prefix = names_key_kind(kinds[i]);
-
-        search.kind = kinds[i];
-        rc = names_each(names, &prefix, look, &search);
-    }
-    *stranger_out = search.stranger;
-    return rc;
-}
-
-static int check_older(struct names *names, const struct members *members,
-                       bool keeps_root)
-{
-    char text[MEMBERS_TEXT_MAX];
-    struct inode root;
-    uint64_t stranger;
-    bool has_root;
-    int rc = names_inode_get(names, INO_ROOT, &root);
-
-    has_root = rc == 0;
-    if (rc != 0 && rc != -ESTALE)
-        return rc;
-    rc = find_stranger(names, members, &stranger);
-    if (rc != 0)
-        return rc;
-    members_text(members, text);
-    if (stranger != 0)
-        log_error("names of target %u: they name target %" PRIu64
-                  ", which the cluster file does not list (%s)",
-                  names->target, stranger, text);
-    else if (has_root != keeps_root)
-        log_error("names of target %u: the root directory is %s, so the "
-                  "cluster had another first target than the cluster file "
-                  "lists (%s)",
-                  names->target, has_root ? "here" : "not here", text);
-    return stranger != 0 || has_root != keeps_root ? -ERR_CLUSTER : 0;
-}
-
 static int take(struct names *names, const struct members *members,
                 bool is_older)
 {
@@ -225,22 +108,19 @@ static int compare(const struct names *names, const struct members *kept,
 }
 
 static int check(struct names *names, const struct members *members,
-                 const struct names_role *role, struct names_standing *standing,
-                 bool *is_new_out)
+                 struct names_standing *standing, bool *is_new_out)
 {
     struct members kept;
     int rc = get(names, &kept, &standing->is_older);
 
     if (rc == -ENOENT) {
         standing->is_older = standing->lacks_members = true;
-        return check_older(names, members, role->keeps_root);
+        return 0;
     }
     *is_new_out = rc == 0 && kept.len == 0;
     standing->is_new = *is_new_out;
-    if (*is_new_out) {
-        rc = names_level_put(names, role->level_new);
-        return rc != 0 ? rc : take(names, members, false);
-    }
+    if (*is_new_out)
+        return take(names, members, false);
     *is_new_out = rc == 0 && members_have_grown(&kept, members);
     if (*is_new_out)
         return grow(names, &kept, members, standing->is_older);
@@ -260,8 +140,6 @@ int names_seed(struct names *names, struct names_seed *seed)
     rc = get(names, &kept, &is_older);
     if (seed->replaces || (rc == 0 && kept.len == 0)) {
         rc = names_put(names, &key, seed->value, sizeof(seed->value));
-        if (rc == 0 && seed->replaces)
-            rc = names_level_forget(names);
         if (rc == 0)
             return kv_commit(names->kv, seed->replaces);
     } else if (rc == 0 || rc == -ENOENT) {
@@ -273,7 +151,6 @@ int names_seed(struct names *names, struct names_seed *seed)
 }
 
 int names_members_check(struct names *names, const struct members *members,
-                        const struct names_role *role,
                         struct names_standing *standing_out)
 {
     struct names_standing standing = {0};
@@ -282,7 +159,7 @@ int names_members_check(struct names *names, const struct members *members,
 
     if (rc != 0)
         return rc;
-    rc = check(names, members, role, &standing, &is_new);
+    rc = check(names, members, &standing, &is_new);
     if (rc == 0)
         rc = names_level_get(names, &standing.level);
     if (rc == 0 && is_new)

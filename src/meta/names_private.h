@@ -40,6 +40,7 @@ struct names {
     void *watch_ctx;
     uint64_t new_ino; /* made since names_watch(), so no cache has it; or 0 */
     uint16_t target;
+    uint32_t format; /* the version that names_create() has found */
     uint64_t next; /* counter of the inode number to be issued next */
     uint64_t stored; /* the counter in the store, at or above that; 0: not known */
     unsigned ncounters; /* of open files: at most so many */
@@ -166,8 +167,7 @@ int names_entry_del(struct names *names, const struct name *name,
 int names_dir_touch(struct names *names, uint64_t dir_ino,
                     enum inode_type type, int more, uint64_t now_ns);
 
-/** Make a store of format 1 one of ours, in transactions of its own; the format
- *  record is the caller's. @return 0, -EIO, -ENOMEM. */
-int names_convert(struct names *names);
+/** Write the format version of a level, in the open transaction. */
+int names_format_put(struct names *names, unsigned level);
 
 #endif

@@ -245,7 +245,7 @@ int names_format_decode(const void *value, size_t len, uint32_t *version_out,
     *version_out = (uint32_t)take(&reader, 4);
     *target_out = 0;
     if (!reader.has_failed && (*version_out > NAMES_FORMAT_VERSION ||
-                               *version_out < NAMES_FORMAT_OLD))
+                               *version_out < NAMES_FORMAT_FIRST))
         return 0;
     *target_out = (uint16_t)take(&reader, 2);
     return finish(&reader);

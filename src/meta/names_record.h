@@ -52,7 +52,7 @@ int names_layout_decode(const void *value, size_t len,
  *  NAMES_FORMAT_VERSION decodes with *target_out 0: its rest is not known. */
 #define NAMES_FORMAT_LEVEL_0 3 /* each level (base/level.h) has the next one */
 #define NAMES_FORMAT_VERSION (NAMES_FORMAT_LEVEL_0 + LEVEL_MAX)
-#define NAMES_FORMAT_OLD 1 /* and all since: converted when opened */
+#define NAMES_FORMAT_FIRST 1 /* it and all since open: migrate/name_store.h */
 size_t names_format_encode(uint32_t version, uint16_t target,
                            unsigned char value[6]);
 int names_format_decode(const void *value, size_t len, uint32_t *version_out,

@@ -5,8 +5,8 @@
  * adds it to the state's totals. Expiry, eviction, a purge or an undelete
  * removes the record again.
  *
- * The trash is no directory, so a removal takes no further step between targets,
- * and old clients are protected too. Only `capstan undelete` shows it, by walking
+ * The trash is no directory, so a removal takes no further step between targets.
+ * Only `capstan undelete` shows it, by walking
  * the existing tree for notes. A restored directory has a new number, because a
  * kernel treats the old one as dead while a process is in it.
  *
@@ -75,7 +75,7 @@ static uint64_t less(uint64_t total, uint64_t part)
     return total > part ? total - part : 0;
 }
 
-/* Release 0.5 stores no uptime in its entries. Such a one is no older than the
+/* An entry that was stored without an uptime is no older than the
  * uptime, nor than the time of day says. */
 static uint64_t age_of(const struct names *names, uint64_t removed_ns,
                        uint64_t came_ns)

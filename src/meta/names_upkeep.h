@@ -97,8 +97,8 @@ int names_upkeep_each(struct names *names, uint64_t first, kv_each_fn *each,
 
 /*
  * A store is marked as *ungranted* while no mount can hold a grant of its target. The
- * mark counts only at the very next open, because release 0.6 grants without
- * removing it.
+ * mark counts only at the very next open, because a stored mark may have outlasted
+ * servers that gave grants.
  */
 
 /** Set or remove the mark, in the open transaction. */

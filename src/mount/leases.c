@@ -30,7 +30,6 @@
 #include <utlist.h>
 
 #define OPEN_NS (2 * NS_PER_SEC)
-#define UNSUPPORTED_NS (60 * NS_PER_SEC) /* until the cluster is asked again */
 #define END_NS NS_PER_SEC                /* for the last releases */
 #define VERSION_NS NS_PER_SEC /* a signal then ends the wait for a size */
 #define TURN_US 1000
@@ -80,9 +79,8 @@ static void name_open_files(struct leases *leases, uint64_t now)
     uint64_t *inos;
     size_t count;
 
-    if (leases->open_call != NULL &&
-        capstan_lease_call_test(&leases->open_call, NULL) == -ENOTSUP)
-        leases->open_ns = now + UNSUPPORTED_NS;
+    if (leases->open_call != NULL)
+        capstan_lease_call_test(&leases->open_call, NULL);
     if (now < leases->open_ns)
         return;
     leases->open_ns = now + OPEN_NS;

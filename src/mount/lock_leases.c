@@ -16,8 +16,7 @@
  * home no longer knows (readers' shared locks of flock(2) are taken again, and
  * lock_ops.c checks the file; otherwise all locks of the file are lost, and the open
  * files that held them fail with EIO); a home that does not answer a new lock
- * (ENOLCK); a cluster whose upgrade is not finished (locks hold within this mount
- * only).
+ * (ENOLCK).
  */
 #include "mount/lock_leases.h"
 
@@ -184,7 +183,7 @@ static int change_table(struct locked_file *file,
     lock_records_save(file->saved, &file->set);
     if (shrinks)
         wake_waiters(file);
-    return rc != 0 ? rc : shrinks && !file->set.is_local;
+    return rc != 0 ? rc : shrinks;
 }
 
 static void lose(struct locked_file *file, const char *why)
@@ -351,15 +350,6 @@ static void renewed(struct locked_file *file)
     tell_users(file, file->set.until_ns);
 }
 
-static void go_local(struct lock_leases *all, struct locked_file *file)
-{
-    if (!all->has_warned)
-        log_warn("locks hold within this mount only, until the cluster's "
-                 "upgrade is finished (`capstan upgrade finish`)");
-    all->has_warned = file->set.is_local = true;
-    file->set.until_ns = file->renew_ns = 0;
-}
-
 /* Handle the answer to a call that asked for a lock, or tested for one. */
 static void take_verdict(struct lock_leases *all, struct locked_file *file,
                          struct lock_request *request, int rc,
@@ -367,10 +357,7 @@ static void take_verdict(struct lock_leases *all, struct locked_file *file,
 {
     struct file_lock conflict = {theirs->first, theirs->last, theirs->flags};
 
-    if (rc == -ENOTSUP && file->set.table.count == 0) {
-        go_local(all, file);
-        rc = 0;
-    } else if (rc == 0 && request->verb == LOCK_SET) {
+    if (rc == 0 && request->verb == LOCK_SET) {
         renewed(file);
         file->renew_ns = file->sent_ns + RENEW_NS;
     }
@@ -479,12 +466,9 @@ static void ask(struct lock_leases *all, struct locked_file *file,
         finish(request, -EDEADLK);
     else if (held != NULL)
         refuse(file, request, &held->range, held->pid);
-    else if (is_test && file->set.is_local)
-        finish_test(request, NULL, 0);
     else if (is_test)
         start_call(all, file, CAPSTAN_LOCKS_TEST, request);
-    else if (file->set.is_local ||
-             lock_table_covers(&file->set.table, &request->lock))
+    else if (lock_table_covers(&file->set.table, &request->lock))
         apply(all, file, request);
     else
         start_call(all, file, CAPSTAN_LOCKS_TAKE, request);
@@ -538,7 +522,7 @@ static void end_closing(struct locked_file *file)
     for (size_t i = 0; i < file->set.table.count; i++) {
         struct file_lock *range = &file->set.table.locks[i].range;
 
-        if ((range->flags & FILE_LOCK_CLOSING) && !file->set.is_local)
+        if (range->flags & FILE_LOCK_CLOSING)
             file->renew_ns = now();
         range->flags &= ~(uint32_t)FILE_LOCK_CLOSING;
     }
@@ -638,7 +622,7 @@ static int take_set(void *ctx, const struct lock_set *set)
 
     if (file == NULL)
         return -ENOMEM;
-    file->renew_ns = set->is_local ? 0 : now();
+    file->renew_ns = now();
     file->closing_ns = now() + CLOSING_NS;
     return 0;
 }

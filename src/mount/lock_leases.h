@@ -82,7 +82,6 @@ struct lock_leases {
     struct locked_file *files;
     struct lock_records saved;
     struct slow_requests slow; /* locks that were granted late */
-    bool has_warned;           /* of a cluster that keeps no locks */
 };
 
 /** Take over the locks that the last daemon held. @return 0 or -ENOMEM. */

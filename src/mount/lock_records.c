@@ -62,7 +62,6 @@ void lock_records_save(struct lock_records *all, struct lock_set *set)
         record->serial = all->serial;
         record->count = count;
         record->until_ns = set->until_ns;
-        record->is_local = set->is_local;
         if (set->table.count > 0)
             fill(record, &set->table.locks[done]);
         record->ino = set->ino;
@@ -129,7 +128,6 @@ static int load_set(struct lock_records *all, struct lock_record **records,
         .ino = records[0]->ino,
         .table.locks = mem_calloc(count, sizeof(*set->table.locks)),
         .until_ns = records[0]->until_ns,
-        .is_local = records[0]->is_local,
         .records = mem_calloc(count, sizeof(*set->records))};
     if (set->table.locks == NULL || set->records == NULL)
         rc = -ENOMEM;

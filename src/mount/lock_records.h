@@ -17,7 +17,6 @@ struct lock_set {
     uint64_t ino;
     struct lock_table table;
     uint64_t until_ns; /* of the lease; 0: none is needed */
-    bool is_local;     /* the home keeps no locks */
     struct lock_record **records;
     size_t nrecords;
 };

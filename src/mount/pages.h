@@ -9,7 +9,7 @@
  * Units    seconds, nanoseconds.
  * Threads  pages_open() and pages_fill() any worker; create and destroy the main
  *          thread; the rest any.
- * Failure  without a version, as from servers of release 0.3, the pages go.
+ * Failure  without a version, the pages go.
  */
 #ifndef CAPSTAN_MOUNT_PAGES_H
 #define CAPSTAN_MOUNT_PAGES_H

@@ -113,7 +113,7 @@ struct lock_record {
     uint64_t owner, first, last;
     uint32_t flags;
     int32_t pid;
-    bool is_local, is_unchecked;
+    bool unused, is_unchecked;
 };
 
 /* Buffered writes that were answered. */

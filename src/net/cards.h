@@ -3,7 +3,6 @@
  * Spreads endpoints over a host's cards. A server listens on all of its own. Each
  * endpoint chooses one card, and calls servers at their addresses in that card's
  * network, so no transfer is split. Another card stands in where that one fails.
- * Older releases call the first address.
  *
  * Units    as base/nic.h.
  * Threads  the endpoint's owner.

@@ -8,15 +8,15 @@
  * `limit`. Fields are encoded in order without padding.
  *
  * Protocol 15 is frozen: a message never changes (tests/proto/test_frozen.sh). A
- * new one is added at the end of the table, with a feature (features.h).
+ * new one is added at the end of the table.
  */
 #ifndef CAPSTAN_PROTO_MSGS_H
 #define CAPSTAN_PROTO_MSGS_H
 
 /* Opcode, name, flags. ONCE: a retry is answered, not repeated. FREE: answered
  * by a target that waits for its other copies, too. PROMPT: answered at once,
- * and sent however many requests are under way. 73 and 74 are taken: they were
- * messages of an older version. */
+ * and sent however many requests are under way. 71, 73, 74, 184 and 232 are
+ * retired, and never used again. */
 #define PROTO_MSGS(X)                                                          \
     X(1, hello, 0)                                                             \
     X(2, ping, PROTO_FREE)                                                     \
@@ -60,7 +60,6 @@
     X(63, repair, PROTO_ONCE)                                                  \
     X(64, is_linked, 0)                                                        \
     X(70, scrub, 0)                                                            \
-    X(71, plan, 0)                                                             \
     X(72, obj_allocate, PROTO_ONCE)                                            \
     X(80, copy_ask, PROTO_FREE | PROTO_PROMPT)                                 \
     X(81, copy_tell, PROTO_FREE | PROTO_PROMPT)                                \
@@ -84,64 +83,62 @@
     X(101, record_put, PROTO_ONCE)                                             \
     X(102, over_quota, PROTO_ONCE)                                             \
     X(103, usage, 0)                                                           \
-    X(227, quota_inodes, PROTO_NEEDS(quotas))                                  \
-    X(228, quota_refuse, PROTO_ONCE | PROTO_NEEDS(quotas))                     \
-    X(110, release, PROTO_FREE | PROTO_NEEDS(release))                         \
-    X(111, raise_level, PROTO_NEEDS(level_1))                                  \
-    X(112, mkdir_wide, PROTO_ONCE | PROTO_NEEDS(level_1))                      \
-    X(113, file_locks, PROTO_NEEDS(mounts))                                    \
-    X(114, keep_open, PROTO_NEEDS(mounts))                                     \
-    X(115, use_columns, PROTO_NEEDS(columns))                                  \
-    X(116, readdir_names, PROTO_NEEDS(columns))                                \
-    X(117, lookup_leased, PROTO_NEEDS(entry_leases))                           \
-    X(118, entry_lock_for, PROTO_ONCE | PROTO_NEEDS(entry_leases))             \
-    X(120, goodbye, PROTO_FREE | PROTO_NEEDS(goodbye))                         \
-    X(145, obj_version, PROTO_NEEDS(versions))                                 \
-    X(165, gather_unchecked, PROTO_NEEDS(unchecked))                           \
-    X(170, verify, PROTO_NEEDS(verify))                                        \
-    X(171, list_columns, PROTO_NEEDS(verify))                                  \
-    X(205, loss_bound, PROTO_NEEDS(loss_bound))                                \
-    X(206, trash_evict_for, PROTO_NEEDS(evict_for))                            \
-    X(180, trash_state, PROTO_NEEDS(trash))                                    \
-    X(181, trash_list, PROTO_NEEDS(trash))                                     \
-    X(182, trash_stat, PROTO_NEEDS(trash))                                     \
-    X(183, trash_purge, PROTO_NEEDS(trash))                                    \
-    X(184, trash_evict, PROTO_NEEDS(trash))                                    \
-    X(185, undelete, PROTO_ONCE | PROTO_NEEDS(trash))                          \
-    X(186, undelete_dir, PROTO_ONCE | PROTO_NEEDS(trash))                      \
-    X(187, trash_settle, PROTO_ONCE | PROTO_NEEDS(trash))                      \
-    X(188, obj_usage, PROTO_NEEDS(trash)) \
-    X(190, ec_get, PROTO_NEEDS(ec))                                            \
-    X(191, ec_order, PROTO_ONCE | PROTO_NEEDS(ec))                             \
-    X(192, ec_list, PROTO_NEEDS(ec))                                           \
-    X(193, ec_look, PROTO_NEEDS(ec))                                           \
-    X(194, ec_claim, PROTO_ONCE | PROTO_NEEDS(ec))                             \
-    X(195, ec_step, PROTO_ONCE | PROTO_NEEDS(ec))                              \
-    X(207, rename_settle, PROTO_ONCE | PROTO_NEEDS(rename_settle))             \
-    X(200, obj_next_data, PROTO_NEEDS(next_data))                              \
-    X(232, load, PROTO_FREE | PROTO_NEEDS(load))                               \
-    X(244, load_timed, PROTO_FREE | PROTO_NEEDS(neighbours))                   \
-    X(210, obj_verify, PROTO_NEEDS(obj_verify))                                \
-    X(217, grant_read, PROTO_NEEDS(grants))                                    \
-    X(218, grant_confirm, PROTO_NEEDS(grants))                                 \
-    X(219, recall, PROTO_FREE | PROTO_NEEDS(grants))                           \
-    X(221, acl_set, PROTO_ONCE | PROTO_NEEDS(acls))                            \
-    X(222, create_acl, PROTO_ONCE | PROTO_NEEDS(acls))                         \
-    X(223, mkdir_acl, PROTO_ONCE | PROTO_NEEDS(acls))                          \
-    X(224, mkdir_wide_acl, PROTO_ONCE | PROTO_NEEDS(acls))                     \
-    X(225, make_acl, PROTO_ONCE | PROTO_NEEDS(acls))                           \
-    X(226, import_acl, PROTO_ONCE | PROTO_NEEDS(acls))                         \
-    X(230, lookup_open, PROTO_NEEDS(open_leases))                              \
-    X(231, getattr_open, PROTO_NEEDS(open_leases))                             \
-    X(220, read_leased, PROTO_NEEDS(read_leased)) \
-    X(243, obj_writes, PROTO_NEEDS(write_marks))                               \
-    X(247, dir_part, PROTO_NEEDS(level_4))                                     \
-    X(248, dir_split, PROTO_NEEDS(level_4))                                    \
-    X(249, part_put, PROTO_NEEDS(level_4))                                     \
-    X(250, requests, PROTO_FREE | PROTO_NEEDS(requests))                       \
-    X(251, log_level, PROTO_FREE | PROTO_NEEDS(requests))                      \
-    X(245, echo, PROTO_FREE | PROTO_NEEDS(health)) \
-    X(246, copy_beacon, PROTO_FREE | PROTO_PROMPT | PROTO_NEEDS(health))
+    X(227, quota_inodes, 0)                                                    \
+    X(228, quota_refuse, PROTO_ONCE)                                           \
+    X(110, release, PROTO_FREE)                                                \
+    X(111, raise_level, 0)                                                     \
+    X(112, mkdir_wide, PROTO_ONCE)                                             \
+    X(113, file_locks, 0)                                                      \
+    X(114, keep_open, 0)                                                       \
+    X(115, use_columns, 0)                                                     \
+    X(116, readdir_names, 0)                                                   \
+    X(117, lookup_leased, 0)                                                   \
+    X(118, entry_lock_for, PROTO_ONCE)                                         \
+    X(120, goodbye, PROTO_FREE)                                                \
+    X(145, obj_version, 0)                                                     \
+    X(165, gather_unchecked, 0)                                                \
+    X(170, verify, 0)                                                          \
+    X(171, list_columns, 0)                                                    \
+    X(205, loss_bound, 0)                                                      \
+    X(206, trash_evict_for, 0)                                                 \
+    X(180, trash_state, 0)                                                     \
+    X(181, trash_list, 0)                                                      \
+    X(182, trash_stat, 0)                                                      \
+    X(183, trash_purge, 0)                                                     \
+    X(185, undelete, PROTO_ONCE)                                               \
+    X(186, undelete_dir, PROTO_ONCE)                                           \
+    X(187, trash_settle, PROTO_ONCE)                                           \
+    X(188, obj_usage, 0)                                                       \
+    X(190, ec_get, 0)                                                          \
+    X(191, ec_order, PROTO_ONCE)                                               \
+    X(192, ec_list, 0)                                                         \
+    X(193, ec_look, 0)                                                         \
+    X(194, ec_claim, PROTO_ONCE)                                               \
+    X(195, ec_step, PROTO_ONCE)                                                \
+    X(207, rename_settle, PROTO_ONCE)                                          \
+    X(200, obj_next_data, 0)                                                   \
+    X(244, load_timed, PROTO_FREE)                                             \
+    X(210, obj_verify, 0)                                                      \
+    X(217, grant_read, 0)                                                      \
+    X(218, grant_confirm, 0)                                                   \
+    X(219, recall, PROTO_FREE)                                                 \
+    X(221, acl_set, PROTO_ONCE)                                                \
+    X(222, create_acl, PROTO_ONCE)                                             \
+    X(223, mkdir_acl, PROTO_ONCE)                                              \
+    X(224, mkdir_wide_acl, PROTO_ONCE)                                         \
+    X(225, make_acl, PROTO_ONCE)                                               \
+    X(226, import_acl, PROTO_ONCE)                                             \
+    X(230, lookup_open, 0)                                                     \
+    X(231, getattr_open, 0)                                                    \
+    X(220, read_leased, 0)                                                     \
+    X(243, obj_writes, 0)                                                      \
+    X(247, dir_part, 0)                                                        \
+    X(248, dir_split, 0)                                                       \
+    X(249, part_put, 0)                                                        \
+    X(250, requests, PROTO_FREE)                                               \
+    X(251, log_level, PROTO_FREE)                                              \
+    X(245, echo, PROTO_FREE)                                                   \
+    X(246, copy_beacon, PROTO_FREE | PROTO_PROMPT)
 
 /* Requests. */
 #define PROTO_REQ_hello(U8, U16, U32, U64, INODE, BYTES)                       \
@@ -446,22 +443,14 @@
  * how far that is. A check that has ended at most `age_ns` ago will do. */
 #define PROTO_REQ_verify(U8, U16, U32, U64, INODE, BYTES) U8(leaves) U64(age_ns)
 #define PROTO_REQ_obj_verify(U8, U16, U32, U64, INODE, BYTES) U64(ino)
-/* At a home: the used columns of its writable files behind inode `after`, if
- * their records have changed since one time, and they were made before another. */
+/* At a home: the used columns of its writable files behind inode `after`. */
 #define PROTO_REQ_list_columns(U8, U16, U32, U64, INODE, BYTES)                \
     U16(target) /* that has the columns; 0: any */                             \
-    U64(since_ns) U64(until_ns) /* 0: any */                                   \
+    U64(since_ns) U64(until_ns) /* ignored */                                  \
     U64(after)
 /* From a target that was promoted by force, to each home. */
 #define PROTO_REQ_loss_bound(U8, U16, U32, U64, INODE, BYTES)                  \
     U16(target) U64(promotion) /* a repeat of this number gets the same bound */
-/* As read. Sent by clients of 0.3 and 0.4; it has no effect. */
-#define PROTO_REQ_plan(U8, U16, U32, U64, INODE, BYTES)                        \
-    U64(ino)                                                                   \
-    U32(stripe_size)                                                           \
-    U16(columns)                                                               \
-    U16(column)                                                                \
-    BYTES(runs, PROTO_RUNS_MAX)
 /* Storage for a part of an object. */
 #define PROTO_REQ_obj_allocate(U8, U16, U32, U64, INODE, BYTES)                \
     U64(ino) U64(offset) U64(length) U8(keeps_size) /* else it may grow */
@@ -498,8 +487,7 @@
     U8(verb)    /* enum proto_copy_verb */                                     \
     U8(part)                                                                   \
     U8(is_durable)                                                             \
-    /* As in store/obj.h. Of a WRITE it is may_pack, and of a SYNC is_barrier; \
-       release 0.3 ignores these. */                                           \
+    /* As in store/obj.h; of a WRITE may_pack, and of a SYNC is_barrier. */    \
     U8(makes_file)                                                             \
     U64(ino)                                                                   \
     U64(offset)                                                                \
@@ -596,8 +584,8 @@
 #define PROTO_REQ_keep_open(U8, U16, U32, U64, INODE, BYTES)                   \
     BYTES(inos, PROTO_KEEP_OPEN_MAX * 8)
 /* Upgrades. */
-#define PROTO_REQ_load(U8, U16, U32, U64, INODE, BYTES) U8(by) /* proto_load_by */
-#define PROTO_REQ_load_timed PROTO_REQ_load
+#define PROTO_REQ_load_timed(U8, U16, U32, U64, INODE, BYTES)                  \
+    U8(by) /* enum proto_load_by */
 #define PROTO_REQ_requests(U8, U16, U32, U64, INODE, BYTES)                    \
     U8(state) /* enum capstan_request_state */
 #define PROTO_REQ_log_level(U8, U16, U32, U64, INODE, BYTES)                   \
@@ -619,12 +607,10 @@
 #define PROTO_REQ_trash_purge(U8, U16, U32, U64, INODE, BYTES)                 \
     U64(ino) U64(dir) U64(removed_ns)                                          \
     U8(as_owner) /* with the inode's pass, for a sticky directory */
-/* Between targets: drop the oldest files up to a time, of about so many bytes. */
-#define PROTO_REQ_trash_evict(U8, U16, U32, U64, INODE, BYTES)                 \
-    U64(until_ns) U64(bytes)
-/* The same, for files with a column on some targets. */
+/* Between targets: drop the oldest files up to a time, of about so many bytes, that
+ * have a column on some targets. */
 #define PROTO_REQ_trash_evict_for(U8, U16, U32, U64, INODE, BYTES)             \
-    PROTO_REQ_trash_evict(U8, U16, U32, U64, INODE, BYTES)                     \
+    U64(until_ns) U64(bytes)                                                   \
     BYTES(targets, 128) /* a bit for each target id, modulo 1024 */
 /* At the owner of the new name. */
 #define PROTO_REQ_undelete(U8, U16, U32, U64, INODE, BYTES)                    \
@@ -800,8 +786,6 @@
 #define PROTO_REP_loss_bound(U8, U16, U32, U64, INODE, BYTES)                  \
     U64(next_ino) /* files from this number on are newer than the promotion */ \
     U8(level) PROTO_REQ_trash_state(U8, U16, U32, U64, INODE, BYTES)
-#define PROTO_REP_plan(U8, U16, U32, U64, INODE, BYTES)                        \
-    U64(bytes) /* that will be read ahead */
 #define PROTO_REP_obj_allocate(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REP_copy_ask(U8, U16, U32, U64, INODE, BYTES)                    \
     U64(id) /* 0: this copy holds nothing yet */                               \
@@ -893,13 +877,11 @@
     U64(files) U64(bytes) U64(slice_bytes) U64(queued) U64(failed)             \
     U64(degraded) U64(lost) U64(leaving) U64(map_version)                      \
     BYTES(entries, PROTO_INLINE_MAX)
-#define PROTO_REP_load(U8, U16, U32, U64, INODE, BYTES)                        \
-    U8(is_own) BYTES(rows, PROTO_LOAD_MAX) /* doc/protocol.md */
 #define PROTO_REP_requests(U8, U16, U32, U64, INODE, BYTES)                    \
     BYTES(rows, PROTO_ENTRIES_MAX) /* proto/requests.h */
 #define PROTO_REP_log_level(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REP_load_timed(U8, U16, U32, U64, INODE, BYTES)                  \
-    U8(is_own) BYTES(rows, PROTO_LOAD_TIMED_MAX)
+    U8(is_own) BYTES(rows, PROTO_LOAD_MAX) /* doc/protocol.md */
 #define PROTO_REP_release(U8, U16, U32, U64, INODE, BYTES)                     \
     U32(release)  /* base/release.h */                                         \
     U8(level_max) /* that the server knows */                                  \
@@ -921,12 +903,10 @@
     INODE(inode) U64(size) U8(flags) /* as in an entry of trash_list */        \
     BYTES(xattrs, PROTO_TRASH_XATTRS_MAX) /* names_xattr_pack() */
 #define PROTO_REP_trash_purge(U8, U16, U32, U64, INODE, BYTES) U8(unused)
-#define PROTO_REP_trash_evict(U8, U16, U32, U64, INODE, BYTES)                 \
+#define PROTO_REP_trash_evict_for(U8, U16, U32, U64, INODE, BYTES)             \
     U64(next_ns) /* the time at which its next batch would end; 0: none */     \
     U64(bytes)   /* in its trash */                                            \
-    U8(is_pending) /* it is measuring or freeing files */
-#define PROTO_REP_trash_evict_for(U8, U16, U32, U64, INODE, BYTES)             \
-    PROTO_REP_trash_evict(U8, U16, U32, U64, INODE, BYTES)                     \
+    U8(is_pending) /* it is measuring or freeing files */                      \
     U64(disk_left) /* free bytes on the disk of the target that answers */
 #define PROTO_REP_undelete(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REP_undelete_dir PROTO_REP_mkdir

@@ -13,7 +13,7 @@
 #include "proto/proto.h"
 #include "proto/wire.h"
 
-/* In MKDIR's mode: the directory must not split. Older servers ignore the bit. */
+/* In MKDIR's mode: the directory must not split. */
 #define PROTO_MKDIR_NARROW (1u << 31)
 
 /* In RENAME's flags: 1 + the depth of the old name's part; 0: it is final. */

@@ -50,8 +50,7 @@
 #define PROTO_PADDING 16384u /* more than a jumbo frame holds */
 #define PROTO_HOST_MAX 64u /* bytes of a client's host name */
 #define PROTO_LOAD_ROWS 512u /* rows of a table in LOAD */
-#define PROTO_LOAD_MAX (PROTO_LOAD_ROWS * (49u + PROTO_HOST_MAX))
-#define PROTO_LOAD_TIMED_MAX (PROTO_LOAD_MAX + PROTO_LOAD_ROWS * 12u)
+#define PROTO_LOAD_MAX (PROTO_LOAD_ROWS * (61u + PROTO_HOST_MAX))
 #define PROTO_JOB_UPKEEP UINT32_MAX /* CAPSTAN_JOB_UPKEEP */
 #define PROTO_LOAD_OP_BYTES 65536u /* a request weighs as much as these bytes */
 #define PROTO_CRED_MAX (9u + 4u * CRED_GROUPS_MAX)
@@ -151,7 +150,6 @@ enum proto_work { PROTO_WORK_NONE, PROTO_WORK_AHEAD, PROTO_WORK_AWAITED };
 #define PROTO_TIER_ENTRY_SIZE 34u
 
 #define PROTO_EC_LEASE_NS 30000000000ull
-#define PROTO_EC_IDLE_NS 3600000000000ull /* until a fetched file is recoded */
 
 /* What EC_ORDER asks for: of a file, or of a slice. */
 enum proto_ec_order {
@@ -169,7 +167,7 @@ enum proto_ec_step {
     PROTO_EC_RELEASED,
     PROTO_EC_DECODED, /* this one and the next three end the claim */
     PROTO_EC_DONE,
-    PROTO_EC_LATER, /* old clients still read the file; or text: it waits */
+    PROTO_EC_LATER, /* text: what the job waits for */
     PROTO_EC_FAIL,  /* text */
 };
 

@@ -55,8 +55,7 @@ static void say_goodbye(struct rpc_link *link)
                                   .floor = link->next_number,
                                   .target = link->address};
 
-    if (link->state == LINK_READY && !link_is_cut(link) &&
-        (link->features >> PROTO_FEATURE_goodbye & 1) != 0)
+    if (link->state == LINK_READY && !link_is_cut(link))
         message_notice(link->rpc, &header, link->peer);
 }
 

@@ -110,7 +110,6 @@ struct rpc_link {
     uint64_t address;       /* as in struct proto_header */
     uint64_t client;        /* who we are on this link */
     uint64_t term;          /* of who served the target last */
-    uint64_t features;      /* of the server, as of the last JOIN */
     unsigned nmoves;        /* to another copy since we last joined one */
     enum link_state state;
     struct rpc_link **list; /* rpc->busy, rpc->idle or NULL */
@@ -298,9 +297,8 @@ struct rpc {
     bool is_redirecting;
     bool is_doubted;              /* a caller claims to know of a later term */
     bool is_trusted;              /* by some server */
-    bool demands_proof;             /* of servers, since we know of level 3 */
-    char server_key[AUTH_KEY_SIZE]; /* and so their key */
-    bool is_level_3;                /* our own target is: callers get the key */
+    bool demands_proof;           /* of servers, since we know their key */
+    char server_key[AUTH_KEY_SIZE]; /* that key */
     struct auth_signer signer;      /* a server's */
     const struct cluster_target *own; /* where it listens, whatever later maps say */
     struct auth_checker *checker; /* of credentials, or NULL */
@@ -378,12 +376,6 @@ void link_init(struct rpc *rpc, struct rpc_link *link,
 /** @param address  a target, and above its 16 bits a copy's place.
  *  @return its link, or NULL. */
 struct rpc_link *link_find(const struct rpc *rpc, uint64_t address);
-
-static inline bool link_has_feature(const struct rpc_link *link,
-                                    unsigned feature)
-{
-    return (link->features >> feature & 1) != 0;
-}
 
 /* link.c */
 void link_receive(struct rpc *rpc, const struct proto_header *header, int rc,

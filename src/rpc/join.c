@@ -1,27 +1,25 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * JOIN checks that both sides list the same targets, and authenticates the
- * caller.
+ * JOIN checks that both sides are new enough and list the same targets, and
+ * authenticates the caller.
  *
  * The happy path: the caller proves that it knows the cluster's secret, and the
  * server proves the same; or it sends a credential of its user, which is
  * checked while the reactor goes on. The session then acts for that user alone,
  * unless the user may act for others.
  *
- * A caller that knows the servers' key, from its map or from a server at level 3,
- * adds a challenge (challenge.c), and accepts only an answer that covers it: by
- * the secret, or else signed with that key. Its proof then has another kind of
- * record, and it never sends the one that older servers take.
+ * A caller that knows the servers' key, from its map or from a server, adds a
+ * challenge (challenge.c), and accepts only an answer that covers it: by the
+ * secret, or else signed with that key. Its proof then has another kind of record.
  *
- * Possible failure modes are: another list of targets, a wrong secret, an
- * invalid or missing credential (all refused with a text); a silent credential
- * service ("busy"); a client that returns as another user (refused, because
+ * Possible failure modes are: a release before the floor, another list of
+ * targets, a wrong secret, an invalid or missing credential (all refused with a
+ * text); a silent credential service ("busy"); a client that returns as another user (refused, because
  * replies are kept for it).
  */
 #include "rpc/internal.h"
 
 #include "base/err.h"
-#include "base/level.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/release.h"
@@ -55,7 +53,7 @@ enum more_kind {
     MORE_CHALLENGE_PROOF = 47, /* as MORE_PROOF, of a bond with a challenge */
     MORE_CHALLENGE_CREDENTIAL = 48, /* as MORE_CREDENTIAL, likewise */
     MORE_SIGNATURE = 49,            /* the answer to that credential */
-    MORE_KEY = 50,     /* an answer: the servers' key, from level 3 on */
+    MORE_KEY = 50,                  /* an answer: the servers' key */
     MORE_RESTART = 56, /* u64: 1, the caller is a mount's new daemon */
     MORE_PLEA =
         57, /* padding: the caller does not reach the primary (paths.c) */
@@ -154,7 +152,6 @@ static void program_take(const struct proto_bytes *more,
 
     session->features = number_find(more, MORE_FEATURES);
     session->holder = number_find(more, MORE_HOLDER);
-    session->release = RELEASE_UNTOLD;
     if (more_find(more, MORE_PROGRAM, 0, &record) && record.len >= 5) {
         in = (struct wire_in){record.data, record.data + record.len};
         wire_get_u32(&in, &session->release);
@@ -165,6 +162,11 @@ static void program_take(const struct proto_bytes *more,
     }
     session->host[len] = '\0';
     session->is_server = is_server != 0;
+}
+
+static bool is_below_floor(const struct proto_bytes *more)
+{
+    return (PROTO_FEATURES_FLOOR & ~number_find(more, MORE_FEATURES)) != 0;
 }
 
 static const struct auth_driver *driver_of(const struct rpc *rpc)
@@ -183,13 +185,6 @@ static void learn_key(struct rpc *rpc, const void *key)
         return;
     memcpy(rpc->server_key, key, AUTH_KEY_SIZE - 1);
     rpc->demands_proof = rpc->config.net->distrusts_ports = true;
-}
-
-void rpc_know_level(struct rpc *rpc, unsigned level)
-{
-    rpc->is_level_3 = level >= LEVEL_3;
-    if (rpc->is_level_3)
-        learn_key(rpc, rpc->signer.key);
 }
 
 void join_follow(struct rpc *rpc)
@@ -306,7 +301,7 @@ int join_prove(struct rpc_link *link, uint8_t *room,
     }
     number_put(&out, MORE_TERM, link->term);
     number_put(&out, MORE_FEATURES,
-               PROTO_FEATURES_ALL | (rpc->is_mount ? PROTO_IS_MOUNT : 0) |
+               PROTO_FEATURES_FLOOR | (rpc->is_mount ? PROTO_IS_MOUNT : 0) |
                    (rpc->knows_own_changes ? PROTO_OWN_CHANGES : 0));
     number_put(&out, MORE_HOLDER, rpc->holder);
     number_put(&out, MORE_RESTART, rpc->tells_restart);
@@ -356,6 +351,8 @@ int join_accepted(struct rpc_link *link, const struct proto_bytes *more)
 
     if (!is_server_proven(link, more))
         return -EACCES;
+    if (is_below_floor(more))
+        return -ERR_VERSION;
     if (!rpc->demands_proof &&
         more_find(more, MORE_KEY, AUTH_KEY_SIZE - 1, &record))
         learn_key(rpc, record.data);
@@ -368,7 +365,6 @@ int join_accepted(struct rpc_link *link, const struct proto_bytes *more)
         return -ERR_ELSEWHERE;
     link->term = term;
     rpc->tells_restart = false;
-    link->features = number_find(more, MORE_FEATURES);
     return 0;
 }
 
@@ -385,8 +381,10 @@ int join_init(struct rpc *rpc)
 {
     const struct rpc_config *config = &rpc->config;
 
-    if (config->serve != NULL && config->secret != NULL)
+    if (config->serve != NULL && config->secret != NULL) {
         auth_signer_init(&rpc->signer, config->secret);
+        learn_key(rpc, rpc->signer.key);
+    }
     rpc->own = cluster_copy(config->cluster, config->target, config->copy);
     join_follow(rpc);
     if (rpc->config.serve == NULL ||
@@ -464,8 +462,7 @@ static void proof_put(const struct rpc *rpc, const struct rpc_session *session,
         auth_prove(rpc->config.secret, &bond, AUTH_SERVER, proof);
         more_put(out, MORE_PROOF, proof, AUTH_PROOF_SIZE);
     }
-    if (rpc->is_level_3)
-        more_put(out, MORE_KEY, rpc->signer.key, AUTH_KEY_SIZE - 1);
+    more_put(out, MORE_KEY, rpc->signer.key, AUTH_KEY_SIZE - 1);
 }
 
 /* True for a plea to a secondary, which counts once its caller is known. */
@@ -499,7 +496,7 @@ static void welcome(struct rpc *rpc, const struct proto_header *to,
     more_put(&out, MORE_TRUST, &is_trusted, 1);
     number_put(&out, MORE_TERM, rpc->config.term);
     number_put(&out, MORE_MAP, rpc->config.cluster->version);
-    number_put(&out, MORE_FEATURES, PROTO_FEATURES_ALL);
+    number_put(&out, MORE_FEATURES, PROTO_FEATURES_FLOOR);
     if (!rpc->config.is_backup)
         number_put(&out, MORE_INCARNATION, 1 + rpc->config.incarnation);
     if (session->forgotten_ns != 0)
@@ -573,9 +570,6 @@ static void become(struct rpc *rpc, const struct proto_header *to,
         caller->len = proto_cred_encode(&caller->cred, caller->bytes);
     }
     welcome(rpc, to, session, more);
-    /* A copy that does not serve has no level, but its primary has. */
-    if (session->is_server && is_trusted && challenge_of(more) != NULL)
-        learn_key(rpc, rpc->signer.key);
 }
 
 /*
@@ -676,7 +670,7 @@ static bool is_from_before_restore(const struct rpc *rpc,
 /*
  * Serve JOIN: check the caller's list of targets, then authenticate it. With
  * another list it would miss some names, and create some that no other client
- * finds. Callers from before a restore are refused too.
+ * finds. Callers before the floor, or from before a restore, are refused too.
  */
 void join_serve(struct rpc *rpc, const struct proto_header *to,
                 struct rpc_session *session, const uint8_t *body)
@@ -695,7 +689,11 @@ void join_serve(struct rpc *rpc, const struct proto_header *to,
     theirs.cluster = req.join.cluster;
     theirs.generation = req.join.generation;
     if (members_is_same(ours, &theirs)) {
-        if (is_from_before_restore(rpc, &req.join.more))
+        if (is_below_floor(&req.join.more))
+            refuse(rpc, to, session, -ERR_CLUSTER,
+                   "this program's Capstan is older than " RELEASE_FLOOR_TEXT
+                   ": upgrade Capstan on its host, and start it again");
+        else if (is_from_before_restore(rpc, &req.join.more))
             refuse(rpc, to, session, -ESTALE,
                    "the cluster was restored from a backup: start this program "
                    "or mount again");

@@ -181,8 +181,13 @@ static void post(struct rpc_link *link, const struct rpc_call *call,
         return;
     }
     bundle_send(&link->bundle, message, link->peer,
-                has_more && rpc->config.serve == NULL &&
-                    link_has_feature(link, PROTO_FEATURE_bundles));
+                has_more && rpc->config.serve == NULL);
+}
+
+/* A request's header has its user and job in place of an epoch. */
+static uint64_t caller_of(const struct rpc_call *call)
+{
+    return (uint64_t)call->job << 32 | call->user;
 }
 
 /* @return 0, -EAGAIN (no message free: later), or why it can never be sent. */
@@ -224,16 +229,13 @@ static int send_call(struct rpc_link *link, struct rpc_call *call,
     header.opcode = call->opcode;
     header.flags = npasses * PROTO_FLAG_PASS;
     call->is_resent |= call->tries > call->nbusy;
-    if (call->is_resent && link_has_feature(link, PROTO_FEATURE_resends))
+    if (call->is_resent)
         header.flags |= PROTO_FLAG_RESENT;
-    if (call->is_write_back && link_has_feature(link, PROTO_FEATURE_write_back))
+    if (call->is_write_back)
         header.flags |= PROTO_FLAG_WRITE_BACK;
-    call->is_synced &= link_has_feature(link, PROTO_FEATURE_write_sync);
     if (call->is_synced)
         header.flags |= PROTO_FLAG_SYNC;
-    header.epoch = call->user;
-    if (link_has_feature(link, PROTO_FEATURE_load))
-        header.epoch |= (uint64_t)call->job << 32;
+    header.epoch = caller_of(call);
     header.request = call->number;
     header.session = link->session;
     header.floor = link_floor(link);
@@ -281,7 +283,7 @@ static void remind(struct rpc_link *link, const struct rpc_call *call)
 {
     static const union proto_req ping;
     struct proto_header header = {.opcode = PROTO_OP_ping,
-                                  .epoch = call->user,
+                                  .epoch = caller_of(call),
                                   .request = call->number,
                                   .session = link->session,
                                   .floor = link_floor(link),
@@ -293,8 +295,6 @@ static void remind(struct rpc_link *link, const struct rpc_call *call)
     if (link->state != LINK_READY || !call->is_sent ||
         (proto_op_flags(call->opcode) & PROTO_ONCE) != 0)
         return;
-    if (link_has_feature(link, PROTO_FEATURE_load))
-        header.epoch |= (uint64_t)call->job << 32;
     message = message_get(link->rpc, false);
     if (message == NULL)
         return;
@@ -643,14 +643,6 @@ static void put_off(struct rpc_link *link, struct rpc_call *call)
     call->resend_ns = rpc_later(link->rpc, wait_ns);
 }
 
-/* A server takes a message that it does not know for a malformed one. */
-static bool is_too_new(const struct rpc_link *link, const struct rpc_call *call)
-{
-    unsigned feature = proto_op_flags(call->opcode) >> PROTO_NEEDS_SHIFT;
-
-    return feature != 0 && !link_has_feature(link, feature);
-}
-
 static void call_answered(struct rpc_link *link,
                           const struct proto_header *header,
                           const uint8_t *body)
@@ -686,12 +678,7 @@ static void call_answered(struct rpc_link *link,
         link->advanced_ns = clock_now(link->rpc->config.clock);
     call->epoch = header->epoch;
     call->text[0] = '\0';
-    if (rc == -ERR_PROTOCOL && is_too_new(link, call)) {
-        rc = -ENOTSUP;
-        snprintf(call->text, sizeof(call->text),
-                 "server %s runs an older release of Capstan",
-                 link->target->server->name);
-    } else if (rc != 0)
+    if (rc != 0)
         take_text(call, body, header->body);
     else
         rc = proto_rep_decode(call->opcode, body, header->body, &rep);

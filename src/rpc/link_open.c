@@ -9,8 +9,8 @@
  * Possible failure modes are: no answer (HELLO again, each time later; after
  * RPC_HELLO_TRIES over a new connection); no such host, nothing that listens,
  * or a silent host (the same, but a program that has just started is told soon:
- * it hardly meets a server that restarts); another protocol version, another
- * cluster, another list of targets, or a caller that the server does not let in
+ * it hardly meets a server that restarts); another protocol version, a release
+ * before the floor, another cluster, another list of targets, or a caller that the server does not let in
  * (every call of the link fails with a text that names both); a server that does
  * not prove itself (the same, after other copies have been tried for a while).
  */
@@ -18,7 +18,9 @@
 
 #include "base/err.h"
 #include "base/fd.h"
+#include "base/format.h"
 #include "base/log.h"
+#include "base/release.h"
 
 #include <assert.h>
 #include <inttypes.h>
@@ -28,6 +30,9 @@
 #include <utlist.h>
 
 #define QUICK_MOVES 14u /* between copies; they take about 7 s */
+#define IS_TOO_OLD                                                             \
+    "runs a Capstan older than " RELEASE_FLOOR_TEXT ": upgrade the servers "   \
+    "to " RELEASE_FLOOR_TEXT " first, or stop them all and upgrade them"
 
 void link_drop_peer(struct rpc_link *link)
 {
@@ -403,27 +408,15 @@ void link_connect(struct rpc_link *link)
     link_enlist(link, &rpc->busy);
 }
 
-/* Fail every call of the link, because the server has refused the session. */
-static void refused(struct rpc_link *link, int rc,
-                    const struct proto_header *header, const uint8_t *said)
+/* Fail every call of the link, because no session with this server is possible. */
+static void give_up_server(struct rpc_link *link, int rc, const char *cause)
 {
     const struct cluster_target *target = link->target;
-    char text[PROTO_TEXT_MAX];
-    int len =
-        snprintf(text, sizeof(text), "server %s (%s:%s) ", target->server->name,
-                 target->server->node, target->service);
-    size_t used = len < (int)sizeof(text) ? (size_t)len : sizeof(text) - 1;
+    char text[PROTO_TEXT_MAX] = "";
 
-    if (rc == -ERR_VERSION)
-        snprintf(text + used, sizeof(text) - used,
-                 "speaks protocol version %u, this client %u", header->version,
-                 PROTO_VERSION);
-    else if (header->body > 0)
-        snprintf(text + used, sizeof(text) - used, "refused: %.*s",
-                 (int)header->body, (const char *)said);
-    else
-        snprintf(text + used, sizeof(text) - used, "refused the session: %s",
-                 err_text(rc));
+    format_append(text, sizeof(text), "server %s (%s:%s) %s",
+                  target->server->name, target->server->node, target->service,
+                  cause);
     /* A client's caller is told; a server has only its log. */
     if (link->rpc->config.serve != NULL && !link->is_refusal_told)
         log_warn("target %u cannot work with its neighbours: %s",
@@ -433,6 +426,23 @@ static void refused(struct rpc_link *link, int rc,
     link->nfull = 0;
     link->state = LINK_IDLE;
     link_fail(link, rc, text);
+}
+
+static void refused(struct rpc_link *link, int rc,
+                    const struct proto_header *header, const uint8_t *said)
+{
+    char cause[PROTO_TEXT_MAX];
+
+    if (rc == -ERR_VERSION)
+        snprintf(cause, sizeof(cause),
+                 "speaks protocol version %u, this client %u", header->version,
+                 PROTO_VERSION);
+    else if (header->body > 0)
+        snprintf(cause, sizeof(cause), "refused: %.*s", (int)header->body,
+                 (const char *)said);
+    else
+        snprintf(cause, sizeof(cause), "refused the session: %s", err_text(rc));
+    give_up_server(link, rc, cause);
 }
 
 /*
@@ -464,8 +474,7 @@ static void distrust(struct rpc_link *link, const char *cause)
 
 /*
  * True if a new client should give up on a server that stays full. A client
- * that has joined it before waits until its deadline. Older servers answer
- * "busy" without a text.
+ * that has joined it before waits until its deadline.
  */
 static bool is_turned_away(struct rpc_link *link,
                            const struct proto_header *header)
@@ -511,8 +520,8 @@ static int take_answer(struct rpc_link *link, const struct proto_header *header,
     else if (rc == -ERR_CLUSTER && may_have_moved(link, header, body))
         map_doubt(link->rpc);
     else if (rc == -EACCES && join_is_unknown(link, body, header->body))
-        distrust(link, "gives no proof: it runs a release before 0.6, or "
-                       "another process has its port");
+        distrust(link, "gives no proof: another process has its port, or "
+                       "it " IS_TOO_OLD);
     else if (rc != 0 && err_action(rc) == ERR_GIVE_UP)
         refused(link, rc, header, body);
     else if (rc == -ERR_BUSY && is_turned_away(link, header))
@@ -556,6 +565,10 @@ void link_join_answered(struct rpc_link *link,
     why = join_accepted(link, &rep.join.more);
     if (why == -ERR_ELSEWHERE) {
         link_move(link);
+        return;
+    }
+    if (why == -ERR_VERSION) {
+        give_up_server(link, why, IS_TOO_OLD);
         return;
     }
     if (why != 0) {

@@ -141,13 +141,12 @@ const struct cluster_target *rpc_reached(const struct rpc *rpc, uint16_t target)
                : NULL;
 }
 
-bool rpc_has_feature(const struct rpc *rpc, uint16_t target, unsigned place,
-                     enum proto_feature feature)
+bool rpc_has_joined(const struct rpc *rpc, uint16_t target, unsigned place)
 {
     const struct rpc_link *link =
         link_find(rpc, target | (uint64_t)place << 16);
 
-    return link != NULL && link_has_feature(link, feature);
+    return link != NULL && link->has_joined;
 }
 
 static bool is_unreached(const struct rpc_link *link, uint64_t now)

@@ -172,24 +172,22 @@ static void put_row(const struct rpc_request *request, unsigned by, unsigned i,
     wire_put_u64(out, row->bytes_written);
     wire_put_u8(out, (uint8_t)strlen(host));
     wire_put_bytes(out, host, strlen(host));
-    if (request->opcode == PROTO_OP_load_timed) {
-        wire_put_u64(out, row->took_ns);
-        wire_put_u32(out, row->ntimed);
-    }
+    wire_put_u64(out, row->took_ns);
+    wire_put_u32(out, row->ntimed);
 }
 
 void load_serve(struct rpc *rpc, struct rpc_request *request)
 {
     const struct rpc_identity *caller = request->caller;
-    unsigned by = request->body.load.by;
-    uint8_t page[PROTO_LOAD_TIMED_MAX];
+    unsigned by = request->body.load_timed.by;
+    uint8_t page[PROTO_LOAD_MAX];
     struct wire_out out = {page, page + sizeof(page)};
-    union proto_rep rep = {.load.is_own = caller != NULL};
+    union proto_rep rep = {.load_timed.is_own = caller != NULL};
 
     for (unsigned i = 0; by < PROTO_LOAD_KINDS && i < PROTO_LOAD_ROWS; i++)
         if (rpc->load->rows[by][i].score != 0 &&
             (caller == NULL || rpc->load->rows[by][i].user == caller->cred.uid))
             put_row(request, by, i, &out);
-    rep.load.rows = (struct proto_bytes){page, (uint32_t)(out.at - page)};
+    rep.load_timed.rows = (struct proto_bytes){page, (uint32_t)(out.at - page)};
     rpc_reply(request, by < PROTO_LOAD_KINDS ? 0 : -EINVAL, &rep, NULL);
 }

@@ -38,32 +38,6 @@
  * The server.
  */
 
-/* Copy the map's text with "https://" of etcd's members blanked out, since
- * clients of 0.3 and 0.4 would refuse it. @return NULL if there is none. */
-static char *copy_without_https(const struct cluster *cluster)
-{
-    char *text = NULL;
-
-    for (unsigned i = 0; cluster->text != NULL && i < cluster->etcd_count;
-         i++) {
-        const char *member = cluster->etcd[i];
-        char *at;
-
-        if (strncmp(member, "https://", 8) != 0)
-            continue;
-        text = text != NULL ? text : mem_strdup(cluster->text);
-        at = text != NULL ? strstr(text, member) : NULL;
-        if (at == NULL)
-            continue;
-        if (at[-1] == '\'' || at[-1] == '"') {
-            at--;
-            at[8] = *at;
-        }
-        memset(at, ' ', 8);
-    }
-    return text;
-}
-
 void map_serve(struct rpc *rpc, struct rpc_request *request)
 {
     const struct cluster *cluster = rpc->config.cluster;
@@ -72,19 +46,14 @@ void map_serve(struct rpc *rpc, struct rpc_request *request)
     size_t offset =
         req->version == cluster->version && req->offset < len ? req->offset : 0;
     size_t page = len - offset;
-    char *older = (request->features >> PROTO_FEATURE_level_2 & 1) == 0
-                      ? copy_without_https(cluster)
-                      : NULL;
-    const char *text = older != NULL ? older : cluster->text;
     union proto_rep rep = {
         .map = {.version = cluster->version, .offset = offset, .length = len}};
 
     if (page > PROTO_MAP_PAGE_MAX)
         page = PROTO_MAP_PAGE_MAX;
-    rep.map.text =
-        (struct proto_bytes){(const uint8_t *)text + offset, (uint32_t)page};
+    rep.map.text = (struct proto_bytes){(const uint8_t *)cluster->text + offset,
+                                        (uint32_t)page};
     rpc_reply(request, 0, &rep, NULL);
-    free(older);
 }
 
 /*

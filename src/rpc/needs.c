@@ -221,9 +221,6 @@ static enum needs_kind fill(unsigned opcode, const union proto_req *req,
     case PROTO_OP_read_leased:
         add(list, req->read.ino, PASS_READ);
         break;
-    case PROTO_OP_plan:
-        add(list, req->plan.ino, PASS_READ);
-        break;
     case PROTO_OP_write:
         add(list, req->write.ino, req->write.turn ? PASS_OWNS : PASS_WRITE)
             ->turn = req->write.turn;

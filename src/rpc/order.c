@@ -11,7 +11,7 @@
  * - One long write or sync would keep the window from moving. So a call that may be
  *   repeated avoids the slots of those that take effect once, and leaves as soon as
  *   no earlier call has its slot. Each slot still sees rising numbers, by which the
- *   server tells old duplicates. This needs the feature `neighbours`.
+ *   server tells old duplicates.
  */
 #include "rpc/internal.h"
 
@@ -44,8 +44,7 @@ static bool is_change(const struct rpc_call *call)
 
 static bool lets_pass(const struct rpc_link *link)
 {
-    return link->nwrites + link->nsyncs > 0 &&
-           link_has_feature(link, PROTO_FEATURE_neighbours);
+    return link->nwrites + link->nsyncs > 0;
 }
 
 /* Return how many numbers lie before the next whose slot no change needs. */

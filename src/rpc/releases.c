@@ -18,9 +18,6 @@
 #include "base/release.h"
 #include "proto/wire.h"
 
-#include <netdb.h>
-#include <netinet/in.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -29,60 +26,14 @@ struct client {
     char host[PROTO_HOST_MAX + 1];
 };
 
-/*
- * Extract host and port from an endpoint's name, which mostly begins with an
- * Internet address. @return false if it does not.
- */
-static bool split_name(const struct rpc_session *session, char *host,
-                       char service[NI_MAXSERV])
-{
-    struct sockaddr_storage address = {0};
-    socklen_t len;
-
-    memcpy(&address, session->name,
-           session->name_len < sizeof(address) ? session->name_len
-                                               : sizeof(address));
-    len = address.ss_family == AF_INET    ? sizeof(struct sockaddr_in)
-          : address.ss_family == AF_INET6 ? sizeof(struct sockaddr_in6)
-                                          : 0;
-    return len != 0 && len <= session->name_len &&
-           getnameinfo((struct sockaddr *)&address, len, host,
-                       PROTO_HOST_MAX + 1, service, NI_MAXSERV,
-                       NI_NUMERICHOST | NI_NUMERICSERV) == 0;
-}
-
-static bool is_service(const struct cluster *cluster, const char *service)
-{
-    const struct cluster_target *copy;
-
-    for (unsigned i = 0; i < cluster->ntargets; i++)
-        for (copy = cluster->targets[i]; copy != NULL; copy = copy->next)
-            if (strcmp(copy->service, service) == 0)
-                return true;
-    return false;
-}
-
-/*
- * Get the release and host of a session's client. Release 0.3 sends neither its
- * host nor whether it is a server, so its endpoint's address and port decide.
- * @return false if it is no client.
- */
-static bool describe(const struct rpc *rpc, const struct rpc_session *session,
+/* Get the release and host of a session's client. @return false if it is none. */
+static bool describe(const struct rpc_session *session,
                      struct client *client_out)
 {
-    char service[NI_MAXSERV];
-
-    if (!session->is_joined || session->is_lost || session->has_ended ||
-        session->is_server)
-        return false;
     client_out->release = session->release;
     memcpy(client_out->host, session->host, sizeof(client_out->host));
-    if (session->host[0] != '\0')
-        return true;
-    if (split_name(session, client_out->host, service))
-        return !is_service(rpc->config.cluster, service);
-    snprintf(client_out->host, sizeof(client_out->host), "unknown");
-    return true;
+    return session->is_joined && !session->is_lost && !session->has_ended &&
+           !session->is_server;
 }
 
 static int compare(const void *left, const void *right)
@@ -117,7 +68,7 @@ static int list_clients(const struct rpc *rpc, const struct rpc_session *caller,
     if (clients == NULL)
         return -ERR_BUSY;
     for (; session != NULL; session = session->by_client.next)
-        count += session != caller && describe(rpc, session, &clients[count]);
+        count += session != caller && describe(session, &clients[count]);
     qsort(clients, count, sizeof(*clients), compare);
     for (first = 0; first < count && !*is_cut_out; first = next) {
         next = first + 1;

@@ -269,9 +269,6 @@ int rpc_reach_copies(struct rpc *rpc, uint16_t target);
  *  way to places that are gone go to the new ones. @param next  borrowed. */
 void rpc_follow(struct rpc *rpc, const struct cluster *next);
 
-/** Tell a server the cluster's level. From 3 on it demands proofs of servers. */
-void rpc_know_level(struct rpc *rpc, unsigned level);
-
 /** Ask servers for their map, as when a target is not found. */
 void rpc_ask_map(struct rpc *rpc);
 
@@ -286,10 +283,8 @@ bool rpc_awaits_map(const struct rpc *rpc);
 const struct cluster_target *rpc_reached(const struct rpc *rpc,
                                          uint16_t target);
 
-/** Did the server that calls reached last tell this feature? False before the
- *  first answer. @param place  as in struct rpc_call. */
-bool rpc_has_feature(const struct rpc *rpc, uint16_t target, unsigned place,
-                     enum proto_feature feature);
+/** Has a server ever accepted our JOIN? @param place  as in struct rpc_call. */
+bool rpc_has_joined(const struct rpc *rpc, uint16_t target, unsigned place);
 
 /** How long a request to a target may be for what it carries to cost less than
  *  by RMA (net_eager_max()); 0 also when there is no connection yet. */

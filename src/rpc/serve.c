@@ -193,8 +193,7 @@ static void send_kept(struct rpc *rpc, struct rpc_session *session,
 
 /* True if the network has duplicated a read that was answered. Its client
  * expects no second transfer, and has checked the bytes of the first. */
-static bool is_duplicate(const struct rpc_session *session,
-                         const struct rpc_slot *slot,
+static bool is_duplicate(const struct rpc_slot *slot,
                          const struct proto_header *header)
 {
     return slot->number == header->request && slot->is_answered &&
@@ -203,17 +202,13 @@ static bool is_duplicate(const struct rpc_session *session,
             header->opcode == PROTO_OP_lookup_open ||
             header->opcode == PROTO_OP_gather ||
             header->opcode == PROTO_OP_gather_unchecked) &&
-           (session->features >> PROTO_FEATURE_resends & 1) &&
            !(header->flags & PROTO_FLAG_RESENT);
 }
 
 /* Return how far beyond the floor a request's number may be: order.c. */
-static unsigned reach_of(const struct rpc_session *session, unsigned opcode)
+static unsigned reach_of(unsigned opcode)
 {
-    return (session->features >> PROTO_FEATURE_neighbours & 1) &&
-                   (proto_op_flags(opcode) & PROTO_ONCE) == 0
-               ? RPC_PASS_MAX
-               : RPC_WINDOW;
+    return proto_op_flags(opcode) & PROTO_ONCE ? RPC_WINDOW : RPC_PASS_MAX;
 }
 
 /* Is it new? Otherwise it has been dealt with here. */
@@ -229,14 +224,14 @@ static bool is_fresh(struct rpc *rpc, struct rpc_session *session,
         return false;
     }
     if (nth < RPC_WINDOW &&
-        header->request >= session->floor + reach_of(session, header->opcode)) {
+        header->request >= session->floor + reach_of(header->opcode)) {
         rpc_count(rpc, COUNTER_malformed);
         return false;
     }
     if (slot->number == header->request)
         rpc_count(rpc, COUNTER_repeats);
     if (slot->state == SLOT_EMPTY) /* a read, say, is done again */
-        return !is_duplicate(session, slot, header);
+        return !is_duplicate(slot, header);
     if (slot->number == header->request) {
         if (slot->state == SLOT_KEPT)
             send_kept(rpc, session, slot);
@@ -353,8 +348,7 @@ static bool serve_session(struct rpc *rpc, struct rpc_session *session,
         map_serve(rpc, request);
     else if (request->opcode == PROTO_OP_release)
         releases_serve(rpc, request);
-    else if (request->opcode == PROTO_OP_load ||
-             request->opcode == PROTO_OP_load_timed)
+    else if (request->opcode == PROTO_OP_load_timed)
         load_serve(rpc, request);
     else if (request->opcode == PROTO_OP_echo)
         path_serve_echo(rpc, request);
@@ -440,8 +434,7 @@ static void settle_slot(struct rpc_request *request, int rc,
 /* May other answers to this client follow in the same turn? */
 static bool has_more(const struct rpc *rpc, const struct rpc_session *session)
 {
-    return rpc->is_bursting && session->active > 0 && !session->is_server &&
-           (session->features >> PROTO_FEATURE_bundles & 1) != 0;
+    return rpc->is_bursting && session->active > 0 && !session->is_server;
 }
 
 void rpc_reply(struct rpc_request *request, int rc, const union proto_rep *rep,

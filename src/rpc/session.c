@@ -197,7 +197,7 @@ static void dismiss(struct rpc *rpc, const struct rpc_session *session)
                                   .target = session->address};
 
     rpc_count(rpc, COUNTER_sessions_evicted);
-    if ((session->features >> PROTO_FEATURE_goodbye & 1) != 0)
+    if (session->was_known)
         message_notice(rpc, &header, session->peer);
 }
 

@@ -357,7 +357,7 @@ static void add_inode(struct access *access, const struct rpc_request *request,
 
     if (request->judged_ino == inode->ino)
         pass.rights = request->judged_rights;
-    if (inode->type == INODE_FILE && access->target->level >= LEVEL_2)
+    if (inode->type == INODE_FILE)
         pass.gid = inode_is_coded(inode) ? 0 : inode->turn;
     if (inode->type == INODE_FILE)
         pass.rights |= shown(access, request, inode->ino) | (uint16_t)more;

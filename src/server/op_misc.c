@@ -21,7 +21,6 @@
 #include "server/mounts/mounts.h"
 #include "server/mounts/op_grants.h"
 #include "server/names/split.h"
-#include "server/names/split_causes.h"
 #include "server/server.h"
 #include "server/target.h"
 #include "server/tier/fetch_queue.h"
@@ -34,12 +33,6 @@
 #include <sys/stat.h>
 
 static_assert(COUNTER_COUNT <= PROTO_COUNTERS_MAX, "counters fit a reply");
-
-/* Advice from clients of 0.3 and 0.4: no byte is fetched for it. */
-static void op_plan(struct srv_target *target, struct rpc_request *request)
-{
-    rpc_reply(request, 0, &(union proto_rep){.plan = {0}}, NULL);
-}
 
 static op_fn *const handlers[] = {
     [PROTO_OP_ping] = op_ping,
@@ -109,7 +102,6 @@ static op_fn *const handlers[] = {
     [PROTO_OP_trash_list] = op_trash_list,
     [PROTO_OP_trash_stat] = op_trash_stat,
     [PROTO_OP_trash_purge] = op_trash_purge,
-    [PROTO_OP_trash_evict] = op_trash_evict,
     [PROTO_OP_trash_evict_for] = op_trash_evict,
     [PROTO_OP_undelete] = op_undelete,
     [PROTO_OP_undelete_dir] = op_undelete_dir,
@@ -120,7 +112,6 @@ static op_fn *const handlers[] = {
     [PROTO_OP_usage] = op_usage,
     [PROTO_OP_quota_inodes] = op_usage,
     [PROTO_OP_quota_refuse] = op_quota_refuse,
-    [PROTO_OP_plan] = op_plan,
     [PROTO_OP_obj_allocate] = op_obj_allocate,
     [PROTO_OP_obj_state] = op_obj_state,
     [PROTO_OP_obj_verify] = op_obj_verify,
@@ -152,16 +143,10 @@ static op_fn *const handlers[] = {
     [PROTO_OP_copy_read] = op_copy_other,
 };
 
-void op_handle_routed(struct srv_target *target, struct rpc_request *request)
+void op_handle_unparked(struct srv_target *target, struct rpc_request *request)
 {
     if (op_grants_admit(target, request))
         handlers[request->opcode](target, request);
-}
-
-void op_handle_unparked(struct srv_target *target, struct rpc_request *request)
-{
-    if (split_causes_admit(target, request))
-        op_handle_routed(target, request);
 }
 
 void op_handle(struct srv_target *target, struct rpc_request *request)
@@ -196,8 +181,6 @@ void op_dispatch(void *ctx, struct rpc_request *request)
         mounts_see(&target->mounts);
     if (rc == 0 && request->opcode == PROTO_OP_grant_read)
         rc = op_grants_unwrap(target, request);
-    if (rc == 0)
-        rc = level_admit(request, text);
     if (rc == 0 && target->quota.len + target->quota.ranges_len > 0)
         rc = quota_admit(&target->quota, request, user_of(request), text);
     if (rc == -EDQUOT)

@@ -68,7 +68,6 @@ struct split_causes;
 
 /* What a home remembers for coded files: server/ec/op_look.c. */
 struct ec_state {
-    uint64_t worker_ns;   /* when a worker last asked for something */
     uint64_t map_version; /* by which the last scan began, plus 1 */
     uint64_t after;       /* where the running scan goes on; 0: none runs */
     uint64_t rescan_ns;   /* 0: the last scan met no slice that must leave */
@@ -173,9 +172,8 @@ void op_dispatch(void *ctx, struct rpc_request *request);
 /** The second half of that, for a request that was admitted. */
 void op_handle(struct srv_target *target, struct rpc_request *request);
 
-/** The steps of op_handle() after a wait for a split, and after that for a final part. */
+/** The rest of op_handle(), after a wait for a split. */
 void op_handle_unparked(struct srv_target *target, struct rpc_request *request);
-void op_handle_routed(struct srv_target *target, struct rpc_request *request);
 
 /** One handler an opcode. */
 typedef void op_fn(struct srv_target *target, struct rpc_request *request);
@@ -255,9 +253,6 @@ bool object_is_growing(const struct srv_target *target, uint64_t ino);
 bool owns_name(const struct srv_target *target, uint64_t parent,
                const struct proto_bytes *text);
 bool owns_directory(const struct srv_target *target, uint64_t dir);
-/** Does the caller know the kind of directory that its request names?
- *  @param text  PROTO_TEXT_MAX bytes. @return 0, -ENOTSUP. */
-int level_admit(const struct rpc_request *request, char *text);
 /** Is the inode kept here? */
 bool is_home(const struct srv_target *target, uint64_t ino);
 

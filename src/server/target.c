@@ -132,7 +132,7 @@ static int open_checked(struct srv_target *target,
 {
     struct sums_config sums = {
         .clock = target->clock,
-        .level = &target->level,
+        .packs = true,
         .is_for_slices = slices_target(target->config.cluster,
                                        target->config.target) != NULL,
         .boot = target->config.boot,
@@ -228,18 +228,6 @@ static struct names_restore restore_of(const struct srv_target *target)
                 rng_mix(target->config.boot + 3) % SKIPPED_NUMBERS};
 }
 
-/* A new cluster starts at the highest level. An added target, or one that begins
- * anew, does not know the level of its cluster: upkeep raises it. */
-static unsigned level_of_new_store(const struct srv_target *target)
-{
-    if (cluster_target(target->cluster, target->config.target)->slice_state != SLICE_NONE)
-        return LEVEL_2;
-    return target->was_forced ||
-                   members_generation(&target->cluster->members) > 0
-               ? LEVEL_0
-               : LEVEL_MAX;
-}
-
 static int open_names(struct srv_target *target,
                       const struct cluster_target *self)
 {
@@ -270,7 +258,6 @@ static int open_names(struct srv_target *target,
         .upkeep = &upkeep,
         .clock = target->clock,
         .loss = target->was_forced || target->overruled != 0 ? &loss : NULL,
-        .level_new = level_of_new_store(target),
         .seed = target->config.has_witnesses ? &seed : NULL,
     };
     struct names_restore restore = restore_of(target);
@@ -335,7 +322,7 @@ static int make_tasks(struct srv_target *target)
     if (rc == 0)
         rc = splits_init(target, op_handle_unparked);
     if (rc == 0)
-        rc = split_causes_init(target, op_handle_routed);
+        rc = split_causes_init(target);
     if (rc == 0)
         rc = lock_table_init(target);
     if (rc == 0)
@@ -503,8 +490,6 @@ static int open_all(struct srv_target *target,
         rc = make_tasks(target);
     if (rc == 0)
         rc = start_rpc(target);
-    if (rc == 0 && !witness_is_new(target->witness))
-        rpc_know_level(target->rpc, target->level);
     if (rc == 0)
         rc = reactor_open(target);
     return rc;

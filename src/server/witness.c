@@ -18,7 +18,6 @@
 #include "server/witness.h"
 
 #include "base/err.h"
-#include "base/level.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/rng.h"
@@ -40,14 +39,14 @@
 static_assert(NAMES_SEED_SIZE + 8 == PROTO_RECORD_SIZE, "it is a record");
 
 /*
- * The identity of a name store. One of 0.3 has no record: it counts as
+ * The identity of a name store. A stored one without a record counts as
  * generation 1, and matches any id.
  */
 struct lineage {
     uint64_t generation; /* 0: none is known */
     uint64_t id;
     uint64_t is_new; /* in the target's own record: it has served nothing */
-    uint64_t starts; /* servers before 0.5 count none */
+    uint64_t starts; /* 0 in a record that was stored without the count */
 };
 
 enum step { STEP_ASK, STEP_TELL, STEP_DONE };
@@ -231,11 +230,6 @@ bool witness_admits(const struct witness *witness)
 {
     return witness == NULL || (witness->objector == 0 && !witness->own.is_new &&
                                witness->hold_ns == 0);
-}
-
-bool witness_is_new(const struct witness *witness)
-{
-    return witness != NULL && witness->own.is_new;
 }
 
 static void say_objection(const struct witness *witness,
@@ -423,8 +417,6 @@ static void take_record(struct other *other, const struct proto_bytes *record)
         return;
     witness->objector = other->id;
     witness->is_earlier = !objects(&known, &witness->own);
-    if (witness->own.is_new) /* it took itself for a part of a new cluster */
-        witness->target->level = LEVEL_0;
     say_objection(witness, text);
     log_error("target %u serves nothing: %s", witness->target->config.target,
               text);
@@ -507,8 +499,6 @@ static void kept(struct names_op *op)
     witness->hold_ns = 0;
     if (op->rc != 0)
         return;
-    if (!witness->target->is_closing)
-        rpc_know_level(witness->target->rpc, witness->target->level);
     witness->own.starts++;
     witness->is_counted = true;
     for (unsigned i = 0; i < witness->count; i++)

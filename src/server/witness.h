@@ -5,7 +5,7 @@
  *
  * The names of a target have a lineage: a generation and a random id, made with
  * the store and copied with it. A few other targets keep it as a record in their
- * own names (RECORD_PUT, which servers of 0.3 take too).
+ * own names (RECORD_PUT).
  *
  * - A new store serves once all its witnesses have said that they know no other
  *   lineage, and have taken its own.
@@ -54,9 +54,6 @@ void witness_destroy(struct witness **witness_p);
 
 /** True if the target may serve, and fill copies. True for NULL. */
 bool witness_admits(const struct witness *witness);
-
-/** True until the witnesses have confirmed a new store, and so its level. */
-bool witness_is_new(const struct witness *witness);
 
 /** Refuse a request while the target may not serve; a forced COPY_LEAD
  *  overrules the witnesses. @return false if it may be served. */

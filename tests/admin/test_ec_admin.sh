@@ -1,9 +1,6 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # The commands around erasure coding, with real servers on this machine: enable, encode,
 # decode, quotas, scrub, fsck, a lost disk, balance, server remove, and save and restore.
-. "$top_srcdir/tests/lib/previous.sh"
-previous_build "$top_srcdir" "$RELEASE_BEFORE_0_5" && old=$previous/build/src/tools/capstan ||
-    { old=; echo "left out: $previous_lacks"; }
 . "$top_srcdir/tests/cluster/lib.sh"
 . "$top_srcdir/tests/agents/upkeep.sh"
 command -v etcd >/dev/null || skip "no etcd (Debian: apt install etcd-server)"
@@ -49,7 +46,7 @@ echo small >"$work/d/small"
 
 # A cluster that is too small is refused.
 cluster_up --servers 3 --targets 1
-gives 0 "" mkdir --names-below 0 /d # narrow, for the client of 0.3
+gives 0 "" mkdir --names-below 0 /d # narrow
 gives 0 "" put -r "$work/d" /
 gives 1 "capstan ec enable" ec encode -r /d
 gives 1 "too small: 2+2 slices need 4 servers" ec enable
@@ -77,18 +74,6 @@ gives 0 "" quota scan
 must_hold "4500000 <= it['users'][0]['bytes'] < 4700000" quota show
 must_hold "4500000 <= it['directories'][0]['bytes'] < 4700000" quota set --directory /d --bytes 1G
 gives 0 "" quota remove --directory /d
-
-# The commands of 0.3 and 0.4 cannot remove a server, and their clients read the map.
-if [ -n "$old" ]; then
-    says needs_release_0_5 "$old" server remove s4 || fail "the old command: $(cat "$work/said")"
-    "$old" get /d/small - | cmp - "$work/d/small" || fail "the old client does not read"
-    "$old" top >/dev/null 2>&1 </dev/null &
-    background=$!
-    at_last says "runs release $RELEASE_BEFORE_0_5" ask ec enable
-    kill "$background"
-    background=
-    must_hold "[t['state'] for t in it['slice_targets']] == ['up'] * 4" ec status
-fi
 
 # A server goes only if its slices have other places.
 gives 1 "too few disks would be left" server remove s4

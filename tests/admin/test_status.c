@@ -181,7 +181,7 @@ static void test_what_is_wrong_is_told_in_words(void)
     make(4);
     set(0, "is_full", 1);
     set(0, "space_free", 0);
-    set(1, "sums_mismatches", 3);
+    set(1, "damaged", 3);
     set(2, "space_free", 49);
     set(2, "space_total", 1000);
     set(3, "sums_on_the_way", 1);
@@ -229,8 +229,8 @@ static void test_all_troubles_at_once_have_room(void)
     for (size_t i = MANY - 2; i < MANY; i++) {
         set(i, "is_full", i % 2);
         set(i, "space_free", 0);
-        set(i, "sums_mismatches", 1);
-        set(i, "sums_headers", 1);
+        set(i, "damaged", 1);
+        set(i, "damaged_sums", 1);
         set(i, "sums_on_the_way", 1);
     }
     health_check(targets, MANY, NULL, &troubles);

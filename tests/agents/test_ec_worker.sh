@@ -1,9 +1,6 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # The workers of erasure coding, with real servers on this machine: their memory, sparse
-# files, an old fsck, and workers that are killed in the middle of a file.
-. "$top_srcdir/tests/lib/previous.sh"
-previous_build "$top_srcdir" "$RELEASE_BEFORE_0_5" && old=$previous/build/src/tools/capstan ||
-    { old=; echo "left out: the old fsck: $previous_lacks"; }
+# files, and workers that are killed in the middle of a file.
 . "$top_srcdir/tests/cluster/lib.sh"
 . "$top_srcdir/tests/agents/upkeep.sh"
 command -v etcd >/dev/null || skip "no etcd (Debian: apt install etcd-server)"
@@ -57,10 +54,6 @@ gives 0 "" put "$work/sparse" /
 gives 0 "coded" ec encode /sparse
 [ "$(objects_kib)" -lt $((before + 8192)) ] || fail "a sparse file has grown"
 "$capstan" get /sparse - | cmp - "$work/sparse" || fail "the sparse file"
-
-if [ -n "$old" ]; then
-    says " 0 problems" "$old" fsck || fail "the old fsck: $(cat "$work/said")"
-fi
 
 # The servers start new coders, which get the file when its lease has ended.
 if [ -z "${CAPSTAN_TEST_SHORT:-}" ]; then

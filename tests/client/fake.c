@@ -611,9 +611,16 @@ static void serve_write(struct job *job, const struct proto_req_write *req)
         job_next(job);
 }
 
+/* READ_LEASED is served as READ, and tells the version 0. */
+static unsigned opcode_of(const struct rpc_request *request)
+{
+    return request->opcode == PROTO_OP_read_leased ? PROTO_OP_read
+                                                   : request->opcode;
+}
+
 static void serve_data(struct fake_target *target, struct rpc_request *request)
 {
-    bool is_read = request->opcode == PROTO_OP_read;
+    bool is_read = opcode_of(request) == PROTO_OP_read;
     uint64_t ino = is_read ? request->body.read.ino : request->body.write.ino;
     struct fake_name *name = find_ino(target->fake, ino);
     static struct fake_object none;
@@ -634,23 +641,20 @@ static void serve(void *ctx, struct rpc_request *request)
     struct fake *fake = target->fake;
     union proto_rep rep = {};
     void (*hook)(struct fake *) = fake->before_read;
+    unsigned opcode = opcode_of(request);
     int rc;
 
-    fake->served[request->opcode]++;
-    if (request->opcode == PROTO_OP_read_leased) { /* as release 0.5 */
-        rpc_reply(request, -ENOTSUP, NULL, NULL);
-        return;
-    }
+    fake->served[opcode]++;
     if (target->is_silent)
         return;
-    if (fake->fail_count > 0 && fake->fail_opcode == request->opcode) {
+    if (fake->fail_count > 0 && fake->fail_opcode == opcode) {
         fake->fail_count--;
         rpc_reply(request, fake->fail_rc, NULL, "as the test wants");
         return;
     }
-    if (request->opcode == PROTO_OP_read || request->opcode == PROTO_OP_write) {
+    if (opcode == PROTO_OP_read || opcode == PROTO_OP_write) {
         serve_data(target, request);
-        if (request->opcode == PROTO_OP_read && hook != NULL) {
+        if (opcode == PROTO_OP_read && hook != NULL) {
             fake->before_read = NULL;
             hook(fake);
         }

@@ -1,16 +1,6 @@
 # SPDX-License-Identifier: BSD-3-Clause
-# Coded files by every interface: whole, and with two slices of each file gone. Clients of
-# the released versions read them too.
+# Coded files by every interface: whole, and with two slices of each file gone.
 # shellcheck disable=SC2154 # the libraries set work, capstan and python
-. "$top_srcdir/tests/lib/previous.sh"
-old_tools=
-for release in "$PREVIOUS_RELEASE" 0.4.0 "$OLDEST_RELEASE"; do
-    previous_build "$top_srcdir" "$release" || case $? in
-    77) echo "left out: $previous_lacks"; continue ;;
-    *) echo "FAIL: $previous_lacks"; exit 1 ;;
-    esac
-    old_tools="$old_tools $previous/build/src/tools/capstan"
-done
 . "$top_srcdir/tests/posix/lib.sh"
 . "$top_srcdir/tests/loader/lib.sh"
 need_fuse
@@ -84,15 +74,6 @@ echo "--- whole slices"
 read_by_tools
 read_by_programs
 is_still_coded
-
-echo "--- clients of released versions read a file; those before 0.5 have it fetched back"
-for tool in $old_tools; do
-    cap cp capstan:/data/big capstan:/old
-    cap ec encode /old
-    timeout 120 env -u LD_LIBRARY_PATH "$tool" get --root "$root" /old - |
-        cmp - "$source/big" || fail "$tool get"
-    cap rm /old
-done
 
 echo "--- two servers are gone"
 # Both have a data slice of the large file.

@@ -2,10 +2,7 @@
 # etcd behind TLS, with certificates of both sides and signed tokens (JWT): a copy takes over
 # although the tokens are outdated, a client that knows neither follows, and wrong certificates
 # are refused by name. The test has its own network.
-# shellcheck disable=SC2154 # the libraries set work, root, capstan and previous
-. "$top_srcdir/tests/lib/previous.sh"
-previous_build "$top_srcdir" "$RELEASE_BEFORE_0_5" ||
-    { previous=; echo "left out: $previous_lacks"; }
+# shellcheck disable=SC2154 # the libraries set work, root and capstan
 . "$top_srcdir/tests/lib/common.sh"
 need_isolation
 . "$top_srcdir/tests/posix/lib.sh"
@@ -56,7 +53,6 @@ servers:
   - {name: s1, node: 127.0.0.1, targets: [{id: 1, service: 24001, directory: $root/1}]}
   - {name: s2, node: 127.0.0.1, targets: [{id: 2, service: 24002, directory: $root/2}]}
 END
-sed 's,https://,,' cluster.yaml >old.yaml
 mkdir 1 2
 for name in s2 s1; do
     cp cluster.yaml $name.yaml
@@ -96,5 +92,3 @@ END
     fail "no role is added"
 kill -9 "$s1"
 "$capstan" get /data - | cmp - data || fail "no copy takes over"
-[ -z "$previous" ] || "$previous/build/src/tools/capstan" get --cluster old.yaml /data - |
-    cmp - data || fail "a client of $RELEASE_BEFORE_0_5 does not take the servers' map"

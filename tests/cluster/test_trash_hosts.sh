@@ -1,10 +1,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
-# The trash on test hosts with two copies. A tree is removed through a mount of a release
-# that knows no trash, a host is lost, the cluster is repaired, balanced and scrubbed, and the
-# tree comes back equal. The old fsck leaves the trash alone.
-. "$top_srcdir/tests/lib/previous.sh"
-OLD_RELEASE=${OLD_RELEASE:-$RELEASE_BEFORE_0_5}
-. "$top_srcdir/tests/released/mixed.sh"
+# The trash on test hosts with two copies. A tree is removed through a mount, a host is lost, the
+# cluster is repaired, balanced and scrubbed, and the tree comes back equal. fsck leaves the trash
+# alone.
 . "$top_srcdir/tests/cluster/hosts.sh"
 . "$top_srcdir/tests/agents/upkeep.sh"
 command -v etcd >/dev/null || skip "no etcd (Debian: apt install etcd-server)"
@@ -12,7 +9,6 @@ need_fuse
 [ "$(df --output=pcent "$work" | tr -dc 0-9)" -lt 88 ] || skip "no trash stays on a disk this full"
 
 root="$HOSTS_STATE/disk/root"
-old=$(tool old)
 show_logs() {
     tail -n 20 "$HOSTS_STATE"/h*.disk/root/s*.log
 }
@@ -64,14 +60,14 @@ export CAPSTAN_CLUSTER="$root/cluster.yaml"
 at_last says "redundancy: full" ask status
 on h5 0 "trash: keeps 3d" "$capstan" upkeep --trash 3d --repair-after 2s
 
-on h5 0 "" env -u LD_LIBRARY_PATH "$old" mount --log "$work/old.log" "$work/mnt"
+on h5 0 "" "$capstan" mount --log "$work/first.log" "$work/mnt"
 on h5 0 "" python3 "$work/tree.py" "$work/mnt" make
 on h5 0 "" python3 "$work/tree.py" "$work/mnt" describe
 mv "$work/said" "$work/before"
 on h5 0 "" rm -r "$work/mnt/tree"
-on h5 0 "" env -u LD_LIBRARY_PATH "$old" fsck --repair
+on h5 0 "" "$capstan" fsck --repair
 on h5 0 "" ls -A "$work/mnt"
-[ ! -s "$work/said" ] || fail "after the old fsck: $(cat "$work/said")"
+[ ! -s "$work/said" ] || fail "after fsck: $(cat "$work/said")"
 on h5 0 "" "$capstan" umount "$work/mnt"
 at_last holds "it['trash']['files'] == 60" ask df
 

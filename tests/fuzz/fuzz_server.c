@@ -465,9 +465,12 @@ static void send_join(struct fuzz *f, bool is_right)
 {
     const struct members *members = &f->kit.cluster->members;
     struct send *send = free_send(f);
+    /* A record with all features, without which JOIN is refused. */
+    static const uint8_t more[] = {6,    0,    8,    0,    0xfe, 0xff,
+                                   0xff, 0xff, 0xff, 0xff, 0xff, 0x7f};
     union proto_req req = {.join = {.cluster = members->cluster,
-                                    .targets = {members->targets,
-                                                members->len}}};
+                                    .targets = {members->targets, members->len},
+                                    .more = {more, sizeof(more)}}};
     struct proto_header header = {.magic = PROTO_MAGIC,
                                   .version = PROTO_VERSION,
                                   .opcode = PROTO_OP_join,
@@ -526,18 +529,22 @@ static void send_one(struct fuzz *f)
     post(f, send, len);
 }
 
+/* Answers may come in a bundle. */
 static void receive(void *ctx, struct net *net, void *buffer, size_t len)
 {
     struct fuzz *f = ctx;
     struct proto_header header;
 
-    if (proto_header_decode(buffer, len, &header) != 0)
-        fail(f, "an answer that is malformed");
-    if (header.opcode == PROTO_OP_hello && header.status == 0 &&
-        f->session == 0)
-        f->session = header.session;
-    f->nanswered++;
-    f->nok += header.status == PROTO_STATUS_OK;
+    for (size_t at = 0, n; at < len; at += n) {
+        n = proto_message_len((uint8_t *)buffer + at, len - at);
+        if (proto_header_decode((uint8_t *)buffer + at, n, &header) != 0)
+            fail(f, "an answer that is malformed");
+        if (header.opcode == PROTO_OP_hello && header.status == 0 &&
+            f->session == 0)
+            f->session = header.session;
+        f->nanswered++;
+        f->nok += header.status == PROTO_STATUS_OK;
+    }
     net_release(net, buffer);
 }
 

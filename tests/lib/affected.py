@@ -2,7 +2,6 @@
 """Print those of the tests on standard input that changed files can affect.
 
     affected.py FILE...          in the top of the tree
-    affected.py --users FILE...  without the table
     affected.py --unread         print the manual's files that none of these tests names
     affected.py --check          print what is wrong with the table
 
@@ -97,12 +96,10 @@ def main(arguments: list[str]) -> int:
         pages = ["README", *files_below("doc")]
         sys.stdout.writelines(f"{page}\n" for page in pages if users_of([page]).isdisjoint(tests))
         return 0
-    if arguments[:1] == ["--users"]:
-        arguments, rules = arguments[1:], []
     chosen = users_of(path for path in arguments if not path.startswith(PRODUCT))
     for path in arguments:
         # A part of a unit test's program may be named by module.am alone.
-        if rules and path.startswith("tests/") and path[-2:] == ".c" and path[:-2] not in tests:
+        if path.startswith("tests/") and path[-2:] == ".c" and path[:-2] not in tests:
             chosen |= {t for t in tests if Path(t).parent == Path(path).parent and "." not in t}
         chosen |= matching(patterns_of(path, rules) or [], tests)
     sys.stdout.writelines(f"{test}\n" for test in tests if test in chosen)

@@ -28,14 +28,6 @@ affected() {
     make -s -C "$build" list-tests | (cd "$top" && python3 tests/lib/affected.py "${changes[@]}")
 }
 
-# releases_for TEST...: print the earlier releases that these need. The fixed set needs the last.
-releases_for() {
-    local needing
-    needing=$(printf '%s\n' "$@" | grep -vxF -f <(make -s -C "$build" list-gate-tests) |
-        (cd "$top" && python3 tests/lib/affected.py --users tests/lib/previous.sh)) || true
-    [ -z "$needing" ] && echo "$LAST_RELEASE" || echo "$EARLIER_RELEASES"
-}
-
 changed_check() {
     local tree tests
     tree=$(tree_hash)
@@ -69,8 +61,7 @@ gate_stages() {
     # Not beside tests: it links libraries anew that they use.
     one "install" install_check || true
     beside lint_and_sanitize
-    say "downloads and earlier releases"
-    releases=$(releases_for $tests)
+    say "downloads and the previous release"
     jobs_run download
     run_tests "gcc check" $(slowest_first $tests)
     failed_seeds_check $(listed list-tests)

@@ -39,72 +39,6 @@ static void test_other_formats_are_refused(void)
     fixture_stop();
 }
 
-/* Servers that know format 2 alone must refuse it from then on. */
-static void test_a_store_of_format_2_gets_the_new_version(void)
-{
-    struct names_key key = names_key_kind(NAMES_FORMAT);
-    char value[8];
-    size_t len = 0;
-
-    fixture_start();
-    CU_ASSERT_EQUAL(reopen_with('v', "\2\0\0\0\7\0", 6, 7), 0);
-    CU_ASSERT_EQUAL(names_get(fixture.names, &key, value, sizeof(value), &len),
-                    0);
-    CU_ASSERT(len == 6 && memcmp(value, "\3\0\0\0\7\0", 6) == 0);
-    fixture_stop();
-}
-
-/* Format 1: entry and inode in one record. More of them than fit one
- * transaction of the conversion. */
-static void put_old(uint64_t parent, unsigned number, unsigned char type)
-{
-    unsigned char record[] = {1, 0, 0, 0, 0xa4, 1, 0, 0, 1, 0, 0, 0, 2, 0, 0, 0,
-                              0, 0, 0, 0, 0,    0, 7, 0, 3, 0, 0, 0, 0, 0, 0, 0,
-                              4, 0, 0, 0, 0,    0, 0, 0, 5, 0, 0, 0, 0, 0, 0, 0,
-                              0, 0, 1, 0, 1,    0, 1, 0, 0, 0, 7, 0};
-    char text[16];
-    struct name name = name_of(parent, text);
-    struct names_key key;
-
-    name.len = (size_t)sprintf(text, "n%u", number);
-    key = names_key_name(NAMES_ENTRY, &name);
-    record[1] = type;
-    record[16] = (unsigned char)number;
-    record[17] = (unsigned char)(number >> 8);
-    if (type == INODE_DIR)
-        memset(record + 48, 0, 10);
-    fixture_damage(&key, record, type == INODE_DIR ? 58 : 60);
-}
-
-static void test_a_store_of_format_1_is_converted(void)
-{
-    enum { N = 700 };
-    struct names_dir_state state;
-    struct inode inode;
-    char text[16];
-
-    fixture_start();
-    for (unsigned i = 1; i <= N; i++)
-        put_old(5, i, i % 10 == 0 ? INODE_DIR : INODE_FILE);
-    CU_ASSERT_EQUAL(reopen_with('v', "\1\0\0\0\7\0", 6, 7), 0);
-    for (unsigned i = 1; i <= N; i++) {
-        struct name name = name_of(5, text);
-
-        name.len = (size_t)sprintf(text, "n%u", i);
-        CU_ASSERT_EQUAL_FATAL(names_lookup(fixture.names, &name, &inode), 0);
-        CU_ASSERT_EQUAL(inode.ino, ino_make(7, i));
-        CU_ASSERT_EQUAL(inode.mtime_ns, 4);
-        CU_ASSERT_EQUAL(inode.parent, i % 10 == 0 ? 5 : 0);
-    }
-    CU_ASSERT_EQUAL(names_dir_get(fixture.names, 5, &state), 0);
-    CU_ASSERT_EQUAL(state.entries, N);
-    CU_ASSERT_EQUAL(state.subdirs, N / 10);
-    fixture_reopen(); /* it is of format 3 now */
-    CU_ASSERT_EQUAL(names_dir_get(fixture.names, 5, &state), 0);
-    CU_ASSERT_EQUAL(state.entries, N);
-    fixture_stop();
-}
-
 static void test_damaged_counter_is_an_error(void)
 {
     fixture_start();
@@ -160,15 +94,14 @@ static unsigned level_now(void)
     return level;
 }
 
-static void test_the_level_rises_on_request_alone(void)
+static void test_a_new_store_begins_at_the_floor_and_never_falls(void)
 {
     fixture_start();
     fixture_reopen();
-    CU_ASSERT_EQUAL(level_now(), LEVEL_0);
-    CU_ASSERT_EQUAL(names_level_put(fixture.names, LEVEL_1), 0);
-    CU_ASSERT_EQUAL(names_level_put(fixture.names, LEVEL_0), 0);
+    CU_ASSERT_EQUAL(level_now(), LEVEL_FLOOR);
+    CU_ASSERT_EQUAL(names_level_put(fixture.names, LEVEL_FLOOR - 1), 0);
     fixture_reopen();
-    CU_ASSERT_EQUAL(level_now(), LEVEL_1);
+    CU_ASSERT_EQUAL(level_now(), LEVEL_FLOOR);
     fixture_stop();
 }
 
@@ -326,7 +259,7 @@ static bool reopens_ungranted(void)
     return is_ungranted;
 }
 
-static void test_an_open_by_release_0_6_voids_the_ungranted_mark(void)
+static void test_an_open_that_does_not_renew_it_voids_the_ungranted_mark(void)
 {
     fixture_start();
     CU_ASSERT_FALSE(reopens_ungranted());
@@ -342,17 +275,15 @@ int main(void)
 {
     static const struct unit_test tests[] = {
         UNIT_TEST(test_other_formats_are_refused),
-    UNIT_TEST(test_a_store_of_format_2_gets_the_new_version),
-        UNIT_TEST(test_a_store_of_format_1_is_converted),
         UNIT_TEST(test_damaged_counter_is_an_error),
         UNIT_TEST(test_foreign_store_is_refused),
         UNIT_TEST(test_numbers_rise_over_rollback_and_reopening),
-        UNIT_TEST(test_the_level_rises_on_request_alone),
+        UNIT_TEST(test_a_new_store_begins_at_the_floor_and_never_falls),
         UNIT_TEST(test_wide_numbers_are_kept_apart),
         UNIT_TEST(test_last_number_is_the_last),
         UNIT_TEST(test_numbers_are_new_after_loss_of_power),
         UNIT_TEST(test_numbers_are_skipped_once_for_each_restore),
-        UNIT_TEST(test_an_open_by_release_0_6_voids_the_ungranted_mark),
+        UNIT_TEST(test_an_open_that_does_not_renew_it_voids_the_ungranted_mark),
         UNIT_TEST(test_the_stored_counter_is_ahead_and_seldom_written),
         UNIT_TEST(test_create_survives_failures),
     };

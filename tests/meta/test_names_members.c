@@ -5,6 +5,7 @@
  */
 #include "meta/names_members.c"
 
+#include "migrate/name_store.h"
 #include "tests/meta/names_fixture.h"
 
 static const uint16_t ids[] = {7, 8, 9};
@@ -18,8 +19,9 @@ static int check_with(const uint16_t *targets, unsigned n, bool keeps_root,
 
     members_set(&members, 0xc1, targets, n);
     CU_ASSERT_EQUAL(kv_commit(fixture.kv, false), 0);
-    rc = names_members_check(fixture.names, &members,
-                             &(struct names_role){keeps_root, 0}, standing_out);
+    rc = migrate_names(fixture.names, &members, keeps_root);
+    if (rc == 0)
+        rc = names_members_check(fixture.names, &members, standing_out);
     CU_ASSERT_EQUAL_FATAL(kv_begin(fixture.kv), 0);
     return rc;
 }
@@ -59,8 +61,7 @@ static int check_ranges(const struct members_range *ranges, unsigned count)
     members_set(&members, 0xc1, all, n);
     members_set_ranges(&members, ranges, count);
     CU_ASSERT_EQUAL(kv_commit(fixture.kv, false), 0);
-    rc = names_members_check(fixture.names, &members, &(struct names_role){0},
-                             &standing);
+    rc = names_members_check(fixture.names, &members, &standing);
     CU_ASSERT_EQUAL_FATAL(kv_begin(fixture.kv), 0);
     return rc;
 }

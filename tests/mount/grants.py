@@ -249,8 +249,6 @@ def change(mount: str, name: str) -> None:
 
 def old_clients_cause_recalls() -> None:
     for number, old in enumerate(glob.glob(f"{WORK}/old.*")):
-        if "/old.0.3" in old:  # it cannot enter a directory that splits
-            run(CAPSTAN, "mkdir", "--names-below", "0", f"/old{number}")
         hold_grants([CACHED], f"old{number}")
         change(old, f"old{number}")
         assert look(CACHED, f"old{number}") == (1, ["file", "new"], True)

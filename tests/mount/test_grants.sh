@@ -1,19 +1,12 @@
 #!/bin/sh
 # SPDX-License-Identifier: BSD-3-Clause
-# grants.py on real mounts, beside those of earlier releases. MOUNTS (12, or 200 in a long run)
+# grants.py on real mounts, beside one of the previous release. MOUNTS (12, or 200 in a long run)
 # hold grants on one tree.
 # shellcheck disable=SC2154 # the libraries set work, root, capstan and previous
 set -eu
 export TMPDIR="${CAPSTAN_TEST_MEMORY:-/dev/shm}"
 . "$top_srcdir/tests/lib/previous.sh"
-olds=
-for release in "$PREVIOUS_RELEASE" "$OLDEST_RELEASE"; do
-    if previous_build "$top_srcdir" "$release"; then
-        olds="$olds $previous/build/src/tools/capstan"
-    else
-        echo "left out: $previous_lacks"
-    fi
-done
+previous_build "$top_srcdir" || { previous=; echo "left out: $previous_lacks"; }
 . "$top_srcdir/tests/posix/lib.sh"
 
 need_fuse
@@ -26,9 +19,10 @@ for i in $(seq "${MOUNTS:-$((${CAPSTAN_TEST_SHORT:-0} ? 12 : 200))}"); do
     mount_up "$work/many.$i"
 done
 ours=$capstan
-for capstan in $olds; do
-    mount_up "$work/old.$("$capstan" --version | sed -n '1s/.* //p')"
-done
+if [ -n "$previous" ]; then
+    capstan=$previous/build/src/tools/capstan
+    mount_up "$work/old.$PREVIOUS_RELEASE"
+fi
 capstan=$ours
 CAPSTAN_ROOT=$root /usr/bin/python3 "$top_srcdir/tests/mount/grants.py" "$capstan" "$work" ||
     fail "$(cat "$work/mount.log")"

@@ -3,9 +3,7 @@
 
     acls.py [OPTION...] ORACLE KIND=ROOT...
 
-The views of the cluster are of the kinds mount, cached (--close-to-open), preload, mpi and old. An
-old release's mount may refuse more wherever an ACL is involved, and must agree elsewhere. It cannot
-change ACLs.
+The views of the cluster are of the kinds mount, cached (--close-to-open), preload and mpi.
 
 Each tree is changed in rounds. Clients may use a directory's old rights for a second, so after a
 change of a directory only the client that has made it works on that tree, until the round ends.
@@ -168,26 +166,14 @@ class Tree:
             files += [f"{directories[-1]}/{name}" for name in sorted(names)]
         return directories, files
 
-    def has_acl(self, path: str) -> bool:
-        """True if the path, or a directory above it, has one."""
-        return path != "" and (self.has_acl(os.path.dirname(path)) or (
-            os.path.exists(self.local(path))
-            and any(name in ACL_NAMES for name in os.listxattr(self.local(path)))))
-
     def compare(self, view: View, user: User, call: Call, umask: int = 0) -> bool:
         """Make a call on both sides. Return true if it has succeeded."""
         ask, counts = self.model.actors.ask, self.model.counts
-        paths = call[1:3] if call[0] in ("rename", "link") else call[1:2]
-        may_refuse = view.kind == "old" and any(self.has_acl(path) for path in paths)
         got = ask(view, user, umask, call)
         self.history.append(f"{view.kind} {view.root}: user {user.uid}, umask {umask:03o}: "
                             f"{show(call)} -> {show(got)}")
         counts[view.kind, "refused" if got[0] in ("EACCES", "EPERM") else
                "failed" if got[0] else "done"] += user != ROOT
-        if may_refuse and got[0] in ("EACCES", "EPERM"):
-            return False
-        if view.kind == "old" and got[0] == "ENOTSUP" and set(call) & set(ACL_NAMES):
-            return False
         wanted = ask(self.model.oracle, user, umask, call)
         if view.kind == "mpi" and wanted[0] == "EPERM":
             wanted = ("EACCES", None)
@@ -274,7 +260,7 @@ class Tree:
             path = draw.choice(directories if may_change_directory else files)
             uid = os.stat(self.local(path)).st_uid
             owner = next((one for one in users if one.uid == uid), ROOT)
-            user = only_user or draw.choice([owner] * 4 + [user] + [ROOT] * (view.kind != "old"))
+            user = only_user or draw.choice([owner] * 4 + [user] + [ROOT])
             call = self.draw_change(path, directories, user)
             if path in directories:
                 self.only = (view, user if view.kind == "preload" else None)
@@ -286,8 +272,7 @@ class Tree:
     def check(self, path: str) -> None:
         """Compare a path's owner, mode and ACLs through a view that must be current."""
         view, user = self.only or (self.draw.choice(self.model.current), None)
-        if view.kind != "old":
-            self.compare(view, user or ROOT, ("describe", path))
+        self.compare(view, user or ROOT, ("describe", path))
 
     def begin(self) -> None:
         """Make the top directory. One in four has no ACL."""
@@ -320,7 +305,7 @@ class Model:
     def __init__(self, options: argparse.Namespace) -> None:
         self.oracle = View("mount", options.oracle)
         self.views = [View(*text.split("=", 1)) for text in options.views]
-        self.current = [view for view in self.views if view.kind not in ("mpi", "old")]
+        self.current = [view for view in self.views if view.kind != "mpi"]
         self.actors = Actors(options.preload, options.homes)
         self.users = [Draw(f"{options.seed} {uid}").user(uid) for uid in UIDS]
         self.counts: collections.Counter[tuple[str, str]] = collections.Counter()

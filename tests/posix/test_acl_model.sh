@@ -1,6 +1,6 @@
 #!/bin/sh
 # SPDX-License-Identifier: BSD-3-Clause
-# acls.py on a mount of each mode, mounts of earlier releases, the preload library and MPI-IO,
+# acls.py on a mount of each mode, one of the previous release, the preload library and MPI-IO,
 # with munge. SEED draws the users, and TREES trees that get ROUNDS rounds of calls. Servers look
 # groups up, so the accounts exist in a mount namespace of the test's own.
 # shellcheck disable=SC2154 # the libraries set work, root, preload, previous, one and local
@@ -9,11 +9,7 @@ set -eu
 own_mounts
 export TMPDIR="${CAPSTAN_TEST_MEMORY:-/dev/shm}"
 . "$top_srcdir/tests/lib/previous.sh"
-old='' last=''
-previous_build "$top_srcdir" 0.7.0 && last=$previous/build/src/tools/capstan ||
-    echo "left out: $previous_lacks"
-previous_build "$top_srcdir" "$PREVIOUS_RELEASE" && old=$previous/build/src/tools/capstan ||
-    echo "left out: $previous_lacks"
+previous_build "$top_srcdir" || { previous=; echo "left out: $previous_lacks"; }
 . "$top_srcdir/tests/auth/users.sh"
 . "$top_srcdir/tests/posix/acl_lib.sh"
 
@@ -29,14 +25,8 @@ munge_up --servers 2 --targets 2
 mount_up "$work/default"
 mount_up "$work/cached" --close-to-open
 set -- "mount=$work/default" "cached=$work/cached" preload=/capstan mpi=capstan:
-if [ -n "$old" ]; then
-    ours=$capstan capstan=$old
-    mount_up "$work/old"
-    capstan=$ours
-    set -- "$@" "old=$work/old"
-fi
-if [ -n "$last" ]; then
-    ours=$capstan capstan=$last
+if [ -n "$previous" ]; then
+    ours=$capstan capstan=$previous/build/src/tools/capstan
     mount_up "$work/last"
     capstan=$ours
     set -- "$@" "mount=$work/last"

@@ -4,14 +4,13 @@
 # by sh, with $sample set.
 #
 #   unpack_at_srv           at /srv/sample, in the caller's own mounts and network
+#   migrates [KILLS]        start it, after at least so many starts (2) that are killed
 #   all_in_sync             wait until status finds no fault
 #   is_whole WHEN           names, bytes, fsck and scrub
 #   loads DATASET SAMPLES CHECKPOINT EXPRESSION    of `state', which must be true
-#   finishes_upgrade        the cluster gets the highest level
 #   changes_copies TARGETS  all stays whole after a restart, on the other copies
 #   grows SERVER            a new one gets targets and s1 is removed; all stays whole
 #   gets_targets TOTAL      all stays whole, also beside new files on all of them
-. "$top_srcdir/tests/lib/previous.sh"
 . "$top_srcdir/tests/posix/lib.sh"
 . "$top_srcdir/tests/loader/lib.sh"
 need_fuse
@@ -49,10 +48,23 @@ is_whole() {
     "$capstan" scrub || fail "scrub $1"
 }
 
-finishes_upgrade() {
-    gives 0 "The upgrade is finished" upgrade finish
-    gives 0 "\"level\": $(level_of "$THIS_RELEASE")" upgrade --json
-    "$capstan" fsck || fail "fsck at the new level"
+# A target's first transaction opens its names, and the second is the migration. Servers are
+# killed at their first one, then at their second, and so on, until the cluster starts.
+migrates() {
+    $CC -shared -fPIC -o "$work/kill.so" "$top_srcdir/tests/released/kill_at_sync.c" || fail "$CC"
+    for step in $(seq 100); do
+        KILLED_AT=$step LD_PRELOAD=$work/kill.so SLURM_JOB_ID='' \
+            "$capstan" up --root "$root" --wait 100 >"$work/said" 2>&1 && break
+        grep -q "ended with signal 9" "$work/said" || fail "start $step: $(cat "$work/said")"
+        "$capstan" down --root "$root" >/dev/null || fail "down after start $step"
+    done
+    [ "$step" -gt "${1:-2}" ] || fail "start $step was not killed: $(cat "$work/said")"
+    echo "$((step - 1)) starts were killed"
+    "$capstan" down --root "$root" || fail "down"
+    cluster_up
+    all_in_sync
+    gives 0 '"level": 4' upgrade --json
+    ! grep -q '"is_upgrading": true' "$work/said" || fail "an upgrade is left to finish"
 }
 
 changes_copies() {
@@ -63,7 +75,7 @@ changes_copies() {
         "$capstan" target handover "$id" || fail "handover of target $id"
     done
     all_in_sync
-    is_whole "at the new level, on the other copies"
+    is_whole "on the other copies"
 }
 
 grows() {

@@ -8,7 +8,7 @@ mkdir "$root"
 tar -xJf "$sample/store.tar.xz" --no-same-owner -C "$root"
 sed -i "s|@ROOT@|$root|" "$root/cluster.yaml"
 new_ports "$root/cluster.yaml"
-cluster_up
+migrates
 is_whole "after the first start"
 loads capstan:/packed 43 capstan:/ckpt \
     'list(state["b"]) == list(range(7)) and list(state["w"].flat) == list(range(8000))'

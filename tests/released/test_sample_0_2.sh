@@ -10,8 +10,7 @@ sample=$top_srcdir/tests/released/sample-0.2
 root=/srv/sample
 unpack_at_srv
 
-cluster_up
-all_in_sync
+migrates
 "$capstan" target show 1 | grep "s3 .*/copy-1.1" || fail "the moved copy is not there"
 is_whole "after the first start"
 loads capstan:/set 24 capstan:/checkpoint 'state["epoch"] == 7'

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: BSD-3-Clause
-# A cluster of version 0.3 (commit f4110c8, disk format 3) opens whole, before and after
-# `upgrade finish': three servers, two copies, added targets, a quota, a read-only clone,
+# A cluster of version 0.3 (commit f4110c8, disk format 3) opens whole:
+# three servers, two copies, added targets, a quota, a read-only clone,
 # archived and imported files that are absent, with their repositories and movers, a dataset
 # and a checkpoint. The map in etcd names /srv/sample and fixed ports, so the test has its
 # own mounts and network.
@@ -11,13 +11,10 @@ sample=$top_srcdir/tests/released/sample-0.3
 root=/srv/sample/cluster
 unpack_at_srv
 
-cluster_up
-all_in_sync
-gives 0 "The upgrade is not finished" status
+migrates
 is_whole "after the first start"
 loads capstan:/set 24 capstan:/checkpoint 'len(state) > 0'
 
-finishes_upgrade
 if [ "${CAPSTAN_TEST_SHORT:-0}" = 1 ]; then
     echo "left out of a short run: a restart, handovers and another server"
 else

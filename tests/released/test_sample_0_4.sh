@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: BSD-3-Clause
-# A cluster of version 0.4 (commit c427c213, disk format 4) opens whole, before and after
-# `upgrade finish': three servers, two copies, packs, a wide directory, a hard link, a sparse
+# A cluster of version 0.4 (commit c427c213, disk format 4) opens whole:
+# three servers, two copies, packs, a wide directory, a hard link, a sparse
 # file, a quota, a read-only clone, absent files with their repositories and movers, a dataset
 # and a checkpoint. The map in etcd names /srv/sample and fixed ports, so the test has its
 # own mounts and network.
@@ -11,14 +11,10 @@ sample=$top_srcdir/tests/released/sample-0.4
 root=/srv/sample/cluster
 unpack_at_srv
 
-cluster_up
-all_in_sync
-gives 0 "The upgrade is not finished" status
-gives 0 '"level": 1' upgrade --json
+migrates
 is_whole "after the first start"
 loads capstan:/set 24 capstan:/checkpoint 'len(state) > 0'
 
-finishes_upgrade
 if [ "${CAPSTAN_TEST_SHORT:-0}" = 1 ]; then
     echo "left out of a short run: a restart, handovers and another server"
 else

@@ -10,9 +10,7 @@ root=/srv/sample/cluster
 need getfacl
 unpack_at_srv
 
-cluster_up
-all_in_sync
-gives 0 '"level": 3' upgrade --json
+migrates
 is_whole "after the first start"
 changes_copies 3
 gives 0 "" quota

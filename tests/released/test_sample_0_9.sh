@@ -9,9 +9,7 @@ sample=$top_srcdir/tests/released/sample-0.9
 root=/srv/sample/cluster
 unpack_at_srv
 
-cluster_up
-all_in_sync
-gives 0 '"level": 4' upgrade --json
+migrates 1
 is_whole "after the first start"
 changes_copies 6
 

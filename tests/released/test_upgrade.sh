@@ -2,7 +2,7 @@
 # An upgrade without a stop, on three hosts with two copies. A fourth runs a job of the previous
 # release, the model test on a mount of that release, and a job of this one, which compare every
 # byte. The servers are upgraded one at a time, one goes back and forward again, the upgrade is
-# finished, and a host is lost.
+# finished, the mount gets this release while in use, and a host is lost.
 #
 # Without CAPSTAN_TEST_SHORT old and new servers are also killed while they mix.
 . "$top_srcdir/tests/released/mixed.sh"
@@ -79,7 +79,7 @@ upgrade() {
 leaves() {
     side=$1 servers=$2 version=$release
     shift 2
-    [ "$side" = new ] || version=$OLD_RELEASE
+    [ "$side" = new ] || version=$PREVIOUS_RELEASE
     if versions_differ; then
         upgrade 0 "Servers of release $version: $servers" "$@"
     else
@@ -93,21 +93,12 @@ leaves() {
     done
 }
 
-# False between a release and the commit that raises the version.
-versions_differ() {
-    [ "$release" != "$OLD_RELEASE" ]
-}
-
 pid_of() {
     cat "$HOSTS_STATE/h$1.disk/root/s$1.pid"
 }
 
 says() {
     grep -qE -- "$1" "$work/said" || fail "'$1' is not said: $(cat "$work/said")"
-}
-
-raises_level() {
-    [ "$old_level" != "$new_level" ]
 }
 
 kill_server() {
@@ -122,22 +113,15 @@ start_job new
 start_mount
 goes_on "on the old servers"
 leaves old "s1, s2, s3"
-! raises_level || upgrade 1 "server s1 still runs release $OLD_RELEASE" finish
 
 leaves new "s1" servers s1
 goes_on "with one new server"
-if raises_level; then
-    on h4 0 "The upgrade is not finished" "$capstan" status --root "$root"
-    says "capstan upgrade servers"
-else
-    on h4 0 "" "$capstan" status --root "$root"
-fi
+on h4 0 "" "$capstan" status --root "$root"
 if versions_differ; then
-    says "^Servers of release $OLD_RELEASE: s2, s3$"
-    says "^Clients of release $OLD_RELEASE on: ([0-9.]*\.4|(.*, )?h4.*)$"
+    says "^Servers of release $PREVIOUS_RELEASE: s2, s3$"
+    says "^Clients of release $PREVIOUS_RELEASE on: (.*, )?h4"
     says "^Clients of release $release on: (.*, )?h4"
 fi
-[ "$old_level" -ge 1 ] || on h4 1 "" "$capstan" mkdir --root "$root" --names 100000 /wide
 
 if [ "${CAPSTAN_TEST_SHORT:-0}" != 1 ]; then
     kill_server 2
@@ -151,11 +135,7 @@ else
 fi
 
 leaves new "s1, s2, s3" servers
-! raises_level || says "capstan upgrade finish"
 goes_on "on the new servers"
-upgrade 0 "\"level\": $old_level" --json
-[ "$old_level" -ge 1 ] ||
-    on h4 1 "capstan upgrade finish" "$capstan" mkdir --root "$root" --names 100000 /wide
 
 leaves old "s2" servers --program "$old_server" s2
 for target in 1 2 3 4 5 6 7 8 9; do
@@ -166,35 +146,20 @@ for target in 1 2 3 4 5 6 7 8 9; do
     fi
 done
 goes_on "after a server has gone back, and serves all that it has"
-! raises_level || upgrade 1 "server s2 still runs release $OLD_RELEASE" finish
 leaves new "s1, s2, s3" servers
 
 upgrade 0 "The upgrade is finished" finish
-[ "$old_level" -ge 3 ] || says "capstan secret --key"
 upgrade 0 '"is_upgrading": false' --json
-says "\"level\": $new_level"
+says '"level": 4'
 on h4 0 "" "$capstan" mkdir --root "$root" --names 100000 /wide
 goes_on "after the finish"
 
-! raises_level ||
-    upgrade 1 "the cluster needs $LEVEL_RELEASE or later" servers --program "$old_server" s2
 upgrade 1 "is no capstan-server" servers --program /bin/true
-if ! raises_level; then
-    leaves old "s2" servers --program "$old_server" s2
-    goes_on "after a server has gone back within the level"
-elif [ "${CAPSTAN_TEST_SHORT:-0}" != 1 ]; then
-    on h4 0 "" "$capstan" safe-to-stop --root "$root" --handover s2
-    on h2 0 "" "$capstan" part --root "$root" --restart 2 --program "$old_server"
-    if [ "$old_level" -ge 3 ]; then
-        upgrade 0 "too old for the cluster's level, so its copies are not used"
-    else
-        upgrade 1 "s2: does not answer" # it gives no proof
-    fi
-    goes_on "beside a server that is too old"
-    leaves new "s1, s2, s3" servers
-else
-    echo "left out of a short run: a server that is too old for the level"
-fi
+leaves old "s2" servers --program "$old_server" s2
+goes_on "after a server has gone back within the level"
+
+on h4 0 "" "$capstan" mount --upgrade "$work/mnt"
+goes_on "on the new mount"
 
 "$hosts" crash h3
 goes_on "without a host"
@@ -205,5 +170,5 @@ for pid in $loads; do
     wait "$pid" || fail "a load has failed: $(tail -n 30 "$work"/*.log)"
 done
 cat "$work"/job-*.log
-on h4 0 "" "$old" umount "$work/mnt"
+on h4 0 "" "$capstan" umount "$work/mnt"
 on h4 0 "" "$capstan" fsck --root "$root"

@@ -7,7 +7,6 @@
 #include "tests/rpc/world_fixture.h"
 
 #define TOGETHER 32 /* as many as the server takes at once */
-#define BUNDLES (1ull << PROTO_FEATURE_bundles)
 
 static struct tracked calls[CALLS];
 
@@ -102,22 +101,6 @@ static void test_a_call_alone_leaves_at_once(void)
     world_fini(&world);
 }
 
-static void test_an_older_peer_gets_no_bundles(void)
-{
-    struct net_sim_config odds = calm();
-    struct world world;
-    uint64_t before;
-
-    open_world(&world, &odds);
-    world.client->links[0].features &= ~BUNDLES;
-    world.server.rpc->sessions_by_id->features &= ~BUNDLES;
-    before = messages(&world);
-    start_together(&world, 0, TOGETHER);
-    finish_all(&world, TOGETHER);
-    CU_ASSERT_EQUAL(messages(&world) - before, 2 * TOGETHER);
-    world_fini(&world);
-}
-
 static uint64_t count_losses(const struct net *net, uint64_t peer)
 {
     return losses;
@@ -177,7 +160,6 @@ int main(int argc, char **argv)
     const struct unit_test tests[] = {
         UNIT_TEST(test_calls_together_cost_one_message_each_way),
         UNIT_TEST(test_a_call_alone_leaves_at_once),
-        UNIT_TEST(test_an_older_peer_gets_no_bundles),
         UNIT_TEST(test_an_answer_does_not_outwait_its_connection),
         UNIT_TEST(test_every_call_of_a_bundle_takes_effect_once),
     };

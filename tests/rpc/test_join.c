@@ -3,6 +3,8 @@
  * How a client joins a server, and what is refused: other clusters and versions,
  * requests before the join, and garbage.
  */
+#include "proto/wire.h"
+#include "rpc/internal.h"
 #include "tests/rpc/world_fixture.h"
 
 static void test_another_cluster_is_refused(void)
@@ -229,7 +231,17 @@ static void send_by_hand(struct world *world, struct by_hand *client,
     }
 }
 
-static void test_nothing_is_served_before_join(void)
+/* The records of a JOIN, or of its answer, with only these features. */
+static struct proto_bytes with_features(uint64_t features)
+{
+    static uint8_t more[12] = {6, 0, 8, 0};
+
+    wire_put_u64(&(struct wire_out){more + 4, more + sizeof(more)}, features);
+    return (struct proto_bytes){more, sizeof(more)};
+}
+
+/* Say HELLO, and send a PING before and after a JOIN. @return the JOIN's code. */
+static int join_with(uint64_t features)
 {
     struct net_sim_config odds = calm();
     struct net_config config = {.provider = "sim",
@@ -243,6 +255,7 @@ static void test_nothing_is_served_before_join(void)
     union proto_req req = {};
     struct world world;
     uint64_t session;
+    int rc;
 
     world_init(&world, &odds);
     config.clock = &world.clock.clock;
@@ -270,19 +283,67 @@ static void test_nothing_is_served_before_join(void)
     req.join.cluster = world.cluster->id;
     req.join.targets = (struct proto_bytes){world.cluster->members.targets,
                                             world.cluster->members.len};
+    req.join.more = with_features(features);
     send_by_hand(&world, &client,
                  (struct proto_header){
                      .opcode = PROTO_OP_join, .request = 2, .session = session},
                  &req);
-    CU_ASSERT_EQUAL(last_answer.status, PROTO_STATUS_OK);
+    CU_ASSERT_EQUAL(last_answer.opcode, PROTO_OP_join);
+    rc = proto_status_code(last_answer.status);
 
     memset(&req, 0, sizeof(req));
     send_by_hand(&world, &client,
                  (struct proto_header){
                      .opcode = PROTO_OP_ping, .request = 1, .session = session},
                  &req);
-    CU_ASSERT_EQUAL(last_answer.opcode, PROTO_OP_ping);
+    CU_ASSERT_EQUAL(last_answer.opcode == PROTO_OP_ping &&
+                        last_answer.status == PROTO_STATUS_OK,
+                    rc == 0);
     net_close(client.net);
+    world_fini(&world);
+    return rc;
+}
+
+static void test_nothing_is_served_before_join(void)
+{
+    CU_ASSERT_EQUAL(join_with(PROTO_FEATURES_FLOOR), 0);
+}
+
+static void test_a_caller_that_lacks_a_bit_of_the_floor_is_refused(void)
+{
+    for (unsigned bit = 0; bit < 64; bit++)
+        CU_ASSERT_EQUAL(join_with(~(1ull << bit)),
+                        PROTO_FEATURES_FLOOR >> bit & 1 ? -ERR_CLUSTER : 0);
+}
+
+static void test_a_server_below_the_floor_is_refused_with_the_remedy(void)
+{
+    const union proto_rep rep = {
+        .join.more = with_features(PROTO_FEATURES_FLOOR & ~(1ull << 55))};
+    struct proto_header header = {.opcode = PROTO_OP_join, .target = 1};
+    struct net_sim_config odds = calm();
+    struct tracked tracked;
+    struct rpc_link *link;
+    struct world world;
+    uint8_t body[64];
+    size_t len;
+
+    world_init(&world, &odds);
+    link = &world.client->links[0];
+    start(&world, &tracked, PROTO_OP_write, 5, 30 * NS_PER_SEC);
+    for (int i = 0; i < 100 && link->state != LINK_JOIN; i++) {
+        net_sim_step(world.fabric, world.clock.now_ns + NS_PER_MS);
+        rpc_poll(world.client);
+    }
+    CU_ASSERT_EQUAL(
+        proto_rep_encode(PROTO_OP_join, &rep, body, sizeof(body), &len), 0);
+    header.body = (uint32_t)len;
+    header.request = link->hello_number;
+    header.session = link->session;
+    link_receive(world.client, &header, 0, body);
+    CU_ASSERT_EQUAL(tracked.rc, -ERR_VERSION);
+    CU_ASSERT_PTR_NOT_NULL(strstr(tracked.call.text, "upgrade the servers"));
+    CU_ASSERT_EQUAL(world.server.effects[5], 0);
     world_fini(&world);
 }
 
@@ -426,6 +487,8 @@ int main(int argc, char **argv)
         UNIT_TEST(test_another_cluster_is_refused),
         UNIT_TEST(test_another_list_of_targets_is_refused),
         UNIT_TEST(test_nothing_is_served_before_join),
+        UNIT_TEST(test_a_caller_that_lacks_a_bit_of_the_floor_is_refused),
+        UNIT_TEST(test_a_server_below_the_floor_is_refused_with_the_remedy),
         UNIT_TEST(test_strangers_keep_nobody_out),
         UNIT_TEST(test_a_client_names_both_versions),
         UNIT_TEST(test_a_server_answers_another_version),

@@ -120,20 +120,20 @@ static void on_table(struct rpc_call *call, int rc, const union proto_rep *rep)
 {
     ended(call, rc, rep);
     if (rc == 0)
-        ((struct tracked *)call->ctx)->bytes = rep->load.rows.len;
+        ((struct tracked *)call->ctx)->bytes = rep->load_timed.rows.len;
 }
 
 static struct tracked call_for(unsigned opcode, uint8_t by, uint32_t job)
 {
     struct tracked tracked = {
-        .req.load.by = by,
+        .req.load_timed.by = by,
         .call = {.target = 1,
                  .opcode = (uint16_t)opcode,
                  .user = 7,
                  .job = job,
                  .req = &tracked.req,
                  .deadline_ns = world.clock.now_ns + NS_PER_SEC,
-                 .done = opcode == PROTO_OP_load ? on_table : ended,
+                 .done = opcode == PROTO_OP_load_timed ? on_table : ended,
                  .ctx = &tracked}};
 
     rpc_call_start(world.client, &tracked.call);
@@ -146,18 +146,18 @@ static void test_a_full_table_fits_a_reply(void)
     begin();
     for (unsigned i = 0; i < 20000; i++)
         count(1, 1, any(100000), 0);
-    CU_ASSERT_EQUAL(call_for(PROTO_OP_load, PROTO_LOAD_HOST, 0).bytes,
+    CU_ASSERT_EQUAL(call_for(PROTO_OP_load_timed, PROTO_LOAD_HOST, 0).bytes,
                     PROTO_LOAD_MAX);
-    CU_ASSERT_EQUAL(call_for(PROTO_OP_load, PROTO_LOAD_KINDS, 0).rc, -EINVAL);
+    CU_ASSERT_EQUAL(call_for(PROTO_OP_load_timed, PROTO_LOAD_KINDS, 0).rc,
+                    -EINVAL);
     world_fini(&world);
 }
 
-static void test_only_servers_with_the_feature_get_the_job(void)
+static void test_a_request_counts_for_its_job_and_user(void)
 {
     begin();
     call_for(PROTO_OP_unlink, 0, BUSY);
-    world.client->links->features &= ~(1ull << PROTO_FEATURE_load);
-    call_for(PROTO_OP_unlink, 0, BUSY);
+    call_for(PROTO_OP_unlink, 0, 0);
     call_for(PROTO_OP_ping, 0, BUSY);
     CU_ASSERT_EQUAL(find(PROTO_LOAD_JOB, BUSY).operations, 1);
     CU_ASSERT_EQUAL(find(PROTO_LOAD_JOB, 0).operations, 1);
@@ -171,7 +171,7 @@ int main(int argc, char **argv)
         UNIT_TEST(test_new_jobs_are_exact_after_heavier_ones_have_ended),
         UNIT_TEST(test_the_busiest_is_found_in_a_crowd),
         UNIT_TEST(test_a_full_table_fits_a_reply),
-        UNIT_TEST(test_only_servers_with_the_feature_get_the_job),
+        UNIT_TEST(test_a_request_counts_for_its_job_and_user),
     };
 
     take_seed(argc, argv);

@@ -3,7 +3,6 @@
  * When callers demand proofs of servers, and what a HELLO without a proof can do
  * to a session. tests/auth/test_stand_in.sh has the relays.
  */
-#include "base/level.h"
 #include "rpc/internal.h"
 #include "tests/rpc/world_fixture.h"
 
@@ -37,7 +36,7 @@ static void new_client(struct world *world, const struct auth_secret *secret)
 }
 
 /* @param key_of  the secret whose key the map names; or NULL. */
-static void begin(struct world *world, enum auth_kind kind, unsigned level,
+static void begin(struct world *world, enum auth_kind kind,
                   const struct auth_secret *key_of)
 {
     struct net_sim_config odds = calm();
@@ -45,7 +44,6 @@ static void begin(struct world *world, enum auth_kind kind, unsigned level,
 
     world_init(world, &odds);
     world->cluster->auth.kind = kind;
-    world->level = level;
     if (key_of != NULL) {
         auth_signer_init(&signer, key_of);
         memcpy(world->cluster->auth.key, signer.key, AUTH_KEY_SIZE);
@@ -76,7 +74,7 @@ static void test_a_user_refuses_a_server_with_another_key(void)
     struct tracked tracked;
     struct world world;
 
-    begin(&world, AUTH_MUNGE, LEVEL_2, &other);
+    begin(&world, AUTH_MUNGE, &other);
     CU_ASSERT_EQUAL(write_once(&world, &tracked, 1), -EACCES);
     CU_ASSERT_PTR_NOT_NULL(strstr(tracked.call.text, "does not prove"));
     CU_ASSERT_EQUAL(world.server.effects[1], 0);
@@ -85,24 +83,20 @@ static void test_a_user_refuses_a_server_with_another_key(void)
     world_fini(&world);
 }
 
-/* Below level 3 the previous release may come back, which proves nothing. */
-static void test_the_key_is_learned_at_level_3_and_kept(void)
+static void test_the_key_is_learned_from_the_first_server_and_kept(void)
 {
-    for (unsigned level = LEVEL_2; level <= LEVEL_3; level++) {
-        struct tracked tracked;
-        struct world world;
+    struct tracked tracked;
+    struct world world;
 
-        begin(&world, AUTH_MUNGE, level, NULL);
-        CU_ASSERT_EQUAL(world.server.rpc->demands_proof, level == LEVEL_3);
-        CU_ASSERT_EQUAL(write_once(&world, &tracked, 1), 0);
-        world.level = LEVEL_2;
-        restart_server(&world, &other);
-        CU_ASSERT_EQUAL(write_once(&world, &tracked, 2) == 0, level == LEVEL_2);
-        CU_ASSERT_EQUAL(world.server.effects[2], level == LEVEL_2);
-        restart_server(&world, &ours);
-        CU_ASSERT_EQUAL(write_once(&world, &tracked, 3), 0);
-        world_fini(&world);
-    }
+    begin(&world, AUTH_MUNGE, NULL);
+    CU_ASSERT(world.server.rpc->demands_proof);
+    CU_ASSERT_EQUAL(write_once(&world, &tracked, 1), 0);
+    restart_server(&world, &other);
+    CU_ASSERT_NOT_EQUAL(write_once(&world, &tracked, 2), 0);
+    CU_ASSERT_EQUAL(world.server.effects[2], 0);
+    restart_server(&world, &ours);
+    CU_ASSERT_EQUAL(write_once(&world, &tracked, 3), 0);
+    world_fini(&world);
 }
 
 static void test_a_hello_without_a_proof_learns_and_changes_nothing(void)
@@ -112,7 +106,7 @@ static void test_a_hello_without_a_proof_learns_and_changes_nothing(void)
     uint64_t session, nsent, nresent;
     struct rpc_config config = {.client = 7, .secret = &other};
 
-    begin(&world, AUTH_SECRET, LEVEL_3, &ours);
+    begin(&world, AUTH_SECRET, &ours);
     CU_ASSERT_EQUAL(write_once(&world, &tracked, 1), 0);
     session = world.client->links[0].session;
 
@@ -151,7 +145,7 @@ static void test_a_repeat_from_a_new_endpoint_takes_effect_once(void)
         struct world world;
         uint64_t session;
 
-        begin(&world, kind, LEVEL_3, &ours);
+        begin(&world, kind, &ours);
         CU_ASSERT_EQUAL(write_once(&world, &tracked, 5), 0);
         session = world.client->links[0].session;
         new_client(&world, kind == AUTH_SECRET ? &ours : NULL);
@@ -170,7 +164,7 @@ static void test_a_request_of_an_earlier_endpoint_is_done_again(void)
     struct tracked tracked;
     struct world world;
 
-    begin(&world, AUTH_SECRET, LEVEL_3, &ours);
+    begin(&world, AUTH_SECRET, &ours);
     world.server.is_holding = true;
     for (int client = 0; client < 2; client++) {
         new_client(&world, &ours);
@@ -211,7 +205,7 @@ static void test_no_request_follows_a_server_to_its_port(void)
     struct world world;
     struct net *stand_in;
 
-    begin(&world, AUTH_SECRET, LEVEL_3, &ours);
+    begin(&world, AUTH_SECRET, &ours);
     CU_ASSERT_EQUAL(write_once(&world, &tracked, 1), 0);
     stop_server(&world);
     config.clock = &world.clock.clock;
@@ -244,7 +238,7 @@ static void test_an_answer_before_the_proof_is_ignored(void)
                                   .session = 4711,
                                   .target = 1};
 
-    begin(&world, AUTH_SECRET, LEVEL_3, &ours);
+    begin(&world, AUTH_SECRET, &ours);
     CU_ASSERT_EQUAL(write_once(&world, &tracked, 1), 0);
     link = &world.client->links[0];
     start(&world, &tracked, PROTO_OP_write, 2, WAIT_NS);
@@ -291,7 +285,7 @@ int main(int argc, char **argv)
 {
     const struct unit_test tests[] = {
         UNIT_TEST(test_a_user_refuses_a_server_with_another_key),
-        UNIT_TEST(test_the_key_is_learned_at_level_3_and_kept),
+        UNIT_TEST(test_the_key_is_learned_from_the_first_server_and_kept),
         UNIT_TEST(test_a_hello_without_a_proof_learns_and_changes_nothing),
         UNIT_TEST(test_a_repeat_from_a_new_endpoint_takes_effect_once),
         UNIT_TEST(test_a_request_of_an_earlier_endpoint_is_done_again),

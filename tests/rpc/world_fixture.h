@@ -50,9 +50,7 @@ struct world {
     struct server server;
     struct net *net;
     struct rpc *client;
-    const struct auth_secret
-        *secret; /* these two for the server's next start */
-    unsigned level;
+    const struct auth_secret *secret; /* for the server's next start */
 };
 
 static inline void serve(void *ctx, struct rpc_request *request)
@@ -129,7 +127,6 @@ static inline void start_server(struct world *world, uint64_t boot)
     open_net(world, "t1", &server->rpc, &server->net);
     config.net = server->net;
     CU_ASSERT_EQUAL_FATAL(rpc_create(&config, &server->rpc), 0);
-    rpc_know_level(server->rpc, world->level);
     net_sim_actor_add(world->fabric, server_turn, server);
 }
 

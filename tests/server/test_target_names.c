@@ -6,7 +6,7 @@
 #include "base/unit.h"
 
 #include "base/err.h"
-#include "base/level.h"
+#include "proto/parts.h"
 #include "base/placement.h"
 #include "meta/names_key.h"
 #include "server/kit.h"
@@ -52,9 +52,9 @@ static int lookup(uint64_t parent, const char *text)
 /* @return the number of a narrow directory. */
 static uint64_t mkdir_of(const char *text)
 {
-    struct proto_req_mkdir req = {INO_ROOT, bytes_of(text), 0755, 0, 0};
+    struct proto_req_mkdir req = {INO_ROOT, bytes_of(text),
+                                  0755 | PROTO_MKDIR_NARROW, 0, 0};
 
-    kit.servers[owner_of(INO_ROOT, text) - 1].target->level = LEVEL_3;
     CU_ASSERT_EQUAL_FATAL(kit_call(&kit, owner_of(INO_ROOT, text),
                                    PROTO_OP_mkdir, &req), 0);
     return kit.rep.mkdir.inode.ino;

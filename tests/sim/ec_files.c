@@ -13,16 +13,7 @@
 
 #define LIST_MAX 256
 
-typeof(ec_want) __real_ec_want, __wrap_ec_want;
-
 struct sim_cluster sim;
-
-void __wrap_ec_want(struct names_task *task)
-{
-    if ((task->request->client - 1) % SIM_CLIENTS_MAX == EC_OLD)
-        task->request->features &= ~(1ull << PROTO_FEATURE_ec);
-    __real_ec_want(task);
-}
 
 void ec_fail(const char *format, ...)
 {
@@ -99,22 +90,6 @@ int ec_read(struct capstan_file *open, const struct ec_file *file,
         rc = EC_WRONG;
     free(found);
     return rc;
-}
-
-int ec_await_copies(struct capstan_session *session, uint64_t ino)
-{
-    struct cli_call call = {.target = ino_target(ino),
-                            .opcode = PROTO_OP_want,
-                            .req.want = {ino, true, 0}};
-    uint64_t began_ns = sim.clock.now_ns;
-
-    while (cli_call(session, &call, cli_deadline(session)) == 0) {
-        if (call.rep.want.inode.state != INODE_ABSENT)
-            return 0;
-        sim_run(&sim, 250 * NS_PER_MS);
-        call.req.want.waited_ns = sim.clock.now_ns - began_ns;
-    }
-    return cli_call_fail(session, &call, "want");
 }
 
 struct sim_server *ec_server(uint16_t id)

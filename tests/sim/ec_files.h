@@ -15,7 +15,6 @@
 #define EC_FOUND 3 /* the exit status of ec_fail() */
 #define EC_WRONG 1 /* the result of a read that has brought wrong bytes */
 #define EC_ROOT 0  /* the client of the administrator */
-#define EC_OLD 7   /* homes take this client for one of release 0.4 */
 
 struct ec_file {
     char name[16];
@@ -40,10 +39,6 @@ void ec_write(struct capstan_session *session, struct ec_file *file);
 /** Read an extent and compare it. @return the code of the read, or EC_WRONG. */
 int ec_read(struct capstan_file *open, const struct ec_file *file,
             size_t offset, size_t len);
-
-/** Wait as an old client does until a file has copies. @return 0, or the code
- *  of a WANT, whose text the session has. */
-int ec_await_copies(struct capstan_session *session, uint64_t ino);
 
 /** Return the process of a slice target. */
 struct sim_server *ec_server(uint16_t id);

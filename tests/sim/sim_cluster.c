@@ -4,6 +4,8 @@
 #include "base/number.h"
 #include "doubles/auth.h"
 #include "map/slices.h"
+#include "proto/parts.h"
+#include "rpc/internal.h"
 #include "server/copies/copies.h"
 #include "server/server.h"
 #include "sim/hosts.h"
@@ -249,11 +251,23 @@ void sim_power_loss(struct sim_cluster *sim, unsigned index)
     }
 }
 
-void sim_set_level(struct sim_cluster *sim, unsigned level)
+static void dispatch_narrow(void *ctx, struct rpc_request *request)
 {
-    for (unsigned i = 0; i < sim->nservers; i++)
-        if (sim->servers[i].target != NULL)
-            sim->servers[i].target->level = level;
+    if (request->opcode == PROTO_OP_mkdir ||
+        request->opcode == PROTO_OP_mkdir_acl) /* which begins alike */
+        request->body.mkdir.mode |= PROTO_MKDIR_NARROW;
+    op_dispatch(ctx, request);
+}
+
+void sim_make_narrow(struct sim_cluster *sim, bool is_narrow)
+{
+    for (unsigned i = 0; i < sim->nservers; i++) {
+        struct srv_target *target = sim->servers[i].target;
+
+        if (target != NULL && target->secondary == NULL)
+            target->rpc->config.serve =
+                is_narrow ? dispatch_narrow : op_dispatch;
+    }
 }
 
 void sim_freeze(struct sim_cluster *sim, unsigned index, uint64_t for_ns)

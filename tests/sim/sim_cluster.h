@@ -12,7 +12,6 @@
 #define CAPSTAN_TESTS_SIM_CLUSTER_H
 
 #include "base/clock.h"
-#include "base/level.h"
 #include "base/rng.h"
 #include "client/cli.h"
 #include "doubles/kv_mem.h"
@@ -158,8 +157,9 @@ void sim_stop(struct sim_cluster *sim, unsigned index);
 /** As a loss of power there: what was not synced is lost in part. */
 void sim_power_loss(struct sim_cluster *sim, unsigned index);
 
-/** Until their next start, let all targets act as at a level (base/level.h). */
-void sim_set_level(struct sim_cluster *sim, unsigned level);
+/** Until their next start, let all targets make narrow directories, or again those
+ *  that split. A name in a narrow one tells its target. */
+void sim_make_narrow(struct sim_cluster *sim, bool is_narrow);
 
 /** A device breaks: what it held is gone, and the server gets an empty one. */
 void sim_device_loss(struct sim_cluster *sim, unsigned index);

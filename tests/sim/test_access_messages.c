@@ -182,8 +182,7 @@ static bool is_open_to_all(uint16_t opcode)
            opcode == PROTO_OP_ping || opcode == PROTO_OP_stats ||
            opcode == PROTO_OP_map || opcode == PROTO_OP_release ||
            opcode == PROTO_OP_goodbye || opcode == PROTO_OP_keep_open ||
-           opcode == PROTO_OP_load || opcode == PROTO_OP_load_timed ||
-           opcode == PROTO_OP_echo;
+           opcode == PROTO_OP_load_timed || opcode == PROTO_OP_echo;
 }
 
 /* They name no inode, and concern the caller's own files or requests alone. */

@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * ACLs on a simulated cluster whose servers know their users: what a model of
- * results cannot see, such as requests, passes, limits and the level.
+ * results cannot see, such as requests, passes and limits.
  *
  * Client 0 is root, and client 1 a guest.
  */
-#include "base/level.h"
 #include "client/files/names.h"
 #include "server/server.h"
 #include "sim/posix_kit.h"
@@ -241,38 +240,6 @@ static void test_no_name_is_restored_below_a_wider_acl(void)
     stop();
 }
 
-static void test_acls_wait_for_level_3(void)
-{
-    size_t len;
-
-    start();
-    for (unsigned i = 0; i < sim.nservers; i++)
-        sim.servers[i].target->level = LEVEL_2;
-    CU_ASSERT_EQUAL(set_as(0, CAPSTAN_ROOT, ACL_XATTR_ACCESS, FOR_GUEST),
-                    -ENOTSUP);
-    CU_ASSERT(strstr(capstan_session_error(s(0)), "upgrade finish") != NULL);
-    for (unsigned i = 0; i < 2; i++)
-        CU_ASSERT_EQUAL(capstan_xattr_get(s(0), CAPSTAN_ROOT, ACL_XATTR_ACCESS,
-                                          NULL, 0, &len),
-                        -ENOTSUP);
-    CU_ASSERT_EQUAL(stat_of("/").mode & 0777, 0755);
-    for (unsigned i = 0; i < sim.nservers; i++)
-        sim.servers[i].target->level = LEVEL_3;
-    set("/", ACL_XATTR_ACCESS, FOR_GUEST);
-    stop();
-}
-
-/* An added target begins at level 0, until upkeep raises it. */
-static void test_a_target_below_the_level_still_inherits(void)
-{
-    start_shared();
-    for (unsigned i = 0; i < sim.nservers; i++)
-        sim.servers[i].target->level = LEVEL_2;
-    CU_ASSERT_EQUAL(capstan_mkdir(s(1), "/d/sub", 0), 0);
-    CU_ASSERT(has("/d/sub", ACL_XATTR_DEFAULT, FOR_GUEST));
-    stop();
-}
-
 int main(void)
 {
     static const struct unit_test tests[] = {
@@ -284,8 +251,6 @@ int main(void)
         UNIT_TEST(test_a_device_gets_the_floor),
         UNIT_TEST(test_a_guest_restores_a_removed_directory),
         UNIT_TEST(test_no_name_is_restored_below_a_wider_acl),
-        UNIT_TEST(test_acls_wait_for_level_3),
-        UNIT_TEST(test_a_target_below_the_level_still_inherits),
     };
 
     knows_users = true;

@@ -111,7 +111,7 @@ static void begin_with(uint64_t seed, bool is_narrow)
                                         .nclients = 2,
                                         .stripe_size = STRIPE});
     if (is_narrow)
-        sim_set_level(&sim, LEVEL_3);
+        sim_make_narrow(&sim, true);
     dir = make_directory("/d");
     other_dir = make_directory("/e");
     for (unsigned i = 0; i < FILES; i++) {

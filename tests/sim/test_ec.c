@@ -346,26 +346,6 @@ static void reader(struct capstan_session *session)
         capstan_file_close(&first[i]);
 }
 
-/* It is told if the decoding fails, or if both workers have stalled for long. */
-static void old_client(struct capstan_session *session)
-{
-    while (!is_ending) {
-        const struct file *file = live[draw(LIVE)];
-        struct capstan_file *open;
-        int rc;
-
-        rest(20000);
-        if (is_paused || (open = open_file(session, file)) == NULL)
-            continue;
-        nbusy++;
-        rc = ec_await_copies(session, file->file.ino);
-        nbusy--;
-        ec_must(session, file->is_removed || rc == -EIO ? 0 : rc, "old client");
-        read_somehow(session, open, file);
-        capstan_file_close(&open);
-    }
-}
-
 /*
  * Disks.
  */
@@ -597,11 +577,10 @@ static void run_seed(uint64_t seed)
         program_start(&sim, OWNER + i, owner);
         program_start(&sim, READER + i, reader);
     }
-    program_start(&sim, EC_OLD, old_client);
     for (unsigned i = 0; i < ROUNDS; i++)
         run_round();
     is_ending = true;
-    for (unsigned i = OWNER; i <= EC_OLD; i++)
+    for (unsigned i = OWNER; i < READER + 2; i++)
         program_join(i);
     encode_all();
     may_workers_end = true;

@@ -266,8 +266,6 @@ static void test_a_file_with_three_slices_gone_is_lost_until_one_returns(void)
     CU_ASSERT_EQUAL(ec_stat(&file).nmissing, 3);
     CU_ASSERT_PTR_NOT_NULL(strstr(ec_stat(&file).failure, "3 of the file's 6"));
     CU_ASSERT_EQUAL(read_all(owner), -EIO);
-    CU_ASSERT_EQUAL(ec_await_copies(sim.clients[EC_OLD], file.ino), -EIO);
-    CU_ASSERT(has_text(sim.clients[EC_OLD], "3 of the file's 6"));
     bring_back(&stat.slices[1]);
     run_for(400);
     CU_ASSERT_EQUAL(ec_totals().lost + ec_totals().degraded, 0);
@@ -368,30 +366,13 @@ static void test_an_order_is_given_up_and_says_why(void)
     fini();
 }
 
-static void test_a_file_that_an_old_client_has_read_is_coded_again(void)
+static void test_a_wanted_file_stays_coded(void)
 {
     init(1);
     encode();
     CU_ASSERT_EQUAL(capstan_want(owner, file.ino, CAPSTAN_WANT_WAIT), 0);
     run_for(5);
     CU_ASSERT_EQUAL(ec_stat(&file).state, CAPSTAN_EC_CODED);
-    CU_ASSERT_EQUAL(ec_await_copies(sim.clients[EC_OLD], file.ino), 0);
-    run_for(5);
-    CU_ASSERT_EQUAL(count_all_objects(), 0);
-    for (unsigned i = 0; i < 2; i++) {
-        stop_worker(); /* its polling takes the time of this test */
-        run_for(1800);
-        if (i == 0)
-            CU_ASSERT_EQUAL(read_all(sim.clients[EC_OLD]), 0);
-        run_for(1810);
-        start_worker();
-        run_for(5);
-        CU_ASSERT_EQUAL(ec_stat(&file).state,
-                        i == 0 ? CAPSTAN_EC_FETCHED : CAPSTAN_EC_CODED);
-    }
-    stop_worker();
-    CU_ASSERT_EQUAL(ec_await_copies(sim.clients[EC_OLD], file.ino), -EIO);
-    CU_ASSERT(has_text(sim.clients[EC_OLD], "no worker"));
     fini();
 }
 
@@ -568,7 +549,7 @@ int main(void)
         UNIT_TEST(test_a_rebuild_without_a_spare_disk_waits_for_one),
         UNIT_TEST(test_a_disk_that_returns_loses_the_slices_that_were_rebuilt),
         UNIT_TEST(test_an_order_is_given_up_and_says_why),
-        UNIT_TEST(test_a_file_that_an_old_client_has_read_is_coded_again),
+        UNIT_TEST(test_a_wanted_file_stays_coded),
         UNIT_TEST(test_a_coded_file_with_an_origin_is_released),
         UNIT_TEST(
             test_a_clone_keeps_the_slices_and_an_unsealed_name_leaves_them),

@@ -603,7 +603,7 @@ static bool run_seed(void)
                  .reorder_percent = is_rough ? 5 : 0,
                  .stripe_size = STRIPE});
     if (seed % 2 == 1) /* narrow directories */
-        sim_set_level(&sim, LEVEL_3);
+        sim_make_narrow(&sim, true);
     mounts_add(&sim, 0, 2, LISTENER, seed % 7 == 0 ? 3000 : 1 << 20);
     mounts_add(&sim, 2, 1, LISTENER + 1, 1 << 20);
     for (unsigned i = 0; i < SETS * KINDS; i++)

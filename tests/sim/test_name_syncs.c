@@ -47,7 +47,6 @@ static struct sim_cluster sim;
 static struct capstan_session *client;
 static struct rng rng;
 static enum fault fault;
-static bool has_old_sources; /* they do not know RENAME_SETTLE */
 static int turns_to_cut;     /* negative: no loss of power is due */
 
 /*
@@ -60,7 +59,6 @@ void __wrap_names_batch_run(struct names_batch *batch,
                             struct names_queue *queue);
 void __real_change_enter_confirm(struct change_task *task);
 void __wrap_change_enter_confirm(struct change_task *task);
-op_fn __real_op_part, __wrap_op_part;
 
 static enum fault fault_of(const struct names_op *op)
 {
@@ -102,14 +100,6 @@ void __wrap_change_enter_confirm(struct change_task *task)
         __real_change_enter_confirm(task);
 }
 
-void __wrap_op_part(struct srv_target *target, struct rpc_request *request)
-{
-    if (has_old_sources && request->opcode == PROTO_OP_rename_settle)
-        rpc_reply(request, -ENOTSUP, NULL, NULL);
-    else
-        __real_op_part(target, request);
-}
-
 /*
  * Helpers.
  */
@@ -122,9 +112,9 @@ static void begin(struct sim_config config)
     sim_init(&sim, &config);
     client = sim.clients[0];
     CU_ASSERT_EQUAL(capstan_mkdir_for(client, "/a", 0, 1000, 0), 0);
-    sim_set_level(&sim, LEVEL_3);
+    sim_make_narrow(&sim, true);
     CU_ASSERT_EQUAL(capstan_mkdir(client, "/b", 0), 0);
-    sim_set_level(&sim, LEVEL_MAX);
+    sim_make_narrow(&sim, false);
 }
 
 /* @return true if the stores are whole. */
@@ -266,7 +256,6 @@ static bool is_chain_right(uint64_t seed)
     struct slot slots[SLOTS];
 
     rng_init(&rng, seed);
-    has_old_sources = seed % 7 == 0;
     begin((struct sim_config){.seed = seed,
                               .ntargets = SLOTS,
                               .ncopies =
@@ -296,7 +285,6 @@ static bool is_chain_right(uint64_t seed)
         cut_power();
         is_right = is_right && (!is_apart || are_as_modelled(slots));
     }
-    has_old_sources = false;
     return end() && is_right;
 }
 

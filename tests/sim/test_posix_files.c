@@ -392,7 +392,7 @@ static void test_requests_are_few(void)
     size_t done;
 
     start();
-    sim_set_level(&sim, LEVEL_3); /* test_split_costs.c counts for level 4 */
+    sim_make_narrow(&sim, true); /* test_split_costs.c counts the others */
     CU_ASSERT_EQUAL(capstan_mkdir(s(0), "/d", 0), 0);
     make_closed("/d/warm", 0644);
     for (unsigned i = 0; i < 8; i++) { /* whatever target it is */

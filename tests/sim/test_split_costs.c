@@ -201,12 +201,12 @@ static void test_the_sibling_of_a_large_directory_splits_at_once(void)
     sim_fini(&sim);
 }
 
-static void test_nothing_splits_before_level_4(void)
+static void test_a_narrow_directory_never_splits(void)
 {
     struct capstan_stat dir;
 
     begin(4);
-    sim_set_level(&sim, LEVEL_3);
+    sim_make_narrow(&sim, true);
     CU_ASSERT_EQUAL(
         capstan_mkdir_at(sim.clients[0], CAPSTAN_ROOT, "old", 0755, &dir), 0);
     CU_ASSERT_FALSE(ino_is_wide(dir.ino));
@@ -297,7 +297,7 @@ int main(int argc, char **argv)
         UNIT_TEST(test_a_large_directory_loads_all_targets),
         UNIT_TEST(test_names_creators_and_bytes_each_cause_a_split),
         UNIT_TEST(test_the_sibling_of_a_large_directory_splits_at_once),
-        UNIT_TEST(test_nothing_splits_before_level_4),
+        UNIT_TEST(test_a_narrow_directory_never_splits),
         UNIT_TEST(test_a_silent_target_takes_no_names_away),
         UNIT_TEST(test_fsck_mends_a_forgotten_split),
     };

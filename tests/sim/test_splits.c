@@ -4,9 +4,8 @@
  *
  * Three workers, one of them a mount, change names of their own in two directories. Each
  * also looks up and lists all names. A name that nobody changed during such a read must
- * be as the model has it. A fourth worker asks as a client of release 0.8 does. Seeds
- * differ in targets, lost messages, kills, takeovers, lost power and the trash. Planted
- * faults must be found.
+ * be as the model has it. Seeds differ in targets, lost messages, kills, takeovers, lost power
+ * and the trash. Planted faults must be found.
  *
  *     test_splits [SEED [COUNT]]
  */
@@ -27,7 +26,6 @@
 #include <string.h>
 
 #define WORKERS 3u /* worker 0 is the mount */
-#define OLD 3u
 #define LISTENER 4u
 #define MAIN 5u
 #define DIRS 2u
@@ -55,7 +53,7 @@ static enum fault {
 } fault;
 
 static struct sim_cluster sim;
-static uint64_t seed, dirs[DIRS], old_client, nsplits;
+static uint64_t seed, dirs[DIRS], nsplits;
 static unsigned nwrong, nlosses, nworking, ndamages;
 static bool loses_power, has_trash;
 
@@ -151,17 +149,6 @@ void __wrap_part_set_add_children(struct part_set *set, unsigned nslots,
 {
     if (fault != NO_CHILDREN)
         __real_part_set_add_children(set, nslots, slot, depth);
-}
-
-void __real_op_dispatch(void *, struct rpc_request *);
-void __wrap_op_dispatch(void *ctx, struct rpc_request *request);
-
-/* The older client is known by its user. */
-void __wrap_op_dispatch(void *ctx, struct rpc_request *request)
-{
-    if (request->user == old_client && old_client != 0)
-        request->features &= ~(1ull << PROTO_FEATURE_level_4);
-    __real_op_dispatch(ctx, request);
 }
 
 static bool expect(bool is_right, const char *what, long detail)
@@ -392,29 +379,6 @@ static void work(struct capstan_session *session)
     nworking--;
 }
 
-static void work_as_old(struct capstan_session *session)
-{
-    for (unsigned step = 0; step < 8 && nwrong == 0; step++) {
-        unsigned n = draw(NAMES), changes;
-        char text[NAME_ROOM];
-        struct cli_call call = {
-            .target = capstan_name_target(session, dirs[0], text_of(n, text)),
-            .opcode = PROTO_OP_lookup,
-            .req.lookup = {.parent = dirs[0],
-                           .text = {(uint8_t *)text, (uint32_t)strlen(text)}},
-            .is_pinned = true};
-
-        sim_run(&sim, draw(1500) * NS_PER_MS);
-        changes = names[0][n].changes;
-        cli_call(session, &call, cli_deadline(session));
-        expect((call.rc == 0 || call.rc == -ENOENT) &&
-                   (!is_steady(&names[0][n], changes) ||
-                    (call.rc == 0 ? call.rep.lookup.inode.ino : 0) ==
-                        names[0][n].ino),
-               "an older client is answered wrong", call.rc);
-    }
-}
-
 static void make_trouble(unsigned machine)
 {
     unsigned kind = draw(4);
@@ -481,7 +445,6 @@ static void begin_seed(void)
     ndamages = seed % 11 == 4;
     loses_power = seed % 4 == 3;
     has_trash = seed % 4 == 2 || seed % 8 == 0;
-    old_client = 4711;
     sim_init(&sim, &(struct sim_config){
                        .seed = seed,
                        .ntargets = counts[seed % 7],
@@ -495,8 +458,6 @@ static void begin_seed(void)
                        .reorder_percent = is_rough ? 5 : 0,
                        .stripe_size = 4096});
     mounts_add(&sim, 0, 1, LISTENER, 1 << 20);
-    capstan_session_set_caller(
-        sim.clients[OLD], &(struct capstan_caller){(uint32_t)old_client, 0});
     if (has_trash && capstan_trash_set(sim.clients[MAIN], 86400) != 0)
         abort();
     for (unsigned i = 0; i < DIRS; i++) {
@@ -516,11 +477,9 @@ static bool run_seed(void)
     begin_seed();
     for (nworking = 0; nworking < WORKERS; nworking++)
         program_start(&sim, nworking, work);
-    if (seed % 5 == 1)
-        program_start(&sim, OLD, work_as_old);
     if (seed % 4 != 0)
         trouble_until_done();
-    for (unsigned i = 0; i < WORKERS + (seed % 5 == 1); i++)
+    for (unsigned i = 0; i < WORKERS; i++)
         program_join(i);
     for (unsigned i = 0; i < DIRS && nwrong == 0; i++)
         check_listing(sim.clients[MAIN], i);

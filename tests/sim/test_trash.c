@@ -39,7 +39,7 @@ static void start_with(unsigned ntargets, unsigned ncopies, uint64_t disk_bytes)
     alice = sim.clients[1];
     bob = sim.clients[2];
     if (disk_bytes > 0) /* these tests choose each file's target by its name */
-        sim_set_level(&sim, LEVEL_3);
+        sim_make_narrow(&sim, true);
     OK(capstan_mkdir(root, "/d", 0777 | EXACT));
     OK(capstan_trash_set(root, KEEP_S));
 }

@@ -354,11 +354,7 @@ static void step_promote(void)
                 slot->removed[i].may_be_forgotten |=
                     ino_target(slot->removed[i].ino) == target;
     sim_run(&run.sim, 20 * NS_PER_SEC);
-    trash_promoted_clock = &run.sim.clocks[copy_of(target, 1)->machine].clock;
     expect_ok(capstan_copy_lead(run.session, target, 1, 1));
-    expect(trash_fault != TRASH_SOUND ||
-               copy_of(target, 1)->target->level == LEVEL_MAX,
-           "the level is lost");
     for (struct slot *slot = run.slots; slot < run.slots + NAMES; slot++)
         if (capstan_name_target(run.session, INO_ROOT, slot->path + 1) ==
             target)

@@ -28,7 +28,7 @@ static void start(uint64_t seed, unsigned ntargets, unsigned kill_ms)
                                 .timeout_ms = 600000};
 
     sim_init(&sim, &config);
-    sim_set_level(&sim, LEVEL_3); /* the others are narrow */
+    sim_make_narrow(&sim, true); /* the others are narrow */
     session = sim.clients[0];
 }
 

@@ -14,14 +14,13 @@ WRAP(names_trash_oldest);
 WRAP(names_trash_stamp);
 
 enum trash_fault trash_fault;
-const struct clock *trash_promoted_clock;
 
 void __wrap_op_list_columns(struct srv_target *target,
                             struct rpc_request *request)
 {
-    if (trash_fault == TRASH_LOSS_BY_TIME &&
+    if (trash_fault == TRASH_NO_COLUMNS &&
         request->body.list_columns.target != 0)
-        request->body.list_columns.until_ns = clock_wall(trash_promoted_clock);
+        request->body.list_columns.target = UINT16_MAX;
     __real_op_list_columns(target, request);
 }
 
@@ -29,7 +28,7 @@ void __wrap_op_loss_bound(struct srv_target *target,
                           struct rpc_request *request)
 {
     if (trash_fault == TRASH_NO_SETTING)
-        rpc_reply(request, -ENOTSUP, NULL, NULL);
+        rpc_reply(request, -ENOSPC, NULL, NULL);
     else
         __real_op_loss_bound(target, request);
 }

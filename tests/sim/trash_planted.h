@@ -12,7 +12,7 @@
 
 enum trash_fault {
     TRASH_SOUND,
-    TRASH_LOSS_BY_TIME,   /* a loss ends at the promoted target's time of day */
+    TRASH_NO_COLUMNS,     /* homes name no columns to a promoted target */
     TRASH_NO_SETTING,     /* a promoted target does not learn of the trash */
     TRASH_EVICTS_LINKS,   /* a full disk takes the records of live files too */
     TRASH_EXPIRY_BY_TIME, /* the home's time of day gives a record's age */
@@ -21,6 +21,5 @@ enum trash_fault {
 };
 
 extern enum trash_fault trash_fault;
-extern const struct clock *trash_promoted_clock; /* for the first of them */
 
 #endif

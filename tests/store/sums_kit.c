@@ -25,7 +25,7 @@ static int open_over(const struct obj_driver *driver,
         return rc;
     sums.clock = &kit.now.clock;
     sums.others = kit.others;
-    sums.level = &kit.level;
+    sums.packs = kit.packs;
     sums.boot = kit.boot++;
     sums.machine = kit.machine;
     rc = sums_create(kit.below, &sums, store_out);

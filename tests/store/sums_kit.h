@@ -20,7 +20,7 @@ struct sums_kit {
     struct obj_store *below; /* of the store that was opened last */
     uint64_t boot;
     uint64_t machine;
-    unsigned level;
+    bool packs;
     struct sums_others others;
     struct obj_mem_disk *disk;
     char directory[256];

@@ -4,7 +4,6 @@
  */
 #include "store/packs/packs.h"
 
-#include "base/level.h"
 #include "store/packs/slot.h"
 #include "tests/store/sums_kit.h"
 
@@ -232,13 +231,13 @@ static void test_syncs_are_shared_until_one_fails(void)
 }
 
 /* Write so many bytes through the sums, and end in order. */
-static void write_object(uint64_t ino, size_t size, unsigned level)
+static void write_object(uint64_t ino, size_t size, bool packs)
 {
     static char bytes[SLOT_DATA_MAX + 1];
     struct obj_store *sums;
 
     memset(bytes, 'a', size);
-    kit.level = level;
+    kit.packs = packs;
     sums = fixture_open();
     CU_ASSERT_EQUAL(do_io(sums, OBJ_WRITE, ino, 0, bytes, size), (int64_t)size);
     end_orderly(sums);
@@ -248,17 +247,17 @@ static void write_object(uint64_t ino, size_t size, unsigned level)
     obj_close(sums);
 }
 
-static void test_small_objects_get_slots_at_level_1(void)
+static void test_small_objects_get_slots_unless_they_have_a_file(void)
 {
     uint64_t ino = FIRST + 2 * PACK_SLOTS;
 
     kit_below = &packs_over_mem;
-    write_object(ino, 1000, LEVEL_0);
-    write_object(ino, 2000, LEVEL_1);
+    write_object(ino, 1000, false);
+    write_object(ino, 2000, true);
     CU_ASSERT(has_file(ino, 1) && !has_file(ino, PACK_PART));
-    write_object(ino + 1, SLOT_DATA_MAX, LEVEL_1);
+    write_object(ino + 1, SLOT_DATA_MAX, true);
     CU_ASSERT(!has_file(ino + 1, 1) && has_file(ino, PACK_PART));
-    write_object(ino + 1, SLOT_DATA_MAX + 1, LEVEL_1);
+    write_object(ino + 1, SLOT_DATA_MAX + 1, true);
     CU_ASSERT(has_file(ino + 1, 1) && !has_file(ino, PACK_PART));
 }
 
@@ -270,7 +269,7 @@ int main(void)
         UNIT_TEST(test_the_last_slot_takes_its_pack_along),
         UNIT_TEST(test_damage_in_a_free_slot_hides_no_file),
         UNIT_TEST(test_syncs_are_shared_until_one_fails),
-        UNIT_TEST(test_small_objects_get_slots_at_level_1),
+        UNIT_TEST(test_small_objects_get_slots_unless_they_have_a_file),
     };
     int rc;
 

@@ -289,7 +289,7 @@ static void crash_many(uint64_t first, uint64_t count)
 {
     kit_below = &packs_over_mem;
     for (uint64_t seed = first; seed < first + count; seed++) {
-        kit.level = seed % 2; /* the sums have files, or slots */
+        kit.packs = seed % 2; /* the sums have files, or slots */
         obj_fixture.config.queue = seed % 3 == 0 ? &queue_threads : NULL;
         crash_once(obj_fixture.config.disk, seed);
     }

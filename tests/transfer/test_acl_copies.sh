@@ -2,15 +2,11 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # Commands that copy keep ACLs, and inherit none that the source lacks. Where ACLs cannot be kept,
 # nobody gains a right. getfacl and access(2) on a local tree give what is expected.
-# shellcheck disable=SC2154 # the libraries set work, root, previous and local
+# shellcheck disable=SC2154 # the libraries set work, root and local
 set -eu
 . "$top_srcdir/tests/lib/common.sh"
 own_mounts
 export TMPDIR="${CAPSTAN_TEST_MEMORY:-/dev/shm}"
-. "$top_srcdir/tests/lib/previous.sh"
-old=
-previous_build "$top_srcdir" "$PREVIOUS_RELEASE" && old=$previous/build/src/tools/capstan ||
-    echo "left out: $previous_lacks"
 . "$top_srcdir/tests/auth/users.sh"
 . "$top_srcdir/tests/posix/acl_lib.sh"
 
@@ -220,46 +216,3 @@ for object in archive/*/f/guest.* archive/*/f/guests; do
     stat -c %a "$object" | grep -q 00 || fail "$(ls -ld "$object")"
 done
 echo "ok: trash, clones, archives"
-
-# --- the previous release -----------------------------------------------------------------
-[ -n "$old" ] || exit 0
-ours=$capstan
-
-# Its backup of this cluster has the ACLs. Its import and its restore cannot set them.
-capstan=$old
-cap backup "$local/by_old" /t
-cap import --no-mover "$local/archive" /old_import
-says 1 'guest' backup --restore --to /old_restore "$local/backup"
-capstan=$ours
-cap backup --restore --to /from_old "$local/by_old"
-no_wider "$mnt/from_old/t"
-same_rights tree/project "$mnt/from_old/t/project"
-allowed "$local/tree" >"$work/allowed"
-for tree in old_import/f old_restore/t; do
-    [ -z "$(allowed "$mnt/$tree" | LC_ALL=C comm -13 "$work/allowed" -)" ] ||
-        fail "$tree gives more rights"
-done
-
-# Its servers, and ours before the upgrade is finished, keep no ACLs.
-cap umount "$mnt"
-cap down --root "$root" --purge
-unset CAPSTAN_CLUSTER
-for servers in "$old" "$ours"; do
-    capstan=$servers
-    cluster_up
-    capstan=$ours
-    mount_up "$mnt"
-    warning='guest: warning: the access ACL is not kept'
-    says 0 "$warning" cp -a tree capstan:/cp
-    says 0 "$warning" sync files capstan:/sync
-    says 0 "$warning" backup --restore --to /restored "$local/backup"
-    cap backup --restore --to /restored "$local/backup"
-    cap import --no-mover "$local/archive" /back
-    for tree in cp sync restored/t; do no_wider "$mnt/$tree"; done
-    [ -z "$(allowed "$mnt/back/f" | LC_ALL=C comm -13 "$work/allowed" -)" ] ||
-        fail "the import gives more rights"
-    cap rm -r /cp /sync /restored /back
-    cap umount "$mnt"
-    cap down --root "$root"
-done
-echo "ok: without ACLs"

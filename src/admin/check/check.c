@@ -260,8 +260,7 @@ static void check_clock(const struct look *look, const struct health_target *at)
         add_clock(look->check, at, there_ns - after_ns, "ahead of");
 }
 
-/* Add a fault unless a server's release is compatible: from 0.3 up to the minor
- * release after ours. */
+/* Add a fault unless a server's release is at most the minor release after ours. */
 static void check_version(const struct look *look,
                           const struct health_target *at)
 {
@@ -269,8 +268,7 @@ static void check_version(const struct look *look,
     uint32_t theirs = (uint32_t)look_value(at->answer, "version");
     char texts[2][RELEASE_TEXT_MAX];
 
-    if (theirs != 0 &&
-        (theirs < RELEASE_UNTOLD || theirs / 1000 > ours / 1000 + 1))
+    if (theirs / 1000 > ours / 1000 + 1)
         check_add(look->check, "upgrade the older of the two",
                   "this host has Capstan %s, server %s %s",
                   release_text(ours, texts[0]), at->where.server,

@@ -5,7 +5,7 @@
  *
  * The user may have a file there, or a symlink, and those stay. Ours are known
  * by the way they are spelled, ROOT/./cluster.yaml, whether they lead anywhere
- * or not; version 0.1 wrote local/cluster.yaml.
+ * or not; stored links may also say local/cluster.yaml.
  */
 #include "admin/deploy/deploy.h"
 

@@ -60,8 +60,7 @@ struct deploy_shape {
     bool has_slingshot;          /* beside TCP, at the hosts' own addresses */
     char rdma[RDMA_ADDRESS_MAX]; /* this machine alone: its card, or "" */
     enum auth_kind auth;
-    bool
-        has_key; /* the file names the servers' key, so none is older than 0.6 */
+    bool has_key;              /* the file names the servers' key */
     const struct hosts *hosts; /* NULL: this machine alone */
     unsigned etcd_count;       /* members; 0: as many as the copies need */
     unsigned etcd_hosts[ETCD_MEMBERS_MAX]; /* their hosts' numbers */

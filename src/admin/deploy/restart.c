@@ -4,9 +4,8 @@
  * unless the cluster is this machine's. That finds the program, stops the
  * server, starts it, and waits for its log to say that it is ready.
  *
- * Possible failure modes are: a host that is not reached, or whose `capstan` is
- * of release 0.3 and refuses the option (the server runs on); a server that
- * ends at its start (its log is shown, and it stays stopped).
+ * Possible failure modes are: a host that is not reached (the server runs on); a
+ * server that ends at its start (its log is shown, and it stays stopped).
  */
 #include "admin/deploy/restart.h"
 
@@ -114,10 +113,6 @@ static int restart_there(const struct restart *restart,
     rc = agents_run(hosts_agent(hosts), &agent, 1,
                     tool_now_ns() + seconds * 1000000000u,
                     "hosts have restarted", false);
-    if (rc != 0 && agent.is_reached && WIFEXITED(agent.status) &&
-        WEXITSTATUS(agent.status) == TOOL_USAGE)
-        tool_error(agent.host,
-                   "has an older `capstan`: install this release there");
     agent_fini(&agent);
     return rc;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The happy path: all servers are at level 2, and report their disks. The map
+ * The happy path: all servers report their disks. The map
  * gets a new slice target for each disk that has none. Each becomes active once
  * it answers, and the width follows from the active ones.
  *
@@ -16,10 +16,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include <capstan/upgrade.h>
-
-#include "base/level.h"
-#include "base/release.h"
 #include "admin/placement/survey.h"
 #include "admin/deploy/cluster_file.h"
 #include "admin/deploy/raise.h"
@@ -38,30 +34,11 @@
 struct enable {
     struct shared_map map;
     struct placement_plan plan;
-    struct capstan_releases *releases;
     unsigned data_slices; /* as given */
     unsigned old_slices;  /* the width before; 0: none */
     unsigned added;
     bool is_one_machine; /* then each server counts as a host */
 };
-
-static int check_level(struct enable *enable)
-{
-    struct capstan_session *session = enable->map.session;
-
-    if (capstan_releases_ask(session, CAPSTAN_RELEASES_CLIENTS,
-                             &enable->releases) != 0)
-        return tool_session_fail(session, "ec");
-    if (enable->releases->nunserved > 0)
-        tool_error("ec",
-                   "not all targets are served; `capstan status` tells why");
-    else if (enable->releases->level_least < LEVEL_2)
-        tool_error("ec", "the upgrade to this release is not finished: run "
-                         "`capstan upgrade finish` first");
-    else
-        return 0;
-    return -1;
-}
 
 /*
  * Disks.
@@ -387,8 +364,7 @@ static unsigned count_name_copies(const struct cluster *map)
 static void print_text(const struct enable *enable)
 {
     const struct cluster *map = enable->map.cluster;
-    const struct capstan_client_release *clients = enable->releases->clients;
-    char width[EC_WIDTH_TEXT_MAX], release[RELEASE_TEXT_MAX];
+    char width[EC_WIDTH_TEXT_MAX];
     unsigned copies = count_name_copies(map), k = map->coding.data_slices;
 
     printf("%u slice targets, %u of them new\n", map->nslice_targets,
@@ -406,18 +382,11 @@ static void print_text(const struct enable *enable)
         printf("names have %s: they survive two losses only with three "
                "(`capstan up --copies 3`, or `capstan target add-copy`)\n",
                copies == 1 ? "one copy" : "two copies");
-    puts("clients of 0.3 and 0.4 wait until a coded file is decoded for them, "
-         "which takes room");
-    for (size_t i = 0; i < enable->releases->nclients; i++)
-        if (clients[i].release < level_release(LEVEL_2))
-            printf("  %s runs release %s\n", clients[i].host,
-                   release_text(clients[i].release, release));
 }
 
 static void print_json(const struct enable *enable)
 {
     const struct cluster *map = enable->map.cluster;
-    const struct capstan_client_release *clients = enable->releases->clients;
     struct json json;
 
     json_start(&json);
@@ -427,10 +396,6 @@ static void print_json(const struct enable *enable)
     json_number(&json, "parity_slices", SLICES_PARITY);
     json_number(&json, "slices_per_host", map->coding.per_host);
     json_number(&json, "copies_of_names", count_name_copies(map));
-    json_open(&json, "hosts_with_old_clients", '[');
-    for (size_t i = 0; i < enable->releases->nclients; i++)
-        if (clients[i].release < level_release(LEVEL_2))
-            json_text(&json, NULL, clients[i].host);
     json_end(&json);
 }
 
@@ -494,13 +459,11 @@ int ec_enable(const struct tool_place *place, unsigned data_slices,
         rc = tool_session_open(place, &session);
     if (rc != TOOL_OK)
         return rc;
-    if (shared_map_open(&enable.map, session) != 0 ||
-        check_level(&enable) != 0 || run(&enable) != 0)
+    if (shared_map_open(&enable.map, session) != 0 || run(&enable) != 0)
         rc = TOOL_FAILED;
     else
         (is_json ? print_json : print_text)(&enable);
     copies_keep_file(session, file);
-    capstan_releases_free(&enable.releases);
     plan_fini(&enable.plan);
     shared_map_close(&enable.map);
     capstan_session_close(&session);

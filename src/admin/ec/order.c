@@ -23,8 +23,7 @@
 #define PAUSE_NS (100 * NS_PER_MS)
 #define STALL_NS (600 * NS_PER_SEC)
 
-/* UNDONE: it was coded, and an old client has had it decoded since. */
-enum outcome { DONE, QUEUED, SMALL, ABSENT, FAILED, UNDONE, OUTCOMES };
+enum outcome { DONE, QUEUED, SMALL, ABSENT, FAILED, OUTCOMES };
 
 struct file {
     struct file *next;
@@ -157,7 +156,7 @@ static bool see_queued(struct ordering *all, const struct file *file,
            (now->ndrafts > 0 || now->state != CAPSTAN_EC_ENCODING);
 }
 
-/* Poll a file, and set DONE, UNDONE or FAILED.
+/* Poll a file, and set DONE or FAILED.
  * @return true if done or being worked on. */
 static bool look_at(struct ordering *all, struct file *file)
 {
@@ -169,10 +168,6 @@ static bool look_at(struct ordering *all, struct file *file)
     if (rc == 0 && !now.has_leftover &&
         now.state == (is_decode ? CAPSTAN_EC_PLAIN : CAPSTAN_EC_CODED)) {
         file->outcome = DONE;
-        return true;
-    }
-    if (rc == 0 && now.state == CAPSTAN_EC_FETCHED) {
-        file->outcome = is_decode ? DONE : UNDONE;
         return true;
     }
     if (rc == 0 && !now.has_failed &&
@@ -199,7 +194,7 @@ static void take_out(struct ordering *all, unsigned outcomes)
             continue;
         }
         count(all, file->outcome, file->size);
-        if (file->outcome == DONE || file->outcome == UNDONE)
+        if (file->outcome == DONE)
             progress_add(&all->progress, file->size);
         *at = file->next;
         free(file);
@@ -239,16 +234,11 @@ static void await_all(struct ordering *all)
 
 static void print_outcomes(const struct ordering *all)
 {
-    static const char *const keys[] = {"done",          "queued",
-                                       "skipped_small", "skipped_absent",
-                                       "failed",        "decoded_again"};
+    static const char *const keys[] = {"done", "queued", "skipped_small",
+                                       "skipped_absent", "failed"};
     const char *const words[] = {all->request->is_decode ? "decoded" : "coded",
-                                 "queued",
-                                 "skipped: below 1 MiB",
-                                 "skipped: absent",
-                                 "failed",
-                                 "coded, and decoded for a client of an older "
-                                 "release until an hour after its last read"};
+                                 "queued", "skipped: below 1 MiB",
+                                 "skipped: absent", "failed"};
     struct json json;
 
     for (unsigned i = 0; !all->request->is_json && i < OUTCOMES; i++) {

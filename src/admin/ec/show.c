@@ -12,7 +12,7 @@
 #include "admin/ec/health.h"
 #include "console/progress.h"
 
-enum kind { CODED, DEGRADED, LOST, ENCODING, DECODING, FETCHED, PLAIN, KINDS };
+enum kind { CODED, DEGRADED, LOST, ENCODING, DECODING, PLAIN, KINDS };
 
 static const struct {
     const char *key, *words;
@@ -22,7 +22,6 @@ static const struct {
     [LOST] = {"lost", "LOST: more than two slices are missing"},
     [ENCODING] = {"encoding", "queued for coding"},
     [DECODING] = {"decoding", "queued for decoding"},
-    [FETCHED] = {"fetched", "decoded for a client of 0.3 or 0.4"},
     [PLAIN] = {"plain", "not coded"},
 };
 
@@ -39,8 +38,7 @@ struct showing {
 
 static enum kind kind_of(const struct capstan_ec_file *file)
 {
-    static const enum kind by_state[] = {PLAIN, ENCODING, CODED, DECODING,
-                                         FETCHED};
+    static const enum kind by_state[] = {PLAIN, ENCODING, CODED, DECODING};
 
     if (file->nmissing > 0)
         return file->nmissing > CAPSTAN_EC_PARITY ? LOST : DEGRADED;

@@ -13,23 +13,18 @@
 #include <string.h>
 
 #include <capstan/cluster.h>
-#include <capstan/upgrade.h>
 
-#include "base/level.h"
-#include "base/release.h"
 #include "admin/placement/survey.h"
 #include "console/progress.h"
 #include "console/tool.h"
 
 #define HAND_OVER_MS 20000   /* patience with a copy that is to hand over */
 #define AWAY_NS 10000000000u /* then another server is chosen, if it may */
-#define EMPTY_NS 2000000000u /* then a server that is not filled may be old */
 #define SILENT_NS                                                              \
     60000000000u /* then a move is given up: it can be repeated                \
                   */
 #define CHECK_NS                                                               \
     3600000000000u /* a command that does not wait takes a check so old */
-#define SCRUB_BYTES (8u << 20)
 #define PORT_SKIPS                                                             \
     16u /* after a copy that did not start: its port may be taken */
 
@@ -218,97 +213,6 @@ static bool is_filled(struct move *move, const struct copy_status *status,
     return false;
 }
 
-/* True if a new copy stays empty because its server does not know the cluster's
- * level. @param text_out  the cause and the remedy. */
-static bool is_too_old(const struct moves *moves, const struct move *move,
-                       const struct capstan_copy *copy,
-                       char text_out[CAPSTAN_ERROR_TEXT_MAX])
-{
-    char has[RELEASE_TEXT_MAX], needs[RELEASE_TEXT_MAX];
-    struct capstan_releases *all;
-    bool is_old = false;
-
-    if (copy->state != CAPSTAN_COPY_EMPTY ||
-        !(moves->is_left ||
-          (move->since_ns != 0 && tool_now_ns() - move->since_ns > EMPTY_NS)) ||
-        capstan_releases_ask(moves->map->session, CAPSTAN_RELEASES_QUICK, &all))
-        return false;
-    for (size_t i = 0; i < all->nservers && !is_old; i++) {
-        const struct capstan_server_release *server = &all->servers[i];
-
-        is_old = strcmp(server->server, copy->server) == 0 &&
-                 server->release != 0 && server->level_max < all->level_most;
-        snprintf(text_out, CAPSTAN_ERROR_TEXT_MAX,
-                 "server %s runs release %s, and can take no copy: install "
-                 "release %s or later there, and restart it",
-                 server->server, release_text(server->release, has),
-                 release_text(level_release(all->level_most), needs));
-    }
-    capstan_releases_free(&all);
-    return is_old;
-}
-
-/* Take back a new copy whose server is too old, and choose another server or
- * fail. @return false: that is not the case. */
-static bool refuse_old(struct moves *moves, struct move *move,
-                       const struct capstan_copy *copy)
-{
-    const struct cluster_edit undo = {.target = move->target,
-                                      .is_removal = true,
-                                      .copy = copy->copy,
-                                      .discards = true};
-    char text[CAPSTAN_ERROR_TEXT_MAX];
-
-    if (!is_too_old(moves, move, copy, text))
-        return false;
-    if (!edit(moves, move, &undo, 1))
-        return true;
-    if (!move->is_free || moves->is_planned ||
-        move->navoids == MOVE_AVOIDS_MAX) {
-        fail(move, "%s", text);
-        return true;
-    }
-    say(moves, move, "%s", text);
-    move->avoids[move->navoids++] = copy->server;
-    move->to = NULL;
-    move->since_ns = 0;
-    move->state = MOVE_BEGINS;
-    return true;
-}
-
-/* Verify the copies by a whole scrub: the fallback for a 0.4 server. */
-static int scrub(const struct moves *moves, const struct move *move,
-                 const struct copy_status *status,
-                 struct capstan_verify *check_out)
-{
-    struct capstan_session *session = moves->map->session;
-    struct capstan_scrub place = {0};
-    struct capstan_scrub_bad bad;
-    struct copy_status after;
-    size_t nbad;
-    int rc = 0;
-
-    *check_out = (struct capstan_verify){0};
-    capstan_session_set_timeout(session, HAND_OVER_MS);
-    while (rc == 0 && !place.is_done && !tool_interrupted()) {
-        rc = capstan_target_scrub(session, move->target, SCRUB_BYTES, &place,
-                                  &bad, 1, &nbad);
-        if (rc == 0 && nbad > 0 && bad.ino != check_out->ino) {
-            check_out->ino = bad.ino;
-            check_out->damaged++;
-        }
-    }
-    capstan_session_set_timeout(session, MOVE_LOOK_MS);
-    if (rc != 0 || copy_status_ask(session, move->target, &after) != 0)
-        return rc;
-    for (size_t i = 0; i < after.count && i < status->count; i++)
-        if (copy_is_synced(&after.copies[i]) &&
-            copy_is_synced(&status->copies[i]))
-            check_out->copies |= 1u << after.copies[i].copy;
-    check_out->is_done = place.is_done;
-    return 0;
-}
-
 /* True if the old copy may go although the check has found damage: with
  * --force, or if it took part in the check, so that nothing is lost with it. */
 static bool may_leave_damage(const struct moves *moves, struct move *move,
@@ -364,8 +268,6 @@ static bool is_checked(const struct moves *moves, struct move *move,
     rc = capstan_target_verify(
         session, move->target, old->copy,
         moves->is_left ? CHECK_NS : tool_now_ns() - move->check_ns, &check);
-    if (rc == -ENOTSUP)
-        rc = scrub(moves, move, status, &check);
     if (rc != 0) {
         wait_for(move, true, "its copies cannot be checked: %.200s",
                  capstan_session_error(session));
@@ -661,8 +563,7 @@ static void step_replacement(struct moves *moves, struct move *move,
              move->navoids < MOVE_AVOIDS_MAX && move->since_ns != 0 &&
              tool_now_ns() - move->since_ns > AWAY_NS)
         turn_elsewhere(moves, move, next);
-    else if (!refuse_old(moves, move, next) &&
-             !change_rate(moves, move, next) && is_filled(move, status, next))
+    else if (!change_rate(moves, move, next) && is_filled(move, status, next))
         let_go(moves, move, status, old, NULL);
 }
 
@@ -684,7 +585,7 @@ static void step_addition(struct moves *moves, struct move *move,
         add(moves, move, move->to);
     else if (copy == NULL)
         move->state = MOVE_ENDED;
-    else if (!refuse_old(moves, move, copy))
+    else
         end_filled(moves, move, status, copy);
 }
 

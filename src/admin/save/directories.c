@@ -59,7 +59,7 @@ static bool is_own_name(const char *name)
 }
 
 /* True if the server is on this host, judged first by the owner that
- * directories record since 0.4: the paths are the same on all hosts. */
+ * directories record: the paths are the same on all hosts. */
 bool directories_are_here(const struct cluster *map,
                           const struct cluster_server *server)
 {

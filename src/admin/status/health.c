@@ -95,17 +95,6 @@ static bool is_nearly_full(const struct capstan_answer *answer)
            (double)total * NEARLY_FULL_PERCENT / 100;
 }
 
-/* Return the counter `name`, or `older` if it is absent: a server of 0.3 counts
- * only what it has found since its start. */
-static uint64_t value_or(const struct capstan_answer *answer, const char *name,
-                         const char *older)
-{
-    for (size_t i = 0; i < answer->count; i++)
-        if (strcmp(answer->counters[i].name, name) == 0)
-            return answer->counters[i].value;
-    return look_value(answer, older);
-}
-
 static bool has(const struct capstan_answer *answer, enum health health)
 {
     if (answer->rc != 0)
@@ -121,9 +110,9 @@ static bool has(const struct capstan_answer *answer, enum health health)
     case HEALTH_FULL:
         return look_value(answer, "is_full") != 0;
     case HEALTH_DAMAGED:
-        return value_or(answer, "damaged", "sums_mismatches") != 0;
+        return look_value(answer, "damaged") != 0;
     case HEALTH_SUMS:
-        return value_or(answer, "damaged_sums", "sums_headers") != 0;
+        return look_value(answer, "damaged_sums") != 0;
     case HEALTH_COPIES:
         return look_value(answer, "copies_in_sync") <
                look_value(answer, "copies");

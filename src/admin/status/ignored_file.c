@@ -101,7 +101,7 @@ static void say_lost(const char *name, const struct cluster *file,
             "accept false servers",
             name);
         snprintf(trouble->remedy, sizeof(trouble->remedy),
-                 "once all servers have 0.6, add the line that `capstan secret "
+                 "add the line that `capstan secret "
                  "--key` prints there, or its key as the field server_key");
     } else if (map != NULL && file->version >= map->version &&
                settings_find_lost(map, file, names)) {

@@ -95,7 +95,7 @@ static bool is_unfinished(const struct capstan_releases *releases)
     for (size_t i = 0; i < releases->nservers; i++)
         if (releases->servers[i].level_max > releases->level_least)
             return releases->has_level;
-    return has_server_below(releases, releases->level_most);
+    return false;
 }
 
 static void print_next_step(const struct capstan_releases *releases,
@@ -103,10 +103,7 @@ static void print_next_step(const struct capstan_releases *releases,
 {
     if (!is_unfinished(releases))
         return;
-    if (has_server_below(releases, releases->level_most))
-        puts("A server runs a release that is too old for the cluster's level, "
-             "so its copies are not used:");
-    else if (releases->level_most > releases->level_least)
+    if (releases->level_most > releases->level_least)
         puts("The upgrade is not finished on all targets, and there is no way "
              "back:");
     else

@@ -21,7 +21,6 @@
 
 #include <capstan/cluster.h>
 #include <capstan/trash.h>
-#include <capstan/upgrade.h>
 
 #include <inttypes.h>
 #include <pthread.h>
@@ -36,7 +35,6 @@
 #define RESCAN_SEC 30     /* while somebody is at a limit */
 #define SCAN_SHARE 10     /* those scans take a tenth of the time at most */
 #define SESSION_TURNS 600 /* a session keeps every map that it has seen */
-#define LEVEL_SEC 600     /* between looks at the targets' levels */
 #define TRASH_SEC 60      /* between looks at their setting of the trash */
 #define COUNT_SEC 60      /* between counts of the coded files */
 #define BAD_MAX 256
@@ -51,7 +49,7 @@ struct keeper {
     struct slice_absences slice_absences;
     struct cluster *map; /* the session's, as of this turn */
     uint64_t slices_due_ns, count_due_ns, audited_ns, scanned_ns;
-    uint64_t looked, scrub_failed, level_tried; /* when */
+    uint64_t looked, scrub_failed; /* when */
     uint64_t trash_tried;
     bool is_clear; /* there is no limit, and all targets were told */
     char said[CAPSTAN_ERROR_TEXT_MAX];
@@ -298,16 +296,6 @@ static bool is_in_charge(struct keeper *keeper, const char *server)
     return strcmp(first.server, server) == 0;
 }
 
-/* Raise targets to the cluster's level: those that were added, or promoted
- * empty, begin at level 0. */
-static int keep_level(struct keeper *keeper)
-{
-    if (!has_passed(keeper->level_tried, LEVEL_SEC))
-        return 0;
-    keeper->level_tried = (uint64_t)time(NULL);
-    return capstan_upgrade_resume(keeper->session);
-}
-
 /* Give the trash's setting to targets that have missed it, or are new. */
 static int keep_trash(struct keeper *keeper)
 {
@@ -327,8 +315,6 @@ static void turn(struct keeper *keeper)
     capstan_session_set_timeout(keeper->session,
                                 TIMEOUT_MS); /* moves set theirs */
     if (keeper->map->coding.last_id != 0 && keep_slices(keeper) != 0)
-        complain(keeper);
-    if (keep_level(keeper) != 0)
         complain(keeper);
     if (keep_trash(keeper) != 0)
         complain(keeper);

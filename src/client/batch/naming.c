@@ -156,7 +156,7 @@ static int begin_verify(struct batch *batch, struct batch_slot *slot)
 /* If so, leave all its files to the single call, which checks each. */
 static int end_verify(struct batch *batch, struct batch_slot *slot, int rc)
 {
-    if (rc == -ENOTSUP || (rc == 0 && slot->call.rep.obj_verify.away.len == 0))
+    if (rc == 0 && slot->call.rep.obj_verify.away.len == 0)
         return 0;
     for (size_t i = 0; i < batch->count; i++)
         if (is_due_at(&batch->slots[i], ino_target(slot->inode.ino)))

@@ -5,7 +5,7 @@
  * timeout from its own start.
  *
  * Batches consist of ordinary messages, four to six for a new file where one
- * could do. So passes, quotas, copies and older servers need nothing new, and any
+ * could do. So passes, quotas and copies need nothing new, and any
  * failure can be left to the single call, which names its cause. Servers sync
  * them by one syncfs(2), but only while the machine has few other dirty pages to
  * wait for.

@@ -101,8 +101,7 @@ static void add_server(struct test *test, const struct cluster_server *server)
         cluster_target(test->map, copy->id)->next != NULL ? copy->copy + 1 : 0;
     if (server->cards == NULL ||
         (server->rdma != NULL && !net_caps(test->session->net)->is_rdma)) {
-        if (rpc_has_feature(test->session->rpc, copy->id, place,
-                            PROTO_FEATURE_health))
+        if (rpc_has_joined(test->session->rpc, copy->id, place))
             add_path(test, &test->own, copy, place);
         return;
     }

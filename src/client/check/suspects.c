@@ -220,7 +220,6 @@ static int take_columns(void *ctx, const union proto_rep *rep)
     return rc;
 }
 
-/* A server of release 0.4 cannot tell. */
 static int collect_unlisted(struct check *check, uint16_t home)
 {
     struct capstan_session *session = check->session;
@@ -232,8 +231,7 @@ static int collect_unlisted(struct check *check, uint16_t home)
     do {
         call.req.list_columns.after = call.rep.list_columns.after;
         if (cli_call(session, &call, cli_deadline(session)) != 0)
-            return call.rc == -ENOTSUP ? 0
-                                       : cli_call_fail(session, &call, "check");
+            return cli_call_fail(session, &call, "check");
     } while (!call.rep.list_columns.is_end);
     return 0;
 }

@@ -17,10 +17,6 @@
  * Step 3 also finds a bad device and a wrong codec. With 8+2, coding thus moves
  * 3.5 times a file's size, where 2.25 would do.
  *
- * A file that is decoded for an old client loses its slices. So it takes twice
- * its size and not 3.25 times, and two forms never have to be kept whole.
- * Meanwhile it survives only what its copies survive.
- *
  * Possible failure modes are: any step fails (the caller tells the home, which
  * drops the drafts); a slice that is read turns out damaged (it is reported,
  * and another one is read).
@@ -222,19 +218,6 @@ static int encode(struct ec_claim *claim)
     return rc != 0 ? rc : release(claim);
 }
 
-/* Code a file that was decoded for old clients, unless it is still being read. */
-static int recode(struct ec_claim *claim, enum proto_ec_step *end_out)
-{
-    struct cli_columns columns;
-    int rc = cli_mark(claim->session, &claim->inode, PROTO_MARK_NOTHING,
-                      CLI_ALL_COLUMNS, &columns);
-
-    if (rc != 0 || columns.read_age_ns >= PROTO_EC_IDLE_NS)
-        return rc != 0 ? rc : encode(claim);
-    *end_out = PROTO_EC_LATER;
-    return 0;
-}
-
 /*
  * Replacing slices.
  */
@@ -350,8 +333,7 @@ int ec_job_run(struct ec_claim *claim, enum proto_ec_step *end_out)
         return ec_fail_lost(claim, silent);
     switch (job) {
     case EC_JOB_ENCODE:
-        return claim->record.order == EC_ORDER_RECODE ? recode(claim, end_out)
-                                                      : encode(claim);
+        return encode(claim);
     case EC_JOB_DECODE:
         return decode(claim, end_out);
     case EC_JOB_REPLACE:

@@ -90,8 +90,6 @@ static enum capstan_ec_state state_of(const struct ec_record *record)
     if (record->layout.data_count > 0)
         return ec_job_of(record) == EC_JOB_DECODE ? CAPSTAN_EC_DECODING
                                                   : CAPSTAN_EC_CODED;
-    if (record->order == EC_ORDER_RECODE)
-        return CAPSTAN_EC_FETCHED;
     return record->order != EC_ORDER_NONE ? CAPSTAN_EC_ENCODING
                                           : CAPSTAN_EC_PLAIN;
 }

@@ -308,9 +308,7 @@ int ec_claim_check(struct ec_claim *claim)
 static int fail(struct ec_claim *claim, int rc)
 {
     struct capstan_session *session = claim->session;
-    bool waits = rc == -EHOSTDOWN &&
-                 rpc_has_feature(session->rpc, ino_target(claim->inode.ino), 0,
-                                 PROTO_FEATURE_obj_verify);
+    bool waits = rc == -EHOSTDOWN;
     struct cli_call call =
         step_call(claim, waits ? PROTO_EC_LATER : PROTO_EC_FAIL);
     char text[EC_FAILURE_MAX];

@@ -8,8 +8,7 @@
  * their size or times change. OBJ_NEXT_DATA takes the same way.
  *
  * Possible failure modes are: the file is absent or coded, so its columns say
- * nothing of it; a server of release 0.5 answers only administrators, and an
- * earlier one nobody; a column does not answer.
+ * nothing of it; a column does not answer.
  */
 #include "client/files/names.h"
 
@@ -47,7 +46,7 @@ static int ask_columns(struct capstan_session *session,
     else
         cli_call_fail(session, failed, "space");
     free(calls);
-    return rc == -EPERM ? -ENOTSUP : rc;
+    return rc;
 }
 
 /* Get the record of a file whose bytes lie in its columns. */

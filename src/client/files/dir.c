@@ -49,7 +49,6 @@ struct capstan_dir {
     unsigned early_first, nearly;
     unsigned at;         /* the target being read */
     bool skips_sizes;    /* of files that are not sealed */
-    bool has_old_server; /* which tells them all the same */
     bool is_end;         /* its last page is here */
     unsigned behind;     /* then, in a splitting directory: the next slot */
     bool is_within;      /* a page of that directory's part was read */
@@ -184,8 +183,7 @@ static void renew_pass(struct capstan_dir *dir)
 /* The two have the same fields. */
 static uint16_t opcode_of(const struct capstan_dir *dir)
 {
-    return dir->skips_sizes && !dir->has_old_server ? PROTO_OP_readdir_names
-                                                    : PROTO_OP_readdir;
+    return dir->skips_sizes ? PROTO_OP_readdir_names : PROTO_OP_readdir;
 }
 
 /* In a wide directory groups double from one target, since mounts read only a few
@@ -361,10 +359,6 @@ int capstan_dir_read(struct capstan_dir *dir, struct capstan_dirent *entry_out)
             rc = first_page(dir);
         else
             rc = next_page(dir);
-        if (rc == -ENOTSUP && opcode_of(dir) == PROTO_OP_readdir_names) {
-            dir->has_old_server = true;
-            rc = 0;
-        }
     }
     return rc != 0 ? rc : -ENOENT;
 }

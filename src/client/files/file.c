@@ -105,9 +105,8 @@ static int use_columns(struct capstan_session *session, struct inode *inode,
     struct cli_call call;
 
     cli_columns_start(session, inode->ino, count, deadline_ns, &call);
-    do
-        cli_calls_wait(session, &call, 1, deadline_ns, NULL);
-    while (!cli_columns_step(session, &call, deadline_ns, &inode->layout));
+    cli_calls_wait(session, &call, 1, deadline_ns, NULL);
+    cli_columns_step(&call, &inode->layout);
     return call.rc != 0 ? cli_call_fail(session, &call, what) : 0;
 }
 

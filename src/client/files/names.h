@@ -46,7 +46,7 @@ struct cli_make {
     uint64_t special;
     const char *link; /* of a symbolic link */
     uint64_t names;   /* that a directory is expected to get; 0: few */
-    bool needs_width; /* it fails rather than be narrower than those need */
+    bool needs_width; /* those win over the parent's attribute */
     struct capstan_stat *stat_out;
 };
 cli_name_fn cli_make_name; /* ctx: struct cli_make */

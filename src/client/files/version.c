@@ -60,7 +60,7 @@ static int ask(struct capstan_file *file, unsigned columns,
     columns_rc = cli_calls_wait(session, calls, columns, deadline_ns, &failed);
     *version_out = columns_rc == 0 ? cli_version_fold(calls, columns)
                                    : CAPSTAN_VERSION_UNKNOWN;
-    if (rc == 0 && columns_rc != 0 && columns_rc != -ENOTSUP)
+    if (rc == 0 && columns_rc != 0)
         rc = cli_call_fail(session, failed, file->path);
     free(calls);
     return rc;

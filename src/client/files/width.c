@@ -4,14 +4,12 @@
  *
  * The happy path: the caller says how many names will come, or the parent has
  * CAPSTAN_XATTR_DIR_NAMES, which the new directory inherits. Many names get
- * MKDIR_WIDE. Any other directory splits as it grows, or before level 4 is narrow,
- * since listing, attributes and removal cost a request for each target. If more than
- * a few names will come, or came to its sibling, it splits at once, so that they lie with their inodes.
+ * MKDIR_WIDE. Any other directory splits as it grows, since listing, attributes
+ * and removal cost a request for each target. If more than a few names will come,
+ * or came to its sibling, it splits at once, so that they lie with their inodes.
  *
- * Possible failure modes are: a cluster whose upgrade is not finished (the
- * directory is narrow, unless the caller needs the width); an attribute that is
- * no number, or that the caller may not read or pass on (it is a hint, and is
- * left out).
+ * Possible failure modes are: an attribute that is no number, or that the caller
+ * may not read or pass on (it is a hint, and is left out).
  */
 #include "client/files/names.h"
 #include "client/session/routing.h"
@@ -49,8 +47,7 @@ static int read_hint(struct capstan_session *session,
 
 /*
  * Search the ancestors for the hint. A directory lacks the attribute if it is
- * older than its ancestor's, or if a client of release 0.3 made it. The walk
- * pays only if the caller gave its own count of names.
+ * older than its ancestor's. The walk pays only if the caller gave its own count of names.
  */
 static void find_hint_above(struct capstan_session *session,
                             const struct inode *parent, uint64_t deadline_ns,
@@ -78,20 +75,13 @@ static uint16_t width_for(const struct cluster *cluster, uint64_t names)
                : FANOUT_WIDE_MAX;
 }
 
-static int call_wide(struct capstan_session *session, uint16_t width,
-                     bool needs_width, uint64_t deadline_ns,
-                     struct cli_call *call)
+static void make_wide(struct cli_call *call, uint16_t width)
 {
-    struct cli_call narrow = *call;
-    const struct proto_req_mkdir *req = &narrow.req.mkdir;
+    const struct proto_req_mkdir req = call->req.mkdir;
 
     call->opcode = PROTO_OP_mkdir_wide;
     call->req.mkdir_wide = (struct proto_req_mkdir_wide){
-        req->parent, req->text, req->mode, req->uid, req->gid, width};
-    if (cli_call(session, call, deadline_ns) != -ENOTSUP || needs_width)
-        return call->rc;
-    *call = narrow;
-    return cli_call(session, call, deadline_ns);
+        req.parent, req.text, req.mode, req.uid, req.gid, width};
 }
 
 /* This is advice, so its result does not count. */
@@ -124,11 +114,10 @@ int cli_mkdir_call(struct capstan_session *session, const struct cli_make *make,
         hint.text[0] != '\0' && !make->needs_width ? hint.names : make->names;
     width = width_for(session->cluster, names);
     if (names == 0 && (hint.text[0] != '\0' || make->needs_width))
-        call->req.mkdir.mode |= PROTO_MKDIR_NARROW; /* for clients of 0.3 */
-    rc = width != 0
-             ? call_wide(session, width, make->needs_width, deadline_ns, call)
-             : cli_call(session, call, deadline_ns);
-    if (rc != 0)
+        call->req.mkdir.mode |= PROTO_MKDIR_NARROW;
+    if (width != 0)
+        make_wide(call, width);
+    if (cli_call(session, call, deadline_ns) != 0)
         return cli_call_fail(session, call, make->what);
     if (ino_is_splitting(call->rep.mkdir.inode.ino) &&
         (routing_note_mkdir(session, parent->ino, call->rep.mkdir.inode.ino) ||

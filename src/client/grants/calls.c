@@ -266,11 +266,7 @@ static bool answer_call(struct capstan_session *session, struct cli_call *call)
         give_answer(target, call, answer);
     pthread_mutex_unlock(&grants->lock);
     if (answer == NULL && target != NULL &&
-        (!shows_passes || rights_asked(call) == 0) &&
-        (granted->read.token != 0 || /* this session may not be connected yet */
-         rpc_has_feature(session->rpc, call->target, 0,
-                         shows_passes ? PROTO_FEATURE_user_grants
-                                      : PROTO_FEATURE_grants))) {
+        (!shows_passes || rights_asked(call) == 0)) {
         call->rpc.opcode = PROTO_OP_grant_read;
         call->rpc.done = take;
         call->rpc.req = (const union proto_req *)&granted->read;
@@ -498,12 +494,6 @@ static void take(struct rpc_call *rpc, int rc, const union proto_rep *reply)
 
     if (rpc->opcode != PROTO_OP_grant_read) {
         cli_call_end(call, rc, reply);
-        return;
-    }
-    if (rc == -ENOTSUP || rc == -EPERM) { /* another copy has answered */
-        call->rpc.opcode = call->opcode;
-        call->rpc.req = &call->req;
-        cli_rpc_start(session, &call->rpc);
         return;
     }
     if (rc == 0 && (rc = proto_status_code(reply->grant_read.status)) == 0)

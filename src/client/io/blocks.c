@@ -31,8 +31,6 @@
  *
  * - A server is silent: a read waits only briefly for a block, then asks for
  *   itself.
- *
- * - A server of release 0.5 tells no version: its blocks end with their leases.
  */
 #include "client/io/blocks.h"
 

@@ -5,8 +5,8 @@
  * Nobody knows whether a write is the last. A session expects of each new file what
  * the previous one did. A wrong guess costs one more sync.
  *
- * Possible failure modes are: an older server ignores the flag, or has restarted
- * since the create. The file then stays dirty, and its close syncs it.
+ * Possible failure modes are: the server has restarted since the create. The file
+ * then stays dirty, and its close syncs it.
  */
 #include "client/io/first_write.h"
 

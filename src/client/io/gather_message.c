@@ -199,9 +199,7 @@ bool gather_message_send(struct gather_message *message)
     const struct capstan_gather *gather = message->gather;
     struct capstan_session *session = gather->session;
     struct rpc_call *call = &message->call;
-    bool is_unchecked = message->chunks->kind == GATHER_SUMMED &&
-                        rpc_has_feature(session->rpc, message->chunks->target,
-                                        0, PROTO_FEATURE_unchecked);
+    bool is_unchecked = message->chunks->kind == GATHER_SUMMED;
     int rc;
 
     take_bounce(message);

@@ -617,8 +617,7 @@ static enum io_state step_stripe(struct capstan_request *request)
         cli_columns_start(request->session, request->file->inode.ino,
                           io_columns_needed(request), request->guard_ns, call);
     }
-    if (!cli_columns_step(request->session, call, request->guard_ns,
-                          &request->file->inode.layout))
+    if (!cli_columns_step(call, &request->file->inode.layout))
         return IO_STRIPE;
     if (call->rc != 0) {
         fail_call(request, call->rc, call);

@@ -29,13 +29,8 @@ void cli_columns_start(struct capstan_session *session, uint64_t ino,
     cli_call_start(session, call, deadline_ns);
 }
 
-bool cli_columns_step(struct capstan_session *session, struct cli_call *call,
-                      uint64_t deadline_ns, struct layout *layout)
+bool cli_columns_step(const struct cli_call *call, struct layout *layout)
 {
-    if (call->is_done && call->rc == -ENOTSUP &&
-        call->opcode == PROTO_OP_use_columns)
-        cli_columns_start(session, call->req.use_columns.ino, 0, deadline_ns,
-                          call);
     if (call->is_done && call->rc == 0) {
         layout->is_striped = true;
         layout->used = call->rep.set_striped.inode.layout.used;

@@ -65,10 +65,8 @@ void cli_columns_start(struct capstan_session *session, uint64_t ino,
                        unsigned count, uint64_t deadline_ns,
                        struct cli_call *call);
 
-/** Go on with that; an old server is asked in its own way. @return true: the
- *  call has ended, and after a success `layout` has the columns. */
-bool cli_columns_step(struct capstan_session *session, struct cli_call *call,
-                      uint64_t deadline_ns, struct layout *layout);
+/** @return true: that call has ended, and after a success `layout` has the columns. */
+bool cli_columns_step(const struct cli_call *call, struct layout *layout);
 
 /** The file is about to be written otherwise than by bytes: its times. */
 int cli_touch(struct capstan_session *session, uint64_t ino,

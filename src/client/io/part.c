@@ -512,28 +512,14 @@ static void repeat(struct io_part *part)
     cli_io_start(part->request->file, &part->call);
 }
 
-/* Ask a server of release 0.5, which tells no versions. */
-static void repeat_as_read(struct io_part *part)
-{
-    part->call.opcode = PROTO_OP_read;
-    part->call.has_more = false;
-    part->req.read.wants_lease = part->request->block != NULL;
-    cli_io_start(part->request->file, &part->call);
-}
-
 static void on_done(struct rpc_call *call, int rc, const union proto_rep *rep)
 {
     struct io_part *part = call->ctx;
     struct capstan_request *request = part->request;
 
     part->moved = 0;
-    if (rc == -ENOTSUP && call->opcode == PROTO_OP_read_leased) {
-        repeat_as_read(part);
-        return;
-    }
     if (rc == 0 && request->lease != PROTO_LEASE_NONE)
-        blocks_renew(request, part->column,
-                     call->opcode == PROTO_OP_read ? 0 : rep->read_leased.version);
+        blocks_renew(request, part->column, rep->read_leased.version);
     if (call->is_resent && !request->is_write && part->bounce == NULL &&
         part->req.read.sums_kind != PROTO_SUMS_NONE && rc != -ETIMEDOUT)
         request->has_resent = part->is_resent = true;

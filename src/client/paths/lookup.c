@@ -23,7 +23,6 @@
 #include <string.h>
 
 #define STICKY 01000u
-#define OLD_SERVER_NS (10 * NS_PER_SEC) /* between tries at one without leases */
 
 struct take_args {
     struct capstan_session *session;
@@ -98,7 +97,7 @@ static int call_open(struct capstan_session *session, struct cli_call *call,
     struct net_mr *mr = NULL;
 
     found->open_ns = found->moved = 0;
-    if (!found->is_open || before_ns < session->plain_opens_ns)
+    if (!found->is_open)
         return cli_call(session, call, deadline_ns);
     call->opcode =
         plain == PROTO_OP_lookup ? PROTO_OP_lookup_open : PROTO_OP_getattr_open;
@@ -108,11 +107,6 @@ static int call_open(struct capstan_session *session, struct cli_call *call,
         found->moved = call->rep.lookup_open.moved;
     if (mr != NULL)
         net_mr_dereg(session->net, mr);
-    if (call->rc == -ENOTSUP) {
-        session->plain_opens_ns = before_ns + OLD_SERVER_NS;
-        call->opcode = plain;
-        return cli_call(session, call, deadline_ns);
-    }
     if (call->rc == 0 && call->rep.lookup_open.lease_ms != 0)
         found->open_ns = before_ns + call->rep.lookup_open.lease_ms * NS_PER_MS;
     return call->rc;
@@ -163,24 +157,20 @@ static void remember(struct capstan_session *session,
                      inode->ino);
 }
 
-/* Send LOOKUP, with a lease if one is wanted and servers give them. The lease
- * counts from before the request, so it ends here first. */
+/* Send LOOKUP, with a lease if one is wanted. The lease counts from
+ * before the request, so it ends here first. */
 static int call_lookup(struct capstan_session *session, struct cli_call *call,
                        uint64_t deadline_ns, struct cli_found *found)
 {
     uint64_t now = clock_now(session->clock);
 
     found->leased_ns = 0;
-    if (found->lease_ms == 0 || now < session->unleased_until_ns)
+    if (found->lease_ms == 0)
         return call_open(session, call, deadline_ns, found);
     call->opcode = PROTO_OP_lookup_leased;
     call->req.lookup_leased.lease_ms = (uint16_t)found->lease_ms;
-    if (cli_call(session, call, deadline_ns) == -ENOTSUP) {
-        session->unleased_until_ns = now + OLD_SERVER_NS;
-        call->opcode = PROTO_OP_lookup;
-        return cli_call(session, call, deadline_ns);
-    }
-    if (call->rc == 0 && call->rep.lookup_leased.lease_ms != 0)
+    if (cli_call(session, call, deadline_ns) == 0 &&
+        call->rep.lookup_leased.lease_ms != 0)
         found->leased_ns = now + call->rep.lookup_leased.lease_ms * NS_PER_MS;
     return call->rc;
 }

@@ -48,7 +48,7 @@ static int ask_columns(struct capstan_session *session,
     }
     for (unsigned i = 0; i < n; i++)
         if (cli_calls_wait(session, &columns[i].call, 1, deadline, NULL) != 0 &&
-            columns[i].call.rc != -ENOTSUP && rc == 0)
+            rc == 0)
             rc = cli_call_fail(session, &columns[i].call, what);
     return rc;
 }

@@ -13,7 +13,7 @@
  *
  * Threads  the session's owner.
  * Failure  -EHOSTDOWN, with the server and the remedy in the session's text; or
- *          the code of a call. A server of release 0.5 checks nothing.
+ *          the code of a call.
  */
 #ifndef CAPSTAN_CLIENT_TIER_VERIFY_H
 #define CAPSTAN_CLIENT_TIER_VERIFY_H

@@ -24,9 +24,6 @@ static int ask(struct capstan_session *session, uint16_t target,
     const struct proto_rep_trash_state *rep = &call.rep.trash_state;
     int rc = cli_call(session, &call, cli_deadline(session));
 
-    if (rc == -ENOTSUP)
-        return cli_fail_said(session, rc, "it needs `capstan upgrade finish`",
-                             "trash");
     if (rc != 0)
         return cli_call_fail(session, &call, "trash");
     *stored_out =
@@ -127,7 +124,7 @@ int capstan_trash_resume(struct capstan_session *session)
     uint64_t rival;
     int rc = read_first(session, &setting);
 
-    if (rc == -ENOTSUP || (rc == 0 && setting.serial == 0))
+    if (rc == 0 && setting.serial == 0)
         return 0;
     return rc != 0 ? rc : tell_all(session, &setting, &rival);
 }

@@ -25,7 +25,6 @@ struct sample {
     const struct capstan_load *last;
     struct capstan_load next;
     struct timed_row *counts, *grown; /* become next.counts and next.rows */
-    bool is_timed;                    /* the answers are to LOAD_TIMED */
 };
 
 static int by_id(const void *left, const void *right)
@@ -54,7 +53,7 @@ static int busiest_first(const void *left, const void *right)
     return (x < y) - (x > y);
 }
 
-static bool get_row(struct wire_in *in, bool is_timed, struct timed_row *timed,
+static bool get_row(struct wire_in *in, struct timed_row *timed,
                     uint64_t *age_ns_out)
 {
     struct capstan_load_row *row = &timed->row;
@@ -70,8 +69,8 @@ static bool get_row(struct wire_in *in, bool is_timed, struct timed_row *timed,
         return false;
     memcpy(row->host, in->at, len);
     in->at += len;
-    return !is_timed || (wire_get_u64(in, &timed->took_ns) &&
-                         wire_get_u32(in, &timed->ntimed));
+    return wire_get_u64(in, &timed->took_ns) &&
+           wire_get_u32(in, &timed->ntimed);
 }
 
 /* @param sign  1 adds the counts, and UINT64_MAX subtracts them. */
@@ -87,7 +86,7 @@ static void add_row(struct timed_row *to, const struct timed_row *from,
 
 static int take_table(void *ctx, const union proto_rep *rep)
 {
-    const struct proto_bytes *page = &rep->load.rows;
+    const struct proto_bytes *page = &rep->load_timed.rows;
     struct wire_in in = {page->data, page->data + page->len};
     struct sample *sample = ctx;
     const struct capstan_load *last = sample->last;
@@ -97,7 +96,7 @@ static int take_table(void *ctx, const union proto_rep *rep)
         struct timed_row new = {0}, *old = NULL;
         uint64_t age_ns;
 
-        if (!get_row(&in, sample->is_timed, &new, &age_ns))
+        if (!get_row(&in, &new, &age_ns))
             return -ERR_PROTOCOL;
         sample->counts[next->ncounts++] = new;
         if (last->ncounts > 0)
@@ -111,7 +110,7 @@ static int take_table(void *ctx, const union proto_rep *rep)
                       age_ns <= clock_now(sample->clock) - last->sampled_ns)
             sample->grown[next->nrows++] = new;
     }
-    next->is_own |= rep->load.is_own != 0;
+    next->is_own |= rep->load_timed.is_own != 0;
     next->nanswered++;
     return 0;
 }
@@ -142,33 +141,12 @@ uint64_t capstan_load_wait_ns(const struct capstan_load_row *row)
     return row->id;
 }
 
-/* Ask with LOAD_TIMED, or ask the servers that have refused that with LOAD.
- * @return a call that has failed, if there is one. */
-static struct cli_call *ask(struct capstan_session *session,
-                            struct sample *sample, struct cli_call *calls,
-                            unsigned n)
-{
-    uint64_t deadline_ns = cli_deadline(session);
-    struct cli_call *failed = NULL;
-
-    for (unsigned i = 0; i < n; i++) {
-        if (!sample->is_timed && calls[i].rc != -ENOTSUP)
-            continue;
-        calls[i].opcode =
-            sample->is_timed ? PROTO_OP_load_timed : PROTO_OP_load;
-        calls[i].take = take_table;
-        calls[i].take_ctx = sample;
-        cli_call_start(session, &calls[i], deadline_ns);
-    }
-    cli_calls_wait(session, calls, n, deadline_ns, &failed);
-    return failed;
-}
-
 static int ask_all(struct capstan_session *session, enum capstan_load_by by,
                    struct sample *sample, struct cli_call *calls)
 {
     const struct cluster *cluster = session->cluster;
-    struct cli_call *failed;
+    uint64_t deadline_ns = cli_deadline(session);
+    struct cli_call *failed = NULL;
     unsigned n = 0;
 
     for (unsigned i = 0; i < cluster->ntargets; i++)
@@ -177,12 +155,14 @@ static int ask_all(struct capstan_session *session, enum capstan_load_by by,
         if (cluster->slice_targets[i].slice_state == SLICE_ACTIVE ||
             cluster->slice_targets[i].slice_state == SLICE_DRAINING)
             calls[n++].target = cluster->slice_targets[i].id;
-    for (unsigned i = 0; i < n; i++)
-        calls[i].req.load.by = (uint8_t)by;
-    sample->is_timed = true;
-    ask(session, sample, calls, n);
-    sample->is_timed = false;
-    failed = ask(session, sample, calls, n);
+    for (unsigned i = 0; i < n; i++) {
+        calls[i].opcode = PROTO_OP_load_timed;
+        calls[i].req.load_timed.by = (uint8_t)by;
+        calls[i].take = take_table;
+        calls[i].take_ctx = sample;
+        cli_call_start(session, &calls[i], deadline_ns);
+    }
+    cli_calls_wait(session, calls, n, deadline_ns, &failed);
     merge_rows(sample);
     return sample->next.nanswered < n ? cli_call_fail(session, failed, "load")
                                       : 0;

@@ -60,7 +60,7 @@ static int tell_users(struct capstan_session *session, uint16_t target,
     return cli_ask(session, &call, "quota");
 }
 
-/* Send a target its ranges, page by page. A server of 0.5 has none to forget. */
+/* Send a target its ranges, page by page. */
 static int tell_ranges(struct capstan_session *session, uint16_t target,
                        const void *what)
 {
@@ -84,7 +84,7 @@ static int tell_ranges(struct capstan_session *session, uint16_t target,
         rc = cli_ask(session, &call, "quota");
         req->page++;
     } while (rc == 0 && req->ranges.len == sizeof(page));
-    return rc == -ENOTSUP && scan->nrefused == 0 ? 0 : rc;
+    return rc;
 }
 
 /* Tell every target, even after one has failed. */

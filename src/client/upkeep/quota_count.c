@@ -15,7 +15,7 @@
  *    their file; parity is free, as copies are.
  *
  * Since no file stores its project, a limit can be put on any directory at once,
- * renames never give EXDEV, and old clients are limited too. But a project at its
+ * renames never give EXDEV. But a project at its
  * limit of bytes must refuse new files, which no list has.
  *
  * Possible failure modes are: a target that does not answer (the count fails);

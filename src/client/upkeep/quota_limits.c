@@ -7,7 +7,6 @@
 #include "client/upkeep/quota.h"
 
 #include "base/hash.h"
-#include "base/level.h"
 #include "base/mem.h"
 #include "client/io/open_file.h"
 #include "proto/records.h"
@@ -168,21 +167,6 @@ int capstan_quota_list(struct capstan_session *session,
     return 0;
 }
 
-/* Check that all servers enforce quotas of groups and projects. */
-static int check_level(struct capstan_session *session)
-{
-    struct cli_call call = {.target = session->cluster->target_ids[0],
-                            .opcode = PROTO_OP_release};
-    int rc = cli_ask(session, &call, "quota");
-
-    if (rc == -ENOTSUP || (rc == 0 && call.rep.release.level < LEVEL_3))
-        return cli_fail_said(session, -ENOTSUP,
-                             "they need servers of release 0.6, and `capstan "
-                             "upgrade finish`",
-                             "quotas of groups and directories");
-    return rc;
-}
-
 int capstan_quota_limit(struct capstan_session *session,
                         const struct capstan_quota *quota)
 {
@@ -193,8 +177,6 @@ int capstan_quota_limit(struct capstan_session *session,
     int rc = quota_read(session, quota->kind, quota_record(quota, false).index,
                         &old);
 
-    if (rc == 0 && quota->kind != CAPSTAN_QUOTA_USER)
-        rc = check_level(session);
     if (rc == 0 && old.count > 0 && old.all->id != quota->id)
         rc =
             cli_fail_said(session, -EEXIST,

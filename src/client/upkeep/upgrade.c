@@ -6,10 +6,9 @@
  * know the level, RAISE_LEVEL goes to the first target and then to the others.
  * The first target thus tells whether a downgrade is still possible.
  *
- * Possible failure modes are: a server of release 0.3, which refuses RELEASE
- * (that tells its release and level); a copy that does not answer (it may run
- * anything, so nothing is raised); an end between two targets (the servers work
- * with targets at different levels).
+ * Possible failure modes are: a copy that does not answer (it may run anything, so
+ * nothing is raised); an end between two targets (the servers work with targets at
+ * different levels).
  */
 #include "client/session/call.h"
 
@@ -120,16 +119,12 @@ static void see_level(struct capstan_releases *releases, uint32_t level)
     releases->has_level = true;
 }
 
-/*
- * Record the answers of one target's copies. A server of 0.3 does not report
- * whether it serves; if no other copy does, the target is at level 0.
- * @return the number of copies.
- */
+/* Record the answers of one target's copies. @return the number of copies. */
 static size_t see_target(struct capstan_releases *releases,
                          const struct question *questions)
 {
     bool is_member = questions->copy->slice_state == SLICE_NONE;
-    bool is_served = false, has_old = false;
+    bool is_served = false;
     size_t n = cluster_copies(questions->copy);
 
     for (size_t i = 0; i < n; i++) {
@@ -137,10 +132,7 @@ static size_t see_target(struct capstan_releases *releases,
         struct capstan_server_release *server =
             server_of(releases, questions[i].copy);
 
-        if (call->rc == -ENOTSUP) {
-            server->release = RELEASE_UNTOLD;
-            has_old = true;
-        } else if (call->rc != 0) {
+        if (call->rc != 0) {
             server->is_silent = true;
         } else {
             server->release = call->rep.release.release;
@@ -150,9 +142,7 @@ static size_t see_target(struct capstan_releases *releases,
             is_served |= call->rep.release.serves != 0;
         }
     }
-    if (!is_served && has_old)
-        see_level(releases, LEVEL_0);
-    releases->nunserved += !is_served && !has_old && is_member;
+    releases->nunserved += !is_served && is_member;
     return n;
 }
 
@@ -259,15 +249,14 @@ void capstan_releases_free(struct capstan_releases **releases_p)
 }
 
 static int check_servers(struct capstan_session *session,
-                         const struct capstan_releases *releases,
-                         uint32_t level)
+                         const struct capstan_releases *releases)
 {
     char text[RELEASE_TEXT_MAX];
 
     for (size_t i = 0; i < releases->nservers; i++) {
         const struct capstan_server_release *server = &releases->servers[i];
 
-        if (server->release != 0 && server->level_max < level)
+        if (server->release != 0 && server->level_max < LEVEL_MAX)
             return cli_fail(session, -ENOTSUP,
                             "server %s still runs release %s", server->server,
                             release_text(server->release, text));
@@ -283,45 +272,24 @@ static int check_servers(struct capstan_session *session,
     return 0;
 }
 
-static int raise_target(struct capstan_session *session, uint16_t id,
-                        uint32_t level)
+static int raise_target(struct capstan_session *session, uint16_t id)
 {
     struct cli_call call = {.target = id,
                             .opcode = PROTO_OP_raise_level,
-                            .req.raise_level.level = level};
+                            .req.raise_level.level = LEVEL_MAX};
 
     return cli_ask(session, &call, "raise the level");
 }
 
-static int raise_all(struct capstan_session *session, uint32_t level)
+int capstan_upgrade_finish(struct capstan_session *session)
 {
     struct capstan_releases *releases = NULL;
     int rc = capstan_releases_ask(session, 0, &releases);
 
     if (rc == 0)
-        rc = check_servers(session, releases, level);
+        rc = check_servers(session, releases);
     capstan_releases_free(&releases);
     for (unsigned i = 0; rc == 0 && i < session->cluster->ntargets; i++)
-        rc = raise_target(session, session->cluster->target_ids[i], level);
+        rc = raise_target(session, session->cluster->target_ids[i]);
     return rc;
-}
-
-int capstan_upgrade_finish(struct capstan_session *session)
-{
-    return raise_all(session, LEVEL_MAX);
-}
-
-int capstan_upgrade_resume(struct capstan_session *session)
-{
-    struct capstan_releases *releases;
-    int rc = capstan_releases_ask(session, CAPSTAN_RELEASES_QUICK, &releases);
-    uint32_t level;
-    bool is_due;
-
-    if (rc != 0)
-        return rc;
-    level = releases->level_first;
-    is_due = releases->level_least < level && level <= LEVEL_MAX;
-    capstan_releases_free(&releases);
-    return is_due ? raise_all(session, level) : 0;
 }

@@ -11,7 +11,7 @@
  * anew (rpc/link_open.c).
  *
  * Beside Capstan's TCP, which may listen at the same address and port, the card
- * travels by UDP. TCP is tried too, for peers of release 0.5.
+ * travels by UDP. TCP is tried too, where UDP gets no answer.
  *
  * A card has 144 bytes: "CAPFABR1", u32 format (FI_ADDR_*), u32 length, and 128
  * bytes of which that many are the address. Callers first ask by UDP, at `rdma`

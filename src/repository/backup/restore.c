@@ -18,9 +18,6 @@
 #include <unistd.h>
 
 #include <capstan/inode.h>
-#include <capstan/upgrade.h>
-
-#include "base/level.h"
 
 #define UNFINISHED 01700u
 
@@ -188,8 +185,7 @@ static void make_directories(struct restore *restore)
                     backup,
                     hashmap_put(&restore->made, entry->stat.ino, st.ino));
             else if (entry->parent != 0 &&
-                     restore_compare_acls(restore, backup->session, entry,
-                                          &st) > 0)
+                     restore_compare_acls(backup->session, entry, &st) > 0)
                 tool_error(
                     entry->path,
                     "warning: it keeps its ACLs, which are not the saved ones");
@@ -273,23 +269,12 @@ static void set_quotas(struct restore *restore, const struct run_head *head)
     }
     if (rc == 0 && has_any)
         rc = capstan_quota_scan(backup->session);
-    if (!is_whole && (rc == -EPERM || rc == -ENOTSUP))
+    if (!is_whole && rc == -EPERM)
         tool_error("quotas",
                    "warning: the limits of directories are not restored: %s",
                    capstan_session_error(backup->session));
     else if (rc != 0)
         backup_fail(backup, backup->session, "quotas", rc);
-}
-
-static bool takes_acls(struct capstan_session *session)
-{
-    struct capstan_releases *all = NULL;
-    bool takes =
-        capstan_releases_ask(session, CAPSTAN_RELEASES_QUICK, &all) != 0 ||
-        all->level_least >= LEVEL_3;
-
-    capstan_releases_free(&all);
-    return takes;
 }
 
 static void restore_run(struct backup *backup, struct backup_run *run)
@@ -305,7 +290,6 @@ static void restore_run(struct backup *backup, struct backup_run *run)
         selection_check(&restore.selection) == 0) {
         const struct pool_ops ops = restore_ops(&restore);
 
-        restore.takes_acls = takes_acls(backup->session);
         make_directories(&restore);
         restore_find_links(&restore);
         selection_work(&restore.selection, &ops);

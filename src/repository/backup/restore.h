@@ -17,7 +17,6 @@ struct restore {
     struct selection selection;
     struct hashmap directories; /* not changed while the pool works */
     struct hashmap made;        /* those of them that are new */
-    bool takes_acls;            /* the cluster does */
     pthread_mutex_t lock;       /* over the rest */
     struct hashmap linked;      /* files that have several names */
 };
@@ -30,8 +29,7 @@ int restore_attributes(struct capstan_session *session,
 
 /** Tell whether an existing inode has other ACLs than a restore would give it.
  *  @return 0, 1, or a code of the library. */
-int restore_compare_acls(const struct restore *restore,
-                         struct capstan_session *session,
+int restore_compare_acls(struct capstan_session *session,
                          const struct entry *entry,
                          const struct capstan_stat *now);
 

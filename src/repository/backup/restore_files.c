@@ -223,8 +223,7 @@ static int compare(struct restorer *r, size_t i)
                : rc;
 }
 
-int restore_compare_acls(const struct restore *restore,
-                         struct capstan_session *session,
+int restore_compare_acls(struct capstan_session *session,
                          const struct entry *entry,
                          const struct capstan_stat *now)
 {
@@ -232,8 +231,6 @@ int restore_compare_acls(const struct restore *restore,
     struct acls acls;
     int rc;
 
-    if (!restore->takes_acls)
-        return 0;
     if ((rc = entry_rights(entry, &saved)) != 0 ||
         (rc = acls_read(&(struct side_entry){{session}, entry->path, *now},
                         &acls)) != 0)
@@ -247,8 +244,7 @@ int restore_compare_acls(const struct restore *restore,
 /* Count a file that has the saved bytes. */
 static int leave_same(struct restorer *r, size_t i)
 {
-    int rc = restore_compare_acls(r->restore, r->session, r->entries[i],
-                                  &r->files[i].stat);
+    int rc = restore_compare_acls(r->session, r->entries[i], &r->files[i].stat);
 
     if (rc < 0)
         return fail(r, i, rc);

@@ -47,11 +47,7 @@ static void answered(struct obj_io *io)
     if (data < holes->to)
         holes->to = data > holes->from ? data : holes->from;
     peer = holes->to > holes->from ? next_peer(holes) : NULL;
-    if (peer != NULL &&
-        !rpc_has_feature(target->rpc, peer->self->id, peer->self->copy + 1,
-                         PROTO_FEATURE_holes))
-        holes->to = holes->from;
-    if (peer == NULL || holes->to == holes->from) {
+    if (peer == NULL) {
         holes->done(holes);
         return;
     }

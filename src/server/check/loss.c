@@ -35,7 +35,7 @@
 #define HOLD_NS (2 * NS_PER_SEC) /* that removals wait for silent homes */
 #define ALL_TOLD UINT64_MAX
 
-/* The record's values. Release 0.5 reads them as a span of all times. */
+/* The record's values. */
 enum { IS_STALE, PROMOTION };
 
 struct home {
@@ -197,8 +197,7 @@ static void column_answered(struct rpc_call *call, int rc,
     struct mark *mark = call->ctx;
     const struct layout *layout = &mark->layout;
 
-    if (mark->page->loss->target->is_closing ||
-        (rc != 0 && !is_damage(rc) && rc != -ENOTSUP)) {
+    if (mark->page->loss->target->is_closing || (rc != 0 && !is_damage(rc))) {
         end_mark(mark, rc);
     } else if (rc != 0 ||
                layout_file_end(layout->stripe_size, layout_columns(layout),
@@ -305,11 +304,7 @@ static void listed(struct rpc_call *call, int rc, const union proto_rep *rep)
     struct page *page = call->ctx;
     size_t len = rc == 0 ? rep->list_columns.columns.len : 0;
 
-    if (rc == -ENOTSUP)
-        log_error("target %u runs an older release, and cannot tell which of "
-                  "its files had parts on target %u: these read as zeros",
-                  page->home->id, page->req.list_columns.target);
-    page->rc = rc == -ENOTSUP ? 0 : rc;
+    page->rc = rc;
     page->after = rc == 0 && !rep->list_columns.is_end &&
                           rep->list_columns.after < page->home->bound
                       ? rep->list_columns.after
@@ -352,8 +347,7 @@ static void inherit(struct rpc_call *call, int rc, const union proto_rep *rep)
     }
 }
 
-/* A home of 0.5, or one that cannot write, has no bound: all its files count as
- * older. */
+/* A home that cannot write has no bound: all its files count as older. */
 static void bounded(struct rpc_call *call, int rc, const union proto_rep *rep)
 {
     struct page *page = call->ctx;
@@ -361,7 +355,7 @@ static void bounded(struct rpc_call *call, int rc, const union proto_rep *rep)
     page->told = rc == 0
                      ? rep->loss_bound
                      : (struct proto_rep_loss_bound){.next_ino = UINT64_MAX};
-    inherit(call, rc == -ENOTSUP || rc == -ENOSPC || rc == -EIO ? 0 : rc, rep);
+    inherit(call, rc == -ENOSPC || rc == -EIO ? 0 : rc, rep);
 }
 
 static void ask(struct loss *loss, struct page *page, struct home *home)

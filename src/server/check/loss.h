@@ -16,8 +16,7 @@
  *
  * Units    nanoseconds.
  * Threads  the target's reactor. All calls but the first two allow NULL.
- * Failure  a home that does not answer is asked again. One of release 0.4
- *          cannot tell; that is logged, and its files get no marks.
+ * Failure  a home that does not answer is asked again.
  */
 #ifndef CAPSTAN_SERVER_CHECK_LOSS_H
 #define CAPSTAN_SERVER_CHECK_LOSS_H

@@ -19,22 +19,6 @@ struct listing {
     unsigned ninodes;
 };
 
-/*
- * True for an unsealed file in the requested time span. A file's atime and
- * ctime begin as the time of its creation. Only servers of 0.5 give a span.
- */
-static bool is_wanted(const struct inode *inode,
-                      const struct proto_req_list_columns *req)
-{
-    bool is_newer = req->until_ns != 0 &&
-                    inode->ctime_ns >= (int64_t)req->until_ns &&
-                    inode->atime_ns >= (int64_t)req->until_ns;
-
-    return inode->type == INODE_FILE && !inode_is_sealed(inode) &&
-           (req->since_ns == 0 || inode->ctime_ns >= (int64_t)req->since_ns) &&
-           !is_newer;
-}
-
 static bool add_columns(void *ctx, const void *key, size_t key_len,
                         const void *value, size_t value_len)
 {
@@ -51,7 +35,7 @@ static bool add_columns(void *ctx, const void *key, size_t key_len,
         return true;
     rep->after = names_key_number_at(key, 1);
     if (names_record_decode(value, value_len, &inode) == 0 &&
-        is_wanted(&inode, req))
+        inode.type == INODE_FILE && !inode_is_sealed(&inode))
         for (unsigned i = 0; i < layout_used(&inode.layout); i++)
             if (req->target == 0 || req->target == inode.layout.targets[i]) {
                 wire_put_u64(&out, rep->after);

@@ -409,30 +409,9 @@ static void confirm_beacon(struct peer *peer,
         peer_confirm(peer, req->mark);
 }
 
-/*
- * True if the peer's release is too old for the target's level. It would store
- * the names, but fail to open them at a takeover.
- */
-static bool is_too_old(const struct peer *peer)
-{
-    static const enum proto_feature needed[LEVEL_MAX + 1] = {
-        [LEVEL_1] = PROTO_FEATURE_level_1,
-        [LEVEL_2] = PROTO_FEATURE_level_2,
-        [LEVEL_3] = PROTO_FEATURE_level_3,
-        [LEVEL_4] = PROTO_FEATURE_level_4};
-    const struct srv_target *target = peer->copies->target;
-
-    return target->level >= LEVEL_1 &&
-           !rpc_has_feature(target->rpc, peer->self->id, peer->self->copy + 1u,
-                            needed[target->level]);
-}
-
 static void take_health(struct peer *peer, const union proto_rep *rep)
 {
-    static const struct proto_rep_copy_beacon untold;
-    const struct proto_rep_copy_beacon *said =
-        peer->control.call.opcode == PROTO_OP_copy_beacon ? &rep->copy_beacon
-                                                          : &untold;
+    const struct proto_rep_copy_beacon *said = &rep->copy_beacon;
 
     if (!rep->copy_ask.leads)
         peer->copies->target->disks[peer->self->copy] =
@@ -478,9 +457,6 @@ static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
         copies_depose(peer->copies, "a copy knows of a later term");
     else if (proves_stale(peer, &rep->copy_ask))
         copies_depose(peer->copies, "another copy has newer data");
-    else if (is_too_old(peer))
-        peer_leave(peer, "its server runs an older release than the "
-                         "cluster's level allows");
     else if (has_hung_disk(peer))
         peer_leave(peer, "its disk hangs");
     else if (!peer_has_joined(peer) && !rep->copy_ask.leads)
@@ -495,9 +471,6 @@ static void send_beacon(struct peer *peer)
     const struct copies *copies = peer->copies;
     const struct disk_report *disk = &copies->target->disk.report;
     struct proto_req_copy_beacon *req = &peer->control.req.copy_beacon;
-    bool has_health =
-        rpc_has_feature(copies->target->rpc, peer->self->id,
-                        peer->self->copy + 1u, PROTO_FEATURE_health);
 
     *req = (struct proto_req_copy_beacon){
         .disk = disk->state,
@@ -520,8 +493,7 @@ static void send_beacon(struct peer *peer)
     /* Over a path that loses large frames it would join only to stall writes. */
     if (!peer_has_joined(peer) && !peer->is_listed)
         req->padding = rpc_padding();
-    start_control(peer, has_health ? PROTO_OP_copy_beacon : PROTO_OP_copy_ask,
-                  answered);
+    start_control(peer, PROTO_OP_copy_beacon, answered);
 }
 
 /*

@@ -424,7 +424,7 @@ static struct slot *slot_get(struct data *data, struct job *job,
     slot->share = share;
     slot->job = job;
     slot->room = (uint32_t)data->pool.buffer_size;
-    if (!job->is_inline && !job->is_pushed)
+    if (!job->is_inline)
         slot->room = (uint32_t)fair_piece(job->flow, slot->room);
     job->is_cut |= slot->room < data->pool.buffer_size;
     slot->begin = job->bytes;
@@ -493,12 +493,11 @@ static bool may_go(struct data *data, const struct job *job, uint64_t now)
 
     if (job->is_over || is_late(job, now))
         return true;
-    if (fair_is_shared(job->flow) && !job->is_pushed)
+    if (fair_is_shared(job->flow))
         return may_go_shared(data, job);
     share = share_of(data, job->client);
     return share->nslots < data->nslots_free &&
-           (job->is_inline || job->is_pushed ||
-            share->bytes[job->flow->way] < ALONE_BYTES ||
+           (job->is_inline || share->bytes[job->flow->way] < ALONE_BYTES ||
             (fair_allows(job->flow, false) &&
              share->bytes[job->flow->way] < fair_limit(job->flow)));
 }

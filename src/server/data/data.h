@@ -129,7 +129,6 @@ struct job {
     bool is_inline;   /* data rides in the message: no moves */
     bool is_early;    /* may be answered when the last move is posted */
     bool is_in_line;
-    bool is_pushed; /* write: its bytes come without being asked for */
     struct fair_flow *flow; /* NULL until it first wants a buffer */
     uint64_t client;
     uint64_t losses; /* read: net_losses() when it began */

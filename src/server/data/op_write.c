@@ -91,19 +91,6 @@ static bool is_sound(struct job *job, const struct proto_req_write *req)
                           : req->sums.len % sizeof(uint32_t) == 0);
 }
 
-/* Over TCP, clients before 0.8 offer every write that is one piece. Bytes that
- * are not taken at once would travel twice. */
-static bool is_pushed(const struct job *job)
-{
-    struct pieces pieces = job->pieces;
-    struct piece first, second;
-
-    return (job->request->features >> PROTO_FEATURE_neighbours & 1) == 0 &&
-           net_eager_max(job->target->net, rpc_request_peer(job->request)) > 0 &&
-           pieces_next(&pieces, &first) == 0 &&
-           pieces_next(&pieces, &second) != 0;
-}
-
 void op_write(struct srv_target *target, struct rpc_request *request)
 {
     const struct proto_req_write *req = &request->body.write;
@@ -129,6 +116,5 @@ void op_write(struct srv_target *target, struct rpc_request *request)
         job_settle(job);
         return;
     }
-    job->is_pushed = !job->is_inline && is_pushed(job);
     job_want_slot(job);
 }

@@ -118,7 +118,7 @@ static bool is_harmless(const char *name)
 {
     return strcmp(name, ".") == 0 || strcmp(name, "..") == 0 ||
            strcmp(name, NAME_NEW) == 0 || strcmp(name, "lost+found") == 0 ||
-           strcmp(name, "map") == 0; /* a server of 0.3 deletes all else */
+           strcmp(name, "map") == 0; /* may be left of a copy that has moved */
 }
 
 static int check_empty(const char *directory, char *text)

@@ -53,8 +53,4 @@ void ec_order_replace(struct ec_record *record, uint32_t slices, bool is_lost);
 /** End the claim, if there is one, and drop its drafts. */
 void ec_end_claim(struct ec_record *record);
 
-/** Answer a WANT for a coded file, whose inode is in the reply. A client that
- *  cannot read slices waits while a worker decodes the file. */
-void ec_want(struct names_task *task);
-
 #endif

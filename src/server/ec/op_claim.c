@@ -17,8 +17,8 @@
  *
  * A job that fails is due again after 2 s, doubling to 256 s. An order is given
  * up after four tries, and its last text stays in the record. A rebuild is never
- * given up. Nor is a job that waits for a copy: with the feature `obj_verify`,
- * its worker sends LATER with a text, and it is due again after 10 s.
+ * given up. Nor is a job that waits for a copy: its worker sends LATER with a text,
+ * and it is due again after 10 s.
  *
  * Possible failure modes are: a worker stalls or dies (its lease ends, the next
  * claim drops its drafts, and its steps get -ESTALE); a job fails (it is due
@@ -240,15 +240,12 @@ static int commit(struct names_task *task, const struct ec_layout *given)
 static int make_present(struct names_task *task)
 {
     struct ec_task *file = ec_task_of(task);
-    bool returns = file->record.order != EC_ORDER_DECODE;
 
     if (!inode_is_coded(&file->inode) || !file->record.has_leftover)
         return -ESTALE;
     file->inode.state = INODE_SEALED;
     file->inode.layout.replicas = 1;
-    file->record =
-        (struct ec_record){.order = returns ? EC_ORDER_RECODE : EC_ORDER_NONE,
-                           .due_ns = now_of(task) + PROTO_EC_IDLE_NS};
+    file->record = (struct ec_record){};
     return 0;
 }
 
@@ -262,7 +259,6 @@ static void give_up(struct ec_record *record, uint64_t now_ns)
     if (job != EC_JOB_ENCODE && job != EC_JOB_DECODE)
         return;
     record->order = EC_ORDER_NONE;
-    record->is_awaited = false;
     record->failed_ns = now_ns;
     record->due_ns = 0;
 }
@@ -281,9 +277,7 @@ static void note_failure(struct names_task *task, struct ec_record *record)
     take_text(task, record);
     record->tries += record->tries < DOUBLINGS_MAX;
     record->due_ns = now_of(task) + (NS_PER_SEC << record->tries);
-    if (record->order == EC_ORDER_RECODE)
-        record->due_ns = now_of(task) + PROTO_EC_IDLE_NS;
-    else if (record->tries >= TRIES_MAX)
+    if (record->tries >= TRIES_MAX)
         give_up(record, now_of(task));
 }
 
@@ -320,12 +314,8 @@ static int take_step(struct names_task *task, struct names *names,
         return 0;
     case PROTO_EC_LATER:
         note_success(record);
-        if (record->order == EC_ORDER_RECODE)
-            record->due_ns = now_of(task) + PROTO_EC_IDLE_NS;
-        else if (task->request->body.ec_step.text.len > 0) {
-            take_text(task, record);
-            record->due_ns = now_of(task) + WAIT_NS;
-        }
+        take_text(task, record);
+        record->due_ns = now_of(task) + WAIT_NS;
         return 0;
     case PROTO_EC_FAIL:
         note_failure(task, record);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * EC_GET, EC_ORDER and EC_LIST, and WANT of a coded file.
+ * EC_GET, EC_ORDER and EC_LIST.
  *
  * An order only changes the file's record, which queues a job for a worker. An
  * order that contradicts the running job ends its claim.
@@ -18,8 +18,7 @@
 
 #include <assert.h>
 
-#define LIST_LOOKS_MAX 2048u            /* records, for one page */
-#define UNATTENDED_NS (60 * NS_PER_SEC) /* then no worker is taken to run */
+#define LIST_LOOKS_MAX 2048u /* records, for one page */
 
 static_assert(sizeof(struct ec_task) <= PROTO_INLINE_MAX, "it fits a task");
 
@@ -174,7 +173,7 @@ static int order_encode(struct names_task *task, struct ec_task *file)
         set_order(&file->record, EC_ORDER_NONE);
         return 0;
     }
-    if (file->cluster->coding.data_slices == 0 || task->target->level < LEVEL_2)
+    if (file->cluster->coding.data_slices == 0)
         return refuse(task, -ENOTSUP,
                       "erasure coding is not enabled: an administrator must "
                       "run `capstan ec enable`");
@@ -257,58 +256,6 @@ void op_ec_order(struct srv_target *target, struct rpc_request *request)
 }
 
 /*
- * WANT
- */
-
-/* Queue the decoding, or tell the reader of one that failed while it waited. */
-static void run_await(struct names_op *op, struct names *names)
-{
-    struct names_task *task = (struct names_task *)op;
-    const struct proto_req_want *req = &task->request->body.want;
-    struct ec_task *file = ec_task_of(task);
-    struct ec_record *record = &file->record;
-
-    op->rc = ec_task_load(task, names, req->ino);
-    if (op->rc != 0 || !inode_is_coded(&file->inode) || record->is_awaited)
-        return;
-    if (record->failed_ns != 0 &&
-        clock_wall(task->target->clock) - record->failed_ns < req->waited_ns) {
-        op->rc = refuse(task, -EIO, record->failure);
-        return;
-    }
-    record->is_awaited = true;
-    hurry(record);
-    op->rc = ec_task_store(task, names, false);
-}
-
-static bool is_unattended(const struct srv_target *target)
-{
-    uint64_t now = clock_now(target->clock);
-
-    return now > target->started_ns + UNATTENDED_NS &&
-           now > target->ec.worker_ns + UNATTENDED_NS;
-}
-
-void ec_want(struct names_task *task)
-{
-    struct srv_target *target = task->target;
-
-    task->rep.want.has_mover = true;
-    if (task->request->features >> PROTO_FEATURE_ec & 1 || target->is_closing) {
-        names_task_finish(&task->op);
-    } else if (is_unattended(target)) {
-        task->op.rc = refuse(task, -EIO,
-                             "the file is coded, and its server runs no worker "
-                             "to decode it: read it with release 0.5 or later");
-        names_task_finish(&task->op);
-    } else {
-        task->op = (struct names_op){
-            .run = run_await, .done = names_task_finish, .is_write = true};
-        names_exec_submit(target->exec, &task->op);
-    }
-}
-
-/*
  * EC_LIST
  */
 
@@ -336,8 +283,7 @@ static bool count_file(struct page *page, const struct inode *inode,
     unsigned leaving = count_leaving(page->cluster, layout);
     int nlost =
         __builtin_popcount(record->lost | slices_lost(page->cluster, layout));
-    bool is_queued =
-        ec_job_of(record) != EC_JOB_NONE && record->order != EC_ORDER_RECODE;
+    bool is_queued = ec_job_of(record) != EC_JOB_NONE;
     bool has_failed = record->failure[0] != '\0';
 
     if (layout->data_count > 0) {

@@ -124,7 +124,6 @@ void op_ec_look(struct srv_target *target, struct rpc_request *request)
     struct names_task *task =
         names_task_take(target, request, scans ? &scan : &look);
 
-    target->ec.worker_ns = now;
     target->ec.is_scanning |= scans;
     task->rep.ec_look.map_version = cluster->version;
     *scan_of(task) =

@@ -12,8 +12,8 @@
  * So has a striped file while its neighbors keep the group from being granted.
  * Mounts know only the keys of groups, so such a key is revoked by its group's.
  *
- * Freezing an empty directory changes no name. A mount with `dir_grants` learns of
- * the removal from the directory's inode, so only older mounts are recalled.
+ * Freezing an empty directory changes no name. A mount learns of the removal from
+ * the directory's inode, so its grant on the names is not recalled.
  */
 #include "server/mounts/grants.h"
 
@@ -49,7 +49,6 @@ struct holder {
     uint64_t recall_ns; /* when the next RECALL is due */
     struct holder *next_called;
     bool is_called;
-    bool has_dir_grants;
     uint32_t place;
     uint64_t revoked[PROTO_REVOKED_MAX]; /* a ring of keys */
 };
@@ -275,18 +274,10 @@ static struct quiet *quiet_of(struct grants *grants, uint64_t key)
     return &grants->quiet[hash_ino(key) % QUIET_SLOTS];
 }
 
-static bool has_dir_grants(const struct rpc_request *request)
-{
-    return request->features >> PROTO_FEATURE_dir_grants & 1;
-}
-
 static bool is_in_scope(const struct rpc_request *request, uint64_t subject)
 {
     struct grant_scope scope;
 
-    if (request->opcode == PROTO_OP_rmdir && !grant_is_names(subject) &&
-        !has_dir_grants(request))
-        return false;
     grant_scope_of(request->opcode, &request->body, &scope);
     for (unsigned i = 0; i < scope.count; i++)
         if (scope.changes[i].subject == subject)
@@ -295,21 +286,13 @@ static bool is_in_scope(const struct rpc_request *request, uint64_t subject)
 }
 
 /* True if a request only freezes or thaws these names, and no holder needs to know. */
-static bool is_silent_freeze(struct grants *grants, uint64_t subject,
+static bool is_silent_freeze(uint64_t subject,
                              const struct rpc_request *request)
 {
-    const struct key_record *record;
-
-    if (request == NULL || !grant_is_names(subject) ||
-        (request->opcode != PROTO_OP_freeze &&
-         request->opcode != PROTO_OP_rmdir) ||
-        is_in_scope(request, subject))
-        return false;
-    record = find_record(grants, subject);
-    for (unsigned i = 0; record != NULL && i < record->count; i++)
-        if (!grants->places[record->grants[i].place]->has_dir_grants)
-            return false;
-    return true;
+    return request != NULL && grant_is_names(subject) &&
+           (request->opcode == PROTO_OP_freeze ||
+            request->opcode == PROTO_OP_rmdir) &&
+           !is_in_scope(request, subject);
 }
 
 static void note_change(struct grants *grants, uint64_t key, uint64_t changer,
@@ -350,7 +333,7 @@ static bool may_change(struct grants *grants, uint64_t subject,
 
     if (!grant_is_names(subject) && awaits_open(grants, subject, request, now))
         may = false;
-    if (grants->nholders == 0 || is_silent_freeze(grants, subject, request))
+    if (grants->nholders == 0 || is_silent_freeze(subject, request))
         return may;
     spared = changer != 0 && is_in_scope(request, subject) ? changer : 0;
     if (!grant_is_names(subject)) {
@@ -693,7 +676,6 @@ int grants_confirm(struct grants *grants, const struct rpc_request *request,
     if (is_known && req->known > holder->nconfirmed)
         holder->nconfirmed = req->known;
     holder->listener = request->client;
-    holder->has_dir_grants = has_dir_grants(request);
     *rep = (struct proto_rep_grant_confirm){
         .token = holder->token,
         .number = holder->nrevoked,

@@ -18,8 +18,6 @@
 #include "server/names/reaper.h"
 #include "server/server.h"
 
-#define UNFINISHED_TEXT "this needs `capstan upgrade finish`"
-
 void mounts_init(struct srv_target *target, bool has_mark)
 {
     uint64_t until_ns =
@@ -45,7 +43,7 @@ void mounts_see(struct mounts *mounts)
 
 bool mounts_are_present(const struct mounts *mounts)
 {
-    return mounts->present_ns != 0 && mounts->target->level >= LEVEL_1 &&
+    return mounts->present_ns != 0 &&
            clock_now(mounts->target->clock) < mounts->present_ns;
 }
 
@@ -116,10 +114,6 @@ void op_keep_open(struct srv_target *target, struct rpc_request *request)
     union proto_rep rep = {};
     uint64_t ino;
 
-    if (target->level < LEVEL_1) {
-        rpc_reply(request, -ENOTSUP, NULL, UNFINISHED_TEXT);
-        return;
-    }
     begin_lease(&target->mounts, clock_now(target->clock));
     while (wire_get_u64(&in, &ino))
         reaper_keep(target->reaper, ino);
@@ -184,10 +178,6 @@ void op_file_locks(struct srv_target *target, struct rpc_request *request)
     size_t count;
     int rc = decode(req, locks, &count);
 
-    if (target->level < LEVEL_1) {
-        rpc_reply(request, -ENOTSUP, NULL, UNFINISHED_TEXT);
-        return;
-    }
     if (rc == 0)
         rc = is_home(target, req->ino) ? find_conflict(&target->mounts, request,
                                                        locks, count, &conflict)

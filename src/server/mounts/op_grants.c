@@ -90,7 +90,7 @@ int op_grants_init(struct srv_target *target, bool is_ungranted, op_fn *handle)
         .seed = target->config.boot ^ target->config.client,
         .grants_max = target->config.limits.grants_max,
         .has_served = !target->exec->standing.is_new,
-        .has_former = target->level >= LEVEL_3 && !is_ungranted};
+        .has_former = !is_ungranted};
     unsigned most = target->config.limits.requests_max / 4;
 
     target->grants = grants_create(&config);
@@ -148,8 +148,7 @@ int op_grants_unwrap(struct srv_target *target, struct rpc_request *request)
     request->replying = wrap_reply;
     request->is_granted = true;
     request->grant = (struct proto_rep_grant_read){0};
-    if (target->level >= LEVEL_3)
-        grants_begin_read(target->grants, request, &read);
+    grants_begin_read(target->grants, request, &read);
     return 0;
 }
 
@@ -197,12 +196,8 @@ void op_grant_confirm(struct srv_target *target, struct rpc_request *request)
                                             .wants_sync = true};
 
     target->op_grants->is_mark_due = false;
-    if (target->level < LEVEL_3)
-        rpc_reply(request, -ENOTSUP, NULL,
-                  "grants need `capstan upgrade finish`");
-    else
-        names_task_submit(target, request,
-                          target->op_grants->may_be_marked ? &first : &plan);
+    names_task_submit(target, request,
+                      target->op_grants->may_be_marked ? &first : &plan);
 }
 
 static void run_mark(struct names_op *op, struct names *names)

@@ -7,11 +7,10 @@
  *
  * The owner of a new name does not know its directory's inode, so the request
  * brings the default ACL. A client that sends another one gains nothing: it owns
- * the new inode. That a directory has an ACL proves the cluster's level, so an
- * added target inherits before its own level is raised.
+ * the new inode.
  *
- * Possible failure modes are: a level below 3, a symbolic link, or a device with
- * an extended ACL (-ENOTSUP); what Linux gives for permissions and values.
+ * Possible failure modes are: a symbolic link, or a device with an extended ACL
+ * (-ENOTSUP); what Linux gives for permissions and values.
  */
 #include "server/names/acls.h"
 
@@ -53,7 +52,7 @@ int acls_attach(struct names_task *task, struct names *names,
     struct acl acls[ACL_KINDS];
     int rc = 0;
 
-    if (!inode_has_acls(inode) || !acls_are_known(task->request))
+    if (!inode_has_acls(inode))
         return 0;
     for (enum acl_kind kind = 0; rc == 0 && kind < ACL_KINDS; kind++)
         rc = names_acl_get(names, inode, kind, &acls[kind]);
@@ -279,9 +278,7 @@ void op_acl_set(struct srv_target *target, struct rpc_request *request)
         .run = run_set, .is_write = true, .is_short = true};
     const struct proto_req_acl_set *req = &request->body.acl_set;
 
-    if (target->level < LEVEL_3)
-        rpc_reply(request, -ENOTSUP, NULL, ACLS_LEVEL_TEXT);
-    else if (req->kind >= ACL_KINDS)
+    if (req->kind >= ACL_KINDS)
         rpc_reply(request, -EINVAL, NULL, NULL);
     else
         names_task_submit_home(target, request, req->ino, &plan);

@@ -13,14 +13,6 @@
 #include "meta/names_acl.h"
 #include "server/names/task.h"
 
-/** True if the caller knows ACLs. Others judge by the floor. */
-static inline bool acls_are_known(const struct rpc_request *request)
-{
-    return (request->features >> PROTO_FEATURE_acls & 1) != 0;
-}
-
-#define ACLS_LEVEL_TEXT "ACLs need `capstan upgrade finish`"
-
 /** May they do all that `mask` says? @return 0, -EACCES. */
 int acls_may(struct names *names, const struct cred *cred,
              const struct inode *inode, unsigned mask);
@@ -30,7 +22,7 @@ int acls_may_bytes(struct names *names, const struct proto_bytes *cred_bytes,
                    const struct inode *inode, unsigned mask);
 
 /** Point `bytes_out` at the encoded pair of an inode's ACLs, in the task, if it
- *  has any and the caller knows them. */
+ *  has any. */
 int acls_attach(struct names_task *task, struct names *names,
                 const struct inode *inode, struct proto_bytes *bytes_out);
 

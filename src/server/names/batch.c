@@ -21,6 +21,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "migrate/name_store.h"
 #include "proto/grants.h"
 #include "server/copies/names/log_private.h"
 
@@ -81,18 +82,17 @@ static int open_names(struct names_batch *batch,
                       const struct names_exec_config *config,
                       struct names_standing *standing_out)
 {
-    struct names_role role = {config->root != NULL, config->level_new};
     int rc = names_create(batch->kv, config->target, &batch->names);
 
     if (rc != 0)
         return rc;
-    if (config->loss != NULL)
+    rc = migrate_names(batch->names, config->members, config->root != NULL);
+    if (rc == 0 && config->loss != NULL)
         rc = names_upkeep_extend(batch->names, config->loss);
     if (rc == 0 && config->seed != NULL)
         rc = names_seed(batch->names, config->seed);
     if (rc == 0)
-        rc = names_members_check(batch->names, config->members, &role,
-                                 standing_out);
+        rc = names_members_check(batch->names, config->members, standing_out);
     if (rc == 0 && config->skipped_opens > 0)
         rc = names_skip_numbers(batch->names, config->skipped_opens);
     if (rc == 0 && config->restore != NULL)

@@ -82,12 +82,6 @@ static void ask_call_done(struct rpc_call *call, int rc,
 {
     struct change_ask *ask = call->ctx;
 
-    if (rc == -ENOTSUP && ask->opcode == PROTO_OP_entry_lock_for &&
-        !ask->task->target->is_closing) { /* a server without leases */
-        ask->opcode = PROTO_OP_entry_lock;
-        send(ask, call->target);
-        return;
-    }
     if (rc == -ETIMEDOUT)
         ask->task->unreached = call->target;
     if (rc == 0 && ask->opcode == PROTO_OP_getattr)

@@ -61,7 +61,7 @@ struct entry_leases *entry_leases_create(const struct clock *clock)
     if (leases == NULL)
         return NULL;
     leases->clock = clock;
-    leases->former_ns = clock_now(clock) + ENTRY_LEASE_UNASKED_MS * NS_PER_MS;
+    leases->former_ns = clock_now(clock) + PROTO_ENTRY_LEASE_MS * NS_PER_MS;
     return leases;
 }
 

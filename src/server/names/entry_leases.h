@@ -22,10 +22,6 @@
 
 #include <stdint.h>
 
-/* Clients of 0.3 and 0.4 cache an entry for a second from the reply, which takes
- * some time to reach them. */
-#define ENTRY_LEASE_UNASKED_MS 1500u
-
 struct entry_leases;
 
 /* An entry as the inode that it stands for, and the client that asks. */

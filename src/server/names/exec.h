@@ -91,7 +91,6 @@ struct names_exec_config {
     const struct clock *clock;       /* for names_uptime_start(); or NULL */
     unsigned skipped_opens; /* for names_skip_numbers() */
     struct names_restore *restore; /* for names_follow_restore(); or NULL */
-    unsigned level_new;     /* as in struct names_role */
     bool is_in_memory;      /* no write or sync waits for a device */
     bool is_raw; /* a store and no names: of the above only kv and kv_config
                     count, and run() gets NULL and works on names_exec.kv */

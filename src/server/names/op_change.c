@@ -164,12 +164,7 @@ void change_leave(struct change_task *task)
         task->step_rc = task->void_rc;
     if (task->rc == 0 && !change_is_committed(task))
         task->rc = task->step_rc;
-    if (task->is_lazy && task->step_rc == -ENOTSUP) { /* the source has an older release */
-        task->is_lazy = false;
-        enter(task, CHANGE_SETTLE);
-    } else {
-        enter(task, next_state(task));
-    }
+    enter(task, next_state(task));
 }
 
 /*
@@ -594,7 +589,7 @@ void op_undelete(struct srv_target *target, struct rpc_request *request)
         .trash = {req->dir, req->removed_ns},
     };
 
-    if (req->ino == 0 || req->dir == 0 || target->level < LEVEL_2)
+    if (req->ino == 0 || req->dir == 0)
         rpc_reply(request, -ESTALE, NULL, NULL);
     else
         start(target, request, &intent, 0, 0);

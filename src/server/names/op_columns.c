@@ -6,15 +6,6 @@
  *
  * The happy path: a client that is about to write beyond the used columns sends
  * USE_COLUMNS. The count only grows.
- *
- * Possible failure modes are:
- *
- * - A client of release 0.3 writes to any column of a striped file. So its
- * SET_STRIPED takes all columns, and so does each reply from which it could
- * open the file.
- *
- * - A server of that release refuses a record with a count. Below level 1 a
- * striped file has all columns.
  */
 #include "base/err.h"
 #include "server/names/task.h"
@@ -22,8 +13,7 @@
 
 static unsigned count_of(const struct names_task *task)
 {
-    return task->request->opcode == PROTO_OP_use_columns &&
-                   task->target->level >= LEVEL_1
+    return task->request->opcode == PROTO_OP_use_columns
                ? task->request->body.use_columns.count
                : LAYOUT_WIDTH_MAX;
 }
@@ -71,55 +61,4 @@ void op_use_columns(struct srv_target *target, struct rpc_request *request)
 
     names_task_submit_home(target, request, request->body.set_striped.ino,
                            &plan);
-}
-
-/*
- * Return the inode in a reply from which a client may open the file, or NULL.
- */
-static struct inode *opened_inode(struct names_task *task)
-{
-    switch (task->request->opcode) {
-    case PROTO_OP_lookup:
-    case PROTO_OP_lookup_leased:
-    case PROTO_OP_lookup_open:
-        return &task->rep.lookup.inode;
-    case PROTO_OP_getattr:
-    case PROTO_OP_getattr_open:
-        return &task->rep.getattr.inode;
-    case PROTO_OP_setattr:
-        return &task->rep.setattr.inode;
-    case PROTO_OP_create:
-        return &task->rep.create.inode;
-    case PROTO_OP_want:
-        return &task->rep.want.inode;
-    default:
-        return NULL;
-    }
-}
-
-static void run_free(struct names_op *op, struct names *names)
-{
-    struct inode *told = opened_inode((struct names_task *)op), stored;
-
-    op->rc = names_inode_get(names, told->ino, &stored);
-    if (op->rc == 0)
-        op->rc = use(names, &stored, LAYOUT_WIDTH_MAX);
-    else if (op->rc == -ESTALE) /* removed meanwhile */
-        op->rc = 0;
-    told->layout.used = 0;
-}
-
-bool names_task_frees_columns(struct names_task *task)
-{
-    const struct inode *told = opened_inode(task);
-
-    if ((task->request->features >> PROTO_FEATURE_columns & 1) != 0 ||
-        told == NULL || told->layout.used == 0)
-        return false;
-    task->op.run = run_free;
-    task->op.done = names_task_finish;
-    task->op.is_write = task->op.wants_sync = true;
-    task->op.is_short = false;
-    names_exec_submit(task->target->exec, &task->op);
-    return true;
 }

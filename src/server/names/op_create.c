@@ -165,8 +165,7 @@ static bool has_room_for_dir(const struct srv_target *target)
            !space_is_spent(&target->space);
 }
 
-/* MKDIR_WIDE begins as MKDIR does, and has the same reply. An older client gets a
- * directory that it can use at once. */
+/* MKDIR_WIDE begins as MKDIR does, and has the same reply. */
 static struct names_numbering numbering_of(const struct names_task *task)
 {
     const struct rpc_request *request = task->request;
@@ -177,9 +176,7 @@ static struct names_numbering numbering_of(const struct names_task *task)
                                             request->body.mkdir_wide.width};
     return (struct names_numbering){
         .is_splitting =
-            task->target->level >= LEVEL_4 &&
             !(request->body.mkdir.mode & PROTO_MKDIR_NARROW) &&
-            (request->features >> PROTO_FEATURE_level_4 & 1) &&
             cluster->generations[members_generation(&cluster->members)].count >
                 1};
 }
@@ -212,11 +209,6 @@ void op_mkdir(struct srv_target *target, struct rpc_request *request)
     static const struct names_plan plan = {
         .run = run_mkdir, .done = made, .is_write = true, .is_short = true};
 
-    if (request->opcode == PROTO_OP_mkdir_wide && target->level < LEVEL_1) {
-        rpc_reply(request, -ENOTSUP, NULL,
-                  "wide directories need `capstan upgrade finish`");
-        return;
-    }
     space_take(&target->space, NAMES_RECORD_BYTES, clock_now(target->clock));
     names_task_submit_owned(target, request, request->body.mkdir.parent,
                             &request->body.mkdir.text, &plan);

@@ -75,8 +75,7 @@ static void answer(struct names_task *task, int rc)
 {
     struct srv_target *target = task->target;
 
-    if (rc == 0 && !target->is_closing &&
-        (names_task_frees_columns(task) || names_task_sends_bytes(task)))
+    if (rc == 0 && !target->is_closing && names_task_sends_bytes(task))
         return;
     if (rc == -ENOSPC && !target->is_closing && space_is_low(&target->space))
         rc = trash_ask_room(target, task->request, NAMES_RECORD_BYTES);
@@ -275,38 +274,26 @@ static int why_missing(struct names *names, uint64_t dir)
     return state.frozen != NAMES_ALIVE ? -ERR_GONE : -ENOENT;
 }
 
-/* True if the caller caches entries without asking for a lease: a client of
- * release 0.3 or 0.4 that is no mount. */
-static bool caches_unasked(const struct rpc_request *request)
-{
-    return (request->features &
-            (1ull << PROTO_FEATURE_entry_leases | PROTO_IS_MOUNT)) == 0;
-}
-
-/* Give the caller its lease on an entry, unless that is about to change. An old
- * client cannot do without one, so it is told to come again. */
+/* Give the caller its lease on an entry, unless that is about to change. */
 static int lease_entry(struct names_task *task, struct names *names,
                        const struct name *name)
 {
     const struct rpc_request *request = task->request;
     const struct inode *inode = &task->rep.lookup.inode;
-    bool is_asked = request->opcode == PROTO_OP_lookup_leased;
-    unsigned ms = is_asked ? request->body.lookup_leased.lease_ms : 0;
+    unsigned ms = request->opcode == PROTO_OP_lookup_leased
+                      ? request->body.lookup_leased.lease_ms
+                      : 0;
     struct entry_binding binding = {name, inode->ino, request->holder};
     int rc;
 
     if (ms > PROTO_ENTRY_LEASE_MS)
         ms = PROTO_ENTRY_LEASE_MS;
-    if (!is_asked && caches_unasked(request))
-        ms = ENTRY_LEASE_UNASKED_MS;
     if (ms == 0 || !entry_is_leased(inode->type))
         return 0;
     rc = names_lock_check(names, name);
     if (rc == 0 &&
         !entry_leases_grant(task->target->entry_leases, &binding, ms))
         rc = -ERR_BUSY;
-    if (!is_asked)
-        return rc;
     task->rep.lookup_leased.lease_ms = rc == 0 ? (uint16_t)ms : 0;
     return rc == -ERR_BUSY ? 0 : rc;
 }

@@ -111,7 +111,7 @@ static int check_part(struct listing *listing, struct names *names)
     if (!proto_spot_of(request->opcode, &request->body, &spot))
         return 0;
     rc = own_part_check(listing->target, names, &spot, &own);
-    if (rc == 0 && (request->features >> PROTO_FEATURE_level_4 & 1))
+    if (rc == 0)
         listing->depth = own.state.depth;
     return rc == 0 && own.state.pending != 0 ? -ERR_BUSY : rc;
 }

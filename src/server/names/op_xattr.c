@@ -123,22 +123,6 @@ static void run_get(struct names_op *op, struct names *names)
     task->rep.xattr_get.value.len = (uint32_t)len;
 }
 
-/* A missing ACL is unsupported where none could be set. */
-static void get_done(struct names_op *op)
-{
-    struct names_task *task = (struct names_task *)op;
-    const struct srv_target *target = task->target;
-
-    if (op->rc == -ENODATA && !target->is_closing &&
-        is_acl(&task->request->body.xattr_get.name)) {
-        if (target->level < LEVEL_3)
-            task->text = ACLS_LEVEL_TEXT;
-        if (target->level < LEVEL_3 || !acls_are_known(task->request))
-            op->rc = -EOPNOTSUPP;
-    }
-    names_task_finish(op);
-}
-
 static void run_set(struct names_op *op, struct names *names)
 {
     struct names_task *task = (struct names_task *)op;
@@ -178,8 +162,7 @@ static void submit(struct srv_target *target, struct rpc_request *request,
 
 void op_xattr_get(struct srv_target *target, struct rpc_request *request)
 {
-    static const struct names_plan plan = {
-        .run = run_get, .done = get_done, .is_short = true};
+    static const struct names_plan plan = {.run = run_get, .is_short = true};
 
     submit(target, request, &plan, true);
 }

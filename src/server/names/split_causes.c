@@ -4,17 +4,13 @@
  * costs one more request. So parts split early. A file's first stripe lies with its
  * name, so a few names are enough if their files are large, or if their creators
  * would queue at one target.
- *
- * Clients before release 0.9 take a splitting directory for a wide one. They are right
- * once all of its parts are final.
  */
 #include "server/names/split_causes.h"
 
-#include "base/err.h"
 #include "base/hash.h"
 #include "base/mem.h"
 #include "server/names/split.h"
-#include "server/names/task.h"
+#include "server/server.h"
 
 #include <errno.h>
 
@@ -26,7 +22,6 @@
 #define CREATORS_NS NS_PER_SEC
 #define PART_SLOTS 256u
 #define FILE_SLOTS 1024u
-#define CALLS_MAX 16u
 
 /* A part that is being filled. */
 struct filling {
@@ -39,25 +34,16 @@ struct filling {
 };
 
 struct split_causes {
-    op_fn *serve;
     struct filling parts[PART_SLOTS];
     struct new_file {
         uint64_t ino, dir;
     } files[FILE_SLOTS];
-    struct split_call {
-        struct rpc_call call; /* first */
-        struct proto_req_dir_split req;
-        bool is_busy;
-    } calls[CALLS_MAX];
 };
 
-int split_causes_init(struct srv_target *target, op_fn *serve)
+int split_causes_init(struct srv_target *target)
 {
     target->split_causes = mem_calloc(1, sizeof(*target->split_causes));
-    if (target->split_causes == NULL)
-        return -ENOMEM;
-    target->split_causes->serve = serve;
-    return 0;
+    return target->split_causes != NULL ? 0 : -ENOMEM;
 }
 
 static struct filling *filling_of(struct split_causes *causes, uint64_t dir)
@@ -133,82 +119,4 @@ void split_causes_note_write(struct srv_target *target, uint64_t ino,
     filling = filling_of(target->split_causes, file->dir);
     if (filling->dir == file->dir)
         filling->bytes += bytes;
-}
-
-/*
- * Older clients.
- */
-
-static void asked(struct rpc_call *call, int rc, const union proto_rep *rep)
-{
-    ((struct split_call *)call)->is_busy = false;
-}
-
-static void ask_to_split(struct srv_target *target, const struct own_part *own,
-                         const struct part *part)
-{
-    struct split_call *at = target->split_causes->calls, *end = at + CALLS_MAX;
-
-    while (at < end && at->is_busy)
-        at++;
-    if (at == end)
-        return;
-    *at = (struct split_call){
-        .call = {.target = fanout_target(&own->fanout, part->owner),
-                 .opcode = PROTO_OP_dir_split,
-                 .req = (const union proto_req *)&at->req,
-                 .deadline_ns = clock_now(target->clock) + CALL_TIMEOUT_NS,
-                 .done = asked},
-        .req = {own->dir, (uint8_t)part->depth},
-        .is_busy = true};
-    rpc_call_start(target->rpc, &at->call);
-}
-
-static void run_nothing(struct names_op *op, struct names *names)
-{
-    op->rc = 0;
-}
-
-/* Each repeat of the request finds the parts above this slot one level deeper. */
-static void looked(struct names_op *op)
-{
-    struct names_task *task = (struct names_task *)op;
-    struct srv_target *target = task->target;
-    struct rpc_request *request = task->request;
-    const struct own_part *own = &task->own;
-    bool has_part = op->rc == 0 || op->rc == -ERR_SPLIT || op->rc == -ERR_BUSY;
-    unsigned slot;
-
-    if (target->is_closing || (!has_part && op->rc != -ERR_NO_PART)) {
-        names_task_finish(op);
-        return;
-    }
-    if (op->rc == 0 && part_is_final(&own->part)) {
-        names_task_put(task);
-        target->split_causes->serve(target, request);
-        return;
-    }
-    slot = fanout_slot(&own->fanout, target->config.target);
-    if (has_part)
-        splits_start(target, own, request->holder);
-    for (struct part part = part_root(own->fanout.count);
-         !has_part && part.owner != slot; part = part_descend(&part, slot))
-        ask_to_split(target, own, &part);
-    op->rc =
-        op->rc == -ERR_SPLIT && part_is_final(&own->part) ? -ESTALE : -ERR_BUSY;
-    names_task_finish(op);
-}
-
-bool split_causes_admit(struct srv_target *target, struct rpc_request *request)
-{
-    static const struct names_plan plan = {
-        .run = run_nothing, .done = looked, .is_short = true};
-    struct proto_spot spot;
-
-    if ((request->features >> PROTO_FEATURE_level_4 & 1) ||
-        !proto_spot_of(request->opcode, &request->body, &spot) ||
-        !owns_directory(target, spot.dir))
-        return true;
-    names_task_submit(target, request, &plan);
-    return false;
 }

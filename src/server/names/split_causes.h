@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Decides when a part of a directory splits: for its names, its bytes or its creators,
- * or for a client that knows only final parts.
+ * Decides when a part of a directory splits: for its names, its bytes or its creators.
  *
  * Units    bytes.
  * Threads  the target's reactor.
@@ -12,9 +11,8 @@
 
 #include "server/names/own_part.h"
 
-/** Create target->split_causes; free() ends it.
- *  @param serve  serves a request of an older client. @return 0 or -ENOMEM. */
-int split_causes_init(struct srv_target *target, op_fn *serve);
+/** Create target->split_causes; free() ends it. @return 0 or -ENOMEM. */
+int split_causes_init(struct srv_target *target);
 
 /** A request has added a name to a part. @param file  the new file, or NULL. */
 void split_causes_note_name(struct srv_target *target,
@@ -24,9 +22,5 @@ void split_causes_note_name(struct srv_target *target,
 /** Bytes were written to an object. */
 void split_causes_note_write(struct srv_target *target, uint64_t ino,
                              uint64_t bytes);
-
-/** True unless the request is an older client's in a splitting directory. Such a one is
- *  served here once its part is final, and is "busy, later" until then. */
-bool split_causes_admit(struct srv_target *target, struct rpc_request *request);
 
 #endif

@@ -70,11 +70,6 @@ void names_task_put(struct names_task *task);
 /** Answer the task's request and give the task back. */
 void names_task_finish(struct names_op *op);
 
-/** Does the task's reply give a client that does not mind used columns a file
- *  that has some? Then the file gets all of them first, and the task is
- *  finished once more. */
-bool names_task_frees_columns(struct names_task *task);
-
 /** True if an opener gets its whole file. The task is then finished once more. */
 bool names_task_sends_bytes(struct names_task *task);
 

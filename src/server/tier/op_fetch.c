@@ -118,11 +118,9 @@ static void want_done(struct names_op *op)
 
     if (op->rc == 0)
         task->rep.want.inode = file->inode;
-    if (op->rc == 0 && inode_is_coded(&file->inode)) {
-        ec_want(task);
-        return;
-    }
-    if (op->rc == 0 && file->inode.state == INODE_ABSENT)
+    if (op->rc == 0 && inode_is_coded(&file->inode))
+        task->rep.want.has_mover = true; /* its reader needs none */
+    else if (op->rc == 0 && file->inode.state == INODE_ABSENT)
         op->rc = enqueue(task, file);
     else if (op->rc == 0 && file->inode.state == INODE_SEALED)
         uses_note(&target->data->uses, file->inode.ino, 0,

@@ -364,9 +364,6 @@ void op_trash_state(struct srv_target *target, struct rpc_request *request)
         names_task_submit(target, request, &get);
     else if (req->keep_s == 0 || req->keep_s > PROTO_TRASH_SECONDS_MAX)
         rpc_reply(request, -EINVAL, NULL, NULL);
-    else if (target->level < LEVEL_2)
-        rpc_reply(request, -ENOTSUP, NULL,
-                  "the trash needs `capstan upgrade finish`");
     else
         names_task_submit(target, request, &set);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * TRASH_EVICT and TRASH_EVICT_FOR: a home gives up its oldest files for a disk
- * that lacks room (pressure.c).
+ * TRASH_EVICT_FOR: a home gives up its oldest files for a disk that lacks
+ * room (pressure.c).
  *
  * The happy path: the home reads a page of its queue, and takes the records that
  * free room on the targets asked for. Such a file goes with all its records. A
@@ -27,9 +27,7 @@ static bool note_orphan(void *ctx, uint64_t ino, const struct layout *layout,
 /* Return the set of targets that need room; it is empty if any will do. */
 static struct proto_bytes targets_of(const struct rpc_request *request)
 {
-    return request->opcode == PROTO_OP_trash_evict_for
-               ? request->body.trash_evict_for.targets
-               : (struct proto_bytes){NULL, 0};
+    return request->body.trash_evict_for.targets;
 }
 
 static bool lies_on(const struct inode *inode, struct proto_bytes targets)
@@ -127,7 +125,7 @@ static int drop_file(struct names *names, uint64_t ino, bool has_mounts,
 static int evict(struct names_task *task, struct names *names, uint64_t bytes)
 {
     struct trash_batch *batch = &task->target->trash->eviction.batch;
-    uint64_t until_ns = task->request->body.trash_evict.until_ns, end_ns;
+    uint64_t until_ns = task->request->body.trash_evict_for.until_ns, end_ns;
     struct names_trash_state state;
     int rc =
         read_batch(task, names, bytes, batch->items, &batch->count, &end_ns);
@@ -154,10 +152,10 @@ static int evict(struct names_task *task, struct names *names, uint64_t bytes)
 static int tell_next(struct names_task *task, struct names *names)
 {
     struct names_queued *items = (struct names_queued *)task->data;
-    struct proto_rep_trash_evict *rep = &task->rep.trash_evict;
+    struct proto_rep_trash_evict_for *rep = &task->rep.trash_evict_for;
     struct names_trash_state state = {.bytes = 0};
     unsigned count = 0, nunmeasured = 1;
-    int rc = read_batch(task, names, task->request->body.trash_evict.bytes,
+    int rc = read_batch(task, names, task->request->body.trash_evict_for.bytes,
                         items, &count, &rep->next_ns);
 
     static_assert(TRASH_BATCH * sizeof(*items) <= sizeof(task->data), "a page");
@@ -175,7 +173,7 @@ static void run_evict(struct names_op *op, struct names *names)
 {
     struct names_task *task = (struct names_task *)op;
     struct trash_eviction *eviction = &task->target->trash->eviction;
-    uint64_t bytes = task->request->body.trash_evict.bytes, freeing;
+    uint64_t bytes = task->request->body.trash_evict_for.bytes, freeing;
 
     op->rc = 0;
     eviction->is_freed = true;
@@ -186,7 +184,8 @@ static void run_evict(struct names_op *op, struct names *names)
     if (op->is_write && freeing < bytes)
         op->rc = evict(task, names, bytes - freeing);
     if (op->rc == 0 && tell_next(task, names) != 0)
-        task->rep.trash_evict = (struct proto_rep_trash_evict){.next_ns = 0};
+        task->rep.trash_evict_for =
+            (struct proto_rep_trash_evict_for){.next_ns = 0};
 }
 
 static void evicted(struct names_op *op)
@@ -203,9 +202,9 @@ static void evicted(struct names_op *op)
                 eviction->last_ino = 0;
         }
         trash_reap(trash, &eviction->batch);
-        if (eviction->batch.count > 0 || task->rep.trash_evict.is_pending)
+        if (eviction->batch.count > 0 || task->rep.trash_evict_for.is_pending)
             trash_kick(trash);
-        task->rep.trash_evict.is_pending |= eviction->last_ino != 0;
+        task->rep.trash_evict_for.is_pending |= eviction->last_ino != 0;
         task->rep.trash_evict_for.disk_left = trash_disk_left(task->target);
     }
     names_task_finish(op);
@@ -226,11 +225,10 @@ void op_trash_evict(struct srv_target *target, struct rpc_request *request)
     const struct names_plan plan = {
         .run = run_evict,
         .done = evicted,
-        .is_write = request->body.trash_evict.until_ns != 0};
+        .is_write = request->body.trash_evict_for.until_ns != 0};
     struct trash_eviction *eviction = &target->trash->eviction;
 
-    if (request->opcode == PROTO_OP_trash_evict_for && !plan.is_write &&
-        targets_of(request).len == 0) {
+    if (!plan.is_write && targets_of(request).len == 0) {
         tell_removals(target, request);
         return;
     }

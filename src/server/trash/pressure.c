@@ -14,8 +14,7 @@
  * A request that finds no room is answered with "busy, later". It fails only
  * after a round has found that the trash cannot give that much.
  *
- * Possible failure modes are: a home that is silent (its trash counts as empty);
- * a home of release 0.5 (it gives up its oldest files wherever they lie).
+ * Possible failure modes are: a home that is silent (its trash counts as empty).
  */
 #include "server/tier/fetch_queue.h"
 #include "server/trash/private.h"
@@ -151,38 +150,30 @@ static void note_sharing(struct trash *trash, const struct rpc_call *call,
         trash->pressure.nfound += own != NULL && copy->server == own->server;
 }
 
-static void send_call(struct trash *trash, struct rpc_call *call, uint16_t id,
-                      uint16_t opcode);
-
 static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
 {
     struct trash *trash = call->ctx;
     struct trash_pressure *pressure = &trash->pressure;
 
-    if (rc == -ENOTSUP && call->opcode == PROTO_OP_trash_evict_for) {
-        send_call(trash, call, call->target, PROTO_OP_trash_evict);
-        return;
-    }
     if (rc == 0) {
-        uint64_t next_ns = rep->trash_evict.next_ns; /* replies begin alike */
+        uint64_t next_ns = rep->trash_evict_for.next_ns;
 
         note_sharing(trash, call, rep);
         if (next_ns != 0 &&
             (pressure->until_ns == 0 || next_ns < pressure->until_ns))
             pressure->until_ns = next_ns;
-        pressure->room_bytes += rep->trash_evict.bytes;
-        pressure->is_pending |= rep->trash_evict.is_pending != 0;
+        pressure->room_bytes += rep->trash_evict_for.bytes;
+        pressure->is_pending |= rep->trash_evict_for.is_pending != 0;
     }
     if (--pressure->nwaiting == 0)
         end_round(trash);
 }
 
-static void send_call(struct trash *trash, struct rpc_call *call, uint16_t id,
-                      uint16_t opcode)
+static void send_call(struct trash *trash, struct rpc_call *call, uint16_t id)
 {
     *call = (struct rpc_call){
         .target = id,
-        .opcode = opcode,
+        .opcode = PROTO_OP_trash_evict_for,
         .req = (const union proto_req *)&trash->pressure.req,
         .deadline_ns = clock_now(trash->target->clock) + CALL_TIMEOUT_NS,
         .done = answered,
@@ -206,8 +197,7 @@ static void start_round(struct trash *trash, uint64_t bytes)
     pressure->is_pending = false;
     pressure->nwaiting = target->cluster->ntargets;
     for (unsigned i = 0; i < target->cluster->ntargets; i++)
-        send_call(trash, &pressure->calls[i], target->cluster->target_ids[i],
-                  PROTO_OP_trash_evict_for);
+        send_call(trash, &pressure->calls[i], target->cluster->target_ids[i]);
 }
 
 void trash_pressure_look(struct trash *trash, uint64_t now)

@@ -10,8 +10,8 @@
  * finds room. After a round in which no home was freeing any, the request has a
  * last try. No grace period is cut short, for a mount may have the file open.
  *
- * Possible failure modes are: a home that is silent, or older than 0.8 (it
- * counts as freeing nothing); removals that never end, and give too little (the
+ * Possible failure modes are: a home that is silent (it counts as freeing
+ * nothing); removals that never end, and give too little (the
  * request fails after PATIENCE_NS, and those that follow it much sooner).
  */
 #include "base/mem.h"

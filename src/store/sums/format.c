@@ -50,13 +50,13 @@ struct header_sector {
     uint64_t boot;
     uint64_t dirty[OWN_WORDS];
     uint64_t stale[OWN_WORDS];
-    uint64_t size; /* release 0.4 writes 0 in formats 1 and 2 */
+    uint64_t size; /* may be stored as 0 in formats 1 and 2 */
     uint32_t turn; /* from here on zeros in those */
     uint8_t state;
     uint8_t is_near;
     uint8_t zeros[2];
-    uint64_t dirty_tail[TAIL_WORDS]; /* releases up to 0.5 ignore these two, */
-    uint64_t stale_tail[TAIL_WORDS]; /* and write zeros */
+    uint64_t dirty_tail[TAIL_WORDS];
+    uint64_t stale_tail[TAIL_WORDS];
 };
 
 struct boots_sector {
@@ -176,7 +176,7 @@ static int open_seal(const void *at, size_t len, uint32_t magic,
     return format >= FORMAT && format <= newest ? (int)format : -ENOTSUP;
 }
 
-/* To releases up to 0.5, the bit ANY_TAIL stands for all later regions. */
+/* The bit ANY_TAIL says that the tail has a bit; with an empty tail it stands for all. */
 static void regions_encode(const struct sums_regions *regions, uint64_t *own,
                            uint64_t *tail)
 {

@@ -21,7 +21,6 @@
 
 #include "base/array.h"
 #include "base/err.h"
-#include "base/level.h"
 #include "base/log.h"
 #include "store/packs/slot.h"
 
@@ -284,7 +283,7 @@ bool object_may_pack(const struct sums_store *store,
 {
     const struct obj_io *io = object->task != NULL ? object->task->user : NULL;
 
-    if (store->config.level == NULL || *store->config.level < LEVEL_1)
+    if (!store->config.packs)
         return false;
     if (object->size > 0)
         return object->size <= SLOT_DATA_MAX;

@@ -355,8 +355,8 @@ static void boots_read(struct obj_io *io)
 }
 
 /* A list holds while nothing unsynced is lost, and for one term: in a later one
- * the sums of a place that missed the flush may have replaced these. Release 0.4
- * names its machine also where there are other places. */
+ * the sums of a place that missed the flush may have replaced these. A stored list
+ * may name its machine also where there are other places. */
 static bool list_holds(const struct sums_config *config, uint64_t key)
 {
     key ^= rng_mix(config->term - (config->term > 0));

@@ -70,7 +70,7 @@ struct sums_others {
 struct sums_config {
     const struct clock *clock; /* borrowed */
     struct sums_others others;
-    const unsigned *level;     /* borrowed; base/level.h. NULL: the first */
+    bool packs;                /* the store below has packs for small objects */
     bool is_for_slices;        /* only sealed objects are read; their sums are
                                   durable with the seal, and never made anew */
     uint64_t boot;             /* differs at each start, not 0 */

@@ -115,7 +115,7 @@ static const char *cause_of(const struct mount_answer *answer)
                                        : strerror(answer->error);
 }
 
-/* Other users' mounts refuse us, and those of 0.8 lack the attribute. */
+/* Other users' mounts refuse us. */
 static void add_mount(struct view *view, struct mount_answer *answer,
                       uint64_t timeout_sec)
 {

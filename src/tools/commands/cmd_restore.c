@@ -197,8 +197,8 @@ static int find_backup(struct restore *restore, const char *path)
 }
 
 /* Refuse a restore without a stored map, if a directory shows that its target
- * had several copies. Release 0.3 kept its map in etcd alone, and only with
- * copies may commands have changed it. */
+ * had several copies. Such directories are of a time when the map was in etcd
+ * alone, and only with copies may commands have changed it. */
 static int check_has_map(const struct restore *restore)
 {
     const struct cluster *map = restore->backup;

@@ -34,8 +34,6 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include <capstan/upgrade.h>
-
 #include "admin/deploy/etcd.h"
 #include "admin/deploy/job.h"
 #include "admin/deploy/missing.h"
@@ -95,19 +93,6 @@ static void warn_of_single_etcd(const struct up *up)
                up->hosts.count > 2 ? ": see --etcd-hosts" : "");
 }
 
-/* Added targets begin at level 0. If this fails, upkeep raises them later. */
-static void raise_new_targets(const struct up *up)
-{
-    struct tool_place place = {.root = up->root};
-    struct capstan_session *session;
-
-    if (tool_session_open(&place, &session) != TOOL_OK)
-        return;
-    if (capstan_upgrade_resume(session) != 0)
-        tool_session_error(session, "warning");
-    capstan_session_close(&session);
-}
-
 static int run(struct up *up, const struct up_options *options)
 {
     bool alive[DEPLOY_SERVERS_MAX];
@@ -132,8 +117,6 @@ static int run(struct up *up, const struct up_options *options)
         (up->raise != 0 && copies_raise(up->root, up->raise) != 0) ||
         up_read_shape(up) != 0)
         return TOOL_FAILED;
-    if (options->growth.total != 0)
-        raise_new_targets(up);
     print_up(up, n == deploy_count(&up->shape));
     if (added > 0)
         puts("`capstan balance` moves targets to the new servers");

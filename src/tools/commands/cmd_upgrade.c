@@ -18,7 +18,6 @@
 #include <capstan/copies.h>
 #include <capstan/map.h>
 
-#include "base/level.h"
 #include "base/release.h"
 #include "base/thread.h"
 #include "tools/commands/safe.h"
@@ -90,7 +89,7 @@ static int finish(const struct upgrade *upgrade)
     if (upgrade->is_json)
         return show(upgrade);
     printf("The upgrade is finished: servers older than %s cannot come back.\n",
-           release_text(level_release(LEVEL_MAX), oldest));
+           release_text(RELEASE_FLOOR, oldest));
     if (secret != NULL &&
         !strstr(capstan_session_map(upgrade->session, &version),
                 CLUSTER_KEY_NOTE))
@@ -328,10 +327,9 @@ static int check_and_restart(const struct upgrade *upgrade,
     struct restart how = {.root = upgrade->root,
                           .program = upgrade->program,
                           .wait_sec = RESTART_SEC,
-                          .release_min =
-                              upgrade->program != NULL
-                                  ? level_release(releases->level_most)
-                                  : release_number(),
+                          .release_min = upgrade->program != NULL
+                                             ? RELEASE_FLOOR
+                                             : release_number(),
                           .is_dry = true};
     int rc = restart_all(upgrade, &how, releases, names);
 

@@ -98,17 +98,12 @@ static int run(const struct tool_place *place, const char *server,
     return is_coder ? coder_run(place, server) : keeper_run(place, server);
 }
 
-/* Store the trash's setting if it is given, and else read it. Servers of 0.4
- * have no trash. */
+/* Store the trash's setting if it is given, and else read it. */
 static int set_trash(struct capstan_session *session, uint64_t *seconds_inout)
 {
-    int rc;
-
-    if (*seconds_inout != NOT_GIVEN)
-        return capstan_trash_set(session, *seconds_inout);
-    *seconds_inout = 0;
-    rc = capstan_trash_get(session, seconds_inout);
-    return rc == -ENOTSUP ? 0 : rc;
+    return *seconds_inout != NOT_GIVEN
+               ? capstan_trash_set(session, *seconds_inout)
+               : capstan_trash_get(session, seconds_inout);
 }
 
 int cmd_upkeep(const struct tool_command *command, int argc, char **argv)

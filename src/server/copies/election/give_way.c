@@ -184,9 +184,8 @@ static void echo_peer(struct peer *peer, uint64_t now)
     peer->echo_ns = now + ECHO_NS;
     for (unsigned i = 0; i < map->servers_count && !has_third; i++)
         has_third = is_third(peer, &map->servers[i]);
-    if (!has_third ||
-        !rpc_has_feature(copies->target->rpc, peer->self->id,
-                         peer->self->copy + 1u, PROTO_FEATURE_health))
+    if (!has_third || !rpc_has_joined(copies->target->rpc, peer->self->id,
+                                      peer->self->copy + 1u))
         return;
     copies->give_way.echo.padding = rpc_padding();
     peer->echo_ns = UINT64_MAX;

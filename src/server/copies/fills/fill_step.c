@@ -6,10 +6,9 @@
  *
  * A copy that was away has most of an object. It is asked for digests of each
  * piece, and gets what differs; its file is never without what it had. Holes
- * that both have are skipped, if it has the feature `holes`. An empty file is
+ * that both have are skipped. An empty file is
  * not asked, and gets no zeros; holes are not even read for it. If the file has
- * storage for all its bytes here, so it gets there. So do reserved ranges, once
- * no server is of 0.3: these would give the file a new time.
+ * storage for all its bytes here, so it gets there. So do reserved ranges.
  *
  * What differs may be damaged here and good there. So the bytes are read
  * through the checksums first, without the lane: these mend what is damaged,
@@ -340,12 +339,9 @@ static void next_data_told(struct rpc_call *call, int rc,
 static void end_same_piece(struct fill_step *step)
 {
     const struct fill_item *item = step->item;
-    const struct cluster_target *copy = step->fill->peer->self;
 
     if (!item->is_new && item->offset < item->size &&
-        item->offset < step->io.data_out &&
-        rpc_has_feature(step->fill->target->rpc, copy->id, copy->copy + 1u,
-                        PROTO_FEATURE_holes))
+        item->offset < step->io.data_out)
         ask(step, PROTO_COPY_NEXT_DATA, step->io.offset + step->io.length - 1,
             1, next_data_told);
     else
@@ -481,9 +477,8 @@ static void take_presence(struct fill_step *step)
         check_sizes(step);
         return;
     }
-    step->item->may_pack = step->item->part == 1 &&
-                           step->fill->target->level >= LEVEL_1 &&
-                           step->io.size_out <= SLOT_DATA_MAX;
+    step->item->may_pack =
+        step->item->part == 1 && step->io.size_out <= SLOT_DATA_MAX;
     step->piece = (struct obj_io){.verb = OBJ_READ,
                                   .part = 1,
                                   .ino = step->item->ino,
@@ -615,8 +610,7 @@ void fill_step_start(struct fill_step *step, struct fill_item *item)
         take_piece(item, fill_pace_piece(fill), &step->io);
     if (item->stage == FILL_RESERVE)
         step->io.offset = item->offset;
-    step->io.finds_reserved =
-        item->stage >= FILL_END && part == 0 && fill->target->level >= LEVEL_1;
+    step->io.finds_reserved = item->stage >= FILL_END && part == 0;
     fill->brought += step->io.length;
     fill_pace_begin(fill, step, step->io.length);
     step->hold.lane = lane_of(item->ino);

@@ -61,7 +61,7 @@ struct record_file {
         uint8_t unused[4096 - 2 * 8 - sizeof(struct copy_state) - 4];
     } slots[2];
     struct copy_lanes lanes;
-    struct copy_marks marks; /* the file of release 0.2 ends before: zeros */
+    struct copy_marks marks; /* zeros in a stored file that ends before them */
 };
 
 struct copy_record {

@@ -112,7 +112,7 @@ bool view_is_same(const struct view *a, const struct view *b);
 bool view_parse(const char *text, struct view *view_out);
 
 /**
- * Parse the marks in a view's text; zeros if it has none, as in release 0.2.
+ * Parse the marks in a view's text; zeros if it has none.
  */
 void view_parse_marks(const char *text, uint64_t marks[COPIES_MAX]);
 

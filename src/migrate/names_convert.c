@@ -11,7 +11,7 @@
  * version, the rest is converted at the next start); a damaged record (the
  * conversion ends in -EIO and nothing is served: better than losing a name).
  */
-#include "meta/names_private.h"
+#include "migrate/private.h"
 
 #include "base/log.h"
 #include "base/mem.h"
@@ -69,8 +69,7 @@ static int convert_entry(struct names *names, struct old_entry *entry)
     if (rc == 0)
         rc = names_inode_write(names, &entry->inode);
     if (rc == 0)
-        rc = names_entry_put(names, &name, entry->inode.ino,
-                             entry->inode.type);
+        rc = names_entry_put(names, &name, entry->inode.ino, entry->inode.type);
     if (rc == 0)
         rc = names_dir_touch(names, name.parent, entry->inode.type, 1,
                              entry->inode.ctime_ns);
@@ -132,8 +131,7 @@ int names_convert(struct names *names)
 
     if (some == NULL)
         return -ENOMEM;
-    log_info("names of target %u: converting format 1 to %u", names->target,
-             NAMES_FORMAT_LEVEL_0);
+    log_info("names of target %u: converting format 1", names->target);
     some->names = names;
     rc = convert_kind(some, NAMES_ENTRY);
     if (rc == 0)

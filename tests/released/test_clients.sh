@@ -1,20 +1,16 @@
 # SPDX-License-Identifier: BSD-3-Clause
-# Clients of one release on servers of another (mixed.sh). To be sourced by sh.
+# Clients of the previous release on this tree's servers, and the other way round, as on a host
+# whose server is the next to be upgraded. Each release then serves what the other has stored.
 #
-#   servers old|new           start a new cluster of that release at $root
-#   clients old|new           the conformance program, the model test on a mount and with the
-#                             preload library, tools and Python
-#   renames_are_followed      an old MPI program writes into a directory that is renamed
-#   mixed_job_is_refused      ranks of both releases open no file together
-#
-# MIXED_SEEDS: of each model (4; 20 without CAPSTAN_TEST_SHORT).
+# MIXED_SEEDS: of each model (2; 20 without CAPSTAN_TEST_SHORT).
+# shellcheck disable=SC2154 # the libraries set work, root and capstan
 . "$top_srcdir/tests/released/mixed.sh"
 export TMPDIR="${CAPSTAN_TEST_MEMORY:-/dev/shm}"
 . "$top_srcdir/tests/posix/lib.sh"
 need_fuse
 /usr/bin/python3 -c 'import mpi4py, numpy' 2>/dev/null || skip "no mpi4py, or no numpy"
 
-seeds=${MIXED_SEEDS:-$((${CAPSTAN_TEST_SHORT:-0} ? 4 : 20))}
+seeds=${MIXED_SEEDS:-$((${CAPSTAN_TEST_SHORT:-0} ? 2 : 20))}
 first=$((${CAPSTAN_SEED:-$$} % 10000))
 model=$top_builddir/tests/posix/model
 conformance=$top_builddir/tests/mpi/conformance
@@ -61,23 +57,6 @@ servers() {
         fail "$1 capstan up"
 }
 
-renames_are_followed() {
-    as old ranks -n 1 /usr/bin/python3 -c '
-import subprocess, sys
-from mpi4py import MPI
-for step in range(2):
-    subprocess.run([sys.argv[1], "mkdir", "/new"], check=True)
-    file = MPI.File.Open(MPI.COMM_SELF, "capstan:/new/data", MPI.MODE_WRONLY | MPI.MODE_CREATE)
-    file.Write(b"%d" % step)
-    file.Close()
-    subprocess.run([sys.argv[1], "mv", "/new", "/step%d" % step], check=True)' "$(tool old)" ||
-        fail "the old job"
-    for step in 0 1; do
-        [ "$("$capstan" get --root "$root" /step$step/data -)" = $step ] ||
-            fail "the old job has written into a renamed directory"
-    done
-}
-
 mixed_job_is_refused() {
     cat >"$work/rank" <<'END'
 . "$top_srcdir/tests/released/mixed.sh"
@@ -92,6 +71,36 @@ END
     ranks -n 1 sh "$work/rank" old "$work" : -n 1 sh "$work/rank" new "$work" ||
         fail "a mixed job"
     [ -s "$work/said-old" ] || fail "the old rank has opened the file"
-    grep "different releases of Capstan, $OLD_RELEASE and" "$work/said-new" ||
+    grep "different releases of Capstan, $PREVIOUS_RELEASE and" "$work/said-new" ||
         fail "the new rank says: $(cat "$work/said-new")"
 }
+
+# crossed SERVERS CLIENTS
+crossed() {
+    servers "$1"
+    clients "$2"
+    [ "$1" = old ] || ! versions_differ || mixed_job_is_refused
+    "$(tool "$2")" down --root "$root" && "$(tool "$2")" up --root "$root" --wait 100 ||
+        fail "the $2 release does not serve the $1 one's cluster"
+    as "$2" "$(tool "$2")" get /tree/5.bin - | cmp - "$work/tree/5.bin" &&
+        as "$2" "$(tool "$2")" fsck || fail "what the $1 servers stored"
+    gives 0 "" down --root "$root"
+}
+
+crossed new old
+
+echo "--- the previous release uses wide and narrow directories of this one"
+servers new
+gives 0 "" mkdir --root "$root" --names 100000 /wide
+gives 0 "width        10" stat --root "$root" /wide
+gives 1 "is narrow" mkdir --root "$root" -p --names 100000 /
+gives 0 "" mkdir --root "$root" --names-below 0 /narrow
+gives 0 "" mkdir --root "$root" -p /narrow/new/er
+gives 0 "width        8" stat --root "$root" /narrow/new/er
+for directory in /wide /narrow/new/er; do
+    gives 0 "" put --root "$root" "$work"/tree/* $directory
+    as old "$(tool old)" get $directory/5.bin - | cmp - "$work/tree/5.bin" || fail $directory
+done
+gives 0 "" down --root "$root"
+
+crossed old new

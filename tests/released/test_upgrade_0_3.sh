@@ -1,3 +1,0 @@
-# SPDX-License-Identifier: BSD-3-Clause
-# The upgrade without a stop (test_upgrade.sh), straight from release 0.3.
-OLD_RELEASE=0.3.0 exec sh "$top_srcdir/tests/released/test_upgrade.sh"
