@@ -91,6 +91,9 @@ struct cli_measured {
 
 struct cli_call;
 
+/* The leases on open files: by KEEP_OPEN, and by HOLD. */
+enum cli_lease_kind { CLI_LEASE_REPORTED, CLI_LEASE_HELD, CLI_LEASE_KINDS };
+
 struct capstan_session {
     const struct cli_part *parts;
     pid_t maker; /* the process that may use it */
@@ -150,11 +153,13 @@ struct capstan_session {
     unsigned nbounces;                /* made */
     bool pins_memory;                 /* as the net's caps say */
     struct capstan_lock *locks;       /* held or asked for */
-    struct cli_hold *holds;           /* removed files that are open */
-    struct cli_keep {                 /* client/files/mount_leases.h */
+    struct cli_keep {                 /* client/files/orphans.h */
         bool is_on;
-        uint64_t round_ns; /* when the next round is due; 0: none is */
-        struct capstan_lease_call *call; /* the last round, until it ends */
+        struct cli_round {
+            uint64_t due_ns; /* when the next round is due; 0: none is */
+            struct capstan_lease_call *call; /* the last round, until it ends */
+        } rounds[CLI_LEASE_KINDS];
+        struct capstan_lease_call *drops; /* of holds, until they end */
     } keep;
     struct capstan_fetch *fetches;    /* of a mover */
     struct cli_call *asks;            /* its FETCH_WAIT, one a target; or NULL */

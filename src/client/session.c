@@ -21,7 +21,6 @@
 #include "client/io/silent.h"
 #include "client/files/file.h"
 #include "client/files/lock.h"
-#include "client/files/mount_leases.h"
 #include "client/files/orphans.h"
 #include "client/grants/grants.h"
 #include "client/io/gather.h"
@@ -176,7 +175,6 @@ static const struct cli_part parts[] = {
     {cli_gathers_pump, NULL, NULL},
     {cli_transfers_pump, NULL, NULL},
     {cli_locks_pump, cli_locks_next_timer, NULL},
-    {cli_holds_pump, cli_holds_next_timer, NULL},
     {cli_keep_pump, cli_keep_next_timer, NULL},
     {cli_fetches_pump, cli_fetches_next_timer, NULL},
     {cli_grants_pump, NULL, NULL},
@@ -315,9 +313,8 @@ void capstan_session_close(struct capstan_session **session_p)
     cli_gathers_abandon(session);
     cli_requests_abandon(session);
     cli_locks_abandon(session, NULL);
-    cli_files_abandon(session);
     cli_keep_abandon(session);
-    cli_holds_abandon(session, cli_is_ours(session));
+    cli_files_abandon(session);
     if (cli_is_ours(session)) {
         rpc_leave(session->rpc);
         rpc_destroy(&session->rpc);

@@ -22,10 +22,9 @@
 #define USER_BYTES (8 * KIB) /* more, for a session's user and groups */
 #define UNIT_BYTES (3 * KIB) /* the sums of 1 MiB */
 #define OBJECT_BYTES KIB
-#define GRANT_BYTES 128 /* with a key of its own */
-#define REMOVED_BYTES                                                          \
-    256         /* in the tables of replaced.h and orphans.h together */
-#ifndef CGROUPS /* tests have others */
+#define GRANT_BYTES 128   /* with a key of its own */
+#define REMOVED_BYTES 256 /* a lease for each of three reasons: orphans.h */
+#ifndef CGROUPS           /* tests have others */
 #define CGROUPS "/sys/fs/cgroup"
 #define OWN_CGROUP "/proc/self/cgroup"
 #endif

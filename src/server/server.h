@@ -55,7 +55,6 @@ struct check_page;
 struct entry_leases;
 struct grants;
 struct op_grants;
-struct orphans;
 struct reaper;
 struct scrub_task;
 struct verify;
@@ -134,7 +133,6 @@ struct srv_target {
     struct splits *splits;
     struct split_causes *split_causes;
     uint64_t *leader_terms; /* the latest in steps of changes, by target id */
-    struct orphans *orphans;
     struct check_page *check_page;
     struct reaper *reaper;
     struct trash *trash;

@@ -38,7 +38,6 @@
 #include "server/mounts/grants.h"
 #include "server/mounts/mounts.h"
 #include "server/mounts/op_grants.h"
-#include "server/names/orphans.h"
 #include "server/names/reaper.h"
 #include "server/names/split.h"
 #include "server/names/split_causes.h"
@@ -337,9 +336,6 @@ static int make_tasks(struct srv_target *target)
         rc = trash_create(target);
     if (rc == 0)
         rc = check_page_init(target);
-    if (rc == 0)
-        rc = orphans_create(clock_now(target->clock),
-                            target->config.limits.removed_max, &target->orphans);
     if (rc == 0 && target->config.secret != NULL)
         rc = access_create(target, target->config.secret, &target->access);
     if (rc == 0 && target->exec->standing.lacks_members)
@@ -583,7 +579,6 @@ static void close_parts(struct srv_target *target)
     scrub_destroy(target);
     verify_destroy(&target->verify);
     loss_destroy(&target->loss);
-    orphans_destroy(&target->orphans);
     free(target->check_page);
     free(target->quota.ranges);
     locks_destroy(&target->locks);

@@ -251,6 +251,100 @@ static void test_a_session_keeps_its_files_until_it_closes_or_dies(void)
     stop();
 }
 
+static void restart_all(void)
+{
+    for (unsigned i = 0; i < sim.nservers; i++)
+        sim_kill(&sim, i);
+}
+
+static bool exists(uint64_t ino)
+{
+    struct capstan_stat stat;
+
+    return capstan_inode_stat(s(1), ino, &stat) == 0;
+}
+
+/* Let time pass for programs that make a call every 20 minutes. */
+static void compute_hours(unsigned hours)
+{
+    for (unsigned i = 0; i < 3 * hours; i++) {
+        sim_run(&sim, 1200 * NS_PER_SEC);
+        for (unsigned turn = 0; turn < 100; turn++)
+            capstan_session_wait(s(turn % 2), 10000);
+    }
+}
+
+static void test_holds_are_renewed_until_the_last_opening_ends(void)
+{
+    enum { N = 8 }; /* some have one home */
+    struct capstan_file *first[N], *second[N];
+    uint64_t inos[N];
+
+    start();
+    for (unsigned i = 0; i < N; i++) {
+        char path[16];
+
+        snprintf(path, sizeof(path), "/f%u", i);
+        first[i] = make(path, 0644);
+        inos[i] = capstan_file_ino(first[i]);
+        CU_ASSERT_EQUAL_FATAL(capstan_file_open(s(0), path, CAPSTAN_OPEN_READ, NULL, &second[i]), 0);
+        CU_ASSERT_EQUAL(capstan_unlink(s(0), path), 0);
+        CU_ASSERT_EQUAL(capstan_file_close(i % 2 ? &first[i] : &second[i]), 0);
+    }
+    restart_all();
+    compute_hours(2);
+    for (unsigned i = 0; i < N; i++)
+        CU_ASSERT(exists(inos[i]));
+    sim_client_be(&sim, 0, user, user); /* ends the session */
+    sim_run(&sim, NS_PER_SEC);
+    for (unsigned i = 0; i < N; i++)
+        CU_ASSERT(!exists(inos[i]));
+    stop();
+}
+
+static void test_each_remover_of_a_link_has_its_own_hold(void)
+{
+    struct capstan_file *files[2];
+    uint64_t ino;
+
+    start();
+    files[0] = make("/a", 0644);
+    ino = capstan_file_ino(files[0]);
+    CU_ASSERT_EQUAL(capstan_link(s(0), "/a", "/b"), 0);
+    CU_ASSERT_EQUAL_FATAL(capstan_file_open(s(1), "/b", CAPSTAN_OPEN_READ, NULL, &files[1]), 0);
+    CU_ASSERT_EQUAL(capstan_unlink(s(0), "/a"), 0);
+    CU_ASSERT_EQUAL(capstan_unlink(s(1), "/b"), 0);
+    compute_hours(1);
+    CU_ASSERT_EQUAL(capstan_file_close(&files[1]), 0);
+    sim_run(&sim, 60 * NS_PER_SEC);
+    CU_ASSERT(exists(ino));
+    CU_ASSERT_EQUAL(capstan_file_close(&files[0]), 0);
+    sim_run(&sim, NS_PER_SEC);
+    CU_ASSERT_EQUAL(sim_counter(&sim, COUNTER_orphans), 0);
+    stop();
+}
+
+/* The remover has held the file too, and its hour ends long before the close. */
+static void test_reports_keep_a_held_file_after_a_restart(void)
+{
+    struct capstan_file *held, *reported;
+
+    start();
+    capstan_session_keep_files(s(1));
+    held = make("/f", 0644);
+    CU_ASSERT_EQUAL_FATAL(capstan_file_open(s(1), "/f", CAPSTAN_OPEN_READ, NULL, &reported), 0);
+    CU_ASSERT_EQUAL(capstan_unlink(s(0), "/f"), 0);
+    CU_ASSERT_EQUAL(capstan_file_close(&held), 0);
+    compute(s(1), 5);
+    restart_all();
+    compute(s(1), 3700);
+    CU_ASSERT(exists(capstan_file_ino(reported)));
+    CU_ASSERT_EQUAL(capstan_file_close(&reported), 0);
+    compute(s(1), 21);
+    CU_ASSERT_EQUAL(sim_counter(&sim, COUNTER_orphans), 0);
+    stop();
+}
+
 /* Removed files whose homes are dead are closed at once all the same: one close
  * waits a moment, not each for as long as the session would. */
 static void test_closing_removed_files_does_not_wait_for_dead_servers(void)
@@ -276,7 +370,7 @@ static void test_closing_removed_files_does_not_wait_for_dead_servers(void)
     CU_ASSERT(clock_now(s(0)->clock) - begin < 2 * NS_PER_SEC);
     sim_run(&sim, 4200 * NS_PER_SEC); /* restarted, and their grace */
     CU_ASSERT_EQUAL(stat_of("/").nlink, 2);
-    CU_ASSERT_PTR_NULL(s(0)->holds);
+    CU_ASSERT_PTR_NULL(s(0)->keep.drops);
     stop();
 }
 
@@ -551,6 +645,9 @@ int main(void)
         UNIT_TEST(test_a_replaced_file_that_grows_is_freed_everywhere),
         UNIT_TEST(test_open_files_past_the_limit_displace_no_others),
         UNIT_TEST(test_a_session_keeps_its_files_until_it_closes_or_dies),
+        UNIT_TEST(test_holds_are_renewed_until_the_last_opening_ends),
+        UNIT_TEST(test_each_remover_of_a_link_has_its_own_hold),
+        UNIT_TEST(test_reports_keep_a_held_file_after_a_restart),
         UNIT_TEST(test_closing_removed_files_does_not_wait_for_dead_servers),
         UNIT_TEST(test_appends_stand_one_behind_the_other),
         UNIT_TEST(test_an_append_outlives_a_restart),

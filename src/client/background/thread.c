@@ -29,7 +29,7 @@
 #include "base/number.h"
 #include "client/background/affinity.h"
 #include "client/background/transfers.h"
-#include "client/files/mount_leases.h"
+#include "client/files/orphans.h"
 #include "client/files/file.h"
 #include "client/io/open_file.h"
 

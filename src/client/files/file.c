@@ -77,7 +77,7 @@ int capstan_file_close(struct capstan_file **file_p)
         coded_file_end(file);
     DL_DELETE(session->files, file);
     if (cli_is_ours(session))
-        cli_hold_end(session, file->inode.ino);
+        cli_hold_end(file);
     passes_let_go(session->passes, file->inode.ino);
     free(file->readahead);
     free(file);

@@ -2,28 +2,17 @@
 /*
  * Asynchronous calls for a mount's leases: file locks (FILE_LOCKS), open files
  * (KEEP_OPEN), and the version of a file that was just locked. The caller keeps
- * the state of its locks, and renews them. A session can renew the leases of its
- * own open files.
+ * the state of its locks, and renews them.
  */
 #include "client/files/mount_leases.h"
 
 #include "base/array.h"
-#include "client/io/size.h"
-
-#pragma GCC visibility push(default)
-#include "capstan/mount.h"
-#pragma GCC visibility pop
 #include "base/mem.h"
 #include "client/files/file.h"
-#include "proto/file_locks.h"
 
 #include <assert.h>
 #include <endian.h>
 #include <stdlib.h>
-#include <utlist.h>
-
-#define ROUND_NS (2 * NS_PER_SEC)  /* servers keep a removed file for 10 s */
-#define ANSWER_NS (10 * NS_PER_MS) /* between turns while a round is open */
 
 static_assert(CAPSTAN_LOCKS_MAX == PROTO_LOCKS_MAX &&
                   CAPSTAN_LOCK_SHARED == FILE_LOCK_SHARED &&
@@ -34,17 +23,6 @@ static_assert(CAPSTAN_LOCKS_MAX == PROTO_LOCKS_MAX &&
               "the values travel");
 static_assert(CAPSTAN_LEASE_MS * NS_PER_MS < PROTO_MOUNT_LEASE_NS,
               "a lease ends here first");
-
-struct capstan_lease_call {
-    struct capstan_session *session;
-    struct cli_call *calls;
-    size_t ncalls;
-    struct file_lock conflict;
-    uint64_t *version_out; /* of capstan_version_start(); else NULL */
-    uint64_t *size_out;    /* of capstan_size_start(); else NULL */
-    struct cli_size size;
-    uint64_t bytes[]; /* of the requests' byte fields */
-};
 
 void capstan_session_set_mount(struct capstan_session *session)
 {
@@ -198,7 +176,7 @@ static int test_size(struct capstan_lease_call **call_p)
     return rc;
 }
 
-static bool has_ended(const struct capstan_lease_call *call)
+bool cli_lease_call_has_ended(const struct capstan_lease_call *call)
 {
     for (size_t i = 0; i < call->ncalls; i++)
         if (!call->calls[i].is_done)
@@ -214,7 +192,7 @@ int capstan_lease_call_test(struct capstan_lease_call **call_p,
 
     if (call->size_out != NULL)
         return test_size(call_p);
-    if (!has_ended(call))
+    if (!cli_lease_call_has_ended(call))
         return -EINPROGRESS;
     for (size_t i = 0; rc == 0 && i < call->ncalls; i++)
         if (call->calls[i].rc != 0)
@@ -287,29 +265,61 @@ int capstan_locks_start(struct capstan_session *session,
     return 0;
 }
 
-/* Count how many of the sorted inode numbers go into the next message. */
-static size_t batch_size(const uint64_t *inos, size_t count)
+/*
+ * Count how many of the sorted inode numbers go into the next message. A HOLD has
+ * room for the pass of only one file.
+ */
+static size_t batch_size(enum cli_inos_what what, const uint64_t *inos,
+                         size_t count)
 {
     size_t n = 1;
 
-    while (n < count && n < PROTO_KEEP_OPEN_MAX &&
+    while (what == CLI_INOS_REPORT && n < count && n < PROTO_KEEP_OPEN_MAX &&
            ino_target(inos[n]) == ino_target(inos[0]))
         n++;
     return n;
 }
 
-static void start_batch(struct capstan_lease_call *call, uint64_t *inos,
-                        size_t n)
+static void start_batch(struct capstan_lease_call *call,
+                        enum cli_inos_what what, uint64_t *inos, size_t n)
 {
+    struct proto_bytes bytes = {(const uint8_t *)inos, (uint32_t)n * 8};
     struct cli_call *next = &call->calls[call->ncalls++];
 
     next->target = cli_home(call->session, inos[0]);
-    next->opcode = PROTO_OP_keep_open;
-    next->req.keep_open.inos =
-        (struct proto_bytes){(const uint8_t *)inos, (uint32_t)n * 8};
+    next->opcode = what == CLI_INOS_REPORT ? PROTO_OP_keep_open : PROTO_OP_hold;
+    if (what == CLI_INOS_REPORT)
+        next->req.keep_open.inos = bytes;
+    else
+        next->req.hold = (struct proto_req_hold){bytes, what == CLI_INOS_DROP};
     for (size_t i = 0; i < n; i++)
         inos[i] = htole64(inos[i]);
     cli_call_start(call->session, next, cli_deadline(call->session));
+}
+
+struct capstan_lease_call *cli_inos_start(struct capstan_session *session,
+                                          enum cli_inos_what what,
+                                          const uint64_t *inos, size_t count)
+{
+    struct capstan_lease_call *call =
+        call_create(session, count * sizeof(*inos));
+    size_t kept = 0, nbatches = 0;
+
+    if (call == NULL)
+        return NULL;
+    for (size_t i = 0; i < count; i++)
+        if (cli_has_home(session, inos[i]))
+            call->bytes[kept++] = inos[i];
+    qsort(call->bytes, kept, sizeof(*inos), array_by_number);
+    for (size_t at = 0; at < kept; nbatches++)
+        at += batch_size(what, call->bytes + at, kept - at);
+    if (!make_calls(call, nbatches))
+        return NULL;
+    for (size_t at = 0, n; at < kept; at += n) {
+        n = batch_size(what, call->bytes + at, kept - at);
+        start_batch(call, what, call->bytes + at, n);
+    }
+    return call;
 }
 
 int capstan_keep_open_start(struct capstan_session *session,
@@ -317,113 +327,13 @@ int capstan_keep_open_start(struct capstan_session *session,
                             struct capstan_lease_call **call_out)
 {
     struct capstan_lease_call *call;
-    size_t kept = 0, nbatches = 0;
     int rc = cli_enter(session);
 
     if (rc != 0)
         return rc;
-    call = call_create(session, count * sizeof(*inos));
+    call = cli_inos_start(session, CLI_INOS_REPORT, inos, count);
     if (call == NULL)
         return cli_fail(session, -ENOMEM, "open files");
-    for (size_t i = 0; i < count; i++)
-        if (cli_has_home(session, inos[i]))
-            call->bytes[kept++] = inos[i];
-    qsort(call->bytes, kept, sizeof(*inos), array_by_number);
-    for (size_t at = 0; at < kept; nbatches++)
-        at += batch_size(call->bytes + at, kept - at);
-    if (!make_calls(call, nbatches))
-        return cli_fail(session, -ENOMEM, "open files");
-    for (size_t at = 0, n; at < kept; at += n) {
-        n = batch_size(call->bytes + at, kept - at);
-        start_batch(call, call->bytes + at, n);
-    }
     *call_out = call;
     return 0;
-}
-
-/* --- A session that keeps its own files --- */
-
-void capstan_session_keep_files(struct capstan_session *session)
-{
-    capstan_session_set_mount(session);
-    session->keep.is_on = true;
-}
-
-void cli_keep_add(struct capstan_file *file)
-{
-    struct cli_keep *keep = &file->session->keep;
-
-    if (!keep->is_on)
-        return;
-    file->keep = KEEP_YOUNG;
-    if (keep->round_ns == 0)
-        keep->round_ns = clock_now(file->session->clock) + ROUND_NS;
-}
-
-/* A round that comes late also names the young files: they may be old by now. */
-static void start_round(struct capstan_session *session, uint64_t now)
-{
-    struct cli_keep *keep = &session->keep;
-    bool is_late = now > keep->round_ns + ROUND_NS;
-    size_t count = 0, room = 0;
-    struct capstan_file *file;
-    uint64_t *inos = NULL;
-
-    capstan_lease_call_cancel(&keep->call);
-    keep->round_ns = 0;
-    DL_FOREACH (session->files, file) {
-        if (file->keep == KEEP_NEVER)
-            continue;
-        if ((file->keep == KEEP_NAMED || is_late) &&
-            mem_reserve(&inos, &room, count + 1, sizeof(*inos)) == 0)
-            inos[count++] = file->inode.ino;
-        file->keep = KEEP_NAMED;
-        keep->round_ns = now + ROUND_NS;
-    }
-    if (count > 0)
-        capstan_keep_open_start(session, inos, count, &keep->call);
-    free(inos);
-}
-
-int cli_keep_pump(struct capstan_session *session)
-{
-    struct cli_keep *keep = &session->keep;
-
-    if (keep->call != NULL && has_ended(keep->call))
-        capstan_lease_call_cancel(&keep->call);
-    if (session->left_ns < cli_keep_next_timer(session))
-        return 0;
-    start_round(session, session->left_ns);
-    return 1;
-}
-
-uint64_t cli_keep_next_timer(const struct capstan_session *session)
-{
-    return session->keep.round_ns != 0 ? session->keep.round_ns : UINT64_MAX;
-}
-
-uint64_t cli_keep_next_turn(const struct capstan_session *session)
-{
-    return session->keep.call != NULL ? session->left_ns + ANSWER_NS
-                                      : cli_keep_next_timer(session);
-}
-
-uint32_t capstan_session_renew(struct capstan_session *session)
-{
-    uint64_t now = clock_now(session->clock), next_ns;
-
-    if (!cli_is_ours(session))
-        return 0;
-    if (session->keep.call != NULL || now >= cli_keep_next_timer(session))
-        cli_progress(session);
-    next_ns = cli_keep_next_turn(session);
-    return next_ns == UINT64_MAX ? 0
-                                 : (uint32_t)((next_ns - now) / NS_PER_US) + 1;
-}
-
-void cli_keep_abandon(struct capstan_session *session)
-{
-    if (session->keep.call != NULL && !cli_is_ours(session))
-        session->keep.call->ncalls = 0; /* they are the parent's */
-    capstan_lease_call_cancel(&session->keep.call);
 }

@@ -21,7 +21,7 @@
 #include "base/mem.h"
 #include "base/own_xattrs.h"
 #include "base/release.h"
-#include "client/files/mount_leases.h"
+#include "client/files/orphans.h"
 #include "client/files/names.h"
 #include "client/files/unseal.h"
 #include "client/io/blocks.h"

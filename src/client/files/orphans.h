@@ -1,34 +1,42 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Files that this session has open and whose last name is gone: their homes
- * keep them under a lease.
+ * A session's leases on its open files, which keep them once their names are
+ * gone (server/names/orphans.h).
  *
  * Units    nanoseconds.
  * Threads  the session's owner.
- * Failure  a lease that cannot be renewed ends, and the file with it.
+ * Failure  the next round makes up for one that fails. A lease that cannot be
+ *          renewed ends, and the file with it.
  */
-#ifndef CAPSTAN_CLIENT_HOLD_H
-#define CAPSTAN_CLIENT_HOLD_H
+#ifndef CAPSTAN_CLIENT_ORPHANS_H
+#define CAPSTAN_CLIENT_ORPHANS_H
 
 #include "client/paths/path.h"
 
-/** May this name be that of a file which we have open? */
+/** Keep a file that has just been opened, if its session keeps files. */
+void cli_keep_add(struct capstan_file *file);
+
+/** True if this name may be that of a file which the session has open. */
 bool cli_may_hold(const struct capstan_session *session,
                   const struct cli_name *name);
 
-/** A name of ino was removed, with the home told to hold it: note that, or say
- *  that we have it not open. */
+/** The home holds a file whose name was removed: renew that lease from now on,
+ *  or drop it if the file is not open. */
 void cli_hold_begin(struct capstan_session *session, uint64_t ino,
                     uint64_t deadline_ns);
 
-/** A file was closed: if it was the last opening of a held one, drop it. */
-void cli_hold_end(struct capstan_session *session, uint64_t ino);
+/** A file has left its session's list: drop its hold with the last opening. */
+void cli_hold_end(const struct capstan_file *file);
 
-/** Renew leases. @return things done. */
-int cli_holds_pump(struct capstan_session *session);
-uint64_t cli_holds_next_timer(const struct capstan_session *session);
+/** End rounds, and start those that are due. @return things done. */
+int cli_keep_pump(struct capstan_session *session);
+uint64_t cli_keep_next_timer(const struct capstan_session *session);
 
-/** The session ends: drop all, and free them. */
-void cli_holds_abandon(struct capstan_session *session, bool is_ours);
+/** Return when a session that keeps files needs a turn, if nobody watches its
+ *  network. */
+uint64_t cli_keep_next_turn(const struct capstan_session *session);
+
+/** The session ends, with its files still listed: drop all holds. */
+void cli_keep_abandon(struct capstan_session *session);
 
 #endif

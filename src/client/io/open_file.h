@@ -20,11 +20,11 @@ struct capstan_file {
     bool is_dirty;                    /* written and not yet synced */
     bool is_announced; /* it has set OWN_XATTR_WRITING */
     bool is_set_id; /* a write takes set-user-id and set-group-id away */
-    enum : uint8_t {
+    enum keep_state : uint8_t {
         KEEP_NEVER,
         KEEP_YOUNG, /* opened since the last round of leases */
         KEEP_NAMED, /* each round names it */
-    } keep;
+    } keep[CLI_LEASE_KINDS];
     /* See client/io/first_write.h. */
     enum : uint8_t {
         FIRST_WRITE_NONE,

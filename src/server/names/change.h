@@ -79,7 +79,7 @@ struct change_task {
     bool is_second_walk; /* of an exchange */
     bool is_active;
     bool is_recovered;
-    bool keeps_victim; /* for a grace period: replaced.h */
+    bool keeps_victim; /* for a grace period: orphans.h */
     bool
         is_unrecorded; /* `orphan` had no object, and has got no orphan record */
     bool is_over;      /* all was done in one transaction */

@@ -13,7 +13,6 @@
 #include "server/mounts/mounts.h"
 #include "server/names/change.h"
 #include "server/names/entry_leases.h"
-#include "server/names/orphans.h"
 #include "server/names/reaper.h"
 #include "server/names/task.h"
 
@@ -131,15 +130,9 @@ static bool settles_inode(uint16_t opcode)
 void change_part_done(struct srv_target *target, uint16_t opcode,
                       const union proto_req *req)
 {
-    if (!settles_inode(opcode) || req->inode_settle.what != NAMES_DROP)
-        return;
-    if (req->inode_settle.holder != 0)
-        orphans_add(target->orphans, req->inode_settle.ino,
-                  req->inode_settle.holder, clock_now(target->clock));
-    if (req->inode_settle.is_replaced)
-        reaper_defer(target->reaper, req->inode_settle.ino);
-    else
-        reaper_kick(target->reaper, req->inode_settle.ino);
+    if (settles_inode(opcode) && req->inode_settle.what == NAMES_DROP)
+        reaper_remove(target->reaper, req->inode_settle.ino,
+                      req->inode_settle.holder, req->inode_settle.is_replaced);
 }
 
 /*

@@ -66,7 +66,6 @@
 #include "server/mounts/mounts.h"
 #include "server/names/change.h"
 #include "server/names/entry_leases.h"
-#include "server/names/orphans.h"
 #include "server/names/reaper.h"
 #include "server/names/split_causes.h"
 
@@ -424,19 +423,16 @@ static void enter_wait(struct change_task *task)
 /* A file lost its last name here, in one transaction. */
 static void note_orphan(struct change_task *task)
 {
-    struct srv_target *target = task->target;
+    struct reaper *reaper = task->target->reaper;
+    bool is_held = task->intent.flags & NAMES_IS_HELD;
 
     if (task->orphan == 0)
         return;
-    if (task->intent.flags & NAMES_IS_HELD)
-        orphans_add(target->orphans, task->orphan, task->intent.holder,
-                  clock_now(target->clock));
-    if (task->keeps_victim)
-        reaper_defer(target->reaper, task->orphan);
-    else if (task->is_unrecorded)
-        reaper_kick_unrecorded(target->reaper, task->orphan);
+    if (task->is_unrecorded)
+        reaper_kick_unrecorded(reaper, task->orphan);
     else
-        reaper_kick(target->reaper, task->orphan);
+        reaper_remove(reaper, task->orphan, is_held ? task->intent.holder : 0,
+                      task->keeps_victim);
 }
 
 static void enter_end(struct change_task *task)

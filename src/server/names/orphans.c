@@ -1,135 +1,129 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The happy path: one record for each file and client, in a chain by the file's
- * hash. The reaper's question drops what has run out on its way.
+ * A lease is in two lists: the chain that has all leases of its file, and the
+ * queue of its reason. Leases of one reason last equally long, so a renewal
+ * moves a lease to the end of its queue.
  */
 #include "server/names/orphans.h"
 
-#include "base/err.h"
 #include "base/hash.h"
-#include "base/log.h"
 #include "base/mem.h"
+#include "proto/file_locks.h"
 
+#include <assert.h>
+#include <errno.h>
 #include <stdlib.h>
+#include <utlist.h>
 
-#define CHAIN_LENGTH 64u /* in a full table */
+#define CHAIN_LENGTH 8u /* while one reason has the expected count */
 
-struct hold {
-    struct hold *next;
-    uint64_t ino;
-    uint64_t client;
+static const uint64_t durations_ns[ORPHAN_REASONS] = {
+    [ORPHAN_GRACE] = ORPHAN_GRACE_NS,
+    [ORPHAN_REPORTED] = PROTO_MOUNT_LEASE_NS,
+    [ORPHAN_HELD] = ORPHAN_HELD_NS,
+    [ORPHAN_FORMER] = ORPHAN_HELD_NS,
+};
+
+struct orphan_lease {
+    struct orphan_key key;
     uint64_t until_ns;
+    struct orphan_lease *chained;
+    struct orphan_lease *prev, *next; /* in the queue */
 };
 
-struct orphans {
-    uint64_t grace_ns; /* until then everything is taken for held */
-    bool has_lost;     /* one that there was no room for */
-    unsigned count, max;
-    unsigned nchains;
-    struct hold *chains[];
-};
-
-int orphans_create(uint64_t now, unsigned max, struct orphans **orphans_out)
+int orphans_init(struct orphans *orphans, unsigned expected, uint64_t now)
 {
-    unsigned nchains = max / CHAIN_LENGTH + 1;
-    struct orphans *orphans =
-        mem_calloc(1, sizeof(*orphans) + nchains * sizeof(struct hold *));
-
-    if (orphans == NULL)
-        return -ENOMEM;
-    orphans->grace_ns = now + ORPHAN_LEASE_NS;
-    orphans->max = max;
-    orphans->nchains = nchains;
-    *orphans_out = orphans;
-    return 0;
+    *orphans = (struct orphans){.nchains = expected / CHAIN_LENGTH + 1,
+                                .started_ns = now};
+    orphans->chains = mem_calloc(orphans->nchains, sizeof(*orphans->chains));
+    return orphans->chains != nullptr ? 0 : -ENOMEM;
 }
 
-static struct hold **chain_of(struct orphans *orphans, uint64_t ino)
+void orphans_fini(struct orphans *orphans)
+{
+    for (enum orphan_reason reason = 0; reason < ORPHAN_REASONS; reason++)
+        while (orphans->queues[reason] != nullptr)
+            orphans_expire(orphans, reason, UINT64_MAX);
+    free(orphans->chains);
+}
+
+static struct orphan_lease **chain_of(const struct orphans *orphans,
+                                      uint64_t ino)
 {
     return &orphans->chains[hash_ino(ino) % orphans->nchains];
 }
 
-static void forget(struct orphans *orphans, struct hold **at)
+/* Return the link that points at a lease, or else the end of its chain. */
+static struct orphan_lease **find(struct orphans *orphans,
+                                  struct orphan_key key)
 {
-    struct hold *hold = *at;
+    struct orphan_lease **at = chain_of(orphans, key.ino);
 
-    *at = hold->next;
-    free(hold);
-    orphans->count--;
+    while (*at != nullptr &&
+           ((*at)->key.ino != key.ino || (*at)->key.reason != key.reason ||
+            (*at)->key.holder != key.holder))
+        at = &(*at)->chained;
+    return at;
 }
 
-void orphans_destroy(struct orphans **orphans_p)
+unsigned orphans_reasons(const struct orphans *orphans, uint64_t ino)
 {
-    struct orphans *orphans = *orphans_p;
+    const struct orphan_lease *lease;
+    unsigned reasons = 0;
 
-    if (orphans == NULL)
-        return;
-    for (unsigned i = 0; i < orphans->nchains; i++)
-        while (orphans->chains[i] != NULL)
-            forget(orphans, &orphans->chains[i]);
-    free(orphans);
-    *orphans_p = NULL;
+    LL_FOREACH2 (*chain_of(orphans, ino), lease, chained)
+        if (lease->key.ino == ino)
+            reasons |= 1u << lease->key.reason;
+    return reasons;
 }
 
-void orphans_log_full(uint64_t ino, unsigned max)
+int orphans_lease(struct orphans *orphans, struct orphan_key key, unsigned max,
+                  uint64_t now)
 {
-    log_error("inode %#llx is open but cannot be kept: its target holds the limit "
-              "of %u removed files; raise --memory",
-              (unsigned long long)ino, max);
-}
+    struct orphan_lease **at = find(orphans, key), *lease = *at;
 
-void orphans_add(struct orphans *orphans, uint64_t ino, uint64_t client, uint64_t now)
-{
-    struct hold **chain = chain_of(orphans, ino);
-    struct hold *hold;
-
-    for (hold = *chain; hold != NULL; hold = hold->next)
-        if (hold->ino == ino && hold->client == client)
-            break;
-    if (hold == NULL) {
-        hold = orphans->count < orphans->max ? mem_calloc(1, sizeof(*hold)) : NULL;
-        if (hold == NULL) {
-            orphans_log_full(ino, orphans->max);
-            orphans->has_lost = true;
-            return;
-        }
-        *hold = (struct hold){.next = *chain, .ino = ino, .client = client};
-        *chain = hold;
-        orphans->count++;
+    if (lease != nullptr) {
+        DL_DELETE(orphans->queues[key.reason], lease);
+    } else {
+        if (orphans->counts[key.reason] >= max)
+            return -ENOSPC;
+        lease = mem_calloc(1, sizeof(*lease));
+        if (lease == nullptr)
+            return -ENOMEM;
+        lease->key = key;
+        orphans->counts[key.reason]++;
+        orphans->nfiles += orphans_reasons(orphans, key.ino) == 0;
+        *at = lease;
     }
-    hold->until_ns = now + ORPHAN_LEASE_NS;
+    lease->until_ns = durations_ns[key.reason] +
+                      (key.reason == ORPHAN_FORMER ? orphans->started_ns : now);
+    DL_APPEND(orphans->queues[key.reason], lease);
+    return 0;
 }
 
-void orphans_drop(struct orphans *orphans, uint64_t ino, uint64_t client)
+bool orphans_end(struct orphans *orphans, struct orphan_key key)
 {
-    struct hold **at = chain_of(orphans, ino);
+    struct orphan_lease **at = find(orphans, key), *lease = *at;
 
-    while (*at != NULL) {
-        if ((*at)->ino == ino && (*at)->client == client)
-            forget(orphans, at);
-        else
-            at = &(*at)->next;
-    }
+    if (lease == nullptr)
+        return false;
+    *at = lease->chained;
+    DL_DELETE(orphans->queues[key.reason], lease);
+    free(lease);
+    orphans->counts[key.reason]--;
+    orphans->nfiles -= orphans_reasons(orphans, key.ino) == 0;
+    return true;
 }
 
-void orphans_settle(struct orphans *orphans)
+uint64_t orphans_expire(struct orphans *orphans, enum orphan_reason reason,
+                        uint64_t now)
 {
-    if (!orphans->has_lost)
-        orphans->grace_ns = 0;
-}
+    const struct orphan_lease *oldest = orphans->queues[reason];
+    struct orphan_key key;
 
-bool orphans_has(struct orphans *orphans, uint64_t ino, uint64_t now)
-{
-    struct hold **at = chain_of(orphans, ino);
-    bool has = now < orphans->grace_ns;
-
-    while (*at != NULL) {
-        if ((*at)->until_ns <= now) {
-            forget(orphans, at);
-            continue;
-        }
-        has = has || (*at)->ino == ino;
-        at = &(*at)->next;
-    }
-    return has;
+    if (oldest == nullptr || oldest->until_ns > now)
+        return 0;
+    key = oldest->key;
+    orphans_end(orphans, key);
+    return key.ino;
 }

@@ -1,16 +1,11 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Files without a name that clients have open: kept from the reaper under a
- * lease, which the client renews until its last close.
- *
- * The table is in memory. What was held before the start is added by the first
- * sweep of the reaper, for a client 0, and stays for a lease, in which time its
- * clients renew; until that sweep has ended, everything is taken for held.
+ * The leases on removed files. The reaper frees no file that has one. The table
+ * is in memory, so after a start the reaper leases the stored orphans anew.
  *
  * Units    nanoseconds.
  * Threads  the target's reactor.
- * Failure  a table that is full, or memory that is short, holds no more: such a
- *          file is logged, and goes as if nobody had it open.
+ * Failure  without memory a file gets no lease.
  */
 #ifndef CAPSTAN_SERVER_ORPHANS_H
 #define CAPSTAN_SERVER_ORPHANS_H
@@ -19,26 +14,57 @@
 
 #include <stdint.h>
 
-#define ORPHAN_LEASE_NS (3600 * NS_PER_SEC) /* a program may compute for long */
+#define ORPHAN_GRACE_NS (10 * NS_PER_SEC)
+#define ORPHAN_HELD_NS (3600 * NS_PER_SEC) /* a program may compute for long */
 
-struct orphans;
+/* The reason of a lease, which decides its duration. */
+enum orphan_reason : uint8_t {
+    /* Servers do not know who has a file open, and rename is the usual way to
+     * save one. In this time a reader gets to its close, or a mount reports. */
+    ORPHAN_GRACE,
+    ORPHAN_REPORTED, /* KEEP_OPEN has named the file */
+    ORPHAN_HELD,     /* the holder has removed the file, and has it open */
+    ORPHAN_FORMER,   /* unknown clients held the file before the start */
+    ORPHAN_REASONS
+};
 
-/** @param max  holds, one for each file and client. @return 0 or -ENOMEM. */
-int orphans_create(uint64_t now, unsigned max, struct orphans **orphans_out);
-void orphans_destroy(struct orphans **orphans_p);
+/* The set of the reasons whose leases last seconds. */
+#define ORPHAN_SHORT (1u << ORPHAN_GRACE | 1u << ORPHAN_REPORTED)
 
-/** A client has it open: for another lease. */
-void orphans_add(struct orphans *orphans, uint64_t ino, uint64_t client,
-               uint64_t now);
-void orphans_drop(struct orphans *orphans, uint64_t ino, uint64_t client);
+struct orphan_key {
+    uint64_t ino;
+    enum orphan_reason reason;
+    uint64_t holder; /* the client of ORPHAN_HELD; else 0 */
+};
 
-/** Log that an open file cannot be kept, since a table holds its `max`. */
-void orphans_log_full(uint64_t ino, unsigned max);
+struct orphans {
+    struct orphan_lease **chains; /* by the hash of the inode */
+    unsigned nchains;
+    struct orphan_lease *queues[ORPHAN_REASONS]; /* the first one ends first */
+    unsigned counts[ORPHAN_REASONS];
+    unsigned nfiles;
+    uint64_t started_ns; /* ORPHAN_FORMER counts from then */
+};
 
-/** What was held before the start has been added. */
-void orphans_settle(struct orphans *orphans);
+/** @param expected  the most leases of one reason. @return 0 or -ENOMEM. */
+int orphans_init(struct orphans *orphans, unsigned expected, uint64_t now);
+void orphans_fini(struct orphans *orphans);
 
-/** Must it stay? */
-bool orphans_has(struct orphans *orphans, uint64_t ino, uint64_t now);
+/**
+ * Begin or renew a lease.
+ * @return 0, -ENOSPC (its reason has `max` other leases) or -ENOMEM.
+ */
+int orphans_lease(struct orphans *orphans, struct orphan_key key, unsigned max,
+                  uint64_t now);
+
+/** End a lease. @return false if there was none. */
+bool orphans_end(struct orphans *orphans, struct orphan_key key);
+
+/** End a reason's oldest lease if it is over by `now`. @return its inode, or 0. */
+uint64_t orphans_expire(struct orphans *orphans, enum orphan_reason reason,
+                        uint64_t now);
+
+/** Return the reasons of a file's leases, as a set of bits. */
+unsigned orphans_reasons(const struct orphans *orphans, uint64_t ino);
 
 #endif

@@ -13,6 +13,8 @@
  * A file that was never written needs no orphan record. Its number waits for a sweep
  * all the same, in case a write was under way. Mostly there is nothing to do then.
  *
+ * A file with a lease (orphans.h) is left out, and is kicked when the lease ends.
+ *
  * The orphan of a slice is one more, on one target. It waits without a call while
  * that target is lost or silent, and ends with a target that is retired.
  *
@@ -29,12 +31,10 @@
 #include "map/slices.h"
 #include "meta/names_ec.h"
 #include "server/data/data.h"
-#include "proto/file_locks.h"
-#include "server/names/orphans.h"
-#include "server/names/replaced.h"
 #include "server/server.h"
 #include "store/sums/sums.h"
 
+#include <limits.h>
 #include <stddef.h>
 #include <string.h>
 #include <utlist.h>
@@ -49,7 +49,7 @@
 #define RETRY_NS (2 * NS_PER_SEC)
 #define SLICES_RETRY_NS (20 * NS_PER_SEC)
 #define SILENT_MAX 32u /* slice targets that are remembered as silent */
-#define EXPIRE_NS (100 * NS_PER_MS)     /* between looks at replaced files */
+#define EXPIRE_NS (100 * NS_PER_MS) /* between looks at the leases */
 #define READER_PAUSE_NS (600 * NS_PER_SEC)
 #define SHORT_BYTES ((uint64_t)2 << 30) /* or half of a small device */
 
@@ -87,8 +87,7 @@ struct reaper {
     uint16_t silent[SILENT_MAX];   /* by their id, modulo that */
     bool has_skipped;              /* a list has left orphans of slices out */
     uint64_t slices_ns; /* when those are tried again; UINT64_MAX: none waits */
-    struct replaced replaced; /* not among the known until they expire */
-    struct replaced open;     /* likewise: mounts have them open */
+    struct orphans leases;    /* these files are not among the known */
     uint64_t expire_ns;       /* the next look at them; UINT64_MAX: none */
     uint64_t warn_ns;         /* no warning of a full table before then */
     unsigned nleft;  /* of them, for this sweep */
@@ -104,7 +103,8 @@ struct reaper {
     bool is_counted; /* how many there are, since the start */
     uint64_t next_ns;
     uint64_t burst_ns; /* when it began; 0: none holds the next sweep back */
-    bool is_settled; /* a sweep has seen all that was held at the start */
+    bool is_settled;   /* a sweep has leased all that was kept at the start */
+    bool lacks_lease;  /* this sweep has found no memory for one of those */
     bool is_sweeping;
     bool is_kicked;
     bool has_failed; /* in this sweep */
@@ -117,6 +117,11 @@ int reaper_create(struct srv_target *target, struct reaper **reaper_out)
 
     if (reaper == NULL)
         return -ENOMEM;
+    if (orphans_init(&reaper->leases, target->config.limits.removed_max,
+                     clock_now(target->clock)) != 0) {
+        free(reaper);
+        return -ENOMEM;
+    }
     reaper->target = target;
     for (i = 0; i < REAPS_MAX; i++)
         reaper->reaps[i].reaper = reaper;
@@ -129,10 +134,8 @@ int reaper_create(struct srv_target *target, struct reaper **reaper_out)
 
 void reaper_destroy(struct reaper **reaper_p)
 {
-    if (*reaper_p != NULL) {
-        replaced_fini(&(*reaper_p)->replaced);
-        replaced_fini(&(*reaper_p)->open);
-    }
+    if (*reaper_p != NULL)
+        orphans_fini(&(*reaper_p)->leases);
     free(*reaper_p);
     *reaper_p = NULL;
 }
@@ -186,52 +189,83 @@ void reaper_kick_unrecorded(struct reaper *reaper, uint64_t ino)
         reaper->known[at].is_unrecorded = true;
 }
 
-static void begin_grace(struct reaper *reaper, uint64_t ino)
-{
-    uint64_t now = clock_now(reaper->target->clock);
-
-    if (!replaced_has(&reaper->open, ino))
-        replaced_add(&reaper->replaced, ino, now + REPLACED_GRACE_NS);
-    if (reaper->expire_ns == UINT64_MAX)
-        reaper->expire_ns = now;
-}
-
-void reaper_defer(struct reaper *reaper, uint64_t ino)
-{
-    begin_grace(reaper, ino);
-    if (replaced_has(&reaper->replaced, ino))
-        srv_count(reaper->target, COUNTER_orphans, 1);
-    else
-        reaper_kick(reaper, ino);
-}
+/*
+ * Leases.
+ */
 
 static unsigned removed_max(const struct reaper *reaper)
 {
     return reaper->target->config.limits.removed_max;
 }
 
-/* At the limit the files that are kept already stay. */
-void reaper_keep(struct reaper *reaper, uint64_t ino)
+/* The limit refuses only further open files. Of grace periods, the oldest end. */
+static bool lease(struct reaper *reaper, struct orphan_key key)
 {
-    if (replaced_count(&reaper->open) >= removed_max(reaper) &&
-        replaced_remove(&reaper->replaced, ino)) {
-        orphans_log_full(ino, removed_max(reaper));
-        remember(reaper, ino);
-        reaper_wake(reaper);
+    uint64_t now = clock_now(reaper->target->clock);
+    bool is_open = key.reason == ORPHAN_REPORTED || key.reason == ORPHAN_HELD;
+    int rc = orphans_lease(&reaper->leases, key,
+                           is_open ? removed_max(reaper) : UINT_MAX, now);
+
+    if (rc == -ENOSPC)
+        log_error("inode %#llx is open but cannot be kept: its target holds "
+                  "the limit "
+                  "of %u removed files; raise --memory",
+                  (unsigned long long)key.ino, removed_max(reaper));
+    if (reaper->expire_ns == UINT64_MAX)
+        reaper->expire_ns = now;
+    return rc == 0;
+}
+
+static bool has_short_lease(const struct reaper *reaper, uint64_t ino)
+{
+    return (orphans_reasons(&reaper->leases, ino) & ORPHAN_SHORT) != 0;
+}
+
+/* Look at a file whose lease has ended, unless another one ends soon. */
+static void release(struct reaper *reaper, uint64_t ino)
+{
+    if (has_short_lease(reaper, ino))
         return;
-    }
-    if (!replaced_remove(&reaper->replaced, ino) &&
-        !replaced_remove(&reaper->open, ino))
-        return;
-    replaced_add(&reaper->open, ino,
-                 clock_now(reaper->target->clock) + PROTO_MOUNT_LEASE_NS);
-    if (!replaced_has(&reaper->open, ino)) /* no memory */
+    remember(reaper, ino);
+    reaper_wake(reaper);
+}
+
+void reaper_defer(struct reaper *reaper, struct orphan_key key)
+{
+    unsigned nfiles = reaper->leases.nfiles;
+
+    if (lease(reaper, key))
+        srv_count(reaper->target, COUNTER_orphans,
+                  reaper->leases.nfiles - nfiles);
+    else
+        reaper_kick(reaper, key.ino);
+}
+
+void reaper_remove(struct reaper *reaper, uint64_t ino, uint64_t holder,
+                   bool has_grace)
+{
+    if (holder != 0)
+        reaper_defer(reaper, (struct orphan_key){ino, ORPHAN_HELD, holder});
+    if (has_grace)
+        reaper_defer(reaper, (struct orphan_key){ino, ORPHAN_GRACE, 0});
+    else if (holder == 0)
         reaper_kick(reaper, ino);
 }
 
-static unsigned count_deferred(const struct reaper *reaper)
+void reaper_keep(struct reaper *reaper, uint64_t ino)
 {
-    return replaced_count(&reaper->replaced) + replaced_count(&reaper->open);
+    if (has_short_lease(reaper, ino) &&
+        lease(reaper, (struct orphan_key){ino, ORPHAN_REPORTED, 0}))
+        orphans_end(&reaper->leases, (struct orphan_key){ino, ORPHAN_GRACE, 0});
+}
+
+void reaper_drop(struct reaper *reaper, uint64_t ino, uint64_t holder)
+{
+    if (!orphans_end(&reaper->leases,
+                     (struct orphan_key){ino, ORPHAN_HELD, holder}))
+        return;
+    release(reaper, ino);
+    follow_burst(reaper);
 }
 
 /* Well before writes are refused: the next version of a file needs the room. */
@@ -250,42 +284,43 @@ static bool is_being_read(const struct reaper *reaper, uint64_t ino, uint64_t no
     const struct use *use = uses_find(&reaper->target->data->uses, ino);
 
     return use != NULL && use->at_ns + READER_PAUSE_NS > now &&
-           replaced_count(&reaper->replaced) < removed_max(reaper) / 2;
+           reaper->leases.counts[ORPHAN_GRACE] < removed_max(reaper) / 2;
 }
 
 /* Past the limit the oldest go early. */
 static bool is_crowded(struct reaper *reaper, uint64_t now)
 {
-    if (replaced_count(&reaper->replaced) <= removed_max(reaper))
+    if (reaper->leases.counts[ORPHAN_GRACE] <= removed_max(reaper))
         return false;
     if (now >= reaper->warn_ns) {
         log_warn("target %u: more than %u files were removed in 10 s; the oldest go "
                  "before mounts may have said that they are open: raise --memory",
                  reaper->target->config.target, removed_max(reaper));
-        reaper->warn_ns = now + REPLACED_GRACE_NS;
+        reaper->warn_ns = now + ORPHAN_GRACE_NS;
     }
     return true;
 }
 
-static void expire_replaced(struct reaper *reaper, uint64_t now)
+/* Under space pressure, grace periods end at once. */
+static void expire_leases(struct reaper *reaper, uint64_t now)
 {
     bool is_short = is_short_of_space(reaper->target);
-    uint64_t ino;
 
-    reaper->expire_ns = now + EXPIRE_NS;
-    while ((ino = replaced_expire(&reaper->replaced,
-                                  is_short || is_crowded(reaper, now) ? UINT64_MAX
-                                                                      : now)) != 0 ||
-           (ino = replaced_expire(&reaper->open, now)) != 0) {
-        if (!is_short && is_being_read(reaper, ino, now))
-            replaced_add(&reaper->replaced, ino, now + REPLACED_GRACE_NS);
-        if (replaced_has(&reaper->replaced, ino))
-            continue;
-        remember(reaper, ino);
-        reaper_wake(reaper);
-    }
-    if (count_deferred(reaper) == 0)
-        reaper->expire_ns = UINT64_MAX;
+    for (enum orphan_reason reason = 0; reason < ORPHAN_REASONS; reason++)
+        for (;;) {
+            bool is_early =
+                reason == ORPHAN_GRACE && (is_short || is_crowded(reaper, now));
+            uint64_t ino = orphans_expire(&reaper->leases, reason,
+                                          is_early ? UINT64_MAX : now);
+
+            if (ino == 0)
+                break;
+            if (!is_short && is_being_read(reaper, ino, now))
+                lease(reaper, (struct orphan_key){ino, ORPHAN_GRACE, 0});
+            release(reaper, ino);
+        }
+    reaper->expire_ns =
+        reaper->leases.nfiles > 0 ? now + EXPIRE_NS : UINT64_MAX;
 }
 
 void reaper_wake(struct reaper *reaper)
@@ -298,7 +333,7 @@ void reaper_wake(struct reaper *reaper)
 bool reaper_is_freeing(const struct reaper *reaper)
 {
     return reaper->is_kicked || reaper->is_sweeping ||
-           replaced_count(&reaper->replaced) > 0;
+           reaper->leases.counts[ORPHAN_GRACE] > 0;
 }
 
 /*
@@ -393,13 +428,11 @@ static void end_sweep(struct reaper *reaper)
 {
     uint64_t now = clock_now(reaper->target->clock);
 
-    if (!reaper->is_settled && reaper->op.rc == 0) {
+    if (reaper->op.rc == 0 && !reaper->lacks_lease)
         reaper->is_settled = true;
-        orphans_settle(reaper->target->orphans);
-    }
     if (!reaper->must_see_all && !reaper->is_kicked)
         reaper->target->counters.value[COUNTER_orphans] =
-            reaper->nknown + count_deferred(reaper);
+            reaper->nknown + reaper->leases.nfiles;
     reaper->is_sweeping = false;
     reaper->cursor = 0;
     if (reaper->is_kicked)
@@ -419,38 +452,28 @@ static void end_list(struct reaper *reaper)
         end_sweep(reaper);
 }
 
-/* Somebody has it open; or had before the start, and may come again. */
-static bool must_stay(struct reap *reap)
+/* After a restart or a takeover, give a file's clients time to come again. */
+static bool lease_anew(struct reap *reap)
 {
-    struct srv_target *target = reap->reaper->target;
-    uint64_t now = clock_now(target->clock);
+    uint64_t ino = reap->req.ino;
 
-    if (!reap->is_held)
-        return false;
-    if (!reap->reaper->is_settled)
-        orphans_add(target->orphans, reap->req.ino, 0, now);
-    return orphans_has(target->orphans, reap->req.ino, now);
+    return lease(reap->reaper, (struct orphan_key){ino, ORPHAN_GRACE, 0}) &&
+           (!reap->is_held ||
+            lease(reap->reaper, (struct orphan_key){ino, ORPHAN_FORMER, 0}));
 }
 
-/* After a restart or a takeover the grace period begins anew. */
-static bool is_in_grace(struct reap *reap)
-{
-    struct reaper *reaper = reap->reaper;
-
-    if (!reaper->is_settled && reap->has_inode && !reap->is_held)
-        begin_grace(reaper, reap->req.ino);
-    return replaced_has(&reaper->replaced, reap->req.ino) ||
-           replaced_has(&reaper->open, reap->req.ino);
-}
-
-/* What somebody has open is left for another sweep. */
+/* A hold counts only if the holder has removed the file's last name. */
 static void begin(struct reap *reap)
 {
-    bool is_deferred = is_in_grace(reap);
+    struct reaper *reaper = reap->reaper;
+    unsigned counting = reap->is_held ? UINT_MAX : ORPHAN_SHORT;
 
     reap->column = 0;
-    reap->has_failed = !is_deferred && must_stay(reap);
-    if (is_deferred || reap->has_failed)
+    reap->has_failed =
+        !reaper->is_settled && reap->has_inode && !lease_anew(reap);
+    reaper->lacks_lease |= reap->has_failed;
+    if (reap->has_failed ||
+        (orphans_reasons(&reaper->leases, reap->req.ino) & counting) != 0)
         reap_end(reap);
     else
         ask_column(reap);
@@ -652,7 +675,7 @@ static void ask_column(struct reap *reap)
 int reaper_poll(struct reaper *reaper, uint64_t now)
 {
     if (now >= reaper->expire_ns)
-        expire_replaced(reaper, now);
+        expire_leases(reaper, now);
     if (!reaper->is_sweeping && now >= reaper->slices_ns) {
         reaper->slices_ns = UINT64_MAX;
         memset(reaper->silent, 0, sizeof(reaper->silent));
@@ -664,7 +687,7 @@ int reaper_poll(struct reaper *reaper, uint64_t now)
     reaper->is_sweeping = true;
     reaper->burst_ns = 0;
     reaper->is_kicked = false;
-    reaper->has_failed = false;
+    reaper->has_failed = reaper->lacks_lease = false;
     reaper->sees_all = reaper->must_see_all;
     reaper->must_see_all = false;
     if (reaper->sees_all)

@@ -10,7 +10,7 @@
 #ifndef CAPSTAN_SERVER_REAPER_H
 #define CAPSTAN_SERVER_REAPER_H
 
-#include <stdint.h>
+#include "server/names/orphans.h"
 
 struct reaper;
 struct srv_target;
@@ -26,15 +26,22 @@ void reaper_kick(struct reaper *reaper, uint64_t ino);
  *  may still make an object here. */
 void reaper_kick_unrecorded(struct reaper *reaper, uint64_t ino);
 
-/** A rename replaced a file: end it after its grace period (replaced.h), or
- *  sooner if the device is short of space. */
-void reaper_defer(struct reaper *reaper, uint64_t ino);
+/** Begin or renew a lease on a removed file, and end the file after its leases.
+ *  A grace period ends early if the device is short of space. */
+void reaper_defer(struct reaper *reaper, struct orphan_key key);
+
+/** A file has lost a name: defer or kick it. @param holder  of the file; or 0. */
+void reaper_remove(struct reaper *reaper, uint64_t ino, uint64_t holder,
+                   bool has_grace);
 
 /** A mount has this file open. If it is in its grace period, or was kept by an
  *  earlier call, it stays for a lease, also on a device that is short of space. */
 void reaper_keep(struct reaper *reaper, uint64_t ino);
 
-/** Somebody holds a removed file no more: look too. */
+/** End a client's ORPHAN_HELD. */
+void reaper_drop(struct reaper *reaper, uint64_t ino, uint64_t holder);
+
+/** Start a sweep soon. */
 void reaper_wake(struct reaper *reaper);
 
 /** True while removed files are about to be freed, or in their grace period. */

@@ -19,14 +19,12 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "server/mounts/mounts.h"
-#include "server/names/orphans.h"
 #include "server/names/reaper.h"
-#include "server/names/replaced.h"
 #include "server/trash/private.h"
 
 #define GATHER_NS (50 * NS_PER_MS) /* after a batch that was not full */
 #define TICKS 100u /* times that the uptime is stored while a record is kept */
-#define FREEING_NS (REPLACED_GRACE_NS + 5 * NS_PER_SEC)
+#define FREEING_NS (ORPHAN_GRACE_NS + 5 * NS_PER_SEC)
 
 int trash_create(struct srv_target *target)
 {
@@ -73,9 +71,8 @@ void trash_kick(struct trash *trash)
 int trash_drop(struct names *names, const struct names_queued *record,
                bool has_mounts, struct names_dropped *dropped_out)
 {
-    int rc = names_trash_drop(names, record,
-                              has_mounts ? UINT64_MAX : REPLACED_GRACE_NS,
-                              dropped_out);
+    int rc = names_trash_drop(
+        names, record, has_mounts ? UINT64_MAX : ORPHAN_GRACE_NS, dropped_out);
 
     if (rc != 0)
         dropped_out->is_orphan = false;
@@ -96,12 +93,11 @@ static void reap(struct trash *trash, const struct names_queued *record,
     if (!dropped->is_orphan)
         return;
     if (dropped->is_older && dropped->is_held &&
-        now < target->started_ns + ORPHAN_LEASE_NS)
-        orphans_add(target->orphans, record->number, 0, target->started_ns);
-    if (dropped->is_older && mounts_are_present(&target->mounts))
-        reaper_defer(target->reaper, record->number);
-    else
-        reaper_kick(target->reaper, record->number);
+        now < target->started_ns + ORPHAN_HELD_NS)
+        reaper_defer(target->reaper,
+                     (struct orphan_key){record->number, ORPHAN_FORMER, 0});
+    reaper_remove(target->reaper, record->number, 0,
+                  dropped->is_older && mounts_are_present(&target->mounts));
     trash->eviction.freeing_bytes += dropped->bytes;
     trash->eviction.last_ino = record->number;
     trash->eviction.until_ns = now + FREEING_NS;
