@@ -123,7 +123,6 @@ struct srv_target {
     struct names_task *names_all, *names_free;
     struct object_task *objects_all, *objects_free;
     struct object_task *grows; /* see op_object.c */
-    unsigned ncuts; /* objects that are being cut */
     struct listing *listings_all, *listings_free;
     struct access *access; /* NULL: all callers may act for others */
     struct adopt *adopt; /* until the store has a list of targets; else NULL */

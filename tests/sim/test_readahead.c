@@ -19,6 +19,7 @@
 #include "client/io/blocks.h"
 #include "client/io/readahead.h"
 #include "server/data/data.h"
+#include "server/mounts/read_leases.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -59,14 +60,18 @@ static enum fault {
 /* With the linker's --wrap, calls from other files go to __wrap_NAME. */
 #define WRAP(name) typeof(name) __real_##name, __wrap_##name
 
-WRAP(lease_is_out);
+WRAP(read_leases_await);
 WRAP(versions_drop);
 WRAP(readahead_drop);
 WRAP(blocks_read);
 
-bool __wrap_lease_is_out(struct srv_target *target, uint64_t ino, uint64_t client)
+uint64_t __wrap_read_leases_await(struct read_leases *table, uint64_t ino,
+                                  enum lease_scope scope, uint64_t client,
+                                  uint64_t now)
 {
-    return fault != NO_WAIT && __real_lease_is_out(target, ino, client);
+    return fault == NO_WAIT
+               ? 0
+               : __real_read_leases_await(table, ino, scope, client, now);
 }
 
 void __wrap_versions_drop(struct versions *versions, uint64_t ino, uint64_t holder)

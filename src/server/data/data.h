@@ -29,7 +29,6 @@
 #include "rpc/rpc.h"
 #include "rpc/stages.h"
 #include "server/data/fair.h"
-#include "server/data/leases.h"
 #include "server/data/pieces.h"
 #include "server/data/stalls.h"
 #include "server/data/uses.h"
@@ -169,7 +168,6 @@ struct job {
 struct data {
     struct pool pool;
     struct fair fair; /* the target calls fair_init() */
-    struct leases leases;
     struct stalls stalls;
     struct uses uses;
     struct versions versions;

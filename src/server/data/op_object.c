@@ -358,12 +358,6 @@ int object_tasks_poll(struct srv_target *target)
     return n;
 }
 
-static void cut(struct obj_io *io)
-{
-    ((struct object_task *)io)->target->ncuts--;
-    plain_done(io);
-}
-
 /* Stand in line to grow. */
 static void start_grow(struct object_task *task)
 {
@@ -432,12 +426,7 @@ void op_obj_truncate(struct srv_target *target, struct rpc_request *request)
         return;
     }
     if (req->how == PROTO_RESIZE) {
-        if (lease_is_out(target, req->ino, request->client)) {
-            rpc_reply(request, -ERR_BUSY, NULL, NULL);
-            return;
-        }
-        target->ncuts++;
-        task = task_take(target, request, OBJ_TRUNCATE, req->ino, cut);
+        task = task_take(target, request, OBJ_TRUNCATE, req->ino, plain_done);
         task->io.offset = req->size;
         write_marks_note(&target->data->marks, req->ino, req->size, UINT64_MAX);
         obj_submit(target->objects, &task->io);

@@ -23,6 +23,7 @@
 #include "base/rng.h"
 #include "rpc/stages.h"
 #include "server/data/data.h"
+#include "server/mounts/grants.h"
 #include "server/server.h"
 
 #include <endian.h>
@@ -132,8 +133,9 @@ static bool take_lease(struct job *job, const struct proto_req_read *req)
                                 : req->wants_lease != 0;
     if (req->wants_lease == PROTO_LEASE_NONE)
         return true;
-    if (!lease_give(job->target, job->ino, job->client))
+    if (!grants_lease(job->target->grants, job->ino, LEASE_OBJECT, job->client))
         return !job->is_ahead;
+    srv_count(job->target, COUNTER_leases, 1);
     if (has_version)
         job->version = data_version(job->target, job->ino);
     return true;

@@ -350,13 +350,9 @@ void slot_start_extents(struct slot *slot)
     struct obj_io *io;
     unsigned i;
 
-    if (is_write &&
-        (awaits_earlier(slot) || object_is_growing(target, job->ino) ||
-         lease_is_out(target, job->ino, job->client))) {
+    if (is_write && (awaits_earlier(slot) || object_is_growing(target, job->ino))) {
         if (!awaits_earlier(slot))
-            stages_enter(job->request, object_is_growing(target, job->ino)
-                                           ? CAPSTAN_STAGE_QUEUE
-                                           : CAPSTAN_STAGE_LEASE);
+            stages_enter(job->request, CAPSTAN_STAGE_QUEUE);
         slot_put_off(slot);
         return;
     }

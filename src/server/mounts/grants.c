@@ -22,7 +22,6 @@
 #include "base/number.h"
 #include "base/rng.h"
 #include "base/table.h"
-#include "server/mounts/open_leases.h"
 
 #include <assert.h>
 #include <endian.h>
@@ -83,7 +82,7 @@ struct grants {
         bool has_recalled;
     } quiet[QUIET_SLOTS];
     uint16_t writes[WRITE_SLOTS]; /* under way, by a hash of the inode */
-    struct open_leases opens;
+    struct read_leases leases;
     uint64_t awaited_ns; /* changes wait for those until then */
 };
 
@@ -98,7 +97,7 @@ struct grants *grants_create(const struct grants_config *config)
         config->has_former ? clock_now(config->clock) + LEASE_NS : 0;
     grants->due_ns = config->has_former ? grants->former_ns : UINT64_MAX;
     if (config->has_served)
-        grants->opens.former_ns = clock_now(config->clock) + PROTO_LEASE_NS;
+        grants->leases.former_ns = clock_now(config->clock) + PROTO_LEASE_NS;
     pthread_mutex_init(&grants->lock, NULL);
     return grants;
 }
@@ -314,11 +313,13 @@ static void note_change(struct grants *grants, uint64_t key, uint64_t changer,
     quiet->until_ns = now + (quiet->has_recalled ? QUIET_NS : PAUSE_NS);
 }
 
-static bool awaits_open(struct grants *grants, uint64_t ino,
-                        const struct rpc_request *request, uint64_t now)
+static bool awaits_lease(struct grants *grants, uint64_t ino,
+                         enum lease_scope scope,
+                         const struct rpc_request *request, uint64_t now)
 {
-    uint64_t until_ns = open_leases_await(
-        &grants->opens, ino, request != NULL ? request->client : 0, now);
+    uint64_t until_ns =
+        read_leases_await(&grants->leases, ino, scope,
+                          request != NULL ? request->client : 0, now);
 
     if (until_ns > grants->awaited_ns)
         grants->awaited_ns = until_ns;
@@ -326,12 +327,14 @@ static bool awaits_open(struct grants *grants, uint64_t ino,
 }
 
 static bool may_change(struct grants *grants, uint64_t subject,
+                       enum lease_scope scope,
                        const struct rpc_request *request, uint64_t now)
 {
     uint64_t changer = request != NULL ? request->holder : 0, spared;
     bool may = now >= grants->former_ns;
 
-    if (!grant_is_names(subject) && awaits_open(grants, subject, request, now))
+    if (!grant_is_names(subject) &&
+        awaits_lease(grants, subject, scope, request, now))
         may = false;
     if (grants->nholders == 0 || is_silent_freeze(subject, request))
         return may;
@@ -354,13 +357,13 @@ bool grants_guard_changes(const struct grants *grants)
 {
     return grants->has_opens || grants_are_active(grants) ||
            (grants->config.has_served &&
-            clock_now(grants->config.clock) < grants->opens.former_ns);
+            clock_now(grants->config.clock) < grants->leases.former_ns);
 }
 
 bool grants_may_change(struct grants *grants, uint64_t subject,
                        const struct rpc_request *request)
 {
-    bool may = may_change(grants, subject, request, enter(grants));
+    bool may = may_change(grants, subject, LEASE_INODE, request, enter(grants));
 
     pthread_mutex_unlock(&grants->lock);
     return may;
@@ -374,7 +377,7 @@ static uint16_t *writes_of(struct grants *grants, uint64_t ino)
 bool grants_begin_write(struct grants *grants, uint64_t ino,
                         const struct rpc_request *request)
 {
-    bool may = may_change(grants, ino, request, enter(grants));
+    bool may = may_change(grants, ino, LEASE_OBJECT, request, enter(grants));
 
     *writes_of(grants, ino) += may;
     pthread_mutex_unlock(&grants->lock);
@@ -402,7 +405,7 @@ bool grants_are_settled(struct grants *grants, uint64_t subject)
         settle_key(grants, grant_key(subject), now) &&
         (grant_is_names(subject) ||
          (settle_key(grants, own_key(subject), now) &&
-          !open_leases_are_awaited(&grants->opens, subject, now)));
+          !read_leases_are_awaited(&grants->leases, subject, now)));
 
     pthread_mutex_unlock(&grants->lock);
     return is_settled && now >= grants->former_ns;
@@ -586,15 +589,20 @@ void grants_expect_opens(struct grants *grants)
     grants->has_opens = true;
 }
 
-bool grants_lease_open(struct grants *grants, const struct rpc_request *request,
-                       uint64_t ino)
+bool grants_lease(struct grants *grants, uint64_t ino, enum lease_scope scope,
+                  uint64_t client)
 {
     uint64_t now = enter(grants);
     bool is_given = *writes_of(grants, ino) == 0 &&
-                    open_leases_give(&grants->opens, ino, request->client, now);
+                    read_leases_give(&grants->leases, ino, scope, client, now);
 
     pthread_mutex_unlock(&grants->lock);
     return is_given;
+}
+
+uint64_t grants_leases_awaited(const struct grants *grants)
+{
+    return grants->leases.nawaited;
 }
 
 /*

@@ -20,6 +20,7 @@
 
 #include "proto/grants.h"
 #include "rpc/rpc.h"
+#include "server/mounts/read_leases.h"
 
 #define GRANT_HOLDERS_MAX 16384u
 
@@ -31,7 +32,7 @@ struct grants_config {
     unsigned grants_max; /* pairs of key and holder */
     bool
         has_former; /* an earlier server of this target may have given leases */
-    bool has_served; /* one may have given those of open_leases.h */
+    bool has_served; /* one may have given those of read_leases.h */
     bool is_audited; /* for tests: assert all invariants before each step */
 };
 
@@ -66,13 +67,16 @@ bool grants_are_active(const struct grants *grants);
 /** True if grants_may_change() can say no, for those or for leases of opens. */
 bool grants_guard_changes(const struct grants *grants);
 
-/** Make that true, before the transaction of a grants_lease_open() begins. */
+/** Make that true, before the transaction begins in which an inode is leased. */
 void grants_expect_opens(struct grants *grants);
 
-/** Lease a file to its opener (open_leases.h), in the transaction that has read its
- *  inode. @return true if so. */
-bool grants_lease_open(struct grants *grants, const struct rpc_request *request,
-                       uint64_t ino);
+/** Lease a file to a reader, unless its object is being changed. An inode is leased in
+ *  the transaction that has read it. @return true if so. */
+bool grants_lease(struct grants *grants, uint64_t ino, enum lease_scope scope,
+                  uint64_t client);
+
+/** Count the read leases for which changes have waited. */
+uint64_t grants_leases_awaited(const struct grants *grants);
 
 /**
  * Revoke the grants of a subject that is about to change.

@@ -297,5 +297,7 @@ int op_grants_poll(struct srv_target *target, uint64_t now)
     target->has_new_parked = false;
     nsent = grants_send_recalls(target->grants, target->rpc);
     srv_count(target, COUNTER_recalls, (uint64_t)nsent);
+    target->counters.value[COUNTER_leases_awaited] =
+        grants_leases_awaited(target->grants);
     return nsent + resume(target) + mark_if_due(target);
 }

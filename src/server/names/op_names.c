@@ -235,7 +235,8 @@ static void lease_file(struct names_task *task)
     if ((inode->state == INODE_SEALED ||
          (inode->state == INODE_WRITABLE && !inode->layout.is_striped &&
           inode->layout.targets[0] == task->target->config.target)) &&
-        grants_lease_open(task->target->grants, task->request, inode->ino))
+        grants_lease(task->target->grants, inode->ino, LEASE_INODE,
+                     task->request->client))
         task->rep.lookup_open.lease_ms = PROTO_LEASE_NS / NS_PER_MS;
 }
 
