@@ -502,22 +502,41 @@ static void ad_traffic(struct adio_file *file, struct adio_traffic *traffic_out)
     {                                                                          \
         .name = "capstan",                                                     \
         .features = ADIO_FEATURE_SHARED_POINTER | ADIO_FEATURE_FLUSH_ALL,      \
-        .prepare = prepare_, .open = open_, .close = ad_close,                 \
-        .delete = delete_, .get_size = ad_get_size, .resize = ad_resize,       \
-        .allocate = ad_allocate, .flush = ad_flush, .written = ad_written,     \
-        .written_by = ad_written_by, .layout = ad_layout,                      \
-        .ireadlist = adc_ireadlist, .iwritelist = adc_iwritelist,              \
-        .submit = adc_submit, .drain = adc_drain,                              \
-        .test = adc_test, .idle = adc_idle, .sleep = adc_sleep,                \
+        .prepare = prepare_,                                                   \
+        .open = open_,                                                         \
+        .close = ad_close,                                                     \
+        .delete = delete_,                                                     \
+        .get_size = ad_get_size,                                               \
+        .resize = ad_resize,                                                   \
+        .allocate = ad_allocate,                                               \
+        .flush = ad_flush,                                                     \
+        .written = ad_written,                                                 \
+        .written_by = ad_written_by,                                           \
+        .layout = ad_layout,                                                   \
+        .ireadlist = adc_ireadlist,                                            \
+        .iwritelist = adc_iwritelist,                                          \
+        .submit = adc_submit,                                                  \
+        .drain = adc_drain,                                                    \
+        .test = adc_test,                                                      \
+        .idle = adc_idle,                                                      \
+        .sleep = adc_sleep,                                                    \
         .is_inherited = adc_is_inherited,                                      \
-        .lock = adc_lock, .unlock = adc_unlock,                                \
+        .lock = adc_lock,                                                      \
+        .unlock = adc_unlock,                                                  \
         .pointer_step = adc_pointer_step,                                      \
-        .pointer_drop = adc_pointer_drop, .finalize = adc_finalize,            \
-        .open_many = open_many_, .igather = adc_igather,                       \
-        .test_gather = adc_test_gather, .progress = adc_progress,              \
-        .source_of = adc_source_of, .resolve = ad_resolve,                     \
-        .prefetch = prefetch_, .connect = connect_, .share = ad_share,         \
+        .pointer_drop = adc_pointer_drop,                                      \
+        .finalize = adc_finalize,                                              \
+        .open_many = open_many_,                                               \
+        .igather = adc_igather,                                                \
+        .test_gather = adc_test_gather,                                        \
+        .progress = adc_progress,                                              \
+        .source_of = adc_source_of,                                            \
+        .resolve = ad_resolve,                                                 \
+        .prefetch = prefetch_,                                                 \
+        .connect = connect_,                                                   \
+        .share = ad_share,                                                     \
         .traffic = ad_traffic,                                                 \
+        .scan = adc_scan,                                                      \
     }
 
 const struct adio_driver *ad_capstan(void)

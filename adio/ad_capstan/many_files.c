@@ -4,7 +4,9 @@
 
 #include "base/mem.h"
 
+#include <capstan/error.h>
 #include <capstan/gather.h>
+#include <capstan/scan.h>
 
 #include <errno.h>
 #include <stdio.h>
@@ -54,6 +56,20 @@ int adc_open_many(struct multifile_file *const *files, size_t count,
     while (rc != 0 && made > 0)
         free(opened[--made]);
     return rc;
+}
+
+int adc_scan(const char *path, multifile_entry_fn *each, void *ctx)
+{
+    struct adio_error ignored = {};
+    struct capstan_session *session;
+    int rc;
+
+    adc_enter();
+    rc = adc_session_need(path, "", &session, &ignored);
+    if (rc == 0)
+        rc = capstan_dir_scan(session, path, each, ctx);
+    adc_leave();
+    return rc == 0 ? 0 : -capstan_errno(rc);
 }
 
 uint16_t adc_source_of(const struct multifile_piece *piece)

@@ -172,6 +172,8 @@ void adc_rewrite_end(struct adio_file *file);
 int adc_open_many(struct multifile_file *const *files, size_t count,
                   size_t *failed_out, struct adio_error *error);
 
+multifile_scan_fn adc_scan;
+
 /** Start one gather for the pieces that are in the cluster of the first. */
 int adc_igather(struct multifile_piece *pieces, size_t count, bool *is_taken,
                 struct adio_gather **gather_out, struct adio_error *error);

@@ -238,6 +238,8 @@ struct adio_driver {
     void (*progress)(void);
     /** Have a file fetched if it is absent; does not wait for that. */
     void (*prefetch)(const char *path);
+    /** List a directory with the sizes of its files. */
+    multifile_scan_fn *scan;
     /** End what the process shares between files; none is open any more. */
     void (*finalize)(void);
 };

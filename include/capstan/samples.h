@@ -8,6 +8,7 @@
  * has them too.
  *
  *     capstan_samples_open(index, size, &options, rank, ranks, &samples);
+ *     capstan_samples_check_sources(samples, &where, text);   on one rank
  *     capstan_samples_step(samples, epoch, step, list, room, &count);
  *     ... set list[i].data to memory for list[i].length bytes ...
  *     capstan_samples_extents(samples, list, count, &extents, &nextents);
@@ -65,6 +66,41 @@ int capstan_samples_attach(const void *memory,
                            const struct capstan_loader_options *options,
                            uint32_t rank, uint32_t ranks,
                            struct capstan_samples **samples_out);
+
+#define CAPSTAN_SOURCES_TEXT_MAX 1024
+
+/* The same type as capstan_dir_scan_fn of capstan/scan.h, which describes it. */
+typedef int capstan_listed_fn(void *ctx, const char *name, uint64_t directory,
+                              int64_t size, int64_t mtime_ns);
+
+/*
+ * Where a dataset lies. The check reads local files itself, and leaves paths
+ * with a prefix such as "capstan:" to the two functions. They return 0 or a
+ * negative errno, and may be NULL for a local dataset.
+ */
+struct capstan_sources {
+    const char *dataset;
+    const char *index; /* its name; NULL: "index" */
+    /* List a directory of the cluster, as capstan_dir_scan() does. */
+    int (*list)(void *ctx, const char *path, capstan_listed_fn *each,
+                void *each_ctx);
+    /* Get a file's size, and read those of `length` bytes that it has. */
+    int (*read)(void *ctx, const char *path, uint64_t offset, void *buffer,
+                size_t length, uint64_t *size_out);
+    void *ctx;
+};
+
+/**
+ * Compare the index with the files that it was made of, as capstan_loader_open()
+ * does. This lists the dataset's directories, so one rank should do it for all.
+ *
+ * @param text  gets the cause of a failure, and the command that indexes anew.
+ * @return 0, -ESTALE (a file was added, removed or changed), -ENOMEM, or the
+ *         error of a listing or a read.
+ */
+int capstan_samples_check_sources(const struct capstan_samples *samples,
+                                  const struct capstan_sources *where,
+                                  char text[CAPSTAN_SOURCES_TEXT_MAX]);
 
 /** Free the samples, and set *samples_p to NULL. */
 void capstan_samples_close(struct capstan_samples **samples_p);

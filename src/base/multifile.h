@@ -20,8 +20,8 @@
 #include <stdint.h>
 
 #define MULTIFILE_LIBRARY "mca_io_capstan.so"
-#define MULTIFILE_SYMBOL "mca_io_capstan_component_multifile_4" /* a pointer */
-#define MULTIFILE_FINDER "capstan_mpi_multifile_3" /* multifile_finder_fn */
+#define MULTIFILE_SYMBOL "mca_io_capstan_component_multifile_5" /* a pointer */
+#define MULTIFILE_FINDER "capstan_mpi_multifile_4" /* multifile_finder_fn */
 #define MULTIFILE_TEXT_MAX 512
 #define MULTIFILE_OPEN_MAX 128u /* paths in one call */
 
@@ -39,6 +39,12 @@ struct multifile_piece {
     bool has_matched; /* the sum matched; false: perhaps not compared */
     uint16_t source;  /* set by locate() */
 };
+
+/* As capstan_dir_scan() and its function, but with an errno for a code. */
+typedef int multifile_entry_fn(void *ctx, const char *name, uint64_t directory,
+                               int64_t size, int64_t mtime_ns);
+typedef int multifile_scan_fn(const char *path, multifile_entry_fn *each,
+                              void *ctx);
 
 struct multifile_ops {
     /** Open "capstan:" paths, and paths of this machine. On failure none is
@@ -64,6 +70,8 @@ struct multifile_ops {
     int (*test)(struct multifile_read **read_p, bool *done_out, char *text);
     /** Have a file fetched if it is absent; does not wait for that. */
     void (*prefetch)(const char *path);
+    /** List a "capstan:" directory. */
+    multifile_scan_fn *scan;
 };
 
 /** Return the table, or NULL if libcapstan_mpi does not serve this MPI. */

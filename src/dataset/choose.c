@@ -10,6 +10,8 @@
 #include "dataset/classes.h"
 #include "dataset/excerpt.h"
 #include "dataset/labels.h"
+#include "dataset/record.h"
+#include "dataset/split_choice.h"
 
 /* If names show which files are data, at most so many others are read, to say
  * why they are left out: there may be a million pictures beside some shards. */
@@ -74,9 +76,22 @@ static bool is_ours(const struct dataset *dataset, const char *name)
              strcmp(name + length, CLASSES_SUFFIX) == 0));
 }
 
-/* List the operands: files, and all files of directories. */
-static int list_named(const struct place *place, char **names, size_t count,
+static int list_below(const struct place *place, const char *operand,
                       struct place_entries *entries)
+{
+    const char *directory = strcmp(operand, ".") == 0 ? "" : operand;
+    size_t first = entries->count, length = strlen(directory);
+    int rc = place_list(place, directory, true, entries);
+
+    for (size_t i = first; i < entries->count; i++)
+        entries->list[i].below =
+            length + (entries->list[i].name[length] == '/');
+    return rc;
+}
+
+/* List the operands: files, and all files of directories. */
+static int list_named(struct dataset *dataset, const struct place *place,
+                      char **names, size_t count, struct place_entries *entries)
 {
     int rc = 0;
 
@@ -84,9 +99,10 @@ static int list_named(const struct place *place, char **names, size_t count,
         struct place_entry entry = {.size = 0};
 
         rc = place_look(place, names[i], &entry);
+        if (record_operand(dataset, names[i], entry.is_directory) != 0)
+            return -1;
         if (rc == 0 && entry.is_directory) {
-            rc = place_list(place, strcmp(names[i], ".") == 0 ? "" : names[i],
-                            true, entries);
+            rc = list_below(place, names[i], entries);
             continue;
         }
         if (rc == -ENOENT) /* it is told of later */
@@ -233,7 +249,7 @@ static int choose(struct dataset *dataset, const struct place *place,
 {
     struct place_entries entries = {.list = NULL};
     int rc = count == 0 ? place_list(place, "", is_deep, &entries)
-                        : list_named(place, names, count, &entries);
+                        : list_named(dataset, place, names, count, &entries);
 
     if (rc == 0)
         rc = take_entries(all, dataset, &entries);
@@ -442,10 +458,15 @@ int choose_files(struct dataset *dataset, char **names, size_t count)
     if (rc == 0 && (int)dataset->format == 0)
         rc = fall_back(dataset, &place, &top, &deep, &chosen);
     if (rc == 0) {
-        say_left_out(dataset, chosen);
+        if (!dataset->is_quiet)
+            say_left_out(dataset, chosen);
         if (dataset->format == INDEX_NPY && dataset->may_have_labels)
             rc = labels_pair(dataset, chosen);
     }
+    if (rc == 0)
+        rc = split_choice_select(dataset, chosen);
+    if (rc == 0)
+        rc = record_choice(dataset, &place, chosen, chosen == &deep);
     if (rc == 0)
         rc = take(dataset, chosen);
     free_all(&top);

@@ -180,7 +180,7 @@ static bool is_target(const struct classes_tree *tree, const char *directory)
 static int add_unused(const struct classes_tree *tree, const struct names *used,
                       struct names *all)
 {
-    struct place_entries entries = {.has_linked_directories = true};
+    struct place_entries entries = {.list = NULL};
     struct excerpt others = {.count = 0};
     int rc = place_list(tree->place, tree->directory, false, &entries);
 

@@ -232,6 +232,8 @@ static int merge(const struct dataset *dataset, struct index *total)
         }
         index_fini(part);
     }
+    if (rc == 0 && index_append(total, &dataset->records) != 0)
+        rc = tool_fail_memory(dataset->directory);
     if (rc == 0)
         return 0;
     index_fini(total);
@@ -276,7 +278,8 @@ static int find_classes(const struct dataset *dataset,
             return 0;
         return tool_fail("--classes", "goes with samples that are a file each");
     }
-    if (dataset->has_operands && dataset->format != INDEX_RAW)
+    if ((dataset->has_operands || dataset->split != NULL) &&
+        dataset->format != INDEX_RAW)
         tree.root = classes_common_root(sample_name, total, total->nfiles);
     snprintf(directory, sizeof(directory), "%.*s", (int)tree.root,
              index_name(total, index_file_of(total, 0)));
@@ -367,6 +370,11 @@ void dataset_fini(struct dataset *dataset)
         free(dataset->members[i].name);
         free(dataset->members[i].labels);
     }
+    for (size_t i = 0; dataset->splits != NULL && dataset->splits[i] != NULL;
+         i++)
+        free(dataset->splits[i]);
+    free(dataset->splits);
+    index_fini(&dataset->records);
     free(dataset->members);
     free(dataset->files);
 }

@@ -56,6 +56,12 @@ struct dataset {
     bool may_have_labels; /* x.npy is paired with y.npy */
     bool has_labels;      /* all data files are: labels.h */
     size_t root;          /* bytes in front of the class in names of files */
+    bool is_quiet;        /* an earlier run has told of the choice of files */
+    bool joins_splits;
+    const char *split; /* take only the files of this one; NULL: all */
+    char **splits;     /* those found, if there are several; ended by NULL */
+    struct index
+        records; /* for the index, beside those of the parts: record.h */
     unsigned threads;
     dataset_make_fn make;
     void *context; /* the maker's */

@@ -6,7 +6,7 @@
 
 /* Words, each followed by a blank. IMAGES of _torch_data.py has the pictures.
  */
-static const char pictures[] = "jpg jpeg png bmp gif pgm ppm tif tiff webp ";
+const char filetype_pictures[] = "jpg jpeg png bmp gif pgm ppm tif tiff webp ";
 static const char numbers[] = "bin dat ds npy raw tok tokens ";
 static const char texts[] =
     "bib cff cfg csv htm html ini ipynb json jsonl log lst md md5 ndjson pdf "
@@ -37,7 +37,7 @@ const char *filetype_extension(const char *name)
 
 bool filetype_is_picture(const char *extension, size_t length)
 {
-    return is_among(pictures, extension, length);
+    return is_among(filetype_pictures, extension, length);
 }
 
 enum filetype filetype_of(const char *name)

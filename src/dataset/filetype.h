@@ -28,4 +28,7 @@ const char *filetype_extension(const char *name);
 /** True if these bytes are the extension of a picture, such as "jpg". */
 bool filetype_is_picture(const char *extension, size_t length);
 
+/* The extensions of pictures, each followed by a blank. */
+extern const char filetype_pictures[];
+
 #endif

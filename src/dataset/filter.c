@@ -71,8 +71,8 @@ static enum filter_verdict read_files(struct filter_sample *sample)
             tool_error(file->name, "%s", strerror(ENOMEM));
             return FILTER_FAILS;
         }
-        if (!source_read(file->source, file->data))
-            return FILTER_UNREADABLE;
+        if (source_read(file->source, file->data) != 0)
+            return FILTER_FAILS;
     }
     return FILTER_KEEPS;
 }

@@ -50,8 +50,7 @@ enum filter_verdict {
     FILTER_KEEPS,
     FILTER_DROPS,
     FILTER_CANNOT, /* --map failed for it */
-    FILTER_UNREADABLE,
-    FILTER_FAILS /* the whole run fails */
+    FILTER_FAILS   /* the whole run fails */
 };
 
 struct filter_sample {

@@ -15,6 +15,7 @@
 #include "base/crc32c.h"
 #include "loader/format/npy.h"
 #include "dataset/excerpt.h"
+#include "dataset/record.h"
 
 /* An index grows by twice this for each sample. */
 #define LABEL_BYTES_MAX 4096u
@@ -122,11 +123,12 @@ static void say_pairs(const struct dataset *dataset,
                     "other files have none; name the pairs that belong "
                     "together");
     else
-        excerpt_say(&labels, dataset->directory, "taken as labels",
-                    labels.count > 1
-                        ? "all pairs form one dataset; to keep one apart, name "
-                          "its two files and give --output"
-                        : "they are copied into the index");
+        excerpt_say(
+            &labels, dataset->directory, "taken as labels",
+            labels.count > 1
+                ? "all pairs form one dataset for each split; to keep one "
+                  "apart, name its two files and give --output"
+                : "they are copied into the index");
 }
 
 int labels_pair(struct dataset *dataset, struct candidates *all)
@@ -142,7 +144,8 @@ int labels_pair(struct dataset *dataset, struct candidates *all)
                 .name = all->list[i].entry.name, .candidate = &all->list[i]};
     qsort(files.list, files.count, sizeof(*files.list), by_name);
     dataset->has_labels = mark_pairs(&files);
-    say_pairs(dataset, &files);
+    if (!dataset->is_quiet)
+        say_pairs(dataset, &files);
     for (size_t i = 0; dataset->has_labels && i < files.count; i++) {
         const struct data_file *labels = files.list[i].labels;
         struct candidate *candidate = files.list[i].candidate;
@@ -291,7 +294,9 @@ int labels_attach(const struct place *place, const char *name,
         tool_error(name, "%s", strerror(ENOENT));
     if (rc != 0)
         return -EIO;
-    rc = attach_file(&file, part, type_inout);
+    rc = record_whole(part, &file, name) == 0
+             ? attach_file(&file, part, type_inout)
+             : -EIO;
     place_file_close(&file);
     return rc;
 }

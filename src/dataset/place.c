@@ -356,30 +356,40 @@ struct lister {
     int rc;
 };
 
-/* On this machine, links to files are followed; to directories not, for they
- * may lead back. */
+static void list_path(struct lister *lister, const char *path,
+                      struct place_entry entry)
+{
+    const char *key = path + lister->top_length;
+
+    lister->rc |= add_entry(lister->entries, lister->directory,
+                            key + (*key == '/'), entry);
+}
+
 static int list_entry(void *ctx, const struct walk_entry *found)
 {
     struct lister *lister = ctx;
-    const char *key = found->path + lister->top_length;
-    struct capstan_stat st = *found->stat;
-    bool is_link = st.type == CAPSTAN_SYMLINK;
+    const struct capstan_stat *st = found->stat;
 
     if (found->depth == 0)
         return 0;
-    if (is_link && (lister->place->session != NULL ||
-                    side_stat(&(struct side){NULL}, found->path, true, &st) != 0))
-        return 0;
-    if (st.type == CAPSTAN_DIRECTORY &&
-        (*found->name == '.' ||
-         (is_link && !lister->entries->has_linked_directories)))
+    if (st->type == CAPSTAN_DIRECTORY && *found->name == '.')
         return -1;
-    if (st.type == CAPSTAN_FILE ||
-        (st.type == CAPSTAN_DIRECTORY && !lister->is_deep))
-        lister->rc |= add_entry(lister->entries, lister->directory,
-                                key + (*key == '/'),
-                                entry_of(&st, !found->is_partial));
+    if (st->type == CAPSTAN_FILE ||
+        (st->type == CAPSTAN_DIRECTORY && !lister->is_deep))
+        list_path(lister, found->path, entry_of(st, !found->is_partial));
     return lister->is_deep ? 0 : -1;
+}
+
+/* A link that leads back adds no file. One that leads nowhere fails later, if
+ * its name makes it data. */
+static void list_failure(void *ctx, const char *path, int code)
+{
+    struct lister *lister = ctx;
+
+    if (code == -ENOLINK)
+        list_path(lister, path, (struct place_entry){});
+    else if (code != -ELOOP)
+        lister->rc |= check(lister->place->session, path, code);
 }
 
 int place_entry_compare(const void *left, const void *right)
@@ -392,20 +402,29 @@ int place_entry_compare(const void *left, const void *right)
 int place_list(const struct place *place, const char *directory, bool is_deep,
                struct place_entries *entries)
 {
-    static const struct capstan_stat top_stat = {.type = CAPSTAN_DIRECTORY};
+    struct capstan_stat top_stat;
     char *top = *directory != '\0' ? listing_join(place->directory, directory)
                                    : strdup(place->directory);
     struct lister lister = {place, directory, 0, is_deep, entries, 0};
     const struct walk walk = {.session = place->session,
                               .depth_max = UINT_MAX,
+                              .is_following = true,
                               .found = list_entry,
+                              .failed = list_failure,
                               .ctx = &lister};
     size_t first = entries->count;
 
     if (top == NULL)
         return -1;
     lister.top_length = strlen(top);
-    if (walk_from(&walk, top, &top_stat) != 0)
+    lister.rc =
+        check(place->session, top,
+              side_stat(&(struct side){place->session}, top, true, &top_stat));
+    if (lister.rc == 0 && top_stat.type != CAPSTAN_DIRECTORY)
+        lister.rc = check(place->session, top, -ENOTDIR);
+    if (lister.rc == 0)
+        walk_from(&walk, top, &top_stat);
+    if (tool_interrupted())
         lister.rc = -1;
     free(top);
     if (entries->count > first)

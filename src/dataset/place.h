@@ -53,6 +53,7 @@ struct place_entry {
     bool has_size; /* to ask takes a round trip */
     bool is_directory;
     bool is_operand; /* the user named this very file */
+    size_t below;    /* bytes of the name that a named directory takes */
     char *labels;    /* of a dataset's member: the file of its labels, or NULL */
 };
 
@@ -99,7 +100,6 @@ struct place_entries {
     struct place_entry *list;
     size_t count;
     size_t room;
-    bool has_linked_directories; /* list those too; not with is_deep */
 };
 
 /** What a name is; entry_out->name is left alone. @return 0, -ENOENT or -1. */
@@ -108,7 +108,7 @@ int place_look(const struct place *place, const char *name,
 
 /** Add, by name, the plain files in a directory of it, "" for itself, and its
  * directories or, if `is_deep`, the files in those. Hidden directories are left
- * out.
+ * out. Links are followed, and one that leads nowhere counts as a file.
  *  @param entries  ended with place_entries_fini(). @return 0 or -1. */
 int place_list(const struct place *place, const char *directory, bool is_deep,
                struct place_entries *entries);

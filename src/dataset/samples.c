@@ -3,7 +3,7 @@
  *   1. Files that no reader of such shards would see are left out.
  *   2. All are sorted by what is before the first dot.
  *   3. Where another dot ends the key, the files are renamed, and sorted again.
- *   4. A sample of which a file cannot be packed is left out.
+ *   4. A sample with a file beyond --max-sample is left out.
  *   5. So are strays.
  *
  * Possible failures: a renamed file meets one that has that name already, or

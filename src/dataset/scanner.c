@@ -22,6 +22,7 @@
 #include "loader/format/scan.h"
 #include "dataset/content.h"
 #include "dataset/labels.h"
+#include "dataset/record.h"
 
 /* A data file that is scanned. */
 struct scanned_file {
@@ -51,7 +52,7 @@ static int scan_tar(struct scanned_file *job)
         pthread_mutex_unlock(&job->dataset->lock);
     }
     free(keys.list);
-    return rc;
+    return rc == 0 && record_end(job->part, &job->data) != 0 ? -EIO : rc;
 }
 
 static int scan_records_as(struct scanned_file *job,
@@ -227,6 +228,12 @@ static int scan_megatron(struct scanned_file *job)
     struct scan_source index;
     int rc = name != NULL ? place_read_open(job->place, name, &file) : -ENOENT;
 
+    /* Sequences of tokens do not depend on the documents. */
+    if (rc == 0 && job->scanner->tokens == 0 &&
+        record_whole(job->part, &file, name) != 0) {
+        place_file_close(&file);
+        rc = -EIO;
+    }
     free(name);
     if (rc != 0) {
         job->why =

@@ -9,8 +9,8 @@
  *      same sums; a raw one is summed sample by sample.
  *
  * Possible failures: a source that cannot be read (no permission, removed or
- * shorter since) is left out and counted; what cannot be written, or comes back
- * otherwise than it went, ends the program.
+ * shorter since), or a shard that cannot be written or comes back otherwise than
+ * it went, ends the program.
  */
 #include "dataset/shard.h"
 
@@ -190,11 +190,10 @@ static int fill(struct shard *shard, struct shard_range *range)
 
         if (tool_interrupted() || have_buffer(shard, source->length) != 0)
             return -1;
-        if (source_read(source, shard->buffer))
+        rc = source_read(source, shard->buffer);
+        if (rc == 0)
             rc = add(shard, source->name, is_more(shard, source), shard->buffer,
                      source->length);
-        else
-            range->unreadable++;
         dataset_progress(shard->dataset, source->length);
     }
     if (rc == 0)
@@ -228,8 +227,6 @@ static int add_sample(struct shard *shard, struct shard_range *range,
     bool is_tar = shard->dataset->format == INDEX_TAR;
     int rc = 0;
 
-    range->unreadable +=
-        sample->verdict == FILTER_UNREADABLE ? sample->count : 0;
     if (sample->verdict == FILTER_FAILS)
         return -1;
     if (sample->verdict != FILTER_KEEPS)

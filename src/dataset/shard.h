@@ -18,7 +18,6 @@
 struct shard_range {
     const struct source *first;
     size_t count;
-    size_t unreadable;     /* of them, left out */
     struct filter *filter; /* NULL: all are stored as they are */
 };
 

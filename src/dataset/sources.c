@@ -23,7 +23,7 @@
 #include "dataset/samples.h"
 #include "console/tool.h"
 
-#define COMPLAINTS_MAX 20 /* about names of a list */
+#define COMPLAINTS_MAX 20 /* about names */
 
 static const struct side here = {NULL};
 
@@ -104,41 +104,64 @@ static bool is_readable(const char *path)
     return faccessat(AT_FDCWD, path, R_OK, AT_EACCESS) == 0;
 }
 
-/* Add a file to the sources, or count it as left out. One that is too long or
- * unreadable is added with `is_left`, so that its whole sample is dropped.
+/* Add a file to the sources, or count it as left out. One that cannot be packed
+ * gets its `error`, and fails the command unless it turns out to be stray.
  * @return 0 or -1: no memory. */
 static int consider(struct sources *sources, const char *path, size_t root,
                     const struct capstan_stat *info,
                     const struct sources_limits *limits)
 {
-    uint64_t length = info->size;
-    bool is_too_long = length > limits->length_max, is_left;
+    bool is_too_long = info->size > limits->length_max;
+    bool is_left = is_too_long && limits->may_drop_long;
+    struct source *source;
 
     if (sources_is_system(path + root)) {
         sources->system++;
         return 0;
     }
-    if (length < limits->length_min) {
+    if (info->size < limits->length_min) {
         sources->too_short++;
         return 0;
     }
-    is_left = is_too_long || !is_readable(path);
-    if (is_left && !is_too_long)
-        tool_error(path, "left out: %m");
-    sources->too_long += is_too_long;
-    sources->unreadable += is_left && !is_too_long;
+    sources->too_long += is_left;
     if (is_left && limits->key == SOURCES_KEY_NONE)
         return 0;
     if (add(sources, path, root, info) != 0)
         return tool_fail_memory(path);
-    sources->list[sources->count - 1].is_left = is_left;
+    source = &sources->list[sources->count - 1];
+    source->is_left = is_left;
+    source->error = is_too_long ? EFBIG : is_readable(path) ? 0 : errno;
     return 0;
+}
+
+/* Count a file that cannot be packed, and name the first few. */
+static void complain(uint64_t *count, const char *path, int error)
+{
+    if (++*count > COMPLAINTS_MAX)
+        return;
+    tool_error(path, "%s",
+               error == EFBIG     ? "it is too long for a sample; --max-sample "
+                                    "SIZE takes files up to that size, and "
+                                    "leaves out the others"
+               : error == ENOLINK ? "it is a link that leads nowhere"
+                                  : strerror(error));
+}
+
+static int refuse(const char *from, uint64_t count)
+{
+    return count == 0 ? 0
+                      : tool_fail(from,
+                                  "nothing is packed: %llu of its files cannot "
+                                  "be taken. Mend or remove them, or pack a "
+                                  "list of the others",
+                                  (unsigned long long)count);
 }
 
 struct search {
     struct sources *sources;
     size_t root;
     const struct sources_limits *limits;
+    uint64_t wrong; /* directories and links that cannot be read */
     int rc;
 };
 
@@ -146,32 +169,41 @@ static int take_entry(void *ctx, const struct walk_entry *entry)
 {
     struct search *search = ctx;
 
-    search->sources->links += entry->stat->type == CAPSTAN_SYMLINK;
     if (entry->stat->type == CAPSTAN_FILE && search->rc == 0)
         search->rc = consider(search->sources, entry->path, search->root,
                               entry->stat, search->limits);
     return search->rc;
 }
 
-static void leave_out(void *ctx, const char *path, int code)
+/* A link to a directory above it hides no file, and nobody misses hidden names
+ * or the system's. */
+static void take_failure(void *ctx, const char *path, int code)
 {
-    tool_error(path, "left out: %s", strerror(-code));
-    if (code == -ENOMEM)
-        ((struct search *)ctx)->rc = -1;
+    struct search *search = ctx;
+    const char *name = path + search->root;
+    struct capstan_stat info;
+
+    if (code == -ELOOP && side_stat(&here, path, true, &info) == 0)
+        return;
+    if (code == -ENOMEM || !(sources_is_system(name) || *name == '.' ||
+                             strstr(name, "/.") != nullptr))
+        complain(&search->wrong, path, -code);
 }
 
 static int search_tree(struct sources *sources, const char *from,
                        const struct capstan_stat *top,
                        const struct sources_limits *limits)
 {
-    struct search search = {sources, strlen(from), limits, 0};
+    struct search search = {sources, strlen(from), limits, 0, 0};
     const struct walk walk = {.depth_max = UINT_MAX,
+                              .is_following = true,
                               .found = take_entry,
-                              .failed = leave_out,
+                              .failed = take_failure,
                               .ctx = &search};
 
     walk_from(&walk, from, top);
-    return tool_interrupted() ? -1 : search.rc;
+    return tool_interrupted() || search.rc != 0 ? -1
+                                                : refuse(from, search.wrong);
 }
 
 struct list {
@@ -339,10 +371,9 @@ static void say_none(const struct sources *sources, const char *from,
         tool_error(from, "no pictures in it");
         return;
     }
-    tool_error(from, "no file of %llu to %llu bytes%s%s",
+    tool_error(from, "no file of %llu to %llu bytes%s",
                (unsigned long long)limits->length_min,
                (unsigned long long)limits->length_max,
-               sources->links > 0 ? "; symbolic links are not followed" : "",
                sources->nameless > 0 ? "; those without an extension need "
                                        "--format raw or tfrecord"
                                      : "");
@@ -364,6 +395,7 @@ static int find(struct sources *sources, const char *from,
 int sources_find(struct sources *sources, const char *from,
                  const struct sources_limits *limits)
 {
+    uint64_t wrong = 0;
     int rc;
 
     *sources = (struct sources){.list = NULL};
@@ -383,10 +415,16 @@ int sources_find(struct sources *sources, const char *from,
         return -1;
     }
     keep(sources, limits);
-    return 0;
+    for (size_t i = 0; i < sources->count; i++)
+        if (sources->list[i].error != 0)
+            complain(&wrong, sources->list[i].path, sources->list[i].error);
+    rc = refuse(from, wrong);
+    if (rc != 0)
+        sources_fini(sources);
+    return rc;
 }
 
-bool source_read(const struct source *source, char *buffer)
+int source_read(const struct source *source, char *buffer)
 {
     struct side_file file;
     size_t done = 0;
@@ -395,7 +433,12 @@ bool source_read(const struct source *source, char *buffer)
     if (rc == 0)
         rc = file_read(&file, 0, buffer, source->length, &done);
     file_close(&file);
-    return rc == 0 && done == source->length;
+    if (rc != 0)
+        return side_fail(&here, source->path, rc);
+    return done == source->length
+               ? 0
+               : tool_fail(source->path,
+                           "it became shorter while it was packed");
 }
 
 void source_fini(struct source *source)

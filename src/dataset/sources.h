@@ -24,7 +24,8 @@ struct source {
     size_t key;       /* how much of the name is its sample's key */
     uint64_t length;
     uint64_t mtime_ns;
-    bool is_left; /* it cannot be packed, so its sample is not */
+    int error;    /* the errno why it cannot be packed, or 0; EFBIG: too long */
+    bool is_left; /* it is not wanted, so its sample is not */
     bool is_field; /* what follows its key recurs: pictures.h */
 };
 
@@ -42,8 +43,6 @@ struct sources {
     uint64_t strays;
     uint64_t too_long;
     uint64_t too_short; /* empty */
-    uint64_t unreadable;
-    uint64_t links;    /* symlinks */
     uint64_t system;   /* what macOS and Windows keep beside people's files */
     uint64_t nameless; /* without a key or an extension */
     uint64_t torn;     /* of samples that lack another file */
@@ -62,6 +61,7 @@ enum sources_key {
 struct sources_limits {
     uint64_t length_min; /* of a file */
     uint64_t length_max;
+    bool may_drop_long; /* else a longer file is an error */
     uint64_t total; /* the first samples of so many bytes; 0: all */
     enum sources_key key;
     enum strays_select select; /* not with SOURCES_KEY_NONE */
@@ -71,16 +71,16 @@ struct sources_limits {
  * Find the regular files within limits, sorted by key and name, or as
  * pictures_order() does.
  *
- * @param from  a directory, symlinks in it not followed; or a file with a path
+ * @param from  a directory, whose links are followed; or a file with a path
  *              a line, "-" for standard input.
- * @return 0 or -1: also where the list names a file that is not there.
+ * @return 0 or -1: also where the list names a file that is not there, or a
+ *         sample has a file that cannot be packed.
  */
 int sources_find(struct sources *sources, const char *from,
                  const struct sources_limits *limits);
 
-/** Read all of a file that was there when it was found. @return false: not so.
- */
-bool source_read(const struct source *source, char *buffer);
+/** Read all of a file that was there when it was found. @return 0 or -1. */
+int source_read(const struct source *source, char *buffer);
 
 /** Are two files of one key? */
 bool sources_is_same_key(const struct source *a, const struct source *b);

@@ -15,6 +15,7 @@
 
 #include "adio/file/multifile.h"
 
+#include <errno.h>
 #include <stdio.h>
 
 static unsigned nreads; /* under way; atomic */
@@ -84,6 +85,15 @@ static void prefetch(const char *path)
         driver->prefetch(path);
 }
 
+static int scan(const char *path, multifile_entry_fn *each, void *ctx)
+{
+    const struct adio_driver *driver = face_driver(path, &path);
+
+    return driver != nullptr && driver->scan != nullptr
+               ? driver->scan(path, each, ctx)
+               : -ENOTSUP;
+}
+
 const struct multifile_ops face_multifile = {
     .open = open_files,
     .close = multifile_close,
@@ -93,4 +103,5 @@ const struct multifile_ops face_multifile = {
     .start = start,
     .test = test,
     .prefetch = prefetch,
+    .scan = scan,
 };

@@ -524,7 +524,7 @@ def check(directory, copy=None):
             count = MPI.COMM_WORLD.allreduce(len(found))
             assert count == len(samples), (name, options, count)
 
-    for name in "less", "other":
+    for name in "less", "more", "other":
         try:
             with capstan.Dataset(f"{directory}/changed/{name}", batch=9) as data:
                 next(data)
@@ -532,8 +532,6 @@ def check(directory, copy=None):
         except capstan.Error as error:
             assert "changed after it was indexed" in str(error), error
             assert "capstan index" in str(error), error
-    with capstan.Dataset(f"{directory}/changed/more", batch=9) as data:
-        next(data)
 
 
 if sys.argv[1] == "make":

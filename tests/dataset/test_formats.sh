@@ -13,8 +13,6 @@ mkdir "$work/data"
 for n in 1 3; do
     mpi "$n" "$python" "$test" check "$work/data" 2>"$work/err" ||
         die "$n ranks: $(cat "$work/err")"
-    grep -q "changed/more/a.tar was changed after" "$work/err" ||
-        die "not told that a shard grew: $(cat "$work/err")"
 done
 
 # What is plain has a plain index: that of pack, byte by byte.

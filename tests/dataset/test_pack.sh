@@ -170,13 +170,16 @@ END
 packed "packed 1 samples of 2 files" --limit 1013 long <<END
 1 png=$(cat long/1.png) txt=long/1.txt
 END
+truncate -s 1025M long/1.png
+refused "long/1.png: it is too long for a sample; --max-sample" long
 files shut/1.png shut/1.txt shut/2.png shut/2.txt
 chmod 0 shut/1.png
 if [ "$(id -u)" != 0 ]; then
-    packed "left out 1 that cannot be read; left out 1 of the same samples" \
-        shut <<'END'
-2 png=shut/2.png txt=shut/2.txt
-END
+    refused "shut/1.png: Permission denied" shut
+    files closed/a/1.png closed/b/1.png
+    chmod 0 closed/b
+    refused "closed/b: Permission denied" closed
+    chmod 755 closed/b
     find shut -type f >shut.list
     refused "'shut/1.png': Permission denied" shut.list
 else

@@ -17,6 +17,7 @@
  *   thread=0 or 1 the loader has none, or one, of its own
  *   shared=1      the index is in memory that ranks share
  *   own=1         no rank opens a file that it has no sample of
+ *   unchecked=1   data that differ from the index give a warning
  *   fails=CODE    the run has to end with this negative code on all ranks
  *
  * With CHECK_LOAD_SINGLE in the environment, MPI has no MPI_THREAD_MULTIPLE.
@@ -99,6 +100,8 @@ static void take_option(const char *key, const char *value)
         o->progress = (enum capstan_progress)n;
     else if (strcmp(key, "independent") == 0)
         o->is_independent = (int)n;
+    else if (strcmp(key, "unchecked") == 0)
+        o->is_unchecked = (int)n;
     else if (strcmp(key, "weights") == 0)
         wish.has_weights = n;
     else if (strcmp(key, "thread") == 0)

@@ -60,25 +60,28 @@ mpi 1 "$tool" capstan:/gaps rows squeezed.h5 >"$work/out" ||
 unset HDF5_PLUGIN_PATH
 echo "ok: chunks that are not there"
 
-# Files that were written again behind their index: with one more row, which nobody
-# gets, and with fewer.
+# Files that were written again behind their index: with one more row, and with
+# fewer. The open finds another size of the file, or HDF5 another number of rows.
 "$work/make_gaps" "$work/changed" "$work/changed.rows" 12 || fail "make_gaps"
 for name in some packed; do
     mpi 2 "$tool" capstan:/gaps rows $name.h5 >"$work/out" || fail "indexing"
     "$capstan" cp "capstan:/gaps/$name.h5" capstan:/fewer.h5
     "$capstan" put "$work/changed/$name.h5" capstan:/gaps || fail "put"
-    load 3 capstan:/gaps epochs=1 tail=2 batch=11
-    grep -q "$name.h5.* had 528 bytes, and has 576.*capstan-index-hdf5" \
+    load 3 capstan:/gaps epochs=1 tail=2 batch=11 fails=-116
+    grep -q "$name.h5.* was changed after it was indexed.*capstan-index-hdf5" \
         "$work/out" || fail "not told that $name.h5 grew: $(cat "$work/out")"
     mpi 2 "$tool" capstan:/gaps rows $name.h5 >"$work/out" || fail "indexing"
     "$capstan" cp capstan:/fewer.h5 "capstan:/gaps/$name.h5"
-    load 3 capstan:/gaps epochs=1 tail=2 batch=12 fails=-5
+    load 3 capstan:/gaps epochs=1 tail=2 batch=12 unchecked=1 fails=-5
     grep -q "$name.h5.*changed since it was indexed, to 11 rows" "$work/out" ||
         fail "not told that $name.h5 has changed: $(cat "$work/out")"
 done
 mpi 2 "$tool" capstan:/h /group/rows a.h5 >"$work/out" || fail "indexing"
 "$capstan" cp capstan:/h/b.h5 capstan:/h/a.h5 || fail "cp"
-load 3 capstan:/h epochs=1 tail=2 batch=11 fails=-5
+load 3 capstan:/h epochs=1 tail=2 batch=11 fails=-116
+grep -q "run: capstan-index-hdf5 capstan:/h /group/rows a.h5$" "$work/out" ||
+    fail "not told the command: $(cat "$work/out")"
+load 3 capstan:/h epochs=1 tail=2 batch=11 unchecked=1 fails=-5
 grep -q "a.h5: .*\`capstan-index-hdf5' makes a new index" "$work/out" ||
     fail "not told that a.h5 has changed: $(cat "$work/out")"
 echo "ok: refused what cannot be indexed, or has changed"

@@ -64,8 +64,10 @@ printf 'bytes' >"$work/odd/höhe/図 1/Ä 'x'.jpg"
 : >"$work/odd/höhe/図 1/Ä 'x'.txt"
 ln -s "Ä 'x'.jpg" "$work/odd/höhe/図 1/link.jpg"
 ln -s odd "$work/link"
-"$capstan" pack "$work/link" "$work/one" |
-    grep "packed 1 samples of 2 files, .*left out 1 that are symbolic links" ||
+"$capstan" pack "$work/link" "$work/two" | grep "packed 2 samples of 3 files" ||
+    die "a link to a file"
+rm "$work/odd/höhe/図 1/link.jpg"
+"$capstan" pack "$work/link" "$work/one" | grep "packed 1 samples of 2 files" ||
     die "odd names"
 "$capstan" pack --format raw "$work/odd" "$work/one-raw" |
     grep "packed 1 samples of 1 files, .*; left out 1 that are empty" ||
@@ -165,11 +167,16 @@ rm "$work/flat/records"
 printf X | dd of="$work/tar/index" bs=1 seek=200 conv=notrunc 2>/dev/null
 load 4 "$work/raw" batch=16 epochs=1 fails=-74 -- \
     "$work/raw" batch=16 epochs=1 fails=-74 progress=1 -- \
-    "$work/tfrecord" batch=16 epochs=1 fails=-5 -- \
-    "$work/flat" batch=16 epochs=1 fails=-2 -- \
+    "$work/tfrecord" batch=16 epochs=1 fails=-116 -- \
+    "$work/flat" batch=16 epochs=1 fails=-116 -- \
     "$work/tar" batch=16 epochs=1 fails=-71 -- \
     "$work/none" fails=-2 -- \
     "$work/raw" batch=16 group=3 fails=-22
 grep -q 'raw/shard-000001: sample' "$work/out" || die "which sample?"
-grep -q 'bytes came of' "$work/out" || die "not told that it is short"
+grep -q 'shard-000002.tfrecord was changed.* has 20000' "$work/out" ||
+    die "not told that it is short"
+# Past the open, as if they had changed later, the reads fail.
+load 4 "$work/tfrecord" batch=16 epochs=1 unchecked=1 fails=-5 -- \
+    "$work/flat" batch=16 epochs=1 unchecked=1 fails=-2
+grep -q 'bytes came of' "$work/out" || die "not told that a read is short"
 echo "ok: damage"

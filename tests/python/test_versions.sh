@@ -7,6 +7,7 @@ seed=${CAPSTAN_SEED:-$$}
 script=$top_srcdir/tests/python/test_versions.py
 echo "CAPSTAN_SEED=$seed"
 quiet "without MPI" "$python" "$script" torch "$seed"
+quiet "one listing" "$python" "$top_srcdir/tests/python/test_one_listing.py"
 
 unset CAPSTAN_TEST_PYTHON
 find_python sys || skip "$python_lacks"

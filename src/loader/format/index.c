@@ -25,6 +25,7 @@
 #define VERSION 1
 #define VERSION_PIECES 2
 #define VERSION_TYPE 3
+#define NAMES_MAX ((uint64_t)1 << 48) /* so that no size overflows */
 
 struct header {
     char magic[8];
@@ -140,14 +141,26 @@ bool index_has_prefix(const char *name)
         "capstan:", "daos:",  "gpfs:",   "ime:", "lustre:", "nfs:",
         "panfs:",   "pvfs2:", "testfs:", "ufs:", "xfs:",    "quobyte:"};
 
+    if (strchr(name, ':') ==
+        NULL) /* each rank asks for each file of an index */
+        return false;
     for (size_t i = 0; i < sizeof(prefixes) / sizeof(prefixes[0]); i++)
         if (strncasecmp(name, prefixes[i], strlen(prefixes[i])) == 0)
             return true;
     return false;
 }
 
+char *index_path(const char *dataset, const char *name)
+{
+    char *path;
+
+    if (*name == '/' || index_has_prefix(name))
+        return mem_strdup(name);
+    return asprintf(&path, "%s/%s", dataset, name) < 0 ? NULL : path;
+}
+
 /* "shard-000000", "shard-000000.tfrecord" and "shard-0123456789ab.jsonl". */
-static bool is_packed_shard(const char *name)
+bool index_is_packed_shard(const char *name)
 {
     if (strncmp(name, "shard-", 6) == 0 &&
         strspn(name + 6, "0123456789abcdef") == 12 && name[18] == '.')
@@ -163,7 +176,7 @@ bool index_samples_are_files(const struct index *index)
         return false;
     for (uint32_t i = 0; i < index->nfiles; i++)
         if (index_file_count(index, i) > 1 ||
-            is_packed_shard(index_name(index, i)))
+            index_is_packed_shard(index_name(index, i)))
             return false;
     return true;
 }
@@ -432,10 +445,7 @@ static int decode_header(const void *data, struct header *header_out)
         index_format_name((enum index_format)header.format) == NULL ||
         header.files > INDEX_FILES_MAX ||
         header.samples > (uint64_t)INT64_MAX / sizeof(struct index_row) / 2 ||
-        header.names >
-            (header.files + header.pieces) * INDEX_NAME_MAX +
-                (header.version < VERSION_TYPE ? 0 : INDEX_TYPE_MAX) ||
-        header.record > INDEX_SAMPLE_MAX ||
+        header.names > NAMES_MAX || header.record > INDEX_SAMPLE_MAX ||
         (header.samples > 0 && header.files == 0))
         return -EPROTO;
     *header_out = header;

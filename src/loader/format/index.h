@@ -27,8 +27,8 @@
  *              u32 length
  *              u32 kind          enum index_piece_kind
  *     names    bytes; a name is relative to the index's directory. Then texts,
- *              each ended by NUL: "SIZE NAME" of each header, and last the
- *              type if there is one, as JSON
+ *              each ended by NUL: "SIZE NAME" of each header, the records
+ *              of provenance.h, and last the type if there is one, as JSON
  *
  * A sample is a run of its file, mostly. One whose members lie apart, or are
  * sparse files or hard links, is put together of pieces, as many as make up its
@@ -124,7 +124,7 @@ struct index {
     struct index_row *rows;
     struct index_piece *pieces;
     char *names; /* of files, each ended by NUL */
-    char *texts; /* of headers: "SIZE NAME", each ended by NUL */
+    char *texts; /* of headers and provenance.h, each ended by NUL */
     char *type; /* what samples are, as JSON (capstan_loader_type()); or NULL */
     uint32_t version;      /* of one that was decoded */
     uint32_t sum;          /* likewise: its header's */
@@ -180,6 +180,14 @@ const char *index_name(const struct index *index, uint32_t file);
 /** Does a name begin with the prefix of a file system, as "capstan:/x" and
  *  "ufs:x" do? "10:15.npy" does not. */
 bool index_has_prefix(const char *name);
+
+/** "DATASET/NAME", or the name alone if it is absolute or has a prefix of its
+ *  own. @return owned, NULL: out of memory. */
+char *index_path(const char *dataset, const char *name);
+
+/** True for the names of capstan.convert's shards, and of those of `capstan
+ *  pack` that are not tar. */
+bool index_is_packed_shard(const char *name);
 
 /** Is each sample a file of its own, whose name is the sample's? Not so in tar
  *  files and the shards of `capstan pack` and capstan.convert, even if one has

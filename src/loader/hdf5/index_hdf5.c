@@ -26,6 +26,8 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "base/shell.h"
+#include "loader/format/provenance.h"
 #include "loader/hdf5/reason_hdf5.h"
 #include "loader/hdf5/type_hdf5.h"
 
@@ -209,6 +211,27 @@ static void add_rows(struct index *index, const char *name,
         die("%s: %s", name, strerror(-rc));
 }
 
+static void add_source(struct index *index, const char *name,
+                       const struct rows *rows)
+{
+    const struct provenance file = {
+        .kind = PROVENANCE_SIZE, .text = name, .size = rows->size};
+
+    if (provenance_add_text(index, PROVENANCE_OPERAND, name) != 0 ||
+        (index->format == INDEX_HDF5 && provenance_add(index, &file) != 0))
+        die("no memory");
+}
+
+static void add_command(struct index *index, const char *set)
+{
+    char *command;
+
+    if (asprintf(&command, PROVENANCE_HDF5 " %s", SHELL_WORD(set)) < 0 ||
+        provenance_add_text(index, PROVENANCE_COMMAND, command) != 0)
+        die("no memory");
+    free(command);
+}
+
 static void open_one(struct rows *rows, char path[4096], const char *directory,
                      const char *set, const char *name)
 {
@@ -297,8 +320,10 @@ static void index_one(struct index *index, const char *directory,
         die("no memory for %llu rows", (unsigned long long)rows.dims[0]);
     sum_rows(&rows, set, own);
     gather(&rows, own, all);
-    if (rank == 0)
+    if (rank == 0) {
         add_rows(index, full, &rows, all);
+        add_source(index, name, &rows);
+    }
     free(own);
     free(all);
     close_rows(&rows);
@@ -358,6 +383,7 @@ int main(int argc, char **argv)
     if (type != NULL && index_set_type(&index, type) != 0)
         die("no memory");
     free(type);
+    add_command(&index, argv[2]);
     for (int i = 3; i < argc; i++)
         index_one(&index, argv[1], argv[2], argv[i]);
     if (rank == 0) {

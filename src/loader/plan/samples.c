@@ -3,6 +3,7 @@
 #include "loader/plan/prefetch.h"
 
 #include "loader/format/span.h"
+#include "loader/plan/stale.h"
 
 #include "base/crc32c.h"
 #include "base/mem.h"
@@ -137,6 +138,13 @@ int capstan_samples_attach(const void *memory,
 
     index_attach((void *)(uintptr_t)memory, &index);
     return create(&index, options, rank, ranks, samples_out);
+}
+
+int capstan_samples_check_sources(const struct capstan_samples *samples,
+                                  const struct capstan_sources *where,
+                                  char text[CAPSTAN_SOURCES_TEXT_MAX])
+{
+    return stale_check(&samples->index, where, text);
 }
 
 void capstan_samples_close(struct capstan_samples **samples_p)

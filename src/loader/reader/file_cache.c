@@ -44,7 +44,7 @@ static bool is_ours(const char *path)
  * dataset. Open MPI keeps the component loaded until MPI_Finalize.
  */
 static const struct multifile_ops *find_ops(const struct capstan_loader *loader,
-                                            const char *index_path)
+                                            const char *path)
 {
     const struct multifile_ops *const *ops;
     const struct multifile_ops *preloaded = launch_library();
@@ -56,7 +56,7 @@ static const struct multifile_ops *find_ops(const struct capstan_loader *loader,
     for (uint32_t i = 0; i < loader->index.nfiles; i++)
         if (!is_ours(index_name(&loader->index, i)))
             return NULL;
-    if (MPI_File_open(MPI_COMM_SELF, index_path, MPI_MODE_RDONLY, MPI_INFO_NULL,
+    if (MPI_File_open(MPI_COMM_SELF, path, MPI_MODE_RDONLY, MPI_INFO_NULL,
                       &file) != MPI_SUCCESS)
         return NULL;
     MPI_File_close(&file);
@@ -70,14 +70,15 @@ static const struct multifile_ops *find_ops(const struct capstan_loader *loader,
     return ops != NULL ? *ops : NULL;
 }
 
-void file_cache_init(struct capstan_loader *loader, const char *index_path)
+void file_cache_init(struct capstan_loader *loader, const char *path)
 {
     struct file_cache *cache = &loader->cache;
     uint32_t nslots = loader->options.depth + 1, most;
     struct rlimit limit = {.rlim_cur = 1024};
 
-    cache->ops = find_ops(loader, index_path);
+    cache->ops = find_ops(loader, path);
     cache->prefetch = cache->ops != NULL ? cache->ops->prefetch : NULL;
+    cache->scan = cache->ops != NULL ? cache->ops->scan : NULL;
     if (loader->source != NULL)
         cache->ops = NULL;
     loader->prefetch = (struct prefetch){.rank = (uint32_t)loader->rank,
@@ -222,7 +223,7 @@ static void open_missing(struct capstan_loader *loader, const uint32_t *files,
     for (uint32_t i = 0; i < count; i++) {
         const char *name = index_name(&loader->index, files[i]);
 
-        paths[i] = files_path(loader->dataset, name);
+        paths[i] = index_path(loader->dataset, name);
         if (paths[i] == NULL)
             note_set(note, -ENOMEM, "no memory to open %s", name);
     }
@@ -293,7 +294,7 @@ void file_cache_prefetch(struct capstan_loader *loader, uint64_t step)
     while (loader->cache.prefetch != NULL &&
            prefetch_next(&loader->prefetch, &loader->plan, step, &file)) {
         char *path =
-            files_path(loader->dataset, index_name(&loader->index, file));
+            index_path(loader->dataset, index_name(&loader->index, file));
 
         if (path != NULL)
             loader->cache.prefetch(path);

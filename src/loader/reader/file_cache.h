@@ -23,6 +23,7 @@ struct open_file;
 struct file_cache {
     const struct multifile_ops *ops;    /* NULL: MPI_File */
     void (*prefetch)(const char *path); /* NULL: nobody does */
+    multifile_scan_fn *scan;            /* likewise */
     struct cached_file *table;
     struct cached_file *idle; /* those that no batch holds, oldest first */
     uint64_t count, count_max;
@@ -32,7 +33,7 @@ struct file_cache {
 
 /** Choose multifile or MPI_File reads, and the cache limits. Local; opens the
  *  index again, as Open MPI loads components at a rank's first open. */
-void file_cache_init(struct capstan_loader *loader, const char *index_path);
+void file_cache_init(struct capstan_loader *loader, const char *path);
 
 /** Open all shards, if the cache has room for them, so that this rank keeps their
  *  present version. Local; a read reports what fails here. */

@@ -9,22 +9,12 @@
  */
 #include "loader/reader/priv.h"
 
-#include "base/log.h"
 #include "base/mem.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-char *files_path(const char *dataset, const char *name)
-{
-    char *path;
-
-    if (*name == '/' || index_has_prefix(name))
-        return mem_strdup(name);
-    return asprintf(&path, "%s/%s", dataset, name) < 0 ? NULL : path;
-}
 
 static struct open_file *find(const struct open_files *files, uint32_t file)
 {
@@ -127,30 +117,22 @@ static int64_t size_of(const struct capstan_loader *loader,
     return MPI_File_get_size(file->handle, &size) == MPI_SUCCESS ? size : -1;
 }
 
-/* A shard that grew still has the samples that were indexed, so nothing fails,
- * and nobody gets the new ones. One rank looks at the first files only: to ask
- * for a size takes a round trip. An HDF5 file that is read as records may have
- * got other data than rows. */
-static void warn_if_changed(struct capstan_loader *loader, const char *path,
-                            const struct open_file *file)
+/* Rows that were added within a chunk leave the size of the file as it was, so
+ * only HDF5 can tell of them. Missing rows fail their reads. */
+static void refuse_more_rows(const struct capstan_loader *loader,
+                             const char *path, const struct open_file *file,
+                             struct note *note)
 {
-    const struct index *index = &loader->index;
-    int64_t size, indexed = (int64_t)index->files[file->file].size;
+    uint64_t indexed = loader->index.files[file->file].size, size;
 
-    if (loader->rank != 0 || loader->sized == FILES_SIZED_MAX ||
-        index->format == INDEX_RAW || index->format == INDEX_RECORDS)
+    if (file->source == NULL || loader->options.is_unchecked ||
+        (size = loader->source->size(file->source)) <= indexed)
         return;
-    for (uint32_t i = 0; i < loader->sized; i++)
-        if (loader->sized_files[i] == file->file)
-            return;
-    loader->sized_files[loader->sized++] = file->file;
-    size = size_of(loader, file);
-    if (size < 0 || size == indexed)
-        return;
-    loader->sized = FILES_SIZED_MAX; /* said once */
-    log_warn("%s was changed after it was indexed: it had %lld bytes, and has "
-             "%lld. `%s' makes a new index",
-             path, (long long)indexed, (long long)size, indexer_of(file, path));
+    note_set(
+        note, -ESTALE,
+        "%s was changed after it was indexed: its rows had %llu bytes, and "
+        "have %llu. `capstan-index-hdf5' makes a new index",
+        path, (unsigned long long)indexed, (unsigned long long)size);
 }
 
 /* A changed size names the cause. Without one, the file may have been written
@@ -197,7 +179,7 @@ static void refuse_shorter(const struct capstan_loader *loader,
 void files_check_size(struct capstan_loader *loader, const char *path,
                       const struct open_file *file, struct note *note)
 {
-    warn_if_changed(loader, path, file);
+    refuse_more_rows(loader, path, file, note);
     refuse_shorter(loader, file, note);
 }
 
@@ -206,7 +188,7 @@ static void open_one(struct capstan_loader *loader, struct open_files *files,
                      uint32_t file, uint64_t start, struct note *note)
 {
     const char *name = index_name(&loader->index, file);
-    char *path = files_path(loader->dataset, name);
+    char *path = index_path(loader->dataset, name);
     struct open_file opened = {.file = file, .used = start};
 
     if (path == NULL)

@@ -4,7 +4,8 @@
  * each that may fail on one of them alone:
  *
  *   1. Options, with their defaults; the same on all ranks where they must be.
- *   2. The index: read once, and in memory once a node.
+ *   2. The index: read once, and in memory once a node. Rank 0 compares it
+ *      with its files.
  *   3. The shards, the plan, and memory for the batches.
  *
  * The pump begins to read with the first call of capstan_loader_next().
@@ -150,7 +151,7 @@ static int read_index(struct capstan_loader *loader)
 {
     const char *name = loader->options.index;
     struct note *note = &loader->note;
-    char *path = files_path(loader->dataset, name != NULL ? name : "index");
+    char *path = index_path(loader->dataset, name != NULL ? name : "index");
 
     if (path == NULL)
         note_set(note, -ENOMEM, "no memory for a name");
@@ -164,6 +165,7 @@ static int read_index(struct capstan_loader *loader)
             note_set(note, -EINVAL, "%s: no samples in it", path);
         find_source(loader);
         file_cache_init(loader, path);
+        sources_check(loader);
     } else if (note->code == -ENOENT) {
         say_how(note);
     }

@@ -51,7 +51,6 @@
 #define NOTE_SIZE 1024
 #define DEPTH_MAX 64u
 #define SAMPLE_ALIGN 64u
-#define FILES_SIZED_MAX 64u
 #define SLOT_BYTES (8u << 20) /* of a rank: further steps join a slot up to here */
 
 /* What failed first. */
@@ -241,8 +240,6 @@ struct capstan_loader {
     struct file_cache cache;
     struct broadcast broadcast;
     uint64_t reads, opens; /* atomic: the caller asks for them */
-    uint32_t sized;        /* files whose size was compared with the index's */
-    uint32_t sized_files[FILES_SIZED_MAX];
 
     /* Under lock: between the caller and the pump. */
     pthread_mutex_t lock;
@@ -371,8 +368,8 @@ struct open_file *files_open_own(struct capstan_loader *loader,
 struct source_file *files_source(const struct open_files *files, uint32_t file);
 MPI_File files_handle(const struct open_files *files, uint32_t file);
 
-/** A file was just opened: warn if its size is not the index's, and note a
- *  failure if its reads would never end. Local. */
+/** A file was just opened: note a failure if HDF5 has other rows than the
+ *  index, or if the file's reads would never end. Local. */
 void files_check_size(struct capstan_loader *loader, const char *path,
                       const struct open_file *file, struct note *note);
 
@@ -386,9 +383,8 @@ void files_explain(const struct capstan_loader *loader, const struct slot *slot,
 /** Close all. Collective. */
 void files_close(struct open_files *files);
 
-/** "DATASET/NAME", or the name alone if it is absolute or has a prefix of its
- *  own. @return owned, NULL: out of memory. */
-char *files_path(const char *dataset, const char *name);
+/** Rank 0 notes a failure if the index does not match its files. Collective. */
+void sources_check(struct capstan_loader *loader);
 
 /** Read the index: each node has it once, in memory that its ranks share.
  *  Collective. @return the failure of any rank. */

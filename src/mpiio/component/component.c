@@ -25,7 +25,7 @@
 #include <string.h>
 
 /* NULL under another version of Open MPI, which may keep this library loaded. */
-FACE_EXPORT const struct multifile_ops *mca_io_capstan_component_multifile_4;
+FACE_EXPORT const struct multifile_ops *mca_io_capstan_component_multifile_5;
 
 static int priority;
 static char *cluster; /* file; "": the usual places */
@@ -64,7 +64,7 @@ static int register_parameters(void)
 {
     if (!is_our_version())
         return OMPI_ERR_NOT_AVAILABLE;
-    mca_io_capstan_component_multifile_4 = &face_multifile;
+    mca_io_capstan_component_multifile_5 = &face_multifile;
     face_process.shell = &component_shell;
     face_process.verbose = 0;
     face_process.posix_prefix = "";

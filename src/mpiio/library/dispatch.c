@@ -78,13 +78,13 @@ static const struct backend *loaded(void)
     return backend;
 }
 
-EXPORT multifile_finder_fn capstan_mpi_multifile_3;
+EXPORT multifile_finder_fn capstan_mpi_multifile_4;
 
 /*
  * Return the multifile table, but only if our symbols are found before the
  * MPI's. A tool's may be found before ours.
  */
-const struct multifile_ops *capstan_mpi_multifile_3(void)
+const struct multifile_ops *capstan_mpi_multifile_4(void)
 {
     void *first = dlsym(dlopen(NULL, RTLD_LAZY), "PMPI_File_open");
     const struct link_map *mpi = linker_mpi();

@@ -27,7 +27,7 @@ from typing import Any, Callable, Generator, Iterator, Sequence
 
 import numpy
 
-from capstan import _client, _lib, _shared_index, _types
+from capstan import _client, _lib, _shared_index, _stale, _types
 
 _FILES_MAX, _SHARDS_MAX = 65536, 4096  # as in src/loader/reader/file_cache.c
 _ALIGN = 64
@@ -48,7 +48,7 @@ Read = Generator[Any, None, None]
 
 
 def _join(dataset: str, name: str) -> str:
-    """As files_path() in src/loader."""
+    """As index_path() in src/loader."""
     if name.startswith("/") or _PREFIX.match(name):
         return name
     return f"{dataset}/{name}"
@@ -258,6 +258,8 @@ class Samples:
         self._header, self.index_sum = data, _summary(data)[1]
         self.type = _types.parse(_lib.library.capstan_samples_type(self._handle),
                                  functools.partial(find_classes, self.path, index))
+        if parent is None:
+            _stale.check(self, self._handle, _open, check)
         if not self._shards:
             self._hold_shards(int.from_bytes(data[16:24], "little"))
 

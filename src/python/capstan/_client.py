@@ -134,6 +134,7 @@ def _load() -> ctypes.CDLL:
             ("place_find", ctypes.c_int, [text, out(_Place)]),
             ("dir_open", ctypes.c_int, [_pointer, text, out(_pointer)]),
             ("dir_read", ctypes.c_int, [_pointer, out(_Dirent)]),
+            ("dir_scan", ctypes.c_int, [_pointer, text, _pointer, _pointer]),
             ("dir_close", None, [out(_pointer)])):
         call = getattr(library, "capstan_" + name)
         call.restype, call.argtypes = result, arguments

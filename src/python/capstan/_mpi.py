@@ -22,7 +22,7 @@ from capstan import _find
 
 _LOADER = "libcapstan_loader.so.0"
 _COMPONENT = "mca_io_capstan.so"
-_COMPONENT_TABLE = "mca_io_capstan_component_multifile_4"  # base/multifile.h
+_COMPONENT_TABLE = "mca_io_capstan_component_multifile_5"  # base/multifile.h
 _MPI_LIBRARY = re.compile(r"libmpi\w*\.so")
 _MPICH_LIBRARY = re.compile(r"libmpi\w*\.so\.12$")  # of MPICH and its descendants
 _TEXT_MAX = 768  # CAPSTAN_LAUNCH_TEXT_MAX

@@ -4,7 +4,8 @@
  * the index that the loader needs.
  *
  * Which files are data, their names say; where no name does, their first bytes.
- * What is left out is told.
+ * What is left out is told. Where the names show several splits, each gets its
+ * own index.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -12,15 +13,18 @@
 #include <string.h>
 
 #include "base/hash.h"
+#include "base/shell.h"
 #include "dataset/choose.h"
 #include "dataset/classes.h"
+#include "dataset/record.h"
 #include "dataset/scanner.h"
+#include "dataset/split_choice.h"
 #include "console/options.h"
 #include "tools/commands/commands.h"
 
 #define THREADS_MAX 64
 /* Of which rules a part was made; those of earlier ones have other samples. */
-#define RULES 2
+#define RULES 4
 
 struct wish {
     struct tool_place place;
@@ -29,6 +33,7 @@ struct wish {
     const char *type;
     const char *select;
     const char *classes;
+    const char *splits;
     uint64_t record;
     uint64_t threads;
     struct filter_options filter;
@@ -90,6 +95,8 @@ static void say(const struct dataset *dataset, const struct index *total)
 
     for (uint64_t i = 0; i < total->nrows; i++)
         bytes += total->rows[i].length;
+    if (dataset->split != nullptr)
+        printf("%s: ", dataset->index);
     printf("indexed %" PRIu64 " samples, %" PRIu64 " bytes, in %u files",
            total->nrows, bytes, total->nfiles);
     if (dataset->skipped > 0)
@@ -166,13 +173,65 @@ static int check(const struct wish *wish, struct dataset *dataset)
         return -1;
     if (wish->select != NULL && dataset->format != INDEX_RAW)
         return tool_fail("--select", "goes with --format raw");
+    dataset->joins_splits =
+        wish->splits != nullptr && strcmp(wish->splits, SPLITS_JOIN) == 0;
+    dataset->split = dataset->joins_splits ? nullptr : wish->splits;
+    if (dataset->split != nullptr && dataset->format == INDEX_RAW)
+        return tool_fail("--splits", "with --format raw, name the split's "
+                                     "directory or files instead");
     dataset->class_list = wish->classes;
     dataset->may_have_labels = scanner->tokens == 0;
     return take_record(wish, dataset);
 }
 
-static int run(struct dataset *dataset, const struct wish *wish, char **names,
-               size_t count)
+static void print_text(FILE *out, const char *option, const char *text)
+{
+    if (text != nullptr)
+        fprintf(out, " --%s %s", option, SHELL_WORD(text));
+}
+
+static void print_number(FILE *out, const char *option, uint64_t number)
+{
+    if (number > 0)
+        fprintf(out, " --%s %" PRIu64, option, number);
+}
+
+/* Record the options on which the samples depend. */
+static int record_options(struct dataset *dataset, const struct wish *wish)
+{
+    const struct scanner *scanner = dataset->context;
+    char *text, path[PATH_MAX];
+    size_t size;
+    FILE *out = open_memstream(&text, &size);
+    int rc;
+
+    if (out == nullptr)
+        return tool_fail_memory(dataset->directory);
+    fputs("capstan index", out);
+    print_text(out, "format", wish->format);
+    print_number(out, "record-size", wish->record);
+    print_number(out, "header-size", scanner->header);
+    print_number(out, "tokens", scanner->tokens);
+    print_text(out, "type", wish->type);
+    print_text(out, "select", wish->select);
+    print_text(out, "classes",
+               wish->classes != nullptr && realpath(wish->classes, path)
+                   ? path
+                   : wish->classes);
+    print_text(out, "keep", wish->filter.keep);
+    print_text(out, "field", wish->filter.field);
+    print_text(out, "splits",
+               dataset->split != nullptr ? dataset->split : wish->splits);
+    if (fclose(out) != 0)
+        return tool_fail_memory(dataset->directory);
+    rc = record_command(dataset, text);
+    free(text);
+    return rc;
+}
+
+/* Write one index, unless the files turn out to be of several splits. */
+static int index_one(struct dataset *dataset, const struct wish *wish,
+                     char **names, size_t count)
 {
     struct scanner *scanner = dataset->context;
     struct filter_counts counts;
@@ -180,23 +239,86 @@ static int run(struct dataset *dataset, const struct wish *wish, char **names,
     int rc = filter_start(&wish->filter, &scanner->filter);
 
     if (rc == 0)
-        rc = prepare(dataset, names, count, origin_of(scanner, &wish->filter));
+        rc = record_options(dataset, wish);
     if (rc == 0)
+        rc = prepare(dataset, names, count, origin_of(scanner, &wish->filter));
+    if (rc == 0 && dataset->splits == nullptr)
         rc = dataset_run(dataset, &total);
     counts = filter_stop(&scanner->filter);
-    if (rc == 0) {
+    if (rc == 0 && dataset->splits == nullptr) {
         say(dataset, &total);
         filter_say(&counts);
         told_say(&scanner->told, dataset->directory);
         index_fini(&total);
     }
-    dataset_fini(dataset);
+    told_fini(&scanner->told);
+    scanner->told = (struct told){};
+    return rc;
+}
+
+/* @param dataset  as the options have left it. */
+static int index_split(struct dataset dataset, const struct wish *wish,
+                       char **names, size_t count)
+{
+    char name[NAME_MAX + sizeof(".index")];
+    int rc;
+
+    snprintf(name, sizeof(name), "%s.index", dataset.split);
+    dataset.index = wish->output != nullptr ? wish->output : name;
+    rc = index_one(&dataset, wish, names, count);
+    dataset_fini(&dataset);
+    return rc;
+}
+
+/* The index that this command would have replaced mixes the splits, or lacks
+ * some, so it must not stay the default. */
+static int remove_joint_index(const struct dataset *dataset)
+{
+    struct place_entry entry;
+    struct place place;
+    int rc = place_open(&place, dataset->directory, dataset->cluster);
+
+    if (rc != 0)
+        return rc;
+    if (place_look(&place, dataset->index, &entry) == 0 &&
+        (rc = place_remove(&place, dataset->index)) == 0)
+        printf("removed the earlier %s\n", dataset->index);
+    place_close(&place);
+    return rc;
+}
+
+static int run(const struct dataset *options, const struct wish *wish,
+               char **names, size_t count)
+{
+    struct dataset all = *options, one = *options;
+    int rc;
+
+    if (options->split != nullptr)
+        return index_split(one, wish, names, count);
+    all.index = wish->output != nullptr ? wish->output : "index";
+    rc = index_one(&all, wish, names, count);
+    if (rc == 0 && all.splits != nullptr && wish->output != nullptr)
+        rc = tool_fail(all.directory,
+                       "it has several splits, such as %s and %s, and --output "
+                       "names one index: give --splits %s, or --splits join",
+                       all.splits[0], all.splits[1], SHELL_WORD(all.splits[0]));
+    one.is_quiet = true;
+    for (size_t i = 0;
+         rc == 0 && all.splits != nullptr && all.splits[i] != nullptr; i++) {
+        one.split = all.splits[i];
+        rc = index_split(one, wish, names, count);
+    }
+    if (rc == 0 && all.splits != nullptr &&
+        (rc = remove_joint_index(&all)) == 0)
+        printf(
+            "each split has its own index; --splits join makes one of all\n");
+    dataset_fini(&all);
     return rc;
 }
 
 int cmd_index(const struct tool_command *command, int argc, char **argv)
 {
-    struct wish wish = {.threads = 8, .output = "index"};
+    struct wish wish = {.threads = 8};
     struct scanner scanner = {.header = 0};
     const struct option_row rows[] = {
         OPT_TEXT(0, "format", "NAME", &wish.format,
@@ -212,8 +334,11 @@ int cmd_index(const struct tool_command *command, int argc, char **argv)
                  "make samples of N + 1 tokens, across documents"),
         OPT_TEXT(0, "select", "WHICH", &wish.select, STRAYS_HELP),
         OPT_TEXT(0, "classes", "LIST", &wish.classes, CLASSES_HELP),
+        OPT_TEXT(0, "splits", "WHICH", &wish.splits,
+                 "a split to index alone, such as train, or join (an index for "
+                 "each)"),
         OPT_TEXT(0, "output", "NAME", &wish.output,
-                 "name of the index within DIR (index)"),
+                 "name of the index within DIR (index, or SPLIT.index)"),
         OPT_SIZE(0, "threads", "N", &wish.threads, 1, THREADS_MAX,
                  "files read at a time (8)"),
         FILTER_OPTIONS(&wish.filter),
@@ -226,12 +351,10 @@ int cmd_index(const struct tool_command *command, int argc, char **argv)
 
     dataset.directory = argv[first];
     dataset.cluster = &wish.place;
-    dataset.index = wish.output;
     dataset.threads = (unsigned)wish.threads;
     if (check(&wish, &dataset) != 0)
         return TOOL_USAGE;
     tool_catch_interrupts();
     rc = run(&dataset, &wish, argv + first + 1, (size_t)(argc - first - 1));
-    told_fini(&scanner.told);
     return rc == 0 ? TOOL_OK : TOOL_FAILED;
 }

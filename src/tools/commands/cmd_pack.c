@@ -12,16 +12,20 @@
 #include <sys/stat.h>
 
 #include "base/hash.h"
+#include "base/shell.h"
 #include "dataset/classes.h"
 #include "dataset/content.h"
 #include "dataset/excerpt.h"
 #include "dataset/filetype.h"
+#include "dataset/record.h"
 #include "dataset/shard.h"
+#include "dataset/split_choice.h"
 #include "console/options.h"
 #include "tools/commands/commands.h"
 
 #define THREADS_MAX 64
 #define SHARDS_MAX 1000000
+#define SAMPLE_MAX (1u << 30) /* without --max-sample */
 
 struct wish {
     struct tool_place place;
@@ -105,7 +109,7 @@ static int cut(struct dataset *dataset, const struct sources *sources,
     return rc == 0 && range.count > 0 ? add_shard(dataset, range, origin) : rc;
 }
 
-static int make_directory(const struct dataset *dataset)
+static int make_directory(struct dataset *dataset)
 {
     struct place place;
     int rc;
@@ -113,6 +117,8 @@ static int make_directory(const struct dataset *dataset)
     if (place_open(&place, dataset->directory, dataset->cluster) != 0)
         return -1;
     rc = place_make(&place);
+    if (rc == 0)
+        rc = record_packed(dataset, &place);
     place_close(&place);
     return rc;
 }
@@ -126,15 +132,9 @@ static void say_left(uint64_t count, const char *why)
 static void say(const struct dataset *dataset, const struct index *total,
                 const struct sources *sources)
 {
-    uint64_t unreadable = 0;
-
-    for (size_t i = 0; i < dataset->count; i++)
-        unreadable +=
-            ((struct shard_range *)dataset->files[i].sources)->unreadable;
     printf("packed %" PRIu64 " samples of %zu files, %" PRIu64
            " bytes, into %u shards",
-           total->nrows, sources->count - (size_t)unreadable, sources->bytes,
-           total->nfiles);
+           total->nrows, sources->count, sources->bytes, total->nfiles);
     if (dataset->skipped > 0)
         printf("; %zu were done before", dataset->skipped);
     if (sources->numbered > 0)
@@ -151,10 +151,8 @@ static void say(const struct dataset *dataset, const struct index *total,
                sources->with_pictures);
     say_left(sources->strays, "that are stray");
     say_left(sources->too_long, "that are too long");
-    say_left(sources->unreadable + unreadable, "that cannot be read");
     say_left(sources->torn, "of the same samples as those");
     say_left(sources->too_short, "that are empty");
-    say_left(sources->links, "that are symbolic links");
     say_left(sources->nameless, "without a name or an extension");
     say_left(sources->system, "that are the system's (.DS_Store and the like)");
     putchar('\n');
@@ -182,6 +180,38 @@ static int find_classes(struct dataset *dataset, const struct sources *sources,
         return tool_fail_memory(from);
     rc = classes_find(&tree, &dataset->classes);
     free(place.directory);
+    return rc;
+}
+
+static const char *original_name(const void *context, size_t i)
+{
+    return ((const struct sources *)context)->list[i].original;
+}
+
+static int check_splits(const struct dataset *dataset,
+                        const struct sources *sources, const char *from)
+{
+    struct classes_tree tree = {.object = from,
+                                .name = original_name,
+                                .context = sources,
+                                .count = sources->count};
+    char *directory = nullptr, source[PATH_MAX], target[PATH_MAX];
+    int length = (int)strlen(dataset->directory), rc;
+
+    if (sources->is_list)
+        tree.root = classes_common_root(original_name, sources, sources->count);
+    rc = split_choice_check_tree(&tree, &directory);
+    if (directory != nullptr && !sources->is_list) {
+        while (length > 1 && dataset->directory[length - 1] == '/')
+            length--;
+        tool_path(source, "%s/%s", from, directory);
+        tool_path(target, "%.*s-%s", length, dataset->directory, directory);
+        tool_error(from, "pack each split by itself, as in: capstan pack %s %s",
+                   SHELL_WORD(source), SHELL_WORD(target));
+    } else if (rc != 0) {
+        tool_error(from, "pack each split by itself, from a list of its files");
+    }
+    free(directory);
     return rc;
 }
 
@@ -223,15 +253,21 @@ static int run(struct dataset *dataset, const struct wish *wish,
     struct index total;
     uint64_t size = wish->shard_size;
     /* A member of a sample may be empty; a sample may not. */
-    struct sources_limits limits = {.length_min = dataset->format != INDEX_TAR,
-                                    .length_max = wish->max_sample,
-                                    .total = wish->limit,
-                                    .key = wish->key,
-                                    .select = dataset->select};
+    struct sources_limits limits = {
+        .length_min = dataset->format != INDEX_TAR,
+        .length_max = wish->max_sample > 0 ? wish->max_sample : SAMPLE_MAX,
+        .may_drop_long = wish->max_sample > 0,
+        .total = wish->limit,
+        .key = wish->key,
+        .select = dataset->select};
     int rc = sources_find(&sources, from, &limits);
 
     if (rc != 0)
         return -1;
+    if (!dataset->joins_splits && check_splits(dataset, &sources, from) != 0) {
+        sources_fini(&sources);
+        return -1;
+    }
     say_unconverted(&sources, from);
     if (size == 0)
         size = (sources.bytes + wish->shards - 1) / wish->shards;
@@ -292,9 +328,8 @@ static bool is_table_file(const char *from)
 
 int cmd_pack(const struct tool_command *command, int argc, char **argv)
 {
-    struct wish wish = {
-        .format = "tar", .max_sample = 1u << 30, .shards = 8, .threads = 2};
-    const char *key = NULL, *select = NULL, *classes = NULL;
+    struct wish wish = {.format = "tar", .shards = 8, .threads = 2};
+    const char *key = NULL, *select = NULL, *classes = NULL, *splits = NULL;
     const struct option_row rows[] = {
         OPT_TEXT(0, "format", "NAME", &wish.format,
                  "tar, tfrecord or raw (tar)"),
@@ -303,12 +338,14 @@ int cmd_pack(const struct tool_command *command, int argc, char **argv)
             "a sample's key ends at the first dot, the last, or auto (auto)"),
         OPT_TEXT(0, "select", "WHICH", &select, STRAYS_HELP),
         OPT_TEXT(0, "classes", "LIST", &classes, CLASSES_HELP),
+        OPT_TEXT(0, "splits", "join", &splits,
+                 "pack splits such as train and val together"),
         OPT_SIZE(0, "shards", "N", &wish.shards, 1, SHARDS_MAX,
                  "approximate number of shards (8)"),
         OPT_SIZE(0, "shard-size", "SIZE", &wish.shard_size, 1, INT64_MAX,
                  "instead, start a new shard after SIZE bytes"),
         OPT_SIZE(0, "max-sample", "SIZE", &wish.max_sample, 1, INDEX_SAMPLE_MAX,
-                 "leave out longer files (1G)"),
+                 "leave out longer files (fail beyond 1G)"),
         OPT_SIZE(0, "limit", "SIZE", &wish.limit, 1, INT64_MAX,
                  "pack at most SIZE bytes of the sources (all)"),
         OPT_SIZE(0, "threads", "N", &wish.threads, 1, THREADS_MAX,
@@ -340,6 +377,11 @@ int cmd_pack(const struct tool_command *command, int argc, char **argv)
                                "no such format: tar, tfrecord or raw");
     if (dataset.format != INDEX_TAR && (select != NULL || classes != NULL))
         return tool_fail_usage("--select, --classes", "go with --format tar");
+    if (splits != NULL && strcmp(splits, SPLITS_JOIN) != 0)
+        return tool_fail_usage("--splits",
+                               "takes only join; to pack one split, "
+                               "name its directory");
+    dataset.joins_splits = splits != NULL;
     dataset.class_list = classes;
     if (take_key(&wish, dataset.format, key) != 0 ||
         strays_parse(select, &dataset.select) != 0)

@@ -170,7 +170,7 @@ def test_failures_of_the_machine_are_named() -> None:
     assert status == 1 and "a.parquet: the process that read it has died" in said, said
     write("a.csv", "n\n1\n")
     for source, module, name in (("in", columns, "encode"), ("in", columns, "choose"),
-                                 ("a.csv", shards, "fitting_kinds")):
+                                 ("a.csv", shards, "add_to_tally")):
         status, said = start(source, "new", before=lambda: setattr(
             module, name, lambda *_: int("a planted fault")))()
         assert status == 1 and "an error in Capstan" in said and "damaged" not in said, said

@@ -51,7 +51,12 @@ class _Scan(ctypes.Structure):
                 ("counts", ctypes.c_uint64 * 6), ("at", ctypes.c_uint64), ("why", ctypes.c_char_p)]
 
 
+class _Split(ctypes.Structure):
+    _fields_ = [("name", ctypes.c_void_p), ("length", ctypes.c_size_t), ("rival", ctypes.c_char_p)]
+
+
 _library = _lib.library
+_library.capstan_convert_splits.argtypes = [ctypes.c_void_p, ctypes.c_size_t, ctypes.c_void_p]
 _library.capstan_convert_sum.restype = ctypes.c_uint32
 _library.capstan_convert_sum.argtypes = [ctypes.c_uint32, ctypes.c_char_p, ctypes.c_size_t]
 _library.capstan_convert_join.argtypes = [ctypes.POINTER(_Batch), ctypes.c_void_p, ctypes.c_void_p]
@@ -78,6 +83,15 @@ def fitting_kinds(cells: Segment, kinds: int) -> int:
     """Those bits of enum convert_cell that fit all these cells of CSV."""
     table = _for_c([cells])
     return _library.capstan_convert_kinds(table.ctypes.data, len(cells.offsets) - 1, _NULLS, kinds)
+
+
+def splits_of(names: list[str]) -> list[tuple[str, str]]:
+    """The split of each path, and a second one that it names: src/loader/format/splits.h."""
+    paths = (ctypes.c_char_p * len(names))(*map(os.fsencode, names))
+    splits = (_Split * len(names))()
+    _library.capstan_convert_splits(paths, len(names), splits)
+    return [(os.fsdecode(ctypes.string_at(own.name, own.length)), (own.rival or b"").decode())
+            for own in splits]
 
 
 def scan(file: io.BufferedIOBase, size: int, kind: str

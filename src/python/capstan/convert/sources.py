@@ -20,7 +20,7 @@ from typing import Callable, Iterator
 
 import pyarrow
 
-from capstan.convert import arrow_files, files, hugging_face
+from capstan.convert import arrow_files, files, hugging_face, shards
 from capstan.convert.columns import Constant
 from capstan.convert.destination import MANIFEST, WORK
 from capstan.convert.files import Entry, Refused, excerpt, say
@@ -33,9 +33,6 @@ _COMPRESSED = re.compile(r"\.(gz|gzip|zst|zstd|xz|bz2|lz4|snappy)$")
 # Files that describe data, and that datasets or PyArrow ignore.
 _METADATA = re.compile(r"(readme|licen[cs]e)(\.(md|txt|rst))?|dataset_infos?\.json|_[^.]*|"
                        r"cache-[0-9a-f]{16}(_\d+_of_\d+)?\.arrow", re.IGNORECASE)
-_WORDS = {"train": "train", "training": "train", "test": "test", "testing": "test",
-          "eval": "test", "evaluation": "test", "validation": "validation",
-          "valid": "validation", "val": "validation", "dev": "validation"}
 _NUMBERED = re.compile(r"(.*)[-.](\d{5})-of-(\d{5})(?!\d)")
 
 
@@ -143,31 +140,14 @@ def _kinds(root: str, entries: dict[str, Entry], named: set[str]) -> dict[str, s
     return {name: kind for name, kind in kinds.items() if kind}
 
 
-def _split_words(text: str) -> list[str]:
-    words = re.findall("[a-z]+", re.sub("(?<=[a-z])(?=[A-Z])", " ", text).lower())
-    return [word for word in (re.sub("(set|data)$", "", word) for word in words) if word in _WORDS]
-
-
 def _splits_by_name(root: str, names: list[str]) -> dict[str, list[str]]:
-    """By words such as "train" in their paths, or by Hugging Face's SPLIT-00000-of-00002. Where
-    directories name splits, the files' own names do not count. "val" stays apart from "dev"."""
-    stems = {name: found[1] for name in names if (found := _NUMBERED.match(basename(name)))}
-    are_splits = not _WORDS.keys().isdisjoint(stems.values()) or any(
-        _split_words(stem) and basename(dirname(name)) == "data" for name, stem in stems.items())
-    named_above = {_WORDS[word] for name in names for word in _split_words(dirname(name))}
     groups = collections.defaultdict(list)
-    for name in names:
-        words = _split_words(dirname(name))
-        if not words or len(named_above) < 2 and words[0] not in name.split("/"):
-            words += [stems[name]] if are_splits and name in stems else _split_words(basename(name))
-        if len({_WORDS.get(word, word) for word in words}) > 1:
-            raise Refused(f"{root}: {name} may be of the split {words[0]} or {words[-1]}. Name its "
+    for name, (split, rival) in zip(names, shards.splits_of(names)):
+        if rival:
+            raise Refused(f"{root}: {name} may be of the split {rival} or {split}. Name its "
                           "directory as SOURCE, or give --split, with --include if need be")
-        groups[words[-1] if words else ""].append(name)
-    usual = collections.Counter(_WORDS.get(split) for split in groups)
-    renamed = {word: split for word, split in _WORDS.items() if usual[split] == 1}
-    renamed[""] = "other" if len(groups) > 1 else ""
-    return {renamed.get(split, split): own for split, own in groups.items()}
+        groups[split].append(name)
+    return dict(groups)
 
 
 def _partitions(names: list[str]) -> dict[str, dict[str, Constant]]:
