@@ -45,6 +45,56 @@ static bool is_word(struct text text, const char *word)
            strncasecmp(text.at, word, length) == 0;
 }
 
+/* Take a separator of thousands. @return one of ",.' " for its sort, or 0. */
+static char take_separator(struct text *text)
+{
+    /* THOUSANDS of capstan/_rows.py has them too. */
+    static const char *const spellings[] = {
+        ",,", "..", "''", "'\xe2\x80\x99", "  ", " \xc2\xa0", " \xe2\x80\xaf"};
+
+    for (size_t i = 0; i < sizeof(spellings) / sizeof(*spellings); i++) {
+        size_t length = strlen(spellings[i] + 1);
+
+        if ((size_t)(text->end - text->at) >= length &&
+            memcmp(text->at, spellings[i] + 1, length) == 0) {
+            text->at += length;
+            return spellings[i][0];
+        }
+    }
+    return 0;
+}
+
+/* The kinds of a number whose digits are in groups, as 1,250.25 or 12,50,000.
+ * @param separator_out  its sort. @return 0: the cell is no such number. */
+static unsigned grouped_kinds(struct text text, char *separator_out)
+{
+    unsigned kinds = CELL_INT | CELL_FLOAT | CELL_FLOAT_COMMA;
+    size_t digits;
+    char separator;
+
+    take_sign(&text);
+    if (text.end - text.at > DIGITS_MAX || take(&text, '0') ||
+        (digits = take_digits(&text)) == 0 || digits > 3 ||
+        (separator = take_separator(&text)) == 0)
+        return 0;
+    for (struct text next; (digits = take_digits(&text)) == 3 ||
+                           (digits == 2 && separator == ',');
+         text = next) {
+        next = text;
+        if (take_separator(&next) != separator)
+            break;
+    }
+    if (digits != 3)
+        return 0;
+    if (take(&text, '.'))
+        kinds = CELL_FLOAT;
+    else if (take(&text, ','))
+        kinds = CELL_FLOAT_COMMA;
+    take_digits(&text);
+    *separator_out = separator;
+    return text.at == text.end ? kinds : 0;
+}
+
 static unsigned number_kinds(struct text text)
 {
     unsigned kinds = CELL_INT | CELL_FLOAT | CELL_FLOAT_COMMA;
@@ -146,26 +196,65 @@ static bool is_null(struct text text, const char *const *nulls)
     return false;
 }
 
-unsigned capstan_convert_kinds(const struct convert_segment *cells,
-                               uint64_t count, const char *const *nulls,
-                               unsigned kinds)
+static enum convert_form form_of_number(unsigned kinds)
 {
-    for (uint64_t i = 0; kinds != 0 && i < count; i++) {
+    return (kinds & CELL_INT) != 0     ? FORM_WHOLE
+           : kinds == CELL_FLOAT_COMMA ? FORM_COMMA
+           : kinds == CELL_FLOAT       ? FORM_POINT
+                                       : FORM_WHOLE; /* 1e3, inf */
+}
+
+static bool is_code(struct text text)
+{
+    return take(&text, '0') && take_digits(&text) > 0 && text.at == text.end;
+}
+
+/* @param form_out  is left alone for a null. @return the kinds that fit. */
+static unsigned classify(struct text text, const char *const *nulls,
+                         char thousands, enum convert_form *form_out)
+{
+    unsigned plain = number_kinds(text), grouped = 0, other;
+    char separator = 0;
+
+    if ((plain & CELL_INT) == 0)
+        grouped = grouped_kinds(text, &separator);
+    if (grouped != 0 && separator == thousands) {
+        *form_out = form_of_number(grouped);
+        return grouped;
+    }
+    if (plain != 0) {
+        *form_out = grouped != 0 && separator == '.' ? FORM_POINT_3
+                                                     : form_of_number(plain);
+        return plain;
+    }
+    other = is_word(text, "true") || is_word(text, "false")
+                ? CELL_BOOL
+                : moment_kinds(text);
+    if (other == 0 && is_null(text, nulls))
+        return ~0u;
+    *form_out = grouped != 0    ? FORM_GROUPED
+                : is_code(text) ? FORM_CODE
+                                : FORM_WORD;
+    return other;
+}
+
+void capstan_convert_tally(const struct convert_segment *cells, uint64_t count,
+                           const char *const *nulls, char thousands,
+                           struct convert_tally *tally)
+{
+    for (uint64_t i = 0; i < count; i++) {
         struct text text = {(const char *)cells->data + cells->begins[i],
                             (const char *)cells->data + cells->ends[i]};
-        unsigned own;
+        enum convert_form form = FORMS;
 
+        if (tally->kinds == 0 && tally->counts[FORM_WORD] > CONVERT_WORDS_MAX)
+            return;
         while (take(&text, ' '))
             continue;
         while (text.at < text.end && text.end[-1] == ' ')
             text.end--;
-        own = number_kinds(text);
-        if (own == 0)
-            own = is_word(text, "true") || is_word(text, "false")
-                      ? CELL_BOOL
-                      : moment_kinds(text);
-        if (own != 0 || !is_null(text, nulls))
-            kinds &= own;
+        tally->kinds &= classify(text, nulls, thousands, &form);
+        if (form != FORMS && tally->counts[form]++ == 0)
+            tally->firsts[form] = i;
     }
-    return kinds;
 }

@@ -46,6 +46,27 @@ enum convert_cell {
     CELL_TIMESTAMP_ZONE = 1 << 7
 };
 
+/* How cells are spelled, for the doubts of capstan/convert/csv_doubts.py. */
+enum convert_form {
+    FORM_WHOLE,   /* 1250 */
+    FORM_POINT,   /* 1.5 */
+    FORM_POINT_3, /* 1.250, which may be a whole number */
+    FORM_COMMA,   /* 1,5 */
+    FORM_GROUPED, /* 1,250.25, with another separator than the given one */
+    FORM_CODE,    /* 007 */
+    FORM_WORD,    /* anything else but a null */
+    FORMS
+};
+
+/* So many words make a column text, however many numbers it has. */
+constexpr uint64_t CONVERT_WORDS_MAX = 1000;
+
+struct convert_tally {
+    uint64_t kinds; /* the bits of enum convert_cell that fit all cells */
+    uint64_t counts[FORMS];
+    uint64_t firsts[FORMS]; /* the row of the cell that made a count 1 */
+};
+
 #pragma GCC visibility push(default)
 
 /** Concatenate each row's segments into data_out, row after row.
@@ -54,12 +75,14 @@ void capstan_convert_join(const struct convert_batch *batch,
                           unsigned char *data_out, struct index_row *rows_out);
 
 /**
- * Return the subset of `kinds`, bits of enum convert_cell, that fits all cells.
- * @param nulls  the spellings that fit every kind, ended by NULL.
+ * Add cells to a column's tally. It stops counting once the column is text.
+ *
+ * @param nulls      the spellings that fit every kind, ended by NULL.
+ * @param thousands  the separator that numbers may have: one of ",.' ", or 0.
  */
-unsigned capstan_convert_kinds(const struct convert_segment *cells,
-                               uint64_t count, const char *const *nulls,
-                               unsigned kinds);
+void capstan_convert_tally(const struct convert_segment *cells, uint64_t count,
+                           const char *const *nulls, char thousands,
+                           struct convert_tally *tally);
 
 /** Scan a tar or JSON Lines file, and build an encoded index of its samples.
  *  @return as group_scan() and jsonl_scan(). */

@@ -19,6 +19,7 @@ the last two are optional. Numbers are little-endian, and nothing is aligned.
     ["string"], ["binary"]          u32 length          their bytes
     ["json"]                        the same: JSON, whose value counts
     ["csv", KIND]                   the same: text that spells a value of this kind
+    ["csv", KIND, SEPARATOR]        the same, with separators of thousands of this sort
     ["list", T]                     u32 length          values(T, the sum of the lengths)
     ["map", STRUCT]                 the same, of a struct of key and value
     ["struct", [[NAME, T], ...]]    nothing             values(T, n) of each field
@@ -43,6 +44,8 @@ import numpy
 
 # Cells of CSV that are null in a column that is not text.
 CSV_NULLS = ("", "NA", "N/A", "n/a", "#N/A", "<NA>", "NULL", "null", "None", "\\N")
+# The spellings of each sort of separator, as in src/loader/format/cells.c.
+THOUSANDS = {",": ",", ".": ".", "'": "'\u2019", " ": " \u00a0\u202f"}
 NANOSECONDS = {"D": 86400 * 10**9, "s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}
 _CODES = {"bool": "?", "int8": "b", "uint8": "B", "int16": "h", "uint16": "H", "int32": "i",
           "uint32": "I", "int64": "q", "uint64": "Q", "float16": "e", "float32": "f",
@@ -235,6 +238,13 @@ def _cell(make: Callable[[str], Any], data: memoryview) -> Any:
     return None if text in CSV_NULLS else make(text)
 
 
+def _spelled(kind: str, separator: str | None = None) -> Callable[[str], Any]:
+    if separator is None:
+        return _SPELLED[kind]
+    without = str.maketrans("", "", THOUSANDS[separator])
+    return lambda text: _SPELLED[kind](text.translate(without))
+
+
 def _node(kind: list[Any], as_arrays: bool) -> _Node:
     name, *options = kind
     if name == "number":
@@ -250,7 +260,7 @@ def _node(kind: list[Any], as_arrays: bool) -> _Node:
             return _Bytes(functools.partial(numpy.frombuffer, dtype="u1"))
         return _Bytes(_text) if name == "string" else _Bytes(bytes)
     if name == "csv":
-        return _Bytes(functools.partial(_cell, _SPELLED[options[0]]))
+        return _Bytes(functools.partial(_cell, _spelled(*options)))
     if name == "list":
         return _List(_node(options[0], as_arrays))
     if name == "map":

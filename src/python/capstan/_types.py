@@ -17,7 +17,8 @@ import functools
 import io
 import json
 import math
-from typing import Any, Callable
+import unicodedata
+from typing import Any, Callable, Collection
 
 import numpy
 
@@ -109,6 +110,19 @@ class Labelled(Numbers):
         return label if label.shape else label.item()
 
 
+def plain_name(name: str) -> str:
+    """Without blanks around it, and with accents composed."""
+    return unicodedata.normalize("NFC", name.strip())
+
+
+def names_like(names: Collection[str], wanted: str) -> list[str]:
+    """This name; else those that differ from it only in case, blanks, quotes or normal form."""
+    if wanted in names:
+        return [wanted]
+    key = plain_name(wanted).casefold()
+    return [name for name in names if plain_name(name.strip(' "')).casefold() == key]
+
+
 class Table(Type):
     """Rows that capstan.convert has stored."""
 
@@ -161,7 +175,11 @@ class Json(Type):
 
     def label_of(self, sample: Any) -> Any:
         row = self.value(sample.array)
-        return row.get(self._label) if isinstance(row, dict) else None
+        names = names_like(row, self._label) if isinstance(row, dict) else []
+        if len(names) > 1:
+            raise ValueError(f"sample {sample.number}: both {names[0]!r} and {names[1]!r} may be "
+                             "its label; capstan.convert's --label says which")
+        return row[names[0]] if names else None
 
     def value(self, array: numpy.ndarray) -> Any:
         return json.loads(array.tobytes(), strict=False)
@@ -270,7 +288,7 @@ class Columns(Type):
         return _decode(self.encodings[self.names.index(name)], self.fields(array)[name])
 
     def label_of(self, sample: Any) -> Any:
-        for name in filter(self.names.__contains__, ("label", "class")):
+        for name in names_like(self.names, "label") or names_like(self.names, "class"):
             label = self._column(name, sample.array)
             return label.item() if isinstance(label, numpy.generic) else label
         return None

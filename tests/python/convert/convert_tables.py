@@ -213,7 +213,7 @@ def test_frames_of_pandas() -> None:
     frame.to_parquet("parted", partition_cols=["year", "place"])
     convert("parted")
     assert sorted(values(), key=lambda row: row["key"]) == wanted
-    convert("plain/2.parquet", says="it has no samples")
+    refused("plain/2.parquet", says="the files have no rows")
 
 
 def test_types_that_differ_between_files() -> None:

@@ -11,8 +11,11 @@ import json
 import lzma
 import os
 import random
+import re
+import shlex
 import subprocess
 import tarfile
+import unicodedata
 from typing import Any, Callable
 
 import pandas
@@ -55,9 +58,9 @@ def test_random_csv_comes_back_equal() -> None:
             rng.choice(["utf-8", "utf-8", "utf-8-sig", "utf-16"]))
         write("a.csv" + suffix, COMPRESSORS[suffix](data))
         files.BLOCK_SIZE = rng.choice([2000, block_size])
-        convert("a.csv" + suffix, "--shard-size", rng.choice(["2K", "1M"]), "--quotes", "doubled",
-                "--header")
         full = [row for row in rows if any(value is not None for value in row.values())]
+        convert("a.csv" + suffix, "--shard-size", rng.choice(["2K", "1M"]), "--quotes", "doubled",
+                "--header", status=0 if full else 1)
         files.BLOCK_SIZE = block_size
         assert_same(values() if full else [], full)
 
@@ -96,7 +99,8 @@ def test_a_late_row_decides_the_type() -> None:
     write("in/test.csv", "a,b,c\n1,2,true\n")
     write("in/test2.csv", "a,b,c\n")
     write("in/test3.csv", "")
-    convert("in", "--shard-size", "4K")
+    refused("in", "--shard-size", "4K", says="line 902: column b has numbers, but also 'x'")
+    convert("in", "--shard-size", "4K", "--text", "b", keep=True, says="done before")
     assert len(os.listdir("out")) > 6
     found = values("train.index")
     assert_same([found[0], found[-1], *values("test.index")], [
@@ -132,6 +136,86 @@ def test_csv_that_needs_an_option_names_it() -> None:
     assert [row["text"] for row in values()] == ["fine", '"she said', "no more"]
     write("a.csv", "a,b\n" + "1,2\n" * 3000 + "3")
     refused("a.csv", "--shard-size", "2K", says="a.csv: line 3002: it has 1 columns, not 2")
+
+
+def test_blanks_case_and_accents_change_nothing() -> None:
+    wanted = [{"Größe": 1.5, "text": 'a, "b"', "LABEL": "café"},
+              {"Größe": None, "text": "c\n d", "LABEL": "thé"}]
+    clean = 'Größe,text,LABEL\n1.5,"a, ""b""",café\n,"c\n d",thé\n'
+    block_size = files.BLOCK_SIZE
+    for text in (clean, unicodedata.normalize("NFD", clean), clean.replace("é\n", "é \n"),
+                 '"Größe", "text", "LABEL"\n1.5, "a, ""b""", café\n, "c\n d", "thé"\n',
+                 'Größe,text,LABEL\n1.5, "a, ""b""", café\n, "c\n d", thé\n',
+                 'Größe ;text  ;LABEL\r\n1.5   ;"a, ""b""" ;café \r\n      ; "c\n d" ;thé\r\n'):
+        header, _, rows = text.partition("\n")
+        write("a.csv", f"{header}\n{rows * 60}")
+        files.BLOCK_SIZE = random.Random(SEED).randint(700, 900)
+        convert("a.csv", "--columns", "gro\u0308ße,Text, label")
+        files.BLOCK_SIZE = block_size
+        assert_same(values(), wanted * 60)
+        assert [sample.label for sample in samples()] == ["café", "thé"] * 60
+    write("a.csv", "prompt,completion\nsay, yes\nor, no\n")
+    convert("a.csv")
+    assert values()[0]["completion"] == " yes"
+    write("a.csv", "Label,LABEL\n1,2\n")
+    refused("a.csv", says="both 'Label' and 'LABEL' may be the column label")
+    convert("a.csv", "--label", "LABEL")
+    write("a.jsonl", '{"Label": 1, "Stars ": 3}\n{"label": 2, "LABEL": 0}\n')
+    for words, labels in ([], [1, 2]), (["--label", "stars"], [3, None]):
+        convert("a.jsonl", *words)
+        assert [sample.label for sample in samples()] == labels
+
+
+def test_separators_of_thousands() -> None:
+    def follow_option(text: str, says: str) -> None:
+        write("a.csv", text)
+        said = refused("a.csv", says="a.csv: " + says)
+        convert("a.csv", *shlex.split(re.findall(r"--thousands \S+", said)[0]), keep=True)
+    for cell, plain in (("1,250.25", "1.5"), ("1.250,25", "1,5"), ("1'250.25", "1.5"),
+                        ("1\u2019250.25", "1.5"), ("1 250.25", "1.5"), ("1\u202f250.25", "1.5")):
+        follow_option(f'text\tprice\n"a\nb"\t{plain}\n1,000\t{cell}\nc\t-3\nd\t\n',
+                      f"line 4: column price has numbers such as {cell}")
+        assert_same([row["price"] for row in values()], [1.5, 1250.25, -3.0, None])
+        assert values()[1]["text"] == "1,000"
+    for delimiter, cells, wanted in (
+            (",", ['"1,250"', "7"], [1250, 7]), (";", ["1.250", "7"], [1250, 7]),
+            (",", ['"12,50,000"', '"-1,250,000"'], [1250000, -1250000]),
+            (",", ['"1,250"', "1.5"], [1250.0, 1.5])):
+        follow_option("".join(f"{name}{delimiter}{cell}\n" for name, cell in
+                              zip("abc", ["n", *cells])), "line 2: column n has")
+        assert_same([row["n"] for row in values()], wanted)
+    write("a.csv", "a,n\nb,1.250\nc,7\n")
+    convert("a.csv")
+    assert values()[0]["n"] == 1.25
+
+
+def test_units_and_totals_are_no_samples() -> None:
+    header, rows = "name,mass,size\n", ["ant,1,2.5\n", "bee,2,4\n", "cat,4,1\n"]
+    write("a.csv", header + "".join(rows))
+    convert("a.csv")
+    wanted = values()
+    write("a.csv", header + ",kg,[m]\n" + "".join(rows))
+    for says, *words in (("line 2 like units, ',kg,[m]'",),
+                         ("line 2: column mass has numbers, but also 'kg'", "--header")):
+        assert "--skip-units 1" in refused("a.csv", *words, says=says)
+        convert("a.csv", *words, "--skip-units", "1")
+        assert_same(values(), wanted)
+    for end in ("Total,7,7.5\n", "GRAND TOTAL:,,7.5\n\n,,\n", ",7,\n", "Razem,7,7.5\n",
+                "Sum,7,7.5\nSource: a survey,,\n"):
+        write("a.csv", header + "".join(rows) + end)
+        assert "--totals drop" in refused("a.csv", says="a.csv: line 5: ")
+        convert("a.csv", "--totals", "drop", says="rows are totals or notes")
+        assert_same(values(), wanted)
+        convert("a.csv", "--totals", "keep")
+        assert len(values()) > 3
+    write("a.csv", header + "".join(rows) * 500 + "Subtotal,1,1\n" + "".join(rows) + "Total,2,2\n")
+    refused("a.csv", "--shard-size", "4K", says="line 1502: 'Subtotal, 1, 1' looks like totals")
+    convert("a.csv", "--shard-size", "4K", "--totals", "drop")
+    assert_same(values(), wanted * 501)
+    write("a.csv", "text,label\ntotal,1\nfine,1\ndull,2\n")
+    convert("a.csv")
+    write("a.csv", header)
+    refused("a.csv", says="the files have no rows")
 
 
 def test_json_as_it_is_saved() -> None:

@@ -35,6 +35,12 @@ def _delimiter(text: str) -> str:
     return text if len(text) == 1 else "\t"
 
 
+def _thousands(text: str) -> str:
+    if text not in (",", ".", "'", " ", "space"):
+        raise argparse.ArgumentTypeError(f"{text!r} is none of , . ' and space")
+    return text if len(text) == 1 else " "
+
+
 def _encoding(text: str) -> str:
     try:
         "".encode(text)
@@ -67,9 +73,13 @@ def _parse() -> argparse.Namespace:
     add("--delimiter", metavar="C", type=_delimiter, help="(comma, tab, semicolon or bar)")
     add("--encoding", metavar="NAME", type=_encoding, help="also of JSON (UTF-8, or by its mark)")
     add("--skip-rows", metavar="N", type=_count, default=0, help="lines above the header")
+    add("--skip-units", metavar="N", type=_count, default=0, help="lines below the header")
+    add("--totals", choices=("drop", "keep"), help="what becomes of rows of totals, and of notes")
     add("--names", metavar="A,B", type=lambda text: text.split(","), help="if there is no header")
     add("--header", action="store_true", help="the first line is the header, however it looks")
     add("--decimal-comma", action=argparse.BooleanOptionalAction, help="whether 1,5 is a number")
+    add("--thousands", metavar="C", type=_thousands, help="in numbers: one of , . ' and space")
+    add("--text", metavar="A,B", type=lambda text: text.split(","), help="keep these columns text")
     add("--quotes", choices=("doubled", "backslash", "none"), help='a quote within quotes is "", '
         'or Spark\'s \\"; or " is an ordinary character')
     add("--no-quotes", dest="quotes", action="store_const", const="none", help="--quotes none")

@@ -13,6 +13,7 @@ import numpy
 import pyarrow
 from pyarrow import types
 
+from capstan._types import names_like
 from capstan.convert.files import Refused, decoding, excerpt
 from capstan.convert.shards import Segment
 
@@ -86,12 +87,22 @@ def columns_of(schema: pyarrow.Schema) -> Columns:
     return _fields(schema, "json" if b"huggingface" in (schema.metadata or ()) else "string")
 
 
+def find(names: list[str], wanted: str) -> str | None:
+    """The column that a name means, however it is typed."""
+    found = names_like(names, wanted)
+    if len(found) > 1:
+        raise Refused(f"both {found[0]!r} and {found[1]!r} may be the column {wanted}; spell one "
+                      "exactly, as in --label NAME")
+    return found[0] if found else None
+
+
 def choose(schema: pyarrow.Schema, constants: dict[str, Constant], wanted: list[str] | None
            ) -> pyarrow.Schema:
     """The columns of a file, then those that its directories name, as far as --columns has them."""
     for name in (name for name in constants if name not in schema.names):
         schema = schema.append(pyarrow.field(name, pyarrow.scalar(constants[name]).type))
-    if missing := sorted(set(wanted or ()).difference(schema.names)):
+    wanted = [find(schema.names, name) or name for name in wanted or ()]
+    if missing := sorted(set(wanted).difference(schema.names)):
         raise Refused(f"it has no column {excerpt(missing)}, only {excerpt(schema.names, 20)}")
     kept = pyarrow.schema([own for own in schema if not wanted or own.name in wanted],
                           schema.metadata)

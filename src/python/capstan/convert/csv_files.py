@@ -9,21 +9,18 @@ from __future__ import annotations
 import argparse
 import functools
 import re
-from typing import Iterable, Iterator
+from typing import Iterator
 
 import numpy
 import pyarrow
 import pyarrow.csv
 
-from capstan.convert import arrow_files, columns, csv_header, files, pieces, shards
+from capstan._types import plain_name
+from capstan.convert import arrow_files, columns, csv_doubts, csv_header, files, pieces, shards
 from capstan.convert.csv_header import QUOTES
 from capstan.convert.files import BadText, Refused
 from capstan.convert.pieces import Dialect, Piece, Report, Source, Span, Survey
 
-# For the bits of enum convert_cell. A column is of the first kind that fits it.
-_KINDS = ("null", "int", "float", "float with comma", "bool", "date", "timestamp",
-          "timestamp with zone")
-_ALL_KINDS = (1 << len(_KINDS)) - 1
 # The text between the quotes of a cell.
 _DOUBLED, _BACKSLASH = rb'[^"]*(?:""[^"]*)*', rb'[^"\\]*(?:\\[\s\S][^"\\]*)*'
 
@@ -51,7 +48,7 @@ def survey(source: Source, options: argparse.Namespace, piece_size: int) -> Surv
     if found is None:
         return Survey([])
     (dialect, used), spans = found, [Span(0, None, source.size)]
-    if stream.is_plain and options.quotes != "backslash":
+    if stream.is_plain and options.quotes != "backslash" and not dialect.is_spaced:
         spans = pieces.cut_text(source, stream.mark_size + dialect.skip, piece_size,
                                 functools.partial(_next_record, dialect))
     schema = pyarrow.schema([(name, pyarrow.string()) for name in dialect.names[:used]])
@@ -108,6 +105,12 @@ def _whole_records(lines: bytes, dialect: Dialect, quotes: str | None) -> tuple[
     return records, end
 
 
+def _quotes_first(lines: bytes, dialect: Dialect, quotes: str | None) -> bytes:
+    """Move the blanks around a quoted cell into its quotes, where they are trimmed."""
+    mark, quoted = _cell(dialect)[1], _BACKSLASH if quotes == "backslash" else _DOUBLED
+    return re.sub(rb'(?<![^\r\n%s])( *)"(%s)(?:(")( *)|\Z)' % (mark, quoted), rb'"\1\2\4\3', lines)
+
+
 def _parse(records: bytes, dialect: Dialect) -> pyarrow.Table:
     pieces.check_utf8(records, 0)
     odd = []
@@ -149,6 +152,8 @@ def _batches(stream: files.Stream, name: str, dialect: Dialect, quotes: str | No
                     (found := re.search(rb'\\["\\]', lines)):
                 raise BadText(found.start(), "if Spark wrote it, a backslash escapes what follows: "
                               "give --quotes backslash, else --quotes doubled")
+            if dialect.is_spaced and dialect.has_quotes:
+                lines = _quotes_first(lines, dialect, quotes)
             records, end = _whole_records(lines, dialect, quotes)
             yield from _parse(records, dialect).to_batches()
             held, at = (lines[end:] if cut else held) + block[cut:], at + end
@@ -176,35 +181,64 @@ def _drop_headers(batch: pyarrow.RecordBatch, names: list[str]) -> pyarrow.Recor
     return batch.filter(compute.invert(is_header.fill_null(False)))
 
 
+def _trim(batch: pyarrow.RecordBatch) -> pyarrow.RecordBatch:
+    from pyarrow import compute
+    trimmed = (compute.ascii_trim(column, " ") for column in batch.columns)
+    return pyarrow.record_batch([compute.if_else(compute.equal(own, ""), None, own)
+                                 for own in trimmed], batch.schema.names)
+
+
+def _with_plain_labels(batch: pyarrow.RecordBatch, label: str) -> pyarrow.RecordBatch:
+    """One class has one name, whatever its blanks and the normal form of its accents."""
+    data = columns.cells(batch[label]).data.tobytes()
+    if data.isascii() and b" " not in data:
+        return batch
+    names = batch[label].dictionary_encode()
+    plain = pyarrow.array(map(plain_name, names.dictionary.to_pylist()), pyarrow.string())
+    return pyarrow.record_batch([plain.take(names.indices) if name == label else batch[name]
+                                 for name in batch.schema.names], batch.schema.names)
+
+
+def _sample_rows(stream: files.Stream, piece: Piece, options: argparse.Namespace, part: shards.Part
+                 ) -> Iterator[pyarrow.RecordBatch]:
+    """The batches of a piece, without the rows that are no samples."""
+    dialect, last, count = piece.form, None, 0
+    assert isinstance(dialect, Dialect) and piece.schema is not None
+    names = [name for name in dialect.names if name and name in piece.schema.names]
+    for whole in _batches(stream, piece.source.name, dialect, options.quotes):
+        batch = _drop_headers(_drop_empty_rows(_trim(whole) if dialect.is_spaced else whole), names)
+        part.warnings["rows are empty or repeat the header"] += len(whole) - len(batch)
+        if options.totals == "drop":
+            whole, batch = batch, csv_doubts.drop_totals(batch)
+            part.warnings["rows are totals or notes"] += len(whole) - len(batch)
+        if len(batch) > 0:
+            if last is not None:
+                yield last
+            last, count = batch, count + 1
+    if last is None:
+        return
+    if options.totals != "keep" and piece.span.end in (None, piece.source.size):
+        is_whole = count == 1 and piece.span.begin <= files.BLOCK_SIZE
+        whole, last = last, csv_doubts.check_end(last, is_whole, piece, options)
+        part.warnings["rows are totals or notes"] += len(whole) - len(last)
+    yield last
+
+
 def convert(piece: Piece, options: argparse.Namespace, shard: shards.Shard, report: Report) -> None:
     (begin, end, size), dialect, kept = piece.span, piece.form, dict(shard.columns)
     assert isinstance(dialect, Dialect)
-    kinds = shard.part.kinds = {name: _ALL_KINDS for name in dialect.names if name in kept}
+    tallies = {name: csv_doubts.Tally(options.thousands) for name in dialect.names if name in kept}
     unused = [name for name in dialect.names if name not in kept and not options.columns]
+    label = columns.find(list(tallies), options.label or "label")
     with files.Stream(piece.source.path, begin, end, options.encoding) as stream:
-        for whole in _batches(stream, piece.source.name, dialect, options.quotes):
-            batch = _drop_headers(_drop_empty_rows(whole), [name for name in kinds if name])
-            shard.part.warnings["rows are empty or repeat the header"] += len(whole) - len(batch)
+        for batch in _sample_rows(stream, piece, options, shard.part):
             if any(batch[name].null_count < len(batch) for name in unused):
                 raise Refused("a column without a name has values; name all by --header --names")
-            for name, bits in kinds.items():
-                kinds[name] = bits and shards.fitting_kinds(columns.cells(batch[name]), bits)
+            for name, tally in tallies.items():
+                tally.add(batch[name])
+            if label is not None and tallies[label].kinds == 0:
+                batch = _with_plain_labels(batch, label)
             arrow_files.write_batch(shard, batch, piece.schema, piece.source.constants)
             report(stream.done(size))
-
-
-def column_kinds(parts: Iterable[shards.Part], has_comma: bool | None) -> dict[str, str]:
-    """The kind of each column that is not text. `has_comma` says whether 1,5 is a number."""
-    fitting: dict[str, int] = {}
-    for part in parts:
-        for name, bits in part.kinds.items():
-            fitting[name] = fitting.get(name, _ALL_KINDS) & bits
-    barred = {True: "float", False: "float with comma", None: None}[has_comma]
-    fits = {name: [kind for i, kind in enumerate(_KINDS) if bits & 1 << i and kind != barred]
-            for name, bits in fitting.items()}
-    kinds = {name: own[0] for name, own in fits.items() if own}
-    doubtful = [name for name in kinds if kinds[name] == "float with comma"]
-    if doubtful and has_comma is None:
-        raise Refused(f"column {files.excerpt(doubtful)} has cells such as 1,5: --decimal-comma "
-                      "takes them for numbers, and --no-decimal-comma for text")
-    return kinds
+    for name, tally in tallies.items():
+        shard.part.kinds[name], shard.part.forms[name] = tally.kinds, tally.forms()

@@ -7,9 +7,10 @@ import csv
 import io
 import itertools
 import re
-from typing import Iterator
+from typing import Any, Iterator
 
 from capstan._rows import CSV_NULLS
+from capstan._types import plain_name
 from capstan.convert.files import Refused
 from capstan.convert.pieces import NOT_UTF8, Dialect
 
@@ -29,16 +30,21 @@ def _mask_backslashes(text: str, delimiter: str) -> str:
     return re.sub(rf"({quoted})|\\", lambda found: found[1] or _MASK, text)
 
 
-def _records(text: str, delimiter: str, quotes: str | None) -> Iterator[tuple[list[str], int]]:
-    """The first records that are not empty, each with the characters up to its end."""
+def reader(lines: Iterator[str], delimiter: str, quotes: str | None, is_spaced: bool) -> Any:
     csv.field_size_limit(RECORD_MAX)
+    return csv.reader(lines, delimiter=delimiter, skipinitialspace=is_spaced,
+                      escapechar="\\" if quotes == "backslash" else None,
+                      quoting=csv.QUOTE_NONE if quotes == "none" else csv.QUOTE_MINIMAL)
+
+
+def _records(text: str, delimiter: str, quotes: str | None, is_spaced: bool = False
+             ) -> Iterator[tuple[list[str], int]]:
+    """The first records that are not empty, each with the characters up to its end."""
     if quotes == "backslash":
         text = _mask_backslashes(text, delimiter)
     stream = io.StringIO(text, newline="")
-    reader = csv.reader(iter(stream.readline, ""), delimiter=delimiter,
-                        escapechar="\\" if quotes == "backslash" else None,
-                        quoting=csv.QUOTE_NONE if quotes == "none" else csv.QUOTE_MINIMAL)
-    for own in itertools.islice(filter(any, reader), _SAMPLE_RECORDS):
+    rows = reader(iter(stream.readline, ""), delimiter, quotes, is_spaced)
+    for own in itertools.islice(filter(any, rows), _SAMPLE_RECORDS):
         yield [cell.replace(_MASK, "\\") for cell in own], stream.tell()
 
 
@@ -92,6 +98,15 @@ def _is_title(header: list[str], rows: Records) -> bool:
         all(map(_VALUE.fullmatch, below)) for top, *below in zip(*rows))
 
 
+def _is_spaced(first: list[str], rows: Records, has_header: bool) -> bool:
+    """Names have blanks around them, or every delimiter is followed by one. In a second column
+    of text below a plain name, a blank may be meant."""
+    if has_header and any(name.strip(" ") not in (name, "") for name in first):
+        return True
+    later = [cell for row in (rows if has_header else [first, *rows]) for cell in row[1:]]
+    return (len(first) > 2 or not has_header) and {cell[:1] for cell in later} == {" "}
+
+
 def _distinct(names: list[str]) -> list[str]:
     """A name that comes again gets a number, as in pandas."""
     found: dict[str, None] = {}
@@ -114,7 +129,11 @@ def read(head: bytes, name: str, options: argparse.Namespace) -> tuple[Dialect, 
     records = list(_records(text, delimiter, options.quotes))
     if not records:
         return None
-    (header, end), rows = records[0], [row for row, _ in records[1:]]
+    is_spaced = _is_spaced(records[0][0], [row for row, _ in records[1:]],
+                           options.header or not options.names)
+    if is_spaced:
+        records = list(_records(text, delimiter, options.quotes, True)) or records
+    (header, end), rows = records[0], [row for row, _ in records[1 + options.skip_units:]]
     line = len(whole[:len(whole) - len(text) + end].encode(errors="replace").splitlines())
     if options.names:
         header, end = options.names, end if options.header or header == options.names else 0
@@ -124,11 +143,16 @@ def read(head: bytes, name: str, options: argparse.Namespace) -> tuple[Dialect, 
     elif re.search("[\udc80-\udcff]", text[:end]):
         raise Refused(f"line {line}: {NOT_UTF8}")
     elif not options.header and _is_title(header, rows):
-        raise Refused(f"line {line} looks like a title, {header[0]!r}. --skip-rows N passes over "
-                      "the lines above the header; --header takes this one")
+        raise Refused(f"line {line} looks like a title, {header[0]!r}, or line {line + 1} like "
+                      f"units, {delimiter.join(rows[0])[:60]!r}. --skip-rows N passes over the "
+                      "lines above the header, and --skip-units 1 over the line below it; "
+                      "--header takes the file as it is")
     elif not options.header and _is_data(header, rows, name):
         raise Refused(f"line {line} looks like data. If the file has no header, give --names "
                       "A,B,...; --header takes this line, and --skip-rows N a later one")
+    if options.skip_units:
+        end = records[min(options.skip_units - (end == 0), len(records) - 1)][1]
     skip = len(whole[:len(whole) - len(text) + end].encode(errors="surrogateescape"))
     used = max(i for row in (header, *rows) for i, cell in enumerate(row, 1) if cell)
-    return Dialect(_distinct(header), delimiter, options.quotes != "none", skip), used
+    names = _distinct(list(map(plain_name, header)))
+    return Dialect(names, delimiter, options.quotes != "none", skip, is_spaced), used

@@ -47,9 +47,7 @@ def describe(schema: pyarrow.Schema, label: str | None) -> dict:
     table: dict = {"columns": columns.columns_of(schema)}
     classes = _classes(schema)
     label = label or (next(iter(classes)) if len(classes) == 1 else "label")
-    for name in schema.names:  # a header may have spaces after its commas
-        if name.strip(' "') == label and label not in schema.names:
-            label = str(name)
+    label = columns.find(schema.names, label) or label
     if label in schema.names:
         table["label"] = label
     if counts := collections.Counter(classes.get(label, ())):  # ImageNet has two cranes
@@ -76,6 +74,12 @@ def check_splits(splits: list[Split], schemas: dict[str, pyarrow.Schema], label:
         if len(paths) > 1:
             raise Refused(f"{excerpt(paths.values())}: the numbers in column {name} stand for "
                           "different classes. Give them one ClassLabel, or convert them separately")
+
+
+def check_samples(splits: list[Split]) -> None:
+    if not any(part.samples for split in splits for part in split.parts):
+        raise Refused("the files have no rows, so there would be no samples. If a file's only "
+                      "line is a row, give --names A,B,...")
 
 
 def _type_of(split: Split) -> dict | None:

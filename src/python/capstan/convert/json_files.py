@@ -14,6 +14,7 @@ from typing import Iterator
 
 import numpy
 
+from capstan._types import names_like
 from capstan.convert import files, pieces, shards
 from capstan.convert.files import BadText, Refused
 from capstan.convert.pieces import Piece, Report, Source, Span, Survey
@@ -160,7 +161,8 @@ def check_label(sources: list[Source], surveys: dict[str, Survey], options: argp
                             if surveys[source.path].form == "array" else _lines(stream))
                 rows = (json.loads(own, strict=False) for own in head.splitlines() if own.strip())
                 if options.label in source.constants or \
-                        any(isinstance(row, dict) and options.label in row for row in rows):
+                        any(isinstance(row, dict) and names_like(row, options.label)
+                            for row in rows):
                     return
             except (BadText, Refused, ValueError, RecursionError):  # convert() names the fault
                 return

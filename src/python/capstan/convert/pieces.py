@@ -48,6 +48,7 @@ class Dialect(NamedTuple):
     delimiter: str
     has_quotes: bool
     skip: int  # bytes in front of the first record, where the first piece includes them
+    is_spaced: bool = False  # blanks around its cells are no text
 
 
 class Survey(NamedTuple):

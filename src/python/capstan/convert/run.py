@@ -24,13 +24,13 @@ from typing import NamedTuple
 import pyarrow
 
 from capstan import _handles, _lib, _ranks
-from capstan.convert import (archives, arrow_files, columns, csv_files, destination, files,
-                             json_files, pieces, pool, shards, sources)
+from capstan.convert import (archives, arrow_files, columns, csv_doubts, csv_files, destination,
+                             files, json_files, pieces, pool, shards, sources)
 from capstan.convert.destination import Split
 from capstan.convert.files import Refused, excerpt, plural, say
-from capstan.convert.pieces import Piece, Report, Source, Survey
+from capstan.convert.pieces import Dialect, Piece, Report, Source, Survey
 
-_RULES = 2  # unfinished conversions that were begun by other rules begin again
+_RULES = 3  # unfinished conversions that were begun by other rules begin again
 _READERS = {"table": arrow_files, "csv": csv_files, "json": json_files, "tar": archives}
 _SUFFIXES = {"table": "rows", "csv": "rows", "json": "jsonl", "tar": "tar"}
 _LOCAL_SIZES = "LOCAL_WORLD_SIZE", "OMPI_COMM_WORLD_LOCAL_SIZE", "MPI_LOCALNRANKS"
@@ -106,7 +106,7 @@ class _Conversion:
         self._tasks = [task for _, tasks in self._splits for task in tasks]
         self._plan = _digest([(split.name, split.table or split.json_label,
                                [f"{task.shard}.{task.digest}.part" for task in tasks])
-                              for split, tasks in self._splits])
+                              for split, tasks in self._splits], *filter(None, [options.text]))
 
     def _survey(self, found: list[Source]) -> dict[str, Survey]:
         options, whole, surveys = self._options, sum(source.size for source in found), {}
@@ -137,12 +137,15 @@ class _Conversion:
         # A finished dataset is recognised by these digests, so unused options must not change them.
         shared = _digest(1, table and table["columns"], options.encoding,
                          bool(options.decimal_comma),
-                         *filter(None, [options.field, options.quotes == "backslash"]))
+                         *filter(None, [options.field, options.quotes == "backslash",
+                                        options.thousands, options.totals]))
         for source in found:
             survey = surveys[source.path]
+            form = survey.form[:4 + survey.form.is_spaced] if isinstance(survey.form, Dialect) \
+                else survey.form
             tasks += [_Task(Piece(source, span, schema, survey.form),
                             f"shard-{_digest(name, source.name, span)[:12]}.{_SUFFIXES[kind]}",
-                            _digest(shared, source[1:6], survey.form)) for span in survey.spans]
+                            _digest(shared, source[1:6], form)) for span in survey.spans]
         origin = f" of {plural(len(found), 'file')}: {excerpt((own.name for own in found), 3)}"
         label = options.label if kind == "json" else None
         return Split(name, kind, table, origin.rstrip(": "), [], label), tasks
@@ -206,12 +209,14 @@ class _Conversion:
 
     def _complete(self, parts: dict[str, shards.Part]) -> list[Split]:
         """The splits with their parts. A column of CSV gets the kind that fits in all splits."""
-        kinds = csv_files.column_kinds(parts.values(), self._options.decimal_comma)
+        kinds = csv_doubts.column_kinds([(task.piece, parts[task.part]) for task in self._tasks],
+                                        self._options)
         for split, tasks in self._splits:
             split.parts.extend(parts[task.part] for task in tasks)
             if split.table and split.kind == "csv":
-                split.table["columns"] = [[name, ["csv", kinds[name]] if name in kinds else kind]
+                split.table["columns"] = [[name, kinds.get(name, kind)]
                                           for name, kind in split.table["columns"]]
+        destination.check_samples([split for split, _ in self._splits])
         return [split for split, _ in self._splits]
 
     def _work_on(self) -> None:

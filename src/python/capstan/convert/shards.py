@@ -31,6 +31,7 @@ SAMPLE_MAX, TYPE_MAX, COLUMNS_SHOWN = 0x7fffffff, 1 << 20, 30
 ENTRY = numpy.dtype([("offset", "<u8"), ("length", "<u4"), ("last", "<u4")])
 _HEADER, _FILE = struct.Struct("<8sIIQQQIIQQ"), struct.Struct("<QQII")
 _FORMATS = {"table": 1, "csv": 1, "tar": 3, "json": 9}  # enum index_format
+FORMS = "whole", "point", "point 3", "comma", "grouped", "code", "word"  # enum convert_form
 _PIECED, _PIECE_HEADER = numpy.uint64(1 << 63), 2
 _READ = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_void_p, ctypes.c_uint64, ctypes.c_void_p,
                          ctypes.c_size_t)
@@ -51,6 +52,11 @@ class _Scan(ctypes.Structure):
                 ("counts", ctypes.c_uint64 * 6), ("at", ctypes.c_uint64), ("why", ctypes.c_char_p)]
 
 
+class Tally(ctypes.Structure):
+    _fields_ = [("kinds", ctypes.c_uint64), ("counts", ctypes.c_uint64 * len(FORMS)),
+                ("firsts", ctypes.c_uint64 * len(FORMS))]
+
+
 class _Split(ctypes.Structure):
     _fields_ = [("name", ctypes.c_void_p), ("length", ctypes.c_size_t), ("rival", ctypes.c_char_p)]
 
@@ -61,8 +67,8 @@ _library.capstan_convert_sum.restype = ctypes.c_uint32
 _library.capstan_convert_sum.argtypes = [ctypes.c_uint32, ctypes.c_char_p, ctypes.c_size_t]
 _library.capstan_convert_join.argtypes = [ctypes.POINTER(_Batch), ctypes.c_void_p, ctypes.c_void_p]
 _library.capstan_convert_free.argtypes = [ctypes.c_void_p]
-_library.capstan_convert_kinds.argtypes = [ctypes.c_void_p, ctypes.c_uint64, ctypes.c_void_p,
-                                           ctypes.c_uint]
+_library.capstan_convert_tally.argtypes = [ctypes.c_void_p, ctypes.c_uint64, ctypes.c_void_p,
+                                           ctypes.c_char, ctypes.POINTER(Tally)]
 _NULLS = (ctypes.c_char_p * (len(CSV_NULLS) + 1))(*map(str.encode, CSV_NULLS))
 
 
@@ -79,10 +85,10 @@ def _for_c(segments: Sequence[Segment]) -> numpy.ndarray:
     return table
 
 
-def fitting_kinds(cells: Segment, kinds: int) -> int:
-    """Those bits of enum convert_cell that fit all these cells of CSV."""
+def add_to_tally(cells: Segment, thousands: str | None, tally: Tally) -> None:
     table = _for_c([cells])
-    return _library.capstan_convert_kinds(table.ctypes.data, len(cells.offsets) - 1, _NULLS, kinds)
+    _library.capstan_convert_tally(table.ctypes.data, len(cells.offsets) - 1, _NULLS,
+                                   (thousands or "\0").encode(), tally)
 
 
 def splits_of(names: list[str]) -> list[tuple[str, str]]:
@@ -140,6 +146,8 @@ class Part:
     pieces: int = 0
     texts: int = 0
     size: int = 0  # of the shard
+    # For each column of CSV and each of FORMS that it has: the count, and the first such cell.
+    forms: dict[str, dict[str, tuple[int, str]]] = dataclasses.field(default_factory=dict)
 
 
 class Shard:

@@ -20,6 +20,7 @@ from typing import Callable, Iterator
 
 import pyarrow
 
+from capstan._types import plain_name
 from capstan.convert import arrow_files, files, hugging_face, shards
 from capstan.convert.columns import Constant
 from capstan.convert.destination import MANIFEST, WORK
@@ -82,7 +83,7 @@ def _walk(directory: Entry, dest: str, is_excluded: Callable[[str], bool],
 
 
 def _matches(name: str, patterns: list[str]) -> bool:
-    return any(fnmatch.fnmatchcase(name, pattern) for pattern in patterns)
+    return any(fnmatch.fnmatchcase(plain_name(name), plain_name(own)) for own in patterns)
 
 
 def _list(options: argparse.Namespace, dest: str) -> tuple[str, dict[str, Entry], set[str]]:
