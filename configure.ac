@@ -38,6 +38,7 @@ CAPSTAN_LIB([NUMA], [numa.h], [numa], [numa_available], [libnuma-dev])
 CAPSTAN_PKG([SODIUM], [libsodium >= 1.0.18], [libsodium-dev])
 CAPSTAN_PKG([MUNGE], [munge >= 0.5.13], [libmunge-dev])
 CAPSTAN_PKG([MD], [libmd >= 1.0], [libmd-dev])
+CAPSTAN_PKG([UTF8PROC], [libutf8proc >= 2.1], [libutf8proc-dev])
 dnl Loaded when it is needed (src/registry/http.c).
 CAPSTAN_PKG([CURL], [libcurl >= 7.61], [libcurl4-openssl-dev])
 CAPSTAN_PKG([JANSSON], [jansson >= 2.11], [libjansson-dev])

@@ -100,6 +100,7 @@ sodium.h       src/auth/ src/registry/etcd_json[.]c src/transfer/s3/text[.]c
 curl/          src/registry/libcurl[.]h
 iconv.h        src/base/textfile[.]c
 jansson.h      src/dataset/choose_mds[.]c src/registry/etcd_json[.]c src/transfer/s3/config[.]c
+utf8proc.h     src/dataset/lists[.]c
 md5.h          src/transfer/s3/text[.]c
 munge.h        src/auth/munge[.]c
 microhttpd.h   src/server/metrics/http[.]c

@@ -204,13 +204,55 @@ static int add_unused(const struct classes_tree *tree, const struct names *used,
     return rc;
 }
 
-static int take_listed(void *context, char *name, size_t line)
-{
-    size_t length = strlen(name);
+struct listed {
+    const struct names *used;
+    struct names composed; /* the same names, in the same order */
+    struct names *all;
+    size_t foreign_line; /* the first that is neither a class nor UTF-8 */
+};
 
-    if (length > 1 && name[length - 1] == '/')
-        name[length - 1] = '\0';
-    return add(context, basename(name), strlen(basename(name)));
+static int add_composed(struct names *names, const char *name)
+{
+    char *composed = names_composed(name);
+    int rc = composed != NULL ? add(names, composed, strlen(composed))
+                              : tool_fail_memory(name);
+
+    free(composed);
+    return rc;
+}
+
+/* Strip the blanks around a line, and all but the name of its last directory. */
+static char *class_of(char *line, const char *endings)
+{
+    size_t length = strlen(line);
+
+    while (length > 1 && strchr(endings, line[length - 1]) != NULL)
+        line[--length] = '\0';
+    return basename(line);
+}
+
+/* A class with samples is spelled as its directory is. */
+static int take_listed(void *context, char *line, size_t number)
+{
+    struct listed *listed = context;
+    struct names *all = listed->all;
+    char *name = class_of(line, "/");
+    int rc;
+
+    if (!has(listed->used, name))
+        name = class_of(line + strspn(line, " \t"), "/ \t");
+    if (has(listed->used, name))
+        return add(all, name, strlen(name));
+    if (listed->foreign_line == 0 && !names_is_utf8(name))
+        listed->foreign_line = number;
+    rc = add_composed(all, name);
+    for (size_t i = 0; rc == 0 && i < listed->composed.count; i++)
+        if (strcmp(listed->composed.list[i], all->list[all->count - 1]) == 0) {
+            free(all->list[--all->count]);
+            return add(all, listed->used->list[i],
+                       strlen(listed->used->list[i]));
+        }
+    return rc;
 }
 
 /* Read the classes from a list, in its order, and check that none is
@@ -220,8 +262,13 @@ static int read_listed(const struct classes_tree *tree,
 {
     struct names sorted = {.list = NULL};
     struct excerpt missing = {.count = 0};
-    int rc = names_read(tree->list, take_listed, all);
+    struct listed listed = {.used = used, .all = all};
+    int rc = 0;
 
+    for (size_t i = 0; rc == 0 && i < used->count; i++)
+        rc = add_composed(&listed.composed, used->list[i]);
+    if (rc == 0)
+        rc = names_read(tree->list, take_listed, &listed);
     if (rc == 0)
         rc = add_all(&sorted, all);
     sort(&sorted);
@@ -233,6 +280,10 @@ static int read_listed(const struct classes_tree *tree,
         if (!has(&sorted, used->list[i]))
             excerpt_add(&missing, used->list[i]);
     excerpt_say(&missing, tree->list, "lacks classes", "they have samples");
+    if (missing.count > 0 && listed.foreign_line > 0)
+        tool_error(tree->list, "line %zu: is not UTF-8: save the list as UTF-8",
+                   listed.foreign_line);
+    names_fini(&listed.composed);
     names_fini(&sorted);
     return missing.count > 0 ? -1 : rc;
 }

@@ -6,8 +6,10 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+#include <utf8proc.h>
 
 #include "base/textfile.h"
+#include "base/utf8.h"
 #include "console/tool.h"
 
 #define LIST_MAX ((size_t)4 << 30)
@@ -50,4 +52,24 @@ int names_read(const char *path, names_take_fn *take, void *context)
     rc = length >= 0 ? take_lines(text, take, context) : -1;
     free(text);
     return rc;
+}
+
+bool names_is_utf8(const char *name)
+{
+    for (size_t step; *name != '\0'; name += step)
+        if ((step = utf8_sequence((const unsigned char *)name,
+                                  strnlen(name, 4))) == 0)
+            return false;
+    return true;
+}
+
+char *names_composed(const char *name)
+{
+    const char *at = name;
+
+    while (*at != '\0' && (*at & 0x80) == 0)
+        at++;
+    return *at != '\0' && names_is_utf8(name)
+               ? (char *)utf8proc_NFC((const utf8proc_uint8_t *)name)
+               : strdup(name);
 }

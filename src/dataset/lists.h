@@ -25,4 +25,12 @@ typedef int names_take_fn(void *context, char *name, size_t line);
  */
 int names_read(const char *path, names_take_fn *take, void *context);
 
+/** True if a name is valid UTF-8. Old editors of Windows save other bytes. */
+bool names_is_utf8(const char *name);
+
+/** Copy a name with its accents composed (Unicode's NFC), as macOS often does
+ *  not have them. A name that is not UTF-8 stays as it is.
+ *  @return owned; NULL: out of memory. */
+char *names_composed(const char *name);
+
 #endif

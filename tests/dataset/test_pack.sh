@@ -144,6 +144,16 @@ classes zoo/elk zoo/gnu
 printf '%s\n' gnu fox elk >names
 "$capstan" pack --classes names some out >said 2>&1 || fail "--classes: $(cat said)"
 classes zoo/gnu zoo/fox zoo/elk
+composed=$(printf 'm\303\266we') decomposed=$(printf 'mo\314\210we')
+for pair in "$composed $decomposed" "$decomposed $composed"; do
+    rm -rf birds
+    files "birds/${pair% *}/1.png" birds/owl/1.png
+    printf 'owl \r\n\t%s/  \r\n' "${pair#* }" >names
+    "$capstan" pack --classes names birds out >said 2>&1 || fail "accents: $(cat said)"
+    classes owl "${pair% *}"
+done
+printf 'owl\nm\366we\n' >names
+refused "names: line 2: is not UTF-8" --classes names birds
 echo elk >names
 refused "lacks classes: gnu" --classes names some
 refused "must be on this machine" --classes capstan:///names some

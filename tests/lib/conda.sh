@@ -15,7 +15,7 @@
 CONDA_DEFAULT="torch tables"
 conda_root=${XDG_CACHE_HOME:-${CAPSTAN_TEST_HOME:-$HOME}/.cache}/capstan/conda
 conda_seconds=400 # within a test's own limit
-conda_toolchain="gcc_impl_linux-64=16 isa-l yaml xxhash libsodium jansson libmd libnuma libfuse3"
+conda_toolchain="gcc_impl_linux-64=16 isa-l yaml xxhash libsodium jansson libmd libutf8proc libnuma libfuse3"
 
 conda_packages() {
     case $1 in

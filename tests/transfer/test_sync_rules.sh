@@ -205,6 +205,12 @@ picks() { # NAMES OPTION...
     found=$(cap find /picked -type f | sed 's,/picked/,,' | LC_ALL=C sort | paste -sd ,)
     [ "$found" = "$wanted" ] || fail "$*: '$found', not '$wanted'"
 }
+printf 'Ma\314\210rz\n[gd]\n' >decomposed
+picks 'Marz,[x],a b,top.log' --exclude-from decomposed
+save 1 "mac/$(printf 'Ma\314\210rz')" mac/Marz
+syncs '1 0 0' --exclude März mac capstan:/mac
+printf 'a\nM\344rz\n' >cp1252
+refuses 2 "cp1252: line 2: is not UTF-8" sync --exclude-from cp1252 all capstan:/picked
 printf '\357\273\277M[aä]rz\r\n# a b\r\n\r\n  **/*.log \r\n- g/\r\n\\[x\\]' >patterns
 picks 'a b,d/f,top.log' --exclude-from patterns
 rm all/top.log

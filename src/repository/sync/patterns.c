@@ -35,7 +35,7 @@ static int add_rule(struct patterns *all, const char *text, bool is_include)
     struct pattern rule = {.is_include = is_include};
 
     if (mem_reserve(&all->rules, &all->room, all->count + 1, sizeof(rule)) ||
-        (rule.text = strdup(text)) == NULL)
+        (rule.text = names_composed(text)) == NULL)
         return no_memory();
     all->rules[all->count++] = rule;
     all->has_include |= is_include;
@@ -66,6 +66,12 @@ static int take_line(void *ctx, char *text, size_t line)
         return 0;
     if (reader->has_names)
         return add_name(reader->patterns, text);
+    if (!names_is_utf8(text))
+        return tool_fail(reader->path,
+                         "line %zu: is not UTF-8, and would miss names with "
+                         "accents: save the list as UTF-8. For names of other "
+                         "bytes, give the pattern on the command line",
+                         line);
     text += strncmp(text, "- ", 2) == 0 ? 2 : 0;
     if (!is_negated && glob_is_valid(text))
         return add_rule(reader->patterns, text, false);
@@ -212,8 +218,13 @@ static bool is_out(const struct patterns *all, const char *key,
     bool is_default_out = all->has_include && !is_directory;
     char path[PATH_MAX + 1];
 
-    if (all->count > 0)
-        snprintf(path, sizeof(path), "%s%s", key, is_directory ? "/" : "");
+    if (all->count > 0) {
+        char *composed = names_composed(key);
+
+        snprintf(path, sizeof(path), "%s%s", composed != NULL ? composed : key,
+                 is_directory ? "/" : "");
+        free(composed);
+    }
     for (size_t i = 0; i < all->count; i++) {
         const struct pattern *at = &all->rules[i];
 

@@ -38,6 +38,7 @@ class Capstan(AutotoolsPackage):
     depends_on("jansson@2.11:")
     depends_on("libcyaml@1.3:")
     depends_on("libmd")
+    depends_on("utf8proc")
     depends_on("libsodium@1.0.18:")
     depends_on("libyaml@0.2:")
     depends_on("munge@0.5.13:")
