@@ -155,10 +155,6 @@ def test_a_load_never_mixes_saves() -> None:
     with raises("overwritten"):
         load_during((3,), (4, True))
     assert load_during() == 3
-    erases, _commits._ERASES = _commits._ERASES, b""  # as release 0.3 writes records
-    with raises("overwritten"):
-        load_during((4,))
-    _commits._ERASES = erases
     read = capstan.checkpoint._read
     capstan.checkpoint._read = lambda *given: (save(5), save(6), read(*given))[2]  # type: ignore
     with raises("overwritten"):
@@ -185,8 +181,7 @@ def test_exports_are_read_by_others() -> None:
     capstan.save_checkpoint(PATH, rich)
     dcp.save(flattened, storage_writer=StorageWriter("capstan:///dcp"))
     found = load_checkpoint("capstan:///dcp")[0]
-    check_same(flattened, dict(found))
-    assert found["app.model.0.bias"] is found["app"]["model"]["0.bias"]
+    check_same(flattened, found)
     for path, state, entry in (PATH, rich, "model"), ("capstan:///dcp", flattened, "app.model"):
         assert export.main([path, "state.pt"]) == 0
         check_same(state, torch.load("state.pt", weights_only=state is flattened, mmap=True))

@@ -17,7 +17,7 @@ none.
 
 A load that outlasts the next save may read what the save after that has written. So a save
 first erases the older record, and a load looks at the end whether its record is still
-there. "R" says that a record's writer does so; releases up to 0.3 do not.
+there. The "R" says that a record's writer does so. Stored records may lack it.
 
 A tensor lies in one piece, rows in order, so that any rank may read any part of
 it, however many ranks wrote it. The index:
@@ -27,9 +27,8 @@ it, however many ranks wrote it. The index:
     meta      what save_checkpoint() was given, as nearly as JSON has it
     meta_tree the same exactly (_tree.py), where that differs
     ties      {name: earlier name} of tensors that shared their memory; both are stored
-    tree      the dictionary that it was given (_tree.py), without subclasses; absent:
-              {name: tensor}
-    state     the same with them, if it has any
+    tree      the dictionary that it was given (_tree.py); absent: {name: tensor}
+    state     only read: if it is there, it replaces a tree that was stored without subclasses
     per_rank  {"ranks", "own": [[name, rank], ...], "patches"} (_per_rank.py)
     torch     what torch.distributed.checkpoint needs beside (distributed.py)
 """
@@ -55,12 +54,11 @@ _RECORD = 4096
 _BEGIN = 2 * _RECORD
 _HEAD = struct.Struct("<8sQQQI")
 _ALIGN = 4096
-_ERASES = b"R"
 
 
 def _record(generation, at, index):
     head = _HEAD.pack(_MAGIC, generation, at, len(index), zlib.crc32(index))
-    return (head + struct.pack("<I", zlib.crc32(head)) + _ERASES).ljust(_RECORD, b"\0")
+    return (head + struct.pack("<I", zlib.crc32(head)) + b"R").ljust(_RECORD, b"\0")
 
 
 class _Record(NamedTuple):
@@ -68,7 +66,6 @@ class _Record(NamedTuple):
     at: int  # of the index
     length: int
     crc: int
-    erases: bool  # its writer erases a record before it overwrites the data
 
 
 def _parse(record):
@@ -78,7 +75,7 @@ def _parse(record):
             record[_HEAD.size:_HEAD.size + 4] != struct.pack("<I",
                                                              zlib.crc32(head)):
         return None
-    return _Record(*_HEAD.unpack(head)[1:], record[_HEAD.size + 4:][:1] == _ERASES)
+    return _Record(*_HEAD.unpack(head)[1:])
 
 
 class Last(NamedTuple):
@@ -86,7 +83,6 @@ class Last(NamedTuple):
     record: _Record
     slot: int  # of the other record
     content: dict[str, Any]  # its index
-    records: list[Any]  # both, as they were
 
 
 def _read_records(file: Any, size: int) -> list[Any]:
@@ -110,7 +106,7 @@ def _find_last(file, size, found):
         index = numpy.empty(record.length, numpy.uint8)
         file.read_all(record.at, index)
         if zlib.crc32(index.tobytes()) == record.crc:
-            return Last(record, 1 - i, json.loads(index.tobytes()), found)
+            return Last(record, 1 - i, json.loads(index.tobytes()))
     return None
 
 
@@ -140,9 +136,7 @@ def need_last(file: Any) -> Last:
 
 def check_intact(file: Any, last: Last) -> None:
     """Raise an Error unless all that was read so far is that checkpoint's. Collective."""
-    now = _read_records(file, file.size())
-    is_intact = last.record in now and \
-        all(record is None or record in last.records or record.erases for record in now)
+    is_intact = last.record in _read_records(file, file.size())
     file.group.agree(None if is_intact else Error(-errno.ESTALE, (
         f"{file.path}: later saves have overwritten this checkpoint while it was read: load "
         "again, or save each step to a file of its own")))

@@ -72,7 +72,6 @@ class Saved:
     tree          the dictionary, or the entries `names` of it
     tensors       {name: entry of the index}, with this rank's own in place of the first's
     ties          {name: name of a tensor that shared its memory}
-    is_flattened  torch.distributed.checkpoint has saved it
     """
 
     def __init__(self, path: str, index: dict[str, Any], names: Iterable[Any] | None,
@@ -80,7 +79,6 @@ class Saved:
         self._path, self._names = path, None if names is None else list(names)
         each = index.get("per_rank", {})
         own = each.get("own") or index.get("torch", {}).get("own", ())
-        self.is_flattened = "torch" in index
         self._has_torch = any(len(leaf) == 2 for leaf in _tree.leaves(index.get("tree")))
         self.tensors, self.ties = dict(index["tensors"]), index.get("ties", {})
         first = _tree_of(index, {_per_rank.own_name(*pair) for pair in own})

@@ -2,7 +2,7 @@
 """The states of datasets under torch.distributed.checkpoint.
 
 Its load() takes a dataset's present state for the list of keys to load, and refuses a checkpoint
-that lacks one. States of release 0.3 lack the identity, and a Mixture's of 0.4 lack "sources".
+that lacks one. Stored states may lack the identity, and a Mixture's may lack "sources".
 """
 from __future__ import annotations
 

@@ -141,7 +141,7 @@ class Mixture(IterableDataset):
         return dataset.Identity(total, zlib.crc32(repr(said).encode()))
 
     def _accept(self, state: Mapping[str, Any], is_within: bool) -> str | None:
-        if not state.get("sources"):  # of release 0.4, whose tails have places; or of the beginning
+        if not state.get("sources"):  # its dropped tails have places, or it has not begun
             super()._accept(state, is_within)
             total = self._identity(anew=True).samples
             has_begun = state["epoch"] > 0 or state["step"] > 0

@@ -70,7 +70,7 @@ def pack(values: Mapping[Any, Any]) -> tuple[Any, dict[str, Any]]:
 
 
 def pack_meta(meta: Any) -> dict[str, Any]:
-    """What the index has of it: JSON for C and older releases, and a tree where that differs."""
+    """What the index has of it: plain JSON, and a tree where that differs."""
     tensors: dict[str, Any] = {}
     tree = _pack(meta, "meta", tensors)
     if tensors:
@@ -185,7 +185,7 @@ def kind_of(tree: Any) -> str | None:
 
 
 def plain(tree: Any) -> Any:
-    """Without any subclasses, for releases that know none."""
+    """Without any subclasses."""
     tree = bare(tree)
     if kind_of(tree) == "dict":
         return ["dict", *([plain(key), plain(value)] for key, value in tree[1:])]

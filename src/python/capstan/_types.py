@@ -304,7 +304,7 @@ def parse(text: bytes, find_classes: Callable[[], dict[str, int]]) -> Type:
     """What capstan_loader_type() says."""
     try:
         description = json.loads(text.decode() or "{}")
-    except UnicodeDecodeError:  # names of an npy file, in an index of release 0.2
+    except UnicodeDecodeError:  # a stored index may have an npy file's names in Latin-1
         description = json.loads(text.decode("latin-1"))
     if "mds" in description:
         kind: Type = Columns(description["mds"])

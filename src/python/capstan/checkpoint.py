@@ -74,11 +74,6 @@ def _index_ties(group: Group, tensors: dict[str, Any]) -> dict[str, Any]:
                      if name not in untied and first not in found}}
 
 
-def _index_trees(tree: Any) -> dict[str, Any]:
-    plain = _tree.plain(tree)
-    return {"tree": plain} if plain == tree else {"tree": plain, "state": tree}
-
-
 def _keep_each(group: Group, tree: Any, given: dict[str, _commits.Given],
                differing: dict[str, bool]) -> dict[str, Any]:
     """Rename the tensors that differ, and return what the index says of ranks. Collective."""
@@ -91,7 +86,7 @@ def _keep_each(group: Group, tree: Any, given: dict[str, _commits.Given],
     said = group.allgather((group.attempt(_per_rank.set_apart, given, differing, group.rank),
                             _per_rank.make_patch(first, tree)))
     group.attempt(check_names)
-    return {**_index_trees(first), "per_rank": {
+    return {"tree": first, "per_rank": {
         "ranks": group.size, "patches": [patch for _, patch in said],
         "own": [[name, rank] for rank, (names, _) in enumerate(said) for name in names]}}
 
@@ -109,7 +104,7 @@ def _keep_first(group: Group, path: Any, tree: Any, differing: dict[str, bool],
             f"{f' and {len(lost) - 3} more' * (len(lost) > 3)}, and only the first rank's are "
             "saved: per_rank=True saves each rank's, per_rank=False the first's without a warning",
             stacklevel=3)
-    return _index_trees(tree)
+    return {"tree": tree}
 
 
 class Saving:
@@ -278,10 +273,7 @@ def load(path: str | os.PathLike, comm: Any,
             flat[name] = give(dtype, array)
         return flat[name]
 
-    state = _tree.unpack(saved.tree, take)
-    if saved.is_flattened and flat.keys() - state.keys():  # release 0.3 gave them by their paths
-        state = _tree.WithOthers(state, flat)
-    return state, _tree.unpack_meta(last.content)
+    return _tree.unpack(saved.tree, take), _tree.unpack_meta(last.content)
 
 
 def load_checkpoint(path: str | os.PathLike, comm: Any = None,

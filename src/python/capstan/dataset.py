@@ -556,7 +556,7 @@ def identify(path: str | os.PathLike, options: Mapping[str, Any]) -> Identity:
 
 
 def check_same(path: Any, state: Mapping[str, Any], now: Identity) -> None:
-    """A state within an epoch counts places of one order. Those of release 0.3 cannot tell."""
+    """A state within an epoch counts places of one order. One without an identity passes."""
     if int(state.get("order", now.order)) == now.order and \
             int(state.get("samples", now.samples)) == now.samples:
         return
