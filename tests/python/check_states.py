@@ -16,7 +16,9 @@ import numpy
 import safetensors.torch
 import torch
 import torch.distributed.checkpoint as dcp
+from torch.distributed.checkpoint._fsspec_filesystem import FsspecWriter
 
+import capstan.fsspec
 import capstan.torch
 from capstan import _checkpoint_id, _commits, export
 from capstan.torch import StorageReader, StorageWriter, load_checkpoint
@@ -95,19 +97,15 @@ def of_rank(rank: int) -> dict[str, Any]:
 
 
 def save_differing(rank: int) -> None:
-    with warns("seeds, shard.w, loss"):
-        capstan.save_checkpoint(PATH, of_rank(rank))
-    capstan.save_checkpoint(PATH, of_rank(0))
     capstan.save_checkpoint(PATH, of_rank(rank), per_rank=False)
     check_same(of_rank(0), load_checkpoint(PATH)[0])
     part = {"w": capstan.Part(torch.full((1,), rank), rank // 2, 2)}
-    with warns("values for w"):
-        capstan.save_checkpoint(PATH, part)
     with raises("one part"):
-        capstan.save_checkpoint(PATH, part, per_rank=True)
+        capstan.save_checkpoint(PATH, part)
+    capstan.save_checkpoint(PATH, part, per_rank=False)
     state = {**of_rank(rank), "uneven": torch.ones(rank), f"only{rank}": torch.ones(1)}
-    for given in state, of_rank(rank):
-        capstan.save_checkpoint(PATH, given, per_rank=True, wait=False).wait()
+    for given, per_rank in (state, True), (of_rank(rank), True), (of_rank(rank), None):
+        capstan.save_checkpoint(PATH, given, per_rank=per_rank, wait=False).wait()
         check_same(given, load_checkpoint(PATH)[0])
     loss = {"loss": torch.zeros(())}
     dcp.load(loss, storage_reader=StorageReader(PATH))
@@ -119,12 +117,99 @@ def test_ranks_keep_their_own_values() -> None:
     for names in None, ["seeds"], ["shard.w"]:
         with raises("3 ranks saved values of their own"):
             load_checkpoint(PATH, names=names)
+    with raises("3 ranks saved values of their own for loss"):
+        dcp.load({"loss": torch.zeros(())}, storage_reader=StorageReader(PATH))
     check_same(of_rank(2), load_checkpoint(PATH, rank=2)[0])
     assert load_checkpoint(PATH, names=["step", "same"])[0]["step"] == 7
     with raises("3 ranks saved it"):
         load_checkpoint(PATH, rank=3)
     assert export.main(["--rank", "1", PATH, "one.pt"]) == 0
     check_same(of_rank(1), torch.load("one.pt"))
+
+
+def save_stages(rank: int) -> None:
+    """A pipeline's stages have different names, and the first rank has an entry more."""
+    state = {"model": {f"layer{rank}": torch.full((2,), rank)}, **[{"notes": [1]}, {}][rank]}
+    for path, per_rank in ("private", True), (PATH, None):
+        capstan.save_checkpoint(path, state, per_rank=per_rank)
+        check_same(state, dict(load_checkpoint(path)[0]))
+    assert load_checkpoint(PATH)[0]["notes"] == [1]
+    assert load_checkpoint(PATH, names=["notes"])[0] == {"notes": [1]}
+    dcp.save({"own": torch.tensor(rank)}, storage_writer=StorageWriter("free"),
+             use_collectives=False)
+
+
+def test_other_ranks_get_the_entries_of_all_or_a_refusal() -> None:
+    on_ranks(2, save_stages)
+    whole = {"layer0": torch.full((2,), 0), "layer1": torch.full((2,), 1)}
+    check_same({"model": whole, "notes": [1]}, load_checkpoint(PATH)[0])
+    check_same({"model.layer1": whole["layer1"]}, load_checkpoint(PATH, names=["model.layer1"])[0])
+    for path in "private", "free":
+        with raises("rank=0"):
+            load_checkpoint(path)
+    with raises("load on 2 ranks"):
+        dcp.load({"own": torch.tensor(7)}, storage_reader=StorageReader("free"))
+    assert load_checkpoint("free", rank=1)[0]["own"] == 1
+
+
+def save_pairs(rank: int) -> None:
+    state = {"shard": torch.full((1 << 18,), float(rank % 2))}
+    capstan.save_checkpoint("pairs", state)
+    check_same(state, load_checkpoint("pairs")[0])
+
+
+def test_equal_shards_are_stored_once() -> None:
+    on_ranks(4, save_pairs)
+    assert 2 << 20 < os.path.getsize("pairs") < 3 << 20
+
+
+def fail_in_background(rank: int) -> None:
+    saving = capstan.save_checkpoint("capstan:///missing/state", {}, wait=False)
+    if rank == 0:
+        with raises("missing"):
+            saving.wait()
+    with raises("previous checkpoint was not saved"):
+        capstan.save_checkpoint(PATH, {"step": 2})
+    assert load_checkpoint(PATH)[0] == {"step": 1}
+    capstan.save_checkpoint(PATH, {"step": 2})
+
+
+def test_a_failed_background_save_is_an_error() -> None:
+    capstan.save_checkpoint(PATH, {"step": 1})
+    on_ranks(2, fail_in_background)
+    on_ranks(1, lambda _: capstan.save_checkpoint("missing/state", {}, wait=False), 1)
+    for path, status in ("missing/state", 1), ("present", 0):
+        done = subprocess.run([sys.executable, "-c", f"""import capstan
+log = open("unflushed", "w")
+log.write("{path}")
+capstan.save_checkpoint("{path}", {{}}, wait=False)"""], capture_output=True, text=True)
+        assert done.returncode == done.stderr.count("was not saved") == status, done
+        with open("unflushed") as file:
+            assert file.read() == path
+
+
+class Unsavable:
+    def __reduce__(self) -> Any:
+        raise OSError("this save fails")
+
+
+def test_slashes_choose_nothing() -> None:
+    def load(checkpoint_id: str) -> int:
+        state = {"step": -1}
+        dcp.load(state, checkpoint_id=checkpoint_id)
+        return state["step"]
+
+    spellings = "capstan:///slashes", "capstan:/slashes", "capstan:///slashes/"
+    for step, spelling in enumerate(spellings):
+        dcp.save({"step": step}, checkpoint_id=spelling)
+        with raises("this save fails"):
+            dcp.save({"step": 9, "z": Unsavable()}, checkpoint_id=spelling)
+        assert list(map(load, spellings)) == [step] * 3
+    for step in 1, 2:
+        dcp.save({"step": step}, storage_writer=FsspecWriter("capstan:///stock"))
+        with raises("FsspecWriter"):
+            dcp.save({"step": 9}, checkpoint_id="capstan:///stock")
+        assert load("capstan:///stock") == load("capstan:/stock") == step
 
 
 def test_a_load_never_mixes_saves() -> None:

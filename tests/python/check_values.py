@@ -23,7 +23,7 @@ import torch.distributed as dist
 
 import capstan.torch
 from capstan import export
-from checks import on_ranks, raises, warns
+from checks import on_ranks, raises
 
 Pair = collections.namedtuple("Pair", "low high")
 KEYS = ["a", "b", "w", "dtype", "shape", "format", "meta", "größe", 0, 1, (1, "x"), None, 2.5,
@@ -132,12 +132,13 @@ def check_tree(seed: int, rank: int, size: int) -> None:
     if is_per_rank:
         state.update(Drawer(seed + 7 * rank, 0).entries(1, ["own", "other", "c", "d", "e"]))
     meta = Drawer(seed + 1, 0, False).value(3)
-    saving = capstan.save_checkpoint(path, state, meta=meta, per_rank=is_per_rank or None,
+    saving = capstan.save_checkpoint(path, state, meta=meta, per_rank=seed % 3 == 1 or None,
                                      wait=seed % 5 > 0)
     if seed % 5 == 0:
         saving.wait()
     loaded, loaded_meta = capstan.torch.load_checkpoint(path)
-    check_same(state, loaded, size == 1 or not is_per_rank)
+    assert isinstance(loaded, dict)  # a subclass, if it finds other ranks' entries by name
+    check_same(state, dict(loaded), size == 1 or not is_per_rank)
     check_same(meta, loaded_meta, False)
     with contextlib.redirect_stderr(io.StringIO()):
         export.export(path, f"values-{rank}.pt", rank=rank if is_per_rank else None)
@@ -169,8 +170,8 @@ def save_beside_empty(rank: int) -> None:
     check_same(state, capstan.torch.load_checkpoint("empty")[0], True)
     with raises("needs this name"):
         capstan.save_checkpoint("empty", {**state, "tokens@rank1": torch.ones(1)}, per_rank=True)
-    with warns("different values for options"):
-        capstan.save_checkpoint("empty", {"options": argparse.Namespace(local_rank=rank)})
+    capstan.save_checkpoint("empty", {"options": argparse.Namespace(local_rank=rank)})
+    assert capstan.load_checkpoint("empty")[0]["options"].local_rank == rank
 
 
 def test_an_empty_tensor_of_one_rank_harms_no_other() -> None:

@@ -70,8 +70,8 @@ def check_state(comm):
     generation = saving.wait()
     assert saving.done() and saving.wait() == generation
     found = load(comm)
-    assert [found.pop(f"own{i}") for i in range(comm.size)] == list(range(comm.size))
-    assert same(found, state(comm.size, 2))
+    assert [found[f"own{i}"] for i in range(comm.size)] == list(range(comm.size))
+    assert same(found, {**state(comm.size, 2), f"own{comm.rank}": comm.rank})
     found, _ = capstan.load_checkpoint(files + "state", comm, rows={
         "optimizer.state.0.avg": (comm.rank, comm.rank + 2)},
         names=["epoch", "optimizer.state.0.avg"])

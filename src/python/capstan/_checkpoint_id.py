@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: BSD-3-Clause
-"""checkpoint_id="capstan:/x" for torch.distributed.checkpoint.
+"""checkpoint_id="capstan:///x" for torch.distributed.checkpoint.
 
-PyTorch takes an id without "://" for a local directory, and would save to ./capstan:/x.
-It has no registry of storages, so install() wraps the function that chooses one, when
-PyTorch imports it: such an id gets StorageWriter or StorageReader. "capstan:///x" stays
-fsspec's. Where PyTorch has the feature but that function is missing or has other parameters, it
-is left alone, with a warning.
+PyTorch would save "capstan:/x" to a local directory, and "capstan:///x" by fsspec in its own
+format, where a failed save destroys the last checkpoint. It has no registry of storages, so
+install() wraps the function that chooses one, when PyTorch imports it: both spellings get
+StorageWriter or StorageReader.
+
+Where PyTorch has the feature but that function is missing or has other parameters, it is left
+alone, with a warning.
 """
 from __future__ import annotations
 
@@ -23,7 +25,7 @@ _PACKAGE = "torch.distributed.checkpoint"
 
 def _storage(given: Any, checkpoint_id: Any, is_reader: bool) -> Any:
     name = os.fsdecode(checkpoint_id or "")
-    if given is not None or not name.startswith("capstan:") or "://" in name:
+    if given is not None or not name.startswith("capstan:"):
         return given
     ours = importlib.import_module("capstan.distributed")
     return (ours.StorageReader if is_reader else ours.StorageWriter)._for_id(name)
@@ -61,7 +63,7 @@ def _wrap_all() -> None:
             setattr(owner, name, _wrap(getattr(owner, name), storage, call == "load"))
         elif _takes(sys.modules[_PACKAGE], call, feature):  # older versions lack the feature
             _hooks.warn_missing(_PACKAGE, f"{name}({storage}, checkpoint_id)", (
-                f'{call}() takes checkpoint_id="capstan:/PATH" for a local directory: give it '
+                f"{call}() does not choose Capstan's format by checkpoint_id=: give it "
                 "capstan.torch.StorageWriter or StorageReader"))
 
 

@@ -29,7 +29,8 @@ it, however many ranks wrote it. The index:
     ties      {name: earlier name} of tensors that shared their memory; both are stored
     tree      the dictionary that it was given (_tree.py); absent: {name: tensor}
     state     only read: if it is there, it replaces a tree that was stored without subclasses
-    per_rank  {"ranks", "own": [[name, rank], ...], "patches"} (_per_rank.py)
+    per_rank  {"ranks", "own": [[name, rank], ...], "patches"} (_per_rank.py), and "unites":
+              true if a load may give a rank the entries that only other ranks have
     torch     what torch.distributed.checkpoint needs beside (distributed.py)
 """
 from __future__ import annotations
@@ -227,11 +228,16 @@ def _is_one_file(group: Group, path: Any) -> bool:
 class Table:
     """The tensors of all ranks: `entries`, and `mine`, the parts that this rank is to write.
     The `holders` of a part share it; any other is written by the first rank that gives it.
-    Collective."""
+    `aliases` map the names of ranks' own tensors to those that are written. Collective."""
 
-    def __init__(self, group: Group, path: Any, own: dict[str, Given], holders: Holders):
+    def __init__(self, group: Group, path: Any, own: dict[str, Given], holders: Holders,
+                 aliases: dict[str, str] | None = None):
+        self.aliases = aliases or {}
+        # In two rounds, so that the tensors that all ranks name alike are sent once.
         self.entries, owners = group.attempt(merge, [
-            (ranks[0], tensors) for ranks, tensors in group.allgather_distinct(describe(own))])
+            (ranks[0], tensors) for is_own in (False, True)
+            for ranks, tensors in group.allgather_distinct(describe(
+                {name: given for name, given in own.items() if (name in self.aliases) == is_own}))])
         parts = {(name, part.box()): part for name, given in own.items() for part in given.parts}
         self.mine: list[tuple[str, Part]] = []
         if _is_one_file(group, path):
@@ -279,10 +285,11 @@ def write(file: Any, entries: dict[str, dict[str, Any]],
 class Writing:
     """A checkpoint that is being written. Each call is collective over its file's ranks."""
 
-    def __init__(self, file: Any, entries: dict[str, dict[str, Any]]):
+    def __init__(self, file: Any, entries: dict[str, dict[str, Any]],
+                 aliases: dict[str, str] | None = None):
         """Give the tensors their offsets, clear of the last checkpoint: before it, if there
         is room. The checkpoint before the last is given up."""
-        size = file.size()
+        size, self._aliases = file.size(), aliases or {}
         self._entries, self._records = entries, _read_records(file, size)
         last = _find_last(file, size, self._records)
         self._slot: int = last.slot if last is not None else 0
@@ -300,7 +307,8 @@ class Writing:
             self._records[self._slot] = None
 
     def _index(self, at: int, more: dict[str, Any], objects: dict[str, bytes]) -> bytes:
-        entries = dict(self._entries)
+        entries = {**self._entries,
+                   **{alias: self._entries[name] for alias, name in self._aliases.items()}}
         for name, data in objects.items():
             entries[name] = {"dtype": "|u1", "shape": [len(data)], "offset": at}
             at += len(data)
@@ -338,7 +346,7 @@ class Writing:
 def save(group: Group, path: Any, info: Any, table: Table, more: dict[str, Any]) -> int:
     """Write a checkpoint and commit it. Collective. @return its generation."""
     with _file.opened(group, path, info, True) as file:
-        writing = Writing(file, table.entries)
+        writing = Writing(file, table.entries, table.aliases)
         write(file, table.entries, table.mine)
         generation = writing.commit(file, more)
     if group.rank == 0 and not file.is_mpi:  # MPI-IO has a hint for that

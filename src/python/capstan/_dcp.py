@@ -7,6 +7,7 @@ import dataclasses
 import errno
 import importlib
 import os
+import re
 from typing import Any
 
 import torch
@@ -60,8 +61,9 @@ def torch_rank() -> int:
     return 0 if _join.torch_world() is None else torch.distributed.get_rank()
 
 
-def torch_size() -> int:
-    return 1 if _join.torch_world() is None else torch.distributed.get_world_size()
+def _without_slash(checkpoint_id: str | os.PathLike) -> str:
+    """Programs write an id as a directory's name, which may end in a slash."""
+    return re.sub(r"(?<=[^/:])/+$", "", os.fsdecode(checkpoint_id))
 
 
 class Storage:
@@ -78,10 +80,17 @@ class Storage:
     def _take(group: Group) -> Group:
         return group
 
+    @staticmethod
+    def _place(group: Group | None) -> tuple[int, int]:
+        """The rank under which this process has values of its own, and the number of ranks."""
+        if _join.torch_world() is not None:
+            return torch_rank(), torch.distributed.get_world_size()
+        return group.place if group else (0, 1)
+
     @classmethod
     def _for_id(cls, path: str) -> Any:
         """For _checkpoint_id.py: the ranks are PyTorch's alone, and MPI is not started."""
-        storage = cls(path, "self")
+        storage = cls(_without_slash(path), "self")
         storage._comm = None
         return storage
 
@@ -91,7 +100,7 @@ class Storage:
 
     def reset(self, checkpoint_id: str | os.PathLike | None = None) -> None:
         if checkpoint_id is not None:
-            self.path = checkpoint_id
+            self.path = _without_slash(checkpoint_id)
 
     @property
     def checkpoint_id(self) -> str | os.PathLike | None:

@@ -125,6 +125,8 @@ class StorageReader(_dcp.Storage, _dcp.Reader):
 
     _names: list[str]  # of the files
     _places: dict[str, _Place]
+    _ranks: tuple[int, int]  # how many have saved, and how many load
+    _unmatched: set[str]  # tensors that differ between the former, if the latter are others
     _held: Held | None = None
     _promised: Any  # what read_metadata() has told of the tensors
     _last: _commits.Last | None = None  # of a checkpoint's file
@@ -139,13 +141,14 @@ class StorageReader(_dcp.Storage, _dcp.Reader):
                                         entry["offset"], name in objects)
         each = index.get("per_rank", {})
         own = each.get("own") or more.get("own", ())
-        for name, rank in own:
-            place = self._places.pop(_per_rank.own_name(name, rank))
-            if rank == _dcp.torch_rank():
+        rank, ranks = self._place(self._mpi)
+        self._ranks = each.get("ranks", ranks), ranks
+        is_other = self._ranks[0] != ranks
+        self._unmatched = _per_rank.unmatched(own) if is_other else set()
+        for name, owner in own:
+            place = self._places.pop(_per_rank.own_name(name, owner))
+            if owner == rank and not is_other:
                 self._places[name] = place
-        if each and each["ranks"] != _dcp.torch_size():  # they are nobody's now
-            for name, _ in own:
-                self._places.pop(name, None)
         return pickle.loads(base64.b64decode(more["planner"])) if more else None
 
     def __getstate__(self) -> dict[str, Any]:
@@ -186,7 +189,7 @@ class StorageReader(_dcp.Storage, _dcp.Reader):
         raise held.stale()
 
     def _scan(self, held: Held, alone: Group) -> Any:
-        self._names, self._places = [self._name], {}
+        self._names, self._places, self._unmatched = [self._name], {}, set()
         self._last, self._directory, planner_data = None, None, None
         if _shards.is_directory(alone, self._name, self._info):
             self._directory = _torch_directory.find_metadata(self._name, _dcp.torch_rank(), held)
@@ -224,6 +227,9 @@ class StorageReader(_dcp.Storage, _dcp.Reader):
                         hash(tuple(held.inodes.values())) if held else 0)
 
     def prepare_local_plan(self, plan: Any) -> Any:
+        if lost := self._unmatched.intersection(item.storage_index.fqn for item in plan.items):
+            raise _per_rank.refusal(self._name, sorted(lost), *self._ranks, (
+                "leave those out, or choose one rank's by capstan.torch.load_checkpoint(rank=)"))
         return dataclasses.replace(
             plan, storage_data=(_dcp.torch_rank(), self._version(self._held)))
 

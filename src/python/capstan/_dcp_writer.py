@@ -62,9 +62,9 @@ def _uncached(plans: list[Any]) -> list[Any]:
     return [plan if plan.usable else whole for plan, whole in zip(plans, cached[0])]
 
 
-def _more(objects: Any, planner_data: Any, own: Any = ()) -> dict[str, Any]:
+def _more(objects: Any, planner_data: Any) -> dict[str, Any]:
     """What the index has beside the tensors."""
-    return {"torch": {"objects": sorted(objects), "own": list(own),
+    return {"torch": {"objects": sorted(objects),
                       "planner": base64.b64encode(pickle.dumps(planner_data)).decode()}}
 
 
@@ -96,7 +96,13 @@ class StorageWriter(_dcp.Storage, _dcp.Writer):
         return plan
 
     def _make_parents(self) -> None:
-        if _shards.probe(self._alone, self._name, self._info) == -errno.ENOENT:
+        found = _shards.probe(self._alone, self._name, self._info)
+        if found == -errno.EISDIR:
+            raise Error(found, (
+                f"{self._name}: it is a directory, and Capstan's checkpoint is a file: save under "
+                "a new name, or keep PyTorch's format by storage_writer=FsspecWriter(PATH), from "
+                "torch.distributed.checkpoint._fsspec_filesystem"))
+        if found == -errno.ENOENT:
             _handles.make_parents(self._name)
 
     def prepare_global_plan(self, plans: list[Any]) -> list[Any]:
@@ -153,7 +159,8 @@ class StorageWriter(_dcp.Storage, _dcp.Writer):
                         f"PyTorch's rank {self._rank}: leave comm out")
         own, objects = group.attempt(_give, plan, planner)
         differing, holders = _per_rank.compare(group, own)
-        renamed = _set_apart(group, own, differing, objects)
+        rank, ranks = self._place(group)
+        renamed = _set_apart(rank, own, differing, objects)
         table = _commits.Table(group, self._name, own, holders)
         said = [value for _, value in group.allgather_distinct(
             (objects, renamed, plan.planner_data))]
@@ -161,9 +168,10 @@ class StorageWriter(_dcp.Storage, _dcp.Writer):
         if isinstance(planner_data, dict):
             planner_data = {key: value for *_, data in said for key, value in data.items()}
         group.attempt(self._make_parents if group.rank == 0 else lambda: None)
-        _commits.save(group, self._name, self._info, table, _more(
-            {name for names, _, _ in said for name in names}, planner_data,
-            [pair for _, pairs, _ in said for pair in pairs]))
+        more = _more({name for names, _, _ in said for name in names}, planner_data)
+        if apart := [pair for _, pairs, _ in said for pair in pairs]:
+            more["per_rank"] = {"ranks": ranks, "own": apart, "patches": [[]] * ranks}
+        _commits.save(group, self._name, self._info, table, more)
 
 
 def _give(plan: Any, planner: Any) -> tuple[dict[str, _commits.Given], list[str]]:
@@ -178,12 +186,11 @@ def _give(plan: Any, planner: Any) -> tuple[dict[str, _commits.Given], list[str]
     return own, objects
 
 
-def _set_apart(group: Group, own: dict[str, _commits.Given], differing: dict[str, bool],
+def _set_apart(rank: int, own: dict[str, _commits.Given], differing: dict[str, int],
                objects: list[str]) -> list[tuple[str, int]]:
     """Without a coordinator PyTorch keeps each rank's value of a name, such as the state of
     its random numbers. Rename those that differ from the first rank's, and return their
-    names and this rank. Collective."""
-    rank = group.rank if _join.torch_world() is None else _dcp.torch_rank()
-    renamed = group.attempt(_per_rank.set_apart, own, differing, rank)
-    objects += [_per_rank.own_name(name, rank) for name in renamed if name in objects]
-    return [(name, rank) for name in renamed]
+    names and this rank."""
+    own.update({_per_rank.own_name(name, rank): own.pop(name) for name in differing})
+    objects += [_per_rank.own_name(name, rank) for name in differing if name in objects]
+    return [(name, rank) for name in differing]

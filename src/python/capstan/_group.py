@@ -16,7 +16,7 @@ import numpy
 from capstan._lib import Error
 
 
-def _code(error: Exception) -> int:
+def code_of(error: BaseException) -> int:
     if isinstance(error, Error):
         return error.code
     if isinstance(error, OSError) and error.errno:
@@ -81,7 +81,7 @@ class Group:
 
     def agree(self, error: Exception | None) -> None:
         """Raise one rank's error on all."""
-        own = None if error is None else (_code(error), str(error) or repr(error))
+        own = None if error is None else (code_of(error), str(error) or repr(error))
         for failure in self.allgather(own):
             if failure is not None:
                 raise Error(*failure) from error

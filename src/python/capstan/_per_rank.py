@@ -1,19 +1,24 @@
 # SPDX-License-Identifier: BSD-3-Clause
 """Values that ranks save under one name, and that differ: random states, shards.
 
-A tensor that differs from the first rank's is stored as NAME@rankN. The other values of a
-rank are a patch of the first rank's tree: [[indices of a place, value], ...].
+A tensor that differs from the first rank's is stored as NAME@rankN. Equal ones among those have
+one offset. The other values of a rank are a patch of the first rank's tree:
+[[indices of a place, value], ...].
 """
 from __future__ import annotations
 
 import collections
 import errno
 import zlib
-from typing import Any, NamedTuple
+from typing import Any, Iterable, NamedTuple
 
 from capstan import _commits, _dtypes
 from capstan._group import Group
 from capstan._lib import Error
+
+# The buffers of BatchNorm. They differ between the ranks of DistributedDataParallel, whose next
+# forward pass gives all ranks those of the first.
+_STATISTICS = "running_mean", "running_var", "num_batches_tracked"
 
 
 def own_name(name: str, rank: int) -> str:
@@ -34,8 +39,19 @@ def _keyed(own: dict[str, _commits.Given]) -> list[tuple[Any, _commits.Given, _c
 
 class Comparison(NamedTuple):
     """This rank's tensors beside those of the first rank that gives them."""
-    differing: dict[str, bool]  # each with whether this rank has all of it
+    firsts: dict[str, int]  # those that differ, each with the lowest rank that has these values
     holders: _commits.Holders  # of the equal ones
+
+
+def _firsts(sums: dict[Any, Any], first: dict[Any, Any],
+            said: list[tuple[list[int], Any]]) -> dict[str, int]:
+    differing = [key for key in sums if sums[key] != first[key]]
+    for name, box in differing:
+        if box is not None:
+            raise Error(-errno.EINVAL, f"{name}: two ranks give other values for one part: give "
+                                       "each its own rows, or pass per_rank=False for the first's")
+    return {key[0]: next(ranks[0] for ranks, other in said if other.get(key) == sums[key])
+            for key in differing}
 
 
 def compare(group: Group, own: dict[str, _commits.Given]) -> Comparison:
@@ -53,25 +69,29 @@ def compare(group: Group, own: dict[str, _commits.Given]) -> Comparison:
             alike[tuple(i for i, (_, other) in enumerate(said)
                         if other.get(key) == first[key])].append((key[0], part.box()))
     return Comparison(
-        {name: box is None for name, box in sums if sums[name, box] != first[name, box]},
+        group.attempt(_firsts, sums, first, said),
         {tuple(rank for i in places for rank in said[i][0]): keys
          for places, keys in alike.items()})
 
 
-def set_apart(own: dict[str, _commits.Given], differing: dict[str, bool], rank: int) -> list[str]:
-    """Rename this rank's tensors that differ, and return their old names."""
-    for name, is_whole in differing.items():
-        if not is_whole:
-            raise Error(-errno.EINVAL, f"{name}: two ranks give other values for one part")
-        own[own_name(name, rank)] = own.pop(name)
-    return list(differing)
+def unmatched(own: Iterable[Any]) -> set[str]:
+    """Of the index's [name, rank], the tensors that another number of ranks cannot take."""
+    return {name for name, _ in own if name.rpartition(".")[2] not in _STATISTICS}
+
+
+def refusal(path: str, names: Iterable[str], saved: int, loading: int, remedy: str) -> Error:
+    names = list(dict.fromkeys(name or "the state" for name in names))
+    return Error(-errno.EINVAL, (
+        f"{path}: {saved} ranks saved values of their own for {', '.join(names[:3])}"
+        f"{f' and {len(names) - 3} more' * (len(names) > 3)}, and the load has {loading}: "
+        f"load on {saved} ranks, or {remedy}"))
 
 
 def make_patch(first: Any, tree: Any, place: tuple[int, ...] = ()) -> list[Any]:
     if isinstance(first, list) and isinstance(tree, list) and len(first) == len(tree):
         return [change for i, pair in enumerate(zip(first, tree))
                 for change in make_patch(*pair, (*place, i))]
-    return [] if type(first) is type(tree) and first == tree else [[place, tree]]
+    return [] if repr(first) == repr(tree) else [[place, tree]]
 
 
 def _replace(tree: Any, place: list[int], value: Any) -> Any:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import collections
 import errno
 import importlib
 import io
@@ -65,11 +66,23 @@ def _find(tree: Any, name: str) -> Any:
     return None
 
 
+def _entries_of_others(tree: Any, trees: list[Any], differing: set[str]) -> list[Any]:
+    """The [key, value] that a rank's dictionary lacks, where the ranks that have it agree."""
+    own, found = {repr(key) for key, _ in tree[1:]}, collections.defaultdict(list)
+    for other in trees:
+        for entry in _tree.bare(other)[1:]:
+            if repr(entry[0]) not in own:
+                found[repr(entry[0])].append(entry)
+    return [entry for entry, *rest in found.values() if all(other == entry for other in rest) and
+            not any(leaf[1] in differing for leaf in _tree.leaves(entry[1]))]
+
+
 class Saved:
     """`place` is this process's rank and how many there are; `rank`, whose values to take
     instead.
 
     tree          the dictionary, or the entries `names` of it
+    others        a dictionary of the entries that only other ranks have saved, all alike
     tensors       {name: entry of the index}, with this rank's own in place of the first's
     ties          {name: name of a tensor that shared its memory}
     """
@@ -79,20 +92,27 @@ class Saved:
         self._path, self._names = path, None if names is None else list(names)
         each = index.get("per_rank", {})
         own = each.get("own") or index.get("torch", {}).get("own", ())
-        self._has_torch = any(len(leaf) == 2 for leaf in _tree.leaves(index.get("tree")))
         self.tensors, self.ties = dict(index["tensors"]), index.get("ties", {})
+        self.others: list[Any] = ["dict"]
+        self._differing = {name for name, _ in own}
         first = _tree_of(index, {_per_rank.own_name(*pair) for pair in own})
+        patches = each.get("patches", [[]])
+        trees = [_per_rank.patched(first, patch)
+                 for patch in {repr(patch): patch for patch in patches}.values()]
+        self._has_torch = any(len(leaf) == 2 for tree in trees for leaf in _tree.leaves(tree))
         if each and rank is None and place[1] != each["ranks"]:
-            self.tree = self._choose(first)
-            self._check_common(first, each, place[1])
+            self.tree = self._match(trees, each, place[1])
             return
         rank = place[0] if rank is None else rank
         if each and not 0 <= rank < each["ranks"]:
             raise Error(-errno.EINVAL, f"{path}: rank {rank}: {each['ranks']} ranks saved it")
         self.tensors.update({name: self.tensors[_per_rank.own_name(name, rank)]
                              for name, owner in own if owner == rank})
-        tree = _per_rank.patched(first, each["patches"][rank] if each else [])
-        self._has_torch |= bool(each) and any(len(leaf) == 2 for leaf in _tree.leaves(tree))
+        tree = _per_rank.patched(first, patches[rank] if each else [])
+        if each.get("unites") and tree[0] == "dict":
+            self.others += _entries_of_others(tree, trees, self._differing)
+        if names is not None:
+            tree, self.others = tree + self.others[1:], ["dict"]
         self.tree = self._choose(tree)
 
     def is_array(self, name: str, kind: str) -> bool:
@@ -100,25 +120,35 @@ class Saved:
         dtype = _dtypes.stored(self.tensors[name]["dtype"])
         return kind == "array" and self._has_torch or not _dtypes.is_of_torch(dtype)
 
-    def _choose(self, tree: Any) -> Any:
+    def _choose(self, tree: Any, is_partial: bool = False) -> Any:
+        """The entries `names`. With is_partial, those that this tree has."""
         if self._names is None:
             return tree
         chosen = []
         for name in self._names:
-            found = _find(tree, str(name))
-            if found is None and name not in self.tensors:
+            if (found := _find(tree, str(name))) is not None:
+                chosen.append(found)
+            elif is_partial:
+                continue
+            elif name in self.tensors and name not in self._differing:
+                chosen.append([name, ["tensor", name]])
+            else:
                 raise Error(-errno.ENOENT, f"{self._path}: no tensor {name}")
-            chosen.append(found or [name, ["tensor", name]])
         return ["dict", *chosen] if tree[0] == "dict" else [*tree[:2], ["dict", *chosen], tree[3]]
 
-    def _check_common(self, first: Any, each: dict[str, Any], size: int) -> None:
-        own = {name for name, _ in each["own"]}
-        if any(leaf[1] in own for leaf in _tree.leaves(self.tree)) or any(
-                self._choose(_per_rank.patched(first, patch)) != self.tree
-                for patch in each["patches"]):
-            raise Error(-errno.EINVAL, (
-                f"{self._path}: {each['ranks']} ranks saved values of their own, and {size} "
-                "load: say which rank's to take, or name only entries that all had alike"))
+    def _match(self, trees: list[Any], each: dict[str, Any], size: int) -> Any:
+        """The one dictionary for another number of ranks than have saved."""
+        chosen = [self._choose(tree, True) for tree in trees]
+        differing = _per_rank.unmatched(each["own"])
+        lost: list[str] = []
+        tree = self._choose(_tree.unite(chosen, lost))
+        lost += [leaf[1] for leaf in _tree.leaves(tree) if leaf[1] in differing]
+        if not lost and not each.get("unites") and any(other != chosen[0] for other in chosen):
+            lost.append("")
+        if lost:
+            raise _per_rank.refusal(self._path, lost, each["ranks"], size, (
+                "choose one rank's values, as by rank=0, or name only entries that all had alike"))
+        return tree
 
 
 def unpickle(path: str, name: str, data: bytes, is_trusted: bool = False) -> Any:

@@ -8,18 +8,15 @@ from __future__ import annotations
 
 import errno
 import os
-import sys
-import threading
-import warnings
-import weakref
 from typing import Any, Callable, Collection, Iterable, Mapping
 
 import numpy
 
-from capstan import _commits, _dtypes, _file, _join, _per_rank, _regions, _saved, _tree
+from capstan import _commits, _dtypes, _file, _join, _per_rank, _regions, _saved, _saving, _tree
 from capstan._group import Group
 from capstan._lib import Error
 from capstan._node import Node
+from capstan._saving import Saving
 from capstan._tree import Part
 
 __all__ = ["Part", "Saving", "load_checkpoint", "save_checkpoint"]
@@ -75,77 +72,29 @@ def _index_ties(group: Group, tensors: dict[str, Any]) -> dict[str, Any]:
 
 
 def _keep_each(group: Group, tree: Any, given: dict[str, _commits.Given],
-               differing: dict[str, bool]) -> dict[str, Any]:
-    """Rename the tensors that differ, and return what the index says of ranks. Collective."""
+               firsts: dict[str, int], is_private: bool) -> tuple[dict[str, Any], dict[str, str]]:
+    """Rename the tensors that differ. Returns what the index says of ranks, and the names
+    under which ranks find the tensors that an earlier rank has too. Collective."""
     def check_names() -> None:
-        for rank, (names, _) in enumerate(said):
-            for name in taken.intersection(_per_rank.own_name(name, rank) for name in names):
-                raise Error(-errno.EINVAL, f"{name}: per_rank=True needs this name for itself")
+        for name in taken.intersection(aliases):
+            raise Error(-errno.EINVAL, f"{name}: the checkpoint needs this name for that rank's "
+                                       "own value: rename the entry")
 
     first, taken = group.broadcast(tree), set(given)
-    said = group.allgather((group.attempt(_per_rank.set_apart, given, differing, group.rank),
-                            _per_rank.make_patch(first, tree)))
+    given.update({_per_rank.own_name(name, rank): given.pop(name) for name, rank in firsts.items()})
+    said = group.allgather((firsts, _per_rank.make_patch(first, tree)))
+    if not any(names or patch for names, patch in said):
+        return {"tree": first}, {}
+    aliases = {_per_rank.own_name(name, rank): _per_rank.own_name(name, holder)
+               for rank, (names, _) in enumerate(said) for name, holder in names.items()}
     group.attempt(check_names)
     return {"tree": first, "per_rank": {
-        "ranks": group.size, "patches": [patch for _, patch in said],
-        "own": [[name, rank] for rank, (names, _) in enumerate(said) for name in names]}}
+        "ranks": group.size, "patches": [patch for _, patch in said], "unites": not is_private,
+        "own": [[name, rank] for rank, (names, _) in enumerate(said) for name in names]}}, aliases
 
 
-def _keep_first(group: Group, path: Any, tree: Any, differing: dict[str, bool],
-                must_warn: bool) -> dict[str, Any]:
-    lost: list[str] = []
-    tree = _tree.unite([other for _, other in group.allgather_distinct(tree)], lost)
-    if must_warn:
-        lost += [name for _, names in group.allgather_distinct(differing) for name in names]
-        lost = list(dict.fromkeys(lost))
-    if must_warn and lost:
-        warnings.warn(
-            f"{os.fsdecode(path)}: ranks give different values for {', '.join(lost[:3])}"
-            f"{f' and {len(lost) - 3} more' * (len(lost) > 3)}, and only the first rank's are "
-            "saved: per_rank=True saves each rank's, per_rank=False the first's without a warning",
-            stacklevel=3)
-    return {"tree": tree}
-
-
-class Saving:
-    """A checkpoint that may not be durable yet. Until it is, a load gives the last
-    one. The program's end waits for it."""
-
-    def __init__(self, save: Callable[[], int], is_first: bool = True):
-        self._outcome: dict[str, Any] = {"is_first": is_first}
-        self._thread = threading.Thread(target=self._run, args=(save, self._outcome),
-                                        name="capstan-checkpoint")
-        self._complain = weakref.finalize(self, _complain, self._outcome)
-        self._thread.start()
-
-    @staticmethod
-    def _run(save, outcome):
-        try:
-            outcome["generation"] = save()
-        except BaseException as error:  # wait() raises it
-            outcome["error"] = error
-
-    def done(self) -> bool:
-        """Would wait() return, or raise, at once on this rank?"""
-        return not self._thread.is_alive()
-
-    def wait(self) -> int:
-        """Wait until it is durable. Returns the generation; raises what failed, the
-        same on all ranks."""
-        self._thread.join()
-        self._complain.detach()
-        if "error" in self._outcome:
-            raise self._outcome["error"]
-        return self._outcome["generation"]
-
-
-def _complain(outcome):
-    """Of a failure that nobody waited for."""
-    if "error" in outcome and outcome["is_first"]:
-        print(f"capstan: a checkpoint was not saved: {outcome['error']}", file=sys.stderr)
-
-
-_under_way: list[threading.Thread] = []  # the last one, on all ranks alike
+def _keep_first(group: Group, tree: Any) -> dict[str, Any]:
+    return {"tree": _tree.unite([other for _, other in group.allgather_distinct(tree)], [])}
 
 
 def save_checkpoint(path: str | os.PathLike, tensors: Mapping[Any, Any], comm: Any = None,
@@ -156,38 +105,37 @@ def save_checkpoint(path: str | os.PathLike, tensors: Mapping[Any, Any], comm: A
     tensors  this rank's: {name: array, tensor of PyTorch, or Part}, also dictionaries,
              lists, tuples and sets of them, numbers, strings and None, as state_dict()
              gives them. What would not come back equal is refused.
-    per_rank where ranks give different values under one name: True saves each rank's, for
-             as many ranks to load; False the first rank's; None that too, with a warning.
-             Unless it is False, each rank sums the tensors that others give too, and
-             ranks share the writing of equal ones to a cluster.
+    per_rank None: each rank's values are saved, and equal tensors once. To find those, each
+             rank sums the tensors that others give too. True: the same, but no load gives a
+             rank the entries that only others have. False: nothing is compared; the first
+             rank's value of each name is saved, and a load gives the names of all ranks.
     comm     and info: as for load_safetensors()
     meta     a value without tensors; rank 0's.
     wait     False: return when the tensors are copied, a Saving, and write in a thread;
              under an MPI without MPI_THREAD_MULTIPLE it is written by then
 
-    Collective. Returns the generation.
+    Collective. Returns the generation. Raises the failure of an earlier save with wait=False,
+    unless its wait() has, and saves nothing then.
     """
-    for thread in _under_way:
-        thread.join()
-    _under_way.clear()
+    _saving.join()  # it may use the same group
     group = _join.to_save(comm, path)
+    _saving.raise_earlier(group)
     meta = group.broadcast(group.attempt(_tree.pack_meta, meta if group.rank == 0 else None))
     tree, given, values = group.attempt(_pack, tensors)
-    differing, holders = _per_rank.compare(group, given) if per_rank or per_rank is None else \
-        _per_rank.Comparison({}, {})
-    more = {**meta, **_index_ties(group, values), **(
-        _keep_each(group, tree, given, differing) if per_rank else
-        _keep_first(group, path, tree, differing, per_rank is None))}
-    table = _commits.Table(group, path, given, holders)
+    if per_rank or per_rank is None:
+        firsts, holders = _per_rank.compare(group, given)
+        trees, aliases = _keep_each(group, tree, given, firsts, bool(per_rank))
+    else:
+        holders, trees, aliases = {}, _keep_first(group, tree), {}
+    more = {**meta, **_index_ties(group, values), **trees}
+    table = _commits.Table(group, path, given, holders, aliases)
     own = None if wait else group.for_thread()
     group.attempt(table.take, own is not None)
     if wait:
         return _commits.save(group, path, info, table, more)
-    saving = Saving(lambda: _commits.save(own or group, path, info, table, more),
-                    group.rank == 0)
-    _under_way.append(saving._thread)
+    saving = Saving(lambda: _commits.save(own or group, path, info, table, more))
     if own is None:
-        saving._thread.join()
+        _saving.join()
     return saving
 
 
@@ -226,7 +174,8 @@ def _read_whole(file, tensors, names):
 
 def _read(file: Any, saved: _saved.Saved, rows: dict[str, Any]) -> dict[str, numpy.ndarray]:
     """This rank's tensors. Collective."""
-    wanted = list(dict.fromkeys(leaf[1] for leaf in _tree.leaves(saved.tree)))
+    wanted = list(dict.fromkeys(leaf[1] for tree in (saved.tree, saved.others)
+                                for leaf in _tree.leaves(tree)))
     ties = {name: saved.ties[name] for name in saved.ties.keys() & wanted
             if name not in rows and saved.ties[name] not in rows}
     wanted = list(dict.fromkeys(ties.get(name, name) for name in wanted))
@@ -273,7 +222,8 @@ def load(path: str | os.PathLike, comm: Any,
             flat[name] = give(dtype, array)
         return flat[name]
 
-    return _tree.unpack(saved.tree, take), _tree.unpack_meta(last.content)
+    state, others = _tree.unpack(saved.tree, take), _tree.unpack(saved.others, take)
+    return _tree.WithOthers(state, others) if others else state, _tree.unpack_meta(last.content)
 
 
 def load_checkpoint(path: str | os.PathLike, comm: Any = None,
@@ -286,7 +236,9 @@ def load_checkpoint(path: str | os.PathLike, comm: Any = None,
     names  which entries (all), or values by their path: "model", "model.fc.bias"; the
            same on all ranks
     rows   {tensor: (start, stop)}: only those rows, this rank's own
-    rank   of a save with per_rank=True, whose values: this rank's, if as many ranks load
+    rank   whose values, where ranks have saved different ones. By default each rank gets its
+           own. Another number of ranks gets the entries of all, with the first rank's
+           statistics of BatchNorm, and an Error if anything else differs.
 
     Whole tensors are in a node's memory once, until a rank changes them. What NumPy has
     no type for (BF16, F8_...) comes as float32.
