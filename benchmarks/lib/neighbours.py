@@ -138,7 +138,8 @@ def batches_of_mount(place: str) -> Iterator[list[bytes]]:
 def load(place: str, comm: Any = "self", seed: int = 0) -> Iterator[Any]:
     import capstan
     return batches_of_mount(place) if place != CLUSTER else iter(
-        capstan.Dataset(f"{place}/samples", batch=BATCH, epochs=None, comm=comm, seed=seed))
+        capstan.Dataset(f"{place}/samples", batch=BATCH, epochs=None, comm=comm, seed=seed,
+                        tail="drop"))
 
 
 def job(place: str, row: str, address: str, *counters: str) -> None:

@@ -35,7 +35,7 @@ def torch_batches(path: str, batch: int) -> Iterator[int]:
 
 
 def batches(path: str, batch: int, group: int) -> Iterator[int]:
-    with capstan.Dataset(path, batch=batch, group=group) as data:
+    with capstan.Dataset(path, batch=batch, group=group, tail="drop") as data:
         yield 0
         for one in data:
             yield len(one.samples) if WORLD.rank % group == 0 else 0

@@ -41,7 +41,7 @@ mpi 2 env -u OMPI_MCA_mca_base_component_path "$python" -c '
 import capstan
 from mpi4py import MPI
 own = [sample.number for batch in capstan.Dataset("capstan:/tar", batch=30) for sample in batch]
-assert not capstan._mpi.has_capstan() and len(set(MPI.COMM_WORLD.allreduce(own))) == 150' ||
+assert not capstan._mpi.has_capstan() and len(set(MPI.COMM_WORLD.allreduce(own))) == 151' ||
     fail "without the component"
 "$python" "$top_srcdir/tests/python/test_ranks.py" || fail "ranks by variables"
 refused -2 'no cluster file' -u CAPSTAN_CLUSTER -u OMPI_MCA_io_capstan_cluster HOME=/
@@ -58,7 +58,7 @@ import capstan
 for batch in capstan.Dataset("capstan:/tar", batch=30):
     print(batch.step, *(sample.number for sample in batch))' || fail "rank $rank, alone"
 done | sort -n | cut -d " " -f 2- >"$work/alone"
-[ "$(tr " " "\n" <"$work/alone" | sort -u | grep -c .)" -eq 150 ] ||
+[ "$(tr " " "\n" <"$work/alone" | sort -u | grep -c .)" -eq 151 ] ||
     fail "ranks alone: $(cat "$work/alone")"
 WORLD_SIZE=2 mpi 1 "$check" capstan:/tar batch=2 epochs=1 || fail "mpirun counts more"
 WORLD_SIZE=2 "$python" -c '

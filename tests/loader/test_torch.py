@@ -31,7 +31,7 @@ def decode(batch):
 data = capstan.torch.IterableDataset(sys.argv[1], decode, batch=20, seed=7)
 first, second = numbers(data), numbers(data)
 assert first != second and len(first) == len(second)
-assert sum(map(len, first)) == 20 * len(first)
+assert sorted(sum(first, [])) == list(range(151))
 data.set_epoch(0)
 assert numbers(data) == first
 
@@ -66,7 +66,7 @@ warnings.filterwarnings("ignore", message="This DataLoader will create")
 wish = {"transform": number, "batch_size": 9, "seed": 7}
 data = capstan.torch.IterableDataset(sys.argv[1], **wish)
 expected = load(data)
-assert len(expected) == len(data) == data.steps == 151 // (9 * comm.size)
+assert len(expected) == len(data) == data.steps == -(-151 // (9 * comm.size))
 assert load(capstan.torch.IterableDataset(sys.argv[1], **wish), num_workers=3) == expected
 data = capstan.torch.IterableDataset(sys.argv[1], workers=2, **wish)
 for count, item in enumerate(data, 1):

@@ -18,7 +18,7 @@ from torch.utils.data import ConcatDataset, DataLoader, Subset
 import capstan.torch
 from capstan.torch import ImageFolder, IterableDataset
 from check_epochs import pack
-from checks import command, gathered, on_ranks, warns
+from checks import command, gathered, on_ranks, raises
 
 # In the order of torchvision: by class, then by directory, then by file.
 NAMES = ["car/1 (2).png", "car/1.5.png", "car/1.png", "car/1_2.png", "car/z.png", "car/a/1.png",
@@ -117,7 +117,7 @@ def test_items_follow_the_list_of_samples() -> None:
     data.samples = [(path, 7) for path, label in reversed(data.samples) if label > 0]
     data.samples[0], data.classes = (data.samples[0][0], 5), ["all"]
     assert loaded(data) == [(10, 5), (9, 7), (8, 7)]
-    with warns("find_classes() is not called"):
+    with raises("find_classes() would not be called"):
         type("Few", (ImageFolder,), {"find_classes": None})
 
 

@@ -17,7 +17,7 @@ from torch.utils.data import DataLoader
 from torchdata.stateful_dataloader import StatefulDataLoader
 
 import capstan.torch
-from checks import command, gathered, on_ranks, raises, variables, warns, without
+from checks import command, gathered, on_ranks, raises, variables, without
 
 IMAGES = "capstan:///images"
 
@@ -47,12 +47,10 @@ def pack(name: str, count: int, text: str = "") -> str:
     return name
 
 
-def test_a_tail_is_dropped_with_a_warning() -> None:
+def test_a_tail_is_kept() -> None:
     for read in lambda **tail: flat(make(batch_size=40, **tail)), lambda **tail: [
             sample for batch in capstan.Dataset(IMAGES, batch=40, **tail) for sample in batch]:
-        with warns("16 of 96 samples"):
-            assert len(read()) == 80
-        assert len(read(tail="drop")) == 80 and len(read(tail="short")) == 96
+        assert len(read(tail="drop")) == 80 and len(read()) == len(read(tail="short")) == 96
 
 
 def test_batch_size_is_a_rank_s_in_groups() -> None:
@@ -109,8 +107,8 @@ def test_a_state_of_other_data_is_refused() -> None:
         flat(workers)
     assert sorted(flat(make("set", epoch=within["epoch"]))) == list(range(40))
     assert sorted(flat(data)) == list(range(40))  # one that was open has the new samples
-    with warns("discards the state"):
-        data.load_state_dict({**between, "epoch": 2})
+    data.load_state_dict({**between, "epoch": 2})
+    with raises("would repeat samples"):
         data.set_epoch(0)
 
 
@@ -150,7 +148,7 @@ def resume_prepared(rank: int) -> None:
         states += [data.state_dict()] if rank == 0 else []
     states = gathered(states)[0]
     if rank > 0:
-        with warns("first rank alone"):
+        with raises("first rank alone"):
             data.state_dict()
     assert of_all(DataLoader(data, batch_size=None)) == order(3)
     for steps in 1, len(states) - 1, len(states):
@@ -163,8 +161,15 @@ def resume_prepared(rank: int) -> None:
     assert of_all(loader) == order(7)
     loader.set_epoch(1)
     assert of_all(loader) == order(1) and of_all(loader) == order(2)
-    with without(accelerate.data_loader, "IterableDatasetShard"), warns("out of prepare()"):
+    with without(accelerate.data_loader, "IterableDatasetShard"), raises("out of prepare()"):
         flat(loader)
+
+
+def resume_prepared_within_a_step(_: int) -> None:
+    data = make()
+    loader = accelerate.Accelerator(cpu=True).prepare(DataLoader(data, batch_size=None))
+    data.load_state_dict({"epoch": 0, "step": 3, "batch": 6, "seed": 0})
+    assert of_all(loader) == order(0)[18:]
 
 
 def resume_prepared_stateful(_: int) -> None:
@@ -180,6 +185,7 @@ def resume_prepared_stateful(_: int) -> None:
 def test_accelerate_resumes() -> None:
     for size in 1, 2:
         on_ranks(size, resume_prepared)
+        on_ranks(size, resume_prepared_within_a_step)
         on_ranks(size, resume_prepared_stateful)
 
 

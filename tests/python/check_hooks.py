@@ -76,10 +76,12 @@ def renamed(function: Any, variable: str) -> Any:
                           function.__closure__)
 
 
-def test_a_renamed_variable_is_a_warning() -> None:
+def test_a_renamed_variable_is_an_error_until_the_hook_is_off() -> None:
     kind = stateful_dataloader._StatefulSingleProcessDataLoaderIter
     with mock.patch.object(kind, "__init__", renamed(kind.__init__, "next_iter_state")), \
-            warns("has no variable next_iter_state"):
+            raises("has no variable next_iter_state"):
+        with hooks_off, warns("save its own state_dict()"):
+            assert len(numbers(StatefulDataLoader(make(), batch_size=None))) == 96
         numbers(StatefulDataLoader(make(), batch_size=None))
     with mock.patch.object(worker, "_worker_loop", renamed(worker._worker_loop, "r")), \
             raises("has no variable r in worker._worker_loop()"):

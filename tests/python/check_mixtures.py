@@ -33,8 +33,9 @@ def mix(weights: dict[str, float], **options: Any) -> Any:
         if not os.path.exists(name):
             pack(name, SIZES[name])
     names = list(weights)
-    return capstan.torch.Mixture(weights, lambda batch: [f"{names[sample.source]} {sample.number}"
-                                                         for sample in batch], **options)
+    return capstan.torch.Mixture(weights, lambda batch: [
+        f"{names[sample.source]} {sample.number}" for sample in batch if not sample.is_padding],
+        **options)
 
 
 def take(batches: Any, count: int) -> list[str]:
@@ -53,10 +54,10 @@ def test_each_rank_gets_each_share() -> None:
     for weights, ranks, batch_size, samples in (
             ((1, 1), 2, 1, 100), ((3, 1), 4, 1, 64), ((2, 1, 1), 2, 2, 48), ((7, 1), 2, 4, 33),
             ((0.5001, 0.4999), 2, 1, 10_000), ((1, 3), 2, 1, 10)):
-        for rank in range(ranks):
+        for rank, tail in itertools.product(range(ranks), (None, "drop")):
             with variables(RANK=rank, WORLD_SIZE=ranks):
                 seen = take(mix(dict(zip(SIZES, weights)), batch_size=batch_size, samples=samples,
-                                epochs=None), 200)
+                                epochs=None, tail=tail), 200)
             counts = collections.Counter(sample.split()[0] for sample in seen)
             for name, weight in zip(SIZES, weights):
                 due = len(seen) * weight / sum(weights)
@@ -64,7 +65,7 @@ def test_each_rank_gets_each_share() -> None:
 
 
 def test_a_dropped_tail_loses_nothing() -> None:
-    data = mix({"rare": 0.02, "web": 0.98}, batch=16, samples=50)
+    data = mix({"rare": 0.02, "web": 0.98}, batch=16, samples=50, tail="drop")
     seen = [sample for _ in range(10) for sample in take(data, 99)]
     assert len(seen) == 480 and sum(sample.startswith("rare") for sample in seen) == 9
     check_rounds(seen)
@@ -128,14 +129,15 @@ def test_states_of_release_0_4_go_on_in_their_order() -> None:
     weights, state = {"web": 0.7, "code": 0.3}, {"epoch": 2, "step": 1, "batch": 4, "seed": 3}
     dcp.save({"data": state}, checkpoint_id="of-0.4")
     for samples, order in RELEASED.items():
-        direct, stateful, listed = (mix(weights, batch=4, samples=samples) for _ in range(3))
+        options = {"batch": 4, "samples": samples, "tail": "drop"}
+        direct, stateful, listed = (mix(weights, **options) for _ in range(3))
         direct.load_state_dict(state)
         dcp.load({"data": stateful}, checkpoint_id="of-0.4")
         wanted = {"data": listed.state_dict()}
         dcp.load(wanted, checkpoint_id="of-0.4")
         listed.load_state_dict(wanted["data"])
         for data in direct, stateful, listed:
-            again = mix(weights, batch=4, samples=samples)
+            again = mix(weights, **options)
             first = take(data, 1)
             again.load_state_dict(data.state_dict())
             assert ", ".join(first + take(again, 9)) == order

@@ -85,10 +85,9 @@ def test_pictures_have_labels_and_classes() -> None:
     assert not hasattr(capstan.torch.Mixture({IMAGES: 1}), "classes")
     with raises("path or root"):
         ImageFolder(IMAGES, root=IMAGES)
-    with warns("left out"):
-        run_lines("iterable_lines", transform=lambda picture: picture.mode,
-                  train=lambda modes, labels: seen.extend(zip(modes, labels.tolist())))
-    assert len(seen) == 64 and set(seen) <= {("RGB", label) for label in folder.targets}
+    run_lines("iterable_lines", transform=lambda picture: picture.mode,
+              train=lambda modes, labels: seen.extend(zip(modes, labels.tolist())))
+    assert len(seen) == SAMPLES and set(seen) <= {("RGB", label) for label in folder.targets}
 
 
 def validate_on_second(rank: int) -> None:

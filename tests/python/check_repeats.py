@@ -10,7 +10,6 @@ import itertools
 import os
 import random
 import time
-import warnings
 from typing import Any, Iterator, NamedTuple
 
 import torch
@@ -81,9 +80,7 @@ def load(job: Draw, late: int, state: Any = None) -> StatefulDataLoader:
 def datasets() -> Iterator[None]:
     pack("again", 23)
     pack("other", 6)
-    with warnings.catch_warnings():
-        warnings.filterwarnings("ignore", r"set_epoch\(0\) has no effect")
-        yield
+    yield
 
 
 @datasets()

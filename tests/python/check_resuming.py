@@ -2,8 +2,8 @@
 """Random jobs are stopped and resumed, and must see what a job sees that is not stopped.
 
 A draw is a class, a wrapper, a framework, workers, ranks, a tail, and the steps after which the
-job stops. doc/pytorch.md, "What is refused, or warns", is the oracle: warnings_of() has its rows,
-and every other draw must be exact and silent. SEED and DRAWS choose the draws.
+job stops. doc/pytorch.md, "What is refused", is the oracle: refusals_of() has its rows, and every
+other draw must be exact. None may warn. SEED and DRAWS choose the draws.
 """
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ import pathlib
 import random
 import sys
 import time
+import traceback
 from typing import Any, Iterator, NamedTuple
 from unittest import mock
 
@@ -47,7 +48,7 @@ class Draw(NamedTuple):
     workers: str
     count: int  # of them
     ranks: int
-    tail: str
+    tail: str | None
     batch_size: int
     epochs: int | None  # of an iteration
     first: int  # epoch
@@ -71,13 +72,13 @@ def draw(seed: int, ranks: int) -> Draw:
     sets = counts and (is_chain or rng.random() < 0.6) and not (is_prepared and is_chain)
     return Draw(seed, rng.choice(["iterable", "mixture"]), wrapper, framework,
                 rng.choice(["none", "none", "own", "loader", "loader", "persistent"]),
-                rng.randint(1, 3), ranks, rng.choice(["drop", "pad", "short"]), rng.randint(2, 3),
+                rng.randint(1, 3), ranks, rng.choice(["drop", "pad", None]), rng.randint(2, 3),
                 1 if is_chain else epochs, rng.choice([0, 0, 2]), counts, sets,
                 rng.choice([None, None, 2]) if is_lightning else None, rng.random() < 0.5)
 
 
-def warnings_of(job: Draw, is_at_end: bool) -> list[str]:
-    """Parts of the warnings that a stop may give, instead of being exact."""
+def refusals_of(job: Draw, is_at_end: bool) -> list[str]:
+    """Parts of the errors that a stop may give, instead of being exact."""
     is_chain, has_workers = job.wrapper == "chain", job.workers in ("loader", "persistent")
     return [text for text, may in {
         "has no state of this dataset": is_chain and job.has_stateful,
@@ -176,9 +177,15 @@ class Program:
     def save(self, path: str) -> Any:
         if self.job.framework in ("dcp", "dcp stateful"):
             return dcp.save(self.parts, storage_writer=capstan.torch.StorageWriter(path))
-        if "accelerate" in self.job.framework and dist.get_rank() > 0:
-            return gathered(None)[0]
-        state = copy.deepcopy({name: part.state_dict() for name, part in self.parts.items()})
+        state: Any = None
+        try:
+            if "accelerate" not in self.job.framework or dist.get_rank() == 0:
+                state = copy.deepcopy({name: one.state_dict() for name, one in self.parts.items()})
+        except capstan.Error as error:
+            state = error
+        for refusal in gathered(state if isinstance(state, capstan.Error) else None):
+            if refusal:
+                raise refusal
         if self.job.framework == "dcp template":
             return dcp.save(state, storage_writer=capstan.torch.StorageWriter(path))
         return gathered(state)[0]
@@ -249,18 +256,25 @@ def run_lightning(job: Draw, seen: Seen, stop: int, saved: Any, _: bool) -> Any:
             trainer.save_checkpoint(path)
             raise Stopped
 
+    def set_epoch(*_: Any) -> None:
+        for data in program.sets if job.sets else ():
+            data.set_epoch(job.first + len(seen) // steps_of(job))
+
     path = f"resume-{job.seed}-{dist.get_rank()}.ckpt"
     validates, is_at_end = job.seed % 4 < 2, stop % steps_of(job) == 0 and bool(job.epochs)
     hook = random.Random(job.seed + stop).choice([
         "on_train_batch_end", *["on_train_epoch_end"] * (job.max_steps or is_at_end),
         *["on_validation_end"] * (validates and is_at_end and not saved)])
+    program = Program(job)
+    set_epoch()
     trainer = lightning.Trainer(
         accelerator="cpu", devices=1, max_epochs=99, max_steps=stop if job.max_steps else -1,
-        callbacks=[lightning.pytorch.callbacks.LambdaCallback(**{hook: save})],
+        callbacks=[lightning.pytorch.callbacks.LambdaCallback(**{hook: save}),
+                   lightning.pytorch.callbacks.LambdaCallback(on_train_epoch_start=set_epoch)],
         limit_train_batches=job.limit, logger=False, enable_checkpointing=False,
         num_sanity_val_steps=0, enable_progress_bar=False, enable_model_summary=False)
     with contextlib.suppress(Stopped):
-        trainer.fit(Model(seen), Program(job).loader,
+        trainer.fit(Model(seen), program.loader,
                     DataLoader([0]) if validates else None, ckpt_path=saved)  # type: ignore
     return path
 
@@ -307,22 +321,37 @@ def check_draw(job: Draw, stops: list[int]) -> str:
     seen: Seen = []
     saved, log = None, pathlib.Path(f"warnings-{job.seed}")
     log.touch()
-    allowed = warnings_of(job, any(stop % steps == 0 for stop in stops))
+    outcome = "exact"
+    if "accelerate" in job.framework and job.ranks > 1:
+        # Only the first rank would refuse these resumes, and the others would wait for its batch.
+        stops = [stop for stop in stops if not (job.sets and stop % steps == 0) and
+                 not (job.wrapper == "chain" and job.has_stateful)]
+    allowed = refusals_of(job, any(stop % steps == 0 for stop in stops))
     with noting(str(log)):
         run(job, whole, total, None, False)
         check_whole(job, whole)
-        assert not any(gathered(log.read_text())), log.read_text()
         for stop in *stops, total:
             gc.collect()  # else workers that are forked would collect DataLoaders
-            saved = run(job, seen, stop, saved, stop < total)
+            try:
+                saved = run(job, seen, stop, saved, stop < total)
+            except RuntimeError as error:  # workers and Lightning raise their own behind ours
+                said = "".join(traceback.format_exception(error))
+                if not any(text in said.rpartition("_lib.Error: ")[2] for text in allowed):
+                    raise
+                assert seen == whole[:len(seen)], (stops, "samples came before the refusal")
+                if "begin epoch" in said:  # the remedy holds for the same checkpoint
+                    job, outcome = job._replace(max_steps=True), "remedied"
+                elif "before each epoch" in said and not job.max_steps:
+                    job, outcome = job._replace(sets=True), "remedied"
+                else:
+                    return "refused"
+                saved = run(job, seen, stop, saved, stop < total)
             dist.barrier()
-            if said := gathered(log.read_text())[0]:
-                assert any(text in said for text in allowed), (stops, said)
-                return "warned"
             assert len(seen) == stop, (stops, len(seen))
+        assert not any(gathered(log.read_text())), log.read_text()
     differing = [(i, one, other) for i, (one, other) in enumerate(zip(seen, whole)) if one != other]
     assert not any(gathered(differing)), (stops, steps, differing[:3])
-    return "exact"
+    return outcome
 
 
 def run_draws(seeds: list[int]) -> None:
@@ -361,6 +390,8 @@ def resume_known(_: int) -> None:
             (plain._replace(framework="lightning", epochs=None), [3]),
             (plain._replace(framework="lightning", epochs=None, workers="loader"), [3, 6]))):
         assert check_draw(job._replace(seed=-1 - seed), stops) == "exact"
+    job = plain._replace(framework="lightning", counts=False, sets=False, max_steps=False)
+    assert "remedied" in (check_draw(job._replace(seed=seed), [5, 7]) for seed in range(-40, -30))
 
 
 def test_last_steps_and_endless_epochs_resume_exactly() -> None:
@@ -374,15 +405,13 @@ def resume_chains(_: int) -> None:
     chain = Draw(-13, "iterable", "chain", "lightning", "none", 2, 1, "drop", 5, 1, 2, False, False,
                  None, False)
     for job, stop in (chain, 20), (chain._replace(seed=-29, workers="loader", limit=2), 4):
-        log = pathlib.Path(f"warnings-{job.seed}")
         for kind in ChainDataset, StatefulChain:
             with mock.patch(f"{__name__}.ChainDataset", kind):
-                assert check_draw(job, [stop]) == "warned" and "max_steps" in log.read_text()
-            log.unlink()
+                assert check_draw(job, [stop]) == "remedied"
         with mock.patch(f"{__name__}.ChainDataset", StatefulChain):
             assert check_draw(job._replace(max_steps=True), [stop]) == "exact"
 
 
-def test_chains_under_lightning_warn_and_the_remedy_is_exact() -> None:
+def test_chains_under_lightning_are_refused_and_the_remedy_is_exact() -> None:
     pack("first", SIZES["first"])
     on_ranks(1, resume_chains)

@@ -184,7 +184,7 @@ def test_lightning_saves_into_the_cluster() -> None:
     with raises("capstan mount"):
         fsspec.open("capstan:/run/file", "wb").open()
     assert not os.path.exists("capstan:")
-    with mock.patch("capstan._frameworks._LOOPS", ("_Renamed",)), warns("call its set_epoch()"):
+    with mock.patch("capstan._frameworks._LOOPS", ("_Renamed",)), raises("call its set_epoch()"):
         fit(3)
 
 
@@ -210,6 +210,9 @@ def test_lightning_keeps_and_finds_checkpoints_as_in_a_local_directory() -> None
 
     assert runs("capstan:///rules") == runs(os.path.abspath("rules"))
     kind = lightning.pytorch.callbacks.ModelCheckpoint
-    with without(kind, "_should_remove_checkpoint"), without(kind, "_find_last_checkpoints"), \
-            warns("save to a mount"):
-        _lightning._wrap(kind.__module__)
+    with mock.patch.object(kind, "setup", kind.setup):
+        with without(kind, "_should_remove_checkpoint"), without(kind, "_find_last_checkpoints"):
+            _lightning._wrap(kind.__module__)
+        with raises("save to a mount"):
+            fit("capstan:///rules", "refused", 1)
+        assert fit(os.path.abspath("rules"), "local", 1) == 3

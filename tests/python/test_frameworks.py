@@ -14,6 +14,7 @@ import check_newcomers  # noqa: E402
 import check_parallel  # noqa: E402
 import check_repeats  # noqa: E402
 import check_resuming  # noqa: E402
+import check_samples  # noqa: E402
 import check_states  # noqa: E402
 import check_trainers  # noqa: E402
 import check_values  # noqa: E402
@@ -24,5 +25,5 @@ if __name__ == "__main__":
     warnings.filterwarnings("error", module="capstan|check")
     warnings.filterwarnings("ignore", category=DeprecationWarning)
     run_checks(check_classes, check_epochs, check_hooks, check_memory, check_mixtures,
-               check_newcomers, check_parallel, check_repeats, check_resuming, check_states,
-               check_trainers, check_values)
+               check_newcomers, check_parallel, check_repeats, check_resuming, check_samples,
+               check_states, check_trainers, check_values)

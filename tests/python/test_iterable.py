@@ -66,11 +66,10 @@ def check_epochs():
     assert [flat(loader) for _ in range(3)] == [order(epoch) for epoch in range(3)]
     loader = DataLoader(make(), batch_size=None, num_workers=1)
     flat(loader, 2)
-    with warnings.catch_warnings(record=True) as caught:
-        warnings.simplefilter("always")
-        state = loader.dataset.state_dict()
+    raises(capstan.Error, "StatefulDataLoader", loader.dataset.state_dict)
+    loader.dataset.set_epoch(0)
+    state = loader.dataset.state_dict()
     assert (state["epoch"], state["step"]) == (0, 0)
-    assert "StatefulDataLoader" in str(caught[0].message)
     raises(capstan.Error, "an epoch has 12",
            lambda: flat(DataLoader(make(step=12), batch_size=None)))
 

@@ -121,10 +121,11 @@ def with_mpi(draw: random.Random) -> None:
 
 def check_without_store() -> None:
     publish("capstan:/watched", 1)
-    with mock.patch.dict(os.environ, RANK="0", WORLD_SIZE="2"), warns("index was replaced"), \
+    with mock.patch.dict(os.environ, RANK="0", WORLD_SIZE="2"), raises(errno.ESTALE), \
             capstan.Dataset("capstan:/watched", **OPTIONS) as data:
         publish("capstan:/watched", 2)
-        assert versions(data) == {1}
+        for batch in data:
+            assert versions([batch]) == {1}
 
 
 def expect_first(*datasets: Any) -> None:
@@ -181,13 +182,15 @@ def as_rank(rank: int) -> None:
             assert set(next(iter(data)).tolist()) == {1}
         except Exception as error:  # a worker's error changes its type
             assert rank == 1 and "another version" in str(error), error
-    with warns("another version") if rank == 1 else contextlib.nullcontext():
+    capstan.torch.Dataset("capstan:/ranks", comm="self")
+    with raises(errno.ESTALE) if rank == 1 else contextlib.nullcontext():
         capstan.torch.Dataset("capstan:/ranks")
     if rank == 0:
         dist.barrier()
     dist.barrier()
     for data in iterables("capstan:/ranks"):  # all have the new one now
         assert set(next(iter(data)).tolist()) == {2}
+    capstan.torch.Dataset("capstan:/ranks")
     dist.barrier()
 
 

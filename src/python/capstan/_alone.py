@@ -206,7 +206,7 @@ def _why_refused(rc: int, index: bytes, options: _lib.Options | None, ranks: int
     if ranks % (options.group or 1) != 0:
         return f"group={options.group} does not divide {ranks} ranks"
     return (f"a batch of {options.batch} is more than its {samples} samples: give a smaller "
-            'one, or tail="short"')
+            'one, or leave tail="drop" out')
 
 
 def _heads(extents: numpy.ndarray, begins: numpy.ndarray, head: int) -> numpy.ndarray:

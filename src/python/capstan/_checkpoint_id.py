@@ -16,6 +16,7 @@ import importlib
 import inspect
 import os
 import sys
+import warnings
 from typing import Any
 
 from capstan import _hooks
@@ -62,9 +63,9 @@ def _wrap_all() -> None:
         if _takes(owner, name, storage, "checkpoint_id"):
             setattr(owner, name, _wrap(getattr(owner, name), storage, call == "load"))
         elif _takes(sys.modules[_PACKAGE], call, feature):  # older versions lack the feature
-            _hooks.warn_missing(_PACKAGE, f"{name}({storage}, checkpoint_id)", (
+            warnings.warn(_hooks.missing(_PACKAGE, f"{name}({storage}, checkpoint_id)", (
                 f"{call}() does not choose Capstan's format by checkpoint_id=: give it "
-                "capstan.torch.StorageWriter or StorageReader"))
+                "capstan.torch.StorageWriter or StorageReader")), RuntimeWarning)
 
 
 @functools.lru_cache(None)

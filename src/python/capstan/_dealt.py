@@ -23,9 +23,9 @@ class Reader:
     def __init__(self, path: str | os.PathLike, span: Span, job: Job, options: dict[str, Any]):
         if span.steps == 0:
             raise Error(-errno.EINVAL, f"{os.fsdecode(path)}: a batch of {job.batch} is more than "
-                        f'its {span.samples} samples: give a smaller one, or tail="short"')
-        self._span, self._job, self._tail = span, job, options.get("tail") or "drop"
-        self.steps = span.steps
+                        f'its {span.samples} samples: give a smaller one, or leave tail="drop" out')
+        self._span, self._job, self.steps = span, job, span.steps
+        self._tail = options.get("tail") or dataset.TAIL
         order = dataset.order_options(options, span.seed)
         order.batch, order.tail, order.epoch = span.batch, dataset._TAILS["pad"], span.epoch
         order.epochs = span.end - span.epoch if span.end else 0
@@ -34,7 +34,7 @@ class Reader:
         index = os.fsdecode(options["index"]) if options.get("index") else None
         self._samples = _alone.Samples(path, index, order, check=options.get("check", True))
         dataset.check_planned(self._samples, order, span)
-        self.opened, self.ranks = [self._samples], job.dealt
+        self.opened = [self._samples]
 
     def step(self, epoch: int, step: int) -> list[Sample]:
         samples, batch, total = self._samples, self._span.batch, self._span.samples

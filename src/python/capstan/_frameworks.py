@@ -3,8 +3,8 @@
 
 None tells the dataset, which sees only a DataLoader. So it looks for them among its
 callers. A worker that was forked has its parent's callers still. That takes names which
-are theirs to change: one that is missing is a warning, with what the program must do.
-So is a framework that calls while this hook is off. Only their frames' variables are read.
+are theirs to change: one that is missing is an error, with what the program must do. That
+is a warning once the user has turned this hook off. Only their frames' variables are read.
 
 Otherwise programs would silently train on wrong data: Lightning tells only samplers its epoch,
 and Accelerate divides one rank's samples among all ranks as if they were the whole dataset.
@@ -21,7 +21,6 @@ import weakref
 from typing import Any, Iterator, NamedTuple
 
 from capstan import _hooks
-from capstan._hooks import warn_missing
 
 _LIGHTNINGS = "lightning.pytorch", "pytorch_lightning"
 _LOOPS = "_FitLoop", "_EvaluationLoop", "_PredictionLoop"
@@ -76,6 +75,11 @@ def _is_enabled() -> bool:
     return "callers" in _hooks.ENABLED
 
 
+def _missing(package: str, name: str, consequence: str) -> RuntimeError:
+    return RuntimeError(f"{_hooks.missing(package, name, consequence)}, and leave `callers' out of "
+                        f"{_hooks.VARIABLE}")
+
+
 def _running(package: str) -> list[Any]:
     """The frames of the running functions of a package or module, the innermost first."""
     found = []
@@ -109,9 +113,9 @@ def _frames(package: str, module: str, consequence: str) -> list[Any]:
     renamed from one that is not set yet, so the names are looked up in the code."""
     if not _running(package):
         return []
-    for path, names in _VARIABLES[package, module].items():
+    for path, names in _VARIABLES[package, module].items() if _is_enabled() else ():
         for name in set(names).difference(_variables_of(f"{package}.{module}", path)):
-            warn_missing(package, f"variable {name} in {module}.{path}()", consequence)
+            raise _missing(package, f"variable {name} in {module}.{path}()", consequence)
     return _permitted(_running(f"{package}.{module}"), package, consequence)
 
 
@@ -123,7 +127,7 @@ def _calling(package: str, module: str, names: tuple[str, ...],
     classes = {name: getattr(sys.modules.get(f"{package}.{module}"), name, None) for name in names}
     for name, kind in classes.items() if callers else ():
         if kind is None:
-            warn_missing(package, f"{module}.{name}", consequence)
+            raise _missing(package, f"{module}.{name}", consequence)
     return ((name, caller, method) for caller, method in callers for name, kind in classes.items()
             if kind is not None and issubclass(type(caller), kind))
 
@@ -161,8 +165,7 @@ def restoring() -> Restoring | None:
         return Restoring(is_finished, given > 0,
                          snapshot["_last_yielded_worker_id"] + 1 if snapshot else 0)
     except KeyError as error:
-        warn_missing(_STATEFUL, f"{error} in its state", _BY_TORCHDATA)
-        return None
+        raise _missing(_STATEFUL, f"{error} in its state", _BY_TORCHDATA) from error
 
 
 def restored_with(dataset: Any) -> list[Any]:
@@ -245,8 +248,8 @@ def prepared_loader() -> tuple[Any, bool]:
 def has_given_last(loader: Any) -> bool:
     """Has the program got the last batch of a prepared DataLoader?"""
     if not hasattr(loader, "end_of_dataloader"):
-        warn_missing("accelerate", "end_of_dataloader", _BY_ACCELERATE)
-    return getattr(loader, "end_of_dataloader", False)
+        raise _missing("accelerate", "end_of_dataloader", _BY_ACCELERATE)
+    return loader.end_of_dataloader
 
 
 def _states_in(tree: Any) -> Iterator[dict[str, Any]]:
@@ -301,6 +304,5 @@ def trainer(dataset: Any) -> Trainer | None:
             try:
                 return _trainer_of(loop, dataset)
             except AttributeError as error:
-                warn_missing(package, f"count of epochs ({error})", _BY_LIGHTNING)
-                return None
+                raise _missing(package, f"count of epochs ({error})", _BY_LIGHTNING) from error
     return None

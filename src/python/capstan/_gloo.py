@@ -218,17 +218,13 @@ def members_of(process_group: Any) -> list[int]:
     return [dist.get_global_rank(process_group, i) for i in range(process_group.size())]
 
 
-def _await_all(store: Any, key: str, size: int, patience: float, is_needed: bool) -> int:
-    """Count this rank, and wait for the others. Returns how many have come."""
-    count, since, has_told = store.add(key, 1), time.monotonic(), False
-    while count < size:
-        waited = time.monotonic() - since
-        if waited > patience * (SAVE_PATIENCE if is_needed else 1):
-            break
-        if waited > patience and not has_told:
-            has_told = True
-            warnings.warn(f"a checkpoint waits for {size - count} of {size} ranks: all ranks must "
-                          'call the save, unless it has comm="self"')
+def await_count(store: Any, key: str, size: int, times: int = 1) -> int:
+    """Wait until a counter reaches `size`, or has not moved for so many times the patience.
+    Returns its value."""
+    given = os.environ.get("CAPSTAN_JOIN_SECONDS", "")
+    patience = times * (int(given) if given.isdecimal() else PATIENCE)
+    count, since = store.add(key, 0), time.monotonic()
+    while count < size and (waited := time.monotonic() - since) <= patience:
         time.sleep(min(0.002 + waited / 8, 0.25))
         before, count = count, store.add(key, 0)
         if count != before:
@@ -238,10 +234,13 @@ def _await_all(store: Any, key: str, size: int, patience: float, is_needed: bool
 
 def _hold_round(store: Any, size: int, is_needed: bool) -> tuple[int, str]:
     """Its number, and the verdict: "together", or how many ranks came."""
-    given = os.environ.get("CAPSTAN_JOIN_SECONDS", "")
-    patience = int(given) if given.isdecimal() else PATIENCE
     number = int(store.compare_set("round", "", "0"))
-    count = _await_all(store, f"{number}/count", size, patience, is_needed)
+    store.add(f"{number}/count", 1)
+    count = await_count(store, f"{number}/count", size)
+    if count < size and is_needed:
+        warnings.warn(f"a checkpoint waits for {size - count} of {size} ranks: all ranks must "
+                      'call the save, unless it has comm="self"')
+        count = await_count(store, f"{number}/count", size, SAVE_PATIENCE - 1)
     verdict = store.compare_set(f"{number}/verdict", "",
                                 "together" if count >= size else str(count)).decode()
     store.compare_set("round", str(number), str(number + 1))

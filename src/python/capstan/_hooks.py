@@ -16,7 +16,6 @@ import functools
 import importlib.util
 import os
 import sys
-import warnings
 from typing import Any, Callable
 
 VARIABLE = "CAPSTAN_PYTHON_HOOKS"
@@ -33,10 +32,10 @@ def _parse(text: str) -> set[str]:
 ENABLED = _parse(os.environ.get(VARIABLE, "").strip() or "all")
 
 
-def warn_missing(package: str, name: str, consequence: str) -> None:
-    """Say that a framework has changed, and what the program must do."""
+def missing(package: str, name: str, consequence: str) -> str:
+    """The message that a framework has changed, and what the program must do."""
     version = getattr(sys.modules.get(package.partition(".")[0]), "__version__", "")
-    warnings.warn(f"{package} {version} has no {name}, so {consequence}", RuntimeWarning)
+    return f"{package} {version} has no {name}, so {consequence}"
 
 
 class _Finder:

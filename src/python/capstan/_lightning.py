@@ -42,6 +42,12 @@ def _find_last(original: Any, saver: Any, trainer: Any) -> set[str]:
     return {saver._fs.unstrip_protocol(path) for path in original(saver, trainer)}
 
 
+def _refuse(text: str, original: Any, saver: Any, *arguments: Any, **options: Any) -> None:
+    original(saver, *arguments, **options)  # it finds the directory
+    if _in_cluster(saver.dirpath) is not None:
+        raise RuntimeError(text)
+
+
 def _wrap(module: str) -> None:
     kind = sys.modules[module].ModelCheckpoint
     for name, ours, needed, consequence in (
@@ -50,8 +56,9 @@ def _wrap(module: str) -> None:
             ("_find_last_checkpoints", _find_last, (_DIRECTORY,),
              'ckpt_path="last" may start anew')):
         if missing := [each for each in (name, *needed) if not hasattr(kind, each)]:
-            _hooks.warn_missing(module, f"ModelCheckpoint.{missing[0]}()",
-                                f"on Capstan's paths {consequence}: save to a mount")
+            text = _hooks.missing(module, f"ModelCheckpoint.{missing[0]}()",
+                                  f"on Capstan's paths {consequence}: save to a mount")
+            kind.setup = _method(functools.partial(_refuse, text), kind.setup)
         else:
             setattr(kind, name, _method(ours, getattr(kind, name)))
 

@@ -7,10 +7,11 @@ Cursor decides on the next Span, from set_epoch(), a loaded state and the traine
 """
 from __future__ import annotations
 
-import warnings
+import errno
 from typing import Any, Mapping, NamedTuple
 
 from capstan._frameworks import Restoring, Trainer
+from capstan._lib import Error
 
 
 class Job(NamedTuple):
@@ -36,6 +37,7 @@ class Span(NamedTuple):
     order: int
     steps: int  # of an epoch
     sources: str | None  # of a Mixture: _mixing.Origin
+    seen: Any = None  # (epoch, places of it) of a loaded state that ends within the first step
 
     @property
     def left(self) -> float:
@@ -48,9 +50,15 @@ class Span(NamedTuple):
         more, step = divmod(self.step + steps, max(self.steps, 1))
         return self._replace(epoch=self.epoch + more, step=step)
 
+    def position(self) -> Span:
+        """The same, or in steps of one sample if a loaded state has had part of the first step."""
+        if self.seen and (self.epoch, self.step * self.batch) < tuple(self.seen):
+            return self._replace(step=self.seen[1], batch=1)
+        return self
+
     def state(self, *without: str) -> dict[str, Any]:
         return {name: value for name, value in self._asdict().items()
-                if name not in ("steps", *without) and (name, value) != ("sources", None)}
+                if name not in ("steps", "seen", *without) and (name, value) != ("sources", None)}
 
 
 def places(span: Span, job: Job, step: int, tail: str, group: int = 1) -> tuple[range, range]:
@@ -79,6 +87,7 @@ class Cursor:
     lead       epochs that the dataset was ahead of Lightning's when they first met
     counted    Accelerate's own count of its latest iteration, and the epoch behind that
     is_loaded  `begin` is of a state, and no iteration has begun there
+    overruled  the epoch of a StatefulDataLoader's state that was beyond set_epoch()'s
     is_restored  a StatefulDataLoader has loaded the latest state
     moves      how often `begin` was moved
     workers    the workers' latest iteration: its key, who has joined and at which epochs, its
@@ -92,7 +101,8 @@ class Cursor:
     def new_record(epoch: int, step: int, seed: int) -> dict[str, Any]:
         return {"begin": (epoch, step, 0), "is_empty": False, "first": epoch, "seed": seed,
                 "sources": None, "asked": None, "is_set": False, "lead": None, "counted": None,
-                "is_loaded": False, "is_restored": False, "moves": 0, "workers": None}
+                "is_loaded": False, "overruled": None, "is_restored": False, "moves": 0,
+                "workers": None}
 
     def move(self, epoch: int, step: int = 0, batch: int = 0) -> None:
         self.record.update(begin=(epoch, step, batch), is_empty=False,
@@ -113,13 +123,16 @@ class Cursor:
         record = self.record
         epoch, step, _ = record["begin"]
         if not record["is_loaded"] or not self._has_begun(wanted):
-            if record["is_loaded"] and wanted < epoch:
-                warnings.warn(f"set_epoch({wanted}) discards the state that was loaded, at epoch "
-                              f"{epoch}, step {step}: count on from that epoch", stacklevel=3)
+            if record["is_loaded"] and wanted < epoch or \
+                    record["overruled"] is not None and wanted <= record["overruled"]:
+                raise Error(-errno.EINVAL, (
+                    f"set_epoch({wanted}) would repeat samples, for the state that was loaded has "
+                    f"led to epoch {epoch}, step {step}: count on from that epoch, or make the "
+                    "dataset anew to begin again"))
             if wanted != epoch:  # else it may have a step, too
                 record["begin"] = wanted, 0, 0
             record.update(is_loaded=False, is_empty=False)
-        record.update(first=wanted, asked=wanted, is_set=True, counted=None)
+        record.update(first=wanted, asked=wanted, is_set=True, counted=None, overruled=None)
 
     def load(self, state: Mapping[str, Any], restoring: Restoring | None) -> None:
         """A StatefulDataLoader loads its state when the iteration begins, and so after the
@@ -127,7 +140,7 @@ class Cursor:
         record, epoch, step = self.record, state["epoch"], state["step"]
         self.move(epoch, step, state["batch"])
         record.update(seed=state["seed"], sources=state["sources"], lead=None, counted=None,
-                      is_loaded=True, is_restored=restoring is not None)
+                      is_loaded=True, overruled=None, is_restored=restoring is not None)
         if restoring is None:
             record["asked"] = None
         elif record["asked"] is None:
@@ -137,8 +150,7 @@ class Cursor:
         elif record["asked"] > epoch:
             self.set_epoch(record["asked"])
         elif not self._has_begun(record["asked"]):
-            warnings.warn(f"set_epoch({record['asked']}) has no effect, for the DataLoader's state "
-                          f"is at epoch {epoch}, step {step}: count on from that epoch")
+            record["overruled"] = epoch  # this iteration is right, but the program's next is not
 
     def follow(self, trainer: Trainer, epoch: int, step: int, steps: int) -> tuple[int, int]:
         """The (epoch, step) to begin with instead of that one, where an epoch has `steps`.

@@ -10,6 +10,7 @@ from __future__ import annotations
 import errno
 import os
 import sys
+import zlib
 from typing import Any, NamedTuple
 
 from capstan import _end, _mpi
@@ -128,6 +129,21 @@ def find(comm: Any = None) -> Ranks:
     if launched and launched.size > 1 and not (group.size > launched.size and _mpi.is_worker()):
         _check_same(group, launched)
     return group
+
+
+def team(comm: Any) -> str:
+    """A name for the ranks of find(comm), by which other groups of the job do not go."""
+    if comm is None or isinstance(comm, str):
+        return ""
+    if hasattr(comm, "Get_rank"):
+        own, world = comm.Get_group(), _mpi.loaded().COMM_WORLD.Get_group()
+        members = type(own).Translate_ranks(own, range(comm.size), world)
+        own.Free()
+        world.Free()
+    else:
+        members = [sys.modules["torch.distributed"].get_global_rank(comm, rank)
+                   for rank in range(comm.size())]
+    return f"{zlib.crc32(repr(members).encode()):x}"
 
 
 def communicator(comm: Any = None) -> Any:

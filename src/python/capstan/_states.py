@@ -7,7 +7,7 @@ that lacks one. Stored states may lack the identity, and a Mixture's may lack "s
 from __future__ import annotations
 
 import collections
-from typing import Any
+from typing import Any, Mapping
 
 from capstan import _frameworks
 
@@ -36,6 +36,22 @@ def fit(state: dict[str, Any]) -> dict[str, Any]:
         is_list = state["epoch"] == state["step"] == 0 and not _frameworks.is_dcp_saving()
         lacking = set(_IDENTITY if is_list else ())
     return {key: value for key, value in state.items() if key not in lacking}
+
+
+def with_steps(state: dict[str, Any], steps: int) -> dict[str, Any]:
+    """A worker's state, with the steps of an epoch. They get no key of their own, which stored
+    checkpoints would lack."""
+    return {**state, "end": (state["end"], steps)}
+
+
+def in_steps(state: Mapping[str, Any], steps: int, unnoted: int, turn: int) -> dict[str, Any]:
+    """A worker's state for epochs of `steps`. Its step counts through epochs, which had another
+    length under another tail: `unnoted`, unless the state says so. The worker is `turn` steps
+    behind the next one of all workers."""
+    end = state["end"]
+    end, stored = end if isinstance(end, (tuple, list)) else (end, unnoted)
+    epochs = max(state["step"] - turn, 0) // max(stored, 1)
+    return {**state, "end": end, "step": state["step"] + epochs * (steps - stored)}
 
 
 class Template(dict):

@@ -9,7 +9,6 @@ import io
 import multiprocessing.context
 import os
 import sys
-import warnings
 from typing import Any, Callable, Sequence
 
 import torch.utils.data
@@ -92,13 +91,15 @@ class Dataset(torch.utils.data.Dataset):
     num_workers. An item is transform(sample) of a capstan.Sample, or that itself.
 
     Nothing is collective: each process reads what it is asked for, in workers too,
-    whatever has started the ranks. IterableDataset reads ahead of them."""
+    whatever has started the ranks. IterableDataset reads ahead of them.
+
+    comm  the ranks that must have the same index, by default all; "self": it is this rank's own"""
 
     def __init__(self, path: str | os.PathLike,
                  transform: Callable[[Sample], Any] | None = None, *,
-                 index: str | None = None, check: bool = True):
+                 index: str | None = None, check: bool = True, comm: Any = None):
         self._samples = _alone.Samples(path, index, check=check)
-        _versions.compare([self._samples])
+        _versions.compare(self._samples, comm)
         self.transform = transform
 
     def __getstate__(self) -> dict[str, Any]:
@@ -154,8 +155,8 @@ class ImageFolder(Dataset):
     def __init_subclass__(cls, **options: Any):
         super().__init_subclass__(**options)
         for name in vars(cls).keys() & {"find_classes", "make_dataset"}:
-            warnings.warn(f"{cls.__name__}.{name}() is not called, for the tree was packed: change "
-                          "`samples`, or pack with --classes", stacklevel=2)
+            raise TypeError(f"{cls.__name__}.{name}() would not be called, for the tree was "
+                            "packed: change `samples`, or pack with --classes")
 
     def __init__(self, path: str | os.PathLike | None = None,
                  transform: Callable[[Any], Any] | None = None,

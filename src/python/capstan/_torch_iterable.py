@@ -30,7 +30,7 @@ from typing import Any, Callable, Iterator, Mapping, NamedTuple
 import numpy
 import torch.utils.data
 
-from capstan import _alone, _dealt, _frameworks, _mpi, _ranks, _states, _versions, dataset
+from capstan import _alone, _dealt, _frameworks, _lib, _mpi, _ranks, _states, _versions, dataset
 from capstan._lib import Error
 from capstan._position import Cursor, Job, Span
 from capstan._shared_state import SharedState, rank_pid
@@ -59,9 +59,9 @@ class _Iteration:
         if _frameworks.is_accelerate_iterating():  # it asks before it reads ahead
             return self.made - self.made % items
         if self.is_exhausted:
-            warnings.warn("Accelerate reads on behind this dataset, as in a ChainDataset, so its "
-                          "state may repeat a step: leave the DataLoader out of prepare()",
-                          RuntimeWarning, stacklevel=3)
+            raise Error(-errno.EINVAL, (
+                "Accelerate reads on behind this dataset, as in a ChainDataset, so its state "
+                "would be wrong: leave the DataLoader out of prepare()"))
         return max((self.made - 1) // items, 0) * items
 
 
@@ -91,7 +91,7 @@ class _Steps(torch.utils.data.IterableDataset):
             torch.default_generator.manual_seed(int(words[0]))
             numpy.random.seed(words[1:3])
             random.seed(words[3:].tobytes())
-            yield self._data._item(batch)
+            yield self._data._item(self._job, span, batch)
 
 
 class IterableDataset(torch.utils.data.IterableDataset):
@@ -114,13 +114,11 @@ class IterableDataset(torch.utils.data.IterableDataset):
 
     A DataLoader may have the workers instead, by num_workers. They work ahead, so call
     set_epoch() if you leave an iteration near its end, and ask torchdata's
-    StatefulDataLoader for the state, not the dataset.
+    StatefulDataLoader for the state: within an iteration, the dataset refuses.
 
     All ranks have the same number of steps, and a sample in each, as
     DistributedDataParallel needs it: tail="short" is "each" here. Samples that come
-    once more for that have `is_padding`."""
-
-    _loses_tail = True
+    once more for that have `is_padding`. Unless all ranks read, give comm="self"."""
 
     def __init__(self, path: str | os.PathLike,
                  decode: Callable[[Batch], Any] | None = None, *,
@@ -139,6 +137,8 @@ class IterableDataset(torch.utils.data.IterableDataset):
         self._decode, self._transform, self._collate_fn = decode, transform, collate_fn
         comm = options.get("comm")
         self._given = None if comm is None else _ranks.find(comm)
+        self._team = _ranks.team(comm)
+        self._address: list[tuple[str, int]] = []  # of the job's store, for a spawned worker
         self._epochs = options.pop("epochs", 1)
         if self._epochs == 0:
             raise ValueError(dataset.NO_EPOCHS)
@@ -160,6 +160,14 @@ class IterableDataset(torch.utils.data.IterableDataset):
         self._joined: Iterator[Any] | None = None
         self._turn: _Turn | None = None
         self._asked: int | None = None  # by a wrapper's set_epoch(), for the worker's next pass
+        _versions.announce(self._source_paths(), comm)
+
+    def _source_paths(self) -> list[str]:
+        return [os.fsdecode(self._path)]
+
+    @property
+    def _tail(self) -> str:
+        return self._options.get("tail") or dataset.TAIL
 
     def __getstate__(self) -> dict[str, Any]:
         state: dict[str, Any] = {**self.__dict__, "_data": None, "_latest": None, "_running": [],
@@ -167,6 +175,7 @@ class IterableDataset(torch.utils.data.IterableDataset):
         if multiprocessing.context.get_spawning_popen() is not None:
             _mpi.keep_from_children()
             state["_options"] = {**self._options, "comm": None, "info": None}
+            state["_address"] = _versions.address()
             try:
                 state["_handed"] = os.getpid(), self._job()
             except Error as error:  # none, if the child is to be a rank
@@ -185,7 +194,29 @@ class IterableDataset(torch.utils.data.IterableDataset):
                  for sample in batch]
         return (self._collate_fn or torch.utils.data.default_collate)(items)
 
-    def _item(self, batch: Batch) -> Any:
+    def _order(self, job: Job, span: Span, epoch: int) -> _lib.Options:
+        """The options that divide an epoch. What Accelerate deals out is read as by one group."""
+        order = dataset.order_options(self._options, span.seed)
+        order.batch, order.epoch, order.tail = job.batch, epoch, dataset._TAILS[self._tail]
+        order.group = job.dealt or self._options.get("group") or 1
+        return order
+
+    def _unseen(self, job: Job, span: Span, batch: Batch) -> Batch:
+        """The batch, without the samples that a loaded state has had."""
+        epoch, seen = span.seen or (None, 0)
+        step, item = divmod(batch.step, job.items)
+        if (batch.epoch, step) != (epoch, seen // job.batch):
+            return batch
+        order = self._order(job, span, batch.epoch)
+        order.index = os.fsencode(self._options["index"]) if self._options.get("index") else None
+        order.is_unchecked = not self._options.get("check", True)
+        share = (item, job.items) if job.dealt else \
+            (job.rank // order.group, job.ranks // order.group)
+        return Batch(batch.epoch, batch.step, batch.steps,
+                     dataset.rest_of_step(self._path, order, span, seen, share, job.dealt or 1))
+
+    def _item(self, job: Job, span: Span, batch: Batch) -> Any:
+        batch = self._unseen(job, span, batch)
         try:
             return self._collate(batch) if self._decode is None else self._decode(batch)
         except Exception as error:
@@ -199,6 +230,7 @@ class IterableDataset(torch.utils.data.IterableDataset):
         if self._handed is not None and self._handed[0] == rank_pid():
             if isinstance(self._handed[1], Error):
                 raise self._handed[1]
+            _versions.handed = self._address
             return self._handed[1]
         rank, ranks, _ = self._given or _ranks.find()
         batch = dataset.batch_of(self._options.get("batch"), self._options.get("batch_size"),
@@ -242,7 +274,7 @@ class IterableDataset(torch.utils.data.IterableDataset):
 
     def _steps(self, batch: int, items: int = 1, samples: int | None = None) -> int:
         return items * dataset.steps_of(samples or self._identity().samples, batch,
-                                        (self._options.get("tail") or "drop") == "drop")
+                                        self._tail == "drop")
 
     @property
     def steps(self) -> int:
@@ -292,16 +324,17 @@ class IterableDataset(torch.utils.data.IterableDataset):
             self._joined = self._join(worker)
         if self._position is None:
             return None
-        return self._state(self._position._replace(step=self._position.step - self._ahead))
+        span = self._position._replace(step=self._position.step - self._ahead)
+        state = self._state(span)
+        return state if self._tail == "drop" else _states.with_steps(state, span.steps)
 
-    def _warn_of_workers(self, workers: dict[str, Any]) -> None:
+    def _check_workers(self, workers: dict[str, Any]) -> None:
         count = math.inf if workers["is_held_back"] else Span(*workers["span"]).left
         if not workers["is_done"] or _frameworks.has_items_left(workers["key"][0], self, count):
-            warnings.warn(
-                "the dataset does not see how far a DataLoader's workers are, so this state "
-                f"{'may skip the rest of' if workers['is_done'] else 'repeats'} the iteration: "
-                "give the dataset workers=N instead, or take the state of torchdata's "
-                "StatefulDataLoader", RuntimeWarning, stacklevel=3)
+            raise Error(-errno.EINVAL, (
+                f"{self._path}: the dataset does not see how far a DataLoader's workers are, so "
+                "it has no state until their iteration ends or set_epoch() is called: give the "
+                "dataset workers=N instead, or take the state of torchdata's StatefulDataLoader"))
 
     def state_dict(self) -> dict[str, Any]:
         """Where the job is: behind the last item that was given, on all ranks. In a
@@ -309,15 +342,17 @@ class IterableDataset(torch.utils.data.IterableDataset):
         worker = torch.utils.data.get_worker_info()
         if worker is not None and (state := self._worker_state(worker)) is not None:
             return state
-        if self._idle and not _frameworks.is_accelerate_iterating():
-            warnings.warn("Accelerate reads on the first rank alone: save that rank's state, or "
-                          "leave the DataLoader out of prepare()", RuntimeWarning, stacklevel=2)
+        is_template = _frameworks.stored_keys() is not None  # a load wants only its keys
+        if self._idle and not is_template and not _frameworks.is_accelerate_iterating():
+            raise Error(-errno.EINVAL, (
+                f"{self._path}: Accelerate reads on the first rank alone: ask only that rank for "
+                "the state, or leave the DataLoader out of prepare()"))
         with self._shared.locked() as record:
             pass
-        if record["workers"]:
-            self._warn_of_workers(record["workers"])
+        if record["workers"] and not is_template:
+            self._check_workers(record["workers"])
         elif self._latest is not None:
-            return self._state(self._latest.span.after(self._latest.given()), "end")
+            return self._state(self._latest.span.after(self._latest.given()).position(), "end")
         epoch, step, batch = record["begin"]
         batch = batch or self.batch
         return self._state(Span(epoch, step, None, batch, record["seed"], *self._identity(),
@@ -333,18 +368,27 @@ class IterableDataset(torch.utils.data.IterableDataset):
         """Span.sources for a span that follows a position: (epoch, step, batch) and sources."""
         return None
 
+    def _turn_of(self, worker: Any, job: Job, is_resumed: bool) -> int:
+        """How many workers give an item before this one."""
+        first = job.restoring.first_worker if is_resumed and job.restoring else 0
+        return (worker.id - first) % worker.num_workers
+
     def _resume_worker(self, state: Mapping[str, Any]) -> Span:
         now, job = self._identity(anew=True), self._job()
-        steps = self._steps(state["batch"] * job.items, job.items, state.get("samples"))
-        fields: dict[str, Any] = {**now._asdict(), **state, "steps": steps, "sources": None}
+        batch, samples = state["batch"] * job.items, state.get("samples") or now.samples
+        steps = self._steps(batch, job.items, samples)
+        unnoted = steps if self._options.get("tail") else samples // batch * job.items
+        turn = self._turn_of(torch.utils.data.get_worker_info(), job, True)
+        fields: dict[str, Any] = {**now._asdict(), **_states.in_steps(state, steps, unnoted, turn),
+                                  "steps": steps, "sources": None}
         span = Span(**fields)
         is_over = span.left <= 0 or bool(job.restoring and job.restoring.is_finished)
         return span._replace(sources=self._accept(state, span.step > 0 and not is_over))
 
     def load_state_dict(self, state: Mapping[str, Any]) -> None:
         """The next iteration goes on from there, to where it would have ended. Where
-        a step has another number of samples now, the first may have some that were
-        seen. A state within an epoch is refused if the index or the shuffle has changed."""
+        a step has another number of samples now, the first may be incomplete, and follows
+        `tail`. A state within an epoch is refused if the index or the shuffle has changed."""
         if "epoch" not in state:
             raise KeyError("no 'epoch': this is not a dataset's state; load a StatefulDataLoader's "
                            "state into a StatefulDataLoader")
@@ -373,14 +417,15 @@ class IterableDataset(torch.utils.data.IterableDataset):
         if data is not None:
             data.close()
 
-    def _first_step(self, job: Job, epoch: int, step: int, batch: int) -> tuple[int, int]:
-        """The cursor's position in this job's steps."""
+    def _first_step(self, job: Job, epoch: int, step: int, batch: int) -> tuple[int, int, int]:
+        """The cursor's position in this job's steps, as of dataset.resume()."""
         steps = self._steps(job.batch)
         if batch:
-            return dataset.resume({"epoch": epoch, "step": step, "batch": batch}, job.batch, steps)
+            return dataset.resume({"epoch": epoch, "step": step, "batch": batch}, job.batch,
+                                  self._identity().samples, self._tail == "drop")
         if step >= max(steps, 1):
             raise Error(-errno.EINVAL, f"step {step}: an epoch has {steps}")
-        return epoch, step
+        return epoch, step, 0
 
     def _load_for_trainer(self, trainer: _frameworks.Trainer, cursor: Cursor) -> None:
         """Take the position from a state that Lightning has not loaded."""
@@ -388,18 +433,18 @@ class IterableDataset(torch.utils.data.IterableDataset):
         if state is None or record["is_loaded"] or record["is_set"] or record["lead"] is not None:
             return
         if not state:
-            warnings.warn(f"{self._path}: the StatefulDataLoader has no state of this dataset "
-                          "alone, and Lightning may resume it at another epoch: let the wrapper "
-                          "pass state_dict() and load_state_dict() on, and give the Trainer "
-                          "max_steps", RuntimeWarning)
-            return
+            raise Error(-errno.EINVAL, (
+                f"{self._path}: the StatefulDataLoader has no state of this dataset alone, and "
+                "Lightning may resume it at another epoch: let the wrapper pass state_dict() and "
+                "load_state_dict() on, and give the Trainer max_steps; or call set_epoch() on the "
+                "dataset before each epoch"))
+        if trainer.is_in_step:
+            raise Error(-errno.EINVAL, (
+                f"{self._path}: Lightning would begin epoch {trainer.epoch} anew, and repeat its "
+                "samples: give the Trainer max_steps"))
         steps = self._steps(state["batch"], samples=state.get("samples"))
         more, step = divmod(state["step"], max(steps, 1))
         epoch = state["epoch"] + more
-        if trainer.is_in_step:
-            warnings.warn(f"Lightning begins epoch {trainer.epoch} anew, so its samples come "
-                          "again: give the Trainer max_steps", RuntimeWarning)
-            epoch, step = trainer.epoch * (self._epochs or 1) + record["first"], 0
         cursor.load({"epoch": epoch, "step": step, "batch": state["batch"], "seed": record["seed"],
                      "sources": self._accept(state, False)}, None)
         record["is_restored"] = True
@@ -410,34 +455,36 @@ class IterableDataset(torch.utils.data.IterableDataset):
         if self._idle and self._idle() is not None and _frameworks.has_given_last(self._idle()):
             cursor.catch_up()
         record, identity = cursor.record, self._identity(anew=True)
-        if self._options.get("tail") is None and job.rank == 0 and self._loses_tail:
-            dataset.warn_of_tail(self._path, identity.samples, job.batch)
         was_epoch, was_step, batch = record["begin"]
-        epoch, step = self._first_step(job, *record["begin"])
+        epoch, step, seen = self._first_step(job, *record["begin"])
         span = Span(epoch, step * job.items, None, job.batch // job.items, record["seed"],
                     *identity, self._steps(job.batch, job.items), None)
         sources = self._go_on(span, (was_epoch, was_step, batch or job.batch), record["sources"])
         if sources is not None:  # they count in this job's steps
             record.update(begin=(epoch, step, job.batch * (step > 0)), sources=sources)
+        is_prepared = _frameworks.prepared_loader()[0] is not None
         if job.trainer is not None:
             epoch, step = cursor.follow(job.trainer, epoch, step, span.steps)
-            if step > 0 and batch not in (0, job.batch):
-                warnings.warn(f"steps had {batch} samples and have {job.batch} now: Lightning "
-                              "counts on by steps, and may end this epoch before all samples "
-                              f"were seen. Give batch={batch} instead of batch_size")
-        if record["is_empty"] and _frameworks.prepared_loader()[0] is not None:
-            warnings.warn(f"the state is behind the last step of epoch {epoch - 1}, which comes "
-                          "again, for Accelerate takes no empty iteration: count on from "
-                          f"epoch {epoch}")
-            epoch, record["is_empty"] = epoch - (self._epochs or 1), False
+            seen *= epoch == was_epoch
+            if (step > 0 or seen > 0) and batch not in (0, job.batch):
+                raise Error(-errno.EINVAL, (
+                    f"{self._path}: steps had {batch} samples and have {job.batch} now, but "
+                    f"Lightning counts on by steps: give batch={batch} instead of batch_size"))
+        elif epoch > was_epoch and epoch == cursor.end_of(was_epoch) and \
+                (record["asked"] is not None or not is_prepared):
+            record.update(begin=(epoch, 0, 0), is_empty=True)  # only a dropped tail was left
+        if record["is_empty"] and is_prepared:
+            raise Error(-errno.EINVAL, (
+                f"{self._path}: the state is behind the last step of epoch {epoch - 1}, and "
+                f"Accelerate takes no empty iteration: count on from epoch {epoch}"))
         end = epoch if record["is_empty"] else cursor.end_of(epoch)
         record.update(is_loaded=False, is_empty=False, asked=None)
-        return span._replace(epoch=epoch, step=step * job.items, end=end, sources=sources)
+        return span._replace(epoch=epoch, step=step * job.items, end=end, sources=sources,
+                             seen=(epoch, seen) if seen and sources is None else None)
 
     def _open(self, span: Span, **options: Any) -> dataset.Dataset:
         options = {**self._options, "batch": span.batch, "batch_size": 0, "seed": span.seed,
-                   "epoch": span.epoch, "step": span.step,
-                   "tail": self._options.get("tail") or "drop",
+                   "epoch": span.epoch, "step": span.step, "_team": self._team,
                    "epochs": span.end and span.end - span.epoch, **options}
         data = dataset.Dataset(self._path, **options)
         is_replaced = data._identity != (span.samples, span.order)
@@ -448,11 +495,14 @@ class IterableDataset(torch.utils.data.IterableDataset):
             raise dataset.replaced(self._path)
         return data
 
-    def _walk(self, reader: Any, span: Span, stride: int) -> Iterator[Batch]:
+    def _walk(self, reader: Any, job: Job, span: Span, stride: int) -> Iterator[Batch]:
         depth = 0 if stride else self._options.get("depth") or 2
         steps = _alone.walk(reader, span.epoch, span.step, span.end and span.end - span.epoch,
                             depth, stride=stride or 1)
-        for epoch, step, samples in _versions.guard(steps, reader.opened, reader.ranks, span.epoch):
+        reading = _versions.Reading(self._team, job.rank, job.dealt or job.ranks,
+                                    range(span.step, span.steps, stride or 1),
+                                    self._order(job, span, span.epoch))
+        for epoch, step, samples in _versions.guard(steps, reader.opened, reading):
             yield Batch(epoch, step, span.steps, samples)
 
     def _batches(self, job: Job, span: Span, stride: int = 0) -> Iterator[Batch]:
@@ -460,7 +510,8 @@ class IterableDataset(torch.utils.data.IterableDataset):
         if span.left <= 0 < span.steps:
             return
         if job.dealt > 1:
-            yield from self._walk(_dealt.Reader(self._path, span, job, self._options), span, stride)
+            reader = _dealt.Reader(self._path, span, job, self._options)
+            yield from self._walk(reader, job, span, stride)
             return
         with self._open(span, step=0, _part=(*job[:2], span.step, stride)) as data:
             yield from data
@@ -502,8 +553,7 @@ class IterableDataset(torch.utils.data.IterableDataset):
             job = job._replace(trainer=job.trainer and job.trainer._replace(
                 epoch=job.trainer.epoch + self._iterations, is_within=False, is_spent=False))
         self._start, self._ahead = _frameworks.worker_start(), job.ahead
-        turn = (worker.id - (job.restoring.first_worker if resumed and job.restoring else 0)) \
-            % worker.num_workers
+        turn = self._turn_of(worker, job, resumed is not None)
         if resumed is not None and job.restoring and job.restoring.is_finished:
             with self._cursor() as cursor:  # the loader drops these workers' items
                 cursor.load(resumed._replace(epoch=resumed.end or 0, step=0)._asdict(),
@@ -511,8 +561,8 @@ class IterableDataset(torch.utils.data.IterableDataset):
                 cursor.record["workers"] = None
             self._position = resumed
             return iter(())
-        if resumed is None and job.restoring and job.restoring.has_given and worker.id == 0:
-            self._warn_of_no_state()
+        if resumed is None and worker.id == 0:
+            self._check_stateless(job)
         if resumed is not None and resumed.left > 0 and resumed.batch * job.items != job.batch:
             raise ValueError(f"steps had {resumed.batch * job.items} samples and have {job.batch} "
                              "now: a DataLoader's workers go on only with "
@@ -579,7 +629,7 @@ class IterableDataset(torch.utils.data.IterableDataset):
             cursor.move(span.end or 0)
 
     def _iterate_worker(self, stride: int, job: Job, moves: int, span: Span) -> Iterator[Any]:
-        for item in map(self._item, self._batches(job, span, stride)):
+        for item in map(functools.partial(self._item, job, span), self._batches(job, span, stride)):
             self._position = span = span._replace(step=span.step + stride)
             if span.left <= 0:
                 self._finish(span, moves)
@@ -622,18 +672,23 @@ class IterableDataset(torch.utils.data.IterableDataset):
             return iter(torch.utils.data.DataLoader(
                 _Steps(self, job, span), batch_size=None, num_workers=self._workers,
                 generator=torch.Generator()))
-        return map(self._item, self._rank_batches(job, span))
+        return map(functools.partial(self._item, job, span), self._rank_batches(job, span))
 
-    def _warn_of_no_state(self) -> None:
-        warnings.warn(f"{self._path}: the StatefulDataLoader has no state of this dataset, and may "
-                      "resume at another step or epoch: let the wrapper pass state_dict() and "
-                      "load_state_dict() on, or save the dataset's own state", RuntimeWarning)
+    def _check_stateless(self, job: Job) -> None:
+        """A StatefulDataLoader without a state of the dataset skips as many items as it has
+        counted. It knows no epoch, and after one such resume it may count too many."""
+        if job.restoring and job.restoring.has_given:
+            raise Error(-errno.EINVAL, (
+                f"{self._path}: the StatefulDataLoader has no state of this dataset, and would "
+                "resume at another step or epoch: let the wrapper pass state_dict() and "
+                "load_state_dict() on, or save the dataset's own state. To go on from this "
+                "checkpoint, leave the loader's state out, and name the epoch by set_epoch()"))
 
     def _iterate(self) -> Iterator[Any]:
         job, (loader, _) = self._job(), _frameworks.prepared_loader()
         with self._cursor() as cursor:
-            if job.restoring and job.restoring.has_given and not cursor.record["is_loaded"]:
-                self._warn_of_no_state()
+            if not cursor.record["is_loaded"]:
+                self._check_stateless(job)
             cursor.record["workers"] = None
             span = self._next_span(job, cursor)
         self._latest = own = _Iteration(span, job, loader)

@@ -32,7 +32,7 @@ class _Reader:
     def __init__(self, span: Span, job: Job, options: dict[str, Any]):
         self._span, self._job, self.steps = span, job, span.steps
         self._origin = Origin.decode(span.sources or "")
-        self._tail, self._group = options.get("tail") or "drop", options.get("group") or 1
+        self._tail, self._group = options.get("tail") or dataset.TAIL, options.get("group") or 1
         if job.ranks % self._group != 0:
             raise ValueError(f"group={self._group} does not divide {job.ranks} ranks")
         if self.steps == 0:
@@ -47,7 +47,7 @@ class _Reader:
         order = dataset.order_options(options, 0)
         for i, samples in self._sources.items():
             dataset.check_planned(samples, order, self._origin.sources[i])
-        self.opened, self.ranks = list(self._sources.values()), job.dealt or job.ranks
+        self.opened = list(self._sources.values())
 
     def _places(self, epoch: int, step: int) -> list[int]:
         whole, own = _position.places(self._span, self._job, step, self._tail, self._group)
@@ -84,11 +84,9 @@ class Mixture(IterableDataset):
               "train.index"; or one name for all
 
     Each dataset gives all its samples before it gives one again, over as many epochs as that
-    takes: the next epoch begins with the tail that one has dropped. After load_state_dict() each
-    goes on where it stood, also with other weights or beside other datasets. Each rank reads for
-    itself; the options for MPI, and `weight`, are refused."""
-
-    _loses_tail = False
+    takes: with tail="drop", the next epoch begins with the tail that one has dropped. After
+    load_state_dict() each goes on where it stood, also with other weights or beside other datasets.
+    Each rank reads for itself; the options for MPI, and `weight`, are refused."""
 
     def __init__(self, weights: Mapping[Any, float], decode: Callable[[Batch], Any] | None = None,
                  *, samples: int | None = None, **options: Any):
@@ -111,6 +109,9 @@ class Mixture(IterableDataset):
         self._samples = samples
         self._sources: list[Source] = []  # as of the latest identity, with an epoch's quotas
         super().__init__(" + ".join(self._paths), decode, **options)
+
+    def _source_paths(self) -> list[str]:
+        return self._paths
 
     @functools.cached_property
     def class_to_idx(self) -> dict[str, int]:
@@ -180,7 +181,7 @@ class Mixture(IterableDataset):
         return super()._state(span, *without)
 
     def _batches(self, job: Job, span: Span, stride: int = 0) -> Iterator[Batch]:
-        return self._walk(_Reader(span, job, self._options), span, stride)
+        return self._walk(_Reader(span, job, self._options), job, span, stride)
 
     def _rank_batches(self, job: Job, span: Span) -> Iterator[Batch]:
         return self._batches(job, span)

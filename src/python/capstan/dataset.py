@@ -10,7 +10,6 @@ import itertools
 import operator
 import os
 import time
-import warnings
 import zlib
 from typing import Any, Iterator, Mapping, NamedTuple
 
@@ -22,6 +21,7 @@ from capstan._fields import Fields, key_of, members_of
 
 _SHUFFLES = {"full": 0, "window": 1, "none": 2}
 _TAILS = {"drop": 0, "pad": 1, "short": 2, "each": 3}
+TAIL = "each"  # the default
 _PROGRESS = {"auto": 0, "caller": 1, "thread": 2}
 BATCH_TWICE = "batch is of all ranks, batch_size of one: give one of them"
 NO_EPOCHS = "epochs=0: give None for a run without end"
@@ -253,7 +253,7 @@ class _Alone:
     """The same samples, read by this process alone."""
 
     def __init__(self, path: str | os.PathLike, part: tuple[int, ...],
-                 options: _lib.Options):
+                 options: _lib.Options, team: str):
         if options.weight > 1 and part[1] > 1:
             raise ValueError(f"weight: {_alone.NEEDS_MPI}")
         index = None if options.index is None else os.fsdecode(options.index)
@@ -269,7 +269,9 @@ class _Alone:
         depth = 0 if worker else options.depth or 2
         steps = _alone.walk(self._samples, options.epoch, options.step, options.epochs or None,
                             depth, *worker)
-        self._walk = _versions.guard(steps, [self._samples], ranks, options.epoch)
+        first, stride = worker or (0, 1)
+        self._walk = _versions.guard(steps, [self._samples], _versions.Reading(
+            team, rank, ranks, range(options.step + first, self.steps, stride), options))
         self._stats: dict[str, int | float] = {
             name: 0 for name, _ in _lib.Stats._fields_}
 
@@ -310,11 +312,10 @@ class Dataset:
     epochs      how many, from `epoch` on (None: without end)
     epoch, step where to begin; with any number of ranks
     shuffle     "full", "window" (over `window` files), "none"
-    tail        what becomes of the last, odd batch: "drop" it; "pad" it with
-                samples from the epoch's beginning, which are marked; "short": it
-                is smaller, and ranks may get none; "each": as "short", but padded
-                until each rank has a sample. None: "drop", with a warning if
-                there is such a batch
+    tail        what becomes of an incomplete step, such as an epoch's last. "each",
+                the default: it is smaller, and a rank that would get no sample gets
+                one from the epoch's beginning, marked `is_padding`; "short": that rank
+                gets none; "pad": such samples fill the step; "drop": it is left out
     weight      of this rank's share of a batch
     group       so many ranks in a row get the same samples
     depth       reads ahead, each of a batch or of several small ones
@@ -342,7 +343,8 @@ class Dataset:
 
     The ranks are those of `comm`, a communicator of mpi4py or a process group; else of
     torch.distributed, else of the launcher. Without an MPI that has Capstan, as under
-    torchrun, each reads its own samples by itself, and nothing here is collective.
+    torchrun, each reads its own samples by itself. It gets an Error before the last step
+    of its first epoch if other ranks have not begun that epoch.
     With comm="self" this process gets all samples, whatever ranks there are.
     """
 
@@ -356,11 +358,12 @@ class Dataset:
                  index: str | os.PathLike | None = None,
                  info: Any = None, copy: bool = True,
                  batch_size: int = 0,
-                 _part: tuple[int, ...] | None = None):
+                 _part: tuple[int, ...] | None = None, _team: str | None = None):
         self._engine: _Together | _Alone | None = None
         # (rank, ranks) to read alone as; of a worker also which steps are its.
         self._part, self._comm, self._info = _part, comm, info
         self._copy, self._is_over = copy, False
+        self._seen = 0  # the epoch's places that a state has had, if they end within the next step
         self._may_move = comm is None and _part is None  # to other ranks, until it begins
         self.path = path
         if epochs == 0:
@@ -375,7 +378,7 @@ class Dataset:
             "memory_max": memory_max, "files_max": files_max}
         self._options = _lib.Options(
             shuffle=_choice(_SHUFFLES, shuffle, "shuffle"),
-            tail=_choice(_TAILS, "drop" if tail is None else tail, "tail"),
+            tail=_choice(_TAILS, TAIL if tail is None else tail, "tail"),
             progress=_choice(_PROGRESS, progress, "progress"),
             is_unchecked=not check,
             is_independent=0 if independent is None else 1 if independent else -1,
@@ -384,10 +387,9 @@ class Dataset:
         self._next = self._options.epoch, self._options.step
         self._end = None if epochs is None else self._options.epoch + epochs
         self._find_ranks()
+        self._team = _ranks.team(comm) if _team is None else _team
         self._begin()
         self._identify()
-        if tail is None and self._ranks[0] == 0:
-            warn_of_tail(path, len(self), self._options.batch)
 
     def _identify(self) -> None:
         engine = self._open_engine()
@@ -416,7 +418,7 @@ class Dataset:
         if comm is not None and self._open_together(comm):
             return
         try:
-            self._engine = _Alone(self.path, self._ranks, self._options)
+            self._engine = _Alone(self.path, self._ranks, self._options, self._team)
         except _lib.Error as error:
             # HDF5 reads through MPI, for which a lone process needs no launcher.
             if error.code != -errno.ENOTSUP or self._ranks != (0, 1) or _mpi.is_launched() \
@@ -451,24 +453,31 @@ class Dataset:
         if batch is None:
             self._is_over = True
             raise StopIteration
+        if self._seen:
+            group = self._options.group or 1
+            batch.samples = rest_of_step(self.path, self._options, self._identity, self._seen,
+                                         (self._ranks[0] // group, self._ranks[1] // group))
+            self._seen = 0
         self._next = divmod(batch.epoch * batch.steps + batch.step + 1, batch.steps)
         return batch
 
     def state_dict(self) -> dict[str, Any]:
         """Where the job is: behind the last batch that was given, on all ranks."""
         epoch, step = self._next
-        return _states.fit({"epoch": epoch, "step": step, "batch": self._options.batch,
+        step, batch = (self._seen, 1) if self._seen else (step, self._options.batch)
+        return _states.fit({"epoch": epoch, "step": step, "batch": batch,
                             "seed": self._options.seed, **self._identity._asdict()})
 
     def load_state_dict(self, state: Mapping[str, Any]) -> None:
         """Go on from there, up to the end that `epochs` has set. Where a step has
-        another number of samples now, the first may have some that were seen.
+        another number of samples now, the first may be incomplete, and follows `tail`.
         Collective."""
         options, end = self._options, self._end
         if state["step"]:
             check_same(self.path, state, self._identity)
-        steps = steps_of(len(self), options.batch, options.tail == _TAILS["drop"])
-        epoch, step = self._next = resume(state, options.batch, steps)
+        epoch, step, self._seen = resume(state, options.batch, len(self),
+                                         options.tail == _TAILS["drop"])
+        self._next = epoch, step
         options.seed = count(state["seed"], "seed")
         self.close()
         self._is_over = False
@@ -539,7 +548,7 @@ class Identity(NamedTuple):
 
 def order_options(options: Mapping[str, Any], seed: int) -> _lib.Options:
     """Of Dataset's options those that give the order, a sample a step."""
-    _choice(_TAILS, options.get("tail") or "drop", "tail")
+    _choice(_TAILS, options.get("tail") or TAIL, "tail")
     return _lib.Options(batch=1, seed=seed, window=count(options.get("window", 0), "window"),
                         shuffle=_choice(_SHUFFLES, options.get("shuffle", "full"), "shuffle"))
 
@@ -579,13 +588,6 @@ def check_planned(samples: _alone.Samples, options: _lib.Options, plan: Any) -> 
         raise replaced(samples.path)
 
 
-def warn_of_tail(path: Any, samples: int, batch: int) -> None:
-    if samples > batch and samples % batch != 0:
-        warnings.warn(f"{os.fsdecode(path)}: {samples % batch} of {samples} samples are left out "
-                      f'of each epoch, for a step has {batch}: tail="short" keeps them, and '
-                      'tail="drop" leaves them out without this warning', stacklevel=3)
-
-
 def batch_of(batch: int | None, batch_size: int | None, ranks: int, group: int | None) -> int:
     """Samples a step, of all ranks."""
     return batch or (batch_size * max(ranks // (group or 1), 1) if batch_size else 32 * ranks)
@@ -595,8 +597,40 @@ def steps_of(samples: int, batch: int, is_tail_dropped: bool) -> int:
     return samples // batch if is_tail_dropped else -(-samples // batch)
 
 
-def resume(state: Mapping[str, Any], batch: int, steps: int) -> tuple[int, int]:
-    """(epoch, step) of a state, for batches of so many samples, `steps` an epoch."""
-    epoch, step = count(state["epoch"], "epoch"), count(state["step"], "step")
-    step = step * count(state["batch"], "batch") // batch
-    return (epoch, step) if step < steps or step == 0 else (epoch + 1, 0)
+def resume(state: Mapping[str, Any], batch: int, samples: int,
+           is_tail_dropped: bool) -> tuple[int, int, int]:
+    """(epoch, step, seen) of a state, for batches of so many samples. If the state ends within
+    that step, `seen` counts the places of the epoch that it has had. Otherwise it is 0."""
+    epoch = count(state["epoch"], "epoch")
+    seen = count(state["step"], "step") * count(state["batch"], "batch")
+    step = -(-seen // batch) if is_tail_dropped else seen // batch
+    if seen > 0 and step >= steps_of(samples, batch, is_tail_dropped):
+        return epoch + 1, 0, 0
+    return epoch, step, seen if seen > step * batch else 0
+
+
+def rest_of_step(path: Any, options: _lib.Options, plan: Any, seen: int, share: tuple[int, int],
+                 multiple: int = 1) -> list[Sample]:
+    """One of so many shares of the step of options.epoch in which the first `seen` places end,
+    without those places. It is padded as an epoch's last step is, and to a multiple of a number.
+    `plan` is as for check_planned()."""
+    order = _lib.Options(batch=1, seed=options.seed, shuffle=options.shuffle, window=options.window)
+    try:
+        samples = _alone.Samples(path, options.index and os.fsdecode(options.index), order,
+                                 check=not options.is_unchecked)
+    except _lib.Error as error:
+        if error.code != -errno.ENOTSUP:
+            raise
+        raise _lib.Error(error.code, f"{os.fsdecode(path)}: the state ends within a step of "
+                         f"{options.batch} samples, which chunked HDF5 cannot divide: give the "
+                         "batch= that the state has") from error
+    check_planned(samples, order, plan)
+    real = min(options.batch - seen % options.batch, len(samples) - seen)
+    size = {_TAILS["pad"]: options.batch, _TAILS["each"]: max(real, share[1])}.get(options.tail,
+                                                                                   real)
+    size += -size % multiple
+    own = range(size * share[0] // share[1], size * (share[0] + 1) // share[1])
+    numbers = [samples.number_at(options.epoch, seen + i if i < real else (i - real) % len(samples))
+               for i in own]
+    return [Sample(array, number, i >= real, samples.type, samples.file_of(number))
+            for i, (array, number, _) in zip(own, samples.get(numbers) if own else ())]
