@@ -14,7 +14,7 @@ dir=$(mktemp -d)
 trap 'rm -rf --one-file-system "$dir"' EXIT
 trap 'exit 1' HUP INT TERM
 
-# make_tree: 60 files of odd sizes, and three that are no samples.
+# make_tree: 60 files of odd sizes, one behind a link, and two that are no samples.
 make_tree() {
     mkdir -p "$dir/tree/sub"
     i=0
@@ -24,7 +24,8 @@ make_tree() {
     done
     : >"$dir/tree/empty"
     head -c 100000 /dev/zero >"$dir/tree/too-long"
-    ln -s sub/file1 "$dir/tree/link"
+    mv "$dir/tree/sub/file1" "$dir/linked"
+    ln -s ../../linked "$dir/tree/sub/file1"
 }
 
 # field NAME LINE: the number behind "NAME": in a line of JSON.

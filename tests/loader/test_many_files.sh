@@ -48,8 +48,9 @@ few "$work/many" 2400 || fail "local files, few descriptors"
 prlimit --nofile=100 "$python" "$script" load "$work/many" 1200 alone=1 ||
     fail "alone, few descriptors"
 
-# What one rank of a group cannot read is the error of all.
+# What one rank of a group cannot read is the error of all. Unchecked, the open
+# lets the missing file pass.
 "$capstan" rm /many/123 || fail "rm"
-load 4 capstan:/many epochs=1 batch=200 group=2 fails=-2 -- \
-    capstan:/many epochs=1 batch=200 group=4 progress=1 fails=-2
+load 4 capstan:/many epochs=1 batch=200 group=2 unchecked=1 fails=-2 -- \
+    capstan:/many epochs=1 batch=200 group=4 progress=1 unchecked=1 fails=-2
 grep -q "cannot open capstan:/many/123" "$work/out" || fail "$(cat "$work/out")"

@@ -131,7 +131,7 @@ def overlaps(path: str) -> None:
     assert 2 <= max(under_way) <= 3 and under_way[-1] == 1, under_way
 
 
-def fails(path: str, code: int, first: int, count: int) -> None:
+def fails(path: str, code: int, first: int, count: int, is_checked: int = 1) -> None:
     from mpi4py import MPI
 
     for shuffle in "full", "none":
@@ -141,7 +141,7 @@ def fails(path: str, code: int, first: int, count: int) -> None:
                         if any(first <= number < first + count for number in step)), STEPS)
             if "_part" not in way:
                 bad = MPI.COMM_WORLD.allreduce(bad, MPI.MIN)
-            steps, ended, _ = load(path, shuffle=shuffle, **way)
+            steps, ended, _ = load(path, shuffle=shuffle, check=bool(is_checked), **way)
             assert steps == good[:bad], (shuffle, way, len(steps), bad)
             assert ended == (code if bad < STEPS else 0), (shuffle, way, ended)
 
