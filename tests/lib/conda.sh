@@ -15,7 +15,7 @@
 CONDA_DEFAULT="torch tables"
 conda_root=${XDG_CACHE_HOME:-${CAPSTAN_TEST_HOME:-$HOME}/.cache}/capstan/conda
 conda_seconds=400 # within a test's own limit
-conda_toolchain="gcc_impl_linux-64=16 isa-l yaml xxhash libsodium jansson libmd libutf8proc libnuma libfuse3"
+conda_toolchain="gcc_impl_linux-64=16 isa-l yaml xxhash libsodium jansson libmd munge libutf8proc libnuma libfuse3"
 
 conda_packages() {
     case $1 in
@@ -35,9 +35,9 @@ conda_packages() {
     mpich5) echo mpich=5 ;;
     rocksdb) echo rocksdb=11 ;;
     seaweedfs) echo seaweedfs=4 ;;
-    rhel8) echo "$conda_toolchain" sysroot_linux-64=2.28 libcurl=7.61 ;;
+    rhel8) echo "$conda_toolchain" sysroot_linux-64=2.28 ;;
+    rhel8_curl) echo libcurl=7.61 ;; # apart, since the compiler needs a newer zlib
     rhel9) echo "$conda_toolchain" sysroot_linux-64=2.34 libcurl zlib liburing rocksdb libmicrohttpd ;;
-    munge) echo munge=0.5 ;; # apart, since it conflicts with libcurl 7.61
     manylinux) echo libstdcxx-ng=8 libgcc-ng=8 zlib=1.2.11 ;;
     lint) echo cppcheck=2.20 shellcheck=0.11 ;;
     shell) echo bash coreutils diffutils findutils grep tar ;;

@@ -71,13 +71,10 @@ make_native() {
 
 # toolchain NAME DIR: set $toolchain to configure's arguments for conda-forge's GCC and
 # glibc, $cc and $sysroot. DIR gets what conda-forge lacks from Debian: uthash, libfabric's
-# headers, libcyaml, which needs glibc 2.14, and libblkid, which needs 2.33. It also gets
-# conda-forge's libmunge.
+# headers, libcyaml, which needs glibc 2.14, and libblkid, which needs 2.33.
 toolchain() {
     local extra=$2 libraries search
     mkdir -p "$extra"
-    environment munge
-    ln -sf "$conda_prefix"/{include/munge.h,lib/libmunge.so*} "$extra"
     environment "$1"
     cc=$conda_prefix/bin/x86_64-conda-linux-gnu-gcc
     search=$extra:$conda_prefix/lib
@@ -85,14 +82,14 @@ toolchain() {
     libraries=$(pkg-config --variable=libdir blkid)
     ln -sf /usr/include/{cyaml,blkid,rdma,ut{hash,list,array}.h} \
         "$libraries"/lib{cyaml,blkid}.so* "$extra"
-    for library in libcyaml blkid munge; do
+    for library in libcyaml blkid; do
         printf '%s\n' "Name: $library" Description: "Libs: -l${library#lib}" \
             "Version: $(pkg-config --modversion $library)" >"$extra/$library.pc"
     done
     toolchain=("CC=$(! command -v ccache >/dev/null || echo 'ccache ')$cc"
         "CFLAGS=${CFLAGS:--O2}"
         "CPPFLAGS=-isystem $extra -isystem $conda_prefix/include"
-        "LDFLAGS=-L$extra -L$conda_prefix/lib -Wl,-rpath,$search,-rpath-link,$search"
+        "LDFLAGS=-L$extra -L$conda_prefix/lib -Wl,-rpath,$conda_prefix/lib,-rpath-link,$search"
         "PKG_CONFIG_LIBDIR=$extra:$conda_prefix/lib/pkgconfig")
 }
 
@@ -139,11 +136,14 @@ readme_job() {
 # make_tarball: set $tarball to a client for glibc 2.28. It is built from the last commit, in
 # a clone that is then removed.
 make_tarball() {
-    local clone=$state/clone stamp fabric
+    local clone=$state/clone stamp fabric curl
     git -C "$top" rev-parse HEAD >/dev/null 2>&1 || skip "it needs a checkout of git"
     deps_install
     deps_add patchelf
+    environment rhel8_curl
+    curl=$conda_prefix
     toolchain rhel8 "$state/rhel8"
+    toolchain+=("CURL_CFLAGS=-I$curl/include" CURL_LIBS=-lcurl)
     stamp="$(git -C "$top" ls-tree HEAD | grep -v 'tests$' | cksum) ${toolchain[*]}"
     tarball=$state/client.tar.gz
     [ "$(cat "$tarball.stamp" 2>/dev/null)" != "$stamp" ] || return 0

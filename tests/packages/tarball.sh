@@ -42,8 +42,9 @@ start_servers() {
 use() {
     local own='PATH=/opt/capstan/bin:$PATH'
     local preload='export LD_PRELOAD=/opt/capstan/lib/libcapstan_posix.so'
-    toolchain rhel8 "$state/rhel8"
+    environment rhel8_curl
     local curl=$conda_prefix
+    toolchain rhel8 "$state/rhel8"
     bare_root "$work/root"
     client=$root/opt/capstan cluster=$work/shared/cluster
     mkdir -p "$client"
