@@ -37,7 +37,7 @@ src/registry   base registry
 src/store      base store
 src/meta       base meta
 src/migrate    base meta migrate
-src/map        base auth map
+src/map        base auth migrate map
 src/rpc        base auth capstan map net proto rpc
 src/server     base auth map net proto registry rpc store meta migrate server server/copies/record server/copies/names
 src/server/copies/record base map proto registry store server/copies/record
@@ -104,8 +104,7 @@ utf8proc.h     src/dataset/lists[.]c
 md5.h          src/transfer/s3/text[.]c
 munge.h        src/auth/munge[.]c
 microhttpd.h   src/server/metrics/http[.]c
-cyaml/         src/map/cluster_yaml[.]c
-yaml.h         src/map/cluster_where[.]c
+yaml.h         src/map/cluster_(read|write)[.]c src/migrate/map[.]
 hdf5.h         src/loader/hdf5/ tests/ benchmarks/src/hdf5_jobs[.]c
 fuse           src/mount/ benchmarks/src/fuse_alone[.]c tests/lib/paced_disk[.]c
 ompi/          src/mpiio/component/
@@ -263,7 +262,8 @@ check_programs() {
 }
 
 check_map() {
-    sources -name '*.[ch]' \( -path 'src/*' -o -path 'adio/*' \) ! -path 'src/map/*' |
+    sources -name '*.[ch]' \( -path 'src/*' -o -path 'adio/*' \) ! -path 'src/map/*' \
+        ! -path 'src/migrate/map.*' |
         xargs awk '
             FNR == 1 { named = -9 }
             /^[ \t]*\/?[*]/ { next }

@@ -2,10 +2,9 @@
 /*
  * The cluster map: find the file, read it, hand out what it says.
  *
- * The file goes through two readers: cluster_yaml.c takes its shape (libcyaml),
- * cluster_check.c and cluster_auth.c its meaning. Either refuses the whole file
- * with one line of text that names the file, the line (cluster_where.c) and the
- * field.
+ * The file goes through two steps: cluster_read.c takes its fields, and
+ * cluster_check.c their meaning. Either refuses the whole file with one line of
+ * text that names the file, the line and the field.
  *
  * Possible failures: no file in any of the places, a file that may not be read,
  * one beyond CLUSTER_FILE_MAX, one that is malformed, no memory. None leaves
@@ -59,7 +58,7 @@ static int read_file(const char *path, char **yaml_out, size_t *len_out, char *t
 
     if (fd < 0)
         return refuse_file(path, -errno, text);
-    len = textfile_read_all(fd, CLUSTER_FILE_MAX, yaml_out);
+    len = textfile_load(fd, CLUSTER_FILE_MAX, yaml_out);
     close(fd);
     if (len < 0)
         return refuse_file(path, (int)len, text);
@@ -82,36 +81,23 @@ static int load(const char *path, struct cluster **cluster_out, char *text)
 int cluster_deployment_load(const char *path, struct cluster_deployment *record_out,
                             char *text)
 {
-    struct cluster *cluster = NULL;
+    struct cluster_source source = {
+        .name = path, .text = text, .may_cut = true};
+    struct cluster map = {};
     char *yaml = NULL;
     size_t len = 0;
     int rc = read_file(path, &yaml, &len, text);
 
     if (rc != 0)
         return rc;
-    cluster_deployment_read(yaml, record_out);
-    if (record_out->cluster == 0 && /* it may be a field */
-        cluster_parse(yaml, len, path, &cluster, text) == 0)
-        *record_out = cluster->deployment;
-    cluster_destroy(&cluster);
+    rc = cluster_raw_read(&source, yaml, len, &map.raw);
+    if (map.raw != NULL && map.raw->cluster != NULL)
+        cluster_check_deployment(&source, &map);
+    *record_out = map.deployment;
+    cluster_raw_destroy(&map.raw);
+    cluster_source_fini(&source);
     free(yaml);
-    return 0;
-}
-
-bool cluster_file_has_fields(const char *path)
-{
-    char ignored[CLUSTER_TEXT_MAX], *yaml = NULL;
-    struct raw_cluster *raw = NULL;
-    size_t len = 0;
-    bool has_fields =
-        read_file(path, &yaml, &len, ignored) == 0 &&
-        cluster_raw_load(&(struct cluster_source){path, yaml, len, ignored},
-                         &raw) == 0 &&
-        cluster_raw_has_fields(raw);
-
-    cluster_raw_destroy(&raw);
-    free(yaml);
-    return has_fields;
+    return rc == -ENOMEM ? refuse_file(path, rc, text) : 0;
 }
 
 void cluster_path(const char *path, char *found)
@@ -147,79 +133,52 @@ int cluster_load(const char *path, struct cluster **cluster_out, char *text)
     return rc;
 }
 
-/* Read a text again, with comments in place of the fields that stand for them.
- * @param plain  the map without those fields; it is destroyed. */
-static int parse_fields(const struct cluster_source *source,
-                        struct cluster *plain, struct cluster **cluster_out)
+/* The text stays as its author wrote it, unless reading has changed a field. */
+static int take_text(struct cluster_source *source, struct cluster *cluster)
 {
-    char *yaml = NULL;
-    int rc = cluster_fields_to_notes(source, plain, &yaml);
+    int rc = 0;
 
-    if (rc == 0)
-        rc = cluster_parse(yaml, strlen(yaml), source->name, cluster_out,
-                           source->text);
-    free(yaml);
-    cluster_destroy(&plain);
-    return rc == -ENOMEM ? refuse_file(source->name, rc, source->text) : rc;
+    if (source->is_changed) {
+        rc = cluster_raw_write(cluster->raw, source->yaml, &cluster->text);
+    } else {
+        cluster->text = source->yaml;
+        source->yaml = NULL;
+    }
+    return rc == -EINVAL
+               ? cluster_refuse(source, "", "a name has a control character")
+               : rc;
 }
 
 int cluster_parse(const char *yaml, size_t len, const char *name,
                   struct cluster **cluster_out, char *text)
 {
-    struct cluster_source source = {name, yaml, cluster_unguarded_len(yaml, len), text};
-    struct raw_cluster *raw = NULL;
-    struct cluster *cluster;
-    bool has_fields;
-    int rc;
+    struct cluster_source source = {.name = name, .text = text};
+    struct cluster *cluster = mem_calloc(1, sizeof(*cluster));
+    int rc = cluster != NULL
+                 ? cluster_raw_read(&source, yaml, len, &cluster->raw)
+                 : -ENOMEM;
 
-    cluster = mem_calloc(1, sizeof(*cluster));
-    if (cluster != NULL)
-        cluster->text = mem_calloc(len + 1, 1);
-    rc = cluster != NULL && cluster->text != NULL
-             ? cluster_raw_load(&source, &raw)
-             : -ENOMEM;
-    has_fields = rc == 0 && cluster_raw_has_fields(raw);
     if (rc == 0)
-        rc = cluster_check(&source, raw, cluster);
-    if (rc == 0) {
-        memcpy(cluster->text, yaml, source.len);
-        cluster_notes_read(cluster);
-        rc = cluster_check_cards(&source, cluster);
-    }
-    cluster_raw_destroy(&raw);
+        rc = cluster_check(&source, cluster);
+    if (rc == 0)
+        rc = take_text(&source, cluster);
+    cluster_source_fini(&source);
     if (rc != 0) {
         cluster_destroy(&cluster);
         return rc == -ENOMEM ? refuse_file(name, rc, text) : rc;
     }
-    if (has_fields)
-        return parse_fields(&source, cluster, cluster_out);
     *cluster_out = cluster;
     return 0;
 }
 
-static void targets_fini(struct cluster_target *targets, unsigned count)
-{
-    for (unsigned i = 0; i < count; i++) {
-        free(targets[i].service);
-        free(targets[i].directory);
-        free(targets[i].device);
-    }
-    free(targets);
-}
-
 static void server_fini(struct cluster_server *server)
 {
-    targets_fini(server->targets, server->targets_count);
-    targets_fini(server->copies, server->copies_count);
-    cluster_list_clear(&server->disks, &server->disks_count);
+    free(server->targets);
+    free(server->copies);
     free(server->slice_targets);
-    cluster_list_clear(&server->discards, &server->discards_count);
-    free(server->name);
-    free(server->node);
-    free(server->rdma);
+    cluster_list_clear(&server->disks, &server->disks_count);
     free(server->cards);
     free(server->metrics_node);
-    free(server->metrics_port);
 }
 
 void cluster_destroy(struct cluster **cluster_p)
@@ -235,10 +194,8 @@ void cluster_destroy(struct cluster **cluster_p)
     free(cluster->servers);
     free(cluster->targets);
     free(cluster->target_ids);
-    targets_fini(cluster->slice_targets, cluster->nslice_targets);
-    free(cluster->provider);
-    free(cluster->rdma_provider);
-    cluster_list_clear(&cluster->etcd, &cluster->etcd_count);
+    free(cluster->slice_targets);
+    cluster_raw_destroy(&cluster->raw);
     cluster_list_clear(&cluster->etcd_paths, &cluster->etcd_paths_count);
     free(cluster->auth.secret);
     free(cluster->auth.admins);

@@ -2,45 +2,8 @@
 /*
  * The cluster map: who serves what. The one module that reads it: a YAML file,
  * or, once `capstan target` has moved a copy, the same text in the registry
- * (server/process/map.h), which clients get from servers (rpc/map.c):
- *
- *     cluster: 7d3c1a55            # id, hexadecimal, not 0
- *     version: 3                   # optional: the higher one counts
- *     provider: capstan-tcp        # or one of libfabric's; this is the default
- *     rdma_provider: verbs;ofi_rxm # for servers' `rdma`; this is the default
- *     auth: secret                 # none, secret or munge; none is the default
- *     secret: /etc/capstan/secret  # `secret` beside this file is the default
- *     admins: [ops, 1001]          # users that may act for others, as root may
- *     root_squash: false           # true: root is nobody, but on servers
- *     etcd: ["192.0.2.1:2379"]      # decides which copy serves; HOST:PORT each
- *     generations: [1-2, 1-8]      # once targets were added; never edited
- *     defaults:                    # all optional
- *       stripe_size: 1048576
- *       width: 0                   # 0: all targets, at most 64
- *       replicas: 1
- *       fill_mib_s: 0              # of a new copy; 0: no limit
- *     servers:
- *       - name: s1
- *         node: 127.0.0.1
- *         rdma: 192.0.2.101          # optional: its card; all have one or none
- *         metrics: 9470              # optional: [ADDRESS:]PORT
- *         directory: /nvme0          # optional: where edits put new copies
- *         disks: [/nvme1]            # optional: more such, a device each
- *         discards: [/nvme0/old]     # optional: copies that it is to delete
- *         targets:
- *           - id: 1
- *             copy: 0              # optional: its number among the copies
- *             replaces: 1          # optional: the copy that is to go then
- *             discards: true       # optional: and to be deleted
- *             fill_mib_s: 50       # optional: a limit until that one is gone
- *             service: "24001"     # port or name, one an endpoint
- *             directory: /nvme0/capstan
- *             device: /dev/nvme0n1 # optional: mounted there by the server
- *             buffered: false      # optional: all past the page cache, or none
- *         copies:                  # optional: of other servers' targets
- *           - id: 2
- *             service: "24002"
- *             directory: /nvme1/capstan
+ * (server/process/map.h), which clients get from servers (rpc/map.c).
+ * capstan-cluster(5) describes the fields, and cluster_fields.c lists them.
  *
  * Servers, and which copies lie where, may differ between two maps of a running
  * cluster. Its targets change only while it is stopped, and only by additions.
@@ -99,7 +62,7 @@ struct cluster_server {
     char *cards; /* a list (base/nic.h) that begins with the address of `rdma`,
                            or else of `node`; NULL: it has that one alone */
     char *metrics_node; /* where to tell metrics, loopback by default */
-    char *metrics_port; /* NULL: nowhere */
+    const char *metrics_port; /* NULL: nowhere */
     struct cluster_target *targets;
     unsigned targets_count;
     struct cluster_target *copies; /* of other servers' targets */
@@ -111,7 +74,7 @@ struct cluster_server {
     bool is_disk_implied; /* disks[0] is not named: it holds the first entry */
     char **discards;      /* directories of copies that were moved away */
     unsigned discards_count;
-    bool is_leaving; /* it takes no copies; a comment says so, which 0.3 skips */
+    bool is_leaving; /* it takes no copies */
 };
 
 #define CLUSTER_NOBODY UINT32_MAX
@@ -125,9 +88,6 @@ struct cluster_auth {
     bool is_root_squashed;
     char key[AUTH_KEY_SIZE]; /* which servers must prove; "": the map has none */
 };
-
-/* The comment that names that key; releases before 0.6 refuse new fields. */
-#define CLUSTER_KEY_NOTE "# servers prove the key "
 
 /* The targets that take the directories of one generation. */
 struct cluster_generation {
@@ -163,14 +123,15 @@ struct cluster_coding {
 struct cluster {
     uint64_t id;
     uint64_t version;       /* 0: nobody has changed it since it was written */
-    char *text;             /* as it was read */
+    char *text;             /* as it was read, or else migrated */
+    struct raw_cluster *raw; /* private: owns most of the map's strings */
     struct cluster *before; /* the map that this one has replaced, while
                                anything may point to it; destroyed with it */
     uint64_t restored_from; /* version of the last restore's backup */
     struct cluster_deployment deployment;
     struct cluster_auth auth;
-    char *provider;
-    char *rdma_provider; /* NULL: servers have no `rdma` */
+    const char *provider;
+    const char *rdma_provider; /* NULL: servers have no `rdma` */
     char **etcd; /* "host:port" of its members; none: etcd_count is 0 */
     unsigned etcd_count;
     char **etcd_paths; /* the same, and their places at further cards */
@@ -220,10 +181,6 @@ int cluster_save(const char *path, const char *text);
 int cluster_save_via(const char *path, const char *suffix, const char *text);
 
 void cluster_destroy(struct cluster **cluster_p);
-
-/** Return a map's text as etcd keeps it, for cluster_parse() to read again.
- *  The caller frees it. @return NULL: no memory. */
-char *cluster_text_for_etcd(const char *text);
 
 /** Return the cards at which a member of etcd listens too, as a list, or NULL.
  *  Only the members that `capstan up` starts do so. */
@@ -387,7 +344,8 @@ int cluster_grow(const struct cluster *cluster,
 /**
  * Does the map in etcd count, not the one that we have? The one with the higher
  * version does. Two people may have made different maps of one version: then it
- * is the one in etcd, for what was changed there has been done.
+ * is the one in etcd, for what was changed there has been done. A host's file may
+ * have its own `server_key`, `cards`, `leaving`, `deployment` and `restored_from`.
  */
 bool cluster_is_outdated(const struct cluster *ours,
                          const struct cluster *in_etcd);

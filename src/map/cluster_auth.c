@@ -1,14 +1,12 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Parses the fields `auth`, `secret`, `admins` and `root_squash` of a cluster
- * file, which say which users may join and act for others, and the comment with
- * the servers' key.
+ * file, which say which users may join and act for others, and `server_key`.
  *
  * A secret without `auth` is refused, for it would protect nothing.
  */
 #include "map/cluster_raw.h"
 
-#include <ctype.h>
 #include <errno.h>
 #include <pwd.h>
 #include <stdio.h>
@@ -28,8 +26,6 @@ static int check_secret(const struct cluster_source *source, const char *path,
     const char *slash = strrchr(source->name, '/');
     size_t len = strlen(path) + 1, dir_len = 0;
 
-    if (len == 1)
-        return cluster_refuse(source, "secret", "is empty");
     if (*path != '/' && slash != NULL)
         dir_len = (size_t)(slash + 1 - source->name);
     *secret_out = mem_calloc(1, dir_len + len);
@@ -68,18 +64,13 @@ static int check_admin(const struct cluster_source *source, unsigned index,
                        const char *text, uint32_t *uid_out)
 {
     char path[CLUSTER_PATH_MAX];
-    uint64_t uid = 0;
-    int rc;
 
     snprintf(path, sizeof(path), "admins[%u]", index);
-    if (*text == '\0')
-        return cluster_refuse(source, path, "is empty");
     if (text[strspn(text, "0123456789")] != '\0')
         return find_user(source, path, text, uid_out);
+    *uid_out = (uint32_t)raw_number(text);
     /* The highest number stands for "no user" in system calls. */
-    rc = cluster_number(source, path, text, 0, UINT32_MAX - 1, &uid);
-    *uid_out = (uint32_t)uid;
-    return rc;
+    return cluster_check_number(source, path, text, 0, UINT32_MAX - 1);
 }
 
 static int check_admins(const struct cluster_source *source,
@@ -99,34 +90,23 @@ static int check_admins(const struct cluster_source *source,
     return rc;
 }
 
-/* Read the key. A damaged one is refused, since skipping it would let any
- * server pass. */
-static int check_key(const struct cluster_source *source,
+static int check_key(const struct cluster_source *source, const char *key,
                      char key_out[AUTH_KEY_SIZE])
 {
-    const char *end = source->yaml + source->len;
-    const char *at = memmem(source->yaml, source->len, CLUSTER_KEY_NOTE,
-                            strlen(CLUSTER_KEY_NOTE));
-    size_t len = 0;
-
-    if (at == NULL)
-        return 0;
-    at += strlen(CLUSTER_KEY_NOTE);
-    while (at + len < end && isxdigit((unsigned char)at[len]))
-        len++;
-    if (len != AUTH_KEY_SIZE - 1)
-        return cluster_refuse(
-            source, "auth",
-            "the servers' key has %zu hexadecimal digits, not "
-            "64: `capstan secret --key` prints its line",
-            len);
-    memcpy(key_out, at, len);
+    if (strlen(key) != AUTH_KEY_SIZE - 1 ||
+        key[strspn(key, "0123456789abcdef")] != '\0')
+        return cluster_refuse(source, "server_key",
+                              "is not the 64 hexadecimal digits that `capstan "
+                              "secret --key` prints");
+    memcpy(key_out, key, AUTH_KEY_SIZE);
     return 0;
 }
 
 int cluster_check_auth(const struct cluster_source *source,
-                       const struct raw_cluster *raw, struct cluster_auth *auth)
+                       struct cluster *cluster)
 {
+    const struct raw_cluster *raw = cluster->raw;
+    struct cluster_auth *auth = &cluster->auth;
     const char *secret = raw->secret != NULL ? raw->secret : SECRET_DEFAULT;
     int rc = 0;
 
@@ -140,10 +120,8 @@ int cluster_check_auth(const struct cluster_source *source,
         rc = check_secret(source, secret, &auth->secret);
     if (rc == 0)
         rc = check_admins(source, raw, auth);
-    if (rc == 0)
-        rc = check_key(source, auth->key);
-    if (rc == 0 && raw->root_squash != NULL)
-        rc = cluster_truth(source, "root_squash", raw->root_squash,
-                           &auth->is_root_squashed);
+    if (rc == 0 && raw->server_key != NULL)
+        rc = check_key(source, raw->server_key, auth->key);
+    auth->is_root_squashed = raw_is_true(raw->root_squash);
     return rc;
 }

@@ -160,46 +160,35 @@ void cluster_list_clear(char ***list, unsigned *count)
     *list = NULL;
 }
 
-/*
- * Add a server's first disk for new copies: its `directory`, or else the parent
- * of its first entry's directory, unless that entry has a device.
- */
-static int take_first_disk(const struct raw_server *raw,
-                           struct cluster_server *server)
+const char *cluster_first_disk(const struct raw_server *raw,
+                               char path[PATH_MAX])
 {
-    const struct cluster_target *first =
-        server->targets_count > 0 ? server->targets : server->copies;
+    const struct raw_target *first = raw->targets_count > 0  ? raw->targets
+                                     : raw->copies_count > 0 ? raw->copies
+                                                             : NULL;
     char *slash;
-    int rc;
 
-    if (raw->directory == NULL && (first == NULL || first->device != NULL))
-        return 0;
-    server->is_disk_implied = raw->directory == NULL;
-    rc = cluster_list_add(&server->disks, &server->disks_count,
-                          raw->directory != NULL ? raw->directory
-                                                 : first->directory);
-    slash = rc == 0 ? strrchr(server->disks[0], '/') : NULL;
-    if (slash != NULL && server->is_disk_implied)
+    if (raw->directory != NULL || first == NULL || first->device != NULL)
+        return raw->directory;
+    snprintf(path, PATH_MAX, "%s", first->directory);
+    slash = strrchr(path, '/');
+    if (slash != NULL)
         *slash = '\0';
-    return rc;
+    return path;
 }
 
-int cluster_check_disks(const struct cluster_source *source, unsigned index,
-                        const struct raw_server *raw,
-                        struct cluster_server *server)
+int cluster_take_disks(const struct raw_server *raw,
+                       struct cluster_server *server)
 {
-    char path[CLUSTER_PATH_MAX];
-    int rc = take_first_disk(raw, server);
+    char path[PATH_MAX];
+    const char *first = cluster_first_disk(raw, path);
+    int rc = first != NULL
+                 ? cluster_list_add(&server->disks, &server->disks_count, first)
+                 : 0;
 
-    for (unsigned i = 0; rc == 0 && i < raw->disks_count; i++) {
-        snprintf(path, sizeof(path), "servers[%u].disks[%u]", index, i);
-        rc = raw->disks[i][0] != '/'
-                 ? cluster_refuse(source, path, "does not begin with /")
-                 : cluster_list_add(&server->disks, &server->disks_count,
-                                    raw->disks[i]);
-    }
-    for (unsigned i = 0; rc == 0 && i < raw->discards_count; i++)
-        rc = cluster_list_add(&server->discards, &server->discards_count,
-                              raw->discards[i]);
+    server->is_disk_implied = first == path;
+    for (unsigned i = 0; rc == 0 && i < raw->disks_count; i++)
+        rc = cluster_list_add(&server->disks, &server->disks_count,
+                              raw->disks[i]);
     return rc;
 }

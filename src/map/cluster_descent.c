@@ -64,8 +64,7 @@ bool cluster_keeps_copies(const struct cluster *before,
         if (!is_kept(&before->slice_targets[i], next) && count++ == 0)
             first = &before->slice_targets[i];
     if (first == NULL && next->coding.last_id < before->coding.last_id) {
-        snprintf(text, CLUSTER_TEXT_MAX,
-                 "it lacks the comment on erasure coding");
+        snprintf(text, CLUSTER_TEXT_MAX, "it lacks the field erasure_coding");
         return false;
     }
     if (first == NULL)

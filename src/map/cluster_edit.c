@@ -9,339 +9,357 @@
  */
 #include "map/cluster_edit.h"
 
+#include "base/format.h"
+#include "base/nic.h"
 #include "map/cluster.h"
 #include "map/slices.h"
+
+#define FIRST_REMARK                                                           \
+    "# `capstan up` may write this file anew; do not edit it.\n"
 
 /*
  * Slice targets.
  */
 
-static int add_slice_target(struct cluster_editor *editor,
-                            const struct cluster_edit *edit)
+static void set_coding(struct cluster_editor *editor,
+                       struct cluster_coding coding)
 {
-    struct raw_cluster *raw = editor->raw;
-    struct raw_server *server = find_server(editor, edit->server);
-    char directory[ENTRY_TEXT_MAX], service[64];
-    struct cluster_edit numbered = *edit;
-    unsigned id =
-        raw->coding.last_id != 0 ? raw->coding.last_id + 1u : SLICES_FIRST_ID;
+    set_number(editor, &editor->raw->erasure_coding.data_slices,
+               coding.data_slices);
+    set_number(editor, &editor->raw->erasure_coding.per_host, coding.per_host);
+}
 
-    if (server == NULL)
-        return -EINVAL;
+static void add_slice_target(struct cluster_editor *editor,
+                             struct raw_server *server,
+                             const struct cluster_edit *edit)
+{
+    struct raw_coding *coding = &editor->raw->erasure_coding;
+    struct cluster_edit numbered = *edit;
+    struct raw_target *entry = NULL;
+    unsigned id = coding->last_target != NULL
+                      ? (unsigned)raw_number(coding->last_target) + 1
+                      : SLICES_FIRST_ID;
+    char service[64];
+
     while (id <= TARGETS_MAX && members_has(&editor->before->members, id))
         id++;
-    if (id > TARGETS_MAX)
-        return refuse(editor, "no id is left for a slice target");
-    if (strpbrk(edit->disk, "\r\n") != NULL ||
-        strpbrk(edit->server, ",\r\n") != NULL)
-        return refuse(editor,
-                      "server %.64s: a slice target allows no line break in "
-                      "its directory, and no comma in this name",
-                      edit->server);
-    numbered.target = raw->coding.last_id = (uint16_t)id;
-    snprintf(directory, sizeof(directory), "%.4000s/slices-%u", edit->disk, id);
+    numbered.target = (uint16_t)id;
     editor_choose_service(editor, server, &numbered, service);
-    return cluster_raw_slice_add(
-        raw, &(struct raw_slice_target){numbered.target, edit->slice_state,
-                                        edit->host, server->name, service,
-                                        directory});
+    if (id > TARGETS_MAX)
+        refuse(editor, "no id is left for a slice target");
+    else if (strchr(server->name, ',') != NULL) /* 0.9 would refuse the map */
+        refuse(editor,
+               "server %.64s: a slice target allows no comma in this name",
+               server->name);
+    else
+        entry = editor_append(editor, &coding->targets, &coding->targets_count);
+    if (entry == NULL)
+        return;
+    if (coding->last_target == NULL)
+        set_coding(editor, (struct cluster_coding){});
+    set_number(editor, &coding->last_target, id);
+    set_number(editor, &entry->id, id);
+    set_text(editor, &entry->state, slices_state_name(edit->slice_state));
+    set_number(editor, &entry->host, edit->host);
+    set_text(editor, &entry->server, server->name);
+    set_text(editor, &entry->service, service);
+    set_text(editor, &entry->directory,
+             FORMATTED("%.4000s/slices-%u", edit->disk, id));
 }
 
-static int retire(struct cluster_editor *editor,
-                  struct raw_slice_target *target, bool discards)
+static void retire(struct cluster_editor *editor, struct raw_target *target,
+                   bool discards)
 {
-    struct raw_cluster *raw = editor->raw;
+    struct raw_coding *coding = &editor->raw->erasure_coding;
     struct raw_server *server = find_server(editor, target->server);
-    int rc = discards && server != NULL
-                 ? cluster_list_add(&server->discards, &server->discards_count,
-                                    target->directory)
-                 : 0;
 
-    cluster_raw_slice_fini(target);
-    raw->nslice_targets--;
+    if (discards && server != NULL)
+        add_text(editor, &server->discards, &server->discards_count,
+                 target->directory);
+    cluster_raw_clear(cluster_slice_fields, target);
+    coding->targets_count--;
     memmove(target, target + 1,
-            (size_t)(raw->slice_targets + raw->nslice_targets - target) *
+            (size_t)(coding->targets + coding->targets_count - target) *
                 sizeof(*target));
-    return rc;
 }
 
-static int set_slice_state(struct cluster_editor *editor,
-                           const struct cluster_edit *edit)
+static void set_slice_state(struct cluster_editor *editor,
+                            const struct cluster_edit *edit)
 {
-    struct raw_cluster *raw = editor->raw;
+    struct raw_coding *coding = &editor->raw->erasure_coding;
+    unsigned i = 0;
 
-    for (unsigned i = 0; i < raw->nslice_targets; i++) {
-        struct raw_slice_target *target = &raw->slice_targets[i];
-
-        if (target->id != edit->target)
-            continue;
-        target->state = edit->slice_state;
-        return target->state == SLICE_NONE
-                   ? retire(editor, target, edit->discards)
-                   : 0;
-    }
-    return refuse(editor, "there is no slice target %u", edit->target);
-}
-
-static int set_slice_ports(struct raw_cluster *raw, const char *server,
-                           const unsigned *ports)
-{
-    int rc = 0;
-
-    for (unsigned i = 0; rc == 0 && i < raw->nslice_targets; i++) {
-        struct raw_slice_target *target = &raw->slice_targets[i];
-
-        if (strcmp(target->server, server) == 0 &&
-            strtoul(target->service, NULL, 10) != 0)
-            rc = set_number(&target->service, *ports++);
-    }
-    return rc;
+    while (i < coding->targets_count &&
+           raw_number(coding->targets[i].id) != edit->target)
+        i++;
+    if (i == coding->targets_count)
+        refuse(editor, "there is no slice target %u", edit->target);
+    else if (edit->slice_state == SLICE_NONE)
+        retire(editor, &coding->targets[i], edit->discards);
+    else
+        set_text(editor, &coding->targets[i].state,
+                 slices_state_name(edit->slice_state));
 }
 
 /*
  * Servers.
  */
 
-static int add_server(struct cluster_editor *editor,
-                      const struct cluster_edit *edit)
+/* @param cards  a list (base/nic.h), or NULL for none. */
+static void set_cards(struct cluster_editor *editor, struct raw_server *server,
+                      const char *cards)
+{
+    char list[2 * NIC_LIST_BYTES], *rest = cards != NULL ? list : NULL;
+
+    cluster_list_clear(&server->cards, &server->cards_count);
+    snprintf(list, sizeof(list), "%s", cards != NULL ? cards : "");
+    while (rest != NULL)
+        add_text(editor, &server->cards, &server->cards_count,
+                 strsep(&rest, ","));
+}
+
+/* Cards belong to an address: a server that moves loses them, and new ones
+ * count for all servers there. */
+static void move_server(struct cluster_editor *editor,
+                        struct raw_server *server,
+                        const struct cluster_edit *edit)
+{
+    const char *address = edit->rdma != NULL ? edit->rdma : edit->node;
+    struct raw_cluster *raw = editor->raw;
+
+    if (server->node != NULL && strcmp(raw_address(server), address) != 0)
+        set_cards(editor, server, NULL);
+    set_text(editor, &server->node, edit->node);
+    set_text(editor, &server->rdma, edit->rdma);
+    if (editor->rc != 0 || edit->cards == NULL)
+        return;
+    for (unsigned i = 0; i < raw->servers_count; i++)
+        if (strcmp(raw_address(&raw->servers[i]), address) == 0)
+            set_cards(editor, &raw->servers[i], edit->cards);
+}
+
+static void add_server(struct cluster_editor *editor,
+                       const struct cluster_edit *edit)
 {
     struct raw_cluster *raw = editor->raw;
     struct raw_server *server =
         mem_grow(raw->servers, raw->servers_count + 1, sizeof(*server));
-    int rc;
 
-    if (server == NULL)
-        return -ENOMEM;
+    if (server == NULL) {
+        editor->rc = -ENOMEM;
+        return;
+    }
     raw->servers = server;
     server += raw->servers_count++;
     *server = (struct raw_server){0};
-    rc = set_text(&server->name, edit->server);
-    if (rc == 0)
-        rc = set_text(&server->node, edit->node);
-    if (rc == 0)
-        rc = set_text(&server->rdma, edit->rdma);
-    if (rc == 0)
-        rc = cluster_raw_cards_add(raw, edit);
-    if (rc == 0 && edit->rdma_provider != NULL)
-        rc = set_text(&raw->rdma_provider, edit->rdma_provider);
-    return rc == 0 ? set_text(&server->directory, edit->directory) : rc;
+    set_text(editor, &server->name, edit->server);
+    set_text(editor, &server->directory, edit->directory);
+    move_server(editor, server, edit);
+    if (edit->rdma_provider != NULL)
+        set_text(editor, &raw->rdma_provider, edit->rdma_provider);
 }
 
-static int set_ports(struct raw_target *list, unsigned count,
-                     const unsigned *ports)
+/* A service that is a name stays. */
+static void set_port(struct cluster_editor *editor, struct raw_target *entry,
+                     unsigned port)
 {
-    int rc = 0;
-
-    for (unsigned i = 0; rc == 0 && i < count; i++)
-        if (strtoul(list[i].service, NULL, 10) != 0)
-            rc = set_number(&list[i].service, ports[i]);
-    return rc;
+    if (raw_number(entry->service) != 0)
+        set_number(editor, &entry->service, port);
 }
 
-static int set_address(struct raw_cluster *raw, struct raw_server *server,
-                       const struct cluster_edit *edit)
+static void set_address(struct cluster_editor *editor,
+                        struct raw_server *server,
+                        const struct cluster_edit *edit)
 {
-    int rc = set_text(&server->node, edit->node);
+    struct raw_coding *coding = &editor->raw->erasure_coding;
+    const unsigned *ports = edit->ports;
 
-    if (rc == 0)
-        rc = set_text(&server->rdma, edit->rdma);
-    if (rc == 0)
-        rc = cluster_raw_cards_add(raw, edit);
-    if (rc == 0 && edit->rdma == NULL)
-        rc = set_text(&raw->rdma_provider, NULL);
-    if (rc != 0 || edit->ports == NULL)
-        return rc;
-    rc = set_ports(server->targets, server->targets_count, edit->ports);
-    if (rc == 0)
-        rc = set_slice_ports(raw, server->name,
-                             edit->ports + server->targets_count +
-                                 server->copies_count);
-    return rc != 0 ? rc
-                   : set_ports(server->copies, server->copies_count,
-                               edit->ports + server->targets_count);
+    move_server(editor, server, edit);
+    if (edit->rdma == NULL)
+        set_text(editor, &editor->raw->rdma_provider, NULL);
+    if (ports == NULL)
+        return;
+    for (unsigned i = 0; i < server->targets_count; i++)
+        set_port(editor, &server->targets[i], *ports++);
+    for (unsigned i = 0; i < server->copies_count; i++)
+        set_port(editor, &server->copies[i], *ports++);
+    for (unsigned i = 0; i < coding->targets_count; i++)
+        if (strcmp(coding->targets[i].server, server->name) == 0)
+            set_port(editor, &coding->targets[i], *ports++);
 }
 
-static int remove_server(struct cluster_editor *editor,
-                         struct raw_server *server)
+static void remove_server(struct cluster_editor *editor,
+                          struct raw_server *server)
 {
     struct raw_cluster *raw = editor->raw;
     size_t after = (size_t)(raw->servers + raw->servers_count - server) - 1;
 
+    for (unsigned i = 0; i < raw->erasure_coding.targets_count; i++)
+        if (strcmp(raw->erasure_coding.targets[i].server, server->name) == 0)
+            refuse(editor, "server %.64s has slice targets", server->name);
     if (server->targets_count + server->copies_count > 0)
-        return refuse(editor, "server %.64s has copies", server->name);
-    for (unsigned i = 0; i < raw->nslice_targets; i++)
-        if (strcmp(raw->slice_targets[i].server, server->name) == 0)
-            return refuse(editor, "server %.64s has slice targets",
-                          server->name);
-    cluster_list_clear(&server->disks, &server->disks_count);
-    cluster_list_clear(&server->discards, &server->discards_count);
-    free(server->name);
-    free(server->node);
-    free(server->rdma);
-    free(server->metrics);
-    free(server->directory);
-    free(server->targets);
-    free(server->copies);
+        refuse(editor, "server %.64s has copies", server->name);
+    cluster_raw_clear(cluster_server_fields, server);
     memmove(server, server + 1, after * sizeof(*server));
     raw->servers_count--;
-    return 0;
 }
 
-static int remove_disk(struct cluster_editor *editor, struct raw_server *server,
-                       const char *directory)
+static void remove_disk(struct cluster_editor *editor,
+                        struct raw_server *server, const char *directory)
 {
     for (unsigned i = 0; i < server->disks_count; i++) {
         if (strcmp(server->disks[i], directory) != 0)
             continue;
         free(server->disks[i]);
         server->disks[i] = server->disks[--server->disks_count];
-        return 0;
+        return;
     }
-    return refuse(editor, "server %.64s was given no disk %.300s", server->name,
-                  directory);
-}
-
-static int add_range(struct raw_cluster *raw, struct members_range range)
-{
-    char text[16];
-
-    snprintf(text, sizeof(text), "%u-%u", range.first, range.last);
-    return cluster_list_add(&raw->generations, &raw->generations_count, text);
-}
-
-/*
- * Append a generation's range of targets. A file with only one generation lists
- * none, so that one's range is added first.
- */
-static int add_generation(struct cluster_editor *editor,
-                          const struct cluster_edit *edit)
-{
-    int rc = editor->raw->generations_count == 0
-                 ? add_range(editor->raw, editor->before->members.ranges[0])
-                 : 0;
-
-    return rc != 0 ? rc : add_range(editor->raw, edit->range);
+    refuse(editor, "server %.64s was given no disk %.300s", server->name,
+           directory);
 }
 
 /* --- Whole maps --- */
 
-static int set_auth(struct raw_cluster *raw, const struct cluster_edit *edit)
+static void add_range(struct cluster_editor *editor, struct members_range range)
 {
-    int rc = set_text(&raw->auth, auth_kind_name(edit->auth));
-
-    if (edit->key != NULL)
-        snprintf(raw->key, sizeof(raw->key), "%s", edit->key);
-    return rc != 0 ? rc
-                   : set_text(&raw->secret,
-                              edit->auth != AUTH_NONE ? edit->secret : NULL);
+    add_text(editor, &editor->raw->generations, &editor->raw->generations_count,
+             FORMATTED("%u-%u", range.first, range.last));
 }
 
-static int set_deployment(struct cluster_editor *editor,
-                          const struct cluster_deployment *record)
+static void set_auth(struct cluster_editor *editor,
+                     const struct cluster_edit *edit)
 {
     struct raw_cluster *raw = editor->raw;
-    char id[24];
-    int rc;
 
-    raw->deployment = *record;
-    if (editor->before != NULL)
-        return 0;
-    snprintf(id, sizeof(id), "%" PRIx64, record->cluster);
-    rc = set_text(&raw->cluster, id);
-    if (rc == 0)
-        rc = set_text(&raw->provider, record->provider);
-    return rc != 0
-               ? rc
-               : set_number(&raw->defaults.stripe_size, record->stripe_size);
+    set_text(editor, &raw->auth, auth_kind_name(edit->auth));
+    set_text(editor, &raw->secret,
+             edit->auth != AUTH_NONE ? edit->secret : NULL);
+    if (edit->key != NULL)
+        set_text(editor, &raw->server_key, edit->key);
 }
 
-static int edit_server(struct cluster_editor *editor,
-                       const struct cluster_edit *edit)
+static void set_deployment(struct cluster_editor *editor,
+                           const struct cluster_deployment *record)
+{
+    struct raw_deployment *raw = &editor->raw->deployment;
+
+    cluster_raw_clear(cluster_deployment_fields, raw);
+    if (record->cluster == 0)
+        return;
+    set_number(editor, &raw->servers, record->servers);
+    set_number(editor, &raw->targets, record->targets);
+    if (record->copies > 1)
+        set_number(editor, &raw->copies, record->copies);
+    set_text(editor, &raw->round_robin, record->is_round_robin ? "true" : NULL);
+    set_number(editor, &raw->stripe_size, record->stripe_size);
+    set_text(editor, &raw->provider, record->provider);
+    if (record->etcd_port != 0) {
+        set_number(editor, &raw->etcd_port, record->etcd_port);
+        for (unsigned i = 0; i < DEPLOYMENT_ETCD_MAX; i++)
+            add_text(editor, &raw->etcd_hosts, &raw->etcd_hosts_count,
+                     FORMATTED("%u", record->etcd_hosts[i]));
+    }
+    if (editor->before != NULL)
+        return;
+    set_text(editor, &editor->raw->cluster,
+             FORMATTED("%" PRIx64, record->cluster));
+    set_text(editor, &editor->raw->provider, record->provider);
+    set_number(editor, &editor->raw->defaults.stripe_size, record->stripe_size);
+}
+
+static void edit_server(struct cluster_editor *editor,
+                        const struct cluster_edit *edit)
 {
     struct raw_server *server = find_server(editor, edit->server);
 
     if (server == NULL)
-        return -EINVAL;
-    switch (edit->kind) {
-    case CLUSTER_EDIT_SERVER:
-        return remove_server(editor, server);
-    case CLUSTER_EDIT_ADDRESS:
-        return set_address(editor->raw, server, edit);
-    case CLUSTER_EDIT_LEAVING:
-        server->is_leaving = !edit->is_removal;
-        return 0;
-    case CLUSTER_EDIT_DISK:
-        return edit->is_removal
-                   ? remove_disk(editor, server, edit->directory)
-                   : cluster_list_add(&server->disks, &server->disks_count,
-                                      edit->directory);
-    default:
+        return;
+    if (edit->kind == CLUSTER_EDIT_SERVER)
+        remove_server(editor, server);
+    else if (edit->kind == CLUSTER_EDIT_ADDRESS)
+        set_address(editor, server, edit);
+    else if (edit->kind == CLUSTER_EDIT_LEAVING)
+        set_text(editor, &server->leaving, edit->is_removal ? NULL : "true");
+    else if (edit->kind == CLUSTER_EDIT_SLICE_TARGET)
+        add_slice_target(editor, server, edit);
+    else if (edit->kind == CLUSTER_EDIT_DISCARDED)
         cluster_list_clear(&server->discards, &server->discards_count);
-        return 0;
-    }
+    else if (edit->is_removal)
+        remove_disk(editor, server, edit->directory);
+    else
+        add_text(editor, &server->disks, &server->disks_count, edit->directory);
 }
 
-static int apply_edit(struct cluster_editor *editor,
-                      const struct cluster_edit *edit)
+void cluster_editor_apply(struct cluster_editor *editor,
+                          const struct cluster_edit *edit)
 {
     struct raw_cluster *raw = editor->raw;
 
+    if (editor->rc != 0)
+        return;
     switch (edit->kind) {
     case CLUSTER_EDIT_COPY:
-        return edit->is_removal ? editor_remove_copy(editor, edit)
-                                : editor_add_copy(editor, edit);
     case CLUSTER_EDIT_TARGET:
-        return editor_add_copy(editor, edit);
+        (edit->is_removal ? editor_remove_copy : editor_add_copy)(editor, edit);
+        break;
     case CLUSTER_EDIT_GENERATION:
-        return add_generation(editor, edit);
+        if (raw->generations_count == 0) /* a file lists none for only one */
+            add_range(editor, editor->before->members.ranges[0]);
+        add_range(editor, edit->range);
+        break;
     case CLUSTER_EDIT_RATE:
-        return editor_set_rate(editor, edit);
+        editor_set_rate(editor, edit);
+        break;
     case CLUSTER_EDIT_AUTH:
-        return set_auth(raw, edit);
+        set_auth(editor, edit);
+        break;
     case CLUSTER_EDIT_DEPLOYMENT:
-        return set_deployment(editor, edit->deployment);
-    case CLUSTER_EDIT_CODING:
-        raw->coding.data_slices = edit->coding.data_slices;
-        raw->coding.per_host = edit->coding.per_host;
-        return 0;
-    case CLUSTER_EDIT_SLICE_TARGET:
-        return add_slice_target(editor, edit);
+        set_deployment(editor, edit->deployment);
+        break;
+    case CLUSTER_EDIT_CODING: /* the field begins with the first slice target */
+        if (raw->erasure_coding.last_target != NULL)
+            set_coding(editor, edit->coding);
+        break;
     case CLUSTER_EDIT_SLICE_STATE:
-        return set_slice_state(editor, edit);
+        set_slice_state(editor, edit);
+        break;
     case CLUSTER_EDIT_VERSION:
         editor->version = edit->version;
-        return 0;
+        break;
     case CLUSTER_EDIT_RESTORED:
-        raw->restored_from = edit->version;
-        return 0;
+        set_number(editor, &raw->restored_from, edit->version);
+        break;
     case CLUSTER_EDIT_ETCD:
-        if (!edit->is_removal)
-            return cluster_list_add(&raw->etcd, &raw->etcd_count, edit->node);
-        cluster_list_clear(&raw->etcd, &raw->etcd_count);
-        return 0;
+        if (edit->is_removal)
+            cluster_list_clear(&raw->etcd, &raw->etcd_count);
+        else
+            add_text(editor, &raw->etcd, &raw->etcd_count, edit->node);
+        break;
     case CLUSTER_EDIT_SERVER:
-        return edit->is_removal ? edit_server(editor, edit)
-                                : add_server(editor, edit);
+        (edit->is_removal ? edit_server : add_server)(editor, edit);
+        break;
     default:
-        return edit_server(editor, edit);
+        edit_server(editor, edit);
     }
 }
 
 static int write_next(struct cluster_editor *editor, char **next_out)
 {
+    const char *old =
+        editor->before != NULL ? editor->before->text : FIRST_REMARK;
     struct cluster *next = NULL;
     char *text;
-    int rc = editor->version != 0
-                 ? set_number(&editor->raw->version, editor->version)
-                 : set_text(&editor->raw->version, NULL);
+    int rc;
 
-    if (rc == 0)
-        rc = cluster_raw_write(
-            editor->raw, editor->before != NULL ? editor->before->text : "",
-            &text);
+    set_text(editor, &editor->raw->version,
+             editor->version != 0 ? FORMATTED("%" PRIu64, editor->version)
+                                  : NULL);
+    rc = editor->rc != 0 ? editor->rc
+                         : cluster_raw_write(editor->raw, old, &text);
+    if (rc == -EINVAL)
+        refuse(editor, "a name has a control character, or is not UTF-8");
     if (rc != 0)
-        return rc == -EINVAL ? refuse(editor, "a name has a control character")
-                             : rc;
+        return rc;
     rc = cluster_parse(text, strlen(text), "the changed map", &next,
                        editor->text);
     cluster_destroy(&next);
@@ -355,6 +373,8 @@ static int write_next(struct cluster_editor *editor, char **next_out)
 void cluster_editor_init(struct cluster_editor *editor,
                          const struct cluster *cluster)
 {
+    struct cluster_source source = {.name = "the map", .text = editor->text};
+
     *editor = (struct cluster_editor){.before = cluster};
     if (cluster == NULL) {
         editor->raw = mem_calloc(1, sizeof(*editor->raw));
@@ -362,23 +382,15 @@ void cluster_editor_init(struct cluster_editor *editor,
         return;
     }
     editor->version = cluster->version + 1;
-    editor->rc = cluster_raw_load(
-        &(struct cluster_source){"the map", cluster->text,
-                                 strlen(cluster->text), editor->text},
-        &editor->raw);
+    editor->rc = cluster_raw_read(&source, cluster->text, strlen(cluster->text),
+                                  &editor->raw);
+    cluster_source_fini(&source);
     if (editor->rc != 0)
         return;
-    editor->raw->deployment = cluster->deployment;
-    editor->raw->restored_from = cluster->restored_from;
-    memcpy(editor->raw->key, cluster->auth.key, AUTH_KEY_SIZE);
-    editor->rc = editor_write_numbers(editor, cluster);
-}
-
-void cluster_editor_apply(struct cluster_editor *editor,
-                          const struct cluster_edit *edit)
-{
-    if (editor->rc == 0)
-        editor->rc = apply_edit(editor, edit);
+    editor_write_numbers(editor, cluster);
+    /* Shared cards must outlast the server that lists them. */
+    for (unsigned i = 0; i < cluster->servers_count; i++)
+        set_cards(editor, &editor->raw->servers[i], cluster->servers[i].cards);
 }
 
 int cluster_editor_finish(struct cluster_editor *editor, char **next_out)
@@ -407,29 +419,36 @@ int cluster_edit(const struct cluster *cluster,
     return rc;
 }
 
-/* Skip the leading comment lines, up to those on erasure coding. */
-static const char *skip_comments(const char *text)
+/* Write a map without comments and the fields in which a host's file may differ.
+ * @return NULL: no memory. */
+static char *write_essence(const struct cluster *cluster)
 {
-    while (*text == '#' &&
-           strncmp(text, NOTE_CODING, strlen(NOTE_CODING)) != 0) {
-        text += strcspn(text, "\n");
-        text += *text == '\n';
+    struct cluster_editor editor;
+    char *text = NULL;
+
+    cluster_editor_init(&editor, cluster);
+    if (editor.rc == 0) {
+        cluster_raw_clear(cluster_deployment_fields, &editor.raw->deployment);
+        set_text(&editor, &editor.raw->server_key, NULL);
+        set_text(&editor, &editor.raw->restored_from, NULL);
+        for (unsigned i = 0; i < editor.raw->servers_count; i++) {
+            set_text(&editor, &editor.raw->servers[i].leaving, NULL);
+            set_cards(&editor, &editor.raw->servers[i], NULL);
+        }
+        cluster_raw_write(editor.raw, "", &text);
     }
+    cluster_raw_destroy(&editor.raw);
     return text;
 }
 
-/*
- * True if two maps differ at most in form. Rewriting both without an edit
- * normalizes them.
- */
+/* True if two maps of one version differ at most in form. */
 static bool is_same(const struct cluster *a, const struct cluster *b)
 {
-    char ignored[CLUSTER_TEXT_MAX], *as = NULL, *bs = NULL;
-    bool is_same = strcmp(a->text, b->text) == 0;
+    char *as = NULL, *bs = NULL;
+    bool is_same = strcmp(a->text, b->text) == 0 ||
+                   ((as = write_essence(a)) != NULL &&
+                    (bs = write_essence(b)) != NULL && strcmp(as, bs) == 0);
 
-    if (!is_same && cluster_edit(a, NULL, 0, &as, ignored) == 0 &&
-        cluster_edit(b, NULL, 0, &bs, ignored) == 0)
-        is_same = strcmp(skip_comments(as), skip_comments(bs)) == 0;
     free(as);
     free(bs);
     return is_same;

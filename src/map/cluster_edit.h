@@ -2,7 +2,8 @@
 /*
  * What cluster_edit.c and cluster_edit_copies.c share.
  *
- * Units, threads and failure as cluster_edit() in cluster.h.
+ * Units and threads as cluster_edit() in cluster.h.
+ * Failure  any one is noted in editor->rc, and the raw map is then discarded.
  */
 #ifndef CAPSTAN_MAP_CLUSTER_EDIT_H
 #define CAPSTAN_MAP_CLUSTER_EDIT_H
@@ -17,9 +18,7 @@
 #include "base/mem.h"
 #include "map/cluster_raw.h"
 
-#define ENTRY_TEXT_MAX 4200 /* of a directory */
-
-[[gnu::format(printf, 2, 3)]] static inline int
+[[gnu::format(printf, 2, 3)]] static inline void
 refuse(struct cluster_editor *editor, const char *format, ...)
 {
     va_list args;
@@ -27,30 +26,38 @@ refuse(struct cluster_editor *editor, const char *format, ...)
     va_start(args, format);
     vsnprintf(editor->text, CLUSTER_TEXT_MAX, format, args);
     va_end(args);
-    return -EINVAL;
+    editor->rc = -EINVAL;
 }
 
 /* Set a field, or remove it if `text` is NULL. */
-static inline int set_text(char **at, const char *text)
+static inline void set_text(struct cluster_editor *editor, char **at,
+                            const char *text)
 {
     char *copy = text != NULL ? mem_strdup(text) : NULL;
 
     if (copy == NULL && text != NULL)
-        return -ENOMEM;
+        editor->rc = -ENOMEM;
     free(*at);
     *at = copy;
-    return 0;
 }
 
-static inline int set_number(char **at, uint64_t number)
+static inline void set_number(struct cluster_editor *editor, char **at,
+                              uint64_t number)
 {
     char text[24];
 
     snprintf(text, sizeof(text), "%" PRIu64, number);
-    return set_text(at, text);
+    set_text(editor, at, text);
 }
 
-/* Find a server by name. @return NULL, with the error text set, if unknown. */
+static inline void add_text(struct cluster_editor *editor, char ***list,
+                            unsigned *count, const char *text)
+{
+    if (cluster_list_add(list, count, text) != 0)
+        editor->rc = -ENOMEM;
+}
+
+/* Find a server by name. @return NULL, after a refusal, if unknown. */
 static inline struct raw_server *find_server(struct cluster_editor *editor,
                                              const char *name)
 {
@@ -61,17 +68,21 @@ static inline struct raw_server *find_server(struct cluster_editor *editor,
     return NULL;
 }
 
-/** Write implicit copy numbers into the raw map. @return 0 or -ENOMEM. */
-int editor_write_numbers(const struct cluster_editor *editor,
-                         const struct cluster *cluster);
+/** Write implicit copy numbers into the raw map. */
+void editor_write_numbers(struct cluster_editor *editor,
+                          const struct cluster *cluster);
 
-/* These carry out one edit. @return 0, -ENOMEM, or -EINVAL with the text set. */
-int editor_add_copy(struct cluster_editor *editor,
-                    const struct cluster_edit *edit);
-int editor_remove_copy(struct cluster_editor *editor,
-                       const struct cluster_edit *edit);
-int editor_set_rate(struct cluster_editor *editor,
-                    const struct cluster_edit *edit);
+/** Append an empty entry to a list. @return NULL: no memory. */
+struct raw_target *editor_append(struct cluster_editor *editor,
+                                 struct raw_target **list, unsigned *count);
+
+/* These carry out one edit. */
+void editor_add_copy(struct cluster_editor *editor,
+                     const struct cluster_edit *edit);
+void editor_remove_copy(struct cluster_editor *editor,
+                        const struct cluster_edit *edit);
+void editor_set_rate(struct cluster_editor *editor,
+                     const struct cluster_edit *edit);
 
 /** Choose a free port, or a name, for a new entry of this server. */
 void editor_choose_service(const struct cluster_editor *editor,

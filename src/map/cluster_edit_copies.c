@@ -8,6 +8,8 @@
  */
 #include "map/cluster_edit.h"
 
+#include "base/format.h"
+
 #define PORT_MAX 65535u
 #define PORT_MIN 1024u
 
@@ -46,40 +48,40 @@ static unsigned find_all(const struct cluster_editor *editor, uint16_t target,
 
 /*
  * Write implicit copy numbers into the raw map, so that they survive a change
- * in the order of its entries. Also copies each server's is_leaving.
+ * in the order of its entries.
  */
-int editor_write_numbers(const struct cluster_editor *editor,
-                         const struct cluster *cluster)
+void editor_write_numbers(struct cluster_editor *editor,
+                          const struct cluster *cluster)
 {
     const struct cluster_server *server = cluster->servers;
     struct raw_server *raw = editor->raw->servers;
-    int rc = 0;
 
     for (unsigned i = 0; i < cluster->servers_count; i++, server++, raw++) {
-        raw->is_leaving = server->is_leaving;
-        for (unsigned j = 0; rc == 0 && j < server->targets_count; j++)
+        for (unsigned j = 0; j < server->targets_count; j++)
             if (server->targets[j].next != NULL || server->targets[j].copy != 0)
-                rc = set_number(&raw->targets[j].copy, server->targets[j].copy);
-        for (unsigned j = 0; rc == 0 && j < server->copies_count; j++)
-            rc = set_number(&raw->copies[j].copy, server->copies[j].copy);
+                set_number(editor, &raw->targets[j].copy,
+                           server->targets[j].copy);
+        for (unsigned j = 0; j < server->copies_count; j++)
+            set_number(editor, &raw->copies[j].copy, server->copies[j].copy);
     }
-    return rc;
 }
 
 /*
  * Lists.
  */
 
-static int append(struct raw_target **list, unsigned *count,
-                  const struct raw_target *entry)
+struct raw_target *editor_append(struct cluster_editor *editor,
+                                 struct raw_target **list, unsigned *count)
 {
     struct raw_target *grown = mem_grow(*list, *count + 1, sizeof(**list));
 
-    if (grown == NULL)
-        return -ENOMEM;
+    if (grown == NULL) {
+        editor->rc = -ENOMEM;
+        return NULL;
+    }
     *list = grown;
-    grown[(*count)++] = *entry;
-    return 0;
+    grown[*count] = (struct raw_target){};
+    return &grown[(*count)++];
 }
 
 /* Remove an entry from its list. The caller owns its strings. */
@@ -94,50 +96,9 @@ static struct raw_target cut(const struct spot *spot)
     return entry;
 }
 
-static void free_entry(struct raw_target *entry)
-{
-    free(entry->id);
-    free(entry->copy);
-    free(entry->replaces);
-    free(entry->discards);
-    free(entry->fill_mib_s);
-    free(entry->service);
-    free(entry->directory);
-    free(entry->device);
-    free(entry->buffered);
-    free(entry->plan_memory);
-}
-
 /*
  * Edits.
  */
-
-static const struct raw_target *first_entry(const struct raw_server *server)
-{
-    return server->targets_count > 0  ? &server->targets[0]
-           : server->copies_count > 0 ? &server->copies[0]
-                                      : NULL;
-}
-
-/*
- * Return the parent directory of the server's copies; the caller frees it.
- * @return NULL if it is unknown or a device's directory, or without memory.
- */
-static char *find_parent(const struct raw_server *server)
-{
-    const struct raw_target *beside = first_entry(server);
-    char *parent, *slash;
-
-    if (server->directory != NULL)
-        return mem_strdup(server->directory);
-    if (beside == NULL || beside->device != NULL)
-        return NULL;
-    parent = mem_strdup(beside->directory);
-    slash = parent != NULL ? strrchr(parent, '/') : NULL;
-    if (slash != NULL)
-        *slash = '\0';
-    return parent;
-}
 
 /* Clear each `replaces` that names a removed copy: its number may be reused. */
 static void forget_replaced(const struct cluster_editor *editor,
@@ -159,51 +120,48 @@ static void forget_replaced(const struct cluster_editor *editor,
     }
 }
 
-int editor_remove_copy(struct cluster_editor *editor,
-                       const struct cluster_edit *edit)
+void editor_remove_copy(struct cluster_editor *editor,
+                        const struct cluster_edit *edit)
 {
     struct spot spots[COPIES_MAX + 1];
     unsigned n = find_all(editor, edit->target, spots), at = 0;
     struct raw_server *server;
     struct raw_target entry;
-    int rc;
+    char path[PATH_MAX];
 
-    while (at < n &&
-           (entry_at(&spots[at])->copy == NULL
-                ? edit->copy != 0
-                : strtoul(entry_at(&spots[at])->copy, NULL, 10) != edit->copy))
+    while (at < n && raw_number(entry_at(&spots[at])->copy) != edit->copy)
         at++;
-    if (at == n)
-        return refuse(editor, "target %u has no copy %u", edit->target,
-                      edit->copy);
-    if (n == 1)
-        return refuse(editor, "copy %u is the only one of target %u",
-                      edit->copy, edit->target);
+    if (at == n || n == 1) {
+        if (at == n)
+            refuse(editor, "target %u has no copy %u", edit->target,
+                   edit->copy);
+        else
+            refuse(editor, "copy %u is the only one of target %u", edit->copy,
+                   edit->target);
+        return;
+    }
     if (!spots[at].is_copy) { /* another one takes its place */
         struct raw_server *heir = spots[at + 1].server;
+        struct raw_target *moved =
+            editor_append(editor, &heir->targets, &heir->targets_count);
 
-        entry = *entry_at(&spots[at + 1]);
-        rc = append(&heir->targets, &heir->targets_count, &entry);
-        if (rc != 0)
-            return rc;
-        cut(&spots[at + 1]);
+        if (moved == NULL)
+            return;
+        *moved = cut(&spots[at + 1]);
     }
     server = spots[at].server;
-    if (server->directory == NULL &&
-        server->targets_count + server->copies_count == 1)
-        server->directory = find_parent(server);
+    if (server->targets_count + server->copies_count == 1)
+        set_text(editor, &server->directory, cluster_first_disk(server, path));
     entry = cut(&spots[at]);
-    rc = edit->discards
-             ? cluster_list_add(&server->discards, &server->discards_count,
-                                entry.directory)
-             : 0;
+    if (edit->discards)
+        add_text(editor, &server->discards, &server->discards_count,
+                 entry.directory);
     editor->buffered = entry.buffered == NULL     ? NULL
                        : entry.buffered[0] == 't' ? "true"
                                                   : "false";
-    free_entry(&entry);
+    cluster_raw_clear(cluster_target_fields, &entry);
     forget_replaced(editor, edit);
     editor->removed |= 1u << edit->copy;
-    return rc;
 }
 
 /*
@@ -216,9 +174,7 @@ static unsigned choose_number(const struct cluster_editor *editor,
     unsigned taken = 0, highest = 0, number;
 
     for (unsigned i = 0; i < n; i++) {
-        const char *text = entry_at(&spots[i])->copy;
-
-        number = text != NULL ? (unsigned)strtoul(text, NULL, 10) : 0;
+        number = (unsigned)raw_number(entry_at(&spots[i])->copy);
         taken |= 1u << number;
         highest = number > highest ? number : highest;
     }
@@ -229,41 +185,21 @@ static unsigned choose_number(const struct cluster_editor *editor,
     return number % COPIES_MAX;
 }
 
-/* Choose a new copy's directory, with a name that is never reused. */
-static int choose_directory(struct cluster_editor *editor,
-                            const struct raw_server *server,
-                            const struct cluster_edit *edit,
-                            char path[ENTRY_TEXT_MAX])
-{
-    char *parent =
-        edit->disk != NULL ? mem_strdup(edit->disk) : find_parent(server);
-
-    if (parent == NULL)
-        return refuse(editor,
-                      "server %.64s: in which directory is the copy to "
-                      "be?",
-                      server->name);
-    snprintf(path, ENTRY_TEXT_MAX, "%.4000s/copy-%u.%" PRIu64, parent,
-             edit->target, editor->version);
-    free(parent);
-    return 0;
-}
-
 /* True if etcd, or an entry or the metrics of this node, use the port. */
 static bool is_taken(const struct raw_cluster *raw, const char *node,
                      unsigned port)
 {
     const char *colon;
 
-    if (port == raw->deployment.etcd_port)
+    if (port == raw_number(raw->deployment.etcd_port))
         return true;
     for (unsigned i = 0; i < raw->etcd_count; i++) {
         colon = strrchr(raw->etcd[i], ':');
         if (colon != NULL && strtoul(colon + 1, NULL, 10) == port)
             return true;
     }
-    for (unsigned i = 0; i < raw->nslice_targets; i++)
-        if (strtoul(raw->slice_targets[i].service, NULL, 10) == port)
+    for (unsigned i = 0; i < raw->erasure_coding.targets_count; i++)
+        if (raw_number(raw->erasure_coding.targets[i].service) == port)
             return true;
     for (unsigned i = 0; i < raw->servers_count; i++) {
         const struct raw_server *server = &raw->servers[i];
@@ -309,10 +245,8 @@ void editor_choose_service(const struct cluster_editor *editor,
         port = highest_port(each->targets, each->targets_count, port);
         port = highest_port(each->copies, each->copies_count, port);
     }
-    for (unsigned i = 0; i < raw->nslice_targets; i++)
-        port = highest_port(
-            &(struct raw_target){.service = raw->slice_targets[i].service}, 1,
-            port);
+    port = highest_port(raw->erasure_coding.targets,
+                        raw->erasure_coding.targets_count, port);
     if (port == 0) { /* they are names */
         snprintf(service, 64, "capstan-%.16s-%u.%" PRIu64, raw->cluster,
                  edit->target, editor->version);
@@ -343,62 +277,72 @@ static const char *inherit_buffered(const struct cluster_editor *editor,
     return n > 0 ? entry_at(&spots[0])->buffered : NULL;
 }
 
-int editor_add_copy(struct cluster_editor *editor,
-                    const struct cluster_edit *edit)
+/* Set a new copy's port and directory, which gets a name that is never reused. */
+static void set_place(struct cluster_editor *editor,
+                      const struct raw_server *server,
+                      const struct cluster_edit *edit, struct raw_target *entry)
+{
+    char path[PATH_MAX], service[64];
+    const char *disk =
+        edit->disk != NULL ? edit->disk : cluster_first_disk(server, path);
+
+    if (edit->service == NULL)
+        editor_choose_service(editor, server, edit, service);
+    set_text(editor, &entry->service,
+             edit->service != NULL ? edit->service : service);
+    if (edit->directory != NULL)
+        set_text(editor, &entry->directory, edit->directory);
+    else if (disk != NULL)
+        set_text(editor, &entry->directory,
+                 FORMATTED("%.4000s/copy-%u.%" PRIu64, disk, edit->target,
+                           editor->version));
+    else
+        refuse(editor, "server %.64s: in which directory is the copy to be?",
+               server->name);
+}
+
+void editor_add_copy(struct cluster_editor *editor,
+                     const struct cluster_edit *edit)
 {
     struct spot spots[COPIES_MAX + 1];
     unsigned n = find_all(editor, edit->target, spots);
-    const char *buffered = inherit_buffered(editor, edit, spots, n);
-    char directory[ENTRY_TEXT_MAX], service[64];
-    struct raw_target entry = {0};
-    struct raw_server *server;
-    int rc = 0;
+    struct raw_target entry = {}, *added;
+    struct raw_server *server = NULL;
 
     if (n == 0 && edit->kind != CLUSTER_EDIT_TARGET)
-        return refuse(editor, "there is no target %u", edit->target);
-    if (n >= COPIES_MAX)
-        return refuse(editor, "target %u has %u copies, and cannot have more",
-                      edit->target, n);
-    server = find_server(editor, edit->server);
+        refuse(editor, "there is no target %u", edit->target);
+    else if (n >= COPIES_MAX)
+        refuse(editor, "target %u has %u copies, and cannot have more",
+               edit->target, n);
+    else
+        server = find_server(editor, edit->server);
     if (server == NULL)
-        return -EINVAL;
-    if (edit->directory == NULL)
-        rc = choose_directory(editor, server, edit, directory);
-    if (rc != 0)
-        return rc;
-    if (edit->service == NULL)
-        editor_choose_service(editor, server, edit, service);
-    if (edit->replaces != COPY_NONE && entry_at(&spots[0])->copy == NULL)
-        rc = set_number(&entry_at(&spots[0])->copy, 0);
-    if (rc == 0)
-        rc = set_number(&entry.id, edit->target);
-    if (rc == 0 && editor->before != NULL) /* in a first map, by their order */
-        rc = set_number(&entry.copy,
-                        n > 0 ? choose_number(editor, spots, n) : 0);
-    if (rc == 0 && edit->replaces != COPY_NONE)
-        rc = set_number(&entry.replaces, edit->replaces);
-    if (rc == 0 && edit->replaces != COPY_NONE && edit->discards)
-        rc = set_text(&entry.discards, "true");
-    if (rc == 0 && edit->replaces != COPY_NONE && edit->fill_mib_s != 0)
-        rc = set_number(&entry.fill_mib_s, edit->fill_mib_s);
-    if (rc == 0 && buffered != NULL)
-        rc = set_text(&entry.buffered, buffered);
-    if (rc == 0)
-        rc = set_text(&entry.service,
-                      edit->service != NULL ? edit->service : service);
-    if (rc == 0)
-        rc = set_text(&entry.directory,
-                      edit->directory != NULL ? edit->directory : directory);
-    if (rc == 0)
-        rc = n > 0 ? append(&server->copies, &server->copies_count, &entry)
-                   : append(&server->targets, &server->targets_count, &entry);
-    if (rc != 0)
-        free_entry(&entry);
-    return rc;
+        return;
+    set_place(editor, server, edit, &entry);
+    set_number(editor, &entry.id, edit->target);
+    if (editor->before != NULL) /* in a first map, by their order */
+        set_number(editor, &entry.copy,
+                   n > 0 ? choose_number(editor, spots, n) : 0);
+    set_text(editor, &entry.buffered, inherit_buffered(editor, edit, spots, n));
+    if (edit->replaces != COPY_NONE) {
+        if (entry_at(&spots[0])->copy == NULL)
+            set_number(editor, &entry_at(&spots[0])->copy, 0);
+        set_number(editor, &entry.replaces, edit->replaces);
+        set_text(editor, &entry.discards, edit->discards ? "true" : NULL);
+        if (edit->fill_mib_s != 0)
+            set_number(editor, &entry.fill_mib_s, edit->fill_mib_s);
+    }
+    added =
+        n > 0 ? editor_append(editor, &server->copies, &server->copies_count)
+              : editor_append(editor, &server->targets, &server->targets_count);
+    if (added != NULL)
+        *added = entry;
+    else
+        cluster_raw_clear(cluster_target_fields, &entry);
 }
 
-int editor_set_rate(struct cluster_editor *editor,
-                    const struct cluster_edit *edit)
+void editor_set_rate(struct cluster_editor *editor,
+                     const struct cluster_edit *edit)
 {
     struct spot spots[COPIES_MAX + 1];
     unsigned n = find_all(editor, edit->target, spots);
@@ -406,8 +350,10 @@ int editor_set_rate(struct cluster_editor *editor,
     for (unsigned i = 0; i < n; i++) {
         struct raw_target *entry = entry_at(&spots[i]);
 
-        if (entry->copy != NULL && strtoul(entry->copy, NULL, 10) == edit->copy)
-            return set_number(&entry->fill_mib_s, edit->fill_mib_s);
+        if (entry->copy != NULL && raw_number(entry->copy) == edit->copy) {
+            set_number(editor, &entry->fill_mib_s, edit->fill_mib_s);
+            return;
+        }
     }
-    return refuse(editor, "target %u has no copy %u", edit->target, edit->copy);
+    refuse(editor, "target %u has no copy %u", edit->target, edit->copy);
 }

@@ -55,9 +55,9 @@ static const char *check_range(const struct cluster *cluster,
 }
 
 int cluster_check_generations(const struct cluster_source *source,
-                              const struct raw_cluster *raw,
                               struct cluster *cluster)
 {
+    const struct raw_cluster *raw = cluster->raw;
     unsigned count = raw->generations_count;
     struct members_range ranges[GENERATIONS_MAX] = {
         {cluster->target_ids[0], cluster->target_ids[cluster->ntargets - 1]}};

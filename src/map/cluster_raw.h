@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A cluster file between its two readings: the text as the schema found it,
- * every scalar still a string. Private to cluster*.c.
+ * A cluster file between its text and its meaning: a struct for each mapping, a
+ * string for each scalar, and NULL for a field that is not given. One table
+ * (cluster_fields.c) tells the reader and the writer which fields there are.
+ * Private to src/map.
  *
  * Units    none yet; cluster_check.c gives the strings their meaning.
  * Threads  pure; any.
@@ -11,229 +13,184 @@
 #ifndef CAPSTAN_MAP_CLUSTER_RAW_H
 #define CAPSTAN_MAP_CLUSTER_RAW_H
 
+#include <limits.h>
 #include <stddef.h>
 #include <stdint.h>
-#include <stdio.h>
+#include <stdlib.h>
 
 #include "map/cluster.h"
 
 #define CLUSTER_PATH_MAX 160 /* "servers[65534].targets[65534].directory" */
 
-/* The comments of cluster_slices.c begin so. */
-#define NOTE_CODING "# erasure coding: "
-#define NOTE_SLICES "# slice target "
-#define NOTE_CARDS "# cards of " /* those of cluster_cards.c */
-#define NOTE_CARDS_MAX 1024
-
 struct raw_target {
-    char *id;
-    char *copy;     /* NULL: not given */
-    char *replaces; /* the same */
-    char *discards; /* the same */
-    char *fill_mib_s; /* the same */
-    char *service;
-    char *directory;
-    char *device;   /* NULL: not given */
-    char *buffered; /* the same */
-    char *plan_memory; /* the same */
+    char *id, *service, *directory;
+    char *copy, *replaces, *discards, *fill_mib_s, *device, *buffered;
+    char *state, *host, *server; /* a slice target has these instead */
 };
 
 struct raw_server {
-    char *name;
-    char *node;
-    char *rdma;    /* NULL: not given */
-    char *metrics; /* the same */
-    char *directory; /* the same */
-    char **disks;
-    unsigned disks_count;
-    char **discards;
-    unsigned discards_count;
-    struct raw_target *targets;
-    unsigned targets_count;
-    struct raw_target *copies;
-    unsigned copies_count;
-    bool is_leaving; /* for the writer; a comment tells the reader */
-    char *leaving;   /* cluster_fields.c, as the next */
-    char **cards;
-    unsigned cards_count;
-};
-
-struct raw_slice_target {
-    uint16_t id;
-    enum slice_state state;
-    unsigned host;
-    char *server, *service, *directory;
-};
-
-/* The mappings of cluster_fields.c. */
-struct raw_slice_fields {
-    char *id, *state, *host, *server, *service, *directory;
+    char *name, *node, *rdma, *metrics, *directory, *leaving;
+    char **cards, **disks, **discards;
+    unsigned cards_count, disks_count, discards_count;
+    struct raw_target *targets, *copies;
+    unsigned targets_count, copies_count;
 };
 
 struct raw_coding {
     char *data_slices, *per_host, *last_target;
-    struct raw_slice_fields *targets;
+    struct raw_target *targets;
     unsigned targets_count;
 };
 
 struct raw_deployment {
-    char *servers, *targets, *stripe_size, *provider;
-    char *copies, *round_robin, *etcd_port; /* each NULL: not given */
+    char *servers, *targets, *copies, *round_robin, *stripe_size, *provider;
+    char *etcd_port;
     char **etcd_hosts;
     unsigned etcd_hosts_count;
 };
 
 struct raw_defaults {
-    char *stripe_size; /* each NULL: not given */
-    char *width;
-    char *replicas;
-    char *fill_mib_s;
+    char *stripe_size, *width, *fill_mib_s;
 };
 
 struct raw_cluster {
-    char *cluster;
-    char *version;  /* NULL: not given */
-    char *provider; /* NULL: not given */
-    char *rdma_provider; /* the same */
-    char *auth;     /* the same */
-    char *secret;   /* the same */
-    char *root_squash; /* the same */
-    char **admins;
-    unsigned admins_count;
-    char **etcd;
-    unsigned etcd_count;
-    char **generations;
-    unsigned generations_count;
+    char *cluster, *version, *restored_from, *provider, *rdma_provider;
+    char *auth, *secret, *server_key, *root_squash;
+    char **admins, **etcd, **generations;
+    unsigned admins_count, etcd_count, generations_count;
+    struct raw_deployment deployment;
     struct raw_defaults defaults;
+    struct raw_coding erasure_coding;
     struct raw_server *servers;
     unsigned servers_count;
-    struct cluster_deployment deployment; /* for the writer: cluster_notes.c */
-    uint64_t restored_from;               /* the same */
-    char key[AUTH_KEY_SIZE];              /* the same */
-    char **cards;                         /* for the writer: new comments */
-    unsigned cards_count;
-    struct cluster_coding coding;
-    struct raw_slice_target *slice_targets;
-    unsigned nslice_targets;
-    char *server_key; /* these four for cluster_fields.c; NULL: not given */
-    char *restored_field;
-    struct raw_deployment *deployment_field;
-    struct raw_coding *erasure_coding;
 };
 
-/* The text being read and where to say why it is refused. */
-struct cluster_source {
-    const char *name; /* stands for the file */
-    const char *yaml;
-    size_t len;
-    char *text; /* CLUSTER_TEXT_MAX bytes */
+enum field_kind {
+    FIELD_TEXT,   /* not empty */
+    FIELD_ANY,    /* a text that may be empty */
+    FIELD_PATH,   /* begins with / */
+    FIELD_WORD,   /* one of a few, which need no quotes */
+    FIELD_NUMBER, /* decimal */
+    FIELD_TRUTH,  /* "true" or "false", whatever the file's spelling */
+    FIELD_MAPPING,
 };
 
-/**
- * Read the structure: mappings, sequences, known and missing fields.
- *
- * @param raw_out  set on success only; ended with cluster_raw_destroy().
- * @return 0, -EINVAL (the text says why) or -ENOMEM.
- */
-int cluster_raw_load(const struct cluster_source *source,
-                     struct raw_cluster **raw_out);
+/* A row of a mapping's table. The last row has no name. */
+struct cluster_field {
+    const char *name;
+    size_t
+        offset; /* of the value in the mapping's struct, or of a list's array */
+    size_t count_offset; /* of a list's count; 0: the field is no list */
+    size_t size;         /* of the value, or of a list's item */
+    enum field_kind kind;
+    bool is_required;
+    uint64_t min, max;                  /* FIELD_NUMBER */
+    const struct cluster_field *fields; /* FIELD_MAPPING */
+};
+
+extern const struct cluster_field cluster_fields[], cluster_server_fields[],
+    cluster_target_fields[], cluster_slice_fields[],
+    cluster_deployment_fields[];
+
+/** Return the address of a field's values in a struct: one, or a list's items. */
+char *cluster_field_values(const struct cluster_field *field,
+                           const void *mapping, unsigned *count_out);
+
+/** Free what a field of a struct holds, and zero it. */
+void cluster_field_clear(const struct cluster_field *field, void *mapping);
+
+/** The same for all fields of a table. */
+void cluster_raw_clear(const struct cluster_field *fields, void *mapping);
 
 /** Free *raw_p and set it to NULL. A NULL *raw_p is allowed. */
 void cluster_raw_destroy(struct raw_cluster **raw_p);
 
+/** Return the value of a FIELD_NUMBER, or 0 if it is not given. */
+static inline uint64_t raw_number(const char *text)
+{
+    return text != NULL ? strtoull(text, NULL, 10) : 0;
+}
+
+static inline bool raw_is_true(const char *text)
+{
+    return text != NULL && *text == 't';
+}
+
+/** Return the address to which a server's cards belong. */
+static inline const char *raw_address(const struct raw_server *server)
+{
+    return server->rdma != NULL ? server->rdma : server->node;
+}
+
+/* The text being read, and where to say why it is refused. The caller sets the
+ * first three members, and zeroes the rest. */
+struct cluster_source {
+    const char *name; /* stands for the file */
+    char *text;       /* CLUSTER_TEXT_MAX bytes */
+    bool may_cut;     /* ignore the lines from the first on that is no YAML */
+    char *yaml;       /* a copy */
+    struct yaml_document_s *document;
+    bool
+        is_changed; /* migrated or respelled: `yaml` is good for its remarks only */
+};
+
 /**
- * Give the strings their meaning. Strings that end up in the map are moved out
- * of the raw form.
+ * Read the fields, in the order of their table, and check each by its kind.
  *
- * @param cluster  zeroed; after a failure partly filled, still good for
- *                 cluster_destroy().
+ * @param raw_out  always set, and ended with cluster_raw_destroy(). After a
+ *                 failure it has the fields before the faulty one, or is NULL.
+ * @return 0, -EINVAL (the text says why) or -ENOMEM. In each case the source is
+ *         ended with cluster_source_fini().
+ */
+int cluster_raw_read(struct cluster_source *source, const char *yaml,
+                     size_t len, struct raw_cluster **raw_out);
+void cluster_source_fini(struct cluster_source *source);
+
+/** Write a file that reads the same. Lines of `old` that begin with # come first.
+ *  @return 0; -EINVAL: some text has a control character or is no UTF-8; -ENOMEM. */
+int cluster_raw_write(const struct raw_cluster *raw, const char *old,
+                      char **text_out);
+
+/**
+ * Give the strings of cluster->raw their meaning. The map borrows them.
+ *
+ * @param cluster  otherwise zeroed; after a failure partly filled, still good
+ *                 for cluster_destroy().
  * @return 0, -EINVAL (the text says why) or -ENOMEM.
  */
-int cluster_check(const struct cluster_source *source, struct raw_cluster *raw,
-                  struct cluster *cluster);
+int cluster_check(const struct cluster_source *source, struct cluster *cluster);
 
-/** Find the target of each copy, show that they lie on different servers, and
- *  number them. The targets are known and ordered. @return 0 or -EINVAL. */
+/* Its parts. Each relies on those before it, and all but the first two on the
+ * servers and targets. */
+int cluster_check_deployment(const struct cluster_source *source,
+                             struct cluster *cluster);
+int cluster_check_auth(const struct cluster_source *source,
+                       struct cluster *cluster);
 int cluster_check_copies(const struct cluster_source *source,
                          struct cluster *cluster);
-
-/** The same for `generations`. @return 0 or -EINVAL. */
 int cluster_check_generations(const struct cluster_source *source,
-                              const struct raw_cluster *raw,
                               struct cluster *cluster);
+int cluster_check_slices(const struct cluster_source *source,
+                         struct cluster *cluster);
+int cluster_check_cards(const struct cluster_source *source,
+                        struct cluster *cluster);
 
-/** Take a server's `directory`, `disks` and `discards`. Its entries are known.
- *  @return 0, -EINVAL or -ENOMEM. */
-int cluster_check_disks(const struct cluster_source *source, unsigned index,
-                        const struct raw_server *raw,
-                        struct cluster_server *server);
+/** Return a server's first disk for new copies: its `directory`, or else the parent
+ *  of its first entry's directory, unless that entry has a device; or NULL. */
+const char *cluster_first_disk(const struct raw_server *raw,
+                               char path[PATH_MAX]);
+
+/** Take a server's `directory` and `disks`. @return 0 or -ENOMEM. */
+int cluster_take_disks(const struct raw_server *raw,
+                       struct cluster_server *server);
 
 /** Append a copy of a text. @return 0 or -ENOMEM. */
 int cluster_list_add(char ***list, unsigned *count, const char *text);
 void cluster_list_clear(char ***list, unsigned *count);
 
-/** Write a file that reads the same. Lines of `old` that begin with # come
- *  first. @return 0; -EINVAL: some text has a control character; -ENOMEM. */
-int cluster_raw_write(const struct raw_cluster *raw, const char *old,
-                      char **text_out);
-
-/** True if a text, or a file, has a field that stands for a comment. */
-bool cluster_raw_has_fields(const struct raw_cluster *raw);
-bool cluster_file_has_fields(const char *path);
-
-/** Rewrite a text with comments in place of those fields.
- *  @param plain  what the text says without them. @return 0, -EINVAL, -ENOMEM. */
-int cluster_fields_to_notes(const struct cluster_source *source,
-                            const struct cluster *plain, char **text_out);
-
-/** Write those comments of a text for which there is no field. */
-void cluster_remarks_write(FILE *out, const char *text);
-
-/** Read what the comments of a map's text say. Its servers are known. */
-void cluster_notes_read(struct cluster *cluster);
-void cluster_deployment_read(const char *text, struct cluster_deployment *out);
-
-/** Write these comments, and people's own of `old`. */
-void cluster_notes_write(FILE *out, const struct raw_cluster *raw, const char *old);
-
-/** Give the servers their cards, from cluster->text. @return 0, -EINVAL, -ENOMEM. */
-int cluster_check_cards(const struct cluster_source *source,
-                        struct cluster *cluster);
-
-/** Add the comment for an edit's cards, if it has any. @return 0 or -ENOMEM. */
-int cluster_raw_cards_add(struct raw_cluster *raw,
-                          const struct cluster_edit *edit);
-
-/** True if such a new comment takes the place of this line. */
-bool cluster_raw_cards_replace(const struct raw_cluster *raw, const char *line);
-
-/** Read the comments on slice targets. @return 0, -EINVAL or -ENOMEM. */
-int cluster_raw_slices_read(const struct cluster_source *source, struct raw_cluster *raw);
-void cluster_raw_slices_write(FILE *out, const struct raw_cluster *raw);
-
-/** Append a slice target, with copies of its strings. @return 0 or -ENOMEM. */
-int cluster_raw_slice_add(struct raw_cluster *raw, const struct raw_slice_target *target);
-void cluster_raw_slice_fini(struct raw_slice_target *target);
-
-/** The last part of cluster_check(), which adds the slice targets. */
-int cluster_check_slices(const struct cluster_source *source, struct raw_cluster *raw, struct cluster *cluster);
-
-/** Return a text's length without what cluster_text_for_etcd() has added. */
-size_t cluster_unguarded_len(const char *yaml, size_t len);
-
-/** The part of cluster_check() that is about who may do what. */
-int cluster_check_auth(const struct cluster_source *source,
-                       const struct raw_cluster *raw,
-                       struct cluster_auth *auth);
-
-/** Read an unsigned number whole, or not at all. @return 0 or -EINVAL. */
-int cluster_number(const struct cluster_source *source, const char *path,
-                   const char *text, uint64_t min, uint64_t max,
-                   uint64_t *value_out);
-
-/** Read `true` or `false`. @return 0 or -EINVAL. */
-int cluster_truth(const struct cluster_source *source, const char *path,
-                  const char *text, bool *value_out);
+/** Check that a text is a whole decimal number in a range. @return 0 or -EINVAL. */
+int cluster_check_number(const struct cluster_source *source, const char *path,
+                         const char *text, uint64_t min, uint64_t max);
 
 /**
  * Write why a file is refused, with the line on which the field stands, or if

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Replaces a cluster file atomically: write a temporary file, sync, rename.
- * The file keeps its rights, and its form if it has fields in place of comments.
+ * The file keeps its rights.
  */
 #include "map/cluster.h"
 
@@ -16,8 +16,6 @@
 
 #include "base/mem.h"
 #include "base/textfile.h"
-#include "map/cluster_raw.h"
-#include "map/settings.h"
 
 #define ACCESS_ACL "system.posix_acl_access"
 
@@ -76,7 +74,7 @@ int cluster_save(const char *path, const char *text)
 
 int cluster_save_via(const char *path, const char *suffix, const char *text)
 {
-    char real[PATH_MAX], next[PATH_MAX], *fields = NULL;
+    char real[PATH_MAX], next[PATH_MAX];
     int rc;
 
     if (realpath(path, real) == NULL)
@@ -84,10 +82,7 @@ int cluster_save_via(const char *path, const char *suffix, const char *text)
     if (snprintf(next, sizeof(next), "%s.%s", real, suffix) >=
         (int)sizeof(next))
         return -ENAMETOOLONG;
-    rc = cluster_file_has_fields(real) ? settings_as_fields(text, &fields) : 0;
-    if (rc == 0)
-        rc = write_next(next, real, fields != NULL ? fields : text);
-    free(fields);
+    rc = write_next(next, real, text);
     if (rc == 0 && rename(next, real) != 0)
         rc = -errno;
     if (rc != 0)

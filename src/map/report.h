@@ -6,7 +6,7 @@
  *
  *     call 17 version 5 tidy 1
  *     TARGET COPY DEVICE TOTAL FREE BYTES      a line for each place
- *     host NUMBER                              its machine; not from 0.3
+ *     host NUMBER                              its machine
  *
  * Units    bytes.
  * Threads  pure; any.

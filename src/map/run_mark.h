@@ -9,7 +9,7 @@
  *                                       start
  *
  * All directories of a server have the same run, and a backup that is unpacked
- * over later files leaves two. Servers before 0.5 ignore the marks.
+ * over later files leaves two.
  *
  * Units    seconds since 1970.
  * Threads  any; one writer a directory.

@@ -12,6 +12,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -39,21 +40,6 @@ static uint64_t sum_list(char *const *list, unsigned count)
 
     for (unsigned i = 0; i < count; i++)
         sum += sum_text(list[i]);
-    return sum;
-}
-
-/* Hash the admins by name, since hosts may know different users. */
-static uint64_t sum_admins(const struct cluster *cluster)
-{
-    char ignored[CLUSTER_TEXT_MAX];
-    const struct cluster_source source = {"", cluster->text,
-                                          strlen(cluster->text), ignored};
-    struct raw_cluster *raw = NULL;
-    uint64_t sum = 0;
-
-    if (cluster->auth.admins_count > 0 && cluster_raw_load(&source, &raw) == 0)
-        sum = sum_list(raw->admins, raw->admins_count);
-    cluster_raw_destroy(&raw);
     return sum;
 }
 
@@ -92,7 +78,9 @@ static void compare_all(const struct comparison *how, const struct cluster *old,
                         const struct cluster *new)
 {
     compare(how, "auth", old->auth.kind, new->auth.kind);
-    compare(how, "admins", sum_admins(old), sum_admins(new));
+    /* By name, since hosts may know different users. */
+    compare(how, "admins", sum_list(old->raw->admins, old->raw->admins_count),
+            sum_list(new->raw->admins, new->raw->admins_count));
     compare(how, "root_squash", old->auth.is_root_squashed,
             new->auth.is_root_squashed);
     compare(how, "provider", sum_text(old->provider), sum_text(new->provider));
@@ -220,7 +208,7 @@ bool settings_find_lost(const struct cluster *map, const struct cluster *file,
  * Changes.
  */
 
-bool settings_have_same_notes(const struct cluster *a, const struct cluster *b)
+bool settings_have_same_extras(const struct cluster *a, const struct cluster *b)
 {
     bool is_same = strcmp(a->auth.key, b->auth.key) == 0 &&
                    a->servers_count == b->servers_count;

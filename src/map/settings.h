@@ -4,7 +4,8 @@
  * (all fields but the locations of copies) with those of the map in force.
  *
  * A file may lag behind the map; only an edit is a fault. To tell them apart,
- * the map keeps a comment for each value that a command has replaced:
+ * the map keeps a comment for each value that a command has replaced. It sets
+ * nothing, and release 0.9 would refuse it as a field:
  *
  *     # before version 8, admins had the sum 1f3a5c7e9b2d4f60
  *
@@ -40,20 +41,15 @@ bool settings_find_ignored(const struct cluster *map,
 int settings_note_changes(const struct cluster *before, char **next_inout);
 
 /**
- * True if `file` lacks a setting of `map` that can be a comment.
+ * True if `file` lacks a setting of `map` that settings_find_ignored() does not
+ * compare. Tools that rewrite YAML drop them from a file with the old comments.
  * @param names  CLUSTER_TEXT_MAX bytes: set to the list of their fields.
  */
 bool settings_find_lost(const struct cluster *map, const struct cluster *file,
                         char *names);
 
 /** True if two maps have the same key, and the same cards and leaving servers. */
-bool settings_have_same_notes(const struct cluster *a, const struct cluster *b);
-
-/**
- * Rewrite a map's text with no setting as a comment.
- * @param text_out  set on success; the caller frees it.
- * @return 0, -EINVAL or -ENOMEM.
- */
-int settings_as_fields(const char *text, char **text_out);
+bool settings_have_same_extras(const struct cluster *a,
+                               const struct cluster *b);
 
 #endif

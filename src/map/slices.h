@@ -9,10 +9,7 @@
  *
  *     new -> active <-> draining or lost -> retired (no longer in the map)
  *
- * The map keeps them in comments, which clients of 0.3 and 0.4 skip:
- *
- *     # erasure coding: 8 data slices, 1 a host, last target 40010
- *     # slice target 40001 active, host 1, server s1, service 24011: /nvme0/x
+ * The map keeps them in its field `erasure_coding`.
  *
  * Units    bytes.
  * Threads  pure; any.

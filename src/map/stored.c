@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define HEAD "# stored map, sum %016" PRIx64 ", copy %u, server "
+#define HEAD "# stored map,\fsum %016" PRIx64 ", copy %u, server "
 #define HEAD_SCAN "# stored map, sum %" SCNx64 ", copy %u, server %255[^\n]"
 #define BEFORE_MAX 2 /* earlier maps whose directories get the map too */
 

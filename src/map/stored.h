@@ -12,7 +12,9 @@
  *
  *     # stored map, sum XXH64 of the text, copy NUMBER, server NAME
  *
- * Servers of 0.3 ignore these files.
+ * The first comma is followed by a form feed, so that the file as a whole is no
+ * YAML. Release 0.9 would else rewrite its own text before saving it over ours,
+ * and thus spoil the sum.
  *
  * Threads  any; one writer a server.
  * Failure  a file that is damaged, or of another cluster, counts as none.

@@ -173,7 +173,7 @@ copy_file() {
 
 # The lines that `capstan secret' has printed are what the editor adds.
 edit_as_printed() {
-    sed -En 's,^(auth:|secret:|# servers prove) .*,/^servers:/i &,p' "$work/said" >"$work/edit.sed"
+    sed -En 's,^(auth:|secret:|server_key:) .*,/^servers:/i &,p' "$work/said" >"$work/edit.sed"
     [ "$(wc -l <"$work/edit.sed")" = 3 ] || fail "capstan secret says: $(cat "$work/said")"
 }
 

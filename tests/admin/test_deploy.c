@@ -11,6 +11,7 @@
 
 #include "map/cluster.h"
 
+#include "base/format.h"
 #include "tests/base/unit.h"
 
 #include <stdarg.h>
@@ -270,16 +271,20 @@ static void write_text(const char *name, const char *text)
     fclose(file);
 }
 
-/* Release 0.3 finds these lines by their form. */
-static void test_the_record_is_written_as_the_previous_release_reads_it(void)
+/* Sites' scripts edit the file by its lines. */
+static void test_the_record_is_a_field_at_the_head(void)
 {
     static const char head[] =
-        "# capstan up: cluster abcdef servers 3 targets 2 stripe_size 8192 "
-        "provider tcp;ofi_rxm\n"
         "# `capstan up` may write this file anew; do not edit it.\n"
-        "# copies of each target: 2\n"
-        "# ids of targets go round the servers\n"
-        "# members of etcd reach each other at port ";
+        "cluster: 'abcdef'\n"
+        "deployment:\n"
+        "  servers: 3\n"
+        "  targets: 2\n"
+        "  copies: 2\n"
+        "  round_robin: true\n"
+        "  stripe_size: 8192\n"
+        "  provider: 'tcp;ofi_rxm'\n"
+        "  etcd_port: ";
     struct hosts_host list[] = {{"a", "10.0.0.1", "", "", 0},
                                 {"b", "10.0.0.2", "", "", 0},
                                 {"c", "10.0.0.3", "", "", 0}};
@@ -296,9 +301,9 @@ static void test_the_record_is_written_as_the_previous_release_reads_it(void)
 
         CU_ASSERT_EQUAL(cluster->version, version);
         CU_ASSERT_EQUAL(strncmp(cluster->text, head, strlen(head)), 0);
-        CU_ASSERT_PTR_NULL(strstr(cluster->text + 1, "# capstan up"));
-        CU_ASSERT_PTR_NOT_NULL(
-            strstr(cluster->text, "\n# members of etcd run on hosts 1 2 3\n"));
+        CU_ASSERT_PTR_NULL(strchr(cluster->text + 1, '#'));
+        CU_ASSERT_PTR_NOT_NULL(strstr(
+            cluster->text, "\n  etcd_hosts:\n    - 1\n    - 2\n    - 3\n"));
         CU_ASSERT_PTR_NOT_NULL(strstr(cluster->text, "\netcd:\n  - '10.0.0.1:"));
         CU_ASSERT_PTR_NOT_NULL(strstr(cluster->text, "\n    node: '10.0.0.2'\n"));
         cluster_destroy(&cluster);
@@ -336,22 +341,38 @@ static void test_any_form_of_yaml_is_read_and_edited(void)
     CU_ASSERT_STRING_NOT_EQUAL(cluster->targets[0]->service, "1");
     CU_ASSERT_STRING_EQUAL(cluster->targets[1]->service, "2");
     CU_ASSERT_STRING_EQUAL(cluster->targets[1]->server->node, "b");
-    CU_ASSERT_PTR_NOT_NULL(strstr(cluster->text, "\n# a remark\n"));
+    CU_ASSERT_PTR_NOT_NULL(strstr(cluster->text, "# a remark\n"));
     cluster_destroy(&cluster);
     root_remove();
 }
 
 static void test_a_cluster_with_a_damaged_map_can_be_stopped(void)
 {
-    struct deploy_shape read;
+    static const char *const heads[] = {
+        RECORD "cluster: 7\n", "cluster: 7\ndeployment: {servers: 2, targets: "
+                               "1, stripe_size: 0, provider: x}\n"};
+    static const char *const damages[] = {"servrs:\n",
+                                          "auth: [\n",
+                                          "auth: 'a\nservers:\n",
+                                          "\tx: y\n",
+                                          "nonsense",
+                                          "secret: \377\n",
+                                          "---\ncluster: 8\n",
+                                          "# servers prove the key 1\n"};
 
     root_make("root");
-    write_text("cluster.yaml", RECORD "cluster: 7\nservrs:\n");
-    CU_ASSERT_EQUAL(deploy_shape_read(root, &read), -1);
-    CU_ASSERT_PTR_NOT_NULL(strstr(last_error, "line 3: servrs"));
-    CU_ASSERT_EQUAL_FATAL(deploy_shape_salvage(root, &read), 0);
-    CU_ASSERT_EQUAL(read.cluster_id, 7);
-    CU_ASSERT(deploy_has(&read, DEPLOY_HERE_MAX));
+    for (size_t i = 0; i < 2 * sizeof(damages) / sizeof(*damages); i++) {
+        struct deploy_shape read = {};
+
+        write_text("cluster.yaml",
+                   FORMATTED("%s%s", heads[i % 2], damages[i / 2]));
+        CU_ASSERT_EQUAL(deploy_shape_read(root, &read), -1);
+        CU_ASSERT_PTR_NOT_NULL(
+            strstr(last_error, i < 2 ? "line 3: servrs" : "cluster.yaml: "));
+        CU_ASSERT_EQUAL_FATAL(deploy_shape_salvage(root, &read), 0);
+        CU_ASSERT_EQUAL(read.cluster_id, 7);
+        CU_ASSERT(deploy_has(&read, DEPLOY_HERE_MAX));
+    }
     root_remove();
 }
 
@@ -360,17 +381,21 @@ static void test_a_file_of_someone_else_is_refused(void)
     static const char *const bad[] = {
         "",
         "cluster: 12\n",
-        "# capstan up: cluster 1 servers 1\n",
-        "# capstan up: cluster 0 servers 1 targets 1 stripe_size 1 provider x",
-        "# capstan up: cluster 1 servers 65 targets 1 stripe_size 1 provider x",
-        "# capstan up: cluster 1 servers 1 targets 0 stripe_size 1 provider x"};
+        "# capstan up: cluster 1 servers 1\ncluster: 1\n",
+        "cluster: 0\ndeployment: {servers: 1, targets: 1, stripe_size: 1, "
+        "provider: x}",
+        "cluster: 1\ndeployment: {servers: 65, targets: 1, stripe_size: 1, "
+        "provider: x}",
+        "cluster: 1\ndeployment: {servers: 1, targets: 0, stripe_size: 1, "
+        "provider: x}"};
     struct deploy_shape read = {.servers = 77};
 
     root_make("root");
     for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
         write_text("cluster.yaml", bad[i]);
         CU_ASSERT_EQUAL(deploy_shape_read(root, &read), -1);
-        CU_ASSERT_PTR_NOT_NULL(strstr(last_error, "cluster.yaml: line 1"));
+        CU_ASSERT_PTR_NOT_NULL(
+            strstr(last_error, "cluster.yaml: not a file that"));
         CU_ASSERT_EQUAL(read.servers, 77);
     }
     root_remove();
@@ -536,7 +561,7 @@ int main(void)
         UNIT_TEST(test_copies_lie_on_other_servers),
         UNIT_TEST(test_members_of_etcd_keep_the_port_between_them),
         UNIT_TEST(test_members_that_move_get_a_port_in_an_edited_file_too),
-        UNIT_TEST(test_the_record_is_written_as_the_previous_release_reads_it),
+        UNIT_TEST(test_the_record_is_a_field_at_the_head),
         UNIT_TEST(test_any_form_of_yaml_is_read_and_edited),
         UNIT_TEST(test_a_cluster_with_a_damaged_map_can_be_stopped),
         UNIT_TEST(test_a_file_of_someone_else_is_refused),

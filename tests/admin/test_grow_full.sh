@@ -36,7 +36,7 @@ fill() {
 slow_balance() {
     "$capstan" balance --rate 1M >"$work/slow" 2>&1 &
     background=$!
-    until "$capstan" target map | grep "fill_mib_s: '1'"; do
+    until "$capstan" target map | grep "fill_mib_s: 1$"; do
         kill -0 $background || fail "balance has ended: $(cat "$work/slow")"
         sleep 0.2
     done

@@ -34,7 +34,7 @@ before=$(stored_mib)
 
 "$capstan" server remove s1 --rate 1M --wait 100 >"$work/first" 2>&1 &
 background=$!
-until "$capstan" target map | grep "takes no copies: server s1"; do
+until "$capstan" target map | sed -n "/name: 's1'/,/targets:/p" | grep "leaving: true"; do
     kill -0 $background || fail "the first removal has ended: $(cat "$work/first")"
     sleep 0.1
 done

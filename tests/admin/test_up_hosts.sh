@@ -243,7 +243,7 @@ exec 3>&-
 wait "$holder"
 holder=
 for host in h1 h3; do
-    on "$host" 1 "" grep "\"$port\"" "$root/cluster.yaml"
+    on "$host" 1 "" grep "'$port'" "$root/cluster.yaml"
     get_back "$host"
 done
 echo "ok: a port that was taken"

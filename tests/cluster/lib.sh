@@ -84,7 +84,7 @@ def port(_):
     held.append(socket.create_server(("127.0.0.1", 0)))
     return f'service: "{held[-1].getsockname()[1]}"'
 text = open(sys.argv[1]).read()
-open(sys.argv[1], "w").write(re.sub(r'service: "\d+"', port, text))
+open(sys.argv[1], "w").write(re.sub(r"service: ['\"]\d+['\"]", port, text))
 END
 }
 

@@ -52,8 +52,8 @@ choices() {
         [ $n = 0 ] || on h3 1 "card eth1 is down" "$capstan" check
         plug h3 $n
     done
-    # Older releases skip the comment.
-    grep -v '^# cards' "$CAPSTAN_CLUSTER" >"$work/old.yaml"
+    # A file without the cards leads to the first.
+    sed "/^    cards:/d; /^      - '10[.]/d" "$CAPSTAN_CLUSTER" >"$work/old.yaml"
     takes 0 LOCAL_RANK=1 CAPSTAN_CLUSTER="$work/old.yaml"
 }
 

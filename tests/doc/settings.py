@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Iterator
 
 TOP = Path(os.environ["top_srcdir"])
-FIELD = r'(?:_FIELD\(\w+, |CYAML_FIELD_\w+\(")(\w+)'
+FIELD = r'(?:ONE|LIST)\(\w+, (\w+)'
 OPTION = r'''(?:OPT_\w+\(\s*|\{)(?:0|'\w'), "([\w-]+)"'''
 
 
@@ -26,7 +26,7 @@ def names(files: str, pattern: str, prefix: str = "", array: str = "") -> set[st
 def source_tables() -> dict[str, set[str]]:
     """The settings, by their heading in the page."""
     def fields(array: str) -> set[str]:
-        return names("src/map/cluster_yaml.c", FIELD, array=array)
+        return names("src/map/cluster_fields.c", FIELD, array=array)
 
     def options(command: str) -> set[str]:
         return names(f"src/tools/commands/cmd_{command}.c", OPTION, "--") - {"--json"}
@@ -41,8 +41,8 @@ def source_tables() -> dict[str, set[str]]:
         "Mount options": options("mount"),
         "The cluster file": fields("cluster_fields"),
         "Defaults": fields("defaults_fields"),
-        "A server": fields("server_fields"),
-        "A target or copy": fields("target_fields"),
+        "A server": fields("cluster_server_fields"),
+        "A target or copy": fields("cluster_target_fields"),
         "Maintenance": options("upkeep"),
         "Server options": names("src/server/main.c", r'\{"([\w-]+)", \w+_argument', "--") -
             {"--help", "--version"},

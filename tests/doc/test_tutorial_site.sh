@@ -31,7 +31,7 @@ for name in $all; do admin "$name" 0 "" "sudo apt install munge"; done
 
 tutorial_edit="s/nvme0/h/g; s/login1/h4/g; s/192\\.0\\.2\\./$net./g"
 # On a busy machine, a target may begin with another primary.
-tutorial_varies='/^Clients of release/d; s/release [0-9.]+/release/; s/the key .*/the key/
+tutorial_varies='/^Clients of release/d; s/release [0-9.]+/release/; s/^server_key: .*/server_key:/
     s/[0-9.]+ [KMGT]?i?B/SIZE/g; s/[0-9.]+ (read|written)/\1/g; s/ h[0-9] up .*/ up/'
 # shellcheck disable=SC2086
 tutorial doc/tutorial-site.md "$hosts" run h4 $user

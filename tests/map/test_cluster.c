@@ -6,11 +6,9 @@
 #include "map/cluster_copies.c"
 #include "map/cluster_fields.c"
 #include "map/cluster_generations.c"
-#include "map/cluster_notes.c"
+#include "map/cluster_read.c"
 #include "map/cluster_slices.c"
-#include "map/cluster_where.c"
 #include "map/cluster_write.c"
-#include "map/cluster_yaml.c"
 #include "map/slices.c"
 
 #include <CUnit/Basic.h>
@@ -279,9 +277,35 @@ static void test_who_may_do_what_is_refused_by_field(void)
                 "4294967294)");
     expect_text(with("root, 1001", "''"), "file: line 29: admins[0]: is empty");
     expect_text(with("[root, 1001]", "root"),
-                "file: line 29: admins: expecting sequence, got event: scalar");
+                "file: line 29: admins: must be a list, but is a single value");
     expect_text(with("root_squash: true", "root_squash: 1"),
                 "file: line 30: root_squash: '1' is neither true nor false");
+}
+
+/* The text goes to other programs, which may know only one spelling. */
+static void test_all_words_for_true_and_false_are_taken(void)
+{
+    static const char *const words[] = {"true", "false", "True", "FALSE", "yes",
+                                        "No",   "On",    "off",  "y",     "N"};
+    struct cluster *cluster = NULL;
+    char text[CLUSTER_TEXT_MAX];
+
+    for (size_t i = 0; i < sizeof(words) / sizeof(*words); i++) {
+        const char *yaml = FORMATTED(
+            "cluster: 1\nroot_squash: %s\nservers: [{name: s, node: n, "
+            "leaving: %s, "
+            "targets: [{id: 1, service: 1, directory: d, buffered: %s}]}]\n",
+            words[i], words[i], words[i]);
+
+        CU_ASSERT_EQUAL_FATAL(parse(yaml, &cluster, text), 0);
+        CU_ASSERT_EQUAL(cluster->auth.is_root_squashed, i % 2 == 0);
+        CU_ASSERT_EQUAL(cluster->servers[0].is_leaving, i % 2 == 0);
+        CU_ASSERT_EQUAL(cluster->targets[0]->is_buffered, i % 2 == 0);
+        CU_ASSERT_PTR_NOT_NULL(
+            strstr(cluster->text, FORMATTED("buffered: %s", words[i % 2])));
+        CU_ASSERT_EQUAL(strcmp(cluster->text, yaml) == 0, i < 2);
+        cluster_destroy(&cluster);
+    }
 }
 
 static void test_members_of_etcd_are_places(void)
@@ -318,17 +342,18 @@ static void test_text_that_is_not_yaml_names_the_line(void)
     expect_text("", "file: the file is empty");
     expect_text("# nothing\n", "file: the file is empty");
     expect_text(with("    node", "\tnode"),
-                "file: line 9: servers[0].name: found a tab character that "
-                "violates indentation");
+                "file: line 9: found a tab character that violates indentation "
+                "(while scanning a plain scalar, from line 8)");
     expect_text(with("\"40002\"", "\"40002"),
-                "file: line 21: servers[0].targets[1].service: did not find "
-                "expected key");
-    expect_text("cluster: \377\n", "file: line 1: invalid leading UTF-8 octet");
+                "file: line 21: did not find expected key (while parsing a "
+                "block mapping, from line 14)");
+    expect_text("cluster: 1\nauth: \377\n",
+                "file: line 2: invalid leading UTF-8 octet");
 }
 
 static void test_wrong_shape_names_the_field(void)
 {
-    expect_text("7\n", "file: expecting mapping, got event: scalar");
+    expect_text("7\n", "file: must be a mapping, but is a single value");
     expect_text(with("provider: shm", "provder: shm"),
                 "file: line 2: provder: unknown field");
     expect_text(with("    node: 127.0.0.1\n", ""),
@@ -342,13 +367,21 @@ static void test_wrong_shape_names_the_field(void)
                 "file: line 17: servers[0].targets[1].speed: unknown field");
     expect_text(with("width: 2", "depth: 2"),
                 "file: line 5: defaults.depth: unknown field");
-    expect_text(with("name: s1", "name: [s1]"),
-                "file: line 8: servers[0].name: expecting string, got event: "
-                "sequence_start");
-    expect_text("cluster: &a 1\nservers: *a\n",
-                "file: line 2: servers: yaml alias unsupported");
-    expect_text(with("cluster: 7d3c1a55\n", "cluster: 1\nservers: []\n---\n"),
-                "file: ignoring documents after first in stream");
+    expect_text(
+        with("name: s1", "name: [s1]"),
+        "file: line 8: servers[0].name: must be a single value, but is a list");
+    expect_text(
+        "cluster: &a 1\nservers: *a\n",
+        "file: line 2: servers: is an alias, or has one: write the value out");
+    expect_text("cluster: 1\nservers: &a [*a]\n",
+                "file: line 2: servers[0]: is an alias, or has one: write the "
+                "value out");
+    expect_text(
+        with("/d/b", "\"/d\\0b\""),
+        "file: line 16: servers[0].targets[1].directory: has a NUL character");
+    expect_text(
+        with("cluster: 7d3c1a55\n", "cluster: 1\nservers: []\n---\n"),
+        "file: line 3: a second document begins here; only one is allowed");
 }
 
 static void test_cluster_id_is_hexadecimal_and_not_zero(void)
@@ -361,8 +394,7 @@ static void test_cluster_id_is_hexadecimal_and_not_zero(void)
     expect_text(with("7d3c1a55", "11112222333344445"),
                 "file: line 1: cluster: '11112222333344445' is not 1 to 16 "
                 "hexadecimal digits");
-    expect_text(with("7d3c1a55", ""),
-                "file: line 1: cluster: '' is not 1 to 16 hexadecimal digits");
+    expect_text(with("7d3c1a55", ""), "file: line 1: cluster: is empty");
 }
 
 static void test_numbers_are_read_whole_or_refused(void)
@@ -633,6 +665,7 @@ int main(void)
         TEST(test_a_secret_lies_beside_the_file),
         TEST(test_who_may_do_what_is_read),
         TEST(test_who_may_do_what_is_refused_by_field),
+        TEST(test_all_words_for_true_and_false_are_taken),
         TEST(test_members_of_etcd_are_places),
         TEST(test_text_that_is_not_yaml_names_the_line),
         TEST(test_wrong_shape_names_the_field),

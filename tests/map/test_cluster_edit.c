@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "map/cluster.h"
 
+#include "base/mem.h"
 #include "tests/base/unit.h"
 
 #include <errno.h>
@@ -367,11 +368,11 @@ static void test_cards_belong_to_an_address(void)
 
     for (size_t i = 0; i < sizeof(wrong) / sizeof(*wrong); i++) {
         edit.cards = wrong[i];
-        expect_refusal(&edit, "cards of 10.0.0.2");
+        expect_refusal(&edit, "servers[1].cards");
     }
     edit.cards = "10.0.0.2,10.1.0.2";
     apply(&cluster, &edit, 1);
-    edit.cards = "10.0.0.2, 10.2.0.2";
+    edit.cards = "10.0.0.2,10.2.0.2";
     apply(&cluster, &edit, 1);
     edit.cards = NULL;
     apply(&cluster, &edit, 1);
@@ -380,6 +381,76 @@ static void test_cards_belong_to_an_address(void)
     edit.node = "10.0.0.20";
     apply(&cluster, &edit, 1);
     CU_ASSERT_PTR_NULL(cluster->servers[1].cards);
+    cluster_destroy(&cluster);
+}
+
+static void test_cards_outlast_the_server_that_lists_them(void)
+{
+    struct cluster *cluster = parse("cluster: 1\nservers:\n"
+                                    "  - {name: a, node: 10.0.0.1, cards: "
+                                    "[10.0.0.1, 10.1.0.1], targets: []}\n"
+                                    "  - {name: b, node: 10.0.0.1, targets: "
+                                    "[{id: 1, service: 1, directory: /d}]}\n");
+
+    apply(&cluster,
+          &(struct cluster_edit){
+              .kind = CLUSTER_EDIT_SERVER, .server = "a", .is_removal = true},
+          1);
+    CU_ASSERT_STRING_EQUAL(cluster_cards(cluster, 0), "10.0.0.1,10.1.0.1");
+    cluster_destroy(&cluster);
+}
+
+static void test_any_name_is_written_so_that_it_reads_the_same(void)
+{
+    static const char *const names[] = {
+        "/a: #b", "/'\"\\",        "- a",         " a ",   "no",
+        "~",      "/donn\u00e9es", "/a\u2028- b", "/a\x7f"};
+    struct cluster_edit edit = {
+        .target = 3, .server = "s1", .replaces = COPY_NONE};
+
+    for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++) {
+        struct cluster *cluster = parse(file);
+
+        edit.directory = names[i];
+        apply(&cluster, &edit, 1);
+        expect_copy(cluster, 3, 1, "s1", names[i]);
+        cluster_destroy(&cluster);
+    }
+    edit.directory = "/a\nb";
+    expect_refusal(&edit, "control character");
+    edit.directory = "/\377";
+    expect_refusal(&edit, "is not UTF-8");
+}
+
+/* Fail allocation 0, 1, 2 ... until the edits survive, whole. */
+static void test_no_memory_gives_no_partial_map(void)
+{
+    const struct cluster_edit edits[] = {
+        {.kind = CLUSTER_EDIT_SERVER,
+         .server = "s4",
+         .node = "10.0.0.4",
+         .cards = "10.0.0.4,10.1.0.4",
+         .directory = "/e"},
+        {.target = 3, .server = "s4", .replaces = 0, .discards = true},
+        {.target = 3, .is_removal = true, .discards = true},
+        {.kind = CLUSTER_EDIT_SLICE_TARGET,
+         .server = "s4",
+         .disk = "/e",
+         .slice_state = SLICE_NEW}};
+    struct cluster *cluster = parse(file);
+    char error[CLUSTER_TEXT_MAX], *whole = NULL, *text = NULL;
+    int rc = -ENOMEM;
+
+    CU_ASSERT_EQUAL_FATAL(cluster_edit(cluster, edits, 4, &whole, error), 0);
+    for (int n = 0; rc == -ENOMEM; n++) {
+        mem_fault_set(n);
+        rc = cluster_edit(cluster, edits, 4, &text, error);
+        mem_fault_set(-1);
+    }
+    CU_ASSERT_EQUAL_FATAL(rc, 0);
+    CU_ASSERT_STRING_EQUAL(text, whole);
+    free(text);
+    free(whole);
     cluster_destroy(&cluster);
 }
 
@@ -399,6 +470,9 @@ int main(void)
         UNIT_TEST(test_each_restore_outdoes_the_last_whatever_the_clock),
         UNIT_TEST(test_buffered_follows_moves_and_repairs),
         UNIT_TEST(test_cards_belong_to_an_address),
+        UNIT_TEST(test_cards_outlast_the_server_that_lists_them),
+        UNIT_TEST(test_any_name_is_written_so_that_it_reads_the_same),
+        UNIT_TEST(test_no_memory_gives_no_partial_map),
         UNIT_TEST(test_leaving_mark_outlasts_other_edits),
     };
 

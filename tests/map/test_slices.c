@@ -99,31 +99,21 @@ static void test_slice_targets_are_no_members_and_keep_their_ids(void)
     cluster_destroy(&cluster);
 }
 
-static void test_the_text_in_etcd_reads_as_the_same_map(void)
-{
-    struct cluster *cluster = make(4, 1), *again;
-    char *value = cluster_text_for_etcd(cluster->text);
-
-    CU_ASSERT(strlen(value) > strlen(cluster->text));
-    again = parse(value);
-    CU_ASSERT_STRING_EQUAL(again->text, cluster->text);
-    free(value);
-    cluster_destroy(&again);
-    cluster_destroy(&cluster);
-}
-
 static void test_a_file_must_not_drop_or_garble_slice_targets(void)
 {
-    struct cluster *cluster = make(4, 1),
-                   *other = parse(strstr(cluster->text, "cluster:"));
-    char error[CLUSTER_TEXT_MAX];
+    struct cluster *cluster = make(4, 1), *other;
+    char error[CLUSTER_TEXT_MAX], *bare = strdup(cluster->text);
+    const char *servers = strstr(bare, "servers:");
 
+    memmove(strstr(bare, "erasure_coding:"), servers, strlen(servers) + 1);
+    other = parse(bare);
+    free(bare);
     CU_ASSERT_FALSE(cluster_keeps_copies(cluster, other, error));
     CU_ASSERT(cluster_is_outdated(other, cluster));
     cluster_destroy(&other);
     for (unsigned i = 0; i < 4; i++) {
-        static const char *const words[] = {"2 data", "active", "s2, service",
-                                            "40002 active"};
+        static const char *const words[] = {"2\n  per_host", "active", "s2'",
+                                            "40002\n"};
         char *text = strdup(cluster->text);
 
         *strstr(text, words[i]) = '1';
@@ -217,7 +207,6 @@ int main(void)
 {
     static const struct unit_test tests[] = {
         UNIT_TEST(test_slice_targets_are_no_members_and_keep_their_ids),
-        UNIT_TEST(test_the_text_in_etcd_reads_as_the_same_map),
         UNIT_TEST(test_a_file_must_not_drop_or_garble_slice_targets),
         UNIT_TEST(test_the_width_follows_hosts_and_disks),
         UNIT_TEST(test_slices_spread_over_hosts),

@@ -144,7 +144,7 @@ case_two_cards() {
     says "network: RDMA" up --targets 1 && down && ip link add card1 up mtu 9000 type dummy &&
         ip address add 198.51.100.1/24 dev card1 && rdma link add rxe1 type rxe netdev card1 ||
         return 1
-    echo "# cards of $GUEST_ADDRESS: $GUEST_ADDRESS,198.51.100.1" >>~/.capstan/local/cluster.yaml
+    sed -i "/^    node:/a\\    cards: [$GUEST_ADDRESS, 198.51.100.1]" ~/.capstan/local/cluster.yaml
     up && LOCAL_RANK=0 copies_by rdma && LOCAL_RANK=1 GUEST_DEVICE=rxe1 copies_by rdma &&
         ip link set card1 down && LOCAL_RANK=1 copies_by rdma || status=1
     down --purge && rdma link delete rxe1 && ip link delete card1 && return $status

@@ -290,7 +290,7 @@ echo "ok: who may join"
 # --- a port that is taken meanwhile -------------------------------------------
 cap 0 "2 servers stopped" down
 cap 0 "0 servers stopped" down
-port=$(sed -n 's/.*service: "\([0-9]*\)".*/\1/p' "$root/cluster.yaml" | head -n 1)
+port=$(sed -n "s/.*service: '\([0-9]*\)'.*/\1/p" "$root/cluster.yaml" | head -n 1)
 mkfifo "$dir/fifo"
 : >"$dir/held"
 python3 -c '
@@ -315,7 +315,7 @@ mv "$dir/away" "$root/s2/t1"
 cap 0 "2 servers, 2 targets, up" up
 exec 3>&-
 wait "$holder"
-grep -q "\"$port\"" "$root/cluster.yaml" && fail "port $port was kept"
+grep -q "'$port'" "$root/cluster.yaml" && fail "port $port was kept"
 grep -q "^auth: secret" "$root/cluster.yaml" || fail "open with new ports"
 cap 0 "" get /big "$dir/back"
 cmp "$dir/big" "$dir/back" || fail "big came back changed on new ports"

@@ -115,7 +115,8 @@ static int read_record(const char *root, struct deploy_shape *shape)
         record.servers > servers_max(root) || record.targets < 1 ||
         record.targets > DEPLOY_TARGETS_MAX || record.copies < 1 ||
         record.copies > DEPLOY_COPIES_MAX)
-        return tool_fail(path, "line 1: not a file that `capstan up` wrote");
+        return tool_fail(path, "not a file that `capstan up` wrote: its field "
+                               "`deployment` is missing or damaged");
     *shape = (struct deploy_shape){
         .cluster_id = record.cluster,
         .servers = record.servers,

@@ -146,9 +146,10 @@ static bool keeps_slice_targets(const struct edit *edit)
                   strcmp(a->server->name, b->server->name) == 0;
     }
     if (!is_same)
-        tool_error(edit->path,
-                   "has other slice targets: keep their comments; `capstan ec "
-                   "enable` and `capstan server remove` change them");
+        tool_error(
+            edit->path,
+            "has other slice targets: keep erasure_coding as it is; "
+            "`capstan ec enable` and `capstan server remove` change them");
     return is_same;
 }
 
@@ -335,7 +336,7 @@ static int publish(struct edit *edit)
 
     if (edit->edited->version == edit->map.cluster->version &&
         !cluster_is_outdated(edit->edited, edit->map.cluster) &&
-        settings_have_same_notes(edit->edited, edit->map.cluster)) {
+        settings_have_same_extras(edit->edited, edit->map.cluster)) {
         puts("the map is unchanged");
         return 0;
     }

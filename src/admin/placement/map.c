@@ -232,21 +232,17 @@ int shared_map_get(struct shared_map *map, const char *name,
 /* Store the map by compare-and-swap. @param op  may have a guard. */
 static int put(struct shared_map *map, struct registry_op *op, const char *text)
 {
-    char *value = cluster_text_for_etcd(text);
     int rc = -1;
 
     op->verb = REGISTRY_PUT;
     op->key = REGISTRY_MAP;
     op->version = map->seen;
-    op->value = value;
-    op->len = value != NULL ? strlen(value) : 0;
-    if (value == NULL)
-        tool_error("map", "out of memory");
-    else if (op->len >= REGISTRY_VALUE_MAX)
+    op->value = text;
+    op->len = strlen(text);
+    if (op->len >= REGISTRY_VALUE_MAX)
         tool_error("map", "%zu bytes are more than etcd takes", op->len);
     else
         rc = shared_map_ask(map, op, NULL);
-    free(value);
     if (rc == 0)
         map->seen = op->found.version;
     return rc == 0 ? 0 : rc == -ESTALE ? 1 : -1;

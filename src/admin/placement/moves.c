@@ -61,13 +61,16 @@ static bool is_over(const struct moves *moves)
     return false;
 }
 
-/* True if a target answers with another map than the command's. */
+/* True if a target answers with an older map than the command's. */
 static bool lacks_map(const struct moves *moves, uint16_t target)
 {
-    char *text = NULL;
+    char ignored[CLUSTER_TEXT_MAX], *text = NULL;
+    struct cluster *map = NULL;
     bool lacks = capstan_target_map(moves->map->session, target, &text) == 0 &&
-                 strcmp(text, moves->map->cluster->text) != 0;
+                 cluster_parse(text, strlen(text), "", &map, ignored) == 0 &&
+                 cluster_is_outdated(map, moves->map->cluster);
 
+    cluster_destroy(&map);
     free(text);
     return lacks;
 }

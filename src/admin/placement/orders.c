@@ -13,7 +13,6 @@
 #include "admin/placement/survey.h"
 #include "base/err.h"
 #include "console/tool.h"
-#include "map/settings.h"
 
 #define TAKES_TARGET "takes one target; --copy and --server say the rest"
 
@@ -281,16 +280,9 @@ static int carry_out(struct moves *moves, order_fn *prepare,
     return rc;
 }
 
-static int print_map(const char *text, const struct order *order)
+static int print_map(const char *text)
 {
-    char *fields = NULL;
-    int rc = order->wants_fields ? settings_as_fields(text, &fields) : 0;
-
-    if (rc != 0)
-        return tool_fail_command("map", "%s", err_text(rc));
-    rc = fputs(fields != NULL ? fields : text, stdout);
-    free(fields);
-    return rc >= 0 ? TOOL_OK : TOOL_FAILED;
+    return fputs(text, stdout) >= 0 ? TOOL_OK : TOOL_FAILED;
 }
 
 int order_run(struct capstan_session *session, char **operands, int count,
@@ -308,13 +300,13 @@ int order_run(struct capstan_session *session, char **operands, int count,
     if (strcmp(operands[0], "edit") == 0)
         return edit_run(session, order->file, operand);
     if (orders[at].prepare == NULL && capstan_session_etcd(session, 0) == NULL)
-        return print_map(capstan_session_map(session, &(uint64_t){0}), order);
+        return print_map(capstan_session_map(session, &(uint64_t){0}));
     tool_catch_interrupts();
     if (shared_map_open(&map, session) == 0 && shared_map_read(&map) == 0) {
         if (orders[at].prepare != NULL)
             rc = carry_out(&moves, orders[at].prepare, operand, order);
         else
-            rc = print_map(map.cluster->text, order);
+            rc = print_map(map.cluster->text);
     }
     shared_map_close(&map);
     return rc;

@@ -26,8 +26,7 @@ struct order {
     const char *service;
     const char *file; /* the cluster file */
     bool is_forced;
-    bool wants_fields; /* map: in place of comments */
-    bool is_left;      /* do not wait */
+    bool is_left; /* do not wait */
 };
 
 bool order_is_known(const char *name);

@@ -101,19 +101,15 @@ static void say_lost(const char *name, const struct cluster *file,
             "accept false servers",
             name);
         snprintf(trouble->remedy, sizeof(trouble->remedy),
-                 "add the line that `capstan secret "
-                 "--key` prints there, or its key as the field server_key");
+                 "add the line that `capstan secret --key` prints on a server");
     } else if (map != NULL && file->version >= map->version &&
                settings_find_lost(map, file, names)) {
-        snprintf(
-            trouble->text, sizeof(trouble->text),
-            "%.300s lacks settings of the cluster's map, which may have been "
-            "comments: %.100s",
-            name, names);
+        snprintf(trouble->text, sizeof(trouble->text),
+                 "%.300s lacks settings of the cluster's map: %.100s", name,
+                 names);
         snprintf(
             trouble->remedy, sizeof(trouble->remedy),
-            "on a server, `capstan target map --fields` prints a file that "
-            "needs no comments");
+            "on a server, `capstan target map` prints a file that has them");
     }
 }
 

@@ -19,7 +19,7 @@ bool ignored_file_find(struct capstan_session *session, const char *file,
                        struct trouble *trouble_out);
 
 /** The same for a warning: the file has `auth` without the servers' key, or has
- *  lost other settings with its comments. */
+ *  lost other settings. */
 bool ignored_file_find_lost(struct capstan_session *session, const char *file,
                             const struct capstan_answer *answers, size_t count,
                             struct trouble *trouble_out);

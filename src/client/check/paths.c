@@ -114,33 +114,27 @@ static void add_server(struct test *test, const struct cluster_server *server)
     }
 }
 
-/* Give a server of a tester's map this address alone. @return 0 or -ENOMEM. */
-static int pin(struct cluster_server *server, const char *card)
+/* Give a server of a tester's map this address alone, which it borrows. */
+static void pin(struct cluster_server *server, char *card)
 {
-    char **address = server->rdma != NULL ? &server->rdma : &server->node;
-
     free(server->cards);
     server->cards = NULL;
-    free(*address);
-    *address = mem_strdup(card);
-    return *address != NULL ? 0 : -ENOMEM;
+    *(server->rdma != NULL ? &server->rdma : &server->node) = card;
 }
 
 /* Servers without a path get another's address, so that all lie in one network. */
-static int pin_all(const struct test *test, const struct tester *tester,
-                   struct cluster *map)
+static void pin_all(const struct test *test, const struct tester *tester,
+                    struct cluster *map)
 {
-    const struct path *path = test->paths;
-    int rc = 0;
+    struct path *path = test->paths;
 
-    for (unsigned i = 0; rc == 0 && i < map->servers_count; i++) {
+    for (unsigned i = 0; i < map->servers_count; i++) {
         while (path->tester != tester ||
                (path->server < &test->map->servers[i] &&
                 path->server != tester->last))
             path++;
-        rc = pin(&map->servers[i], path->card);
+        pin(&map->servers[i], path->card);
     }
-    return rc;
 }
 
 static void open_tester(const struct test *test, struct tester *tester)
@@ -157,8 +151,8 @@ static void open_tester(const struct test *test, struct tester *tester)
                       &config.cluster, text) != 0)
         return;
     config.cluster->version = test->map->version;
-    if (pin_all(test, tester, config.cluster) != 0 ||
-        cli_session_create(&config, &tester->session, text) != 0)
+    pin_all(test, tester, config.cluster);
+    if (cli_session_create(&config, &tester->session, text) != 0)
         cluster_destroy(&config.cluster);
     else if (net_caps(tester->session->net)->is_rdma !=
              net_caps(like->net)->is_rdma)

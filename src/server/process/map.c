@@ -5,9 +5,7 @@
  * the value, parses it as a cluster file and compares.
  *
  * etcd has the text of a cluster file, so there is one format with one reader,
- * which people can print and edit. Clients of 0.3 would refuse new fields, so a
- * comment marks a server that is leaving, and a restore sets the version to the
- * time.
+ * which people can print and edit.
  */
 #include "server/process/map.h"
 
@@ -89,15 +87,13 @@ static void accept_proposal(struct map *map)
  */
 static int put(struct map *map)
 {
-    char *value = cluster_text_for_etcd(map->host->cluster->text);
+    const char *value = map->host->cluster->text;
     struct registry_op op = {.verb = REGISTRY_PUT,
                              .key = REGISTRY_MAP,
                              .value = value,
-                             .len = value != NULL ? strlen(value) : 0,
+                             .len = strlen(value),
                              .version = map->seen};
-    int rc = value != NULL ? ask(map, &op, NULL) : -ENOMEM;
-
-    free(value);
+    int rc = ask(map, &op, NULL);
 
     if (rc == 0) {
         map->seen = op.found.version;

@@ -50,7 +50,7 @@ static int print_derived(const char *name, bool is_password)
                                  "%s", text);
     auth_etcd_password(&secret, password);
     auth_signer_init(&signer, &secret);
-    printf("%s%s\n", is_password ? "" : CLUSTER_KEY_NOTE,
+    printf("%s%s\n", is_password ? "" : "server_key: ",
            is_password ? password : signer.key);
     return TOOL_OK;
 }

@@ -327,8 +327,6 @@ int cmd_target(const struct tool_command *command, int argc, char **argv)
             0, "force", &options.is_forced,
             "promote a copy that may be stale, or remove one that is in sync"),
         OPT_FLAG(0, "json", &options.is_json, "show: print JSON"),
-        OPT_FLAG(0, "fields", &order->wants_fields,
-                 "map: print no setting as a comment"),
         OPT_TEXT(0, "copy", "COPY", &order->copy,
                  "replace, remove-copy: the copy's server or number"),
         OPT_TEXT(0, "server", "SERVER", &order->server,

@@ -98,9 +98,10 @@ static int check_file(const char *file, const struct cluster *cluster)
         struct cluster *stored =
             stored_find(cluster, file, cluster->servers[i].name);
         char ignored[CLUSTER_TEXT_MAX];
+        enum cluster_choice choice = cluster_choose(cluster, stored, ignored);
 
-        if (cluster_choose(cluster, stored, ignored) != CLUSTER_FILE &&
-            strcmp(stored->text, cluster->text) != 0) {
+        if (choice == CLUSTER_CONFLICT ||
+            (choice == CLUSTER_KNOWN && cluster_is_outdated(cluster, stored))) {
             tool_error(file,
                        "is not the map that the servers had, and etcd has "
                        "none: start the servers once, which fill it");

@@ -23,6 +23,7 @@
 #include "tools/commands/safe.h"
 #include "admin/deploy/cluster_file.h"
 #include "admin/deploy/restart.h"
+#include "admin/placement/map.h"
 #include "console/options.h"
 #include "admin/status/releases.h"
 #include "base/shell.h"
@@ -81,7 +82,7 @@ static int finish(const struct upgrade *upgrade)
 {
     const char *secret = capstan_session_secret(upgrade->session);
     char oldest[RELEASE_TEXT_MAX];
-    uint64_t version;
+    struct cluster *map;
 
     if (capstan_upgrade_finish(upgrade->session) != 0)
         return tool_fail_command("upgrade finish", "%s",
@@ -90,13 +91,13 @@ static int finish(const struct upgrade *upgrade)
         return show(upgrade);
     printf("The upgrade is finished: servers older than %s cannot come back.\n",
            release_text(RELEASE_FLOOR, oldest));
-    if (secret != NULL &&
-        !strstr(capstan_session_map(upgrade->session, &version),
-                CLUSTER_KEY_NOTE))
+    map = shared_map_of_session(upgrade->session);
+    if (secret != NULL && map != NULL && map->auth.key[0] == '\0')
         printf("Clients check servers from their first call on if their "
                "cluster file "
                "has this command's line:\n  -> capstan secret --key %s\n",
                SHELL_QUOTED(secret));
+    cluster_destroy(&map);
     return TOOL_OK;
 }
 
