@@ -31,7 +31,6 @@ dnl Libraries; each failure names the Debian package.
 CAPSTAN_GLIBC
 CAPSTAN_FABRIC
 CAPSTAN_PKG([ISAL], [libisal >= 2.30], [libisal-dev])
-CAPSTAN_PKG([CYAML], [libcyaml >= 1.3], [libcyaml-dev])
 CAPSTAN_PKG([YAML], [yaml-0.1 >= 0.2], [libyaml-dev])
 CAPSTAN_PKG([XXHASH], [libxxhash >= 0.8], [libxxhash-dev])
 CAPSTAN_LIB([NUMA], [numa.h], [numa], [numa_available], [libnuma-dev])

@@ -71,7 +71,7 @@ make_native() {
 
 # toolchain NAME DIR: set $toolchain to configure's arguments for conda-forge's GCC and
 # glibc, $cc and $sysroot. DIR gets what conda-forge lacks from Debian: uthash, libfabric's
-# headers, libcyaml, which needs glibc 2.14, and libblkid, which needs 2.33.
+# headers, and libblkid, which needs glibc 2.33.
 toolchain() {
     local extra=$2 libraries search
     mkdir -p "$extra"
@@ -80,12 +80,10 @@ toolchain() {
     search=$extra:$conda_prefix/lib
     sysroot=$("$cc" -print-sysroot)
     libraries=$(pkg-config --variable=libdir blkid)
-    ln -sf /usr/include/{cyaml,blkid,rdma,ut{hash,list,array}.h} \
-        "$libraries"/lib{cyaml,blkid}.so* "$extra"
-    for library in libcyaml blkid; do
-        printf '%s\n' "Name: $library" Description: "Libs: -l${library#lib}" \
-            "Version: $(pkg-config --modversion $library)" >"$extra/$library.pc"
-    done
+    ln -sf /usr/include/{blkid,rdma,ut{hash,list,array}.h} \
+        "$libraries"/libblkid.so* "$extra"
+    printf '%s\n' "Name: blkid" Description: "Libs: -lblkid" \
+        "Version: $(pkg-config --modversion blkid)" >"$extra/blkid.pc"
     toolchain=("CC=$(! command -v ccache >/dev/null || echo 'ccache ')$cc"
         "CFLAGS=${CFLAGS:--O2}"
         "CPPFLAGS=-isystem $extra -isystem $conda_prefix/include"

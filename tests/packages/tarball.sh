@@ -25,7 +25,7 @@ check_files() {
     objdump -p "${files[@]}" >said
     ! grep -E 'R(UN)?PATH.*[ :]/' said || fail "a run path is absolute"
     find "$shell/lib" "$root/lib64" >said
-    ! grep -E 'lib(c?yaml|isal|xxhash|sodium|jansson|md|munge|numa|fuse|curl)' said ||
+    ! grep -E 'lib(yaml|isal|xxhash|sodium|jansson|md|munge|numa|fuse|curl)' said ||
         fail "the root has a library of Capstan's"
 }
 

@@ -36,7 +36,6 @@ class Capstan(AutotoolsPackage):
     depends_on("curl@7.61:")
     depends_on("isa-l@2.30:")
     depends_on("jansson@2.11:")
-    depends_on("libcyaml@1.3:")
     depends_on("libmd")
     depends_on("utf8proc")
     depends_on("libsodium@1.0.18:")
