@@ -10,6 +10,8 @@
 #   words     no call that cannot know the size of what it writes (`banned`);
 #             tests may, for they run under AddressSanitizer
 #   programs  commands start other programs only through base/process.h
+#   messages  commands print their messages through console/tool.h, which keeps
+#             each on one line
 #   map       only src/map opens the cluster file, searches a map's text, or
 #             spells its lines
 #   headers   each header compiles alone. The build shows it of one that a source
@@ -253,12 +255,21 @@ check_words() {
         report words
 }
 
-check_programs() {
+command_sources() {
     sources -name '*.c' \( -path 'src/tools/*' -o -path 'src/console/*' \
         -o -path 'src/admin/*' -o -path 'src/agents/*' -o -path 'src/dataset/*' \
-        -o -path 'src/transfer/*' -o -path 'src/repository/*' \) |
+        -o -path 'src/transfer/*' -o -path 'src/repository/*' \)
+}
+
+check_programs() {
+    command_sources |
         xargs grep -nE '(^|[^A-Za-z0-9_])(popen|posix_spawnp?|system|vfork) *[(][^0-9]' \
             /dev/null | report programs
+}
+
+check_messages() {
+    command_sources | grep -vx src/console/tool.c |
+        xargs grep -n '"capstan: .*%[.*]*s.*\\n"' /dev/null | report messages
 }
 
 check_map() {
@@ -327,7 +338,7 @@ check_headers() {
 }
 
 violations=$(check_layers; check_folders; check_vendors; check_licence
-    check_words; check_programs; check_map; check_headers)
+    check_words; check_programs; check_messages; check_map; check_headers)
 if [ -n "$violations" ]; then
     printf '%s\n' "$violations"
     exit 1

@@ -121,6 +121,8 @@ void log_line(enum log_level level, const char *format, ...)
     va_start(args, format);
     more = vsnprintf(line + used, sizeof(line) - used - 1, format, args);
     va_end(args);
+    if (more >= 0)
+        log_plain(line + used);
     used += more < 0 ? 0 : more;
     if (used > (int)sizeof(line) - 2)
         used = sizeof(line) - 2;

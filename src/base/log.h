@@ -6,6 +6,7 @@
  *
  * The level comes from CAPSTAN_LOG (error, warn, info, debug; default warn).
  * An error is logged once, where it is first decided. "%m" prints errno.
+ * Control characters become "?", so no name can forge a line.
  *
  * Threads  any; a line is one write(2), so lines do not mix.
  * Failure  a line that cannot be written is dropped.

@@ -100,21 +100,19 @@ static int read_size(const struct option_row *row, const char *text)
     }
     if (*text < '0' || *text > '9' || *end != '\0' ||
         (decimals > 0 && unit == NULL)) {
-        fprintf(stderr, "capstan: --%s: '%s' is not a number%s\n", row->name,
-                text, decimals > 0 && *end == '\0' ? " without a fraction" : "");
+        tool_say("--%s: '%s' is not a number%s", row->name, text,
+                 decimals > 0 && *end == '\0' ? " without a fraction" : "");
         return TOOL_USAGE;
     }
     if (row->kind == OPTION_AGE_WITH_UNIT && unit == NULL && value != 0) {
-        fprintf(stderr, "capstan: --%s: '%s' needs a unit: s, m, h or d\n",
-                row->name, text);
+        tool_say("--%s: '%s' needs a unit: s, m, h or d", row->name, text);
         return TOOL_USAGE;
     }
     part = fraction_of(factor, digits, decimals);
     if (errno != 0 || value > (UINT64_MAX - part) / factor ||
         value * factor + part < row->min || value * factor + part > row->max) {
-        fprintf(stderr, "capstan: --%s: %s is out of range (%llu to %llu)\n",
-                row->name, text, (unsigned long long)row->min,
-                (unsigned long long)row->max);
+        tool_say("--%s: %s is out of range (%llu to %llu)", row->name, text,
+                 (unsigned long long)row->min, (unsigned long long)row->max);
         return TOOL_USAGE;
     }
     *(uint64_t *)row->value = value * factor + part;
@@ -189,12 +187,11 @@ static const struct option_row *row_of(const struct option_row *rows, size_t n,
 static int check_operands(const struct tool_command *command, int count)
 {
     if (count < command->operands_min) {
-        fprintf(stderr, "capstan: %s: operand missing: %s\n", command->name,
-                command->operands);
+        tool_say("%s: operand missing: %s", command->name, command->operands);
         return usage(command);
     }
     if (command->operands_max >= 0 && count > command->operands_max) {
-        fprintf(stderr, "capstan: %s: too many operands\n", command->name);
+        tool_say("%s: too many operands", command->name);
         return usage(command);
     }
     return OPTIONS_RUN;
@@ -245,7 +242,7 @@ int options_check_paths(char *const *paths, int count)
 {
     for (int i = 0; i < count; i++)
         if (*paths[i] == '\0') {
-            fprintf(stderr, "capstan: a path is empty: %s\n", strerror(ENOENT));
+            tool_say("a path is empty: %s", strerror(ENOENT));
             return TOOL_FAILED;
         }
     return OPTIONS_RUN;

@@ -49,9 +49,12 @@ void show_mode(char *text, const struct capstan_stat *stat_buf)
 
 void show_name(const char *name, bool is_tty)
 {
+    if (is_tty) {
+        fputs(SHOW_PLAIN(name), stdout);
+        return;
+    }
     for (; *name != '\0'; name++)
-        putchar(is_tty && ((unsigned char)*name < ' ' || *name == 127) ? '?'
-                                                                       : *name);
+        putchar(*name == '\n' || *name == '\r' ? '?' : *name);
 }
 
 void show_json_members(struct json *json, const char *path,

@@ -11,6 +11,8 @@
 
 #include <capstan/namespace.h>
 
+#include "base/format.h"
+#include "base/log.h"
 #include "console/json.h"
 
 #define SHOW_NEVER UINT32_MAX /* a duration without end */
@@ -21,7 +23,11 @@ const char *show_type(enum capstan_type type);
 /** As ls -l has it: "drwxr-xr-x". @param text  11 bytes. */
 void show_mode(char *text, const struct capstan_stat *stat_buf);
 
-/** Print a name; on a terminal without what could steer it. */
+/** A name or a server's text for a report, with "?" for its control characters. */
+#define SHOW_PLAIN(text) log_plain(FORMATTED("%s", text))
+
+/** Print a name in a listing, with "?" for a line break. On a terminal, all control
+ *  characters become "?". */
 void show_name(const char *name, bool is_tty);
 
 /** Format a time as "2026-03-01 12:00:00 UTC", or a duration as "30m" or

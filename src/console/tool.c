@@ -7,6 +7,8 @@
 
 #include "base/env.h"
 #include "base/fd.h"
+#include "base/format.h"
+#include "base/log.h"
 #include "base/own_cluster.h"
 
 #include <capstan/tier.h>
@@ -21,20 +23,40 @@
 #include <time.h>
 #include <unistd.h>
 
+#define TOOL_LINE_MAX (4 * PATH_MAX)
+
 static volatile sig_atomic_t interrupted;
+
+/* Print one line, whatever the names in it hold. @param line  what begins it. */
+[[gnu::format(printf, 2, 0)]] static void
+print_line(char line[static TOOL_LINE_MAX], const char *format, va_list args)
+{
+    size_t used = strlen(line);
+
+    vsnprintf(line + used, TOOL_LINE_MAX - used, format, args);
+    fflush(stdout);
+    fprintf(stderr, "capstan: %s\n", log_plain(line));
+}
+
+void tool_say(const char *format, ...)
+{
+    char line[TOOL_LINE_MAX] = "";
+    va_list args;
+
+    va_start(args, format);
+    print_line(line, format, args);
+    va_end(args);
+}
 
 void tool_error(const char *object, const char *format, ...)
 {
+    char line[TOOL_LINE_MAX] = "";
     va_list args;
 
-    fflush(stdout);
-    flockfile(stderr); /* or one thread's object gets another's cause */
-    fprintf(stderr, "capstan: %s: ", object);
+    format_append(line, sizeof(line), "%s: ", object);
     va_start(args, format);
-    vfprintf(stderr, format, args);
+    print_line(line, format, args);
     va_end(args);
-    fputc('\n', stderr);
-    funlockfile(stderr);
 }
 
 void tool_session_error(const struct capstan_session *session,
@@ -42,10 +64,9 @@ void tool_session_error(const struct capstan_session *session,
 {
     const char *text = capstan_session_error(session);
 
-    fflush(stdout);
     /* The library names the object where it knows it. */
     if (strstr(text, object) != NULL)
-        fprintf(stderr, "capstan: %s\n", text);
+        tool_say("%s", text);
     else
         tool_error(object, "%s", text);
 }
@@ -104,7 +125,7 @@ int tool_session_open(const struct tool_place *place,
     options.timeout_ms = (uint32_t)place->timeout_sec * 1000;
     fd_raise_limit();
     if (capstan_session_open(&options, session_out) != 0) {
-        fprintf(stderr, "capstan: %s\n", capstan_open_error());
+        tool_say("%s", capstan_open_error());
         return TOOL_FAILED;
     }
     capstan_session_set_stop(*session_out, tool_interrupted);

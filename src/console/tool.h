@@ -54,6 +54,10 @@ struct tool_place {
 [[gnu::format(printf, 2, 3)]] void tool_error(const char *object,
                                               const char *format, ...);
 
+/** Print "capstan: TEXT" on stderr. As in tool_error(), control characters become
+ *  "?", so that no name can forge a line. */
+[[gnu::format(printf, 1, 2)]] void tool_say(const char *format, ...);
+
 /** Call tool_error(), and evaluate to -1, TOOL_FAILED or TOOL_USAGE. */
 #define tool_fail(...) (tool_error(__VA_ARGS__), -1)
 #define tool_fail_command(...) (tool_error(__VA_ARGS__), TOOL_FAILED)

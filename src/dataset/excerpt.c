@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "dataset/excerpt.h"
 
-#include <stdio.h>
+#include "base/format.h"
+#include "console/tool.h"
 
 void excerpt_add(struct excerpt *excerpt, const char *name)
 {
@@ -13,12 +14,14 @@ void excerpt_add(struct excerpt *excerpt, const char *name)
 void excerpt_say(const struct excerpt *excerpt, const char *object,
                  const char *what, const char *why)
 {
+    char names[EXCERPT_NAMES * PATH_MAX] = "";
+
     if (excerpt->count == 0)
         return;
-    fprintf(stderr, "capstan: %s: %s: ", object, what);
     for (size_t i = 0; i < excerpt->count && i < EXCERPT_NAMES; i++)
-        fprintf(stderr, "%s%s", i > 0 ? ", " : "", excerpt->names[i]);
+        format_item(names, sizeof(names), excerpt->names[i]);
     if (excerpt->count > EXCERPT_NAMES)
-        fprintf(stderr, " and %zu more", excerpt->count - EXCERPT_NAMES);
-    fprintf(stderr, ": %s\n", why);
+        format_append(names, sizeof(names), " and %zu more",
+                      excerpt->count - EXCERPT_NAMES);
+    tool_error(object, "%s: %s: %s", what, names, why);
 }

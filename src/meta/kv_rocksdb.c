@@ -223,12 +223,14 @@ static rocksdb_options_t *make_options(size_t cache_bytes)
     return options;
 }
 
-/* Make the directory if need be, and have it alone. */
+/* Make the directory if need be, and have it alone. Its files show all names, so it
+ * is closed to other users, also if it exists. */
 static int lock_directory(struct kv_rocks *rocks)
 {
     int rc;
 
-    if (mkdir(rocks->directory, 0755) != 0 && errno != EEXIST)
+    if (mkdir(rocks->directory, S_IRWXU) != 0 &&
+        (errno != EEXIST || chmod(rocks->directory, S_IRWXU) != 0))
         goto failed;
     rocks->lock_fd = open(rocks->directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (rocks->lock_fd >= 0 && flock(rocks->lock_fd, LOCK_EX | LOCK_NB) == 0)

@@ -55,7 +55,7 @@ static void open_log(struct mount_options *given)
     if (given->log == NULL)
         return;
     given->log_fd =
-        open(given->log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
+        open(given->log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
     if (given->log_fd < 0)
         fprintf(stderr, "capstan: %s: warning: no log is written: %m\n",
                 given->log);

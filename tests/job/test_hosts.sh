@@ -9,6 +9,7 @@ mkdir in
 head -c 5000000 /dev/urandom >in/data
 cat >program <<END
 for host in h1 h2 h3; do "$hosts" run \$host cp mnt/in/data mnt/run/\$host; done
+for host in h1 h2 h3; do "$hosts" run \$host sh -c 'stat -c %a $nvme/capstan-job-*'; done >modes
 END
 run() {
     "$hosts" run h1 capstan run --agent "$hosts agent" --scratch "$nvme" --targets 1 \
@@ -19,6 +20,7 @@ is_idle() {
 }
 
 run --hosts h1,h2,h3 sh -e program || fail "the job"
+[ "$(xargs <modes)" = "700 700 700" ] || fail "the job's roots have the modes $(xargs <modes)"
 for host in h1 h2 h3; do
     cmp in/data out/$host || fail "the result of $host"
     soon is_idle $host

@@ -18,6 +18,10 @@ static const struct option_row rows[] = {
     {0, "age", "AGE", "an age", OPTION_AGE, &size, 1, OPTION_AGE_MAX},
     OPTIONS_END};
 
+void tool_say(const char *format, ...)
+{
+}
+
 /* Parse "thing" and what follows, up to NULL. */
 static int parse(int *first, const char *argument, ...)
 {

@@ -60,6 +60,16 @@ bool job_read(const char *root, struct job *job_out)
     return fields >= 6;
 }
 
+int job_protect_root(const char *root)
+{
+    struct job job;
+
+    if (job_read(root, &job) && (job.flags & JOB_SCRATCH) &&
+        chmod(root, S_IRWXU) != 0)
+        return tool_fail(root, "cannot be closed to other users: %m");
+    return 0;
+}
+
 int job_mark(const char *root, unsigned flags, struct job *job_out)
 {
     struct job old, job = {.number = slurm_job(),
@@ -83,7 +93,7 @@ int job_mark(const char *root, unsigned flags, struct job *job_out)
     if ((file = begin_file(path, next)) != NULL)
         fprintf(file, MARK_FORMAT "%s\n", job.number, job.attempt, job.flags,
                 job.machine, job.pid, job.start_ticks, job.state_file);
-    if (commit_file(file, next, path) != 0)
+    if (commit_file(file, next, path) != 0 || job_protect_root(root) != 0)
         return -1;
     *job_out = job;
     return 0;
@@ -195,8 +205,9 @@ void job_warn_of_kept(const char *state_file)
         tool_error(
             "warning",
             "an earlier run has not finished its export, so its data stay. "
-            "To give them up, remove %s. To export them:\n    %s",
-            state_file, rescue);
+            "To give them up, remove %s. To export them:",
+            state_file);
+        fprintf(stderr, "    %s\n", rescue);
         free(rescue);
     }
 }

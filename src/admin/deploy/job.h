@@ -62,6 +62,9 @@ enum job_state {
 /** Read a root's mark. @return false: it has none. */
 bool job_read(const char *root, struct job *job_out);
 
+/** Close a root to other users if its mark says that it is a job's scratch. */
+int job_protect_root(const char *root);
+
 /** Mark a root as this job's. A former mark's state file is kept. */
 int job_mark(const char *root, unsigned flags, struct job *job_out);
 

@@ -16,6 +16,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -110,9 +111,10 @@ static int open_log(const char *root, const char *name)
     int fd;
 
     tool_path(path, "%s/%s.log", root, name);
-    /* The first start has no log yet. */
+    /* Logs name files. The first start has no log yet. */
+    chmod(path, 0600);
     rename(path, FORMATTED("%s/%s.log.old", root, name));
-    fd = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0666);
+    fd = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
     if (fd < 0)
         tool_error(path, "%m");
     return fd;

@@ -11,6 +11,7 @@
 
 #include "admin/ec/health.h"
 #include "console/progress.h"
+#include "console/show.h"
 
 enum kind { CODED, DEGRADED, LOST, ENCODING, DECODING, PLAIN, KINDS };
 
@@ -49,7 +50,7 @@ void ec_print_file(const struct capstan_ec_file *file)
 {
     printf("  %-12s %s\n", "coding", kinds[kind_of(file)].words);
     if (file->failure[0] != '\0')
-        printf("  %-12s %s\n", "last failure", file->failure);
+        printf("  %-12s %s\n", "last failure", SHOW_PLAIN(file->failure));
     if (file->nslices == 0)
         return;
     printf("  %-12s %u+%u of %" PRIu64 " bytes, on targets", "slices",
@@ -84,7 +85,7 @@ static void show_file(struct showing *all, const char *path,
                       const struct capstan_ec_file *file)
 {
     if (!all->request->is_json) {
-        printf("%s:\n", path);
+        printf("%s:\n", SHOW_PLAIN(path));
         ec_print_file(file);
         return;
     }

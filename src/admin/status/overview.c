@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "console/progress.h"
+#include "console/show.h"
 
 #define ROWS_MAX 16
 
@@ -141,9 +142,9 @@ static void print_servers(const struct overview_target *targets, size_t count)
 static void print_troubles(const struct troubles *troubles)
 {
     for (size_t i = 0; i < troubles->count; i++) {
-        printf("\n%s\n", troubles->list[i].text);
+        printf("\n%s\n", SHOW_PLAIN(troubles->list[i].text));
         if (troubles->list[i].remedy[0] != '\0')
-            printf("  -> %s\n", troubles->list[i].remedy);
+            printf("  -> %s\n", SHOW_PLAIN(troubles->list[i].remedy));
     }
 }
 

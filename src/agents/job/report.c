@@ -47,9 +47,9 @@ static void print_traffic(const char *verb, const char *repository,
     progress_size(rate, traffic->seconds > 0
                             ? (double)traffic->bytes / traffic->seconds
                             : 0);
-    fprintf(stderr, "capstan: %s %s: %" PRIu64 " file%s, %s in %.1f s (%s/s)\n",
-            verb, repository, traffic->files, traffic->files == 1 ? "" : "s",
-            size, traffic->seconds, rate);
+    tool_say("%s %s: %" PRIu64 " file%s, %s in %.1f s (%s/s)", verb, repository,
+             traffic->files, traffic->files == 1 ? "" : "s", size,
+             traffic->seconds, rate);
 }
 
 static void print_text(const struct run *run)

@@ -29,6 +29,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/log.h"
 #include "base/number.h"
 #include "base/textfile.h"
 #include "repository/tier/actions.h"
@@ -91,7 +92,7 @@ void mover_log(const char *format, ...)
     va_start(args, format);
     vsnprintf(text, sizeof(text), format, args);
     va_end(args);
-    fprintf(stderr, "%s %s\n", stamp, text);
+    fprintf(stderr, "%s %s\n", stamp, log_plain(text));
 }
 
 struct fs_options mover_repo_options(const struct mover_options *options,

@@ -6,23 +6,17 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "console/tool.h"
 #include "repository/backup/entry.h"
 
 #define TEXT_MAX (FS_ERROR_MAX + PATH_MAX)
 #define NAP_NS (100 * NS_PER_MS)
 
-/* Print a problem on one line, whatever its names contain. */
 static void tell(struct backup *backup, const char *path, const char *cause)
 {
-    char line[TEXT_MAX + PATH_MAX + 2];
-
-    snprintf(line, sizeof(line), "%s%s%s", path, *path ? ": " : "", cause);
-    for (char *at = line; *at != '\0'; at++)
-        if ((unsigned char)*at < ' ')
-            *at = '?';
     pthread_mutex_lock(&backup->lock);
     progress_clear(&backup->progress);
-    fprintf(stderr, "capstan: %s\n", line);
+    tool_say("%s%s%s", path, *path ? ": " : "", cause);
     if (backup->json.out != NULL) {
         json_open(&backup->json, NULL, '{');
         json_text(&backup->json, "path", path);

@@ -10,6 +10,7 @@
 
 #include "base/clock.h"
 #include "base/hash.h"
+#include "console/tool.h"
 #include "transfer/fs/batch.h"
 
 #define PART_BYTES (2u << 20)
@@ -59,8 +60,7 @@ static int load_run(struct backup_manifest *manifest, struct backup_run *run)
     rc = run_read(backup->repo, run, &manifest->spool, learn, manifest);
     if (rc != -EBADMSG && rc != -ENOENT && rc != -ESTALE && rc != -ENOMEDIUM)
         return backup_check(backup, backup->repo, rc);
-    fprintf(stderr, "capstan: %s; its files are copied again\n",
-            backup->repo->error);
+    tool_say("%s; its files are copied again", backup->repo->error);
     return 0;
 }
 

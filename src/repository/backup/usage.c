@@ -12,6 +12,7 @@
  * each: the series' first run, and the first and last that name the object.
  */
 #include "repository/backup/usage.h"
+#include "console/tool.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -133,9 +134,8 @@ void usage_save(const struct usage *usage, const struct runs *runs)
     if (fclose(out) == 0 && rc == 0 &&
         repository_put_text(usage->repo, REPOSITORY_USAGE, text,
                             size - RUN_SPARE) != 0)
-        fprintf(stderr,
-                "capstan: %s; runs in cold storage would stop pruning\n",
-                usage->repo->error);
+        tool_say("%s; runs in cold storage would stop pruning",
+                 usage->repo->error);
     free(text);
 }
 

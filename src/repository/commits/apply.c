@@ -180,8 +180,7 @@ static int set_aside(struct apply *apply, const struct fs_entry *found,
     int rc;
 
     tool_path(key, COMMITS_ASIDE, apply->commit->number, found->key);
-    fprintf(stderr, "capstan: %s/%s: %s, and is moved to %s\n", repo->top,
-            found->key, why, key);
+    tool_say("%s/%s: %s, and is moved to %s", repo->top, found->key, why, key);
     if (repo->ops->is_flat)
         return (rc = commits_copy_object(repo, found, key)) != 0
                    ? rc

@@ -198,7 +198,7 @@ static int read_last(struct commits *commits)
         if ((rc = commits_read(commits, number, &commits->last)) != -EBADMSG)
             return rc;
         if (commits->damage_said != commits->newest)
-            fprintf(stderr, "capstan: %s\n", commits->repo->error);
+            tool_say("%s", commits->repo->error);
         if (commits_before(commits, number) != 0)
             commits->damage_said = commits->newest;
     }

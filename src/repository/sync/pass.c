@@ -23,6 +23,7 @@
 #include "admin/deploy/hosts.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "console/tool.h"
 #include "transfer/fs/directory.h"
 #include "transfer/fs/side.h"
 #include "transfer/fs/walk.h"
@@ -567,7 +568,7 @@ static void pass_over(void *ctx, const struct fs *repo, const char *key)
     if (++sync->unread <= sync->unread_said)
         return;
     sync->unread_said = sync->unread;
-    fprintf(stderr, "capstan: %s\n", repo->error);
+    tool_say("%s", repo->error);
     if (sync->options.is_deleting && sync->unread == 1)
         tool_error("--delete", "nothing is deleted while a part of the source "
                                "cannot be read; --exclude leaves it out");

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "console/tool.h"
 #include "dataset/lists.h"
 #include "repository/sync/glob.h"
 
@@ -92,7 +93,7 @@ int patterns_take(struct option_each *each, const char *name, const char *text)
         return names_read(text, take_line, &reader);
     if (glob_is_valid(text))
         return add_rule(reader.patterns, text, strcmp(name, "include") == 0);
-    fprintf(stderr, "capstan: --%s: '%s': %s\n", name, text, WRONG);
+    tool_say("--%s: '%s': %s", name, text, WRONG);
     return -1;
 }
 

@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/utf8.h"
 #include "console/show.h"
+#include "console/tool.h"
 #include "repository/sync/sync.h"
 
 #define FAILURES_IN_A_ROW_MAX 32
@@ -60,7 +61,7 @@ void sync_tell(struct sync *sync, const struct fs *repo, const char *key,
     vsnprintf(text, sizeof(text), format, args);
     va_end(args);
     progress_clear(&sync->progress);
-    fprintf(stderr, "capstan: %s/%s: %s\n", repo->top, key, text);
+    tool_say("%s/%s: %s", repo->top, key, text);
 }
 
 /* True if the error is likely to hit other files too. A file that changed, is
@@ -79,7 +80,7 @@ int sync_fail(struct sync *sync, const struct fs *repo)
         return -1;
     pthread_mutex_lock(&sync->lock);
     progress_clear(&sync->progress);
-    fprintf(stderr, "capstan: %s\n", repo->error);
+    tool_say("%s", repo->error);
     sync->counts.failed++;
     if (concerns_all(sync, repo) &&
         ++sync->failures_in_a_row == FAILURES_IN_A_ROW_MAX)

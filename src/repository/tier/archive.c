@@ -341,7 +341,7 @@ static void name_key(struct upload *upload, uint64_t ino)
 static int fail_in_file(const struct upload *upload)
 {
     if (!tool_interrupted())
-        fprintf(stderr, "capstan: %s\n", upload->copier.from->error);
+        tool_say("%s", upload->copier.from->error);
     return IN_CLUSTER;
 }
 

@@ -54,7 +54,7 @@ struct fs *origin_open(const char *name, const struct fs_options *options,
         snprintf(text, FS_ERROR_MAX,
                  "'%s': neither a directory nor s3://BUCKET/PREFIX", name);
     if (repo == NULL && error == NULL)
-        fprintf(stderr, "capstan: %s\n", text);
+        tool_say("%s", text);
     return repo;
 }
 

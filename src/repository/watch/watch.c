@@ -21,6 +21,7 @@
 #include "base/number.h"
 #include "base/own_cluster.h"
 #include "base/thread.h"
+#include "console/tool.h"
 #include "repository/watch/commit.h"
 #include "repository/sync/exports.h"
 #include "repository/sync/helpers.h"
@@ -634,8 +635,8 @@ int sync_watch(struct sync *sync, int ready_fd)
     }
     sync->is_of_run = record.is_of_run;
     report_end_pass(sync, false, true);
-    fprintf(stderr, "capstan: process %d exports %s to %s\n", (int)getpid(),
-            options->source, options->destination);
+    tool_say("process %d exports %s to %s", (int)getpid(), options->source,
+             options->destination);
     if (write(ready_fd, "", 1) != 1)
         tool_error("--watch", "its command has ended: %m");
     close(ready_fd);

@@ -137,7 +137,7 @@ static int list(struct commits *commits, struct json *json)
         if (code == 0 || code == -EBADMSG)
             print_commit(json, commits->manifests.all[i], &commit);
         else if (code != -ENOENT) /* an export has removed it meanwhile */
-            fprintf(stderr, "capstan: %s\n", commits->repo->error);
+            tool_say("%s", commits->repo->error);
         rc |= code != 0 && code != -ENOENT;
         commit_fini(&commit);
     }
@@ -247,7 +247,7 @@ int cmd_commits(const struct tool_command *command, int argc, char **argv)
                    sync.from,
                    &(struct fs_entry){.key = "", .is_followed = true});
     if (rc != 0 || (rc = commits_load(&commits)) != 0)
-        fprintf(stderr, "capstan: %s\n", sync.from->error);
+        tool_say("%s", sync.from->error);
     if (rc == 0 || commits.manifests.count > 0) {
         if (options->is_json)
             json_start(json = &sync.json);

@@ -10,10 +10,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include <uthash.h>
 
 #include "base/mem.h"
+#include "console/show.h"
 #include "transfer/fs/listing.h"
 #include "transfer/fs/walk.h"
 #include "console/json.h"
@@ -63,7 +65,9 @@ static void print(struct usage *usage, const char *path, const struct sum *sum)
         progress_size(size, (double)sum->bytes);
     else
         snprintf(size, sizeof(size), "%" PRIu64, sum->bytes);
-    printf("%s\t%s\n", size, path);
+    printf("%s\t", size);
+    show_name(path, isatty(STDOUT_FILENO));
+    putchar('\n');
 }
 
 static bool is_shown(const struct usage *usage, unsigned depth, bool is_file)

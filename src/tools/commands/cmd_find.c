@@ -30,9 +30,11 @@ static int found(void *ctx, const struct walk_entry *entry)
         return 0;
     if (search->is_json) {
         show_json(&search->json, entry->path, entry->stat);
+    } else if (search->expr.is_print0) {
+        fwrite(entry->path, strlen(entry->path) + 1, 1, stdout);
     } else {
-        show_name(entry->path, search->is_tty && !search->expr.is_print0);
-        putchar(search->expr.is_print0 ? '\0' : '\n');
+        show_name(entry->path, search->is_tty);
+        putchar('\n');
     }
     return 0;
 }

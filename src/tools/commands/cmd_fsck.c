@@ -13,6 +13,7 @@
 
 #include "console/json.h"
 #include "console/options.h"
+#include "console/show.h"
 #include "tools/commands/commands.h"
 
 enum { FSCK_REPAIRED = 1, FSCK_LEFT = 4, FSCK_FAILED = 8, FSCK_USAGE = 16 };
@@ -53,9 +54,10 @@ static void print_text(const struct capstan_problem *problem)
     if (problem->ino != 0)
         printf(": inode %016" PRIx64, problem->ino);
     if (problem->dir != 0)
-        printf(": name \"%s\" in %016" PRIx64, problem->text, problem->dir);
+        printf(": name \"%s\" in %016" PRIx64, SHOW_PLAIN(problem->text),
+               problem->dir);
     if (*capstan_problem_path(problem) != '\0')
-        printf(": %s", capstan_problem_path(problem));
+        printf(": %s", SHOW_PLAIN(capstan_problem_path(problem)));
     printf(": %s%s\n", problem->prose,
            problem->is_repaired ? " (repaired)" : "");
 }

@@ -140,7 +140,7 @@ static void print_stat(const char *path, const struct capstan_stat *stat_buf)
     char mode[11], time[64];
 
     show_mode(mode, stat_buf);
-    printf("%s: %s\n", path, show_type(stat_buf->type));
+    printf("%s: %s\n", SHOW_PLAIN(path), show_type(stat_buf->type));
     printf("  %-12s %" PRIu64 "\n", "size", stat_buf->size);
     printf("  %-12s %s\n", "mode", mode);
     printf("  %-12s %" PRIu32 "\n", "uid", stat_buf->uid);

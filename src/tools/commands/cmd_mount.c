@@ -103,10 +103,10 @@ static void await_cluster(const char *cluster, uint64_t wait_sec)
         if (rc == 0)
             rc = capstan_stat(session, "/", &stat);
         if (is_first && is_late(rc))
-            fprintf(stderr, "capstan: %s; waiting up to %llu s\n",
-                    session != NULL ? capstan_session_error(session)
-                                    : capstan_open_error(),
-                    (unsigned long long)wait_sec);
+            tool_say("%s; waiting up to %llu s",
+                     session != NULL ? capstan_session_error(session)
+                                     : capstan_open_error(),
+                     (unsigned long long)wait_sec);
         capstan_session_close(&session);
         if (!is_late(rc))
             return;

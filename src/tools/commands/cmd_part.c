@@ -168,7 +168,7 @@ static int take_files(const struct part *part)
     free(line);
     if (rc == 0 && !is_last)
         tool_error(part->root, "the cluster file did not come");
-    return is_last ? rc : -1;
+    return is_last && rc == 0 ? job_protect_root(part->root) : -1;
 }
 
 /* Check that the root holds this cluster or none. Servers' data without a

@@ -8,6 +8,7 @@
 #include "console/options.h"
 #include "console/progress.h"
 #include "agents/upkeep/upkeep.h"
+#include "console/show.h"
 #include "tools/commands/commands.h"
 
 #include <capstan/namespace.h>
@@ -99,7 +100,7 @@ static void show_quota(struct json *json, const struct capstan_quota *quota,
         progress_size(limit, (double)quota->limit[BYTES]);
     if (quota->limit[FILES] != 0)
         snprintf(files, sizeof(files), "%" PRIu64, quota->limit[FILES]);
-    printf("%-16s %10s %10s %10" PRIu64 " %10s%s\n", name,
+    printf("%-16s %10s %10s %10" PRIu64 " %10s%s\n", SHOW_PLAIN(name),
            SIZE_TEXT(quota->used[BYTES]), limit, quota->used[FILES], files,
            refused[refuses_writes + 2 * refuses_files]);
 }

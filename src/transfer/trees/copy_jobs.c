@@ -14,6 +14,7 @@
 #include <capstan/tier.h>
 
 #include "base/hash.h"
+#include "console/tool.h"
 #include "transfer/fs/batch.h"
 #include "transfer/fs/directory.h"
 #include "transfer/fs/identity.h"
@@ -69,7 +70,7 @@ static void destroy_state(void *thread_state)
 static int say(const struct copier *copier, int rc)
 {
     if (rc != 0)
-        fprintf(stderr, "capstan: %s\n", copier->failed->error);
+        tool_say("%s", copier->failed->error);
     return rc == 0 ? 0 : -1;
 }
 

@@ -25,6 +25,7 @@
 
 #include <capstan/namespace.h>
 
+#include "console/show.h"
 #include "transfer/fs/batch.h"
 #include "transfer/fs/walk.h"
 #include "transfer/copy/origins.h"
@@ -77,7 +78,8 @@ static int tell(struct removal *removal, struct capstan_session *session,
     if (rc == 0) {
         progress_add(&removal->progress, 1);
         if (removal->opts->is_verbose)
-            printf("removed %s'%s'\n", is_directory ? "directory " : "", path);
+            printf("removed %s'%s'\n", is_directory ? "directory " : "",
+                   SHOW_PLAIN(path));
         return 0;
     }
     if (removal->opts->is_forced && is_missing(rc))
