@@ -64,7 +64,8 @@ struct capstan_releases {
  * Query the release and level of every target and copy at once.
  *
  * @param releases_out  set on success only; ended with capstan_releases_free().
- * @return 0 (see each server) or -ENOMEM.
+ * @return 0 (see each server), -ENOMEM, or without CAPSTAN_RELEASES_QUICK an error
+ *         for a server whose release is too old.
  */
 int capstan_releases_ask(struct capstan_session *session, unsigned flags,
                          struct capstan_releases **releases_out);

@@ -690,7 +690,7 @@ void join_serve(struct rpc *rpc, const struct proto_header *to,
     theirs.generation = req.join.generation;
     if (members_is_same(ours, &theirs)) {
         if (is_below_floor(&req.join.more))
-            refuse(rpc, to, session, -ERR_CLUSTER,
+            refuse(rpc, to, session, -EACCES,
                    "this program's Capstan is older than " RELEASE_FLOOR_TEXT
                    ": upgrade Capstan on its host, and start it again");
         else if (is_from_before_restore(rpc, &req.join.more))

@@ -313,7 +313,7 @@ static void test_a_caller_that_lacks_a_bit_of_the_floor_is_refused(void)
 {
     for (unsigned bit = 0; bit < 64; bit++)
         CU_ASSERT_EQUAL(join_with(~(1ull << bit)),
-                        PROTO_FEATURES_FLOOR >> bit & 1 ? -ERR_CLUSTER : 0);
+                        PROTO_FEATURES_FLOOR >> bit & 1 ? -EACCES : 0);
 }
 
 static void test_a_server_below_the_floor_is_refused_with_the_remedy(void)

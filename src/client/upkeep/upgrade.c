@@ -199,12 +199,18 @@ static int ask_all(struct capstan_session *session, unsigned flags,
     long n = questions == NULL
                  ? -ENOMEM
                  : start_all(session, flags, deadline_ns, questions, releases);
-    int rc = n < 0 ? (int)n : 0;
+    int rc = n < 0 ? cli_fail(session, (int)n, "releases") : 0;
 
-    for (long i = 0; i < n; i++)
-        if (cli_calls_wait(session, &questions[i].call, 1, deadline_ns, NULL) ==
-            -ENOMEM)
-            rc = -ENOMEM;
+    for (long i = 0; i < n; i++) {
+        struct cli_call *call = &questions[i].call;
+        int answer = cli_calls_wait(session, call, 1, deadline_ns, NULL);
+
+        /* To restart such a server as a silent one would migrate its store. */
+        if (answer == -ERR_VERSION && !(flags & CAPSTAN_RELEASES_QUICK))
+            rc = cli_call_fail(session, call, "releases");
+        else if (answer == -ENOMEM)
+            rc = cli_fail(session, answer, "releases");
+    }
     for (long i = 0, count; i < n; i += count) {
         count = (long)see_target(releases, &questions[i]);
         if (i == 0)
@@ -230,9 +236,11 @@ int capstan_releases_ask(struct capstan_session *session, unsigned flags,
     releases->level_known = LEVEL_MAX;
     releases->servers =
         mem_calloc(session->cluster->servers_count, sizeof(*releases->servers));
-    if (releases->servers == NULL || ask_all(session, flags, releases) != 0) {
+    rc = releases->servers != NULL ? ask_all(session, flags, releases)
+                                   : cli_fail(session, -ENOMEM, "releases");
+    if (rc != 0) {
         capstan_releases_free(&releases);
-        return cli_fail(session, -ENOMEM, "releases");
+        return rc;
     }
     *releases_out = releases;
     return 0;
