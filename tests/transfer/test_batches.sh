@@ -103,7 +103,7 @@ has_bytes /striped-clone first
 refuses 1 'No such file' stat /striped
 reads /tree-clone/0/f3 tree/0/f3
 
-# --- sync: markers come last, and not at all after a conflict ---------------------
+# --- sync: new directories come first; a conflict stops nothing else --------------------
 write_tree run 3
 syncs '61 0 0' -j 1 --verify run capstan:/run
 syncs '61 0 0' -j 1 --verify capstan:/run out
@@ -115,13 +115,11 @@ syncs '0 61 0' run capstan:/run
 syncs '61 0 0' capstan:/run out
 same run out
 
-cp run/latest latest-4
 write_tree run 5
 echo edited | cap put - /run/1/f1
 refuses 1 '/run/1/f1: conflict' sync -j 1 run capstan:/run
-said 'latest: held back'
-reads /run/latest latest-4
-reads /run/2/f59 out/2/f59
+reads /run/latest run/latest
+reads /run/2/f59 run/2/f59
 [ -z "$(cap find /run -name '.capstan-*')" ] || fail "temporary names are left"
 
 # --- few descriptors mean fewer jobs ----------------------------------------------

@@ -37,16 +37,16 @@ published() {
 cap mkdir -p /run/last
 cap put big /run/last/shard
 write 1 /run/last/DONE /run/latest
-syncs '3 0 0' capstan:/run s3://bucket/run
+syncs '3 0 0' -j 1 capstan:/run s3://bucket/run
 published 'last/shard last/DONE latest'
 
 cap put big /run/last/shard
 write 2 /run/latest
 faults 'partNumber=1 403'
-refuses 1 'latest: held back' sync capstan:/run s3://bucket/run
-[ -z "$(changes)" ] || fail "a failed sync has changed the checkpoint: $(changes)"
-syncs '2 1 0' capstan:/run s3://bucket/run
-published '-latest last/shard latest'
+refuses 1 'last/shard' sync capstan:/run s3://bucket/run
+published latest
+syncs '1 2 0' capstan:/run s3://bucket/run
+published last/shard
 
 # A directory that became a file, and the reverse
 cap mv /run/last /last

@@ -1,6 +1,6 @@
 #!/bin/sh
 # SPDX-License-Identifier: BSD-3-Clause
-# Rules that hold in every direction of sync and import: markers, files that change behind
+# Rules that hold in every direction of sync and import: new directories, files that change behind
 # their times, what users have made, lists of names, and the modes of an archive.
 set -eu
 . "$top_srcdir/tests/cluster/lib.sh"
@@ -30,41 +30,69 @@ holds() { # TEXT PATH...: one after the other; - for a missing one
     [ "$found" = "$text" ] || fail "$*: '$found', not '$text'"
 }
 
-# --- a failure leaves the old checkpoint whole ------------------------------------
-for command in sync import; do
-    to=/$command
-    save old $command/0 $command/1 $command/.metadata
-    cap $command $command capstan:$to
-    holds 'old old old' $to/0 $to/1 $to/.metadata
-    # As after a copy that has lost the times, the marker is not the youngest.
-    save new $command/0 $command/.metadata $command/1
-    chmod 0 $command/1
-    refuses 1 '.metadata: held back' $command $command capstan:$to
-    holds 'old old old' $to/0 $to/1 $to/.metadata
-    chmod 644 $command/1
-    cap $command $command capstan:$to
-    holds 'new new new' $to/0 $to/1 $to/.metadata
+# --- a new directory appears whole ------------------------------------------------
+hidden=.capstan-stage-new-
+save 1 new/step/0 new/step/deep/1 new/step/2 new/other/0
+chmod 0 new/step/deep/1
+refuses 1 "/new/step: held back as ${hidden}step, since step/deep/1" sync new capstan:/new
+holds '- 1 1' /new/step/0 /new/${hidden}step/0 /new/other/0
+syncs '1 0 0' capstan:/new without-hidden
+syncs '0 3 0' --dry-run --exclude 1 new capstan:/new
+holds - /new/step/0
+chmod 644 new/step/deep/1
+chmod 0 new/step/deep
+refuses 1 'held back' sync new capstan:/new
+chmod 755 new/step/deep
+syncs '1 3 0' new capstan:/new
+holds '1 1 1' /new/step/0 /new/step/deep/1 /new/step/2
 
-    # A directory that cannot be listed, or made
-    save 2 $command/step/0 $command/latest
-    chmod 0 $command/step
-    refuses 1 'latest: held back' $command $command capstan:$to
-    chmod 755 $command/step
-    cap rm -r $to/step
-    echo obstacle | cap put - $to/step
-    refuses 1 'latest: held back' $command $command capstan:$to
-    holds - $to/latest
-    cap rm $to/step
+# The other remedy; and what becomes of a hidden directory that is not needed any more.
+save 2 new/a/0 new/a/1 new/b/0 new/b/1 new/c/0 new/c/1
+chmod 0 new/?/1
+refuses 1 'held back' sync new capstan:/new
+rm -rf new/b
+cap mkdir /new/c
+syncs '1 5 2' --delete --exclude /a/1 --exclude /c/1 new capstan:/new
+holds '2 2 - -' /new/a/0 /new/c/0 /new/a/1 /new/b/0
+[ -z "$(cap find / -name '.capstan-*')" ] || fail "hidden names are left"
 
-    # The program has removed its marker, and has begun the next checkpoint.
-    rm $command/.metadata $command/latest
-    save next $command/0
-    refuses 1 'under the marker .metadata' $command $command capstan:$to
-    holds 'new new' $to/0 $to/.metadata
-    cap $command --delete $command capstan:$to
-    holds 'next -' $to/0 $to/.metadata
+# A name that has no room for the prefix
+save 1 "long/$(printf %0255d 0)/file"
+syncs '1 0 0' long capstan:/long
+
+# An export is killed at each of its renames.
+faults_library
+mkdir kills
+for renames in 0 1 2 3 4 5; do
+    head -c $renames /dev/zero >kills/kill
+    save $renames killed/step-$renames/0 killed/step-$renames/deep/1 killed/latest
+    cap sync killed capstan:/killed
+    FAULTS=$work/kills LD_PRELOAD=$work/faults.so "$capstan" sync -j 1 capstan:/killed exported || :
+    case $(find exported/step-$renames -type f | wc -l) in
+    0) ! has_text $renames exported/latest || fail "latest came before its directory" ;;
+    1) fail "half of a new directory is visible" ;;
+    esac
+    cap sync capstan:/killed exported
+    same killed exported
 done
-[ -z "$(cap find / -name '.capstan-*')" ] || fail "temporary names are left"
+
+# --- a killed export has left a journal of renames ----------------------------------
+temporary=.capstan-sync-00000000-1-1
+save old journal/0 journal/1
+old=$(stat -c '%s %.9Y' journal/1 | tr -d .)
+save new journal/0 journal/${temporary}1 journal/${temporary}2
+record() { # KEY STORED TEMPORARY
+    printf '0 %s %s\0%s\0%s\0' "$old" "$(stat -c '%s %.9Y' "journal/$2" | tr -d .)" "$1" "$3"
+}
+{
+    record 0 0 ${temporary}0
+    record 1 ${temporary}1 ${temporary}1
+    record .metadata ${temporary}2 ${temporary}2
+    printf 'end\0'
+} >journal/.capstan-sync-00000000-0-1
+refuses 0 'the renames of a killed export are finished now' sync journal capstan:/journal
+holds 'new new new' /journal/0 /journal/1 /journal/.metadata
+[ -z "$(find journal -name '.capstan-*')" ] || fail "the journal is left"
 
 # S3 lists the times of uploads. Ceph's gateway wants its ETags back without quotes.
 echo bare >"$s3/rules"
@@ -75,25 +103,29 @@ for step in old new; do
     [ $step = new ] || syncs '3 0 0' s3://bucket/job capstan:/back
 done
 faults 'GET.*step/1 403' 'GET.*step/1 403'
-refuses 1 'latest: held back' sync s3://bucket/job capstan:/back
-holds 'old old old' /back/step/0 /back/step/1 /back/latest
+refuses 1 'step/1' sync s3://bucket/job capstan:/back
+holds 'new old new' /back/step/0 /back/step/1 /back/latest
 : >"$s3/faults"
-syncs '3 0 0' s3://bucket/job capstan:/back
+syncs '1 2 0' s3://bucket/job capstan:/back
 save newer job/step/0
 cap sync job capstan:/job
 faults 'PUT.*step/0 race'
 refuses 1 'step/0: conflict' sync capstan:/job s3://bucket/job
 
-# Other hosts leave a checkpoint that is overwritten to the one that keeps the order.
+# Other hosts fill the hidden directory too.
 cat >agent <<'END'
 #!/bin/sh
 cd / && env -i PATH="$PATH" "$2" | tee "${0%/*}/host-$1"
 END
 chmod +x agent
-save newest job/step/0 job/step/1 job/latest
-chmod 0 job/step/1
-refuses 1 'latest: held back' sync --hosts one --agent "$work/agent" job capstan:/job
-holds 'newer new new' /job/step/0 /job/step/1 /job/latest
+save newest job/next/0 job/next/1
+chmod 0 job/next/1
+refuses 1 'next: held back' sync --hosts one --agent "$work/agent" job capstan:/job
+holds '- newest' /job/next/0 /job/${hidden}next/0
+chmod 644 job/next/1
+cap sync --hosts one --agent "$work/agent" job capstan:/job
+grep -q ': 1 ' host-one || fail "the host has not copied the rest: $(cat host-one)"
+holds 'newest newest' /job/next/0 /job/next/1
 
 # --- other bytes, with the same size and time --------------------------------------
 version() { # TEXT

@@ -17,6 +17,7 @@
  * file with a change token is unchanged only if its record has that token.
  */
 #include <errno.h>
+#include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -235,7 +236,7 @@ int compare_conflict(struct worker *worker, struct item *item, const char *what)
         return copy(item, NULL);
     }
     item->state = ITEM_FAILED;
-    item->holds_back = item->is_conflict = true;
+    item->is_conflict = true;
     if (sync->options.shares > 0)
         return 0;
     if (!sync->is_adopting)
@@ -478,10 +479,7 @@ static int settle_conflict(struct comparison *c, const char *what)
     if (is_stale && !c->record.is_export && options->is_watching)
         return skip(c->worker, c->item,
                     c->outside.key != NULL ? "changed" : "been removed");
-    rc = compare_conflict(c->worker, c->item, what);
-    if (is_stale) /* it is no part of what the source has written since */
-        c->item->holds_back = false;
-    return rc;
+    return compare_conflict(c->worker, c->item, what);
 }
 
 /* Leave a newer destination alone. A rescue purges its source, so there a file
@@ -623,6 +621,40 @@ static int compare_missing(struct comparison *c)
     return copy(c->item, NULL);
 }
 
+static bool has_name(const char *key, const char *const *patterns)
+{
+    while (*patterns != NULL && fnmatch(*patterns, basename(key), 0) != 0)
+        patterns++;
+    return *patterns != NULL;
+}
+
+static bool is_log(const char *key)
+{
+    static const char *const names[] = {"*.log",   "*.log.[0-9]*",
+                                        "*.out",   "*.err",
+                                        "log",     "log.txt",
+                                        "*stdout", "*stderr",
+                                        "*.wandb", "events.out.tfevents.*",
+                                        NULL};
+
+    return has_name(key, names);
+}
+
+/* True for the name of a text file of rows, unless it is a part of a save. */
+static bool is_table(const char *key)
+{
+    static const char *const names[] = {"*.jsonl", "*.ndjson", "*.csv",
+                                        "*.tsv",   "*.txt",    NULL};
+    static const char *const parts[] = {"part-*",
+                                        "*shard*",
+                                        "*-of-*",
+                                        "latest_checkpointed_iteration.txt",
+                                        "commit_success.txt",
+                                        NULL};
+
+    return has_name(key, names) && !has_name(key, parts);
+}
+
 static int compare_files(struct comparison *c)
 {
     struct capstan_tier_stat tier = {.has_origin = false};
@@ -637,8 +669,8 @@ static int compare_files(struct comparison *c)
         has_same_time(c->worker->pass, c->item))
         return leave_unchanged(c->sync, c->item);
     /* Every preemption cuts a job's metrics short, and must not stop its requeue. */
-    c->item->is_open = c->marks.is_open && !publish_is_log(c->inside.key) &&
-                       !(c->marks.is_killed && publish_is_table(c->inside.key));
+    c->item->is_open = c->marks.is_open && !is_log(c->inside.key) &&
+                       !(c->marks.is_killed && is_table(c->inside.key));
     c->item->is_crowded = c->marks.is_crowded;
     c->item->lacks_acl = c->is_export && c->marks.lacks_acl;
     if (rc == 0 && !is_inside_as_recorded(c))
@@ -687,8 +719,6 @@ static int check_closed(const struct comparison *c)
         c->sync->is_committing || options->is_overwriting)
         return 0;
     item->state = ITEM_FAILED;
-    if (publish_is_table(item->entry.key))
-        item->holds_back = false;
     fs_fail(c->is_export ? c->worker->from : c->worker->to, -ESTALE,
             item->entry.key, COMPARE_NOT_CLOSED);
     return sync_fail(c->sync, c->is_export ? c->worker->from : c->worker->to);
@@ -701,7 +731,6 @@ int compare_item(struct worker *worker, void *job)
     struct fs_entry there = {.key = NULL, .text = ""};
 
     item->state = ITEM_FAILED;
-    item->holds_back = true;
     if (worker == NULL)
         return -1;
     c.sync = worker->pass->sync;

@@ -29,7 +29,9 @@ void delete_sweep(struct pass *pass)
             !fs_key_is_valid(item->entry.key))
             item->state = ITEM_DONE;
         if (!sync->options.is_dry && sync->options.shares == 0 &&
-            !sync->to->ops->is_flat && fs_is_abandoned(&item->entry) &&
+            !sync->to->ops->is_flat &&
+            (fs_is_abandoned(&item->entry) ||
+             fs_is_own_temporary(item->entry.key)) &&
             sync->to->ops->remove(sync->to, &item->entry) == 0)
             item->state = ITEM_REMOVED;
     }
@@ -241,8 +243,7 @@ static int refuse(struct pass *pass, const struct item *there, const char *what,
     return sync_fail(pass->sync, pass->sync->to);
 }
 
-/* Remove a range's ITEM_DUE items: checkpoint markers first, so that half a
- * checkpoint never looks whole; then other files, then directories. */
+/* Remove a range's ITEM_DUE items: files, and then directories. */
 static int remove_due(struct pass *pass, struct item *first,
                       struct item *behind, bool has_prefixes)
 {
@@ -250,13 +251,10 @@ static int remove_due(struct pass *pass, struct item *first,
     int rc;
 
     pass->is_failed = false;
-    for (int round = 0; round < 2 && !pass->is_failed; round++) {
-        for (struct item *item = first; item < behind; item++)
-            if (item->state == ITEM_DUE && !is_directory(item) &&
-                publish_is_marker(item->entry.key) == (round == 0))
-                pass_add(pass, remove_item, item);
-        pass_wait(pass);
-    }
+    for (struct item *item = first; item < behind; item++)
+        if (item->state == ITEM_DUE && !is_directory(item))
+            pass_add(pass, remove_item, item);
+    pass_wait(pass);
     rc = pass->is_failed ? -1 : 0;
     pass->is_failed |= was_failed;
     while (rc == 0 && behind-- > first)
@@ -305,70 +303,6 @@ int delete_obstacle(struct pass *pass, struct item *there)
         return refuse(pass, there, "is a directory on one side only",
                       "--delete replaces it");
     return remove_due(pass, there, behind, true);
-}
-
-/* Check whether the marker came from this source. For an export that is not
- * known, so any that may be deleted counts.
- * @return 1, 0 or -1. */
-static int is_of_source(struct pass *pass, const struct item *marker)
-{
-    struct record_marks marks = {.has_record = false};
-    struct sync *sync = pass->sync;
-    char path[PASS_PATH_MAX];
-    struct sync_record record;
-    int rc;
-
-    if (sync->import != NULL || sync->options.is_from_cluster ||
-        pass->is_deleting)
-        return may_delete(sync, marker);
-    pass_outside_path(pass, marker->entry.key, path);
-    rc = record_read(sync->session, marker->entry.ino, path, &record, &marks);
-    return rc == 0 ? marks.has_record
-                   : pass_fail_inside(&pass->self, marker->entry.key, rc);
-}
-
-static int clear_marker(struct pass *pass, struct item *marker)
-{
-    size_t directory = inventory_directory_of(pass->source, marker->entry.key);
-    struct item *behind,
-        *item = inventory_below(pass->source, directory, &behind);
-    struct sync *sync = pass->sync;
-    int rc = 0, is_ours = 0;
-
-    for (; item != behind; item++) {
-        if (item->parent != directory || item->state != ITEM_COPY ||
-            !publish_is_rewrite(item) ||
-            item->there->entry.mtime_ns > marker->entry.mtime_ns)
-            continue;
-        if (is_ours == 0 && (is_ours = is_of_source(pass, marker)) == 0)
-            return 0;
-        if (rc == 0 && is_ours > 0 && pass->is_deleting &&
-            remove_item(&pass->self, marker) == 0)
-            return 0;
-        if (sync->options.is_overwriting)
-            return is_ours > 0 && !pass->is_deleting ? 0 : -1;
-        fs_fail(sync->to, -EINVAL, item->entry.key,
-                "not replaced under the marker %.200s, which has left the "
-                "source; --delete removes it, and --exclude ignores it",
-                basename(marker->entry.key));
-        rc = sync_fail(sync, sync->to);
-        item->state = ITEM_FAILED;
-    }
-    return rc;
-}
-
-int delete_stale_markers(struct pass *pass)
-{
-    int rc = 0;
-
-    for (size_t i = 0; i < pass->there.count; i++) {
-        struct item *item = &pass->there.items[i];
-
-        if (item->state == ITEM_DUE && !is_directory(item) &&
-            publish_is_marker(item->entry.key))
-            rc |= clear_marker(pass, item);
-    }
-    return rc;
 }
 
 int delete_rest(struct pass *pass)

@@ -55,7 +55,7 @@ void inventory_set_text(struct item *item, const char *text)
 
 int inventory_copy(const struct inventory *all, struct inventory *copy)
 {
-    *copy = (struct inventory){.has_gap = all->has_gap};
+    *copy = (struct inventory){.count = 0};
     if ((copy->items = mem_calloc(all->count + 1, sizeof(*copy->items))) ==
         NULL)
         return -ENOMEM;
@@ -69,9 +69,8 @@ int inventory_copy(const struct inventory *all, struct inventory *copy)
     return 0;
 }
 
-static int add(void *ctx, const struct fs_entry *entry)
+static int add(const struct reader *reader, const struct fs_entry *entry)
 {
-    const struct reader *reader = ctx;
     int skip = reader->repo->ops->is_flat ? 0 : FS_SKIP;
     bool is_excluded = fs_is_staged(entry->key) ||
                        patterns_exclude(reader->options->patterns, entry->key,
@@ -90,6 +89,17 @@ static int add(void *ctx, const struct fs_entry *entry)
         return fs_fail(reader->repo, -ENOMEM, "", "%s", strerror(ENOMEM));
     item->is_excluded = is_excluded;
     return is_excluded ? skip : 0;
+}
+
+static int add_found(void *ctx, const struct fs_entry *found)
+{
+    const struct reader *reader = ctx;
+    struct fs_entry entry = *found;
+    char key[PATH_MAX];
+
+    if (reader->options->key_of != NULL)
+        entry.key = reader->options->key_of(reader->options->ctx, found, key);
+    return add(reader, &entry);
 }
 
 static int compare_key(const void *key, const void *item)
@@ -115,9 +125,14 @@ static bool is_below(const struct item *item, const struct item *directory)
            (item->entry.key[len] == '\0' || item->entry.key[len] == '/');
 }
 
-size_t inventory_above(const struct inventory *all, size_t directory)
+int inventory_by_age(const void *a_p, const void *b_p)
 {
-    return directory < all->count ? all->items[directory].parent : SIZE_MAX;
+    const struct item *a = *(struct item *const *)a_p,
+                      *b = *(struct item *const *)b_p;
+
+    if (a->entry.mtime_ns != b->entry.mtime_ns)
+        return a->entry.mtime_ns > b->entry.mtime_ns ? 1 : -1;
+    return (a > b) - (a < b);
 }
 
 size_t inventory_directory_of(const struct inventory *all, const char *key)
@@ -133,24 +148,16 @@ size_t inventory_directory_of(const struct inventory *all, const char *key)
     return directory != NULL ? (size_t)(directory - all->items) : SIZE_MAX;
 }
 
-struct item *inventory_below(const struct inventory *all, size_t directory,
-                             struct item **behind_out)
-{
-    if (directory == SIZE_MAX || all->count == 0)
-        return *behind_out = NULL;
-    *behind_out = directory == all->count
-                      ? all->items + all->count
-                      : inventory_behind(all, &all->items[directory]);
-    return all->items + (directory == all->count ? 0 : directory + 1);
-}
-
 size_t inventory_count_in(const struct inventory *all, size_t directory)
 {
-    struct item *behind, *item = inventory_below(all, directory, &behind);
+    bool is_top = directory == all->count;
     size_t count = 0;
 
-    for (; item != behind; item++)
-        count += item->parent == directory;
+    for (size_t i = is_top ? 0 : directory + 1;
+         i < all->count &&
+         (is_top || is_below(&all->items[i], &all->items[directory]));
+         i++)
+        count += all->items[i].parent == directory;
     return count;
 }
 
@@ -213,7 +220,7 @@ int inventory_read(struct fs *repo, const struct inventory_options *options,
 
     *all = (struct inventory){.count = 0};
     rc = options->only != NULL ? list_one(&reader)
-                               : repo->ops->list(repo, add, &reader);
+                               : repo->ops->list(repo, add_found, &reader);
     if (rc != 0)
         inventory_fini(all);
     inventory_sort(all);

@@ -57,7 +57,6 @@ struct item {
     /* Its entry in the repository's commit, if the repository has that version. */
     const struct commit_entry *committed;
     const char *stored;  /* not NULL: the key under which the source has it */
-    bool holds_back;     /* while it is not copied, younger markers are not */
     bool is_written;     /* a directory: names in its copy change */
     bool is_open;        /* a program rewrites it */
     bool is_crowded;     /* as struct record_marks says */
@@ -92,14 +91,20 @@ struct item {
 struct inventory {
     struct item *items;
     size_t count, room, finger;
-    bool has_gap;     /* of the top, as an item's */
     bool has_commits; /* FS_COMMITS is there; it is never listed */
 };
+
+/** Choose the key under which an entry is listed.
+ *  @param key  PATH_MAX bytes, which the result may borrow. */
+typedef const char *inventory_key_fn(void *ctx, const struct fs_entry *entry,
+                                     char *key);
 
 struct inventory_options {
     const struct patterns *patterns;
     bool keeps_excluded; /* they are listed, but no directory of them is read */
     const char *only;    /* not NULL: just this name in the top */
+    inventory_key_fn *key_of; /* may be NULL */
+    void *ctx;
 };
 
 /** List a repository, and sort its entries.
@@ -115,6 +120,9 @@ struct item *inventory_add(struct inventory *inventory,
                            const struct fs_entry *entry);
 void inventory_sort(struct inventory *inventory);
 void inventory_drop_excluded(struct inventory *inventory);
+
+/** Compare pointers to items by mtime, and then by key, for qsort(3). */
+int inventory_by_age(const void *a_p, const void *b_p);
 
 /** @return 0 or -ENOMEM. */
 int inventory_copy(const struct inventory *inventory,
@@ -138,17 +146,9 @@ struct item *inventory_find_kind(const struct inventory *inventory,
 struct item *inventory_behind(const struct inventory *inventory,
                               struct item *item);
 
-/** The index (see item.parent) of a directory's parent; SIZE_MAX at the top. */
-size_t inventory_above(const struct inventory *inventory, size_t directory);
-
 /** The index (see item.parent) of a key's directory; SIZE_MAX: not listed. */
 size_t inventory_directory_of(const struct inventory *inventory,
                               const char *key);
-
-/** Find the range of the items below a directory.
- *  @param directory  as item.parent; SIZE_MAX has none. */
-struct item *inventory_below(const struct inventory *inventory,
-                             size_t directory, struct item **behind_out);
 
 /** The number of names in a directory, which is given as item.parent. */
 size_t inventory_count_in(const struct inventory *inventory, size_t directory);

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * While an export replaces the files under a marker, its directory has no whole
- * checkpoint under the final names. So it first lists the renames in a journal,
- * and the next sync or import of that directory finishes those of a killed one.
+ * Finishes the renames of a killed export that has left a journal. Such an export
+ * has removed a checkpoint's last file, and has the new files under temporary names.
+ * Nothing writes journals any more.
  *
  * A record is three strings, each with its NUL: "IS_LINK OLD_SIZE OLD_MTIME SIZE
  * MTIME", the key, and the temporary name or the link's text. END follows the
- * last. The journal has a temporary's name, so that no release copies it, and is
- * locked while its writer lives. It is dropped unless all files are as it says.
+ * last. A journal is locked while its writer lives. It is dropped unless all files
+ * are as it says.
  */
 #include <argz.h>
 #include <errno.h>
@@ -23,55 +23,6 @@
 #define JOURNAL FS_TEMPORARY "00000000-0-1"
 #define END "end"
 #define JOURNAL_MAX (32 << 20)
-
-FILE *journal_create(struct fs *repo)
-{
-    char path[PATH_MAX];
-    FILE *journal;
-
-    if (repo->ops->is_flat || repo->session != NULL ||
-        fs_path(repo, JOURNAL, path) != 0 ||
-        (journal = fopen(path, "wxe")) == NULL)
-        return NULL;
-    fchmod(fileno(journal), 0600);
-    flock(fileno(journal), LOCK_EX | LOCK_NB);
-    return journal;
-}
-
-bool journal_add(FILE *journal, struct copier *copier, const struct copy *copy)
-{
-    const struct fs_entry *old =
-        copy->there != NULL ? copy->there : &copy->from;
-    const struct output *out = copy->out.state;
-    char path[PASS_PATH_MAX];
-    struct origin_victim victim = copy_victim(copier, old, path);
-
-    fprintf(journal,
-            "%d %" PRIu64 " %" PRId64 " %" PRIu64 " %" PRId64 "%c%s%c%s%c",
-            out == NULL, old->size, old->mtime_ns, copy->from.size,
-            copy->from.mtime_ns, 0, copy->to, 0,
-            out != NULL ? basename(out->temporary) : copy->from.text, 0);
-    return copy->there == NULL || origins_are_absent(&copier->guard, &victim);
-}
-
-void journal_commit(FILE *journal, struct fs *repo)
-{
-    char path[PATH_MAX];
-
-    if (fflush(journal) == 0 && !ferror(journal) &&
-        fwrite(END, sizeof(END), 1, journal) == 1 && fflush(journal) == 0 &&
-        fsync(fileno(journal)) == 0 && fs_path(repo, JOURNAL, path) == 0)
-        file_sync_name(&(struct side){NULL}, path);
-}
-
-void journal_remove(FILE *journal, struct fs *repo)
-{
-    if (journal == NULL)
-        return;
-    repo->ops->remove(repo,
-                      &(struct fs_entry){.key = JOURNAL, .type = FS_FILE});
-    fclose(journal);
-}
 
 static bool is_version(const struct fs_entry *now,
                        const struct fs_entry *wanted)

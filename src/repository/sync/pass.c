@@ -6,7 +6,7 @@
  *   2. Check what --delete would take. Workers compare the files that the
  *      listings leave in doubt.
  *   3. Remove what is in the way, and make the directories.
- *   4. Copy files and links.
+ *   4. Copy files and links, and give the new directories their names.
  *   5. Delete the rest, if all else is copied: an old checkpoint goes only when
  *      the new one is there.
  *
@@ -17,6 +17,7 @@
 
 #include <argz.h>
 #include <errno.h>
+#include <search.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -30,6 +31,8 @@
 #include "repository/sync/helpers.h"
 #include "repository/sync/stage_in.h"
 #include "repository/tier/origin.h"
+
+constexpr unsigned PASSES_MAX = 10; /* of a sync that others overtake */
 
 struct fs *pass_reopen(const struct fs *repo, struct capstan_session *session)
 {
@@ -76,8 +79,10 @@ static int worker_create(void *ctx, struct capstan_session *session,
     if (worker != NULL) {
         *worker = worker_of(pass, session, pass_reopen(sync->from, session),
                             pass_reopen(sync->to, session));
-        if (worker->from != NULL && worker->to != NULL)
+        if (worker->from != NULL && worker->to != NULL) {
+            worker->to->hidden = sync->to->hidden;
             return 0;
+        }
     }
     return tool_fail_memory("sync");
 }
@@ -114,7 +119,8 @@ static uint64_t weigh(void *ctx, const void *job)
 {
     const struct pass *pass = ctx;
 
-    return pass->batching != NULL ? pass->batching->weigh(job) : POOL_ALONE;
+    return pass->batching != NULL ? pass->batching->weigh(pass->sync, job)
+                                  : POOL_ALONE;
 }
 
 static int work_many(void *ctx, struct capstan_session *session,
@@ -176,16 +182,17 @@ int pass_fail_inside(struct worker *worker, const char *key, int code)
     return sync_fail(sync, inside);
 }
 
+/* Fail an item that can never become a file. It holds no directory back. */
 static void refuse(struct pass *pass, struct item *item, const char *cause)
 {
     fs_fail(pass->sync->from, -EINVAL, item->entry.key, "%s", cause);
     sync_fail(pass->sync, pass->sync->from);
-    item->state = ITEM_FAILED;
+    item->state = ITEM_LEFT;
     pass->is_failed = true;
 }
 
-/* True if this host copies the item, with --hosts. Bad names, conflicts, large
- * files and markers are left to the controlling host. */
+/* True if this host copies the item, with --hosts. Bad names, conflicts and large
+ * files are left to the controlling host. */
 static bool is_of_share(const struct sync *sync, const struct item *item)
 {
     const char *key = item->entry.key;
@@ -193,8 +200,7 @@ static bool is_of_share(const struct sync *sync, const struct item *item)
     return item->entry.type == FS_FILE && fs_key_is_valid(key) &&
            crc32c(0, key, strlen(key)) % 65521 % sync->options.shares ==
                sync->options.share &&
-           !sync_is_large(sync, &item->entry) && !publish_is_marker(key) &&
-           item->obstacle == NULL &&
+           !sync_is_large(sync, &item->entry) && item->obstacle == NULL &&
            (item->there == NULL || item->there->entry.type == FS_FILE);
 }
 
@@ -219,9 +225,6 @@ static void match(struct pass *pass, struct item *item)
 
     item->there = there;
     item->obstacle = inventory_find_kind(&pass->there, key, !is_directory);
-    if (item->state != ITEM_FAILED) /* in an earlier pass over this listing */
-        item->holds_back = false;
-    pass->is_incomplete |= item->state == ITEM_FAILED;
     item->loss = NULL;
     item->may_be_renamed = false;
     if (there != NULL && !is_second(pass, item))
@@ -235,7 +238,6 @@ static void visit(struct pass *pass, struct item *item)
     const struct fs_entry *entry = &item->entry;
     struct sync *sync = pass->sync;
 
-    item->holds_back = true;
     if (sync->options.shares > 0 &&
         (is_second(pass, item) || !is_of_share(sync, item))) {
         item->state = ITEM_LEFT;
@@ -311,7 +313,8 @@ static int make_directory(struct pass *pass, struct item *item)
         size_t names = inventory_count_in(pass->source,
                                           (size_t)(item - pass->source->items));
 
-        if (transfer_make_directory(&pass->self, item, names) != 0)
+        if (hidden_add(pass, item->entry.key) != 0 ||
+            transfer_make_directory(&pass->self, item, names) != 0)
             return -1;
         if (sync->import != NULL &&
             sync->import->make(sync, sync->session, sync->to, item, NULL) != 0)
@@ -370,26 +373,6 @@ static void prepare_all(struct pass *pass)
     }
 }
 
-/* With --hosts, skip rewrites below a checkpoint marker. The controlling host
- * does them: only a single process can replace a checkpoint in order. */
-static void leave_checkpoints(struct pass *pass)
-{
-    for (size_t i = 0; i < pass->there.count; i++) {
-        const struct fs_entry *marker = &pass->there.items[i].entry;
-        struct item *item, *behind;
-
-        if (marker->type == FS_DIRECTORY || !publish_is_marker(marker->key))
-            continue;
-        item = inventory_below(
-            pass->source, inventory_directory_of(pass->source, marker->key),
-            &behind);
-        for (; item != behind; item++)
-            if (item->state == ITEM_COPY && publish_is_rewrite(item) &&
-                !(pass->sync->options.is_verifying && item->loss != NULL))
-                item->state = ITEM_LEFT;
-    }
-}
-
 /* Exclude an unreadable entry of the destination, so that it is not deleted. It
  * is a failure only if the source has something below that name. */
 static void pass_over_there(void *ctx, const struct fs *repo, const char *key)
@@ -410,8 +393,9 @@ static int list_destination(struct pass *pass)
 {
     struct fs_entry top = {.key = "", .type = FS_DIRECTORY, .mode = 0777};
     struct sync *sync = pass->sync;
-    const struct inventory_options options = {&sync->options.patterns, true,
-                                              sync->only};
+    const struct inventory_options options = {
+        &sync->options.patterns, true, sync->only,
+        sync->to->hidden != NULL ? hidden_final_key : NULL, pass};
     struct fs *to = sync->to;
     int rc;
 
@@ -419,10 +403,8 @@ static int list_destination(struct pass *pass)
     to->pass_over_ctx = pass;
     rc = inventory_read(to, &options, &pass->there);
     to->pass_over = NULL;
-    if ((rc == 0 || rc == -ENOENT) && overlap_check(pass) != 0) {
-        inventory_fini(&pass->there);
+    if ((rc == 0 || rc == -ENOENT) && overlap_check(pass) != 0)
         return -1;
-    }
     if (rc == -ENOENT && (to->ops->is_flat || sync->options.is_dry))
         return 0;
     /* A host that does not see the directory must not make one of its own. */
@@ -485,16 +467,14 @@ static void run(struct pass *pass, enum sync_extent extent)
         pass->is_failed |= compare_mark_renamed(pass) != 0;
         pass_visit_all(pass);
     }
-    if (sync->options.shares > 0) {
-        leave_checkpoints(pass);
-    } else {
-        pass->is_failed |= delete_stale_markers(pass) != 0;
+    if (sync->options.shares == 0 && !sync->options.is_dry)
+        hidden_sweep(pass);
+    if (sync->options.shares == 0)
         prepare_all(pass);
-    }
     if (extent != SYNC_ALL || sync_is_stopped(sync))
         return;
     pass->is_failed |= publish_all(pass) != 0;
-    if (pass->is_deleting && !pass->is_failed && !pass->is_incomplete &&
+    if (pass->is_deleting && !pass->is_failed &&
         sync->counts.failed == sync->failed_before && !sync_is_stopped(sync))
         pass->is_failed |= delete_rest(pass) != 0;
     if (!sync->to->ops->is_flat && !sync->options.is_dry &&
@@ -516,8 +496,13 @@ int pass_begin(struct pass *pass, struct sync *sync, struct inventory *source)
     pass->self = worker_of(pass, sync->session, sync->from, sync->to);
     sync->failures_in_a_row = 0;
     sync->failed_before = sync->counts.failed;
-    if (list_destination(pass) != 0)
+    if (!sync->to->ops->is_flat && sync->import == NULL &&
+        !sync->is_committing && !sync->report.is_aside)
+        sync->to->hidden = &pass->hidden;
+    if (list_destination(pass) != 0) {
+        pass_end(pass);
         return -1;
+    }
     pass_name_place(sync->options.is_from_cluster ? sync->to : sync->from,
                     pass->outside);
     return 0;
@@ -530,6 +515,8 @@ int pass_end(struct pass *pass)
     copier_fini(&pass->self.copier);
     origin_index_fini(&pass->origins);
     inventory_fini(&pass->there);
+    tdestroy(pass->hidden, free);
+    pass->sync->to->hidden = NULL;
     return pass->is_failed || sync_is_stopped(pass->sync) ? -1 : 0;
 }
 
@@ -607,8 +594,8 @@ static void mark_gap(struct inventory *source, const char *key)
     snprintf(path, sizeof(path), "%s/.", key);
     while ((directory = inventory_directory_of(source, path)) == SIZE_MAX)
         *strrchr(path, '/') = '\0';
-    *(directory < source->count ? &source->items[directory].has_gap
-                                : &source->has_gap) = true;
+    if (directory < source->count)
+        source->items[directory].has_gap = true;
 }
 
 /* Report the names of --files-from that the source lacks; not with --watch and
@@ -634,8 +621,8 @@ static void find_listed(struct gaps *gaps, const struct inventory *source)
 
 static int read_source(struct sync *sync, struct inventory *source_out)
 {
-    const struct inventory_options options = {&sync->options.patterns, false,
-                                              sync->only};
+    const struct inventory_options options = {
+        .patterns = &sync->options.patterns, .only = sync->only};
     struct gaps gaps = {.sync = sync};
     int rc;
 
@@ -649,9 +636,10 @@ static int read_source(struct sync *sync, struct inventory *source_out)
         find_listed(&gaps, source_out);
     for (char *key = NULL; (key = argz_next(gaps.keys, gaps.length, key));)
         mark_gap(source_out, key);
-    source_out->has_gap |= gaps.is_short;
     free(gaps.keys);
-    return rc;
+    return gaps.is_short
+               ? fs_fail(sync->from, -ENOMEM, "", "%s", strerror(ENOMEM))
+               : rc;
 }
 
 int pass_list(struct sync *sync, struct inventory *source_out)
@@ -676,12 +664,20 @@ int sync_list(struct sync *sync, struct inventory *source_out)
 
 int sync_once(struct sync *sync, enum sync_extent extent)
 {
+    const struct sync_counts before = sync->counts;
     struct inventory source = {.count = 0};
-    int rc = sync_list(sync, &source);
+    int rc;
 
-    if (rc == 0)
-        rc = sync_pass(sync, &source, extent);
-    inventory_fini(&source);
+    sync->passes_left = PASSES_MAX;
+    do {
+        sync->passes_left--;
+        sync->is_overtaken = false;
+        sync->counts = before;
+        if ((rc = sync_list(sync, &source)) == 0)
+            rc = sync_pass(sync, &source, extent);
+        inventory_fini(&source);
+    } while (sync->is_overtaken);
+    sync->passes_left = 0;
     if (extent != SYNC_ALL || sync->options.shares > 0 || sync->has_commits)
         return rc;
     sync->counts.failed += sync->unread;

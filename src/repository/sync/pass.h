@@ -4,8 +4,8 @@
  *
  *     pass.c       matches the two listings, and makes directories
  *     compare.c    classifies a file: unchanged, to be copied, or in conflict
- *     publish.c    gives the copies their names in order
- *     journal.c    lets a later sync finish those renames
+ *     publish.c    copies the files, the small ones in batches
+ *     hidden.c     hides new directories until they are whole
  *     transfer.c   records and counts what transfer/copy copies
  *     delete.c     --delete and its guards
  *     overlap.c    refuses sides that lie inside each other
@@ -46,7 +46,7 @@ typedef int pass_job_fn(struct worker *worker, void *job);
 
 /* Jobs that may go in batches: as struct pool_ops. */
 struct pass_batching {
-    uint64_t (*weigh)(const void *job);
+    uint64_t (*weigh)(const struct sync *sync, const void *job);
     int (*work)(struct worker *worker, void **jobs, size_t count);
 };
 
@@ -55,8 +55,8 @@ struct pass {
     struct inventory *source, there;
     char outside[PATH_MAX]; /* the top of the side that is not the cluster */
     bool is_deleting;
-    bool is_incomplete; /* something is not there yet, so nothing is deleted */
     bool is_failed;
+    void *hidden; /* the keys of the hidden directories, for tsearch(3) */
     struct origin_index origins;
     struct worker self; /* the caller's */
     struct pool_ops ops;
@@ -118,32 +118,21 @@ pass_job_fn compare_item;
 int compare_conflict(struct worker *worker, struct item *item,
                      const char *what);
 
-/** Begin a journal of renames. @return NULL if there can be none. */
-FILE *journal_create(struct fs *repo);
+/** Hide a directory that is about to be made, unless it lies in a hidden one, or
+ *  the pass hides none. @return 0 or -1. */
+int hidden_add(struct pass *pass, const char *key);
 
-/** Add a staged copy. @return false: only copy_publish() may rename it. */
-bool journal_add(FILE *journal, struct copier *copier, const struct copy *copy);
+/** List a hidden directory of the destination under its final key, if that is free. */
+inventory_key_fn hidden_final_key;
 
-/** Make the journal valid and durable, if there is room for it. */
-void journal_commit(FILE *journal, struct fs *repo);
+/** Remove the hidden directories that were not listed so. */
+void hidden_sweep(struct pass *pass);
 
-/** Remove and close the journal. NULL is allowed. */
-void journal_remove(FILE *journal, struct fs *repo);
+/** Rename the hidden directories that are whole. @return 0 or -1. */
+int hidden_reveal_all(struct pass *pass);
 
 /** Copy all items that are ITEM_COPY. @return 0 or -1. */
 int publish_all(struct pass *pass);
-
-/** True for a name with which programs declare a checkpoint complete. */
-bool publish_is_marker(const char *key);
-
-/** True if the item replaces an existing one, and is not a log. */
-bool publish_is_rewrite(const struct item *item);
-bool publish_is_log(const char *key);
-
-/** True for the name of a text file of rows, which counts as a log while a
- *  program appends to it. Unlike a log, it may be data: half of it does not
- *  replace a whole one while that program may go on. */
-bool publish_is_table(const char *key);
 
 /* An item that is being copied. */
 struct transfer {
@@ -169,12 +158,6 @@ void transfer_join_batch(struct worker *worker, struct transfer *transfer);
 /** Make the copy of a directory, with its ACLs. @return 0 or -1. */
 int transfer_make_directory(struct worker *worker, const struct item *item,
                             uint64_t names);
-
-/** Check that the destination is as it was listed. @return 0 or -1. */
-int transfer_check(struct worker *worker, const struct transfer *transfer);
-
-/** Remove the file that an item is going to replace. @return 0 or -1. */
-int transfer_withdraw(struct worker *worker, struct item *item);
 
 /** Give a staged item its name, and count it. @return 0 or -1. */
 int transfer_commit(struct worker *worker, struct transfer *transfer);
@@ -207,11 +190,6 @@ int delete_allows(struct pass *pass, struct item *there, const char *what);
 
 /** Delete the destination's items that the source lacks. @return 0 or -1. */
 int delete_rest(struct pass *pass);
-
-/** Delete each marker that has left the source if files beside it are about to
- *  be rewritten; if that is not allowed, fail those files.
- *  @return 0 or -1. */
-int delete_stale_markers(struct pass *pass);
 
 /** Fail if one side lies inside the other, through a mount of the cluster. Both
  *  must have been listed.

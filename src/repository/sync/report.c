@@ -79,6 +79,13 @@ int sync_fail(struct sync *sync, const struct fs *repo)
     if (tool_interrupted())
         return -1;
     pthread_mutex_lock(&sync->lock);
+    if (sync->passes_left > 0 && repo->hidden != NULL &&
+        *repo->hidden != NULL &&
+        (repo->code == -ENOENT || repo->code == -ESTALE)) {
+        sync->is_overtaken = true;
+        pthread_mutex_unlock(&sync->lock);
+        return -1;
+    }
     progress_clear(&sync->progress);
     tool_say("%s", repo->error);
     sync->counts.failed++;
@@ -96,7 +103,8 @@ bool sync_is_stopped(struct sync *sync)
     bool is_stopped;
 
     pthread_mutex_lock(&sync->lock);
-    is_stopped = sync->failures_in_a_row >= FAILURES_IN_A_ROW_MAX;
+    is_stopped =
+        sync->is_overtaken || sync->failures_in_a_row >= FAILURES_IN_A_ROW_MAX;
     pthread_mutex_unlock(&sync->lock);
     return is_stopped || tool_interrupted();
 }

@@ -145,6 +145,8 @@ struct sync {
     pthread_mutex_t lock; /* over the rest */
     struct sync_counts counts;
     unsigned failures_in_a_row;
+    unsigned passes_left; /* after this one, if it is overtaken */
+    bool is_overtaken;    /* another sync has renamed a hidden directory */
     struct json json;
 };
 
@@ -170,8 +172,8 @@ void sync_count(struct sync *sync, enum sync_event event,
 /** Print and count the repository's error. Any thread. @return -1. */
 int sync_fail(struct sync *sync, const struct fs *repo);
 
-/** True after an interrupt, or after so many failures in a row that the other
- *  files would fail too. */
+/** True after an interrupt, after so many failures in a row that the other files
+ *  would fail too, or if the pass is overtaken. */
 bool sync_is_stopped(struct sync *sync);
 
 /** Open --report, and start the lines of --progress, or the signs of life of
@@ -205,7 +207,7 @@ enum sync_extent {
 int sync_pass(struct sync *sync, struct inventory *source,
               enum sync_extent extent);
 
-/** List the source, and run one pass. */
+/** List the source, and run a pass; again if that is overtaken. */
 int sync_once(struct sync *sync, enum sync_extent extent);
 
 /** Open both sides, do what the options say, and print the summary.

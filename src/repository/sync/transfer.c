@@ -382,35 +382,6 @@ void transfer_tell_loss(void *sync_p, const struct copy *copy)
     item->loss = NULL;
 }
 
-/* Print and count a failure of the copier, if `rc` is one. @return 0 or -1. */
-static int count_failure(struct worker *worker, struct item *item, int rc)
-{
-    if (rc == -EEXIST)
-        compare_conflict(worker, item, "has changed meanwhile");
-    else if (rc != 0)
-        sync_fail(worker->pass->sync, worker->copier.failed);
-    return rc == 0 ? 0 : -1;
-}
-
-int transfer_check(struct worker *worker, const struct transfer *transfer)
-{
-    return count_failure(worker, transfer->item,
-                         copy_check(&worker->copier, &transfer->copy));
-}
-
-int transfer_withdraw(struct worker *worker, struct item *item)
-{
-    struct transfer old;
-
-    transfer_init(&old, item);
-    if (transfer_check(worker, &old) != 0 ||
-        count_failure(worker, item, copy_remove(&worker->copier, &old.copy)) !=
-            0)
-        return -1;
-    item->there = NULL;
-    return 0;
-}
-
 /* After publishing: record an S3 ETag, so that the next sync need not ask for
  * the object; read the copy back with --verify; count it. */
 int transfer_conclude(struct worker *worker, struct transfer *transfer)
@@ -470,8 +441,6 @@ int transfer_commit(struct worker *worker, struct transfer *transfer)
     struct item *item = transfer->item;
     int rc = 0;
 
-    if (item->there == NULL) /* a marker that is withdrawn */
-        copy->there = NULL;
     if (sync->options.is_dry)
         transfer_tell_loss(sync, copy);
     else if (sync->import != NULL)
@@ -479,9 +448,12 @@ int transfer_commit(struct worker *worker, struct transfer *transfer)
     else if ((rc = copy_publish(&worker->copier, copy)) == 0 &&
              copy->from.type == FS_FILE)
         return transfer_conclude(worker, transfer);
-    if (rc != 0 &&
-        (rc != -EEXIST || !is_there_already(worker->to, &copy->from)))
-        return count_failure(worker, item, rc);
+    if (rc != 0 && rc != -EEXIST)
+        return sync_fail(sync, worker->copier.failed);
+    if (rc != 0 && !is_there_already(worker->to, &copy->from)) {
+        compare_conflict(worker, item, "has changed meanwhile");
+        return -1;
+    }
     sync_count(sync, rc == 0 ? SYNC_COPIED : SYNC_UNCHANGED, &item->entry);
     return 0;
 }

@@ -245,15 +245,6 @@ static int stage_job(struct worker *worker, void *job)
     return rc == 0 ? 0 : -1;
 }
 
-static int by_age(const void *a_p, const void *b_p)
-{
-    const struct item *a = *(struct item *const *)a_p,
-                      *b = *(struct item *const *)b_p;
-
-    return (a->entry.mtime_ns > b->entry.mtime_ns) -
-           (a->entry.mtime_ns < b->entry.mtime_ns);
-}
-
 /* Check that all is staged, and that no other export has taken it for dead. Fetch
  * the cluster's files that were imported from those that --delete takes. */
 static int conclude(struct export *export, struct item *const *items,
@@ -311,7 +302,7 @@ void commit_stage_all(struct export *export)
                 pass->sync->to->code != 0 ? pass->sync->to->code : -EIO;
         }
     }
-    qsort(due, count, sizeof(struct item *), by_age);
+    qsort(due, count, sizeof(struct item *), inventory_by_age);
     for (size_t i = 0; i < count; i++)
         pass_add(pass, stage_job, due[i]);
     pass_wait(pass);

@@ -116,10 +116,10 @@ int copy_remove(struct copier *copier, const struct copy *copy);
 bool copy_batch_stage(struct copier *copier, struct copy *const *copies,
                       size_t count);
 
-/** Publish durably the copies for which `is_due` is set; NULL: all. */
-void copy_batch_publish(struct copier *copier, const bool *is_due);
+/** Publish the copies durably. */
+void copy_batch_publish(struct copier *copier);
 
-/** The result for a file that was due.
+/** The result for a file.
  *  @return 0, -EAGAIN (copy it by itself), or an error code. */
 int copy_batch_result(struct copier *copier, size_t index);
 

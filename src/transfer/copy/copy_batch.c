@@ -223,17 +223,6 @@ bool copy_batch_stage(struct copier *copier, struct copy *const *copies,
     return true;
 }
 
-/* Exclude files from the next call: those that are not due and, with
- * `only_replacing`, those that replace nothing. */
-static void select_files(struct copy_batch *all, const bool *is_due,
-                         bool only_replacing)
-{
-    for (size_t i = 0; i < all->to.count; i++)
-        if ((is_due != NULL && !is_due[i]) ||
-            (only_replacing && all->copies[i]->there == NULL))
-            all->to.files[i].rc = BATCH_WAITING;
-}
-
 static void keep_codes(struct copy_batch *all)
 {
     for (size_t i = 0; i < all->to.count; i++) {
@@ -243,11 +232,13 @@ static void keep_codes(struct copy_batch *all)
     }
 }
 
-void copy_batch_publish(struct copier *copier, const bool *is_due)
+void copy_batch_publish(struct copier *copier)
 {
     struct copy_batch *all = copier->batch;
 
-    select_files(all, is_due, true);
+    for (size_t i = 0; i < all->to.count; i++)
+        if (all->copies[i]->there == NULL) /* it needs no lookup */
+            all->to.files[i].rc = BATCH_WAITING;
     batch_lookup(&all->to);
     for (size_t i = 0; i < all->to.count; i++) {
         struct capstan_batch_file *file = &all->to.files[i];
@@ -258,7 +249,6 @@ void copy_batch_publish(struct copier *copier, const bool *is_due)
             copier->announce(copier->ctx, all->copies[i]);
     }
     keep_codes(all);
-    select_files(all, is_due, false);
     batch_publish(&all->to);
     keep_codes(all);
 }

@@ -12,6 +12,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <search.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -208,6 +209,14 @@ bool fs_is_temporary(const char *key)
     return parse_temporary(key, &parsed);
 }
 
+bool fs_is_own_temporary(const char *key)
+{
+    struct temporary name;
+
+    return parse_temporary(key, &name) && name.space != 0 &&
+           name.space == own_space() && (pid_t)name.pid == getpid();
+}
+
 /* A finished file gets its source's mtime before it gets its name. Then only its
  * ctime tells when it was last written. */
 bool fs_is_abandoned(const struct fs_entry *entry)
@@ -262,10 +271,33 @@ int fs_fail_changed(struct fs *repo, const char *key)
     return fs_fail(repo, -ESTALE, key, "changed meanwhile, and was not copied");
 }
 
+int fs_key_compare_below(const void *key_p, const void *directory)
+{
+    size_t length = strlen(directory);
+    const char *key = key_p;
+
+    return strncmp(key, directory, length) == 0 && key[length] == '/'
+               ? 0
+               : fs_key_compare(key, directory);
+}
+
+char *fs_hidden_above(const struct fs *repo, const char *key)
+{
+    char **found = repo->hidden != NULL
+                       ? tfind(key, repo->hidden, fs_key_compare_below)
+                       : NULL;
+
+    return found != NULL ? *found : NULL;
+}
+
 int fs_path(struct fs *repo, const char *key, char *path)
 {
-    if (snprintf(path, PATH_MAX, "%s%s%s", repo->top,
-                 repo->keys_are_paths ? "" : "/", key) < PATH_MAX)
+    const char *hidden = fs_hidden_above(repo, key);
+    int above = hidden != NULL ? (int)(basename(hidden) - hidden) : 0;
+
+    if (snprintf(path, PATH_MAX, "%s%s%.*s%s%s", repo->top,
+                 repo->keys_are_paths ? "" : "/", above, key,
+                 hidden != NULL ? FS_NEW : "", key + above) < PATH_MAX)
         return 0;
     return fs_fail(repo, -ENAMETOOLONG, key, "%s", strerror(ENAMETOOLONG));
 }

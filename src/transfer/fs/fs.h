@@ -30,6 +30,7 @@
 #define FS_TEMPORARY ".capstan-sync-"   /* how temporary names begin */
 #define FS_COMMITS ".capstan-commits"   /* see repository/commits/history.h */
 #define FS_STAGED ".capstan-stage-" /* how the names of a commit to be begin */
+#define FS_NEW FS_STAGED "new-"     /* before the name of a hidden directory */
 
 enum fs_type { FS_DIRECTORY, FS_FILE, FS_SYMLINK, FS_SPECIAL };
 
@@ -164,6 +165,9 @@ struct fs {
     /* output_overwrite() creates new files, and they get the current time. */
     bool overwrites;
     bool skips_sync; /* a published file need not be durable */
+    /* The keys of directories that are stored with FS_NEW before their names: the
+     * root of a tree by fs_key_compare_below(), for tfind(3). May be NULL. */
+    void **hidden;
 };
 
 struct fs_s3_options {
@@ -253,6 +257,12 @@ bool fs_key_is_valid(const char *key);
 /** Compare keys as strcmp(3) does, but with the slash before all other bytes. */
 int fs_key_compare(const char *a, const char *b);
 
+/** The same, but 0 also if the key lies below the directory. */
+int fs_key_compare_below(const void *key, const void *directory);
+
+/** The key in `hidden` that is this one, or lies above it; NULL: none. */
+char *fs_hidden_above(const struct fs *repo, const char *key);
+
 /** True if the path names an object or a manifest of an archive. Pass TOP/KEY
  *  if the top may lie inside an archive. */
 bool fs_key_is_archive(const char *path);
@@ -272,6 +282,9 @@ bool fs_time_fits(int64_t exact_ns, int64_t stored_ns);
 /** True if the key names a temporary file, one that is not published. */
 bool fs_is_temporary(const char *key);
 
+/** True for a temporary file of this process. */
+bool fs_is_own_temporary(const char *key);
+
 /** True for a temporary file whose process has ended or, if that cannot be seen
  *  from here, has not written for an hour; for a stream, for a week. */
 bool fs_is_abandoned(const struct fs_entry *entry);
@@ -289,7 +302,7 @@ fs_fail(struct fs *repo, int code, const char *key, const char *format, ...);
 /** Set `error` to say that the file has changed. @return -ESTALE. */
 int fs_fail_changed(struct fs *repo, const char *key);
 
-/** Join the top and a key.
+/** Join the top and a key, with the stored name of a hidden directory.
  *  @param path  PATH_MAX bytes.
  *  @return 0 or -ENAMETOOLONG. */
 int fs_path(struct fs *repo, const char *key, char *path);

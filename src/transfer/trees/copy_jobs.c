@@ -235,7 +235,7 @@ static void copy_batch(struct copier *copier, struct copy_job **all,
     }
     if (!copy_batch_stage(copier, copies, count))
         return;
-    copy_batch_publish(copier, NULL);
+    copy_batch_publish(copier);
     for (size_t i = 0; i < count; i++)
         if ((all[i]->rc = copy_batch_result(copier, i)) != -EAGAIN)
             say(copier, all[i]->rc);

@@ -1,6 +1,6 @@
 #!/bin/sh
 # SPDX-License-Identifier: BSD-3-Clause
-# sync and import, in all directions, against marker_model.py. SEEDS seeds from FIRST on;
+# sync and import, in all directions, against publish_model.py. SEEDS seeds from FIRST on;
 # each direction meets each hazard ROUNDS times.
 set -eu
 . "$top_srcdir/tests/cluster/lib.sh"
@@ -13,7 +13,7 @@ cluster_up --servers 2
 without_privileges
 for seed in $(seq "$first" $((first + ${SEEDS:-3} - 1))); do
     echo "seed $seed"
-    python3 -u "$top_srcdir/tests/transfer/marker_model.py" "$capstan" "$work" "$seed" \
+    python3 -u "$top_srcdir/tests/transfer/publish_model.py" "$capstan" "$work" "$seed" \
         "${ROUNDS:-3}" >"$work/steps" 2>&1 || {
         cat "$work/steps"
         echo "FAIL: seed $seed"

@@ -1,14 +1,16 @@
 # SPDX-License-Identifier: BSD-3-Clause
-"""marker_model.py CAPSTAN DIR SEED ROUNDS: checkpoints go through sync and import.
+"""publish_model.py CAPSTAN DIR SEED ROUNDS: checkpoints go through sync and import.
 
 In each direction a program saves checkpoints, under new names or over the last one. The
 command that follows may meet a file that fails, a second writer, a second command, or a
 kill. The promises of doc/tiers.md are the oracle:
 
-  - a marker in the destination stands over all shards of its own step;
-  - a failure leaves the old checkpoint whole, with its marker;
+  - a sync to a directory shows a new directory whole, or not at all;
+  - unless a file has failed, such a directory comes before the `latest` that names it;
+  - a failure leaves every file whole;
   - the second writer's file stays;
-  - a command that meets nothing brings everything.
+  - commands that run at the same time all succeed;
+  - a command that meets nothing brings everything, and leaves no hidden name.
 
 DIR/s3 steers the s3_server.py at AWS_ENDPOINT_URL.
 """
@@ -24,6 +26,7 @@ import urllib.request
 from pathlib import Path
 
 SHARDS = ["0", "1", "2", "deep/3", "deep/4"]
+HIDDEN = ".capstan-stage-new-"
 THEIRS = -1  # as a step
 WAYS = [("sync", "here", "cluster"), ("sync", "cluster", "here"), ("sync", "cluster", "s3"),
         ("sync", "s3", "cluster"), ("import", "here", "cluster"), ("import", "s3", "cluster")]
@@ -97,10 +100,11 @@ class Model:
         self.folders: dict[int, str] = {}  # by step
         self.seen: Steps = {}
         self.duration = 0.05
+        self.hides = self.verb == "sync" and self.to.kind != "s3"
 
     def save(self) -> str:
         step = len(self.folders)
-        is_new = step > 0 and self.random.random() < 0.25
+        is_new = step > 0 and self.random.random() < 0.6
         folder = self.folders[step] = f"step-{step}" if is_new else "last"
         names = self.random.sample(SHARDS, len(SHARDS)) + [".metadata"]
         files = {f"{folder}/{name}": step for name in names} | {"latest": step}
@@ -122,26 +126,30 @@ class Model:
             self.duration = time.monotonic() - start
         print(*args[1:], "->", statuses)
         assert set(statuses) <= {0, 1, -9}
+        assert count == 1 or set(statuses) == {0} or not self.hides
         self.seen = self.to.read(list(self.saved), self.verb == "import")
-        self.check_markers()
+        if self.hides:
+            self.check_new_directory(has_failed=statuses[0] == 1)
         return statuses[0]
 
-    def check_markers(self) -> None:
-        for key, step in self.seen.items():
-            names = {".metadata": SHARDS, "latest": SHARDS + [".metadata"]}
-            for name in names.get(os.path.basename(key), []):
-                assert self.seen.get(f"{self.folders[step]}/{name}") in (step, THEIRS), \
-                    f"{key} of step {step} stands over {self.seen}"
+    def check_new_directory(self, has_failed: bool) -> None:
+        step = len(self.folders) - 1
+        if self.folders[step] == "last" and step > 0:
+            return
+        steps = [self.seen.get(f"{self.folders[step]}/{name}") for name in SHARDS + [".metadata"]]
+        assert set(steps) in ({None}, {step}), f"a part of step {step}: {self.seen}"
+        assert has_failed or steps[0] == step or self.seen.get("latest") != step, self.seen
 
     def meet_failure(self, folder: str) -> None:
-        before, key = self.seen, f"{folder}/{self.random.choice(SHARDS)}"
+        key = f"{folder}/{self.random.choice(SHARDS)}"
         blocked = None
         if "s3" in (self.source.kind, self.to.kind):
             (WORK / "s3/faults").write_text(f"^(GET|PUT).*{key}: 403\n" * 9)
         elif self.source.kind == "here":
             blocked = self.source.local / self.random.choice([key, f"{folder}/deep"])
         else:
-            blocked = self.to.local / folder / "deep"
+            shown = self.to.local / folder
+            blocked = (shown if shown.exists() else shown.with_name(HIDDEN + folder)) / "deep"
             blocked.mkdir(parents=True, exist_ok=True)
         if blocked is not None:
             blocked.chmod(0 if self.source.kind == "here" else 0o555)
@@ -149,9 +157,6 @@ class Model:
         if blocked is not None:
             blocked.chmod(0o755)
         (WORK / "s3/faults").write_text("")
-        assert self.seen.get("latest") in (before["latest"], None)
-        if self.to.kind != "s3":  # there a small file's upload is its publication
-            assert before.items() <= self.seen.items(), "the old checkpoint has changed"
 
     def meet_writer(self, folder: str) -> None:
         key = f"{folder}/{self.random.choice(SHARDS)}"
@@ -173,9 +178,10 @@ class Model:
         elif hazard == "a writer":
             self.meet_writer(folder)
         elif hazard != "nothing":
-            self.run(count=1 + (hazard == "a command"), is_killed=hazard == "a kill")
+            self.run(count=1 + 2 * (hazard == "a command"), is_killed=hazard == "a kill")
         assert self.run() == 0
         assert self.seen == self.saved
+        assert not self.hides or not list(self.to.local.rglob(".capstan-*"))
 
 
 def main() -> None:
