@@ -89,7 +89,7 @@ cap cp capstan:/v1/a/b/f1 capstan:/v1/a/b/f2
 [ "$(cap get /v1/a/b/f1 -; cap get /v1/a/b/f2 -; cap get /v1/a/big -)" = \
     "$(printf 'put\nput\nput')" ] || fail "put and cp"
 echo sync >"$work/changed/a/b/f3"
-cap sync "$work/changed" capstan:/v1 >/dev/null
+cap sync --overwrite "$work/changed" capstan:/v1 >/dev/null
 holds /v1 "$work/changed"
 holds /v0 "$tree"
 

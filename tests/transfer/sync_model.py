@@ -36,8 +36,6 @@ class Model:
         self.agreed: set[tuple[str, bytes]] = set()
         self.destroyed: set[bytes] = set()
         self.stamps: set[tuple[str, int, int]] = set()  # name, size and second, outside
-        self.twins: set[bytes] = set()  # versions with the stamp of an earlier one
-        self.has_lost_twin = False  # known_faults.txt
         self.trees = [self.tree]
         self.versions, self.duration = 0, 0.05
         self.has_whole_seconds = seed % 2 == 0
@@ -103,8 +101,6 @@ class Model:
         # An import knows its source by size and time alone.
         if self.has_whole_seconds and not (stamp in self.stamps and self.imported):
             os.utime(path, (stamp[2], stamp[2]))
-            if stamp in self.stamps:
-                self.twins.add(version)
 
     def change_inside(self) -> None:
         path = f"{self.tree}/{self.random.choice(NAMES)}"
@@ -144,11 +140,9 @@ class Model:
         for name, old in before.items():
             if name not in after and name not in source:
                 assert "--delete" in args and source, f"{name} was deleted"
-            elif after.get(name) != old and not (
-                    (name, old) in self.agreed or is_asked or f"{name}: " in said):
-                print(f"version {old[:5]!r} of {name} was lost")
-                assert old in self.twins
-                self.has_lost_twin = True
+            elif after.get(name) != old:
+                assert (name, old) in self.agreed or is_asked or f"{name}: " in said, \
+                    f"version {old[:5]!r} of {name} was lost"
 
     def sync(self) -> None:
         is_export = self.random.random() < 0.6
@@ -223,7 +217,6 @@ def main() -> None:
     model.check_readable()
     for place in model.repo, model.archive:
         model.must("mover", "--stop", place)
-    sys.exit(3 if model.has_lost_twin else 0)
 
 
 main()

@@ -51,12 +51,42 @@ put renamed /both/next
 cap mv /both/next /both/a
 next_tick
 echo later >both/a
-refuses 0 'both/a: replaced: was newer than its source' sync capstan:/both both
+refuses 1 'both/a: conflict: is newer than its source' sync capstan:/both both
+has later both/a
+quietly '1 2 0' --overwrite capstan:/both both
 rm -r both
 quietly '3 0 0' capstan:/both both
 for i in $(seq 9); do cap sync capstan:/both/a "copy-$i" >/dev/null; done
 put more /both/a
 quietly '1 0 0' capstan:/both/a copy-9
+
+# --- an editor that renames --------------------------------------------------------
+mkdir code
+echo 1 | tee code/settings code/linked >code/both
+ln -s one code/link
+touch -hd '1 hour ago' code/*
+quietly '4 0 0' code capstan:/code
+for name in settings both; do
+    put edited /code/next
+    cap mv /code/next /code/$name
+done
+ln -s two link
+for name in link linked; do cap cp -r link capstan:/code/$name; done
+next_tick
+echo later >code/both
+refuses 1 '/code/both: conflict: has changed since' sync code capstan:/code
+for name in settings link linked; do said "/code/$name: conflict: is newer"; done
+holds /code/settings edited
+holds /code/both edited
+syncs '4 0 0' --overwrite code capstan:/code
+holds /code/settings 1
+# An older file that was there before the first sync is replaced.
+put old /code-2
+cap mkdir /first
+cap mv /code-2 /first/both
+next_tick
+echo newer >code/both
+refuses 0 'both: replaced: no earlier sync' sync code capstan:/first
 
 # --- an imported tree goes back ---------------------------------------------------
 mkdir -p data/class
@@ -110,6 +140,23 @@ for try in 1 2 3; do
     has 5 lustre-$try/fine
     break
 done
+
+# The same, and the cluster's file changes too; for a file of a batch, and a large one.
+mkdir twins-1
+second=@$(($(date +%s) + 600))
+for size in 1 1000000; do
+    for name in edited kept; do head -c $size /dev/zero >twins-1/$name-$size; done
+done
+touch -d "$second" twins-1/*
+quietly '4 0 0' twins-1 capstan:/twins-1
+for size in 1 1000000; do
+    head -c $size /dev/zero | tr '\0' x >twins-1/edited-$size
+    for name in edited kept; do put ours /twins-1/$name-$size; done
+done
+touch -d "$second" twins-1/*
+refuses 1 'edited-1: conflict' sync capstan:/twins-1 twins-1
+said 'edited-1000000: conflict'
+has 'ours ours x' twins-1/kept-* twins-1/edited-1
 
 # --- --delete ---------------------------------------------------------------------
 mkdir -p unmounted/dir

@@ -10,9 +10,13 @@
  *     imported    changed, gone  skipped: the cluster has nothing new
  *     no record                  copied if size or time differ, and named
  *
+ * An editor that renames leaves a file without a record. So such a file is in
+ * conflict too if it is newer than its source, or has come into the cluster's
+ * directory after the first sync from that source.
+ *
  * Times in whole seconds prove nothing for a file that was copied in its first
- * seconds. Then the bytes are compared, and the result is recorded for next
- * time. They are also compared if a file may have been renamed over one of the
+ * seconds. Then the bytes are compared, with the other side or the record's checksum.
+ * They are also compared if a file may have been renamed over one of the
  * same size and time. A write in the cluster may leave the time as it was, so a
  * file with a change token is unchanged only if its record has that token.
  */
@@ -20,11 +24,14 @@
 #include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/array.h"
 #include "base/clock.h"
 #include "base/mem.h"
 #include "repository/sync/pass.h"
+#include "repository/sync/stage_in.h"
 #include "repository/tier/origin.h"
 
 #define SECOND ((int64_t)NS_PER_SEC)
@@ -32,7 +39,7 @@
 #define TICK_NS (SECOND / 100)      /* by which a file system's times may lag */
 
 #define CHANGED "has changed since it was last synced"
-#define NEWER "is newer than its source, which was never synced with it"
+#define NEWER "is newer than its source, and is no copy of it"
 
 struct comparison {
     struct worker *worker;
@@ -43,6 +50,8 @@ struct comparison {
     bool has_times;                  /* S3 was asked for the file's own */
     struct sync_record record;
     struct record_marks marks;
+    bool has_crc; /* compare_bytes() has summed all of the outside file */
+    uint32_t crc;
     char path[PASS_PATH_MAX];
 };
 
@@ -187,6 +196,37 @@ int compare_mark_renamed(struct pass *pass)
     return 0;
 }
 
+static bool is_inward_copy(const struct sync *sync)
+{
+    return !sync->options.is_from_cluster && sync->import == NULL;
+}
+
+void compare_read_first_sync(struct pass *pass)
+{
+    struct sync *sync = pass->sync;
+    struct record_marks marks;
+    struct sync_record record;
+
+    if (is_inward_copy(sync) && pass->there.count > 0 &&
+        record_read(sync->session, stage_in_top(sync->to), pass->outside,
+                    &record, &marks) == 0 &&
+        marks.has_record)
+        pass->first_sync_ns = record.inside.mtime_ns;
+}
+
+void compare_write_first_sync(struct pass *pass)
+{
+    const struct sync_record record = {.inside.mtime_ns =
+                                           (int64_t)clock_wall(clock_real())};
+    struct sync *sync = pass->sync;
+
+    if (is_inward_copy(sync) && pass->first_sync_ns == 0 &&
+        !sync->options.is_dry && sync->options.shares == 0 &&
+        sync->only == NULL && !sync_is_stopped(sync))
+        record_write(sync->session, stage_in_top(sync->to), pass->outside,
+                     &record, true);
+}
+
 static int leave_unchanged(struct sync *sync, struct item *item)
 {
     item->state = ITEM_DONE;
@@ -264,9 +304,10 @@ static bool heed_token(struct sync_record *record, uint32_t now, bool is_export)
 }
 
 /* Check whether a file in the cluster has changed since its record.
- * @return 1, 0 (also without a record), or -1. */
+ * @param is_newer  the answer for a file without a record.
+ * @return 1, 0 or -1. */
 static int has_changed_inside(struct worker *worker,
-                              const struct fs_entry *inside)
+                              const struct fs_entry *inside, bool is_newer)
 {
     char path[PASS_PATH_MAX];
     struct record_marks marks;
@@ -277,11 +318,11 @@ static int has_changed_inside(struct worker *worker,
     rc = record_read(worker->session, inside->ino, path, &record, &marks);
     if (rc != 0)
         return pass_fail_inside(worker, inside->key, rc);
-    if (marks.has_record)
-        heed_token(&record, inside->token, false);
-    return marks.has_record &&
-           (record.is_touched || inside->size != record.inside.size ||
-            inside->mtime_ns != record.inside.mtime_ns);
+    if (!marks.has_record)
+        return is_newer;
+    heed_token(&record, inside->token, false);
+    return record.is_touched || inside->size != record.inside.size ||
+           inside->mtime_ns != record.inside.mtime_ns;
 }
 
 /* Decide whether to copy a symbolic link. It has no record, but its copy gets
@@ -304,8 +345,11 @@ static int compare_link(struct worker *worker, struct item *item)
     if (is_newer && options->is_from_cluster)
         return compare_conflict(worker, item,
                                 "is newer than the cluster's link");
+    /* Whoever asks for an earlier commit wants its links. */
+    if (is_newer && options->commit == 0 && to->type != FS_FILE)
+        return compare_conflict(worker, item, NEWER);
     if (!options->is_from_cluster && to->type == FS_FILE) {
-        int rc = has_changed_inside(worker, to);
+        int rc = has_changed_inside(worker, to, is_newer);
 
         if (rc != 0)
             return rc > 0 ? compare_conflict(worker, item, CHANGED) : -1;
@@ -385,6 +429,8 @@ static int compare_bytes(struct comparison *c)
         commit = fs_commit_find(outside_of(c), &out, false);
     if (fs_commit_sum(outside_of(c), &out, &commit, &out_sum) != 0)
         return sync_fail(c->sync, outside_of(c));
+    c->has_crc = commit.end == 0;
+    c->crc = out_sum;
     return in_sum == out_sum;
 }
 
@@ -397,7 +443,9 @@ static int record_agreement(struct comparison *c, bool is_racy)
         .is_racy = is_racy,
         .inside = file_version_of(&c->inside),
         .outside = file_version_of(&c->outside),
-        .token = c->inside.token};
+        .token = c->inside.token,
+        .has_crc = c->has_crc,
+        .crc = c->crc};
     int rc = c->sync->options.is_dry
                  ? 0
                  : record_write(c->worker->session, c->inside.ino, c->path,
@@ -495,32 +543,6 @@ static int keep_newer(struct comparison *c)
                             "is newer than this job's file");
 }
 
-/* Decide between copy, skip and conflict for two files that differ.
- * @param is_imported  the file was imported under this name, possibly from this
- * place by another path. */
-static int choose(struct comparison *c, bool is_imported)
-{
-    bool is_before = is_outside_as_before(c),
-         is_same = is_outside_as_recorded(c);
-
-    if (c->sync->options.is_updating && is_newer_there(c))
-        return keep_newer(c);
-    if (!c->marks.has_record) {
-        if (is_imported && c->is_export && is_newer_there(c))
-            return settle_conflict(c, NEWER);
-        if (c->sync->options.is_overwriting || c->sync->options.is_updating)
-            return copy(c->item, NULL);
-        return copy(c->item, is_newer_there(c)
-                                 ? "was newer than its source"
-                                 : "no earlier sync of it is on record");
-    }
-    if (c->is_export && (is_same || is_before))
-        return copy(c->item, is_same ? NULL : "it was as before the last sync");
-    if (!c->is_export && is_inside_as_recorded(c) && (is_same || !is_before))
-        return copy(c->item, NULL);
-    return settle_conflict(c, CHANGED);
-}
-
 /* True if the outside file fits its record only in whole seconds, and was last changed
  * within those: so would a file that has been written over the export. */
 static bool is_rounded_early(const struct comparison *c)
@@ -531,6 +553,60 @@ static bool is_rounded_early(const struct comparison *c)
            now->mtime_ns != c->record.outside.mtime_ns &&
            now->mtime_ns % SECOND == 0 && now->ctime_ns >= now->mtime_ns &&
            now->ctime_ns - FILE_TIME_RACY_NS < now->mtime_ns;
+}
+
+/* Export over a file that has its recorded size and time. In whole seconds these
+ * may hide an edit, which the record's checksum shows. */
+static int replace_recorded(struct comparison *c)
+{
+    struct fs *repo = outside_of(c);
+    int rc;
+
+    if (repo->ops->is_flat || c->outside.mtime_ns % SECOND != 0 ||
+        !(c->record.is_racy || is_rounded_early(c)) ||
+        c->sync->options.is_overwriting)
+        return copy(c->item, NULL);
+    if (!c->record.has_crc)
+        return copy(
+            c->item,
+            "its time cannot show an edit in the second of its last sync");
+    rc = fs_verify(repo, &c->outside, c->outside.size, c->record.crc);
+    if (rc == -EBADMSG)
+        return settle_conflict(c, CHANGED);
+    return rc == 0 ? copy(c->item, NULL) : sync_fail(c->sync, repo);
+}
+
+/* True if the cluster's file lacks a record, although any sync would have left one. */
+static bool has_come_since(const struct comparison *c)
+{
+    int64_t first_ns = c->worker->pass->first_sync_ns;
+
+    return first_ns != 0 && c->marks.is_read && c->inside.ctime_ns > first_ns &&
+           c->inside.uid == geteuid() && (c->inside.mode & S_IWUSR) != 0;
+}
+
+/* Decide between copy, skip and conflict for two files that differ. */
+static int choose(struct comparison *c)
+{
+    bool is_before = is_outside_as_before(c),
+         is_same = is_outside_as_recorded(c);
+
+    if (c->sync->options.is_updating && is_newer_there(c))
+        return keep_newer(c);
+    if (!c->marks.has_record) {
+        if (c->sync->options.is_overwriting || c->sync->options.is_updating)
+            return copy(c->item, NULL);
+        if (is_newer_there(c) || has_come_since(c))
+            return settle_conflict(c, is_newer_there(c) ? NEWER : CHANGED);
+        return copy(c->item, "no earlier sync of it is on record");
+    }
+    if (c->is_export && is_same)
+        return replace_recorded(c);
+    if (c->is_export && is_before)
+        return copy(c->item, "it was as before the last sync");
+    if (!c->is_export && is_inside_as_recorded(c) && (is_same || !is_before))
+        return copy(c->item, NULL);
+    return settle_conflict(c, CHANGED);
 }
 
 /* True if equal sizes and times do not prove that the files are equal. */
@@ -573,12 +649,13 @@ static int compare_alike(struct comparison *c, bool is_as_recorded)
     if (!is_doubted) /* --verify has found damage */
         return copy(c->item, "had other bytes, with the same size and time");
     if (!is_as_recorded)
-        return choose(c, false);
+        return choose(c);
     if (is_rounded_early(c) && !is_outside_as_before(c))
         return settle_conflict(c, CHANGED);
     /* The source of the recorded copy has changed, but has kept its time. */
-    return c->record.is_export == c->is_export ? copy(c->item, NULL)
-                                               : settle_conflict(c, CHANGED);
+    if (c->record.is_export != c->is_export)
+        return settle_conflict(c, CHANGED);
+    return c->is_export ? replace_recorded(c) : copy(c->item, NULL);
 }
 
 /* True if an imported file has bytes in the cluster that its source may no
@@ -659,7 +736,7 @@ static int compare_files(struct comparison *c)
 {
     struct capstan_tier_stat tier = {.has_origin = false};
     enum origin_match match = ORIGIN_OTHER;
-    bool is_imported, is_as_recorded;
+    bool is_as_recorded;
     int rc = record_read(c->worker->session, c->inside.ino, c->path, &c->record,
                          &c->marks);
     bool may_be_written = rc == 0 && c->marks.has_record &&
@@ -677,8 +754,7 @@ static int compare_files(struct comparison *c)
         rc = capstan_tier_stat(c->worker->session, c->inside.ino, &tier);
     if (rc != 0 && rc != -EACCES && rc != -ENOENT && rc != -ESTALE)
         return pass_fail_inside(c->worker, c->inside.key, rc);
-    is_imported = rc == 0 && tier.has_origin && origin_is_import(&tier.origin);
-    if (is_imported)
+    if (rc == 0 && tier.has_origin && origin_is_import(&tier.origin))
         match = match_origin(c, &tier.origin);
     if (match == ORIGIN_OLDER && is_origin_behind_links(c, &tier.origin)) {
         c->item->state =
@@ -699,8 +775,7 @@ static int compare_files(struct comparison *c)
         (c->outside.type == FS_FILE && c->inside.size == c->outside.size &&
          fs_time_fits(c->inside.mtime_ns, c->outside.mtime_ns)))
         return compare_alike(c, is_as_recorded);
-    return choose(c, is_imported && strcmp(basename(tier.origin.key),
-                                           basename(c->inside.key)) == 0);
+    return choose(c);
 }
 
 /* Fail a replacement while a program is rewriting the file. A commit has
@@ -746,7 +821,12 @@ int compare_item(struct worker *worker, void *job)
         there = item->there->entry;
     c.is_export = c.sync->options.is_from_cluster;
     if (!c.is_export && there.type != FS_FILE)
-        return copy(item, "was no regular file");
+        return there.mtime_ns > item->entry.mtime_ns &&
+                       !c.sync->options.is_overwriting &&
+                       !c.sync->options.is_updating &&
+                       c.sync->options.commit == 0
+                   ? compare_conflict(worker, item, NEWER)
+                   : copy(item, "was no regular file");
     c.inside = c.is_export ? item->entry : there;
     c.outside = c.is_export ? there : item->entry;
     if (item->stored != NULL)

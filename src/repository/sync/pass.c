@@ -60,8 +60,7 @@ static struct worker worker_of(struct pass *pass,
             .progress = &sync->progress,
             .guard = {.index = sync->import == NULL ? &pass->origins : NULL,
                       .session = session},
-            .is_summing = sync->options.is_verifying || sync->is_committing ||
-                          sync->staging != NULL,
+            .is_summing = true,
             .is_forced = sync->options.is_overwriting,
             .announce = transfer_tell_loss,
             .delegate = sync->helpers != NULL ? helpers_copy : NULL,
@@ -465,6 +464,7 @@ static void run(struct pass *pass, enum sync_extent extent)
         return;
     if (extent == SYNC_ALL) {
         pass->is_failed |= compare_mark_renamed(pass) != 0;
+        compare_read_first_sync(pass);
         pass_visit_all(pass);
     }
     if (sync->options.shares == 0 && !sync->options.is_dry)
@@ -481,6 +481,7 @@ static void run(struct pass *pass, enum sync_extent extent)
         sync->options.shares == 0 && sync->import == NULL &&
         !sync_is_stopped(sync))
         set_times(pass);
+    compare_write_first_sync(pass);
 }
 
 int pass_begin(struct pass *pass, struct sync *sync, struct inventory *source)

@@ -56,7 +56,9 @@ struct pass {
     char outside[PATH_MAX]; /* the top of the side that is not the cluster */
     bool is_deleting;
     bool is_failed;
-    void *hidden; /* the keys of the hidden directories, for tsearch(3) */
+    int64_t
+        first_sync_ns; /* into the cluster's directory from this source; 0: none */
+    void *hidden;      /* the keys of the hidden directories, for tsearch(3) */
     struct origin_index origins;
     struct worker self; /* the caller's */
     struct pool_ops ops;
@@ -109,6 +111,12 @@ bool compare_looks_same(const struct pass *pass, const struct item *item);
 /** Flag the source's files that may have been renamed over one of equal size
  *  and time. Call it once it is known what is deleted. @return 0 or -1. */
 int compare_mark_renamed(struct pass *pass);
+
+/** Read when this source was first synced into the cluster's directory. */
+void compare_read_first_sync(struct pass *pass);
+
+/** Record the present time as that, unless an earlier one is on record. */
+void compare_write_first_sync(struct pass *pass);
 
 /** Compare a due file or symbolic link, and set its state. The job is an
  *  item. */

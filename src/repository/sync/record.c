@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * A record is a line: its flags, then size, time and ETag of its three
- * versions, and the change token. One that cannot be read counts as none; later
+ * versions, the change token, and the CRC32C if it is known. One that cannot be read counts as none; later
  * releases may add to its end.
  *
  * The attribute user.capstan.sync.* is the same for all hosts and users, goes
@@ -79,8 +79,9 @@ static bool decode(const char *text, struct sync_record *record)
         !decode_version(&text, &record->outside) ||
         !decode_version(&text, &record->replaced))
         return false;
-    record->token =
-        *text == ' ' ? (uint32_t)strtoul(text, NULL, 16) : CAPSTAN_TOKEN_SEALED;
+    record->token = CAPSTAN_TOKEN_SEALED;
+    record->has_crc =
+        sscanf(text, "%" SCNx32 " %" SCNx32, &record->token, &record->crc) == 2;
     return true;
 }
 
@@ -147,6 +148,7 @@ int record_read(struct capstan_session *session, uint64_t ino, const char *path,
                                          : decode_import(value, path, record);
         record->is_touched = *value == OWN_XATTR_TOUCHED;
     }
+    marks->is_read = rc == 0;
     return is_no_failure(rc) ? 0 : rc;
 }
 
@@ -179,8 +181,12 @@ void record_encode(const char *path, const struct sync_record *record,
         len += snprintf(text->value + len, sizeof(text->value) - (size_t)len,
                         " %" PRIu64 " %" PRId64 " %" PRIx64, versions[i]->size,
                         versions[i]->mtime_ns, versions[i]->etag);
-    snprintf(text->value + len, sizeof(text->value) - (size_t)len, " %" PRIx32,
-             record->token);
+    len += snprintf(text->value + len, sizeof(text->value) - (size_t)len,
+                    " %" PRIx32, record->token);
+    text->crc = record->has_crc ? text->value + len + 1 : NULL;
+    if (record->has_crc)
+        snprintf(text->value + len, sizeof(text->value) - (size_t)len,
+                 " %08" PRIx32, record->crc);
     name_record(path, text->name);
 }
 

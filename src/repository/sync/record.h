@@ -4,7 +4,8 @@
  * when one was last copied to the other. A record is an extended attribute of
  * the cluster's file, one for each path outside, and at most eight. Commands
  * that replace a file carry them over. A file that may not be written gets
- * none.
+ * none. A directory that was synced into has one too, with the time of the first
+ * such sync as its `inside` mtime.
  *
  * Units    bytes, nanoseconds since the epoch.
  * Threads  as the session.
@@ -37,9 +38,12 @@ struct sync_record {
     struct file_version inside, outside, replaced;
     /* The change token of the cluster's file; CAPSTAN_TOKEN_SEALED if unknown. */
     uint32_t token;
+    bool has_crc;
+    uint32_t crc; /* of the outside file */
 };
 
 struct record_marks {
+    bool is_read; /* false: the file has gone, or may not be read */
     bool has_record;
     bool is_open;    /* a program rewrites the file */
     bool is_killed;  /* and a signal has ended that program */
@@ -57,6 +61,7 @@ int record_read(struct capstan_session *session, uint64_t ino, const char *path,
 struct record_text {
     char name[64];
     char value[224];
+    char *crc; /* its eight digits in `value`; NULL: it has none */
 };
 
 void record_encode(const char *path, const struct sync_record *record,

@@ -41,11 +41,14 @@ static int write_record(struct worker *worker, const struct transfer *transfer,
 static void fill_record(struct transfer *transfer)
 {
     struct sync_record *record = &transfer->record;
+    const struct item *item = transfer->item;
 
     record->outside = file_version_of(&transfer->copy.from);
     record->inside = record->outside;
     record->inside.etag = 0;
     record->token = transfer->copy.from.token;
+    record->has_crc = item->known == 0 || item->committed->has_crc;
+    record->crc = transfer->copy.crc;
     if (record->is_export && transfer->copy.there != NULL) {
         record->has_replaced = true;
         record->replaced = file_version_of(transfer->copy.there);
@@ -285,6 +288,7 @@ void transfer_join_batch(struct worker *worker, struct transfer *transfer)
     record_encode(path, &transfer->record, &transfer->text);
     transfer->copy.xattr_name = transfer->text.name;
     transfer->copy.xattr_value = transfer->text.value;
+    transfer->copy.xattr_crc = transfer->text.crc;
 }
 
 /* Stage the version that is held, and of a checkpoint file the last commit. */

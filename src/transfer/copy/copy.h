@@ -38,6 +38,8 @@ struct copy {
     struct fs_commit commit; /* the part of the source that is copied */
     /* In a batch: an extended attribute for the file in the cluster */
     const char *xattr_name, *xattr_value;
+    char *
+        xattr_crc; /* not NULL: gets `crc` as the last eight digits of that value */
     uint32_t crc;               /* with is_summing, once it is staged */
     const uint32_t *wanted_crc; /* not NULL: another one fails with -EBADMSG */
     struct fs_output out;

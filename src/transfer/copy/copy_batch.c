@@ -12,6 +12,8 @@
  * there that output_overwrite() would replace without further checks.
  */
 #include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -171,6 +173,8 @@ static void describe(struct copier *copier, size_t index)
     inside->xattr_length = copy->xattr_name ? strlen(copy->xattr_value) : 0;
     if (copier->is_summing)
         fs_sum_chunk(&copy->crc, 0, from->bytes, from->length);
+    if (copy->xattr_crc != NULL)
+        snprintf(copy->xattr_crc, 9, "%08" PRIx32, copy->crc);
     if (copy->wanted_crc != NULL && copy->crc != *copy->wanted_crc)
         to->rc = -EAGAIN;
 }
