@@ -216,3 +216,52 @@ for object in archive/*/f/guest.* archive/*/f/guests; do
     stat -c %a "$object" | grep -q 00 || fail "$(ls -ld "$object")"
 done
 echo "ok: trash, clones, archives"
+
+# --- a manifest shows names only to those who may list them -----------------------------
+shows() { # REPOSITORY USERS: these of a guest, a member of group 9000 and a stranger
+    found=$(for user in 1001:1001 1003:9000 1004:1004; do
+        for file in $(grep -rl patient "$1"); do
+            setpriv --reuid "${user%:*}" --regid "${user#*:}" --clear-groups env -C / \
+                grep -qs patient "$local/$file" && echo "${user%:*}"
+        done || :
+    done | uniq | xargs)
+    [ "$found" = "$2" ] || fail "$1 shows the name to '$found', not '$2': $(getfacl -R "$1")"
+}
+commit() { # NAME
+    mkdir -p "$1/.capstan-commits"
+    cap sync "capstan:/$1" "$1"
+}
+for row in '755 0 1001 1003 1004' '700 0' '711 0' '750 0' '750 9000'; do
+    # shellcheck disable=SC2086 # the row's words
+    set -- $row
+    name=names-$1-$2
+    mkdir -p "$mnt/$name/a/b" "$name-archive"
+    : >"$mnt/$name/a/b/patient"
+    chgrp "$2" "$mnt/$name/a" && chmod "$1" "$mnt/$name/a"
+    shift 2
+    commit "$name"
+    shows "$name" "$*"
+    cap tier archive --no-mover --to "$name-archive" "/$name"
+    [ "$name" != names-750-9000 ] || set -- 1003
+    shows "$name-archive" "$*"
+done
+# A removed name stays in the manifest.
+rm -r "$mnt/names-700-0/a"
+: >"$mnt/names-700-0/public"
+commit names-700-0
+shows names-700-0 ''
+
+# A team shares its manifests, by a group or by an ACL.
+mkdir -m 2750 by-group
+chgrp 9000 by-group
+mkdir -m 750 by-acl
+setfacl -m u:1001:rx,d:u:1001:rx by-acl
+for name in by-group by-acl; do
+    mkdir -p "$mnt/$name/a"
+    : >"$mnt/$name/a/patient"
+    chmod 750 "$mnt/$name/a"
+    commit $name
+done
+shows by-group 1003
+shows by-acl 1001
+echo "ok: manifests"

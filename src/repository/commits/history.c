@@ -92,6 +92,11 @@ static int read_manifest(struct fs *repo, const char *key,
         return no_memory(repo);
     if ((rc = fs_stream(repo, &entry, fs_copy_chunk, text)) != 0) {
         free(text);
+        if (rc == -EACCES && !repo->ops->is_flat)
+            return fs_fail(repo, rc, key,
+                           "Permission denied; a manifest is as private as the "
+                           "directories that it lists, so its owner must open "
+                           "those and the manifest");
         return rc == -ESTALE ? -ENOENT : rc;
     }
     wrong = commit_decode(text, entry.size, commit_out);
@@ -259,6 +264,8 @@ static int write_manifest(struct fs *repo, const char *key,
 
     copy.bytes = text;
     copy.from.size = size;
+    if (rc == 0 && !repo->ops->is_flat)
+        copy.from.mode = commits_manifest_mode(repo, commit);
     if (rc == 0)
         rc = copy_file(&copier, &copy);
     copier_fini(&copier);

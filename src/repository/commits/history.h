@@ -87,6 +87,14 @@ int commits_finish(struct commits *commits);
 bool commits_forget_before(struct commits *commits);
 
 /*
+ * readers.c
+ */
+
+/** The mode for a manifest or intent in a directory repository, whose new names are
+ *  staged: it shows no name to somebody who cannot list it there. */
+uint32_t commits_manifest_mode(struct fs *repo, const struct commit *commit);
+
+/*
  * apply.c
  */
 

@@ -115,7 +115,9 @@ uint32_t commit_mode(const struct commit *commit)
 
     for (size_t i = 0; i < commit->names.count; i++)
         if (commit->names.entries[i].type == FS_DIRECTORY)
-            mode &= (commit->names.entries[i].mode & 0111) * 7;
+            mode &= (commit->names.entries[i].mode &
+                     commit->names.entries[i].mode >> 2 & 0111) *
+                    7;
     return mode | 0700;
 }
 

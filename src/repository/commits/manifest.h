@@ -113,7 +113,7 @@ bool commit_is_staged(enum commit_step step);
 void commit_staged_key(const struct commit *commit,
                        const struct commit_entry *entry, char *staged_out);
 
-/** The mode bits that let only those into a directory who may enter all of the
+/** The mode bits that let only those into a directory who may list all of the
  *  commit's. */
 uint32_t commit_mode(const struct commit *commit);
 

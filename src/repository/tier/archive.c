@@ -111,6 +111,28 @@ static int give_rights(struct fs *repo, const char *key, const char *path,
     return rc == 0 ? 0 : fs_fail(repo, rc, key, "%s", strerror(-rc));
 }
 
+/* As copy_file(), with the object's rights. */
+static int copy_object(struct copier *copier, struct copy *copy)
+{
+    struct rights rights;
+    int rc = find_rights(copier->to, copy->to, &copy->from, &rights);
+
+    copier->failed = copier->to;
+    if (rc <= 0)
+        return rc < 0 ? rc : copy_file(copier, copy);
+    copy->from.mode = 0600;
+    if ((rc = copy_stage(copier, copy)) == 0) {
+        const struct output *out = copy->out.state;
+
+        copier->failed = copier->to;
+        rc = give_rights(copier->to, copy->to, out->temporary, &rights);
+    }
+    if (rc == 0)
+        rc = copy_publish(copier, copy);
+    copy_discard(copier, copy);
+    return rc;
+}
+
 /* Set mode and group of an archive's directory. Users who may enter the directory
  * in the cluster may use its counterpart, as far as the umask allows; others must
  * not see its files there either. */
@@ -194,22 +216,27 @@ static void name_own(const struct archive *archive, const char *name, char *key)
              cluster_of(archive), name);
 }
 
-/* Write a text to `key` unless that exists, and verify the stored bytes. */
+/* Write a text to `key` unless that exists, and verify the stored bytes.
+ * @param readers  gives mode and group; NULL: all may read. */
 static int put_text(const struct archive *archive, char *key, const char *text,
-                    size_t size)
+                    size_t size, const struct manifest *readers)
 {
     struct fs *repo = archive->repo;
     struct copier copier = {.to = repo};
     struct fs_entry entry = {.key = key,
                              .type = FS_FILE,
-                             .mode = 0666,
+                             .mode = readers != NULL ? readers->mode : 0666,
+                             .uid = geteuid(),
+                             .gid = readers != NULL && readers->mode == 0660
+                                        ? readers->gid
+                                        : getegid(),
                              .size = size,
                              .mtime_ns = (int64_t)clock_wall(clock_real())};
     int rc = make_directories(archive, key, NULL);
 
     if (rc == 0)
-        rc = copy_file(&copier,
-                       &(struct copy){.from = entry, .to = key, .bytes = text});
+        rc = copy_object(
+            &copier, &(struct copy){.from = entry, .to = key, .bytes = text});
     if (rc == 0 || rc == -EEXIST)
         rc = repo->ops->stat(repo, &entry);
     return rc != 0 ? rc : fs_verify(repo, &entry, size, crc32c(0, text, size));
@@ -227,7 +254,8 @@ static int begin(struct archive *archive)
     name_own(archive, "README", key);
     if (!archive->is_begun &&
         seems_free(repo, rc = repo->ops->stat(repo, &entry)))
-        rc = put_text(archive, key, manifest_readme, strlen(manifest_readme));
+        rc = put_text(archive, key, manifest_readme, strlen(manifest_readme),
+                      NULL);
     archive->is_begun = rc == 0;
     return rc;
 }
@@ -291,7 +319,7 @@ int archive_manifest(struct archive *archive, struct manifest *manifest)
                  ending);
         name_own(archive, name, key);
         if (strstr(last, ending) == NULL)
-            rc = put_text(archive, key, text, size);
+            rc = put_text(archive, key, text, size, manifest);
     }
     if (rc != 0)
         tool_error("the manifest",
@@ -343,28 +371,6 @@ static int fail_in_file(const struct upload *upload)
     if (!tool_interrupted())
         tool_say("%s", upload->copier.from->error);
     return IN_CLUSTER;
-}
-
-/* As copy_file(), with the object's rights. */
-static int copy_object(struct copier *copier, struct copy *copy)
-{
-    struct rights rights;
-    int rc = find_rights(copier->to, copy->to, &copy->from, &rights);
-
-    copier->failed = copier->to;
-    if (rc <= 0)
-        return rc < 0 ? rc : copy_file(copier, copy);
-    copy->from.mode = 0600;
-    if ((rc = copy_stage(copier, copy)) == 0) {
-        const struct output *out = copy->out.state;
-
-        copier->failed = copier->to;
-        rc = give_rights(copier->to, copy->to, out->temporary, &rights);
-    }
-    if (rc == 0)
-        rc = copy_publish(copier, copy);
-    copy_discard(copier, copy);
-    return rc;
 }
 
 static int send_bytes(struct upload *upload)

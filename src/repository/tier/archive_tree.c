@@ -190,7 +190,8 @@ static int read_manifest(struct archive_listing *listing, struct fs_entry entry)
         rc = manifest_decode(text, entry.size, add_described, listing);
     if (rc == -EBADMSG)
         fs_fail(repo, rc, entry.key, "is damaged, or of a later release");
-    if (rc != -EBADMSG && rc != -ENOMEDIUM)
+    if (rc != -EBADMSG && rc != -ENOMEDIUM &&
+        (rc != -EACCES || repo->ops->is_flat))
         return rc;
     repo->pass_over(repo->pass_over_ctx, repo, "");
     return 0;

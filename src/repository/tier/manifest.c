@@ -86,11 +86,26 @@ static char *line_of(const struct manifest_entry *entry)
     return close_stream(out, &line);
 }
 
+static void limit_readers(struct manifest *manifest,
+                          const struct manifest_entry *directory)
+{
+    if ((directory->mode & 055) == 055)
+        return;
+    manifest->mode &=
+        (directory->mode & 050) == 050 &&
+                (manifest->mode == 0666 || manifest->gid == directory->gid)
+            ? 0660
+            : 0600;
+    manifest->gid = directory->gid;
+}
+
 void manifest_add(struct manifest *manifest, const struct manifest_entry *entry)
 {
     char *line = line_of(entry);
 
     pthread_mutex_lock(&manifest->lock);
+    if (entry->type == FS_DIRECTORY)
+        limit_readers(manifest, entry);
     if (line != NULL && mem_reserve(&manifest->lines, &manifest->room,
                                     manifest->count + 1, sizeof(line)) == 0) {
         manifest->lines[manifest->count++] = line;

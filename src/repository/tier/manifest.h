@@ -25,7 +25,7 @@ struct manifest_entry {
     const char *acls; /* as acls_format(); the mode is then their floor */
     enum fs_type type;
     uint32_t mode, crc;
-    uint32_t uid, gid; /* RIGHTS_NO_ID up to release 0.6 */
+    uint32_t uid, gid; /* RIGHTS_NO_ID if the line has none */
     uint64_t size;
     int64_t mtime_ns;
 };
@@ -35,10 +35,12 @@ struct manifest {
     char **lines;
     size_t count, room;
     size_t files;
+    uint32_t mode,
+        gid; /* that let only those read who may list all its directories */
     bool is_short; /* of memory */
 };
 
-#define MANIFEST_INIT {.lock = PTHREAD_MUTEX_INITIALIZER}
+#define MANIFEST_INIT {.lock = PTHREAD_MUTEX_INITIALIZER, .mode = 0666}
 
 void manifest_add(struct manifest *manifest,
                   const struct manifest_entry *entry);
