@@ -59,11 +59,12 @@ echo "ok: patterns"
 
 job 0 "finds it at /big/big" --in data/big=/big --in data/logs=/logs --out out=/run <<'END'
 capstan stat /big/big
-echo 12 | capstan put - /stray
+capstan mkdir /tmp
+echo 12 | capstan put - /tmp/scratch
 echo 1 | capstan put - /logs/new
 echo 1 | capstan put - /run/kept
 END
-grep "no --out holds them: 2 files, 5 B: /stray /logs/new$" said || fail "the discarded files"
+grep "no --out holds them: 2 files, 5 B: /tmp/scratch /logs/new$" said || fail "the discarded files"
 runs 0 '"/stray"' --json capstan put list /stray
 echo "ok: the report"
 

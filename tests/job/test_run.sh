@@ -154,6 +154,33 @@ runs 0 "" true
 is_clean || fail "data that were given up stay: $(ls "$scratch" .capstan)"
 echo "ok: a failed export"
 
+# Files outside every --out, --in and /tmp
+echo 'capstan mkdir -p /runs/a /tmp /empty
+for name in /runs/a/model /data/index /run/x/kept /tmp/scratch /in/new; do echo "$name" | capstan put - $name; done' >typo
+runs 75 "kept, although no --out holds them: 2 files" --in in=/in --import in=/data \
+    --out typos=/run//x/. sh typo
+rescue=$(tail -n 1 said)
+has typos/kept /run/x/kept
+runs 0 "run --rescue" true
+saved=saved-$(ls "$scratch")
+: >"$saved"
+sh -c "$rescue" && fail "a rescue that cannot save the strays succeeds"
+rm "$saved"
+sh -c "$rescue" || fail "the rescue of strays fails"
+has "$saved/runs/a/model" /runs/a/model
+has "$saved/data/index" /data/index
+[ "$(find "$saved" -type f | wc -l) $(stat -c %a "$saved")" = '2 700' ] || fail "$(ls -lR "$saved")"
+is_clean || fail "the rescue leaves $(ls "$scratch" .capstan)"
+
+# One file at / exempts no other. A failed export comes on top.
+runs 75 '"/stray"' --json --in in/first=/ --out typos=/run sh -c \
+    'capstan put typo /stray; rm -r typos; : >typos; capstan put typo /run/late'
+rm typos
+saved=saved-$(ls "$scratch")
+capstan run --rescue "$scratch"/* || fail "the rescue of both fails"
+cmp typo typos/late && [ "$(ls "$saved")" = stray ] || fail "the rescue has saved $(ls "$saved")"
+echo "ok: strays"
+
 # All is killed. Later runs keep the data until the user gives them up.
 start python3 saver
 dead=$(cat running)

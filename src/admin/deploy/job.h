@@ -5,6 +5,7 @@
  *     ROOT/job.mark       on each host: struct job
  *     ROOT/job.shared     this host has seen the state file
  *     ROOT/job.export-*   the command of an unfinished `sync --watch`
+ *     ROOT/job.paths      where the program of `capstan run` may leave files
  *     ROOT/job.report-*   what each `sync` of `capstan run` has moved
  *     ~/.capstan/job-ID.*.state   enum job_state, and the command for a rescue
  *
@@ -28,6 +29,7 @@
 #define JOB_MARK "job.mark"
 #define JOB_SHARED "job.shared"
 #define JOB_EXPORT "job.export-"
+#define JOB_PATHS "job.paths"
 #define JOB_REPORT "job.report-"
 
 enum job_flag {
@@ -129,6 +131,9 @@ int job_export_begin(const char *root, char *note_out);
 
 /** Record that the export is complete. */
 void job_export_end(const char *note);
+
+/** Keep the data as for an unfinished export, until a rescue restarts the exports. */
+int job_export_hold(const char *root, const struct job *job);
 
 /** The number of unfinished exports, also of earlier jobs; or -1. */
 int job_exports_count(const char *root);

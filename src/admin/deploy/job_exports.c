@@ -15,6 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/process.h"
@@ -84,6 +85,16 @@ void job_export_end(const char *note)
         job_update_state(root, &job);
 }
 
+int job_export_hold(const char *root, const struct job *job)
+{
+    char note[PATH_MAX];
+
+    tool_path(note, "%s/" JOB_EXPORT "held", root);
+    return mknod(note, S_IFREG | 0666, 0) == 0 || errno == EEXIST
+               ? job_update_state(root, job)
+               : tool_fail(note, "%m");
+}
+
 /* getopt_long takes abbreviations too. */
 static bool is_option(const char *word, const char *option)
 {
@@ -105,7 +116,8 @@ static int run_note(const char *root, int fd, bool is_rescue)
     size_t count = 0;
     int status;
 
-    if (len <= 0) /* an empty note's watcher has never begun */
+    if (len <=
+        0) /* job_export_hold() has made it, or its watcher has never begun */
         return len < 0 ? tool_fail(root, "cannot read an export's command: %m")
                        : 0;
     text[len] = '\0';

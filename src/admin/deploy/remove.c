@@ -115,6 +115,7 @@ static void remove_agents(const char *root)
 
     while (dir != NULL && (entry = readdir(dir)) != NULL)
         if (fnmatch(JOB_EXPORT "*", entry->d_name, 0) == 0 ||
+            strcmp(entry->d_name, JOB_PATHS) == 0 ||
             fnmatch(JOB_REPORT "*", entry->d_name, 0) == 0 ||
             fnmatch("sync-watch.??????", entry->d_name, 0) == 0 ||
             (strncmp(entry->d_name, "mover-", 6) == 0 &&

@@ -18,7 +18,7 @@
 
 struct search {
     const struct run *run;
-    struct run_discarded found;
+    struct run_files found;
     const struct run_path *input; /* being searched; NULL: the rest is */
     uint64_t deadline_ns;
 };
@@ -32,10 +32,17 @@ static const struct run_path *path_at(const struct run *run, const char *name)
     return NULL;
 }
 
+void run_files_add(struct run_files *found, const char *path, uint64_t size)
+{
+    if (found->files < RUN_NAMES_MAX)
+        tool_path(found->names[found->files], "%s", path);
+    found->files++;
+    found->bytes += size;
+}
+
 static int add_file(void *ctx, const struct walk_entry *entry)
 {
     struct search *search = ctx;
-    struct run_discarded *found = &search->found;
     const struct capstan_stat *st = entry->stat;
     int64_t start_ns = search->run->start_ns;
 
@@ -49,10 +56,7 @@ static int add_file(void *ctx, const struct walk_entry *entry)
         (search->input != NULL &&
          (st->mtime_ns < start_ns || st->ctime_ns < start_ns)))
         return 0;
-    if (found->files < RUN_NAMES_MAX)
-        tool_path(found->names[found->files], "%s", entry->path);
-    found->files++;
-    found->bytes += st->size;
+    run_files_add(&search->found, entry->path, st->size);
     return 0;
 }
 
@@ -97,13 +101,12 @@ int run_discarded_find(const struct run *run, int fd)
     return run_child_answer(fd, &search.found, sizeof(search.found));
 }
 
-void run_discarded_print(const struct run_discarded *found)
+void run_files_print(const struct run_files *found, const char *fate)
 {
     if (found->files == 0)
         return;
     fprintf(stderr,
-            "capstan: discarded, since no --out holds them: %s%" PRIu64
-            " file%s, %s:",
+            "capstan: %s no --out holds them: %s%" PRIu64 " file%s, %s:", fate,
             found->is_partial ? "at least " : "", found->files,
             found->files == 1 ? "" : "s", SIZE_TEXT(found->bytes));
     for (unsigned i = 0; i < found->files && i < RUN_NAMES_MAX; i++) {
@@ -114,9 +117,10 @@ void run_discarded_print(const struct run_discarded *found)
     fputs(found->files > RUN_NAMES_MAX ? " ...\n" : "\n", stderr);
 }
 
-void run_discarded_json(const struct run_discarded *found, struct json *json)
+void run_files_json(const struct run_files *found, const char *key,
+                    struct json *json)
 {
-    json_open(json, "discarded", '{');
+    json_open(json, key, '{');
     json_number(json, "files", found->files);
     json_number(json, "bytes", found->bytes);
     json_bool(json, "complete", !found->is_partial);

@@ -109,11 +109,8 @@ static bool is_private(const char *path)
 void run_warn_of_scratch(const struct run *run)
 {
     char path[PATH_MAX];
-    bool has_output = false;
 
-    for (unsigned i = 0; i < run->npaths; i++)
-        has_output |= run->paths[i].is_output;
-    if (has_output && slurm_job() != 0 && !run_is_guest(run) &&
+    if (run_has_outputs(run) && slurm_job() != 0 && !run_is_guest(run) &&
         resolve(run->scratch, path) == 0 && is_private(path))
         tool_error("warning",
                    "Slurm deletes %s when this job ends (job_container/tmpfs), "

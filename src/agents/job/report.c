@@ -110,7 +110,8 @@ static void print_json(const struct run *run)
         json_close(&json, '}');
     }
     json_close(&json, ']');
-    run_discarded_json(&run->discarded, &json);
+    run_files_json(&run->discarded, "discarded", &json);
+    run_files_json(&run->strays, "strays", &json);
     json_close(&json, '}');
     json_end(&json);
     fflush(stdout);
@@ -120,9 +121,10 @@ void run_report_print(const struct run *run)
 {
     (run->is_json ? print_json : print_text)(run);
     if (!run->is_json)
-        run_discarded_print(&run->discarded);
+        run_files_print(&run->discarded, "discarded, since");
     if (run->is_exported)
         return;
+    run_files_print(&run->strays, "kept, although");
     fprintf(stderr,
             "capstan: the program has ended with status %d, but not all "
             "results are exported. They stay in the %s. ",
@@ -130,6 +132,14 @@ void run_report_print(const struct run *run)
             run_is_guest(run) ? "cluster" : "scratch directory");
     if (*run->job.state_file != '\0')
         fprintf(stderr, "To give them up, remove %s. ", run->job.state_file);
-    fputs("To export them once the causes above are gone, run:\n    ", stderr);
+    if (run->strays.files > 0)
+        fprintf(stderr,
+                "Scratch files belong in the cluster's /tmp. To save the kept "
+                "files in ./" RUN_SAVED
+                "%s, and finish the exports, run:\n    ",
+                basename(run->root));
+    else
+        fputs("To export them once the causes above are gone, run:\n    ",
+              stderr);
     job_print_rescue(run->root, stderr);
 }

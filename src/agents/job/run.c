@@ -5,7 +5,7 @@
  *     shared cluster has a root too, for its exports.
  *  3. Start the mounts and movers, and bring the paths in (stage.c).
  *  4. Run the program, prefetch behind it, and warn it in time for Slurm's limit.
- *  5. Wait for the watchers' last pass, and report.
+ *  5. Wait for the watchers' last pass, look for strays (strays.c), and report.
  *  6. Stop the servers. Purge them, and requeue, only if all is exported.
  *
  * Possible failure modes are: a failure or signal before step 4, when nothing
@@ -154,10 +154,7 @@ static int start_prefetch(struct run *run)
 
 bool run_announces(const struct run *run)
 {
-    for (unsigned i = 0; i < run->npaths; i++)
-        if (run->paths[i].is_output)
-            return env_switch(ENV_ANNOUNCE, true);
-    return false;
+    return run_has_outputs(run) && env_switch(ENV_ANNOUNCE, true);
 }
 
 static int prepare(struct run *run)
@@ -175,7 +172,8 @@ static int prepare(struct run *run)
     run->start_ns = (int64_t)clock_wall(clock_real());
     if (run_announces(run))
         setenv("CAPSTAN_ANNOUNCE", "1", 1);
-    return start_prefetch(run) == 0 && set_environment(run->root) == 0 &&
+    return run_strays_prepare(run) == 0 && start_prefetch(run) == 0 &&
+                   set_environment(run->root) == 0 &&
                    program_pending_signal() == 0
                ? 0
                : -1;
@@ -299,6 +297,20 @@ static int give_up(struct run *run)
     return number != 0 ? 128 + number : RUN_FAILED;
 }
 
+/* Keep the cluster if it has strays, or cannot be searched for them. */
+static void keep_strays(struct run *run)
+{
+    if (run_is_guest(run) || !run_has_outputs(run))
+        return;
+    if (run_child_ask(run, run_strays_find, &run->strays,
+                      sizeof(run->strays)) != 0)
+        run->strays = (struct run_files){.is_partial = true};
+    if (!run_has_files(&run->strays))
+        return;
+    job_export_hold(run->root, &run->job);
+    run->is_exported = false;
+}
+
 int run_job(struct run *run)
 {
     program_catch_signals();
@@ -315,6 +327,7 @@ int run_job(struct run *run)
     enter(run, RUN_EXPORTING);
     run->is_exported = supervise_finish_exports(run->root, &run->job) == 0;
     run_child_end(&run->prefetch);
+    keep_strays(run);
     if (run->is_exported && !run_is_guest(run))
         run_child_ask(run, run_discarded_find, &run->discarded,
                       sizeof(run->discarded));
@@ -336,7 +349,7 @@ int run_job(struct run *run)
 
 int run_rescue(const char *root)
 {
-    bool is_exported;
+    bool is_saved, is_exported;
     struct job job;
 
     if (!job_read(root, &job) || job_exports_count(root) <= 0) {
@@ -354,7 +367,10 @@ int run_rescue(const char *root)
     if (!(job.flags & JOB_GUEST))
         supervise_command(
             PROCESS_WORDS("capstan", "up", "--wait=120", "--root", root));
-    is_exported = supervise_finish_exports(root, NULL) == 0;
+    is_saved = run_strays_save(root) == 0;
+    is_exported = supervise_finish_exports(root, NULL) == 0 && is_saved;
+    if (!is_saved)
+        job_export_hold(root, &job);
     supervise_down(root, &job, is_exported);
     tool_error(root, is_exported ? "all is exported"
                      : job.flags & JOB_GUEST

@@ -21,7 +21,9 @@
 #define RUN_PATHS_MAX 64
 #define RUN_UP_WORDS_MAX 64
 #define RUN_PATTERNS_MAX 256 /* options, of one path */
-#define RUN_NAMES_MAX 5      /* of discarded files, in the report */
+#define RUN_NAMES_MAX 5      /* of discarded or stray files, in the report */
+#define RUN_SAVED                                                              \
+    "saved-" /* before a root's name: where a rescue puts strays */
 #define RUN_WARN_AUTO UINT64_MAX
 #define RUN_NOT_EXPORTED 75 /* EX_TEMPFAIL */
 #define RUN_FAILED 125      /* as env(1) and timeout(1) have it */
@@ -58,8 +60,8 @@ struct run_child {
     int fd;    /* a socket to it */
 };
 
-/* The files that the purge discards. */
-struct run_discarded {
+/* Files that lie in no --out. */
+struct run_files {
     uint64_t files, bytes;
     bool is_partial; /* there may be more */
     char names[RUN_NAMES_MAX][PATH_MAX];
@@ -104,10 +106,10 @@ struct run {
     char mount_point[PATH_MAX];
     struct run_child services, prefetch;
     unsigned fetchers; /* nodes that have movers */
-    int64_t start_ns;  /* wall time after staging; decides nothing about data */
+    int64_t start_ns;  /* wall time after staging */
     bool has_rescued;  /* the last attempt's results */
     bool is_exported;
-    struct run_discarded discarded;
+    struct run_files discarded, strays;
 };
 
 static inline bool run_is_guest(const struct run *run)
@@ -123,13 +125,28 @@ static inline bool run_has_imports(const struct run *run)
     return false;
 }
 
+static inline bool run_has_outputs(const struct run *run)
+{
+    for (unsigned i = 0; i < run->npaths; i++)
+        if (run->paths[i].is_output)
+            return true;
+    return false;
+}
+
+/** True if a search has found files, or may have missed some. */
+static inline bool run_has_files(const struct run_files *found)
+{
+    return found->files > 0 || found->is_partial;
+}
+
 /** Run the whole job. @return the exit status. */
 int run_job(struct run *run);
 
 /** True if the program and the mounts mark open files, for the cuts of an --out. */
 bool run_announces(const struct run *run);
 
-/** Finish the exports of a job that has ended. @return the exit status. */
+/** Finish the exports of a job that has ended, and save its strays.
+ *  @return the exit status. */
 int run_rescue(const char *root);
 
 /* --- child.c --- */
@@ -190,11 +207,28 @@ run_child_fn run_prefetch;
 
 struct json;
 
-/** Answer with a struct run_discarded. */
+/** Answer with a struct run_files. */
 run_child_fn run_discarded_find;
 
-void run_discarded_print(const struct run_discarded *found);
-void run_discarded_json(const struct run_discarded *found, struct json *json);
+void run_files_add(struct run_files *found, const char *path, uint64_t size);
+
+/** Print a line with the files, if there are any. @param fate  begins it. */
+void run_files_print(const struct run_files *found, const char *fate);
+void run_files_json(const struct run_files *found, const char *key,
+                    struct json *json);
+
+/* --- strays.c --- */
+
+/** Record where the program may leave files, if the job has such a limit.
+ *  @return 0 or -1. */
+int run_strays_prepare(const struct run *run);
+
+/** Answer with a struct run_files of the files that lie elsewhere. */
+run_child_fn run_strays_find;
+
+/** Copy those files to a private directory in the working directory.
+ *  @return 0, also if there are none; or -1. */
+int run_strays_save(const char *root);
 
 /* --- requeue.c --- */
 

@@ -24,6 +24,19 @@ static void trim_slashes(char *path)
         path[--len] = '\0';
 }
 
+/* Drop the empty names and "." of a path in the cluster: paths are compared as text. */
+static void drop_idle_names(char *path)
+{
+    char *to = path;
+
+    for (const char *at = path; *at != '\0'; at++)
+        if (*at == '/' && at[1] == '.' && (at[2] == '/' || at[2] == '\0'))
+            at++;
+        else if (*at != '/' || at[1] != '/')
+            *to++ = *at;
+    *to = '\0';
+}
+
 /* An output would export what lies within it, and --delete would remove it. */
 static int check_overlap(const struct run_path *outer,
                          const struct run_path *inner)
@@ -59,7 +72,8 @@ static int take_path(struct option_each *each, const char *name,
     path->is_import = strcmp(name, "import") == 0;
     tool_path(repository, "%.*s", (int)(equals - text), text);
     equals = strchr(equals, '/');
-    tool_path(path->inside, "capstan:/%s", equals + strspn(equals, "/"));
+    tool_path(path->inside, "capstan:%s/", equals);
+    drop_idle_names(path->inside);
     if (repository[strcspn(repository, ":/")] == ':')
         tool_path(path->repository, "%s", repository);
     else if (deploy_root_spell(repository, path->repository) != 0)
