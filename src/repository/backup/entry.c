@@ -142,7 +142,7 @@ size_t entry_encode(const struct entry *entry, char *line)
     NUMBERS(X)
 #undef X
     at = stpcpy(at, entry->xattrs);
-    if (entry->stat.token != 0) /* without its tab: release 0.5 skips that */
+    if (entry->stat.token != 0) /* the last field has no tab behind it */
         at = put_number(at, entry->stat.token, 16) - 1;
     return (size_t)(stpcpy(at, "\n") - line);
 }

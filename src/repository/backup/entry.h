@@ -30,7 +30,7 @@ enum entry_flags {
 struct entry {
     const char *path;
     /* A directory's size is its number of names. Under an access ACL the mode is
-     * its floor, since release 0.5 restores by the mode. */
+     * its floor, which grants nobody more if the ACL is lost. */
     struct capstan_stat stat;
     uint64_t parent; /* the inode of its directory; 0 for the root */
     unsigned flags;

@@ -4,8 +4,8 @@
  * those of all its predecessors: the runs that it finds when it begins. The
  * number is part of a key, so one listing gives the order.
  *
- * A run also numbers the predecessors that have no number, which release 0.5 or
- * a killed command has left. So a run without a number is later than all that
+ * A run also numbers the predecessors that have no number: old repositories have
+ * such runs, and a killed command leaves one. So a run without a number is later than all that
  * have one. Runs that begin at the same time may take the same number, or give a
  * third one two numbers, of which the lower counts. Names decide what is left.
  */

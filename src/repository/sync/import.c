@@ -229,7 +229,7 @@ static enum sync_event compare_existing(struct import *import,
 
     if (there->type == FS_SYMLINK && entry->type == FS_SYMLINK &&
         strcmp(there->text, entry->text) == 0) {
-        /* Release 0.4 gave links their time, but no stamp. */
+        /* A link with its source's time and no stamp is an old import's. */
         if (!is_stamped && there->mtime_ns == entry->mtime_ns &&
             !import->sync.options.is_dry &&
             fs_path(file->to, entry->key, path) == 0)
