@@ -59,11 +59,12 @@ def draw_tensor(rng: random.Random) -> numpy.ndarray:
 
 
 def scatter(rng: random.Random, name: str, tensor: Any, states: list[dict[str, Any]]) -> None:
-    """Give a tensor, or halves of it, to some ranks. The first of each has the right values."""
+    """Give a tensor, or halves of it, to some ranks. The first has the right values. Halves
+    always have them, since a save refuses parts that differ."""
     ranks = sorted(rng.sample(range(len(states)), rng.randint(1, len(states))))
     halves = 2 if tensor.ndim and len(tensor) > 1 and len(ranks) > 1 and rng.randrange(2) else 1
     for i, rank in enumerate(ranks):
-        value = tensor if i < halves or rng.randrange(3) else numpy.zeros_like(tensor)
+        value = tensor if i == 0 or halves == 2 or rng.randrange(3) else numpy.zeros_like(tensor)
         if halves == 2:
             begin, end = (len(value) * (i % 2 + j) // 2 for j in (0, 1))
             value = capstan.Part(value[begin:end], begin, len(value))
