@@ -70,8 +70,9 @@ int capstan_samples_attach(const void *memory,
 #define CAPSTAN_SOURCES_TEXT_MAX 1024
 
 /* The same type as capstan_dir_scan_fn of capstan/scan.h, which describes it. */
-typedef int capstan_listed_fn(void *ctx, const char *name, uint64_t directory,
-                              int64_t size, int64_t mtime_ns);
+typedef int64_t capstan_listed_fn(void *ctx, const char *name,
+                                  uint64_t directory, int64_t size,
+                                  int64_t mtime_ns);
 
 /*
  * Where a dataset lies. The check reads local files itself, and leaves paths

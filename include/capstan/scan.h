@@ -24,16 +24,19 @@ extern "C" {
  *     size       -1 where it costs further requests
  *     mtime_ns   INT64_MIN for an absent file
  *
- * It returns 0; or 1, to be called again with the size that was -1; or a
- * negative code, which ends the listing.
+ * It returns 0, or a negative code, which ends the listing. For a size of -1 it
+ * may return 1 plus the size that it expects, and is then called again with the
+ * size. Only the columns at the expected end are asked at first, so a file passes
+ * for that size if it goes on behind a hole that begins exactly there.
  */
-typedef int capstan_dir_scan_fn(void *ctx, const char *name, uint64_t directory,
-                                int64_t size, int64_t mtime_ns);
+typedef int64_t capstan_dir_scan_fn(void *ctx, const char *name,
+                                    uint64_t directory, int64_t size,
+                                    int64_t mtime_ns);
 
 /**
  * Call a function for each file and directory in a directory, in no order.
- * Symbolic links are followed, and skipped if they lead nowhere. The sizes of
- * striped files are asked for many files at a time.
+ * Symbolic links are followed, and skipped if they lead nowhere. The size of
+ * a striped file costs about one request, and many of those travel together.
  *
  * @param path  of the directory.
  * @param each  the function.

@@ -41,8 +41,9 @@ struct multifile_piece {
 };
 
 /* As capstan_dir_scan() and its function, but with an errno for a code. */
-typedef int multifile_entry_fn(void *ctx, const char *name, uint64_t directory,
-                               int64_t size, int64_t mtime_ns);
+typedef int64_t multifile_entry_fn(void *ctx, const char *name,
+                                   uint64_t directory, int64_t size,
+                                   int64_t mtime_ns);
 typedef int multifile_scan_fn(const char *path, multifile_entry_fn *each,
                               void *ctx);
 

@@ -28,7 +28,7 @@ os.mkdir(sys.argv[1])
 os.chdir(sys.argv[1])
 os.environ["PATH"] = os.path.dirname(sys.argv[2]) + ":" + os.environ["PATH"]
 ENGINES = None, (0, 1, 0, 1)  # MPI, and a worker of PyTorch
-STRIPED = 100_000  # bytes: more than a stripe of the test's cluster
+STRIPE, STRIPED = 65536, 100_000  # bytes: a stripe of the test's cluster, and more
 numbers = itertools.count()
 
 
@@ -202,6 +202,17 @@ def check_named_files(prefix: str) -> None:
     place.expect(len, [STRIPED] * 140)
 
 
+def check_ends_of_stripes(prefix: str) -> None:
+    """The expected end lies within a stripe or at its end, on each of the two columns."""
+    place, sizes = Place(prefix, {}), [STRIPE * halves // 2 for halves in range(2, 8)]
+    for before, after in zip(sizes + sizes[::-1], sizes[1:] + sizes[::-1]):
+        place.write("a", b"x" * before)
+        run(f"capstan index --record-size 1024 {place.word}")
+        place.expect(len, [1024] * (before // 1024))
+        place.write("a", b"x" * (after + 1))
+        place.refusal(f"it had {before} bytes, and has {after + 1}")
+
+
 def check_packed(prefix: str) -> None:
     tree = Place("", {"cat/1.txt": b"1", "dog/2.txt": b"2"})
     place = Place(prefix, {})
@@ -310,7 +321,7 @@ def check_links() -> None:
 
 for where in "", "capstan:///":
     for check in (check_shards, check_copies, check_appended_member, check_trees, check_named_files,
-                  check_packed, check_index_without_records, check_splits):
+                  check_ends_of_stripes, check_packed, check_index_without_records, check_splits):
         check(where)
         print("ok:", check.__name__, where, flush=True)
 check_splits_of_trees()

@@ -15,6 +15,8 @@
  * its error: never a silent part); a page that is not the last and yet empty
  * (refused, or the listing would never end).
  */
+#include "client/files/dir.h"
+
 #include "client/files/names.h"
 
 #pragma GCC visibility push(default)
@@ -56,6 +58,8 @@ struct capstan_dir {
     char name[NAME_LEN_MAX + 1]; /* of the last entry */
     enum capstan_state state;      /* of the last entry */
     bool lacks_xattrs;           /* likewise */
+    struct cli_found found;      /* likewise */
+    bool is_away;                /* likewise */
     const uint8_t *next;         /* in page */
     size_t page_len;
     uint8_t page[PROTO_ENTRIES_MAX];
@@ -296,20 +300,20 @@ static void next_target(struct capstan_dir *dir)
 }
 
 /* Of an inode that is kept elsewhere only number and type are here. */
-static void set_entry(const struct capstan_dir *dir,
-                      const struct proto_entry *entry,
+static void set_entry(struct capstan_dir *dir, const struct proto_entry *entry,
                       struct capstan_dirent *entry_out)
 {
-    struct cli_found found = {.inode = entry->inode,
-                              .object_size = entry->object_size,
-                              .object_mtime_ns = entry->object_mtime_ns};
     struct capstan_stat *stat = &entry_out->stat;
 
+    dir->found.inode = entry->inode;
+    dir->found.object_size = entry->object_size;
+    dir->found.object_mtime_ns = entry->object_mtime_ns;
+    dir->is_away = entry->is_away;
     entry_out->name = dir->name;
     entry_out->cookie = dir->place;
     if (!ino_is_wide(dir->ino))
         entry_out->cookie |= (uint64_t)dir->at << COOKIE_PLACE_BITS;
-    cli_stat_quick(stat, &found);
+    cli_stat_quick(stat, &dir->found);
     stat->is_partial = stat->is_partial || entry->is_away ||
                        (dir->skips_sizes && entry->inode.type == INODE_FILE &&
                         !inode_is_sealed(&entry->inode));
@@ -361,6 +365,11 @@ int capstan_dir_read(struct capstan_dir *dir, struct capstan_dirent *entry_out)
             rc = next_page(dir);
     }
     return rc != 0 ? rc : -ENOENT;
+}
+
+const struct cli_found *cli_dir_found(const struct capstan_dir *dir)
+{
+    return dir->is_away ? NULL : &dir->found;
 }
 
 void capstan_dir_skip_sizes(struct capstan_dir *dir)

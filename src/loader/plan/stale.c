@@ -172,8 +172,8 @@ static int meet(struct listing *listing, uint64_t directory)
 }
 
 /* A capstan_listed_fn. It reads no file, since the lister may hold a lock. */
-static int take_entry(void *ctx, const char *name, uint64_t directory,
-                      int64_t size, int64_t mtime_ns)
+static int64_t take_entry(void *ctx, const char *name, uint64_t directory,
+                          int64_t size, int64_t mtime_ns)
 {
     struct listing *listing = ctx;
     struct check *check = listing->check;
@@ -195,7 +195,7 @@ static int take_entry(void *ctx, const char *name, uint64_t directory,
     if (file->is_seen)
         return 0;
     if (size < 0)
-        return 1;
+        return (int64_t)(file->record.size % INT64_MAX) + 1;
     file->mtime_ns = mtime_ns;
     return see(check, file, (uint64_t)size);
 }

@@ -28,11 +28,11 @@ static int64_t time_of(const struct stat *stat)
 }
 
 /* A name that cannot be asked for is left to the caller's read. */
-static int visit(DIR *directory, const struct dirent *entry,
-                 capstan_listed_fn *each, void *ctx)
+static int64_t visit(DIR *directory, const struct dirent *entry,
+                     capstan_listed_fn *each, void *ctx)
 {
     const char *name = entry->d_name;
-    int rc = entry->d_type == DT_REG ? each(ctx, name, 0, -1, 0) : 1;
+    int64_t rc = entry->d_type == DT_REG ? each(ctx, name, 0, -1, 0) : 1;
     struct stat stat;
 
     if (rc <= 0)
@@ -60,7 +60,7 @@ static int list_local(const char *path, capstan_listed_fn *each, void *ctx)
             rc = -errno;
             break;
         }
-        rc = visit(directory, entry, each, ctx);
+        rc = (int)visit(directory, entry, each, ctx);
     }
     closedir(directory);
     return rc;
