@@ -232,6 +232,15 @@ int capstan_keep_open_start(struct capstan_session *session,
                             struct capstan_lease_call **call_out);
 
 /**
+ * Start to tell the homes that such files are closed, so that the room of removed
+ * ones returns sooner. The session must not have them open itself.
+ * @return 0 or -ENOMEM; the call as above.
+ */
+int capstan_keep_closed_start(struct capstan_session *session,
+                              const uint64_t *inos, size_t count,
+                              struct capstan_lease_call **call_out);
+
+/**
  * Start to get a file's version, as capstan_file_version() does.
  * @param version_out  borrowed; set when the call ends with 0.
  * @return 0, -ESTALE or -ENOMEM; the call as above.

@@ -2,7 +2,9 @@
 /*
  * Servers keep a removed file for 10 s. Every OPEN_NS this thread names the files
  * that have been open for as long, and those stay for another lease. So a short
- * opening costs no message. The session is opened when it is first needed.
+ * opening costs no message. The next round after its close names such a file once
+ * more, so that its room returns before the lease ends. The session is opened when
+ * it is first needed.
  *
  * A program that gets a lock must see the writes of its last holder. So before it
  * is answered, the file's pages are dropped, unless their version is still the
@@ -13,6 +15,7 @@
  */
 #include "mount/leases.h"
 
+#include "base/array.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -40,7 +43,9 @@ struct leases {
     /* The thread's. */
     struct lock_leases locked;    /* with its session */
     struct lock_request *granted; /* they wait for their files' versions */
-    struct capstan_lease_call *open_call;
+    struct capstan_lease_call *open_call, *closed_call;
+    uint64_t *named; /* the inodes of the last round */
+    size_t nnamed;
     uint64_t open_ns; /* when to name the open files again */
     bool has_failed;  /* to open a session, which was logged */
 
@@ -70,6 +75,22 @@ static struct capstan_session *need_session(struct leases *leases)
     return *session;
 }
 
+/* Name the files of the last round that are not among these, which are sorted. */
+static void name_closed_files(struct leases *leases, const uint64_t *inos,
+                              size_t count)
+{
+    size_t nclosed = 0;
+
+    for (size_t i = 0; i < leases->nnamed; i++)
+        if (bsearch(&leases->named[i], inos, count, sizeof(*inos),
+                    array_by_number) == nullptr)
+            leases->named[nclosed++] = leases->named[i];
+    capstan_lease_call_cancel(&leases->closed_call);
+    if (nclosed > 0 && leases->locked.session != nullptr)
+        capstan_keep_closed_start(leases->locked.session, leases->named,
+                                  nclosed, &leases->closed_call);
+}
+
 /*
  * Tell the homes which files have been open for OPEN_NS. A home that has not
  * answered by the next round is simply told again.
@@ -81,15 +102,23 @@ static void name_open_files(struct leases *leases, uint64_t now)
 
     if (leases->open_call != NULL)
         capstan_lease_call_test(&leases->open_call, NULL);
+    if (leases->closed_call != nullptr)
+        capstan_lease_call_test(&leases->closed_call, nullptr);
     if (now < leases->open_ns)
         return;
     leases->open_ns = now + OPEN_NS;
     capstan_lease_call_cancel(&leases->open_call);
     inos = opens_list(leases->locked.fs->opens, now - OPEN_NS, &count);
+    if (inos == nullptr)
+        return;
+    qsort(inos, count, sizeof(*inos), array_by_number);
+    name_closed_files(leases, inos, count);
     if (count > 0 && need_session(leases) != NULL)
         capstan_keep_open_start(leases->locked.session, inos, count,
                                 &leases->open_call);
-    free(inos);
+    free(leases->named);
+    leases->named = inos;
+    leases->nnamed = count;
 }
 
 /* Wait for a change until `until_ns`, with the lock held. */
@@ -216,7 +245,8 @@ static void *serve(void *ctx)
         name_open_files(leases, clock_now(clock_real()));
         if (leases->open_ns < until_ns)
             until_ns = leases->open_ns;
-        if (has_calls || leases->granted != NULL || leases->open_call != NULL) {
+        if (has_calls || leases->granted != NULL || leases->open_call != NULL ||
+            leases->closed_call != nullptr) {
             capstan_session_wait(leases->locked.session, TURN_US);
             until_ns = 0;
         }
@@ -224,6 +254,8 @@ static void *serve(void *ctx)
     end_grants(leases, UINT64_MAX);
     lock_leases_fini(&leases->locked);
     capstan_lease_call_cancel(&leases->open_call);
+    capstan_lease_call_cancel(&leases->closed_call);
+    free(leases->named);
     capstan_session_close(&leases->locked.session);
     return NULL;
 }

@@ -215,7 +215,7 @@ static void close_all(struct open_file *file)
         if (self != NULL && i == self->index)
             capstan_file_close(handle);
         else if (*handle != NULL)
-            thread_pool_close_later(file->pool, i, *handle);
+            thread_pool_close_later(file->pool, i, *handle, file->is_held);
     }
 }
 
@@ -401,6 +401,7 @@ int opens_hold(struct opens *opens, struct capstan_session *session,
     for (file = get(opens, stat.ino); file != NULL; file = next) {
         /* one that cannot be held is as if it had been opened too late */
         (void)opens_file(file, &ours);
+        file->is_held = true;
         next = get_next(opens, file);
         opens_end(opens, file);
     }

@@ -48,6 +48,7 @@ struct open_file {
     _Atomic enum first_write first_write;
     atomic_bool is_set_id;     /* set-user-id or set-group-id, when last seen */
     atomic_bool may_have_caps; /* it had extended attributes when opened */
+    atomic_bool is_held;       /* removed here: its close frees its room */
     bool is_sync;              /* opened with O_SYNC or O_DSYNC */
     struct handle_record *record; /* counts once the kernel is to be answered */
     _Atomic(struct thread_pool *) pool; /* of the workers that have it open */

@@ -101,7 +101,7 @@ void cond_wait_for(pthread_cond_t *cond, pthread_mutex_t *lock, uint64_t ns)
 }
 
 void thread_pool_close_later(struct thread_pool *pool, unsigned index,
-                      struct capstan_file *file)
+                             struct capstan_file *file, bool is_urgent)
 {
     struct member *member = &pool->members[index];
     struct capstan_file **left;
@@ -113,6 +113,12 @@ void thread_pool_close_later(struct thread_pool *pool, unsigned index,
         left[member->nleft++] = file;
     } /* else it stays open until the session ends */
     pthread_mutex_unlock(&member->lock);
+    if (!is_urgent)
+        return;
+    pthread_mutex_lock(&pool->lock);
+    if (member->is_waiting && !pool->is_ended)
+        pthread_kill(member->thread, WAKE_SIGNAL);
+    pthread_mutex_unlock(&pool->lock);
 }
 
 static void close_left(struct member *member)
@@ -450,13 +456,17 @@ static void on_wake(int number)
 }
 
 /* The signal only ends the wait. One that comes too late for that is lost, and
- * there will be another. */
+ * there will be another. It may come blocked, as from `capstan run`; workers
+ * inherit the calling thread's mask. */
 static int catch_wake(void)
 {
     struct sigaction action = {.sa_handler = on_wake};
 
     sigemptyset(&action.sa_mask);
-    return sigaction(WAKE_SIGNAL, &action, NULL) == 0 ? 0 : -errno;
+    sigaddset(&action.sa_mask, WAKE_SIGNAL);
+    if (sigaction(WAKE_SIGNAL, &action, NULL) != 0)
+        return -errno;
+    return -pthread_sigmask(SIG_UNBLOCK, &action.sa_mask, nullptr);
 }
 
 /* @param first  those before it have ended. */

@@ -78,9 +78,10 @@ void worker_busy(void);
 /**
  * Have the thread of another member close a file of its session, without
  * bringing anything to the device. Takes the file.
+ * @param is_urgent  wake the thread now, and not within seconds.
  */
 void thread_pool_close_later(struct thread_pool *pool, unsigned index,
-                      struct capstan_file *file);
+                             struct capstan_file *file, bool is_urgent);
 
 /** Wait on a condition of thread_cond_init() for at most `ns`; for any thread of
  * the mount. The time is relative, since our clock also counts while the machine

@@ -50,15 +50,25 @@ def fits(path: str, at: int, data: bytes | int) -> bool:
     return True
 
 
-def check_removals() -> None:
+def check_removals(size: int) -> None:
     """Only one file fits. The second target has room, so it lets grace periods run."""
     paths = [create(home) for home in (1, 1, 2, 1)]
-    size = (room() - 64 * MIB) * 3 // 2
     assert fits(paths[0], 0, size)
     for old, new in zip(paths, paths[1:]):
         assert not fits(new, 0, size)
         os.remove(old)
         assert fits(new, 0, size), "the room of a removed file"
+
+
+def check_temporary_file(size: int) -> None:
+    """It is open for so long that the mount reports it to its home."""
+    old, new = create(1), create(1)
+    assert fits(old, 0, size)
+    with open(old, "rb"):
+        os.remove(old)
+        time.sleep(5)
+    assert fits(new, 0, size), "the room of a file that was open without a name"
+    os.remove(new)
 
 
 def check_overwrites() -> None:
@@ -88,5 +98,7 @@ def check_overwrites() -> None:
     assert not fits(reserved, 0, bytes(ROW)), "the last room is the name store's"
 
 
-check_removals()
+most = (room() - 64 * MIB) * 3 // 2
+check_temporary_file(most)
+check_removals(most)
 check_overwrites()

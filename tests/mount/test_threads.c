@@ -272,9 +272,13 @@ static void test_a_thread_at_rest_closes_what_was_left_for_it(void)
 {
     uint64_t begin = clock_now(clock_real());
     struct thread_pool *pool;
+    sigset_t blocked;
 
+    sigemptyset(&blocked);
+    sigaddset(&blocked, WAKE_SIGNAL);
+    pthread_sigmask(SIG_BLOCK, &blocked, nullptr); /* as under `capstan run` */
     start(&pool);
-    thread_pool_close_later(pool, 0, NULL);
+    thread_pool_close_later(pool, 0, NULL, false);
     while (files_closed == 0 && !is_late(begin)) {
         wake(pool, 0, false);
         sched_yield();

@@ -44,7 +44,7 @@ struct worker *worker_self(void)
 }
 
 void thread_pool_close_later(struct thread_pool *pool, unsigned index,
-                      struct capstan_file *file)
+                             struct capstan_file *file, bool is_urgent)
 {
     capstan_file_close(&file);
 }

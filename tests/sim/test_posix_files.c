@@ -163,14 +163,15 @@ static void test_a_replaced_file_that_grows_is_freed_everywhere(void)
     stop();
 }
 
-static void keep_open(const uint64_t *inos, size_t count)
+static void tell(typeof(capstan_keep_open_start) *start_call, unsigned client,
+                 const uint64_t *inos, size_t count)
 {
     struct capstan_lease_call *call;
     int rc;
 
-    CU_ASSERT_EQUAL_FATAL(capstan_keep_open_start(s(1), inos, count, &call), 0);
+    CU_ASSERT_EQUAL_FATAL(start_call(s(client), inos, count, &call), 0);
     while ((rc = capstan_lease_call_test(&call, NULL)) == -EINPROGRESS)
-        capstan_session_wait(s(1), 1000);
+        capstan_session_wait(s(client), 1000);
     CU_ASSERT_EQUAL(rc, 0);
 }
 
@@ -192,7 +193,7 @@ static void test_open_files_past_the_limit_displace_no_others(void)
         inos[i] = ino_of(path);
         make_closed("/new", 0644);
         CU_ASSERT_EQUAL(capstan_rename(s(0), "/new", path, 0), 0);
-        keep_open(inos, i + 1);
+        tell(capstan_keep_open_start, 1, inos, i + 1);
     }
     sim_run(&sim, 12 * NS_PER_SEC);
     for (unsigned i = 0; i < N; i++)
@@ -262,6 +263,33 @@ static bool exists(uint64_t ino)
     struct capstan_stat stat;
 
     return capstan_inode_stat(s(1), ino, &stat) == 0;
+}
+
+static void test_only_its_sole_reporter_shortens_a_lease(void)
+{
+    enum { SOLE, SHARED, OTHERS, N };
+    uint64_t inos[N];
+
+    start();
+    for (unsigned i = 0; i < N; i++) {
+        make_closed("/f", 0644);
+        inos[i] = ino_of("/f");
+        make_closed("/new", 0644);
+        CU_ASSERT_EQUAL(capstan_rename(s(0), "/new", "/f", 0), 0);
+        CU_ASSERT_EQUAL(capstan_unlink(s(0), "/f"), 0);
+    }
+    tell(capstan_keep_open_start, 0, &inos[SHARED], 2);
+    tell(capstan_keep_open_start, 1, &inos[SOLE], 2);
+    tell(capstan_keep_closed_start, 1, inos, N);
+    sim_run(&sim, 9 * NS_PER_SEC);
+    CU_ASSERT(exists(inos[SOLE])); /* for a mount that has yet to report */
+    sim_run(&sim, 3 * NS_PER_SEC);
+    CU_ASSERT(!exists(inos[SOLE]));
+    CU_ASSERT(exists(inos[SHARED]));
+    CU_ASSERT(exists(inos[OTHERS]));
+    sim_run(&sim, 10 * NS_PER_SEC);
+    CU_ASSERT_EQUAL(sim_counter(&sim, COUNTER_orphans), 0);
+    stop();
 }
 
 /* Let time pass for programs that make a call every 20 minutes. */
@@ -645,6 +673,7 @@ int main(void)
         UNIT_TEST(test_a_replaced_file_that_grows_is_freed_everywhere),
         UNIT_TEST(test_open_files_past_the_limit_displace_no_others),
         UNIT_TEST(test_a_session_keeps_its_files_until_it_closes_or_dies),
+        UNIT_TEST(test_only_its_sole_reporter_shortens_a_lease),
         UNIT_TEST(test_holds_are_renewed_until_the_last_opening_ends),
         UNIT_TEST(test_each_remover_of_a_link_has_its_own_hold),
         UNIT_TEST(test_reports_keep_a_held_file_after_a_restart),

@@ -322,18 +322,32 @@ struct capstan_lease_call *cli_inos_start(struct capstan_session *session,
     return call;
 }
 
-int capstan_keep_open_start(struct capstan_session *session,
-                            const uint64_t *inos, size_t count,
-                            struct capstan_lease_call **call_out)
+static int tell_homes(struct capstan_session *session, enum cli_inos_what what,
+                      const uint64_t *inos, size_t count,
+                      struct capstan_lease_call **call_out)
 {
     struct capstan_lease_call *call;
     int rc = cli_enter(session);
 
     if (rc != 0)
         return rc;
-    call = cli_inos_start(session, CLI_INOS_REPORT, inos, count);
+    call = cli_inos_start(session, what, inos, count);
     if (call == NULL)
         return cli_fail(session, -ENOMEM, "open files");
     *call_out = call;
     return 0;
+}
+
+int capstan_keep_open_start(struct capstan_session *session,
+                            const uint64_t *inos, size_t count,
+                            struct capstan_lease_call **call_out)
+{
+    return tell_homes(session, CLI_INOS_REPORT, inos, count, call_out);
+}
+
+int capstan_keep_closed_start(struct capstan_session *session,
+                              const uint64_t *inos, size_t count,
+                              struct capstan_lease_call **call_out)
+{
+    return tell_homes(session, CLI_INOS_DROP, inos, count, call_out);
 }

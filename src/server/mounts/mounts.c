@@ -116,7 +116,7 @@ void op_keep_open(struct srv_target *target, struct rpc_request *request)
 
     begin_lease(&target->mounts, clock_now(target->clock));
     while (wire_get_u64(&in, &ino))
-        reaper_keep(target->reaper, ino);
+        reaper_keep(target->reaper, ino, request->client);
     rpc_reply(request, in.at == in.end ? 0 : -EINVAL, &rep, NULL);
 }
 

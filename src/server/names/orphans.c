@@ -17,6 +17,8 @@
 
 #define CHAIN_LENGTH 8u /* while one reason has the expected count */
 
+constexpr uint64_t SHARED = 0; /* the holder of a lease that several renew */
+
 static const uint64_t durations_ns[ORPHAN_REASONS] = {
     [ORPHAN_GRACE] = ORPHAN_GRACE_NS,
     [ORPHAN_REPORTED] = PROTO_MOUNT_LEASE_NS,
@@ -61,7 +63,7 @@ static struct orphan_lease **find(struct orphans *orphans,
 
     while (*at != nullptr &&
            ((*at)->key.ino != key.ino || (*at)->key.reason != key.reason ||
-            (*at)->key.holder != key.holder))
+            (key.reason == ORPHAN_HELD && (*at)->key.holder != key.holder)))
         at = &(*at)->chained;
     return at;
 }
@@ -84,6 +86,8 @@ int orphans_lease(struct orphans *orphans, struct orphan_key key, unsigned max,
 
     if (lease != nullptr) {
         DL_DELETE(orphans->queues[key.reason], lease);
+        if (lease->key.holder != key.holder)
+            lease->key.holder = SHARED;
     } else {
         if (orphans->counts[key.reason] >= max)
             return -ENOSPC;
@@ -105,7 +109,7 @@ bool orphans_end(struct orphans *orphans, struct orphan_key key)
 {
     struct orphan_lease **at = find(orphans, key), *lease = *at;
 
-    if (lease == nullptr)
+    if (lease == nullptr || lease->key.holder != key.holder)
         return false;
     *at = lease->chained;
     DL_DELETE(orphans->queues[key.reason], lease);

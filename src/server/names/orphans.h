@@ -34,7 +34,9 @@ enum orphan_reason : uint8_t {
 struct orphan_key {
     uint64_t ino;
     enum orphan_reason reason;
-    uint64_t holder; /* the client of ORPHAN_HELD; else 0 */
+    /* The client of ORPHAN_HELD and ORPHAN_REPORTED; else 0. All that report
+     * a file share one lease, which only a sole reporter can end. */
+    uint64_t holder;
 };
 
 struct orphans {
@@ -57,7 +59,7 @@ void orphans_fini(struct orphans *orphans);
 int orphans_lease(struct orphans *orphans, struct orphan_key key, unsigned max,
                   uint64_t now);
 
-/** End a lease. @return false if there was none. */
+/** End a lease. @return false if there was none, or others share it. */
 bool orphans_end(struct orphans *orphans, struct orphan_key key);
 
 /** End a reason's oldest lease if it is over by `now`. @return its inode, or 0. */

@@ -252,15 +252,20 @@ void reaper_remove(struct reaper *reaper, uint64_t ino, uint64_t holder,
         reaper_kick(reaper, ino);
 }
 
-void reaper_keep(struct reaper *reaper, uint64_t ino)
+void reaper_keep(struct reaper *reaper, uint64_t ino, uint64_t holder)
 {
     if (has_short_lease(reaper, ino) &&
-        lease(reaper, (struct orphan_key){ino, ORPHAN_REPORTED, 0}))
+        lease(reaper, (struct orphan_key){ino, ORPHAN_REPORTED, holder}))
         orphans_end(&reaper->leases, (struct orphan_key){ino, ORPHAN_GRACE, 0});
 }
 
 void reaper_drop(struct reaper *reaper, uint64_t ino, uint64_t holder)
 {
+    /* The report has replaced the grace period, which others may rely on. */
+    if (orphans_end(&reaper->leases,
+                    (struct orphan_key){ino, ORPHAN_REPORTED, holder}) &&
+        !lease(reaper, (struct orphan_key){ino, ORPHAN_GRACE, 0}))
+        release(reaper, ino);
     if (!orphans_end(&reaper->leases,
                      (struct orphan_key){ino, ORPHAN_HELD, holder}))
         return;
@@ -333,7 +338,9 @@ void reaper_wake(struct reaper *reaper)
 bool reaper_is_freeing(const struct reaper *reaper)
 {
     return reaper->is_kicked || reaper->is_sweeping ||
-           reaper->leases.counts[ORPHAN_GRACE] > 0;
+           reaper->leases.counts[ORPHAN_GRACE] > 0 ||
+           reaper->leases.counts[ORPHAN_REPORTED] > 0 ||
+           reaper->leases.counts[ORPHAN_HELD] > 0;
 }
 
 /*

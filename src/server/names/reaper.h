@@ -36,15 +36,15 @@ void reaper_remove(struct reaper *reaper, uint64_t ino, uint64_t holder,
 
 /** A mount has this file open. If it is in its grace period, or was kept by an
  *  earlier call, it stays for a lease, also on a device that is short of space. */
-void reaper_keep(struct reaper *reaper, uint64_t ino);
+void reaper_keep(struct reaper *reaper, uint64_t ino, uint64_t holder);
 
-/** End a client's ORPHAN_HELD. */
+/** A client has closed the file: end the leases that are this client's alone. */
 void reaper_drop(struct reaper *reaper, uint64_t ino, uint64_t holder);
 
 /** Start a sweep soon. */
 void reaper_wake(struct reaper *reaper);
 
-/** True while removed files are about to be freed, or in their grace period. */
+/** True while removed files are about to be freed, or await news of their close. */
 bool reaper_is_freeing(const struct reaper *reaper);
 
 /** @return things done. */

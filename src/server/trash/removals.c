@@ -16,9 +16,11 @@
  */
 #include "base/mem.h"
 #include "base/table.h"
+#include "proto/file_locks.h"
 #include "server/trash/private.h"
 
-#define PATIENCE_NS (15 * NS_PER_SEC) /* a grace period, and the freeing */
+/* The lease of a file that was open, and the freeing. */
+#define PATIENCE_NS (PROTO_MOUNT_LEASE_NS + 5 * NS_PER_SEC)
 #define IMPATIENCE_NS NS_PER_SEC
 #define MEMORY_NS (60 * NS_PER_SEC) /* for a request, and for a wait in vain */
 #define ANSWER_NS (3 * NS_PER_SEC)
