@@ -227,7 +227,7 @@ static int save(void *ctx, const struct walk_entry *entry)
     if (copy_stray(&search->copier, entry) == 0) {
         run_files_add(&search->found, entry->path, entry->stat->size);
     } else {
-        fprintf(stderr, "capstan: %s\n", search->copier.failed->error);
+        tool_say("%s", search->copier.failed->error);
         search->found.is_partial = true;
     }
     return 0;
@@ -247,7 +247,7 @@ static int save_all(struct search *search, const char *directory)
         rc = tool_fail_memory("--rescue");
     else if (copier->to->ops->make(copier->to, &(struct fs_entry){.key = ""}) !=
              0)
-        fprintf(stderr, "capstan: %s\n", copier->to->error);
+        tool_say("%s", copier->to->error);
     else if (walk_cluster(search, save) == 0 && !search->found.is_partial)
         rc = 0;
     if (search->found.files > 0)
