@@ -204,6 +204,7 @@ static double loader_rate(const struct workload *job)
 
     MPI_Comm_size(MPI_COMM_WORLD, &ranks);
     options.batch = (uint64_t)job->batch * (uint64_t)ranks;
+    options.tail = CAPSTAN_TAIL_DROP; /* the rate counts whole batches */
     rc = capstan_loader_open(MPI_COMM_WORLD, job->words[0], &options, &loader);
     need(rc == 0, capstan_loader_error(loader));
     steps = job->seconds > 0 ? 2 * WARM_STEPS : capstan_loader_steps(loader);

@@ -76,7 +76,7 @@ struct capstan_loader_options {
     uint64_t step;   /* the first step of that epoch, to resume */
     uint64_t seed;
     enum capstan_shuffle shuffle;
-    enum capstan_tail tail;
+    enum capstan_tail tail; /* CAPSTAN_LOADER_OPTIONS_INIT chooses EACH */
     uint32_t window; /* files; 0: 8 */
     uint32_t weight; /* of this rank's share of a batch; 0: 1 */
     uint32_t group;  /* so many ranks in a row want the same samples; 0: 1 */
@@ -97,9 +97,7 @@ struct capstan_loader_options {
 };
 
 #define CAPSTAN_LOADER_OPTIONS_INIT                                            \
-    {                                                                          \
-        .info = MPI_INFO_NULL                                                  \
-    }
+    {.tail = CAPSTAN_TAIL_EACH, .info = MPI_INFO_NULL}
 
 struct capstan_sample {
     const void *data; /* aligned to 64 bytes */

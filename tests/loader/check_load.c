@@ -124,7 +124,7 @@ static void take_option(const char *key, const char *value)
 static int take_options(int argc, char **argv, int i)
 {
     memset(&wish, 0, sizeof(wish));
-    wish.options.info = MPI_INFO_NULL;
+    wish.options = (struct capstan_loader_options)CAPSTAN_LOADER_OPTIONS_INIT;
     wish.stop = wish.threads = -1;
     wish.dataset = argv[i++];
     for (; i < argc && strcmp(argv[i], "--") != 0; i++) {

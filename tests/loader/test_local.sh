@@ -98,7 +98,7 @@ load 4 "$work/raw" epochs=3 tail=2 batch=4 list="$work/list" -- \
     "$work/tar" epochs=1 tail=1 batch=2 group=2 tree="$work/tree"
 # A batch beyond the dataset: refused where it would be dropped, or padded many
 # times over. Each rank alone. No MPI_THREAD_MULTIPLE.
-load 2 "$work/tar" batch=152 fails=-22
+load 2 "$work/tar" tail=0 batch=152 fails=-22
 grep -q "a batch of 152 samples is more than the 151" "$work/out" ||
     die "not told how many there are"
 load 3 "$work/tar" epochs=3 tail=3 batch=1000 tree="$work/tree" -- \

@@ -32,6 +32,7 @@ static int make_plan(struct capstan_samples *samples,
 {
     struct plan_shape shape = {
         .batch = BATCH_A_RANK * (uint64_t)ranks,
+        .tail = CAPSTAN_TAIL_EACH,
         .window = WINDOW_DEFAULT,
         .ranks = ranks,
         .group = 1,
