@@ -189,6 +189,14 @@ def test_separators_of_thousands() -> None:
     assert values()[0]["n"] == 1.25
 
 
+def test_formatted_numbers_make_no_column_text() -> None:
+    for cell in "(2,000.00)", "$5", "12 %", "7-", "\u22123", "1,5 \u20ac":
+        write("a.csv", "name\tamount\n" + "a\t1\n" * 3 + f"b\t{cell}\n" * 5)
+        refused("a.csv", says=f"line 5: column amount has numbers, but also {cell!r}. Save")
+        convert("a.csv", "--text", "amount")
+        assert values()[-1]["amount"] == cell
+
+
 def test_units_and_totals_are_no_samples() -> None:
     header, rows = "name,mass,size\n", ["ant,1,2.5\n", "bee,2,4\n", "cat,4,1\n"]
     write("a.csv", header + "".join(rows))

@@ -30,6 +30,9 @@ _END_ROWS, _SUMMED_ROWS_MAX = 8, 100_000
 _TOTAL = re.compile(r"\W*((grand|sub)\W?)?(totals?|totale|totaal|sums?|summe|somme|suma|average|"
                     r"mean|gesamt|insgesamt|(gesamt|zwischen)summe)\W*", re.IGNORECASE)
 _NOTE = re.compile(r"\s*((sources?|notes?|quelle)\s*:|(generated|exported)\b|\*)", re.IGNORECASE)
+# As a spreadsheet formats a number: (2,000.00), $5, 12 %, 7-, or with Unicode's minus.
+_FORMATTED = re.compile(r"(?=.*([(%$\u20ac\xa3\xa5\u2212]|-$))\(?[-+\u2212$\u20ac\xa3\xa5\s]*"
+                        r"\d[\d.,'\s]*[%$\u20ac\xa3\xa5]?\)?-?")
 _THOUSANDS = {",": ",", ".": ".", "'": '"\'"', "\u2019": '"\'"'}  # for a shell; else a blank
 
 Row = Sequence[str]
@@ -183,10 +186,13 @@ class _Column:
         counts, words = self._counts, self._counts["word"]
         numbers = sum(counts.values()) - words
         few = min(max(2 * self._files, numbers // 10), numbers - 1, _WORDS_MAX)
+        as_text = "; --text COLUMN keeps a column as text"
+        if words and numbers and _FORMATTED.fullmatch(self._firsts["word"][1]):
+            raise self._refuse("word", "has numbers, but also {cell!r}. Save its cells as plain "
+                               "numbers, such as -2000.5" + as_text)
         if counts["code"] or words > few or \
                 counts["comma"] and self._options.decimal_comma is False:
             return
-        as_text = "; --text COLUMN keeps a column as text"
         if counts["grouped"] or counts["point 3"] and self._has_comma:
             raise self._refuse("grouped" if counts["grouped"] else "point 3",
                                "has numbers such as {cell}: {thousands} reads them" + as_text)
