@@ -105,7 +105,8 @@ class Saved:
             return
         rank = place[0] if rank is None else rank
         if each and not 0 <= rank < each["ranks"]:
-            raise Error(-errno.EINVAL, f"{path}: rank {rank}: {each['ranks']} ranks saved it")
+            raise Error(-errno.EINVAL,
+                        f"{path}: there is no rank {rank}: {each['ranks']} ranks saved it")
         self.tensors.update({name: self.tensors[_per_rank.own_name(name, rank)]
                              for name, owner in own if owner == rank})
         tree = _per_rank.patched(first, patches[rank] if each else [])
@@ -147,7 +148,8 @@ class Saved:
             lost.append("")
         if lost:
             raise _per_rank.refusal(self._path, lost, each["ranks"], size, (
-                "choose one rank's values, as by rank=0, or name only entries that all had alike"))
+                "choose one rank's values, as by rank=0 or an export's --rank 0, or name only "
+                "entries that all had alike"))
         return tree
 
 
