@@ -223,6 +223,7 @@ def check_packed(prefix: str) -> None:
     run(f"capstan pack --shards 1 {tree.word} {place.word}")  # leaves two files that fit
     place.expect(label, [0, 1])
     place.write("shard-000000.tar", archive("d1"))
+    assert "get lost samples back" in place.refusal("shard-000000.tar was changed")
     place.mend("shard-000000.tar was changed")
     place.expect(lambda sample: sample.key, ["d"])
     run(f"capstan pack --format raw {tree.word} {place.word}")
@@ -277,6 +278,12 @@ def check_splits(prefix: str) -> None:
     run(f"capstan index {place.word} a")
     for split, wanted in ("train", 7), ("other", 8), ("test", 9):
         place.expect(label, [wanted], index=f"{split}.index")
+
+    place = Place(prefix, {"train.jsonl": lines(0), "val.jsonl": lines(1)})
+    run(f"capstan index {place.word}")
+    place.write("more.jsonl", lines(2))
+    place.mend("more.jsonl was added", index="train.index")
+    place.expect(n, [0], index="train.index")
 
 
 def check_splits_of_trees() -> None:

@@ -110,8 +110,8 @@ bool provenance_fits(const struct provenance_rule *rule, const char *name)
         return false;
     if (rule->split == nullptr)
         return true;
-    split = splits_of_path(name);
-    return splits_is_named(&split, rule->split);
+    split = splits_of_path(name); /* without a split's word, it may be of any */
+    return split.length == 0 || splits_is_named(&split, rule->split);
 }
 
 uint64_t provenance_summed_from(const struct provenance *record)

@@ -113,12 +113,16 @@ void stale_append_remedy(const struct index *index,
                          char text[CAPSTAN_SOURCES_TEXT_MAX])
 {
     const char *command = command_of(index);
-    size_t length = strlen(text);
+    size_t length;
 
     if (command == nullptr) {
         append_guess(index, where, text);
         return;
     }
+    if (strncmp(index_name(index, 0), "shard-", 6) == 0)
+        append(text, "If `capstan pack' made the shards, repeat it to get lost "
+                     "samples back. ");
+    length = strlen(text);
     append(text, "To index anew, run: ");
     if (append_whole(where, command, text) &&
         append_operands(index, where, text))
