@@ -2,6 +2,7 @@
 #include "loader/format/convert.h"
 
 #include "base/crc32c.h"
+#include "base/textfile.h"
 #include "loader/format/jsonl.h"
 
 #include <endian.h>
@@ -62,6 +63,13 @@ int capstan_convert_scan(const struct scan_source *source,
 void capstan_convert_free(void *index)
 {
     free(index);
+}
+
+const char *capstan_convert_mark(const void *head, size_t size)
+{
+    return textfile_mark_length(head, size) > 0
+               ? "UTF-8"
+               : textfile_wide_encoding(head, size);
 }
 
 uint32_t capstan_convert_sum(uint32_t crc, const void *data, size_t length)

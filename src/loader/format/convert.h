@@ -95,6 +95,9 @@ void capstan_convert_free(void *index);
 /** Extend a CRC32C over `data`; exports crc32c() to Python. */
 uint32_t capstan_convert_sum(uint32_t crc, const void *data, size_t length);
 
+/** The encoding that a byte order mark names, as "UTF-8"; NULL without a mark. */
+const char *capstan_convert_mark(const void *head, size_t size);
+
 #pragma GCC visibility pop
 
 #endif

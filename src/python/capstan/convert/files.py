@@ -5,6 +5,7 @@ from __future__ import annotations
 import bz2
 import codecs
 import contextlib
+import ctypes
 import gzip
 import io
 import lzma
@@ -18,7 +19,7 @@ from typing import Iterable, Iterator, NamedTuple, cast
 
 import pyarrow
 
-from capstan import _client
+from capstan import _client, _lib
 from capstan._handles import trying
 
 BLOCK_SIZE = 1 << 20
@@ -26,8 +27,8 @@ BLOCK_SIZE = 1 << 20
 _COMPRESSIONS = {"gzip": rb"\x1f\x8b", "zstd": rb"\x28\xb5\x2f\xfd|[\x50-\x5f]\x2a\x4d\x18",
                  "xz": rb"\xfd7zXZ", "bz2": rb"BZh[1-9](1AY&SY|\x17rE8P)",
                  "lz4": rb"\x04\x22\x4d\x18"}
-_MARKS = {codecs.BOM_UTF32_LE: "utf-32", codecs.BOM_UTF32_BE: "utf-32", codecs.BOM_UTF8: "utf-8",
-          codecs.BOM_UTF16_LE: "utf-16", codecs.BOM_UTF16_BE: "utf-16"}
+_mark = _lib.library.capstan_convert_mark
+_mark.restype, _mark.argtypes = ctypes.c_char_p, [ctypes.c_char_p, ctypes.c_size_t]
 
 
 class Refused(Exception):
@@ -181,7 +182,7 @@ class Stream(contextlib.AbstractContextManager["Stream"]):
             self._source = {"gzip": gzip, "xz": lzma, "bz2": bz2}[compression].open(self._file)
         with decoding():
             head = self._source.peek(4) if is_text and begin == 0 else b""
-        marked = next((name for mark, name in _MARKS.items() if head.startswith(mark)), None)
+        marked = (_mark(head, len(head)) or b"").decode().lower()
         self.mark_size = len(self._source.read(len(codecs.BOM_UTF8))) if marked == "utf-8" else 0
         encoding = marked or encoding or "utf-8"
         self._decoder = None if "utf-8" in encoding else codecs.getincrementaldecoder(encoding)()
