@@ -35,7 +35,7 @@ struct capstan_server_release {
 /* Clients of one release on one host. */
 struct capstan_client_release {
     uint32_t release;
-    uint32_t sessions;           /* at the target that has the most */
+    uint32_t sessions; /* at the target that has the most */
     char host[CAPSTAN_HOST_MAX];
 };
 

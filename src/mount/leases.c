@@ -33,7 +33,7 @@
 #include <utlist.h>
 
 #define OPEN_NS (2 * NS_PER_SEC)
-#define END_NS NS_PER_SEC                /* for the last releases */
+#define END_NS NS_PER_SEC     /* for the last releases */
 #define VERSION_NS NS_PER_SEC /* a signal then ends the wait for a size */
 #define TURN_US 1000
 

@@ -20,7 +20,7 @@ static void put_old(uint64_t parent, unsigned number, unsigned char type)
                               0, 0, 0, 0, 0,    0, 0, 7, 0, 3, 0, 0, 0, 0, 0,
                               0, 0, 4, 0, 0,    0, 0, 0, 0, 0, 5, 0, 0, 0, 0,
                               0, 0, 0, 0, 0,    1, 0, 1, 0, 1, 0, 0, 0, 7, 0};
-    char text[16];
+    char text[16] = "";
     struct name name = name_of(parent, text);
     struct names_key key;
 
@@ -58,8 +58,9 @@ static void store_as(uint32_t format)
         else
             CU_ASSERT_EQUAL(names_insert(fixture.names, &name, &inode), 0);
     }
-    fixture_damage(&key, value,
-                   names_format_encode(format, FIXTURE_TARGET, value));
+    size_t length = names_format_encode(format, FIXTURE_TARGET, value);
+
+    fixture_damage(&key, value, length);
     CU_ASSERT_EQUAL_FATAL(kv_commit(fixture.kv, true), 0);
 }
 
@@ -160,7 +161,8 @@ static void put_ec(uint64_t ino, struct ec_record *record, uint8_t order,
 
 static void test_stored_jobs_for_readers_without_slices_go_on(void)
 {
-    struct ec_record record = {.layout = {2, 4096}, .lost = 1};
+    struct ec_record record = {.layout = {.data_count = 2, .stripe_size = 4096},
+                               .lost = 1};
     uint64_t ino;
 
     fixture_start();

@@ -16,7 +16,7 @@
 
 static int sim_wait(void);
 #define pthread_cond_wait(cond, lock) sim_wait()
-#define pthread_create(thread, attr, run, ctx) ((void)(run), 0)
+#define pthread_create(thread, attr, run, ctx) ((void)(run), *(thread) = 0, 0)
 #define pthread_join(thread, result) ((void)0)
 
 #include "mount/item_pool.c"

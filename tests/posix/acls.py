@@ -180,6 +180,7 @@ class Tree:
         if got[0] == "EINVAL" and wanted[0] in ("EACCES", "EPERM") and call[0] == "setxattr":
             return False  # both errors apply
         if got != wanted:
+            paths = call[1:3] if call[0] in ("rename", "link") else call[1:2]
             raise Mismatch(f"the local file system gives {show(wanted)}\n" + self.context(paths))
         return not got[0]
 

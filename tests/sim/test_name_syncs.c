@@ -47,7 +47,7 @@ static struct sim_cluster sim;
 static struct capstan_session *client;
 static struct rng rng;
 static enum fault fault;
-static int turns_to_cut;     /* negative: no loss of power is due */
+static int turns_to_cut; /* negative: no loss of power is due */
 
 /*
  * Planted faults.
