@@ -65,8 +65,9 @@ class Shards:
 
 
 def barrier(name: str) -> None:
-    fs.pipe(f"/{name}-{RANK}", b"")
-    while not all(fs.exists(f"/{name}-{rank}") for rank in range(RANKS)):
+    fs.makedirs("/tmp", exist_ok=True)
+    fs.pipe(f"/tmp/{name}-{RANK}", b"")
+    while not all(fs.exists(f"/tmp/{name}-{rank}") for rank in range(RANKS)):
         time.sleep(0.02)
 
 

@@ -15,9 +15,10 @@ for library in loader/libcapstan_loader loader/libcapstan_samples mpiio/libcapst
     client/libcapstan; do
     calls old "${library%/*}" "${library#*/}"
     calls new "${library%/*}" "${library#*/}"
-    # The loader looks for its release's table, and does without any other.
     comm -23 "$work/old" "$work/new" >"$work/lost"
-    for call in $(grep -v _multifile_ "$work/lost" | sed 's/@.*//'); do
+    for call in $(sed 's/@.*//' "$work/lost"); do
+        # Calls without an installed header serve only that release's own parts.
+        grep -rqw "$call" "$previous/include" || continue
         grep -qF "\`$call()\`" "$top_srcdir/doc/news.md" || fail "$library has lost $call"
     done
 done
