@@ -48,6 +48,8 @@ DEPS_TIERS=(rclone time python3-numpy)
 DEPS_TESTS=(
     # the other compiler, and its sanitizers for hosts without GCC 16; C++ programs
     clang-22 libclang-rt-22-dev g++
+    # the previous release, which tests build
+    libcyaml-dev
     # the next build
     ccache
     # MPI programs in Fortran, HDF5 and PnetCDF over MPI-IO
