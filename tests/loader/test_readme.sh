@@ -40,7 +40,7 @@ int main(int argc, char **argv)
                   MPI_COMM_WORLD);
     printf("%lu samples\n", samples);
     MPI_Finalize();
-    return rc == -ENODATA && samples == 10 * 512 ? 0 : 1;
+    return rc == -ENODATA && samples == 10 * 600 ? 0 : 1;
 }
 END
 libs=$top_builddir/src/loader/.libs
