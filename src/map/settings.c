@@ -204,6 +204,11 @@ bool settings_find_lost(const struct cluster *map, const struct cluster *file,
     return names[0] != '\0';
 }
 
+bool settings_have_auth(const struct cluster *map)
+{
+    return map->raw->auth != nullptr;
+}
+
 /*
  * Changes.
  */

@@ -52,4 +52,7 @@ bool settings_find_lost(const struct cluster *map, const struct cluster *file,
 bool settings_have_same_extras(const struct cluster *a,
                                const struct cluster *b);
 
+/** True if the map sets `auth`, even to `none`. */
+bool settings_have_auth(const struct cluster *map);
+
 #endif

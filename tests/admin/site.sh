@@ -130,7 +130,7 @@ soon_on() {
 }
 
 site_install() {
-    printf 'cluster: 7d3c1a58\n%bservers:\n' "${1-}" >"$work/first.yaml"
+    printf 'cluster: 7d3c1a58\nauth: none\n%bservers:\n' "${1-}" >"$work/first.yaml"
     for name in $servers; do
         printf '  - name: %s\n    node: %s\n    targets:\n' "$name" "$name"
         for n in 1 2; do
@@ -171,10 +171,11 @@ copy_file() {
     for name; do on "$name" 0 "" cp -p "$work/copied" "$path"; done
 }
 
-# The lines that `capstan secret' has printed are what the editor adds.
+# The lines that `capstan secret' has printed are what the editor puts in place of `auth: none'.
 edit_as_printed() {
     sed -En 's,^(auth:|secret:|server_key:) .*,/^servers:/i &,p' "$work/said" >"$work/edit.sed"
     [ "$(wc -l <"$work/edit.sed")" = 3 ] || fail "capstan secret says: $(cat "$work/said")"
+    echo '/^auth: none/d' >>"$work/edit.sed"
 }
 
 inode_of() {

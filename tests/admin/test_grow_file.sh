@@ -67,9 +67,8 @@ has() {
 
 hosts_up 3
 cd "$work" || exit 1
-on h1 0 "" capstan secret "$work/secret"
 script nano <<END
-printf 'auth: secret\\nsecret: %s\\netcd: ["10.213.8.1:2379"]\\n' '$disk/etc/capstan/secret' >>"\$1"
+echo 'etcd: ["10.213.8.1:2379"]' >>"\$1"
 END
 translate <"$top_srcdir/src/build/install/cluster.yaml" >"$work/cluster.yaml"
 for host in h1 h2 h3; do
@@ -77,21 +76,23 @@ for host in h1 h2 h3; do
 done
 on h1 0 "" mount -t tmpfs -o size="$(df -k --output=avail "$work" | tail -n 1 | tr -d ' ')k" \
     disk "$disk/mnt/nvme1"
-for host in h1 h2; do
-    on $host 0 "" cp -p "$work/secret" "$disk/etc/capstan/secret"
-done
+# The secret's default place is outside of $disk.
+on h1 0 "" bash -ec "$(example doc/deploy.md | sed 's,capstan secret\( --key\)\?,& /etc/capstan/secret,' |
+    translate | sed "s,/usr/share/doc/capstan/examples,$work,")"
+cp -p "$HOSTS_STATE/h1.disk/etc/capstan/secret" "$work/secret"
+cp -p "$HOSTS_STATE"/h1.disk/etc/capstan/* "$HOSTS_STATE/h2.disk/etc/capstan"
 "$hosts" run h1 env ETCD_UNSUPPORTED_ARCH=arm64 etcd --bcrypt-cost=4 --data-dir "$disk/etcd" \
     --listen-client-urls http://10.213.8.1:2379 --advertise-client-urls http://10.213.8.1:2379 \
     >"$work/etcd.log" 2>&1 </dev/null &
 on h1 0 "" sh -c 'until grep "serving.* client" "$0"; do sleep 0.2; done' "$work/etcd.log"
 on h1 0 "" capstan secret --etcd 10.213.8.1:2379 "$work/secret"
-install=$(example doc/deploy.md | translate | sed "s,/usr/share/doc/capstan/examples,$work,")
+install=$(example doc/deploy.md "" 2 | translate | grep -v "chown capstan")
 for host in h1 h2; do
     on $host 0 "" bash -ec "$install"
 done
 head -c $((24 << 20)) /dev/urandom >"$work/data"
 on h1 0 "" capstan put "$work/data" /data
-on h1 0 "is well" sh -ec "$(example doc/deploy.md "" 2 | sed 's, /data, /home,; s/alice/nobody/')"
+on h1 0 "authentication: munge" sh -ec "$(example doc/deploy.md "" 3 | sed 's, /data, /home,; s/alice/nobody/')"
 
 on h3 0 "" cp -p "$work/secret" "$disk/etc/capstan/secret"
 follow "A new server"

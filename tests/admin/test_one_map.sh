@@ -63,7 +63,7 @@ put() {
 head -c 2500000 /dev/urandom >"$work/old"
 head -c 2500000 /dev/urandom >"$work/new"
 export CAPSTAN_CLUSTER="$work/first.yaml"
-printf 'cluster: 7d3c1a57\netcd: ["127.0.0.1:2379"]\nservers:\n' >"$CAPSTAN_CLUSTER"
+printf 'cluster: 7d3c1a57\nauth: none\netcd: ["127.0.0.1:2379"]\nservers:\n' >"$CAPSTAN_CLUSTER"
 for n in 1 2; do
     mkdir -p "$root/s$n/disk/1"
     printf '  - name: s%s\n    node: 127.0.0.1\n    targets:\n' $n

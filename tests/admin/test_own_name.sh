@@ -18,6 +18,7 @@ trap 'kill $pids; wait; rm -rf --one-file-system "$work"' EXIT
 mkdir -p "$root/s1" "$root/s2"
 cat >"$work/earlier.yaml" <<END
 cluster: 7d3c1a57
+auth: none
 servers:
   - name: s1
     node: own

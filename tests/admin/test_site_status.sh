@@ -43,7 +43,7 @@ echo "--- auth, there and back; a server that has missed it"
 admin h1 0 "" "sudo capstan secret; sudo chown capstan /etc/capstan/secret"
 copy_file h1 /etc/capstan/secret h2
 admin h2 0 "" "sudo systemctl stop capstan"
-edit '/^servers:/i auth: secret'
+edit 's/^auth: none/auth: secret/'
 admin h1 0 "" "sudo capstan target edit"
 admin h2 1 "etcd wants a password" "sudo systemctl start capstan"
 each "sudo capstan join; sudo systemctl restart capstan"

@@ -158,6 +158,7 @@ echo "ok: ranks that cannot take part"
 on h1 0 "all is well, 6 of 6 targets run" "$capstan" check --root "$root" --hosts all
 cat >"$work/names.yaml" <<END
 cluster: 7d3c1a55
+auth: none
 servers:
   - name: one
     node: localhost

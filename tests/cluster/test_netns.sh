@@ -50,6 +50,7 @@ serve() {
     mkdir -p "$root/t1" "$root/t2"
     cat >"$root/cluster.yaml" <<END
 cluster: 7d3c1a55
+auth: none
 defaults:
   stripe_size: 65536
 servers:

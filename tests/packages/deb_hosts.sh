@@ -72,7 +72,7 @@ done
 echo "mpi_yield_when_idle = 1" >>/etc/openmpi/openmpi-mca-params.conf
 
 say "one edited file"
-sed '/nvme02/,$s:/srv/capstan/:&h2-:; s/nvme01/h1/; s/nvme02/h2/' \
+sed '/nvme02/,$s:/srv/capstan/:&h2-:; s/nvme01/h1/; s/nvme02/h2/; s/^auth: munge/auth: none/' \
     /usr/share/doc/capstan/examples/cluster.yaml >/etc/capstan/cluster.yaml
 install -d -o capstan /srv/capstan/{,h2-}{1..6}
 on h1 capstan check

@@ -121,9 +121,10 @@ without_cluster() {
 }
 
 # use_file TEXT: the same on all hosts, whose servers are restarted
+# The guests have no munge.
 use_file() {
     on_both "sudo tee /etc/capstan/cluster.yaml >/dev/null <<'END'
-$1
+$(echo "$1" | sed 's/^auth: .*/auth: none/; /^secret:/d; /^server_key:/d')
 END
 $(as_root service_restart)"
 }
@@ -143,7 +144,7 @@ page_says() {
 # The cluster holds data before it gets RDMA.
 case_cluster_file() {
     on_both "sudo ip address add 198.51.100.\${GUEST_ADDRESS##*.}/24 dev card0" &&
-        on_both "$(page '' 1 | grep 'install -d')" &&
+        on_both "$(page '' 2 | grep 'install -d')" &&
         use_file "$(page RDMA 2 | grep -v ' rdma: ')" &&
         sudo env PATH="$PATH" LD_LIBRARY_PATH="$LD_LIBRARY_PATH" \
             CAPSTAN_CLUSTER=/etc/capstan/cluster.yaml capstan chown alice / &&

@@ -13,6 +13,7 @@ write_cluster() {
     mkdir t1 t2
     cat >cluster.yaml <<END
 cluster: 7d3c1a55
+auth: none
 provider: verbs;ofi_rxm
 defaults: {stripe_size: 262144}
 servers:

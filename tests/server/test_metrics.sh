@@ -27,6 +27,7 @@ held = [socket.create_server(("127.0.0.1", 0)) for _ in range(2)]
 port, metrics = (s.getsockname()[1] for s in held)
 with open(sys.argv[1] + "/cluster.yaml", "w") as f:
     f.write(f"""cluster: 7e57
+auth: none
 servers:
   - name: s1
     node: 127.0.0.1

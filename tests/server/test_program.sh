@@ -19,6 +19,7 @@ write_map()
 {
     cat >"$dir/cluster.yaml" <<END
 cluster: 7e57
+auth: none
 servers:
   - name: s1
     node: 127.0.0.1

@@ -588,8 +588,7 @@ static void make_map(struct sim_cluster *sim)
     FILE *out = open_memstream(&yaml, &len);
 
     must(out != NULL ? 0 : -ENOMEM, "map");
-    if (sim->config.knows_users)
-        fputs("auth: munge\n", out);
+    fprintf(out, "auth: %s\n", sim->config.knows_users ? "munge" : "none");
     fprintf(out, "cluster: 5eed\n%sdefaults:\n  stripe_size: %u\nservers:\n",
             has_registry(sim) ? "etcd: ['sim:2379']\n" : "",
             sim->config.stripe_size);

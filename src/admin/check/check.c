@@ -20,6 +20,7 @@
 #include "base/hash.h"
 #include "base/rdma.h"
 #include "base/release.h"
+#include "map/settings.h"
 #include "map/stored.h"
 #include "admin/deploy/cluster_file.h"
 #include "admin/ec/health.h"
@@ -339,6 +340,25 @@ static void check_silence(const struct look *look)
                   "no server runs");
 }
 
+/* Record the kind of authentication. Without any, a new cluster would not start. */
+static void check_auth(const struct look *look)
+{
+    struct check *check = look->check;
+    char text[CLUSTER_TEXT_MAX];
+    struct cluster *file = nullptr;
+
+    snprintf(check->auth, sizeof(check->auth), "%s",
+             capstan_session_auth(look->session));
+    if (check->running == 0 && is_yet_to_start(look) &&
+        cluster_load(check->file, &file, text) == 0 &&
+        !settings_have_auth(file))
+        check_add(check,
+                  "add the lines that `capstan secret` prints, or `auth: none` "
+                  "to let anybody act as any user",
+                  "%s has no `auth`, which a new cluster needs", check->file);
+    cluster_destroy(&file);
+}
+
 static void check_paths(const struct look *look)
 {
     struct trouble found;
@@ -361,6 +381,7 @@ static void look_at_all(struct look *look)
     check_health(look);
     check_targets(look);
     check_silence(look);
+    check_auth(look);
     check_etcd(look->check, look->session);
     check_map(look->check, look->session, look->answers);
     check_paths(look);

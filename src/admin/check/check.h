@@ -36,6 +36,7 @@ struct check {
     char *nodes;     /* of its servers, with commas, or NULL */
     char why_tcp[CHECK_TEXT_MAX]; /* why this host's RDMA is unused; or "" */
     char warning[2 * CHECK_TEXT_MAX]; /* on the file, with a remedy; or "" */
+    char auth[8];     /* as the cluster file names it; "": unknown */
     char cards[2048]; /* lines on this host's cards, if it has a choice */
 };
 

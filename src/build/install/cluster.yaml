@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # An example: copy it to /etc/capstan/cluster.yaml on all hosts.
 # capstan-cluster(5) has every field. Keep ports below 32768: Linux gives higher
-# ones to outgoing connections.
+# ones to outgoing connections. Add the line that `capstan secret --key` prints.
 cluster: 7d3c1a55            # any number but 0, hexadecimal; never changed
+auth: munge                  # how users prove who they are
+secret: /etc/capstan/secret  # on servers only; `capstan secret` makes it
 servers:
   - name: nvme01             # as the host is called
     node: nvme01             # name or address that clients reach

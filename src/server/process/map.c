@@ -17,6 +17,7 @@
 #include "registry/entry.h"
 #include "server/device/mount.h"
 #include "server/process/members_probe.h"
+#include "server/process/unset_auth.h"
 #include "server/target_config.h"
 
 #include <stdlib.h>
@@ -571,6 +572,16 @@ static int refuse_closed(const struct map *map)
     return -EINVAL;
 }
 
+/* True if `auth` is set, or the cluster is known to have run without: etcd has
+ * its map, or `capstan up` has made it, which always sets `auth` in a new one. */
+static bool is_auth_settled(const struct map *map, const struct cluster *file)
+{
+    const struct cluster *ours = map->host->cluster;
+
+    return settings_have_auth(file) || settings_have_auth(ours) ||
+           map->seen != 0 || ours->deployment.cluster != 0;
+}
+
 /* While etcd is silent the newer of file and stored map counts: a target with
  * copies then waits, or goes on with those it knows. */
 int map_open(struct map *map, struct host *host, const char *file)
@@ -601,6 +612,8 @@ int map_open(struct map *map, struct host *host, const char *file)
     if (other != NULL)
         go_by(host, other);
     rc = other != NULL ? host_read_secret(host, other) : 0;
+    if (!is_auth_settled(map, of_file) && unset_auth_check(host, file) != 0)
+        return -EINVAL;
     atomic_store(&host->map_version, map->seen);
     map_store(map);
     return rc == 0 ? check_protection(map, of_file) : rc;

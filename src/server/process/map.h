@@ -16,6 +16,7 @@
  *   registry it is enough that no running target refuses the list.
  * - A server does not start if its file protects the cluster better than the map
  *   that counts, or if etcd wants a password and the map has no secret.
+ * - A new cluster does not start without `auth` (unset_auth.h).
  * - Copies that are older than the cluster's last restore are not served.
  *
  * A server that began without etcd watches its cluster file instead: a higher

@@ -20,6 +20,7 @@ struct probe {
     struct rpc *rpc;
     struct rpc_call calls[ASKED_MAX];
     unsigned asked, ended, confirmed;
+    bool needs_one; /* one confirmation is enough */
     const struct rpc_call *refused;
 };
 
@@ -66,14 +67,16 @@ static enum members_verdict verdict_of(const struct probe *probe)
 {
     if (probe->refused != NULL)
         return MEMBERS_REFUSED;
-    return 2 * probe->confirmed > probe->asked ? MEMBERS_CONFIRMED
-                                               : MEMBERS_UNKNOWN;
+    return probe->confirmed > (probe->needs_one ? 0 : probe->asked / 2)
+               ? MEMBERS_CONFIRMED
+               : MEMBERS_UNKNOWN;
 }
 
-static void ask(struct probe *probe, const struct cluster *cluster)
+static void ask(struct probe *probe, const struct cluster *cluster,
+                uint64_t patience_ns)
 {
     static const union proto_req ping;
-    uint64_t deadline_ns = clock_now(clock_real()) + PATIENCE_NS;
+    uint64_t deadline_ns = clock_now(clock_real()) + patience_ns;
     size_t count = cluster->ntargets;
 
     probe->asked = count < ASKED_MAX ? (unsigned)count : ASKED_MAX;
@@ -95,22 +98,39 @@ static void ask(struct probe *probe, const struct cluster *cluster)
         }
 }
 
-enum members_verdict members_probe(const struct cluster *cluster,
-                                   const struct auth_secret *secret,
-                                   char text[PROTO_TEXT_MAX])
+static enum members_verdict run(struct probe *probe,
+                                const struct cluster *cluster,
+                                const struct auth_secret *secret,
+                                uint64_t patience_ns)
 {
-    struct probe probe = {.net = NULL};
-    int rc = probe_open(&probe, cluster, secret);
+    int rc = probe_open(probe, cluster, secret);
 
     if (rc != 0) {
         log_warn("cannot ask other servers for their targets: %s",
                  err_text(rc));
         return MEMBERS_UNKNOWN;
     }
-    ask(&probe, cluster);
-    if (probe.refused != NULL)
+    ask(probe, cluster, patience_ns);
+    rpc_destroy(&probe->rpc);
+    net_close(probe->net);
+    return verdict_of(probe);
+}
+
+enum members_verdict members_probe(const struct cluster *cluster,
+                                   const struct auth_secret *secret,
+                                   char text[PROTO_TEXT_MAX])
+{
+    struct probe probe = {};
+    enum members_verdict verdict = run(&probe, cluster, secret, PATIENCE_NS);
+
+    if (verdict == MEMBERS_REFUSED)
         snprintf(text, PROTO_TEXT_MAX, "%s", probe.refused->text);
-    rpc_destroy(&probe.rpc);
-    net_close(probe.net);
-    return verdict_of(&probe);
+    return verdict;
+}
+
+bool members_probe_any(const struct cluster *cluster, uint64_t patience_ns)
+{
+    struct probe probe = {.needs_one = true};
+
+    return run(&probe, cluster, nullptr, patience_ns) == MEMBERS_CONFIRMED;
 }

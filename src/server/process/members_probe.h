@@ -6,7 +6,7 @@
  * that have another one. A new server has no such store: this is its only way to
  * learn that its cluster file is wrong.
  *
- * Threads  any; a call blocks for up to two seconds.
+ * Threads  any; members_probe() blocks for up to two seconds.
  * Failure  targets that do not answer leave the question open.
  */
 #ifndef CAPSTAN_SERVER_MEMBERS_PROBE_H
@@ -30,5 +30,8 @@ enum members_verdict {
 enum members_verdict members_probe(const struct cluster *cluster,
                                    const struct auth_secret *secret,
                                    char text[PROTO_TEXT_MAX]);
+
+/** True if any target answers a caller without the secret in that time. */
+bool members_probe_any(const struct cluster *cluster, uint64_t patience_ns);
 
 #endif

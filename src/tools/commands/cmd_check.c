@@ -108,6 +108,9 @@ static void print_text(const struct check *check)
         printf("programs here use TCP: %s\n", check->why_tcp);
     if (check->warning[0] != '\0')
         printf("warning: %s\n", check->warning);
+    if (check->running > 0 && strcmp(check->auth, "none") == 0)
+        puts("warning: whoever reaches the servers may act as any user -> "
+             "`capstan status` says how to close the cluster");
     fputs(check->cards, stdout);
 }
 
@@ -120,6 +123,8 @@ static void print_json(const struct check *check)
     json_bool(&json, "is_well", check->count == 0);
     json_number(&json, "targets", check->targets);
     json_number(&json, "running", check->running);
+    if (check->auth[0] != '\0')
+        json_text(&json, "auth", check->auth);
     if (check->warning[0] != '\0')
         json_text(&json, "warning", check->warning);
     json_open(&json, "faults", '[');
