@@ -23,7 +23,7 @@
 #include <sys/stat.h>
 
 #define FUSE_USE_VERSION 312
-#include <fuse3/fuse_lowlevel.h>
+#include <fuse_lowlevel.h>
 
 #include <capstan/inode.h>
 #include <capstan/namespace.h>

@@ -3,7 +3,7 @@
 #include "mount/notify.h"
 
 #include <assert.h>
-#include <fuse3/fuse_lowlevel.h>
+#include <fuse_lowlevel.h>
 #include <linux/fuse.h>
 #include <stddef.h>
 #include <sys/uio.h>
