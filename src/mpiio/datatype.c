@@ -17,19 +17,28 @@ struct envelope {
     int combiner;
 };
 
+/* MPI-4's functions for large counts, or NULL. The header cannot tell: MPICH and Intel
+ * MPI are libmpi.so.12 with and without them. */
+[[gnu::weakref("PMPI_Type_get_envelope_c")]] static int
+get_large_envelope(MPI_Datatype type, MPI_Count *nints, MPI_Count *naddrs,
+                   MPI_Count *nlarge, MPI_Count *ntypes, int *combiner);
+[[gnu::weakref("PMPI_Type_get_contents_c")]] static int
+get_large_contents(MPI_Datatype type, MPI_Count nints, MPI_Count naddrs,
+                   MPI_Count nlarge, MPI_Count ntypes, int *ints,
+                   MPI_Aint *addrs, MPI_Count *large, MPI_Datatype *types);
+
 static struct envelope envelope_of(MPI_Datatype type)
 {
     struct envelope e = {0};
-#if MPI_VERSION >= 4
-    PMPI_Type_get_envelope_c(type, &e.nints, &e.naddrs, &e.nlarge, &e.ntypes,
-                             &e.combiner);
-#else
     int nints, naddrs, ntypes;
 
+    if (get_large_envelope != NULL) {
+        get_large_envelope(type, &e.nints, &e.naddrs, &e.nlarge, &e.ntypes,
+                           &e.combiner);
+        return e;
+    }
     PMPI_Type_get_envelope(type, &nints, &naddrs, &ntypes, &e.combiner);
-    e = (struct envelope){nints, naddrs, 0, ntypes, e.combiner};
-#endif
-    return e;
+    return (struct envelope){nints, naddrs, 0, ntypes, e.combiner};
 }
 
 static bool is_predefined(int combiner)
@@ -76,14 +85,13 @@ static void fill(struct datatype_parts *parts, MPI_Datatype type,
     size_t before = ints_before(e), nwide = (size_t)(e->naddrs + e->nlarge);
     MPI_Aint *wide = parts->numbers + before;
 
-#if MPI_VERSION >= 4
     static_assert(sizeof(MPI_Count) == sizeof(MPI_Aint), "they share an array");
-    PMPI_Type_get_contents_c(type, e->nints, e->naddrs, e->nlarge, e->ntypes,
-                             ints, wide, (MPI_Count *)wide, parts->types);
-#else
-    PMPI_Type_get_contents(type, (int)e->nints, (int)e->naddrs, (int)e->ntypes,
-                           ints, wide, parts->types);
-#endif
+    if (get_large_contents != NULL)
+        get_large_contents(type, e->nints, e->naddrs, e->nlarge, e->ntypes,
+                           ints, wide, (MPI_Count *)wide, parts->types);
+    else
+        PMPI_Type_get_contents(type, (int)e->nints, (int)e->naddrs,
+                               (int)e->ntypes, ints, wide, parts->types);
     for (size_t i = 0; i < (size_t)e->nints; i++)
         parts->numbers[i < before ? i : i + nwide] = ints[i];
     parts->ntypes = (size_t)e->ntypes;

@@ -13,6 +13,9 @@ libs=$top_builddir/src/mpiio/.libs
 cluster_up --servers 2
 . "$top_srcdir/tests/mpiio/library.sh"
 
+# MPIs of this ABI have one name, also those that lack MPI-4's functions for large counts.
+! nm -D "$libs/libcapstan_mpi_mpich12.so" | grep ' U P\?MPI_.*_c$' || fail "MPI-4 is required"
+
 # What `capstan env` says of an MPI that it cannot find, and of one without a library.
 ! "$capstan" env --mpi no-such-mpi >"$work/out" 2>"$work/said" &&
     [ ! -s "$work/out" ] && grep -q 'no MPI is found' "$work/said" || fail "env --mpi"
