@@ -44,6 +44,11 @@ preloaded cat /proc/self/maps >"$work/maps" && grep -q libcapstan "$work/maps" |
 preloaded cat /capstan/x /proc/self/maps | grep -q 'fabric\.so' ||
     fail "fabric not loaded"
 
+# An MPI's choice of providers does not hide the cluster's.
+for list in mlx psm3,verbs ^tcp ^ofi_rxm verbs,TCP; do
+    [ "$(FI_PROVIDER=$list preloaded head -n 1 /capstan/x)" = one ] || fail "FI_PROVIDER=$list"
+done
+
 preloaded python3 - "$work" <<'PYTHON' || fail python
 import ctypes, errno, fcntl, mmap, os, shutil, subprocess, sys, tempfile, threading, time
 

@@ -11,12 +11,13 @@
  * structures we were compiled with (configure saw which), and give the program
  * its signals back. CAPSTAN_FABRIC names another library.
  *
- * Two kinds of process cannot use a card through that library:
+ * Three kinds of process cannot use their provider through that library:
  *  - a forked child whose parent had loaded libfabric or librdmacm. They keep
  *    the parent's descriptors of the device, which the kernel does not let a
  *    child use, and have no call that forgets them;
  *  - one with soft RoCE whose MPI has loaded libfabric without a variable that
- *    this device needs.
+ *    this device needs;
+ *  - one whose FI_PROVIDER, which MPIs set for themselves, hides the provider.
  * Their last resort is a private copy of it and of all that it links, with a
  * second C library (private.c).
  *
@@ -47,6 +48,8 @@
 #define RXM_RECEIVES_COUNT "1024"
 #define RXM_ACCEPTS "FI_OFI_RXM_CM_PROGRESS_INTERVAL"
 #define RXM_ACCEPTS_US "100"
+#define FILTER "FI_PROVIDER"
+#define FILTER_NOTHING "^none"
 #define UNIVERSE "FI_UNIVERSE_SIZE"
 #define UNIVERSE_SOFTWARE "120" /* rxe's queues end at 32767 entries */
 
@@ -63,9 +66,10 @@ struct loaded {
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_once_t once = PTHREAD_ONCE_INIT;
 static struct loaded shared;
-static struct loaded *for_card; /* shared, or a private copy */
-static pid_t for_card_pid;      /* which has chosen it */
-static bool is_configured;      /* by net_prepare_server() */
+static struct loaded unfiltered; /* private, for providers without a card */
+static struct loaded *for_card;  /* shared, or a private copy */
+static pid_t for_card_pid;       /* which has chosen it */
+static bool is_configured;       /* by net_prepare_server() */
 
 static const struct {
     const char *name, *abi;
@@ -194,6 +198,7 @@ void net_prepare_server(const char *provider)
     bool has_rxm =
         strstr(provider, "ofi_rxm") != NULL || strcmp(provider, "tcp") == 0;
 
+    unsetenv(FILTER);
     setenv(RXM_ACCEPTS, RXM_ACCEPTS_US, 0);
     if (rdma_is_verbs(provider))
         configure_verbs(setenv);
@@ -227,6 +232,7 @@ static void *open_private(const char *name, struct ofi_libc *libc)
     if (!ofi_libc_open(libc))
         return NULL;
     configure_verbs(libc->setenv);
+    libc->setenv(FILTER, FILTER_NOTHING, 1);
     return dlmopen(libc->space, name, RTLD_NOW | RTLD_LOCAL);
 }
 
@@ -283,6 +289,35 @@ static bool has_inherited_device(void)
     return (is_loaded("librdmacm.so.1") || is_loaded(LIBRARY)) && is_forked();
 }
 
+/* True if a list with commas has the first `len` letters of a name. */
+static bool is_listed(const char *list, const char *name, size_t len)
+{
+    for (; *list != '\0'; list += strspn(list, ",")) {
+        if (strcspn(list, ",") == len && strncasecmp(list, name, len) == 0)
+            return true;
+        list += strcspn(list, ",");
+    }
+    return false;
+}
+
+/*
+ * True if the variable may hide a provider such as "verbs;ofi_rxm": fabric(7). It lists
+ * the allowed core providers, or after "^" the excluded ones, of any kind.
+ */
+static bool is_filtered(const char *provider)
+{
+    const char *list = getenv(FILTER);
+    size_t len = strcspn(provider, ";");
+
+    if (list == NULL || *list == '\0')
+        return false;
+    if (*list == '^')
+        return is_listed(list + 1, provider, len) ||
+               strstr(list, "ofi_") != NULL;
+    return !is_listed(list, provider, len) &&
+           !is_listed(list, provider, strlen(provider));
+}
+
 static struct loaded *choose_for_card(const char *provider)
 {
     bool is_private;
@@ -290,7 +325,7 @@ static struct loaded *choose_for_card(const char *provider)
     if (for_card != NULL && for_card_pid == getpid())
         return for_card;
     is_private =
-        !is_configured && (has_inherited_device() ||
+        !is_configured && (has_inherited_device() || is_filtered(provider) ||
                            (lacks_universe(provider) && is_loaded(LIBRARY)));
     for_card = is_private ? mem_calloc(1, sizeof(*for_card)) : &shared;
     for_card_pid = getpid();
@@ -329,8 +364,9 @@ const struct ofi_lib *ofi_lib_get(const struct net_config *config)
 
     pthread_once(&once, watch_forks);
     take_lock();
-    loaded = rdma_is_card(config->provider) ? choose_for_card(config->provider)
-                                            : &shared;
+    loaded = rdma_is_card(config->provider)  ? choose_for_card(config->provider)
+             : is_filtered(config->provider) ? &unfiltered
+                                             : &shared;
     if (loaded != NULL && !loaded->is_tried)
         load(loaded, config->provider);
     drop_lock();
