@@ -120,6 +120,13 @@ start "$MPIRUN" -n 1 python3 saver
 kill -KILL "$(watcher)"
 kill "$background"
 ends 0 && has out/got SIGTERM
+if command -v mpiexec.hydra >/dev/null; then # Intel's mpirun is such a script
+    start sh -c 'mpiexec.hydra -n 1 python3 saver; exit $?'
+    kill "$background"
+    ends 0 && has out/got SIGTERM
+else
+    echo "left out: a script around Hydra (Debian: mpich)"
+fi
 start python3 saver
 kill -KILL "$background"
 ends 137

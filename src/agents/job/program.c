@@ -140,6 +140,13 @@ static bool is_accelerated(pid_t pid, const struct process_status *status)
     return ranks_is_of(pid, LAUNCHER_ACCELERATE);
 }
 
+/* It passes signals on. Intel's mpirun is a script around it, which dies of them. */
+static bool is_hydra(pid_t pid, const struct process_status *status)
+{
+    (void)pid;
+    return strcmp(status->name, "mpiexec.hydra") == 0;
+}
+
 /* @return true if the list is not empty. */
 static bool find(const struct program *program, match_fn *matches,
                  pid_t *list_out)
@@ -244,7 +251,8 @@ static void deliver(struct program *program, int number, bool is_in_steps)
     } else if (find(program, is_torch_rank, found) ||
                ((is_in_steps || program->is_one_host) &&
                 find(program, is_mpi_rank, found)) ||
-               find(program, is_accelerated, found)) {
+               find(program, is_accelerated, found) ||
+               find(program, is_hydra, found)) {
         for (const pid_t *pid = found; *pid != 0; pid++)
             kill(*pid, number);
     } else {
