@@ -66,12 +66,12 @@ def _route(host: str) -> str:
         return probe.getsockname()[0]
 
 
-def _address(store: Any, rank: int, size: int) -> str:
+def own_address(store: Any, rank: int, size: int, master: str | None) -> str:
     """Where the other ranks reach this one; "": as gloo thinks. gloo goes by the host's
     name, which Debian resolves to a loopback address."""
     own = ""
-    with contextlib.suppress(KeyError, OSError):
-        own = _route(os.environ["MASTER_ADDR"])
+    with contextlib.suppress(OSError):
+        own = _route(master) if master else ""
     store.set(f"address/{rank}", own or "-")
     if not own or not ipaddress.ip_address(own).is_loopback:
         return own
@@ -84,7 +84,7 @@ def _address(store: Any, rank: int, size: int) -> str:
 
 def _connect(store: Any, rank: int, size: int) -> Any:
     gloo: Any = dist.ProcessGroupGloo
-    address = _address(store, rank, size)
+    address = own_address(store, rank, size, os.environ.get("MASTER_ADDR"))
     if not address or os.environ.get("GLOO_SOCKET_IFNAME"):
         return gloo(store, rank, size, _TIMEOUT)
     options = gloo._Options()
