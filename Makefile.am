@@ -67,6 +67,7 @@ include src/python/module.am
 include src/posix/module.am
 include src/mount/module.am
 include src/preload/module.am
+include src/view/module.am
 include src/console/module.am
 include src/admin/module.am
 include src/repository/module.am

@@ -64,11 +64,12 @@ src/repository/watch   base console transfer/fs transfer/copy repository/commits
 src/repository/backup  base console admin/status transfer/fs transfer/copy transfer/trees repository/tier repository/backup capstan
 src/agents/upkeep   base console admin/placement admin/status admin/ec agents/upkeep capstan
 src/agents/mover    base console admin/status admin/deploy transfer/fs repository/tier agents/mover capstan
-src/agents/job      base console admin/deploy loader/format transfer/fs transfer/copy repository/sync agents/mover agents/job capstan
+src/agents/job      base console admin/deploy loader/format transfer/fs transfer/copy repository/sync agents/mover agents/job view capstan
 src/tools           base auth map registry loader/format console admin/placement admin/status admin/deploy admin/save admin/ec admin/check agents/upkeep agents/mover agents/job dataset transfer/fs transfer/copy repository/commits transfer/trees repository/tier repository/sync repository/watch repository/backup tools capstan
 src/posix      base posix capstan
 src/mount      base posix mount capstan
 src/preload    base posix preload capstan
+src/view       view
 src/loader     loader
 src/loader/format  base loader loader/format
 src/loader/plan    base loader loader/format loader/plan

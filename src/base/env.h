@@ -56,6 +56,8 @@
     X(SLINGSHOT, TEXT, 0, 0)                                                   \
     X(TIMEOUT_MS, NUMBER, 1, UINT32_MAX)                                       \
     X(TRACE, TEXT, 0, 0)                                                       \
+    X(VIEW, TEXT, 0, 0)      /* set by `capstan run`: view/view.h */           \
+    X(VIEW_HOST, TEXT, 0, 0) /* likewise */                                    \
     X(BASE, SITE, 0, 0)                                                        \
     X(BIN, SITE, 0, 0)                                                         \
     X(DIR, SITE, 0, 0)                                                         \

@@ -4,6 +4,7 @@
 # $home of an ordinary user, and $nvme is each host's own.
 #
 #   as_user COMMAND...   run it on h1, as that user or $job_user
+#   open_fuse            give each host a /dev/fuse of its own, which that user may open
 #   is_clean             no job has left a root or a state file
 . "$top_srcdir/tests/cluster/lib.sh"
 
@@ -24,6 +25,14 @@ cd "$home" || exit 99
 as_user() {
     "$hosts" run h1 setpriv --reuid "${job_user:=user}" --regid "$job_user" --clear-groups \
         env HOME="$home" USER="$job_user" "$@"
+}
+
+open_fuse() {
+    (: <>/dev/fuse) 2>/dev/null && [ -u "$(command -v fusermount3)" ] || skip "no FUSE"
+    for host in $(seq -f h%g "$job_hosts"); do
+        "$hosts" run "$host" sh -ec 'mknod -m 666 /dev/shm/fuse c 10 229
+            mount --bind /dev/shm/fuse /dev/fuse' || skip "no device files here"
+    done
 }
 
 is_clean() {

@@ -12,6 +12,11 @@
 
 #include "admin/deploy/which_mpi.h"
 
+/* The lists of variables that Open MPI 4 and 5 hand on to other hosts. */
+#define JOB_ENV_HANDED_ON_4 "OMPI_MCA_mca_base_env_list_internal"
+#define JOB_ENV_HANDED_ON_5 "PMIX_MCA_pmdl_ompi_include_envars"
+#define JOB_ENV_USUAL_5 "OMPI_*,OPAL_*"
+
 /** The directory of the `capstan` to call: in a build tree, of its wrapper. */
 void job_env_own_directory(char *directory_out);
 

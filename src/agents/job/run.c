@@ -3,7 +3,7 @@
  *  1. Rescue what the last attempt has left on these nodes.
  *  2. Make a root of this attempt's own, and start the servers. A guest of a
  *     shared cluster has a root too, for its exports.
- *  3. Start the mounts and movers, and bring the paths in (stage.c).
+ *  3. Start the mounts, movers and views, and bring the paths in (stage.c).
  *  4. Run the program, prefetch behind it, and warn it in time for Slurm's limit.
  *  5. Wait for the watchers' last pass, look for strays (strays.c), and report.
  *  6. Stop the servers. Purge them, and requeue, only if all is exported.
@@ -29,7 +29,6 @@
 #include "console/tool.h"
 
 #define SELF "/proc/self/exe"
-#define ENVIRONMENT_MAX (1u << 20)
 #define REVIEW_NS (60 * NS_PER_SEC) /* of the time limit and the watchers */
 #define SAVE_SEC 60                 /* for the program's last save */
 #define EXPORTS_AHEAD 3             /* one under way, the last, and a reserve */
@@ -105,42 +104,6 @@ static int start_cluster(const struct run *run)
     return run_is_guest(run) ? 0 : run_command(words);
 }
 
-/* Take a line's quotes away, in place. @return the next line. */
-static char *unquote_line(char *text)
-{
-    bool is_quoted = false;
-    char *to = text;
-
-    for (; *text != '\0' && (is_quoted || *text != '\n'); text++)
-        if (*text == '\'')
-            is_quoted = !is_quoted;
-        else
-            *to++ = !is_quoted && *text == '\\' ? *++text : *text;
-    text += *text != '\0';
-    *to = '\0';
-    return text;
-}
-
-/* Apply `capstan env`. Through sh, the program would lose bash's functions. */
-static int set_environment(const char *root)
-{
-    const struct process env = {
-        .program = SELF,
-        .argv = PROCESS_WORDS("capstan", "env", "--root", root)};
-    char *text, *next, *value;
-    int rc = process_read(&env, ENVIRONMENT_MAX, &text, NULL);
-
-    for (char *line = text; rc == 0 && *line != '\0'; line = next) {
-        next = unquote_line(line);
-        if ((value = strchr(line, '=')) == NULL)
-            continue;
-        *value++ = '\0';
-        rc = setenv(line + strlen("export "), value, 1);
-    }
-    free(text);
-    return rc == 0 ? 0 : tool_fail("run", "`capstan env` has failed");
-}
-
 static int start_prefetch(struct run *run)
 {
     char byte;
@@ -157,6 +120,16 @@ bool run_announces(const struct run *run)
     return run_has_outputs(run) && env_switch(ENV_ANNOUNCE, true);
 }
 
+/* A mount may fail, so it precedes a long copy. But a view shows directories that
+ * staging makes. */
+static int stage_and_serve(struct run *run)
+{
+    if (!run_has_view(run))
+        return run_services_start(run) == 0 ? run_stage(run) : -1;
+    tool_path(run->view, "%s" VIEW_SUFFIX, run->root);
+    return run_stage(run) == 0 ? run_services_start(run) : -1;
+}
+
 static int prepare(struct run *run)
 {
     struct hosts hosts = {0};
@@ -167,14 +140,12 @@ static int prepare(struct run *run)
     run->program.is_one_host =
         run_is_guest(run) ? run->hosts == NULL : hosts.count <= 1;
     hosts_destroy(&hosts);
-    if (run_services_start(run) != 0 || run_stage(run) != 0)
+    if (stage_and_serve(run) != 0)
         return -1;
     run->start_ns = (int64_t)clock_wall(clock_real());
-    if (run_announces(run))
-        setenv("CAPSTAN_ANNOUNCE", "1", 1);
     return run_strays_prepare(run) == 0 && start_prefetch(run) == 0 &&
-                   set_environment(run->root) == 0 &&
-                   program_pending_signal() == 0
+                   run_environment_set(run) == 0 &&
+                   program_pending_signal() == 0 && run_view_prepare(run) == 0
                ? 0
                : -1;
 }
@@ -313,6 +284,10 @@ static void keep_strays(struct run *run)
 
 int run_job(struct run *run)
 {
+    bool is_viewed;
+
+    if (run_view_check(run) != 0)
+        return RUN_FAILED;
     program_catch_signals();
     run_warn_of_scratch(run);
     rescue_last_attempt(run);
@@ -331,6 +306,7 @@ int run_job(struct run *run)
     if (run->is_exported && !run_is_guest(run))
         run_child_ask(run, run_discarded_find, &run->discarded,
                       sizeof(run->discarded));
+    is_viewed = run_view_report(run);
     run_report_read(run);
     run_report_print(run);
     clean_up(run, run->is_exported);
@@ -344,7 +320,8 @@ int run_job(struct run *run)
     for (unsigned i = 0; run->program.status == 0 && i < run->npaths; i++)
         if (run->paths[i].out.aside != 0)
             return RUN_NOT_EXPORTED;
-    return run->program.status;
+    return run->program.status == 0 && !is_viewed ? RUN_FAILED
+                                                  : run->program.status;
 }
 
 int run_rescue(const char *root)

@@ -15,6 +15,7 @@
 
 #include "admin/deploy/job.h"
 #include "agents/job/program.h"
+#include "agents/job/view_node.h"
 #include "base/process.h"
 #include "repository/sync/patterns.h"
 
@@ -46,6 +47,7 @@ struct run_traffic {
 struct run_path {
     char repository[PATH_MAX];
     char inside[PATH_MAX]; /* with "capstan:" */
+    const char *typed;     /* DIR, if it keeps its own path; else NULL */
     bool is_output, is_import;
     char origin[CAPSTAN_REPOSITORY_MAX]; /* an import's name among movers */
     struct patterns patterns;
@@ -79,6 +81,7 @@ enum run_step {
 
 struct run {
     /* The options. */
+    const char *const *options; /* as typed; the program's words follow */
     const char *scratch;
     const char *mount;
     struct run_path paths[RUN_PATHS_MAX];
@@ -100,6 +103,7 @@ struct run {
 
     enum run_step step;
     char root[PATH_MAX];
+    char view[PATH_MAX]; /* VIEW of view/view.h, if the job has one */
     struct job job;
     pid_t guard; /* supervise_guard(), or 0 */
     int guard_fd;
@@ -183,6 +187,36 @@ int run_session_open(const struct run *run,
  *  @return 0 or -1. */
 int run_command(const char *const *argv);
 
+/* --- environment.c --- */
+
+/** Set the variables that the program needs. @return 0 or -1. */
+int run_environment_set(const struct run *run);
+
+/* --- own_paths.c --- */
+
+struct hosts;
+
+/** True if directories are to show the cluster at their own paths. */
+bool run_has_view(const struct run *run);
+
+/** Refuse the job if it needs a view, and this host can have none.
+ *  @return 0 or -1. */
+int run_view_check(const struct run *run);
+
+/** Say what a host lacks, and print a command that works there. */
+void run_view_refuse(const struct run *run, const char *host,
+                     enum view_lack lack);
+
+/** The end of the line that starts a node's services.
+ *  @return a text that the caller frees, or NULL. */
+char *run_view_options(const struct run *run, const struct hosts *hosts);
+
+/** Have the program start in the view. @return 0 or -1. */
+int run_view_prepare(struct run *run);
+
+/** Print the view's part of the report. @return false: a process has missed it. */
+bool run_view_report(const struct run *run);
+
 /* --- stage.c --- */
 
 /** Bring all paths in, and start the watchers. @return 0 or -1. */
@@ -241,8 +275,16 @@ void run_requeue(const struct run *run, int number);
 /** True if a path is `top`, or lies below it. Both are taken as text. */
 bool run_is_within(const char *path, const char *top);
 
-/** Refuse a mount, scratch directory or repository that would hide or hold
- *  another one. @return 0 or -1. */
+/** Spell a directory as the cluster has it if its links are not followed.
+ *  @param inside_out  PATH_MAX bytes. @return 0 or -1. */
+int run_spell_inside(const char *directory, char *inside_out);
+
+/** Give each directory that keeps its own path a repository and a path in the cluster.
+ *  @return 0 or -1. */
+int run_place_own_paths(struct run *run);
+
+/** Refuse an --out that holds another path. Refuse a mount, scratch directory or
+ *  repository that would hide or hold another one. @return 0 or -1. */
 int run_check_places(const struct run *run);
 
 /** Warn if Slurm deletes the scratch directory with the job. */

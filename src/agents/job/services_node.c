@@ -2,9 +2,11 @@
 /*
  * A node's side of services.h.
  *
- *  1. Fork a mover for each repository that this node can see, and mount.
+ *  1. Fork a mover for each repository that this node can see, mount, and make
+ *     the view.
  *  2. Say the verdict once the servers know the movers.
- *  3. Until the end, start a mover again that has died.
+ *  3. Until the end, start a mover again that has died, and look for processes
+ *     that have missed the view.
  *  4. Let the movers give their files back, and unmount.
  *
  * All of them ignore Slurm's signals, which are for the program. So the end of a
@@ -160,18 +162,20 @@ static bool is_needed(const struct services *services)
 {
     char path[PATH_MAX];
 
-    if (services->place.cluster != NULL)
-        return poll(&(struct pollfd){STDIN_FILENO, POLLIN, 0}, 1, 1000) <= 0;
+    if (services->server == 0)
+        return poll(&(struct pollfd){STDIN_FILENO, POLLIN, 0}, 1,
+                    2 * TICK_MS) <= 0;
     poll(NULL, 0, 2 * TICK_MS);
     tool_path(path, "%s/s%" PRIu64 ".pid", services->place.root,
               services->server);
     return access(path, F_OK) == 0;
 }
 
-static void attend(const struct services *services, struct child *movers)
+static void attend(struct services *services, struct child *movers)
 {
     while (is_needed(services)) {
         reap(movers);
+        view_missed_search(&services->view);
         for (unsigned i = 0; i < services->nrepositories; i++)
             if (movers[i].pid == 0 && movers[i].started_ns != 0 &&
                 tool_now_ns() - movers[i].started_ns > RESTART_NS)
@@ -220,19 +224,38 @@ static int unmount(const char *point)
 }
 
 /* Without servers, a mount has nothing to save. On a shared cluster it has. */
-static int stop_all(const struct services *services, struct child *movers,
+static int stop_all(struct services *services, struct child *movers,
                     bool is_mounted)
 {
+    int rc;
+
+    view_node_stop(&services->view);
     if (services->place.cluster != NULL) {
         stop_movers(movers);
         is_mounted = is_mounted && unmount(services->point) != 0;
     }
     kill_children(movers);
-    return is_mounted ? unmount(services->point) : 0;
+    rc = is_mounted ? unmount(services->point) : 0;
+    view_node_fini(&services->view);
+    return rc;
 }
 
-int services_run(const struct services *services)
+/* Give the mount its place in the view's directory. @return 0 or -1. */
+static int prepare_view(struct services *services)
 {
+    enum view_lack lack = view_node_probe();
+
+    if (lack != VIEW_LACKS_NOTHING) {
+        printf(AGENTS_VERDICT "lacks %d\n", (int)lack);
+        return -1;
+    }
+    services->point = services->view.point;
+    return view_node_init(&services->view);
+}
+
+int services_run(struct services *services)
+{
+    bool has_view = services->view.directory != NULL;
     struct child movers[SERVICES_MOVERS_MAX] = {{0}};
     bool is_mounted = false;
     uint64_t started = 0;
@@ -240,9 +263,13 @@ int services_run(const struct services *services)
 
     supervise_shield();
     prctl(PR_SET_CHILD_SUBREAPER, 1L);
-    rc = chdir("/") == 0 ? start_movers(services, movers, &started) : -1;
+    rc = has_view ? prepare_view(services) : 0;
+    if (rc == 0)
+        rc = chdir("/") == 0 ? start_movers(services, movers, &started) : -1;
     if (rc == 0 && (rc = mount_cluster(services)) == 0)
         is_mounted = services->point != NULL;
+    if (rc == 0 && has_view)
+        rc = view_node_start(&services->view);
     if (rc == 0 && (rc = await_movers(services, movers)) == 0) {
         printf(AGENTS_VERDICT "serves %" PRIx64 "\n", started);
         agent_mute();

@@ -26,9 +26,15 @@ static void write_option(FILE *script, const char *option, const char *text)
     agent_quote(script, text);
 }
 
-static void write_script(FILE *script, const struct run *run, unsigned server,
-                         bool is_fetcher)
+/* @param server  the node's first; 0: it has none of the job's.
+ * @param view  the end of the script, from run_view_options(); or NULL. */
+static void write_script(struct agent *agent, const struct run *run,
+                         unsigned server, bool is_fetcher, const char *view)
 {
+    FILE *script = agent->script;
+
+    agent->is_held = server == 0;
+    agent->tail = view != NULL ? view : "\n";
     if (run_announces(run))
         fputs("export CAPSTAN_ANNOUNCE=1\n", script);
     if (is_fetcher)
@@ -43,9 +49,10 @@ static void write_script(FILE *script, const struct run *run, unsigned server,
     for (unsigned i = 0; is_fetcher && i < run->npaths; i++)
         if (run->paths[i].is_import)
             write_option(script, "--mover", run->paths[i].origin);
-    fprintf(script, " --first %u%s%s\n", server,
-            run->is_anonymous ? " --anonymous" : "",
-            run_is_guest(run) ? "" : " </dev/null");
+    if (run->is_anonymous)
+        fputs(" --anonymous", script);
+    if (server != 0)
+        fprintf(script, " --first %u </dev/null", server);
 }
 
 /* @param hosts_out  none: this machine alone. */
@@ -61,7 +68,7 @@ static int find_hosts(const struct run *run, struct hosts *hosts_out)
 
 /* @return how many agents are ready to start, or 0. */
 static unsigned make_agents(const struct run *run, const struct hosts *hosts,
-                            struct agent *agents)
+                            const char *view, struct agent *agents)
 {
     unsigned nodes = hosts->count > 0 ? hosts->count : 1, count = 0;
 
@@ -70,16 +77,52 @@ static unsigned make_agents(const struct run *run, const struct hosts *hosts,
         bool is_fetcher =
             i * SERVICES_FETCHERS_MAX % nodes < SERVICES_FETCHERS_MAX;
 
-        if (!is_fetcher && run->mount == NULL)
+        if (!is_fetcher && run->mount == NULL && view == NULL)
             continue;
         if (agent_init(&agents[count], hosts->count > 0 ? hosts->list[i].name
                                                         : "localhost") != 0)
             return 0;
-        write_script(agents[count].script, run,
-                     hosts->count > 0 ? hosts_first(hosts, i) : 1, is_fetcher);
-        agents[count++].is_held = run_is_guest(run);
+        write_script(&agents[count++], run,
+                     run_is_guest(run)  ? 0
+                     : hosts->count > 0 ? hosts_first(hosts, i)
+                                        : 1,
+                     is_fetcher, view);
     }
     return count;
+}
+
+/* @return 0, or -1 if a node has not started its services. */
+static int start_agents(const struct run *run, const char *command,
+                        struct agent *agents, unsigned count)
+{
+    if (count == 0 ||
+        agents_run(command, agents, count, tool_now_ns() + START_NS,
+                   "hosts are ready", false) != 0)
+        return -1;
+    for (unsigned i = 0; i < count; i++)
+        if (strncmp(agents[i].verdict, "lacks ", strlen("lacks ")) == 0) {
+            run_view_refuse(run, agents[i].host,
+                            atoi(agents[i].verdict + strlen("lacks ")));
+            return -1;
+        }
+    return 0;
+}
+
+/* The program starts here, which may be a login node. @return 0 or -1. */
+static int add_own_view(const struct run *run, const char *view,
+                        struct agent *agents, unsigned *count_inout)
+{
+    struct agent *agent = &agents[*count_inout];
+    char holder[PATH_MAX];
+
+    view_node_holder(run->view, holder);
+    if (view == NULL || access(holder, F_OK) == 0)
+        return 0;
+    if (agent_init(agent, "localhost") != 0)
+        return -1;
+    ++*count_inout;
+    write_script(agent, run, 0, false, view);
+    return start_agents(run, AGENTS_HERE, agent, 1);
 }
 
 /* @return how many nodes have movers, or -1 if a repository has none. */
@@ -123,20 +166,22 @@ static void await_end(struct agent *agents, unsigned count, bool is_due)
 
 static int hold_services(const struct run *run, int fd)
 {
-    static struct agent agents[HOSTS_MAX];
+    static struct agent agents[HOSTS_MAX + 1];
     struct hosts hosts = {0};
-    unsigned count =
-        find_hosts(run, &hosts) == 0 ? make_agents(run, &hosts, agents) : 0;
+    char *view = NULL, byte;
+    unsigned count = 0;
     int fetchers = -1;
-    char byte;
 
-    if (count > 0 &&
-        agents_run(hosts.count > 0 ? hosts_agent(&hosts) : AGENTS_HERE, agents,
-                   count, tool_now_ns() + START_NS, "hosts are ready",
-                   false) == 0)
+    if (find_hosts(run, &hosts) == 0 &&
+        (!run_has_view(run) || (view = run_view_options(run, &hosts)) != NULL))
+        count = make_agents(run, &hosts, view, agents);
+    if (start_agents(run, hosts.count > 0 ? hosts_agent(&hosts) : AGENTS_HERE,
+                     agents, count) == 0 &&
+        add_own_view(run, view, agents, &count) == 0)
         fetchers = count_fetchers(run, agents, count);
     run_child_answer(fd, &fetchers, sizeof(fetchers));
     await_end(agents, count, read(fd, &byte, 1) == 1);
+    free(view);
     return 0;
 }
 
@@ -144,7 +189,7 @@ int run_services_start(struct run *run)
 {
     int fetchers;
 
-    if (run->mount == NULL && !run_has_imports(run))
+    if (run->mount == NULL && !run_has_imports(run) && !run_has_view(run))
         return 0;
     if ((run->mount != NULL &&
          deploy_root_spell(run->mount, run->mount_point) != 0) ||

@@ -128,6 +128,9 @@ getent passwd capstan >/dev/null ||
 %{_bindir}/capstan
 %{_sbindir}/capstan-fuse
 %{_sbindir}/mount.fuse.capstan
+%dir %{_libdir}/capstan
+%{_libdir}/capstan/capstan-enter
+%{_libdir}/capstan/libcapstan_view.so
 %{_libdir}/libcapstan.so.*
 %{_libdir}/libcapstan_mpi.so.*
 %{_libdir}/libcapstan_names.so

@@ -22,6 +22,8 @@ TOP = PROJECT / SDIST_SOURCES if (PROJECT / "PKG-INFO").exists() else PROJECT.pa
 # not built is left out. So is Open MPI's component, which fits only one build of it.
 WITHOUT_MPI = {
     "tools/.libs/capstan": "bin",
+    "view/capstan-enter": "lib/capstan",
+    "view/.libs/libcapstan_view.so": "lib/capstan",
     "server/capstan-server": "sbin",
     "posix/.libs/capstan-fuse": "sbin",
     "posix/.libs/libcapstan_posix.so": "lib",

@@ -56,8 +56,8 @@ def _join(dataset: str, name: str) -> str:
 
 def _open(path: str) -> Any:
     """A file with buffers. "ufs:/x" is MPI's for /x."""
-    if _client.is_remote(path):
-        return _client.open_file(path)
+    if _client.is_remote(name := _client.direct(path)):
+        return _client.open_file(name)
     return open(_local(path), "rb")
 
 
@@ -126,8 +126,16 @@ class _LocalFiles:
         pieces["done"] = counts
 
 
-def _file_path(dataset: str, handle: ctypes.c_void_p, number: int) -> str:
-    return _join(dataset, os.fsdecode(_lib.library.capstan_samples_file(handle, number)))
+def _imported(dataset: str) -> str | None:
+    """The cluster's name for a dataset that a job's view shows read-only. An import has no
+    symbolic links, so that name serves all files below it."""
+    name = _client.direct(dataset)
+    return name if name != dataset and not os.access(dataset, os.W_OK) else None
+
+
+def _file_path(dataset: str, imported: str | None, handle: ctypes.c_void_p, number: int) -> str:
+    name = os.fsdecode(_lib.library.capstan_samples_file(handle, number))
+    return _client.direct(_join(dataset if imported is None or ".." in name else imported, name))
 
 
 def _is_remote_file(path_of: Callable[[int], str], number: int) -> bool:
@@ -228,7 +236,7 @@ class Samples:
                  check: bool = True, parent: tuple[Any, dict[int, bytes]] | None = None) -> None:
         self._handle = ctypes.c_void_p()  # first, for __del__()
         self.path, self._check = os.fsdecode(path), check
-        self._path_of = functools.partial(_file_path, self.path, self._handle)
+        self._path_of = functools.partial(_file_path, self.path, _imported(self.path), self._handle)
         self._reads_held = (options.depth or 2 if options is not None else 2) + 1
         self._lent: list[weakref.ref[numpy.ndarray]] = []  # reads whose samples are views
         self._files_max = _FILES_MAX

@@ -13,6 +13,7 @@ import collections
 import contextlib
 import ctypes
 import errno
+import functools
 import io
 import itertools
 import os
@@ -85,6 +86,7 @@ class _RightsTarget(ctypes.Structure):
                 ("ino", ctypes.c_uint64)]
 
 
+@functools.lru_cache(None)
 def _load() -> ctypes.CDLL:
     library = _find.load("libcapstan.so.0")
     text, size, u64 = ctypes.c_char_p, ctypes.c_size_t, ctypes.c_uint64
@@ -141,6 +143,12 @@ def _load() -> ctypes.CDLL:
     return library
 
 
+def _cluster_file() -> bytes | None:
+    """The job's cluster file. mpirun hands only the second variable on to other hosts."""
+    return os.environb.get(b"CAPSTAN_CLUSTER") or \
+        os.environb.get(b"OMPI_MCA_io_capstan_cluster") or None
+
+
 class Session:
     """Calls by name: session.call("unlink", path)."""
 
@@ -148,10 +156,7 @@ class Session:
         self.library = _load()
         self.lock = threading.RLock()
         self.handle, self._byte = _pointer(), ctypes.c_char()
-        # mpirun hands only the second on to other hosts.
-        cluster = None if os.environ.get("CAPSTAN_CLUSTER") else \
-            os.environb.get(b"OMPI_MCA_io_capstan_cluster") or None
-        rc = self.library.capstan_session_open(_Options(cluster), self.handle)
+        rc = self.library.capstan_session_open(_Options(_cluster_file()), self.handle)
         if rc != 0:
             raise OSError(self.library.capstan_errno(rc),
                           self.library.capstan_open_error().decode("utf-8", "replace"))
@@ -283,6 +288,18 @@ def strip(path: str | os.PathLike) -> str:
     text = os.fsdecode(path)
     text = text[len(PREFIX):] if text.startswith(PREFIX) else text
     return "/" + text.strip("/")
+
+
+def direct(path: str) -> str:
+    """The cluster's name for a path that a job's view shows, by which reads and writes go past
+    the mount. Any other path stays as it is."""
+    if is_remote(path) or not os.environ.get("CAPSTAN_VIEW"):
+        return path
+    place = _Place()
+    if _load().capstan_place_find(os.fsencode(path), place) != 0 or \
+            place.cluster_file != _cluster_file():
+        return path
+    return f"{PREFIX}//{os.fsdecode(place.path)}"
 
 
 def prefetch(path: str) -> None:

@@ -221,7 +221,7 @@ def merge(described: Iterable[tuple[int, dict[str, Any]]]
 
 def _is_one_file(group: Group, path: Any) -> bool:
     """True if all ranks surely reach the same file, which a local path does not promise."""
-    name = os.fsdecode(path)
+    name = _client.direct(os.fsdecode(path))
     return len(set(group.allgather(name))) == 1 and _client.is_remote(name)
 
 

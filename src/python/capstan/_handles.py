@@ -56,10 +56,10 @@ def identify(path: str | os.PathLike) -> Any:
 def resolve(path: str) -> int | None:
     """The inode that a path leads to now, if any."""
     with trying("look up", path), contextlib.suppress(FileNotFoundError):
-        if not _client.is_remote(path):
+        if not _client.is_remote(name := _client.direct(path)):
             return os.stat(_local(path)).st_ino
         inode = ctypes.c_uint64()
-        _client.session().call("resolve", _client.strip(path), 0, inode)
+        _client.session().call("resolve", _client.strip(name), 0, inode)
         return inode.value
     return None
 
@@ -103,11 +103,14 @@ class Handle:
     if it is sealed."""
 
     def __init__(self, path: str, is_writable: bool = False):
-        self.path, self._is_remote = path, _client.is_remote(path)
+        # Servers do not know that a view shows a directory read-only.
+        may_bypass = not is_writable or os.access(os.path.dirname(os.path.realpath(path)), os.W_OK)
+        name = _client.direct(path) if may_bypass else path
+        self.path, self._is_remote = path, _client.is_remote(name)
         self._file: Any
         with trying("open", path):
             if self._is_remote:
-                self._file = _client.File(path, "c+" if is_writable else "r", is_background=(
+                self._file = _client.File(name, "c+" if is_writable else "r", is_background=(
                     is_writable and threading.current_thread() is not threading.main_thread()))
             else:
                 self._file = open(_local(path), "r+b" if is_writable else "rb", 0,

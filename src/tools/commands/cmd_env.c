@@ -33,9 +33,6 @@
  * one on to PMIx, which complains of every file there in each program. */
 #define MCA_LIST "OMPI_MCA_mca_base_component_path"
 #define MCA_LIST_LONG "OMPI_MCA_opal_mca_base_component_path"
-/* The variables that Open MPI 4 and 5 hand on to other hosts. */
-#define HANDED_ON_4 "OMPI_MCA_mca_base_env_list_internal"
-#define HANDED_ON_5 "PMIX_MCA_pmdl_ompi_include_envars"
 #define MPI_PRELOAD "libcapstan_mpi.so.0"
 #define NAMES_PRELOAD "libcapstan_names.so"
 
@@ -284,8 +281,8 @@ static void print_mpi(const char *own, const struct which_mpi *mpi)
     if (*preloaded == '\0')
         return;
     print_ld_preload(preloaded);
-    print_handed_on(HANDED_ON_4, ";", "");
-    print_handed_on(HANDED_ON_5, ",", "OMPI_*,OPAL_*");
+    print_handed_on(JOB_ENV_HANDED_ON_4, ";", "");
+    print_handed_on(JOB_ENV_HANDED_ON_5, ",", JOB_ENV_USUAL_5);
 }
 
 /* libtool's wrapper may have put the system's directory behind the build tree's.

@@ -494,7 +494,7 @@ static int restart_part(const struct restart *restart, unsigned server)
 }
 
 struct serve_options {
-    struct option_each movers; /* first */
+    struct option_each lists; /* first */
     struct services services;
 };
 
@@ -509,17 +509,49 @@ static int take_mover(struct option_each *each, const char *name,
     return 0;
 }
 
+/* --show begins a directory of the view, and the next option completes it. */
+static int take_list(struct option_each *each, const char *name,
+                     const char *text)
+{
+    struct view_node *view = &((struct serve_options *)each)->services.view;
+    struct view_shown *shown = &view->shown[view->nshown];
+
+    if (strcmp(name, "mover") == 0)
+        return take_mover(each, name, text);
+    if (view->nshown == VIEW_SHOWN_MAX)
+        return tool_fail(name, "too many");
+    if (strcmp(name, "show") == 0) {
+        shown->directory = text;
+        return 0;
+    }
+    if (shown->directory == NULL)
+        return tool_fail(name, "must follow --show");
+    shown->inside = text;
+    shown->is_writable = strcmp(name, "writable") == 0;
+    view->nshown++;
+    return 0;
+}
+
 /* `capstan part --serve` has options of its own. */
 static int serve(const struct tool_command *command, int argc, char **argv)
 {
-    struct serve_options options = {.movers.take = take_mover};
+    struct serve_options options = {.lists.take = take_list,
+                                    .services.view.hosts = ""};
     struct services *services = &options.services;
     const struct option_row rows[] = {
         OPT_SIZE(0, "first", "N", &services->server, 1, DEPLOY_SERVERS_MAX,
                  "this host's first server, with which they end"),
         OPT_TEXT(0, "mount", "DIR", &services->point, "mount the cluster"),
         {0, "mover", "REPOSITORY", "fetch its files", OPTION_EACH,
-         &options.movers, 0, 0},
+         &options.lists, 0, 0},
+        OPT_TEXT(0, "view", "DIR", &services->view.directory, "make a view"),
+        OPT_TEXT(0, "view-hosts", "NAME,...", &services->view.hosts,
+                 "all hosts that have one"),
+        {0, "show", "DIR", "a directory of the view", OPTION_EACH,
+         &options.lists, 0, 0},
+        {0, "writable", "PATH", "the cluster's path that it shows", OPTION_EACH,
+         &options.lists, 0, 0},
+        {0, "read-only", "PATH", "likewise", OPTION_EACH, &options.lists, 0, 0},
         OPT_FLAG(0, "anonymous", &services->is_anonymous,
                  "without credentials"),
         TOOL_PLACE_OPTIONS(&services->place),

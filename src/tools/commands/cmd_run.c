@@ -37,18 +37,18 @@ static void drop_idle_names(char *path)
     *to = '\0';
 }
 
-/* An output would export what lies within it, and --delete would remove it. */
-static int check_overlap(const struct run_path *outer,
-                         const struct run_path *inner)
+/* run_place_own_paths() does the rest, once all options are known. */
+static int take_own_path(struct run_path *path, const char *name,
+                         const char *text)
 {
-    if (outer->is_output && run_is_within(inner->inside, outer->inside))
-        return tool_fail(inner->inside,
-                         "lies within the --out %s; choose another path",
-                         outer->inside);
-    if (outer->is_output && inner->is_output &&
-        run_is_within(inner->repository, outer->repository))
-        return tool_fail(inner->repository, "lies within the --out %s",
-                         outer->repository);
+    if (strcmp(name, "in") == 0)
+        return tool_fail(text, "--in takes REPOSITORY=/PATH, since its changes "
+                               "are discarded; --import keeps the path");
+    if (*text == '\0' || text[strcspn(text, ":/")] == ':')
+        return tool_fail(text, "--%s takes a directory, or REPOSITORY=/PATH",
+                         name);
+    path->typed = text;
+    run.npaths++;
     return 0;
 }
 
@@ -63,13 +63,15 @@ static int take_path(struct option_each *each, const char *name,
     (void)each;
     if (equals == NULL)
         equals = strstr(text, "=/");
-    if (equals == NULL || equals == text)
+    if (equals == text)
         return tool_fail(text, "--%s takes REPOSITORY=/PATH", name);
     if (run.npaths == RUN_PATHS_MAX)
         return tool_fail(text, "more than %d of --in, --import and --out",
                          RUN_PATHS_MAX);
     path->is_output = strcmp(name, "out") == 0;
     path->is_import = strcmp(name, "import") == 0;
+    if (equals == NULL)
+        return take_own_path(path, name, text);
     tool_path(repository, "%.*s", (int)(equals - text), text);
     equals = strchr(equals, '/');
     tool_path(path->inside, "capstan:%s/", equals);
@@ -80,10 +82,6 @@ static int take_path(struct option_each *each, const char *name,
         return -1;
     trim_slashes(path->inside);
     trim_slashes(path->repository);
-    for (unsigned i = 0; i < run.npaths; i++)
-        if (check_overlap(&run.paths[i], path) != 0 ||
-            check_overlap(path, &run.paths[i]) != 0)
-            return -1;
     run.npaths++;
     return 0;
 }
@@ -237,13 +235,13 @@ int cmd_run(const struct tool_command *command, int argc, char **argv)
         {0, "scratch", "DIR",
          "directory on each host's local disk ($TMPDIR, else /tmp)",
          OPTION_TEXT, &run.scratch, 0, 0},
+        {0, "import", "DIR[=/PATH]",
+         "a dataset: read-only, and fetched while the program runs",
+         OPTION_EACH, &paths, 0, 0},
+        {0, "out", "DIR[=/PATH]",
+         "results: earlier ones are there, and new ones are exported",
+         OPTION_EACH, &paths, 0, 0},
         {0, "in", "REPOSITORY=/PATH", "copy a directory or S3 prefix in first",
-         OPTION_EACH, &paths, 0, 0},
-        {0, "import", "REPOSITORY=/PATH",
-         "start at once, and fetch its files behind the program, read-only",
-         OPTION_EACH, &paths, 0, 0},
-        {0, "out", "REPOSITORY=/PATH",
-         "bring earlier results back, and export new ones as they come",
          OPTION_EACH, &paths, 0, 0},
         {0, "include", "PATTERN",
          "as for `capstan sync`, for the last --in, --import or --out",
@@ -260,7 +258,8 @@ int cmd_run(const struct tool_command *command, int argc, char **argv)
         {0, "delete", NULL,
          "delete from each --out's repository what its PATH does not have",
          OPTION_FLAG, &run.is_deleting, 0, 0},
-        {0, "mount", "DIR", "mount the cluster there, on each host",
+        {0, "mount", "MNT",
+         "mount the cluster there, on each host; DIR is then at MNT/DIR",
          OPTION_TEXT, &run.mount, 0, 0},
         {0, "signal", "NAME",
          "the program's warning, also in the place of TERM (USR1, and TERM "
@@ -311,12 +310,13 @@ int cmd_run(const struct tool_command *command, int argc, char **argv)
     if (*run.scratch == '\0' || (run.mount != NULL && *run.mount == '\0'))
         return tool_fail_usage("run",
                                "the DIR of --scratch or --mount is empty");
-    if (run_check_places(&run) != 0)
+    if (run_place_own_paths(&run) != 0 || run_check_places(&run) != 0)
         return TOOL_USAGE;
     if ((rc = choose_cluster(&place)) != OPTIONS_RUN)
         return rc;
     if (check_imports() != 0)
         return RUN_FAILED;
+    run.options = (const char *const *)argv + 1;
     run.program.argv = (const char *const *)argv + first;
     return run_job(&run);
 }

@@ -148,7 +148,10 @@ static int run_opened(struct sync *sync, int ready_fd)
     helpers_destroy(sync);
     if (sync->progress.is_drawn)
         progress_stop(&sync->progress);
-    if (sync->counts.outward_links > 0 && sync->import == NULL)
+    /* Where a directory keeps its path, links lead to the same on both sides. */
+    if (sync->counts.outward_links > 0 && sync->import == NULL &&
+        strcmp(tool_remote(options->source),
+               tool_remote(options->destination)) != 0)
         tool_error(options->source,
                    "%" PRIu64 " symbolic links point outside it, and what they "
                    "point to is not copied; --copy-links copies it",

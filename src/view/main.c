@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * VIEW/enter [-C DIRECTORY] [--] COMMAND...: runs a command in the view. The name by
+ * which this program is called tells the view, so it needs no environment.
+ */
+#include "view/view.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+/* Let the command's own launchers take the view along. @return 0 or -errno. */
+static int set_variables(const char *view)
+{
+    const char *others = getenv("LD_PRELOAD");
+    char link[PATH_MAX], library[PATH_MAX] = "", *list;
+
+    snprintf(link, sizeof(link), "%s/" VIEW_LIBRARY, view);
+    if (readlink(link, library, sizeof(library) - 1) < 0 ||
+        setenv(VIEW_VARIABLE, view, 1) != 0)
+        return -errno;
+    if (others == NULL)
+        others = "";
+    if (strstr(others, library) != NULL)
+        return 0;
+    if (asprintf(&list, "%s%s%s", others, *others != '\0' ? ":" : "", library) <
+        0)
+        return -ENOMEM;
+    return setenv("LD_PRELOAD", list, 1) == 0 ? 0 : -errno;
+}
+
+static int usage(void)
+{
+    fputs("Usage: \"$" VIEW_VARIABLE "/" VIEW_ENTER
+          "\" [-C DIRECTORY] COMMAND...\n",
+          stderr);
+    return VIEW_FAILED;
+}
+
+int main(int argc, char **argv)
+{
+    const char *directory = NULL;
+    char *view = argv[0];
+    int option, rc;
+
+    while ((option = getopt(argc, argv, "+C:")) == 'C')
+        directory = optarg;
+    if (option != -1 || optind == argc || *view != '/')
+        return usage();
+    *strrchr(view, '/') = '\0';
+    if (!view_is_entered(view))
+        rc = view_enter(view, directory);
+    else
+        rc = directory == NULL || chdir(directory) == 0 ? 0 : -errno;
+    if (rc != 0 || (rc = set_variables(view)) != 0)
+        view_refuse(argv[optind], rc);
+    execvp(argv[optind], argv + optind);
+    rc = errno;
+    fprintf(stderr, "capstan: %s: %s\n", argv[optind], strerror(rc));
+    return rc == ENOENT ? 127 : 126;
+}

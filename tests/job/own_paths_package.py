@@ -1,0 +1,23 @@
+# SPDX-License-Identifier: BSD-3-Clause
+"""In a job with --import set --out linked, the package reads and writes past the mount."""
+import errno
+import os
+
+import numpy
+
+import capstan
+
+del os.preadv, os.pwritev  # by which it reaches files of the host
+for dataset in "set", "linked":
+    batch = next(iter(capstan.Dataset(dataset, batch=2)))
+    assert sorted(bytes(sample.array) for sample in batch) == [b"4\n", b"5\n"]
+os.mkdir("linked/saves")
+for step in 1, 2:
+    capstan.save_checkpoint("linked/saves/state", {"weights": numpy.full(9, step)})
+    assert os.listdir("linked/saves") == ["state"]
+    assert capstan.load_checkpoint("linked/saves/state")[0]["weights"].sum() == 9 * step
+try:
+    capstan.save_checkpoint("set/state", {"weights": numpy.zeros(9)})
+    raise AssertionError("the import is writable")
+except capstan.Error as error:
+    assert error.code == -errno.EROFS, error
