@@ -3,7 +3,7 @@
 
     torchrun --nproc_per_node 2 finetune.py TEXTS RESULTS
 
-It uses ordinary paths, and nothing of Capstan: doc/jobs.md runs it on a mount. At SIGUSR1
+It uses ordinary paths, and nothing of Capstan: doc/jobs.md runs it in a job. At SIGUSR1
 or SIGTERM it saves and ends, and the same command then resumes.
 """
 import argparse

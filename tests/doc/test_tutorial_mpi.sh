@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: BSD-3-Clause
-# doc/tutorial-mpi.md prints what it shows. So do README's first job and doc/paths.md.
+# doc/tutorial-mpi.md prints what it shows. So do README's first jobs and doc/paths.md.
 # shellcheck disable=SC2154,SC2034
 # shellcheck source=tests/cluster/lib.sh
 . "$top_srcdir/tests/cluster/lib.sh"
@@ -28,8 +28,8 @@ tutorial_varies="s,$work,/home/alice,g; s/^cluster [0-9a-f]+:/cluster:/
 tutorial doc/tutorial-mpi.md
 
 # The ranks' lines may run together.
-tutorial_varies="$tutorial_varies; s/bytearray\\(b'Capstan'\\)/&\\n/g"
-tutorial_edit='/^    capstan up/,/^```$/!d'
+tutorial_varies="$tutorial_varies; /^capstan: /d; s/bytearray\\(b'Capstan'\\)/&\\n/g"
+tutorial_edit='/^    mkdir -p data\|^    capstan up/,/^```$/!d'
 mkdir build && cp "$top_srcdir/README" . || exit 99
 tutorial README env -C build
 

@@ -122,8 +122,7 @@ readme_job() {
     mkdir -p job/here
     cp "$top/README" job
     {
-        example README "Trying it" 1 | sed -n '/^capstan up/,$p'
-        example README "Trying it" 2
+        example README "A cluster that stays"
     } | sed 's/ && /\n/g' >job/commands
     (cd job/here && "$@" bash -ev ../commands) 2>&1 | tee job/said
     [ "$(grep -o "bytearray(b'Capstan')" job/said | wc -l)" = 2 ] ||

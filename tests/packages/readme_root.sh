@@ -26,10 +26,11 @@ die() {
 # shellcheck source=tests/lib/example.sh
 . "$top/tests/lib/example.sh"
 
-# The lines of README's first section, and then its demo.
+# The lines of README's first two sections, and then its demo.
 readme_commands() {
     top_srcdir=$top example README "Trying it" all
-    top_srcdir=$top example README "" 2 | sed -n 's|^\(benchmarks/demo\) .*|cd .. \&\& \1|p'
+    top_srcdir=$top example README "A cluster that stays" all
+    top_srcdir=$top example README "" 3 | sed -n 's|^\(benchmarks/demo\) .*|cd .. \&\& \1|p'
 }
 
 # As an installer leaves it, but that apt asks nothing and starts no service.
@@ -95,6 +96,7 @@ inside() {
     user "$(readme_commands)" || die "README's commands ended there"
     [ "$(grep -o "bytearray(b'Capstan')" /tmp/said | wc -l)" = 2 ] ||
         die "two ranks did not print README's first word"
+    [ "$(grep -cx Capstan /tmp/said)" -ge 2 ] || die "the first job has no results"
     grep -qx README /tmp/said || die "the mount did not list README"
     grep -q '^Every sample of every row was compared' /tmp/said || die "no demo ran"
     for package in python3-torch python3-sklearn etcd-server munge clang-format-22; do
