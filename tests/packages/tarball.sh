@@ -18,7 +18,7 @@ check_files() {
     local library files
     mapfile -t files < <(grep -rlaP '\A\x7fELF' "$client")
     needs_glibc 2.28 "${files[@]}"
-    for library in "$client"/lib/capstan/*.so*; do
+    for library in "$client"/lib/capstan/capstan-*.so*; do
         grep -rqiE 'copyright|licen[sc]e' "$client/licenses/${library##*/capstan-}" ||
             fail "$library has no licence"
     done
