@@ -105,7 +105,7 @@ def add_other_mpich(lib: Path) -> None:
     for built, other in ("mpich", "mpi"), ("mpi", "mpich"):
         if (lib / f"libcapstan_mpi_{other}12.so").exists():
             continue
-        for file in list(lib.iterdir()):
+        for file in list(lib.glob("*.so*")):
             needed = subprocess.check_output(["patchelf", "--print-needed", file], text=True)
             if f"lib{built}.so.12" in needed.split() and "hdf5" not in file.name:
                 name = re.sub(rf"(_{built}12)?\.so", f"_{other}12.so", file.name)
