@@ -18,7 +18,7 @@
  * Threads  as the session.
  * Failure  each file has its own code; -EAGAIN means that a batch cannot handle
  *          it. Calls skip files whose `rc` is not 0. After -ETIMEDOUT a step
- *          may still take effect, and that target is not asked again in the
+ *          may have taken effect, and that target is not asked again in the
  *          same call. Calls return -ETIMEDOUT, with the session's text, if any
  *          file has got it; else 0.
  */

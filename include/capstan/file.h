@@ -200,14 +200,14 @@ int capstan_file_plan(struct capstan_file *file, const struct capstan_run *runs,
                       size_t nruns, uint64_t *bytes_out);
 
 /**
- * Write at the end of the file, as O_APPEND does. Concurrent appends do not
- * overwrite each other, unless a server is lost meanwhile (doc/guarantees.md).
+ * Write at the end of the file, as O_APPEND does. Concurrent appends never
+ * overwrite each other.
  *
  * @param memory   holds the bytes.
  * @param length   their number.
  * @param end_out  gets the offset behind them; may be NULL.
- * @return as capstan_file_writev(); -ESTALE also if another append has
- *         overwritten this one.
+ * @return as capstan_file_writev(); -ESTALE also if the append has lost its
+ *         lock halfway, so that its first bytes, or all, may be in the file.
  */
 int capstan_file_append(struct capstan_file *file, const void *memory,
                         size_t length, uint64_t *end_out);

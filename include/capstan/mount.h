@@ -272,6 +272,13 @@ int capstan_lease_call_test(struct capstan_lease_call **call_p,
 void capstan_lease_call_cancel(struct capstan_lease_call **call_p);
 
 /**
+ * Keep the changes of a program that has died from taking effect later. While this is
+ * set, the session sends and repeats no change but write-backs. The calls fail with
+ * -ECONNRESET once their servers do not work on them. Any thread may call this.
+ */
+void capstan_session_withdraw(struct capstan_session *session, bool withdraws);
+
+/**
  * Wait for the lock that capstan_file_append() takes, and keep it: the caller then
  * appends in several steps, by capstan_file_append_locked().
  *

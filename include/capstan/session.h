@@ -30,7 +30,7 @@
  * unless a call allows it. Any call that needs a server can also return these
  * errors of the session:
  *
- * - -ETIMEDOUT: a server is silent or unreachable. A change may still take effect.
+ * - -ETIMEDOUT: a server is silent or unreachable. A change may have taken effect, but none does later.
  * - -EHOSTUNREACH: a change of names needs two servers that have no link.
  * - -EACCES: the servers refuse this user.
  * - -EUSERS: a target has no room for another session.

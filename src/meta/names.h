@@ -55,12 +55,16 @@ void names_destroy(struct names **names_p);
  *  a transaction of its own. @return 0, -EIO or -ENOSPC. */
 int names_skip_numbers(struct names *names, unsigned nopens);
 
+/** Return a number that each open raises by one, and seldom by more. */
+uint64_t names_opens(const struct names *names);
+
 /* How a store stands to its cluster's list of targets. */
 struct names_standing {
     bool is_older;      /* an earlier version, which kept none, made the store */
     bool lacks_members; /* and it has none yet: names_members_put() */
     bool is_new;        /* it was made just now */
     unsigned level;     /* base/level.h */
+    uint64_t opens;     /* as names_opens() was */
 };
 
 /** Told before an inode changes, or with `is_names` the names of a directory. */

@@ -203,6 +203,11 @@ int names_skip_numbers(struct names *names, unsigned nopens)
                    : commit(names, move_counter(names, nopens * COUNTER_JUMP));
 }
 
+uint64_t names_opens(const struct names *names)
+{
+    return names->next / COUNTER_JUMP;
+}
+
 /* A new generation starts the counter at a fixed number, as it may have done in
  * the abandoned time. */
 int names_follow_restore(struct names *names, struct names_restore *restore)

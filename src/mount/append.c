@@ -119,9 +119,10 @@ void append_hold(struct appends *appends, struct append_hold *hold)
     pthread_cond_broadcast(&appends->changed);
     pthread_mutex_unlock(&appends->lock);
     if (lock != NULL && capstan_lock_end(&lock) != 0)
-        log_warn("inode %#llx: a long append may overlap another client's: %s",
-                 (unsigned long long)ino,
-                 capstan_session_error(worker_self()->session));
+        log_warn(
+            "inode %#llx: other appends may lie between a long one's parts: %s",
+            (unsigned long long)ino,
+            capstan_session_error(worker_self()->session));
 }
 
 void append_end(struct appends *appends, uint64_t ino)

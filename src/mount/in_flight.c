@@ -17,6 +17,8 @@
 #include "mount/slow_requests.h"
 #include "mount/threads.h"
 
+#include <capstan/mount.h>
+
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/fuse.h>
@@ -29,6 +31,7 @@
 #define SLOW_NS CAPSTAN_SLOW_NS
 #define FLUSH_NS                                                               \
     NS_PER_SEC /* a killed writer's files get so long to be synced */
+#define WITHDRAW_NS NS_PER_SEC /* a change on a healthy cluster has ended */
 #define SIGNAL_BIT(number) (1ull << ((number) - 1))
 #define NOT_FATAL                                                              \
     (SIGNAL_BIT(SIGCHLD) | SIGNAL_BIT(SIGCONT) | SIGNAL_BIT(SIGURG) |          \
@@ -239,11 +242,13 @@ static bool is_wanted(const struct in_flight_request *request)
 }
 
 bool in_flight_begin(struct in_flight *table, struct in_flight_request *request,
-                     const void *message, size_t len)
+                     struct capstan_session *session, const void *message,
+                     size_t len)
 {
     bool is_due;
 
     decode(request, message, len);
+    request->session = session;
     pthread_mutex_lock(&table->lock);
     DL_APPEND(table->requests, request);
     table->is_active = true;
@@ -337,6 +342,7 @@ void in_flight_end(struct in_flight *table, struct in_flight_request *request)
     keep_if_slow(table, request, now_ns);
     DL_DELETE(table->requests, request);
     if (request->is_abandoned) {
+        capstan_session_withdraw(request->session, false);
         table->nabandoned--;
         pthread_cond_broadcast(&table->ended);
     }
@@ -378,6 +384,9 @@ static unsigned look(struct in_flight *table)
         if (may_abandon(request, now_ns - request->since_ns) &&
             in_flight_is_killed(request->thread))
             abandon(table, request);
+        if (request->is_abandoned && request->kind == KIND_CHANGE &&
+            now_ns - request->since_ns >= WITHDRAW_NS)
+            capstan_session_withdraw(request->session, true);
     }
     return nslow;
 }

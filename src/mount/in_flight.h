@@ -7,7 +7,8 @@
  * the request of a killed program with EINTR, and the worker finishes it all the
  * same. The kernel has then given up its lock on the node. In its place, later
  * changes of that node wait here for the *abandoned* request, and so does the
- * release of its open files.
+ * release of its open files. Other nodes cannot wait like that, so an abandoned
+ * change that is a second old is withdrawn.
  *
  * Units    nanoseconds.
  * Threads  in_flight_begin() and in_flight_end() any worker; the rest the main thread.
@@ -22,11 +23,13 @@
 
 #include <capstan/requests.h>
 
+struct capstan_session;
 struct in_flight;
 
 /* One request. It belongs to its worker, and its fields to the table. */
 struct in_flight_request {
     struct in_flight_request *prev, *next;
+    struct capstan_session *session; /* the worker's */
     uint64_t unique;
     uint64_t nodes[2]; /* the same twice, unless it changes two */
     uint64_t since_ns;
@@ -65,7 +68,8 @@ void in_flight_destroy(struct in_flight **table_p);
  * @return false: its program was killed meanwhile, so do not serve it.
  */
 bool in_flight_begin(struct in_flight *table, struct in_flight_request *request,
-                     const void *message, size_t len);
+                     struct capstan_session *session, const void *message,
+                     size_t len);
 
 void in_flight_end(struct in_flight *table, struct in_flight_request *request);
 

@@ -276,7 +276,8 @@ static void process(struct member *member)
     struct thread_pool *pool = member->face.pool;
     struct in_flight_request request;
 
-    if (in_flight_begin(pool->in_flight, &request, member->buf.mem, member->buf.size)) {
+    if (in_flight_begin(pool->in_flight, &request, member->face.session,
+                        member->buf.mem, member->buf.size)) {
         if (!is_short(&member->buf))
             worker_busy();
         take_caller(&member->face, &member->buf);

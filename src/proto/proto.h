@@ -225,6 +225,7 @@ enum proto_flag {
                             << 6, /* a program was told that this is written */
     PROTO_FLAG_RESENT = 1 << 7,   /* an earlier try has had no answer */
     PROTO_FLAG_BROKEN = 1 << 8,   /* with BUSY: the request's RMA has failed */
+    PROTO_FLAG_APPEND = 1 << 9,   /* a WRITE must begin at its object's end */
     PROTO_FLAG_PASS = 1 << 16
 };
 
@@ -241,10 +242,12 @@ struct proto_header {
     uint16_t version;
     uint16_t opcode;
     uint32_t flags;   /* enum proto_flag */
-    uint32_t status;  /* replies: enum proto_status (status.h) */
+    uint32_t status;  /* replies: enum proto_status (status.h); requests: their
+                         expiry, in ms of the server's clock, or 0 */
     uint64_t request; /* rising from 1 for each client and target */
     uint64_t session; /* from HELLO's reply; in HELLO: the client */
-    uint64_t floor;   /* requests: no request below is under way */
+    uint64_t floor;   /* requests: no request below is under way; replies: the
+                         server's monotonic clock in ns, or 0 */
     uint64_t target;  /* the target's id; bits 16 up: 0, or which of its copies
                          is meant, their number + 1 */
     uint32_t body;    /* bytes that follow */

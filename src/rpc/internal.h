@@ -110,6 +110,7 @@ struct rpc_link {
     uint64_t address;       /* as in struct proto_header */
     uint64_t client;        /* who we are on this link */
     uint64_t term;          /* of who served the target last */
+    uint64_t starts;        /* rpc_starts() */
     unsigned nmoves;        /* to another copy since we last joined one */
     enum link_state state;
     struct rpc_link **list; /* rpc->busy, rpc->idle or NULL */
@@ -120,6 +121,8 @@ struct rpc_link {
     uint64_t first_breaks; /* and when it was looked up */
     uint64_t placed;     /* net_placed(), at the last look */
     uint64_t placed_ns;  /* when that had last changed */
+    uint64_t server_ns;  /* the least that its clock showed; 0: it tells none */
+    uint64_t heard_ns;   /* when ours showed this */
     uint64_t advanced_ns; /* when its oldest call was last answered */
     unsigned nslow_looks; /* in a row, at which bytes came for an old call */
     uint8_t name[NET_NAME_MAX]; /* of our endpoint, for this peer */
@@ -292,6 +295,7 @@ struct rpc {
     bool knows_own_changes; /* it sends PROTO_OWN_CHANGES */
     const struct rpc_tracker *tracker; /* or NULL */
     void *tracker_ctx;
+    _Atomic bool withdraws; /* rpc_withdraw_changes() */
     bool is_mount;
     bool is_draining;
     bool is_redirecting;
@@ -446,6 +450,22 @@ uint64_t order_reach(const struct rpc_link *link);
 /** True if a call within reach may leave although it is beyond the window. Ask for
  *  each call in order. @param slots_inout  those of earlier calls; 0 at first. */
 bool order_may_pass(const struct rpc_call *call, uint64_t *slots_inout);
+
+/* expiry.c; `server_ns` is the clock in an answer's header. */
+void expiry_note_join(struct rpc_link *link, uint64_t server_ns);
+void expiry_note_answer(const struct rpc_call *call, uint64_t server_ns);
+/** Return the expiry for the header of a try, or 0. */
+uint32_t expiry_stamp(struct rpc_call *call, uint64_t now);
+/** True if a new try would more than double the time that a call has left. */
+bool expiry_is_near(const struct rpc_call *call, uint64_t now);
+bool expiry_must_withdraw(const struct rpc_call *call);
+/** Return a header's expiry as a request's expires_ns. */
+uint64_t expiry_decode(uint32_t expiry_ms, uint64_t now);
+/** Give an active request the expiry of its repeat. */
+void expiry_renew(struct rpc *rpc, const struct rpc_session *session,
+                  const struct proto_header *repeat);
+/** Let a session's changes expire. A client that lives repeats them. */
+void expiry_end_session(struct rpc *rpc, const struct rpc_session *session);
 
 /* connections.c */
 /** Put a link at the end of a list, or with NULL into none. */

@@ -57,6 +57,7 @@ enum more_kind {
     MORE_RESTART = 56, /* u64: 1, the caller is a mount's new daemon */
     MORE_PLEA =
         57, /* padding: the caller does not reach the primary (paths.c) */
+    MORE_STARTS = 64, /* an answer: u64, rpc_config.starts */
 };
 
 #define PROOF_KIND(bond) ((bond).challenge ? MORE_CHALLENGE_PROOF : MORE_PROOF)
@@ -364,6 +365,7 @@ int join_accepted(struct rpc_link *link, const struct proto_bytes *more)
     if (link->first != NULL && term < link->term)
         return -ERR_ELSEWHERE;
     link->term = term;
+    link->starts = number_find(more, MORE_STARTS);
     rpc->tells_restart = false;
     return 0;
 }
@@ -495,6 +497,7 @@ static void welcome(struct rpc *rpc, const struct proto_header *to,
         proof_put(rpc, session, more, &out);
     more_put(&out, MORE_TRUST, &is_trusted, 1);
     number_put(&out, MORE_TERM, rpc->config.term);
+    number_put(&out, MORE_STARTS, rpc->config.starts);
     number_put(&out, MORE_MAP, rpc->config.cluster->version);
     number_put(&out, MORE_FEATURES, PROTO_FEATURES_FLOOR);
     if (!rpc->config.is_backup)

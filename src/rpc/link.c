@@ -115,9 +115,9 @@ static struct rpc_call *first_forgotten(const struct rpc_link *link,
     struct rpc_call *call;
 
     DL_FOREACH(link->calls, call)
-    if (call->tries > call->nbusy && now - call->first_ns >= age_ns &&
-        (proto_op_flags(call->opcode) & PROTO_ONCE) != 0)
-        break;
+        if (call->tries > call->nbusy && now - call->first_ns >= age_ns &&
+            call->is_once)
+            break;
     return call;
 }
 
@@ -235,6 +235,10 @@ static int send_call(struct rpc_link *link, struct rpc_call *call,
         header.flags |= PROTO_FLAG_WRITE_BACK;
     if (call->is_synced)
         header.flags |= PROTO_FLAG_SYNC;
+    if (call->is_append)
+        header.flags |= PROTO_FLAG_APPEND;
+    now = rpc_later(rpc, RPC_LOOK_NS) - RPC_LOOK_NS;
+    header.status = expiry_stamp(call, now);
     header.epoch = caller_of(call);
     header.request = call->number;
     header.session = link->session;
@@ -244,7 +248,6 @@ static int send_call(struct rpc_link *link, struct rpc_call *call,
     message->link = link;
     rpc->sent += call->tries == 0;
     rpc->resent += call->tries != 0;
-    now = rpc_later(rpc, RPC_LOOK_NS) - RPC_LOOK_NS;
     if (call->tries == 0)
         call->first_ns = now;
     call->resend_ns = now + resend_wait(call);
@@ -293,7 +296,7 @@ static void remind(struct rpc_link *link, const struct rpc_call *call)
     int rc;
 
     if (link->state != LINK_READY || !call->is_sent ||
-        (proto_op_flags(call->opcode) & PROTO_ONCE) != 0)
+        (call->is_once && !call->is_probed))
         return;
     message = message_get(link->rpc, false);
     if (message == NULL)
@@ -317,6 +320,7 @@ static bool is_lost_too_often(const struct rpc_call *call)
 static void probe(struct rpc_link *link, struct rpc_call *call)
 {
     call->is_sent = call->is_probed = true;
+    *slot_of(call) = call;
     call->resend_ns = rpc_later(link->rpc, resend_wait(call));
     remind(link, call);
 }
@@ -348,7 +352,7 @@ static int pump(struct rpc_link *link)
             link->has_unsent = true;
             break;
         }
-        if (is_lost_too_often(call)) {
+        if (call->is_withdrawn || is_lost_too_often(call)) {
             probe(link, call);
             moved++;
             if (link->state == LINK_READY)
@@ -402,6 +406,16 @@ static void expire(struct rpc_link *link, struct rpc_call *call)
         link_drop_peer(link);
     }
     end_call(call, -ETIMEDOUT, NULL);
+}
+
+static void withdraw(struct rpc_link *link, struct rpc_call *call)
+{
+    call->is_withdrawn = true;
+    call->expires_ns = 0;
+    if (call->tries > 0) {
+        link_lost(link);
+        link_drop_peer(link);
+    }
 }
 
 /* What was sent may never be answered: a server that has ended forgets it. */
@@ -503,6 +517,13 @@ static int link_timers(struct rpc_link *link, uint64_t now)
             continue;
         }
         rpc_timer_at(rpc, call->deadline_ns);
+        if (!call->is_withdrawn && expiry_must_withdraw(call))
+            withdraw(link, call);
+        if (call->is_sent && call->resend_ns > now &&
+            expiry_is_near(call, now)) {
+            call->is_sent = false;
+            call->resend_ns = 0;
+        }
         if (call->is_sent && call->resend_ns <= now) {
             is_silent = true;
             call->is_sent = false;
@@ -662,6 +683,7 @@ static void call_answered(struct rpc_link *link,
         return;
     }
     link->nsilent = 0;
+    expiry_note_answer(call, header->floor);
     if (rc == -ERR_BUSY) {
         take_text(call, body, header->body);
         put_off(link, call);
@@ -714,6 +736,7 @@ void rpc_call_start(struct rpc *rpc, struct rpc_call *call)
     struct rpc_link *link =
         link_find(rpc, call->target | (uint64_t)call->place << 16);
     uint64_t now = clock_now(rpc->config.clock);
+    unsigned flags = proto_op_flags(call->opcode);
 
     if (link == NULL) {
         assert(call->place == 0);
@@ -723,13 +746,15 @@ void rpc_call_start(struct rpc *rpc, struct rpc_call *call)
         link_enlist(link, &rpc->busy);
     call->link = link;
     call->patience_ns = call->deadline_ns > now ? call->deadline_ns - now : 0;
-    call->resend_ns = 0;
+    call->resend_ns = call->expires_ns = 0;
     call->tries = 0;
     call->nbusy = 0;
     call->is_sent = call->is_probed = call->is_resent = false;
     call->epoch = 0;
     call->text[0] = '\0';
-    call->is_prompt = (proto_op_flags(call->opcode) & PROTO_PROMPT) != 0;
+    call->is_prompt = (flags & PROTO_PROMPT) != 0;
+    call->is_once = (flags & PROTO_ONCE) != 0;
+    call->is_withdrawn = expiry_must_withdraw(call);
     call->ntracked = 0;
     if (rpc->tracker != NULL)
         rpc->tracker->started(rpc->tracker_ctx, call);
@@ -739,7 +764,8 @@ void rpc_call_start(struct rpc *rpc, struct rpc_call *call)
                           ? now
                           : call->deadline_ns);
     if (link->state == LINK_READY && rpc->unsent == NULL &&
-        may_leave(link, call) && may_go(call, window_end(link)))
+        !call->is_withdrawn && may_leave(link, call) &&
+        may_go(call, window_end(link)))
         send_call(link, call, rpc->is_bursting || call->has_more);
 }
 

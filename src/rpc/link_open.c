@@ -578,6 +578,7 @@ void link_join_answered(struct rpc_link *link,
                              "secret, or another process has its port");
         return;
     }
+    expiry_note_join(link, header->floor);
     link->state = LINK_READY;
     link->has_joined = true;
     link->joined_session = link->session;

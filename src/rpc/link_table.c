@@ -141,6 +141,13 @@ const struct cluster_target *rpc_reached(const struct rpc *rpc, uint16_t target)
                : NULL;
 }
 
+uint64_t rpc_starts(const struct rpc *rpc, uint16_t target)
+{
+    const struct rpc_link *link = link_find(rpc, target);
+
+    return link != NULL ? link->starts : 0;
+}
+
 bool rpc_has_joined(const struct rpc *rpc, uint16_t target, unsigned place)
 {
     const struct rpc_link *link =

@@ -39,7 +39,7 @@ static bool is_sync(const struct rpc_call *call)
 
 static bool is_change(const struct rpc_call *call)
 {
-    return (proto_op_flags(call->opcode) & PROTO_ONCE) != 0 || is_sync(call);
+    return call->is_once || is_sync(call);
 }
 
 static bool lets_pass(const struct rpc_link *link)

@@ -18,7 +18,7 @@
  * again); a lost connection (HELLO anew, then every waiting call is sent
  * again); a restarted server (it does not know the session: the same); a busy
  * server (the call is sent again later); a server that never comes (done() gets
- * -ETIMEDOUT at the deadline).
+ * -ETIMEDOUT at the deadline, and a change cannot take effect afterwards).
  *
  * Units    nanoseconds, bytes.
  * Threads  one owner thread an rpc; callbacks run in rpc_poll() only.
@@ -67,6 +67,7 @@ struct rpc_call {
     uint32_t user;              /* on whose behalf; servers may refuse that */
     uint32_t job;               /* Slurm's, or 0 */
     bool is_write_back;         /* PROTO_FLAG_WRITE_BACK */
+    bool is_append;             /* PROTO_FLAG_APPEND */
     bool is_synced; /* PROTO_FLAG_SYNC; cleared if a server does not know that */
     const union proto_req *req; /* or a pointer to the one member, cast */
     uint64_t deadline_ns; /* a client's moves on while its server makes progress */
@@ -91,11 +92,14 @@ struct rpc_call {
     uint64_t patience_ns; /* from its start to its first deadline */
     uint64_t first_ns; /* when it was first sent */
     uint64_t resend_ns;
+    uint64_t expires_ns; /* the expiry of its last try, by our clock; or 0 */
     uint32_t tries;
     uint32_t nbusy; /* answers that said so */
     bool is_sent;
     bool is_probed; /* a PING has taken the place of a resend */
     bool is_prompt; /* as PROTO_PROMPT says */
+    bool is_once;   /* as PROTO_ONCE says */
+    bool is_withdrawn; /* by rpc_withdraw_changes() */
     uint8_t ntracked; /* these two are the tracker's */
     uint16_t tracked[4];
 };
@@ -176,6 +180,8 @@ struct rpc_request {
     uint32_t job;         /* Slurm's, as the caller says; or 0 */
     bool is_write_back;   /* PROTO_FLAG_WRITE_BACK */
     bool wants_sync;      /* PROTO_FLAG_SYNC */
+    bool is_append;       /* PROTO_FLAG_APPEND */
+    uint64_t expires_ns;  /* see rpc_has_expired(); 0: never */
     uint64_t features;    /* the caller's: proto/features.h */
     uint64_t holder;      /* of its leases on entries: the client or its mount */
     /* Who the caller is; NULL: one who may act for others. Lives as long. */
@@ -228,6 +234,7 @@ struct rpc_config {
     uint64_t boot;           /* differs at each start of the server */
     uint64_t epoch;          /* and when what was not synced may be lost */
     uint64_t incarnation;    /* the last restore of its names; 0: none */
+    uint64_t starts; /* grows with each start or failover of the target */
     unsigned requests_max;   /* served at once; beyond: "busy, later" */
     unsigned sessions_max;
     size_t replies_bytes; /* for replies that outlive their session */
@@ -283,6 +290,9 @@ bool rpc_awaits_map(const struct rpc *rpc);
 const struct cluster_target *rpc_reached(const struct rpc *rpc,
                                          uint16_t target);
 
+/** Return rpc_config.starts of a target, as its last JOIN has told. */
+uint64_t rpc_starts(const struct rpc *rpc, uint16_t target);
+
 /** Has a server ever accepted our JOIN? @param place  as in struct rpc_call. */
 bool rpc_has_joined(const struct rpc *rpc, uint16_t target, unsigned place);
 
@@ -292,6 +302,11 @@ size_t rpc_eager_max(const struct rpc *rpc, uint16_t target);
 
 /** Forget a call: no callback. Its number stays below the floor. */
 void rpc_call_cancel(struct rpc *rpc, struct rpc_call *call);
+
+/** While this is set, no change is sent or repeated, and tries that are on their
+ *  way are dropped with their connection. Such a call ends with -ECONNRESET once
+ *  its server is seen not to work on it. Write-backs go on. Any thread. */
+void rpc_withdraw_changes(struct rpc *rpc, bool withdraws);
 
 /** Move the deadline of every call: the caller was elsewhere for so long. */
 void rpc_calls_extend(struct rpc *rpc, uint64_t ns);
@@ -313,6 +328,11 @@ void rpc_call_counts(const struct rpc *rpc, uint64_t *sent_out,
  */
 void rpc_reply(struct rpc_request *request, int rc, const union proto_rep *rep,
                const char *text);
+
+/** True if a change's client may have given it up. Ask after each wait in which a
+ *  later change may have passed it, and then answer -ERR_BUSY.
+ *  @param request  NULL is allowed. */
+bool rpc_has_expired(const struct rpc_request *request);
 
 /** Tell servers from the next JOIN on that this caller is a mount, whose
  *  sessions hold leases on entries together as `holder`. */

@@ -8,7 +8,8 @@
  *
  * Possible failure modes are: a repeat of a request under way (dropped: its
  * answer will come) or of one that took effect (its kept reply is sent again);
- * an old repeat (below the client's floor: dropped); no room ("busy, later");
+ * an old repeat (below the client's floor: dropped); no room, or a change that
+ * has expired ("busy, later");
  * a primary that may not answer (the caller joins anew, and is sent elsewhere);
  * a message that is not ours (counted, dropped); a version, cluster or target
  * that is not ours (said in the answer to HELLO); another list of targets (said
@@ -52,7 +53,7 @@ void serve_fini(struct rpc *rpc)
 /* The header of a reply, from the header or the request that it answers. */
 static struct proto_header reply_header(struct rpc *rpc, unsigned opcode,
                                         uint64_t number, uint64_t address,
-                                        int rc)
+                                        int rc, uint64_t now)
 {
     struct proto_header header = {0};
 
@@ -60,6 +61,7 @@ static struct proto_header reply_header(struct rpc *rpc, unsigned opcode,
     header.flags = PROTO_FLAG_REPLY;
     header.status = proto_status_of(rc);
     header.request = number;
+    header.floor = now;
     header.target = address;
     header.epoch = rpc->config.epoch;
     return header;
@@ -78,7 +80,8 @@ void serve_refuse(struct rpc *rpc, const struct proto_header *to, uint64_t peer,
                   int rc, const char *text, bool forget_peer)
 {
     struct proto_header header =
-        reply_header(rpc, to->opcode, to->request, to->target, rc);
+        reply_header(rpc, to->opcode, to->request, to->target, rc,
+                     clock_now(rpc->config.clock));
     struct rpc_message *message = message_get(rpc, false);
 
     if (message == NULL) {
@@ -110,7 +113,8 @@ void serve_welcome(struct rpc *rpc, const struct proto_header *to,
                    const union proto_rep *rep)
 {
     struct proto_header header =
-        reply_header(rpc, to->opcode, to->request, session->address, 0);
+        reply_header(rpc, to->opcode, to->request, session->address, 0,
+                     clock_now(rpc->config.clock));
     struct rpc_message *message = message_get(rpc, false);
     size_t len;
     int rc;
@@ -235,6 +239,8 @@ static bool is_fresh(struct rpc *rpc, struct rpc_session *session,
     if (slot->number == header->request) {
         if (slot->state == SLOT_KEPT)
             send_kept(rpc, session, slot);
+        else
+            expiry_renew(rpc, session, header);
         return false;
     }
     if (slot->state == SLOT_KEPT)
@@ -335,6 +341,7 @@ static bool serve_session(struct rpc *rpc, struct rpc_session *session,
     request->is_granted = request->has_broken_transfer = false;
     request->is_write_back = (header->flags & PROTO_FLAG_WRITE_BACK) != 0;
     request->wants_sync = (header->flags & PROTO_FLAG_SYNC) != 0;
+    request->is_append = (header->flags & PROTO_FLAG_APPEND) != 0;
     request->judged_ino = 0;
     request->took_ns = 0;
     request->session = session;
@@ -344,6 +351,8 @@ static bool serve_session(struct rpc *rpc, struct rpc_session *session,
     stages_begin(request, slot);
     slot->number = header->request;
     inbound_get(buffer);
+    request->expires_ns =
+        expiry_decode(header->status, request->progress.since_ns);
     if (request->opcode == PROTO_OP_map)
         map_serve(rpc, request);
     else if (request->opcode == PROTO_OP_release)
@@ -470,7 +479,7 @@ void rpc_reply(struct rpc_request *request, int rc, const union proto_rep *rep,
         rpc_count(rpc, rc == -ERR_BUSY || rc == -EAGAIN ? COUNTER_busy
                                                         : COUNTER_errors);
     header = reply_header(rpc, request->sent_opcode, request->number,
-                          session->address, rc);
+                          session->address, rc, now);
     header.session = session->id;
     if (rc == 0)
         header.flags |= npasses * PROTO_FLAG_PASS;

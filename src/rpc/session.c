@@ -247,6 +247,8 @@ void rpc_peer_ended(void *ctx, uint64_t peer)
         if (session == NULL)
             break;
         mark_ended(rpc, session);
+        if (session->active > 0)
+            expiry_end_session(rpc, session);
         session_touch(rpc, session);
     }
 }

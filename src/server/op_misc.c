@@ -145,7 +145,9 @@ static op_fn *const handlers[] = {
 
 void op_handle_unparked(struct srv_target *target, struct rpc_request *request)
 {
-    if (op_grants_admit(target, request))
+    if (rpc_has_expired(request))
+        rpc_reply(request, -ERR_BUSY, NULL, NULL);
+    else if (op_grants_admit(target, request))
         handlers[request->opcode](target, request);
 }
 

@@ -394,6 +394,7 @@ static int start_rpc(struct srv_target *target)
         .boot = target->config.boot,
         .epoch = epoch_of(target),
         .incarnation = target->incarnation,
+        .starts = target->secondary == NULL ? target->exec->standing.opens : 0,
         .requests_max = target->config.limits.requests_max,
         .sessions_max = target->config.limits.sessions_max,
         .replies_bytes = target->config.limits.replies_bytes,

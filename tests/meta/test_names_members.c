@@ -36,7 +36,7 @@ static void forget_list(void)
 
 static void test_a_new_store_keeps_its_first_list(void)
 {
-    struct names_standing standing = {true, true, true, 1};
+    struct names_standing standing = {true, true, true, 1, 0};
 
     fixture_start();
     CU_ASSERT_EQUAL(check_with(ids, 3, false, &standing), 0);

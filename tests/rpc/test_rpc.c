@@ -344,19 +344,21 @@ static void test_a_slow_way_is_a_way(void)
 }
 
 /* A server's bytes come until then, with a pause of 2 s in every 5 s. */
-static const struct clock_virtual *flow_clock;
+static const struct world *flow_world;
 static uint64_t flow_from_ns, flow_until_ns;
 
 static uint64_t count_flow(const struct net *net, uint64_t peer)
 {
-    uint64_t now = flow_clock->now_ns;
+    uint64_t now = flow_world->clock.now_ns;
     uint64_t ns = (now < flow_until_ns ? now : flow_until_ns) - flow_from_ns;
     uint64_t rest = ns % (5 * NS_PER_SEC);
 
+    CU_ASSERT(now > flow_until_ns || !rpc_has_expired(flow_world->server.held));
     return ns - rest + (rest < 3 * NS_PER_SEC ? rest : 3 * NS_PER_SEC);
 }
 
-static void test_a_call_waits_while_bytes_come_and_no_longer(void)
+/* @return how often the call was sent again. */
+static uint64_t wait_while_bytes_come(uint16_t opcode)
 {
     struct net_sim_config odds = calm();
     struct net_driver flowing = net_sim;
@@ -365,21 +367,30 @@ static void test_a_call_waits_while_bytes_come_and_no_longer(void)
     struct world world;
 
     world_init(&world, &odds);
-    flow_clock = &world.clock;
+    flow_world = &world;
     flow_from_ns = world.clock.now_ns;
     flow_until_ns = flow_from_ns + 101 * NS_PER_SEC;
     flowing.placed = count_flow;
     world.net->driver = &flowing;
     world.server.is_holding = true;
-    start(&world, &tracked, PROTO_OP_write, 1, 5 * NS_PER_SEC);
+    start(&world, &tracked, opcode, 1, 5 * NS_PER_SEC);
     finish(&world, &tracked);
     CU_ASSERT_EQUAL(tracked.rc, -ETIMEDOUT);
     CU_ASSERT(world.clock.now_ns > flow_until_ns);
     CU_ASSERT(world.clock.now_ns < flow_until_ns + 6 * NS_PER_SEC);
     rpc_call_counts(world.client, &sent, &resent);
-    CU_ASSERT_EQUAL(resent, 0);
+    CU_ASSERT_EQUAL(rpc_has_expired(world.server.held),
+                    opcode == PROTO_OP_write);
     rpc_reply(world.server.held, 0, &(union proto_rep){0}, NULL);
     world_fini(&world);
+    return resent;
+}
+
+/* Only a change is repeated, to move its expiry: about twice in each timeout. */
+static void test_a_call_waits_while_bytes_come_and_no_longer(void)
+{
+    CU_ASSERT_EQUAL(wait_while_bytes_come(PROTO_OP_obj_sync), 0);
+    CU_ASSERT(wait_while_bytes_come(PROTO_OP_write) <= 3 * 101 / 5);
 }
 
 int main(int argc, char **argv)

@@ -55,7 +55,7 @@ static int renew(unsigned i, uint64_t now)
 {
     struct lock_key key = {7, i, i};
 
-    return locks_renew(table, &key, now);
+    return locks_renew(table, &key, now, &(uint64_t){0});
 }
 
 static void test_disjoint_and_shared_locks_are_granted_at_once(void)

@@ -39,6 +39,8 @@ struct capstan_lock {
     uint64_t sent_ns;  /* when the call was */
     uint64_t next_ns;  /* when to ask or renew again */
     uint64_t until_ns; /* of the lease */
+    uint64_t starts;   /* of its target, when it was granted */
+    uint64_t granted_ns; /* when the last grant or renewal came */
     struct cli_call call;
 };
 
@@ -57,6 +59,11 @@ static void call_init(const struct capstan_lock *lock, uint16_t opcode,
     req->offset = lock->offset;
     req->length = lock->length;
     req->is_shared = lock->is_shared;
+}
+
+static uint64_t starts_of(const struct capstan_lock *lock)
+{
+    return rpc_starts(lock->file->session->rpc, lock->call.target);
 }
 
 static void ask(struct capstan_lock *lock)
@@ -111,7 +118,10 @@ static void granted(struct capstan_lock *lock, uint64_t lease_ns, uint64_t now)
         lock->next_ns = now;
         return;
     }
+    if (!lock->is_held)
+        lock->starts = starts_of(lock);
     lock->is_held = true;
+    lock->granted_ns = now;
     lock->until_ns = lock->sent_ns + lease_ns;
     lock->next_ns = lock->sent_ns + lease_ns / 5;
 }
@@ -201,6 +211,23 @@ int capstan_lock_test(struct capstan_lock *lock, bool *is_held_out)
     return cli_fail(session, lock->rc, "lock of %s", lock->file->path);
 }
 
+/* In its grace period, a target renews any lock. It cannot know of one that has
+ * expired before, or that its predecessor has given to another client. */
+int cli_lock_confirm(const struct capstan_lock *lock, uint64_t age_ns)
+{
+    struct capstan_session *session = lock->file->session;
+    struct cli_call call;
+    uint64_t restarts;
+
+    if (clock_now(session->clock) - lock->granted_ns < age_ns)
+        return 0;
+    call_init(lock, PROTO_OP_renew, &call);
+    if (cli_ask(session, &call, lock->file->path) != 0)
+        return call.rc;
+    restarts = starts_of(lock) - lock->starts;
+    return restarts == 0 || (restarts == 1 && lock->rc == 0) ? 0 : -ESTALE;
+}
+
 static void lock_free(struct capstan_session *session,
                       struct capstan_lock *lock)
 {
@@ -208,6 +235,18 @@ static void lock_free(struct capstan_session *session,
     if (lock->is_asking)
         cli_call_stop(session, &lock->call);
     free(lock);
+}
+
+/* Free a lock and tell its server. @param call  gets the UNLOCK and its end. */
+static void unlock(struct capstan_lock *lock, struct cli_call *call)
+{
+    struct capstan_session *session = lock->file->session;
+
+    call_init(lock, PROTO_OP_unlock, call);
+    lock_free(session, lock);
+    cli_call(session, call, cli_deadline(session));
+    if (session->journal != NULL)
+        session->journal->lock_ino = 0;
 }
 
 int capstan_lock_end(struct capstan_lock **lock_p)
@@ -222,15 +261,19 @@ int capstan_lock_end(struct capstan_lock **lock_p)
     if (rc != 0)
         return rc;
     cli_progress(session);
-    call_init(lock, PROTO_OP_unlock, &call);
     rc = lock->rc;
-    lock_free(session, lock);
-    cli_call(session, &call, cli_deadline(session));
-    if (session->journal != NULL)
-        session->journal->lock_ino = 0;
+    unlock(lock, &call);
     if (call.rc != 0)
         return cli_call_fail(session, &call, file->path);
     return rc == 0 ? 0 : cli_fail(session, rc, "lock of %s", file->path);
+}
+
+void cli_lock_drop(struct capstan_lock **lock_p)
+{
+    struct cli_call call;
+
+    unlock(*lock_p, &call);
+    *lock_p = NULL;
 }
 
 void cli_locks_abandon(struct capstan_session *session,

@@ -478,7 +478,7 @@ int cli_rename_name(struct capstan_session *session,
         rc = judge_rename(session, args, name, deadline_ns, &inode, &victim);
     if (rc == 0)
         rc = rename_call(session, args, name, &inode, victim, deadline_ns);
-    /* Also after a failure: a rename that has timed out can still happen. */
+    /* Also after a failure: a rename that has timed out may have happened. */
     forget(session, name);
     if (inode.ino != 0) {
         forget(session, &args->from);

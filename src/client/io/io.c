@@ -30,8 +30,8 @@
  * file that becomes striped under a read never gives it wrong bytes.
  *
  * Possible failure modes are: a part fails (nothing more is sent, what is under
- * way is waited for); a part gets no answer in time (what is under way is
- * cancelled); the file was removed (-ESTALE). In each case the registrations go
+ * way is waited for); a part of a read gets no answer in time (what is under way
+ * is cancelled); the file was removed (-ESTALE). In each case the registrations go
  * before the operation ends.
  */
 #include "client/io/io.h"
@@ -414,7 +414,8 @@ static enum io_state step_run(struct capstan_request *request)
     if (request->has_resent && !settle_resent(request))
         return IO_RUN;
     collect(request);
-    if (request->rc == -ETIMEDOUT)
+    /* The other parts of a write could still land, until their own deadlines. */
+    if (request->rc == -ETIMEDOUT && !request->is_write)
         return finish(request);
     wants_size = request->is_short && !request->has_eof;
     if (request->rc == 0 && !wants_size && !request->is_absent) {

@@ -14,7 +14,7 @@
  * Threads  the session's owner. Callbacks of calls only note what came; all
  *          else happens in cli_requests_pump().
  * Failure  the first failure is kept with its text; nothing more is started
- *          then. A part that gets no answer in time ends all others at once.
+ *          then. A part of a read that gets no answer in time ends all others.
  */
 #ifndef CAPSTAN_CLIENT_IO_H
 #define CAPSTAN_CLIENT_IO_H
@@ -88,6 +88,7 @@ struct capstan_request {
     struct capstan_file *file;           /* until IO_DONE */
     enum io_state state;
     bool is_write;
+    bool is_append; /* its parts go one at a time, with PROTO_FLAG_APPEND */
     bool is_ready;  /* something happened since the last pump */
     bool is_spread; /* bytes may lie on every column */
     uint8_t lease;  /* enum proto_lease */

@@ -32,6 +32,11 @@ struct capstan_file {
         FIRST_WRITE_ONLY, /* one short write is all that it has had */
         FIRST_WRITE_MORE,
     } first_write;
+    enum : uint8_t {
+        APPEND_NONE,
+        APPEND_UNTOUCHED, /* its writes are an append, of which nothing has landed */
+        APPEND_TOUCHED, /* some of its bytes may be in the file */
+    } append;
     uint32_t turn;   /* of the fetch that writes it, or 0 */
     unsigned active; /* requests under way */
     bool has_caller; /* else its requests count for the session's */

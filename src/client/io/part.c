@@ -525,6 +525,8 @@ static void on_done(struct rpc_call *call, int rc, const union proto_rep *rep)
         request->has_resent = part->is_resent = true;
     if (rc == -ECONNRESET && part->bounce == nullptr)
         request->has_resent = true; /* its transfers may still arrive */
+    if (request->is_append && (rc != -EEXIST || call->tries > 1))
+        request->file->append = APPEND_TOUCHED;
     if (rc == 0 && request->is_write) {
         part->moved = rep->write.bytes;
         if (!first_write_take(request->file, call, part->moved))
@@ -689,6 +691,7 @@ int io_part_send(struct io_part *part)
     call->done = on_done;
     call->ctx = part;
     call->has_more = io_is_plugged(request);
+    call->is_append = request->is_append;
     request->guard_ns = call->deadline_ns;
     if (request->coded != NULL) {
         coded_read_address(part);

@@ -102,6 +102,8 @@ static unsigned count_parts(const struct capstan_request *request)
                       request->nruns * IO_RUN_BYTES / PROTO_RUNS_MAX +
                       request->memory.nspans - (request->memory.nspans > 0);
 
+    if (request->is_append && wanted > 1)
+        wanted = 1;
     if (wanted > columns * PARTS_PER_COLUMN)
         wanted = columns * PARTS_PER_COLUMN;
     return wanted < IO_PARTS_MAX ? (unsigned)wanted : IO_PARTS_MAX;
@@ -260,6 +262,7 @@ static int begin(struct capstan_file *file, const struct capstan_run *runs, size
     request->session = file->session;
     request->file = file;
     request->is_write = is_write;
+    request->is_append = is_write && file->append != APPEND_NONE;
     request->block = block;
     request->part_bytes = IO_PART_BYTES;
     if (block != NULL && !inode_is_sealed(&file->inode))

@@ -68,7 +68,7 @@ int cli_call(struct capstan_session *session, struct cli_call *call,
 
 /** The same for a change of names. It ends early with -EHOSTUNREACH if two
  *  servers that it needs do not reach each other; as after a deadline, it may
- *  still take effect. */
+ *  have taken effect. */
 int cli_change_call(struct capstan_session *session, struct cli_call *call,
                     uint64_t deadline_ns);
 

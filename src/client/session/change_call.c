@@ -79,6 +79,7 @@ static void give_up_if_cut(struct capstan_session *session,
 {
     const struct cluster_target *from = rpc_reached(session->rpc, call->target);
     const struct cluster_target *to = rpc_reached(session->rpc, id);
+    struct cli_call ping = {.target = call->target, .opcode = PROTO_OP_ping};
     const char *one, *other;
 
     if (from == NULL || to == NULL)
@@ -95,6 +96,8 @@ static void give_up_if_cut(struct capstan_session *session,
              "server %.60s does not reach server %.60s, which has target %u: "
              "look at the network between their hosts",
              one, other, id);
+    /* Its floor makes the server drop the tries that are still on their way. */
+    cli_call(session, &ping, cli_deadline(session));
 }
 
 int cli_change_call(struct capstan_session *session, struct cli_call *call,

@@ -255,6 +255,9 @@ void tcp_call(struct tcp_net *net, struct tcp_peer *peer)
     if (net->pacing[0] != '\0')
         unpace(fd);
     bind_to_card(net, fd, name);
+    /* Unsent requests end with the connection, also at a kill. */
+    setsockopt(fd, SOL_SOCKET, SO_LINGER, &(struct linger){.l_onoff = 1},
+               sizeof(struct linger));
     if (connect(fd, &name->address.any, name->len) != 0 &&
         errno != EINPROGRESS) {
         peer->cause = -errno;

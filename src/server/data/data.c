@@ -430,7 +430,7 @@ static struct slot *slot_get(struct data *data, struct job *job,
     slot->begin = job->bytes;
     slot->start = slot->fill = slot->bytes = slot->counted = 0;
     slot->nextents = slot->nmoves = slot->posted = slot->waiting = 0;
-    slot->is_put_off = false;
+    slot->is_put_off = slot->has_end = false;
     slot->step = job->steps;
     job->nslots++;
     job->nunposted++;

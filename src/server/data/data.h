@@ -103,6 +103,7 @@ struct slot {
     slot_step_fn *const *step; /* what it does now; behind it, what is next */
     struct slot *next;         /* in the free list or the line of the put-off */
     bool is_put_off;
+    bool has_end;     /* append.h: no other append to its object goes on */
     bool has_storage; /* overwrite.h: its extents need no room */
     bool is_sieving;  /* sieve.h, as the next two */
     uint32_t nrecords, images_end;
@@ -118,7 +119,7 @@ struct job {
     struct rpc_request *request; /* NULL once answered */
     slot_step_fn *const *steps;  /* of each of its slots, NULL-ended */
     job_answer_fn *answer;
-    void *ctx; /* for answer() */
+    void *ctx; /* for answer(); of an append, the slot that has the end */
     enum obj_verb verb;
     uint64_t deadline_ns;
     struct pieces pieces;

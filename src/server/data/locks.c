@@ -47,7 +47,8 @@ int locks_create(const struct locks_config *config, struct locks **locks_out)
     if (locks == NULL)
         return -ENOMEM;
     locks->config = *config;
-    locks->next_ns = UINT64_MAX;
+    locks->next_ns =
+        config->grace_end_ns != 0 ? config->grace_end_ns : UINT64_MAX;
     *locks_out = locks;
     return 0;
 }
@@ -107,10 +108,13 @@ static bool conflicts(const struct lock_range *a, const struct lock_range *b)
 }
 
 /* The rule. */
-static bool may_hold(const struct lock_file *file, const struct lock *lock)
+static bool may_hold(const struct locks *locks, const struct lock_file *file,
+                     const struct lock *lock)
 {
     const struct lock *before;
 
+    if (locks->config.grace_end_ns != 0)
+        return false;
     for (before = file->list; before != lock; before = before->next)
         if (conflicts(&before->range, &lock->range))
             return false;
@@ -142,6 +146,15 @@ static void hold(struct locks *locks, struct lock *lock, uint64_t now_ns)
     answer(locks, lock, true);
 }
 
+/* Grant what can be granted, from `lock` to the end of its file's list. */
+static void grant_from(struct locks *locks, const struct lock_file *file,
+                       struct lock *lock, uint64_t now_ns)
+{
+    for (; lock != NULL; lock = lock->next)
+        if (!lock->is_held && may_hold(locks, file, lock))
+            hold(locks, lock, now_ns);
+}
+
 /* A lock leaves its file, which goes when it was the last. */
 static void leave(struct locks *locks, struct lock_file *file,
                   struct lock *lock, uint64_t now_ns)
@@ -152,9 +165,7 @@ static void leave(struct locks *locks, struct lock_file *file,
     DL_DELETE(file->list, lock);
     free(lock);
     locks->nlocks--;
-    for (; later != NULL; later = later->next)
-        if (!later->is_held && may_hold(file, later))
-            hold(locks, later, now_ns);
+    grant_from(locks, file, later, now_ns);
     if (file->list == NULL)
         file_free(locks, file);
 }
@@ -214,7 +225,7 @@ int locks_ask(struct locks *locks, const struct lock_key *key,
         rc = append(locks, key, range, &file, &lock);
         if (rc != 0)
             return rc;
-        lock->is_held = may_hold(file, lock);
+        lock->is_held = may_hold(locks, file, lock);
     }
     answer(locks, lock, false); /* an asker that he has given up */
     lives_until(locks, lock, now_ns + LOCKS_LEASE_NS);
@@ -229,12 +240,17 @@ int locks_ask(struct locks *locks, const struct lock_key *key,
 }
 
 int locks_renew(struct locks *locks, const struct lock_key *key,
-                uint64_t now_ns)
+                uint64_t now_ns, uint64_t *lease_ns_out)
 {
     struct lock *lock = lock_find(file_find(locks, key->ino), key);
 
+    if (now_ns < locks->config.grace_end_ns) {
+        *lease_ns_out = locks->config.grace_end_ns - now_ns;
+        return 0;
+    }
     if (lock == NULL || !lock->is_held)
         return -ESTALE;
+    *lease_ns_out = LOCKS_LEASE_NS;
     lives_until(locks, lock, now_ns + LOCKS_LEASE_NS);
     return 0;
 }
@@ -302,6 +318,13 @@ int locks_poll(struct locks *locks, uint64_t now_ns)
 
     if (now_ns < locks->next_ns)
         return 0;
+    if (locks->config.grace_end_ns != 0) {
+        if (now_ns < locks->config.grace_end_ns)
+            return 0;
+        locks->config.grace_end_ns = 0;
+        for (file = locks->files; file != NULL; file = file->hh.next, n++)
+            grant_from(locks, file, file->list, now_ns);
+    }
     while ((lock = find_over(locks, now_ns, &file)) != NULL) {
         end_time(locks, file, lock, now_ns);
         n++;

@@ -11,6 +11,9 @@
  * asked for again or renewed. So the lock of a client that is gone ends, and so
  * does the place of one that waited.
  *
+ * Locks are in memory only. So a target that has served before grants none in its
+ * first LOCKS_GRACE_NS, in which the former holders finish their accesses.
+ *
  * Somebody who waits is answered when it is granted or after LOCKS_PATIENCE_NS,
  * whichever comes first; in the latter case the place stays, and he asks again.
  *
@@ -27,6 +30,8 @@
 #include <stdint.h>
 
 #define LOCKS_LEASE_NS (15 * NS_PER_SEC)
+#define LOCKS_GRACE_NS                                                         \
+    (1500 * NS_PER_MS) /* clients reconnect within a second */
 #define LOCKS_PATIENCE_NS (5 * NS_PER_SEC)
 
 struct locks;
@@ -51,6 +56,7 @@ typedef void locks_answer_fn(void *ctx, void *asker, bool is_granted);
 struct locks_config {
     unsigned locks_max;  /* held and waiting */
     unsigned askers_max; /* kept at a time */
+    uint64_t grace_end_ns; /* no lock is granted before; or 0 */
     locks_answer_fn *answer;
     void *ctx;
 };
@@ -74,9 +80,11 @@ void locks_destroy(struct locks **locks_p);
 int locks_ask(struct locks *locks, const struct lock_key *key,
               const struct lock_range *range, uint64_t now_ns, void *asker);
 
-/** The holder is still there. @return 0 or -ESTALE (not held). */
+/** The holder is still there. In the grace period, every lock counts as held.
+ *  @param lease_ns_out  how long no other client gets it.
+ *  @return 0 or -ESTALE (not held). */
 int locks_renew(struct locks *locks, const struct lock_key *key,
-                uint64_t now_ns);
+                uint64_t now_ns, uint64_t *lease_ns_out);
 
 /** Give it back, or wait no longer. @return 0 or -ESTALE (was not held). */
 int locks_release(struct locks *locks, const struct lock_key *key,

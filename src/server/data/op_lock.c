@@ -7,8 +7,8 @@
  * its place. A repeat of any of them does no harm: lock and renew name what
  * they mean, and unlock takes effect once.
  *
- * Locks are in memory only. After a restart a holder finds at its next renewal
- * or at its unlock that the lock is gone (-ESTALE).
+ * Locks are in memory only. After a restart a holder finds at its unlock, or at a
+ * renewal after the grace period, that the lock is gone (-ESTALE).
  *
  * LOCK asks for a byte range under a number of the client's. If it is not granted
  * within 5 s, the answer says so, and the client asks again under the same number
@@ -45,6 +45,8 @@ int lock_table_init(struct srv_target *target)
         .ctx = target,
     };
 
+    if (!target->exec->standing.is_new)
+        config.grace_end_ns = clock_now(target->clock) + LOCKS_GRACE_NS;
     return locks_create(&config, &target->locks);
 }
 
@@ -83,9 +85,9 @@ void op_renew(struct srv_target *target, struct rpc_request *request)
 {
     const struct proto_req_renew *req = &request->body.renew;
     struct lock_key key = {req->ino, request->client, req->id};
-    union proto_rep rep = {.renew = {LOCKS_LEASE_NS}};
+    union proto_rep rep = {};
+    int rc = locks_renew(target->locks, &key, clock_now(target->clock),
+                         &rep.renew.lease_ns);
 
-    rpc_reply(request,
-              locks_renew(target->locks, &key, clock_now(target->clock)), &rep,
-              NULL);
+    rpc_reply(request, rc, &rep, NULL);
 }

@@ -313,6 +313,8 @@ static void grow_size_known(struct obj_io *io)
 {
     struct object_task *task = (struct object_task *)io;
 
+    if (!task->target->is_closing && rpc_has_expired(task->request))
+        io->result = -ERR_BUSY;
     if (io->result < 0 || io->size_out >= task->size ||
         task->target->is_closing) {
         grown(io);

@@ -13,6 +13,7 @@
  * some of its bytes, and promises none.
  */
 #include "base/err.h"
+#include "server/data/append.h"
 #include "server/data/data.h"
 #include "server/names/split_causes.h"
 #include "server/server.h"
@@ -21,9 +22,13 @@
 #include <endian.h>
 #include <string.h>
 
-static slot_step_fn *const rma_steps[] = {slot_start_moves, slot_check_sums,
-                                          slot_start_extents, NULL};
-static slot_step_fn *const inline_steps[] = {slot_start_extents, NULL};
+/* An inline write begins behind the steps that fetch the bytes. */
+constexpr unsigned FETCH_STEPS = 2;
+static slot_step_fn *const write_steps[] = {slot_start_moves, slot_check_sums,
+                                            slot_start_extents, NULL};
+static slot_step_fn *const append_steps[] = {slot_start_moves, slot_check_sums,
+                                             slot_claim_end, slot_start_extents,
+                                             NULL};
 
 static uint64_t given_fold(const struct job *job)
 {
@@ -105,7 +110,8 @@ void op_write(struct srv_target *target, struct rpc_request *request)
     job->nsums_most = req->sums.len / (uint32_t)sizeof(uint32_t);
     job->source = job->is_inline ? req->data.data : NULL;
     job->is_in_place = job->is_inline && target->takes_any_memory;
-    job->steps = job->is_inline ? inline_steps : rma_steps;
+    job->steps = (request->is_append ? append_steps : write_steps) +
+                 (job->is_inline ? FETCH_STEPS : 0);
     job->answer = answer;
     job->ino = req->ino;
     job->turn = req->turn;

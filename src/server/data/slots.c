@@ -350,6 +350,11 @@ void slot_start_extents(struct slot *slot)
     struct obj_io *io;
     unsigned i;
 
+    if (is_write && rpc_has_expired(job->request)) {
+        job_fail(job, -ERR_BUSY, NULL);
+        slot_go_on(slot);
+        return;
+    }
     if (is_write && (awaits_earlier(slot) || object_is_growing(target, job->ino))) {
         if (!awaits_earlier(slot))
             stages_enter(job->request, CAPSTAN_STAGE_QUEUE);

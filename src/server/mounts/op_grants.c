@@ -277,7 +277,10 @@ static int resume(struct srv_target *target)
             continue;
         }
         nresumed++;
-        if (change.op != NULL) {
+        if (change.op != NULL && rpc_has_expired(change.op->request)) {
+            change.op->rc = -ERR_BUSY;
+            change.op->done(change.op);
+        } else if (change.op != NULL) {
             stages_enter(change.op->request, CAPSTAN_STAGE_NAMES);
             names_exec_submit(target->exec, change.op);
         } else {

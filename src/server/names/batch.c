@@ -106,6 +106,7 @@ static int open_names(struct names_batch *batch,
     if (rc == 0 && config->upkeep != NULL)
         rc = names_ungranted_renew(batch->names, standing_out->is_new,
                                    &config->upkeep->is_ungranted);
+    standing_out->opens = names_opens(batch->names);
     if (rc != 0)
         names_destroy(&batch->names);
     return rc;

@@ -308,6 +308,11 @@ static void committed(struct names_op *op)
 
 static void enter_commit(struct change_task *task)
 {
+    if (rpc_has_expired(task->request)) {
+        task->step_rc = -ERR_BUSY;
+        change_leave(task);
+        return;
+    }
     submit_step(task, run_commit, committed, false);
 }
 
