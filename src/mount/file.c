@@ -61,7 +61,8 @@ static int keep(fuse_req_t req, struct capstan_file *file,
     if (rc != 0)
         return rc;
     open_file->is_set_id = (stat->mode & (S_ISUID | S_ISGID)) != 0;
-    open_file->may_have_caps = fs->is_shared && !capstan_file_lacks_xattrs(file);
+    open_file->may_have_caps =
+        fs->is_shared && !capstan_file_lacks_xattrs(file);
     open_file->is_sync = (info->flags & O_DSYNC) != 0;
     rc = pages_open(req, open_file, stat, is_fresh, info);
     if (rc < 0) {
@@ -77,7 +78,8 @@ static int keep(fuse_req_t req, struct capstan_file *file,
 #if FUSE_VERSION >= FUSE_MAKE_VERSION(3, 11) /* saves a request */
     /* closing then has no locks to end, and nothing to bring to the device; only a
      * rewrite needs to know whether its program was killed */
-    info->noflush = fs->has_no_locks && (info->flags & (O_TRUNC | O_CREAT)) != O_TRUNC &&
+    info->noflush = fs->has_no_locks &&
+                    (info->flags & (O_TRUNC | O_CREAT)) != O_TRUNC &&
                     ((fs->is_lazy && fs->behind == NULL) ||
                      !(open_file->flags & CAPSTAN_OPEN_WRITE));
 #endif
@@ -152,7 +154,8 @@ static int open_ino(fuse_req_t req, fuse_ino_t ino, unsigned flags,
         rc = open_program(req, ino, flags, &file, &stat);
     else if (rc == -ENOENT)
         rc = capstan_inode_open(session, ino, flags, &file, &stat);
-    return rc != 0 ? rc : keep(req, file, &stat, (info->flags & O_TRUNC) != 0, info);
+    return rc != 0 ? rc
+                   : keep(req, file, &stat, (info->flags & O_TRUNC) != 0, info);
 }
 
 /* @return false: the program was interrupted. Movers hear of an opening whose
@@ -298,7 +301,8 @@ static void op_create(fuse_req_t req, fuse_ino_t parent, const char *name,
         return;
     }
     opens_of(req, info)->record->is_announced =
-        (flags & CAPSTAN_OPEN_WRITE) && env_switch(ENV_ANNOUNCE, false) &&
+        (flags & CAPSTAN_OPEN_WRITE) && !(info->flags & O_APPEND) &&
+        env_switch(ENV_ANNOUNCE, false) &&
         capstan_xattr_set(worker_self()->session, stat.ino, OWN_XATTR_WRITING,
                           "", 0, 0) == 0;
     if (!fs->is_lazy && stat.size == 0)
@@ -378,6 +382,19 @@ static void op_fsync(fuse_req_t req, fuse_ino_t ino, int is_data_only,
     fs_reply(req, rc != 0 ? rc : capstan_sync_names(fs_enter_checked(req), 0));
 }
 
+/* Mark a kill before the writer's parent learns of it, and so before its next file. */
+static void note_death(fuse_req_t req, fuse_ino_t ino, struct open_file *file)
+{
+    bool is_killed = procs_is_dying(fuse_req_ctx(req)->pid);
+
+    if (atomic_exchange(&file->record->is_killed, is_killed) == is_killed)
+        return;
+    fs_enter_writer(req);
+    capstan_xattr_set(
+        worker_self()->session, ino, OWN_XATTR_WRITING, OWN_XATTR_KILLED,
+        is_killed ? strlen(OWN_XATTR_KILLED) : 0, CAPSTAN_XATTR_REPLACE);
+}
+
 static void op_flush(fuse_req_t req, fuse_ino_t ino,
                      struct fuse_file_info *info)
 {
@@ -395,7 +412,7 @@ static void op_flush(fuse_req_t req, fuse_ino_t ino,
             atomic_exchange(&open_file->first_write, FIRST_NONE) == FIRST_ONLY;
     if (open_file->record->is_announced &&
         (open_file->writer == 0 || open_file->writer == info->lock_owner))
-        open_file->record->is_killed = procs_is_dying(fuse_req_ctx(req)->pid);
+        note_death(req, ino, open_file);
     if (open_file->flags & CAPSTAN_OPEN_WRITE)
         append_end(&fs_of(req)->appends, ino);
     if (!is_due && open_file->behind.file != NULL)
@@ -413,14 +430,10 @@ static void op_release(fuse_req_t req, fuse_ino_t ino,
         return;
     }
     fs_locks_release(fs_of(req), opens_of(req, info));
-    if (opens_of(req, info)->record->is_announced) {
+    if (opens_of(req, info)->record->is_announced &&
+        !opens_of(req, info)->record->is_killed) {
         fs_enter_writer(req);
-        if (opens_of(req, info)->record->is_killed)
-            capstan_xattr_set(worker_self()->session, ino, OWN_XATTR_WRITING,
-                              OWN_XATTR_KILLED, strlen(OWN_XATTR_KILLED),
-                              CAPSTAN_XATTR_REPLACE);
-        else
-            capstan_xattr_remove(worker_self()->session, ino, OWN_XATTR_WRITING);
+        capstan_xattr_remove(worker_self()->session, ino, OWN_XATTR_WRITING);
     }
     end_open(fs_of(req), opens_of(req, info));
     fs_reply(req, 0);
