@@ -39,12 +39,14 @@ runs 3 "out to $work/lr=0.1: 1 file, 3 B" --in in=/in --out lr=0.1=/run sh count
 runs 0 '"exported": true' --json --out lr=0.1/=capstan:/run/ -- sh count - 0
 has lr=0.1/count 111
 runs 0 "" --out lr=0.1=/run capstan mv /run/count /run/moved
-has lr=0.1/count 111
+has lr=0.1/moved 111
+[ "$(echo lr=0.1/*)" = lr=0.1/moved ] || fail "the tree is not the last commit: $(ls lr=0.1)"
 runs 0 "" --delete --out lr=0.1=/run sh -c '! capstan stat /run/count && capstan mv /run/moved /run/again'
-[ "$(echo lr=0.1/*)" = "lr=0.1/again lr=0.1/count" ] || fail "--delete leaves $(ls lr=0.1)"
-runs 3 "was writing may be incomplete" --out steps=/run sh -c 'capstan put next /run/1.pt; exit 3'
+[ "$(echo lr=0.1/*)" = lr=0.1/again ] || fail "--delete leaves $(ls lr=0.1)"
+has lr=0.1/.capstan-commits/removed/*/count 111
+runs 3 "last commit: 1 in" --out steps=/run sh -c 'capstan put next /run/1.pt; exit 3'
 runs 0 "last commit: 2 in $work/steps" --out steps=/run capstan put next /run/2.pt
-example doc/commits.md "Going back one commit" | sed 's/results/steps/' | TMPDIR=$scratch sh ||
+example doc/commits.md "Going back" | sed 's/results/steps/' | TMPDIR=$scratch sh ||
     fail "the way back"
 runs 0 "" --out older=/run sh -c 'capstan stat /run/1.pt && ! capstan stat /run/2.pt'
 runs 0 "" --out steps=/run capstan stat /run/2.pt

@@ -64,7 +64,7 @@ class Hostile(Case):
     def try_all(self, is_refused: bool) -> None:
         outside, kept, job = picture(OUTSIDE), picture(self.kept), fresh()
         write(job, {"beside/x": "untouched", "out/x": "new", "out/d/x": "new"})
-        for words in [("commits", "--verify", self.place),
+        for words in [("commits", "--verify", self.place), ("commits", "--free", self.place),
                       ("sync", self.place, inside(job / "in")),
                       ("sync", "--delete", inside(job / "out"), self.place)]:
             self.capstan(*words, status=1 if is_refused else None)
@@ -115,6 +115,7 @@ class Hostile(Case):
 
     def test_records_that_are_links(self) -> None:
         for name, target in ("kept", OUTSIDE), ("aside", OUTSIDE), ("aside/1", OUTSIDE), \
+                            ("removed", OUTSIDE), ("removed/1", OUTSIDE), \
                             ("kept/0000000000000001", OUTSIDE / "x"), ("0000000002", OUTSIDE / "x"):
             with self.subTest(name):
                 self.setUp()
@@ -188,9 +189,26 @@ class Damaged(Case):
                 self.falls_back()
                 self.assertIn("second", read(self.kept).values())
 
-    def test_a_lost_file(self) -> None:
+    def test_a_missing_file_was_removed_on_purpose(self) -> None:
         self.two_commits()
         os.unlink(self.kept / "step-2/weights")
+        self.capstan("commits", "--verify", self.place, status=1)
+        self.next_job({"last.pt": "second", "log": "1\n2\n"})
+        self.assertIn("1 removed", self.said)
+
+    def test_a_file_that_is_cut_short(self) -> None:
+        self.two_commits()
+        info = (self.kept / "last.pt").stat()
+        os.truncate(self.kept / "last.pt", 1)
+        os.utime(self.kept / "last.pt", ns=(info.st_atime_ns, info.st_mtime_ns))
+        self.falls_back()
+
+    def test_appends_keep_the_checkpoint_before(self) -> None:
+        self.two_commits("--delete")
+        for _ in range(4):
+            write(self.out, {"log": "more\n"}, "a")
+            self.export()
+        self.flip(self.kept / "last.pt")
         self.falls_back()
 
     def test_a_manifest_that_is_cut_short(self) -> None:

@@ -9,7 +9,7 @@ import subprocess
 import time
 from typing import Callable
 
-from commit_gate import HERE
+from commit_gate import HERE, PATIENCE_SEC
 from commit_lib import RECORDS, Case, Files, die, fresh, inside, plain, read, write
 
 NAMES = ["a b", " ", "ends in a blank ", "100%", "%41", "%", "-", "--delete", "+", "é ü", "模型",
@@ -112,7 +112,73 @@ class People(Case):
         for count in "123":
             self.export({"count": count})
             self.next_job({**NEW, "count": count})
-        self.assertEqual(plain(self.kept)["step-1/weights"], "one")
+        self.assertEqual(plain(self.kept), {**NEW, "count": "3"})
+        self.assertEqual(read(self.kept)[f"{RECORDS}/removed/2/step-1/weights"], "one")
+
+    def test_a_repository_without_commits_loses_no_file(self) -> None:
+        """Plain syncs, and the jobs of 0.8, leave such a tree."""
+        write(self.kept, OLD)
+        self.next_job(OLD)
+        with self.watching():
+            self.rotate()
+            self.commit()
+        self.assertEqual(plain(self.kept), NEW)
+        self.assertEqual(read(self.stage_in("--commit", "1")), OLD)
+
+    def test_removed_files_are_listed_restored_and_freed(self) -> None:
+        for prepare in self.setUp, self.use_bucket:
+            prepare()
+            self.two_commits()
+            self.capstan("commits", self.place)
+            self.assertIn("removed: 1 file, 3 B", self.said)
+            self.capstan("commits", "--restore", "step-3", self.place, status=1)
+            self.capstan("commits", "--restore", "step-1/", self.place)
+            self.next_job({**NEW, "step-1/weights": "one"})
+            with self.watching():
+                shutil.rmtree(self.out / "step-1")
+                self.commit()
+            self.export({"step-1/weights": "again"})
+            self.capstan("commits", "--restore", "step-1", self.place, status=1)
+            self.capstan("commits", "--free", self.place)
+            self.assertIn("removed: 1 file", self.said)
+            self.capstan("commits", *self.said.partition("; ")[2].split()[:3], self.place)
+            self.assertIn("removed: 0 files", self.said)
+            self.next_job({**NEW, "step-1/weights": "again"})
+
+    def test_a_checkpoint_that_is_put_back_comes_in(self) -> None:
+        self.export(OLD)
+        shutil.copytree(self.kept / "step-1", saved := HERE / "saved", dirs_exist_ok=True)
+        self.rotate()
+        self.export({}, "--delete")
+        shutil.copytree(saved, self.kept / "step-1")
+        self.next_job({**NEW, "step-1/weights": "one"})
+
+    def test_removed_files_stay_private(self) -> None:
+        (self.out / "step-1").mkdir(0o700)
+        self.two_commits()
+        self.assertEqual((self.kept / RECORDS / "removed/2").stat().st_mode & 0o77, 0)
+        self.capstan("commits", "--restore", "step-1", self.place)
+        self.assertEqual((self.kept / "step-1").stat().st_mode & 0o77, 0)
+
+    def test_a_log_is_followed_during_a_save(self) -> None:
+        """Its lines get ahead of the commit, and the next job does not see them."""
+        self.export(OLD)
+        with self.watching("--interval", "200"), open(self.kept / "log") as followed, \
+                open(self.out / "latest", "wb", buffering=0) as saved:
+            saved.write(b"\0half")
+            seen, deadline = "", time.monotonic() + PATIENCE_SEC
+            for count in range(2, 6):
+                write(self.out, {"log": f"{count}\n"}, "a")
+                while not (seen := seen + followed.read()).endswith(f"{count}\n"):
+                    self.assertLess(time.monotonic(), deadline)
+                    time.sleep(0.02)
+            self.assertEqual(seen, "1\n2\n3\n4\n5\n")
+            self.assertEqual(read(self.stage_in()), OLD)
+            saved.close()
+            self.commit()
+            self.assertEqual(followed.read(), "")
+            self.assertTrue(os.path.samestat(os.fstat(followed.fileno()), os.stat(followed.name)))
+        self.next_job({**OLD, "log": seen, "latest": "\0half"})
 
     def test_the_repository_s_directories_have_their_times(self) -> None:
         write(self.out, OLD)
@@ -158,15 +224,14 @@ class People(Case):
             self.next_job({name: "a file"})
             self.assertEqual(os.listdir(self.out), [name])
 
-    def test_a_killed_copy_brings_no_removed_directory_back(self) -> None:
+    def test_a_killed_copy_stays_out(self) -> None:
         self.two_commits()
-        write(self.kept, {f"step-1/.capstan-sync-00000001-1-{time.time_ns():x}0": "half"})
+        write(self.kept, {f"step-2/.capstan-sync-00000001-1-{time.time_ns():x}0": "half"})
         self.next_job(NEW)
-        self.assertFalse((self.out / "step-1").exists())
 
     def test_a_copy_of_the_repository_has_its_commits(self) -> None:
         self.two_commits()
-        for name, command in ("cp", "cp -a repository cp"), \
+        for name, command in ("cp", "cp -a repository cp"), ("cp-r", "cp -r repository cp-r"), \
                              ("tar", "mkdir tar && tar -cC repository . | tar -xC tar"):
             with self.subTest(name):
                 subprocess.run(command, shell=True, check=True)
@@ -185,7 +250,7 @@ class People(Case):
 
     def test_a_renamed_old_checkpoint_comes_in(self) -> None:
         self.two_commits()
-        os.rename(self.kept / "step-1", self.kept / "best")
+        os.rename(self.kept / RECORDS / "removed/2/step-1", self.kept / "best")
         self.next_job({**NEW, "best/weights": "one"})
 
     def test_an_emptied_repository_starts_anew(self) -> None:

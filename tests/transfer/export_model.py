@@ -146,10 +146,6 @@ def episode(fault: str, before: int) -> int:
     until(lambda: has_ended(pid))
     (faults / fault).unlink(missing_ok=True)
     sync(style, f"capstan:/{style}.{fault}")
-    if (style, fault, is_deleting) == ("rotated", "full", True) and \
-            not any(Path(f"/capstan/{style}.{fault}").glob("*/.metadata")):
-        print("the next job finds no checkpoint", flush=True)
-        sys.exit(3)  # known_faults.txt
     step = newest(Path(f"/capstan/{style}.{fault}"))
     assert step == newest(repository)
     assert step >= before + (fault in ("slow", "restless")), (step, before)

@@ -26,8 +26,7 @@ for style in ${STYLES:-commits renamed rewritten rotated shards}; do
 done
 failed=
 for model in $models; do
-    run_model wait "${model#*:}" || failed="$failed ${model%:*}"
+    wait "${model#*:}" || failed="$failed ${model%:*}"
 done
 tail -n 30 ./*.faults/log
 [ -z "$failed" ] || fail "CAPSTAN_SEED=$seed:$failed"
-[ -z "${met_known_fault-}" ] || fail "--delete leaves a full repository without a checkpoint"

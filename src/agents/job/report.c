@@ -28,14 +28,19 @@ void run_report_read(struct run *run)
     }
 }
 
+static bool is_doubtful(const struct run_traffic *out)
+{
+    return strcmp(out->kind, "forced") == 0 || strcmp(out->kind, "busy") == 0 ||
+           strcmp(out->kind, "torn") == 0 || strcmp(out->kind, "partial") == 0;
+}
+
 /* True if a file of the last commit may be cut short. A program that has failed
  * may have closed half a file. */
 static bool may_be_torn(const struct run *run, const struct run_traffic *out)
 {
-    return strcmp(out->kind, "forced") == 0 || strcmp(out->kind, "busy") == 0 ||
-           (run->program.status != 0 &&
-            (strcmp(out->kind, "torn") == 0 ||
-             (strcmp(out->kind, "last") == 0 && out->saves > 0)));
+    return is_doubtful(out) ||
+           (run->program.status != 0 && strcmp(out->kind, "last") == 0 &&
+            out->saves > 0);
 }
 
 static void print_traffic(const char *verb, const char *repository,
@@ -61,12 +66,9 @@ static void print_text(const struct run *run)
         if (path->is_output)
             print_traffic("out to", path->repository, &path->out);
         if (path->is_output && path->out.commit != 0)
-            tool_error(
-                "last commit", "%" PRIu64 " in %s%s", path->out.commit,
-                path->repository,
-                may_be_torn(run, &path->out)
-                    ? "; a file that the program was writing may be incomplete"
-                    : "");
+            tool_error("last commit", "%" PRIu64 " in %s%s", path->out.commit,
+                       path->repository,
+                       is_doubtful(&path->out) ? ", which is doubtful" : "");
     }
 }
 

@@ -4,7 +4,7 @@
  *
  *   1. New directories get their names, with all that is in them.
  *   2. Files and links get theirs, the oldest first.
- *   3. Removed names are deleted or set aside.
+ *   3. Removed names leave the tree.
  *   4. Directories get their times, and are made durable.
  *
  * Each step can be repeated after a kill. A file that is not the version that
@@ -32,8 +32,8 @@
 struct apply {
     struct fs *repo;
     const struct commit *commit, *before;
-    bool *is_touched; /* by the indices of the commit's names */
-    bool has_kept;
+    bool *is_touched;           /* by the indices of the commit's names */
+    bool has_kept, has_removed; /* those directories are made */
     char link[PATH_MAX]; /* the target of the last link that was looked at */
 };
 
@@ -102,6 +102,15 @@ int commits_make_directory(struct fs *repo, const char *key, uint32_t allowed)
     return 0;
 }
 
+int commits_stat(struct fs *repo, struct fs_entry *entry)
+{
+    int rc = repo->ops->stat(repo, entry);
+
+    return rc == 0 && !repo->ops->is_flat ? check_above(repo, entry->key, 0)
+           : rc == -ELOOP                 ? -ENOTDIR
+                                          : rc;
+}
+
 /* Look at a name. @return 1, 0 if it is missing, or a failure. */
 static int look(struct apply *apply, const char *key, struct fs_entry *found)
 {
@@ -110,13 +119,12 @@ static int look(struct apply *apply, const char *key, struct fs_entry *found)
     int rc;
 
     *found = (struct fs_entry){.key = key};
-    if ((rc = repo->ops->stat(repo, found)) == 0 && !repo->ops->is_flat)
-        rc = check_above(repo, key, 0);
+    rc = commits_stat(repo, found);
     if (rc == 0 && found->type == FS_SYMLINK && fs_path(repo, key, path) == 0 &&
         (rc = side_readlink(&(struct side){NULL}, path, apply->link,
                             sizeof(apply->link))) == 0)
         found->text = apply->link;
-    if (rc == -ENOENT || rc == -ENOTDIR || rc == -ELOOP)
+    if (rc == -ENOENT || rc == -ENOTDIR)
         return 0;
     return rc == 0 ? 1 : rc;
 }
@@ -146,7 +154,18 @@ static int move(struct fs *repo, const char *from, const char *to)
                : check(repo, -1, to);
 }
 
-/* Save a file for the commit before. It keeps its name where links exist. */
+int commits_move(struct fs *repo, const struct fs_entry *from, const char *to,
+                 uint32_t mode)
+{
+    int rc = repo->ops->is_flat ? commits_copy_object(repo, from, to)
+                                : check_above(repo, to, mode);
+
+    return rc != 0              ? rc
+           : repo->ops->is_flat ? repo->ops->remove(repo, from)
+                                : move(repo, from->key, to);
+}
+
+/* Save a file for the older commits. It keeps its name where links exist. */
 static int keep(struct apply *apply, const struct fs_entry *found, uint64_t id)
 {
     char key[PATH_MAX], from[PATH_MAX], to[PATH_MAX];
@@ -181,10 +200,6 @@ static int set_aside(struct apply *apply, const struct fs_entry *found,
 
     tool_path(key, COMMITS_ASIDE, apply->commit->number, found->key);
     tool_say("%s/%s: %s, and is moved to %s", repo->top, found->key, why, key);
-    if (repo->ops->is_flat)
-        return (rc = commits_copy_object(repo, found, key)) != 0
-                   ? rc
-                   : repo->ops->remove(repo, found);
     if ((rc = commits_make_directory(repo, FS_COMMITS "/aside", 0777)) == 0 &&
         (rc = check_above(repo, key, commit_mode(apply->before))) == 0 &&
         (rc = move(repo, found->key, key)) == 0 &&
@@ -193,7 +208,27 @@ static int set_aside(struct apply *apply, const struct fs_entry *found,
     return rc;
 }
 
-/* Take a removed name's step. @param is_in_the_way  keep it in any case. */
+/* Move a removed file to where it stays. Only the manifest's readers may go there. */
+static int move_removed(struct apply *apply, const struct fs_entry *found)
+{
+    struct fs *repo = apply->repo;
+    char key[PATH_MAX];
+    int rc;
+
+    if (!apply->has_removed && !repo->ops->is_flat) {
+        uint32_t mode = commits_manifest_mode(repo, apply->commit);
+
+        tool_path(key, COMMITS_REMOVED_TOP "/%" PRIu64, apply->commit->number);
+        if ((rc = commits_make_directory(repo, COMMITS_REMOVED_TOP, 0777)) ||
+            (rc = commits_make_directory(repo, key, mode | (mode & 0444) >> 2)))
+            return rc;
+    }
+    apply->has_removed = true;
+    tool_path(key, COMMITS_REMOVED, apply->commit->number, found->key);
+    return commits_move(repo, found, key, 0777);
+}
+
+/* Take a removed name's step. @param is_in_the_way  it must go in any case. */
 static int retire(struct apply *apply, const struct commit_entry *entry,
                   bool is_in_the_way)
 {
@@ -201,19 +236,27 @@ static int retire(struct apply *apply, const struct commit_entry *entry,
     struct fs_entry found;
     int rc;
 
-    if (entry->step != STEP_DELETE && entry->step != STEP_ASIDE &&
+    if (entry->step != STEP_DELETE && entry->step != STEP_MOVE &&
         !is_in_the_way)
         return 0;
     if ((rc = look(apply, entry->key, &found)) <= 0 ||
         !commit_matches(entry, &found))
         return rc < 0 ? rc : 0;
-    if ((rc = keep(apply, &found, entry->id)) != 0)
-        return rc;
     touch_parent(apply, entry->key);
-    if (entry->step == STEP_ASIDE)
-        return set_aside(apply, &found, "was removed by the program");
-    rc = entry->step == STEP_DELETE ? repo->ops->remove(repo, &found) : 0;
-    return found.type == FS_DIRECTORY ? 0 : rc; /* it may hold others' files */
+    if (found.type == FS_DIRECTORY) {
+        repo->ops->remove(repo, &found); /* it may hold others' files */
+        return 0;
+    }
+    if (entry->step != STEP_DELETE)
+        rc = move_removed(apply, &found);
+    else if ((rc = keep(apply, &found, entry->id)) == 0)
+        rc = repo->ops->remove(repo, &found);
+    if ((rc != -EACCES && rc != -EPERM) || is_in_the_way)
+        return rc;
+    /* A colleague's directory must not stop all commits. */
+    tool_say("%s; so %s stays, although the program has removed it",
+             repo->error, entry->key);
+    return 0;
 }
 
 /* Retire the removed names at and below a key, the deepest first. */
@@ -244,14 +287,11 @@ static int make_way(struct apply *apply, const struct commit_entry *entry,
         commit_find(&apply->before->names, entry->key);
     int rc;
 
-    if ((found->type == FS_DIRECTORY) != (entry->type == FS_DIRECTORY)) {
-        if ((rc = retire_below(apply, entry->key)) != 0 ||
-            (rc = look(apply, entry->key, found)) <= 0)
-            return rc;
+    if ((rc = retire_below(apply, entry->key)) != 0 ||
+        (rc = look(apply, entry->key, found)) <= 0)
+        return rc;
+    if ((found->type == FS_DIRECTORY) != (entry->type == FS_DIRECTORY))
         return set_aside(apply, found, "is in the way");
-    }
-    if (old == NULL)
-        old = commit_find(&apply->before->removed, entry->key);
     if (old != NULL && commit_matches(old, found)) {
         if ((rc = keep(apply, found, old->id)) != 0 ||
             entry->step == STEP_REPLACE ||
@@ -382,29 +422,40 @@ int commits_apply(struct commits *commits, const struct commit *before)
     return rc;
 }
 
-int commits_roll_back(struct commits *commits, const struct commit *intent)
+bool commits_has_tail(const struct commits *commits,
+                      const struct commit_entry *tail, struct fs_entry found)
 {
+    const struct commit_entry *old =
+        commit_find(&commits->last.names, tail->key);
+    uint32_t crc = 0;
+
+    if (tail->step != STEP_APPEND || old == NULL || old->id != tail->id ||
+        old->size >= tail->size || found.type != FS_FILE ||
+        found.size < old->size || found.size > tail->size)
+        return false;
+    if (!old->has_crc || commit_matches(tail, &found))
+        return true;
+    found.size = old->size;
+    found.is_prefix = true;
+    return fs_stream(commits->repo, &found, fs_sum_chunk, &crc) == 0 &&
+           crc == old->crc;
+}
+
+int commits_roll_back(struct commits *commits, const struct commit_entry *tail)
+{
+    const struct commit_entry *old =
+        commit_find(&commits->last.names, tail->key);
     struct apply apply = {.repo = commits->repo};
+    struct fs_entry found;
     char path[PATH_MAX];
-    int rc = 0;
+    int rc = look(&apply, tail->key, &found);
 
-    for (size_t i = 0; rc >= 0 && i < intent->names.count; i++) {
-        const struct commit_entry *tail = &intent->names.entries[i],
-                                  *old = commit_find(&commits->last.names,
-                                                     tail->key);
-        struct fs_entry found;
-
-        if (tail->step != STEP_APPEND || old == NULL || old->id != tail->id ||
-            old->size >= tail->size ||
-            (rc = look(&apply, tail->key, &found)) <= 0 ||
-            found.type != FS_FILE || found.size < old->size ||
-            found.size > tail->size ||
-            (rc = fs_path(apply.repo, tail->key, path)) != 0)
-            continue;
-        rc = check(apply.repo, truncate(path, (off_t)old->size), tail->key);
-        side_set_mtime(&(struct side){NULL}, path, old->mtime_ns);
-    }
-    return rc < 0 ? rc : 0;
+    if (rc <= 0 || !commits_has_tail(commits, tail, found) ||
+        (rc = fs_path(apply.repo, tail->key, path)) != 0)
+        return rc < 0 ? rc : 0;
+    rc = check(apply.repo, truncate(path, (off_t)old->size), tail->key);
+    side_set_mtime(&(struct side){NULL}, path, old->mtime_ns);
+    return rc;
 }
 
 static int remove_one(const char *path, const struct stat *st, int type,

@@ -26,6 +26,9 @@
 #define LOCK_PAUSE_US 100000
 #define LOAD_TRIES 5 /* another export may remove what was listed */
 
+constexpr unsigned HISTORY =
+    3; /* so many commits stay, and so many clean ones */
+
 static void forget_intents(struct commits *commits)
 {
     while (commits->intent_count > 0)
@@ -39,6 +42,7 @@ void commits_fini(struct commits *commits)
     free(commits->intents);
     free(commits->manifests.all);
     free(commits->kept.all);
+    free(commits->removals.all);
 }
 
 static int no_memory(struct fs *repo)
@@ -62,6 +66,24 @@ static bool has_number(const struct commit_numbers *list, uint64_t number)
 bool commits_has_kept(const struct commits *commits, uint64_t id)
 {
     return has_number(&commits->kept, id);
+}
+
+int commits_find_removed(const struct commits *commits, uint64_t number,
+                         const struct commit_entry *entry, char *key,
+                         struct fs_entry *found_out)
+{
+    int rc = -ENOENT;
+
+    for (size_t i = 0;
+         i < commits->removals.count && (rc == -ENOENT || rc == -ENOTDIR);
+         i++) {
+        if (commits->removals.all[i] <= number)
+            continue;
+        tool_path(key, COMMITS_REMOVED, commits->removals.all[i], entry->key);
+        *found_out = (struct fs_entry){.key = key};
+        rc = commits_stat(commits->repo, found_out);
+    }
+    return rc == 0 ? 1 : rc == -ENOENT || rc == -ENOTDIR ? 0 : rc;
 }
 
 uint64_t commits_before(const struct commits *commits, uint64_t number)
@@ -126,6 +148,16 @@ struct lister {
     struct commit_numbers writers;
 };
 
+static int take_removal(struct lister *lister, uint64_t number)
+{
+    struct commit_numbers *list = &lister->commits->removals;
+
+    if ((list->count == 0 || list->all[list->count - 1] != number) &&
+        add_number(list, number) != 0)
+        return no_memory(lister->records);
+    return lister->records->ops->is_flat ? 0 : FS_SKIP;
+}
+
 static int take_name(void *ctx, const struct fs_entry *entry)
 {
     struct lister *lister = ctx;
@@ -137,6 +169,8 @@ static int take_name(void *ctx, const struct fs_entry *entry)
         rc = add_number(&lister->commits->manifests, strtoull(key, NULL, 10));
     else if (strncmp(key, "kept/", 5) == 0 && entry->type == FS_FILE)
         rc = add_number(&lister->commits->kept, strtoull(key + 5, NULL, 16));
+    else if (strncmp(key, "removed/", 8) == 0)
+        return take_removal(lister, strtoull(key + 8, NULL, 10));
     else if (strlen(key) > 16 && strcmp(key + 16, ".intent") == 0)
         rc = add_number(&lister->writers, strtoull(key, NULL, 16));
     else if (lister->records->ops->is_flat)
@@ -220,11 +254,12 @@ static int load_once(struct commits *commits)
     struct lister lister = {.commits = commits};
     int rc;
 
-    manifests->count = commits->kept.count = 0;
+    manifests->count = commits->kept.count = commits->removals.count = 0;
     forget_intents(commits);
     rc = list_records(&lister);
     ARRAY_SORT(manifests->all, manifests->count, array_by_number);
     ARRAY_SORT(commits->kept.all, commits->kept.count, array_by_number);
+    ARRAY_SORT(commits->removals.all, commits->removals.count, array_by_number);
     commits->newest = commits_before(commits, UINT64_MAX);
     for (size_t i = 0; rc == 0 && i < lister.writers.count; i++)
         rc = read_intent(commits, lister.writers.all[i]);
@@ -337,33 +372,49 @@ void commits_withdraw(struct commits *commits, uint64_t writer)
     remove_record(commits->repo, key);
 }
 
-/* Remove the older manifests and the kept files that `oldest` and the last commit
- * do not need. What cannot be removed only takes room. */
-static void collect(struct commits *commits, const struct commit *oldest)
+static void mark_needed(const struct commits *commits,
+                        const struct commit *commit, bool *is_needed)
 {
-    const struct commit *needed[] = {oldest, &commits->last};
-    struct commit_numbers *kept = &commits->kept;
-    bool *is_needed = mem_calloc(kept->count + 1, sizeof(bool));
-    char key[KEY_MAX];
+    const struct commit_numbers *kept = &commits->kept;
 
-    for (size_t i = 0; i < commits->manifests.count; i++) {
-        uint64_t number = commits->manifests.all[i];
+    for (size_t i = 0; i < commit->names.count; i++) {
+        const uint64_t *id = ARRAY_FIND(&commit->names.entries[i].id, kept->all,
+                                        kept->count, array_by_number);
 
-        snprintf(key, sizeof(key), MANIFEST, number);
-        if (number != oldest->number && number < commits->last.number)
-            remove_record(commits->repo, key);
+        if (id != NULL)
+            is_needed[id - kept->all] = true;
     }
-    for (size_t k = 0; is_needed != NULL && k < 2; k++)
-        for (size_t i = 0; i < needed[k]->names.count; i++) {
-            const uint64_t *id =
-                ARRAY_FIND(&needed[k]->names.entries[i].id, kept->all,
-                           kept->count, array_by_number);
+}
 
-            is_needed[id != NULL ? (size_t)(id - kept->all) : kept->count] =
-                true;
+void commits_prune(struct commits *commits, uint64_t oldest)
+{
+    bool *is_needed = mem_calloc(commits->kept.count + 1, sizeof(bool));
+    unsigned count = 1, clean = commit_kind_is_clean(commits->last.kind);
+    uint64_t number = commits->last.number, since = commits->last.since;
+    char key[KEY_MAX];
+    int rc = is_needed != NULL ? 0 : -ENOMEM;
+
+    if (rc == 0)
+        mark_needed(commits, &commits->last, is_needed);
+    while (rc == 0 && (number = commits_before(commits, number)) != 0) {
+        struct commit commit = {.number = 0};
+
+        if (number < since && number >= oldest && clean < HISTORY &&
+            (rc = commits_read(commits, number, &commit)) == -EBADMSG)
+            rc = 0;
+        if (commit.number != 0 &&
+            (count++ < HISTORY || commit_kind_is_clean(commit.kind))) {
+            clean += commit_kind_is_clean(commit.kind);
+            since = commit.since;
+            mark_needed(commits, &commit, is_needed);
+        } else if (rc == 0) {
+            snprintf(key, sizeof(key), MANIFEST, number);
+            remove_record(commits->repo, key);
         }
-    for (size_t i = 0; is_needed != NULL && i < kept->count; i++) {
-        snprintf(key, sizeof(key), COMMITS_KEPT, kept->all[i]);
+        commit_fini(&commit);
+    }
+    for (size_t i = 0; rc == 0 && i < commits->kept.count; i++) {
+        snprintf(key, sizeof(key), COMMITS_KEPT, commits->kept.all[i]);
         if (!is_needed[i])
             remove_record(commits->repo, key);
     }
@@ -392,7 +443,8 @@ int commits_write(struct commits *commits, const struct commit *commit)
     commits->newest = written.number;
     if (written.kind != COMMIT_FOUND)
         rc = finish(commits, &before);
-    collect(commits, &before);
+    if (rc == 0)
+        commits_prune(commits, 0);
     commit_fini(&before);
     return rc;
 }
@@ -449,13 +501,4 @@ int commits_finish(struct commits *commits)
         close(fd);
     commit_fini(&before);
     return rc;
-}
-
-bool commits_forget_before(struct commits *commits)
-{
-    if (commits_load(commits) != 0 ||
-        commits_before(commits, commits->last.number) == 0)
-        return false;
-    collect(commits, &commits->last);
-    return true;
 }

@@ -2,10 +2,12 @@
 /*
  * A repository's commits. Beside its plain tree it has, in FS_COMMITS:
  *
- *     0000000007      the manifests of the last two commits
+ *     0000000007      the manifests of the last three commits, and of the last
+ *                     three clean ones
  *     WRITER.intent   what an export under way changes in the plain tree
- *     kept/ID         files of the commit before, which the last has replaced
- *     aside/7/KEY     files that commit 7 has moved out of the way; they stay
+ *     kept/ID         replaced and deleted files, while a manifest lists them
+ *     removed/7/KEY   files that commit 7 has removed without --delete; they stay
+ *     aside/7/KEY     others' files that were in the way of commit 7; they stay
  *
  * A commit stands once its manifest exists. Until then, in a directory, new files
  * have staged names, and only tails are written in place. Afterwards
@@ -26,6 +28,8 @@
 #include "repository/commits/manifest.h"
 
 #define COMMITS_KEPT FS_COMMITS "/kept/%016" PRIx64
+#define COMMITS_REMOVED_TOP FS_COMMITS "/removed"
+#define COMMITS_REMOVED COMMITS_REMOVED_TOP "/%" PRIu64 "/%s"
 #define COMMITS_ASIDE FS_COMMITS "/aside/%" PRIu64 "/%s"
 
 struct commit_numbers {
@@ -37,8 +41,9 @@ struct commit_numbers {
 struct commits {
     struct fs *repo; /* borrowed */
     struct commit_numbers manifests, kept;
-    uint64_t newest;    /* the highest of `manifests`, or 0 */
-    struct commit last; /* the newest that can be read */
+    struct commit_numbers removals; /* the commits in COMMITS_REMOVED_TOP */
+    uint64_t newest;                /* the highest of `manifests`, or 0 */
+    struct commit last;             /* the newest that can be read */
     /* An intent is a manifest whose number is that of the commit before it. */
     struct commit *intents;
     size_t intent_count, intent_room;
@@ -60,6 +65,12 @@ uint64_t commits_before(const struct commits *commits, uint64_t number);
 
 bool commits_has_kept(const struct commits *commits, uint64_t id);
 
+/** Find where a file of a commit lies, if a later one has removed it.
+ *  @param key  PATH_MAX bytes, which the result borrows. @return 1, 0 or a code. */
+int commits_find_removed(const struct commits *commits, uint64_t number,
+                         const struct commit_entry *entry, char *key,
+                         struct fs_entry *found_out);
+
 /** Write an intent durably, in place of that writer's old one.
  *  @param lock_out  a descriptor whose lock shows that the writer lives, or -1. */
 int commits_intend(struct commits *commits, const struct commit *intent,
@@ -74,7 +85,7 @@ bool commits_has_intent(const struct commits *commits, uint64_t writer);
 /** Remove a writer's intent, if that is possible. */
 void commits_withdraw(struct commits *commits, uint64_t writer);
 
-/** Make a commit stand, finish it, and remove what only older ones need.
+/** Make a commit stand, finish it, and prune the history.
  *  @return -EEXIST: another export has taken its number; load, and try again. */
 int commits_write(struct commits *commits, const struct commit *commit);
 
@@ -83,8 +94,10 @@ bool commits_is_unfinished(const struct commits *commits);
 /** Finish the last commit, if its export has not. @return 1 if it had not. */
 int commits_finish(struct commits *commits);
 
-/** Give up the commit before the last, to make room. @return false: none. */
-bool commits_forget_before(struct commits *commits);
+/** Remove the manifests that the history no longer has, and the kept files that only
+ *  those need. What cannot be removed only takes room.
+ *  @param oldest  give up the commits before this one too. */
+void commits_prune(struct commits *commits, uint64_t oldest);
 
 /*
  * readers.c
@@ -102,6 +115,14 @@ uint32_t commits_manifest_mode(struct fs *repo, const struct commit *commit);
  *  @param before  the commit before; may be empty. */
 int commits_apply(struct commits *commits, const struct commit *before);
 
+/** As the operation stat(), but -ENOTDIR for a key below a symbolic link. */
+int commits_stat(struct fs *repo, struct fs_entry *entry);
+
+/** Move a file or link to a key that is free, and make the directories above that.
+ *  @param mode  of those directories. */
+int commits_move(struct fs *repo, const struct fs_entry *from, const char *to,
+                 uint32_t mode);
+
 /** Make a directory among the records. It gets the mode of the repository's top,
  *  so that a team can share it, but only the bits of `allowed`. */
 int commits_make_directory(struct fs *repo, const char *key, uint32_t allowed);
@@ -110,8 +131,13 @@ int commits_make_directory(struct fs *repo, const char *key, uint32_t allowed);
 int commits_copy_object(struct fs *repo, const struct fs_entry *from,
                         const char *to);
 
-/** Cut off the tails that an intent's export has appended without a commit. */
-int commits_roll_back(struct commits *commits, const struct commit *intent);
+/** True if a file is its committed version with at most this tail of an intent, and
+ *  so no edit. */
+bool commits_has_tail(const struct commits *commits,
+                      const struct commit_entry *tail, struct fs_entry found);
+
+/** Cut off a tail that an intent's export has appended without a commit. */
+int commits_roll_back(struct commits *commits, const struct commit_entry *tail);
 
 /** Remove a staged file or directory, with all below it. */
 void commits_remove_staged(struct fs *repo, const char *key);

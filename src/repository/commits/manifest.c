@@ -17,10 +17,13 @@
 #define END_SIZE 13
 #define TYPES "dfl" /* by enum fs_type */
 
+constexpr unsigned STATE_SHIFT = 9;
+constexpr size_t NAMES_SHOWN = 5;
+
 static const struct {
-    const char *word, *meaning;
+    const char *word, *doubt;
 } kinds[] = {
-#define X(name, word, meaning) {word, meaning},
+#define X(name, word, doubt) {word, doubt},
     COMMIT_KINDS(X)
 #undef X
 };
@@ -30,9 +33,28 @@ const char *commit_kind_word(enum commit_kind kind)
     return kinds[kind].word;
 }
 
-const char *commit_kind_meaning(enum commit_kind kind)
+bool commit_kind_is_clean(enum commit_kind kind)
 {
-    return kinds[kind].meaning;
+    return kinds[kind].doubt == NULL;
+}
+
+const char *commit_doubt(const struct commit *commit, char *text)
+{
+    size_t count = 0, length;
+
+    if (commit_kind_is_clean(commit->kind))
+        return NULL;
+    length = (size_t)snprintf(text, PATH_MAX, "%s", kinds[commit->kind].doubt);
+    for (size_t i = 0; i < commit->names.count; i++)
+        if (commit->names.entries[i].state >= STATE_UNFINISHED &&
+            ++count <= NAMES_SHOWN)
+            length += (size_t)snprintf(text + length, PATH_MAX - length,
+                                       "%s %.160s", count == 1 ? ":" : ",",
+                                       commit->names.entries[i].key);
+    if (count > NAMES_SHOWN)
+        snprintf(text + length, PATH_MAX - length, " and %zu more",
+                 count - NAMES_SHOWN);
+    return text;
 }
 
 void commit_fini(struct commit *commit)
@@ -70,6 +92,17 @@ const struct commit_entry *commit_find(const struct commit_list *list,
 
     return array_find_next(&wanted, list->entries, list->count, sizeof(wanted),
                            by_key, &list->finger);
+}
+
+const struct commit_entry *commit_find_left(const struct commit *commit,
+                                            const char *key)
+{
+    const struct commit_entry *entry = commit_find(&commit->removed, key);
+
+    return entry != NULL && entry->step != STEP_DELETE &&
+                   entry->step != STEP_MOVE
+               ? entry
+               : NULL;
 }
 
 bool commit_matches(const struct commit_entry *entry,
@@ -146,9 +179,10 @@ static void write_list(FILE *out, char sign, const struct commit_list *list)
         fprintf(out,
                 "%c %c %c %" PRIo32 " %" PRIu64 " %" PRId64 " %s %" PRIx64
                 " %" PRIx64 " %" PRIu64 " %" PRIx64,
-                sign, TYPES[entry->type], entry->step, entry->mode, entry->size,
-                entry->mtime_ns, crc, entry->etag, entry->id, entry->number,
-                entry->writer);
+                sign, TYPES[entry->type], entry->step,
+                entry->mode | (uint32_t)entry->state << STATE_SHIFT,
+                entry->size, entry->mtime_ns, crc, entry->etag, entry->id,
+                entry->number, entry->writer);
         write_word(out, entry->key);
         if (entry->type == FS_SYMLINK)
             write_word(out, entry->text);
@@ -165,9 +199,11 @@ char *commit_encode(const struct commit *commit, size_t *size_out)
 
     if (out == NULL)
         return NULL;
-    fprintf(out, MAGIC "%" PRIu64 " %" PRIx64 " %" PRIx64 " %" PRId64 " %s\n",
+    fprintf(out,
+            MAGIC "%" PRIu64 " %" PRIx64 " %" PRIx64 " %" PRId64 " %s %" PRIu64
+                  "\n",
             commit->number, commit->series, commit->writer, commit->time_ns,
-            kinds[commit->kind].word);
+            kinds[commit->kind].word, commit->since);
     write_list(out, '+', &commit->names);
     write_list(out, '-', &commit->removed);
     is_whole = fflush(out) == 0 &&
@@ -223,6 +259,7 @@ static const char *read_entry(char *line, struct commit *commit)
         return "a line is malformed";
     entry.type = (enum fs_type)(strchr(TYPES, type) - TYPES);
     entry.step = (enum commit_step)step;
+    entry.state = (enum commit_state)(entry.mode >> STATE_SHIFT & 3);
     entry.mode &= 0777;
     entry.has_crc = *crc != '-';
     entry.crc = (uint32_t)strtoul(crc, NULL, 16);
@@ -246,10 +283,12 @@ static const char *read_head(const char *line, struct commit *commit)
 
     if (sscanf(line,
                MAGIC "%18" SCNu64 " %16" SCNx64 " %16" SCNx64 " %20" SCNd64
-                     " %15s",
+                     " %15s %18" SCNu64,
                &commit->number, &commit->series, &commit->writer,
-               &commit->time_ns, word) != 5)
+               &commit->time_ns, word, &commit->since) < 5)
         return "it is no manifest of this release";
+    if (commit->since == 0 || commit->since > commit->number)
+        commit->since = commit->number;
     for (size_t i = 0; i < sizeof(kinds) / sizeof(*kinds); i++)
         if (strcmp(word, kinds[i].word) == 0)
             commit->kind = (enum commit_kind)i;

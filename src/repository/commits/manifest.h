@@ -2,13 +2,14 @@
 /*
  * A commit's manifest, in memory and as text:
  *
- *     capstan-commit 1 NUMBER SERIES WRITER TIME KIND
+ *     capstan-commit 1 NUMBER SERIES WRITER TIME KIND [SINCE]
  *     + TYPE STEP MODE SIZE MTIME CRC ETAG ID NUMBER WRITER KEY [LINK]
- *     - ...                   the same for a removed name that is still stored
+ *     - ...                   the same for a name that the program has removed
  *     end CRC                 the CRC32C of all lines before this one
  *
  * Each list ascends by fs_key_compare(). In KEY and LINK, %XX stands for a
- * blank, a control character or '%'. An unknown CRC is "-".
+ * blank, a control character or '%'. An unknown CRC is "-". The octal MODE has an
+ * enum commit_state above its nine bits.
  *
  * Units    bytes, nanoseconds since the epoch.
  * Threads  a commit that nobody changes may be read by any.
@@ -19,27 +20,26 @@
 
 #include "transfer/fs/fs.h"
 
-/* X(NAME, word, what it tells a user) */
+/* X(NAME, word, why such a commit is doubtful; NULL: it is clean) */
 #define COMMIT_KINDS(X)                                                        \
-    X(REST, "rest", "the output was at rest")                                  \
-    X(ASKED, "asked", "the program asked for it")                              \
-    X(LAST, "last", "the export ended with it")                                \
-    X(FOUND, "found", "it lists files that were in the repository")            \
+    X(REST, "rest", NULL)                                                      \
+    X(ASKED, "asked", NULL)                                                    \
+    X(LAST, "last", NULL)                                                      \
+    X(FOUND, "found", NULL) /* of the files that were in the repository */     \
     X(FORCED, "forced", "the output never rested, so a save may be under way") \
     X(BUSY, "busy", "the output changed while it was listed")                  \
-    X(TORN, "torn",                                                            \
-      "the program died with files open, which may be cut short")              \
+    X(TORN, "torn", "files were not closed, and may be cut short")             \
     X(PARTIAL, "partial", "files that could not be exported are left out")
 
 enum commit_kind {
-#define X(name, word, meaning) COMMIT_##name,
+#define X(name, word, doubt) COMMIT_##name,
     COMMIT_KINDS(X)
 #undef X
 };
 
 /* What a commit does to a name in the repository's tree. */
 enum commit_step {
-    STEP_NONE = '=',
+    STEP_NONE = '=',      /* a removed name's file still lies in the tree */
     STEP_LIST = 't',      /* only the entry changes, or a directory's time */
     STEP_NEW = 'n',       /* whatever has the name is set aside */
     STEP_REPLACE = 'r',   /* the version of the commit before is kept */
@@ -47,14 +47,23 @@ enum commit_step {
     STEP_INSIDE = 'i',    /* it comes with its new directory */
     STEP_APPEND = 'a',
     /* Of removed names: */
-    STEP_DELETE = 'd',
-    STEP_ASIDE = 's',
+    STEP_DELETE = 'd', /* it stays as long as a commit needs it */
+    STEP_MOVE = 's',   /* it stays for ever */
+};
+
+/* What became of a file's writer. The last two make a commit COMMIT_TORN. */
+enum commit_state : uint8_t {
+    STATE_CLOSED,
+    STATE_OPEN, /* a log, or open when the program asked for a cut */
+    STATE_UNFINISHED,
+    STATE_DISPLACING /* unfinished, in place of a finished file */
 };
 
 struct commit_entry {
     const char *key, *text; /* `text` is a link's target, or "" */
     enum fs_type type;
     enum commit_step step;
+    enum commit_state state;
     bool has_crc;
     uint32_t mode, crc;
     uint64_t size;
@@ -71,6 +80,7 @@ struct commit_list {
 
 struct commit {
     uint64_t number; /* 0: there is none */
+    uint64_t since;  /* it replaces the commits from this number on */
     uint64_t series; /* random; all commits of a repository share it */
     uint64_t writer; /* stands for the exported directory of one cluster */
     int64_t time_ns; /* only for people */
@@ -99,7 +109,15 @@ char *commit_encode(const struct commit *commit, size_t *size_out);
 const char *commit_decode(char *text, size_t size, struct commit *commit_out);
 
 const char *commit_kind_word(enum commit_kind kind);
-const char *commit_kind_meaning(enum commit_kind kind);
+bool commit_kind_is_clean(enum commit_kind kind);
+
+/** Say why a commit is doubtful, with the names of its first unfinished files.
+ *  @param text  PATH_MAX bytes. @return `text`; NULL if it is clean. */
+const char *commit_doubt(const struct commit *commit, char *text);
+
+/** Find a removed name whose file the finished commit leaves in the tree. */
+const struct commit_entry *commit_find_left(const struct commit *commit,
+                                            const char *key);
 
 /** True if a listed file, link or directory is the version of the entry. */
 bool commit_matches(const struct commit_entry *entry,

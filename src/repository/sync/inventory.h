@@ -30,11 +30,16 @@ struct item_history {
         begun_ns; /* it was made, emptied, or first changed after a commit */
     uint64_t changed_ns; /* it was last changed other than by an append */
     uint64_t grown_ns;
+    uint64_t open_ns;         /* it was last seen open, with a live writer */
     uint64_t mark, mark_size; /* a write mark, and its size at that time */
     uint32_t changes;         /* looks that found the name changed, in a row */
     bool is_rewritten;        /* in place */
-    bool is_open;
-    bool is_long_lived; /* it was open at a cut */
+    bool is_examined;         /* the next three are known */
+    bool is_open;             /* its writer has not closed it */
+    bool is_killed;           /* and never will */
+    bool is_text;             /* it ends in lines of text */
+    bool was_closed;          /* after it was seen open */
+    bool is_long_lived;       /* it was open at a cut */
 };
 
 /* What is exported for an item. */
@@ -72,13 +77,16 @@ struct item {
     struct commit_change *change; /* may be NULL */
     const char *target;  /* not NULL: the key under which it is staged */
     uint64_t mark;       /* the write mark of its capture; 0: none */
-    uint64_t known;      /* not 0: only the bytes behind these are copied */
+    uint64_t known;      /* of a tail: the bytes before it */
     int64_t recorded_ns; /* its ctime after its export */
     bool has_grown;      /* it begins with its committed version */
-    bool is_moving;      /* it changed during the cut */
-    bool is_spoiled;     /* it changed during its export */
-    bool is_compared;    /* by this export */
-    bool has_copy;       /* after its export: the repository has this name */
+    bool is_tail;        /* only its new bytes are copied, and in place */
+    bool has_tail; /* an export without a commit has copied some of those */
+    bool is_unfinished; /* it is open, and no log */
+    bool is_moving;     /* it changed during the cut */
+    bool is_spoiled;    /* it changed during its export */
+    bool is_compared;   /* by this export */
+    bool has_copy;      /* after its export: the repository has this name */
     bool is_conflict;
     /* Its name was away at an earlier cut, so --delete may have taken its copy. */
     bool is_arrived;

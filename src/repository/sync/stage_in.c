@@ -4,9 +4,9 @@
  * have added, edited or removed since. An ordinary pass then copies that, and
  * checks each file of the commit by its checksum.
  *
- * A file with a new time was edited. One with other bytes under its old time is
- * damaged, and so is a directory of the last commit that has lost a part. Then an
- * empty destination gets the commit before. Any other may have the only good copy.
+ * A file with a new time was edited, and a missing one was removed on purpose. One
+ * with other bytes under its old time is damaged. Then an empty destination gets an
+ * earlier commit. Any other may have the only good copy.
  */
 #include "repository/sync/stage_in.h"
 
@@ -39,7 +39,7 @@ struct view {
     const struct commit *commit;
     const struct inventory *listed;
     struct inventory tree;
-    const char *damaged, *lost; /* keys */
+    const char *damaged; /* a key */
     uint64_t edited, missing;
     int rc;
 };
@@ -49,6 +49,16 @@ static bool is_older(const struct view *view)
     return view->commit->number != view->commits->newest;
 }
 
+static const struct commit_entry *find_intended(const struct view *view,
+                                                const char *key)
+{
+    const struct commit_entry *found = NULL;
+
+    for (size_t i = 0; found == NULL && i < view->commits->intent_count; i++)
+        found = commit_find(&view->commits->intents[i].names, key);
+    return found;
+}
+
 /* True if an export after the commit may have written or removed this key. */
 static bool is_overtaken(const struct view *view, const char *key,
                          const struct commit_entry *entry)
@@ -56,15 +66,13 @@ static bool is_overtaken(const struct view *view, const char *key,
     const struct commit *last = &view->commits->last;
     const struct commit_entry *later = commit_find(&last->names, key);
 
-    for (size_t i = 0; i < view->commits->intent_count; i++)
-        if (commit_find(&view->commits->intents[i].names, key) != NULL)
-            return true;
+    if (find_intended(view, key) != NULL)
+        return true;
     if (!is_older(view) || last->number != view->commits->newest)
         return is_older(view);
     if (entry == NULL)
         return later != NULL || commit_find(&last->removed, key) != NULL;
-    return later == NULL || later->id != entry->id ||
-           later->size != entry->size;
+    return later == NULL || later->id != entry->id;
 }
 
 /* @param is_optional  a directory that is left out if nothing is in it. */
@@ -110,41 +118,58 @@ static void show_file(struct view *view, const struct commit_entry *entry,
         view->rc = tool_fail_memory("sync");
 }
 
-static void note_missing(struct view *view, const struct commit_entry *entry)
+/* Find a file among the records. @return 1, 0 or a code. */
+static int find_moved(const struct view *view, const struct commit_entry *entry,
+                      char *key, struct fs_entry *found_out)
 {
-    size_t at = inventory_directory_of(view->listed, entry->key);
-    const struct commit_entry *above =
-        at < view->listed->count
-            ? commit_find(&view->commit->names,
-                          view->listed->items[at].entry.key)
-            : NULL;
+    int rc;
 
-    view->missing++;
-    if (above != NULL && above->number == view->commit->number &&
-        view->commit->kind != COMMIT_FOUND)
-        view->lost = entry->key;
+    if (!commits_has_kept(view->commits, entry->id))
+        return commits_find_removed(view->commits, view->commit->number, entry,
+                                    key, found_out);
+    tool_path(key, COMMITS_KEPT, entry->id);
+    *found_out = (struct fs_entry){.key = key};
+    return (rc = commits_stat(view->sync->from, found_out)) == 0 ? 1 : rc;
+}
+
+/* True if exports may have appended to the file since the commit. */
+static bool may_have_tail(const struct view *view,
+                          const struct commit_entry *entry,
+                          const struct item *item)
+{
+    const struct commits *commits = view->commits;
+    const struct commit_entry *tail = find_intended(view, entry->key),
+                              *later =
+                                  commit_find(&commits->last.names, entry->key);
+
+    return !commits->repo->ops->is_flat &&
+           ((tail != NULL && commits_has_tail(commits, tail, item->entry)) ||
+            commits->last.number != commits->newest ||
+            (later != NULL && later->id == entry->id
+                 ? later->size > entry->size
+                 : is_older(view) && commits_is_unfinished(commits)));
 }
 
 static void resolve_file(struct view *view, const struct commit_entry *entry,
                          const struct item *item)
 {
     struct fs *repo = view->sync->from;
-    bool is_later = is_overtaken(view, entry->key, entry);
+    struct fs_entry moved;
     char key[PATH_MAX];
-    struct fs_entry kept = {.key = key};
+    int rc = is_overtaken(view, entry->key, entry)
+                 ? find_moved(view, entry, key, &moved)
+                 : 0;
 
-    tool_path(key, COMMITS_KEPT, entry->id);
-    if (is_later && commits_has_kept(view->commits, entry->id)) {
-        if (repo->ops->stat(repo, &kept) != 0)
-            view->rc = sync_fail(view->sync, repo);
-        else
-            show_file(view, entry, kept);
+    if (rc < 0) {
+        view->rc = sync_fail(view->sync, repo);
+    } else if (rc > 0) {
+        show_file(view, entry, moved);
     } else if (item == NULL) {
-        note_missing(view, entry);
+        view->missing++;
     } else if (commit_matches(entry, &item->entry) ||
-               (is_later && !repo->ops->is_flat &&
-                item->entry.type == FS_FILE &&
-                item->entry.size >= entry->size)) {
+               (item->entry.type == FS_FILE &&
+                item->entry.size >= entry->size &&
+                may_have_tail(view, entry, item))) {
         show_file(view, entry, item->entry);
     } else if (item->entry.type == FS_FILE && !repo->ops->is_flat &&
                fs_time_fits(entry->mtime_ns, item->entry.mtime_ns)) {
@@ -226,7 +251,9 @@ static void resolve(struct view *view, const struct commit_entry *entry)
 static void add_unlisted(struct view *view, const struct item *item)
 {
     const struct commit_entry *removed =
-        commit_find(&view->commit->removed, item->entry.key);
+        commits_is_unfinished(view->commits)
+            ? commit_find(&view->commit->removed, item->entry.key)
+            : commit_find_left(view->commit, item->entry.key);
     bool is_directory = item->entry.type == FS_DIRECTORY;
     bool is_ours = (removed != NULL && commit_matches(removed, &item->entry)) ||
                    fs_is_temporary(item->entry.key) ||
@@ -286,48 +313,24 @@ static void explain(const struct view *view)
 {
     const struct commit *commit = view->commit;
     const char *top = view->sync->from->top;
+    char doubt[PATH_MAX];
 
     if (is_older(view) && view->sync->options.commit == 0)
         tool_error(
             top, "commit %" PRIu64 " is damaged, so commit %" PRIu64 " is used",
             view->commits->newest, commit->number);
-    if (commit->kind >= COMMIT_FORCED)
-        tool_error(top,
-                   "commit %" PRIu64
-                   ": %s; `capstan commits` lists the one before",
-                   commit->number, commit_kind_meaning(commit->kind));
+    if (commit_doubt(commit, doubt) != NULL)
+        tool_error(top, "commit %" PRIu64 " is doubtful: %s%s", commit->number,
+                   doubt,
+                   commits_before(view->commits, commit->number) != 0
+                       ? "; `capstan commits` lists the earlier ones"
+                       : "");
     if (view->edited + view->missing > 0)
         tool_error(top,
                    "since commit %" PRIu64 ", %" PRIu64
                    " of its files were edited "
                    "and %" PRIu64 " removed; they are taken as they are",
                    commit->number, view->edited, view->missing);
-}
-
-/* Take the commit before in place of a view that has a flaw. */
-static void try_older(struct view *view)
-{
-    struct staging *staging = view->sync->staging;
-    uint64_t number = commits_before(view->commits, view->commit->number);
-    struct view other;
-
-    sync_tell(view->sync, view->sync->from,
-              view->damaged != NULL ? view->damaged : view->lost,
-              "%s commit %" PRIu64,
-              view->damaged != NULL ? "has another size than in"
-                                    : "is missing from",
-              view->commit->number);
-    if (!staging->may_fall_back || is_older(view) || number == 0 ||
-        commits_read(&staging->commits, number, &staging->older) != 0)
-        return;
-    other = make_view(view->sync, &staging->older, view->listed);
-    if (other.rc == 0 && other.damaged == NULL) {
-        inventory_fini(&view->tree);
-        *view = other;
-    } else {
-        inventory_fini(&other.tree);
-        commit_fini(&staging->older);
-    }
 }
 
 static int choose(struct sync *sync, struct inventory *source)
@@ -344,16 +347,14 @@ static int choose(struct sync *sync, struct inventory *source)
                      staging->older.number != 0 ? &staging->older
                                                 : &staging->commits.last,
                      source);
-    if (view.rc == 0 &&
-        (view.damaged != NULL || (view.lost != NULL && number == 0)))
-        try_older(&view);
     if (view.rc == 0 && view.damaged != NULL) {
+        sync->has_damage = true;
         fs_fail(sync->from, -EBADMSG, view.damaged, STAGE_IN_DAMAGED);
         view.rc = sync_fail(sync, sync->from);
     }
     if (view.rc == 0 && !staging->is_said && sync->options.shares == 0)
         explain(&view);
-    staging->is_said = true;
+    staging->is_said |= view.rc == 0;
     sync->report.commit = view.commit->number;
     sync->report.kind = view.commit->kind;
     inventory_fini(source);
@@ -377,7 +378,7 @@ static int load(struct sync *sync)
             return tool_fail_memory("sync");
         sync->staging->commits.repo = sync->from;
         rc =
-            sync->options.commit != 0
+            sync->options.commit != 0 || sync->options.shares > 0
                 ? 1
                 : side_each(&side, *sync->to->top != '\0' ? sync->to->top : "/",
                             false, stop_at_first, NULL);
@@ -422,20 +423,31 @@ int stage_in_list(struct sync *sync, struct inventory *source)
     return choose(sync, source);
 }
 
-/* Replace what was copied of a damaged commit by the one before. */
-static int fall_back(struct sync *sync)
+/* Choose another commit after a failure: the one before a damaged one, or the one
+ * by which an export has moved files away meanwhile. @return false if none helps. */
+static bool choose_other(struct sync *sync)
 {
-    const struct commits *commits = &sync->staging->commits;
-    uint64_t number = commits_before(commits, sync->report.commit);
+    struct commits *commits = &sync->staging->commits;
+    uint64_t newest = commits->newest;
 
-    if (!sync->staging->may_fall_back || number == 0)
-        return -1;
-    tool_error(sync->from->top,
-               "commit %" PRIu64 " is damaged, so commit %" PRIu64 " is used",
-               sync->report.commit, number);
-    sync->options.commit = number;
+    if (!sync->staging->may_fall_back || tool_interrupted())
+        return false;
+    if (!sync->has_damage)
+        return commits_load(commits) == 0 && commits->newest != newest;
+    sync->options.commit = commits_before(commits, sync->report.commit);
+    if (sync->options.commit != 0)
+        tool_error(sync->from->top,
+                   "commit %" PRIu64 " is damaged, so commit %" PRIu64
+                   " is used",
+                   sync->report.commit, sync->options.commit);
+    return sync->options.commit != 0;
+}
+
+/* Replace what was copied so far. */
+static int copy_again(struct sync *sync)
+{
     sync->options.is_deleting = sync->options.is_overwriting = true;
-    sync->options.is_updating = false;
+    sync->options.is_updating = sync->has_damage = false;
     sync->options.delete_max = UINT64_MAX;
     sync->counts.failed = 0;
     return sync_once(sync, SYNC_ALL);
@@ -490,8 +502,8 @@ int stage_in_end(struct sync *sync, int rc)
 
     if (staging == NULL)
         return rc;
-    if (rc != 0 && sync->has_damage && !tool_interrupted())
-        rc = fall_back(sync);
+    for (unsigned i = 0; rc != 0 && i < LIST_TRIES && choose_other(sync); i++)
+        rc = copy_again(sync);
     /* After a part, the export finds out which files the directory has got. */
     if (rc == 0 && !sync->options.is_dry && sync->options.shares == 0 &&
         sync->import == NULL)

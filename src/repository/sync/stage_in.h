@@ -21,7 +21,7 @@ struct stage_in_base {
 /** List a source outside the cluster, as its last commit has it. */
 int stage_in_list(struct sync *sync, struct inventory *source_out);
 
-/** End a sync from a repository. After damage, it tries the commit before.
+/** End a sync from a repository. After damage, it tries the earlier commits.
  *  @param rc  the result so far. @return 0 or -1. */
 int stage_in_end(struct sync *sync, int rc);
 

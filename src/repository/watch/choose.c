@@ -6,30 +6,36 @@
  *
  *   - Nothing but appends has happened for one interval. A tenth of it will do
  *     for files that change all the time, and when a cut is overdue.
- *   - No new or emptied file is open or growing. One that stays so for long is a
- *     log or a trajectory, and holds nothing back from then on.
+ *   - No new or emptied file is open or growing, apart from logs and from files
+ *     that have outlasted a save. holds_back() has those guesses.
+ *
+ * Whether a file is finished is no guess: its writer marks it until the close
+ * (OWN_XATTR_WRITING). A file that is opened for appending is never marked.
  */
-#include <errno.h>
 #include <stdlib.h>
 
 #include <capstan/inode.h>
 
 #include "base/clock.h"
+#include "base/number.h"
 #include "base/own_xattrs.h"
 #include "base/rng.h"
 #include "transfer/fs/identity.h"
 #include "repository/watch/cut.h"
 
 /* In intervals: */
-#define OVERDUE 10
-#define FORCED 30
-#define PATIENCE 15       /* with a file that is being written */
-#define LONG_PATIENCE 450 /* if it looks like a part of a save */
+enum : uint64_t {
+    OVERDUE = 10,     /* since the first change that waits */
+    FORCED = 30,      /* the same */
+    LOG_AGE = 2,      /* the age of text that stays open */
+    IDLE = 5,         /* since an open file was written */
+    SAVE_AGE = 30,    /* the age of an open file beside finished ones */
+    NEW_AGE = 60,     /* the age of any new open file */
+    EMPTIED_AGE = 450 /* the age of one that replaces a committed file */
+};
 
-#define CHATTER_LOOKS 3 /* with changes, after which more are expected */
-/* In bytes a second: what logs stay below, and what saves exceed. */
-#define LOG_RATE (64u << 10)
-#define SAVE_RATE (8u << 20)
+constexpr unsigned CHATTER_LOOKS = 3; /* with changes; then more are expected */
+constexpr size_t TEXT_SAMPLE = 4096;
 
 /*
  * Looking.
@@ -81,7 +87,7 @@ static void compare_with_last(const struct cutter *cutter, struct item *item)
 {
     const struct item *old = find_committed(cutter, item);
 
-    if (old == NULL || old->is_moving ||
+    if (old == NULL || old->is_moving || old->is_open != item->is_open ||
         !fs_is_same_version(&old->entry, &item->entry) ||
         (item->entry.type == FS_FILE &&
          item->entry.ctime_ns != old->entry.ctime_ns &&
@@ -147,13 +153,79 @@ static void compare_with_seen(struct cutter *cutter, const struct item *old,
     if (old == NULL || !is_same_inode || old->state != ITEM_DUE ||
         item->entry.size < old->entry.size)
         history->begun_ns = cutter->look_ns;
-    history->changed_ns = cutter->look_ns;
+    /* Without an earlier write mark, a committed file may just have grown. */
+    if (!is_same_inode || old->state == ITEM_DUE ||
+        item->entry.size <= old->entry.size)
+        history->changed_ns = cutter->look_ns;
     note_change(cutter, ++history->changes > CHATTER_LOOKS);
+}
+
+void choose_read_mark(struct capstan_session *session, struct item *item)
+{
+    size_t length = 0;
+
+    item->history.is_open = item->is_open =
+        capstan_xattr_get(session, item->entry.ino, OWN_XATTR_WRITING, NULL, 0,
+                          &length) == 0;
+    item->history.is_killed = item->is_open && length > 0;
+}
+
+static bool ends_in_lines(struct capstan_session *session,
+                          const struct fs_entry *entry)
+{
+    char text[TEXT_SAMPLE + 1];
+    size_t size = least(entry->size, TEXT_SAMPLE), done = 0;
+    struct capstan_file *file;
+
+    if (capstan_inode_open(session, entry->ino, CAPSTAN_OPEN_READ, &file,
+                           NULL) != 0)
+        return false;
+    if (capstan_file_read(file, entry->size - size, text, size, &done) != 0)
+        done = 0;
+    capstan_file_close(&file);
+    text[done] = '\0';
+    for (size_t i = 0; i < done; i++)
+        if ((unsigned char)text[i] < '\a')
+            return false;
+    return strpbrk(text, "\n\r") != NULL;
+}
+
+/* Look into a file that has changed since the look before, or was open then. */
+static void examine(struct cutter *cutter, const struct item *old,
+                    struct item *item)
+{
+    struct item_history *history = &item->history;
+    bool was_open = history->is_open,
+         is_changed = old == NULL || old->entry.ino != item->entry.ino ||
+                      old->entry.ctime_ns != item->entry.ctime_ns ||
+                      !fs_is_same_version(&old->entry, &item->entry);
+
+    if (item->entry.type != FS_FILE ||
+        !(is_changed || was_open ||
+          (old->state == ITEM_DUE && !history->is_examined)))
+        return;
+    choose_read_mark(cutter->sync->session, item);
+    history->is_long_lived &= history->is_open || !was_open;
+    if (history->is_open && !history->is_killed && !cutter->is_ending)
+        history->open_ns = cutter->look_ns;
+    if (is_changed && history->is_open && !was_open)
+        history->begun_ns = cutter->look_ns;
+    if (is_changed && history->is_open != was_open) {
+        history->changed_ns = cutter->look_ns;
+        history->was_closed = was_open;
+    }
+    if ((is_changed || !history->is_examined) &&
+        (history->is_open || history->grown_ns == cutter->look_ns))
+        history->is_text = ends_in_lines(cutter->sync->session, &item->entry);
+    history->is_examined = true;
+    cutter->has_lines |=
+        history->is_text && history->grown_ns == cutter->look_ns;
 }
 
 int choose_look(struct cutter *cutter)
 {
     struct inventory now = {.count = 0};
+    bool is_first = cutter->look_ns == 0; /* it precedes an adoption */
     size_t known = 0;
 
     if (sync_list(cutter->sync, &now) != 0)
@@ -165,6 +237,8 @@ int choose_look(struct cutter *cutter)
 
         known += old != NULL;
         compare_with_seen(cutter, old, item);
+        if (!is_first)
+            examine(cutter, old, item);
         compare_with_last(cutter, item);
         cutter->is_dirty |= item->state == ITEM_DUE;
     }
@@ -181,96 +255,162 @@ int choose_look(struct cutter *cutter)
  * Choosing.
  */
 
-size_t choose_find_open(struct cutter *cutter)
+/* The intervals from a look to the last one. */
+static uint64_t age_of(const struct cutter *cutter, uint64_t look_ns)
 {
-    size_t count = 0, living = 0, length = 0;
-    struct item **young = cut_find_young(&cutter->seen, &count);
-
-    for (size_t i = 0; young != NULL && i < count; i++) {
-        struct item_history *history = &young[i]->history;
-        bool was_open = history->is_open;
-
-        history->is_open = young[i]->is_open =
-            capstan_xattr_get(cutter->sync->session, young[i]->entry.ino,
-                              OWN_XATTR_WRITING, NULL, 0, &length) == 0;
-        history->is_long_lived &= history->is_open || !was_open;
-        living += history->is_open && length == 0;
-    }
-    free(young);
-    return living;
+    return (cutter->look_ns - look_ns) / cutter->rest_ns;
 }
 
-/* True if the program has finished another file since it began this one. */
-static bool has_moved_on(const struct inventory *seen, const struct item *file)
+/* A new file that is not marked may be open too. */
+static bool is_being_written(const struct cutter *cutter,
+                             const struct item *item)
 {
+    return item->is_open ||
+           (item->history.grown_ns != 0 && !item->history.was_closed &&
+            !cutter->is_ending && age_of(cutter, item->history.grown_ns) == 0 &&
+            find_committed(cutter, item) == NULL);
+}
+
+/* The last commit's file of this name, or NULL. */
+static const struct item *find_replaced(const struct cutter *cutter,
+                                        const struct item *item)
+{
+    const struct item *old =
+        inventory_find(&cutter->last->tree, item->entry.key);
+
+    return old != NULL && old->has_copy ? old : NULL;
+}
+
+/* What the program has finished while it had a file open. */
+enum progress_beside { BESIDE_NOTHING, BESIDE_FILE, BESIDE_RENAME };
+
+static enum progress_beside find_progress(const struct cutter *cutter,
+                                          const struct item *file)
+{
+    const struct inventory *seen = &cutter->seen;
+    enum progress_beside found = BESIDE_NOTHING;
+
     for (const struct item *item = seen->items;
          item < seen->items + seen->count; item++) {
-        const struct item_history *history = &item->history;
+        const struct item *old;
+        bool is_in_place;
 
-        if (item->state == ITEM_DUE && item->entry.type == FS_FILE &&
-            !item->is_open && history->begun_ns >= file->history.begun_ns &&
-            history->changed_ns >= history->grown_ns &&
-            (history->begun_ns > file->history.begun_ns ||
-             item->entry.mtime_ns > file->entry.mtime_ns))
-            return true;
+        /* A kill sets the file's ctime. What follows it soon only reports it. */
+        if (item->state != ITEM_DUE || item->entry.type != FS_FILE ||
+            item->history.changed_ns < file->history.begun_ns ||
+            is_being_written(cutter, item) ||
+            (file->history.is_killed &&
+             age_of(cutter, file->history.begun_ns) < SAVE_AGE &&
+             item->entry.mtime_ns > file->entry.ctime_ns))
+            continue;
+        old = find_replaced(cutter, item);
+        is_in_place = old != NULL && old->entry.ino == item->entry.ino;
+        /* Within one look only the times tell the order, but not those of logs. */
+        if (item->history.changed_ns == file->history.begun_ns &&
+            item->entry.mtime_ns <= file->entry.mtime_ns &&
+            (is_in_place || !file->history.is_text))
+            continue;
+        if (old != NULL && !is_in_place)
+            return BESIDE_RENAME;
+        found = BESIDE_FILE;
     }
+    return found;
+}
+
+/* Lines of text that stay open for a while, or during a save, are a log. */
+static bool is_log(const struct cutter *cutter, const struct item *item)
+{
+    const struct item_history *history = &item->history;
+    uint64_t alive_ns = item->is_open ? history->open_ns : cutter->look_ns;
+
+    return history->is_text &&
+           (alive_ns >= history->begun_ns + LOG_AGE * cutter->rest_ns ||
+            find_progress(cutter, item) != BESIDE_NOTHING);
+}
+
+/* True if a file seems to be part of a save that is under way, or was killed.
+ * @param is_urged  a log waits for its first commit. */
+static bool holds_back(const struct cutter *cutter, const struct item *item,
+                       bool is_urged)
+{
+    const struct item_history *history = &item->history;
+    uint64_t age = age_of(cutter, history->begun_ns),
+             idle = age_of(cutter,
+                           greatest(history->changed_ns, history->grown_ns));
+    bool is_new = find_replaced(cutter, item) == NULL;
+
+    if (item->state != ITEM_DUE || history->is_long_lived ||
+        !is_being_written(cutter, item) || is_log(cutter, item))
+        return false;
+    if (is_new ? age >= (is_urged ? LOG_AGE : NEW_AGE) : age >= EMPTIED_AGE)
+        return false;
+    return (idle < IDLE && age < SAVE_AGE) ||
+           find_progress(cutter, item) == BESIDE_NOTHING;
+}
+
+static bool has_new_log(const struct cutter *cutter)
+{
+    for (const struct item *item = cutter->seen.items;
+         item < cutter->seen.items + cutter->seen.count; item++)
+        if (item->state == ITEM_DUE && item->history.is_text &&
+            age_of(cutter, item->history.begun_ns) >= LOG_AGE &&
+            (item->is_open ? !item->history.is_long_lived
+                           : !item->history.was_closed &&
+                                 find_committed(cutter, item) == NULL) &&
+            is_log(cutter, item))
+            return true;
     return false;
 }
 
-static bool is_emptied(const struct cutter *cutter, const struct item *item)
+void choose_find_unfinished(struct cutter *cutter, enum commit_kind kind)
 {
-    const struct item *old;
+    for (struct item *item = cutter->seen.items;
+         item < cutter->seen.items + cutter->seen.count; item++) {
+        const struct item *old = find_replaced(cutter, item);
 
-    return item->is_open && !item->history.is_long_lived &&
-           (old = inventory_find(&cutter->last->tree, item->entry.key)) !=
-               NULL &&
-           old->has_copy && !has_moved_on(&cutter->seen, item);
+        /* A log may have no line yet. */
+        item->is_unfinished =
+            item->is_open && !is_log(cutter, item) &&
+            (kind != COMMIT_ASKED || item->history.is_killed) &&
+            (item->entry.size > 0 || (old != NULL && old->entry.size > 0) ||
+             find_progress(cutter, item) == BESIDE_NOTHING);
+    }
 }
 
 const char *choose_find_emptied(const struct cutter *cutter)
 {
-    for (size_t i = 0; i < cutter->seen.count; i++)
-        if (is_emptied(cutter, &cutter->seen.items[i]))
-            return cutter->seen.items[i].entry.key;
+    for (const struct item *item = cutter->seen.items;
+         item < cutter->seen.items + cutter->seen.count; item++) {
+        const struct item *old;
+
+        /* A save by rename needs no other file, and a log may have no line yet. */
+        if (item->is_open && (old = find_replaced(cutter, item)) != NULL &&
+            old->entry.size > 0 && holds_back(cutter, item, false) &&
+            find_progress(cutter, item) <
+                (item->entry.size > 0 ? BESIDE_RENAME : BESIDE_FILE))
+            return item->entry.key;
+    }
     return NULL;
-}
-
-static bool holds_back(const struct cutter *cutter, const struct item *item)
-{
-    const struct item_history *history = &item->history;
-    uint64_t age_ns = cutter->look_ns - history->begun_ns;
-    bool is_growing = history->grown_ns != 0 &&
-                      cutter->look_ns - history->grown_ns < cutter->rest_ns;
-
-    if (item->state != ITEM_DUE || history->is_long_lived ||
-        !(item->is_open ||
-          (is_growing && find_committed(cutter, item) == NULL)))
-        return false;
-    return age_ns < PATIENCE * cutter->rest_ns ||
-           item->entry.size / SAVE_RATE > age_ns / NS_PER_SEC ||
-           is_emptied(cutter, item) ||
-           (item->entry.size / LOG_RATE > age_ns / NS_PER_SEC &&
-            !has_moved_on(&cutter->seen, item));
 }
 
 enum choice choose_moment(struct cutter *cutter, bool is_hinted)
 {
-    uint64_t now_ns = cutter->look_ns, rest_ns = cutter->rest_ns;
     uint64_t waited =
-        cutter->waiting_ns != 0 ? (now_ns - cutter->waiting_ns) / rest_ns : 0;
-    bool is_still = now_ns - cutter->stirred_ns >= rest_ns / 10;
+        cutter->waiting_ns != 0 ? age_of(cutter, cutter->waiting_ns) : 0;
+    bool is_still =
+             cutter->look_ns - cutter->stirred_ns >= cutter->rest_ns / 10,
+         is_urged = has_new_log(cutter);
 
-    if (!cutter->is_dirty || (now_ns - cutter->active_ns < rest_ns &&
-                              !is_hinted && waited < OVERDUE))
+    if (!cutter->is_dirty || (age_of(cutter, cutter->active_ns) == 0 &&
+                              !is_hinted && !is_urged && waited < OVERDUE))
         return CHOICE_WAIT;
     if (!is_still && waited < FORCED)
         return CHOICE_SOON;
-    choose_find_open(cutter);
     for (size_t i = 0; i < cutter->seen.count; i++)
-        if (holds_back(cutter, &cutter->seen.items[i]))
-            return waited >= LONG_PATIENCE ? CHOICE_FORCED
-                   : waited >= OVERDUE     ? CHOICE_SOON
-                                           : CHOICE_WAIT;
+        if (holds_back(cutter, &cutter->seen.items[i], is_urged))
+            return waited >= EMPTIED_AGE ? CHOICE_FORCED
+                   : waited >= OVERDUE   ? CHOICE_SOON
+                                         : CHOICE_WAIT;
     return is_still ? CHOICE_REST : CHOICE_FORCED;
 }
 

@@ -6,7 +6,7 @@
  *   4. Write the manifest, and finish the commit.
  *
  * Possible failure modes are: a kill at any step, after which step 1 follows; a
- * full repository, in which room is made; another export that takes the
+ * full repository, which keeps its last commit; another export that takes the
  * manifest's number, whose commit the new one is then laid over; and a file that
  * can never be copied, which is left out.
  */
@@ -15,7 +15,6 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <capstan/map.h>
@@ -68,6 +67,23 @@ bool commit_is_ours(const struct committer *committer,
             entry->number <= committer->base.newest);
 }
 
+bool commit_was_seen(const struct committer *committer,
+                     const struct commit_entry *entry)
+{
+    return entry->writer == committer->writer ||
+           (commit_is_ours(committer, entry) &&
+            entry->number <= committer->base.number);
+}
+
+bool commit_has_open(const struct committer *committer, const char *key)
+{
+    const struct commit_entry *entry =
+        commit_find(&committer->commits.last.names, key);
+
+    return entry != NULL && entry->writer == committer->writer &&
+           entry->state != STATE_CLOSED;
+}
+
 bool commit_is_leftover(const struct export *export, const char *key)
 {
     struct commit_list leftovers = {export->intent.names.entries,
@@ -113,7 +129,36 @@ static int add_leftovers(struct export *export, const struct commit *intent)
     return 0;
 }
 
-static int recover(struct export *export)
+static void end_intent(struct export *export)
+{
+    for (size_t i = 0; i < export->intent.names.count; i++)
+        free((char *)export->intent.names.entries[i].key);
+    commit_fini(&export->intent);
+}
+
+/* Cut off the tails of a dead export. Those that this one would write again can
+ * stay, so that tail(1) sees no truncation. @return 1 if some stay, 0 or a code. */
+static int roll_back(struct export *export, const struct commit *intent,
+                     bool spares_tails)
+{
+    struct committer *committer = export->committer;
+    int rc = 0, stays = 0;
+
+    for (size_t i = 0; rc == 0 && i < intent->names.count; i++) {
+        const struct commit_entry *tail = &intent->names.entries[i];
+        struct item *item = inventory_find(&export->cut->tree, tail->key);
+
+        if (spares_tails && intent->writer == committer->writer &&
+            item != NULL && item->entry.size >= tail->size &&
+            cut_has_only_grown(committer->sync->session, export->last, item))
+            stays = item->has_tail = true;
+        else
+            rc = commits_roll_back(&committer->commits, tail);
+    }
+    return rc != 0 ? rc : stays;
+}
+
+static int recover(struct export *export, bool spares_tails)
 {
     struct committer *committer = export->committer;
     struct commits *commits = &committer->commits;
@@ -123,6 +168,7 @@ static int recover(struct export *export)
         return sync_fail(committer->sync, repo);
     for (size_t i = commits->intent_count; i-- > 0;) {
         struct commit *intent = &commits->intents[i];
+        int rc;
 
         if (!is_dead(committer, intent))
             continue;
@@ -131,8 +177,10 @@ static int recover(struct export *export)
                 return -1;
             continue;
         }
-        if (commits_roll_back(commits, intent) != 0)
+        if ((rc = roll_back(export, intent, spares_tails)) < 0)
             return sync_fail(committer->sync, repo);
+        if (rc > 0)
+            continue;
         commits_withdraw(commits, intent->writer);
         commit_fini(intent);
         *intent = commits->intents[--commits->intent_count];
@@ -173,7 +221,8 @@ static bool is_stored(const struct export *export,
         export->pass.sync->to->ops->is_flat)
         return commit_matches(entry, &item->entry);
     return entry != NULL && item->there != NULL &&
-           commit_matches(entry, &item->there->entry);
+           (commit_matches(entry, &item->there->entry) ||
+            (item->has_tail && item->there->entry.size >= entry->size));
 }
 
 /* The source came from an older commit, since a newer one is damaged. So the plain
@@ -190,8 +239,7 @@ static void classify(struct export *export, struct item *item)
     const struct committer *committer = export->committer;
     const struct commit *last = &committer->commits.last;
     const struct commit_entry *entry = entry_of(export, item),
-                              *removed =
-                                  commit_find(&last->removed, item->entry.key);
+                              *left = commit_find_left(last, item->entry.key);
     const struct item *old =
         inventory_find(&export->last->tree, item->entry.key);
     bool is_ours = entry != NULL && commit_is_ours(committer, entry);
@@ -217,16 +265,18 @@ static void classify(struct export *export, struct item *item)
     if (item->state != ITEM_DUE)
         return;
     item->is_arrived =
-        (old == NULL || removed != NULL) && export->cut->kind != COMMIT_FOUND;
+        (old == NULL || commit_find(&last->removed, item->entry.key) != NULL) &&
+        export->cut->kind != COMMIT_FOUND;
     item->committed = is_ours && is_stored(export, entry, item) ? entry : NULL;
     if (item->committed != NULL)
         pass_add(&export->pass, commit_examine, item);
     else if (commit_is_leftover(export, item->entry.key) ||
-             (removed != NULL && is_stored(export, removed, item)))
+             (left != NULL && is_stored(export, left, item)))
         item->state = ITEM_COPY;
     else if (item->there == NULL
                  ? committer->base.number != committer->base.newest
-                 : is_ours && committer->commits.newest != last->number)
+                 : is_ours && (committer->commits.newest != last->number ||
+                               !commit_was_seen(committer, entry)))
         replace_damaged(item);
 }
 
@@ -241,15 +291,13 @@ static void select_removed(struct export *export)
          item++) {
         const struct commit_entry *entry = commit_find(&last->names,
                                                        item->entry.key),
-                                  *removed = commit_find(&last->removed,
-                                                         item->entry.key);
+                                  *removed =
+                                      commit_find_left(last, item->entry.key);
 
         if (item->state != ITEM_DUE ||
             commit_is_leftover(export, item->entry.key) ||
             (entry != NULL && commit_matches(entry, &item->entry) &&
-             commit_is_ours(committer, entry) &&
-             (entry->writer == committer->writer ||
-              entry->number <= committer->base.number)) ||
+             commit_was_seen(committer, entry)) ||
             (removed != NULL && commit_matches(removed, &item->entry) &&
              removed->writer == committer->writer))
             continue;
@@ -266,13 +314,33 @@ static enum commit_step choose_step(const struct export *export,
 
     if (above != NULL && commit_is_staged(above->entry.step))
         return STEP_INSIDE;
-    if (item->known > 0)
+    if (item->is_tail)
         return STEP_APPEND;
     if (item->committed != NULL)
         return STEP_REPLACE;
     return item->there == NULL || item->is_foreign || item->loss != NULL
                ? STEP_NEW
                : STEP_OVERWRITE;
+}
+
+/* @param is_continued  the file begins with the bytes of `old`, which may be NULL. */
+static enum commit_state state_of(const struct item *item,
+                                  const struct commit_entry *old,
+                                  bool is_continued)
+{
+    enum commit_state before =
+        old != NULL && (old->size > 0 || old->state == STATE_DISPLACING)
+            ? old->state
+            : STATE_UNFINISHED;
+
+    if (!item->is_open)
+        return STATE_CLOSED;
+    if (!item->is_unfinished || (is_continued && before == STATE_OPEN))
+        return STATE_OPEN;
+    return before == STATE_UNFINISHED ||
+                   (is_continued && before == STATE_CLOSED)
+               ? STATE_UNFINISHED
+               : STATE_DISPLACING;
 }
 
 /* True if staging in brings this directory of the repository, which the last commit
@@ -283,13 +351,13 @@ static bool is_staged_in(const struct export *export, const struct item *top)
     const struct commit *last = &export->committer->commits.last;
     const struct item *behind = inventory_behind(there, (struct item *)top);
 
-    if (commit_find(&last->removed, top->entry.key) != NULL)
+    if (commit_find_left(last, top->entry.key) != NULL)
         return false;
     if (!export->pass.sync->to->ops->is_flat)
         return true;
     for (const struct item *item = top; item < behind; item++) {
         const struct commit_entry *removed =
-            commit_find(&last->removed, item->entry.key);
+            commit_find_left(last, item->entry.key);
         bool is_leaf = item + 1 == behind ||
                        item[1].parent != (size_t)(item - there->items);
 
@@ -325,6 +393,7 @@ static bool describe(const struct export *export, struct item *item,
     if (item->state == ITEM_COPY) {
         new->step = choose_step(export, item);
         new->id = new->step == STEP_APPEND ? old->id : new->id;
+        new->state = state_of(item, old, item->has_grown);
         return !is_found;
     }
     /* S3 has yet to get a directory or link, or the last commit has removed it. */
@@ -347,12 +416,17 @@ static bool describe(const struct export *export, struct item *item,
         new->writer = committer->writer;
     if (entry->type == FS_DIRECTORY && !is_found)
         new->mtime_ns = entry->mtime_ns;
-    return new->writer != old->writer || new->mtime_ns != old->mtime_ns;
+    /* Staging in does not finish a file. */
+    if (!is_found && (item->is_open || old->writer == committer->writer))
+        new->state = state_of(item, old, true);
+    return new->writer != old->writer || new->mtime_ns != old->mtime_ns ||
+           new->state != old->state;
 }
 
 static int add_change(struct export *export, struct item *item)
 {
     const struct commit own = {.writer = export->committer->writer};
+    const struct commit_entry *old = item->committed;
     struct commit_change change = {.target = NULL};
     char key[PATH_MAX];
 
@@ -371,10 +445,14 @@ static int add_change(struct export *export, struct item *item)
         return tool_fail_memory("sync");
     change.target = memcpy(item->change + 1, key, strlen(key) + 1);
     item->target = change.target;
-    /* A short file that has grown is copied whole, but is no save. */
-    export->pass.sync->has_news |= item->state == ITEM_COPY &&
-                                   item->entry.type == FS_FILE &&
-                                   !item->has_grown;
+    change.spares_old = change.entry.step == STEP_REPLACE && !item->has_grown &&
+                        change.entry.state == STATE_OPEN &&
+                        old->state == STATE_CLOSED && old->size > 0 &&
+                        export->cut->kind != COMMIT_ASKED;
+    export->pass.sync->has_news |=
+        item->entry.type == FS_FILE && change.entry.state == STATE_CLOSED &&
+        ((item->state == ITEM_COPY && !item->has_grown) ||
+         (old != NULL && old->state >= STATE_UNFINISHED));
     item->loss = NULL;
     *item->change = change;
     return 0;
@@ -410,6 +488,8 @@ static int find_changes(struct export *export)
         if (item->state == ITEM_FAILED && item->is_compared &&
             !item->is_conflict && item->entry.type == FS_FILE && !is_found)
             return -1;
+        if (export->cut->is_tails && !item->is_tail)
+            item->state = ITEM_LEFT;
         if ((item->state == ITEM_COPY ||
              (item->state == ITEM_DONE && item->is_compared)) &&
             add_change(export, item) != 0)
@@ -437,7 +517,7 @@ static int intend(struct export *export, int *lock_out)
         rc = commit_add(&intent.names, &export->intent.names.entries[i]);
     for (const struct item *item = tree->items;
          rc == 0 && item < tree->items + tree->count; item++)
-        if (item->state == ITEM_COPY && (is_flat || item->known > 0) &&
+        if (item->state == ITEM_COPY && (is_flat || item->is_tail) &&
             !commit_is_leftover(export, item->entry.key))
             rc = commit_add(&intent.names, &item->change->entry);
     commit_sort(&intent.names);
@@ -490,37 +570,29 @@ static int write_commit(struct export *export)
     return rc;
 }
 
-/* Delete the removed files ahead of the commit, unless that would not help. */
-static bool delete_ahead(struct export *export, int code)
+/* Commit the removals alone, so that their files can go. */
+static int commit_removals(struct export *export)
 {
-    struct pass *pass = &export->pass;
-    uint64_t needed = 0, freed = 0;
-    struct statvfs space;
+    struct inventory *tree = &export->cut->tree;
+    int lock = -1, rc;
 
-    for (size_t i = 0; i < pass->source->count; i++)
-        if (pass->source->items[i].change != NULL &&
-            pass->source->items[i].change->entry.step != STEP_LIST)
-            needed += pass->source->items[i].change->entry.size -
-                      pass->source->items[i].known;
-    for (size_t i = 0; i < pass->there.count; i++)
-        if (pass->there.items[i].state == ITEM_DUE &&
-            pass->there.items[i].entry.type == FS_FILE)
-            freed += pass->there.items[i].entry.size;
-    if (!pass->is_deleting || freed == 0 ||
-        (code == -ENOSPC && statvfs(pass->sync->to->top, &space) == 0 &&
-         freed + (uint64_t)space.f_bavail * space.f_frsize < needed))
-        return false;
-    tool_error(pass->sync->to->top,
-               "is full, so the files that the program has "
-               "removed are deleted ahead of the next commit");
-    return delete_rest(pass) == 0;
+    for (size_t i = 0; i < tree->count; i++)
+        if (tree->items[i].state == ITEM_COPY)
+            tree->items[i].state = ITEM_DUE;
+    export->is_removing = true;
+    if ((rc = intend(export, &lock)) == 0)
+        rc = write_commit(export);
+    if (lock >= 0)
+        close(lock);
+    return rc;
 }
 
-/* Take back what was staged. @return -EAGAIN if that has made room. */
+/* Take back what was staged. @return -EAGAIN if room was made. */
 static int give_up(struct export *export, int code)
 {
     struct commits *commits = &export->committer->commits;
     const struct inventory *tree = &export->cut->tree;
+    enum commit_room room;
 
     if (commits->repo->ops->is_flat || commits_load(commits) != 0 ||
         (commits->last.writer == export->committer->writer &&
@@ -532,12 +604,37 @@ static int give_up(struct export *export, int code)
             commit_is_staged(item->change->entry.step) &&
             item->change->entry.step != STEP_INSIDE)
             commits_remove_staged(commits->repo, item->target);
-    recover(export);
-    return (code == -ENOSPC || code == -EDQUOT) &&
-                   (commits_forget_before(commits) ||
-                    delete_ahead(export, code))
-               ? -EAGAIN
-               : code;
+    if (recover(export, code == -ESTALE) != 0 ||
+        (code != -ENOSPC && code != -EDQUOT))
+        return code;
+    if ((room = commit_find_room(export)) == ROOM_NONE ||
+        (room == ROOM_REMOVALS && commit_removals(export) != 0) ||
+        commits_load(commits) != 0) {
+        tool_error(commits->repo->top,
+                   "is full, and keeps its commits; make room, as by `capstan "
+                   "commits --free`");
+        return code;
+    }
+    tool_error(commits->repo->top,
+               "is full, so --delete gives up the commits before %" PRIu64,
+               commits->last.number);
+    commits_prune(commits, commits->last.number);
+    return commits_load(commits) == 0 && commits->manifests.count == 1 ? -EAGAIN
+                                                                       : code;
+}
+
+/* Fetch the cluster's files that were imported from those that leave the tree. */
+static int fetch_dependents(struct pass *pass, const struct commit *next)
+{
+    for (size_t i = 0; i < next->removed.count; i++) {
+        const struct item *there = inventory_find_kind(
+            &pass->there, next->removed.entries[i].key, false);
+
+        if (there != NULL && next->removed.entries[i].step != STEP_NONE &&
+            copy_fetch_dependents(&pass->self.copier, &there->entry) != 0)
+            return sync_fail(pass->sync, pass->sync->to);
+    }
+    return 0;
 }
 
 /* A commit of what was found must not hide what an export has left unfinished, or
@@ -564,14 +661,18 @@ static int run(struct export *export)
     pass_match(pass);
     commit_assert_invariants(export, EXPORT_LISTED);
     select_removed(export);
-    pass->is_deleting &= cut->kind != COMMIT_FOUND;
+    pass->is_deleting &= cut->kind != COMMIT_FOUND && !cut->is_tails;
     pass->is_failed |= delete_check(pass) != 0;
     if (find_changes(export) != 0 || (rc = commit_build(export, &next)) < 0)
         return -EIO;
     commit_assert_invariants(export, EXPORT_COMPARED);
     if (pass->sync->options.is_dry)
         count_deleted(pass->sync, &next);
+    else if (cut->kind != COMMIT_FOUND && fetch_dependents(pass, &next) != 0)
+        rc = -EIO;
     commit_fini(&next);
+    if (rc < 0)
+        return rc;
     if (cut->kind == COMMIT_FOUND && !may_adopt(export->committer)) {
         for (size_t i = 0; i < cut->tree.count; i++)
             if (cut->tree.items[i].change != NULL)
@@ -591,6 +692,7 @@ static int run(struct export *export)
         commit_assert_invariants(export, EXPORT_STAGED);
     rc = export->code != 0   ? export->code
          : cut->is_overtaken ? -ESTALE
+         : cut->is_tails     ? 0
                              : write_commit(export);
     if (lock >= 0)
         close(lock);
@@ -602,7 +704,7 @@ static int try_commit(struct committer *committer, struct cut *cut,
 {
     struct export export = {.committer = committer, .cut = cut, .last = last};
     struct sync *sync = committer->sync;
-    int rc = sync->options.is_dry ? 0 : recover(&export);
+    int rc = sync->options.is_dry ? 0 : recover(&export, true);
 
     log_debug("export: a cut of %zu names; listing the repository",
               cut->tree.count);
@@ -626,10 +728,9 @@ static int try_commit(struct committer *committer, struct cut *cut,
         item->committed = NULL;
         item->known = 0;
         item->is_foreign = item->has_grown = item->is_arrived = false;
+        item->is_tail = item->has_tail = false;
     }
-    for (size_t i = 0; i < export.intent.names.count; i++)
-        free((char *)export.intent.names.entries[i].key);
-    commit_fini(&export.intent);
+    end_intent(&export);
     return rc;
 }
 
@@ -660,11 +761,15 @@ int commit_set_aside(struct committer *committer, struct cut *cut)
 {
     struct sync *sync = committer->sync;
     const struct sync_options options = sync->options;
+    struct export export = {.committer = committer, .cut = cut};
     struct helpers *helpers = sync->helpers;
     struct fs *repo = sync->to;
     char key[PATH_MAX];
     int rc;
 
+    if (recover(&export, false) != 0)
+        return -1;
+    end_intent(&export);
     tool_path(key, FS_COMMITS "/aside/unfinished-%016" PRIx64,
               committer->writer);
     if ((sync->to = directory_open_below(repo, key)) == NULL) {

@@ -5,6 +5,7 @@
  *     commit.c           finds what differs, and has the order of the steps
  *     commit_stage.c     copies that to the repository
  *     commit_manifest.c  lays the differences over the last manifest
+ *     room.c             makes room for --delete in a full file system
  *     invariants.c       asserts what holds after each step
  *
  * An export changes only the names that it has written or staged in. So the
@@ -33,6 +34,8 @@ struct committer {
 struct commit_change {
     struct commit_entry entry;
     char *target; /* the key under which it is staged */
+    /* It is open, and only guessed to be a log. So the file that it replaces stays. */
+    bool spares_old;
 };
 
 /* The export of one cut. */
@@ -45,6 +48,7 @@ struct export
     uint64_t listed;      /* the newest commit when the repository was listed */
     struct commit intent; /* in S3 with the keys that dead exports have left */
     size_t leftovers;     /* the first so many of its names, sorted */
+    bool is_removing;     /* its commit has only the cut's removals */
     _Atomic int code;     /* of the first failure that stops it */
 };
 
@@ -52,7 +56,8 @@ struct export
 int committer_init(struct committer *committer, struct sync *sync);
 void committer_fini(struct committer *committer);
 
-/** Export a cut. One of kind COMMIT_FOUND copies nothing.
+/** Export a cut. One of kind COMMIT_FOUND copies nothing, and one of
+ *  tails makes no commit.
  *  @param last  the cut that was committed before; may be empty.
  *  @return 0; 1 if it stands, but files have failed; -ESTALE if the program has
  *          spoiled or overtaken it; or -1. */
@@ -67,6 +72,13 @@ int commit_set_aside(struct committer *committer, struct cut *cut);
 bool commit_is_ours(const struct committer *committer,
                     const struct commit_entry *entry);
 
+/** The same, but false for the entries of a damaged commit that was passed over. */
+bool commit_was_seen(const struct committer *committer,
+                     const struct commit_entry *entry);
+
+/** True if this export has last committed a file while that was open. */
+bool commit_has_open(const struct committer *committer, const char *key);
+
 /** True if an export that made no commit may have written this key in S3. */
 bool commit_is_leftover(const struct export *export, const char *key);
 
@@ -80,6 +92,15 @@ pass_job_fn commit_examine;
 /** Build the next manifest. It borrows its strings.
  *  @return 1, 0 if it would equal the last, or -1. */
 int commit_build(const struct export *export, struct commit *next_out);
+
+enum commit_room {
+    ROOM_NONE,
+    ROOM_HISTORY, /* by giving up the earlier commits */
+    ROOM_REMOVALS /* by that, after a commit of the removals alone */
+};
+
+/** Find how an export that has filled its repository can get room. */
+enum commit_room commit_find_room(struct export *export);
 
 enum export_step { EXPORT_LISTED, EXPORT_COMPARED, EXPORT_STAGED };
 

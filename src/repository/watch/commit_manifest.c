@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Builds the next manifest from the last one and an export's changes. A removed
- * name stays listed as such while the repository has its file. So staging in can
- * tell that file from one that people have added.
+ * Builds the next manifest from the last one and an export's changes. It lists the
+ * names that leave the tree too, so that anybody can finish the commit. An older
+ * manifest may list removed files that still lie in the tree. Those leave it now.
  */
-#include <ctype.h>
 #include <errno.h>
 
 #include "base/clock.h"
@@ -17,6 +16,7 @@ struct builder {
     const struct commit *last;
     struct commit next;
     bool differs, lacks_memory;
+    bool has_more; /* than appends, times and states */
 };
 
 static void add(struct builder *builder, struct commit_list *list,
@@ -35,7 +35,8 @@ static const struct item *find_changed(const struct builder *builder,
 {
     const struct item *item = inventory_find(&builder->export->cut->tree, key);
 
-    return item != NULL && item->change != NULL && item->state != ITEM_FAILED
+    return item != NULL && item->change != NULL && item->state != ITEM_FAILED &&
+                   !builder->export->is_removing
                ? item
                : NULL;
 }
@@ -47,7 +48,8 @@ static bool is_in_sight(const struct builder *builder,
     const struct sync *sync = builder->committer->sync;
     const struct patterns *patterns = &sync->options.patterns;
 
-    return builder->export->cut->kind != COMMIT_FOUND && sync->unread == 0 &&
+    return builder->export->cut->kind != COMMIT_FOUND &&
+           !builder->export->cut->is_tails && sync->unread == 0 &&
            sync->only == NULL &&
            !patterns_exclude(patterns, entry->key, entry->type == FS_DIRECTORY);
 }
@@ -59,29 +61,14 @@ static const struct item *find_there(const struct builder *builder,
                                entry->type == FS_DIRECTORY);
 }
 
-/* True for a name such as x.db-wal beside x.db: a remaining file's, with a suffix
- * that has no number. Programs that open the repository would take it for a part
- * of that file. */
-static bool is_companion(const struct builder *builder, const char *key)
+static enum commit_step step_of_removed(const struct builder *builder,
+                                        const struct item *there)
 {
-    char stem[PATH_MAX];
+    const struct export *export = builder->export;
 
-    tool_path(stem, "%s", key);
-    for (char *name = basename(stem), *end = name + strlen(name);
-         --end > name && !isdigit((unsigned char)*end);) {
-        if (!ispunct((unsigned char)*end))
-            continue;
-        *end = '\0';
-        if (inventory_find_kind(&builder->export->cut->tree, stem, false) !=
-            NULL)
-            return true;
-    }
-    return false;
-}
-
-static bool is_deleted(const struct builder *builder, const struct item *there)
-{
-    return builder->export->pass.is_deleting && there->state == ITEM_DUE;
+    return export->cut->kind == COMMIT_FOUND                      ? STEP_NONE
+           : export->pass.is_deleting && there->state == ITEM_DUE ? STEP_DELETE
+                                                                  : STEP_MOVE;
 }
 
 /* S3 can have a removed or leftover file beside a directory or link of its name. The file
@@ -90,7 +77,7 @@ static bool hides_object(const struct builder *builder,
                          const struct commit_entry *entry)
 {
     const struct commit_entry *old =
-        commit_find(&builder->last->removed, entry->key);
+        commit_find_left(builder->last, entry->key);
     const struct item *object =
         inventory_find_kind(&builder->export->pass.there, entry->key, false);
 
@@ -107,6 +94,7 @@ static void add_removed(struct builder *builder, struct commit_entry entry,
     const struct item *there = find_there(builder, &entry);
 
     builder->differs |= is_listed;
+    builder->has_more |= is_listed;
     if (there == NULL || hides_object(builder, &entry))
         return;
     if (!is_listed || !commit_matches(&entry, &there->entry)) {
@@ -116,14 +104,28 @@ static void add_removed(struct builder *builder, struct commit_entry entry,
         entry.etag = fs_etag_hash(there->entry.text);
         entry.id = rng_id();
     }
-    if (entry.number <= builder->committer->base.number)
-        entry.writer = builder->committer->writer;
     entry.number = builder->next.number;
     add(builder, &builder->next.removed, entry,
-        is_deleted(builder, there) ? STEP_DELETE
-        : entry.type == FS_FILE && is_companion(builder, entry.key)
-            ? STEP_ASIDE
-            : STEP_LIST);
+        step_of_removed(builder, there));
+}
+
+/* A new file that stays open, and at most grows while the program saves, is a log. */
+static void add_name(struct builder *builder, struct commit_entry entry,
+                     enum commit_step step)
+{
+    const struct commit_entry *old =
+        commit_find(&builder->last->names, entry.key);
+    const struct item *item = find_changed(builder, entry.key);
+    bool is_continued = old != NULL && (old->id == entry.id ||
+                                        (item != NULL && item->has_grown));
+
+    if (entry.state == STATE_UNFINISHED && is_continued &&
+        builder->committer->sync->has_news)
+        entry.state = STATE_OPEN;
+    if (entry.state >= STATE_UNFINISHED && builder->next.kind < COMMIT_BUSY)
+        builder->next.kind = COMMIT_TORN;
+    builder->has_more |= !is_continued;
+    add(builder, &builder->next.names, entry, step);
 }
 
 static void carry_name(struct builder *builder,
@@ -137,13 +139,16 @@ static void carry_name(struct builder *builder,
             (item->entry.type == FS_SYMLINK && entry->type == FS_FILE &&
              builder->committer->sync->to->ops->is_flat))
             add_removed(builder, *entry, true);
+        else if (item->change->spares_old &&
+                 !builder->committer->sync->to->ops->is_flat)
+            add(builder, &builder->next.removed, *entry, STEP_MOVE);
     } else if (commit_is_ours(builder->committer, entry) &&
                is_in_sight(builder, entry) &&
                inventory_find(&builder->export->cut->tree, entry->key) ==
                    NULL) {
         add_removed(builder, *entry, true);
     } else {
-        add(builder, &builder->next.names, *entry, STEP_NONE);
+        add_name(builder, *entry, STEP_NONE);
     }
 }
 
@@ -156,14 +161,14 @@ static void carry_removed(struct builder *builder,
                       *there = find_there(builder, entry);
 
     if ((item != NULL && item->entry.type == entry->type) ||
-        commit_find(fresh, entry->key) != NULL)
+        commit_find(fresh, entry->key) != NULL ||
+        commit_find_left(builder->last, entry->key) == NULL)
         return;
-    if (there != NULL && commit_matches(entry, &there->entry))
-        add(builder, &builder->next.removed, *entry,
-            is_deleted(builder, there) ? STEP_DELETE : STEP_NONE);
-    else if (entry->number > builder->export->listed ||
-             !is_in_sight(builder, entry))
+    if (!is_in_sight(builder, entry))
         add(builder, &builder->next.removed, *entry, STEP_NONE);
+    else if (there != NULL && commit_matches(entry, &there->entry))
+        add(builder, &builder->next.removed, *entry,
+            step_of_removed(builder, there));
 }
 
 static void add_lists(struct builder *builder)
@@ -193,11 +198,11 @@ static void add_lists(struct builder *builder)
             &(struct commit_list){next->removed.entries, .count = fresh});
     for (const struct item *item = tree->items;
          item < tree->items + tree->count; item++)
-        if (item->state == ITEM_FAILED && next->kind != COMMIT_FOUND)
+        if (export->is_removing ||
+            (item->state == ITEM_FAILED && export->cut->kind != COMMIT_FOUND))
             next->kind = COMMIT_PARTIAL;
         else if (item->change != NULL)
-            add(builder, &next->names, item->change->entry,
-                item->change->entry.step);
+            add_name(builder, item->change->entry, item->change->entry.step);
     commit_sort(&next->names);
     commit_sort(&next->removed);
 }
@@ -214,13 +219,22 @@ int commit_build(const struct export *export, struct commit *next_out)
                  .writer = committer->writer,
                  .time_ns = (int64_t)clock_wall(clock_real()),
                  .kind = kind}};
+    bool is_clean, was_clean;
 
     add_lists(&builder);
     if (builder.lacks_memory) {
         commit_fini(&builder.next);
         return tool_fail_memory("sync");
     }
+    is_clean = commit_kind_is_clean(builder.next.kind);
+    was_clean = commit_kind_is_clean(last->kind);
+    /* A commit of appends replaces the last, but no doubtful one a clean one. */
+    builder.next.since = !builder.has_more && (is_clean || !was_clean) &&
+                                 last->number == committer->commits.newest
+                             ? last->since
+                             : 0;
     *next_out = builder.next;
-    return builder.differs || (kind == COMMIT_TORN && last->kind != kind) ||
-           (kind == COMMIT_ASKED && last->number == 0);
+    return builder.differs || (kind == COMMIT_ASKED && last->number == 0) ||
+           (is_clean && !was_clean && kind != COMMIT_FOUND &&
+            last->writer == committer->writer && !export->cut->is_tails);
 }

@@ -17,8 +17,6 @@
 #include "repository/watch/commit.h"
 #include "repository/watch/hold.h"
 
-#define TAIL_MIN (64u << 10) /* a shorter file is copied whole */
-
 static struct export *export_of(const struct worker *worker)
 {
     return (struct export *)worker->pass;
@@ -33,17 +31,15 @@ static struct fs_entry source_of(const struct item *item)
  * the last cut tells that at once. */
 static bool has_committed_bytes(struct worker *worker, const struct item *item)
 {
-    const struct item *old =
-        inventory_find(&export_of(worker)->last->tree, item->entry.key);
+    const struct cut *last = export_of(worker)->last;
+    const struct item *old = inventory_find(&last->tree, item->entry.key);
     const struct commit_entry *entry = item->committed;
     struct fs_entry head = source_of(item);
     uint32_t crc = 0;
 
-    if (old != NULL && old->state == ITEM_DONE &&
-        old->entry.ino == item->entry.ino && old->entry.size == entry->size &&
-        old->entry.mtime_ns == entry->mtime_ns && old->mark != 0 &&
-        cut_lowest_write(worker->session, old->entry.ino, old->mark) >=
-            entry->size)
+    if (old != NULL && old->entry.size == entry->size &&
+        old->entry.mtime_ns == entry->mtime_ns &&
+        cut_has_only_grown(worker->session, last, item))
         return true;
     if (!entry->has_crc)
         return false;
@@ -57,7 +53,8 @@ static bool has_committed_bytes(struct worker *worker, const struct item *item)
            crc == entry->crc;
 }
 
-/* True if nothing else depends on the repository's file, so that it may grow. */
+/* True if nothing else depends on the repository's file, so that it may grow. A
+ * version that staging in has passed over may be damaged. */
 static bool may_append(struct worker *worker, const struct item *item)
 {
     char path[PASS_PATH_MAX];
@@ -65,7 +62,8 @@ static bool may_append(struct worker *worker, const struct item *item)
         copy_victim(&worker->copier, &item->there->entry, path);
     struct stat st;
 
-    return !worker->to->ops->is_flat && lstat(path, &st) == 0 &&
+    return commit_was_seen(export_of(worker)->committer, item->committed) &&
+           !worker->to->ops->is_flat && lstat(path, &st) == 0 &&
            st.st_nlink == 1 && st.st_uid == geteuid() &&
            (st.st_mode & S_IWUSR) &&
            origins_are_absent(&worker->copier.guard, &victim);
@@ -89,9 +87,8 @@ int commit_examine(struct worker *worker, void *job)
                           export_of(worker)->cut->kind != COMMIT_FOUND &&
                           (old == NULL || old->entry.ino == now->ino) &&
                           has_committed_bytes(worker, item);
-        if (item->has_grown && entry->size >= TAIL_MIN &&
-            may_append(worker, item))
-            item->known = entry->size;
+        item->is_tail = item->has_grown && may_append(worker, item);
+        item->known = item->is_tail ? entry->size : 0;
     } else if (old != NULL && !worker->pass->sync->options.is_verifying) {
         item->state = has_committed_bytes(worker, item)              ? ITEM_DONE
                       : entry->has_crc || old->entry.ino != now->ino ? ITEM_COPY
@@ -123,7 +120,8 @@ static int append(struct worker *worker, struct transfer *transfer)
     copy->from = source_of(item);
     copy->out = (struct fs_output){.key = copy->to, .state = &out};
     copy->crc = item->committed->crc;
-    if (rc == 0)
+    copy->bytes = item->held != NULL ? item->held->bytes : NULL;
+    if (rc == 0 && copy->bytes == NULL)
         rc = worker->from->ops->open(copier->failed = worker->from, &copy->from,
                                      &size);
     if (rc == 0 &&
@@ -143,7 +141,13 @@ static int save_object(struct worker *worker, const struct item *item)
 {
     const struct export *export = export_of(worker);
     char key[PATH_MAX];
+    int rc;
 
+    tool_path(key, COMMITS_REMOVED, export->listed + 1, item->entry.key);
+    if (item->change->spares_old &&
+        (rc = commits_copy_object(worker->copier.failed = worker->to,
+                                  &item->there->entry, key)) != 0)
+        return rc;
     if (item->committed != NULL) {
         tool_path(key, COMMITS_KEPT, item->committed->id);
         if (commits_has_kept(&export->committer->commits, item->committed->id))
@@ -202,7 +206,7 @@ static int stage_item(struct worker *worker, struct item *item)
 
     hold_find_version(worker->session, item);
     transfer_init(&transfer, item);
-    if (item->known == 0) {
+    if (!item->is_tail) {
         if ((rc = transfer_stage(worker, &transfer)) == 0 &&
             (rc = publish(worker, &transfer)) != 0)
             sync_fail(sync, worker->copier.failed);
@@ -245,8 +249,7 @@ static int stage_job(struct worker *worker, void *job)
     return rc == 0 ? 0 : -1;
 }
 
-/* Check that all is staged, and that no other export has taken it for dead. Fetch
- * the cluster's files that were imported from those that --delete takes. */
+/* Check that all is staged, and that no other export has taken it for dead. */
 static int conclude(struct export *export, struct item *const *items,
                     size_t count)
 {
@@ -264,11 +267,6 @@ static int conclude(struct export *export, struct item *const *items,
             found.size != items[i]->entry.size)
             rc = fs_fail(to, -EEXIST, found.key, "has changed meanwhile");
     }
-    for (size_t i = 0; rc == 0 && pass->is_deleting && i < pass->there.count;
-         i++)
-        if (pass->there.items[i].state == ITEM_DUE)
-            rc = copy_fetch_dependents(&pass->self.copier,
-                                       &pass->there.items[i].entry);
     if (rc != 0)
         sync_fail(pass->sync, to);
     return rc;

@@ -49,6 +49,18 @@ uint64_t cut_lowest_write(struct capstan_session *session, uint64_t ino,
     return lowest;
 }
 
+bool cut_has_only_grown(struct capstan_session *session, const struct cut *last,
+                        const struct item *item)
+{
+    const struct item *old = inventory_find(&last->tree, item->entry.key);
+
+    return old != NULL && old->state == ITEM_DONE &&
+           old->entry.ino == item->entry.ino &&
+           old->entry.size <= item->entry.size && old->mark != 0 &&
+           cut_lowest_write(session, old->entry.ino, old->mark) >=
+               old->entry.size;
+}
+
 void cut_move_mark(struct capstan_session *session, uint64_t ino,
                    uint64_t old_mark, uint64_t new_mark)
 {
@@ -204,6 +216,11 @@ static int capture_file(struct capstan_session *session,
     }
     if (old_mark != 0)
         capstan_write_mark_drop(capture->file, old_mark);
+    /* A save may have begun since the look. */
+    if (item->is_moving && !item->is_open) {
+        choose_read_mark(session, item);
+        item->is_unfinished = item->is_open;
+    }
     return rc;
 }
 
@@ -406,13 +423,20 @@ static int list_again(struct cutter *cutter, const struct cut *cut,
     return rc > 0 ? top_time(cutter->sync) == top_ns : rc;
 }
 
+/* True if the capture has met an open file of which the look knew nothing. */
+static bool has_begun_save(const struct cutter *cutter, const struct cut *cut)
+{
+    for (size_t i = 0; i < cut->tree.count; i++)
+        if (cut->tree.items[i].is_open && !cutter->seen.items[i].is_open)
+            return true;
+    return false;
+}
+
 static int fill(struct cutter *cutter, struct cut *cut, bool is_lenient)
 {
     int64_t top_ns;
     int rc, agrees;
 
-    if (inventory_copy(&cutter->seen, &cut->tree) != 0)
-        return tool_fail_memory("--watch");
     if (hold_take(cutter, cut) != 0)
         return -1;
     rc = capture_young(cutter, cut, &top_ns);
@@ -424,6 +448,10 @@ static int fill(struct cutter *cutter, struct cut *cut, bool is_lenient)
                          rc == -ENOMEM
                              ? strerror(ENOMEM)
                              : capstan_session_error(cutter->sync->session));
+    if (cut->is_tails)
+        return 0;
+    if (!is_lenient && cut->kind != COMMIT_ASKED && has_begun_save(cutter, cut))
+        return -EAGAIN;
     if ((agrees = list_again(cutter, cut, top_ns)) < 0)
         return -1;
     if (rc != 0 || agrees == 0)
@@ -431,17 +459,31 @@ static int fill(struct cutter *cutter, struct cut *cut, bool is_lenient)
     return agrees > 0 || is_lenient ? 0 : -EAGAIN;
 }
 
+static struct cut *cut_create(const struct cutter *cutter,
+                              const struct inventory *tree,
+                              enum commit_kind kind)
+{
+    struct cut *cut = mem_calloc(1, sizeof(*cut));
+
+    if (cut == NULL || inventory_copy(tree, &cut->tree) != 0) {
+        free(cut);
+        tool_error("--watch", "%s", strerror(ENOMEM));
+        return NULL;
+    }
+    cut->kind = kind;
+    cut->unread = cutter->sync->unread;
+    return cut;
+}
+
 int cut_take(struct cutter *cutter, enum commit_kind kind, bool is_lenient,
              struct cut **cut_out)
 {
-    struct cut *cut = mem_calloc(1, sizeof(*cut));
+    struct cut *cut;
     int rc;
 
-    if (cut == NULL)
-        return tool_fail_memory("--watch");
-    cut->kind = kind;
-    cut->unread = cutter->sync->unread;
-    if ((rc = fill(cutter, cut, is_lenient)) != 0) {
+    choose_find_unfinished(cutter, kind);
+    cut = cut_create(cutter, &cutter->seen, kind);
+    if ((rc = cut != NULL ? fill(cutter, cut, is_lenient) : -1) != 0) {
         cut_destroy(cutter, &cut, cutter->last);
         return rc;
     }
@@ -449,8 +491,36 @@ int cut_take(struct cutter *cutter, enum commit_kind kind, bool is_lenient,
         cutter->seen.items[i].history.is_long_lived |=
             cutter->seen.items[i].is_open;
     cutter->waiting_ns = 0;
+    cutter->has_lines = false;
     *cut_out = cut;
     return 0;
+}
+
+int cut_take_tails(struct cutter *cutter, struct cut **cut_out)
+{
+    struct cut *cut = cut_create(cutter, &cutter->last->tree, COMMIT_REST);
+    int rc;
+
+    if (cut == NULL)
+        return -1;
+    cut->is_tails = true;
+    cutter->has_lines = false;
+    for (struct item *item = cut->tree.items;
+         item < cut->tree.items + cut->tree.count; item++) {
+        const struct item *now = inventory_find(&cutter->seen, item->entry.key);
+        bool is_log = item->state == ITEM_DONE && now != NULL &&
+                      now->history.is_text &&
+                      now->entry.ino == item->entry.ino &&
+                      now->entry.size > item->entry.size;
+
+        item->state = is_log ? ITEM_DUE : ITEM_LEFT;
+        item->mark = 0;
+        item->history.is_rewritten = false;
+    }
+    if ((rc = fill(cutter, cut, true)) != 0)
+        cut_destroy(cutter, &cut, cutter->last);
+    *cut_out = cut;
+    return rc;
 }
 
 void cut_destroy(struct cutter *cutter, struct cut **cut_p,

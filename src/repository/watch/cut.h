@@ -2,7 +2,7 @@
 /*
  * A cut is a state that a directory of the cluster really had, kept readable
  * while its program goes on. choose.c finds a good moment, cut.c takes the cut,
- * and hold.c keeps it. No decision depends on a file's name.
+ * and hold.c keeps it. No decision depends on a file's name, size or rate.
  *
  * Units    bytes; nanoseconds of this host's monotonic clock.
  * Threads  one for a cutter; another may export a cut that it has taken.
@@ -17,11 +17,10 @@
 struct cut {
     struct inventory tree;
     enum commit_kind kind;
-    uint64_t ticket; /* the last request for a cut that it answers */
-    uint64_t unread; /* parts of the source that cannot be listed */
-    /* A program has emptied a committed file, has not closed it, and has finished
-     * no other file since: the old file is the better one. */
-    const char *emptied;
+    uint64_t ticket;     /* the last request for a cut that it answers */
+    uint64_t unread;     /* parts of the source that cannot be listed */
+    const char *emptied; /* as choose_find_emptied() */
+    bool is_tails; /* it is the last cut with longer logs, and no commit */
     /* The save that it shows has gone on since. */
     _Atomic bool is_overtaken;
     struct holds *holds;
@@ -38,6 +37,8 @@ struct cutter {
     uint64_t active_ns;  /* anything that does not change all the time */
     uint64_t waiting_ns; /* the first such change since the last cut; 0: none */
     bool is_dirty;       /* `seen` differs from `last` */
+    bool has_lines;      /* a committed log has grown since the last cut */
+    bool is_ending;      /* the program has ended */
     bool is_outrun;      /* a file was overwritten during its export */
     bool lacks_room;     /* for snapshots */
 };
@@ -59,11 +60,14 @@ enum choice {
 /** Judge the last look. @param is_hinted  a saver says that it has finished. */
 enum choice choose_moment(struct cutter *cutter, bool is_hinted);
 
-/** Find the files of the last look that a program has open for a save.
- *  @return how many of those may still be closed. */
-size_t choose_find_open(struct cutter *cutter);
+/** Find out whether a file's writer has closed it. */
+void choose_read_mark(struct capstan_session *session, struct item *item);
 
-/** The key for a cut's `emptied`, after choose_find_open(); or NULL. */
+/** Set `is_unfinished` in the last look, for a cut of this kind. */
+void choose_find_unfinished(struct cutter *cutter, enum commit_kind kind);
+
+/** Find a file that has replaced a committed one, and is part of a save that has not
+ *  ended: the last commit is then the better state. @return its key, or NULL. */
 const char *choose_find_emptied(const struct cutter *cutter);
 
 /** True if the last look shows that a cut lay in the middle of a save. */
@@ -83,6 +87,10 @@ struct item **cut_find_young(const struct inventory *tree, size_t *count_out);
 int cut_take(struct cutter *cutter, enum commit_kind kind, bool is_lenient,
              struct cut **cut_out);
 
+/** Take the new lines of the last commit's logs, so that people can follow those while
+ *  no cut can be taken. @return 0, -EAGAIN or -1. */
+int cut_take_tails(struct cutter *cutter, struct cut **cut_out);
+
 /** End a cut. @param heir  NULL, or a cut whose write marks must stay. */
 void cut_destroy(struct cutter *cutter, struct cut **cut_p,
                  const struct cut *heir);
@@ -90,6 +98,10 @@ void cut_destroy(struct cutter *cutter, struct cut **cut_p,
 /** The lowest offset of a file that was written since a mark; 0 if unknown. */
 uint64_t cut_lowest_write(struct capstan_session *session, uint64_t ino,
                           uint64_t mark);
+
+/** True if a write mark shows that a file begins as in the committed cut `last`. */
+bool cut_has_only_grown(struct capstan_session *session, const struct cut *last,
+                        const struct item *item);
 
 /** Drop one write mark of a file, and set another. Either may be 0. */
 void cut_move_mark(struct capstan_session *session, uint64_t ino,

@@ -25,7 +25,7 @@ static void assert_change(const struct export *export, const struct item *item)
                (above != NULL && commit_is_staged(above->entry.step)));
     /* Only a tail is written in place, and only behind our committed bytes. */
     assert(entry->step != STEP_APPEND ||
-           (item->committed != NULL && item->known > 0 &&
+           (item->committed != NULL && item->known == item->committed->size &&
             item->known < entry->size));
     /* A file of the last commit is never lost: that commit must stay whole. */
     assert(entry->step != STEP_OVERWRITE || item->committed == NULL);
@@ -47,7 +47,7 @@ void commit_assert_invariants(const struct export *export,
 
         /* Nothing is left of an earlier try. */
         assert(done != EXPORT_LISTED ||
-               (item->change == NULL && item->known == 0));
+               (item->change == NULL && !item->is_tail));
         /* The intent can name each copy, and the manifest follows all copies. */
         assert(done != EXPORT_COMPARED || !is_due || item->change != NULL);
         assert(done != EXPORT_STAGED || !is_due);

@@ -30,13 +30,12 @@
 #define TICK_NS (50 * NS_PER_MS)
 #define TOP_TICKS 20
 #define CLOSE_NS (2 * NS_PER_SEC)
-#define CLOSE_POLL_US 20000
+#define CLOSE_POLL_US 50000
 #define CUT_TRIES 10 /* before a cut may be COMMIT_BUSY */
 #define SPOILS_MAX 5
 #define RETRY_INTERVALS 5
-/* Appends alone wait for these intervals, and so many times the last export. */
-#define APPEND_INTERVALS 2
-#define APPEND_SHARE 4
+/* Appends alone wait for an interval, and so many times their last export. */
+#define APPEND_SHARE 3
 
 struct watch {
     struct sync *sync; /* the exporter's */
@@ -253,7 +252,8 @@ static void *export_cut(void *arg)
 
     report_begin_pass(sync);
     watch->rc = commit_cut(&watch->committer, watch->running, watch->last);
-    report_end_pass(sync, false, watch->rc == 0);
+    if (!watch->running->is_tails)
+        report_end_pass(sync, false, watch->rc == 0);
     if (helpers_hosts(sync) != NULL)
         helpers_start(sync);
     pthread_mutex_lock(&watch->lock);
@@ -281,11 +281,16 @@ static void end_export(struct watch *watch)
 
     watch->running = NULL;
     watch->has_result = false;
+    watch->look_ns = least(watch->look_ns, now_ns + watch->spent_ns);
+    watch->append_ns =
+        now_ns + cutter->rest_ns +
+        (watch->sync->has_news ? 0 : APPEND_SHARE * (now_ns - watch->start_ns));
+    if (cut->is_tails) {
+        cut_destroy(cutter, &cut, watch->last);
+        return;
+    }
     watch->was_overtaken = watch->rc == -ESTALE && cut->is_overtaken;
     watch->spoils = is_spoiled ? watch->spoils + 1 : 0;
-    watch->look_ns = least(watch->look_ns, now_ns + watch->spent_ns);
-    watch->append_ns = now_ns + APPEND_INTERVALS * cutter->rest_ns +
-                       APPEND_SHARE * (now_ns - watch->start_ns);
     if (watch->spoils == SPOILS_MAX)
         tool_error(
             watch->sync->options.source,
@@ -336,7 +341,7 @@ static void await_export(struct watch *watch)
  */
 
 /* Take a cut of the last look, and of further ones until the tree stands still. It
- * takes the place of a cut that still waits for its export. @return 0 or -1. */
+ * may be COMMIT_BUSY, unless the program has asked for it. @return 0 or -1. */
 static int insist(struct watch *watch, enum commit_kind kind, uint64_t ticket,
                   struct cut **cut_out)
 {
@@ -345,7 +350,8 @@ static int insist(struct watch *watch, enum commit_kind kind, uint64_t ticket,
     for (unsigned i = 0;
          rc == -EAGAIN && i < 2 * CUT_TRIES && !tool_interrupted(); i++)
         if (i == 0 || (rc = choose_look(&watch->cutter)) == 0)
-            rc = cut_take(&watch->cutter, kind, i >= CUT_TRIES, cut_out);
+            rc = cut_take(&watch->cutter, kind,
+                          i >= CUT_TRIES && kind != COMMIT_ASKED, cut_out);
     if (rc == 0)
         (*cut_out)->ticket = ticket;
     else if (rc == -EAGAIN)
@@ -355,12 +361,10 @@ static int insist(struct watch *watch, enum commit_kind kind, uint64_t ticket,
 
 static void answer_request(struct watch *watch, uint64_t ticket)
 {
-    int rc = choose_look(&watch->cutter);
     struct cut *cut;
 
-    if (rc == 0)
-        choose_find_open(&watch->cutter);
-    if (rc != 0 || insist(watch, COMMIT_ASKED, ticket, &cut) != 0) {
+    if (choose_look(&watch->cutter) != 0 ||
+        insist(watch, COMMIT_ASKED, ticket, &cut) != 0) {
         answer(watch, &watch->status.failed, ticket);
         return;
     }
@@ -375,18 +379,19 @@ static void look(struct watch *watch)
 {
     struct cutter *cutter = &watch->cutter;
     uint64_t start_ns = tool_now_ns(), pause_ns = cutter->rest_ns / 2;
-    bool is_hinted = watch->is_hinted;
+    bool is_hinted = watch->is_hinted, is_free = watch->running == NULL &&
+                                                 watch->pending == NULL &&
+                                                 start_ns >= watch->retry_ns;
     enum choice choice = CHOICE_WAIT;
     int rc = choose_look(cutter);
     uint64_t spent_ns = tool_now_ns() - start_ns;
 
     watch->spent_ns = spent_ns;
     if (rc == 0 && watch->running != NULL &&
-        watch->running->kind == COMMIT_REST && !watch->was_overtaken &&
-        choose_is_overtaken(cutter, watch->running))
+        watch->running->kind == COMMIT_REST && !watch->running->is_tails &&
+        !watch->was_overtaken && choose_is_overtaken(cutter, watch->running))
         watch->running->is_overtaken = true;
-    if (rc == 0 && watch->running == NULL && watch->pending == NULL &&
-        start_ns >= watch->retry_ns &&
+    if (rc == 0 && is_free &&
         (cutter->waiting_ns != 0 || start_ns >= watch->append_ns))
         choice = choose_moment(cutter, is_hinted);
     if (choice == CHOICE_FORCED)
@@ -395,6 +400,9 @@ static void look(struct watch *watch)
         rc = cut_take(cutter, COMMIT_REST, false, &watch->pending);
     if (is_hinted && (watch->pending != NULL || !cutter->is_dirty))
         watch->is_hinted = false;
+    if (rc != -1 && is_free && watch->pending == NULL && cutter->has_lines &&
+        start_ns >= watch->append_ns && !watch->sync->to->ops->is_flat)
+        cut_take_tails(cutter, &watch->pending);
     if (rc == -EAGAIN && cutter->waiting_ns == 0)
         cutter->waiting_ns = start_ns;
     if (rc == -EAGAIN)
@@ -452,25 +460,32 @@ static void work_until_end(struct watch *watch,
     await_export(watch);
 }
 
+static bool has_live_writers(const struct inventory *seen)
+{
+    for (size_t i = 0; i < seen->count; i++)
+        if (seen->items[i].is_open && !seen->items[i].history.is_killed)
+            return true;
+    return false;
+}
+
 /* Linux tells a mount of a file's last close only after the program has ended. */
 static int take_last_cut(struct watch *watch, struct cut **cut_out)
 {
     struct cutter *cutter = &watch->cutter;
     uint64_t due_ns = tool_now_ns() + CLOSE_NS,
              ticket = read_status(watch).begun;
-    enum commit_kind kind = COMMIT_LAST;
     char emptied[PATH_MAX] = "";
+    int rc;
 
-    if (choose_look(cutter) != 0)
-        return -1;
-    while (choose_find_open(cutter) > 0 && tool_now_ns() < due_ns)
+    cutter->is_ending = true;
+    while ((rc = choose_look(cutter)) == 0 && has_live_writers(&cutter->seen) &&
+           tool_now_ns() < due_ns)
         usleep(CLOSE_POLL_US);
-    for (size_t i = 0; i < cutter->seen.count; i++)
-        if (cutter->seen.items[i].is_open)
-            kind = COMMIT_TORN;
+    if (rc != 0)
+        return -1;
     if (choose_find_emptied(cutter) != NULL)
         tool_path(emptied, "%s", choose_find_emptied(cutter));
-    if (insist(watch, kind, ticket, cut_out) != 0)
+    if (insist(watch, COMMIT_LAST, ticket, cut_out) != 0)
         return -1;
     if (inventory_find(&(*cut_out)->tree, emptied) != NULL &&
         !watch->sync->options.is_overwriting)
@@ -487,7 +502,7 @@ static int keep_old_file(struct watch *watch, struct cut *cut)
         fs_fail(sync->from, -ESTALE, cut->emptied, COMPARE_NOT_CLOSED);
         return sync_fail(sync, sync->from);
     }
-    if (watch->pending != NULL)
+    if (watch->pending != NULL && !watch->pending->is_tails)
         commit_cut(&watch->committer, watch->pending, watch->last);
     return commit_set_aside(&watch->committer, cut);
 }
@@ -496,6 +511,7 @@ static int keep_old_file(struct watch *watch, struct cut *cut)
 static int commit_last(struct watch *watch)
 {
     struct sync *sync = watch->sync;
+    char doubt[PATH_MAX];
     int rc = -ESTALE;
 
     sync->is_looking = false;
@@ -512,13 +528,20 @@ static int commit_last(struct watch *watch)
                      : commit_cut(&watch->committer, cut, watch->last);
         watch->number = sync->report.commit;
         if (rc == 0)
-            answer(watch, &watch->status.safe, cut->ticket);
+            answer(watch,
+                   cut->kind == COMMIT_BUSY || cut->emptied != NULL
+                       ? &watch->status.failed
+                       : &watch->status.safe,
+                   cut->ticket);
         watch->cutter.is_outrun = true;
         cut_destroy(&watch->cutter, &cut, NULL);
     }
     if (rc == -ESTALE)
         tool_error(sync->options.source,
                    "is overwritten faster than it is exported");
+    if (rc >= 0 && commit_doubt(&watch->committer.commits.last, doubt) != NULL)
+        tool_error(sync->to->top, "commit %" PRIu64 " is doubtful: %s",
+                   watch->number, doubt);
     sync->counts.failed += watch->eye.unread;
     return rc == 0 && sync->counts.failed == 0 ? 0 : -1;
 }
@@ -555,6 +578,10 @@ static int adopt(struct watch *watch)
         cutter->seen.items[i].state =
             cut->tree.items[i].state == ITEM_DONE ? ITEM_DONE : ITEM_DUE;
         cutter->seen.items[i].history.begun_ns = cutter->look_ns;
+        /* Go on with the open files of a killed watcher. */
+        if (commit_has_open(&watch->committer, cut->tree.items[i].entry.key))
+            cut->tree.items[i].is_open = cutter->seen.items[i].history.is_open =
+                cutter->seen.items[i].history.is_long_lived = true;
     }
     watch->sync->counts = counts;
     keep_as_last(watch, cut);

@@ -1,18 +1,21 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * capstan commit asks the exports of a directory for a cut. capstan commits lists
- * the commits of a repository, and verifies one.
+ * the commits of a repository, verifies one, and tends the removed files.
  */
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 #include <capstan/commit.h>
 #include <capstan/place.h>
 
 #include "base/clock.h"
 #include "console/options.h"
+#include "console/show.h"
+#include "tools/commands/cmd_commits_removed.h"
 #include "tools/commands/commands.h"
 #include "repository/commits/history.h"
 #include "repository/sync/stage_in.h"
@@ -90,7 +93,8 @@ static void print_commit(struct json *json, uint64_t number,
 {
     time_t seconds = (time_t)(commit->time_ns / (int64_t)NS_PER_SEC);
     uint64_t files = 0, bytes = 0;
-    char time[32] = "";
+    char time[32] = "", text[PATH_MAX];
+    const char *doubt = commit_doubt(commit, text);
     struct tm tm;
 
     for (size_t i = 0; i < commit->names.count; i++) {
@@ -104,6 +108,9 @@ static void print_commit(struct json *json, uint64_t number,
         if (commit->number != 0) {
             json_integer(json, "time_ns", commit->time_ns);
             json_text(json, "kind", commit_kind_word(commit->kind));
+            json_bool(json, "is_clean", doubt == NULL);
+            if (doubt != NULL)
+                json_text(json, "doubt", doubt);
             json_number(json, "files", files);
             json_number(json, "bytes", bytes);
         }
@@ -113,9 +120,10 @@ static void print_commit(struct json *json, uint64_t number,
     } else {
         if (localtime_r(&seconds, &tm) != NULL)
             strftime(time, sizeof(time), "%F %T", &tm);
-        printf("%6" PRIu64 "  %-19s  %7" PRIu64 "  %10s  %s: %s\n", number,
-               time, files, SIZE_TEXT(bytes), commit_kind_word(commit->kind),
-               commit_kind_meaning(commit->kind));
+        printf("%6" PRIu64 "  %-19s  %7" PRIu64 "  %10s  %s", number, time,
+               files, SIZE_TEXT(bytes), doubt != NULL ? "doubtful: " : "");
+        show_name(doubt != NULL ? doubt : "clean", isatty(STDOUT_FILENO));
+        putchar('\n');
     }
 }
 
@@ -220,11 +228,20 @@ int cmd_commits(const struct tool_command *command, int argc, char **argv)
     struct sync sync = {.options = SYNC_OPTIONS_INIT(1),
                         .lock = PTHREAD_MUTEX_INITIALIZER};
     struct sync_options *options = &sync.options;
+    struct removed_options removed = {.restore = NULL};
     const struct option_row rows[] = {
         OPT_FLAG(0, "verify", &options->is_verifying,
                  "read all files of the last commit, and check them"),
         OPT_SIZE(0, "commit", "N", &options->commit, 1, INT64_MAX,
                  "verify this commit"),
+        OPT_FLAG(0, "removed", &removed.is_listing,
+                 "list the files that programs have removed"),
+        OPT_TEXT(0, "restore", "NAME", &removed.restore,
+                 "put a removed file or directory back"),
+        OPT_FLAG(0, "free", &removed.is_freeing,
+                 "delete the removed files that no commit needs"),
+        OPT_SIZE(0, "before", "N", &removed.before, 1, INT64_MAX,
+                 "with --free: give up the commits before this one"),
         OPT_FLAG(0, "anonymous", &sync.how.is_anonymous,
                  "use no credentials, for a public bucket"),
         FS_S3_PAYER_OPTION(&sync.how.s3),
@@ -236,6 +253,14 @@ int cmd_commits(const struct tool_command *command, int argc, char **argv)
 
     if (rc != OPTIONS_RUN)
         return rc;
+    options->is_verifying |= options->commit != 0;
+    if (options->is_verifying + removed.is_listing + removed.is_freeing +
+            (removed.restore != NULL) >
+        1)
+        return tool_fail_usage("commits", "only one of --verify, --removed, "
+                                          "--restore and --free");
+    if (removed.before != 0 && !removed.is_freeing)
+        return tool_fail_usage("--before", "only together with --free");
     options->is_dry = true;
     options->source = argv[first];
     if ((commits.repo = sync.from =
@@ -251,10 +276,13 @@ int cmd_commits(const struct tool_command *command, int argc, char **argv)
     if (rc == 0 || commits.manifests.count > 0) {
         if (options->is_json)
             json_start(json = &sync.json);
-        if (!options->is_verifying && options->commit == 0)
+        if (!options->is_verifying && !removed.is_listing &&
+            !removed.is_freeing && removed.restore == NULL)
             rc |= list(&commits, json);
-        else if (rc == 0)
-            rc = verify(&sync, &commits, json);
+        if (rc == 0)
+            rc = options->is_verifying
+                     ? verify(&sync, &commits, json)
+                     : removed_command(&commits, &removed, json);
         if (json != NULL)
             json_end(json);
     }
