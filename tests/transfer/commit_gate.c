@@ -5,7 +5,8 @@
  *
  *     NODE CALL FD OFFSET LENGTH
  *
- * to the socket $GATE, and waits for a byte. Without that byte the process dies.
+ * to the socket $GATE, and waits for a byte. Without that byte the process dies,
+ * and with a 'q' the call fails at a quota.
  * $GATE_NODE names its node, and the repository lies below $GATE_TOP. Flushes
  * do nothing here: the model keeps track of the bytes that a death would lose.
  */
@@ -14,6 +15,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -32,7 +34,8 @@ static bool is_sync;
     is_sync = argc > 1 && strcmp(argv[1], "sync") == 0;
 }
 
-static void ask(const char *call, int fd, long long offset, size_t length)
+/* @return false if the call must fail. */
+static bool ask(const char *call, int fd, long long offset, size_t length)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     int code = errno, gate;
@@ -40,7 +43,7 @@ static void ask(const char *call, int fd, long long offset, size_t length)
     ssize_t got;
 
     if (!is_sync)
-        return;
+        return true;
     gate = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
     snprintf(address.sun_path + 1, sizeof(address.sun_path) - 1, "%s",
              getenv("GATE"));
@@ -53,7 +56,8 @@ static void ask(const char *call, int fd, long long offset, size_t length)
         if (got == 0 || errno != EINTR)
             raise(SIGKILL);
     close(gate);
-    errno = code;
+    errno = *line == 'q' ? EDQUOT : code;
+    return *line != 'q';
 }
 
 static bool is_below_top(const char *path)
@@ -76,17 +80,19 @@ ssize_t write(int fd, const void *bytes, size_t length)
 {
     struct stat st;
 
-    if (is_in_repository(fd) && fstat(fd, &st) == 0)
-        ask("write", fd,
-            fcntl(fd, F_GETFL) & O_APPEND ? st.st_size : lseek(fd, 0, SEEK_CUR),
-            length);
+    if (is_in_repository(fd) && fstat(fd, &st) == 0 &&
+        !ask("write", fd,
+             fcntl(fd, F_GETFL) & O_APPEND ? st.st_size
+                                           : lseek(fd, 0, SEEK_CUR),
+             length))
+        return -1;
     return NEXT(write)(fd, bytes, length);
 }
 
 ssize_t pwrite(int fd, const void *bytes, size_t length, off_t offset)
 {
-    if (is_in_repository(fd))
-        ask("write", fd, offset, length);
+    if (is_in_repository(fd) && !ask("write", fd, offset, length))
+        return -1;
     return NEXT(pwrite)(fd, bytes, length, offset);
 }
 
@@ -106,6 +112,23 @@ int ftruncate64(int fd, off64_t size)
 {
     return ftruncate(fd, size);
 }
+
+int open(const char *path, int flags, ...)
+{
+    mode_t mode = 0;
+    va_list args;
+
+    va_start(args, flags);
+    if (flags & O_CREAT)
+        mode = va_arg(args, mode_t);
+    va_end(args);
+    if (is_sync && (flags & O_CREAT) && is_below_top(path) &&
+        !ask("create", -1, 0, 0))
+        return -1;
+    return NEXT(open)(path, flags, mode);
+}
+
+[[gnu::alias("open")]] int open64(const char *path, int flags, ...);
 
 /* A request to S3 begins with its method. */
 ssize_t send(int fd, const void *bytes, size_t length, int flags)
@@ -135,8 +158,9 @@ FLUSH(syncfs)
 #define STEP(name, path, parameters, arguments)                                \
     int name parameters                                                        \
     {                                                                          \
-        if (is_sync && (*path != '/' || is_below_top(path)))                   \
-            ask(#name, -1, 0, 0);                                              \
+        if (is_sync && (*path != '/' || is_below_top(path)) &&                 \
+            !ask(#name, -1, 0, 0))                                             \
+            return -1;                                                         \
         return NEXT(name) arguments;                                           \
     }
 

@@ -46,6 +46,7 @@ class Gate:
         self.processes: dict[int, tuple[str, int]] = {}  # by pid: the node, and a pidfd
         self.unflushed: list[Unflushed] = []
         self.steps: list[str] = []
+        self.refused: tuple[str, ...] = ()  # calls that begin so fail at a quota
 
     def start(self, *words: str, stdin: int = subprocess.DEVNULL) -> subprocess.Popen[bytes]:
         with LOG.open("a") as log:
@@ -75,7 +76,10 @@ class Gate:
             node, call, *numbers = line.split()
             self.know(pid, node)
             before(node, call)
-            if not self.has_ended(pid):
+            if call.startswith(self.refused):
+                self.steps.append(f"{call}:refused")
+                caller.send(b"q")
+            elif not self.has_ended(pid):
                 self.steps.append(call)
                 self.note(node, call, f"/proc/{pid}/fd/{numbers[0]}", *map(int, numbers[1:]))
                 caller.send(b"y")

@@ -9,11 +9,12 @@ from __future__ import annotations
 import os
 import random
 import shutil
+import subprocess
 import time
 import zlib
 from collections import deque
 from pathlib import Path
-from typing import Any, Iterator
+from typing import Any, Iterable, Iterator
 
 Tree = dict[str, str]  # by name: "directory", "-> TARGET", or a file's size and checksum
 Call = tuple[Any, ...]
@@ -23,6 +24,7 @@ NAMES = ["a", "a-wal", "b", "latest", ".metadata", "step-1", "step-2", "x.tmp", 
 PIECE = 1 << 16  # a write within one aligned piece is atomic
 DEPTH_MAX = 3
 KEPT_SEC = 0.15  # by capstan-posix(7), a mount may so long see a directory that another has removed
+RANKS = ["rank-0.pt", "rank-1.pt", "rank-2.pt"]
 FOREIGN = "notes-"  # the program leaves such files alone
 
 
@@ -64,6 +66,12 @@ class Posix:
         file.truncate(size)
 
     def close(self, file: Any) -> None:
+        file.close()
+
+    def die(self, file: Any) -> None:
+        """Another process writes a line's end, and is killed with the file open."""
+        file.seek(0, os.SEEK_END)
+        subprocess.run(["sh", "-c", "echo; kill -9 $$"], stdout=file)
         file.close()
 
     def mkdir(self, name: str) -> None:
@@ -141,8 +149,9 @@ class Files:
     def call(self, way: Posix, verb: str, *arguments: Any) -> None:
         if verb == "open":
             self.open[arguments[0]] = way, way.open(*arguments[1:])
-        elif verb in ("write", "truncate", "close"):
-            way, file = self.open.pop(arguments[0]) if verb == "close" else self.open[arguments[0]]
+        elif verb in ("write", "truncate", "close", "die"):
+            way, file = (self.open.pop if verb in ("close", "die") else self.open.__getitem__)(
+                arguments[0])
             getattr(way, verb)(file, *arguments[1:])
         elif verb == "note_time":
             self.time_ns = os.stat(way.top / arguments[0]).st_mtime_ns
@@ -203,12 +212,22 @@ class Program:
         self.plan(("close", self.logs.pop()) for _ in list(self.logs))
         self.run(len(self.planned))
 
+    def play(self, calls: Iterable[Call]) -> None:
+        """Make these calls on the first mount, which marks its open files."""
+        self.come_to_rest()
+        self.ways = [Posix(self.ways[0].top)]
+        time.sleep(KEPT_SEC * bool(self.removed))
+        self.plan(iter(calls))
+        self.run(len(self.planned))
+
     def close(self) -> None:
         self.files.close()
         self.shadow_files.close()
 
     def plan(self, action: Iterator[Call]) -> None:
         for call in action:
+            if call[0] == "die":
+                self.known.pop(self.stat(call[1]).st_ino, None)
             try:
                 self.shadow_files.call(self.shadow, *call)
             except OSError:
@@ -281,6 +300,49 @@ class Program:
         if self.rng.random() < 0.2:
             yield "write", number, 0, self.rng.randbytes(1)
 
+    def line(self, number: int) -> Iterator[Call]:
+        yield "write", number, self.stat(number).st_size, b"loss %f\n" % self.rng.random()
+
+    def text_log(self) -> Iterator[Call]:
+        """Add lines to a log that stays open, and was opened as by `>` or `>>`."""
+        if not self.logs or self.rng.random() < 0.3:
+            yield from self.opened(name := self.writable(), "w")
+            if self.rng.random() < 0.5:
+                yield "close", self.opens
+                yield from self.opened(name, "a")
+            self.logs.append(self.opens)
+        yield from self.line(self.logs[-1])
+
+    def fresh(self, name: str, mode: str) -> Iterator[Call]:
+        """Open a name of the top, which other actions may have given to anything."""
+        if not self.tree.get(name, "0")[0].isdigit():
+            yield "rename", name, f"aside-{self.rng.getrandbits(32)}"
+        yield from self.opened(name, mode)
+
+    def ranks(self, dead: int = 0) -> Iterator[Call]:
+        """Ranks overwrite their files, and finish at different times. So many are killed."""
+        numbers = []
+        for name in RANKS:
+            yield from self.fresh(name, "w")
+            numbers.append(self.opens)
+            yield "write", self.opens, 0, b"\0" + self.rng.randbytes(20)
+        for left, number in reversed(list(enumerate(self.rng.sample(numbers, len(numbers))))):
+            yield from self.written(number, self.stat(number).st_size, self.data() + b"\0")
+            yield "die" if left < dead else "close", number
+
+    def note(self, name: str) -> Iterator[Call]:
+        yield from self.fresh(name, "w")
+        yield from self.line(self.opens)
+        yield "close", self.opens
+
+    def killed_after_save(self) -> Iterator[Call]:
+        yield from self.fresh("train.log", self.rng.choice("wa"))
+        log = self.opens
+        yield from self.line(log)
+        yield from self.create(f"step-{self.rng.getrandbits(32)}.pt")
+        yield from self.line(log)
+        yield "die", log
+
     def rewrite(self) -> Iterator[Call]:
         """Change both ends in place. The size stays, and sometimes the time too."""
         name, is_backdated = self.old(), self.rng.random() < 0.3
@@ -345,4 +407,5 @@ class Program:
             yield from self.rng.choice([iter([("mkdir", top)]), self.create(top)])
 
     ACTIONS = [create, create, recreate, append, append, log, log, log, rewrite, rewrite, regrow,
-               replace, checkpoint, checkpoint, rename, shuttle, swap, link, remove, remove]
+               replace, checkpoint, checkpoint, rename, shuttle, swap, link, remove, remove,
+               text_log, text_log, ranks]

@@ -1,7 +1,8 @@
 #!/bin/sh
 # SPDX-License-Identifier: BSD-3-Clause
-# Nodes die during exports, and the next job sees a state that the program really had:
-# commit_model.py. It runs COMMIT_SEEDS seeds, from CAPSTAN_SEED on. Any 60 in a row have each
+# Nodes die during exports, programs during saves, and quotas fill. The next job sees a state that
+# the program really had, and the history keeps its checkpoints: commit_model.py.
+# It runs COMMIT_SEEDS seeds, from CAPSTAN_SEED on. Any 60 in a row have each
 # combination of a directory or S3, one node or several, and a mount, Python or MPI-IO.
 # shellcheck disable=SC2154 # the libraries set work, capstan and python
 . "$top_srcdir/tests/posix/lib.sh"
@@ -18,7 +19,8 @@ echo "CAPSTAN_SEED=$seed"
 trap 'set +e; end_mounts' EXIT
 cluster_up --servers 2
 cd "$work"
-mount_up "$work/mnt1" --lazy
+with CAPSTAN_ANNOUNCE=1 mount_up "$work/mnt1" --lazy
+unset CAPSTAN_ANNOUNCE
 mount_up "$work/mnt2" --lazy
 ${CC:-cc} -D_GNU_SOURCE -shared -fPIC "$top_srcdir/tests/transfer/commit_gate.c" -o gate.so -ldl
 printf '#!/bin/sh\nGATE_NODE=$1 exec sh\n' >agent
