@@ -37,6 +37,16 @@ static bool differs(int holder, const char *its, const char *ours)
            (a.st_dev != b.st_dev || a.st_ino != b.st_ino);
 }
 
+/* Once a job has ended, any user can make a directory of VIEW's name in /tmp. */
+static bool is_foreign(const char *view)
+{
+    struct stat st;
+
+    return syscall(SYS_newfstatat, AT_FDCWD, view, &st, AT_SYMLINK_NOFOLLOW) ==
+               0 &&
+           st.st_uid != geteuid();
+}
+
 /* @return a descriptor of the holder's directory in /proc, or -1. */
 static int open_holder(const char *view, struct utsname *host_out)
 {
@@ -44,7 +54,10 @@ static int open_holder(const char *view, struct utsname *host_out)
 
     uname(host_out);
     snprintf(path, sizeof(path), "%s/%s" VIEW_HOLDER, view, host_out->nodename);
-    return open_at(AT_FDCWD, path, O_PATH);
+    if (!is_foreign(view))
+        return open_at(AT_FDCWD, path, O_PATH);
+    errno = ENOENT;
+    return -1;
 }
 
 bool view_is_entered(const char *view)
@@ -52,7 +65,8 @@ bool view_is_entered(const char *view)
     char path[PATH_MAX];
 
     snprintf(path, sizeof(path), "%s/" VIEW_HOSTS, view);
-    return syscall(SYS_faccessat, AT_FDCWD, path, F_OK) == 0;
+    return syscall(SYS_faccessat, AT_FDCWD, path, F_OK) == 0 &&
+           !is_foreign(view);
 }
 
 bool view_is_left(const char *view)

@@ -117,6 +117,11 @@ static void relaunch(const struct call *call)
     free(hosts);
     if (words == NULL)
         return;
+    if (strcmp(basename(call->file), "srun") == 0 &&
+        getenv("SLURM_JOB_ID") == NULL)
+        dprintf(STDERR_FILENO,
+                "capstan: srun: other nodes lack the job's directories; start "
+                "`capstan run` under sbatch or salloc\n");
     execute(call->file, (const char *[]){call->argv[0], NULL}, words);
     view_refuse(call->file, -errno);
 }

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: BSD-3-Clause
-"""In a job with --import set --out linked, the package reads and writes past the mount."""
+"""In a job with --import set --import farm --out linked, the package goes past the mount."""
 import errno
 import os
 
@@ -7,10 +7,16 @@ import numpy
 
 import capstan
 
-del os.preadv, os.pwritev  # by which it reaches files of the host
-for dataset in "set", "linked":
+
+def read(dataset: str) -> None:
     batch = next(iter(capstan.Dataset(dataset, batch=2)))
     assert sorted(bytes(sample.array) for sample in batch) == [b"4\n", b"5\n"]
+
+
+read("farm")  # its links leave the cluster
+del os.preadv, os.pwritev  # by which the package reaches files of the host
+read("set")
+read("linked")
 os.mkdir("linked/saves")
 for step in 1, 2:
     capstan.save_checkpoint("linked/saves/state", {"weights": numpy.full(9, step)})

@@ -70,6 +70,10 @@ runs 125 "this host is not one of its own" --out run "$hosts" run h2 touch run/f
 soon is_tidy
 echo "ok: a process that has missed the view"
 
+mkdir -p forged/inside && touch forged/inside/hosts && chown -R 51001 forged
+runs 125 "the job has ended" --out run env -u CAPSTAN_VIEW_HOST CAPSTAN_VIEW="$home/forged" true
+echo "ok: another user's directory is no view"
+
 # After SIGKILL to all of a job, the next one clears its mount.
 as_user capstan run --scratch "$nvme" --import data sh -c 'touch ready; exec sleep 600' &
 soon test -e ready

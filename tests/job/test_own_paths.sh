@@ -32,11 +32,15 @@ grep -q "new.*Read-only file system" "$work/told" || fail "a write below the imp
 [ "$(echo run/* data/*)" = "run/sub run/sum data/first data/sub" ] || fail "$(ls run data)"
 echo "ok: relative paths, links, and a removal"
 
-as_user ln -s ../run data/results
-runs 0 "" --out 'data/a[1]/out' --import data --out data/results sh -ec '
+as_user sh -c 'ln -s ../run data/results && ln -s none data/dangling'
+runs 0 "" --out 'data/a[1]/out' --import data --out run sh -ec '
     echo 3 >"data/a[1]/out/third"; cp data/first data/results/copy; cmp run/copy data/first
     ! touch "data/a[1]/new"'
-rm data/results
+rm data/results data/dangling
+as_user sh -c 'mkdir farm && ln -s ../data/first farm'
+runs 0 "--copy-links imports that" --import farm sh -c '[ $(./static farm/first) = real ]'
+runs 0 "" --import farm --copy-links sh -c '[ $(./static farm/first) = view ]'
+rm farm/first
 runs 0 "" --out data --import data/sub sh -ec '
     cat data/sub/second data/a?1?/out/third >data/both; ! rm data/sub/second'
 [ "$(cat data/both data/sub/second run/copy | xargs)" = "2 3 2 1" ] || fail "nested directories"
@@ -54,9 +58,10 @@ else
 fi
 
 if /usr/bin/python3 -c 'import numpy'; then
-    as_user sh -c 'mkdir -p set/a linked && echo 4 >set/a/x && echo 5 >set/a/y && ln -s ../set/a linked &&
-        capstan index --format raw set && cp set/index linked' || fail "the index"
-    runs 0 "" --import set --out linked /usr/bin/python3 "$top_srcdir/tests/job/own_paths_package.py"
+    as_user sh -c 'mkdir -p set/a linked outside && echo 4 >set/a/x && echo 5 >set/a/y && ln -s ../set/a linked &&
+        capstan index --format raw set && cp set/index linked && cp -a set outside/set &&
+        mkdir farm/a && ln -s $PWD/outside/set/a/? farm/a && cp set/index farm' || fail "the index"
+    runs 0 "" --import set --import farm --out linked /usr/bin/python3 "$top_srcdir/tests/job/own_paths_package.py"
     [ -s linked/saves/state ] || fail "the checkpoint"
     echo "ok: the Python package goes past the mount"
 else

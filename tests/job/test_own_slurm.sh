@@ -52,3 +52,7 @@ completes
 soon grep -qx real next.out
 soon is_tidy
 echo "ok: srun"
+
+runs 2 "under sbatch or salloc" --out run srun -w h2 touch run/foreign
+[ ! -e run/foreign ] || fail "a node outside the job has written"
+echo "ok: srun outside a Slurm job"

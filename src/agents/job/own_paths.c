@@ -41,33 +41,19 @@ static int compare_paths(const void *a, const void *b)
            (int)strlen((*(const struct run_path *const *)b)->repository);
 }
 
-static void write_shown(FILE *script, const struct run_path *path,
-                        const char *directory)
-{
-    fputs(" --show ", script);
-    agent_quote(script, directory);
-    fputs(path->is_output ? " --writable " : " --read-only ", script);
-    agent_quote(script, tool_remote(path->inside));
-}
-
-/* An import follows links, so the typed name of an --out may lie within one. */
 static void write_directories(FILE *script, const struct run *run)
 {
     const struct run_path *own[RUN_PATHS_MAX] = {};
-    char spelled[PATH_MAX];
     size_t count = 0;
 
     for (unsigned i = 0; i < run->npaths; i++)
         if (run->paths[i].typed != NULL)
             own[count++] = &run->paths[i];
     qsort(own, count, sizeof(*own), compare_paths);
-    for (size_t i = 0; i < count; i++)
-        write_shown(script, own[i], own[i]->repository);
-    for (size_t i = 0; i < count; i++)
-        if (own[i]->is_output &&
-            deploy_root_spell(own[i]->typed, spelled) == 0 &&
-            strcmp(spelled, own[i]->repository) != 0)
-            write_shown(script, own[i], spelled);
+    for (size_t i = 0; i < count; i++) {
+        fputs(own[i]->is_output ? " --writable " : " --read-only ", script);
+        agent_quote(script, own[i]->repository);
+    }
 }
 
 char *run_view_options(const struct run *run, const struct hosts *hosts)

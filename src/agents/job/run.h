@@ -94,6 +94,7 @@ struct run {
     char cluster[PATH_MAX]; /* the file of a shared cluster, or "" */
     uint64_t attempts;      /* in a row without a commit; 0: any number */
     bool is_anonymous;
+    bool copies_links; /* also below an import that keeps its path */
     bool is_deleting;
     bool is_requeueing;
     bool is_json;

@@ -46,7 +46,9 @@ static struct words begin(const struct run *run, const struct run_path *path,
 
     for (unsigned i = 0; i < path->npattern_words; i++)
         add(&words, path->pattern_words[i]);
-    if (!path->is_output)
+    /* In a view, a link leads where it does without Capstan, also into an --out. */
+    if (!path->is_output &&
+        (path->typed == NULL || !run_has_view(run) || run->copies_links))
         add(&words, "--copy-links");
     if (!path->is_output && run->is_anonymous)
         add(&words, "--anonymous");

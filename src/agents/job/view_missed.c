@@ -79,8 +79,7 @@ static bool sees_real_directory(const struct view_node *node, pid_t pid)
     for (unsigned i = 0; i < node->nshown; i++) {
         const char *directory = node->shown[i].directory;
 
-        if (strcmp(directory, node->shown[i].inside) == 0 &&
-            job_env_is_same(FORMATTED("/proc/%d/root%s", (int)pid, directory),
+        if (job_env_is_same(FORMATTED("/proc/%d/root%s", (int)pid, directory),
                             directory))
             return true;
     }
@@ -115,8 +114,8 @@ static pid_t find_missed(const struct view_node *node,
         pid_t pid = atoi(entry->d_name);
 
         if (pid > 0 && fstatat(dirfd(dir), entry->d_name, &st, 0) == 0 &&
-            st.st_uid == uid && process_status(pid, status_out) &&
-            has_missed(node, pid))
+            st.st_uid == uid && has_missed(node, pid) &&
+            process_status(pid, status_out))
             found = pid;
     }
     if (dir != NULL)
@@ -161,7 +160,7 @@ void view_missed_search(struct view_node *node)
              host);
     is_noted = note(node, "/", text);
     for (unsigned i = 0; !is_noted && i < node->nshown; i++)
-        is_noted = note(node, node->shown[i].inside, text);
+        is_noted = note(node, node->shown[i].directory, text);
     if (is_noted)
         node->search_ns = UINT64_MAX;
 }

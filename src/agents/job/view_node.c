@@ -27,7 +27,6 @@
 
 #include "admin/deploy/agents.h"
 #include "admin/deploy/deploy.h"
-#include "admin/deploy/job_env.h"
 #include "agents/job/supervise.h"
 #include "base/format.h"
 #include "base/process.h"
@@ -216,13 +215,10 @@ static int show(const struct view_node *node, const struct view_shown *shown)
     const char *directory = shown->directory;
     char source[PATH_MAX];
 
-    tool_path(source, "%s%s", node->point, shown->inside);
+    tool_path(source, "%s%s", node->point, directory);
     if ((access(source, F_OK) != 0 && deploy_directory_make(source) != 0) ||
         (access(directory, F_OK) != 0 && deploy_directory_make(directory) != 0))
         return -1;
-    if (job_env_is_same(source, directory) &&
-        (access(directory, W_OK) == 0) == shown->is_writable)
-        return 0; /* another name of a directory that is shown already */
     if (mount(source, directory, NULL, MS_BIND, NULL) != 0 ||
         (!shown->is_writable &&
          mount(NULL, directory, NULL,

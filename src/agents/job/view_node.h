@@ -15,13 +15,12 @@
 #include <sys/types.h>
 
 #define VIEW_SUFFIX ".view" /* makes a job's root the name of its VIEW */
-constexpr unsigned VIEW_SHOWN_MAX = 128;
+constexpr unsigned VIEW_SHOWN_MAX = 64;
 constexpr size_t VIEW_MISSED_MAX = 1024; /* bytes that describe a process */
 
-/* A directory that shows a path of the cluster. */
+/* A directory that shows the same path of the cluster. */
 struct view_shown {
     const char *directory;
-    const char *inside;
     bool is_writable;
 };
 
@@ -74,7 +73,7 @@ void view_ssh_own_files(const char *directory);
 void view_missed_search(struct view_node *node);
 
 /** Take the note of any node out of the cluster.
- *  @param inside  the cluster's path of a directory that the view shows.
+ *  @param inside  "/", or a directory that the view shows.
  *  @param text_out  VIEW_MISSED_MAX bytes. @return false: there is none. */
 bool view_missed_take(const char *view, const char *inside, char *text_out);
 

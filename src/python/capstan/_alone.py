@@ -126,16 +126,24 @@ class _LocalFiles:
         pieces["done"] = counts
 
 
-def _imported(dataset: str) -> str | None:
-    """The cluster's name for a dataset that a job's view shows read-only. An import has no
-    symbolic links, so that name serves all files below it."""
-    name = _client.direct(dataset)
-    return name if name != dataset and not os.access(dataset, os.W_OK) else None
+class _FilePaths:
+    """The paths of a dataset's files, by their numbers. In a job's view these are the cluster's
+    names. The dataset's own name serves for all, until a link is found to leave the cluster."""
 
+    def __init__(self, dataset: str, handle: ctypes.c_void_p) -> None:
+        self._dataset, self._top, self._handle = dataset, _client.direct(dataset), handle
+        self._follows_links = False
 
-def _file_path(dataset: str, imported: str | None, handle: ctypes.c_void_p, number: int) -> str:
-    name = os.fsdecode(_lib.library.capstan_samples_file(handle, number))
-    return _client.direct(_join(dataset if imported is None or ".." in name else imported, name))
+    def __call__(self, number: int) -> str:
+        name = os.fsdecode(_lib.library.capstan_samples_file(self._handle, number))
+        return _client.direct(_join(self._dataset, name)) if self._follows_links else \
+            _join(self._top, name)
+
+    def follow_links(self) -> bool:
+        """Resolve each file's path from now on. False if that changes nothing."""
+        is_change = self._top != self._dataset and not self._follows_links
+        self._follows_links |= is_change
+        return is_change
 
 
 def _is_remote_file(path_of: Callable[[int], str], number: int) -> bool:
@@ -236,7 +244,7 @@ class Samples:
                  check: bool = True, parent: tuple[Any, dict[int, bytes]] | None = None) -> None:
         self._handle = ctypes.c_void_p()  # first, for __del__()
         self.path, self._check = os.fsdecode(path), check
-        self._path_of = functools.partial(_file_path, self.path, _imported(self.path), self._handle)
+        self._path_of = _FilePaths(self.path, self._handle)
         self._reads_held = (options.depth or 2 if options is not None else 2) + 1
         self._lent: list[weakref.ref[numpy.ndarray]] = []  # reads whose samples are views
         self._files_max = _FILES_MAX
@@ -316,7 +324,14 @@ class Samples:
         if is_remote:
             if self._remote is None:
                 self._remote = _client.FileSet(self._path_of, self._files_max, self._shards)
-            finish = self._remote.start(numbers, pieces, memory, self.path, sums)
+            try:
+                finish = self._remote.start(numbers, pieces, memory, self.path, sums)
+            except FileNotFoundError:
+                if not self._path_of.follow_links():
+                    raise
+                self._is_remote.cache_clear()
+                yield from self._read(extents, memory, sums)
+                return
             yield
             finish()
         else:

@@ -509,26 +509,17 @@ static int take_mover(struct option_each *each, const char *name,
     return 0;
 }
 
-/* --show begins a directory of the view, and the next option completes it. */
 static int take_list(struct option_each *each, const char *name,
                      const char *text)
 {
     struct view_node *view = &((struct serve_options *)each)->services.view;
-    struct view_shown *shown = &view->shown[view->nshown];
 
     if (strcmp(name, "mover") == 0)
         return take_mover(each, name, text);
     if (view->nshown == VIEW_SHOWN_MAX)
         return tool_fail(name, "too many");
-    if (strcmp(name, "show") == 0) {
-        shown->directory = text;
-        return 0;
-    }
-    if (shown->directory == NULL)
-        return tool_fail(name, "must follow --show");
-    shown->inside = text;
-    shown->is_writable = strcmp(name, "writable") == 0;
-    view->nshown++;
+    view->shown[view->nshown++] =
+        (struct view_shown){text, strcmp(name, "writable") == 0};
     return 0;
 }
 
@@ -547,11 +538,9 @@ static int serve(const struct tool_command *command, int argc, char **argv)
         OPT_TEXT(0, "view", "DIR", &services->view.directory, "make a view"),
         OPT_TEXT(0, "view-hosts", "NAME,...", &services->view.hosts,
                  "all hosts that have one"),
-        {0, "show", "DIR", "a directory of the view", OPTION_EACH,
+        {0, "writable", "DIR", "a directory of the view", OPTION_EACH,
          &options.lists, 0, 0},
-        {0, "writable", "PATH", "the cluster's path that it shows", OPTION_EACH,
-         &options.lists, 0, 0},
-        {0, "read-only", "PATH", "likewise", OPTION_EACH, &options.lists, 0, 0},
+        {0, "read-only", "DIR", "likewise", OPTION_EACH, &options.lists, 0, 0},
         OPT_FLAG(0, "anonymous", &services->is_anonymous,
                  "without credentials"),
         TOOL_PLACE_OPTIONS(&services->place),

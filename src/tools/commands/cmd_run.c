@@ -251,6 +251,8 @@ int cmd_run(const struct tool_command *command, int argc, char **argv)
         {0, "files-from", "FILE", "likewise", OPTION_EACH, &patterns, 0, 0},
         OPT_FLAG(0, "anonymous", &run.is_anonymous,
                  "read --in and --import without credentials"),
+        OPT_FLAG(0, "copy-links", &run.copies_links,
+                 "import what the links below an --import DIR point to"),
         OPT_TEXT(0, "cluster", "FILE", &place.cluster,
                  "use this running cluster, and leave it and its data"),
         OPT_TEXT(0, "root", "DIR", &place.root,
