@@ -272,9 +272,18 @@ int capstan_lease_call_test(struct capstan_lease_call **call_p,
 void capstan_lease_call_cancel(struct capstan_lease_call **call_p);
 
 /**
+ * Let a file's writes land only while its locks' lease lasts; later they fail with -EIO.
+ *
+ * @param lease_end_ns  an atomic uint64_t of CLOCK_BOOTTIME, in which 0 means no lease;
+ *                      borrowed while the file is written. NULL: there is none.
+ */
+void capstan_file_write_under(struct capstan_file *file,
+                              const void *lease_end_ns);
+
+/**
  * Keep the changes of a program that has died from taking effect later. While this is
  * set, the session sends and repeats no change but write-backs. The calls fail with
- * -ECONNRESET once their servers do not work on them. Any thread may call this.
+ * -EIO once their servers do not work on them. Any thread may call this.
  */
 void capstan_session_withdraw(struct capstan_session *session, bool withdraws);
 

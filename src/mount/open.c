@@ -12,6 +12,9 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/table.h"
+#include "mount/lock_leases.h"
+
+#include <capstan/mount.h>
 
 #include <errno.h>
 #include <pthread.h>
@@ -243,6 +246,7 @@ void opens_end(struct opens *opens, struct open_file *file)
 int opens_file(struct open_file *file, struct capstan_file **file_out)
 {
     struct capstan_file **slot = handle_of(file, worker_self()->index);
+    const struct lock_user *user = file->lock_user;
     int rc = 0;
 
     if (slot == NULL)
@@ -254,6 +258,8 @@ int opens_file(struct open_file *file, struct capstan_file **file_out)
         if (rc == 0)
             capstan_file_share(*slot, &file->record->unsynced);
     }
+    if (rc == 0)
+        capstan_file_write_under(*slot, user != NULL ? &user->until_ns : NULL);
     *file_out = *slot;
     return rc;
 }

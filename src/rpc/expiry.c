@@ -65,9 +65,16 @@ void expiry_note_answer(const struct rpc_call *call, uint64_t server_ns)
     link->heard_ns = now;
 }
 
+static uint64_t lease_end(const struct rpc_call *call)
+{
+    uint64_t end_ns = call->lease_end_ns != nullptr ? *call->lease_end_ns : 0;
+
+    return end_ns != 0 ? end_ns : UINT64_MAX;
+}
+
 static uint64_t expiry_of(const struct rpc_call *call, uint64_t now)
 {
-    return least(call->deadline_ns, now + LIFE_MAX_NS);
+    return least(least(call->deadline_ns, lease_end(call)), now + LIFE_MAX_NS);
 }
 
 uint32_t expiry_stamp(struct rpc_call *call, uint64_t now)
@@ -85,7 +92,7 @@ uint32_t expiry_stamp(struct rpc_call *call, uint64_t now)
 bool expiry_is_near(const struct rpc_call *call, uint64_t now)
 {
     return call->expires_ns != 0 &&
-           call->expires_ns < now + (expiry_of(call, now) - now) / 2;
+           call->expires_ns < now / 2 + expiry_of(call, now) / 2;
 }
 
 void rpc_withdraw_changes(struct rpc *rpc, bool withdraws)
@@ -93,12 +100,14 @@ void rpc_withdraw_changes(struct rpc *rpc, bool withdraws)
     atomic_store_explicit(&rpc->withdraws, withdraws, memory_order_relaxed);
 }
 
-bool expiry_must_withdraw(const struct rpc_call *call)
+bool expiry_must_withdraw(const struct rpc_call *call, uint64_t now)
 {
-    return atomic_load_explicit(&call->link->rpc->withdraws,
-                                memory_order_relaxed) &&
-           call->is_once && !call->is_write_back &&
-           call->opcode != PROTO_OP_unlock;
+    if (!call->is_once)
+        return false;
+    return lease_end(call) <= now ||
+           (atomic_load_explicit(&call->link->rpc->withdraws,
+                                 memory_order_relaxed) &&
+            !call->is_write_back && call->opcode != PROTO_OP_unlock);
 }
 
 /*

@@ -458,7 +458,7 @@ void expiry_note_answer(const struct rpc_call *call, uint64_t server_ns);
 uint32_t expiry_stamp(struct rpc_call *call, uint64_t now);
 /** True if a new try would more than double the time that a call has left. */
 bool expiry_is_near(const struct rpc_call *call, uint64_t now);
-bool expiry_must_withdraw(const struct rpc_call *call);
+bool expiry_must_withdraw(const struct rpc_call *call, uint64_t now);
 /** Return a header's expiry as a request's expires_ns. */
 uint64_t expiry_decode(uint32_t expiry_ms, uint64_t now);
 /** Give an active request the expiry of its repeat. */

@@ -517,7 +517,7 @@ static int link_timers(struct rpc_link *link, uint64_t now)
             continue;
         }
         rpc_timer_at(rpc, call->deadline_ns);
-        if (!call->is_withdrawn && expiry_must_withdraw(call))
+        if (!call->is_withdrawn && expiry_must_withdraw(call, now))
             withdraw(link, call);
         if (call->is_sent && call->resend_ns > now &&
             expiry_is_near(call, now)) {
@@ -679,7 +679,7 @@ static void call_answered(struct rpc_link *link,
         return; /* the answer of an answered call, or not our server's */
     if (call->opcode != header->opcode) {
         if (call->is_probed && header->opcode == PROTO_OP_ping && rc == 0)
-            end_call(call, -ECONNRESET, NULL);
+            end_call(call, call->is_withdrawn ? -EIO : -ECONNRESET, NULL);
         return;
     }
     link->nsilent = 0;
@@ -754,7 +754,7 @@ void rpc_call_start(struct rpc *rpc, struct rpc_call *call)
     call->text[0] = '\0';
     call->is_prompt = (flags & PROTO_PROMPT) != 0;
     call->is_once = (flags & PROTO_ONCE) != 0;
-    call->is_withdrawn = expiry_must_withdraw(call);
+    call->is_withdrawn = expiry_must_withdraw(call, now);
     call->ntracked = 0;
     if (rpc->tracker != NULL)
         rpc->tracker->started(rpc->tracker_ctx, call);

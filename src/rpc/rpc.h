@@ -71,6 +71,9 @@ struct rpc_call {
     bool is_synced; /* PROTO_FLAG_SYNC; cleared if a server does not know that */
     const union proto_req *req; /* or a pointer to the one member, cast */
     uint64_t deadline_ns; /* a client's moves on while its server makes progress */
+    /* The end of the lease under which a change is made, or 0; any thread moves
+     * it. The change expires then, and is withdrawn. NULL: there is none. */
+    const _Atomic uint64_t *lease_end_ns;
     rpc_done_fn *done;
     void *ctx;
     /* What the server will read by RMA: it may go with the request. */
@@ -99,7 +102,7 @@ struct rpc_call {
     bool is_probed; /* a PING has taken the place of a resend */
     bool is_prompt; /* as PROTO_PROMPT says */
     bool is_once;   /* as PROTO_ONCE says */
-    bool is_withdrawn; /* by rpc_withdraw_changes() */
+    bool is_withdrawn; /* see rpc_withdraw_changes() */
     uint8_t ntracked; /* these two are the tracker's */
     uint16_t tracked[4];
 };
@@ -304,7 +307,7 @@ size_t rpc_eager_max(const struct rpc *rpc, uint16_t target);
 void rpc_call_cancel(struct rpc *rpc, struct rpc_call *call);
 
 /** While this is set, no change is sent or repeated, and tries that are on their
- *  way are dropped with their connection. Such a call ends with -ECONNRESET once
+ *  way are dropped with their connection. Such a call ends with -EIO once
  *  its server is seen not to work on it. Write-backs go on. Any thread. */
 void rpc_withdraw_changes(struct rpc *rpc, bool withdraws);
 

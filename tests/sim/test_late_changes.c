@@ -2,7 +2,8 @@
 /*
  * A change that has failed never lands after a later one. A client's link holds
  * its messages beyond their deadline, or a disk hangs. Another client then
- * restores what the change concerns, and that must stay.
+ * restores what the change concerns, and that must stay. The same holds if
+ * the lease of a write's lock ends before its deadline.
  *
  *     test_late_changes [FIRST_SEED [COUNT]]
  */
@@ -13,6 +14,7 @@
 #include "server/server.h"
 
 #include <capstan/file.h>
+#include <capstan/mount.h>
 #include <capstan/namespace.h>
 
 #include <string.h>
@@ -138,6 +140,15 @@ static void pace_disks(uint64_t service_ns)
         obj_mem_disk_pace(sim.servers[i].disk, service_ns);
 }
 
+static const char *settle(struct capstan_file *file)
+{
+    while (sim_is_troubled(&sim))
+        sim_run(&sim, 100 * NS_PER_MS);
+    sim_run(&sim, 3 * NS_PER_SEC);
+    pace_disks(0);
+    return verify(file);
+}
+
 /* Hold what the client sends to some machines, and perhaps their answers. */
 static void pull_cable(uint64_t for_ns)
 {
@@ -152,6 +163,24 @@ static void pull_cable(uint64_t for_ns)
     sim_part(&sim, for_ns);
 }
 
+/* The later job comes as soon as the lease is over, while the write still waits. */
+static void write_under_lease(struct capstan_file *files[2],
+                              uint64_t timeout_ns)
+{
+    const struct capstan_run run = {.length = 100, .count = 1, .memory = stale};
+    _Atomic uint64_t end_ns = clock_now(sim.clients[0]->clock) + timeout_ns / 4;
+    struct capstan_request *request;
+    uint64_t done;
+
+    capstan_file_write_under(files[0], &end_ns);
+    pull_cable(timeout_ns / 2);
+    MUST(capstan_file_writev_start(files[0], &run, 1, &request));
+    sim_run(&sim, timeout_ns / 4);
+    restore(files[1]);
+    nfailed[WRITE] += capstan_request_wait(&request, &done) != 0;
+    capstan_file_write_under(files[0], nullptr);
+}
+
 static const char *play_round(struct capstan_file *files[2])
 {
     enum kind change = (enum kind)rng_below(&rng, KINDS);
@@ -163,6 +192,10 @@ static const char *play_round(struct capstan_file *files[2])
     MUST(capstan_stat(sim.clients[0], "/name", &stat));
     if (rng_chance(&rng, 20)) /* the client knows an old time of the server */
         sim_jump(&sim, 0, rng_below(&rng, 100) * NS_PER_SEC);
+    if (change == WRITE && rng_chance(&rng, 30)) {
+        write_under_lease(files, timeout_ns);
+        return settle(files[1]);
+    }
     if (hangs)
         pace_disks(OBJ_MEM_HANGS);
     else
@@ -173,11 +206,7 @@ static const char *play_round(struct capstan_file *files[2])
     else if (rng_chance(&rng, 20))
         sim_kill(&sim, (unsigned)rng_below(&rng, sim.config.ntargets));
     restore(files[1]);
-    while (sim_is_troubled(&sim))
-        sim_run(&sim, 100 * NS_PER_MS);
-    sim_run(&sim, 3 * NS_PER_SEC);
-    pace_disks(0);
-    return verify(files[1]);
+    return settle(files[1]);
 }
 
 static const char *play(uint64_t seed)

@@ -42,6 +42,7 @@ struct capstan_file {
     bool has_caller; /* else its requests count for the session's */
     struct capstan_caller caller;
     struct capstan_file_traffic traffic;
+    const _Atomic uint64_t *lease_end_ns; /* capstan_file_write_under() */
     struct readahead *readahead;     /* NULL: nothing was read yet */
     struct coded_file *coded;        /* NULL: it was never read as a coded file */
     struct inode inode; /* its layout only ever goes from stuffed to striped */
@@ -54,6 +55,7 @@ struct capstan_file {
 static inline void cli_io_start(struct capstan_file *file, struct rpc_call *call)
 {
     file->traffic.requests++;
+    call->lease_end_ns = file->lease_end_ns;
     call->is_synced = file == file->session->synced_write.file &&
                       call->opcode == PROTO_OP_write;
     cli_rpc_start_for(file->session, call,

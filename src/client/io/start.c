@@ -482,6 +482,12 @@ int capstan_file_write(struct capstan_file *file, uint64_t offset,
                       done_out);
 }
 
+void capstan_file_write_under(struct capstan_file *file,
+                              const void *lease_end_ns)
+{
+    file->lease_end_ns = lease_end_ns;
+}
+
 int capstan_file_write_back(struct capstan_file *file, uint64_t offset,
                             const void *memory, size_t length)
 {
