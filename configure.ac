@@ -40,6 +40,8 @@ CAPSTAN_PKG([MD], [libmd >= 1.0], [libmd-dev])
 CAPSTAN_PKG([UTF8PROC], [libutf8proc >= 2.1], [libutf8proc-dev])
 dnl Loaded when it is needed (src/registry/http.c).
 CAPSTAN_PKG([CURL], [libcurl >= 7.61], [libcurl4-openssl-dev])
+dnl Likewise (src/auth/certificates.c).
+CAPSTAN_HEADER([gnutls/x509.h], [libgnutls28-dev])
 CAPSTAN_PKG([JANSSON], [jansson >= 2.11], [libjansson-dev])
 CAPSTAN_HEADER([uthash.h], [uthash-dev])
 dnl In conda and Spack, GNU's iconv.h hides glibc's.

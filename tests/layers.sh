@@ -100,6 +100,7 @@ rocksdb/       src/meta/kv_rocksdb[.]c
 numa.h         src/base/numa
 blkid/         src/base/device_blkid[.]c
 sodium.h       src/auth/ src/registry/etcd_json[.]c src/transfer/s3/text[.]c
+gnutls/        src/auth/certificates[.]c
 curl/          src/registry/libcurl[.]h
 iconv.h        src/base/textfile[.]c
 jansson.h      src/dataset/choose_mds[.]c src/registry/etcd_json[.]c src/transfer/s3/config[.]c

@@ -99,6 +99,7 @@ static void ask_etcd(struct cli_seek *seek, const struct cluster *ours)
         .clock = clock_real(),
         .places = (const char *const *)ours->etcd_paths,
         .places_count = ours->etcd_paths_count,
+        .secret = ours->auth.secret,
         .user = is_open ? NULL : ETCD_USER,
         .password = is_open ? NULL : seek->password};
 

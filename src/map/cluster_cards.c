@@ -61,9 +61,18 @@ static int check_list(const struct cluster_source *source,
     return 0;
 }
 
+/* The length of the "https://" in front of a member's place, or 0. */
+static int scheme_len(const char *place)
+{
+    const char *slash = strrchr(place, '/');
+
+    return slash != nullptr ? (int)(slash + 1 - place) : 0;
+}
+
 const char *cluster_etcd_cards(const struct cluster *cluster, unsigned member)
 {
-    const char *place = cluster->etcd[member];
+    const char *place =
+        cluster->etcd[member] + scheme_len(cluster->etcd[member]);
 
     for (unsigned i = 0;
          cluster->deployment.cluster != 0 && i < cluster->servers_count; i++) {
@@ -89,8 +98,8 @@ static int add_etcd_path(struct cluster *cluster, unsigned member,
              way;
 
     for (unsigned i = 0; i < ncards; i++) {
-        snprintf(paths[n], sizeof(paths[n]), "%s%s", nic_text(cards[i], text),
-                 port);
+        snprintf(paths[n], sizeof(paths[n]), "%.*s%s%s", scheme_len(place),
+                 place, nic_text(cards[i], text), port);
         n += strcmp(paths[n], place) != 0;
     }
     if (round > n)

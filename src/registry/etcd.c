@@ -132,6 +132,7 @@ static int ask(struct attempt *attempt, const char *path, char *body,
         attempt->due_ns > now_ns ? (attempt->due_ns - now_ns) / NS_PER_MS : 0;
     const struct http_request request = {
         .place = attempt->place,
+        .secret = attempt->self->config.secret,
         .path = path,
         .token = attempt->self->token,
         .body = body,

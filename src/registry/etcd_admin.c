@@ -14,18 +14,18 @@
 /* The state of one command at one member. */
 struct visit {
     struct http *http;
-    const char *place;
+    struct etcd_member member;
     uint64_t due_ns;
     char token[ETCD_TOKEN_MAX];
     char *text;
 };
 
-static int visit_init(struct visit *visit, const char *place, uint64_t limit_ms,
-                      char *text)
+static int visit_init(struct visit *visit, struct etcd_member member,
+                      uint64_t limit_ms, char *text)
 {
     *visit =
         (struct visit){.http = http_create(-1),
-                       .place = place,
+                       .member = member,
                        .due_ns = clock_now(clock_real()) + limit_ms * NS_PER_MS,
                        .text = text};
     if (visit->http != NULL)
@@ -41,7 +41,8 @@ static int ask_text(const struct visit *visit, const char *path,
     uint64_t now_ns = clock_now(clock_real());
     uint64_t left_ms =
         visit->due_ns > now_ns ? (visit->due_ns - now_ns) / NS_PER_MS : 0;
-    const struct http_request request = {.place = visit->place,
+    const struct http_request request = {.place = visit->member.place,
+                                         .secret = visit->member.secret,
                                          .path = path,
                                          .token = visit->token,
                                          .body = body,
@@ -91,12 +92,12 @@ static int tell(const struct visit *visit, const char *path, const char *body)
                   &answer);
 }
 
-int etcd_look(const char *place, uint64_t limit_ms, bool *is_open_out,
+int etcd_look(struct etcd_member member, uint64_t limit_ms, bool *is_open_out,
               char *text)
 {
     struct etcd_answer answer;
     struct visit visit;
-    int rc = visit_init(&visit, place, limit_ms, text);
+    int rc = visit_init(&visit, member, limit_ms, text);
 
     if (rc == 0)
         rc = ask(&visit, "/v3/kv/range", "{\"key\":\"Y2Fwc3Rhbi8=\"}", &answer);
@@ -184,11 +185,11 @@ static int switch_on(const struct visit *visit, const char *password)
     return rc == 0 ? tell(visit, "/v3/auth/enable", "{}") : rc;
 }
 
-int etcd_lock(const char *place, const char *password, uint64_t limit_ms,
-              char *text)
+int etcd_lock(struct etcd_member member, const char *password,
+              uint64_t limit_ms, char *text)
 {
     struct visit visit;
-    int rc = visit_init(&visit, place, limit_ms, text);
+    int rc = visit_init(&visit, member, limit_ms, text);
 
     if (rc == 0)
         rc = log_in(&visit, ETCD_USER, password);
@@ -198,11 +199,11 @@ int etcd_lock(const char *place, const char *password, uint64_t limit_ms,
     return rc;
 }
 
-int etcd_unlock(const char *place, const char *password, uint64_t limit_ms,
-                char *text)
+int etcd_unlock(struct etcd_member member, const char *password,
+                uint64_t limit_ms, char *text)
 {
     struct visit visit;
-    int rc = visit_init(&visit, place, limit_ms, text);
+    int rc = visit_init(&visit, member, limit_ms, text);
 
     if (rc == 0)
         rc = log_in(&visit, "root", password);
@@ -241,12 +242,12 @@ static int remove_member(const struct visit *visit, const char *other,
     return tell(visit, "/v3/cluster/member/remove", body);
 }
 
-int etcd_replace(const char *place, const char *other, const char *peer,
+int etcd_replace(struct etcd_member member, const char *other, const char *peer,
                  const char *password, uint64_t limit_ms, char *text)
 {
     struct visit visit;
     char body[256];
-    int rc = visit_init(&visit, place, limit_ms, text);
+    int rc = visit_init(&visit, member, limit_ms, text);
 
     snprintf(body, sizeof(body), "{\"peerURLs\":[\"%s\"]}", peer);
     if (rc == 0 && password != NULL)

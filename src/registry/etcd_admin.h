@@ -18,36 +18,41 @@
 
 #include <stdint.h>
 
+struct etcd_member {
+    const char *place;
+    const char *secret; /* its path, for certificates (http.h); or NULL */
+};
+
 /**
  * Check that a member serves requests, which means that it has a quorum.
  * @param is_open_out  on success, true if authentication is off.
  * @return 0, -EHOSTUNREACH, -ETIMEDOUT, -EIO or -ENOMEM.
  */
-int etcd_look(const char *place, uint64_t limit_ms, bool *is_open_out,
+int etcd_look(struct etcd_member member, uint64_t limit_ms, bool *is_open_out,
               char *text);
 
 /**
  * Turn authentication on, with this password. Idempotent.
  * @return 0, -EACCES (etcd has another password), or as etcd_look().
  */
-int etcd_lock(const char *place, const char *password, uint64_t limit_ms,
-              char *text);
+int etcd_lock(struct etcd_member member, const char *password,
+              uint64_t limit_ms, char *text);
 
 /** Turn authentication off. Idempotent. @return as etcd_lock(). */
-int etcd_unlock(const char *place, const char *password, uint64_t limit_ms,
-                char *text);
+int etcd_unlock(struct etcd_member member, const char *password,
+                uint64_t limit_ms, char *text);
 
 /**
  * Replace a member that has lost its data by a new one with the same peer URL,
  * which the caller must then start. Idempotent. etcd refuses a change of
  * members until all others have seen each other for 5 s.
- * @param place     of another member.
+ * @param member    another one.
  * @param other     that member's peer URL. An etcd without such a member is the
  *                  wrong one, and is left unchanged.
  * @param password  NULL if authentication is off.
  * @return as etcd_lock().
  */
-int etcd_replace(const char *place, const char *other, const char *peer,
+int etcd_replace(struct etcd_member member, const char *other, const char *peer,
                  const char *password, uint64_t limit_ms, char *text);
 
 #endif

@@ -91,12 +91,22 @@ static bool add_headers(struct transfer *transfer, const char *token)
 
 static bool is_https(const struct http_request *request)
 {
-    return strncmp(request->place, "https://", 8) == 0;
+    return strncmp(request->place, HTTP_SECURE, strlen(HTTP_SECURE)) == 0;
 }
 
-/* Give libcurl the site's TLS files that exist, even unreadable ones: it then
- * says so. A site's CA replaces those of the system. */
-static void set_certificates(CURL *easy)
+bool http_has_own_certificates(const char *secret)
+{
+    char path[PATH_MAX];
+
+    if (secret == nullptr)
+        return false;
+    snprintf(path, sizeof(path), "%s" HTTP_TLS_SUFFIX "/key.pem", secret);
+    return access(path, R_OK) == 0;
+}
+
+/* Give libcurl the TLS files that exist, even unreadable ones: it then
+ * says so. Their CA replaces those of the system. */
+static void set_certificates(CURL *easy, const char *secret)
 {
     static const struct {
         const char *name;
@@ -106,12 +116,14 @@ static void set_certificates(CURL *easy)
                  {"key.pem", CURLOPT_SSLKEY}};
     const struct libcurl *curl = libcurl_get();
     const char *directory = env_text(ENV_ETCD_TLS);
+    const bool is_own = http_has_own_certificates(secret);
     char path[PATH_MAX];
 
+    if (directory == nullptr)
+        directory = HTTP_TLS_DIRECTORY;
     for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
-        snprintf(path, sizeof(path), "%s/%s",
-                 directory != NULL ? directory : HTTP_TLS_DIRECTORY,
-                 files[i].name);
+        snprintf(path, sizeof(path), "%s%s/%s", is_own ? secret : directory,
+                 is_own ? HTTP_TLS_SUFFIX : "", files[i].name);
         if (access(path, F_OK) != 0 && errno == ENOENT)
             continue;
         curl->easy_setopt(easy, files[i].option, path);
@@ -145,7 +157,7 @@ static int transfer_init(struct transfer *transfer,
     snprintf(url, sizeof(url), "%s%s%s", is_https(request) ? "" : "http://",
              request->place, request->path);
     if (is_https(request))
-        set_certificates(easy);
+        set_certificates(easy, request->secret);
     curl->easy_setopt(easy, CURLOPT_URL, url);
     curl->easy_setopt(easy, CURLOPT_PROXY, "");
     curl->easy_setopt(easy, CURLOPT_NOSIGNAL, 1L);

@@ -21,15 +21,19 @@
 #define HTTP_REPLY_MAX (4u << 20)
 
 /*
- * Default directory of ca.pem, cert.pem and key.pem for https; CAPSTAN_ETCD_TLS
- * overrides it.
+ * ca.pem, cert.pem and key.pem for https lie beside the cluster's secret, in a
+ * directory with this suffix, if `capstan up` has made them. A site has them in
+ * HTTP_TLS_DIRECTORY, unless CAPSTAN_ETCD_TLS names another.
  */
+#define HTTP_TLS_SUFFIX ".tls"
 #define HTTP_TLS_DIRECTORY "/etc/capstan/etcd"
+#define HTTP_SECURE "https://"
 
 struct http;
 
 struct http_request {
-    const char *place; /* "host:port" or "https://host:port" */
+    const char *place;  /* "host:port" or "https://host:port" */
+    const char *secret; /* the path of the cluster's; or NULL */
     const char *path;
     const char *token; /* for Authorization; "": none */
     const char *body;
@@ -42,6 +46,9 @@ struct http_reply {
     size_t len;
     char text[HTTP_TEXT_MAX];
 };
+
+/** True if this user can read certificates beside the secret, which may be NULL. */
+bool http_has_own_certificates(const char *secret);
 
 /**
  * Create a client.

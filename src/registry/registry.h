@@ -85,6 +85,7 @@ struct registry_config {
                                   the registry is closed, as all here */
     unsigned places_count;
     const char *user, *password; /* NULL: no authentication */
+    const char *secret; /* its path, for certificates (http.h); or NULL */
     bool
         shares_logins; /* with the process's other registries that say so: they have
                            one password. Not for a process that forks */

@@ -4,6 +4,7 @@
 #include "admin/deploy/cluster_file.c"
 #include "admin/deploy/copies.c"
 #include "admin/deploy/etcd.c"
+#include "admin/deploy/etcd_tls.c"
 #include "admin/deploy/root.c"
 #include "admin/deploy/slurm.c"
 #include "admin/deploy/ports.c"

@@ -178,12 +178,12 @@ gives 0 "" down --root "$root"
 gives 0 "" save "$work/backup"
 # shellcheck disable=SC2086
 rm -r "$root/etcd1" $away
-member=$(sed -n "/^etcd:/{n;s/.*'\(.*\)'/\1/p}" "$root/cluster.yaml")
+member=$(sed -n "/^etcd:/{n;s,.*'https://\(.*\)',\1,p}" "$root/cluster.yaml")
 etcd --data-dir "$work/etcd" --listen-client-urls "http://$member" \
     --advertise-client-urls "http://$member" --listen-peer-urls http://127.0.0.1:0 >"$work/etcd.log" 2>&1 &
 background=$!
 at_last grep -q "serving.*client" "$work/etcd.log"
-gives 0 "" restore "$work/backup"
+gives 0 "" restore --etcd "$member" "$work/backup"
 kill "$background"
 wait "$background" || :
 background=

@@ -76,7 +76,7 @@ on h2 0 "" mount -t tmpfs disk "$root/s2/t1"
 if command -v etcd >/dev/null; then
     up 0 "warning: etcd has one member, on h2" --hosts h2,h1 --copies 2 --targets 1
     on h1 0 "" sh -c '"$0" status --root "$1"; :' "$capstan" "$root"
-    grep "etcd has one member, 10.213.8.2:" "$work/said" || fail "$(cat "$work/said")"
+    grep "etcd has one member, https://10.213.8.2:" "$work/said" || fail "$(cat "$work/said")"
     on h1 0 "2 servers stopped" "$capstan" down --root "$root" --purge
 else
     echo "left out: the warning of a single member, without etcd"
@@ -267,7 +267,7 @@ if command -v etcd >/dev/null; then
     all_is_well
     kill -9 "$(etcd_pid h2)"
     on h2 0 "" rm -r "$root/etcd2" # it has a new disk
-    on h3 1 "etcd 10.213.8.2:" "$capstan" check --root "$root"
+    on h3 1 "etcd https://10.213.8.2:" "$capstan" check --root "$root"
     up 0 "already running"
     all_is_well
     get_back h2

@@ -27,6 +27,8 @@ head -c 3000000 /dev/urandom >"$work/data"
 gives 0 "" put "$work/data" /data
 
 place=$("$capstan" target map | sed -n "/^etcd:/{n;s/.*'\(.*\)'/\1/p}")
+export ETCDCTL_CACERT="$root/secret.tls/ca.pem" ETCDCTL_CERT="$root/secret.tls/cert.pem" \
+    ETCDCTL_KEY="$root/secret.tls/key.pem"
 password=$("$capstan" secret --etcd-password "$root/secret")
 head -c 100000 /dev/zero | tr '\0' x >"$work/value"
 for _ in $(seq 300); do
@@ -38,7 +40,7 @@ soon answers 1 "etcd is full" status
 soon answers 1 "A full etcd" safe-to-stop s1
 
 cat "$top_srcdir"/doc/*.md | sed -n '/^#* A full etcd/,/alarm disarm/s/^    //p' |
-    sed "/apt install/d; s/sudo //; s/192.0.2.1:2379/$place/
+    sed "/apt install/d; s/sudo //; s,192.0.2.1:2379,$place,
          s,--etcd-password,& $root/secret," >"$work/remedy"
 grep "alarm disarm" "$work/remedy" || fail "the manual has no such commands"
 PATH=$(dirname "$capstan"):$PATH sh -ex "$work/remedy" || fail "the remedy"

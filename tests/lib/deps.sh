@@ -27,7 +27,8 @@ DEPS_BUILD=(
     autoconf automake libtool pkg-config gcc libc6-dev make xz-utils
     libopenmpi-dev openmpi-bin libfabric-dev libnuma-dev libisal-dev
     libyaml-dev uthash-dev libxxhash-dev libsodium-dev libmunge-dev
-    libcurl4-openssl-dev libjansson-dev libmd-dev libutf8proc-dev libhdf5-openmpi-dev
+    libcurl4-openssl-dev libgnutls28-dev libjansson-dev libmd-dev libutf8proc-dev
+    libhdf5-openmpi-dev
     # the server and the mount
     liburing-dev librocksdb-dev libblkid-dev libmicrohttpd-dev libfuse3-dev fuse3
     # README's example and benchmarks/demo

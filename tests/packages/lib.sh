@@ -80,7 +80,7 @@ toolchain() {
     search=$extra:$conda_prefix/lib
     sysroot=$("$cc" -print-sysroot)
     libraries=$(pkg-config --variable=libdir blkid)
-    ln -sf /usr/include/{blkid,rdma,ut{hash,list,array}.h} \
+    ln -sf /usr/include/{blkid,gnutls,rdma,ut{hash,list,array}.h} \
         "$libraries"/libblkid.so* "$extra"
     printf '%s\n' "Name: blkid" Description: "Libs: -lblkid" \
         "Version: $(pkg-config --modversion blkid)" >"$extra/blkid.pc"

@@ -29,10 +29,11 @@ check_files() {
         fail "the root has a library of Capstan's"
 }
 
+# etcd gets no TLS: conda's libcurl 7.61 comes with OpenSSL 1.0, which lacks Ed25519. RHEL 8 has 1.1.
 start_servers() {
     local pid
     CAPSTAN_SERVER=$native/sbin/capstan-server "$client/bin/capstan" up --root "$cluster" \
-        --servers 2 --targets 1 --copies 2 --wait 300 7>unrelated
+        --servers 2 --targets 1 --copies 2 --auth none --wait 300 7>unrelated
     pid=$(pgrep -n -x capstan-server)
     [ "$(readlink "/proc/$pid/cwd")" = "$cluster" ] || fail "a server runs elsewhere"
     [ -z "$(find "/proc/$pid/fd" -lname '*/unrelated')" ] || fail "a server inherited a file"

@@ -319,23 +319,28 @@ static void expect_refused(const char *with, const char *cause)
     close_player(&player);
 }
 
+static struct etcd_member member_at(unsigned index)
+{
+    return (struct etcd_member){.place = etcd.list[index]};
+}
+
 static void test_only_the_password_lets_in(void)
 {
     struct player player;
     char text[ETCD_TEXT_MAX];
     bool is_open = false;
 
-    CU_ASSERT_EQUAL(etcd_look(etcd.list[0], LIMIT_MS, &is_open, text), 0);
+    CU_ASSERT_EQUAL(etcd_look(member_at(0), LIMIT_MS, &is_open, text), 0);
     CU_ASSERT(is_open);
     expect_refused("good", "not enabled");
     /* It goes through members: who locks one, locks all. */
-    CU_ASSERT_EQUAL(etcd_lock(etcd.list[0], "old", LIMIT_MS, text), 0);
-    CU_ASSERT_EQUAL(etcd_unlock(etcd.list[1], "old", LIMIT_MS, text), 0);
-    CU_ASSERT_EQUAL(etcd_unlock(etcd.list[1], "old", LIMIT_MS, text), 0);
-    CU_ASSERT_EQUAL(etcd_lock(etcd.list[2], "good", LIMIT_MS, text), 0);
-    CU_ASSERT_EQUAL(etcd_lock(etcd.list[0], "good", LIMIT_MS, text), 0);
-    CU_ASSERT_EQUAL(etcd_lock(etcd.list[0], "old", LIMIT_MS, text), -EACCES);
-    CU_ASSERT_EQUAL(etcd_look(etcd.list[0], LIMIT_MS, &is_open, text), 0);
+    CU_ASSERT_EQUAL(etcd_lock(member_at(0), "old", LIMIT_MS, text), 0);
+    CU_ASSERT_EQUAL(etcd_unlock(member_at(1), "old", LIMIT_MS, text), 0);
+    CU_ASSERT_EQUAL(etcd_unlock(member_at(1), "old", LIMIT_MS, text), 0);
+    CU_ASSERT_EQUAL(etcd_lock(member_at(2), "good", LIMIT_MS, text), 0);
+    CU_ASSERT_EQUAL(etcd_lock(member_at(0), "good", LIMIT_MS, text), 0);
+    CU_ASSERT_EQUAL(etcd_lock(member_at(0), "old", LIMIT_MS, text), -EACCES);
+    CU_ASSERT_EQUAL(etcd_look(member_at(0), LIMIT_MS, &is_open, text), 0);
     CU_ASSERT(!is_open);
     expect_refused(NULL, "user name is empty");
     expect_refused("old", "authentication failed");
@@ -344,8 +349,8 @@ static void test_only_the_password_lets_in(void)
     open_player(&player, CLUSTER);
     CU_ASSERT_EQUAL(put(&player, "mine", "a", 1, 0), 0);
     /* Unlocked and locked again, etcd knows no earlier login. */
-    CU_ASSERT_EQUAL(etcd_unlock(etcd.list[0], "good", LIMIT_MS, text), 0);
-    CU_ASSERT_EQUAL(etcd_lock(etcd.list[0], "good", LIMIT_MS, text), 0);
+    CU_ASSERT_EQUAL(etcd_unlock(member_at(0), "good", LIMIT_MS, text), 0);
+    CU_ASSERT_EQUAL(etcd_lock(member_at(0), "good", LIMIT_MS, text), 0);
     CU_ASSERT_EQUAL(put(&player, "mine", "b", 1, player.op.found.version), 0);
     CU_ASSERT_EQUAL(get(&player, "mine"), 0);
     CU_ASSERT_STRING_EQUAL(player.found, "b");

@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # `capstan up' of the previous release reads the cluster file by lines. It takes over a root on
 # three hosts after this release has written the file anew, and after this one has edited it.
+# So etcd gets certificates only when the upgrade is finished.
 . "$top_srcdir/tests/released/mixed.sh"
 . "$top_srcdir/tests/cluster/hosts.sh"
-need etcd
+. "$top_srcdir/tests/cluster/etcd_ports.sh"
+need etcd ss
 
 root=$HOSTS_STATE/disk/root
 
@@ -33,4 +35,17 @@ up new "etcd moves" --etcd-hosts h2,h3,h4
 up new "from none to secret" --auth secret
 goes_back "4 servers, 12 targets" none
 on h4 0 "" test -f "$root/etcd4.pid"
-on h1 0 "4 servers stopped" "$(tool old)" down --root "$root" --purge
+
+up old "from none to secret" --auth secret
+on h1 0 "4 servers stopped" "$(tool old)" down --root "$root"
+up new "4 servers, 12 targets"
+on h1 0 "warning: other users can reach etcd" "$(tool new)" check --root "$root"
+on h1 0 "etcd gets certificates" "$(tool new)" upgrade --root "$root" finish
+up new "etcd gets certificates"
+etcd_answers 0 plain h2 h3 h4
+etcd_answers 6 "$root/secret.tls" h2 h3 h4
+for release in old new; do
+    on h1 0 "" "$(tool $release)" get --root "$root" /data "$work/back"
+    cmp "$work/data" "$work/back" || fail "other bytes"
+done
+on h1 0 "4 servers stopped" "$(tool new)" down --root "$root" --purge

@@ -129,10 +129,22 @@ const char *capstan_session_auth(const struct capstan_session *session)
     return etcd.auth != NULL ? etcd.auth : "none";
 }
 
-int etcd_look(const char *place, uint64_t limit_ms, bool *is_open_out,
+const char *capstan_session_secret(const struct capstan_session *session)
+{
+    (void)session;
+    return NULL;
+}
+
+bool machines_is_etcd_hidden(const struct capstan_session *session)
+{
+    (void)session;
+    return false;
+}
+
+int etcd_look(struct etcd_member member, uint64_t limit_ms, bool *is_open_out,
               char *text)
 {
-    CU_ASSERT_STRING_EQUAL(place, etcd.place);
+    CU_ASSERT_STRING_EQUAL(member.place, etcd.place);
     CU_ASSERT(limit_ms > 0);
     snprintf(text, ETCD_TEXT_MAX, "closed port");
     if (etcd.rc == 0)

@@ -4,11 +4,15 @@
  */
 #include "admin/check/check.h"
 
+#include <stdio.h>
 #include <string.h>
+
+#include <capstan/map.h>
 
 #include "registry/etcd_admin.h"
 #include "registry/http.h"
 #include "admin/deploy/cluster_file.h"
+#include "admin/status/machines.h"
 
 #define LOOK_MS 2000
 
@@ -25,15 +29,17 @@ static bool is_tls_failure(const char *place, const char *text)
     return false;
 }
 
-static void check_member(struct check *check, const char *place, bool is_closed)
+static void check_member(struct check *check, struct etcd_member member,
+                         bool is_closed)
 {
+    const char *place = member.place;
     bool is_ups = deploy_is_cluster_file(check->file), is_open;
     char text[ETCD_TEXT_MAX];
-    int rc = etcd_look(place, LOOK_MS, &is_open, text);
+    int rc = etcd_look(member, LOOK_MS, &is_open, text);
 
     if (rc != 0 && is_ups && check->running == 0)
         return; /* `capstan up` starts it before the servers */
-    if (rc != 0 && is_tls_failure(place, text))
+    if (rc != 0 && !is_ups && is_tls_failure(place, text))
         check_add(
             check,
             "its certificate must name that address, and " HTTP_TLS_DIRECTORY
@@ -55,13 +61,21 @@ static void check_member(struct check *check, const char *place, bool is_closed)
     else if (!is_open && !is_closed)
         check_add(check, "give the cluster file auth and secret",
                   "etcd %s lets in nobody without a password", place);
+    else if (is_ups && is_closed && strstr(place, HTTP_SECURE) == nullptr &&
+             check->warning[0] == '\0')
+        snprintf(check->warning, sizeof(check->warning),
+                 "other users can reach etcd -> `capstan upgrade finish` and "
+                 "then `capstan up` give it certificates");
 }
 
 void check_etcd(struct check *check, const struct capstan_session *session)
 {
     bool is_closed = strcmp(capstan_session_auth(session), "none") != 0;
-    const char *place;
+    struct etcd_member member = {.secret = capstan_session_secret(session)};
 
-    for (size_t i = 0; (place = capstan_session_etcd(session, i)) != NULL; i++)
-        check_member(check, place, is_closed);
+    if (machines_is_etcd_hidden(session))
+        return;
+    for (size_t i = 0;
+         (member.place = capstan_session_etcd(session, i)) != NULL; i++)
+        check_member(check, member, is_closed);
 }

@@ -524,17 +524,36 @@ int deploy_map_renumber(const char *root, const struct deploy_shape *shape,
     return rc;
 }
 
+/* Turn etcd's TLS on or off, if the shape's `auth` calls for that. Clients keep its port. */
+static void edit_tls(struct cluster_editor *editor, const char *root,
+                     const struct deploy_shape *shape, unsigned peer_port)
+{
+    unsigned ports[ETCD_PORTS] = {0, peer_port};
+    struct deploy_etcd etcd;
+
+    deploy_etcd_read(root, &etcd);
+    if (etcd.members == 0 || deploy_etcd_wants_tls(root, &etcd, shape->auth) ==
+                                 deploy_etcd_has_tls(&etcd))
+        return;
+    ports[0] = (unsigned)atoi(strrchr(etcd.places[0], ':') + 1);
+    edit_etcd(editor, root, shape, ports, editor->before->deployment);
+}
+
 int deploy_auth_change(const char *root, const struct deploy_shape *shape,
                        enum auth_kind auth)
 {
-    struct cluster *map = deploy_map_load(root);
+    struct deploy_shape next = *shape;
     struct cluster_editor editor;
+    struct cluster *map;
+    unsigned port;
     int rc;
 
-    if (map == NULL)
+    if (ports_find(&port, 1) != 0 || (map = deploy_map_load(root)) == NULL)
         return -1;
+    next.auth = auth;
     begin(&editor, map, map->version > 0);
     edit_auth(&editor, root, shape, auth);
+    edit_tls(&editor, root, &next, port);
     rc = finish(root, &editor);
     cluster_destroy(&map);
     return rc;

@@ -54,7 +54,8 @@ int deploy_shape_write(const char *root, const struct deploy_shape *shape);
 int deploy_map_renumber(const char *root, const struct deploy_shape *shape,
                         bool is_next);
 
-/** Set the authentication in the cluster file. @return 0 or -1. */
+/** Set the authentication in the cluster file, and the TLS of etcd that goes with
+ *  it. @return 0 or -1. */
 int deploy_auth_change(const char *root, const struct deploy_shape *shape,
                        enum auth_kind auth);
 

@@ -13,8 +13,10 @@
 #include "base/textfile.h"
 #include "base/thread.h"
 #include "registry/etcd_admin.h"
+#include "registry/http.h"
 #include "registry/registry.h"
 #include "admin/deploy/cluster_file.h"
+#include "admin/deploy/etcd_tls.h"
 #include "console/tool.h"
 
 #define PACKAGE "etcd-server"
@@ -25,7 +27,7 @@
 #define REMOVED_WORDS "permanently removed from the cluster"
 #define ASK_MS 2000
 #define STOP_SEC 1 /* before SIGKILL */
-#define URL_MAX 96
+#define URL_MAX (ETCD_PLACE_MAX + 24)
 #define LISTENS_MAX ((NIC_LIST_MAX + 1) * URL_MAX)
 #define LIST_MAX (ETCD_MEMBERS_MAX * (URL_MAX + 16))
 
@@ -65,7 +67,36 @@ unsigned deploy_etcd_index(const struct deploy_etcd *etcd, unsigned member)
     return i;
 }
 
-/* The length of HOST in HOST:PORT. */
+bool deploy_etcd_has_tls(const struct deploy_etcd *etcd)
+{
+    return strstr(etcd->places[0], HTTP_SECURE) != nullptr;
+}
+
+bool deploy_etcd_wants_tls(const char *root, const struct deploy_etcd *etcd,
+                           enum auth_kind auth)
+{
+    return auth != AUTH_NONE &&
+           (deploy_etcd_has_tls(etcd) || etcd_tls_is_allowed(root));
+}
+
+bool deploy_etcd_lacks_tls(const char *root)
+{
+    struct deploy_shape shape;
+    struct deploy_etcd etcd;
+
+    deploy_etcd_read(root, &etcd);
+    return etcd.members > 0 && !deploy_etcd_has_tls(&etcd) &&
+           deploy_shape_read(root, &shape) == 0 &&
+           deploy_etcd_wants_tls(root, &etcd, shape.auth);
+}
+
+/* What a URL has in front of a member's place. */
+static const char *url_prefix(const struct deploy_etcd *etcd)
+{
+    return deploy_etcd_has_tls(etcd) ? "" : "http://";
+}
+
+/* The length of a place without its port. */
 static size_t host_len(const char *place)
 {
     const char *colon = strrchr(place, ':');
@@ -117,6 +148,8 @@ void deploy_etcd_choose(const char *root, const struct deploy_shape *shape,
                         const unsigned ports[ETCD_PORTS],
                         struct deploy_etcd *etcd)
 {
+    const bool has_tls = deploy_etcd_wants_tls(root, old, shape->auth);
+
     *etcd = (struct deploy_etcd){.members = deploy_etcd_members(shape)};
     for (unsigned i = 0; i < etcd->members; i++) {
         const struct hosts *hosts = shape->hosts;
@@ -126,8 +159,9 @@ void deploy_etcd_choose(const char *root, const struct deploy_shape *shape,
         bool is_ipv6 = strchr(address, ':') != NULL;
 
         etcd->hosts[i] = hosts != NULL ? hosts_number(hosts, host) : 1;
-        snprintf(etcd->places[i], ETCD_PLACE_MAX, "%s%s%s:%u",
-                 is_ipv6 ? "[" : "", address, is_ipv6 ? "]" : "", ports[0]);
+        snprintf(etcd->places[i], ETCD_PLACE_MAX, "%s%s%s%s:%u",
+                 has_tls ? HTTP_SECURE : "", is_ipv6 ? "[" : "", address,
+                 is_ipv6 ? "]" : "", ports[0]);
     }
     if (etcd->members < 2)
         return;
@@ -169,8 +203,8 @@ static void print_peer(char url[URL_MAX], const struct deploy_etcd *etcd,
     if (etcd->port == 0) /* a socket in its directory */
         snprintf(url, URL_MAX, "unix://members:0");
     else
-        snprintf(url, URL_MAX, "http://%.*s:%u", (int)host_len(place), place,
-                 etcd->port);
+        snprintf(url, URL_MAX, "%s%.*s:%u", url_prefix(etcd),
+                 (int)host_len(place), place, etcd->port);
 }
 
 static void print_all(char list[LIST_MAX], const struct deploy_etcd *etcd)
@@ -192,13 +226,15 @@ static void print_listens(char list[LISTENS_MAX],
                           const struct deploy_etcd *etcd, unsigned index)
 {
     const char *place = etcd->places[index];
-    size_t len = (size_t)snprintf(list, LISTENS_MAX, "http://%s", place);
+    size_t len =
+        (size_t)snprintf(list, LISTENS_MAX, "%s%s", url_prefix(etcd), place);
     char address[NIC_TEXT_MAX], url[URL_MAX];
     struct nics own;
 
     nic_find_all(&own);
     for (unsigned i = 0; i < own.count; i++) {
-        snprintf(url, sizeof(url), "http://%s%.6s",
+        snprintf(url, sizeof(url), "%s%s%.6s",
+                 deploy_etcd_has_tls(etcd) ? HTTP_SECURE : "http://",
                  nic_text(own.list[i].address, address),
                  place + host_len(place));
         if (nic_list_has(etcd->cards[index], address) &&
@@ -207,7 +243,26 @@ static void print_listens(char list[LISTENS_MAX],
     }
 }
 
-/* Start a member of etcd. Its passwords are random, so slow hashes would
+/* Make a member's directory, and its certificates if it has TLS.
+ * @return as etcd_tls_write_member(). */
+static int prepare(const char *root, const char *name,
+                   const struct deploy_etcd *etcd, unsigned member)
+{
+    const char *place = etcd->places[deploy_etcd_index(etcd, member)];
+    char directory[PATH_MAX], host[ETCD_PLACE_MAX];
+
+    tool_path(directory, "%s/%s", root, name);
+    if (mkdir(directory, 0700) != 0 && errno != EEXIST)
+        return tool_fail(directory, "cannot make directory: %m");
+    if (!deploy_etcd_has_tls(etcd))
+        return 0;
+    place += strlen(HTTP_SECURE);
+    snprintf(host, sizeof(host), "%.*s", (int)host_len(place), place);
+    host[strcspn(host, "]")] = '\0';
+    return etcd_tls_write_member(root, directory, host + (host[0] == '['));
+}
+
+/* Start a prepared member of etcd. Its passwords are random, so slow hashes would
  * protect nothing. It gets none of the user's environment: no setting there is
  * for it, and no proxy leads to other members. Version 3.4 runs on ARM only
  * with ETCD_UNSUPPORTED_ARCH. */
@@ -244,6 +299,14 @@ static pid_t start(const char *root, const char *name, const char *program,
         all,
         is_replaced ? "--initial-cluster-state=existing"
                     : "--initial-cluster-state=new",
+        deploy_etcd_has_tls(etcd) ? "--client-cert-auth" : NULL,
+        "--trusted-ca-file=" ETCD_TLS_OF_MEMBER "/ca.pem",
+        "--cert-file=" ETCD_TLS_OF_MEMBER "/cert.pem",
+        "--key-file=" ETCD_TLS_OF_MEMBER "/key.pem",
+        is_alone ? NULL : "--peer-client-cert-auth",
+        "--peer-trusted-ca-file=" ETCD_TLS_OF_MEMBER "/ca.pem",
+        "--peer-cert-file=" ETCD_TLS_OF_MEMBER "/cert.pem",
+        "--peer-key-file=" ETCD_TLS_OF_MEMBER "/key.pem",
         NULL};
     const struct process process = {
         .argv = words,
@@ -253,13 +316,11 @@ static pid_t start(const char *root, const char *name, const char *program,
 
     tool_path(directory, "%s/%s", root, name);
     tool_path(data, "%s/%u", directory, etcd->port);
-    snprintf(client, sizeof(client), "http://%s",
+    snprintf(client, sizeof(client), "%s%s", url_prefix(etcd),
              etcd->places[deploy_etcd_index(etcd, member)]);
     print_peer(peer, etcd, member);
     print_all(all, etcd);
     print_listens(listens, etcd, deploy_etcd_index(etcd, member));
-    if (mkdir(directory, 0700) != 0 && errno != EEXIST)
-        return tool_fail(directory, "cannot make directory: %m");
     return deploy_process_start(root, name, process);
 }
 
@@ -267,13 +328,17 @@ int deploy_etcd_start(const char *root, unsigned member)
 {
     char name[DEPLOY_NAME_MAX], program[PATH_MAX];
     struct deploy_etcd etcd;
+    int rc;
 
     name_member(name, member);
-    if (deploy_process(root, name) != 0)
-        return 1;
     deploy_etcd_read(root, &etcd);
     if (deploy_etcd_index(&etcd, member) == etcd.members)
         return tool_fail(root, "cluster.yaml names no etcd for this host");
+    rc = prepare(root, name, &etcd, member);
+    if (rc < 0 || (rc > 0 && deploy_etcd_stop(root, member) != 0))
+        return -1;
+    if (deploy_process(root, name) != 0)
+        return 1;
     return deploy_etcd_find(program) == 0 &&
                    start(root, name, program, &etcd, member, false) > 0
                ? 0
@@ -299,23 +364,25 @@ static int set_auth(const char *root, const char *place, enum auth_kind auth,
                     const char *old, char text[AUTH_TEXT_MAX])
 {
     char password[AUTH_PASSWORD_SIZE], old_password[AUTH_PASSWORD_SIZE];
-    char ignored[AUTH_TEXT_MAX];
+    char ignored[AUTH_TEXT_MAX], secret[PATH_MAX];
+    const struct etcd_member member = {place, secret};
     bool is_open = false;
     int rc = 0;
 
+    tool_path(secret, "%s/secret", root);
     if (auth == AUTH_NONE)
-        rc = etcd_look(place, ASK_MS, &is_open, text);
+        rc = etcd_look(member, ASK_MS, &is_open, text);
     if (rc != 0 || is_open)
         return rc;
     rc = read_password(root, "secret", password, text);
     if (rc == 0)
-        rc = (auth == AUTH_NONE ? etcd_unlock : etcd_lock)(place, password,
+        rc = (auth == AUTH_NONE ? etcd_unlock : etcd_lock)(member, password,
                                                            ASK_MS, text);
     if (rc != -EACCES || read_password(root, old, old_password, ignored) != 0)
         return rc;
-    rc = etcd_unlock(place, old_password, ASK_MS, text);
+    rc = etcd_unlock(member, old_password, ASK_MS, text);
     return rc == 0 && auth != AUTH_NONE
-               ? etcd_lock(place, password, ASK_MS, text)
+               ? etcd_lock(member, password, ASK_MS, text)
                : rc;
 }
 
@@ -350,10 +417,12 @@ static int replace_member(const char *root, const char *name, unsigned member,
         if (etcd->hosts[i] == member)
             continue;
         print_peer(other, etcd, etcd->hosts[i]);
-        rc = etcd_replace(etcd->places[i], other, peer,
-                          auth != AUTH_NONE ? password : NULL, ASK_MS, text);
+        rc = etcd_replace(
+            (struct etcd_member){etcd->places[i], FORMATTED("%s/secret", root)},
+            other, peer, auth != AUTH_NONE ? password : NULL, ASK_MS, text);
     }
     return rc == 0 && deploy_etcd_remove(root, member) == 0 &&
+                   prepare(root, name, etcd, member) >= 0 &&
                    deploy_etcd_find(program) == 0 &&
                    start(root, name, program, etcd, member, true) > 0
                ? 0
@@ -467,7 +536,7 @@ int deploy_etcd_knows(const char *root, const struct deploy_shape *shape,
     struct registry_config config = {.cluster = shape->cluster_id,
                                      .clock = clock_real()};
     char key[REGISTRY_KEY_MAX], password[AUTH_PASSWORD_SIZE];
-    char text[AUTH_TEXT_MAX] = "";
+    char text[AUTH_TEXT_MAX] = "", secret[PATH_MAX];
     struct registry_op op = {.verb = REGISTRY_GET, .key = key};
     const char *places[ETCD_MEMBERS_MAX];
     struct registry *registry;
@@ -481,6 +550,8 @@ int deploy_etcd_knows(const char *root, const struct deploy_shape *shape,
     config.places_count = etcd.members;
     if (shape->auth != AUTH_NONE) {
         rc = read_password(root, "secret", password, text);
+        tool_path(secret, "%s/secret", root);
+        config.secret = secret;
         config.user = ETCD_USER;
         config.password = password;
     }

@@ -12,8 +12,9 @@
  *
  * Members find each other by address and port, which they keep with the data.
  * So that port stays when the cluster file is written anew. If hosts have other
- * addresses than before, the cluster begins with an empty etcd. A single member
- * has a socket there instead, which nobody else can open.
+ * addresses than before, or TLS (etcd_tls.h) comes or goes, the cluster begins
+ * with an empty etcd. A single member has a socket there instead, which nobody
+ * else can open.
  *
  * The other members rely on a member to keep its data. One that has lost them
  * must not come back under its old identity: it leaves, and joins as a new one.
@@ -31,12 +32,12 @@
 #include <stdio.h>
 
 #define ETCD_PORTS 2 /* for clients, and between members */
-#define ETCD_PLACE_MAX (HOSTS_ADDRESS_MAX + 8)
+#define ETCD_PLACE_MAX (HOSTS_ADDRESS_MAX + 16)
 
 struct deploy_etcd {
     unsigned members; /* 0: the cluster has none */
     unsigned port;    /* between them; 0: there is one */
-    char places[ETCD_MEMBERS_MAX][ETCD_PLACE_MAX]; /* HOST:PORT for clients */
+    char places[ETCD_MEMBERS_MAX][ETCD_PLACE_MAX]; /* as in the cluster file */
     unsigned hosts[ETCD_MEMBERS_MAX];              /* the members' numbers */
     char cards[ETCD_MEMBERS_MAX][NIC_LIST_BYTES];  /* for clients too; or "" */
 };
@@ -49,6 +50,15 @@ unsigned deploy_etcd_host(const struct deploy_shape *shape, unsigned n);
 
 /** The index in etcd->hosts of a member; etcd->members if it is not there. */
 unsigned deploy_etcd_index(const struct deploy_etcd *etcd, unsigned member);
+
+bool deploy_etcd_has_tls(const struct deploy_etcd *etcd);
+
+/** True if the members are to have TLS. @param etcd  as they are now. */
+bool deploy_etcd_wants_tls(const char *root, const struct deploy_etcd *etcd,
+                           enum auth_kind auth);
+
+/** True if the cluster has an etcd that is to have TLS, and has none yet. */
+bool deploy_etcd_lacks_tls(const char *root);
 
 /** Choose the members' addresses and ports. @param old  the previous ones. */
 void deploy_etcd_choose(const char *root, const struct deploy_shape *shape,
@@ -73,7 +83,7 @@ bool deploy_etcd_is_lost(const char *root, unsigned member);
 int deploy_etcd_rejoin(const char *root, unsigned member, enum auth_kind auth,
                        uint64_t deadline_ns);
 
-/** Start a member, unless it runs. @return 0, 1 (it runs) or -1. */
+/** Start a member, unless it runs with the present secret. @return 0, 1 (it runs) or -1. */
 int deploy_etcd_start(const char *root, unsigned member);
 
 /**

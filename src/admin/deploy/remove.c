@@ -18,6 +18,7 @@
 #include "admin/deploy/job.h"
 #include "base/format.h"
 #include "console/tool.h"
+#include "registry/http.h"
 
 #define TREE_FDS 16
 
@@ -135,6 +136,7 @@ void deploy_remove_rest(const char *root)
         JOB_MARK,           "lock"};
 
     remove_agents(root);
+    remove_tree(FORMATTED("%s/secret" HTTP_TLS_SUFFIX, root));
     for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++)
         unlink(FORMATTED("%s/%s", root, files[i]));
     rmdir(root); /* stays if it holds what is not ours */

@@ -59,6 +59,9 @@ int up_grow(struct up *up, const struct up_options *options);
 /** Apply --etcd-hosts to an existing cluster. A change restarts all servers. */
 int up_move_etcd(struct up *up, const struct up_options *options);
 
+/** Restart the cluster with TLS for etcd, if an upgrade has made that possible. */
+int up_secure_etcd(struct up *up);
+
 /** Purge and forget the hosts that have neither a server nor a member of etcd,
  *  after servers have left the map. */
 int up_shrink(struct up *up);

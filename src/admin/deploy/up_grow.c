@@ -322,6 +322,24 @@ int up_move_etcd(struct up *up, const struct up_options *options)
     return up_start(up);
 }
 
+/* Give etcd TLS, once the previous release cannot come back. Three members then
+ * begin empty, and the servers need all copies to fill them, so this waits for
+ * an `up` that lacks no host. */
+int up_secure_etcd(struct up *up)
+{
+    if (up->missing > 0 || !deploy_etcd_lacks_tls(up->root))
+        return 0;
+    puts("etcd gets certificates: all servers are started anew");
+    fflush(stdout);
+    renew_deadline(up);
+    if (up_pull_map(up) != 0 || up_read_shape(up) != 0 ||
+        up_stop_all(up) != 0 ||
+        deploy_auth_change(up->root, &up->shape, up->shape.auth) != 0)
+        return -1;
+    renew_deadline(up);
+    return up_start(up);
+}
+
 /* Read the map from etcd, and drop idle hosts: only that map shows that a host
  * has no servers. */
 int up_shrink(struct up *up)

@@ -14,6 +14,7 @@
 
 #include "admin/deploy/copies.h"
 #include "admin/deploy/etcd.h"
+#include "admin/deploy/etcd_tls.h"
 #include "console/tool.h"
 
 int up_read_shape(struct up *up)
@@ -129,7 +130,9 @@ static int make_cluster(struct up *up, const struct up_options *options)
     else
         rc = deploy_directories_make(up->root, 1, up->shape.servers,
                                      up->shape.targets);
-    return rc == 0 ? deploy_shape_write(up->root, &up->shape) : -1;
+    return rc == 0 && etcd_tls_allow(up->root) == 0
+               ? deploy_shape_write(up->root, &up->shape)
+               : -1;
 }
 
 /* Add etcd to a cluster whose copies date from a release without it. */

@@ -12,6 +12,7 @@
 
 #include "admin/deploy/copies.h"
 #include "admin/deploy/etcd.h"
+#include "admin/deploy/etcd_tls.h"
 #include "admin/deploy/job.h"
 #include "admin/deploy/missing.h"
 #include "admin/deploy/raise.h"
@@ -95,6 +96,8 @@ static enum up_outcome start_parts(struct up *up, bool is_etcd_only)
     struct job job;
     int rc;
 
+    if (etcd_tls_write_client(up->root) != 0)
+        return UP_FAILED;
     tool_path(path, "%s/new", up->root);
     task.answers = up->answers;
     task.is_new = access(path, F_OK) == 0;
@@ -159,6 +162,8 @@ static enum up_outcome start_etcd(struct up *up)
 
     if (up->hosts.count > 0)
         return start_parts(up, true);
+    if (etcd_tls_write_client(up->root) != 0)
+        return UP_FAILED;
     if (has_etcd(up))
         rc = deploy_etcd_start(up->root, 1);
     if (has_etcd(up) && rc >= 0)

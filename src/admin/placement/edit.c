@@ -88,7 +88,8 @@ static int open_etcd(struct edit *edit, const struct cluster *file)
                          "names no etcd, so it is the map: edit it on all "
                          "hosts, and restart the servers");
     for (unsigned i = 0; edit->member == NULL && i < file->etcd_count; i++)
-        if (etcd_look(file->etcd[i], LOOK_MS, &edit->is_open, text) == 0)
+        if (etcd_look((struct etcd_member){file->etcd[i], file->auth.secret},
+                      LOOK_MS, &edit->is_open, text) == 0)
             edit->member = file->etcd[i];
     if (edit->is_open)
         as_etcd_is.auth.secret = NULL;
@@ -284,13 +285,14 @@ static int check_secret(const struct edit *edit, const struct cluster *next,
 static int set_lock(const struct edit *edit, const struct cluster *next,
                     const char *password)
 {
+    const struct etcd_member member = {edit->member,
+                                       edit->map.cluster->auth.secret};
     bool is_to_open = next->auth.kind == AUTH_NONE;
     char text[ETCD_TEXT_MAX];
 
     if (edit->member == NULL || edit->is_open == is_to_open ||
-        (is_to_open
-             ? etcd_unlock(edit->member, edit->map.password, LOCK_MS, text)
-             : etcd_lock(edit->member, password, LOCK_MS, text)) == 0)
+        (is_to_open ? etcd_unlock(member, edit->map.password, LOCK_MS, text)
+                    : etcd_lock(member, password, LOCK_MS, text)) == 0)
         return 0;
     return tool_fail(
         edit->member, "%s. The map is changed, and etcd needs `%s`", text,

@@ -56,6 +56,7 @@ static int open_registry(struct shared_map *map, uint64_t cluster,
         return -1;
     config.places = (const char *const *)map->places;
     config.places_count = map->nplaces;
+    config.secret = secret;
     if (map->password[0] != '\0') {
         config.user = ETCD_USER;
         config.password = map->password;

@@ -30,7 +30,8 @@ static const char *await_member(const struct cluster *backup, bool *is_open_out)
 
     do {
         place = backup->etcd[i++ % backup->etcd_count];
-        if (etcd_look(place, LOOK_MS, is_open_out, text) == 0)
+        if (etcd_look((struct etcd_member){place, backup->auth.secret}, LOOK_MS,
+                      is_open_out, text) == 0)
             return place;
         thread_sleep(PAUSE_NS);
     } while (i < backup->etcd_count || tool_now_ns() < until_ns);
@@ -53,7 +54,8 @@ int incarnation_open(struct incarnation *self, const struct cluster *backup,
     if (place == NULL || shared_map_open_by(&self->etcd, backup) != 0)
         return -1;
     if (!is_open || backup->auth.kind == AUTH_NONE ||
-        etcd_lock(place, self->etcd.password, LOCK_MS, text) == 0)
+        etcd_lock((struct etcd_member){place, backup->auth.secret},
+                  self->etcd.password, LOCK_MS, text) == 0)
         return 0;
     return tool_fail(place, "cannot lock this etcd: %s", text);
 }

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "admin/status/machines.h"
 
+#include <string.h>
 #include <unistd.h>
 
 #include "base/format.h"
 #include "registry/etcd_admin.h"
+#include "registry/http.h"
 #include "admin/placement/survey.h"
 #include "admin/status/look.h"
 
@@ -44,17 +46,32 @@ void machines_check_clocks(const struct health_target *targets, size_t count,
         (double)most_ns / NS_PER_SEC);
 }
 
+bool machines_is_etcd_hidden(const struct capstan_session *session)
+{
+    struct cluster *map = shared_map_of_session(session);
+    bool is_hidden =
+        map != nullptr && map->deployment.cluster != 0 && map->etcd_count > 0 &&
+        strstr(map->etcd[0], HTTP_SECURE) != nullptr &&
+        !http_has_own_certificates(capstan_session_secret(session));
+
+    cluster_destroy(&map);
+    return is_hidden;
+}
+
 void machines_check_members(const struct capstan_session *session,
                             struct troubles *troubles)
 {
     char names[NAMES_MAX] = "", text[ETCD_TEXT_MAX];
     size_t count = 0, silent = 0;
-    const char *place;
+    struct etcd_member member = {.secret = capstan_session_secret(session)};
     bool is_open;
 
-    for (; (place = capstan_session_etcd(session, count)) != NULL; count++)
-        if (etcd_look(place, MEMBER_MS, &is_open, text) != 0) {
-            format_item(names, NAMES_MAX, place);
+    if (machines_is_etcd_hidden(session))
+        return;
+    for (; (member.place = capstan_session_etcd(session, count)) != NULL;
+         count++)
+        if (etcd_look(member, MEMBER_MS, &is_open, text) != 0) {
+            format_item(names, NAMES_MAX, member.place);
             silent++;
         }
     if (silent == 0)

@@ -22,6 +22,10 @@ struct wall_span {
 void machines_check_clocks(const struct health_target *targets, size_t count,
                            struct wall_span asked, struct troubles *troubles);
 
+/** True if `capstan up` has made this etcd for another user, who alone has its
+ *  certificates. */
+bool machines_is_etcd_hidden(const struct capstan_session *session);
+
 /** Warn of members of etcd that do not serve. A silent one takes a second. */
 void machines_check_members(const struct capstan_session *session,
                             struct troubles *troubles);

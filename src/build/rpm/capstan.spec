@@ -26,11 +26,11 @@ BuildRequires:  (gcc >= 16 or clang >= 22) make python3-devel systemd-rpm-macros
 BuildRequires:  mpich-devel numactl-devel openmpi-devel uthash-devel
 BuildRequires:  pkgconfig(blkid) pkgconfig(fuse3) pkgconfig(jansson) pkgconfig(libcurl)
 BuildRequires:  pkgconfig(libfabric) pkgconfig(libisal)
-BuildRequires:  pkgconfig(libutf8proc)
+BuildRequires:  pkgconfig(gnutls) pkgconfig(libutf8proc)
 BuildRequires:  pkgconfig(libmd) pkgconfig(libmicrohttpd) pkgconfig(libsodium) pkgconfig(liburing)
 BuildRequires:  pkgconfig(libxxhash) pkgconfig(munge) pkgconfig(rocksdb) pkgconfig(yaml-0.1)
 Requires:       fuse3
-Recommends:     bash-completion libcurl
+Recommends:     bash-completion gnutls libcurl
 Suggests:       libfabric munge
 
 %description

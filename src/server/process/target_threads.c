@@ -91,6 +91,7 @@ struct registry_config host_registry(const struct host *host,
         .places_count = cluster->etcd_paths_count,
         .user = has_secret ? ETCD_USER : NULL,
         .password = has_secret ? host->password : NULL,
+        .secret = cluster->auth.secret,
         .shares_logins = true,
     };
 }

@@ -63,6 +63,7 @@ static int find_password(const struct join *join,
     if (auth_secret_read(join->secret, &secret, text) != 0)
         return tool_fail("secret", "%s", text);
     auth_etcd_password(&secret, password);
+    config->secret = join->secret;
     config->user = ETCD_USER;
     config->password = password;
     return 0;

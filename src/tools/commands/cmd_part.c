@@ -39,6 +39,7 @@
 #include "admin/deploy/cluster_file.h"
 #include "admin/deploy/copies.h"
 #include "admin/deploy/etcd.h"
+#include "admin/deploy/etcd_tls.h"
 #include "admin/deploy/hosts.h"
 #include "admin/deploy/raise.h"
 #include "admin/deploy/restart.h"
@@ -262,6 +263,8 @@ static int start_etcd(struct part *part)
     deploy_etcd_read(part->root, &etcd);
     if (etcd.members == 0)
         return 0;
+    if (etcd_tls_write_client(part->root) != 0)
+        return -1;
     if (deploy_etcd_index(&etcd, member) == etcd.members)
         member = 0;
     else if (!part->is_new_etcd && deploy_etcd_is_lost(part->root, member))

@@ -103,10 +103,13 @@ static int ask_etcd(struct question *question)
     if (map == NULL)
         return -ENOMEM;
     for (size_t i = 0; i < question->nmembers; i++) {
+        const char *secret = capstan_session_secret(question->session);
+
         place = capstan_session_etcd(question->session, i);
         member = &question->members[i];
         member->place = place;
-        member->is_up = etcd_look(place, ETCD_LOOK_MS, &is_open, text) == 0;
+        member->is_up = etcd_look((struct etcd_member){place, secret},
+                                  ETCD_LOOK_MS, &is_open, text) == 0;
         member->is_to_stop = stops_with_host(question, map, place);
     }
     cluster_destroy(&map);

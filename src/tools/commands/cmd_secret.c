@@ -29,7 +29,7 @@ static int lock(const char *place, const char *name)
     if (rc != 0)
         return tool_fail_command("--etcd", "%s", text);
     auth_etcd_password(&secret, password);
-    rc = etcd_lock(place, password, LOCK_MS, text);
+    rc = etcd_lock((struct etcd_member){place, name}, password, LOCK_MS, text);
     if (rc != 0)
         return tool_fail_command(
             place, "cannot lock this etcd: %s%s", text,

@@ -114,6 +114,7 @@ static int run(struct up *up, const struct up_options *options)
         n -= up->answers[i].started != 0;
     added = up_grow(up, options);
     if (added < 0 || up_move_etcd(up, options) != 0 ||
+        up_secure_etcd(up) != 0 ||
         (up->raise != 0 && copies_raise(up->root, up->raise) != 0) ||
         up_read_shape(up) != 0)
         return TOOL_FAILED;

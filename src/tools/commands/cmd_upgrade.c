@@ -22,6 +22,8 @@
 #include "base/thread.h"
 #include "tools/commands/safe.h"
 #include "admin/deploy/cluster_file.h"
+#include "admin/deploy/etcd.h"
+#include "admin/deploy/etcd_tls.h"
 #include "admin/deploy/restart.h"
 #include "admin/placement/map.h"
 #include "console/options.h"
@@ -87,6 +89,8 @@ static int finish(const struct upgrade *upgrade)
     if (capstan_upgrade_finish(upgrade->session) != 0)
         return tool_fail_command("upgrade finish", "%s",
                                  capstan_session_error(upgrade->session));
+    if (upgrade->root[0] != '\0' && etcd_tls_allow(upgrade->root) != 0)
+        return TOOL_FAILED;
     if (upgrade->is_json)
         return show(upgrade);
     printf("The upgrade is finished: servers older than %s cannot come back.\n",
@@ -98,6 +102,10 @@ static int finish(const struct upgrade *upgrade)
                "has this command's line:\n  -> capstan secret --key %s\n",
                SHELL_QUOTED(secret));
     cluster_destroy(&map);
+    if (upgrade->root[0] != '\0' && deploy_etcd_lacks_tls(upgrade->root))
+        printf("etcd gets certificates, which keep other users out, when the "
+               "servers are restarted by:\n  -> capstan up --root %s\n",
+               SHELL_QUOTED(upgrade->root));
     return TOOL_OK;
 }
 

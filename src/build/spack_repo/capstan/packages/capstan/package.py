@@ -34,6 +34,7 @@ class Capstan(AutotoolsPackage):
     depends_on("pkgconfig", type="build")
 
     depends_on("curl@7.61:")
+    depends_on("gnutls@3.6:")
     depends_on("isa-l@2.30:")
     depends_on("jansson@2.11:")
     depends_on("libmd")
