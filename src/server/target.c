@@ -191,8 +191,12 @@ static int open_objects(struct srv_target *target,
     target->takes_any_memory = self->is_buffered;
     config.pool = pool->base;
     config.pool_size = pool->nbuffers * pool->buffer_size;
+    /* A card's keys can be guessed: there, each write opens its own bytes. */
     rc = net_mr_reg(target->net, pool->base, config.pool_size, NET_MEM_HOST,
-                    target->record.file != NULL ? NET_REMOTE_READ : NET_LOCAL,
+                    target->record.file != NULL &&
+                            !net_caps(target->net)->pins_memory
+                        ? NET_REMOTE_READ
+                        : NET_LOCAL,
                     &target->mr);
     if (rc != 0)
         return rc;

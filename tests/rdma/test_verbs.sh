@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
 # Capstan over verbs;ofi_rxm, on soft RoCE in one emulated machine: kinds of memory,
-# the deadline, a forked child, and RDMA that `capstan up' chooses by itself.
+# the deadline, a forked child, what a peer can reach, and RDMA that `capstan up' chooses by itself.
 # shellcheck disable=SC2317,SC2154 # cases are called by their names
 [ -n "${BASH_VERSION:-}" ] || exec bash "$0" "$@"
 . "$top_srcdir/tests/rdma/lib.sh"
@@ -22,6 +22,10 @@ case_memory() {
     buffers reused reused_unseen mapped read_only gap gather late forked
 }
 
+case_reach() {
+    timeout $patience_s reach "$GUEST_ADDRESS"
+}
+
 case_pin_limit() {
     unprivileged 49152 buffers large
 }
@@ -34,7 +38,7 @@ case_no_pinning() {
 
 inside() {
     guest_enter
-    run_cases with_cluster up memory pin_limit no_pinning
+    run_cases with_cluster up memory reach pin_limit no_pinning
     verdict
 }
 

@@ -314,21 +314,23 @@ static uint64_t registrations(void)
     return counts.registrations;
 }
 
-/* @return how many a second gather of the same shape makes. */
+/* @return how many a second gather of the same shape makes, beyond one for each
+ * message. */
 static uint64_t count_registrations(unsigned count, uint32_t length)
 {
-    uint64_t before = 0;
+    uint64_t before = 0, messages = 0;
 
     for (unsigned turn = 0; turn < 2; turn++) {
         before = registrations();
         for (unsigned i = 0; i < count; i++)
             set_piece(i, i % nfiles, below(LONGEST - length), length);
-        CU_ASSERT(read_and_compare(count) <= TARGETS);
+        messages = read_and_compare(count);
+        CU_ASSERT(messages <= TARGETS);
     }
-    return registrations() - before;
+    return registrations() - before - messages;
 }
 
-static void test_only_large_gathers_pin_memory(void)
+static void test_small_gathers_register_only_their_bounce_buffers(void)
 {
     start((struct sim_config){.seed = 9, .pins_memory = true});
     add_files(8, LONGEST);
@@ -608,7 +610,7 @@ int main(void)
         UNIT_TEST(test_many_files_take_one_request_a_target),
         UNIT_TEST(test_long_lists_take_more_messages),
         UNIT_TEST(test_holes_ends_and_faults_are_as_for_reads),
-        UNIT_TEST(test_only_large_gathers_pin_memory),
+        UNIT_TEST(test_small_gathers_register_only_their_bounce_buffers),
         UNIT_TEST(test_memory_that_cannot_be_pinned_is_staged),
         UNIT_TEST(test_a_gather_waits_for_the_bounce_buffers_of_others),
         UNIT_TEST(test_damage_names_its_file),

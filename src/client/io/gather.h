@@ -63,8 +63,7 @@ struct gather_message {
     bool is_resent;           /* a second transfer may follow its answer */
     uint32_t digest;          /* then: of its chunks, when they were checked */
     struct io_bounce *bounce; /* through which the chunks travel, or NULL */
-    struct net_mr *bounce_mr;
-    uint8_t *encoded; /* extents and passes */
+    uint8_t *encoded;         /* extents and passes */
     struct proto_req_gather req;
     struct rpc_call call;
 };

@@ -148,16 +148,10 @@ static int register_memory(struct gather_message *message)
         message->req.span = message->span->high - message->span->low;
         rc = io_span_register(session->net, message->span, NET_REMOTE_WRITE,
                               &remote);
-    } else if (message->bounce->mr != NULL) {
-        message->req.span = message->bytes;
-        net_mr_remote(session->net, message->bounce->mr, &remote);
-        rc = 0;
     } else {
         message->req.span = message->bytes;
-        rc = net_mr_reg(session->net, message->bounce->memory, message->bytes,
-                        NET_MEM_HOST, NET_REMOTE_WRITE, &message->bounce_mr);
-        if (rc == 0)
-            net_mr_remote(session->net, message->bounce_mr, &remote);
+        rc = io_bounce_open(session, message->bounce, message->bytes,
+                            NET_REMOTE_WRITE, &remote);
     }
     if (rc != 0)
         return rc;
@@ -235,16 +229,8 @@ void gather_message_end(struct gather_message *message)
 
     if (message->state == GATHER_SENT)
         rpc_call_cancel(session->rpc, &message->call);
-    if (message->bounce_mr != NULL)
-        net_mr_dereg(session->net, message->bounce_mr);
-    if (message->bounce != NULL && message->bounce->mr != NULL &&
-        (message->state != GATHER_ANSWERED || message->rc != 0 ||
-         message->call.tries != 1))
-        io_bounce_revoke(session, message->bounce);
-    else
-        io_bounce_put(session, message->bounce);
+    io_bounce_put(session, message->bounce);
     free(message->encoded);
-    message->bounce_mr = NULL;
     message->bounce = NULL;
     message->encoded = NULL;
     message->state = GATHER_OVER;

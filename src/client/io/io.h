@@ -46,8 +46,6 @@ struct io_part {
     size_t runs_len;
     uint64_t base; /* to which memory in them is relative */
     struct io_bounce *bounce; /* through which its pieces travel, or NULL */
-    struct net_mr *bounce_mr; /* for this message alone */
-    bool is_exposed; /* a server may still use the key of its pinned bounce */
     struct proto_runs packed_encoder;
     uint8_t *packed_runs; /* as above, with memory as it lies in the bounce */
     size_t packed_len;

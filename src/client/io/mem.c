@@ -121,7 +121,8 @@ bool io_memory_pin(struct net *net, struct io_memory *memory, uint64_t bytes,
 
     for (size_t i = 0; i < memory->nspans; i++)
         spanned += memory->spans[i].high - memory->spans[i].low;
-    if (bytes <= memory->nspans * IO_PIN_MIN || spanned / 2 > bytes)
+    /* Gaps in a span would be open to peers too. */
+    if (bytes <= memory->nspans * IO_PIN_MIN || spanned > bytes)
         return false;
     for (size_t i = 0; i < memory->nspans; i++) {
         if (io_span_register(net, &memory->spans[i], access, &remote) == 0)

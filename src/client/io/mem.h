@@ -38,7 +38,7 @@ struct io_span *io_memory_find(const struct io_memory *memory,
 int io_span_register(struct net *net, struct io_span *span, unsigned access,
                      struct net_remote *remote_out);
 
-/** Register all spans now, if they are large and mostly filled by `bytes`.
+/** Register all spans now, if they are large and wholly filled by `bytes`.
  *  @return false: none is registered. */
 bool io_memory_pin(struct net *net, struct io_memory *memory, uint64_t bytes,
                    unsigned access);

@@ -37,8 +37,7 @@ bool io_pack_pays(const struct run *runs, size_t nruns)
 static int pin(struct capstan_session *session, struct io_bounce *bounce)
 {
     return net_mr_reg(session->net, bounce->memory, IO_BOUNCE_BYTES,
-                      NET_MEM_HOST, NET_REMOTE_READ | NET_REMOTE_WRITE,
-                      &bounce->mr);
+                      NET_MEM_HOST, NET_LOCAL, &bounce->reserve);
 }
 
 static void destroy(struct io_bounce *bounce)
@@ -70,10 +69,39 @@ struct io_bounce *io_bounce_take(struct capstan_session *session)
     return bounce;
 }
 
+/* Linux counts each registration against the limit, also of pinned pages. At the
+ * limit, the reserve makes room. */
+int io_bounce_open(struct capstan_session *session, struct io_bounce *bounce,
+                   size_t len, unsigned access, struct net_remote *remote_out)
+{
+    while (bounce->mr == nullptr) {
+        int rc = net_mr_reg(session->net, bounce->memory, len, NET_MEM_HOST,
+                            access, &bounce->mr);
+
+        if (rc != 0 && bounce->reserve == nullptr)
+            return rc;
+        if (rc != 0) {
+            net_mr_dereg(session->net, bounce->reserve);
+            bounce->reserve = nullptr;
+        }
+    }
+    net_mr_remote(session->net, bounce->mr, remote_out);
+    return 0;
+}
+
 void io_bounce_put(struct capstan_session *session, struct io_bounce *bounce)
 {
     if (bounce == NULL)
         return;
+    if (bounce->mr != nullptr)
+        net_mr_dereg(session->net, bounce->mr);
+    bounce->mr = nullptr;
+    if (session->pins_memory && bounce->reserve == nullptr &&
+        pin(session, bounce) != 0) {
+        session->nbounces--;
+        destroy(bounce);
+        return;
+    }
     bounce->next = session->bounces;
     session->bounces = bounce;
 }
@@ -84,17 +112,6 @@ bool io_pack_pin(struct capstan_session *session, struct io_memory *memory,
     if (session->nbounces == 0)
         io_bounce_put(session, io_bounce_take(session));
     return io_memory_pin(session->net, memory, bytes, access);
-}
-
-void io_bounce_revoke(struct capstan_session *session, struct io_bounce *bounce)
-{
-    net_mr_dereg(session->net, bounce->mr);
-    if (pin(session, bounce) == 0) {
-        io_bounce_put(session, bounce);
-        return;
-    }
-    session->nbounces--;
-    destroy(bounce);
 }
 
 /* Their registrations have gone with the net. */

@@ -13,9 +13,9 @@
  * worth pinning, or if its memory cannot be registered. All its parts go through
  * buffers then, and wait for them if need be.
  *
- * A server that answers late must find its key gone. So a buffer is registered
- * anew for each message; a pinned one keeps its key for as long as every message
- * that named it was sent once and answered.
+ * A buffer is registered anew for each message, and only as far as that fills it.
+ * So a server that answers late finds its key gone, and no peer reaches the bytes
+ * of an earlier transfer.
  *
  * Units    bytes.
  * Threads  the session's owner.
@@ -32,7 +32,7 @@
 #define IO_BOUNCES_MAX 32u /* of a session; made when first needed */
 #define IO_PACK_LENGTH_MAX (16u << 10) /* longer: worth a transfer */
 #define IO_PACK_PIECES_MIN 4u
-#define IO_PIN_MIN (256u << 10) /* so much is copied faster than pinned */
+#define IO_PIN_MIN (256u << 10) /* a span of at most so much is copied */
 
 struct capstan_session;
 struct io_memory;
@@ -40,7 +40,9 @@ struct io_memory;
 struct io_bounce {
     struct io_bounce *next; /* free */
     char *memory;           /* IO_BOUNCE_BYTES */
-    struct net_mr *mr;      /* of all of it, where memory is pinned */
+    struct net_mr *mr;      /* for peers, during one message; or NULL */
+    struct net_mr
+        *reserve; /* for no peer: holds room within the limit of pinning */
 };
 
 /** True if the pieces of these runs are scattered, and small on average. */
@@ -53,11 +55,14 @@ bool io_pack_pin(struct capstan_session *session, struct io_memory *memory,
 
 /** A buffer, or NULL: too many are in use, or no memory. */
 struct io_bounce *io_bounce_take(struct capstan_session *session);
-void io_bounce_put(struct capstan_session *session, struct io_bounce *bounce);
 
-/** Give a pinned buffer back whose key a server may still use. */
-void io_bounce_revoke(struct capstan_session *session,
-                      struct io_bounce *bounce);
+/** Open the start of a buffer to peers, unless it is open.
+ *  @return as net_mr_reg(). */
+int io_bounce_open(struct capstan_session *session, struct io_bounce *bounce,
+                   size_t len, unsigned access, struct net_remote *remote_out);
+
+/** Close a buffer to peers, and give it back. NULL is allowed. */
+void io_bounce_put(struct capstan_session *session, struct io_bounce *bounce);
 
 /** Free those that are not in use: the session ends. */
 void io_bounces_free(struct capstan_session *session);

@@ -133,16 +133,7 @@ bool io_part_open(struct io_part *part, uint16_t column)
 
 void io_part_let_go(struct io_part *part)
 {
-    struct capstan_session *session = part->request->session;
-
-    if (part->bounce_mr != NULL)
-        net_mr_dereg(session->net, part->bounce_mr);
-    if (part->is_exposed)
-        io_bounce_revoke(session, part->bounce);
-    else
-        io_bounce_put(session, part->bounce);
-    part->is_exposed = false;
-    part->bounce_mr = NULL;
+    io_bounce_put(part->request->session, part->bounce);
     part->bounce = NULL;
 }
 
@@ -538,8 +529,6 @@ static void on_done(struct rpc_call *call, int rc, const union proto_rep *rep)
         repeat(part);
         return;
     }
-    if (rc == 0 && call->tries == 1 && !part->is_repeated)
-        part->is_exposed = false;
     part->rc = rc;
     part->state = IO_PART_ENDED;
     request->is_ready = true;
@@ -568,17 +557,10 @@ static int fill_remote(struct io_part *part, uint64_t *key_out,
     if (part->bounce == NULL) {
         rc = io_span_register(net, part->span, access, &remote);
         *span_out = part->span->high - part->span->low;
-    } else if (part->bounce->mr != NULL) {
-        net_mr_remote(net, part->bounce->mr, &remote);
-        *span_out = part->packed;
-        part->is_exposed = true;
-        rc = 0;
     } else {
-        rc = net_mr_reg(net, part->bounce->memory, part->packed, NET_MEM_HOST,
-                        access, &part->bounce_mr);
+        rc = io_bounce_open(request->session, part->bounce, part->packed,
+                            access, &remote);
         *span_out = part->packed;
-        if (rc == 0)
-            net_mr_remote(net, part->bounce_mr, &remote);
     }
     if (rc != 0)
         return rc;
@@ -663,6 +645,10 @@ static int fill_write(struct io_part *part)
     req->data = inline_data(part);
     if (req->data.data != NULL)
         return 0;
+    /* The places of other columns' pieces hold bytes of earlier transfers. */
+    if (part->bounce != nullptr && request->session->pins_memory &&
+        part->bytes < part->packed)
+        memset(part->bounce->memory, 0, part->packed);
     compute_sums(part, req);
     rc = fill_remote(part, &req->key, &req->addr, &req->span);
     if (rc == 0)

@@ -15,8 +15,10 @@
  * libfabric's own providers bypass it. The flag is in no installed header;
  * ofi_memory_is_cached() verifies that it works.
  *
- * So each large access pays for a registration. Small, scattered and
- * unregistrable memory is copied through buffers that stay pinned.
+ * Over verbs a key opens memory to every peer of the domain, and can be guessed:
+ * libfabric has no memory windows there, and accepts all connections. So callers
+ * register memory for peers only while it is in transfer, and what stays
+ * registered is closed to peers.
  *
  * Possible failure modes are: a registration that the provider refuses, one
  * whose key is longer than 64 bits (-ENOTSUP), no memory.
@@ -28,9 +30,23 @@
 
 #define MR_NOCACHE (1ull << 60) /* OFI_MR_NOCACHE, from 1.17 to 2.6 at least */
 
-static uint64_t access_bits(unsigned access)
+/*
+ * ofi_rxm opens memory with FI_SEND to remote reads, and on request memory with
+ * FI_RECV to remote writes, for its rendezvous: rxm_mr_get_msg_access(). Our
+ * messages are short enough to be copied instead, which needs neither bit
+ * (ofi_provider_prepare() checks that). iWARP opens memory with FI_READ to remote
+ * writes, so only memory that an RMA read may fill has it.
+ */
+static uint64_t local_bits(const struct ofi_net *net, unsigned access)
 {
-    uint64_t bits = FI_SEND | FI_RECV | FI_READ | FI_WRITE;
+    if (!net->is_verbs)
+        return FI_SEND | FI_RECV | FI_READ | FI_WRITE;
+    return access == NET_REMOTE_READ ? FI_WRITE : FI_READ | FI_WRITE;
+}
+
+static uint64_t access_bits(const struct ofi_net *net, unsigned access)
+{
+    uint64_t bits = local_bits(net, access);
 
     if (access & NET_REMOTE_READ)
         bits |= FI_REMOTE_READ;
@@ -56,7 +72,7 @@ int ofi_register(struct ofi_net *net, const void *memory, size_t len,
     struct fid_mr *fid;
     int rc;
 
-    rc = fi_mr_reg(net->domain, memory, len, access_bits(access), 0, key,
+    rc = fi_mr_reg(net->domain, memory, len, access_bits(net, access), 0, key,
                    net->is_verbs ? MR_NOCACHE : 0, &fid, NULL);
     if (rc != 0)
         return rc;

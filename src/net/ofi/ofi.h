@@ -273,7 +273,7 @@ int ofi_test_provider(const struct net_config *config, bool *may_wait_out);
 /* --- provider.c --- */
 
 /** Put the authorization key of psm or cxi into net->info, before the domain is
- *  opened. @return 0, -EINVAL or -ENOTSUP (net_explain()). */
+ *  opened; check the settings of verbs. @return 0, -EINVAL or -ENOTSUP (net_explain()). */
 int ofi_provider_prepare(struct ofi_net *net, const struct net_config *config);
 
 /** On cxi, make closed keys invalid at once. @return 0 or -ENOTSUP. */

@@ -13,6 +13,9 @@
  * is the job's. A site's cluster has one of its own, in CAPSTAN_SLINGSHOT. The
  * provider also keeps closed keys valid, unless it is told otherwise.
  *
+ * verbs: ofi_rxm must copy every message, since memory.c closes their buffers to
+ * its rendezvous. By default it copies up to 128 KiB.
+ *
  * Possible failure modes are: a step of Slurm has no network in common with
  * others, a provider too old for these settings (-ENOTSUP), a variable that
  * cannot be read (-EINVAL).
@@ -133,8 +136,33 @@ static int choose_vni(struct ofi_net *net, const struct net_config *config)
     return 0;
 }
 
+static size_t read_size(const char *variable, size_t otherwise)
+{
+    const char *text = getenv(variable);
+
+    return text != nullptr ? strtoull(text, nullptr, 0) : otherwise;
+}
+
+/* Follows rxm_ep_init_proto(), which is the same from 1.17 to 2.8. */
+static int check_copying(const struct net_config *config)
+{
+    size_t eager = read_size("FI_OFI_RXM_BUFFER_SIZE", 16384);
+    size_t segmented = read_size("FI_OFI_RXM_SAR_LIMIT", 8 * eager);
+
+    if (eager >= config->message_max || segmented >= config->message_max)
+        return 0;
+    net_explain(
+        config,
+        "ofi_rxm would let peers read the buffers of long messages: set "
+        "FI_OFI_RXM_SAR_LIMIT to %zu or more",
+        config->message_max);
+    return -EINVAL;
+}
+
 int ofi_provider_prepare(struct ofi_net *net, const struct net_config *config)
 {
+    if (net->is_verbs)
+        return check_copying(config);
     if (is_provider(config, "psm"))
         lend_key(net, psm_job_key, sizeof(psm_job_key));
     return is_provider(config, "cxi") ? choose_vni(net, config) : 0;

@@ -70,6 +70,16 @@ void sim_mr_remote(struct net *net, const struct net_mr *mr,
     *remote_out = mr->remote;
 }
 
+void net_sim_visit_open(struct net *net,
+                        void (*visit)(const char *memory, size_t len,
+                                      unsigned access))
+{
+    for (const struct net_mr *mr = ep_of(net)->mrs; mr != nullptr;
+         mr = mr->next)
+        if (mr->access != NET_LOCAL)
+            visit(mr->memory, mr->len, mr->access);
+}
+
 static bool allows(const struct net_mr *mr, const struct sim_event *event)
 {
     unsigned access =

@@ -111,6 +111,11 @@ int net_sim_step(struct net_sim_fabric *fabric, uint64_t until_ns);
 void net_sim_rest(struct net_sim_fabric *fabric, const struct net *net,
                   uint64_t until_ns);
 
+/** Call `visit` for each registration of an endpoint that is open to peers. */
+void net_sim_visit_open(struct net *net,
+                        void (*visit)(const char *memory, size_t len,
+                                      unsigned access));
+
 /** Messages sent, dropped, duplicated so far: for reports of a failed seed,
  *  and for what operations cost. */
 struct net_sim_counts {

@@ -53,6 +53,7 @@ struct relay {
     unsigned waiting; /* for the engine and for copies */
     struct relay *prev, *next;
     struct forward to[COPIES_MAX]; /* by number of the copy */
+    struct net_mr *mr;             /* of its bytes alone, or NULL */
     uint32_t sums[SUMS_UNIT_BLOCKS];
     enum size_use sizes; /* of a STAT */
     struct size_check check;
@@ -246,6 +247,8 @@ static void end_change(struct relay *change)
         change->awaits_copies = false;
         note_awaited(self, change->io.ino);
     }
+    if (change->mr != nullptr)
+        net_mr_dereg(self->target->net, change->mr);
     note_birth(self, &change->io);
     answer(change);
     DL_DELETE(self->changes, change);
@@ -297,33 +300,48 @@ static enum proto_copy_verb verb_of(enum obj_verb verb)
     }
 }
 
-/*
- * True if the memory is in the registered pool, which copies can read by RMA.
- */
-static bool is_in_pool(const struct srv_target *target, const void *memory)
+/* True for a write that copies read by RMA: a long one from the target's pool. */
+static bool goes_by_rma(const struct srv_target *target,
+                        const struct obj_io *io)
 {
     const struct pool *pool = &target->data->pool;
-    const char *at = memory;
+    const char *at = io->memory;
 
-    return at >= pool->base &&
+    return io->verb == OBJ_WRITE && io->length >= RMA_FROM &&
+           at >= pool->base &&
            at < pool->base + pool->nbuffers * pool->buffer_size;
+}
+
+/* Open a write's bytes to the copies, where the pool is closed to them.
+ * @return as net_mr_reg(). */
+static int open_bytes(const struct srv_target *target, const struct obj_io *io,
+                      struct net_mr **mr_out)
+{
+    *mr_out = nullptr;
+    if (target->record.file == nullptr || !net_caps(target->net)->pins_memory ||
+        !goes_by_rma(target, io))
+        return 0;
+    return net_mr_reg(target->net, io->memory, io->length, NET_MEM_HOST,
+                      NET_REMOTE_READ, mr_out);
 }
 
 static void give_bytes(const struct srv_target *target, const struct obj_io *io,
                        struct forward *forward)
 {
     struct proto_req_copy_object *req = &forward->req;
+    const struct net_mr *own = forward->change->mr;
     struct net_remote remote;
 
-    if (io->length < RMA_FROM || !is_in_pool(target, io->memory)) {
+    if (!goes_by_rma(target, io)) {
         assert(io->length <= PROTO_WRITE_INLINE_MAX);
         req->data = (struct proto_bytes){io->memory, (uint32_t)io->length};
         return;
     }
-    net_mr_remote(target->net, target->mr, &remote);
+    net_mr_remote(target->net, own != nullptr ? own : target->mr, &remote);
     req->key = remote.key;
-    req->addr =
-        remote.addr + (uint64_t)((char *)io->memory - target->data->pool.base);
+    req->addr = remote.addr;
+    if (own == nullptr)
+        req->addr += (uint64_t)((char *)io->memory - target->data->pool.base);
     req->check = io->sums != NULL
                      ? crc32c_of_blocks(io->sums, io->length / SUMS_BLOCK)
                      : crc32c(0, io->memory, io->length);
@@ -575,7 +593,8 @@ static void relay(struct forwarder *self, struct obj_io *io,
 {
     struct relay *change = take_change(self);
 
-    if (change == NULL) {
+    if (change == NULL || open_bytes(self->target, io, &change->mr) != 0) {
+        free(change);
         io->result = -ENOMEM;
         obj_line_add(&self->ended, io);
         return;

@@ -252,9 +252,7 @@ void fill_start(struct peer *peer, struct fill **fill_out)
     fill->peer = peer;
     fill->target = target;
     fill->buffers = mem_pages((size_t)STEPS * COPY_BYTES_MAX);
-    if (fill->buffers == NULL ||
-        net_mr_reg(target->net, fill->buffers, (size_t)STEPS * COPY_BYTES_MAX,
-                   NET_MEM_HOST, NET_REMOTE_READ, &fill->mr) != 0) {
+    if (fill->buffers == NULL) {
         fill_free(fill);
         return;
     }
@@ -269,8 +267,6 @@ void fill_start(struct peer *peer, struct fill **fill_out)
 
 void fill_free(struct fill *fill)
 {
-    if (fill->mr != NULL)
-        net_mr_dereg(fill->target->net, fill->mr);
     free(fill->buffers);
     free(fill);
 }

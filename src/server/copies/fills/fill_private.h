@@ -57,6 +57,7 @@ struct fill_step {
     struct proto_req_copy_object req;
     struct proto_req_copy_read question;
     char *buffer;
+    struct net_mr *mr; /* of the bytes that it is sending, or NULL */
     struct fair_ticket ticket;
     uint64_t began_ns;
     uint64_t bytes;  /* of its piece, or 0 */
@@ -89,7 +90,6 @@ struct fill_pace {
 struct fill {
     struct peer *peer; /* NULL: it was stopped, and waits for the device */
     struct srv_target *target;
-    struct net_mr *mr;
     char *buffers;
     struct fill_item items[ITEMS];
     struct fill_step steps[STEPS];

@@ -114,11 +114,19 @@ static void end_bytes(struct fill_step *step)
 
 /* Requests to the copy. */
 
+static void end_sending(struct fill_step *step)
+{
+    if (step->mr != nullptr)
+        net_mr_dereg(step->fill->target->net, step->mr);
+    step->mr = nullptr;
+    step->is_sending = false;
+}
+
 static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
 {
     struct fill_step *step = call->ctx;
 
-    step->is_sending = false;
+    end_sending(step);
     if (rc == -ENOTSUP && step->req.verb == PROTO_COPY_ALLOCATE)
         rc = 0; /* its file system reserves nothing */
     if (rc == -ENOSPC && step->item->stage == FILL_RESERVE) {
@@ -239,10 +247,14 @@ static void send_bytes(struct fill_step *step, size_t from, size_t to)
     srv_count(fill->target, COUNTER_copied_bytes, len);
     if (len <= PROTO_WRITE_INLINE_MAX) {
         step->req.data = (struct proto_bytes){(uint8_t *)at, (uint32_t)len};
+    } else if (net_mr_reg(fill->target->net, at, len, NET_MEM_HOST,
+                          NET_REMOTE_READ, &step->mr) != 0) {
+        peer_leave(fill->peer, "memory cannot be registered here");
+        return;
     } else {
-        net_mr_remote(fill->target->net, fill->mr, &remote);
+        net_mr_remote(fill->target->net, step->mr, &remote);
         step->req.key = remote.key;
-        step->req.addr = remote.addr + (uint64_t)(at - fill->buffers);
+        step->req.addr = remote.addr;
         step->req.check = crc32c(0, at, len);
         step->call.offer.key = step->req.key;
         step->call.offer.addr = step->req.addr;
@@ -626,7 +638,7 @@ void fill_step_cancel(struct fill_step *step)
 
     if (step->is_sending)
         rpc_call_cancel(fill->target->rpc, &step->call);
-    step->is_sending = false;
+    end_sending(step);
     if (step->is_waiting)
         lane_cancel(fill->target->copied, &step->hold);
     step->is_waiting = false;
