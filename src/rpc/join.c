@@ -8,9 +8,9 @@
  * checked while the reactor goes on. The session then acts for that user alone,
  * unless the user may act for others.
  *
- * A caller that knows the servers' key, from its map or from a server, adds a
- * challenge (challenge.c), and accepts only an answer that covers it: by the
- * secret, or else signed with that key. Its proof then has another kind of record.
+ * The caller adds a challenge (challenge.c), and accepts only an answer that
+ * covers it: by the secret, or else signed with the key that its map names. A
+ * caller that has neither sends no credential.
  *
  * Possible failure modes are: a release before the floor, another list of
  * targets, a wrong secret, an invalid or missing credential (all refused with a
@@ -179,19 +179,17 @@ static const struct auth_driver *driver_of(const struct rpc *rpc)
  * The caller.
  */
 
-/* Demand proofs of this key from now on. There is no way back. */
-static void learn_key(struct rpc *rpc, const void *key)
-{
-    if (rpc->config.cluster->auth.kind == AUTH_NONE)
-        return;
-    memcpy(rpc->server_key, key, AUTH_KEY_SIZE - 1);
-    rpc->demands_proof = rpc->config.net->distrusts_ports = true;
-}
-
+/* Demand proofs from now on, if we can check them. There is no way back. */
 void join_follow(struct rpc *rpc)
 {
-    if (rpc->config.cluster->auth.key[0] != '\0')
-        learn_key(rpc, rpc->config.cluster->auth.key);
+    const struct cluster_auth *auth = &rpc->config.cluster->auth;
+
+    if (auth->kind == AUTH_NONE ||
+        (auth->key[0] == '\0' && rpc->config.secret == nullptr))
+        return;
+    if (auth->key[0] != '\0')
+        memcpy(rpc->server_key, auth->key, AUTH_KEY_SIZE);
+    rpc->demands_proof = rpc->config.net->distrusts_ports = true;
 }
 
 /* @param challenge  room for the one that the bond points to. */
@@ -219,6 +217,14 @@ static int get_credential(struct rpc *rpc, const struct auth_bond *bond,
                           uint8_t bytes[AUTH_CREDENTIAL_MAX], size_t *len_out,
                           char *text)
 {
+    if (!rpc->demands_proof) {
+        snprintf(
+            text, AUTH_TEXT_MAX,
+            "the cluster file lacks server_key, so a false server could act "
+            "as you: add the line that `capstan secret --key` prints on a "
+            "server");
+        return -EACCES;
+    }
     if (clock_now(rpc->config.clock) >= rpc->mute_until_ns) {
         rpc->mute_rc = driver_of(rpc)->encode(bond, bytes, AUTH_CREDENTIAL_MAX,
                                               len_out, rpc->mute_text);
@@ -354,9 +360,6 @@ int join_accepted(struct rpc_link *link, const struct proto_bytes *more)
         return -EACCES;
     if (is_below_floor(more))
         return -ERR_VERSION;
-    if (!rpc->demands_proof &&
-        more_find(more, MORE_KEY, AUTH_KEY_SIZE - 1, &record))
-        learn_key(rpc, record.data);
     if (more_find(more, MORE_TRUST, 1, &record) && record.data[0] != 0)
         rpc->is_trusted = true;
     map_told(link, number_find(more, MORE_MAP));
@@ -383,10 +386,8 @@ int join_init(struct rpc *rpc)
 {
     const struct rpc_config *config = &rpc->config;
 
-    if (config->serve != NULL && config->secret != NULL) {
+    if (config->serve != NULL && config->secret != NULL)
         auth_signer_init(&rpc->signer, config->secret);
-        learn_key(rpc, rpc->signer.key);
-    }
     rpc->own = cluster_copy(config->cluster, config->target, config->copy);
     join_follow(rpc);
     if (rpc->config.serve == NULL ||

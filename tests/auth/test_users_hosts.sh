@@ -75,6 +75,7 @@ servers:
         directory: t2
 END
 sed -i "s,directory: ,&$root/," "$root/cluster.yaml"
+"$capstan" secret --key "$root/secret" >>"$root/cluster.yaml"
 export CAPSTAN_CLUSTER="$work/client/cluster.yaml"
 
 munged_start munge

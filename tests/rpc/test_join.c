@@ -464,6 +464,7 @@ static void test_who_gives_no_credential_is_left_alone_for_a_second(void)
     world_init(&world, &odds);
     rpc_destroy(&world.client);
     world.cluster->auth.kind = AUTH_MUNGE;
+    memset(world.cluster->auth.key, '0', AUTH_KEY_SIZE - 1);
     config.net = world.net;
     config.cluster = world.cluster;
     CU_ASSERT_EQUAL_FATAL(rpc_create(&config, &world.client), 0);

@@ -83,13 +83,20 @@ static void test_a_user_refuses_a_server_with_another_key(void)
     world_fini(&world);
 }
 
-static void test_the_key_is_learned_from_the_first_server_and_kept(void)
+static void test_only_the_secret_makes_up_for_a_missing_key(void)
 {
     struct tracked tracked;
     struct world world;
 
     begin(&world, AUTH_MUNGE, NULL);
     CU_ASSERT(world.server.rpc->demands_proof);
+    CU_ASSERT_EQUAL(write_once(&world, &tracked, 1), -EACCES);
+    CU_ASSERT_PTR_NOT_NULL(strstr(tracked.call.text, "capstan secret --key"));
+    CU_ASSERT_EQUAL(world.server.effects[1], 0);
+    world_fini(&world);
+
+    begin(&world, AUTH_SECRET, NULL);
+    CU_ASSERT(world.client->demands_proof);
     CU_ASSERT_EQUAL(write_once(&world, &tracked, 1), 0);
     restart_server(&world, &other);
     CU_ASSERT_NOT_EQUAL(write_once(&world, &tracked, 2), 0);
@@ -285,7 +292,7 @@ int main(int argc, char **argv)
 {
     const struct unit_test tests[] = {
         UNIT_TEST(test_a_user_refuses_a_server_with_another_key),
-        UNIT_TEST(test_the_key_is_learned_from_the_first_server_and_kept),
+        UNIT_TEST(test_only_the_secret_makes_up_for_a_missing_key),
         UNIT_TEST(test_a_hello_without_a_proof_learns_and_changes_nothing),
         UNIT_TEST(test_a_repeat_from_a_new_endpoint_takes_effect_once),
         UNIT_TEST(test_a_request_of_an_earlier_endpoint_is_done_again),

@@ -584,11 +584,15 @@ static void make_map(struct sim_cluster *sim)
 {
     unsigned m = is_hosted(sim) ? sim->config.nmachines : sim->config.ntargets;
     char *yaml, text[CLUSTER_TEXT_MAX];
+    struct auth_signer signer;
     size_t len;
     FILE *out = open_memstream(&yaml, &len);
 
     must(out != NULL ? 0 : -ENOMEM, "map");
     fprintf(out, "auth: %s\n", sim->config.knows_users ? "munge" : "none");
+    auth_signer_init(&signer, &secret);
+    if (sim->config.knows_users)
+        fprintf(out, "server_key: %s\n", signer.key);
     fprintf(out, "cluster: 5eed\n%sdefaults:\n  stripe_size: %u\nservers:\n",
             has_registry(sim) ? "etcd: ['sim:2379']\n" : "",
             sim->config.stripe_size);

@@ -95,11 +95,10 @@ static void say_lost(const char *name, const struct cluster *file,
     char names[CLUSTER_TEXT_MAX];
 
     if (lacks_key) {
-        snprintf(
-            trouble->text, sizeof(trouble->text),
-            "%.300s has auth but not the servers' key, so programs here may "
-            "accept false servers",
-            name);
+        snprintf(trouble->text, sizeof(trouble->text),
+                 "%.300s has auth but not the servers' key, without which "
+                 "munge lets no user in",
+                 name);
         snprintf(trouble->remedy, sizeof(trouble->remedy),
                  "add the line that `capstan secret --key` prints on a server");
     } else if (map != NULL && file->version >= map->version &&

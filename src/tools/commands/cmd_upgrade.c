@@ -96,9 +96,8 @@ static int finish(const struct upgrade *upgrade)
     printf("The upgrade is finished: servers older than %s cannot come back.\n",
            release_text(RELEASE_FLOOR, oldest));
     map = shared_map_of_session(upgrade->session);
-    if (secret != NULL && map != NULL && map->auth.key[0] == '\0')
-        printf("Clients check servers from their first call on if their "
-               "cluster file "
+    if (map != NULL && map->auth.kind == AUTH_MUNGE && map->auth.key[0] == '\0')
+        printf("Users without the secret get in only if their cluster file "
                "has this command's line:\n  -> capstan secret --key %s\n",
                SHELL_QUOTED(secret));
     cluster_destroy(&map);
