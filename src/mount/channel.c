@@ -73,8 +73,9 @@ static struct fuse_session *new_session(const char *options,
     return fuse;
 }
 
-/* The kernel lets everybody open a device file, so those need the option `dev`. A
- * later option overrides an earlier one. @return NULL without memory. */
+/* The kernel lets everybody open a device file, so those need the option `dev`.
+ * Servers do not clear setuid bits at a write, so those need `suid`. A later
+ * option overrides an earlier one. @return NULL without memory. */
 static char *kernel_options(const struct mount_options *given)
 {
     char *fsname = NULL, *options = NULL, *escaped = NULL;
@@ -83,7 +84,8 @@ static char *kernel_options(const struct mount_options *given)
         return NULL;
     if (fuse_opt_add_opt_escaped(&escaped, fsname) != 0 ||
         asprintf(&options, "%s,subtype=capstan,max_read=%u%s%s%s", escaped,
-                 WORKER_IO_MAX, geteuid() == 0 ? ",allow_other,nodev,suid" : "",
+                 WORKER_IO_MAX,
+                 geteuid() == 0 ? ",allow_other,nodev,nosuid" : "",
                  given->for_kernel != NULL ? "," : "",
                  given->for_kernel != NULL ? given->for_kernel : "") < 0)
         options = NULL;

@@ -48,9 +48,14 @@ fi
 ! helper -o ro,nothing 2>"$work/out" && grep -q "nothing is not known" "$work/out" ||
     fail "an unknown option"
 helper -s -o ro,nothing
-has_flags ro nodev
+has_flags ro nodev nosuid
 ! touch "$mnt/file" 2>/dev/null || fail "a read-only mount is written"
 "$capstan" umount "$mnt"
+if [ "$(id -u)" = 0 ]; then
+    helper -o suid
+    ! grep " $mnt .*nosuid" /proc/mounts || fail "the option suid does not count"
+    "$capstan" umount "$mnt"
+fi
 
 # A relative log lies in the caller's directory. One that cannot be opened is named.
 mkdir "$work/logs"
