@@ -83,7 +83,7 @@ case_many_files() {
         by_rdma 11000000 ranks python3 "$script"
 }
 
-# Each worker loads a private libfabric.
+# Each worker loads its own libfabric.
 case_workers() {
     with_env python3 "$top_srcdir/tests/rdma/workers.py"
 }

@@ -15,10 +15,10 @@
  *  - a forked child whose parent had loaded libfabric or librdmacm. They keep
  *    the parent's descriptors of the device, which the kernel does not let a
  *    child use, and have no call that forgets them;
- *  - one with soft RoCE whose MPI has loaded libfabric without a variable that
- *    this device needs;
+ *  - a client over verbs, which needs the cache of registrations turned off
+ *    (memory.c). Only the environment does that, for the program's MPI as well;
  *  - one whose FI_PROVIDER, which MPIs set for themselves, hides the provider.
- * Their last resort is a private copy of it and of all that it links, with a
+ * They get a private copy of it and of all that it links, with a
  * second C library (private.c).
  *
  * Possible failure modes are: no such library, a version of a function that it
@@ -211,19 +211,9 @@ void net_prepare_server(const char *provider)
 
 /* --- Loading --- */
 
-static bool lacks_universe(const char *provider)
+static void *open_shared(const char *name)
 {
-    return rdma_is_verbs(provider) && getenv(UNIVERSE) == NULL &&
-           has_software_device();
-}
-
-static void *open_shared(const char *name, const char *provider)
-{
-    setenv_fn *set = thread_is_alone() ? setenv : add_variable;
-
-    take_less_memory(set);
-    if (lacks_universe(provider))
-        set(UNIVERSE, UNIVERSE_SOFTWARE, 0);
+    take_less_memory(thread_is_alone() ? setenv : add_variable);
     return dlopen(name, RTLD_NOW | RTLD_LOCAL);
 }
 
@@ -236,7 +226,7 @@ static void *open_private(const char *name, struct ofi_libc *libc)
     return dlmopen(libc->space, name, RTLD_NOW | RTLD_LOCAL);
 }
 
-static void load(struct loaded *loaded, const char *provider)
+static void load(struct loaded *loaded)
 {
     const char *name = secure_getenv(SET), *cause;
     struct ofi_signals kept;
@@ -245,7 +235,7 @@ static void load(struct loaded *loaded, const char *provider)
     if (name == NULL || name[0] == '\0')
         name = LIBRARY;
     ofi_signals_keep(&kept);
-    handle = loaded == &shared ? open_shared(name, provider)
+    handle = loaded == &shared ? open_shared(name)
                                : open_private(name, &loaded->lib.libc);
     ofi_signals_restore(&kept);
     loaded->is_tried = true;
@@ -325,8 +315,8 @@ static struct loaded *choose_for_card(const char *provider)
     if (for_card != NULL && for_card_pid == getpid())
         return for_card;
     is_private =
-        !is_configured && (has_inherited_device() || is_filtered(provider) ||
-                           (lacks_universe(provider) && is_loaded(LIBRARY)));
+        !is_configured && (rdma_is_verbs(provider) || has_inherited_device() ||
+                           is_filtered(provider));
     for_card = is_private ? mem_calloc(1, sizeof(*for_card)) : &shared;
     for_card_pid = getpid();
     return for_card;
@@ -368,7 +358,7 @@ const struct ofi_lib *ofi_lib_get(const struct net_config *config)
              : is_filtered(config->provider) ? &unfiltered
                                              : &shared;
     if (loaded != NULL && !loaded->is_tried)
-        load(loaded, config->provider);
+        load(loaded);
     drop_lock();
     if (loaded == NULL || loaded->error[0] != '\0') {
         net_explain(config, "%s", loaded != NULL ? loaded->error : "no memory");

@@ -9,11 +9,10 @@
  * a random start, so that a key from before a restart names nothing. Memory
  * that no peer may touch need not have a key.
  *
- * The verbs provider caches registrations: a closed key would stay valid, and a
- * new one might lead to pages that were unmapped. Only the environment turns
- * that cache off, for the program's MPI as well. So we pass the flag with which
- * libfabric's own providers bypass it. The flag is in no installed header;
- * ofi_memory_is_cached() verifies that it works.
+ * The verbs provider's cache of registrations must be off, which lib.c sees to
+ * and ofi_memory_is_cached() verifies. With it, a closed key would stay valid,
+ * and all registered memory, ofi_rxm's own included, would be open to remote
+ * reads and writes: vrb_mr_cache_add_region().
  *
  * Over verbs a key opens memory to every peer of the domain, and can be guessed:
  * libfabric has no memory windows there, and accepts all connections. So callers
@@ -27,8 +26,6 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-
-#define MR_NOCACHE (1ull << 60) /* OFI_MR_NOCACHE, from 1.17 to 2.6 at least */
 
 /*
  * ofi_rxm opens memory with FI_SEND to remote reads, and on request memory with
@@ -73,7 +70,7 @@ int ofi_register(struct ofi_net *net, const void *memory, size_t len,
     int rc;
 
     rc = fi_mr_reg(net->domain, memory, len, access_bits(net, access), 0, key,
-                   net->is_verbs ? MR_NOCACHE : 0, &fid, NULL);
+                   0, &fid, NULL);
     if (rc != 0)
         return rc;
     rc = bind_mr(net, fid);
