@@ -30,6 +30,7 @@
 #include <errno.h>
 #include <libgen.h>
 #include <limits.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -42,6 +43,27 @@
 #define LARGE_PIECE (32u << 10) /* moved alone it costs less than passed on */
 
 typedef int find_fn(const char *path, struct capstan_place *place_out);
+
+/* The path for which the driver for mounts was last chosen. It is too large for the
+ * static thread-local storage that a loaded component may have. */
+static struct {
+    pthread_mutex_t lock;
+    char path[PATH_MAX];
+    struct capstan_place place;
+} chosen = {.lock = PTHREAD_MUTEX_INITIALIZER};
+
+/* For the steps of an open that need only the cluster. A search reads the mount table,
+ * and asks the mount for each name. */
+static int find_chosen(const char *path, struct capstan_place *place_out)
+{
+    bool is_chosen;
+
+    pthread_mutex_lock(&chosen.lock);
+    if ((is_chosen = strcmp(path, chosen.path) == 0))
+        *place_out = chosen.place;
+    pthread_mutex_unlock(&chosen.lock);
+    return is_chosen ? 0 : capstan_place_find(path, place_out);
+}
 
 /* Where a path lies. @param find  for paths of the machine; NULL: it is one of
  *  the cluster. */
@@ -90,7 +112,7 @@ static int ad_prepare(const char *path, struct adio_place *place_out,
 static int ad_prepare_mounted(const char *path, struct adio_place *place_out,
                               struct adio_error *error)
 {
-    return prepare_at(capstan_place_find, path, place_out, error);
+    return prepare_at(find_chosen, path, place_out, error);
 }
 
 static void connect_at(find_fn *find, const char *path)
@@ -113,7 +135,7 @@ static void ad_connect(const char *path)
 
 static void ad_connect_mounted(const char *path)
 {
-    connect_at(capstan_place_find, path);
+    connect_at(find_chosen, path);
 }
 
 /* Only an MPI_File of one rank gets bytes with its open. A collective, or a gather of
@@ -309,7 +331,10 @@ static int ad_open_mounted(struct adio_file *file, const char *path,
                            unsigned flags, const struct adio_create *create,
                            struct adio_error *error)
 {
-    return open_any(capstan_place_find, file, path, flags, create, error);
+    bool has_handle = create != NULL && create->handle != NULL;
+
+    return open_any(has_handle ? find_chosen : capstan_place_find, file, path,
+                    flags, create, error);
 }
 
 static int ad_close(struct adio_file *file, struct adio_error *error)
@@ -560,5 +585,11 @@ const struct adio_driver *ad_capstan_mounted(const char *path, bool is_name)
     if ((is_name ? capstan_place_find_name : capstan_place_find)(path,
                                                                  &place) != 0)
         return NULL;
+    if (!is_name) {
+        pthread_mutex_lock(&chosen.lock);
+        snprintf(chosen.path, sizeof(chosen.path), "%s", path);
+        chosen.place = place;
+        pthread_mutex_unlock(&chosen.lock);
+    }
     return &driver;
 }

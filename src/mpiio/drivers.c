@@ -96,14 +96,29 @@ const struct adio_driver *face_driver(const char *path, const char **rest_out)
     return driver_of(path, false, rest_out);
 }
 
+/* What face_takes() has last found in this thread. */
+static thread_local struct {
+    const struct adio_driver *driver;
+    size_t prefix_length;
+} taken;
+
 bool face_takes(const char *path)
 {
     const char *rest;
-    const struct adio_driver *driver = face_driver(path, &rest);
 
-    if (driver != NULL && face_process.verbose > 0)
-        fprintf(stderr, "capstan: %s: served by %s\n", path, driver->name);
-    return driver != NULL;
+    taken.driver = face_driver(path, &rest);
+    taken.prefix_length = (size_t)(rest - path);
+    if (taken.driver != NULL && face_process.verbose > 0)
+        fprintf(stderr, "capstan: %s: served by %s\n", path,
+                taken.driver->name);
+    return taken.driver != NULL;
+}
+
+const struct adio_driver *face_driver_taken(const char *path,
+                                            const char **rest_out)
+{
+    *rest_out = path + taken.prefix_length;
+    return taken.driver;
 }
 
 const struct adio_driver *face_driver_to_delete(const char *path,

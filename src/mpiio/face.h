@@ -206,6 +206,10 @@ enum face_way face_way(const char *path);
 /** Is a path ours to open? With `verbose` this says so. */
 bool face_takes(const char *path);
 
+/** face_driver() of the path that face_takes() has just taken in this thread. */
+const struct adio_driver *face_driver_taken(const char *path,
+                                            const char **rest_out);
+
 /** face_driver() to delete a path: a symbolic link itself is what is served. */
 const struct adio_driver *face_driver_to_delete(const char *path,
                                                 const char **rest_out);
@@ -315,7 +319,8 @@ void face_meet_progress(void);
 
 /* file_open.c */
 
-/** @param face_out  NULL on any rank fails the open on all. */
+/** Open the path that face_takes() has just taken in this thread.
+ *  @param face_out  NULL on any rank fails the open on all. */
 int face_open(MPI_Comm comm, const char *path, int amode, void *info,
               struct face_file **face_out);
 /** Frees the file, whatever it returns. @param has_mpi  false once MPI has ended. */

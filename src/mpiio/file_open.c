@@ -113,7 +113,7 @@ int face_open(MPI_Comm comm, const char *path, int amode,
     struct adio_file *adio;
     const char *rest;
 
-    driver = face_driver(path, &rest);
+    driver = face_driver_taken(path, &rest);
     if ((amode & MPI_MODE_APPEND) != 0) { /* it asks for the size */
         face_behind_hold();
         face_behind_resume(false);
