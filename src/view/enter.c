@@ -125,19 +125,18 @@ static int join_and_return(int holder)
     return rc;
 }
 
-int view_enter(const char *view, const char *directory)
+int view_enter(const char *view)
 {
     struct utsname host;
     int holder = open_holder(view, &host), rc;
 
     if (holder < 0)
         return errno == ENOENT ? -ESRCH : -errno;
-    rc = directory != NULL ? join_both(holder) : join_and_return(holder);
+    rc = setenv(VIEW_HOST_VARIABLE, host.nodename, 1) == 0
+             ? join_and_return(holder)
+             : -errno;
     syscall(SYS_close, holder);
-    if (rc == 0 && directory != NULL && syscall(SYS_chdir, directory) != 0)
-        rc = -errno;
-    return rc == 0 && setenv(VIEW_HOST_VARIABLE, host.nodename, 1) != 0 ? -errno
-                                                                        : rc;
+    return rc;
 }
 
 void view_refuse(const char *program, int rc)

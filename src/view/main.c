@@ -51,10 +51,14 @@ int main(int argc, char **argv)
     if (option != -1 || optind == argc || *view != '/')
         return usage();
     *strrchr(view, '/') = '\0';
-    if (!view_is_entered(view))
-        rc = view_enter(view, directory);
-    else
-        rc = directory == NULL || chdir(directory) == 0 ? 0 : -errno;
+    rc = view_is_entered(view) ? 0 : view_enter(view);
+    /* As under srun alone, a directory that this node lacks stops no command. */
+    if (directory != NULL && view_is_entered(view)) {
+        if (chdir(directory) == 0)
+            rc = 0;
+        else
+            fprintf(stderr, "capstan: %s: %m\n", directory);
+    }
     if (rc != 0 || (rc = set_variables(view)) != 0)
         view_refuse(argv[optind], rc);
     execvp(argv[optind], argv + optind);

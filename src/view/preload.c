@@ -68,7 +68,7 @@ static void execute(const char *file, const char *const *head,
  * them. */
 static void enter(const struct call *call)
 {
-    int rc = view_enter(call->view, NULL);
+    int rc = view_enter(call->view);
     char program[PATH_MAX];
 
     if (rc == -EINVAL) {

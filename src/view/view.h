@@ -42,10 +42,10 @@ bool view_is_entered(const char *view);
  *  started in. Entering would take it out of the container, or fail. */
 bool view_is_left(const char *view);
 
-/** Enter this host's view.
- *  @param directory  the new working directory; NULL: the present one, by its name.
- *  @return 0; -ESRCH: this host has no view; -EINVAL: the process has threads. */
-int view_enter(const char *view, const char *directory);
+/** Enter this host's view, and return to the working directory by its name.
+ *  @return 0; -ESRCH: this host has no view; -EINVAL: the process has threads;
+ *          -ENOENT: it has entered, but the view lacks that directory. */
+int view_enter(const char *view);
 
 /** Say why a program cannot enter, and end the process. */
 [[noreturn]] void view_refuse(const char *program, int rc);

@@ -35,7 +35,8 @@ sees ./static .
 sees -n2 --export=NONE --cpu-bind none --overlap -J sh -- static $home/data
 sees -D .. case/static case
 sees --comment true -D / /usr/bin/env $home/static $home/data
-cd ../..
+mkdir $nvme/local && cd $nvme/local && sees $home/static $home/data 2>$home/complaint
+cd $home && rmdir $nvme/local
 srun sh -c 'echo \$SLURM_PROCID >run/task-\$SLURM_PROCID'
 sbatch -o next.out --export=ALL --wrap './static run'
 END
