@@ -68,6 +68,27 @@ else
     echo "left out: the Python package, without NumPy"
 fi
 
+# Others change the directories during a job, and between two jobs on a shared cluster.
+as_user capstan up --root "$nvme/shared" --targets 1 || fail "no shared cluster"
+guest() {
+    as_user capstan run --root "$nvme/shared" --scratch "$nvme" --import farm --out guest sh -ec "$1" ||
+        fail "the guest's $1"
+}
+as_user touch farm/gone
+guest 'touch guest/a guest/b; echo >ready; until [ ! -e ready ]; do sleep 0.1; done; rm guest/b' &
+background=$!
+soon test -s ready
+as_user sh -c 'echo 6 >guest/added && rm ready farm/gone'
+wait $background || exit 1
+background=
+[ "$(echo guest/*)" = "guest/a guest/added" ] || fail "after the guest: $(ls guest)"
+rm guest/a
+guest '[ "$(echo guest/*)" = guest/added ]; [ ! -e farm/gone ]'
+rm -r guest
+guest '[ -z "$(ls -A guest)" ]'
+as_user capstan down --purge --root "$nvme/shared" || fail "down"
+echo "ok: a shared cluster shows the directories as they are"
+
 runs 2 "--import keeps the path" --in data true
 runs 2 "takes a directory, or REPOSITORY=/PATH" --out s3://bucket/run true
 runs 2 "--out takes a directory" --out static true

@@ -306,6 +306,8 @@ int run_job(struct run *run)
     if (run->is_exported && !run_is_guest(run))
         run_child_ask(run, run_discarded_find, &run->discarded,
                       sizeof(run->discarded));
+    if (run->is_exported)
+        run_stage_mark_exported(run);
     is_viewed = run_view_report(run);
     run_report_read(run);
     run_report_print(run);

@@ -223,6 +223,9 @@ bool run_view_report(const struct run *run);
 /** Bring all paths in, and start the watchers. @return 0 or -1. */
 int run_stage(const struct run *run);
 
+/** Note in a shared cluster that the directories of the --outs have all results. */
+void run_stage_mark_exported(const struct run *run);
+
 /* --- services_start.c --- */
 
 /** Start the mounts and movers of all nodes. @return 0 or -1. */

@@ -2,7 +2,9 @@
 /*
  * Brings the paths of `capstan run` into the cluster.
  *
- *  1. On a shared cluster, tie each path to its repository.
+ *  1. On a shared cluster, tie each path to its repository. Empty an --out that keeps
+ *     its path, if the last job has exported all of it: people may have changed the
+ *     directory since.
  *  2. Copy earlier outputs in, and start their watchers. Outputs come first, so
  *     that a wrong one is refused before a long copy.
  *  3. Refuse inputs that cannot fit, by a dry run.
@@ -25,6 +27,7 @@
 #include "repository/sync/exports.h"
 
 #define OWNER_XATTR "user.capstan.run"
+#define EXPORTED_XATTR "user.capstan.exported"
 #define WORDS_MAX (RUN_PATTERNS_MAX + 24)
 #define TREE_FDS 16
 
@@ -119,6 +122,9 @@ static int import_path(const struct run *run, const struct run_path *path)
     struct words words = begin(run, path, "import");
 
     add(&words, "--no-mover");
+    /* A shared cluster may still have files that have left the directory. */
+    if (path->typed != NULL && run_is_guest(run))
+        add(&words, "--delete");
     add(&words, path->repository);
     add(&words, tool_remote(path->inside));
     return run_command(words.all);
@@ -197,6 +203,68 @@ static int claim_paths(const struct run *run)
     if (run_is_guest(run) && run_child_ask(run, claim_all, &rc, sizeof(rc)))
         return -1;
     return rc;
+}
+
+static bool is_own_output(const struct run_path *path)
+{
+    return path->typed != NULL && path->is_output;
+}
+
+/* The mark goes with the top directory, so the next job finishes an interrupted removal. */
+static int remove_exported(const struct run *run, int fd)
+{
+    struct capstan_session *session;
+    int rc = run_session_open(run, &session);
+
+    for (unsigned i = 0; rc == 0 && i < run->npaths; i++) {
+        const char *inside = tool_remote(run->paths[i].inside);
+        size_t length;
+        uint64_t ino;
+        char byte;
+
+        if (is_own_output(&run->paths[i]) &&
+            capstan_resolve(session, inside, 0, &ino) == 0 &&
+            capstan_xattr_get(session, ino, EXPORTED_XATTR, &byte, 1,
+                              &length) == 0)
+            rc = run_command(PROCESS_WORDS("capstan", "rm", "-r", "--root",
+                                           run->root, inside));
+    }
+    capstan_session_close(&session);
+    return run_child_answer(fd, &rc, sizeof(rc));
+}
+
+static int mark_exported(const struct run *run, int fd)
+{
+    struct capstan_session *session;
+    int rc = run_session_open(run, &session);
+    uint64_t ino;
+
+    for (unsigned i = 0; rc == 0 && i < run->npaths; i++) {
+        const char *inside = tool_remote(run->paths[i].inside);
+
+        if (is_own_output(&run->paths[i]) &&
+            (capstan_resolve(session, inside, 0, &ino) != 0 ||
+             capstan_xattr_set(session, ino, EXPORTED_XATTR, "1", 1, 0) != 0))
+            rc = tool_session_fail(session, inside);
+    }
+    capstan_session_close(&session);
+    return run_child_answer(fd, &rc, sizeof(rc));
+}
+
+/* Have a child do its work for the own outputs of a guest. @return 0 or -1. */
+static int for_own_outputs(const struct run *run, run_child_fn *work)
+{
+    int rc = 0;
+
+    for (unsigned i = 0; run_is_guest(run) && i < run->npaths; i++)
+        if (is_own_output(&run->paths[i]))
+            return run_child_ask(run, work, &rc, sizeof(rc)) == 0 ? rc : -1;
+    return 0;
+}
+
+void run_stage_mark_exported(const struct run *run)
+{
+    for_own_outputs(run, mark_exported);
 }
 
 /*
@@ -309,7 +377,7 @@ static void tell_place(const struct run_path *path)
 int run_stage(const struct run *run)
 {
     const struct run_path *paths = run->paths;
-    int rc = claim_paths(run);
+    int rc = for_own_outputs(run, remove_exported) == 0 ? claim_paths(run) : -1;
 
     for (unsigned i = 0; rc == 0 && i < run->npaths; i++) {
         if (!paths[i].is_output)
