@@ -198,6 +198,25 @@ int px_enter_file(struct px_open *open, struct capstan_file **file_out)
     return rc;
 }
 
+/* Write a stripe at a time, so that a reader of a growing file finds no gap. */
+static int write_in_order(struct capstan_file *file, uint64_t at,
+                          const char *bytes, size_t len, size_t *done_out)
+{
+    struct capstan_file_layout layout;
+    size_t part, done;
+    int rc = 0;
+
+    capstan_file_layout(file, &layout);
+    for (*done_out = 0; rc == 0 && *done_out < len; *done_out += part) {
+        part = layout.stripe_size - (at + *done_out) % layout.stripe_size;
+        if (part > len - *done_out || len <= layout.stripe_size)
+            part = len - *done_out;
+        rc = capstan_file_write(file, at + *done_out, bytes + *done_out, part,
+                                &done);
+    }
+    return rc;
+}
+
 /* Read or write one piece after the other until one is short. */
 static long move_pieces(struct capstan_file *file, const struct iovec *iov,
                         int count, uint64_t at, bool is_write)
@@ -210,8 +229,8 @@ static long move_pieces(struct capstan_file *file, const struct iovec *iov,
         int rc = 0;
 
         if (len > 0 && is_write)
-            rc = capstan_file_write(file, at + (uint64_t)sum, iov[i].iov_base,
-                                    len, &done);
+            rc = write_in_order(file, at + (uint64_t)sum, iov[i].iov_base, len,
+                                &done);
         else if (len > 0)
             rc = capstan_file_read(file, at + (uint64_t)sum, iov[i].iov_base,
                                    len, &done);
