@@ -54,11 +54,7 @@ CAPSTAN_PART([server], [the server and the command that formats devices],
    CAPSTAN_PKG([MICROHTTPD], [libmicrohttpd >= 0.9.71], [libmicrohttpd-dev])
    CAPSTAN_PKG([BLKID], [blkid >= 2.36], [libblkid-dev])])
 CAPSTAN_PART([mount], [the FUSE daemon],
-  [CAPSTAN_PKG([FUSE3], [fuse3 >= 3.10], [libfuse3-dev])
-   PKG_CHECK_EXISTS([fuse3 >= 3.13],
-     [AC_CHECK_DECL([FUSE_INIT_EXT], [have_fuse_custom_io=yes], [],
-                    [#include <linux/fuse.h>])])])
-AM_CONDITIONAL([HAVE_FUSE_CUSTOM_IO], [test "x$have_fuse_custom_io" = xyes])
+  [CAPSTAN_PKG([FUSE3], [fuse3 >= 3.10], [libfuse3-dev])])
 
 CAPSTAN_MPI
 CAPSTAN_STOP_IF_MISSING

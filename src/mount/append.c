@@ -71,9 +71,10 @@ static void end_part(struct appends *appends, struct append_hold *hold,
 }
 
 int append_write(struct appends *appends, struct capstan_file *file,
-                 const void *data, size_t size, struct append_hold **hold_out)
+                 const void *data, size_t size, bool is_cut,
+                 struct append_hold **hold_out)
 {
-    bool may_continue = size > appends->request_max - SLACK_BYTES;
+    bool may_continue = is_cut || size > appends->request_max - SLACK_BYTES;
     struct append_hold *hold =
         begin_part(appends, capstan_file_ino(file), may_continue);
     int rc = 0;

@@ -3,9 +3,9 @@
  * Keeps an append atomic when the kernel splits it into several requests.
  *
  * No request says whether another one of the same write(2) follows. So after a
- * request of nearly the largest size the mount keeps the file's append lock. It
- * gives the lock up after a shorter request, at close or fsync, after a second
- * without a request, or after 64 MiB.
+ * request that is nearly the largest, or that a page's edge may have cut, the mount
+ * keeps the file's append lock. It gives the lock up after another request, at close or
+ * fsync, after a second without a request, or after 64 MiB.
  *
  * Units    bytes.
  * Threads  any worker. The thread that took the lock keeps it, and
@@ -42,11 +42,13 @@ void appends_init(struct appends *appends);
 /**
  * Append the bytes of one request.
  *
+ * @param is_cut    it may end at the edge of a page, and not of its write(2).
  * @param hold_out  NULL, or a lock that this thread has kept: it calls
  *                  append_hold() after it has answered, also on failure.
  */
 int append_write(struct appends *appends, struct capstan_file *file,
-                 const void *data, size_t size, struct append_hold **hold_out);
+                 const void *data, size_t size, bool is_cut,
+                 struct append_hold **hold_out);
 
 /** Block until the split write is over, then unlock. `hold` may be NULL. */
 void append_hold(struct appends *appends, struct append_hold *hold);

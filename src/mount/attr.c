@@ -10,9 +10,10 @@
 #include "mount/set_id.h"
 
 #include <errno.h>
+#include <unistd.h>
 
 /* Reads and seeks name their open file, and fstat(2) does not. A recent answer
- * could undo the size that an opening has given to the kernel since. */
+ * could be older than the size that an opening has given to the kernel. */
 static void op_getattr(fuse_req_t req, fuse_ino_t node,
                        struct fuse_file_info *info)
 {
@@ -24,19 +25,21 @@ static void op_getattr(fuse_req_t req, fuse_ino_t node,
     struct loan loan = {0};
     int rc = 0;
 
+    if (refresh_for_lowering(req, ino))
+        return;
     behind_drain(fs->behind, ino);
-    if (file != NULL && file->pages.is_cached) {
-        refresh_for_read(req, file, changes);
+    if (file != NULL) {
+        refresh_for_read(req, file);
         return;
     }
     if (node == ino && pages_io_size(fs, ino) == ATTR_IO_PAGES)
         rc = refresh_begin_loan(req, ino, &loan);
     if (rc == 0 &&
-        (pages_has_size(fs, ino) ||
+        (pages_count_opens(fs, ino) > 0 ||
          !recent_take(&fs->recent, fuse_req_ctx(req)->pid, changes, ino, &stat, NULL)))
         rc = capstan_inode_stat(fs_enter(req), ino, &stat);
     if (rc == 0 || (rc == -ESTALE && keep_removed(&fs->keep, ino, &stat)))
-        refresh_reply(req, &stat, info == NULL, &loan, changes);
+        refresh_for_stat(req, &stat, &loan);
     else
         fs_reply(req, rc);
 }
@@ -103,6 +106,27 @@ static int apply_for_writer(fuse_req_t req, fuse_ino_t ino,
     return apply(req, ino, info, change, stat_out);
 }
 
+/* Linux takes the size of this answer, and drops all pages if that is a new one. It holds
+ * write-backs meanwhile, so a file with twins can drop no page here. */
+static void reply_imposing(fuse_req_t req, struct stat *attr, bool is_truncated)
+{
+    uint64_t ino = attr->st_ino, size = (uint64_t)attr->st_size;
+    struct fuse_fs *fs = fs_of(req);
+    bool has_twins = twins_keep_pages(fs->twins, ino, NULL);
+    struct coherence_work work;
+
+    if (is_truncated)
+        twins_truncate(fs->twins, ino, size);
+    pages_note_returned(req, ino, true);
+    work = pages_impose(req, ino, is_truncated ? ON_TRUNCATED : ON_IMPOSING, size);
+    if (has_twins && work.has_changed)
+        parked_raise(fs, ino, work.size);
+    else if (!has_twins && work.from != FILE_END && pages_are_mutable(fs, ino))
+        parked_drop_page(fs, ino, work.from);
+    attr->st_size = (off_t)work.size;
+    pages_answered(fs, ino, fuse_reply_attr(req, attr, 0));
+}
+
 static void op_setattr(fuse_req_t req, fuse_ino_t node, struct stat *attr,
                        int to_set, struct fuse_file_info *info)
 {
@@ -122,11 +146,6 @@ static void op_setattr(fuse_req_t req, fuse_ino_t node, struct stat *attr,
     if (rc == -EPERM)
         rc = apply_for_writer(req, ino, info, &change, &stat);
     fs_changed(fs_of(req));
-    if (rc == 0 && (change.valid & CAPSTAN_SET_SIZE))
-        twins_truncate(fs_of(req)->twins, ino, stat.size);
-    if (rc == 0 && stat.type == CAPSTAN_FILE && node == ino)
-        refresh_note_size(fs_of(req), ino, stat.size,
-                          (change.valid & CAPSTAN_SET_SIZE) != 0);
     if (rc == 0 && stat.type == CAPSTAN_FILE)
         opens_mark_changed(fs_of(req)->opens, ino);
     if (rc == 0 && (stat.mode & (S_ISUID | S_ISGID)))
@@ -138,13 +157,18 @@ static void op_setattr(fuse_req_t req, fuse_ino_t node, struct stat *attr,
         return;
     }
     attr_set(attr, &stat, pages_io_size(fs_of(req), ino));
-    fuse_reply_attr(req, attr, 0);
+    if (stat.type == CAPSTAN_FILE && node == ino)
+        reply_imposing(req, attr, (change.valid & CAPSTAN_SET_SIZE) != 0);
+    else
+        fuse_reply_attr(req, attr, 0);
 }
 
 static void op_access(fuse_req_t req, fuse_ino_t node, int mask)
 {
     uint64_t ino = fs_ino(req, node);
 
+    if (mask == X_OK)
+        moves_note(fs_of(req), fuse_req_ctx(req)->pid, node);
     fs_reply(req,
              capstan_inode_access(fs_enter(req), ino, (unsigned)mask & 07));
 }

@@ -3,7 +3,6 @@
 
 #include "base/mountinfo.h"
 #include "base/number.h"
-#include "mount/direct_mmap.h"
 #include "mount/twins.h"
 
 #include <errno.h>
@@ -16,6 +15,7 @@
 #define MAX_BACKGROUND 512u
 #define MINOR_MAX_PAGES 28u /* Linux 4.20: requests may be larger than this: */
 #define OLD_REQUEST_PAGES 32u
+#define MINOR_UNLOCKED 34u  /* Linux 5.14, which has commit 4f06dd92b5d0 */
 #define MINOR_NO_COPIES 44u /* Linux 6.16: a page itself is written back */
 
 static void save_init(const struct fuse_fs *fs, const struct request_slot *slot)
@@ -23,7 +23,6 @@ static void save_init(const struct fuse_fs *fs, const struct request_slot *slot)
     struct state_head *head = fs->state->head;
     size_t len = least(requests_len(slot), sizeof(head->init));
 
-    head->is_mmap_direct = fs->is_mmap_direct;
     memcpy(head->init, slot->request, len);
     head->init_len = (uint32_t)len;
 }
@@ -50,8 +49,7 @@ static void want_capabilities(void *ctx, struct fuse_conn_info *conn)
         fs->appends.request_max = OLD_REQUEST_PAGES * (size_t)getpagesize();
     if (conn->proto_minor >= MINOR_NO_COPIES)
         twins_trust_drops(fs->twins);
-    if (!fs->is_mmap_direct)
-        fs->has_pages = true;
+    fs->writes_unlock_pages = conn->proto_minor >= MINOR_UNLOCKED;
     if (worker_self() != NULL)
         save_init(fs, worker_self()->slot);
 }
@@ -120,10 +118,7 @@ struct fuse_session *channel_attach(struct fuse_fs *fs, int device)
     snprintf(text, sizeof(text), "max_read=%u", WORKER_IO_MAX);
     fuse = new_session(text, &ops, fs);
     snprintf(text, sizeof(text), "/dev/fd/%d", device);
-    return fuse != NULL && fuse_session_mount(fuse, text) == 0 &&
-                   direct_mmap_negotiate(fuse) == 0
-               ? fuse
-               : NULL;
+    return fuse != NULL && fuse_session_mount(fuse, text) == 0 ? fuse : NULL;
 }
 
 /* The kernel refuses the answer with ENOENT, which libfuse ignores. */
@@ -133,7 +128,6 @@ void channel_resume(struct fuse_fs *fs)
 
     if (head->init_len == 0)
         return;
-    fs->is_mmap_direct = head->is_mmap_direct != 0;
     fuse_session_process_buf(
         fs->fuse, &(struct fuse_buf){.size = head->init_len, .mem = head->init});
 }

@@ -130,11 +130,10 @@ int control_accept(int listener)
 void control_describe(const struct mount_options *given,
                       char text_out[CONTROL_TEXT_MAX])
 {
-    snprintf(text_out, CONTROL_TEXT_MAX, "%s\n%u %g %s %d%d%d%d",
-             given->cluster, given->timeout_ms, given->cache_sec,
-             given->for_kernel != NULL ? given->for_kernel : "",
-             given->has_pages, given->is_lazy, given->has_no_locks,
-             given->is_close_to_open);
+    snprintf(text_out, CONTROL_TEXT_MAX, "%s\n%u %g %s 0%d%d%d", given->cluster,
+             given->timeout_ms, given->cache_sec,
+             given->for_kernel != NULL ? given->for_kernel : "", given->is_lazy,
+             given->has_no_locks, given->is_close_to_open);
 }
 
 static int find_keeper(const char *point)

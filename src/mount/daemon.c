@@ -180,7 +180,6 @@ static int init_fs(struct fuse_fs *fs, const struct mount_options *given)
     fs->uid = geteuid();
     fs->gid = getegid();
     fs->is_shared = fs->uid == 0;
-    fs->has_pages = given->has_pages;
     fs->is_lazy = given->is_lazy;
     fs->is_dirsync = wants_dirsync(given->for_kernel);
     fs->has_no_locks = given->has_no_locks;
@@ -276,8 +275,7 @@ static int restore(struct fuse_fs *fs)
     if (rc == 0)
         rc = nodes_keep_aliases(fs->nodes, self.state->parts[PART_ALIASES],
                                 &self.state->head->last_alias);
-    fs->twins = twins_create(
-        &(struct twins_config){fs->fuse, &fs->changes, self.state});
+    fs->twins = twins_create(&(struct twins_config){fs->fuse, self.state});
     if (self.given->is_close_to_open)
         fs->behind = behind_create(fs, &self.options);
     if (fs->twins == NULL ||

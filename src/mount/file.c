@@ -10,9 +10,9 @@
 
 #include "mount/flush.h"
 #include "mount/lock_ops.h"
-#include "mount/parked.h"
 #include "mount/procs.h"
 #include "mount/read.h"
+#include "mount/refresh.h"
 #include "posix/attr.h"
 
 #include "base/log.h"
@@ -60,6 +60,8 @@ static int keep(fuse_req_t req, struct capstan_file *file,
 
     if (rc != 0)
         return rc;
+    open_file->pages.is_program = (info->flags & OPEN_EXEC) != 0;
+    open_file->owner = is_fresh || !(stat->mode & S_IXUSR) ? stat->uid : 0;
     open_file->is_set_id = (stat->mode & (S_ISUID | S_ISGID)) != 0;
     open_file->may_have_caps =
         fs->is_shared && !capstan_file_lacks_xattrs(file);
@@ -166,8 +168,14 @@ static bool reply_open(fuse_req_t req, const struct fuse_file_info *info)
     struct fuse_fs *fs = fs_of(req);
     bool is_use = file->pages.is_use;
     uint64_t ino = file->ino;
+    int rc;
 
-    if (fuse_reply_open(req, info) != 0) {
+    if (info->flags & O_TRUNC)
+        pages_impose(req, ino, ON_TRUNCATED, 0);
+    rc = fuse_reply_open(req, info);
+    if (info->flags & O_TRUNC)
+        pages_answered(fs, ino, rc);
+    if (rc != 0) {
         end_open(fs, file);
         return false;
     }
@@ -187,6 +195,8 @@ static void answer_open(void *ctx, int rc)
     struct open_answer *answer = ctx;
     struct fuse_fs *fs = fs_of(answer->req);
 
+    if (rc == REFRESH_TOO_LARGE)
+        rc = 0;
     if (rc != 0)
         fs_reply(answer->req, rc);
     if (rc != 0 || fuse_reply_open(answer->req, &answer->info) != 0)
@@ -208,8 +218,8 @@ static void park_open(fuse_req_t req, const struct fuse_file_info *info)
     if (file->pages.is_use)
         capstan_inode_used(worker_self()->session, file->ino);
     *answer = (struct open_answer){req, *info, file};
-    parked_refresh(fs_of(req), &file->pages.state,
-                   (struct sequel){answer_open, answer, req});
+    parked_await(fs_of(req), file->ino, file->pages.round,
+                 (struct sequel){answer_open, answer, req});
 }
 
 static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *info)
@@ -226,7 +236,6 @@ static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *info)
         fs_reply(req, -ESTALE);
         return;
     }
-    worker_self()->changes = fs_of(req)->changes;
     behind_drain(fs_of(req)->behind, ino);
     session = is_cut ? fs_enter_change(req) : fs_enter(req);
     if (is_cut && (flags & CAPSTAN_OPEN_WRITE)) {
@@ -240,7 +249,7 @@ static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *info)
     }
     if (rc == 0)
         rc = open_ino(req, ino, flags, info);
-    if (rc > 0) { /* never after a truncation */
+    if (rc == 0 && opens_of(req, info)->pages.round != 0) { /* never after a truncation */
         park_open(req, info);
         return;
     }
@@ -279,7 +288,6 @@ static void op_create(fuse_req_t req, fuse_ino_t parent, const char *name,
     struct capstan_stat stat;
     int rc;
 
-    worker_self()->changes = fs->changes;
     if (info->flags & O_EXCL)
         flags |= CAPSTAN_OPEN_EXCL;
     if ((info->flags & O_TRUNC) && (flags & CAPSTAN_OPEN_WRITE))
@@ -309,8 +317,18 @@ static void op_create(fuse_req_t req, fuse_ino_t parent, const char *name,
         opens_of(req, info)->first_write = FIRST_DUE;
     opens_named(fs_of(req)->opens, stat.ino, dir, name);
     pages_note_caps(fs, stat.ino, !capstan_file_lacks_xattrs(file));
+    /* Linux takes this size in any case. */
+    stat.size = pages_impose(req, stat.ino,
+                             (flags & CAPSTAN_OPEN_TRUNCATE) ||
+                                     pages_count_opens(fs, stat.ino) == 1
+                                 ? ON_TRUNCATED
+                                 : ON_IMPOSING,
+                             stat.size)
+                    .size;
     fs_entry_set(fs, &entry, &stat);
-    if (fuse_reply_create(req, &entry, info) != 0)
+    rc = fuse_reply_create(req, &entry, info);
+    pages_answered(fs, stat.ino, rc);
+    if (rc != 0)
         end_open(fs, handles_find(&fs->handles, info->fh));
 }
 
@@ -323,13 +341,10 @@ static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
                                    .is_for_pages = info->lock_owner == 0};
     int rc = fs_locks_check(opens_of(req, info));
 
-    if (rc != 0) {
+    if (rc != 0)
         fs_reply(req, rc);
-        return;
-    }
-    if (read.is_for_pages)
-        pages_fill(req, read.file, size);
-    fs_read(req, &read);
+    else
+        fs_read(req, &read);
 }
 
 int file_sync(fuse_req_t req, struct open_file *open_file)
@@ -413,8 +428,10 @@ static void op_flush(fuse_req_t req, fuse_ino_t ino,
     if (open_file->record->is_announced &&
         (open_file->writer == 0 || open_file->writer == info->lock_owner))
         note_death(req, ino, open_file);
-    if (open_file->flags & CAPSTAN_OPEN_WRITE)
+    if (open_file->flags & CAPSTAN_OPEN_WRITE) {
         append_end(&fs_of(req)->appends, ino);
+        pages_note_returned(req, ino, false);
+    }
     if (!is_due && open_file->behind.file != NULL)
         behind_drain(fs_of(req)->behind, ino);
     rc = is_due ? file_sync(req, open_file) : behind_error(open_file);

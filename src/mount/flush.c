@@ -6,12 +6,12 @@
 #include "mount/flush.h"
 
 #include "mount/notify.h"
+#include "mount/procs.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 #include <utlist.h>
 
@@ -19,6 +19,7 @@ struct flush {
     struct flush *prev, *next;
     pid_t thread;
     uint64_t ino;
+    int fd;                /* of a forced stat; else -1 */
     atomic_bool is_opened; /* this mount has answered the open(2) */
 };
 
@@ -33,17 +34,24 @@ static void enlist(struct flushes *flushes, struct flush *flush, bool is_begin)
     pthread_mutex_unlock(&flushes->lock);
 }
 
-int flush_file(struct fuse_fs *fs, uint64_t ino)
+static int open_file(struct fuse_fs *fs, struct flush *flush, int flags)
 {
-    struct flush flush = {.thread = (pid_t)syscall(SYS_gettid), .ino = ino};
     char path[PATH_MAX + 64];
-    int fd, rc = -ENOENT;
+    int fd;
 
     snprintf(path, sizeof(path), "%s/.capstan-flush-%llx", fs->point,
-             (unsigned long long)ino);
-    enlist(&fs->flushes, &flush, true);
-    fd = open(path, O_RDONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC);
-    enlist(&fs->flushes, &flush, false);
+             (unsigned long long)flush->ino);
+    enlist(&fs->flushes, flush, true);
+    fd = open(path, flags | O_NOFOLLOW | O_CLOEXEC);
+    enlist(&fs->flushes, flush, false);
+    return fd;
+}
+
+int flush_file(struct fuse_fs *fs, uint64_t ino)
+{
+    struct flush flush = {.thread = procs_self(), .ino = ino, .fd = -1};
+    int fd = open_file(fs, &flush, O_RDONLY | O_NONBLOCK), rc = -ENOENT;
+
     if (fd < 0)
         return rc;
     if (flush.is_opened)
@@ -52,29 +60,68 @@ int flush_file(struct fuse_fs *fs, uint64_t ino)
     return rc;
 }
 
-/* Return the inode that the caller flushes, or 0. */
-static uint64_t find(fuse_req_t req, bool is_open)
+int flush_open_path(struct fuse_fs *fs, uint64_t ino)
+{
+    return open_file(
+        fs, &(struct flush){.thread = procs_self(), .ino = ino, .fd = -1},
+        O_PATH);
+}
+
+int flush_known(int fd, struct stat *attr_out)
+{
+    struct statx known;
+
+    if (statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_BASIC_STATS,
+              &known) != 0)
+        return -errno;
+    *attr_out = (struct stat){
+        .st_ino = known.stx_ino,
+        .st_mode = known.stx_mode,
+        .st_nlink = known.stx_nlink,
+        .st_uid = known.stx_uid,
+        .st_gid = known.stx_gid,
+        .st_size = (off_t)known.stx_size,
+        .st_blksize = known.stx_blksize,
+        .st_mtim = {known.stx_mtime.tv_sec, known.stx_mtime.tv_nsec}};
+    return 0;
+}
+
+void flush_force_stat(struct fuse_fs *fs, int fd)
+{
+    struct flush flush = {.thread = procs_self(), .fd = fd};
+
+    enlist(&fs->flushes, &flush, true);
+    statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_SIZE,
+          &(struct statx){});
+    enlist(&fs->flushes, &flush, false);
+}
+
+/* Return the caller's entry, which lasts until it is answered; or NULL. */
+static struct flush *find(fuse_req_t req)
 {
     struct flushes *flushes = &fs_of(req)->flushes;
     struct flush *flush;
-    uint64_t ino = 0;
 
     if (flushes->is_empty)
-        return 0;
+        return NULL;
     pthread_mutex_lock(&flushes->lock);
     DL_SEARCH_SCALAR(flushes->list, flush, thread, fuse_req_ctx(req)->pid);
-    if (flush != NULL) {
-        ino = flush->ino;
-        flush->is_opened = is_open;
-    }
     pthread_mutex_unlock(&flushes->lock);
-    return ino;
+    return flush;
 }
 
-/* The kernel has the inode, since a program holds a lock on it. */
+int flush_forced_fd(fuse_req_t req)
+{
+    const struct flush *flush = find(req);
+
+    return flush != NULL ? flush->fd : -1;
+}
+
+/* The kernel has the inode, since a program has the file open. */
 bool flush_answer_lookup(fuse_req_t req)
 {
-    uint64_t ino = find(req, false);
+    const struct flush *flush = find(req);
+    uint64_t ino = flush != NULL ? flush->ino : 0;
 
     if (ino == 0)
         return false;
@@ -87,8 +134,11 @@ bool flush_answer_lookup(fuse_req_t req)
 
 bool flush_answer_open(fuse_req_t req, struct fuse_file_info *info)
 {
-    if (find(req, true) == 0)
+    struct flush *flush = find(req);
+
+    if (flush == NULL)
         return false;
+    flush->is_opened = true;
     info->fh = FLUSH_HANDLE;
     info->keep_cache = true;
 #if FUSE_VERSION >= FUSE_MAKE_VERSION(3, 11)

@@ -12,7 +12,8 @@
  * The library caches both under grants, which servers recall (capstan/mount.h).
  * Sealed files and --close-to-open differ: pages.h, write_behind.h.
  *
- * Threads  the thread pool's: everything here is either the caller's own or locked.
+ * Threads  the thread pool's: everything here is either the caller's own or locked
+ *          (lock_order.h).
  * Failure  an error is answered to the program as an errno.
  */
 #ifndef CAPSTAN_MOUNT_FS_H
@@ -33,6 +34,7 @@
 #include "mount/handles.h"
 #include "mount/threads.h"
 #include "mount/keep.h"
+#include "mount/moves.h"
 #include "mount/nodes.h"
 #include "mount/recent.h"
 
@@ -45,7 +47,7 @@ struct pages;
 struct reads;
 struct twins;
 
-/* The threads in flush_file(). */
+/* The threads in the calls of flush.h. */
 struct flushes {
     pthread_mutex_t lock;
     struct flush *list;
@@ -64,10 +66,7 @@ struct fuse_fs {
     atomic_bool syncs_first_writes; /* the last new file had one short write */
     bool is_dirsync;   /* each change of a name waits for the device */
     bool has_no_locks; /* those of flock(2) and fcntl(2) are refused */
-    bool
-        has_pages; /* writes, and reads without a grant, use the page cache too */
-    bool is_mmap_direct; /* the kernel can map files that are read past it */
-    bool is_started;     /* INIT was answered */
+    bool writes_unlock_pages; /* Linux does, if it has filled them */
     struct fuse_session *fuse;
     struct leases *leases;
     /* Open files that have asked for locks, by a hash of their inode. */
@@ -83,6 +82,7 @@ struct fuse_fs {
     struct behind *behind; /* NULL without --close-to-open */
     struct recent recent;
     struct keep keep;
+    struct moves moves;
     struct capstan_grants *grants;
     uint64_t holder; /* of its grants, and of its leases on entries */
     struct appends appends;

@@ -164,7 +164,7 @@ static void answer_grant(void *ctx, int rc)
 {
     struct lock_request *request = ctx;
 
-    fs_reply(request->req, rc);
+    fs_reply(request->req, rc != -ENOMEM ? 0 : rc); /* it has the lock by now */
     lock_request_free(request);
 }
 
@@ -176,11 +176,13 @@ static void end_grant(struct lock_request *request)
     capstan_lease_call_cancel(&request->version_call);
     capstan_lease_call_cancel(&request->size_call);
     fs_changed(fs);
-    if (refresh_is_due_for_lock(fs, &request->state))
-        parked_refresh(fs, &request->state,
-                       (struct sequel){answer_grant, request, NULL});
-    else
+    if (pages_version(fs, request->ino) == CAPSTAN_VERSION_SEALED) {
         answer_grant(request, 0);
+        return;
+    }
+    notify_void(fs->fuse, request->ino);
+    refresh_then(fs, &request->state, ON_USE,
+                 (struct sequel){answer_grant, request, NULL});
 }
 
 void leases_grant(struct lock_request *request)
@@ -196,8 +198,7 @@ void leases_grant(struct lock_request *request)
         return;
     }
     request->retry_ns = clock_now(clock_real()) + VERSION_NS;
-    *state = (struct file_state){
-        .ino = request->ino, .size = SIZE_UNKNOWN, .changes = fs->changes};
+    *state = (struct file_state){request->ino, .size = SIZE_UNKNOWN};
     if (session != NULL && version != CAPSTAN_VERSION_SEALED)
         capstan_size_start(session, state->ino, &state->size,
                            &request->size_call);

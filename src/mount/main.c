@@ -142,7 +142,7 @@ static int usage(void)
 {
     fputs("Usage: capstan-fuse --cluster FILE [--timeout SECONDS] "
           "[--cache SECONDS]\n"
-          "           [--pages] [--lazy] [--no-locks] [--log FILE] "
+          "           [--lazy] [--no-locks] [--log FILE] "
           "[--foreground]\n"
           "           [--close-to-open] [--options LIST] DIR\n"
           "       capstan-fuse --upgrade DIR\n"
@@ -173,8 +173,7 @@ static bool take_option(struct mount_options *given, int option)
     case 'f':
         given->is_foreground = true;
         return true;
-    case 'p':
-        given->has_pages = true;
+    case 'p': /* a keeper passes its own arguments on, which may have --pages */
         return true;
     case 'o':
         given->is_close_to_open = true;

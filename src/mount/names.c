@@ -116,10 +116,7 @@ static void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
         fs_know_dir(req, dir); /* nobody looks the root up */
     if (rc == 0) {
         if (stat.type == CAPSTAN_FILE)
-            refresh_guard(fs, &(struct file_state){.ino = stat.ino,
-                                                   .size = stat.size,
-                                                   .changes = changes,
-                                                   .mtime_ns = stat.mtime_ns});
+            refresh_for_lookup(req, &stat);
         recent_keep(&fs->recent, fuse_req_ctx(req)->pid, changes, &stat, opened);
         if (stat.type == CAPSTAN_DIRECTORY)
             keep_named(&fs->keep, &stat, dir, name);
@@ -218,20 +215,22 @@ static int check_link(fuse_req_t req, uint64_t ino)
     return rc == 0 && stat.uid != uid ? -EPERM : rc;
 }
 
-/* Linux learns the count of links only from this answer. So it gets the attributes,
- * unless they would cost stores or change the size of a file with twins. */
-static void guard_link(struct fuse_fs *fs, const struct file_state *state)
+/* Linux takes the size of this answer in any case (create_new_entry()). */
+static void reply_linked(fuse_req_t req, const struct node_name *name,
+                         struct capstan_stat *stat)
 {
-    if (twins_see_size(fs->twins, state) != TWINS_SAME ||
-        (twins_see_stores(fs->twins) && twins_may_be_dirty(fs->twins, state->ino)))
-        refresh_guard(fs, state);
+    struct fuse_fs *fs = fs_of(req);
+
+    pages_note_returned(req, stat->ino, true);
+    stat->size = pages_impose(req, stat->ino, ON_IMPOSING, stat->size).size;
+    reply_made(req, 0, name, stat);
+    pages_answered(fs, stat->ino, -EAGAIN); /* it may have gone to an alias */
 }
 
 static void op_link(fuse_req_t req, fuse_ino_t node, fuse_ino_t parent,
                     const char *name)
 {
     uint64_t ino = fs_ino(req, node), dir = fs_ino(req, parent);
-    uint64_t changes = fs_of(req)->changes;
     struct capstan_stat stat;
     int rc;
 
@@ -242,10 +241,9 @@ static void op_link(fuse_req_t req, fuse_ino_t node, fuse_ino_t parent,
     else if (rc == -EAGAIN && (rc = check_link(req, ino)) == 0)
         rc = capstan_link_at(fs_enter_change(req), ino, dir, name, &stat);
     if (rc == 0 && stat.type == CAPSTAN_FILE)
-        guard_link(fs_of(req), &(struct file_state){.ino = ino,
-                                                    .size = stat.size,
-                                                    .changes = changes});
-    reply_made(req, rc, &(struct node_name){parent, name}, &stat);
+        reply_linked(req, &(struct node_name){parent, name}, &stat);
+    else
+        reply_made(req, rc, &(struct node_name){parent, name}, &stat);
 }
 
 static void op_readlink(fuse_req_t req, fuse_ino_t node)

@@ -6,8 +6,7 @@
  *
  * Invalidating a moved directory's old entry would need a lock that the caller
  * may hold, and would leave an entry that is in use. Aliases cost a record for
- * each directory that the kernel caches, and ".." keeps leading to the old parent
- * for programs that were in the directory.
+ * each directory that the kernel caches.
  */
 #include "mount/nodes.h"
 
@@ -39,6 +38,7 @@ struct node {
     } key;
     bool is_named;              /* it is in by_name */
     bool is_missed;             /* the last lookup of that name found nothing */
+    bool is_entered;            /* by nodes_enter() */
     struct alias_record *saved; /* or NULL */
     UT_hash_handle by_id, by_name;
 };
@@ -58,6 +58,8 @@ struct nodes {
     uint64_t *saved_last; /* NULL: no alias is saved */
     struct records aliases;
     uint64_t nlookups;
+    pid_t follower;
+    uint64_t followed;
     struct lookups threads[THREAD_SETS][THREAD_WAYS];
     pid_t refused[THREAD_SETS]; /* by nodes_refuse() */
     struct timeout {
@@ -239,17 +241,26 @@ static struct lookups *begin_lookup(struct nodes *nodes, pid_t thread,
     return slot;
 }
 
-/* Within one parent Linux moves an entry without a lock, so the node stays. */
-static struct node *get_directory(struct nodes *nodes, struct node_key key,
-                                  uint64_t ino, uint64_t avoided)
+/* Within one parent Linux moves an entry without a lock, so the node stays. An alias that
+ * is a working directory keeps its name, or getcwd(3) would fail there. */
+static struct node *get_directory(struct nodes *nodes,
+                                  const struct lookups *slot, uint64_t ino)
 {
+    struct node *followed =
+        slot->thread == nodes->follower ? find(nodes, nodes->followed) : NULL;
+    struct node_key key = slot->last_key;
     struct node *node = take_named(nodes, key);
 
+    if (followed != NULL && followed->ino == ino &&
+        (node == NULL || node->ino != ino || !node->is_entered)) {
+        set_name(nodes, followed, key);
+        return followed;
+    }
     if (node == NULL || node->ino != ino)
         node = find(nodes, ino);
     if (node == NULL)
         node = add(nodes, ino, ino);
-    else if (node->key.parent != key.parent || node->id == avoided)
+    else if (node->key.parent != key.parent || node->id == slot->before)
         node = add(nodes, ++nodes->last_alias, ino);
     if (node != NULL)
         set_name(nodes, node, key);
@@ -268,7 +279,7 @@ static int get_locked(struct nodes *nodes, struct lookups *slot,
     struct node *node;
 
     if (stat->type == CAPSTAN_DIRECTORY) {
-        node = get_directory(nodes, slot->last_key, stat->ino, slot->before);
+        node = get_directory(nodes, slot, stat->ino);
     } else {
         take_named(nodes, slot->last_key);
         slot->last = stat->ino;
@@ -326,6 +337,28 @@ uint64_t nodes_ino(struct nodes *nodes, uint64_t id)
     ino = node != NULL ? node->ino : id;
     pthread_mutex_unlock(&nodes->lock);
     return ino;
+}
+
+uint64_t nodes_enter(struct nodes *nodes, uint64_t id)
+{
+    struct node *node;
+    uint64_t parent = 0;
+
+    pthread_mutex_lock(&nodes->lock);
+    if ((node = find(nodes, id)) != NULL) {
+        node->is_entered = true;
+        parent = node->key.parent;
+    }
+    pthread_mutex_unlock(&nodes->lock);
+    return parent;
+}
+
+void nodes_follow(struct nodes *nodes, pid_t thread, uint64_t node)
+{
+    pthread_mutex_lock(&nodes->lock);
+    nodes->follower = thread;
+    nodes->followed = node;
+    pthread_mutex_unlock(&nodes->lock);
 }
 
 void nodes_end_lookups(struct nodes *nodes, pid_t thread)

@@ -6,7 +6,7 @@
  * - The kernel has a directory under one parent, and finds it under another, where
  *   another client has moved it. Linux would have to move its entry. It gives
  *   ESTALE instead while any rename between directories is under way on the mount,
- *   the caller's own included.
+ *   the caller's own included. Working directories are moved later (moves.h).
  *
  * - A thread finds one node under two names, by two lookups in a row. That may be
  *   rename(2), which Linux would end with success without asking the mount,
@@ -62,6 +62,13 @@ void nodes_put(struct nodes *nodes, uint64_t node, uint64_t count);
 
 /** Return a node's inode. */
 uint64_t nodes_ino(struct nodes *nodes, uint64_t node);
+
+/** Note that a program may work in a directory, or below it.
+ *  @return the node under which the kernel has it; 0 for the root and other types. */
+uint64_t nodes_enter(struct nodes *nodes, uint64_t node);
+
+/** Let one thread's lookups find a directory's node under any parent. 0 ends that. */
+void nodes_follow(struct nodes *nodes, pid_t thread, uint64_t node);
 
 /** Note that a thread has made a request other than a lookup. */
 void nodes_end_lookups(struct nodes *nodes, pid_t thread);

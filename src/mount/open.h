@@ -46,6 +46,7 @@ struct open_file {
     struct stream_open stream;
     atomic_bool is_dirty; /* written, and not brought to the device since */
     _Atomic enum first_write first_write;
+    _Atomic uint32_t owner;    /* when last seen; 0: the next write looks */
     atomic_bool is_set_id;     /* set-user-id or set-group-id, when last seen */
     atomic_bool may_have_caps; /* it had extended attributes when opened */
     atomic_bool is_held;       /* removed here: its close frees its room */

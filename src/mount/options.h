@@ -23,7 +23,6 @@ struct mount_options {
     const char *for_kernel; /* may be NULL */
     double cache_sec;       /* negative: by the mode */
     bool is_foreground;
-    bool has_pages;
     bool is_lazy;
     bool has_no_locks;
     bool is_close_to_open;

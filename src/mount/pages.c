@@ -1,19 +1,12 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A node lives while its file is open. If the kernel may keep pages of the file,
- * it lives on until the kernel forgets the inode. Losing a node only costs the
- * pages.
+ * A node lives until the kernel forgets the inode.
  *
- * Linux drops all pages when a program maps an opening that goes past the page cache.
- * So an updater uses the cache, and beside it every other opening does (twins.h).
+ * Every opening that can read uses the page cache. A read past it pins its buffer, which
+ * can be a mapping, and Linux lets it fill pages that were dropped meanwhile.
  *
- * Otherwise only readers use it by default, and not beside a writer. Without a grant
- * each cached read would ask the servers, so they use it only if a mapping has left
- * current pages, with --close-to-open, or while programs store into mappings: a
- * cached read pins no buffer.
- *
- * In every mode an opening for appends goes past it, for the kernel would end a
- * request at the edge of a page.
+ * Other openings write past it. That drops pages, so beside an updater only appends do:
+ * the kernel would cut those at the edge of a page.
  */
 #include "mount/pages.h"
 
@@ -23,7 +16,7 @@
 #include "base/thread.h"
 #include "mount/open.h"
 #include "mount/pages_node.h"
-#include "mount/parked.h"
+#include "mount/procs.h"
 #include "mount/refresh.h"
 
 #include <capstan/cache.h>
@@ -35,8 +28,12 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <unistd.h>
+#include <utlist.h>
 
 #define USE_NS NS_PER_SEC /* between two notes to movers, for a file */
+#define NAP_US 100u
+#define NAPS_MAX 2000u
+#define SETTLE_NS (NS_PER_SEC / 2) /* a caller that is ready has run by then */
 
 static uint64_t now(void)
 {
@@ -47,34 +44,11 @@ static uint64_t now(void)
  * Nodes. The lock guards them.
  */
 
-/* Assert what holds of a node whenever the lock is free. Each move begins by finding
- * its node or ends with pages_let_go(), and both check. */
-static void assert_invariants(const struct pages *pages,
-                              const struct pages_node *node)
-{
-    uint64_t writes_ended =
-        node->writes_ended; /* first: no lock guards these */
-
-    /* Each kind of opening is counted among the wider kinds. */
-    assert(node->cached_updaters <= least(node->updaters, node->cached_opens));
-    assert(node->updaters <= node->writers);
-    assert(greatest(node->writers, node->cached_opens) <= node->opens);
-    assert(writes_ended <= node->writes_begun);
-    /* A stamp can serve as a version, and no later stamp repeats it. */
-    assert(node->stamp > CAPSTAN_VERSION_SEALED && node->stamp <= pages->stamp);
-    /* Requests wait only for a refresh that runs. */
-    assert(node->job == 0 ||
-           (node->is_refreshing && node->job <= pages->njobs));
-    assert(node->is_refreshing || !parked_has_waiting(pages, node->ino));
-}
-
 struct pages_node *pages_find(struct pages *pages, uint64_t ino)
 {
     struct pages_node *node;
 
     HASH_FIND(hh, pages->nodes, &ino, sizeof(ino), node);
-    if (node != NULL)
-        assert_invariants(pages, node);
     return node;
 }
 
@@ -86,11 +60,14 @@ struct pages_node *pages_lock(struct pages *pages, uint64_t ino)
 
 struct pages_node *pages_need(struct pages *pages, uint64_t ino)
 {
-    struct pages_node *node = pages_find(pages, ino);
+    struct pages_node *node = pages_lock(pages, ino);
 
+    if (node != NULL)
+        node->is_forgotten = false;
     if (node != NULL || (node = mem_calloc(1, sizeof(*node))) == NULL)
         return node;
     node->ino = ino;
+    node->kernel = coherence_new();
     node->stamp = ++pages->stamp;
     HASH_ADD(hh, pages->nodes, ino, sizeof(node->ino), node);
     if (node->hh.tbl != NULL)
@@ -108,10 +85,77 @@ static void drop(struct pages *pages, struct pages_node *node)
 
 void pages_let_go(struct pages *pages, struct pages_node *node)
 {
-    assert_invariants(pages, node);
-    if (node->opens == 0 && !node->is_kept && !node->is_refreshing &&
-        now() >= node->lent_ns)
+    /* Each kind of opening is counted among the wider kinds. */
+    assert(node->updaters <= node->writers);
+    assert(greatest(node->writers, node->cached_opens) <= node->opens);
+    if (node->opens > 0 || node->users > 0 || node->kernel.ncalls > 0)
+        return;
+    if (node->opened != NULL)
+        DL_DELETE(pages->open_nodes, node);
+    capstan_opened_free(&node->opened);
+    if (node->is_forgotten && now() >= node->lent_ns)
         drop(pages, node);
+}
+
+struct coherence_work pages_step(struct fuse_fs *fs, struct pages_node *node,
+                                 struct coherence_event event)
+{
+    struct coherence *kernel = &node->kernel;
+    uint64_t size = kernel->size, grown_from = kernel->grown_from;
+    struct coherence_work work;
+
+    event.is_open = node->opens > 0;
+    if (event.kind <= ON_USE || event.kind == ON_JOB)
+        event.has_twins =
+            twins_keep_pages(fs->twins, node->ino, &event.is_stale);
+    work = coherence_step(kernel, &event);
+    if (kernel->size != size || kernel->grown_from != grown_from)
+        twins_set_size(fs->twins, node->ino, kernel->size, kernel->grown_from);
+    if (event.kind != ON_JOB &&
+        (kernel->phase == PHASE_LOWERING || kernel->phase == PHASE_DROPPING))
+        pthread_cond_broadcast(&fs->pages->resumed);
+    return work;
+}
+
+/* A thread that has its answer runs, or waits for a page, until its call is over. */
+static bool has_run(const struct pages_node *node, const struct last_call *call,
+                    pid_t thread)
+{
+    if (node->kernel.ncalls > 0)
+        return false;
+    return now() >= call->answered_ns + SETTLE_NS ||
+           (thread == ANY_THREAD && call->thread != 0 &&
+            procs_is_resting(call->thread));
+}
+
+static void settle_imposing(struct fuse_fs *fs, struct pages_node *node,
+                            pid_t thread)
+{
+    if (node->kernel.imposed != FILE_END &&
+        ((thread > 0 && thread == node->imposing.thread) ||
+         has_run(node, &node->imposing, thread)))
+        pages_step(fs, node, (struct coherence_event){.kind = ON_IMPOSED});
+}
+
+void pages_settle(struct fuse_fs *fs, struct pages_node *node, pid_t thread)
+{
+    if (thread == ANY_THREAD && node->kernel.raising != 0 &&
+        procs_is_blocked(node->raiser))
+        pages_step(fs, node,
+                   (struct coherence_event){.kind = ON_RAISE_BLOCKED});
+    settle_imposing(fs, node, thread);
+    if (thread == ANY_THREAD && node->kernel.imposed != FILE_END &&
+        node->kernel.ncalls == 0 && node->imposing.thread != 0 &&
+        procs_is_blocked(node->imposing.thread))
+        pages_step(fs, node,
+                   (struct coherence_event){.kind = ON_IMPOSING_BLOCKED});
+    if (node->kernel.written == 0)
+        return;
+    if (thread > 0 && thread == node->write.thread)
+        pages_step(fs, node,
+                   (struct coherence_event){.kind = ON_WRITE_RETURNED});
+    else if (has_run(node, &node->write, thread))
+        pages_step(fs, node, (struct coherence_event){.kind = ON_WRITE_PAUSED});
 }
 
 struct pages *pages_create(void)
@@ -123,6 +167,9 @@ struct pages *pages_create(void)
                                 .stamp = CAPSTAN_VERSION_SEALED};
     thread_cond_init(&pages->resumed);
     thread_cond_init(&pages->watcher_due);
+    thread_cond_init(&pages->looker_due);
+    thread_cond_init(&pages->stopped);
+    thread_cond_init(&pages->returned);
     return pages;
 }
 
@@ -141,18 +188,18 @@ void pages_destroy(struct pages **pages_p)
     *pages_p = NULL;
 }
 
-/*
- * Handle FORGET: drop the node, or let it go at the last close. The kernel also
- * forgets a lookup that it could not use, and may still have the inode then; so
- * an open file keeps its node.
- */
+/* The kernel also forgets a lookup that it could not use, and may still have the inode
+ * then. So an open file keeps its node. */
 static void op_forget(fuse_req_t req, fuse_ino_t ino, uint64_t lookups)
 {
     struct pages *pages = fs_of(req)->pages;
     struct pages_node *node = pages_lock(pages, ino);
 
     if (node != NULL) {
-        node->is_kept = false;
+        node->is_forgotten = node->opens == 0;
+        if (node->is_forgotten)
+            pages_step(fs_of(req), node,
+                       (struct coherence_event){.kind = ON_FORGET});
         pages_let_go(pages, node);
     }
     pthread_mutex_unlock(&pages->lock);
@@ -171,13 +218,12 @@ static void op_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned command,
     bool may_bypass = command == ATTR_BYPASS && node != NULL && file != NULL &&
                       node->writers == 0 && !file->pages.is_sealed &&
                       file->lock_user == NULL &&
-                      (!file->pages.is_cached || node->fetched < node->size);
+                      node->fetched < node->kernel.size;
     struct capstan_cluster cluster;
 
     if (may_bypass) {
         node->fetched += *(const uint64_t *)bytes;
         node->bypass_ns = now() + ATTR_BYPASS_NS;
-        node->is_kept = true;
     }
     pthread_mutex_unlock(&fs_of(req)->pages->lock);
     if (may_bypass) {
@@ -198,17 +244,6 @@ void fs_pages_ops(struct fuse_lowlevel_ops *ops)
  * Opening.
  */
 
-struct opening {
-    struct open_file *file;
-    struct capstan_file *handle; /* of this thread */
-    struct capstan_stat stat;
-    uint64_t version;
-    int flags; /* of open(2) */
-    bool had_pages;
-    bool may_cache; /* if the version turns out to allow it */
-    bool is_granted;
-};
-
 static bool is_writer(const struct open_file *file)
 {
     return (file->flags & CAPSTAN_OPEN_WRITE) != 0;
@@ -219,207 +254,158 @@ static bool is_updater(const struct open_file *file)
     return file->flags == (CAPSTAN_OPEN_READ | CAPSTAN_OPEN_WRITE);
 }
 
-/* True if the opening goes past the page cache. Without is_mmap_direct that would
- * forbid shared mappings, which need an opening for reading. */
-static bool is_direct(const struct fuse_fs *fs, const struct pages_node *node,
-                      const struct opening *opening)
+/* Count an opening. The lock is held. @param handle  NULL: it is the last daemon's. */
+static int join(struct pages *pages, struct pages_node *node,
+                struct open_file *file, struct capstan_file *handle)
 {
-    const struct open_file *file = opening->file;
+    int rc;
 
-    if ((opening->flags & O_APPEND) && is_writer(file) &&
-        (!is_updater(file) || fs->is_mmap_direct))
-        return true;
-    if (fs->has_pages || (opening->flags & O_DIRECT))
-        return !fs->has_pages;
-    return !is_updater(file) && node->cached_updaters == 0 &&
-           (is_writer(file) || !twins_see_stores(fs->twins));
-}
-
-static void count_opening(struct pages_node *node, struct open_file *file)
-{
     file->pages.node = node;
     node->opens++;
     node->cached_opens += file->pages.is_cached;
     node->writers += is_writer(file);
     node->updaters += is_updater(file);
-    node->cached_updaters += file->pages.is_cached && is_updater(file);
-    node->is_kept |= file->pages.is_cached;
-}
-
-/* Count the opening, and choose between cached and direct I/O. The lock is held. */
-static void join(const struct fuse_fs *fs, struct pages_node *node,
-                 struct opening *opening)
-{
-    struct pages_open *ours = &opening->file->pages;
-
-    ours->is_cached = ours->is_sealed || !is_direct(fs, node, opening);
-    opening->had_pages = node->has_pages;
-    opening->may_cache = node->writers == 0 && !is_writer(opening->file) &&
-                         !(opening->flags & O_DIRECT) &&
-                         opening->stat.size > 0 && !opening->stat.is_partial;
-    ours->is_cached |= opening->may_cache && fs->behind != NULL;
-    count_opening(node, opening->file);
-    node->has_pages |=
-        ours->is_cached && is_writer(opening->file) && node->updaters == 0;
-}
-
-/* Begin an updater's twins. The lock is held. @return as twins_open(). */
-static int add_twins(struct fuse_fs *fs, struct pages_node *node,
-                     const struct opening *opening, bool is_fresh)
-{
-    int rc = 0;
-
-    if (node->opened == NULL)
-        rc = capstan_file_opened(opening->handle, &node->opened);
+    if (node->opened != NULL)
+        return 0;
+    rc = handle != NULL
+             ? capstan_file_opened(handle, &node->opened)
+             : capstan_opened_load(&file->record->file, &node->opened);
     if (rc == 0)
-        rc = twins_open(fs->twins,
-                        &(struct twin_opening){node->ino, opening->stat.size,
-                                               is_fresh, opening->had_pages});
-    opening->file->pages.has_twins = rc >= 0;
+        DL_APPEND(pages->open_nodes, node);
+    node->look_ns = now() + LOOK_NS;
+    if (pages->is_looker_idle)
+        pthread_cond_signal(&pages->looker_due);
     return rc;
 }
 
 /* A mount's first request to a target brings no grant, so a large file is worth
- * a second look. */
-static int ask_version(fuse_req_t req, struct opening *opening)
+ * a second look. @param loan_inout  is_granted asks for a look at the grants. */
+static int ask_version(fuse_req_t req, struct open_file *file, bool has_pages,
+                       struct loan *loan_inout, struct file_state *state_inout)
 {
-    struct open_file *file = opening->file;
-    struct loan loan = {0};
-    int rc = opening->may_cache ? refresh_begin_loan(req, file->ino, &loan) : 0;
-    bool looks_again = opening->may_cache && !loan.is_granted &&
-                       opening->stat.size > ATTR_SMALL_BYTES;
+    struct capstan_stat stat = {.size = state_inout->size};
+    bool may_lend = loan_inout->is_granted;
+    int rc = may_lend ? refresh_begin_loan(req, file->ino, loan_inout) : 0;
+    bool looks_again =
+        may_lend && !loan_inout->is_granted && stat.size > ATTR_SMALL_BYTES;
 
-    if (rc == 0 && (opening->had_pages || loan.is_granted || looks_again))
-        rc = refresh_version(fs_of(req), file, &loan, &opening->version,
-                             &opening->stat);
-    if (rc == 0 && looks_again)
-        rc = refresh_begin_loan(req, file->ino, &loan);
-    opening->is_granted = loan.is_granted;
-    return rc;
+    if (rc == 0 && (has_pages || loan_inout->is_granted || looks_again))
+        rc = refresh_version(&(struct version_query){fs_of(req), .file = file},
+                             loan_inout, &state_inout->version, &stat);
+    state_inout->size = stat.size;
+    return rc == 0 && looks_again
+               ? refresh_begin_loan(req, file->ino, loan_inout)
+               : rc;
 }
 
-/* Let a reader use the page cache, if it has a grant or finds current pages; locked. */
-static void choose_cache(struct pages_node *node, const struct opening *opening)
+/* True if movers should hear of this opening of a sealed file, which is cached. */
+static bool claim_use(struct pages_node *node, struct capstan_file *handle)
 {
-    struct pages_open *ours = &opening->file->pages;
-    bool stays = node->has_pages && node->version == opening->version &&
-                 node->version != CAPSTAN_VERSION_UNKNOWN;
-
-    if (opening->may_cache && !ours->is_cached &&
-        (opening->is_granted || stays)) {
-        ours->is_cached = node->is_kept = true;
-        node->cached_opens++;
-    }
-    node->is_quick = ours->is_sealed || opening->is_granted;
-    ours->is_use = stays && node->used_ns != 0 &&
-                   now() - node->used_ns >= USE_NS &&
-                   capstan_file_state(opening->handle) == CAPSTAN_SEALED;
-    if (ours->is_use)
-        node->used_ns = now();
+    if (node->kernel.version != CAPSTAN_VERSION_SEALED || node->used_ns == 0 ||
+        now() - node->used_ns < USE_NS ||
+        capstan_file_state(handle) != CAPSTAN_SEALED)
+        return false;
+    node->used_ns = now();
+    return true;
 }
 
 int pages_open(fuse_req_t req, struct open_file *file,
                const struct capstan_stat *stat, bool is_fresh,
                struct fuse_file_info *info)
 {
+    struct file_state state = {file->ino, .size = stat->size};
+    struct pages_open *ours = &file->pages;
     struct fuse_fs *fs = fs_of(req);
-    struct opening opening = {
-        .file = file, .stat = *stat, .flags = info->flags};
+    struct capstan_file *handle;
     struct pages_node *node;
-    bool had_twins;
-    int rc = opens_file(file, &opening.handle);
+    struct loan loan = {0};
+    bool has_pages;
+    int rc = opens_file(file, &handle);
 
     if (rc != 0)
         return rc;
-    file->pages.is_sealed =
-        capstan_file_state(opening.handle) >= CAPSTAN_SEALED;
-    pthread_mutex_lock(&fs->pages->lock);
+    ours->is_sealed = capstan_file_state(handle) >= CAPSTAN_SEALED;
     node = pages_need(fs->pages, file->ino);
-    if (node != NULL)
-        join(fs, node, &opening);
-    if (node != NULL && is_updater(file))
-        rc = add_twins(fs, node, &opening, is_fresh);
-    had_twins = node != NULL && node->updaters > 0 && rc == 0;
-    pthread_mutex_unlock(&fs->pages->lock);
-    if (node == NULL || rc < 0)
+    if (node == NULL) {
+        pthread_mutex_unlock(&fs->pages->lock);
         return -ENOMEM;
+    }
+    ours->is_cached = (file->flags & CAPSTAN_OPEN_READ) ||
+                      (node->updaters > 0 && !(info->flags & O_APPEND));
+    has_pages = node->kernel.has_pages;
+    /* The kernel drops the pages that a lost node has left. */
+    info->keep_cache =
+        node->updaters > 0 || (!is_fresh && (has_pages || is_updater(file)));
+    info->direct_io = !ours->is_cached;
+    rc = join(fs->pages, node, file, handle);
+    if (rc == 0 && is_updater(file))
+        rc = twins_open(fs->twins,
+                        &(struct twin_opening){file->ino, node->kernel.size,
+                                               node->kernel.grown_from,
+                                               is_fresh, has_pages});
+    ours->has_twins = rc == 0 && is_updater(file);
+    ours->is_use = has_pages && claim_use(node, handle);
+    loan.is_granted = node->writers == 0 && stat->size > 0 && !stat->is_partial;
+    pthread_mutex_unlock(&fs->pages->lock);
     while (is_writer(file) && now() < node->bypass_ns) {
         worker_busy();
         usleep(ATTR_BYPASS_NS / NS_PER_US);
     }
-    if (file->pages.is_sealed)
-        opening.version = CAPSTAN_VERSION_SEALED;
-    else if (!is_fresh && (rc = ask_version(req, &opening)) != 0)
-        return rc;
-    pthread_mutex_lock(&fs->pages->lock);
-    choose_cache(node, &opening);
-    /* The kernel drops the pages that a lost node has left. */
-    info->keep_cache =
-        had_twins || (!is_fresh && (node->has_pages || file->pages.has_twins));
-    pthread_mutex_unlock(&fs->pages->lock);
-    info->direct_io = !file->pages.is_cached;
-    file->pages.state =
-        (struct file_state){file->ino, opening.version, opening.stat.size,
-                            worker_self()->changes, 0};
-    if (!is_fresh)
-        return refresh_is_due(fs, &file->pages.state) &&
-               !parked_refresh_alone(fs, &file->pages.state);
-    if (had_twins && !(info->flags & O_TRUNC))
-        refresh_guard(fs, &file->pages.state);
-    else
-        refresh_note_size(fs, file->ino, stat->size, true);
-    return 0;
+    if (ours->is_sealed)
+        state.version = CAPSTAN_VERSION_SEALED;
+    else if (rc == 0 && !is_fresh)
+        rc = ask_version(req, file, has_pages, &loan, &state);
+    node->is_quick = ours->is_sealed || loan.is_granted;
+    if (rc == 0 && !is_fresh)
+        ours->round = refresh_for_open(req, &state);
+    return rc;
 }
 
 int pages_restore(struct fuse_fs *fs, struct open_file *file)
 {
-    struct pages_node *node;
-    int rc = -ENOMEM;
+    struct pages_node *node = pages_need(fs->pages, file->ino);
+    int rc = node != NULL ? 0 : -ENOMEM;
+    uint64_t size = SIZE_UNKNOWN;
 
     file->pages.is_cached = file->record->is_cached;
     file->pages.is_sealed = file->record->is_sealed;
-    pthread_mutex_lock(&fs->pages->lock);
-    node = pages_need(fs->pages, file->ino);
-    if (node != NULL) {
-        count_opening(node, file);
-        node->has_pages = true;
-        node->is_quick = file->pages.is_sealed;
-        if (file->pages.is_sealed)
-            node->version = CAPSTAN_VERSION_SEALED;
-        rc = is_updater(file) && node->opened == NULL
-                 ? capstan_opened_load(&file->record->file, &node->opened)
-                 : 0;
-    }
-    pthread_mutex_unlock(&fs->pages->lock);
     if (rc == 0 && is_updater(file))
-        rc = twins_reopen(fs->twins, file->ino);
-    file->pages.has_twins = is_updater(file);
+        rc = twins_reopen(fs->twins, file->ino, &size);
+    file->pages.has_twins = rc == 0 && is_updater(file);
+    if (rc == 0 && (node->opens == 0 || is_updater(file)))
+        node->kernel = coherence_inherited(size);
+    if (rc == 0 && (node->is_quick = file->pages.is_sealed))
+        node->kernel.version = CAPSTAN_VERSION_SEALED;
+    if (rc == 0)
+        rc = join(fs->pages, node, file, NULL);
+    pthread_mutex_unlock(&fs->pages->lock);
     return rc;
 }
 
 /* Each thread that finds neither pages nor a version asks, so that none reads before
  * an answer. */
-void pages_fill(fuse_req_t req, struct open_file *file, size_t size)
+uint64_t pages_fill(fuse_req_t req, struct open_file *file, size_t size)
 {
     struct pages *pages = fs_of(req)->pages;
     struct pages_node *node = pages_lock(pages, file->ino);
-    uint64_t version = node->version;
+    uint64_t version = node->kernel.version, epoch;
     struct capstan_file *handle;
     struct capstan_stat stat;
 
-    if (!node->has_pages && version == CAPSTAN_VERSION_UNKNOWN) {
+    if (!node->kernel.has_pages && version == CAPSTAN_VERSION_UNKNOWN) {
         pthread_mutex_unlock(&pages->lock);
         fs_enter_checked(req);
         if (opens_file(file, &handle) == 0)
             capstan_file_version(handle, &version, &stat);
         pthread_mutex_lock(&pages->lock);
     }
-    if (!node->has_pages)
-        node->version = version;
-    node->has_pages = node->is_kept = true;
+    pages_step(fs_of(req), node,
+               (struct coherence_event){ON_FILL, .version = version});
     node->fetched += size;
     node->used_ns = now();
+    epoch = node->kernel.epoch;
     pthread_mutex_unlock(&pages->lock);
+    return epoch;
 }
 
 void pages_close(struct fuse_fs *fs, struct open_file *file)
@@ -435,7 +421,6 @@ void pages_close(struct fuse_fs *fs, struct open_file *file)
     node->writers -= is_writer(file);
     node->cached_opens -= file->pages.is_cached;
     node->updaters -= is_updater(file);
-    node->cached_updaters -= file->pages.is_cached && is_updater(file);
     node->opens--;
     pages_let_go(fs->pages, node);
     pthread_mutex_unlock(&fs->pages->lock);
@@ -445,13 +430,13 @@ void pages_close(struct fuse_fs *fs, struct open_file *file)
  * While it is open.
  */
 
-bool pages_has_size(struct fuse_fs *fs, uint64_t ino)
+unsigned pages_count_opens(struct fuse_fs *fs, uint64_t ino)
 {
     const struct pages_node *node = pages_lock(fs->pages, ino);
-    bool has_size = node != NULL && (node->opens > 0 || node->size > 0);
+    unsigned opens = node != NULL ? node->opens : 0;
 
     pthread_mutex_unlock(&fs->pages->lock);
-    return has_size;
+    return opens;
 }
 
 enum attr_io_size pages_io_size(struct fuse_fs *fs, uint64_t ino)
@@ -473,34 +458,70 @@ void pages_spoil(struct fuse_fs *fs, uint64_t ino)
 {
     struct pages_node *node = pages_lock(fs->pages, ino);
 
-    if (node != NULL) {
-        node->version = CAPSTAN_VERSION_UNKNOWN;
-        node->spoils++;
-    }
+    if (node != NULL)
+        pages_step(fs, node, (struct coherence_event){.kind = ON_SPOILED});
     pthread_mutex_unlock(&fs->pages->lock);
 }
 
-void pages_note_write(struct fuse_fs *fs, uint64_t ino, uint64_t end)
+/* A write's next request does not show that the kernel has taken the last answer. */
+struct coherence_work pages_impose(fuse_req_t req, uint64_t ino,
+                                   enum coherence_event_kind kind,
+                                   uint64_t size)
+{
+    struct coherence_work work = {.size = size, .from = FILE_END};
+    pid_t thread = fuse_req_ctx(req)->pid;
+    struct fuse_fs *fs = fs_of(req);
+    struct pages_node *node = pages_need(fs->pages, ino);
+
+    for (unsigned naps = 0; node != NULL; naps++) {
+        (kind == ON_WRITTEN ? settle_imposing : pages_settle)(fs, node, thread);
+        work = pages_step(
+            fs, node,
+            (struct coherence_event){kind, size, .is_late = naps == NAPS_MAX});
+        if (work.action != DO_WAIT) {
+            *(kind == ON_WRITTEN ? &node->write : &node->imposing) =
+                (struct last_call){thread, 0};
+            break;
+        }
+        pthread_mutex_unlock(&fs->pages->lock);
+        if (worker_self() != NULL)
+            worker_busy();
+        usleep(NAP_US);
+        if ((node = pages_need(fs->pages, ino)) != NULL)
+            pages_settle(fs, node, ANY_THREAD);
+    }
+    pthread_mutex_unlock(&fs->pages->lock);
+    return work;
+}
+
+void pages_answered(struct fuse_fs *fs, uint64_t ino, int rc)
 {
     struct pages_node *node = pages_lock(fs->pages, ino);
 
-    if (node != NULL) {
-        node->version = node->size_version = CAPSTAN_VERSION_UNKNOWN;
-        node->spoils++;
-        node->size = greatest(node->size, end);
+    if (node != NULL && node->kernel.ncalls > 0) {
+        pages_step(fs, node,
+                   (struct coherence_event){.kind = rc == 0 ? ON_ANSWERED
+                                                            : ON_ANSWER_LOST});
+        if (node->kernel.ncalls == 0 && node->write.answered_ns == 0)
+            node->write.answered_ns = now();
+        if (node->kernel.ncalls == 0 && node->imposing.answered_ns == 0)
+            node->imposing.answered_ns = now();
+        pages_let_go(fs->pages, node);
     }
     pthread_mutex_unlock(&fs->pages->lock);
 }
 
-void pages_begin_write(fuse_req_t req, const struct open_file *file)
+void pages_note_returned(fuse_req_t req, uint64_t ino, bool is_exclusive)
 {
-    file->pages.node->writer = fuse_req_ctx(req)->pid;
-    file->pages.node->writes_begun++;
-}
+    struct fuse_fs *fs = fs_of(req);
+    struct pages_node *node = pages_lock(fs->pages, ino);
 
-void pages_end_write(const struct open_file *file)
-{
-    file->pages.node->writes_ended++;
+    if (node != NULL && is_exclusive)
+        pages_step(fs, node,
+                   (struct coherence_event){.kind = ON_WRITE_RETURNED});
+    if (node != NULL)
+        pages_settle(fs, node, fuse_req_ctx(req)->pid);
+    pthread_mutex_unlock(&fs->pages->lock);
 }
 
 void pages_note_error(struct fuse_fs *fs, uint64_t ino, int rc)
@@ -528,9 +549,9 @@ int pages_take_error(struct fuse_fs *fs, const struct open_file *file)
 bool pages_are_mutable(struct fuse_fs *fs, uint64_t ino)
 {
     const struct pages_node *node = pages_lock(fs->pages, ino);
-    bool are_mutable = node != NULL &&
-                       node->version != CAPSTAN_VERSION_SEALED &&
-                       (node->has_pages || fs->has_pages);
+    bool are_mutable = node != NULL && node->cached_opens > 0 &&
+                       node->kernel.has_pages &&
+                       node->kernel.version != CAPSTAN_VERSION_SEALED;
 
     pthread_mutex_unlock(&fs->pages->lock);
     return are_mutable;
@@ -539,8 +560,8 @@ bool pages_are_mutable(struct fuse_fs *fs, uint64_t ino)
 uint64_t pages_version(struct fuse_fs *fs, uint64_t ino)
 {
     const struct pages_node *node = pages_lock(fs->pages, ino);
-    uint64_t version = node != NULL && node->has_pages
-                           ? node->version
+    uint64_t version = node != NULL && node->kernel.has_pages
+                           ? node->kernel.version
                            : CAPSTAN_VERSION_UNKNOWN;
 
     pthread_mutex_unlock(&fs->pages->lock);

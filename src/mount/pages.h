@@ -1,10 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Decides whether the kernel may keep a file's cached pages from one opening to
- * the next.
- *
- * The mount remembers the version of a file (refresh.h) from before its pages were
- * read. An opening asks for the version again, and the pages stay if it is the same.
+ * Keeps the coherence (coherence.h) of each file that the kernel has, and tells it of
+ * openings, reads and this mount's own changes.
  *
  * Units    seconds, nanoseconds.
  * Threads  pages_open() and pages_fill() any worker; create and destroy the main
@@ -14,17 +11,25 @@
 #ifndef CAPSTAN_MOUNT_PAGES_H
 #define CAPSTAN_MOUNT_PAGES_H
 
+#include "mount/coherence.h"
 #include "mount/fs.h"
 #include "mount/twins.h"
 #include "posix/attr.h"
 
 struct open_file;
 
+/* What the servers have said of a file. */
+struct file_state {
+    uint64_t ino;
+    uint64_t version, size; /* either may be unknown */
+};
+
 /* Part of an open file. */
 struct pages_open {
     struct pages_node *node;
-    struct file_state state; /* at its opening */
+    uint64_t round; /* that the answer to its opening waits for; or 0 */
     bool is_sealed;
+    bool is_program; /* opened by execve(2) */
     bool has_twins;
     bool is_cached; /* read(2) and write(2) go through the page cache */
     bool is_use;    /* movers are to be told of this opening */
@@ -38,9 +43,8 @@ void pages_destroy(struct pages **pages_p);
  * Set direct_io and keep_cache for the answer to an opening. The file's writes
  * have been drained.
  *
- * @param is_fresh  it has made or emptied the file, or answers with its attributes.
- * @return 0; 1 if the answer must wait for parked_refresh() of file->pages.state;
- *         -ENOMEM, or as capstan_file_version().
+ * @param is_fresh  it has made or emptied the file, so pages_impose() follows.
+ * @return 0, -ENOMEM, or as capstan_file_version().
  */
 int pages_open(fuse_req_t req, struct open_file *file,
                const struct capstan_stat *stat, bool is_fresh,
@@ -50,27 +54,32 @@ int pages_open(fuse_req_t req, struct open_file *file,
 int pages_restore(struct fuse_fs *fs, struct open_file *file);
 
 /** Record the file's version, before a read or write(2) fills pages.
- *  @param size  of a read; else 0. */
-void pages_fill(fuse_req_t req, struct open_file *file, size_t size);
+ *  @param size  of a read; else 0. @return the epoch. */
+uint64_t pages_fill(fuse_req_t req, struct open_file *file, size_t size);
 
 /** End what pages_open() began. */
 void pages_close(struct fuse_fs *fs, struct open_file *file);
 
-/** True if an opening may have set the kernel's size of the file. */
-bool pages_has_size(struct fuse_fs *fs, uint64_t ino);
+unsigned pages_count_opens(struct fuse_fs *fs, uint64_t ino);
 
 /** Return the st_blksize that suits a file's present openings. */
 enum attr_io_size pages_io_size(struct fuse_fs *fs, uint64_t ino);
 
-/** Mark the pages as possibly wrong, so that the next opening drops them. */
+/** Mark the pages as possibly wrong, so that their next use drops them. */
 void pages_spoil(struct fuse_fs *fs, uint64_t ino);
 
-/** The same after a write to a file without twins, which ends at `end`. */
-void pages_note_write(struct fuse_fs *fs, uint64_t ino, uint64_t end);
+/** Take the step of a call that sets the kernel's size, before its answer.
+ *  @param kind  ON_WRITTEN, ON_TRUNCATED or ON_IMPOSING. */
+struct coherence_work pages_impose(fuse_req_t req, uint64_t ino,
+                                   enum coherence_event_kind kind,
+                                   uint64_t size);
 
-/** Enclose a call that may extend the file. The end comes just before its answer. */
-void pages_begin_write(fuse_req_t req, const struct open_file *file);
-void pages_end_write(const struct open_file *file);
+/** Follow pages_impose() after the answer. @param rc  not 0: the kernel lacks it. */
+void pages_answered(struct fuse_fs *fs, uint64_t ino, int rc);
+
+/** Note that the caller's earlier calls have returned.
+ *  @param is_exclusive  it has the inode's lock, so those of other writers have too. */
+void pages_note_returned(fuse_req_t req, uint64_t ino, bool is_exclusive);
 
 /** Keep the error of a write-back that Linux has reported to the mount itself. */
 void pages_note_error(struct fuse_fs *fs, uint64_t ino, int rc);
@@ -78,7 +87,7 @@ void pages_note_error(struct fuse_fs *fs, uint64_t ino, int rc);
 /** Return that error once, if the opening is an updater; else 0. */
 int pages_take_error(struct fuse_fs *fs, const struct open_file *file);
 
-/** True if the kernel may have pages of the file that can become stale. */
+/** True if a program can read pages of the file that can become stale. */
 bool pages_are_mutable(struct fuse_fs *fs, uint64_t ino);
 
 /** Return the version that a file's pages have, for a lock to compare. It is unknown

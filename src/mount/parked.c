@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A parked request is in one list, under the lock of the pages' table. It has the
- * number of the job that serves it, or 0 while it waits for its file's next refresh.
- * A job knows its requests only by that number, so they can leave early.
+ * A parked request is in one list, under the lock of the pages' table. A job knows its
+ * requests only by its number, so they can leave early.
  */
 #include "mount/parked.h"
 
@@ -14,244 +13,114 @@
 #include "mount/procs.h"
 #include "mount/refresh.h"
 
-#include <assert.h>
-#include <errno.h>
 #include <poll.h>
 #include <stdlib.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 #include <utlist.h>
 
-#define LOOK_NS (NS_PER_SEC / 10) /* between two looks for killed programs */
 #define DROP_LOOK_NS (4 * NS_PER_MS)
 #define LOCKED_LOOKS 5            /* in a row, that find a raise blocked */
 #define DROP_NS (10 * NS_PER_SEC) /* the longest wait of a write */
 
 struct parked {
     struct parked *prev, *next;
-    struct file_state state;
+    const struct pages_node *node; /* of a round or lowering; else NULL */
     struct sequel sequel;
     struct deferred *deferred;
     uint64_t job;
-    pid_t raiser; /* of JOB_WRITTEN: its thread, while that raises the size */
-    bool is_needless; /* likewise: the drop */
+    pid_t raiser;     /* the job's thread, while that raises the size */
+    bool is_needless; /* the drop that would follow */
+    int rc;
 };
-
-struct job {
-    struct fuse_fs *fs;
-    enum { JOB_REFRESH, JOB_DROP, JOB_WRITTEN, JOB_FLUSH, JOB_RAISE } kind;
-    uint64_t ino;
-    struct byte_range range;
-    uint64_t number;
-    struct file_state state; /* of JOB_RAISE */
-    uint64_t ticket;         /* of JOB_WRITTEN */
-};
-
-static thread_local struct parked *resumed; /* whose sequel this thread runs */
 
 /* Run the sequels of a list. The lock is held, but not meanwhile. */
-static void resume(struct fuse_fs *fs, struct parked *list, int rc)
+static void resume(struct fuse_fs *fs, struct parked *list)
 {
-    struct pages *pages = fs->pages;
     struct parked *parked, *next;
 
-    pthread_mutex_unlock(&pages->lock);
+    if (list == NULL)
+        return;
+    pthread_cond_broadcast(&fs->pages->resumed);
+    pthread_mutex_unlock(&fs->pages->lock);
     DL_FOREACH_SAFE (list, parked, next) {
-        struct parked *outer = resumed;
-
-        resumed = parked;
         if (parked->sequel.run != NULL)
-            parked->sequel.run(parked->sequel.ctx, rc);
-        resumed = outer;
+            parked->sequel.run(parked->sequel.ctx, parked->rc);
         requests_end(&fs->requests, parked->deferred);
         free(parked);
     }
-    pthread_mutex_lock(&pages->lock);
+    pthread_mutex_lock(&fs->pages->lock);
 }
 
-static void end_job(struct fuse_fs *fs, uint64_t number, int rc)
+void parked_resume(struct fuse_fs *fs, uint64_t job, int rc)
 {
-    struct pages *pages = fs->pages;
     struct parked *ended = NULL, *parked, *next;
 
-    DL_FOREACH_SAFE (pages->parked, parked, next) {
-        if (parked->job != number)
+    DL_FOREACH_SAFE (fs->pages->parked, parked, next) {
+        if (parked->job != job)
             continue;
-        DL_DELETE(pages->parked, parked);
+        parked->rc = rc;
+        DL_DELETE(fs->pages->parked, parked);
         DL_APPEND(ended, parked);
     }
-    pthread_cond_broadcast(&pages->resumed);
-    resume(fs, ended, rc);
+    resume(fs, ended);
 }
 
-static bool is_newer(const struct file_state *state,
-                     const struct file_state *other, uint64_t cut)
+static void end_task(const struct task *task)
 {
-    if ((state->changes >= cut) != (other->changes >= cut))
-        return state->changes >= cut;
-    return other->size == SIZE_UNKNOWN ||
-           (state->size != SIZE_UNKNOWN && state->size >= other->size);
-}
-
-/* Give a number to the requests that wait for a file. One refresh serves them all, for
- * it sees every change before it. @return 0 if there are none. */
-static uint64_t take_waiting(struct pages *pages, const struct pages_node *node,
-                             struct file_state *state_out,
-                             bool *has_changed_out)
-{
-    struct parked *parked;
-    uint64_t number = 0;
-
-    *has_changed_out = false;
-    DL_FOREACH (pages->parked, parked) {
-        if (parked->job != 0 || parked->state.ino != node->ino)
-            continue;
-        if (number == 0 || is_newer(&parked->state, state_out, node->cut))
-            *state_out = parked->state;
-        if (number == 0)
-            number = ++pages->njobs;
-        *has_changed_out |= pages_have_changed(node, &parked->state);
-        parked->job = number;
-    }
-    return number;
-}
-
-static void refresh_all(struct fuse_fs *fs, struct pages_node *node)
-{
-    struct file_state state = {.ino = node->ino};
-    bool has_changed;
-    uint64_t number;
-
-    assert(node->is_refreshing);
-    while ((number = take_waiting(fs->pages, node, &state, &has_changed)) !=
-           0) {
-        node->job = number;
-        refresh_kernel(fs, node, &state, has_changed);
-        node->job = 0;
-        end_job(fs, number, 0);
-    }
-    node->is_refreshing = false;
-    pages_let_go(fs->pages, node);
-}
-
-static struct parked *find_job(const struct pages *pages, uint64_t number)
-{
-    struct parked *parked;
-
-    DL_SEARCH_SCALAR(pages->parked, parked, job, number);
-    return parked;
-}
-
-/* A write holds only a page that is not filled (fuse_fill_write_pages(), since commit
- * 4f06dd92b5d0), and such a page is never written back. */
-static bool may_write_hold(const struct job *job)
-{
-    return !twins_are_written_back(job->fs->twins, job->ino, job->range.end - 1,
-                                   job->ticket);
-}
-
-/* A read holds the locks of its pages, and may lack the write.
- * @return false: the drop has turned out needless. */
-static bool raise_written(const struct job *job)
-{
-    struct pages *pages = job->fs->pages;
-    struct parked *parked = find_job(pages, job->number);
-
-    pthread_mutex_unlock(&pages->lock);
-    twins_await_reads(job->fs->twins, job->ino);
-    pthread_mutex_lock(&pages->lock);
-    parked->raiser = (pid_t)syscall(SYS_gettid);
-    pthread_mutex_unlock(&pages->lock);
-    twins_tell_size(job->fs->twins, job->ino, job->range.end);
-    pthread_mutex_lock(&pages->lock);
-    parked->raiser = 0;
-    return !parked->is_needless || !may_write_hold(job);
-}
-
-/* The lock is held, but not while the kernel works. */
-static void run_job(const struct job *job)
-{
-    struct fuse_fs *fs = job->fs;
-    int rc = -ENOENT;
-
-    if (job->kind == JOB_REFRESH) {
-        refresh_all(fs, pages_find(fs->pages, job->ino));
+    if (task->node == NULL)
         return;
-    }
-    if (job->kind == JOB_RAISE) {
-        refresh_raise(fs, &job->state);
-        end_job(fs, job->number, 0);
-        return;
-    }
-    if (job->kind == JOB_WRITTEN && !raise_written(job)) {
-        end_job(fs, job->number, 0);
-        return;
-    }
-    pthread_mutex_unlock(&fs->pages->lock);
-    if (job->kind == JOB_FLUSH)
-        rc = flush_file(fs, job->ino);
-    if (rc == -ENOENT)
-        twins_drop(fs->twins, job->ino, job->range);
-    pthread_mutex_lock(&fs->pages->lock);
-    end_job(fs, job->number, rc == -ENOENT ? 0 : rc);
+    task->node->users--;
+    pages_let_go(task->fs->pages, task->node);
 }
 
 static void *run_thread(void *ctx)
 {
-    struct job *job = ctx;
-    struct pages *pages = job->fs->pages;
+    struct task *task = ctx;
+    struct pages *pages = task->fs->pages;
 
     pthread_mutex_lock(&pages->lock);
-    run_job(job);
-    free(job);
+    task->run(task);
+    end_task(task);
+    free(task);
     pages->nthreads--;
     pthread_cond_broadcast(&pages->resumed);
     pthread_mutex_unlock(&pages->lock);
     return NULL;
 }
 
-static bool start_thread(const struct job *job)
+bool parked_spawn(const struct task *task)
 {
-    struct job *copy = mem_calloc(1, sizeof(*copy));
+    struct task *copy = mem_calloc(1, sizeof(*copy));
     pthread_t thread;
 
     if (copy == NULL)
         return false;
-    *copy = *job;
+    *copy = *task;
     if (pthread_create(&thread, NULL, run_thread, copy) != 0) {
         free(copy);
         return false;
     }
     pthread_detach(thread);
-    job->fs->pages->nthreads++;
+    task->fs->pages->nthreads++;
+    if (task->node != NULL)
+        task->node->users++;
     return true;
 }
 
-static void start_job(const struct job *job)
+void parked_run(const struct task *task)
 {
-    if (start_thread(job))
+    if (parked_spawn(task))
         return;
     if (worker_self() != NULL)
         worker_busy();
-    run_job(job);
-}
-
-/* A request that its sequel parks again has left its slot, and so keeps its record. */
-static struct deferred *defer(struct fuse_fs *fs, fuse_req_t req)
-{
-    struct deferred *deferred;
-
-    if (resumed == NULL || resumed->sequel.req != req) {
-        assert(worker_self() != NULL);
-        return requests_defer(&fs->requests);
-    }
-    deferred = resumed->deferred;
-    resumed->deferred = NULL;
-    return deferred;
+    if (task->node != NULL)
+        task->node->users++;
+    task->run(task);
+    end_task(task);
 }
 
 /* Enter a request, under the lock. @return false: there is no memory. */
-static bool park(struct fuse_fs *fs, const struct file_state *state,
+static bool park(struct fuse_fs *fs, const struct pages_node *node,
                  struct sequel sequel, uint64_t job)
 {
     struct parked *parked = mem_calloc(1, sizeof(*parked));
@@ -259,79 +128,73 @@ static bool park(struct fuse_fs *fs, const struct file_state *state,
 
     if (parked == NULL)
         return false;
-    *parked = (struct parked){.state = *state, .sequel = sequel, .job = job};
+    *parked = (struct parked){.node = node, .sequel = sequel, .job = job};
     if (sequel.req != NULL)
-        parked->deferred = defer(fs, sequel.req);
+        parked->deferred = requests_defer(&fs->requests);
     DL_APPEND(pages->parked, parked);
-    if (sequel.req != NULL && pages->is_watcher_idle)
+    if (pages->is_watcher_idle && (sequel.req != NULL || node != NULL))
         pthread_cond_signal(&pages->watcher_due);
     return true;
 }
 
-void parked_refresh(struct fuse_fs *fs, const struct file_state *state,
-                    struct sequel sequel)
+void parked_await(struct fuse_fs *fs, uint64_t ino, uint64_t job,
+                  struct sequel sequel)
 {
-    struct pages_node *node = pages_lock(fs->pages, state->ino);
-    bool is_parked = node != NULL && park(fs, state, sequel, 0);
+    const struct pages_node *node;
+    bool is_parked = false;
+    int rc = 0;
 
-    if (is_parked && !node->is_refreshing) {
-        node->is_refreshing = true;
-        start_job(&(struct job){fs, JOB_REFRESH, .ino = state->ino});
+    if (job != 0) {
+        node = pages_lock(fs->pages, ino);
+        if (node != NULL && job == node->failed)
+            rc = node->failed_rc;
+        else if (node != NULL &&
+                 (job == node->round || job == node->next_round ||
+                  job == node->lowering))
+            rc = (is_parked = park(fs, node, sequel, job)) ? 0 : -ENOMEM;
+        pthread_mutex_unlock(&fs->pages->lock);
     }
-    pthread_mutex_unlock(&fs->pages->lock);
     if (!is_parked)
-        sequel.run(sequel.ctx, node != NULL ? -ENOMEM : 0);
+        sequel.run(sequel.ctx, rc);
 }
 
-void parked_follow(struct fuse_fs *fs, uint64_t ino, struct sequel sequel)
-{
-    const struct pages_node *node = pages_lock(fs->pages, ino);
-    bool is_running = node != NULL && node->job != 0;
-    bool is_parked =
-        is_running && park(fs, &(struct file_state){0}, sequel, node->job);
+/*
+ * Jobs for one request.
+ */
 
-    pthread_mutex_unlock(&fs->pages->lock);
-    if (!is_parked)
-        sequel.run(sequel.ctx, is_running ? -ENOMEM : 0);
+static void run_drop(const struct task *task)
+{
+    pthread_mutex_unlock(&task->fs->pages->lock);
+    twins_drop(task->fs->twins, task->ino, task->range);
+    pthread_mutex_lock(&task->fs->pages->lock);
+    parked_resume(task->fs, task->job, 0);
 }
 
-bool parked_has_waiting(const struct pages *pages, uint64_t ino)
+static void run_flush(const struct task *task)
 {
-    for (const struct parked *at = pages->parked; at != NULL; at = at->next)
-        if (at->job == 0 && at->state.ino == ino)
-            return true;
-    return false;
+    int rc;
+
+    pthread_mutex_unlock(&task->fs->pages->lock);
+    rc = flush_file(task->fs, task->ino);
+    pthread_mutex_lock(&task->fs->pages->lock);
+    if (rc == -ENOENT)
+        run_drop(task);
+    else
+        parked_resume(task->fs, task->job, rc);
 }
 
-bool parked_refresh_alone(struct fuse_fs *fs, const struct file_state *state)
+static void submit(struct task task, struct sequel sequel)
 {
-    struct pages_node *node = pages_lock(fs->pages, state->ino);
-    bool is_alone = node->opens == 1 && !node->is_refreshing;
-
-    if (is_alone) {
-        node->is_refreshing = true;
-        refresh_kernel(fs, node, state, pages_have_changed(node, state));
-        if (parked_has_waiting(fs->pages, state->ino))
-            start_job(&(struct job){fs, JOB_REFRESH, .ino = state->ino});
-        else
-            node->is_refreshing = false;
-    }
-    pthread_mutex_unlock(&fs->pages->lock);
-    return is_alone;
-}
-
-static void submit(struct job job, struct sequel sequel)
-{
-    struct pages *pages = job.fs->pages;
+    struct pages *pages = task.fs->pages;
     bool is_parked;
 
     pthread_mutex_lock(&pages->lock);
-    job.number = ++pages->njobs;
-    is_parked = park(job.fs, &(struct file_state){0}, sequel, job.number);
+    task.job = ++pages->njobs;
+    is_parked = park(task.fs, NULL, sequel, task.job);
     if (is_parked)
-        start_job(&job);
+        parked_run(&task);
     else
-        run_job(&job);
+        task.run(&task);
     pthread_mutex_unlock(&pages->lock);
     if (!is_parked && sequel.run != NULL)
         sequel.run(sequel.ctx, 0);
@@ -340,18 +203,63 @@ static void submit(struct job job, struct sequel sequel)
 void parked_drop(struct fuse_fs *fs, uint64_t ino, struct byte_range range,
                  struct sequel sequel)
 {
-    submit((struct job){fs, JOB_DROP, ino, .range = range}, sequel);
+    submit((struct task){run_drop, fs, .ino = ino, .range = range}, sequel);
 }
 
 void parked_flush(struct fuse_fs *fs, uint64_t ino, struct sequel sequel)
 {
-    submit((struct job){fs, JOB_FLUSH, ino, .range = WHOLE_FILE}, sequel);
+    submit((struct task){run_flush, fs, .ino = ino, .range = WHOLE_FILE},
+           sequel);
 }
 
-void parked_raise(struct fuse_fs *fs, const struct file_state *state,
-                  struct sequel sequel)
+/*
+ * Jobs that a worker waits for, for a while: its own request may hold the page.
+ */
+
+static struct parked *find_job(const struct task *task)
 {
-    submit((struct job){fs, JOB_RAISE, .state = *state}, sequel);
+    struct parked *parked;
+
+    DL_SEARCH_SCALAR(task->fs->pages->parked, parked, job, task->job);
+    return parked;
+}
+
+/* A write holds only a page that is not filled (fuse_fill_write_pages(), since commit
+ * 4f06dd92b5d0), and such a page is never written back. */
+static bool may_write_hold(const struct task *task)
+{
+    return !twins_are_written_back(task->fs->twins, task->ino,
+                                   task->range.end - 1, task->ticket);
+}
+
+static void raise_size(const struct task *task, struct parked *parked)
+{
+    parked->raiser = procs_self();
+    pthread_mutex_unlock(&task->fs->pages->lock);
+    notify_raise(task->fs->fuse, task->ino, task->range.end);
+    pthread_mutex_lock(&task->fs->pages->lock);
+    parked->raiser = 0;
+}
+
+static void run_raise(const struct task *task)
+{
+    raise_size(task, find_job(task));
+    parked_resume(task->fs, task->job, 0);
+}
+
+/* A read holds the locks of its pages, and may lack the write. */
+static void run_written(const struct task *task)
+{
+    struct parked *parked = find_job(task);
+
+    pthread_mutex_unlock(&task->fs->pages->lock);
+    twins_await_reads(task->fs->twins, task->ino);
+    pthread_mutex_lock(&task->fs->pages->lock);
+    raise_size(task, parked);
+    if (parked->is_needless && may_write_hold(task))
+        parked_resume(task->fs, task->job, 0);
+    else
+        run_drop(task);
 }
 
 static bool has_unread_requests(const struct fuse_fs *fs)
@@ -360,28 +268,26 @@ static bool has_unread_requests(const struct fuse_fs *fs)
            0;
 }
 
-/* The raise needs the lock of the range's last page. Its holder is the write, or waits for
- * a write-back of that page. If the call returns early by mistake, the drop still follows,
- * and a read compares the page first. */
-void parked_drop_written(struct fuse_fs *fs, uint64_t ino,
-                         struct byte_range range, uint64_t ticket)
+/* Run a task until it is over, `wait_ns` have passed, or its raise stays blocked. The
+ * holder of a write's last page is that write, or waits for a write-back of that page.
+ * @return false: it is not over. */
+static bool await_task(struct task task, uint64_t wait_ns)
 {
-    uint64_t until_ns = clock_now(clock_real()) + DROP_NS;
-    struct job job = {fs, JOB_WRITTEN, ino, .range = range, .ticket = ticket};
-    struct pages *pages = fs->pages;
+    uint64_t until_ns = clock_now(clock_real()) + wait_ns;
     uint64_t page = (uint64_t)getpagesize();
+    struct pages *pages = task.fs->pages;
     struct parked *parked;
     unsigned nblocked = 0;
 
     worker_busy();
     pthread_mutex_lock(&pages->lock);
-    job.number = ++pages->njobs;
-    if (!park(fs, &(struct file_state){0}, (struct sequel){0}, job.number) ||
-        !start_thread(&job))
-        end_job(fs, job.number, 0);
+    task.job = ++pages->njobs;
+    if (!park(task.fs, NULL, (struct sequel){0}, task.job) ||
+        !parked_spawn(&task))
+        parked_resume(task.fs, task.job, 0);
     for (uint64_t look_ns = clock_now(clock_real()) + DROP_LOOK_NS;
-         (parked = find_job(pages, job.number)) != NULL &&
-         nblocked < LOCKED_LOOKS && look_ns < until_ns;) {
+         (parked = find_job(&task)) != NULL && nblocked < LOCKED_LOOKS &&
+         look_ns < until_ns;) {
         uint64_t now = clock_now(clock_real());
 
         if (now < look_ns) {
@@ -390,80 +296,108 @@ void parked_drop_written(struct fuse_fs *fs, uint64_t ino,
         }
         look_ns = now + DROP_LOOK_NS;
         if (parked->raiser == 0 || !procs_is_blocked(parked->raiser) ||
-            !may_write_hold(&job))
+            (task.run == run_written && !may_write_hold(&task)))
             nblocked = 0;
-        else if (!has_unread_requests(fs))
+        else if (task.run == run_raise || !has_unread_requests(task.fs))
             nblocked++;
     }
-    if (parked != NULL && nblocked == LOCKED_LOOKS && fs->is_mmap_direct)
-        parked->is_needless = range.begin / page == (range.end - 1) / page;
+    if (parked != NULL && nblocked == LOCKED_LOOKS &&
+        task.fs->writes_unlock_pages)
+        parked->is_needless =
+            task.range.begin / page == (task.range.end - 1) / page;
     pthread_mutex_unlock(&pages->lock);
-    if (parked != NULL)
+    return parked == NULL;
+}
+
+void parked_drop_page(struct fuse_fs *fs, uint64_t ino, uint64_t offset)
+{
+    if (!await_task((struct task){run_drop, fs, .ino = ino,
+                                  .range = {offset, offset + 1}},
+                    NS_PER_SEC))
+        pages_spoil(fs, ino);
+}
+
+void parked_raise(struct fuse_fs *fs, uint64_t ino, uint64_t size)
+{
+    await_task((struct task){run_raise, fs, .ino = ino, .range = {0, size}},
+               DROP_NS);
+}
+
+/* If the call returns early by mistake, the drop still follows, and a read compares the
+ * page first. */
+void parked_drop_written(struct fuse_fs *fs, uint64_t ino,
+                         struct byte_range range, uint64_t ticket)
+{
+    if (!await_task((struct task){run_written, fs, .ino = ino, .ticket = ticket,
+                                  .range = range},
+                    DROP_NS))
         pages_spoil(fs, ino);
 }
 
 /*
- * Linux lets no program end before its request is answered.
+ * Linux lets no program end before its request is answered. And a lowering can wait for
+ * the lock of the root, whose holder waits for a file that a parked request has locked.
  */
 
-static void end_killed(struct fuse_fs *fs)
+static int early_end(const struct parked *parked)
 {
-    struct pages *pages = fs->pages;
-    struct parked *ended = NULL, *parked, *next;
+    const struct pages_node *node = parked->node;
+    fuse_req_t req = parked->sequel.req;
 
-    DL_FOREACH_SAFE (pages->parked, parked, next) {
-        fuse_req_t req = parked->sequel.req;
-
-        if (req == NULL || !fuse_req_interrupted(req) ||
-            !in_flight_is_killed(fuse_req_ctx(req)->pid))
-            continue;
-        DL_DELETE(pages->parked, parked);
-        DL_APPEND(ended, parked);
-    }
-    resume(fs, ended, -EINTR);
+    if (node != NULL && node->lowered_ns != 0 &&
+        clock_now(clock_real()) > node->lowered_ns + LOOK_NS)
+        return -EIO;
+    return req != NULL && fuse_req_interrupted(req) &&
+                   in_flight_is_killed(fuse_req_ctx(req)->pid)
+               ? -EINTR
+               : 0;
 }
 
-static void *watch(void *ctx)
+static void run_watcher(const struct task *task)
 {
-    struct fuse_fs *fs = ctx;
-    struct pages *pages = fs->pages;
+    struct pages *pages = task->fs->pages;
 
-    pthread_mutex_lock(&pages->lock);
-    while (pages->has_watcher) {
+    while (pages->is_running) {
+        struct parked *ended = NULL, *parked, *next;
+
         pages->is_watcher_idle = pages->parked == NULL;
         if (pages->is_watcher_idle)
             pthread_cond_wait(&pages->watcher_due, &pages->lock);
         pages->is_watcher_idle = false;
-        if (pages->has_watcher)
+        if (pages->is_running)
             cond_wait_for(&pages->watcher_due, &pages->lock, LOOK_NS);
-        end_killed(fs);
+        DL_FOREACH_SAFE (pages->parked, parked, next) {
+            if ((parked->rc = early_end(parked)) == 0)
+                continue;
+            DL_DELETE(pages->parked, parked);
+            DL_APPEND(ended, parked);
+        }
+        resume(task->fs, ended);
     }
-    pthread_mutex_unlock(&pages->lock);
-    return NULL;
 }
 
 int parked_start(struct fuse_fs *fs)
 {
-    struct pages *pages = fs->pages;
+    bool has_threads;
 
-    pages->has_watcher = true;
-    if (pthread_create(&pages->watcher, NULL, watch, fs) == 0)
-        return 0;
-    pages->has_watcher = false;
-    return -EAGAIN;
+    pthread_mutex_lock(&fs->pages->lock);
+    fs->pages->is_running = true;
+    has_threads = parked_spawn(&(struct task){.run = run_watcher, fs}) &&
+                  parked_spawn(&(struct task){.run = refresh_run_looks, fs});
+    pthread_mutex_unlock(&fs->pages->lock);
+    return has_threads ? 0 : -EAGAIN;
 }
 
 void parked_stop(struct fuse_fs *fs)
 {
     struct pages *pages = fs->pages;
 
-    if (pages == NULL || !pages->has_watcher)
-        return;
     pthread_mutex_lock(&pages->lock);
+    pages->is_running = false;
+    pthread_cond_signal(&pages->watcher_due);
+    pthread_cond_signal(&pages->looker_due);
+    pthread_cond_broadcast(&pages->stopped);
     while (pages->nthreads > 0)
         pthread_cond_wait(&pages->resumed, &pages->lock);
-    pages->has_watcher = false;
-    pthread_cond_signal(&pages->watcher_due);
     pthread_mutex_unlock(&pages->lock);
-    pthread_join(pages->watcher, NULL);
 }

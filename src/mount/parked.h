@@ -4,8 +4,7 @@
  *
  * The kernel drops a page only after its read or write-back, which needs a worker. So
  * no worker waits for that. It *parks* its request, and a further thread asks the kernel
- * and then answers. All refreshes of a file share one such thread, and those that come
- * together share its work.
+ * and then answers.
  *
  * Units    bytes, nanoseconds.
  * Threads  any, but start and stop the main thread.
@@ -16,45 +15,38 @@
 
 #include "mount/pages.h"
 
-/* The rest of a request. It runs once, in any thread, and asks no server. It may park the
- * request again. */
+struct pages_node;
+
+/* The rest of a request. It runs once, in any thread, and asks no server. */
 struct sequel {
-    /* rc is 0; -EINTR if the program was killed; or as flush_file(). */
+    /* rc is 0; -EINTR if the program was killed; or the job's error. */
     void (*run)(void *ctx, int rc);
     void *ctx;
     fuse_req_t req; /* the worker's own, to be deferred, and ended early if its
                        program is killed; or NULL */
 };
 
-/** Start the thread that looks for killed programs. @return 0 or -EAGAIN. */
+/** Start the threads that look at killed programs and at open files. @return 0 or -EAGAIN. */
 int parked_start(struct fuse_fs *fs);
 
-/** Wait for all parked requests, and end that thread if it was started. */
+/** Wait for all parked requests, and end those threads. */
 void parked_stop(struct fuse_fs *fs);
 
-/** Bring the kernel to a state for which refresh_is_due() was true. */
-void parked_refresh(struct fuse_fs *fs, const struct file_state *state,
-                    struct sequel sequel);
-
-/** The same at once, for a file's only opening, which the kernel has yet to get. Nothing
- *  can hold a page then. @return false: the file has others. */
-bool parked_refresh_alone(struct fuse_fs *fs, const struct file_state *state);
-
-/** True if a request waits for the file's next refresh. The pages' lock is held. */
-bool parked_has_waiting(const struct pages *pages, uint64_t ino);
-
-/** Go on after the file's running refresh, if it has one. */
-void parked_follow(struct fuse_fs *fs, uint64_t ino, struct sequel sequel);
-
-/** Go on after refresh_raise(). */
-void parked_raise(struct fuse_fs *fs, const struct file_state *state,
+/** Go on after a file's round or lowering; at once if `job` is over, or 0. */
+void parked_await(struct fuse_fs *fs, uint64_t ino, uint64_t job,
                   struct sequel sequel);
 
 /** Drop the attributes and pages of a range. */
 void parked_drop(struct fuse_fs *fs, uint64_t ino, struct byte_range range,
                  struct sequel sequel);
 
-/** The same for a cached write, before its answer. The kernel first gets the size up to
+/** Drop the page that has this offset, and wait a second for that at most. */
+void parked_drop_page(struct fuse_fs *fs, uint64_t ino, uint64_t offset);
+
+/** Raise the kernel's size, and wait until it has that, but not for the last page. */
+void parked_raise(struct fuse_fs *fs, uint64_t ino, uint64_t size);
+
+/** Drop a cached write's pages, before its answer. The kernel first gets the size up to
  *  the range's end, so that no later write-back zeroes those bytes. If the write seems to
  *  hold the last page itself, the call returns early. @param ticket  of its twin_io. */
 void parked_drop_written(struct fuse_fs *fs, uint64_t ino,
@@ -62,5 +54,28 @@ void parked_drop_written(struct fuse_fs *fs, uint64_t ino,
 
 /** Have dirty pages written; they are dropped only if flush_file() cannot reach them. */
 void parked_flush(struct fuse_fs *fs, uint64_t ino, struct sequel sequel);
+
+/*
+ * For callers that hold the lock of the pages' table.
+ */
+
+/* Work for a thread. `run` has the lock, and gives it up while it waits. */
+struct task {
+    void (*run)(const struct task *task);
+    struct fuse_fs *fs;
+    struct pages_node *node; /* stays meanwhile; may be NULL */
+    int fd;
+    uint64_t ino, job, ticket;
+    struct byte_range range;
+};
+
+/** Run a copy of a task in a new thread. @return false: there is none. */
+bool parked_spawn(const struct task *task);
+
+/** The same, or else run it here. */
+void parked_run(const struct task *task);
+
+/** Run the sequels that wait for a job, without the lock. */
+void parked_resume(struct fuse_fs *fs, uint64_t job, int rc);
 
 #endif

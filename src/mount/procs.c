@@ -12,8 +12,10 @@
 #include "base/mountinfo.h"
 
 #include <dirent.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -385,13 +387,35 @@ bool procs_mounting(const char *device, char *text)
     return true;
 }
 
+pid_t procs_self(void)
+{
+    return (pid_t)syscall(SYS_gettid);
+}
+
+/* Return a thread's letter of proc_pid_status(5); 0 if it cannot be seen. */
+static char state_of(pid_t thread)
+{
+    char path[32], text[PROCS_TEXT_MAX], *label;
+
+    snprintf(path, sizeof(path), "/proc/%d/status", (int)thread);
+    read_text(AT_FDCWD, path, text, sizeof(text));
+    label = strstr(text, "\nState:\t");
+    return label != NULL ? label[strlen("\nState:\t")] : '\0';
+}
+
 bool procs_is_blocked(pid_t thread)
 {
-    char path[64], text[PROCS_TEXT_MAX];
+    char state = state_of(thread);
 
-    snprintf(path, sizeof(path), "/proc/self/task/%d/stat", (int)thread);
-    return read_text(AT_FDCWD, path, text, sizeof(text)) <= 0 ||
-           strstr(text, ") D ") != NULL;
+    return state == 'D' || state == '\0';
+}
+
+bool procs_is_resting(pid_t thread)
+{
+    char state = state_of(thread);
+
+    return state != '\0' ? state != 'R' && state != 'D'
+                         : kill(thread, 0) != 0 && errno == ESRCH;
 }
 
 /* `stat` would wait for a thread in execve(2). Unlike one that exits, that has memory. */
@@ -448,13 +472,6 @@ static bool read_call(pid_t thread, char line[PROCS_TEXT_MAX])
         usleep(LOOK_US);
     }
     return false;
-}
-
-bool procs_is_seeking(pid_t thread)
-{
-    char line[PROCS_TEXT_MAX];
-
-    return read_call(thread, line) && strtol(line, NULL, 10) == SYS_lseek;
 }
 
 /* The workers of io_uring show the call that has started them, but no stack. */

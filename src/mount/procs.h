@@ -57,11 +57,14 @@ size_t procs_groups(pid_t thread, uint32_t *groups, size_t room);
 /** True if a signal is ending the thread, so that the kernel closes its files. */
 bool procs_is_dying(pid_t thread);
 
-/** True if a thread of ours sleeps as for the lock of a page, or cannot be seen. */
+/** As gettid(2), which glibc 2.28 lacks. */
+pid_t procs_self(void);
+
+/** True if a thread sleeps as for the lock of a page, or cannot be seen. */
 bool procs_is_blocked(pid_t thread);
 
-/** True if a thread sleeps in lseek(2), or is about to. */
-bool procs_is_seeking(pid_t thread);
+/** True if a thread has ended, is stopped, or sleeps otherwise. */
+bool procs_is_resting(pid_t thread);
 
 struct thread_call {
     unsigned long number, args[4];

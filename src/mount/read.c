@@ -5,20 +5,21 @@
  *
  * A queued read of a killed program is answered at once, as in in_flight.h.
  *
- * Linux takes a short read of pages for the file's end, but only the first of those
- * that are under way together; the others leave zeros. So a read that lies wholly
- * behind the end is answered after all that begin before it.
+ * A short read for pages may have to be repeated, or to wait for a lowering
+ * (coherence.h). After such a wait the queue repeats it.
  *
  * Possible failure modes are: the queue gets no session. The thread pool then serves
  * all reads, those of absent files fail, and the next of them tries again.
  */
 #include "mount/read.h"
 
+#include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "mount/in_flight.h"
 #include "mount/open.h"
-#include "mount/twins.h"
+#include "mount/pages_node.h"
+#include "mount/refresh.h"
 #include "posix/read_queue.h"
 
 #include <capstan/mount.h>
@@ -28,10 +29,8 @@
 #include <pthread.h>
 #include <string.h>
 #include <unistd.h>
-#include <utlist.h>
 
 #define SMALL_MAX (128u << 10) /* larger reads gain by threads of their own */
-#define BEHIND_END_US 100000u  /* for workers to take up the reads before it */
 
 struct reads {
     const struct capstan_options *options;
@@ -40,79 +39,107 @@ struct reads {
     pthread_mutex_t lock;   /* for that start, and for files' `queued` */
     struct read_queue *queue;
     struct streams *streams;
-    pthread_mutex_t order_lock; /* guards the list below */
-    pthread_cond_t answered;
-    struct mount_read *for_pages;
 };
 
 struct mount_read {
     struct queued_read queued; /* first */
     struct reads *reads;
     fuse_req_t req; /* NULL: answered */
-    struct requests *requests;
+    struct fuse_fs *fs;
     struct deferred *deferred; /* if another thread answers it */
-    uint64_t ino;              /* 0 unless it is for pages */
-    struct mount_read *prev, *next;
+    struct page_bytes pages;   /* its ino is 0 unless the read is for pages */
+    struct twin_io io;
+    uint64_t epoch,
+        mark; /* from before the last try; the latter by behind_mark() */
+    uint64_t until_ns; /* of its repetitions; 0: there was none */
 };
 
-static void end_read(struct mount_read *read)
+/* Answer with a count of bytes or an error, and end the read. */
+static void answer(struct mount_read *read, char *bytes, long result,
+                   uint64_t limit)
 {
-    struct reads *reads = read->reads;
+    bool has_bytes = read->req != NULL && result >= 0;
 
-    if (read->ino != 0) {
-        pthread_mutex_lock(&reads->order_lock);
-        DL_DELETE(reads->for_pages, read);
-        pthread_cond_broadcast(&reads->answered);
-        pthread_mutex_unlock(&reads->order_lock);
-    }
-    requests_end(read->requests, read->deferred);
+    read->pages.data = bytes;
+    twins_end_read(read->fs->twins, &read->io, &read->pages,
+                   has_bytes ? bytes : NULL, has_bytes ? (size_t)result : 0,
+                   limit);
+    if (has_bytes)
+        fuse_reply_buf(read->req, bytes, (size_t)result);
+    else if (read->req != NULL)
+        fs_reply(read->req, (int)result);
+    requests_end(&read->fs->requests, read->deferred);
     free(read->queued.buffer);
     free(read);
 }
 
-static bool is_lowest(const struct mount_read *read)
+/* Take a read's step. The node is gone if its program was killed meanwhile. */
+static struct coherence_work
+judge(struct mount_read *read, struct coherence_event event, uint64_t *job_out)
 {
-    for (const struct mount_read *at = read->reads->for_pages; at != NULL;
-         at = at->next)
-        if (at->ino == read->ino && at->queued.offset < read->queued.offset)
-            return false;
-    return true;
+    struct fuse_fs *fs = read->fs;
+    struct pages_node *node = pages_lock(fs->pages, read->pages.ino);
+    struct coherence_work work = {.action = DO_FAIL};
+    uint64_t end = event.size;
+
+    if (node != NULL && node->opens > 0) {
+        node->users++;
+        work = pages_step(fs, node, event);
+        if (work.action == DO_ASK) {
+            event.is_empty = false;
+            event.size = refresh_ask_size(fs, node);
+            work.action = DO_REREAD;
+            if (event.size <= end)
+                work = pages_step(fs, node, event);
+        }
+        if (work.starts_lowering)
+            refresh_start_lowering(fs, node);
+        read->epoch = node->kernel.epoch;
+        *job_out = node->lowering;
+        node->users--;
+        pages_let_go(fs->pages, node);
+    }
+    pthread_mutex_unlock(&fs->pages->lock);
+    return work;
 }
 
-static void *answer_behind_end(void *ctx)
+/* Answer a read that has got its result, if it may be.
+ * @return DO_REREAD; DO_WAIT, for the lowering `job_out`; else it is answered. */
+static enum coherence_action conclude(struct mount_read *read, char *bytes,
+                                      long result, uint64_t *job_out)
+{
+    struct coherence_event event = {
+        ON_FETCHED,
+        read->queued.offset + (uint64_t)result,
+        .epoch = read->epoch,
+        .is_short = (size_t)result < read->queued.size,
+        .is_empty = result == 0 && read->queued.offset > 0,
+        .has_twins = read->io.file != NULL};
+    struct coherence_work work = {.action = DO_ANSWER, FILE_END};
+
+    if (read->req != NULL && read->pages.ino != 0 && result >= 0 &&
+        (event.is_short || event.has_twins))
+        work = judge(read, event, job_out);
+    if (work.action != DO_ANSWER && read->until_ns == 0)
+        read->until_ns = clock_now(clock_real()) + LOWERING_NS;
+    if (work.action != DO_ANSWER && work.action != DO_FAIL &&
+        clock_now(clock_real()) < read->until_ns)
+        return work.action;
+    answer(read, bytes, work.action == DO_ANSWER ? result : -EIO, work.size);
+    return DO_ANSWER;
+}
+
+static void submit(void *ctx, int rc)
 {
     struct mount_read *read = ctx;
 
-    usleep(BEHIND_END_US);
-    pthread_mutex_lock(&read->reads->order_lock);
-    while (!is_lowest(read))
-        pthread_cond_wait(&read->reads->answered, &read->reads->order_lock);
-    pthread_mutex_unlock(&read->reads->order_lock);
-    fuse_reply_buf(read->req, NULL, 0);
-    end_read(read);
-    return NULL;
-}
-
-/* Answer with a count of bytes or an error, and end the read. */
-static void answer(struct mount_read *read, const char *bytes, long result)
-{
-    pthread_t thread;
-
-    if (read->req != NULL && result == 0 && read->ino != 0 &&
-        read->queued.offset > 0) {
-        if (read->deferred == NULL)
-            read->deferred = requests_defer(read->requests);
-        result = -pthread_create(&thread, NULL, answer_behind_end, read);
-        if (result == 0) {
-            pthread_detach(thread);
-            return;
-        }
+    if (rc != 0) {
+        answer(read, NULL, rc, 0);
+        return;
     }
-    if (read->req != NULL && result < 0)
-        fs_reply(read->req, (int)result);
-    else if (read->req != NULL)
-        fuse_reply_buf(read->req, bytes, (size_t)result);
-    end_read(read);
+    read->reads->under_way++;
+    read->mark = behind_mark(read->fs->behind);
+    read_queue_submit(&read->queued);
 }
 
 static void on_waiting(struct queued_read *queued)
@@ -126,12 +153,20 @@ static void on_waiting(struct queued_read *queued)
     }
 }
 
+/* Only workers can send buffered writes, so those make a result old. */
 static void on_done(struct queued_read *queued, long result)
 {
     struct mount_read *read = (struct mount_read *)queued;
+    enum coherence_action action;
+    uint64_t job = 0;
 
     read->reads->under_way--;
-    answer(read, queued->buffer, result);
+    if (behind_is_newer(read->fs->behind, read->pages.ino, read->mark))
+        read->epoch = 0;
+    action = conclude(read, queued->buffer, result, &job);
+    if (action != DO_ANSWER)
+        parked_await(read->fs, read->pages.ino, action == DO_WAIT ? job : 0,
+                     (struct sequel){submit, read, NULL});
 }
 
 /* Start the read queue. The lock is held. */
@@ -168,16 +203,16 @@ static struct queued_file *queued_file(struct reads *reads,
     return file->queued;
 }
 
-/* Hand a read to the queue. @return false: the caller must still answer it. */
-static bool enqueue(struct mount_read *read, struct open_file *file)
+/* Hand a read to the queue, after a job or 0. @return false: the caller must answer it. */
+static bool enqueue(struct mount_read *read, struct open_file *file,
+                    uint64_t job)
 {
     read->queued.file = queued_file(read->reads, file);
     if (read->queued.file == NULL ||
-        (read->queued.buffer = malloc(read->queued.size)) == NULL)
+        (read->queued.buffer = malloc(read->pages.size)) == NULL)
         return false;
-    read->reads->under_way++;
-    read->deferred = requests_defer(read->requests);
-    read_queue_submit(&read->queued);
+    read->deferred = requests_defer(&read->fs->requests);
+    parked_await(read->fs, file->ino, job, (struct sequel){submit, read, NULL});
     return true;
 }
 
@@ -203,23 +238,25 @@ static int read_here(struct reads *reads, struct open_file *file,
 static struct mount_read *begin_read(fuse_req_t req,
                                      const struct file_read *asked)
 {
-    struct reads *reads = fs_of(req)->reads;
     struct mount_read *read = malloc(sizeof(*read));
+    size_t page = (size_t)getpagesize();
 
     if (read == NULL)
         return NULL;
-    *read = (struct mount_read){.queued = {.offset = asked->offset,
-                                           .size = asked->size,
-                                           .done = on_done,
-                                           .waiting = on_waiting},
-                                .reads = reads,
-                                .req = req,
-                                .requests = &fs_of(req)->requests};
+    *read = (struct mount_read){
+        .queued = {.offset = asked->offset,
+                   .size = asked->size,
+                   .done = on_done,
+                   .waiting = on_waiting},
+        .reads = fs_of(req)->reads,
+        .req = req,
+        .fs = fs_of(req),
+        .pages = {.offset = asked->offset,
+                  .size = (asked->size + page - 1) / page * page}};
     if (asked->is_for_pages) {
-        read->ino = asked->file->ino;
-        pthread_mutex_lock(&reads->order_lock);
-        DL_APPEND(reads->for_pages, read);
-        pthread_mutex_unlock(&reads->order_lock);
+        read->pages.ino = asked->file->ino;
+        read->epoch = pages_fill(req, asked->file, asked->size);
+        twins_begin_read(read->fs->twins, &read->pages, &read->io);
     }
     return read;
 }
@@ -229,39 +266,38 @@ void fs_read(fuse_req_t req, const struct file_read *asked)
     struct fuse_fs *fs = fs_of(req);
     struct reads *reads = fs->reads;
     struct mount_read *read = begin_read(req, asked);
+    enum coherence_action action = DO_WAIT;
+    uint64_t ino = asked->file->ino, job = 0;
     char *buffer = worker_self()->buffer;
-    size_t done = 0, page = (size_t)getpagesize();
-    const struct page_bytes pages = {asked->file->ino, asked->offset,
-                                     (asked->size + page - 1) / page * page,
-                                     buffer};
-    struct twin_io io = {.file = NULL};
+    size_t done = 0;
     int rc;
 
     if (read == NULL) {
         fs_reply(req, -ENOMEM);
         return;
     }
-    if (asked->is_for_pages)
-        twins_begin_read(fs->twins, &pages, &io);
-    behind_drain(fs->behind, pages.ino);
+    behind_drain(fs->behind, ino);
     rc = asked->offset == 0
-             ? capstan_inode_read_small(worker_self()->session, pages.ino,
-                                        buffer, asked->size, &done)
+             ? capstan_inode_read_small(worker_self()->session, ino, buffer,
+                                        asked->size, &done)
              : -EAGAIN;
     if (rc == -EAGAIN)
         rc = streams_read(reads->streams, asked, &done);
     if (rc == -EAGAIN) {
-        if (io.file == NULL && asked->size <= SMALL_MAX &&
+        if (read->io.file == NULL && asked->size <= SMALL_MAX &&
             reads->under_way > 0 && !reads->has_failed &&
-            enqueue(read, asked->file))
+            enqueue(read, asked->file, 0))
             return;
         rc = read_here(reads, asked->file, asked->offset, asked->size, &done);
     }
-    twins_end_read(fs->twins, &io, &pages, rc == 0 ? buffer : NULL, done);
-    if (rc != -ENODATA)
-        answer(read, buffer, rc != 0 ? rc : (long)done);
-    else if (!enqueue(read, asked->file))
-        answer(read, NULL, -EIO);
+    while (rc != -ENODATA &&
+           (action = conclude(read, buffer, rc != 0 ? rc : (long)done, &job)) ==
+               DO_REREAD) {
+        behind_drain(fs->behind, ino);
+        rc = read_here(reads, asked->file, asked->offset, asked->size, &done);
+    }
+    if (action != DO_ANSWER && !enqueue(read, asked->file, job))
+        answer(read, NULL, -EIO, 0);
 }
 
 void reads_close(struct reads *reads, struct open_file *file)
@@ -278,8 +314,6 @@ struct reads *reads_create(const struct capstan_options *options)
         return NULL;
     *reads = (struct reads){.options = options,
                             .lock = PTHREAD_MUTEX_INITIALIZER,
-                            .order_lock = PTHREAD_MUTEX_INITIALIZER,
-                            .answered = PTHREAD_COND_INITIALIZER,
                             .streams = streams_create(options)};
     if (reads->streams == NULL)
         reads_destroy(&reads);
@@ -293,10 +327,6 @@ void reads_destroy(struct reads **reads_p)
     if (reads == NULL)
         return;
     read_queue_stop(&reads->queue);
-    pthread_mutex_lock(&reads->order_lock);
-    while (reads->for_pages != NULL)
-        pthread_cond_wait(&reads->answered, &reads->order_lock);
-    pthread_mutex_unlock(&reads->order_lock);
     streams_destroy(&reads->streams);
     free(reads);
     *reads_p = NULL;

@@ -56,7 +56,7 @@ struct state_head {
     uint64_t last_alias;
     _Atomic uint32_t is_ending; /* the daemon ends on purpose */
     _Atomic uint32_t crash;     /* the signal of its own fault; or 0 */
-    uint32_t is_mmap_direct;
+    uint32_t unused;
     _Atomic uint32_t init_len;
     alignas(8) char init[STATE_INIT_BYTES]; /* the kernel's first request */
     _Atomic uint64_t used[PARTS];
@@ -127,12 +127,11 @@ struct buffer_record {
 
 struct twin_file_record {
     _Atomic uint64_t ino;
-    uint64_t size;     /* the kernel's */
-    uint64_t size_max; /* it may still have this one; or 0 */
-    int64_t shrunk_ns; /* the file's time when it became smaller */
-    uint64_t raised;   /* it may not have left this one yet; or FILE_END */
-    bool lacks_twins;  /* it may have pages from before */
-    bool is_stored;    /* a page was written back */
+    uint64_t size; /* the kernel's */
+    uint64_t unused[2];
+    uint64_t raised;  /* it may not have left this one yet; or FILE_END */
+    bool lacks_twins; /* it may have pages from before */
+    bool is_stored;   /* a page was written back */
 };
 
 struct twin_record {

@@ -36,7 +36,6 @@ struct worker {
     struct thread_pool *pool;
     unsigned index; /* 0 .. WORKERS_MAX - 1 */
     uint64_t epoch; /* of the names that the session may remember */
-    uint64_t changes; /* the mount's, when an opening began */
     struct capstan_session *session;
     struct capstan_caller caller; /* of the request that it serves */
     struct request_slot *slot; /* has that request (requests.h) */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The table of twins, and the kernel's sizes of their files.
+ * The table of twins.
  *
  * The happy path: an updater's opening makes a file, reads fill it (twins_io.c), and
  * the evictor frees it some time after the last close (twins_drop.c). A twin outlives
@@ -23,7 +23,6 @@
 
 #define BYTES_MIN (4u << 20)
 #define BYTES_MAX (1u << 30)
-#define STORES_NS (60 * NS_PER_SEC)
 
 /* Assert what holds whenever the lock is free. Each move checks the last one's result.
  * The invariants of twins.h need a kernel, which tests/mount/test_twins_model.c plays. */
@@ -39,9 +38,8 @@ static void assert_invariants(const struct twins *twins,
         return;
     assert(file->nlive <= HASH_COUNT(file->twins));
     assert(HASH_COUNT(file->twins) <= twins->pool.count);
-    /* A read, write, raise or drop under way keeps its file from being freed. */
-    assert(file->users > 0 || (file->reads == NULL && file->promised == 0 &&
-                               file->raised == FILE_END));
+    /* A read or drop under way keeps its file from being freed. */
+    assert(file->users > 0 || file->reads == NULL);
     assert(file->drops <= file->users);
     /* A write(2) learns of every drop that runs beside it. */
     assert(file->dropping.end == 0 ||
@@ -111,12 +109,9 @@ struct twin *twin_need(struct twins *twins, struct twin_file *file,
 void twin_commit(struct twins *twins, struct twin *twin)
 {
     struct twin_record *record = twin_record(twins, twin);
-    uint64_t raised = twin->file->raised;
 
     record->offset = twin->offset;
-    record->doubt =
-        (uint32_t)least(twins->page, raised - least(raised, twin->offset));
-    twin->file->has_doubts |= record->doubt < twins->page;
+    record->doubt = (uint32_t)twins->page;
     record->is_stored = record->is_dropped = false;
     record->ino = twin->file->ino;
 }
@@ -173,7 +168,7 @@ static struct twin_file *add_file(struct twins *twins, uint64_t ino,
         saved->raised = FILE_END;
         saved->ino = ino;
     }
-    *file = (struct twin_file){.ino = ino, .saved = saved, .raised = FILE_END};
+    *file = (struct twin_file){.ino = ino, .saved = saved, .doubted = FILE_END};
     if (saved != NULL)
         HASH_ADD(hh, twins->files, ino, sizeof(ino), file);
     if (file->hh.tbl == NULL) {
@@ -188,21 +183,16 @@ static struct twin_file *add_file(struct twins *twins, uint64_t ino,
 int twins_open(struct twins *twins, const struct twin_opening *opening)
 {
     struct twin_file *file = twins_lock(twins, opening->ino);
-    int rc = -ENOMEM;
 
     if (file != NULL || (file = add_file(twins, opening->ino, NULL)) != NULL) {
-        rc = file->updaters == 0 &&
-             (file->saved->lacks_twins || !opening->has_pages ||
-              file->saved->size != opening->size);
-        file->updaters++;
-    }
-    if (rc > 0) {
+        if (file->updaters++ == 0 &&
+            (file->saved->lacks_twins || !opening->has_pages))
+            file->saved->lacks_twins = !opening->is_fresh;
         file->saved->size = opening->size;
-        file->saved->size_max = 0;
-        file->saved->lacks_twins = !opening->is_fresh;
+        file->saved->raised = opening->grown_from;
     }
     pthread_mutex_unlock(&twins->lock);
-    return rc;
+    return file != NULL ? 0 : -ENOMEM;
 }
 
 /* After write(2) the next lookup shows a new time, and the kernel drops the pages. */
@@ -221,13 +211,20 @@ void twins_close(struct twins *twins, uint64_t ino)
     pthread_mutex_unlock(&twins->lock);
 }
 
-bool twins_are_open(struct twins *twins, uint64_t ino)
+bool twins_keep_pages(struct twins *twins, uint64_t ino, bool *is_stale_out)
 {
-    const struct twin_file *file = twins_lock(twins, ino);
-    bool are_open = file != NULL && file->updaters > 0;
+    const struct twin_file *file;
+    bool keeps;
 
+    if (twins->nfiles == 0)
+        return false;
+    file = twins_lock(twins, ino);
+    keeps = file != NULL && (file->updaters > 0 || (file->saved->is_stored &&
+                                                    !file->saved->lacks_twins));
+    if (is_stale_out != NULL && file != NULL && file->updaters > 0)
+        *is_stale_out = file->saved->lacks_twins || file->is_stale;
     pthread_mutex_unlock(&twins->lock);
-    return are_open;
+    return keeps;
 }
 
 bool twins_may_be_dirty(struct twins *twins, uint64_t ino)
@@ -237,14 +234,6 @@ bool twins_may_be_dirty(struct twins *twins, uint64_t ino)
 
     pthread_mutex_unlock(&twins->lock);
     return may_be;
-}
-
-bool twins_see_stores(struct twins *twins)
-{
-    uint64_t stored_ns = twins->stored_ns;
-
-    return stored_ns != 0 && twins->nfiles > 0 &&
-           clock_now(clock_real()) < stored_ns + STORES_NS;
 }
 
 /*
@@ -262,92 +251,11 @@ bool twin_doubt_rest(struct twins *twins, const struct twin *twin, uint64_t end)
     return true;
 }
 
-void twins_lower(struct twins *twins, struct twin_file *file, uint64_t size)
-{
-    for (const struct twin *twin = file->twins; twin != NULL;
-         twin = twin->hh.next) {
-        if (twin->offset + twins->page > size)
-            twin_doubt_rest(twins, twin, greatest(size, twin->offset));
-    }
-    file->saved->size_max = greatest(file->saved->size_max, file->saved->size);
-    file->saved->size = size;
-}
-
-void twins_raise(struct twins *twins, struct twin_file *file, uint64_t size)
-{
-    if (size <= file->saved->size)
-        return;
-    file->saved->size = size;
-    file->grown = ++*twins->config.changes;
-}
-
-static enum twins_size judge_size(struct twins *twins, struct twin_file *file,
-                                  const struct file_state *state)
-{
-    if (file == NULL || (file->updaters == 0 &&
-                         (!file->saved->is_stored || file->saved->lacks_twins)))
-        return TWINS_NONE;
-    if (file->cut <= state->changes && state->size != SIZE_UNKNOWN) {
-        bool is_current = file->grown <= state->changes && file->promised == 0;
-
-        if (state->size > greatest(file->saved->size, file->promised))
-            return file->updaters > 0 ? TWINS_LARGER : TWINS_NONE;
-        if (is_current && state->size < file->saved->size) {
-            twins_lower(twins, file, state->size);
-            file->saved->shrunk_ns = state->mtime_ns;
-            file->is_stale = true;
-            return TWINS_SMALLER;
-        }
-        /* To void these would also void the replies by which a read learns the end. */
-        if (is_current && twins_is_shrunk(file) && state->mtime_ns != 0 &&
-            state->mtime_ns == file->saved->shrunk_ns)
-            return TWINS_SMALLER;
-        if (file->inherits_raise && file->updaters > 0)
-            return TWINS_LARGER;
-    }
-    return twins_is_shrunk(file) ? TWINS_SHRUNK : TWINS_SAME;
-}
-
-enum twins_size twins_see_size(struct twins *twins,
-                               const struct file_state *state)
-{
-    enum twins_size verdict;
-
-    if (twins->nfiles == 0)
-        return TWINS_NONE;
-    verdict = judge_size(twins, twins_lock(twins, state->ino), state);
-    pthread_mutex_unlock(&twins->lock);
-    return verdict;
-}
-
-int64_t twins_shrunk_ns(struct twins *twins, uint64_t ino)
-{
-    const struct twin_file *file = twins_lock(twins, ino);
-    int64_t shrunk_ns = file != NULL ? file->saved->shrunk_ns : 0;
-
-    pthread_mutex_unlock(&twins->lock);
-    return shrunk_ns;
-}
-
-bool twins_are_resizing(struct twins *twins, uint64_t ino)
-{
-    const struct twin_file *file;
-    bool are;
-
-    if (twins->nfiles == 0)
-        return false;
-    file = twins_lock(twins, ino);
-    are = file != NULL &&
-          (file->raised != FILE_END || file->dropping.end == FILE_END);
-    pthread_mutex_unlock(&twins->lock);
-    return are;
-}
-
 /* During a raise the kernel may have this size already, and then zeroes nothing. */
 void twins_truncate(struct twins *twins, uint64_t ino, uint64_t size)
 {
     const struct twin_file *file = twins_lock(twins, ino);
-    bool zeroes = file != NULL && size < least(file->saved->size, file->raised);
+    bool zeroes = file != NULL && size < twins_old_size(file);
 
     for (const struct twin *twin = zeroes ? file->twins : NULL; twin != NULL;
          twin = twin->hh.next) {
@@ -358,26 +266,24 @@ void twins_truncate(struct twins *twins, uint64_t ino, uint64_t size)
     pthread_mutex_unlock(&twins->lock);
 }
 
-void twins_set_size(struct twins *twins, uint64_t ino, uint64_t size)
+void twins_set_size(struct twins *twins, uint64_t ino, uint64_t size,
+                    uint64_t grown_from)
 {
-    struct twin_file *file = twins_lock(twins, ino);
+    struct twin_file *file;
 
+    if (twins->nfiles == 0)
+        return;
+    file = twins_lock(twins, ino);
+    for (const struct twin *twin =
+             file != NULL && size < file->saved->size ? file->twins : NULL;
+         twin != NULL; twin = twin->hh.next)
+        if (twin->offset + twins->page > size)
+            file->is_stale |=
+                twin_doubt_rest(twins, twin, greatest(size, twin->offset));
     if (file != NULL) {
-        if (size < file->saved->size)
-            twins_lower(twins, file, size);
+        file->saved->raised = grown_from;
         file->saved->size = size;
-        file->cut = ++*twins->config.changes;
-        file->saved->size_max = 0;
     }
-    pthread_mutex_unlock(&twins->lock);
-}
-
-void twins_grow(struct twins *twins, uint64_t ino, uint64_t size)
-{
-    struct twin_file *file = twins_lock(twins, ino);
-
-    if (file != NULL)
-        twins_raise(twins, file, size);
     pthread_mutex_unlock(&twins->lock);
 }
 
@@ -456,10 +362,12 @@ struct twins *twins_create(const struct twins_config *config)
     return NULL;
 }
 
-int twins_reopen(struct twins *twins, uint64_t ino)
+int twins_reopen(struct twins *twins, uint64_t ino, uint64_t *size_out)
 {
     struct twin_file *file = twins_lock(twins, ino);
 
+    if (file != NULL && !file->saved->lacks_twins)
+        *size_out = twins_old_size(file);
     if (file != NULL || (file = add_file(twins, ino, NULL)) != NULL)
         file->updaters++;
     pthread_mutex_unlock(&twins->lock);
@@ -486,8 +394,6 @@ static int inherit_twin(struct twins *twins, struct twin_record *record)
     twin->touched = ++twins->ticket;
     twin->ticket = record->is_dropped ? 0 : twin->touched;
     file->nlive += !record->is_dropped;
-    if (record->is_stored)
-        twins->stored_ns = clock_now(clock_real());
     return 0;
 }
 
@@ -503,12 +409,6 @@ int twins_restore(struct twins *twins)
             twins_discard(twins, file);
     while (rc == 0 && (record = records_next(place, record)) != NULL)
         rc = inherit_twin(twins, record);
-    /* In a raise the kernel may have any size between the two, so the raise goes on. */
-    HASH_ITER (hh, twins->files, file, next) {
-        file->raised = file->saved->raised;
-        file->has_doubts = file->inherits_raise = file->raised != FILE_END;
-        file->users += file->inherits_raise;
-    }
     twins->pool.high = least(*place->used, place->capacity);
     twins->has_freed = twins->pool.high > 0;
     return rc != 0 ? rc

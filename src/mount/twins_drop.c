@@ -259,8 +259,9 @@ static bool list_live(const struct twin_file *file, struct page_list *list_out)
     return true;
 }
 
+/* @param only  an offset in the one page to compare; FILE_END: all. */
 static void compare_file(struct twins *twins, struct twin_file *file,
-                         struct capstan_file *handle)
+                         uint64_t only, struct capstan_file *handle)
 {
     struct comparison job = {twins, file, handle, NULL, twins->ticket};
     struct page_list all = {NULL, 0}, old, newest;
@@ -269,7 +270,10 @@ static void compare_file(struct twins *twins, struct twin_file *file,
     if (file->nlive == 0)
         return;
     job.buffer = malloc(BATCH * twins->page);
-    if (job.buffer != NULL && list_live(file, &all)) {
+    if (job.buffer != NULL && only != FILE_END) {
+        only = twins_page_of(twins, only);
+        compare_listed(&job, (struct page_list){&only, 1});
+    } else if (job.buffer != NULL && list_live(file, &all)) {
         old = (struct page_list){all.offsets, 0};
         if (!file->saved->is_stored && !file->is_inherited)
             old.count =
@@ -287,147 +291,39 @@ static void compare_file(struct twins *twins, struct twin_file *file,
     free(job.buffer);
 }
 
-/*
- * Refreshing.
- */
-
-static bool has_grown(const struct twin_file *file,
-                      const struct file_state *state)
-{
-    return state->size != SIZE_UNKNOWN && file->cut <= state->changes &&
-           state->size > greatest(file->saved->size, file->promised);
-}
-
-enum twins_need twins_check(struct twins *twins, const struct file_state *state,
-                            bool has_changed)
-{
-    const struct twin_file *file = twins_lock(twins, state->ino);
-    enum twins_need need = TWINS_CURRENT;
-
-    if (file == NULL || file->updaters == 0)
-        need = TWINS_ABSENT;
-    else if (!file->saved->lacks_twins && (has_changed || file->is_stale) &&
-             (file->nlive > 0 || file->reads != NULL))
-        need = TWINS_STALE;
-    else if (file->saved->lacks_twins || file->is_inherited ||
-             has_grown(file, state) || (twins_is_shrunk(file) && has_changed))
-        need = TWINS_UNREAD;
-    pthread_mutex_unlock(&twins->lock);
-    return need;
-}
-
-/* The raise can undo a truncation that comes meanwhile. */
-static void tell_size(struct twins *twins, struct twin_file *file,
-                      uint64_t size)
-{
-    pthread_mutex_unlock(&twins->lock);
-    if (size > 0)
-        notify_raise(twins->config.fuse, file->ino, size);
-    pthread_mutex_lock(&twins->lock);
-    if (file->saved->size < size)
-        file->saved->size_max = greatest(file->saved->size_max, size);
-}
-
-void twins_tell_size(struct twins *twins, uint64_t ino, uint64_t size)
+void twins_refresh(struct twins *twins, uint64_t ino, bool has_changed,
+                   uint64_t padded, struct capstan_file *handle)
 {
     struct twin_file *file = twins_lock(twins, ino);
 
-    if (file != NULL && file->updaters > 0) {
-        file->users++;
-        tell_size(twins, file, least(size, file->saved->size));
-        file->users--;
-        size = 0;
-    }
-    pthread_mutex_unlock(&twins->lock);
-    if (size > 0)
-        notify_raise(twins->config.fuse, ino, size);
-}
-
-/* No mapping can write yet, since the first updater waits for this. */
-static void start_anew(struct twins *twins, struct twin_file *file,
-                       const struct file_state *state)
-{
-    if (state->size != SIZE_UNKNOWN && file->cut <= state->changes &&
-        file->grown <= state->changes) {
-        file->saved->size_max =
-            greatest(file->saved->size_max, file->saved->size);
-        file->saved->size = state->size;
-    }
-    twins_drop_locked(twins, file, WHOLE_FILE);
-    tell_size(twins, file, file->saved->size);
-    twins_drop_locked(twins, file, WHOLE_FILE);
-    file->saved->lacks_twins = false;
-}
-
-/* The old last page has zeros for the new bytes, which readers must not see. Pages that
- * are read before the kernel has the size are in doubt, and go afterwards. */
-static void finish_raise(struct twins *twins, struct twin_file *file)
-{
-    uint64_t old = file->raised;
-    const struct twin *last = twin_find(twins, file, old);
-
-    if (last != NULL && last->ticket != 0)
-        twins_drop_locked(twins, file, (struct byte_range){old, old + 1});
-    tell_size(twins, file, file->saved->size);
-    file->raised = FILE_END;
-    file->grown = ++*twins->config.changes;
-    if (file->has_doubts)
-        twins_drop_locked(twins, file, (struct byte_range){old, FILE_END});
-    file->saved->raised = FILE_END;
-}
-
-static void grow(struct twins *twins, struct twin_file *file, uint64_t size)
-{
-    file->raised = file->saved->raised = file->saved->size;
-    file->has_doubts = false;
-    twins_raise(twins, file, size);
-    finish_raise(twins, file);
-}
-
-/* This cannot wait for a refresh: a program that only uses its mapping causes none. */
-static void finish_inherited_raises(struct twins *twins)
-{
-    for (struct twin_file *file = twins->files; file != NULL;
-         file = file->hh.next) {
-        if (!file->inherits_raise)
-            continue;
-        finish_raise(twins, file);
-        file->inherits_raise = false;
-        file->users--;
-        pthread_cond_broadcast(&twins->moved);
-    }
-}
-
-void twins_refresh(struct twins *twins, const struct file_state *state,
-                   bool has_changed, struct capstan_file *handle)
-{
-    struct twin_file *file = twins_lock(twins, state->ino);
-
-    if (file == NULL) { /* its last updater has just closed it */
+    if (file == NULL || file->updaters == 0) {
         pthread_mutex_unlock(&twins->lock);
-        notify_drop(twins->config.fuse, state->ino, WHOLE_FILE);
+        twins_drop(twins, ino, WHOLE_FILE);
         return;
     }
     file->users++;
-    while (file->inherits_raise)
-        pthread_cond_wait(&twins->moved, &twins->lock);
     has_changed |= file->is_stale;
     file->is_stale = false;
-    if (file->saved->lacks_twins) {
-        start_anew(twins, file, state);
-    } else {
-        if (twins_is_shrunk(file) && has_changed)
-            twins_drop_locked(twins, file,
-                              (struct byte_range){file->saved->size, FILE_END});
-        if (has_changed)
-            compare_file(twins, file, handle);
-        if (has_grown(file, state))
-            grow(twins, file, state->size);
-        else if (file->is_inherited)
-            tell_size(twins, file, file->saved->size);
-    }
-    file->is_inherited = false;
+    /* No mapping can write without twins, since the first updater waits for this. */
+    if (file->saved->lacks_twins)
+        twins_drop_locked(twins, file, WHOLE_FILE);
+    else if (has_changed || padded != FILE_END)
+        compare_file(twins, file, has_changed ? FILE_END : padded, handle);
+    file->saved->lacks_twins = file->is_inherited = false;
     file->users--;
+    pthread_mutex_unlock(&twins->lock);
+}
+
+void twins_sweep(struct twins *twins, uint64_t ino)
+{
+    struct twin_file *file = twins_lock(twins, ino);
+    struct byte_range doubted = {file != NULL ? file->doubted : FILE_END,
+                                 FILE_END};
+
+    if (doubted.begin != FILE_END) {
+        file->doubted = FILE_END;
+        twins_drop_locked(twins, file, doubted);
+    }
     pthread_mutex_unlock(&twins->lock);
 }
 
@@ -535,7 +431,6 @@ void *twins_run_evictor(void *ctx)
     uint64_t due_ns = 0, ticket = 0;
 
     pthread_mutex_lock(&twins->lock);
-    finish_inherited_raises(twins);
     while (!twins->is_ending) {
         uint64_t now = clock_now(clock_real());
 

@@ -32,6 +32,7 @@
 
 #define RUNS_MAX 1024u           /* in one write */
 #define ROOM_NS (5 * NS_PER_SEC) /* a read waits so long for room */
+#define PASSING_MIN (32u << 10)  /* smaller writes stay in the cache */
 #define WAITING_MAX (WORKERS_MAX / 4)
 
 static bool overlaps(struct byte_range range, const struct page_bytes *bytes)
@@ -127,45 +128,41 @@ void twins_begin_read(struct twins *twins, const struct page_bytes *pages,
     io->file = begin_io(twins, pages, true);
     if (io->file != NULL) {
         io->ticket = ++twins->ticket;
-        io->changes = *twins->config.changes;
         DL_APPEND(io->file->reads, io);
     }
     pthread_mutex_unlock(&twins->lock);
 }
 
-/* Linux reads no page behind its size, so only the last page can have the end. It
- * takes a short read for the end too. */
-static void fit_to_size(struct twins *twins, const struct twin_io *io,
-                        const struct page_bytes *pages, char *buffer,
-                        size_t done)
+/* Until the kernel has the new size, it may zero what lies behind the old one. */
+static void doubt_read(struct twins *twins, struct twin_file *file,
+                       const struct page_bytes *pages)
 {
-    struct twin_file *file = io->file;
-    uint64_t end = pages->offset + done, last = pages->offset + pages->size;
-    uint64_t size = greatest(file->saved->size, file->promised);
+    uint64_t from = greatest(twins_old_size(file), pages->offset);
 
-    if (size < end && size + twins->page > last &&
-        !array_is_zero(buffer + (size - pages->offset), end - size)) {
-        memset(buffer + (size - pages->offset), 0, end - size);
-        file->is_stale = true;
-    }
-    if (done < pages->size && end < file->saved->size && file->promised == 0 &&
-        greatest(file->grown, file->cut) <= io->changes) {
-        twins_lower(twins, file, end);
-        file->is_stale = true;
+    for (uint64_t at = from; at < pages->offset + pages->size;
+         at = twins_page_of(twins, at) + twins->page) {
+        const struct twin *twin = twin_find(twins, file, at);
+
+        if (twin != NULL && twin_doubt_rest(twins, twin, at))
+            file->doubted = least(file->doubted, at);
     }
 }
 
 void twins_end_read(struct twins *twins, struct twin_io *io,
-                    const struct page_bytes *pages, char *buffer, size_t done)
+                    const struct page_bytes *pages, char *buffer, size_t done,
+                    uint64_t limit)
 {
+    size_t kept = least(done, limit - least(limit, pages->offset));
+
     if (io->file == NULL)
         return;
     assert(pages->data == buffer || buffer == NULL);
     pthread_mutex_lock(&twins->lock);
     if (buffer != NULL) {
-        memset(buffer + done, 0, pages->size - done);
-        fit_to_size(twins, io, pages, buffer, done);
+        io->file->is_stale |= !array_is_zero(buffer + kept, done - kept);
+        memset(buffer + kept, 0, pages->size - kept);
         fill(twins, io->file, pages, io->ticket);
+        doubt_read(twins, io->file, pages);
     }
     DL_DELETE(io->file->reads, io);
     io->file->users--;
@@ -182,15 +179,16 @@ static bool extends_cached_page(const struct twins *twins,
                                 const struct twin_file *file,
                                 const struct page_bytes *bytes)
 {
-    const struct twin *last = twin_find(twins, file, file->saved->size);
+    const struct twin *last = twin_find(twins, file, twins_old_size(file));
 
     return last != NULL && last->ticket != 0 &&
-           bytes->offset + bytes->size > file->saved->size &&
+           bytes->offset + bytes->size > twins_old_size(file) &&
            bytes->offset < last->offset + twins->page;
 }
 
 struct byte_range twins_exposed(struct twins *twins,
-                                const struct page_bytes *bytes)
+                                const struct page_bytes *bytes,
+                                uint64_t *ticket_out)
 {
     struct byte_range range = {0, 0};
     const struct twin_file *file;
@@ -200,8 +198,9 @@ struct byte_range twins_exposed(struct twins *twins,
     if (twins->nfiles == 0 || !twins->are_drops_final)
         return range;
     file = twins_lock(twins, bytes->ino);
-    size = file != NULL ? least(file->saved->size, file->raised) : 0;
+    size = file != NULL ? twins_old_size(file) : 0;
     last = size % twins->page != 0 ? twin_find(twins, file, size) : NULL;
+    *ticket_out = last != NULL ? greatest(last->ticket, 1) : 1;
     if (last != NULL && (last->ticket != 0 || overlaps(file->dropped, bytes)))
         range = (struct byte_range){
             greatest(size, bytes->offset),
@@ -210,23 +209,42 @@ struct byte_range twins_exposed(struct twins *twins,
     return range;
 }
 
+/* Return the whole pages of a large write if none has a twin, for then none is mapped. */
+static struct byte_range passing_part(const struct twins *twins,
+                                      const struct twin_file *file,
+                                      const struct page_bytes *bytes)
+{
+    struct byte_range range = {
+        twins_page_of(twins, bytes->offset + twins->page - 1),
+        twins_page_of(twins, bytes->offset + bytes->size)};
+    bool may_pass = bytes->size >= PASSING_MIN && range.begin < range.end &&
+                    file->reads == NULL;
+
+    for (uint64_t at = range.begin; may_pass && at < range.end;
+         at += twins->page)
+        may_pass = twin_find(twins, file, at) == NULL;
+    return may_pass ? range : (struct byte_range){0, 0};
+}
+
 void twins_begin_write(struct twins *twins, const struct page_bytes *bytes,
-                       bool is_cached, struct twin_io *io)
+                       enum twins_write how, struct twin_io *io)
 {
     struct twin_file *file;
 
-    *io = (struct twin_io){.is_cached = is_cached};
+    *io = (struct twin_io){.is_cached = how != TWINS_DIRECT};
     if (twins->nfiles == 0)
         return;
-    file = io->file = begin_io(twins, bytes, is_cached);
+    file = io->file = begin_io(twins, bytes, io->is_cached);
     if (file != NULL) {
-        file->promised = bytes->offset + bytes->size;
         file->is_written = true;
         io->ticket = ++twins->ticket;
-        io->is_filled = is_cached && !overlaps(file->dropped, bytes) &&
+        io->is_filled = how >= TWINS_CACHED &&
+                        !overlaps(file->dropped, bytes) &&
                         !extends_cached_page(twins, file, bytes);
+        if (io->is_filled && how == TWINS_PASSING)
+            io->passing = passing_part(twins, file, bytes);
         if (io->is_filled)
-            fill(twins, file, bytes, io->ticket);
+            fill(twins, file, bytes, io->passing.end != 0 ? 0 : io->ticket);
     }
     pthread_mutex_unlock(&twins->lock);
 }
@@ -264,15 +282,16 @@ struct byte_range twins_end_write(struct twins *twins, struct twin_io *io,
     if (file == NULL)
         return range;
     pthread_mutex_lock(&twins->lock);
-    file->grown = ++*twins->config.changes;
-    if (is_done)
-        twins_raise(twins, file, bytes->offset + bytes->size);
-    else
-        file->is_stale = true;
+    file->is_stale |= !is_done;
     if (!io->is_filled || overlaps(file->dropped, bytes))
         range = cached_part(twins, io, bytes);
+    else if (io->passing.end != 0) /* they may have been read again */
+        range =
+            cached_part(twins, &(struct twin_io){.file = file},
+                        &(struct page_bytes){
+                            file->ino, io->passing.begin,
+                            io->passing.end - io->passing.begin, bytes->data});
     file->dropped = file->dropping;
-    file->promised = 0;
     file->users--;
     pthread_mutex_unlock(&twins->lock);
     return range;
@@ -401,7 +420,6 @@ int twins_write_back(struct twins *twins, const struct page_bytes *bytes,
     }
     file->users++;
     file->saved->is_stored = true;
-    twins->stored_ns = clock_now(clock_real());
     twins->nbegun++;
     is_doubted = hold_twins(twins, file, bytes, flags);
     pthread_mutex_unlock(&twins->lock);

@@ -36,18 +36,14 @@ struct twin_file {
     unsigned users;     /* calls that have let go of the lock */
     uint64_t closed_ns; /* of the last updater */
     struct twin_file_record *saved;
-    uint64_t promised; /* the end of the write(2) under way; or 0 */
-    uint64_t raised;   /* the size from which it is being raised; or FILE_END */
-    uint64_t grown,
-        cut;        /* the mount's changes when the size last rose or was set */
-    unsigned drops; /* under way */
+    uint64_t
+        doubted; /* a page was filled behind `raised` from here on; or FILE_END */
+    unsigned drops;             /* under way */
     struct byte_range dropping; /* covers those */
     struct byte_range dropped;  /* covers all drops since the last write(2) */
     bool is_inherited;          /* no refresh has followed the last daemon */
     bool is_stale;              /* a twin may differ from the servers */
     bool is_written;            /* by write(2) */
-    bool inherits_raise;        /* the last daemon has died in a raise */
-    bool has_doubts;            /* a page was filled behind `raised` */
     bool has_warned;
 };
 
@@ -57,7 +53,6 @@ struct twins {
     size_t bound; /* in twins; the pool has room for more */
     pthread_t evictor;
     atomic_bool are_drops_final;
-    _Atomic uint64_t stored_ns; /* of the last write-back; 0: never */
     _Atomic unsigned nfiles;
     pthread_mutex_t lock; /* guards the rest, and all files and twins */
     pthread_cond_t wake;  /* for the evictor */
@@ -99,9 +94,11 @@ static inline bool twins_are_crowded(const struct twins *twins)
     return twins->pool.count > twins->bound / 4 * 3;
 }
 
-static inline bool twins_is_shrunk(const struct twin_file *file)
+/** Return the size that the kernel has, or is about to leave. */
+static inline uint64_t twins_old_size(const struct twin_file *file)
 {
-    return file->saved->size < file->saved->size_max;
+    return file->saved->raised < file->saved->size ? file->saved->raised
+                                                   : file->saved->size;
 }
 
 /** Take the lock. @return the file, or NULL. */
@@ -130,17 +127,11 @@ void twins_discard(struct twins *twins, struct twin_file *file);
 bool twin_doubt_rest(struct twins *twins, const struct twin *twin,
                      uint64_t end);
 
-/** Lower a file's size, which the kernel may not take, and doubt the bytes behind it. */
-void twins_lower(struct twins *twins, struct twin_file *file, uint64_t size);
-
-void twins_raise(struct twins *twins, struct twin_file *file, uint64_t size);
-
 /** As twins_drop(), under the lock, which is given up meanwhile. */
 void twins_drop_locked(struct twins *twins, struct twin_file *file,
                        struct byte_range range);
 
-/** The thread that keeps the bound, and returns memory. It first finishes the raises
- *  of the last daemon. @param ctx  the twins. */
+/** The thread that keeps the bound, and returns memory. @param ctx  the twins. */
 void *twins_run_evictor(void *ctx);
 
 #endif

@@ -13,7 +13,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/number.h"
-#include "mount/parked.h"
+#include "mount/refresh.h"
 #include "mount/set_id.h"
 #include "mount/write_source.h"
 
@@ -83,7 +83,10 @@ struct file_write {
     struct twin_io io;
     struct deferred *deferred;
     struct byte_range stale; /* pages to drop before the answer */
+    uint64_t padded;         /* an earlier page to drop; or FILE_END */
+    uint64_t last_read; /* the ticket with which its first page was filled */
     bool has_doubtful_zeros;
+    bool is_ended; /* for its twins and its coherence */
 };
 
 /* Mend the request where it lies, so that the next daemon finds it mended. The exposed
@@ -91,7 +94,8 @@ struct file_write {
 static void restore_zeroed(struct file_write *write, bool appends)
 {
     const struct page_bytes *bytes = &write->bytes;
-    struct byte_range range = twins_exposed(fs_of(write->req)->twins, bytes);
+    struct byte_range range =
+        twins_exposed(fs_of(write->req)->twins, bytes, &write->last_read);
     char *data = (char *)(uintptr_t)bytes->data;
     size_t size = range.end - range.begin;
 
@@ -108,8 +112,22 @@ static void restore_zeroed(struct file_write *write, bool appends)
 
 static void reply_written(const struct file_write *write)
 {
-    pages_end_write(write->file);
-    fuse_reply_write(write->req, write->bytes.size);
+    const struct page_bytes *bytes = &write->bytes;
+    struct fuse_fs *fs = fs_of(write->req);
+    int rc = -EIO;
+
+    if (write->has_doubtful_zeros &&
+        twins_are_written_back(fs->twins, bytes->ino, bytes->offset,
+                               write->last_read)) {
+        log_error("inode %#llx: the write at %llu fails, since Linux may have "
+                  "zeroed it: see capstan-posix(7)",
+                  (unsigned long long)bytes->ino,
+                  (unsigned long long)bytes->offset);
+        fs_reply(write->req, rc);
+    } else {
+        rc = fuse_reply_write(write->req, bytes->size);
+    }
+    pages_answered(fs, bytes->ino, rc);
 }
 
 static void answer_dropped(void *ctx, int rc)
@@ -156,37 +174,69 @@ static void drop_written(struct fuse_fs *fs, const struct file_write *write)
             fs, bytes->ino,
             (struct byte_range){greatest(range.begin, edge), range.end},
             write->io.ticket);
-    if (write->has_doubtful_zeros && twins_see_stores(fs->twins))
-        log_error("inode %#llx: Linux may have zeroed the write at %llu, which "
-                  "extends a mapped page: see capstan-posix(7)",
-                  (unsigned long long)bytes->ino,
-                  (unsigned long long)bytes->offset);
+}
+
+/* Find the pages that a write has made stale. */
+static void end_write(struct fuse_fs *fs, struct file_write *write)
+{
+    const struct page_bytes *bytes = &write->bytes;
+    uint64_t first = bytes->offset - bytes->offset % (uint64_t)getpagesize();
+    uint64_t padded = pages_impose(write->req, bytes->ino, ON_WRITTEN,
+                                   bytes->offset + bytes->size)
+                          .from;
+
+    write->is_ended = true;
+    write->padded = padded < first ? padded : FILE_END;
+    write->stale = twins_end_write(fs->twins, &write->io, bytes, true);
+    if (write->io.file != NULL)
+        return;
+    if (!write->io.is_cached && pages_are_mutable(fs, bytes->ino))
+        write->stale = (struct byte_range){least(padded, first), FILE_END};
+    else
+        pages_spoil(fs, bytes->ino);
+    if (!write->io.is_cached)
+        write->padded = FILE_END;
 }
 
 /* Answer a write that has succeeded, once no page is stale. */
 static bool answer_write(void *ctx, bool is_early)
 {
     struct file_write *write = ctx;
-    const struct page_bytes *bytes = &write->bytes;
     struct fuse_fs *fs = fs_of(write->req);
+    bool waits;
 
-    if (write->stale.end == 0)
-        write->stale = twins_end_write(fs->twins, &write->io, bytes, true);
-    if (write->io.file == NULL) {
-        pages_note_write(fs, bytes->ino, bytes->offset + bytes->size);
-        if (pages_are_bypassed(fs, write->file) &&
-            pages_are_mutable(fs, bytes->ino))
-            write->stale = (struct byte_range){bytes->offset, FILE_END};
-    }
-    if (write->stale.end != 0 && write->io.is_cached) {
-        if (is_early)
-            return false;
+    if (!write->is_ended)
+        end_write(fs, write);
+    waits = write->stale.end != 0 && write->io.is_cached;
+    if (is_early && (waits || write->padded != FILE_END))
+        return false;
+    if (write->padded != FILE_END)
+        parked_drop_page(fs, write->bytes.ino, write->padded);
+    if (waits)
         drop_written(fs, write);
-    } else if (write->stale.end != 0 && park_write(write, write->stale)) {
+    else if (write->stale.end != 0 && park_write(write, write->stale))
         return true;
-    }
     reply_written(write);
     return true;
+}
+
+static enum twins_write way_of(const struct fuse_fs *fs,
+                               const struct fuse_file_info *info)
+{
+    if (info->lock_owner != 0)
+        return TWINS_DIRECT;
+    if (info->flags & O_APPEND)
+        return TWINS_APPENDED;
+    return fs->writes_unlock_pages ? TWINS_PASSING : TWINS_CACHED;
+}
+
+/* Linux ends a cached request with its first page, if it lacks the rest of that page. */
+static bool may_be_cut(const struct file_write *write)
+{
+    size_t page = (size_t)getpagesize();
+
+    return write->io.is_cached && write->bytes.size < page &&
+           (write->bytes.offset + write->bytes.size) % page == 0;
 }
 
 /* The kernel syncs only after writes through the page cache. O_SYNC includes the
@@ -249,16 +299,18 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
         write_back(req, open_file, &write.bytes);
         return;
     }
-    pages_begin_write(req, open_file);
     rc = file_usable(open_file, &file);
     if (rc == 0)
         rc = behind_error(open_file);
-    if (rc == 0 && is_cached && size >= (size_t)getpagesize() &&
-        twins_are_open(fs->twins, ino))
+    if (rc == 0 && is_cached && size >= (size_t)getpagesize())
         pages_fill(req, open_file, 0);
     if (rc == 0 && is_cached)
         restore_zeroed(&write, (info->flags & O_APPEND) != 0);
-    twins_begin_write(fs->twins, &write.bytes, is_cached, &write.io);
+    twins_begin_write(fs->twins, &write.bytes, way_of(fs, info), &write.io);
+    if (write.io.passing.end != 0) { /* unlocked, and mapped by nobody */
+        worker_busy();
+        notify_drop(fs->fuse, ino, write.io.passing);
+    }
     if (rc == 0 && may_wait(fs, open_file, info)) {
         set_id_drop(req, open_file);
         opens_pass_first(open_file);
@@ -272,7 +324,8 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
         begin_write(req, open_file);
         rc =
             info->flags & O_APPEND
-                ? append_write(&fs->appends, file, data, size, &hold)
+                ? append_write(&fs->appends, file, data, size,
+                               may_be_cut(&write), &hold)
                 : capstan_file_write(file, (uint64_t)offset, data, size, &done);
     }
     if (rc == 0 && must_sync(open_file, info))
@@ -283,12 +336,22 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
     if (rc != 0) {
         twins_end_write(fs->twins, &write.io, &write.bytes, false);
         pages_spoil(fs, ino);
-        pages_end_write(open_file);
         fs_reply(req, rc);
     } else {
         answer_write(&write, false);
     }
     append_hold(&fs->appends, hold);
+}
+
+/* Prepare the answer to a copy or allocation that ends at `end`. */
+static void note_growth(fuse_req_t req, uint64_t ino, uint64_t end)
+{
+    uint64_t padded = pages_impose(req, ino, ON_WRITTEN, end).from;
+
+    if (padded != FILE_END && pages_are_mutable(fs_of(req), ino))
+        parked_drop_page(fs_of(req), ino, padded);
+    else if (padded != FILE_END)
+        pages_spoil(fs_of(req), ino);
 }
 
 /* Copies through the thread's buffer, up to the source's end or a signal. */
@@ -325,6 +388,7 @@ static void op_copy_file_range(fuse_req_t req, fuse_ino_t from_ino,
     struct open_file *source = opens_of(req, from_info),
                      *target = opens_of(req, to_info);
     struct capstan_file *from = NULL, *to = NULL;
+    struct fuse_fs *fs = fs_of(req);
     size_t done = 0;
     int rc =
         source->pages.is_sealed || twins_may_be_dirty(fs_of(req)->twins, to_ino)
@@ -332,7 +396,6 @@ static void op_copy_file_range(fuse_req_t req, fuse_ino_t from_ino,
             : file_usable(source, &from);
 
     fs_changed(fs_of(req));
-    pages_begin_write(req, target);
     if (rc == 0)
         rc = file_usable(target, &to);
     if (rc == 0) {
@@ -343,55 +406,54 @@ static void op_copy_file_range(fuse_req_t req, fuse_ino_t from_ino,
         fs_changed(fs_of(req));
     }
     if (done > 0) {
-        twins_grow(fs_of(req)->twins, to_ino, (uint64_t)to_at + done);
-        pages_note_write(fs_of(req), to_ino, (uint64_t)to_at + done);
+        pages_spoil(fs, to_ino);
         rc = target->is_sync ? file_sync(req, target) : 0;
     }
-    pages_end_write(target);
-    if (rc != 0)
+    if (rc != 0) {
         fs_reply(req, rc == -ENODATA ? -EOPNOTSUPP : rc);
-    else
-        fuse_reply_write(req, done);
+        return;
+    }
+    note_growth(req, to_ino, done > 0 ? (uint64_t)to_at + done : 0);
+    pages_answered(fs, to_ino, fuse_reply_write(req, done));
 }
 
 /* A fallocate(2) that waits for the kernel to take the size. */
 struct allocation {
     fuse_req_t req;
-    uint64_t ino;
+    uint64_t ino, end;
 };
 
-static void answer_allocated(void *req, int rc)
+static void answer_allocated(void *ctx, int rc)
 {
-    fs_reply(req, rc);
-}
+    struct allocation allocation = *(struct allocation *)ctx;
+    struct fuse_fs *fs = fs_of(allocation.req);
 
-static void answer_raised(void *ctx, int rc)
-{
-    struct allocation *allocation = ctx;
-    fuse_req_t req = allocation->req;
-    uint64_t ino = allocation->ino;
-
-    free(allocation);
-    if (rc == 0 && twins_are_resizing(fs_of(req)->twins, ino))
-        parked_follow(fs_of(req), ino,
-                      (struct sequel){answer_allocated, req, req});
-    else
-        fs_reply(req, rc);
+    free(ctx);
+    if (rc != 0 && rc != REFRESH_TOO_LARGE) {
+        fs_reply(allocation.req, rc);
+        return;
+    }
+    pages_impose(allocation.req, allocation.ino, ON_WRITTEN, allocation.end);
+    pages_answered(fs, allocation.ino, fuse_reply_err(allocation.req, 0));
 }
 
 /* If Linux raises the size itself, it zeroes the old last page behind the old size (since
- * commit 34b5c4a6e4fb). A read may just have put another client's bytes there. */
-static void raise_allocated(fuse_req_t req, const struct file_state *state)
+ * commit 34b5c4a6e4fb). So a file with twins gets a round, which drops no page in vain. */
+static void reply_allocated(fuse_req_t req, uint64_t ino, uint64_t end)
 {
-    struct allocation *allocation = mem_calloc(1, sizeof(*allocation));
+    struct fuse_fs *fs = fs_of(req);
+    struct allocation *allocation;
 
-    if (allocation == NULL) {
+    if (!twins_keep_pages(fs->twins, ino, NULL)) {
+        note_growth(req, ino, end);
+        pages_answered(fs, ino, fuse_reply_err(req, 0));
+    } else if ((allocation = mem_calloc(1, sizeof(*allocation))) != NULL) {
+        *allocation = (struct allocation){req, ino, end};
+        refresh_then(fs, &(struct file_state){ino, .size = end}, ON_STAT,
+                     (struct sequel){answer_allocated, allocation, req});
+    } else {
         fs_reply(req, -ENOMEM);
-        return;
     }
-    *allocation = (struct allocation){req, state->ino};
-    parked_raise(fs_of(req), state,
-                 (struct sequel){answer_raised, allocation, req});
 }
 
 /* The kernel has looked at offset and length, and whether it may be written. */
@@ -405,7 +467,6 @@ static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset,
                                                 : file_usable(open_file, &file);
 
     fs_changed(fs_of(req));
-    pages_begin_write(req, open_file);
     if (rc == 0) {
         begin_write(req, open_file);
         rc = capstan_file_allocate(file, (uint64_t)offset, (uint64_t)length,
@@ -413,13 +474,7 @@ static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset,
         fs_changed(fs_of(req));
     }
     if (rc == 0 && mode == 0)
-        twins_grow(fs_of(req)->twins, ino, (uint64_t)(offset + length));
-    pages_end_write(open_file);
-    if (rc == 0 && mode == 0 && twins_are_open(fs_of(req)->twins, ino))
-        raise_allocated(
-            req, &(struct file_state){.ino = ino,
-                                      .size = (uint64_t)(offset + length),
-                                      .changes = fs_of(req)->changes});
+        reply_allocated(req, ino, (uint64_t)(offset + length));
     else
         fs_reply(req, rc);
 }

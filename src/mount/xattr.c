@@ -11,7 +11,7 @@
 #include "base/own_xattrs.h"
 #include "mount/inspect.h"
 #include "mount/open.h"
-#include "mount/parked.h"
+#include "mount/refresh.h"
 #include "mount/set_id.h"
 
 #include <capstan/mount.h>
@@ -102,22 +102,7 @@ static void answer(fuse_req_t req, fuse_ino_t ino, const char *name,
 
 static void reply_refreshed(void *req, int rc)
 {
-    fs_reply(req, rc != 0 ? rc : -ENODATA);
-}
-
-/* Another client of this node has changed the file, as MPI-IO does. */
-static void refresh(fuse_req_t req, uint64_t ino)
-{
-    const struct sequel sequel = {reply_refreshed, req, req};
-    struct fuse_fs *fs = fs_of(req);
-
-    if (twins_are_open(fs->twins, ino))
-        parked_refresh(fs, &(struct file_state){.ino = ino, .size = SIZE_UNKNOWN},
-                       sequel);
-    else if (pages_are_mutable(fs, ino))
-        parked_drop(fs, ino, WHOLE_FILE, sequel);
-    else
-        reply_refreshed(req, 0);
+    fs_reply(req, rc != 0 && rc != REFRESH_TOO_LARGE ? rc : -ENODATA);
 }
 
 static void op_getxattr(fuse_req_t req, fuse_ino_t node, const char *name,
@@ -125,8 +110,9 @@ static void op_getxattr(fuse_req_t req, fuse_ino_t node, const char *name,
 {
     uint64_t ino = fs_ino(req, node);
 
-    if (strcmp(name, OWN_XATTR_REFRESH) == 0)
-        refresh(req, ino);
+    if (strcmp(name, OWN_XATTR_REFRESH) == 0) /* as MPI-IO asks after its writes */
+        refresh_then(fs_of(req), &(struct file_state){ino, .size = SIZE_UNKNOWN},
+                     ON_USE, (struct sequel){reply_refreshed, req, req});
     else if (strcmp(name, MOUNT_XATTR_REQUESTS) == 0)
         inspect_requests(req, room);
     else if (strcmp(name, XATTR_CAPS) == 0 && pages_lacks_caps(fs_of(req), ino))

@@ -33,7 +33,6 @@ libc = ctypes.CDLL(None)  # Python's mmap would ask for the size
 libc.mmap.restype = ctypes.c_void_p
 history: list[str] = []
 watched: list[str] = []  # another process calls stat on these paths
-overlong: list[str] = []  # reads with zeros behind the end: a fault of known_faults.txt
 
 
 class View:
@@ -44,7 +43,6 @@ class View:
         self.reader = os.open(path, os.O_RDONLY)
         self.writer = self.memory = self.size = 0
         self.stores: list[range] = []  # not yet written back
-        self.is_cut = False  # by the other mount, since the last read here
 
     def map(self) -> None:
         self.writer = os.open(self.path, os.O_RDWR)
@@ -93,22 +91,13 @@ class File:
             wrong = [i for i, pair in enumerate(zip(*sides)) if pair[0] != pair[1]]
             raise AssertionError(f"bytes {wrong[0]} to {wrong[-1]}: {sides[0][wrong[0]:][:8]}")
 
-    def read_at(self, view: View, fd: int, at: int, length: int) -> None:
-        got, end = os.pread(fd, length, at), max(self.size() - at, 0)
-        if view.is_cut and view.path in watched and len(got) > end and not any(got[end:]):
-            overlong.append(history[-1])
-            print(f"zeros behind the end: {history[-1]}", flush=True)
-            got = got[:end]
-        view.is_cut = False
-        self.compare(got, at, length)
-
     def read(self, view: View) -> None:
         at = draw.choice((0, draw.randrange(self.size() + 100)))
         length = draw.choice((5000, SIZE_MAX))
-        self.read_at(view, draw.choice((view.reader, view.writer)), at, length)
+        self.compare(os.pread(draw.choice((view.reader, view.writer)), length, at), at, length)
 
     def read_all(self, view: View) -> None:
-        self.read_at(view, view.reader, 0, SIZE_MAX)
+        self.compare(os.pread(view.reader, SIZE_MAX, 0), 0, SIZE_MAX)
 
     def write(self, view: View) -> None:
         extent = self.extent(min(SIZE_MAX, self.size() + 20000))
@@ -136,7 +125,6 @@ class File:
             if any(store.stop > size for store in other.stores):
                 other.sync()
             other.size = min(other.size, size)
-            other.is_cut |= other is not view and size < self.size()
         for fd in view.writer, self.oracle:
             os.ftruncate(fd, size)
 
@@ -296,4 +284,3 @@ except (AssertionError, OSError):
     last = os.path.basename(history[-1].split()[0]).rstrip(",") if history else ""
     print(*[line for line in history if last in line][-25:], sep="\n")
     raise
-sys.exit(3 if overlong else 0)

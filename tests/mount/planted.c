@@ -4,10 +4,9 @@
  * daemon, and the variable PLANTED names one. "delays", "slow" and "late-pages" are no
  * faults, but a busy machine, and "dies-raising" is a crash.
  */
+#include "mount/coherence.h"
 #include "mount/flush.h"
-#include "mount/pages_node.h"
 #include "mount/read.h"
-#include "mount/refresh.h"
 #include "mount/twins.h"
 
 #include <capstan/mount.h>
@@ -27,13 +26,11 @@
 #define WRAP(name) typeof(name) __real_##name, __wrap_##name
 
 WRAP(flush_file);
-WRAP(twins_see_size);
+WRAP(coherence_step);
 WRAP(twins_refresh);
 WRAP(twins_end_read);
-WRAP(twins_tell_size);
 WRAP(notify_drop);
 WRAP(notify_raise);
-WRAP(refresh_raise);
 WRAP(fs_read);
 WRAP(fuse_reply_write);
 WRAP(fuse_session_receive_buf);
@@ -52,51 +49,36 @@ int __wrap_flush_file(struct fuse_fs *fs, uint64_t ino)
     return is_planted("no-flush") ? 0 : __real_flush_file(fs, ino);
 }
 
-/* The kernel takes each new time, and so drops pages that only it has changed. */
-enum twins_size __wrap_twins_see_size(struct twins *twins,
-                                      const struct file_state *state)
+/* "own-drops": the kernel takes each new time, and so drops pages that only it has
+ * changed. "early-size": stat(2) shows the size of a write before the kernel has it. */
+struct coherence_work __wrap_coherence_step(struct coherence *state,
+                                            const struct coherence_event *event)
 {
-    enum twins_size verdict = __real_twins_see_size(twins, state);
+    struct coherence_event told = *event;
 
-    return verdict == TWINS_SAME && is_planted("own-drops") ? TWINS_NONE
-                                                            : verdict;
+    if (is_planted("own-drops") && told.kind <= ON_USE)
+        told.has_twins = false;
+    if (is_planted("early-size") && told.kind == ON_STAT &&
+        told.size <= state->size)
+        told.kind = ON_LOOKUP;
+    return __real_coherence_step(state, &told);
 }
 
 /* Pages stay after another node's change. */
-void __wrap_twins_refresh(struct twins *twins, const struct file_state *state,
-                          bool has_changed, struct capstan_file *handle)
+void __wrap_twins_refresh(struct twins *twins, uint64_t ino, bool has_changed,
+                          uint64_t padded, struct capstan_file *handle)
 {
-    __real_twins_refresh(twins, state, has_changed && !is_planted("no-compare"),
-                         handle);
+    __real_twins_refresh(twins, ino, has_changed && !is_planted("no-compare"),
+                         padded, handle);
 }
 
 /* A page gets no twin, and so is written whole. */
 void __wrap_twins_end_read(struct twins *twins, struct twin_io *io,
                            const struct page_bytes *pages, char *buffer,
-                           size_t done)
+                           size_t done, uint64_t limit)
 {
     __real_twins_end_read(twins, io, pages,
-                          is_planted("no-twins") ? NULL : buffer, done);
-}
-
-/* stat(2) shows the size of a write before the kernel has it. */
-void __wrap_twins_tell_size(struct twins *twins, uint64_t ino, uint64_t size)
-{
-    if (!is_planted("early-size"))
-        __real_twins_tell_size(twins, ino, size);
-}
-
-/* The daemon dies if it can remove the file PLANTED_ONCE, after other threads have run. */
-void __wrap_refresh_raise(struct fuse_fs *fs, const struct file_state *state)
-{
-    const char *once = getenv("PLANTED_ONCE");
-
-    if (is_planted("dies-raising") && once != NULL && unlink(once) == 0) {
-        pthread_mutex_unlock(&fs->pages->lock);
-        usleep(SLOW_WRITE_BACK_US);
-        raise(SIGKILL);
-    }
-    __real_refresh_raise(fs, state);
+                          is_planted("no-twins") ? NULL : buffer, done, limit);
 }
 
 static void delay(void)
@@ -112,8 +94,16 @@ void __wrap_notify_drop(struct fuse_session *fuse, uint64_t ino,
     __real_notify_drop(fuse, ino, range);
 }
 
+/* A job dies if it can remove the file PLANTED_ONCE, after other threads have run. */
 void __wrap_notify_raise(struct fuse_session *fuse, uint64_t ino, uint64_t size)
 {
+    const char *once = getenv("PLANTED_ONCE");
+
+    if (is_planted("dies-raising") && worker_self() == NULL && once != NULL &&
+        unlink(once) == 0) {
+        usleep(SLOW_WRITE_BACK_US);
+        raise(SIGKILL);
+    }
     delay();
     __real_notify_raise(fuse, ino, size);
     delay();

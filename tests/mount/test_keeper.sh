@@ -59,8 +59,8 @@ PATH=${capstan%/*}:$PATH sh "$top_srcdir/src/build/install/mount.fuse.capstan" c
 
 echo "upgrades that are refused"
 old=$(daemon)
-refuses 1 "other options" mount --root "$root" --pages "$mnt"
-refuses 2 "keeps its options" mount --upgrade --pages "$mnt"
+refuses 1 "other options" mount --root "$root" --no-locks "$mnt"
+refuses 2 "keeps its options" mount --upgrade --no-locks "$mnt"
 refuses 1 "no Capstan mount" mount --upgrade "$root"
 mv "$root/cluster.yaml" "$work/away"
 refuses 1 "keeps its daemon: " mount --upgrade "$mnt"

@@ -1,7 +1,6 @@
 #!/bin/sh
 # SPDX-License-Identifier: BSD-3-Clause
-# A request that is parked twice outlives its daemon: an fstat(2) waits for a refresh, and then
-# for the kernel to take the size.
+# A parked request outlives its daemon: an fstat(2) waits for the kernel to take a larger size.
 # shellcheck disable=SC2154 # the libraries set work, root and capstan
 set -eu
 export CAPSTAN_FUSE="$top_builddir/tests/mount/planted-fuse" PLANTED=dies-raising
@@ -21,8 +20,8 @@ os.write(fd, b"a" * 5000)
 pages = mmap.mmap(fd, 5000)
 assert pages[4999:] == b"a"
 with open("two/file", "ab") as other:
+    open("once", "w").close()
     other.write(b"b" * 5000)
-open("once", "w").close()
 sizes = []
 asker = threading.Thread(target=lambda: sizes.append(os.fstat(fd).st_size), daemon=True)
 asker.start()

@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
 # The page cache and shared mappings on two mounts: the fixed cases of mapped_files.py, and ROUNDS
-# rounds of the model in mappings.py. With --pages, a mount works as it does before Linux 6.6.
+# rounds of the model in mappings.py.
 # EMULATED makes the rounds smaller, without takeovers; MODEL_ONLY leaves the fixed cases out.
 # shellcheck disable=SC2154 # the libraries set work, root and capstan
 [ -n "${BASH_VERSION:-}" ] || exec bash "$0" "$@"
@@ -22,7 +22,7 @@ else
 fi
 export CAPSTAN_ROOT=$root PATH=${capstan%/*}:$PATH
 ulimit -S -m 131072 # so twins get 8 MiB
-for way in ${WAYS:-close-to-open pages default}; do
+for way in ${WAYS:-close-to-open default}; do
     pair=()
     for point in "$work/$way.1" "$work/$way.2"; do
         if [ "$way" = default ]; then mount_up "$point"; else mount_up "$point" "--$way"; fi
@@ -33,9 +33,8 @@ for way in ${WAYS:-close-to-open pages default}; do
         fail "$way: $(cat "$work/mount.log")"
     [ "$way" != close-to-open ] || continue
     [ "$way" != default ] || [ -n "${EMULATED-}" ] || export TAKEOVER=1
-    run_model timeout 1800 python3 -X faulthandler "$top_srcdir/tests/mount/mappings.py" "$seed" \
+    timeout 1800 python3 -X faulthandler "$top_srcdir/tests/mount/mappings.py" "$seed" \
         "${ROUNDS:-$((${CAPSTAN_TEST_SHORT:-0} ? 2 : 10))}" "$oracle" "${pair[@]}" ||
         fail "$way: the model: $(cat "$work/mount.log")"
 done
 if grep 'written whole' "$work/mount.log"; then fail "a page had no twin"; fi
-[ -z "${met_known_fault-}" ] || fail "a read after a truncation has zeros behind the end"

@@ -13,7 +13,7 @@ echo "CAPSTAN_SEED=$seed"
 oracle=$(mktemp -d /var/tmp/capstan-test-XXXXXX)
 trap 'rm -rf --one-file-system "$oracle"; end_mounts' EXIT
 cluster_up --servers 1 --targets 2 --stripe-size 65536
-for way in ${WAYS:-default close-to-open pages}; do
+for way in ${WAYS:-default close-to-open}; do
     for point in "$work/$way.1" "$work/$way.2"; do
         if [ "$way" = default ]; then mount_up "$point"; else mount_up "$point" "--$way"; fi
     done

@@ -13,7 +13,7 @@ for i in $(seq 24); do
     "$capstan" mkdir "/d$i"
     "$capstan" put --width 1 "$work/data" "/d$i/file"
 done
-for mode in --cache=0 --close-to-open --pages; do
+for mode in --cache=0 --close-to-open; do
     mount_up "$work/m$mode" "$mode" --timeout 300
 done
 mount_up "$work/hasty" --timeout 2

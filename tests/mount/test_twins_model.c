@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Twins between a simulated kernel and a simulated server, in one thread.
+ * Twins and the step function between a simulated kernel and a simulated server, in one thread.
  *
  * This node owns the even records of a file, and another node the odd ones. Reads and
  * writes are split into their steps, and further steps run wherever the twins give up
@@ -19,6 +19,7 @@ static int sim_wait(void);
 #define pthread_create(thread, attr, run, ctx) ((void)(run), *(thread) = 0, 0)
 #define pthread_join(thread, result) ((void)0)
 
+#include "mount/coherence.c"
 #include "mount/item_pool.c"
 #include "mount/records.c"
 #include "mount/state.c"
@@ -64,6 +65,7 @@ struct page {
     bool is_reading, is_fetched; /* it is locked meanwhile */
     struct twin_io io;
     size_t done;
+    uint64_t epoch;
     char bytes[PAGE_MAX];
 };
 
@@ -71,12 +73,12 @@ static struct {
     uint64_t random;
     size_t page;
     struct twins *twins;
-    atomic_uint_fast64_t changes;
+    struct coherence mount;
+    uint64_t version;
     char right[PAGES * PAGE_MAX], server[PAGES * PAGE_MAX];
     uint64_t server_size, kernel_size;
     struct page pages[PAGES];
-    bool has_other,
-        has_changed; /* another node writes; since the last refresh */
+    bool has_other; /* another node writes */
     bool is_refreshing, is_writing;
     bool may_die;
     jmp_buf death;
@@ -107,13 +109,32 @@ static void draw_bytes(uint64_t at, size_t size)
     memset(sim.right + at, draw(4) == 0 ? 0 : (int)draw(256), size);
 }
 
-static void step(void);
+/* As pages_step(). */
+static struct coherence_work tell(struct coherence_event event)
+{
+    struct coherence_work work;
+
+    event.is_open = true;
+    event.has_twins = twins_keep_pages(sim.twins, INO, &event.is_stale);
+    work = coherence_step(&sim.mount, &event);
+    if (sim.mount.size != SIZE_UNKNOWN)
+        twins_set_size(sim.twins, INO, sim.mount.size, sim.mount.grown_from);
+    return work;
+}
+
+static struct coherence_work tell_size(enum coherence_event_kind kind,
+                                       uint64_t size)
+{
+    return tell((struct coherence_event){.kind = kind, size, sim.version});
+}
+
+static void any_step(void);
 
 static void let_others_run(void)
 {
     sim.depth++;
     while (sim.depth <= DEPTH_MAX && draw(2) == 0)
-        step();
+        any_step();
     sim.depth--;
 }
 
@@ -173,7 +194,7 @@ static void other_writes(void)
         return;
     draw_bytes(at, size);
     server_write(at, sim.right + at, size);
-    sim.has_changed = true;
+    sim.version++;
 }
 
 /*
@@ -203,6 +224,8 @@ static void read_page(struct page *page)
     if (page->is_there || bytes.offset >= sim.kernel_size)
         return;
     if (!page->is_reading) {
+        tell_size(ON_FILL, 0);
+        page->epoch = sim.mount.epoch;
         twins_begin_read(sim.twins, &bytes, &page->io);
         page->is_reading = true;
     } else if (!page->is_fetched) {
@@ -210,8 +233,20 @@ static void read_page(struct page *page)
         memcpy(page->bytes, sim.server + bytes.offset, page->done);
         page->is_fetched = true;
     } else {
-        twins_end_read(sim.twins, &page->io, &bytes, page->bytes, page->done);
-        page->is_reading = page->is_fetched = false;
+        struct coherence_work work =
+            tell((struct coherence_event){.kind = ON_FETCHED,
+                                          .size = bytes.offset + page->done,
+                                          .epoch = page->epoch,
+                                          .is_short = page->done < sim.page});
+
+        page->is_fetched = false;
+        page->epoch = sim.mount.epoch;
+        if (work.action == DO_REREAD)
+            return;
+        CU_ASSERT_FATAL(work.action == DO_ANSWER);
+        twins_end_read(sim.twins, &page->io, &bytes, page->bytes, page->done,
+                       work.size);
+        page->is_reading = false;
         page->is_there = true;
     }
 }
@@ -306,6 +341,7 @@ static void write_cached(void)
     struct byte_range stale;
     struct twin_io io;
     struct page *page;
+    uint64_t padded;
 
     bytes.size = draw_extent(
         true, least(usable_size + RECORD, PAGES * sim.page), &bytes.offset);
@@ -321,29 +357,20 @@ static void write_cached(void)
     memcpy(page->bytes + bytes.offset % sim.page, bytes.data, bytes.size);
     sim.is_writing = true;
     let_others_run();
-    twins_begin_write(sim.twins, &bytes, true, &io);
+    twins_begin_write(sim.twins, &bytes, TWINS_CACHED, &io);
     let_others_run();
     server_write(bytes.offset, bytes.data, bytes.size);
+    padded = tell_size(ON_WRITTEN, bytes.offset + bytes.size).from;
     stale = twins_end_write(sim.twins, &io, &bytes, true);
+    if (padded < offset_of(page) && sim.has_other)
+        twins_drop(sim.twins, INO, (struct byte_range){padded, padded + 1});
     if (stale.end != 0)
         twins_drop(sim.twins, INO, stale);
     sim.kernel_size = greatest(sim.kernel_size, bytes.offset + bytes.size);
     usable_size = greatest(usable_size, bytes.offset + bytes.size);
+    tell_size(ON_ANSWERED, 0);
+    tell_size(ON_WRITE_RETURNED, 0);
     sim.is_writing = false;
-}
-
-static void allocate(void)
-{
-    uint64_t size = least(sim.kernel_size + draw(RECORD), PAGES * sim.page);
-
-    if (sim.is_writing || sim.nwriting > 0)
-        return;
-    sim.server_size = greatest(sim.server_size, size);
-    twins_grow(sim.twins, INO, size);
-    zero_behind_end();
-    sim.kernel_size = size;
-    if (!sim.is_refreshing)
-        usable_size = size;
 }
 
 /* Only the state outlives a daemon. The kernel's reads are served again. */
@@ -351,6 +378,7 @@ static void restart(void)
 {
     const struct twins_config config = sim.twins->config;
     struct twin_file *file = sim.twins->files;
+    uint64_t size = SIZE_UNKNOWN;
     size_t nlive = file->nlive;
 
     HASH_CLEAR(hh, file->twins);
@@ -362,42 +390,78 @@ static void restart(void)
     for (struct page *page = sim.pages; page < sim.pages + PAGES; page++)
         page->is_reading = page->is_fetched = false;
     sim.twins = twins_create(&config);
-    CU_ASSERT_FATAL(sim.twins != NULL && twins_reopen(sim.twins, INO) == 0 &&
+    CU_ASSERT_FATAL(sim.twins != NULL &&
+                    twins_reopen(sim.twins, INO, &size) == 0 &&
                     twins_restore(sim.twins) == 0);
     /* A dropped page must not go again, for a read may have pinned its successor. */
     CU_ASSERT_EQUAL_FATAL(sim.twins->files->nlive, nlive);
+    sim.mount = coherence_inherited(size);
+    sim.mount.ceiling = sim.kernel_size; /* as after a look */
     let_others_run();
-    pthread_mutex_lock(&sim.twins->lock); /* as the evictor begins */
-    finish_inherited_raises(sim.twins);
-    pthread_mutex_unlock(&sim.twins->lock);
     sim.is_refreshing = false;
+}
+
+/* As run_round(). The file never shrinks, so a lowering only looks. */
+static void run_job(void)
+{
+    struct coherence_work work;
+
+    do {
+        work = tell_size(ON_JOB, sim.server_size);
+        if (work.starts_lowering)
+            CU_ASSERT_FATAL(tell_size(ON_LOOKED, sim.kernel_size).action ==
+                            DO_STOP);
+        if (work.action == DO_DROP)
+            twins_refresh(sim.twins, INO, work.has_changed, work.from,
+                          (void *)&sim);
+        else if (work.action == DO_RAISE)
+            notify_raise(NULL, INO, work.size);
+        else if (work.action == DO_SWEEP)
+            twins_sweep(sim.twins, INO);
+    } while (work.action != DO_STOP);
+}
+
+/* A round would wait for a write's answer, and this thread cannot give that. */
+static bool may_refresh(void)
+{
+    return !sim.is_refreshing && sim.nwriting == 0 && sim.mount.ncalls == 0;
 }
 
 static void refresh(void)
 {
-    const struct file_state state = {INO, 0, sim.server_size, sim.changes, 0};
-    bool has_changed = sim.has_changed;
+    uint64_t size = sim.server_size;
 
-    if (sim.is_refreshing || sim.nwriting > 0)
+    if (!may_refresh())
         return;
     if (setjmp(sim.death) != 0) {
         restart();
-        CU_ASSERT_EQUAL_FATAL(sim.twins->files->saved->size, sim.kernel_size);
         return;
     }
     sim.is_refreshing = true;
-    sim.has_changed = false;
-    twins_see_size(sim.twins, &state);
-    if (twins_check(sim.twins, &state, has_changed) != TWINS_CURRENT) {
-        CU_ASSERT(sim.has_other || usable_size == 0);
-        twins_refresh(sim.twins, &state, has_changed, (void *)&sim);
+    if (tell_size(ON_USE, size).action == DO_WAIT) {
+        CU_ASSERT(sim.has_other || usable_size == 0 || sim.may_die ||
+                  sim.is_writing);
+        run_job();
     }
-    CU_ASSERT_FATAL(sim.kernel_size >= state.size || sim.is_writing);
-    usable_size = greatest(usable_size, least(state.size, sim.kernel_size));
+    CU_ASSERT_FATAL(sim.kernel_size >= size);
+    usable_size = greatest(usable_size, size);
     sim.is_refreshing = false;
 }
 
-static void step(void)
+/* It waits for a round, so Linux finds the size there. */
+static void allocate(void)
+{
+    uint64_t size = least(sim.kernel_size + draw(RECORD), PAGES * sim.page);
+
+    if (sim.is_writing || !may_refresh())
+        return;
+    sim.server_size = greatest(sim.server_size, size);
+    sim.is_writing = true;
+    refresh();
+    sim.is_writing = false;
+}
+
+static void any_step(void)
 {
     static void (*const acts[])(void) = {store,        store,    other_writes,
                                          write_cached, allocate, refresh};
@@ -438,15 +502,19 @@ static void play(uint64_t seed, const struct state *state)
     sim.page = state->head->page;
     sim.has_other = seed % 4 != 0;
     sim.server_size = sim.kernel_size = 1 + draw(2 * sim.page);
-    sim.twins = twins_create(&(struct twins_config){NULL, &sim.changes, state});
+    sim.version = CAPSTAN_VERSION_SEALED + 1;
+    sim.mount = coherence_new();
+    sim.mount.size = sim.mount.ceiling = sim.kernel_size;
+    sim.twins = twins_create(&(struct twins_config){NULL, state});
     CU_ASSERT_FATAL(sim.twins != NULL && twins_restore(sim.twins) == 0);
-    twins_open(sim.twins,
-               &(struct twin_opening){.ino = INO, .size = sim.server_size});
+    twins_open(sim.twins, &(struct twin_opening){.ino = INO,
+                                                 .size = sim.server_size,
+                                                 .grown_from = FILE_END});
     usable_size = 0;
     refresh();
     sim.may_die = seed % 8 > 4;
     for (unsigned i = 1; i <= STEPS; i++) {
-        step();
+        any_step();
         if (i % (STEPS / 3) == 0)
             check_at_rest();
     }
@@ -464,24 +532,24 @@ static void test_no_order_of_steps_loses_a_store_or_undoes_a_write(void)
         play(seed, &state);
 }
 
-/* Linux drops all pages when a reply has another time. */
-static void test_a_shrunk_file_keeps_its_time_through_a_restart(void)
+/* Linux drops all pages when it takes a reply with another time. */
+static void test_a_shrunk_file_keeps_its_size_and_pages_through_a_restart(void)
 {
-    struct file_state cut = {.ino = INO, .size = 1, .mtime_ns = 42};
     struct state state;
 
     memset(&sim, 0, sizeof(sim));
     CU_ASSERT_EQUAL_FATAL(state_create(BYTES_MIN, &state), 0);
-    sim.twins =
-        twins_create(&(struct twins_config){NULL, &sim.changes, &state});
+    sim.twins = twins_create(&(struct twins_config){NULL, &state});
     CU_ASSERT_FATAL(sim.twins != NULL && twins_restore(sim.twins) == 0);
-    twins_open(sim.twins, &(struct twin_opening){.ino = INO, .size = 2});
-    CU_ASSERT_EQUAL(twins_see_size(sim.twins, &cut), TWINS_SMALLER);
+    twins_open(sim.twins,
+               &(struct twin_opening){INO, 2, FILE_END, .is_fresh = true});
+    twins_set_size(sim.twins, INO, 1, FILE_END);
+    sim.kernel_size = 2;
     restart();
-    CU_ASSERT_EQUAL(twins_shrunk_ns(sim.twins, INO), cut.mtime_ns);
-    CU_ASSERT_EQUAL(twins_see_size(sim.twins, &cut), TWINS_SMALLER);
-    cut.mtime_ns++;
-    CU_ASSERT_EQUAL(twins_see_size(sim.twins, &cut), TWINS_SHRUNK);
+    CU_ASSERT_EQUAL(sim.mount.size, 1);
+    CU_ASSERT_EQUAL(tell_size(ON_LOOKUP, 1).action, DO_VOID);
+    CU_ASSERT_EQUAL(tell_size(ON_USE, 1).action, DO_WAIT);
+    CU_ASSERT(tell_size(ON_JOB, 1).starts_lowering);
     twins_close(sim.twins, INO);
     twins_destroy(&sim.twins);
 }
@@ -489,7 +557,8 @@ static void test_a_shrunk_file_keeps_its_time_through_a_restart(void)
 int main(void)
 {
     static const struct unit_test tests[] = {
-        UNIT_TEST(test_a_shrunk_file_keeps_its_time_through_a_restart),
+        UNIT_TEST(
+            test_a_shrunk_file_keeps_its_size_and_pages_through_a_restart),
         UNIT_TEST(test_no_order_of_steps_loses_a_store_or_undoes_a_write),
     };
 

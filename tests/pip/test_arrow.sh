@@ -15,7 +15,6 @@ set -- "$pip_prefix/bin/python" "$top_srcdir/tests/pip/arrow_reads.py"
 "$@" make && capstan seal -r /sealed || fail "the tables"
 mount_up "$work/default"
 mount_up "$work/close-to-open" --close-to-open
-mount_up "$work/pages" --pages
 preloaded "$@" /capstan || fail "the preload library"
 CAPSTAN_PREFIX=$work/default preloaded "$@" "$work/default" || fail "the preload library over a mount"
-"$@" capstan:// "$work/default" "$work/close-to-open" "$work/pages" || fail "fsspec and mounts"
+"$@" capstan:// "$work/default" "$work/close-to-open" || fail "fsspec and mounts"

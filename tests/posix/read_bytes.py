@@ -99,7 +99,7 @@ def many_streams(path: str) -> None:
 
 def check_reads(kind: str) -> None:
     data = f"{top}/{kind}/data"
-    is_cheap = kind == "sealed" or way not in ("default", "pages")
+    is_cheap = kind == "sealed" or way != "default"
     buffer = max((8 if is_cheap else 64) * KIB, io.DEFAULT_BUFFER_SIZE)
     check(records, data, len(PLACES) * (buffer + 2 * mmap.PAGESIZE))
     if way != "preload":

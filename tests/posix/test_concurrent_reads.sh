@@ -1,8 +1,7 @@
 #!/bin/sh
 # SPDX-License-Identifier: BSD-3-Clause
 # concurrent_reads.c with the preload library and on mounts of both modes; and a read that waits
-# for a stopped server holds up no other. With --pages, a read
-# sees every write of another mount. SEED is the program's.
+# for a stopped server holds up no other. A read sees every write of another mount. SEED is the program's.
 # shellcheck disable=SC2154 # the libraries set work, root and capstan
 set -eu
 . "$top_srcdir/tests/posix/lib.sh"
@@ -43,8 +42,8 @@ done
 # A file's time is the latest of its stripes', which a write to another stripe may leave as it is.
 head -c 2M /dev/urandom >"$work/large"
 "$capstan" put --stripe-size 1048576 "$work/large" /changed
-mount_up "$work/pages" --pages
-python3 - "$work/pages/changed" "$work/default/changed" <<'END' || fail "--pages misses a write"
+mount_up "$work/pages" --pages # which changes nothing
+python3 - "$work/pages/changed" "$work/default/changed" <<'END' || fail "a read misses a write"
 import os, sys
 ours, theirs = (os.open(path, os.O_RDWR) for path in sys.argv[1:])
 for turn in range(1500):
@@ -60,10 +59,6 @@ for turn in range(1500):
         os.pwrite(theirs, b"x", 2 << 20)
 END
 
-printf '%s\n' 6.6 "$(uname -r)" | sort -CV || {
-    echo "left out: a file with a stopped server, for on this kernel each read needs all of them"
-    exit 0
-}
 # Large reads are served by the mount's own threads, of which there are usually fewer than 20.
 "$capstan" put --stripe-size 1048576 "$work/large" /large
 sleep 2.2 # until the files are granted, and so cached

@@ -13,11 +13,10 @@ need python3
 cluster_up --servers 1 --targets 2
 mount_up "$work/default"
 mount_up "$work/close-to-open" --close-to-open
-mount_up "$work/pages" --pages
 check=$top_srcdir/tests/posix/read_bytes.py
 PATH=${capstan%/*}:$PATH
 python3 "$check" make "$work/default" || fail "the files"
-for way in default close-to-open pages; do
+for way in default close-to-open; do
     timeout 300 python3 "$check" "$way" "$work/$way" || fail "$way"
 done
 preloaded python3 "$check" preload /capstan || fail "the preload library"

@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
 # What mounts promise, on Debian's own kernel in an emulated machine: short runs of scripts of
-# tests/mount and tests/posix. On Debian 12's Linux 6.1, every mount behaves as with --pages.
+# tests/mount and tests/posix.
 # test_cache.sh is left out, because its counts of requests need a machine of usual speed.
 # shellcheck disable=SC2317,SC2154 # cases are called by their names
 [ -n "${BASH_VERSION:-}" ] || exec bash "$0" "$@"

@@ -179,7 +179,7 @@ int cmd_mount(const struct tool_command *command, int argc, char **argv)
                  "options of mount(8), with commas: ro, nosuid, noexec, dev, "
                  "sync, their opposites, dirsync and noatime"),
         OPT_FLAG(0, "pages", &wish.has_pages,
-                 "read and write through the page cache while a file is open"),
+                 "no effect: every mount reads through the page cache"),
         OPT_FLAG(
             0, "lazy", &wish.is_lazy,
             "closing a written file does not wait for the device; fsync does"),
@@ -198,7 +198,7 @@ int cmd_mount(const struct tool_command *command, int argc, char **argv)
     int first = options_or_exit(command, rows, argc, argv), rc;
 
     if (wish.is_upgrade) {
-        if (wish.is_foreground || wish.is_close_to_open || wish.has_pages ||
+        if (wish.is_foreground || wish.is_close_to_open ||
             wish.is_lazy || wish.has_no_locks || wish.cache_sec != NULL ||
             wish.mount_options != NULL || wish.log != NULL)
             return tool_fail_usage("--upgrade", "a mount keeps its options");
@@ -226,8 +226,6 @@ int cmd_mount(const struct tool_command *command, int argc, char **argv)
         add(&args, "--log", wish.log);
     if (wish.is_close_to_open)
         add(&args, "--close-to-open", NULL);
-    if (wish.has_pages)
-        add(&args, "--pages", NULL);
     if (wish.is_lazy)
         add(&args, "--lazy", NULL);
     if (wish.has_no_locks)
