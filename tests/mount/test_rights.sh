@@ -43,8 +43,8 @@ assert os.stat(path).st_size == 0 or not os.listxattr(path)
 END
 }
 
-mount_up "$work/default"
-mount_up "$work/cached" --close-to-open
+mount_up "$work/default" -o suid
+mount_up "$work/cached" --close-to-open -o suid
 for mnt in "$work/default" "$work/cached"; do
     runs 0755 1 52000
     runs 0711 1 52000
