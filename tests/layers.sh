@@ -77,7 +77,6 @@ src/loader/reader  base loader loader/format loader/plan loader/reader
 src/loader/tensors base loader loader/format loader/reader loader/tensors
 src/loader/hdf5    base loader/format loader/reader loader/hdf5
 src/mpiio      base adio/common adio/coll adio/file adio/gpu mpiio
-src/mpiio/names mpiio mpiio/names capstan
 adio/common    base adio/common
 adio/coll/core     base adio/common adio/coll/core
 adio/coll/shm      base adio/common adio/coll/core adio/coll/shm

@@ -26,8 +26,11 @@
 #include "base/mem.h"
 
 #include <assert.h>
+#include <dlfcn.h>
+#include <link.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #define MODES (MPI_MODE_RDONLY | MPI_MODE_WRONLY | MPI_MODE_RDWR)
 
@@ -53,6 +56,25 @@ static void check_amode(const char *path, int amode, struct adio_error *error)
     else if (mode == MPI_MODE_RDWR && (amode & MPI_MODE_SEQUENTIAL) != 0)
         face_refuse(error, -FACE_AMODE,
                     "%s: open: RDWR does not go with SEQUENTIAL", path);
+}
+
+/* For dl_iterate_phdr(). */
+static int is_netcdf(struct dl_phdr_info *object, size_t size, void *unused)
+{
+    return strstr(object->dlpi_name, "/libnetcdf") != NULL ||
+           strstr(object->dlpi_name, "/libpnetcdf") != NULL;
+}
+
+/* netCDF and PnetCDF ask stat(2) whether a file exists. Without the preload library they
+ * find none, and then empty a file that was to be appended to, or keep its old values. */
+static void check_netcdf(const char *path, int amode, struct adio_error *error)
+{
+    if ((amode & MPI_MODE_RDONLY) == 0 && strncmp(path, "capstan:", 8) == 0 &&
+        dlsym(RTLD_DEFAULT, "capstan_posix_claim") == NULL &&
+        dl_iterate_phdr(is_netcdf, NULL) != 0)
+        adio_error_set(error, -EOPNOTSUPP,
+                       "%s: netCDF could empty it without the preload library: keep "
+                       "the LD_PRELOAD of `capstan env`, or use a mount", path);
 }
 
 /* Only rank 0's count, so the others do not even look. */
@@ -122,6 +144,8 @@ int face_open(MPI_Comm comm, const char *path, int amode,
     face = face_new(&error, path);
     if (error.code == 0)
         check_amode(path, amode, &error);
+    if (error.code == 0)
+        check_netcdf(path, amode, &error);
     if (face_out == NULL)
         face_refuse(&error, -FACE_ARG, "%s: open: the place for the handle is NULL",
                     path);

@@ -122,9 +122,9 @@ PATH(int, faccessat, (int dir, const char *path, int mask, int flags),
      (dir, path, mask, flags), dir, path, px_how_of(flags),
      px_access(&way, mask, (flags & AT_EACCESS) == 0))
 PATH(int, mkdir, (const char *path, mode_t mode), (path, mode), AT_FDCWD, path,
-     0, px_mkdir(&way, mode))
+     PX_DIRECTORY, px_mkdir(&way, mode))
 PATH(int, mkdirat, (int dir, const char *path, mode_t mode), (dir, path, mode),
-     dir, path, 0, px_mkdir(&way, mode))
+     dir, path, PX_DIRECTORY, px_mkdir(&way, mode))
 PATH(int, mknod, (const char *path, mode_t mode, dev_t rdev),
      (path, mode, rdev), AT_FDCWD, path, 0, px_mknod(&way, mode, rdev))
 PATH(int, mknodat, (int dir, const char *path, mode_t mode, dev_t rdev),
@@ -145,7 +145,8 @@ PATH(int, symlink, (const char *text, const char *path), (text, path), AT_FDCWD,
 PATH(int, symlinkat, (const char *text, int dir, const char *path),
      (text, dir, path), dir, path, 0, px_symlink(text, &way))
 PATH(ssize_t, readlink, (const char *path, char *text, size_t room),
-     (path, text, room), AT_FDCWD, path, 0, px_readlink(&way, text, room))
+     (path, text, room), AT_FDCWD, path, PX_DIRECTORY,
+     px_readlink(&way, text, room))
 PATH(ssize_t, readlinkat, (int dir, const char *path, char *text, size_t room),
      (dir, path, text, room), dir, path, PX_EMPTY,
      px_readlink(&way, text, room))
@@ -298,7 +299,15 @@ HAND(int, dirfd, (DIR * dir))
 HAND(FILE *, fopen, (const char *path, const char *mode))
 HAND(FILE *, freopen, (const char *path, const char *mode, FILE *stream))
 HAND(FILE *, fdopen, (int fd, const char *mode))
-HAND(int, fileno, (FILE * stream))
+
+/* --- walks of directories: walks.c ---------------------------------------- */
+HAND(int, glob,
+     (const char *pattern, int flags, int (*on_error)(const char *, int),
+      glob_t *found))
+HAND(int, ftw, (const char *path, __ftw_func_t visit, int descriptors))
+HAND(int, nftw,
+     (const char *path, __nftw_func_t visit, int descriptors, int flags))
+HAND(void *, fts_open, (char *const *paths, int flags, void *compare))
 
 /* --- programs: exec.c -----------------------------------------------
  */
@@ -306,14 +315,14 @@ HAND(int, fileno, (FILE * stream))
 HAND(void, vfork, (void))
 HAND(void, _Fork, (void))
 HAND(void, clone, (void))
-HAND(void, system, (void))
-HAND(void, popen, (void))
-HAND(void, wordexp, (void))
-HAND(void, fexecve, (void))
 HAND(void, execveat, (void))
 HAND(void, pidfd_spawn, (void))
 HAND(void, pidfd_spawnp, (void))
 
+HAND(int, system, (const char *command))
+HAND(FILE *, popen, (const char *command, const char *mode))
+HAND(int, wordexp, (const char *words, void *result, int flags))
+HAND(int, fexecve, (int fd, char *const argv[], char *const env[]))
 HAND(int, execve, (const char *path, char *const argv[], char *const env[]))
 HAND(int, execvpe, (const char *file, char *const argv[], char *const env[]))
 HAND(int, posix_spawn,

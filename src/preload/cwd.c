@@ -8,14 +8,20 @@
  * then it is walked component by component, and links are resolved. If it now
  * leads elsewhere, each parent is searched for its child's name.
  *
- * Possible failure modes are: a directory that was removed (-ENOENT); a cluster
- * that does not answer: the last known name is returned.
+ * The kernel's working directory is *parked* meanwhile, in /proc's directory of a
+ * thread that has ended. Calls that we do not see, such as a static program's,
+ * then fail with ESRCH instead of acting on the directory that the program has
+ * left. A removed directory would not do: its ".." still leads somewhere.
+ *
+ * Possible failure modes are: no /proc, or no thread; a directory that was
+ * removed (-ENOENT); a cluster that does not answer: the last known name is returned.
  */
 #include "preload/preload.h"
 
 #include "base/clock.h"
 #include "base/env.h"
 #include "base/text.h"
+#include "base/thread.h"
 #include "preload/real.h"
 
 #include <errno.h>
@@ -27,45 +33,73 @@
 
 #define VARIABLE "CAPSTAN_CWD"
 #define FRESH_NS (10 * NS_PER_MS) /* a name is told again without a look */
+#define PARK_NAP_NS 20000
+#define PARK_NAPS_MAX 100000
 
 static struct {
     uint64_t ino;                /* 0: the kernel's counts */
     char pass[CAPSTAN_PASS_MAX]; /* for servers, after exec */
     char name[PX_PATH_MAX];      /* with the prefix */
     uint64_t known_ns;           /* when the name was true; 0: it may not be */
-    pid_t left_by;               /* a child of vfork that has left it; or 0 */
-    uint64_t left_began;         /* when it did: its number may come again */
+    bool has_child_left;         /* a child of vfork has changed its own */
+    char variable[sizeof(VARIABLE) + 20 + CAPSTAN_PASS_MAX + PX_PATH_MAX];
 } cwd;
 
-/* Return this process's start time in ticks since boot; 0 if unknown. */
-static uint64_t when_begun(void)
+static bool is_parked(void)
 {
-    char text[1024]; /* a child of vfork must not allocate any */
-    int fd =
-        px_real()->openat(AT_FDCWD, "/proc/self/stat", O_RDONLY | O_CLOEXEC, 0);
-    ssize_t len = fd < 0 ? 0 : px_real()->read(fd, text, sizeof(text) - 1);
-    const char *at;
+    int saved_errno = errno;
+    bool is = px_real()->access(".", F_OK) != 0 && errno == ESRCH;
 
-    if (fd >= 0)
-        px_real()->close(fd);
-    text[len < 0 ? 0 : len] = '\0';
-    at = strrchr(text, ')'); /* behind the name: fields 3 to 22 */
-    for (int field = 2; at != NULL && field < 22; field++)
-        at = strchr(at + 1, ' ');
-    return at == NULL ? 0 : strtoull(at, NULL, 10);
+    errno = saved_errno;
+    return is;
+}
+
+/* Threads share the working directory. @param rc_out  an int. */
+static void *enter_own_directory(void *rc_out)
+{
+    char link[64] = "", path[80];
+    ssize_t len =
+        px_real()->readlink("/proc/thread-self", link, sizeof(link) - 1);
+
+    if (len > 0)
+        TEXT_JOIN(path, "/proc", strrchr(link, '/'));
+    *(int *)rc_out = len > 0 && px_real()->chdir(path) == 0 ? 0 : -errno;
+    return NULL;
+}
+
+static int park(void)
+{
+    pthread_t thread;
+    int rc, result = 0;
+
+    if (is_parked())
+        return 0;
+    if ((rc = thread_start(&thread, enter_own_directory, &result)) != 0)
+        return rc;
+    pthread_join(thread, NULL);
+    /* The kernel forgets a thread a moment after its end. */
+    for (int i = 0; result == 0 && i < PARK_NAPS_MAX && !is_parked(); i++)
+        thread_sleep(PARK_NAP_NS);
+    return result == -ENOENT
+               ? (int)px_needs_mount("working directories without /proc",
+                                     -EOPNOTSUPP)
+               : result;
 }
 
 uint64_t px_cwd(void)
 {
-    bool has_left = cwd.left_by != 0 && cwd.left_by == getpid() &&
-                    cwd.left_began == when_begun();
-
-    return has_left ? 0 : cwd.ino;
+    return cwd.ino != 0 && cwd.has_child_left && !is_parked() ? 0 : cwd.ino;
 }
 
 void px_cwd_renamed(void)
 {
     cwd.known_ns = 0;
+}
+
+static void write_variable(void)
+{
+    TEXT_JOIN(cwd.variable, VARIABLE "=", TEXT_NUMBER(cwd.ino, 16), ".",
+              cwd.pass, ":", cwd.name);
 }
 
 static void set(uint64_t ino, const char *pass, const char *name)
@@ -74,6 +108,16 @@ static void set(uint64_t ino, const char *pass, const char *name)
     memcpy(cwd.name, name, strlen(name) + 1);
     cwd.known_ns = 0;
     cwd.ino = ino;
+    write_variable();
+}
+
+static long enter(uint64_t ino, const char *pass, const char *name)
+{
+    int rc = park();
+
+    if (rc == 0)
+        set(ino, pass, name);
+    return rc;
 }
 
 /*
@@ -85,24 +129,19 @@ static long leave(long rc)
 {
     if (rc != 0)
         return rc;
-    if (px_is_borrowed()) {
-        cwd.left_by = getpid();
-        cwd.left_began = when_begun();
-    } else {
+    if (cwd.ino != 0 && px_is_borrowed())
+        cwd.has_child_left = true;
+    else
         cwd.ino = 0;
-    }
     return 0;
 }
 
-bool px_cwd_tell(char *text, size_t room)
+char *px_cwd_variable(void)
 {
-    if (px_cwd() == 0)
-        return false;
-    snprintf(text, room, VARIABLE "=%llx.%s:%s", (unsigned long long)cwd.ino,
-             cwd.pass, cwd.name);
-    return true;
+    return px_cwd() != 0 ? cwd.variable : NULL;
 }
 
+/* A program without the library may have changed the directory, and kept the variable. */
 void px_cwd_init(void)
 {
     const char *text = env_text(ENV_CWD);
@@ -111,9 +150,11 @@ void px_cwd_init(void)
     const char *name = text != NULL ? strchr(text, ':') : NULL;
 
     if (name != NULL && strlen(name) < sizeof(cwd.name) &&
-        sscanf(text, "%llx.%95[0-9a-f]", &ino, pass) >= 1 && ino != 0)
+        sscanf(text, "%llx.%95[0-9a-f]", &ino, pass) >= 1 && ino != 0 &&
+        is_parked())
         set(ino, pass, name + 1);
-    unsetenv(VARIABLE);
+    if (text != NULL)
+        unsetenv(VARIABLE);
 }
 
 void px_cwd_show_pass(struct capstan_session *session)
@@ -127,7 +168,7 @@ void px_guess_name(const struct px_way *way, char *name)
     const char *start = cwd.name;
     char text[2 * PX_PATH_MAX];
 
-    if (*way->path == '/')
+    if (*way->path == '/' || (way->is_ours && way->dir == CAPSTAN_ROOT))
         start = px_prefix();
     else if (way->dirfd != AT_FDCWD)
         open = px_get(way->dirfd);
@@ -185,9 +226,7 @@ static long go_to(struct px_way *way)
         rc = capstan_inode_access(session, stat.ino, 1);
     capstan_pass_tell(session, stat.ino, 0, pass);
     px_leave();
-    if (rc == 0)
-        set(stat.ino, pass, name);
-    return rc;
+    return rc != 0 ? rc : enter(stat.ino, pass, name);
 }
 
 PX_EXPORT int chdir(const char *path)
@@ -196,7 +235,7 @@ PX_EXPORT int chdir(const char *path)
     struct px_way way;
     long rc;
 
-    px_begin(&way, AT_FDCWD, path, PX_FOLLOW);
+    px_begin(&way, AT_FDCWD, path, PX_FOLLOW | PX_DIRECTORY);
     do
         rc = way.is_ours ? go_to(&way)
                          : leave(px_code(px_real()->chdir(way.path)));
@@ -213,9 +252,7 @@ static long go_to_open(struct px_open *open)
         return rc;
     rc = capstan_inode_access(session, open->ino, 1);
     px_leave();
-    if (rc == 0)
-        set(open->ino, open->pass, open->name);
-    return rc;
+    return rc != 0 ? rc : enter(open->ino, open->pass, open->name);
 }
 
 PX_EXPORT int fchdir(int fd)

@@ -76,10 +76,13 @@ PX_EXPORT DIR *fdopendir(int fd)
 
 PX_EXPORT DIR *opendir(const char *path)
 {
-    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     DIR *dir;
+    int fd;
 
-    if (fd < 0)
+    if (!px_has_prefix() && !px_is_inside() &&
+        !px_is_ours(path, PX_FOLLOW | PX_DIRECTORY))
+        return px_real()->opendir(path);
+    if ((fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)) < 0)
         return NULL;
     dir = fdopendir(fd);
     if (dir == NULL)

@@ -3,6 +3,8 @@
  * Programs that are executed: they are told the working directory, if it is
  * ours, by CAPSTAN_CWD. Descriptors they find by themselves (fds.c).
  *
+ * Lists lie on the stack, for a child of vfork must not allocate memory.
+ *
  * Possible failure modes are: a program that lies below the prefix cannot be
  * executed, for the kernel knows no such file (ENOENT); use a mount for that.
  */
@@ -14,38 +16,23 @@
 #include <fcntl.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #define ENV_MAX 4096
-#define ARGS_MAX 4096
+#define ARGS_MAX 256 /* which a call of execl(3) spells out */
 
-struct env {
-    char *const *given; /* `list`, or the caller's own */
-    char *list[ENV_MAX + 2];
-    char cwd[PX_PATH_MAX + CAPSTAN_PASS_MAX + 64];
+/* A call that starts a program, with its arguments. */
+struct launch {
+    enum { EXECVE, EXECVPE, FEXECVE, SPAWN, SPAWNP } call;
+    const char *path;
+    char *const *argv;
+    int fd;
+    pid_t *pid;
+    const posix_spawn_file_actions_t *actions;
+    const posix_spawnattr_t *attr;
 };
-
-/* Prepare the descriptors and the environment to hand on.
- * That lies in the caller's memory, for a child of vfork must
- * not allocate any. @return false: it has too many variables. */
-static bool hand_on(char *const env[], struct env *ours)
-{
-    size_t count = 0, len;
-
-    px_fds_share();
-    ours->given = env;
-    if (!px_cwd_tell(ours->cwd, sizeof(ours->cwd)))
-        return true;
-    len = strcspn(ours->cwd, "=") + 1;
-    for (; env != NULL && *env != NULL && count < ENV_MAX; env++)
-        if (strncmp(*env, ours->cwd, len) != 0)
-            ours->list[count++] = *env;
-    ours->list[count++] = ours->cwd;
-    ours->list[count] = NULL;
-    ours->given = ours->list;
-    return env == NULL || *env == NULL;
-}
 
 /* The program to name to the kernel, which does not know our working directory.
  * Without a slash it is looked for in PATH. */
@@ -63,14 +50,59 @@ static const char *program(const char *path, struct px_way *way)
     return way->is_ours ? way->text : way->path;
 }
 
-PX_EXPORT int execve(const char *path, char *const argv[], char *const env[])
+static int call_real(const struct launch *launch, char *const env[])
 {
     struct px_way way;
-    struct env ours;
+    const char *path = program(launch->path, &way);
 
-    if (!hand_on(env, &ours))
-        return (int)px_result(-E2BIG, 0);
-    return px_real()->execve(program(path, &way), argv, ours.given);
+    switch (launch->call) {
+    case EXECVE:
+        return px_real()->execve(path, launch->argv, env);
+    case EXECVPE:
+        return px_real()->execvpe(path, launch->argv, env);
+    case FEXECVE:
+        return px_real()->fexecve(launch->fd, launch->argv, env);
+    default:
+        return (launch->call == SPAWN ? px_real()->posix_spawn
+                                      : px_real()->posix_spawnp)(
+            launch->pid, path, launch->actions, launch->attr, launch->argv, env);
+    }
+}
+
+static int refuse(const struct launch *launch)
+{
+    return launch->call == SPAWN || launch->call == SPAWNP ? E2BIG
+                                                           : (int)px_result(-E2BIG, 0);
+}
+
+/* Apart, so that other programs need no stack for the list. */
+[[gnu::noinline]] static int call_with(const struct launch *launch,
+                                       char *const env[], char *variable)
+{
+    size_t count = 0, len = strcspn(variable, "=") + 1;
+    char *list[ENV_MAX + 2];
+
+    for (; env != NULL && *env != NULL && count < ENV_MAX; env++)
+        if (strncmp(*env, variable, len) != 0)
+            list[count++] = *env;
+    list[count++] = variable;
+    list[count] = NULL;
+    return env == NULL || *env == NULL ? call_real(launch, list) : refuse(launch);
+}
+
+/* Hand the descriptors and the working directory on, and make the call. */
+static int start(const struct launch *launch, char *const env[])
+{
+    char *variable = px_cwd_variable();
+
+    px_fds_share();
+    return variable != NULL ? call_with(launch, env, variable)
+                            : call_real(launch, env);
+}
+
+PX_EXPORT int execve(const char *path, char *const argv[], char *const env[])
+{
+    return start(&(struct launch){EXECVE, .path = path, .argv = argv}, env);
 }
 
 PX_EXPORT int execv(const char *path, char *const argv[])
@@ -80,12 +112,7 @@ PX_EXPORT int execv(const char *path, char *const argv[])
 
 PX_EXPORT int execvpe(const char *file, char *const argv[], char *const env[])
 {
-    struct px_way way;
-    struct env ours;
-
-    if (!hand_on(env, &ours))
-        return (int)px_result(-E2BIG, 0);
-    return px_real()->execvpe(program(file, &way), argv, ours.given);
+    return start(&(struct launch){EXECVPE, .path = file, .argv = argv}, env);
 }
 
 PX_EXPORT int execvp(const char *file, char *const argv[])
@@ -93,71 +120,50 @@ PX_EXPORT int execvp(const char *file, char *const argv[])
     return execvpe(file, argv, environ);
 }
 
-/* Take a list of arguments up to its NULL. @return how many, or -E2BIG. */
-static long gather(const char *first, va_list args, char *argv[ARGS_MAX])
+PX_EXPORT int fexecve(int fd, char *const argv[], char *const env[])
 {
-    long count = 0;
+    return start(&(struct launch){FEXECVE, .fd = fd, .argv = argv}, env);
+}
 
-    for (const char *arg = first; arg != NULL; arg = va_arg(args, char *)) {
-        if (count == ARGS_MAX - 1)
-            return -E2BIG;
-        argv[count++] = (char *)(uintptr_t)arg;
+/* Take the arguments from a list up to its NULL, and start the program.
+ * @param has_env  the environment follows the NULL. */
+static int start_listed(struct launch launch, const char *first, va_list args,
+                        bool has_env)
+{
+    char *argv[ARGS_MAX] = {(char *)(uintptr_t)first};
+
+    for (size_t i = 1; argv[i - 1] != NULL; i++) {
+        if (i == ARGS_MAX)
+            return refuse(&launch);
+        argv[i] = va_arg(args, char *);
     }
-    argv[count] = NULL;
-    return count;
+    launch.argv = argv;
+    return start(&launch, has_env ? va_arg(args, char *const *) : environ);
 }
 
-PX_EXPORT int execl(const char *path, const char *arg, ...)
-{
-    char *argv[ARGS_MAX];
-    va_list args;
-    long rc;
+#define LISTED(name, call, has_env)                                            \
+    PX_EXPORT int name(const char *path, const char *arg, ...)                 \
+    {                                                                          \
+        va_list args;                                                          \
+        int rc;                                                                \
+                                                                               \
+        va_start(args, arg);                                                   \
+        rc = start_listed((struct launch){call, .path = path}, arg, args,      \
+                          has_env);                                            \
+        va_end(args);                                                          \
+        return rc;                                                             \
+    }
 
-    va_start(args, arg);
-    rc = gather(arg, args, argv);
-    va_end(args);
-    return rc < 0 ? (int)px_result(rc, 0) : execv(path, argv);
-}
-
-PX_EXPORT int execlp(const char *file, const char *arg, ...)
-{
-    char *argv[ARGS_MAX];
-    va_list args;
-    long rc;
-
-    va_start(args, arg);
-    rc = gather(arg, args, argv);
-    va_end(args);
-    return rc < 0 ? (int)px_result(rc, 0) : execvp(file, argv);
-}
-
-PX_EXPORT int execle(const char *path, const char *arg, ...)
-{
-    char *argv[ARGS_MAX];
-    char *const *env = NULL;
-    va_list args;
-    long rc;
-
-    va_start(args, arg);
-    rc = gather(arg, args, argv);
-    if (rc >= 0)
-        env = va_arg(args, char *const *);
-    va_end(args);
-    return rc < 0 ? (int)px_result(rc, 0) : execve(path, argv, env);
-}
+LISTED(execl, EXECVE, false)
+LISTED(execle, EXECVE, true)
+LISTED(execlp, EXECVPE, false)
 
 PX_EXPORT int posix_spawn(pid_t *pid, const char *path,
                           const posix_spawn_file_actions_t *actions,
                           const posix_spawnattr_t *attr, char *const argv[],
                           char *const env[])
 {
-    struct px_way way;
-    struct env ours;
-
-    if (!hand_on(env, &ours))
-        return E2BIG;
-    return px_real()->posix_spawn(pid, program(path, &way), actions, attr, argv,
-                                  ours.given);
+    return start(&(struct launch){SPAWN, path, argv, -1, pid, actions, attr}, env);
 }
 
 PX_EXPORT int posix_spawnp(pid_t *pid, const char *file,
@@ -165,13 +171,35 @@ PX_EXPORT int posix_spawnp(pid_t *pid, const char *file,
                            const posix_spawnattr_t *attr, char *const argv[],
                            char *const env[])
 {
-    struct px_way way;
-    struct env ours;
+    return start(&(struct launch){SPAWNP, file, argv, -1, pid, actions, attr}, env);
+}
 
-    if (!hand_on(env, &ours))
-        return E2BIG;
-    return px_real()->posix_spawnp(pid, program(file, &way), actions, attr,
-                                   argv, ours.given);
+/* For calls that start a shell with the process's own environment. */
+static void hand_on(void)
+{
+    char *variable = px_cwd_variable();
+
+    px_fds_share();
+    if (variable != NULL)
+        putenv(variable);
+}
+
+PX_EXPORT int system(const char *command)
+{
+    hand_on();
+    return px_real()->system(command);
+}
+
+PX_EXPORT FILE *popen(const char *command, const char *mode)
+{
+    hand_on();
+    return px_real()->popen(command, mode);
+}
+
+PX_EXPORT int wordexp(const char *words, void *result, int flags)
+{
+    hand_on();
+    return px_real()->wordexp(words, result, flags);
 }
 
 /*
@@ -179,10 +207,18 @@ PX_EXPORT int posix_spawnp(pid_t *pid, const char *file,
  * wrapper must leave no frame, which C cannot promise. The others use the same one.
  */
 
+static atomic_bool has_cloned;
+
+bool px_may_be_borrowed(void)
+{
+    return (has_cloned || !px_sees_vfork) && px_is_borrowed();
+}
+
 #if defined(__x86_64__)
 #define HANDS_ON(name)                                                         \
     [[gnu::used]] void (*px_before_##name(void))(void)                         \
     {                                                                          \
+        has_cloned = true;                                                     \
         px_fds_share();                                                        \
         return px_real()->name;                                                \
     }                                                                          \
@@ -197,10 +233,6 @@ PX_EXPORT int posix_spawnp(pid_t *pid, const char *file,
 
 HANDS_ON(vfork);
 HANDS_ON(clone);
-HANDS_ON(system);
-HANDS_ON(popen);
-HANDS_ON(wordexp);
-HANDS_ON(fexecve);
 #if __GLIBC_PREREQ(2, 34)
 HANDS_ON(_Fork);
 HANDS_ON(execveat);

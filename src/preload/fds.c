@@ -50,7 +50,9 @@ static struct {
     int blank; /* hidden; 0: none yet */
     struct stat blank_attr;
     atomic_bool has_blanks; /* false: no descriptor is a copy of it */
+    atomic_bool has_had_any;  /* a descriptor has been ours */
     _Atomic(struct px_open *) fds[PX_FDS_MAX];
+    atomic_bool is_ours[PX_FDS_MAX]; /* it has an entry, and is not on a mount */
 } table = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 static bool is_number(int fd)
@@ -61,8 +63,8 @@ static bool is_number(int fd)
 bool px_has(int fd)
 {
     return is_number(fd) &&
-           atomic_load_explicit(&table.fds[fd], memory_order_relaxed) != NULL &&
-           !px_is_inside() && !px_is_over_mount();
+           atomic_load_explicit(&table.is_ours[fd], memory_order_relaxed) &&
+           !px_is_inside();
 }
 
 /* After "/proc/": is it this process? */
@@ -86,6 +88,8 @@ int px_fd_named(const char *path, const char **rest_out)
     char *end;
     long fd;
 
+    if (!table.has_had_any)
+        return -1;
     if (strncmp(path, "/dev/", 5) == 0)
         number = path + 5;
     else if (strncmp(path, "/proc/", 6) == 0)
@@ -144,7 +148,8 @@ static void end(struct px_open *open)
 {
     struct capstan_opened *opened = open->opened;
 
-    capstan_opened_free(&opened);
+    if (opened != NULL)
+        capstan_opened_free(&opened);
     read_queue_close(open->queued);
     close_file(open);
     free(open);
@@ -173,6 +178,9 @@ static void set(int fd, struct px_open *open)
 
     pthread_mutex_lock(&table.lock);
     before = atomic_exchange(&table.fds[fd], open);
+    table.is_ours[fd] = open != NULL && !open->is_mounted;
+    if (table.is_ours[fd])
+        table.has_had_any = true;
     if (open != NULL && fd > table.top)
         table.top = fd;
     if (open != NULL && open->is_blank)
@@ -363,20 +371,18 @@ void px_fd_copied(int fd, int new_fd)
 {
     struct px_open *open = px_get(fd);
 
-    if (open == NULL && !px_has(new_fd))
-        return;
-    if (open != NULL && !is_number(new_fd)) {
+    if (open == NULL)
+        px_fd_closed(new_fd);
+    else if (is_number(new_fd))
+        set(new_fd, open);
+    else
         px_put(open);
-        return;
-    }
-    set(new_fd, open);
-    if (px_has(new_fd))
-        px_stdio_follow(new_fd);
 }
 
 void px_fd_closed(int fd)
 {
-    if (px_has(fd))
+    if (is_number(fd) && table.fds[fd] != NULL && !px_is_inside() &&
+        !px_may_be_borrowed())
         set(fd, NULL);
 }
 
@@ -454,7 +460,7 @@ static struct px_open *new_unopened(uint64_t ino, int flags)
     return open;
 }
 
-/* The entry outlasts the descriptor, whose close we may not see. */
+/* An entry may have outlasted its descriptor, whose close we may not see. */
 struct px_open *px_get_mounted(int fd, uint64_t ino)
 {
     struct px_open *open = get(fd);
@@ -463,8 +469,10 @@ struct px_open *px_get_mounted(int fd, uint64_t ino)
         return open;
     if (open != NULL)
         px_put(open);
-    if ((open = new_unopened(ino, O_RDONLY)) != NULL)
+    if ((open = new_unopened(ino, O_RDONLY)) != NULL) {
         open->users++;
+        open->is_mounted = true;
+    }
     set(fd, open);
     return open;
 }
@@ -493,15 +501,18 @@ static bool adopt(int fd)
     open->is_directory = is_directory != 0;
     if (pass > 0)
         sscanf(name + pass, "%95[0-9a-f]", open->pass);
+    px_stdio_hook();
     set(fd, open);
     return true;
 }
 
-bool px_fd_adopt(int fd, char name_out[32])
+/* A process without descriptors of ours can only reach those of others. */
+bool px_fd_adopt(int fd, const char *path, char name_out[32])
 {
     struct stat attr;
 
-    if (!is_number(fd) || px_is_inside() || px_is_over_mount() ||
+    if (!is_number(fd) || px_is_inside() || !px_is_on() ||
+        (!table.has_had_any && strncmp(path, "/proc/", 6) != 0) ||
         px_real()->fstat(fd, &attr) != 0 ||
         !S_ISREG(attr.st_mode) || attr.st_nlink != 0 || attr.st_size != 0)
         return false;
@@ -511,20 +522,18 @@ bool px_fd_adopt(int fd, char name_out[32])
 
 /* Descriptors that are copies of one another share an offset, in the kernel,
  * but not a px_open; nothing is lost by that. */
-bool px_fds_init(void)
+void px_fds_init(void)
 {
     DIR *dir = px_real()->opendir("/proc/self/fd");
     struct dirent *entry;
-    bool has_any = false;
 
     table.pid = getpid();
     while (dir != NULL && (entry = px_real()->readdir(dir)) != NULL) {
         int fd = atoi(entry->d_name);
 
         if (entry->d_name[0] != '.' && is_number(fd))
-            has_any |= adopt(fd);
+            adopt(fd);
     }
     if (dir != NULL)
         px_real()->closedir(dir);
-    return has_any;
 }

@@ -94,6 +94,7 @@ static void share(struct px_open *open)
     struct capstan_opened *opened;
 
     capstan_file_share(open->file, &open->unsynced);
+    px_keep_files();
     if ((open->flags & O_ACCMODE) != O_WRONLY && open->opened == NULL &&
         capstan_file_opened(open->file, &opened) == 0)
         open->opened = opened;

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * The library over a mount: the prefix shows the same cluster already, or one of its
- * directories. All paths and descriptors are then the kernel's, so they mean the same
+ * directories. Its paths and descriptors are then the kernel's, so they mean the same
  * as without the library. A large pread(2) of a large file goes past the mount while it
  * allows that (ATTR_BYPASS), which saves copies. read(2) never does: only the kernel can
  * move an offset that other processes may share.
  *
- * Possible failure modes are: a container lacks the mount's cluster file. The mount
- * then counts as one of the same cluster. If the library fails to read, the mount does.
+ * Possible failure modes are: a container lacks the mount's cluster file, or cannot load
+ * libcapstan. The mount then counts as one of the same cluster. If the library fails to
+ * read, the mount does.
  */
 #include "preload/preload.h"
 
@@ -31,18 +32,14 @@ static atomic_bool
     has_cluster; /* our session would be one of the mount's cluster */
 static unsigned mount_major, mount_minor;
 
-bool px_is_over_mount(void)
-{
-    return is_over_mount;
-}
-
 /* A job's own cluster may hide the site's mount. */
 static bool is_another_cluster(const char *cluster_file)
 {
     struct capstan_cluster ours, theirs;
     char *our_file = NULL, *their_file = NULL;
     bool is_another =
-        capstan_cluster_identify(NULL, &ours, &our_file) == 0 &&
+        px_client_load() == NULL &&
+        capstan_cluster_identify(px_cluster_file(), &ours, &our_file) == 0 &&
         capstan_cluster_identify(cluster_file, &theirs, &their_file) == 0 &&
         ours.digest != theirs.digest;
 

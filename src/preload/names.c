@@ -250,6 +250,8 @@ long px_mkdir(struct px_way *way, mode_t mode)
     struct capstan_session *session;
     long rc;
 
+    if (way->is_scheme)
+        return px_scheme_make();
     INSIDE(rc, session, way,
            capstan_mkdir(session, way->path, px_mode(mode & 01777)));
     return rc;

@@ -21,7 +21,6 @@
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
-#include <sys/random.h>
 #include <unistd.h>
 
 #define TEMPORARY_TRIES 100
@@ -39,7 +38,7 @@ static void begin_open(struct px_way *way, int dir, const char *path, int flags)
     bool follows = !(flags & O_NOFOLLOW) && (flags & (O_CREAT | O_EXCL)) != (O_CREAT | O_EXCL);
     char text[2];
 
-    px_begin(way, dir, path, follows ? PX_FOLLOW : 0);
+    px_begin(way, dir, path, (follows ? PX_FOLLOW : 0) | px_scheme_how(path, flags));
     if (follows && (flags & O_CREAT) && !way->is_ours && !way->is_known &&
         px_real()->readlinkat(dir, way->path, text, sizeof(text)) >= 0)
         px_begin(way, dir, path, PX_FOLLOW | PX_SURE);
@@ -48,12 +47,12 @@ static void begin_open(struct px_way *way, int dir, const char *path, int flags)
 static int open_at(int dir, const char *path, int flags, mode_t mode);
 
 /* What the kernel has opened, or the file in the cluster that it stands for. */
-static long open_behind(int fd, int flags)
+static long open_behind(int fd, const char *path, int flags)
 {
     char name[32];
     long rc;
 
-    if (!px_fd_adopt(fd, name))
+    if (!px_fd_adopt(fd, path, name))
         return fd;
     rc = px_code(open_at(AT_FDCWD, name, flags & ~(O_CREAT | O_NOFOLLOW), 0));
     close(fd);
@@ -77,7 +76,7 @@ static int open_at(int dir, const char *path, int flags, mode_t mode)
         return open_at(dir, path, flags, mode);
     }
     if (rc >= 0 && !way.is_ours)
-        rc = open_behind((int)rc, flags);
+        rc = open_behind((int)rc, way.path, flags);
     return (int)px_result(rc, saved_errno);
 }
 
@@ -136,7 +135,7 @@ static void fill(char *at)
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789";
     unsigned char random[6];
 
-    if (getrandom(random, sizeof(random), 0) != sizeof(random))
+    if (px_real()->syscall(SYS_getrandom, random, sizeof(random), 0) != sizeof(random))
         memset(random, (int)getpid(), sizeof(random));
     for (size_t i = 0; i < sizeof(random); i++)
         at[i] = letters[random[i] % (sizeof(letters) - 1)];
@@ -341,13 +340,15 @@ static void let_go(unsigned first, unsigned last)
 
 PX_EXPORT int close(int fd)
 {
-    struct px_open *open = px_get(fd);
+    struct px_open *open = px_has(fd) && !px_may_be_borrowed() ? px_get(fd) : NULL;
     int saved_errno = errno;
     long rc;
 
     let_go((unsigned)fd, (unsigned)fd);
-    if (open == NULL)
+    if (open == NULL) {
+        px_fd_closed(fd);
         return px_close_visible(fd);
+    }
     rc = px_close(fd, open);
     px_put(open);
     return (int)px_result(rc, saved_errno);

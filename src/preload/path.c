@@ -11,6 +11,7 @@
  * kernel's is walked here, name by name, when it has a name like the prefix's
  * last one, or when the kernel has found nothing: it sees no directory at the
  * prefix. Where there is one, links could lead to it, and every path is walked.
+ * Without px_has_prefix(), only "capstan:" leads in, and nothing is walked.
  *
  * Possible failure modes are: paths between the two without end (-ELOOP); a
  * child of vfork, which may not ask the library: ".." then goes by the text of
@@ -35,7 +36,18 @@ static struct {
     size_t len;       /* 0: all paths are the kernel's */
     char true_name[PATH_MAX]; /* the same without symbolic links */
     bool hides;               /* the kernel has something there */
+    bool has_prefix;
 } path_state;
+
+bool px_is_on(void)
+{
+    return path_state.len > 0;
+}
+
+bool px_has_prefix(void)
+{
+    return path_state.has_prefix;
+}
 
 const char *px_prefix(void)
 {
@@ -196,7 +208,7 @@ static int step(struct walk *walk, size_t len, bool is_followed)
 }
 
 /* Does a path of the kernel's lead into the cluster? */
-static void look(struct px_way *way)
+[[gnu::noinline]] static void look(struct px_way *way)
 {
     int saved_errno = errno;
     struct walk walk;
@@ -251,7 +263,7 @@ static void enter_fd(struct px_way *way, const char *path)
 }
 
 /* A child of vfork cannot ask where ".." leads. */
-static void go_by_text(struct px_way *way)
+[[gnu::noinline]] static void go_by_text(struct px_way *way)
 {
     char name[PX_PATH_MAX];
 
@@ -269,7 +281,8 @@ static void begin(struct px_way *way, int dirfd, const char *path)
     bool is_empty = path == NULL || *path == '\0';
     const char *rest;
 
-    way->is_ours = way->is_known = way->is_fd = false;
+    way->is_ours = way->is_fd = way->is_scheme = false;
+    way->is_known = !path_state.has_prefix;
     way->path = path;
     way->dirfd = dirfd;
     way->error = is_empty || strlen(path) < PATH_MAX ? 0 : -ENAMETOOLONG;
@@ -278,8 +291,10 @@ static void begin(struct px_way *way, int dirfd, const char *path)
         way->is_known = true; /* also before our constructor has run */
         return;
     }
-    if (!is_empty && *path == '/') {
-        rest = skip_prefix(path);
+    if (!is_empty && (rest = px_scheme_skip(way)) != NULL) {
+        enter_cluster(way, CAPSTAN_ROOT, rest);
+    } else if (!is_empty && *path == '/') {
+        rest = path_state.has_prefix ? skip_prefix(path) : NULL;
         if (rest != NULL)
             enter_cluster(way, CAPSTAN_ROOT, rest);
         else
@@ -289,7 +304,7 @@ static void begin(struct px_way *way, int dirfd, const char *path)
     }
     if (way->is_ours && strstr(way->path, "..") != NULL && px_is_borrowed())
         go_by_text(way);
-    else if (!way->is_ours && !is_empty &&
+    else if (!way->is_ours && !way->is_known && !is_empty &&
              (path_state.hides || (way->how & PX_SURE) || has_name(path)))
         look(way);
 }
@@ -300,6 +315,14 @@ void px_begin(struct px_way *way, int dirfd, const char *path, unsigned how)
     way->hops = 0;
     way->has_left = false;
     begin(way, dirfd, path);
+}
+
+bool px_is_ours(const char *path, unsigned how)
+{
+    struct px_way way;
+
+    px_begin(&way, AT_FDCWD, path, how);
+    return way.is_ours;
 }
 
 bool px_leads_on(struct px_way *way, long *rc)
@@ -351,7 +374,7 @@ long px_full_name(const char *place, char *name, size_t room)
         return -ERANGE;
     memcpy(name, path_state.prefix, len);
     name[len] = '\0';
-    if (rest > 0 && *place != '/')
+    if (rest > 0 ? *place != '/' : !path_state.has_prefix) /* "/capstan:/" */
         name[len++] = '/';
     memcpy(name + len, place, rest);
     name[len + rest] = '\0';
@@ -375,7 +398,17 @@ static void find_true_name(void)
         path_state.true_name[0] = '\0';
 }
 
-void px_path_init(bool is_heir)
+/* `capstan env` names the library libcapstan_names. */
+static bool is_named_by_user(void)
+{
+    const char *list = getenv("LD_PRELOAD");
+
+    return list == NULL || strstr(list, "libcapstan_names") == NULL ||
+           strstr(list, "libcapstan_posix") != NULL;
+}
+
+/* @return false: the prefix is left to a mount. */
+static bool take_prefix(void)
 {
     const char *prefix = env_text(ENV_PREFIX);
 
@@ -390,6 +423,17 @@ void px_path_init(bool is_heir)
     px_tidy(path_state.prefix);
     find_true_name();
     path_state.hides = px_real()->access(path_state.prefix, F_OK) == 0;
-    if (is_heir || !path_state.hides || !px_mount_find(path_state.true_name))
-        path_state.len = strlen(path_state.prefix);
+    return !path_state.hides || !px_mount_find(path_state.true_name);
+}
+
+/*
+ * The prefix needs the user's wish. In every shell of `capstan env`, it would break
+ * `mkdir /capstan && capstan mount /capstan`, and `rm -rf /capstan` would empty the cluster.
+ */
+void px_path_init(void)
+{
+    path_state.has_prefix = is_named_by_user() && take_prefix();
+    if (!path_state.has_prefix)
+        memcpy(path_state.prefix, "/" PX_SCHEME, sizeof("/" PX_SCHEME));
+    path_state.len = strlen(path_state.prefix);
 }

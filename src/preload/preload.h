@@ -2,10 +2,11 @@
 /*
  * libcapstan_posix.so from inside: what its files share.
  *
- * A program that runs with LD_PRELOAD=libcapstan_posix.so finds the cluster
- * below a prefix, /capstan by default. calls.inc is the table of wrapped
- * calls: a path below the prefix, or a descriptor of ours, goes to a px_
- * function; all else to the C library.
+ * A program that has the library preloaded finds the cluster at "capstan:"
+ * (scheme.c), and if asked below a prefix, /capstan by default. calls.inc is the table of
+ * wrapped calls: such a path, or a descriptor of ours, goes to a px_ function;
+ * all else to the C library. Until the first of them, the library is idle: it has
+ * not loaded libcapstan (client.c), and holds no descriptor and no thread.
  *
  * A descriptor of ours is a sealed, empty memory file, so its number is the
  * kernel's to give, dup and fork copy it, and poll says it is ready. Three more
@@ -15,7 +16,7 @@
  * memory file is open for neither reading nor writing. Until it is shared, a
  * descriptor is only a copy of one such file, the blank (fds.c).
  *
- * Where the prefix is also a mount, no path or descriptor is ours: mounted.c.
+ * Where the prefix is also a mount, its paths are the kernel's: mounted.c.
  *
  * Threads  any. The session is one, used under one lock; concurrent reads go
  *          past it (queue.c). A signal handler that
@@ -43,6 +44,7 @@
 #include <capstan/unsynced.h>
 
 #define PX_EXPORT [[gnu::visibility("default")]]
+#define PX_SCHEME "capstan:"
 #define PX_FDS_MAX 65536    /* descriptors that can be ours */
 #define PX_IO_MAX (1 << 30) /* bytes of one read or write; more is short */
 
@@ -51,6 +53,7 @@ struct px_open {
     uint64_t ino;
     int flags; /* of open(2) */
     bool is_directory;
+    bool is_mounted; /* the descriptor is the kernel's, on a mount */
     atomic_bool is_blank; /* its only descriptor is a copy of the blank */
     off_t offset;         /* while it is; by the table's lock */
     struct capstan_file *file; /* by the session's lock; NULL: open it first */
@@ -64,6 +67,18 @@ struct px_open {
     char pass[CAPSTAN_PASS_MAX]; /* for servers, after exec */
     char name[]; /* of a directory, when it was opened; "" after exec */
 };
+
+/* --- client.c ----------------------------------------------------- */
+
+/** Load libcapstan, before any of its functions is called. Threads take turns.
+ *  @return NULL, or why that has failed. */
+const char *px_client_load(void);
+
+/** As capstan_errno(), also before libcapstan is loaded. */
+int px_errno(long code);
+
+/** The cluster file for a session: MPI-IO's, or NULL for the default. */
+const char *px_cluster_file(void);
 
 /* --- state.c ------------------------------------------------------ */
 
@@ -95,6 +110,14 @@ void px_forget_files(void);
 /** Set errno for a negative code. @return -1 then, else rc; errno is untouched.
  */
 long px_result(long rc, int saved_errno);
+
+enum px_warning { PX_WARNING_MOUNT, PX_WARNING_STRAY, PX_WARNING_KINDS };
+
+/** Log a text, unless one of its kind has been logged. */
+void px_warn_once(enum px_warning kind, const char *text);
+
+/** A file was opened: have its lease renewed. The session's lock is held. */
+void px_keep_files(void);
 
 /** Say once that a call needs a mount. @return rc. */
 long px_needs_mount(const char *what, long rc);
@@ -132,7 +155,8 @@ uint32_t px_mode(mode_t mode);
 enum px_how {
     PX_FOLLOW = 1, /* the call follows a last symbolic link */
     PX_EMPTY = 2,  /* an empty path is the descriptor itself (AT_EMPTY_PATH) */
-    PX_SURE = 4    /* `is_ours` must be right before the call is made */
+    PX_SURE = 4,   /* `is_ours` must be right before the call is made */
+    PX_DIRECTORY = 8 /* "capstan:" alone is the root for this call */
 };
 
 struct px_way {
@@ -145,15 +169,25 @@ struct px_way {
     bool is_known; /* not ours, and no link changes that */
     bool has_left; /* the library said that it goes on outside, at `text` */
     bool is_fd;    /* ours: the path names the file of `dirfd` */
+    bool is_scheme; /* ours: the path ends in "capstan:" */
     int error;     /* ours: what px_enter_at() will say */
     char text[PX_PATH_MAX]; /* when it is not the program's own */
 };
 
-/** @param is_heir  the process has inherited files or a directory of ours. */
-void px_path_init(bool is_heir);
+void px_path_init(void);
 
-/** "/capstan", or what CAPSTAN_PREFIX says. */
+/** False before the constructor has run, and where the library stays out. */
+bool px_is_on(void);
+
+/** True if the library serves the prefix: the user has preloaded it, and not only
+ *  `capstan env`, and no mount of the cluster is there. */
+bool px_has_prefix(void);
+
+/** "/capstan", or what CAPSTAN_PREFIX says; without a prefix "/capstan:". */
 const char *px_prefix(void);
+
+/** True if a path begins in the cluster. @param how  enum px_how. */
+bool px_is_ours(const char *path, unsigned how);
 
 /** @param how  enum px_how. */
 void px_begin(struct px_way *way, int dirfd, const char *path, unsigned how);
@@ -179,6 +213,25 @@ long px_full_name(const char *place, char *name, size_t room);
 /** Take "//", "." and ".." out of an absolute path by its text alone. */
 void px_tidy(char *path);
 
+/* --- scheme.c ----------------------------------------------------- */
+
+/** @return what follows "capstan:" in way->path, or NULL if that does not lead
+ *  into the cluster. May set way->error and way->is_scheme. */
+const char *px_scheme_skip(struct px_way *way);
+
+/** mkdir(2) of "capstan:". It succeeds, since stat(2) finds nothing there. */
+long px_scheme_make(void);
+
+/** @return PX_DIRECTORY if this open(2) is one of the cluster's root, else 0. */
+unsigned px_scheme_how(const char *path, int flags);
+
+/* --- pnetcdf.c ---------------------------------------------------- */
+
+void px_pnetcdf_init(void);
+
+/** True if PnetCDF has cut "capstan:" off a name, and this is the rest. */
+bool px_pnetcdf_is_creating(const char *path);
+
 /* --- cwd.c -------------------------------------------------------- */
 
 /** The working directory, if it is ours: its number, else 0. */
@@ -189,9 +242,9 @@ void px_cwd_init(void);
 /** As px_show_passes(). */
 void px_cwd_show_pass(struct capstan_session *session);
 
-/** That variable with its value. @return false: the directory is the kernel's.
- */
-bool px_cwd_tell(char *text, size_t room);
+/** That variable with its value, in static memory that follows each chdir(2).
+ *  @return NULL: the directory is the kernel's. */
+char *px_cwd_variable(void);
 
 /** A directory was renamed: it may be that or lie below it. */
 void px_cwd_renamed(void);
@@ -213,8 +266,8 @@ long px_true_name(uint64_t ino, char *name);
 
 /* --- fds.c -------------------------------------------------------- */
 
-/** Find out which descriptors were inherited over exec. True if any were. */
-bool px_fds_init(void);
+/** Find out which descriptors were inherited over exec. */
+void px_fds_init(void);
 
 /** The open file of a descriptor, with the caller as a user until px_put().
  *  NULL: not ours. */
@@ -234,7 +287,7 @@ int px_fd_named(const char *path, const char **rest_out);
 /** By other names, such as a link to /dev/stdin, the kernel opens the empty
  *  memory file behind a descriptor of ours. @return was it one? Then `fd` is ours
  *  too, with the old flags, to be opened anew as `name_out`, and closed. */
-bool px_fd_adopt(int fd, char name_out[32]);
+bool px_fd_adopt(int fd, const char *path, char name_out[32]);
 
 /**
  * Give a file a descriptor.
@@ -272,11 +325,13 @@ bool px_is_borrowed(void);
 /** False on processors for which vfork(2) is not wrapped. */
 extern const bool px_sees_vfork;
 
+/** As px_is_borrowed(), but free of cost until the process has called vfork(2). */
+bool px_may_be_borrowed(void);
+
 /* --- mounted.c ---------------------------------------------------- */
 
 /** Find out whether the prefix, by its true name, lies on a mount of our cluster. */
 bool px_mount_find(const char *prefix);
-bool px_is_over_mount(void);
 
 /** As posix_fadvise(2) of a kernel's descriptor. Once the kernel prefetches for it, its
  *  reads go through the mount, so that no byte is fetched twice. */
@@ -323,12 +378,13 @@ void px_close_visible_from(int first);
 /** In a child of fork: close the parent's hidden descriptors. */
 void px_hidden_forget(void);
 
-/* --- stdio.c ------------------------------------------------------ */
+/* --- stdio_hooks.c ------------------------------------------------ */
 
-void px_stdio_init(void);
+/** Let streams use descriptors of ours, and hidden ones. May be called again. */
+void px_stdio_hook(void);
 
-/** Descriptor 0, 1 or 2 is ours now: streams on it must go through us. */
-void px_stdio_follow(int fd);
+/** The process ends: write the buffers of streams on our descriptors. */
+void px_stdio_flush(void);
 
 /* --- io.c --------------------------------------------------------- */
 

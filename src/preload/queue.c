@@ -31,7 +31,7 @@ void px_queue_forget(void)
 /* Start the queue if necessary, with the lock held. True if there is one. */
 static bool need_queue(void)
 {
-    static const struct capstan_options options = CAPSTAN_OPTIONS_INIT;
+    const struct capstan_options options = {.cluster_file = px_cluster_file()};
 
     if (queue == NULL && !has_failed && px_is_first_user()) {
         px_making_begin(); /* as for the process's session */

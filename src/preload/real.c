@@ -1,12 +1,17 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The C library's own functions come from the loader (RTLD_NEXT). A library
- * whose constructor runs before ours may call a wrapped function first, so the
- * table fills itself when first needed.
+ * The C library's own functions come from the loader (RTLD_NEXT).
+ *
+ * Other libraries may call a wrapped function before our constructor has run, and
+ * allocators such as jemalloc do so while they hold their lock. dlsym(3) may allocate.
+ * So until then, the table is filled from the loaded objects' own tables of symbols.
  */
 #include "preload/real.h"
 
+#include "base/linker.h"
+
 #include <dlfcn.h>
+#include <errno.h>
 #include <stdatomic.h>
 #include <stddef.h>
 #include <string.h>
@@ -34,20 +39,39 @@ static const struct row rows[] = {
 static struct px_real real;
 static atomic_bool is_filled;
 
-void px_real_init(void)
+/* A program that tests whether its C library has a function finds our wrapper. */
+static long missing(void)
+{
+    errno = ENOSYS;
+    return -1;
+}
+
+static void *ask_loader(const char *name)
+{
+    return dlsym(RTLD_NEXT, name);
+}
+
+static void fill(void *(*find)(const char *name))
 {
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        void *found = dlsym(RTLD_NEXT, rows[i].name);
+        void *found = find(rows[i].name);
 
+        if (found == NULL && (found = px_real_substitute(rows[i].name)) == NULL)
+            found = (void *)missing;
         memcpy((char *)&real + rows[i].offset, &found, sizeof(found));
     }
-    px_real_complete(&real);
     atomic_store_explicit(&is_filled, true, memory_order_release);
+}
+
+void px_real_init(void)
+{
+    fill(ask_loader);
+    dlerror(); /* the program has not failed */
 }
 
 const struct px_real *px_real(void)
 {
     if (!atomic_load_explicit(&is_filled, memory_order_acquire))
-        px_real_init();
+        fill(px_is_glibc() ? linker_peek_next : ask_loader);
     return &real;
 }

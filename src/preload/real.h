@@ -2,15 +2,17 @@
 /*
  * The C library's own functions, by the names of the table of wrapped calls.
  *
- * Threads  any, after px_real_init().
- * Failure  a function that this C library has not is NULL, and is only called
- *          if the program itself could have called it.
+ * Threads  any.
+ * Failure  a function that this C library lacks has a substitute, or fails with
+ *          ENOSYS.
  */
 #ifndef CAPSTAN_PRELOAD_REAL_H
 #define CAPSTAN_PRELOAD_REAL_H
 
 #include <aio.h>
 #include <dirent.h>
+#include <ftw.h>
+#include <glob.h>
 #include <ifaddrs.h>
 #include <netdb.h>
 #include <spawn.h>
@@ -48,8 +50,11 @@ struct px_real {
 /** Look them up. May be called again. */
 void px_real_init(void);
 
-/** Fill in the functions that an old glibc does not export. */
-void px_real_complete(struct px_real *real);
+/** A function that an old glibc does not export, or NULL. */
+void *px_real_substitute(const char *name);
+
+/** False for musl. */
+bool px_is_glibc(void);
 
 const struct px_real *px_real(void);
 

@@ -5,7 +5,12 @@
  */
 #include "preload/real.h"
 
+#include <errno.h>
 #include <fcntl.h>
+#include <gnu/libc-version.h>
+#include <stdckdint.h>
+#include <stdlib.h>
+#include <string.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -45,14 +50,64 @@ static void own_closefrom(int first)
         px_real()->syscall(SYS_close, fd);
 }
 
-void px_real_complete(struct px_real *real)
+static int own_statx(int dir, const char *path, int flags, unsigned mask,
+                     struct statx *out)
 {
-#define COMPLETE(name) real->name = real->name != NULL ? real->name : own_##name
-    COMPLETE(fstatat);
-    COMPLETE(stat);
-    COMPLETE(lstat);
-    COMPLETE(fstat);
-    COMPLETE(mknodat);
-    COMPLETE(mknod);
-    COMPLETE(closefrom);
+    return (int)px_real()->syscall(SYS_statx, dir, path, flags, mask, out);
+}
+
+static int own_renameat2(int from_dir, const char *from, int to_dir,
+                         const char *to, unsigned flags)
+{
+    return (int)px_real()->syscall(flags != 0 ? SYS_renameat2 : SYS_renameat,
+                                   from_dir, from, to_dir, to, flags);
+}
+
+static int own_memfd_create(const char *name, unsigned flags)
+{
+    return (int)px_real()->syscall(SYS_memfd_create, name, flags);
+}
+
+static ssize_t own_copy_file_range(int in, off_t *in_at, int out, off_t *out_at,
+                                   size_t len, unsigned flags)
+{
+    return px_real()->syscall(SYS_copy_file_range, in, in_at, out, out_at, len,
+                              flags);
+}
+
+void *px_real_substitute(const char *name)
+{
+#define OWN(name)                                                              \
+    {                                                                          \
+        #name, (void *)own_##name                                              \
+    }
+    static const struct {
+        const char *name;
+        void *function;
+    } all[] = {OWN(fstatat),      OWN(stat),           OWN(lstat),
+               OWN(fstat),        OWN(mknodat),        OWN(mknod),
+               OWN(closefrom),    OWN(statx),          OWN(renameat2),
+               OWN(memfd_create), OWN(copy_file_range)};
+
+    for (size_t i = 0; i < sizeof(all) / sizeof(all[0]); i++)
+        if (strcmp(all[i].name, name) == 0)
+            return all[i].function;
+    return NULL;
+}
+
+/* For base/mem.c, and not exported: glibc has it since 2.26. */
+__asm__(".hidden reallocarray");
+void *reallocarray(void *old, size_t count, size_t size)
+{
+    if (!ckd_mul(&size, count, size))
+        return realloc(old, size);
+    errno = ENOMEM;
+    return NULL;
+}
+
+#pragma weak gnu_get_libc_version
+
+bool px_is_glibc(void)
+{
+    return gnu_get_libc_version != NULL;
 }

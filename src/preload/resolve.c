@@ -269,7 +269,7 @@ static long trace_way(struct px_way *way, struct trace *trace)
     trace->ino = way->dir;
     trace->links = 0;
     trace->name[0] = '\0';
-    if (rc == 0 && *way->path != '/') {
+    if (rc == 0 && *way->path != '/' && way->dir != CAPSTAN_ROOT) {
         rc = name_start(way, trace->name);
         memmove(trace->name, trace->name + len, sizeof(trace->name) - len);
     }
@@ -308,11 +308,13 @@ PX_EXPORT char *realpath(const char *path, char *out)
     long rc;
 
     px_begin(&way, AT_FDCWD, path, PX_FOLLOW);
-    do
-        rc = way.is_ours                                   ? resolve(&way, name)
-             : px_real()->realpath(way.path, name) != NULL ? 0
-                                                           : -errno;
-    while (px_leads_on(&way, &rc));
+    do {
+        char *found = way.is_ours ? NULL : px_real()->realpath(way.path, out);
+
+        if (found != NULL)
+            return found;
+        rc = way.is_ours ? resolve(&way, name) : -errno;
+    } while (px_leads_on(&way, &rc));
     if (px_result(rc, saved_errno) != 0)
         return NULL;
     return out == NULL ? strdup(name) : memcpy(out, name, strlen(name) + 1);

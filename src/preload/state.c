@@ -6,8 +6,12 @@
  * gets one of its own: the parent's is forgotten, with the open files in it,
  * which are opened again by number when next used.
  *
- * Possible failure modes are: no cluster file (every call below the prefix says
- * so, by errno; the reason is logged once); servers of another cluster or
+ * While files are open, a thread renews their leases, so that they survive their
+ * removal by another client. The thread ends a few seconds after the last close.
+ *
+ * Possible failure modes are: no libcapstan or no cluster file (calls fail with EIO,
+ * for ENOENT would deny a file that exists; the reason is logged once);
+ * servers of another cluster or
  * version (the same); a call from a signal handler while the thread it
  * interrupted was in here.
  */
@@ -15,9 +19,15 @@
 
 #include "base/env.h"
 #include "base/err.h"
+#include "base/linker.h"
 #include "base/log.h"
+#include "base/text.h"
+#include "base/thread.h"
 #include "preload/real.h"
 
+#include <capstan/mount.h>
+
+#include <dlfcn.h>
 #include <errno.h>
 #include <pthread.h>
 #include <string.h>
@@ -34,6 +44,8 @@ static struct {
     bool has_switched;  /* to other rights, ever */
     bool has_failed;    /* and said why */
     bool has_told_sealed;
+    bool is_renewing; /* the thread for that runs */
+    bool has_ended;   /* our destructor has run */
     struct px_way *way; /* what the session is used for; or NULL */
     mode_t mask;
 } state = {.lock = PTHREAD_MUTEX_INITIALIZER};
@@ -60,13 +72,17 @@ bool px_is_first_user(void)
 
 static int open_session(void)
 {
-    const struct capstan_options options = CAPSTAN_OPTIONS_INIT;
-    int rc;
+    const struct capstan_options options = {.cluster_file = px_cluster_file()};
+    const char *why_not;
+    int rc = -EIO;
 
+    px_stdio_hook();
     px_making_begin(); /* for the files that the C library opens meanwhile */
-    rc = capstan_session_open(&options, &state.session);
+    if ((why_not = px_client_load()) == NULL)
+        rc = capstan_session_open(&options, &state.session);
     px_making_end();
     if (rc == 0) {
+        capstan_session_keep_files(state.session);
         state.pid = getpid();
         state.first_uid = state.uid = geteuid();
         state.gid = getegid();
@@ -76,9 +92,27 @@ static int open_session(void)
         return capstan_session_set_prefix(state.session, px_prefix());
     }
     if (!state.has_failed)
-        log_error("%s", capstan_open_error());
+        log_error("%s", why_not != NULL ? why_not : capstan_open_error());
     state.has_failed = true;
-    return rc;
+    return rc == -ENOENT || rc == -ENOTDIR ? -EIO : rc;
+}
+
+/* While the program is in a call, that call's turns renew the leases. */
+static void *renew_leases(void *unused)
+{
+    for (uint32_t us = 1; us != 0; thread_sleep(us * NS_PER_US)) {
+        pthread_mutex_lock(&state.lock);
+        us = state.has_ended ? 0 : capstan_session_renew(state.session);
+        state.is_renewing = us != 0;
+        pthread_mutex_unlock(&state.lock);
+    }
+    return NULL;
+}
+
+void px_keep_files(void)
+{
+    if (!state.is_renewing && !state.has_ended)
+        state.is_renewing = thread_start(NULL, renew_leases, NULL) == 0;
 }
 
 /* A program that has become somebody else acts as that. */
@@ -198,20 +232,31 @@ long px_result(long rc, int saved_errno)
         tell_sealed();
     if (rc == -ERR_CLUSTER || rc == -ERR_VERSION || rc == -EACCES)
         tell_refusal(rc);
-    errno = rc < 0 ? capstan_errno((int)rc) : saved_errno;
+    errno = rc < 0 ? px_errno(rc) : saved_errno;
     return rc < 0 ? -1 : rc;
+}
+
+void px_warn_once(enum px_warning kind, const char *text)
+{
+    static atomic_bool has_told[PX_WARNING_KINDS];
+
+    if (atomic_exchange(&has_told[kind], true))
+        return;
+    is_inside = true; /* see px_set_stderr_closed() */
+    log_warn("%s", text);
+    is_inside = false;
 }
 
 long px_needs_mount(const char *what, long rc)
 {
-    static atomic_bool has_told;
+    char text[512];
 
-    if (!atomic_exchange(&has_told, true)) {
-        is_inside = true; /* see px_set_stderr_closed() */
-        log_warn("%s need a mount below the preload library: run `capstan mount %s` "
-                 "first", what, px_prefix());
-        is_inside = false;
-    }
+    if (px_has_prefix())
+        TEXT_JOIN(text, what, " need a mount below the preload library: run `capstan mount ",
+                  px_prefix(), "` first");
+    else
+        TEXT_JOIN(text, what, " need a path on a mount: see `capstan mount`");
+    px_warn_once(PX_WARNING_MOUNT, text);
     return rc;
 }
 
@@ -247,23 +292,49 @@ static void in_child(void)
     px_forget_readers();
     px_queue_forget();
     px_aio_forget();
-    capstan_session_close(
-        &state.session); /* frees; the fabric is the parent's */
+    state.is_renewing = false;
+    if (state.session != NULL) /* frees; the fabric is the parent's */
+        capstan_session_close(&state.session);
     is_inside = false;
+}
+
+/* pthread_atfork(3) is a static function around this one. musl lacks it. */
+[[gnu::weak]] int __register_atfork(void (*before)(void), void (*parent)(void),
+                                    void (*child)(void), void *object);
+
+/* A wheel has a copy of the library for each name, and both may be preloaded. */
+static bool is_first_copy(void)
+{
+    return linker_object_of(dlsym(RTLD_DEFAULT, "capstan_posix_claim")) ==
+           linker_self();
 }
 
 [[gnu::constructor]] static void start(void)
 {
+    int saved_errno = errno;
     mode_t mask;
 
     px_real_init();
-    mask = px_real()->umask(0);
-    px_real()->umask(mask);
-    px_set_umask(mask);
-    px_cwd_init();
-    px_path_init(px_fds_init() || px_cwd() != 0);
-    px_stdio_init();
-    pthread_atfork(before_fork, in_parent, in_child);
+    if (px_is_glibc() && is_first_copy()) {
+        mask = px_real()->umask(0);
+        px_real()->umask(mask);
+        px_set_umask(mask);
+        px_cwd_init();
+        px_fds_init();
+        px_path_init();
+        px_pnetcdf_init();
+        __register_atfork(before_fork, in_parent, in_child, NULL);
+    }
+    errno = saved_errno;
+}
+
+PX_EXPORT const char *asan_options(void) __asm__("__asan_default_options");
+
+/* AddressSanitizer would refuse to start behind a preloaded library. Its own
+ * wrappers still get every call that is not the cluster's. */
+const char *asan_options(void)
+{
+    return "verify_asan_link_order=0";
 }
 
 /* The next program's fsync cannot know of this one's changes of names. */
@@ -281,8 +352,14 @@ static void sync_names(void)
 /* exit(3) closes files, and a close makes what was written durable. */
 [[gnu::destructor]] static void end(void)
 {
-    if (state.session == NULL || state.pid != getpid() || is_inside)
+    if (is_inside || !px_is_on())
+        return;
+    px_stdio_flush();
+    if (state.session == NULL || state.pid != getpid())
         return;
     px_close_files();
     sync_names();
+    pthread_mutex_lock(&state.lock); /* libfabric's destructor comes next */
+    state.has_ended = true;
+    pthread_mutex_unlock(&state.lock);
 }

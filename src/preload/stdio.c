@@ -1,113 +1,33 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Streams of stdio on files of ours.
+ * Opens streams of stdio on files of ours.
  *
- * The C library reads and writes behind a FILE by calls of its own that nobody
- * can wrap, so a stream of ours is a cookie stream (fopencookie(3)) over our
- * read, write, lseek and close. The same goes for stdin, stdout and stderr when
- * their descriptor becomes ours: by dup2, as a shell does, or over exec.
+ * The C library opens a file by a call of its own that nobody can wrap. So we open the
+ * descriptor, and the C library makes the stream, which stdio_hooks.c then serves.
  *
- * Possible failure modes are: no memory for a stream.
+ * Possible failure modes are those of open(2), and no memory for a stream.
  */
 #include "preload/preload.h"
 
-#include "posix/attr.h"
 #include "preload/real.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-#include <utlist.h>
 
-#define BUFFER (64u << 10)
-
-struct cookie {
-    int fd;
-    FILE *stream;
-    struct cookie *prev, *next;
-    char buffer[BUFFER];
-};
-
-static struct {
-    pthread_mutex_t lock;
-    struct cookie *list;
-} streams = {.lock = PTHREAD_MUTEX_INITIALIZER};
-
-static void remember(struct cookie *cookie)
+/* True if a mode has this letter before its ",ccs=". */
+static bool has_letter(const char *mode, char letter)
 {
-    pthread_mutex_lock(&streams.lock);
-    DL_PREPEND(streams.list, cookie);
-    pthread_mutex_unlock(&streams.lock);
-}
-
-static void forget(struct cookie *cookie)
-{
-    pthread_mutex_lock(&streams.lock);
-    DL_DELETE(streams.list, cookie);
-    pthread_mutex_unlock(&streams.lock);
-}
-
-static ssize_t cookie_read(void *ctx, char *data, size_t len)
-{
-    return read(((struct cookie *)ctx)->fd, data, len);
-}
-
-/* A cookie's write says 0 for an error. */
-static ssize_t cookie_write(void *ctx, const char *data, size_t len)
-{
-    ssize_t done = write(((struct cookie *)ctx)->fd, data, len);
-
-    return done > 0 ? done : 0;
-}
-
-static int cookie_seek(void *ctx, off64_t *offset, int whence)
-{
-    off_t at = lseek(((struct cookie *)ctx)->fd, *offset, whence);
-
-    if (at < 0)
-        return -1;
-    *offset = at;
-    return 0;
-}
-
-static int cookie_close(void *ctx)
-{
-    struct cookie *cookie = ctx;
-    int rc = close(cookie->fd);
-
-    forget(cookie);
-    free(cookie);
-    return rc;
-}
-
-static FILE *stream_on(int fd, const char *mode)
-{
-    static const cookie_io_functions_t functions = {cookie_read, cookie_write,
-                                                    cookie_seek, cookie_close};
-    struct cookie *cookie = calloc(1, sizeof(*cookie));
-
-    if (cookie == NULL)
-        return NULL;
-    cookie->fd = fd;
-    cookie->stream = fopencookie(cookie, mode, functions);
-    if (cookie->stream == NULL) {
-        free(cookie);
-        return NULL;
-    }
-    setvbuf(cookie->stream, cookie->buffer, _IOFBF,
-            *mode == 'r' && strchr(mode, '+') == NULL ? ATTR_IO_LIBRARY : BUFFER);
-    remember(cookie);
-    return cookie->stream;
+    return memchr(mode, letter, strcspn(mode, ",")) != NULL;
 }
 
 /* @return flags of open(2), or -1: no such mode. */
 static int flags_of(const char *mode)
 {
-    bool is_both = strchr(mode, '+') != NULL;
+    bool is_both = has_letter(mode, '+');
     int flags = is_both ? O_RDWR : O_WRONLY;
 
     switch (*mode) {
@@ -123,21 +43,94 @@ static int flags_of(const char *mode)
     default:
         return -1;
     }
-    if (strchr(mode, 'x') != NULL)
+    if (has_letter(mode, 'x'))
         flags |= O_EXCL;
-    if (strchr(mode, 'e') != NULL)
+    if (has_letter(mode, 'e'))
         flags |= O_CLOEXEC;
     return flags;
 }
 
+/* A stream that only appends begins at the file's end. */
+static bool seek_for_appends(int fd, int flags)
+{
+    return (flags & (O_ACCMODE | O_APPEND)) != (O_WRONLY | O_APPEND) ||
+           lseek(fd, 0, SEEK_END) >= 0;
+}
+
+/* Make a stream, and leave the descriptor's offset alone. */
+static FILE *stream_on(int fd, const char *mode)
+{
+    /* without "m", which would map the memory file */
+    const char plain[] = {*mode, has_letter(mode, '+') ? '+' : '\0', '\0'};
+
+    if (*mode == 'a') /* or glibc would seek */
+        px_real()->fcntl(fd, F_SETFL, O_APPEND);
+    return px_real()->fdopen(fd, plain);
+}
+
 PX_EXPORT FILE *fdopen(int fd, const char *mode)
 {
+    int wanted, has;
+
     if (!px_has(fd))
         return px_real()->fdopen(fd, mode);
-    if (flags_of(mode) >= 0)
-        return stream_on(fd, mode);
-    px_result(-EINVAL, 0);
-    return NULL;
+    wanted = flags_of(mode);
+    has = fcntl(fd, F_GETFL);
+    if (wanted < 0 || ((has & O_ACCMODE) != O_RDWR &&
+                       (has & O_ACCMODE) != (wanted & O_ACCMODE))) {
+        px_result(-EINVAL, 0);
+        return NULL;
+    }
+    if ((wanted & ~has & O_APPEND) && (fcntl(fd, F_SETFL, has | O_APPEND) != 0 ||
+                                       !seek_for_appends(fd, wanted)))
+        return NULL;
+    return stream_on(fd, mode);
+}
+
+static void close_keeping_errno(int fd)
+{
+    int saved_errno = errno;
+
+    close(fd);
+    errno = saved_errno;
+}
+
+/* Have the C library begin a stream anew, on /dev/null, and put `fd` behind it.
+ * @param fd  taken. */
+static FILE *move_stream(FILE *stream, int fd, const char *mode)
+{
+    char plain[128];
+    size_t len = 0;
+
+    for (const char *at = mode; *at != '\0' && len + 1 < sizeof(plain); at++)
+        if (at >= mode + strcspn(mode, ",") || (*at != 'x' && *at != 'm'))
+            plain[len++] = *at;
+    plain[len] = '\0';
+    stream = px_real()->freopen("/dev/null", plain, stream);
+    if (stream != NULL &&
+        (dup3(fd, fileno(stream), flags_of(mode) & O_CLOEXEC) < 0 ||
+         !seek_for_appends(fileno(stream), flags_of(mode))))
+        stream = NULL;
+    close_keeping_errno(fd);
+    return stream;
+}
+
+/* @param fd  taken. */
+static FILE *new_stream(int fd, const char *mode)
+{
+    bool has_encoding = strchr(mode, ',') != NULL; /* which fdopen(3) ignores */
+    FILE *stream = has_encoding ? px_real()->fopen("/dev/null", "r")
+                   : seek_for_appends(fd, flags_of(mode)) ? stream_on(fd, mode)
+                                                          : NULL;
+    FILE *moved;
+
+    if (stream == NULL)
+        close_keeping_errno(fd);
+    if (stream == NULL || !has_encoding)
+        return stream;
+    if ((moved = move_stream(stream, fd, mode)) == NULL)
+        fclose(stream);
+    return moved;
 }
 
 /* @return a descriptor. */
@@ -151,19 +144,17 @@ static long open_ours(struct px_way *way, const char *mode)
 /* As open_behind() in open.c. */
 static FILE *stream_behind(const char *path, const char *mode)
 {
-    FILE *stream = px_real()->fopen(path, mode);
-    int fd = stream != NULL ? px_real()->fileno(stream) : -1;
-    FILE *ours;
+    FILE *stream = px_real()->fopen(path, mode), *ours;
+    int fd = stream != NULL ? fileno(stream) : -1;
     char name[32];
 
     if (stream != NULL && px_fd_was_blank(fd)) {
         fclose(stream);
         return stream_behind(path, mode);
     }
-    if (!px_fd_adopt(fd, name))
+    if (!px_fd_adopt(fd, path, name))
         return stream;
     ours = fopen(name, mode);
-    px_fd_closed(fd);
     fclose(stream);
     return ours;
 }
@@ -190,14 +181,11 @@ static FILE *mounts_for_df(FILE *real)
 }
 
 /* The C library's own fopen() would make a descriptor that is not hidden. */
-static FILE *open_hidden(const char *path, const char *mode)
+static FILE *open_hidden(const char *path)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC);
-    FILE *stream = fd >= 0 ? stream_on(fd, mode) : NULL;
 
-    if (stream == NULL && fd >= 0)
-        close(fd);
-    return stream;
+    return fd >= 0 ? new_stream(fd, "r") : NULL;
 }
 
 PX_EXPORT FILE *fopen(const char *path, const char *mode)
@@ -208,100 +196,42 @@ PX_EXPORT FILE *fopen(const char *path, const char *mode)
     long rc;
 
     if (px_is_inside() && *mode == 'r' && strchr(mode, '+') == NULL)
-        return open_hidden(path, mode);
+        return open_hidden(path);
     px_begin(&way, AT_FDCWD, path, PX_FOLLOW);
     do {
         if (!way.is_ours)
             stream = stream_behind(way.path, mode);
         rc = way.is_ours ? open_ours(&way, mode) : stream != NULL ? 0 : -errno;
     } while (px_leads_on(&way, &rc));
-    if (stream != NULL && strcmp(path, "/proc/self/mountinfo") == 0 &&
-        strcmp(program_invocation_short_name, "df") == 0 && !px_is_over_mount())
+    if (stream != NULL && px_has_prefix() &&
+        strcmp(path, "/proc/self/mountinfo") == 0 &&
+        strcmp(program_invocation_short_name, "df") == 0)
         stream = mounts_for_df(stream);
     if (px_result(rc, saved_errno) < 0 || !way.is_ours)
         return stream;
-    stream = stream_on((int)rc, mode);
-    if (stream == NULL)
-        close((int)rc);
+    return new_stream((int)rc, mode);
+}
+
+PX_EXPORT FILE *freopen(const char *path, const char *mode, FILE *stream)
+{
+    int saved_errno = errno, old = fileno(stream), fd;
+    char name[32];
+
+    errno = saved_errno;
+    if (!px_has(old) && px_cwd() == 0 && !px_is_ours(path, PX_FOLLOW | PX_SURE))
+        return px_real()->freopen(path, mode, stream);
+    fflush(stream);
+    snprintf(name, sizeof(name), "/dev/fd/%d", old);
+    fd = flags_of(mode) < 0 ? (int)px_result(-EINVAL, 0)
+                            : open(path != NULL ? path : name, flags_of(mode), 0666);
+    saved_errno = errno;
+    px_fd_closed(old);
+    if (fd >= 0)
+        return move_stream(stream, fd, mode);
+    stream = px_real()->freopen("", "r", stream); /* fails, and closes the stream */
+    errno = saved_errno;
     return stream;
 }
 
-/* The cookie of a stream; NULL: it is the C library's. */
-static struct cookie *cookie_of(FILE *stream)
-{
-    struct cookie *found = NULL;
-
-    pthread_mutex_lock(&streams.lock);
-    DL_SEARCH_SCALAR(streams.list, found, stream, stream);
-    pthread_mutex_unlock(&streams.lock);
-    return found;
-}
-
-PX_EXPORT int fileno(FILE *stream)
-{
-    struct cookie *cookie = cookie_of(stream);
-
-    return cookie != NULL ? cookie->fd : px_real()->fileno(stream);
-}
-
-/* A stream cannot become one of ours, or one of ours another: the file behind
- * it changes (its descriptor is copied over), the kind of stream stays. So it
- * works for the three standard streams and for streams of ours. */
-PX_EXPORT FILE *freopen(const char *path, const char *mode, FILE *stream)
-{
-    struct cookie *cookie = cookie_of(stream);
-    int flags = flags_of(mode), fd, target = fileno(stream);
-    struct px_way way;
-
-    px_begin(&way, AT_FDCWD, path, PX_FOLLOW | PX_SURE);
-    if (cookie == NULL && !way.is_ours)
-        return px_real()->freopen(way.path, mode, stream);
-    if (flags < 0 || path == NULL || (cookie == NULL && target > 2)) {
-        px_result(path == NULL ? -ENOTSUP : -EINVAL, 0);
-        return NULL;
-    }
-    fflush(stream);
-    fd = open(path, flags, 0666);
-    if (fd < 0)
-        return NULL;
-    if (dup2(fd, target) < 0)
-        target = -1;
-    close(fd);
-    if (target < 0)
-        return NULL;
-    clearerr(stream);
-    if (cookie != NULL)
-        return stream;
-    return target == 0 ? stdin : target == 1 ? stdout : stderr;
-}
-
 __asm__(".globl fopen64\n.set fopen64, fopen\n"
-        ".globl freopen64\n.set freopen64, freopen\n"
-        ".globl fileno_unlocked\n.set fileno_unlocked, fileno\n");
-
-void px_stdio_follow(int fd)
-{
-    FILE **standard = fd == 0   ? &stdin
-                      : fd == 1 ? &stdout
-                      : fd == 2 ? &stderr
-                                : NULL;
-    FILE *stream;
-
-    if (standard == NULL || cookie_of(*standard) != NULL)
-        return;
-    if (fd != 0)
-        fflush(*standard);
-    stream = stream_on(fd, fd == 0 ? "r" : "w");
-    if (stream == NULL)
-        return;
-    if (fd == 2)
-        setvbuf(stream, NULL, _IONBF, 0);
-    *standard = stream;
-}
-
-void px_stdio_init(void)
-{
-    for (int fd = 0; fd <= 2; fd++)
-        if (px_has(fd))
-            px_stdio_follow(fd);
-}
+        ".globl freopen64\n.set freopen64, freopen\n");

@@ -5,6 +5,7 @@
  */
 #include "preload/preload.h"
 
+#include "base/log.h"
 #include "preload/real.h"
 
 #include <errno.h>
@@ -66,7 +67,8 @@ PX_EXPORT int futimesat(int dir, const char *path,
 {
     struct timespec out[2];
 
-    return utimensat(dir, path, spec(times, out), 0);
+    return path != NULL ? utimensat(dir, path, spec(times, out), 0)
+                        : futimens(dir, spec(times, out));
 }
 
 PX_EXPORT int utimes(const char *path, const struct timeval times[2])
@@ -130,9 +132,19 @@ PX_EXPORT char *get_current_dir_name(void)
     return px_cwd() != 0 ? getcwd(NULL, 0) : px_real()->get_current_dir_name();
 }
 
+/* The check of a program that was compiled with fortification. */
+static size_t checked(size_t len, size_t limit_)
+{
+    if (len > limit_) {
+        log_error("buffer overflow detected");
+        abort();
+    }
+    return len;
+}
+
 PX_EXPORT char *__getcwd_chk(char *buffer, size_t room, size_t limit_)
 {
-    return getcwd(buffer, room);
+    return getcwd(buffer, checked(room, limit_));
 }
 
 PX_EXPORT char *canonicalize_file_name(const char *path)
@@ -142,30 +154,31 @@ PX_EXPORT char *canonicalize_file_name(const char *path)
 
 PX_EXPORT char *__realpath_chk(const char *path, char *out, size_t room)
 {
+    checked(PATH_MAX, room);
     return realpath(path, out);
 }
 
 PX_EXPORT ssize_t __readlink_chk(const char *path, char *text, size_t room,
                                  size_t limit_)
 {
-    return readlink(path, text, room);
+    return readlink(path, text, checked(room, limit_));
 }
 
 PX_EXPORT ssize_t __readlinkat_chk(int dir, const char *path, char *text,
                                    size_t room, size_t limit_)
 {
-    return readlinkat(dir, path, text, room);
+    return readlinkat(dir, path, text, checked(room, limit_));
 }
 
 PX_EXPORT ssize_t __read_chk(int fd, void *data, size_t len, size_t limit_)
 {
-    return read(fd, data, len);
+    return read(fd, data, checked(len, limit_));
 }
 
 PX_EXPORT ssize_t __pread_chk(int fd, void *data, size_t len, off_t at,
                               size_t limit_)
 {
-    return pread(fd, data, len, at);
+    return pread(fd, data, checked(len, limit_), at);
 }
 
 __asm__(".globl __pread64_chk\n.set __pread64_chk, __pread_chk\n");

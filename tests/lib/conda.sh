@@ -35,6 +35,7 @@ conda_packages() {
     mpich5) echo mpich=5 ;;
     rocksdb) echo rocksdb=11 ;;
     seaweedfs) echo seaweedfs=4 ;;
+    rhel7) echo sysroot_linux-64=2.17 ;;
     rhel8) echo "$conda_toolchain" sysroot_linux-64=2.28 ;;
     rhel8_curl) echo libcurl=7.61 ;; # apart, since the compiler needs a newer zlib
     rhel9) echo "$conda_toolchain" sysroot_linux-64=2.34 libcurl zlib liburing rocksdb libmicrohttpd ;;

@@ -53,6 +53,8 @@ DEPS_TESTS=(
     libcyaml-dev
     # the next build
     ccache
+    # the preload library under another C library
+    musl-tools
     # MPI programs in Fortran, HDF5 and PnetCDF over MPI-IO
     gfortran libpnetcdf-dev python3-h5py-mpi
     # the same under MPICH; mpicc and mpirun stay Open MPI's, by Debian's priorities

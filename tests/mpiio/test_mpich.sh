@@ -14,7 +14,8 @@ cluster_up --servers 2
 . "$top_srcdir/tests/mpiio/library.sh"
 
 # MPIs of this ABI have one name, also those that lack MPI-4's functions for large counts.
-! nm -D "$libs/libcapstan_mpi_mpich12.so" | grep ' U P\?MPI_.*_c$' || fail "MPI-4 is required"
+nm -D "$libs/libcapstan_mpi_mpich12.so" >"$work/out" && ! grep ' U P\?MPI_.*_c$' "$work/out" ||
+    fail "MPI-4 is required"
 
 # What `capstan env` says of an MPI that it cannot find, and of one without a library.
 ! "$capstan" env --mpi no-such-mpi >"$work/out" 2>"$work/said" &&
@@ -23,7 +24,7 @@ mkdir -p "$work/site/bin" "$work/site/lib"
 install -m 755 /dev/null "$work/site/bin/mpiexec"
 : >"$work/site/lib/libmpi.so.99.1"
 PATH=$work/site/bin:$PATH "$capstan" env >"$work/out" 2>"$work/said" &&
-    ! grep -q 'LD_PRELOAD\|component_path' "$work/out" &&
+    ! grep -q 'libcapstan_mpi\|component_path' "$work/out" &&
     grep -q -- "configure --with-mpi=.*/site/bin/mpicc && make" "$work/said" ||
     fail "env with an unknown MPI: $(cat "$work/said")"
 : >"$work/site/lib/libmpi_abi.so.99.1"

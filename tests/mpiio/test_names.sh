@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # After `capstan env`, the POSIX calls by which libraries prepare an open see capstan: names,
-# in the ranks of every host. Other programs see nothing.
+# in the ranks of every host. So do programs without MPI.
 # shellcheck shell=sh disable=SC2154,SC2086 # the libraries set these
 . "$top_srcdir/tests/cluster/hosts.sh"
 
@@ -24,11 +24,17 @@ on h1 0 "" $ranks /usr/bin/python3 "$src/test_names.py" "$work" "$seed"
 echo precious >"$work/out.nc"
 on h1 0 "" "$capstan" mkdir -p "$work"
 on h1 0 "hints: nc_driver=mpiio." $ranks "$work/pnetcdf" "capstan:$work/out.nc"
+on h1 0 "hints: nc_driver=mpiio." $ranks "$work/pnetcdf" "/capstan:$work/out.nc" # from realpath
 [ "$(cat "$work/out.nc")" = precious ] || fail "PnetCDF has changed the local file"
 
-on h1 1 "No such file" cp -f "$work/out.nc" "capstan:$work/out.nc"
-on h1 1 "" env test -e "capstan:$work/out.nc"
-on h1 0 out.nc "$capstan" ls "$work"
+# Without the preload library, PnetCDF may not write.
+on h1 0 "" "$capstan" mkdir -p "$work/bare"
+"$hosts" run h1 $ranks env -u LD_PRELOAD PNETCDF_HINTS=nc_driver=mpiio \
+    "$work/pnetcdf" "capstan:$work/bare/out.nc" >"$work/said" 2>&1 </dev/null && fail "PnetCDF writes without the library"
+grep -q 'without the preload library' "$work/said" || fail "no cause: $(cat "$work/said")"
+
+on h1 0 "" cp -f "$work/out.nc" "capstan:$work/out.nc"
+on h1 0 precious "$capstan" get "$work/out.nc" -
 
 # Without a cluster, a file is not said to be missing.
 on h1 1 "Input/output error" env CAPSTAN_CLUSTER="$work/none.yaml" /usr/bin/python3 -c \

@@ -20,7 +20,7 @@
  * Possible failure modes are: there is no backend for this MPI, or it cannot be
  * loaded: all goes to the MPI, and the open of a "capstan:" path says why.
  */
-#include "linker.h"
+#include "base/linker.h"
 
 #include "mpiio/calls.h"
 

@@ -27,13 +27,13 @@ WITHOUT_MPI = {
     "server/capstan-server": "sbin",
     "posix/.libs/capstan-fuse": "sbin",
     "posix/.libs/libcapstan_posix.so": "lib",
+    "mpiio/.libs/libcapstan_names.so": "lib",
     "client/.libs/libcapstan.so.0": "lib",
     "loader/.libs/libcapstan_samples.so.0": "lib",
 }
 WITH_MPI = {
     "mpiio/.libs/libcapstan_mpi.so.0": "lib",
     "mpiio/.libs/libcapstan_mpi_*.so": "lib",
-    "mpiio/.libs/libcapstan_names.so": "lib",
     "loader/.libs/libcapstan_loader*.so.0": "lib",
     "loader/.libs/libcapstan_loader_hdf5.so": "lib",
 }

@@ -2,8 +2,8 @@
 /*
  * capstan env: what a shell must export so that MPI programs find Capstan and the
  * cluster. The Open MPI that the component was built for is told of that; any
- * other MPI gets libcapstan_mpi preloaded. Both get libcapstan_names, by which
- * libraries see capstan: names. None of these disturbs other programs.
+ * other MPI gets libcapstan_mpi preloaded. All programs get the preload library, by
+ * which POSIX calls see capstan: names. None of these disturbs other programs.
  *
  * Works for an installed tree and for a build tree, where the component lies in
  * src/mpiio/.libs and the program itself in src/tools/.libs. A directory that a
@@ -233,9 +233,8 @@ static bool has_backend(const char *directory, const char *name)
 /*
  * Add libcapstan_mpi to a list for LD_PRELOAD.
  * @param mpi  NULL: not known; the library finds out in each process.
- * @return false: the MPI's programs will not know Capstan.
  */
-static bool add_mpi_library(const char *own, const struct which_mpi *mpi,
+static void add_mpi_library(const char *own, const struct which_mpi *mpi,
                             char *preloaded)
 {
     char directory[PATH_MAX];
@@ -243,7 +242,7 @@ static bool add_mpi_library(const char *own, const struct which_mpi *mpi,
     if (!find_built(own, MPI_PRELOAD, "../lib", TOOLS_LIBDIR, directory)) {
         tool_error(MPI_PRELOAD,
                    "not found; MPI programs will not know capstan: names");
-        return false;
+        return;
     }
     if (mpi != NULL && !has_backend(directory, mpi->name)) {
         tool_error(mpi->library,
@@ -251,13 +250,12 @@ static bool add_mpi_library(const char *own, const struct which_mpi *mpi,
                    "./configure --with-mpi=%s && make && make install",
                    mpi->wrapper);
         if (!has_backend(directory, mpi->abi_name))
-            return false; /* else programs of its standard ABI are served */
+            return; /* else programs of its standard ABI are served */
     }
     if (!add_preloaded(preloaded, directory, MPI_PRELOAD))
         tool_error(directory,
                    "LD_PRELOAD cannot name a path with a space or a colon: "
                    "link programs with -lcapstan_mpi");
-    return true;
 }
 
 static void print_mpi(const char *own, const struct which_mpi *mpi)
@@ -270,14 +268,14 @@ static void print_mpi(const char *own, const struct which_mpi *mpi)
                    directory)) {
         print_component(directory);
         print_engines(mpi);
-    } else if (!add_mpi_library(own, mpi, preloaded)) {
-        return;
+    } else {
+        add_mpi_library(own, mpi, preloaded);
     }
     if (find_built(own, NAMES_PRELOAD, "../lib", TOOLS_LIBDIR, directory) &&
         !add_preloaded(preloaded, directory, NAMES_PRELOAD))
         tool_error(directory,
                    "LD_PRELOAD cannot name a path with a space or a colon: "
-                   "give netCDF and PnetCDF only paths on a mount");
+                   "POSIX calls will not know capstan: names");
     if (*preloaded == '\0')
         return;
     print_ld_preload(preloaded);

@@ -5,7 +5,7 @@
  *
  * Possible failure modes are: another thread unloads an object during a walk.
  */
-#include "linker.h"
+#include "base/linker.h"
 
 #include <dlfcn.h>
 #include <stdint.h>
@@ -14,6 +14,8 @@
 /* Every MPI-3 defines it, and tools have no reason to. Darshan defines PMPI_Init.
  * configure looks for the same name (m4/mpi.m4). */
 #define MARK_OF_MPI "PMPI_Get_library_version"
+
+#define VERSION_HIDDEN 0x8000 /* in a symbol's version: it is not the default */
 
 const struct link_map *linker_object_of(const void *address)
 {
@@ -81,6 +83,50 @@ static const void *dynamic_table(const struct link_map *map, Elf64_Sxword tag)
 
     return (const void *)(address < map->l_addr ? address + map->l_addr
                                                 : address);
+}
+
+/* The default version of a function that an object defines, or NULL. */
+static void *peek(const struct link_map *map, const char *name, uint32_t hash)
+{
+    const uint32_t *table = dynamic_table(map, DT_GNU_HASH), *buckets, *chain;
+    const Elf64_Half *versions = dynamic_table(map, DT_VERSYM);
+    const Elf64_Sym *symbols = dynamic_table(map, DT_SYMTAB);
+    const char *strings = dynamic_table(map, DT_STRTAB);
+
+    if (dynamic_value(map, DT_GNU_HASH) == 0)
+        return NULL;
+    /* The header: buckets, the first hashed symbol, 64-bit words of a filter, a shift. */
+    buckets = table + 4 + 2 * table[2];
+    chain = buckets + table[0];
+    for (uint32_t i = buckets[hash % table[0]]; i != 0; i++) {
+        uint32_t entry = chain[i - table[1]];
+
+        if ((entry | 1) == (hash | 1) &&
+            ELF64_ST_TYPE(symbols[i].st_info) == STT_FUNC &&
+            symbols[i].st_shndx != SHN_UNDEF &&
+            strcmp(strings + symbols[i].st_name, name) == 0 &&
+            (dynamic_value(map, DT_VERSYM) == 0 ||
+             versions[i] < VERSION_HIDDEN))
+            return (void *)(map->l_addr + symbols[i].st_value);
+        if (entry & 1)
+            break;
+    }
+    return NULL;
+}
+
+void *linker_peek_next(const char *name)
+{
+    const struct link_map *map = _r_debug.r_map;
+    uint32_t hash = 5381;
+    void *found = NULL;
+
+    for (const char *at = name; *at != '\0'; at++)
+        hash = hash * 33 + (unsigned char)*at;
+    while (map != NULL && map->l_ld != _DYNAMIC)
+        map = map->l_next;
+    while (map != NULL && found == NULL && (map = map->l_next) != NULL)
+        found = peek(map, name, hash);
+    return found;
 }
 
 const char *linker_soname(const struct link_map *map)
