@@ -5,8 +5,9 @@
 # shellcheck disable=SC2154 # the libraries set work and capstan
 set -eu
 . "$top_srcdir/tests/posix/lib.sh"
+. "$top_srcdir/tests/loader/lib.sh"
 
-need python3
+find_python numpy || skip "$python_lacks"
 cluster_up --servers 1
 mkdir "$work/empty"
 cd "$work/empty"
@@ -22,7 +23,7 @@ int close_in_child(int fd)
     return wait(&status) < 0 || status != 0;
 }
 END
-python3 "$top_srcdir/tests/preload/scheme.py" "$work/vfork.so" || fail "scheme.py"
+"$python" "$top_srcdir/tests/preload/scheme.py" "$work/vfork.so" || fail "scheme.py"
 
 if command -v c++ >/dev/null; then
     c++ -std=c++17 -x c++ - -o ../cxx <<'END'
@@ -59,3 +60,21 @@ END
 else
     echo "left out: Fortran (Debian: gfortran)"
 fi
+
+env -u LD_PRELOAD "$python" - <<'END' || fail "Python without the library"
+import glob, os, pathlib
+import capstan
+for root in "capstan:", "capstan://", os.getcwd() + "/capstan:":
+    for call in (os.path.exists, os.path.isdir, os.path.lexists, os.listdir, os.makedirs, open,
+                 lambda path: os.access(path, os.R_OK), lambda path: list(os.walk(path)),
+                 lambda path: glob.glob(path + "/*"), lambda path: glob.glob(path + "*"),
+                 lambda path: list(pathlib.Path(path).glob("*")),
+                 lambda path: pathlib.Path(path).read_bytes()):
+        try:
+            raise AssertionError(f"{root}: {call} answers {call(root + '/run')}")
+        except (RuntimeError, ValueError) as error:
+            assert "capstan env" in str(error), error
+capstan.save_checkpoint("capstan:///run/saved", {}, meta=7)  # the package's own calls go on
+assert capstan.load_checkpoint("capstan:/run/saved")[1] == 7
+assert not os.path.exists("none") and not os.access("none", os.R_OK) and os.listdir(".") == []
+END

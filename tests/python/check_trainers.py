@@ -178,11 +178,11 @@ def test_lightning_saves_into_the_cluster() -> None:
     seen += fit(2)
     assert seen == [sample.number for batch in capstan.Dataset(
         "capstan:///images", batch=24, epochs=2) for sample in batch]
-    with raises("capstan:///PATH as a string"):
-        lightning.Trainer(default_root_dir="capstan:/run", max_steps=1, **quiet).fit(
-            Model(), torch.utils.data.DataLoader(range(4)))  # type: ignore
-    with raises("capstan mount"):
-        fsspec.open("capstan:/run/file", "wb").open()
+    # Both take one slash for a local path, which the preload library serves.
+    lightning.Trainer(default_root_dir="capstan:/one", max_steps=1, **quiet).fit(
+        Model(), torch.utils.data.DataLoader(range(4)))  # type: ignore
+    fsspec.open("capstan:/one/file", "wb").open().close()
+    assert len(fsspec.filesystem("capstan").find("/one")) == 2
     assert not os.path.exists("capstan:")
     with mock.patch("capstan._frameworks._LOOPS", ("_Renamed",)), raises("call its set_epoch()"):
         fit(3)

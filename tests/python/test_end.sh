@@ -43,7 +43,10 @@ echo "ok: programs end"
 (
     cd "$work" || exit 99
     imports=$top_srcdir/tests/python/test_import.py
-    "$python" "$imports" os.mkdir || die "a lone process"
+    "$python" "$imports" os.access os.listdir os.lstat os.mkdir os.open os.scandir os.stat \
+        io.open builtins.open || die "a lone process"
+    LD_PRELOAD=$top_builddir/src/posix/.libs/libcapstan_posix.so "$python" "$imports" ||
+        die "under the preload library"
     mpi 1 env CAPSTAN_PYTHON_HOOKS=exit "$python" "$imports" sys.exit || die "one hook"
     CAPSTAN_PYTHON_HOOKS=off "$python" -c 'import capstan' 2>&1 |
         grep -q "HOOKS=off: give all, none" || die "a wrong switch"

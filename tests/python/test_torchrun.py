@@ -221,7 +221,10 @@ def save_training() -> None:
     assert own == {"own": RANK}
     dcp.save(state, checkpoint_id="stock")
     dcp.save(BIG, checkpoint_id="stock-big")
-    refuses("StorageWriter", dcp.save, state, storage_writer=dcp.FileSystemWriter("capstan:/x"))
+    # PyTorch's own writer reaches the cluster through the preload library.
+    dcp.save({"step": 7}, storage_writer=dcp.FileSystemWriter("capstan:/preloaded"))
+    dcp.load(found := {"step": 0}, checkpoint_id="capstan:///preloaded")
+    assert found == {"step": 7}
     expected = plain(state)
     if RANK == 0:
         for words in (["mkdir", "/runs/stock"], ["put", "-r", "stock", "/runs/stock/last"],

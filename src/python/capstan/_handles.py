@@ -104,7 +104,8 @@ class Handle:
 
     def __init__(self, path: str, is_writable: bool = False):
         # Servers do not know that a view shows a directory read-only.
-        may_bypass = not is_writable or os.access(os.path.dirname(os.path.realpath(path)), os.W_OK)
+        may_bypass = (not is_writable or _client.is_remote(path)
+                      or os.access(os.path.dirname(os.path.realpath(path)), os.W_OK))
         name = _client.direct(path) if may_bypass else path
         self.path, self._is_remote = path, _client.is_remote(name)
         self._file: Any

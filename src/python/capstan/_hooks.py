@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 """The switch for all that Capstan replaces or inspects in other modules.
 
-    mkdir          _local_name.py wraps os.mkdir()
+    mkdir          _local_name.py wraps os.mkdir(), os.stat(), open() and their like
     exit           _end.py replaces sys.exit(), exit() and quit(), and wraps a function of mpi4py
     checkpoint_id  _checkpoint_id.py wraps three private functions of PyTorch
     lightning      _lightning.py wraps two private methods of Lightning's ModelCheckpoint
