@@ -265,7 +265,8 @@ static int prepare(const char *root, const char *name,
 /* Start a prepared member of etcd. Its passwords are random, so slow hashes would
  * protect nothing. It gets none of the user's environment: no setting there is
  * for it, and no proxy leads to other members. Version 3.4 runs on ARM only
- * with ETCD_UNSUPPORTED_ARCH. */
+ * with ETCD_UNSUPPORTED_ARCH. --trusted-ca-file implies
+ * --client-cert-auth, which would also log a warning for each login. */
 static pid_t start(const char *root, const char *name, const char *program,
                    const struct deploy_etcd *etcd, unsigned member,
                    bool is_replaced)
@@ -273,6 +274,7 @@ static pid_t start(const char *root, const char *name, const char *program,
     char directory[PATH_MAX], data[PATH_MAX], client[URL_MAX], peer[URL_MAX];
     char all[LIST_MAX], listens[LISTENS_MAX];
     const bool is_alone = etcd->members == 1; /* and elects itself at once */
+    const bool has_tls = deploy_etcd_has_tls(etcd);
     const char *const words[] = {
         program,
         "--logger=zap",
@@ -299,8 +301,7 @@ static pid_t start(const char *root, const char *name, const char *program,
         all,
         is_replaced ? "--initial-cluster-state=existing"
                     : "--initial-cluster-state=new",
-        deploy_etcd_has_tls(etcd) ? "--client-cert-auth" : NULL,
-        "--trusted-ca-file=" ETCD_TLS_OF_MEMBER "/ca.pem",
+        has_tls ? "--trusted-ca-file=" ETCD_TLS_OF_MEMBER "/ca.pem" : NULL,
         "--cert-file=" ETCD_TLS_OF_MEMBER "/cert.pem",
         "--key-file=" ETCD_TLS_OF_MEMBER "/key.pem",
         is_alone ? NULL : "--peer-client-cert-auth",
