@@ -17,6 +17,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "base/env.h"
 #include "base/own_xattrs.h"
 
 #include <capstan/commit.h>
@@ -337,6 +338,22 @@ static int ad_open_mounted(struct adio_file *file, const char *path,
                     flags, create, error);
 }
 
+static int ad_open_many(struct multifile_file *const *files, size_t count,
+                        size_t *failed_out, struct adio_error *error)
+{
+    return adc_open_many("", files, count, failed_out, error);
+}
+
+/* The cluster of the job's view. It is set once, under the lock of `chosen`. */
+static char viewed_cluster[CAPSTAN_PLACE_MAX];
+
+static int ad_open_many_viewed(struct multifile_file *const *files,
+                               size_t count, size_t *failed_out,
+                               struct adio_error *error)
+{
+    return adc_open_many(viewed_cluster, files, count, failed_out, error);
+}
+
 static int ad_close(struct adio_file *file, struct adio_error *error)
 {
     struct adc_opened *opened = file->driver_data;
@@ -567,7 +584,7 @@ static void ad_traffic(struct adio_file *file, struct adio_traffic *traffic_out)
 const struct adio_driver *ad_capstan(void)
 {
     static const struct adio_driver driver =
-        DRIVER(ad_open, ad_delete, ad_prepare, adc_open_many, ad_prefetch,
+        DRIVER(ad_open, ad_delete, ad_prepare, ad_open_many, ad_prefetch,
                ad_connect);
 
     return &driver;
@@ -592,4 +609,25 @@ const struct adio_driver *ad_capstan_mounted(const char *path, bool is_name)
         pthread_mutex_unlock(&chosen.lock);
     }
     return &driver;
+}
+
+const struct adio_driver *ad_capstan_viewed(const char *directory,
+                                            char *real_out)
+{
+    static const struct adio_driver driver =
+        DRIVER(ad_open_mounted, ad_delete_mounted, ad_prepare_mounted,
+               ad_open_many_viewed, ad_prefetch_mounted, ad_connect_mounted);
+    struct capstan_place place;
+    bool is_viewed;
+
+    if (env_text(ENV_VIEW) == NULL || realpath(directory, real_out) == NULL ||
+        capstan_place_find(real_out, &place) != 0 ||
+        strcmp(place.path, real_out) != 0)
+        return NULL;
+    pthread_mutex_lock(&chosen.lock);
+    if (*viewed_cluster == '\0')
+        memcpy(viewed_cluster, place.cluster_file, sizeof(viewed_cluster));
+    is_viewed = strcmp(viewed_cluster, place.cluster_file) == 0;
+    pthread_mutex_unlock(&chosen.lock);
+    return is_viewed ? &driver : NULL;
 }

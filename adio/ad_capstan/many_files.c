@@ -12,14 +12,15 @@
 #include <stdio.h>
 
 /* Open the files in one call of the library; the driver's lock is held. */
-static int open_many(struct multifile_file *const *files, size_t count,
+static int open_many(const char *cluster_file,
+                     struct multifile_file *const *files, size_t count,
                      struct adc_opened *const *opened, size_t *failed_out,
                      struct adio_error *error)
 {
     struct capstan_file *handles[MULTIFILE_OPEN_MAX];
     const char *paths[MULTIFILE_OPEN_MAX] = {NULL};
     struct capstan_session *session;
-    int rc = adc_session_need(files[0]->path, "", &session, error);
+    int rc = adc_session_need(files[0]->path, cluster_file, &session, error);
 
     if (rc != 0)
         return rc;
@@ -36,8 +37,8 @@ static int open_many(struct multifile_file *const *files, size_t count,
     return 0;
 }
 
-int adc_open_many(struct multifile_file *const *files, size_t count,
-                  size_t *failed_out, struct adio_error *error)
+int adc_open_many(const char *cluster_file, struct multifile_file *const *files,
+                  size_t count, size_t *failed_out, struct adio_error *error)
 {
     struct adc_opened *opened[MULTIFILE_OPEN_MAX] = {NULL};
     size_t made = 0;
@@ -48,7 +49,7 @@ int adc_open_many(struct multifile_file *const *files, size_t count,
         made++;
     if (made == count) {
         adc_enter();
-        rc = open_many(files, count, opened, failed_out, error);
+        rc = open_many(cluster_file, files, count, opened, failed_out, error);
         adc_leave();
     } else {
         adio_error_set(error, rc, "%s: open", files[0]->path);

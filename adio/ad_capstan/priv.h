@@ -169,8 +169,8 @@ void adc_rewrite_end(struct adio_file *file);
 
 /* --- many_files.c --- */
 
-int adc_open_many(struct multifile_file *const *files, size_t count,
-                  size_t *failed_out, struct adio_error *error);
+int adc_open_many(const char *cluster_file, struct multifile_file *const *files,
+                  size_t count, size_t *failed_out, struct adio_error *error);
 
 multifile_scan_fn adc_scan;
 

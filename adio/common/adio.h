@@ -260,6 +260,10 @@ const struct adio_driver *ad_capstan(void);
  *  preload library's prefix. @param is_name  to delete it: if it is a symbolic
  *  link, that counts and not where it leads. */
 const struct adio_driver *ad_capstan_mounted(const char *path, bool is_name);
+/** For a directory that a job's view shows, else NULL. The driver opens many files at once
+ *  by paths below `real_out`, of PATH_MAX bytes, unless a link leaves the cluster. */
+const struct adio_driver *ad_capstan_viewed(const char *directory,
+                                            char *real_out);
 const struct adio_driver *ad_posix(void);
 
 /** True unless CAPSTAN_BACKGROUND has turned the background's thread off. */

@@ -14,9 +14,12 @@
 #include "face.h"
 
 #include "adio/file/multifile.h"
+#include "base/format.h"
 
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 
 static unsigned nreads; /* under way; atomic */
 
@@ -32,6 +35,43 @@ static int with_text(int rc, const struct adio_error *error, char *text)
     return rc;
 }
 
+/* The length of the directory that all paths begin with, with its slash. */
+static size_t common_length(const char *const *paths, size_t count)
+{
+    size_t length = strlen(paths[0]);
+
+    for (size_t i = 0; i < count; i++)
+        while (length > 0 && (paths[0][length - 1] != '/' ||
+                              strncmp(paths[0], paths[i], length) != 0))
+            length--;
+    return length;
+}
+
+/* In a job's view, one search serves a directory's files, which then open together.
+ * @return false: each file needs a search of its own, which also names any failure. */
+static bool open_viewed(const char *const *paths, size_t count,
+                        struct multifile_file **files_out)
+{
+    const struct adio_driver *drivers[MULTIFILE_OPEN_MAX] = {NULL};
+    char *reals[MULTIFILE_OPEN_MAX] = {NULL}, top[PATH_MAX];
+    size_t length = common_length(paths, count), made = 0, failed;
+    const struct adio_driver *driver =
+        ad_capstan_viewed(FORMATTED("%.*s.", (int)length, paths[0]), top);
+    struct adio_error ignored = {0};
+    bool is_open;
+
+    while (driver != NULL && made < count && paths[made][length] != '/' &&
+           strchr(paths[made], ':') == NULL &&
+           asprintf(&reals[made], "%s/%s", top, paths[made] + length) >= 0)
+        drivers[made++] = driver;
+    is_open = made == count &&
+              multifile_open(drivers, (const char *const *)reals, count,
+                             files_out, &failed, &ignored) == 0;
+    while (made > 0)
+        free(reals[--made]);
+    return is_open;
+}
+
 static int open_files(const char *const *paths, size_t count,
                       struct multifile_file **files_out, size_t *failed_out,
                       char *text)
@@ -40,6 +80,8 @@ static int open_files(const char *const *paths, size_t count,
     const char *rests[MULTIFILE_OPEN_MAX] = {NULL};
     struct adio_error error = {0};
 
+    if (count > 0 && open_viewed(paths, count, files_out))
+        return 0;
     for (size_t i = 0; i < count; i++) {
         drivers[i] = face_driver(paths[i], &rests[i]);
         if (drivers[i] == NULL)

@@ -58,11 +58,17 @@ else
 fi
 
 if /usr/bin/python3 -c 'import numpy'; then
-    as_user sh -c 'mkdir -p set/a linked outside && echo 4 >set/a/x && echo 5 >set/a/y && ln -s ../set/a linked &&
-        capstan index --format raw set && cp set/index linked && cp -a set outside/set &&
-        mkdir farm/a && ln -s $PWD/outside/set/a/? farm/a && cp set/index farm' || fail "the index"
-    runs 0 "" --import set --import farm --out linked /usr/bin/python3 "$top_srcdir/tests/job/own_paths_package.py"
-    [ -s linked/saves/state ] || fail "the checkpoint"
+    as_user sh -ec 'mkdir -p set/few/a set/many/a linked farm/a; echo 4 >set/few/a/x; echo 5 >set/few/a/y
+        seq 400 | split -l 1 - set/many/a/; for set in few many; do capstan index --format raw set/$set; done
+        cp -a set/few outside; ln -s ../set/few/a linked; ln -s $PWD/outside/a/? farm/a
+        cp outside/index linked; cp outside/index farm' || fail "the index"
+    package="/usr/bin/python3 $top_srcdir/tests/job/own_paths_package.py"
+    for launcher in env "mpirun --oversubscribe -n 1"; do
+        [ "$launcher" = env ] || /usr/bin/python3 -c 'import mpi4py' || continue
+        # shellcheck disable=SC2086
+        runs 0 "" --import set --import farm --out linked $launcher $package
+    done
+    [ -s linked/.saves/state ] || fail "the checkpoint"
     echo "ok: the Python package goes past the mount"
 else
     echo "left out: the Python package, without NumPy"
