@@ -126,17 +126,17 @@ END
 as_user() {
     "$hosts" run h1 ./forbid setpriv --reuid user --regid user --clear-groups env HOME="$home" "$@"
 }
-# is_refused WORDS COPIER: for that cause, before anything starts. The command that is printed works.
+# is_refused WORDS: for that cause, before anything starts. The command that is printed works.
 is_refused() {
     rm -rf moved
-    runs 125 "$1" --import=data --out "$home/moved" -- $2 data/first "$home/moved/it's"
+    runs 125 "$1" --import=data --out "$home/moved" -- cp data/first "$home/moved/it's"
     [ ! -e moved ] || fail "the refused job has begun"
     as_user sh -c "$(tail -n 1 "$work/told")" || fail "the remedy"
     has "moved/it's" 1
 }
-is_refused "allows no user namespaces" cp
+is_refused "allows no user namespaces"
 as_user rmdir "$nvme/capstan-$(stat -c %u .)-moved"
 "$hosts" run h1 chmod 600 /dev/shm/fuse
-is_refused "mount nothing by FUSE" "capstan cp"
+is_refused "mount nothing by FUSE"
 soon is_tidy
 echo "ok: hosts that can have no view"
