@@ -128,6 +128,7 @@ class Sizes(unittest.TestCase):
                     self.assertEqual(file.seek(0, os.SEEK_END), size)
 
     def test_a_file_that_only_shrinks_or_grows_shows_no_zeros(self) -> None:
+        """Only the reader looks at it, or Linux could zero a page that the read is copying."""
         def change(turn: int) -> None:
             os.truncate(ONE / "shrinks", max(400_000 - 700 * turn, 1))
             with open(ONE / "grows", "ab") as file:
@@ -136,7 +137,7 @@ class Sizes(unittest.TestCase):
         (ONE / "shrinks").write_bytes(b"x" * 400_000)
         (ONE / "grows").touch()
         fds = [os.open(TWO / name, os.O_RDONLY) for name in ("shrinks", "grows")]
-        with beside(change, lambda _: [os.fstat(fd) for fd in fds]):
+        with beside(change):
             for fd in fds * 200:
                 self.assertNotIn(0, os.pread(fd, MIB, 0))
         for fd in fds:
