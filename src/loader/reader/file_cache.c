@@ -75,8 +75,13 @@ void file_cache_init(struct capstan_loader *loader, const char *path)
     struct file_cache *cache = &loader->cache;
     uint32_t nslots = loader->options.depth + 1, most;
     struct rlimit limit = {.rlim_cur = 1024};
+    char text[CAPSTAN_LAUNCH_TEXT_MAX];
 
     cache->ops = find_ops(loader, path);
+    /* Through the preload library, the MPI's own engine opens capstan: names too. */
+    if (cache->ops == NULL &&
+        capstan_launch_check(MPI_COMM_NULL, path, text) != 0)
+        note_set(&loader->note, -ENOTSUP, "%s", text);
     cache->prefetch = cache->ops != NULL ? cache->ops->prefetch : NULL;
     cache->scan = cache->ops != NULL ? cache->ops->scan : NULL;
     if (loader->source != NULL)
