@@ -6,7 +6,9 @@ import itertools
 import os
 import shutil
 import subprocess
+import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from typing import Callable
 
 from commit_gate import HERE, PATIENCE_SEC
@@ -72,6 +74,32 @@ class Names(Case):
                     os.rename(self.out / old, self.out / new)
             self.commit()
         self.next_job(files)
+
+    def test_a_granted_commit_is_a_real_state_of_a_restless_tree(self) -> None:
+        def rotate() -> None:
+            for step in itertools.count(1):
+                write(self.out, {"next/model": str(step), "next/optimizer": str(step)})
+                os.rename(self.out / "next", self.out / f"step-{step}")
+                shutil.rmtree(self.out / f"step-{step - 1}")
+                if has_ended.wait(0.015):
+                    return
+
+        write(self.out, {"step-0/model": "0", "step-0/optimizer": "0"})
+        has_ended, granted = threading.Event(), 0
+        with self.watching("--interval", "600000"), ThreadPoolExecutor() as pool:
+            rotating, deadline = pool.submit(rotate), time.monotonic() + PATIENCE_SEC
+            try:
+                while granted < 3:
+                    self.assertLess(time.monotonic(), deadline, "no commit is granted")
+                    if self.capstan("commit", "--wait", inside(self.out), status=None) == 0:
+                        granted += 1
+                        seen = plain(self.kept)
+                        self.assertTrue(any(seen.get(f"step-{step}/model") == step ==
+                                            seen.get(f"step-{step}/optimizer")
+                                            for step in seen.values()), seen)
+            finally:
+                has_ended.set()
+            rotating.result()
 
     def test_a_repository_in_the_output_spoils_no_commit(self) -> None:
         self.export({"a": "1"})

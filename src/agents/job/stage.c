@@ -24,7 +24,7 @@
 
 #include "agents/mover/eviction.h"
 #include "console/progress.h"
-#include "repository/sync/exports.h"
+#include "admin/deploy/exports.h"
 
 #define OWNER_XATTR "user.capstan.run"
 #define EXPORTED_XATTR "user.capstan.exported"

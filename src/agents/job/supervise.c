@@ -22,7 +22,7 @@
 #include "admin/deploy/hosts.h"
 #include "admin/deploy/slurm.h"
 #include "console/tool.h"
-#include "repository/sync/exports.h"
+#include "admin/deploy/exports.h"
 
 #define TICK_MS 200
 

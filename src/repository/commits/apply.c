@@ -32,8 +32,9 @@
 struct apply {
     struct fs *repo;
     const struct commit *commit, *before;
-    bool *is_touched;           /* by the indices of the commit's names */
-    bool has_kept, has_removed; /* those directories are made */
+    bool *is_touched; /* by the indices of the commit's names */
+    bool has_kept;
+    uint32_t allowed;    /* as readers_mode(); 0: not known yet */
     char link[PATH_MAX]; /* the target of the last link that was looked at */
 };
 
@@ -165,6 +166,14 @@ int commits_move(struct fs *repo, const struct fs_entry *from, const char *to,
                                 : move(repo, from->key, to);
 }
 
+/* The mode bits of a directory that only the manifest's readers may enter. */
+static uint32_t readers_mode(struct apply *apply)
+{
+    if (apply->allowed == 0)
+        apply->allowed = commits_manifest_mode(apply->repo, apply->commit);
+    return apply->allowed | (apply->allowed & 0444) >> 2;
+}
+
 /* Save a file for the older commits. It keeps its name where links exist. */
 static int keep(struct apply *apply, const struct fs_entry *found, uint64_t id)
 {
@@ -181,7 +190,7 @@ static int keep(struct apply *apply, const struct fs_entry *found, uint64_t id)
      * out, the commit before cannot be kept. */
     if (!apply->has_kept &&
         (rc = commits_make_directory(repo, FS_COMMITS "/kept",
-                                     commit_mode(apply->before))) != 0)
+                                     readers_mode(apply))) != 0)
         return rc;
     apply->has_kept = true;
     if (fs_path(repo, found->key, from) != 0 || fs_path(repo, key, to) != 0)
@@ -191,41 +200,30 @@ static int keep(struct apply *apply, const struct fs_entry *found, uint64_t id)
                : move(repo, found->key, key);
 }
 
-static int set_aside(struct apply *apply, const struct fs_entry *found,
-                     const char *why)
-{
-    char key[PATH_MAX], path[PATH_MAX];
-    struct fs *repo = apply->repo;
-    int rc;
-
-    tool_path(key, COMMITS_ASIDE, apply->commit->number, found->key);
-    tool_say("%s/%s: %s, and is moved to %s", repo->top, found->key, why, key);
-    if ((rc = commits_make_directory(repo, FS_COMMITS "/aside", 0777)) == 0 &&
-        (rc = check_above(repo, key, commit_mode(apply->before))) == 0 &&
-        (rc = move(repo, found->key, key)) == 0 &&
-        fs_path(repo, key, path) == 0)
-        file_sync_name(&(struct side){NULL}, path);
-    return rc;
-}
-
-/* Move a removed file to where it stays. Only the manifest's readers may go there. */
-static int move_removed(struct apply *apply, const struct fs_entry *found)
+/* Move a name out of the tree for ever, to TOP/NUMBER/KEY. */
+static int move_out(struct apply *apply, const struct fs_entry *found,
+                    const char *top)
 {
     struct fs *repo = apply->repo;
     char key[PATH_MAX];
     int rc;
 
-    if (!apply->has_removed && !repo->ops->is_flat) {
-        uint32_t mode = commits_manifest_mode(repo, apply->commit);
-
-        tool_path(key, COMMITS_REMOVED_TOP "/%" PRIu64, apply->commit->number);
-        if ((rc = commits_make_directory(repo, COMMITS_REMOVED_TOP, 0777)) ||
-            (rc = commits_make_directory(repo, key, mode | (mode & 0444) >> 2)))
-            return rc;
-    }
-    apply->has_removed = true;
-    tool_path(key, COMMITS_REMOVED, apply->commit->number, found->key);
+    tool_path(key, "%s/%" PRIu64, top, apply->commit->number);
+    if (!repo->ops->is_flat &&
+        commits_stat(repo, &(struct fs_entry){.key = key}) != 0 &&
+        ((rc = commits_make_directory(repo, top, 0777)) != 0 ||
+         (rc = commits_make_directory(repo, key, readers_mode(apply))) != 0))
+        return rc;
+    tool_path(key, "%s/%" PRIu64 "/%s", top, apply->commit->number, found->key);
     return commits_move(repo, found, key, 0777);
+}
+
+static int set_aside(struct apply *apply, const struct fs_entry *found,
+                     const char *why)
+{
+    tool_say("%s/%s: %s, and is moved to " COMMITS_ASIDE, apply->repo->top,
+             found->key, why, apply->commit->number, found->key);
+    return move_out(apply, found, COMMITS_ASIDE_TOP);
 }
 
 /* Take a removed name's step. @param is_in_the_way  it must go in any case. */
@@ -236,8 +234,7 @@ static int retire(struct apply *apply, const struct commit_entry *entry,
     struct fs_entry found;
     int rc;
 
-    if (entry->step != STEP_DELETE && entry->step != STEP_MOVE &&
-        !is_in_the_way)
+    if (commit_is_left(entry) != (apply->before == NULL) && !is_in_the_way)
         return 0;
     if ((rc = look(apply, entry->key, &found)) <= 0 ||
         !commit_matches(entry, &found))
@@ -248,7 +245,7 @@ static int retire(struct apply *apply, const struct commit_entry *entry,
         return 0;
     }
     if (entry->step != STEP_DELETE)
-        rc = move_removed(apply, &found);
+        rc = move_out(apply, &found, COMMITS_REMOVED_TOP);
     else if ((rc = keep(apply, &found, entry->id)) == 0)
         rc = repo->ops->remove(repo, &found);
     if ((rc != -EACCES && rc != -EPERM) || is_in_the_way)
@@ -408,7 +405,7 @@ int commits_apply(struct commits *commits, const struct commit *before)
 
     if (apply.is_touched == NULL)
         return fs_fail(apply.repo, -ENOMEM, "", "%s", strerror(ENOMEM));
-    rc = is_flat ? 0 : place_all(&apply);
+    rc = is_flat || before == NULL ? 0 : place_all(&apply);
     for (size_t i = commit->removed.count; rc == 0 && i-- > 0;) {
         const struct commit_entry *entry = &commit->removed.entries[i];
 

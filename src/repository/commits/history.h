@@ -30,7 +30,8 @@
 #define COMMITS_KEPT FS_COMMITS "/kept/%016" PRIx64
 #define COMMITS_REMOVED_TOP FS_COMMITS "/removed"
 #define COMMITS_REMOVED COMMITS_REMOVED_TOP "/%" PRIu64 "/%s"
-#define COMMITS_ASIDE FS_COMMITS "/aside/%" PRIu64 "/%s"
+#define COMMITS_ASIDE_TOP FS_COMMITS "/aside"
+#define COMMITS_ASIDE COMMITS_ASIDE_TOP "/%" PRIu64 "/%s"
 
 struct commit_numbers {
     uint64_t *all; /* ascending */
@@ -112,7 +113,8 @@ uint32_t commits_manifest_mode(struct fs *repo, const struct commit *commit);
  */
 
 /** Take the steps of the last commit that are not taken yet.
- *  @param before  the commit before; may be empty. */
+ *  @param before  the commit before; may be empty. NULL: the commit is finished, and
+ *  only the removed files that it has left in the tree are moved. */
 int commits_apply(struct commits *commits, const struct commit *before);
 
 /** As the operation stat(), but -ENOTDIR for a key below a symbolic link. */

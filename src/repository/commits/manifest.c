@@ -94,15 +94,9 @@ const struct commit_entry *commit_find(const struct commit_list *list,
                            by_key, &list->finger);
 }
 
-const struct commit_entry *commit_find_left(const struct commit *commit,
-                                            const char *key)
+bool commit_is_left(const struct commit_entry *removed)
 {
-    const struct commit_entry *entry = commit_find(&commit->removed, key);
-
-    return entry != NULL && entry->step != STEP_DELETE &&
-                   entry->step != STEP_MOVE
-               ? entry
-               : NULL;
+    return removed->step != STEP_DELETE && removed->step != STEP_MOVE;
 }
 
 bool commit_matches(const struct commit_entry *entry,
@@ -140,18 +134,6 @@ void commit_staged_key(const struct commit *commit,
     tool_path(staged_out, "%.*s" FS_STAGED "%016" PRIx64 "-%" PRIx64 "%s",
               (int)(basename(top->key) - top->key), top->key, commit->writer,
               top->id, entry->key + strlen(top->key));
-}
-
-uint32_t commit_mode(const struct commit *commit)
-{
-    uint32_t mode = 0777;
-
-    for (size_t i = 0; i < commit->names.count; i++)
-        if (commit->names.entries[i].type == FS_DIRECTORY)
-            mode &= (commit->names.entries[i].mode &
-                     commit->names.entries[i].mode >> 2 & 0111) *
-                    7;
-    return mode | 0700;
 }
 
 /*

@@ -115,9 +115,8 @@ bool commit_kind_is_clean(enum commit_kind kind);
  *  @param text  PATH_MAX bytes. @return `text`; NULL if it is clean. */
 const char *commit_doubt(const struct commit *commit, char *text);
 
-/** Find a removed name whose file the finished commit leaves in the tree. */
-const struct commit_entry *commit_find_left(const struct commit *commit,
-                                            const char *key);
+/** True for a removed name whose file a finished commit leaves in the tree. */
+bool commit_is_left(const struct commit_entry *removed);
 
 /** True if a listed file, link or directory is the version of the entry. */
 bool commit_matches(const struct commit_entry *entry,
@@ -130,9 +129,5 @@ bool commit_is_staged(enum commit_step step);
  *  @param staged_out  PATH_MAX bytes. */
 void commit_staged_key(const struct commit *commit,
                        const struct commit_entry *entry, char *staged_out);
-
-/** The mode bits that let only those into a directory who may list all of the
- *  commit's. */
-uint32_t commit_mode(const struct commit *commit);
 
 #endif

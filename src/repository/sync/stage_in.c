@@ -251,13 +251,13 @@ static void resolve(struct view *view, const struct commit_entry *entry)
 static void add_unlisted(struct view *view, const struct item *item)
 {
     const struct commit_entry *removed =
-        commits_is_unfinished(view->commits)
-            ? commit_find(&view->commit->removed, item->entry.key)
-            : commit_find_left(view->commit, item->entry.key);
+        commit_find(&view->commit->removed, item->entry.key);
     bool is_directory = item->entry.type == FS_DIRECTORY;
-    bool is_ours = (removed != NULL && commit_matches(removed, &item->entry)) ||
-                   fs_is_temporary(item->entry.key) ||
-                   is_overtaken(view, item->entry.key, NULL);
+    bool is_ours =
+        (removed != NULL && commit_matches(removed, &item->entry) &&
+         (commit_is_left(removed) || commits_is_unfinished(view->commits))) ||
+        fs_is_temporary(item->entry.key) ||
+        is_overtaken(view, item->entry.key, NULL);
 
     /* In S3, an empty object can stand for the directory of its name. */
     if (!is_directory && item->entry.size == 0 &&

@@ -189,10 +189,6 @@ void report_end_pass(struct sync *sync, bool is_last, bool is_complete);
 /** Note a commit that this sync has made. */
 void report_commit(struct sync *sync, const struct commit *commit);
 
-/** Finish the renames of an export to this directory that was killed.
- *  @return 0 or -1. */
-int journal_replay(struct fs *repo);
-
 /** List the source. @return 0 or -1. */
 int sync_list(struct sync *sync, struct inventory *source_out);
 

@@ -225,11 +225,19 @@ static void examine(struct cutter *cutter, const struct item *old,
 int choose_look(struct cutter *cutter)
 {
     struct inventory now = {.count = 0};
-    bool is_first = cutter->look_ns == 0; /* it precedes an adoption */
-    size_t known = 0;
 
     if (sync_list(cutter->sync, &now) != 0)
         return -1;
+    choose_take_look(cutter, now);
+    return 0;
+}
+
+void choose_take_look(struct cutter *cutter, struct inventory now)
+{
+    bool is_first = cutter->look_ns == 0; /* it precedes an adoption */
+    size_t known = 0;
+
+    cutter->is_caught = false;
     cutter->look_ns = tool_now_ns();
     cutter->is_dirty = now.count != cutter->last->tree.count;
     for (struct item *item = now.items; item < now.items + now.count; item++) {
@@ -248,7 +256,6 @@ int choose_look(struct cutter *cutter)
         cutter->waiting_ns = 0;
     inventory_fini(&cutter->seen);
     cutter->seen = now;
-    return 0;
 }
 
 /*
@@ -271,14 +278,14 @@ static bool is_being_written(const struct cutter *cutter,
             find_committed(cutter, item) == NULL);
 }
 
-/* The last commit's file of this name, or NULL. */
+/* The last commit's file of this name, unless that is empty; or NULL. */
 static const struct item *find_replaced(const struct cutter *cutter,
                                         const struct item *item)
 {
     const struct item *old =
         inventory_find(&cutter->last->tree, item->entry.key);
 
-    return old != NULL && old->has_copy ? old : NULL;
+    return old != NULL && old->has_copy && old->entry.size > 0 ? old : NULL;
 }
 
 /* What the program has finished while it had a file open. */
@@ -317,15 +324,18 @@ static enum progress_beside find_progress(const struct cutter *cutter,
     return found;
 }
 
-/* Lines of text that stay open for a while, or during a save, are a log. */
+/* True if a file has stayed open for a while, or during a save. */
+static bool has_lasted(const struct cutter *cutter, const struct item *item)
+{
+    uint64_t alive_ns = item->is_open ? item->history.open_ns : cutter->look_ns;
+
+    return alive_ns >= item->history.begun_ns + LOG_AGE * cutter->rest_ns ||
+           find_progress(cutter, item) != BESIDE_NOTHING;
+}
+
 static bool is_log(const struct cutter *cutter, const struct item *item)
 {
-    const struct item_history *history = &item->history;
-    uint64_t alive_ns = item->is_open ? history->open_ns : cutter->look_ns;
-
-    return history->is_text &&
-           (alive_ns >= history->begun_ns + LOG_AGE * cutter->rest_ns ||
-            find_progress(cutter, item) != BESIDE_NOTHING);
+    return item->history.is_text && has_lasted(cutter, item);
 }
 
 /* True if a file seems to be part of a save that is under way, or was killed.
@@ -366,14 +376,12 @@ void choose_find_unfinished(struct cutter *cutter, enum commit_kind kind)
 {
     for (struct item *item = cutter->seen.items;
          item < cutter->seen.items + cutter->seen.count; item++) {
-        const struct item *old = find_replaced(cutter, item);
-
         /* A log may have no line yet. */
         item->is_unfinished =
             item->is_open && !is_log(cutter, item) &&
             (kind != COMMIT_ASKED || item->history.is_killed) &&
-            (item->entry.size > 0 || (old != NULL && old->entry.size > 0) ||
-             find_progress(cutter, item) == BESIDE_NOTHING);
+            (item->entry.size > 0 || find_replaced(cutter, item) != NULL ||
+             !has_lasted(cutter, item));
     }
 }
 
@@ -381,11 +389,9 @@ const char *choose_find_emptied(const struct cutter *cutter)
 {
     for (const struct item *item = cutter->seen.items;
          item < cutter->seen.items + cutter->seen.count; item++) {
-        const struct item *old;
-
         /* A save by rename needs no other file, and a log may have no line yet. */
-        if (item->is_open && (old = find_replaced(cutter, item)) != NULL &&
-            old->entry.size > 0 && holds_back(cutter, item, false) &&
+        if (item->is_open && find_replaced(cutter, item) != NULL &&
+            holds_back(cutter, item, false) &&
             find_progress(cutter, item) <
                 (item->entry.size > 0 ? BESIDE_RENAME : BESIDE_FILE))
             return item->entry.key;

@@ -238,8 +238,7 @@ static void classify(struct export *export, struct item *item)
 {
     const struct committer *committer = export->committer;
     const struct commit *last = &committer->commits.last;
-    const struct commit_entry *entry = entry_of(export, item),
-                              *left = commit_find_left(last, item->entry.key);
+    const struct commit_entry *entry = entry_of(export, item);
     const struct item *old =
         inventory_find(&export->last->tree, item->entry.key);
     bool is_ours = entry != NULL && commit_is_ours(committer, entry);
@@ -270,8 +269,7 @@ static void classify(struct export *export, struct item *item)
     item->committed = is_ours && is_stored(export, entry, item) ? entry : NULL;
     if (item->committed != NULL)
         pass_add(&export->pass, commit_examine, item);
-    else if (commit_is_leftover(export, item->entry.key) ||
-             (left != NULL && is_stored(export, left, item)))
+    else if (commit_is_leftover(export, item->entry.key))
         item->state = ITEM_COPY;
     else if (item->there == NULL
                  ? committer->base.number != committer->base.newest
@@ -283,25 +281,17 @@ static void classify(struct export *export, struct item *item)
 /* Leave only those items of the repository due that --delete may take. */
 static void select_removed(struct export *export)
 {
-    const struct committer *committer = export->committer;
-    const struct commit *last = &committer->commits.last;
     struct inventory *there = &export->pass.there;
 
     for (struct item *item = there->items; item < there->items + there->count;
          item++) {
-        const struct commit_entry *entry = commit_find(&last->names,
-                                                       item->entry.key),
-                                  *removed =
-                                      commit_find_left(last, item->entry.key);
+        const struct commit_entry *entry = entry_of(export, item);
 
-        if (item->state != ITEM_DUE ||
-            commit_is_leftover(export, item->entry.key) ||
-            (entry != NULL && commit_matches(entry, &item->entry) &&
-             commit_was_seen(committer, entry)) ||
-            (removed != NULL && commit_matches(removed, &item->entry) &&
-             removed->writer == committer->writer))
-            continue;
-        item->state = ITEM_DONE;
+        if (item->state == ITEM_DUE &&
+            !commit_is_leftover(export, item->entry.key) &&
+            (entry == NULL || !commit_matches(entry, &item->entry) ||
+             !commit_was_seen(export->committer, entry)))
+            item->state = ITEM_DONE;
     }
 }
 
@@ -343,33 +333,6 @@ static enum commit_state state_of(const struct item *item,
                : STATE_DISPLACING;
 }
 
-/* True if staging in brings this directory of the repository, which the last commit
- * lacks. In S3 a directory exists by its objects, and those may all be removed. */
-static bool is_staged_in(const struct export *export, const struct item *top)
-{
-    const struct inventory *there = &export->pass.there;
-    const struct commit *last = &export->committer->commits.last;
-    const struct item *behind = inventory_behind(there, (struct item *)top);
-
-    if (commit_find_left(last, top->entry.key) != NULL)
-        return false;
-    if (!export->pass.sync->to->ops->is_flat)
-        return true;
-    for (const struct item *item = top; item < behind; item++) {
-        const struct commit_entry *removed =
-            commit_find_left(last, item->entry.key);
-        bool is_leaf = item + 1 == behind ||
-                       item[1].parent != (size_t)(item - there->items);
-
-        /* An object may have the name of the directory. */
-        if (is_leaf &&
-            (item == top || strcmp(item->entry.key, top->entry.key) != 0) &&
-            (removed == NULL || !commit_matches(removed, &item->entry)))
-            return true;
-    }
-    return false;
-}
-
 /* Make the entry for an item that is copied, or found to be in the repository.
  * @return false if the last manifest's will do. */
 static bool describe(const struct export *export, struct item *item,
@@ -396,10 +359,9 @@ static bool describe(const struct export *export, struct item *item,
         new->state = state_of(item, old, item->has_grown);
         return !is_found;
     }
-    /* S3 has yet to get a directory or link, or the last commit has removed it. */
+    /* S3 has yet to get a directory or link. */
     if (!is_stored(export, old, item) && is_found &&
-        (item->there == NULL || item->there->entry.type != entry->type ||
-         (entry->type == FS_DIRECTORY && !is_staged_in(export, item->there)))) {
+        (item->there == NULL || item->there->entry.type != entry->type)) {
         item->state = ITEM_DUE;
         return false;
     }
@@ -630,11 +592,31 @@ static int fetch_dependents(struct pass *pass, const struct commit *next)
         const struct item *there = inventory_find_kind(
             &pass->there, next->removed.entries[i].key, false);
 
-        if (there != NULL && next->removed.entries[i].step != STEP_NONE &&
+        if (there != NULL &&
             copy_fetch_dependents(&pass->self.copier, &there->entry) != 0)
             return sync_fail(pass->sync, pass->sync->to);
     }
     return 0;
+}
+
+/* Take the removed files out of the tree that an older kind of manifest leaves there.
+ * @return -EAGAIN if there are some: list the repository again. */
+static int tidy(struct export *export)
+{
+    struct committer *committer = export->committer;
+    struct commits *commits = &committer->commits;
+    size_t left = 0;
+
+    for (size_t i = 0; i < commits->last.removed.count; i++)
+        left += commit_is_left(&commits->last.removed.entries[i]);
+    if (left == 0 || committer->tidied == commits->last.number)
+        return 0;
+    if (fetch_dependents(&export->pass, &commits->last) != 0)
+        return -EIO;
+    if (commits_apply(commits, NULL) != 0)
+        return sync_fail(committer->sync, commits->repo);
+    committer->tidied = commits->last.number;
+    return -EAGAIN;
 }
 
 /* A commit of what was found must not hide what an export has left unfinished, or
@@ -656,8 +638,11 @@ static int run(struct export *export)
     struct commit next = {.number = 0};
     int rc, lock = -1;
 
-    if (!pass->sync->options.is_dry)
+    if (!pass->sync->options.is_dry) {
         sweep_staged(export);
+        if ((rc = tidy(export)) != 0)
+            return rc;
+    }
     pass_match(pass);
     commit_assert_invariants(export, EXPORT_LISTED);
     select_removed(export);

@@ -26,6 +26,8 @@ struct committer {
     struct stage_in_base base;
     uint64_t writer;
     uint64_t series; /* of its last commit */
+    uint64_t
+        tidied; /* a commit whose removed files it has taken out of the tree */
     /* The times of the intents that it found at its start. */
     struct commit_numbers early;
 };

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Builds the next manifest from the last one and an export's changes. It lists the
- * names that leave the tree too, so that anybody can finish the commit. An older
- * manifest may list removed files that still lie in the tree. Those leave it now.
+ * names that leave the tree too, so that anybody can finish the commit.
  */
 #include <errno.h>
 
@@ -41,24 +40,26 @@ static const struct item *find_changed(const struct builder *builder,
                : NULL;
 }
 
-/* True if the listings would show this name. */
-static bool is_in_sight(const struct builder *builder,
-                        const struct commit_entry *entry)
-{
-    const struct sync *sync = builder->committer->sync;
-    const struct patterns *patterns = &sync->options.patterns;
-
-    return builder->export->cut->kind != COMMIT_FOUND &&
-           !builder->export->cut->is_tails && sync->unread == 0 &&
-           sync->only == NULL &&
-           !patterns_exclude(patterns, entry->key, entry->type == FS_DIRECTORY);
-}
-
 static const struct item *find_there(const struct builder *builder,
                                      const struct commit_entry *entry)
 {
     return inventory_find_kind(&builder->export->pass.there, entry->key,
                                entry->type == FS_DIRECTORY);
+}
+
+/* True if a name that the cut lacks is removed. An adoption knows that only where a
+ * person has taken the name out of a directory repository. */
+static bool is_in_sight(const struct builder *builder,
+                        const struct commit_entry *entry)
+{
+    const struct sync *sync = builder->committer->sync;
+    const struct cut *cut = builder->export->cut;
+
+    return (cut->kind != COMMIT_FOUND ||
+            (!sync->to->ops->is_flat && find_there(builder, entry) == NULL)) &&
+           !cut->is_tails && sync->unread == 0 && sync->only == NULL &&
+           !patterns_exclude(&sync->options.patterns, entry->key,
+                             entry->type == FS_DIRECTORY);
 }
 
 static enum commit_step step_of_removed(const struct builder *builder,
@@ -71,20 +72,17 @@ static enum commit_step step_of_removed(const struct builder *builder,
                                                                   : STEP_MOVE;
 }
 
-/* S3 can have a removed or leftover file beside a directory or link of its name. The file
+/* S3 can have a leftover file beside a directory or link of its name. The file
  * needs the list's one entry: a prefix goes with its objects, and a link has none. */
 static bool hides_object(const struct builder *builder,
                          const struct commit_entry *entry)
 {
-    const struct commit_entry *old =
-        commit_find_left(builder->last, entry->key);
     const struct item *object =
         inventory_find_kind(&builder->export->pass.there, entry->key, false);
 
     return entry->type != FS_FILE && object != NULL &&
            object->entry.type == FS_FILE &&
-           ((old != NULL && old->type == FS_FILE) ||
-            commit_is_leftover(builder->export, entry->key));
+           commit_is_leftover(builder->export, entry->key);
 }
 
 /* List a name that has left the source, if the repository still has our file. */
@@ -152,31 +150,11 @@ static void carry_name(struct builder *builder,
     }
 }
 
-/* @param fresh  the names that this commit removes. */
-static void carry_removed(struct builder *builder,
-                          const struct commit_entry *entry,
-                          const struct commit_list *fresh)
-{
-    const struct item *item = find_changed(builder, entry->key),
-                      *there = find_there(builder, entry);
-
-    if ((item != NULL && item->entry.type == entry->type) ||
-        commit_find(fresh, entry->key) != NULL ||
-        commit_find_left(builder->last, entry->key) == NULL)
-        return;
-    if (!is_in_sight(builder, entry))
-        add(builder, &builder->next.removed, *entry, STEP_NONE);
-    else if (there != NULL && commit_matches(entry, &there->entry))
-        add(builder, &builder->next.removed, *entry,
-            step_of_removed(builder, there));
-}
-
 static void add_lists(struct builder *builder)
 {
     const struct export *export = builder->export;
     const struct inventory *tree = &export->cut->tree;
     struct commit *next = &builder->next;
-    size_t fresh;
 
     for (size_t i = 0; i < builder->last->names.count; i++)
         carry_name(builder, &builder->last->names.entries[i]);
@@ -190,12 +168,6 @@ static void add_lists(struct builder *builder)
             (item == NULL || item->entry.type != FS_FILE))
             add_removed(builder, *entry, false);
     }
-    commit_sort(&next->removed);
-    fresh = next->removed.count;
-    for (size_t i = 0; i < builder->last->removed.count; i++)
-        carry_removed(
-            builder, &builder->last->removed.entries[i],
-            &(struct commit_list){next->removed.entries, .count = fresh});
     for (const struct item *item = tree->items;
          item < tree->items + tree->count; item++)
         if (export->is_removing ||
@@ -234,7 +206,9 @@ int commit_build(const struct export *export, struct commit *next_out)
                              ? last->since
                              : 0;
     *next_out = builder.next;
-    return builder.differs || (kind == COMMIT_ASKED && last->number == 0) ||
+    return builder.differs ||
+           (last->number != 0 && last->number == committer->tidied) ||
+           (kind == COMMIT_ASKED && last->number == 0) ||
            (is_clean && !was_clean && kind != COMMIT_FOUND &&
             last->writer == committer->writer && !export->cut->is_tails);
 }

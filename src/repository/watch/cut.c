@@ -84,7 +84,8 @@ static int by_youth(const void *a_p, const void *b_p)
            (a->entry.ctime_ns > b->entry.ctime_ns);
 }
 
-struct item **cut_find_young(const struct inventory *tree, size_t *count_out)
+/* The changed files that are most likely to change again, the youngest first. */
+static struct item **find_young(const struct inventory *tree, size_t *count_out)
 {
     struct item **young = mem_calloc(tree->count + 1, sizeof(struct item *));
     size_t count = 0;
@@ -318,8 +319,7 @@ static int settle(const struct taking *taking)
     return rc == 0 ? -EAGAIN : rc;
 }
 
-/* No listing has the top's time. @return 0 if a change of it does not count. */
-static int64_t top_time(const struct sync *sync)
+int64_t cut_top_time(const struct sync *sync)
 {
     const char *top = sync->from->top;
     struct capstan_stat st;
@@ -337,7 +337,7 @@ static int capture_young(struct cutter *cutter, struct cut *cut,
                          int64_t *top_ns_out)
 {
     struct taking taking = {cutter, cut, NULL, 0};
-    struct item **young = cut_find_young(&cut->tree, &taking.count);
+    struct item **young = find_young(&cut->tree, &taking.count);
     int rc = 0;
 
     taking.all = mem_calloc(taking.count + 1, sizeof(*taking.all));
@@ -349,7 +349,7 @@ static int capture_young(struct cutter *cutter, struct cut *cut,
         taking.all[i].item = young[i];
         rc = begin_capture(&taking, &taking.all[i]);
     }
-    *top_ns_out = top_time(cutter->sync);
+    *top_ns_out = cut_top_time(cutter->sync);
     if (rc == 0)
         rc = settle(&taking);
     for (size_t i = 0; taking.all != NULL && i < taking.count; i++)
@@ -401,26 +401,49 @@ static int check_links(struct sync *sync, const struct inventory *tree)
     return rc;
 }
 
+/* True if a file is as at a caught moment, whatever has become of its name. */
+static bool is_as_caught(struct sync *sync, const struct inventory *now,
+                         const struct item *item)
+{
+    const struct item *later = inventory_find(now, item->entry.key);
+    struct capstan_stat st;
+    struct fs_entry entry;
+
+    if (item->entry.type != FS_FILE || item->entry.is_held)
+        return !item->is_moving;
+    if (later != NULL && later->entry.ino == item->entry.ino)
+        return fs_is_same_version(&item->entry, &later->entry);
+    if (capstan_inode_stat(sync->session, item->entry.ino, &st) != 0)
+        return false;
+    entry = directory_entry(item->entry.key, &st, false);
+    return fs_is_same_version(&item->entry, &entry);
+}
+
 /* @return 1 if a new listing agrees with the cut, 0 if not, or -1. */
 static int list_again(struct cutter *cutter, const struct cut *cut,
                       int64_t top_ns)
 {
     struct inventory now = {.count = 0};
-    int rc =
-        sync_list(cutter->sync, &now) != 0 ? -1 : now.count == cut->tree.count;
+    int rc = sync_list(cutter->sync, &now) != 0
+                 ? -1
+                 : cutter->is_caught || now.count == cut->tree.count;
 
-    for (size_t i = 0; rc > 0 && i < now.count; i++) {
-        const struct fs_entry *old = &cut->tree.items[i].entry,
-                              *next = &now.items[i].entry;
+    for (size_t i = 0; rc > 0 && i < cut->tree.count; i++) {
+        const struct fs_entry *old = &cut->tree.items[i].entry;
 
-        rc = next->ino == old->ino && strcmp(old->key, next->key) == 0 &&
-             (old->is_held || fs_is_temporary(old->key) ||
-              fs_is_same_version(old, next));
+        if (cutter->is_caught)
+            rc = is_as_caught(cutter->sync, &now, &cut->tree.items[i]);
+        else
+            rc = now.items[i].entry.ino == old->ino &&
+                 strcmp(old->key, now.items[i].entry.key) == 0 &&
+                 (old->is_held || fs_is_temporary(old->key) ||
+                  fs_is_same_version(old, &now.items[i].entry));
     }
     inventory_fini(&now);
     if (rc > 0)
         rc = check_links(cutter->sync, &cut->tree);
-    return rc > 0 ? top_time(cutter->sync) == top_ns : rc;
+    return rc > 0 ? cutter->is_caught || cut_top_time(cutter->sync) == top_ns
+                  : rc;
 }
 
 /* True if the capture has met an open file of which the look knew nothing. */

@@ -38,6 +38,7 @@ struct cutter {
     uint64_t waiting_ns; /* the first such change since the last cut; 0: none */
     bool is_dirty;       /* `seen` differs from `last` */
     bool has_lines;      /* a committed log has grown since the last cut */
+    bool is_caught;      /* `seen` is of catch_moment() */
     bool is_ending;      /* the program has ended */
     bool is_outrun;      /* a file was overwritten during its export */
     bool lacks_room;     /* for snapshots */
@@ -49,6 +50,9 @@ struct cutter {
 
 /** List the source into `seen`. @return 0 or -1. */
 int choose_look(struct cutter *cutter);
+
+/** Make a sorted listing the last look. @param now  taken. */
+void choose_take_look(struct cutter *cutter, struct inventory now);
 
 enum choice {
     CHOICE_WAIT,
@@ -74,12 +78,19 @@ const char *choose_find_emptied(const struct cutter *cutter);
 bool choose_is_overtaken(const struct cutter *cutter, const struct cut *cut);
 
 /*
+ * catch.c
+ */
+
+/** Replace the last look by one whose names the tree had at one moment.
+ *  @return 0 or -EAGAIN. */
+int catch_moment(struct cutter *cutter);
+
+/*
  * cut.c
  */
 
-/** The changed files that are most likely to change again, the youngest first.
- *  @return owned; NULL without memory. */
-struct item **cut_find_young(const struct inventory *tree, size_t *count_out);
+/** No listing has the top's time. @return 0 if a change of it does not count. */
+int64_t cut_top_time(const struct sync *sync);
 
 /** Take a cut of the last look.
  *  @param is_lenient  rather than fail with -EAGAIN, make it COMMIT_BUSY.

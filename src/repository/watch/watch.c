@@ -9,21 +9,17 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <fcntl.h>
-#include <signal.h>
 #include <string.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
+#include "admin/deploy/exports.h"
 #include "base/clock.h"
 #include "base/commit_status.h"
 #include "base/mem.h"
 #include "base/number.h"
-#include "base/own_cluster.h"
 #include "base/thread.h"
 #include "console/tool.h"
 #include "repository/watch/commit.h"
-#include "repository/sync/exports.h"
 #include "repository/sync/helpers.h"
 #include "repository/watch/hold.h"
 
@@ -31,7 +27,8 @@
 #define TOP_TICKS 20
 #define CLOSE_NS (2 * NS_PER_SEC)
 #define CLOSE_POLL_US 50000
-#define CUT_TRIES 10 /* before a cut may be COMMIT_BUSY */
+#define CUT_TRIES                                                              \
+    5 /* of each way: as usual, at a caught moment, as COMMIT_BUSY */
 #define SPOILS_MAX 5
 #define RETRY_INTERVALS 5
 /* Appends alone wait for an interval, and so many times their last export. */
@@ -59,42 +56,6 @@ struct watch {
     struct commit_status status;
     bool has_status; /* a new one, which the desk has yet to show */
 };
-
-int sync_detach(void)
-{
-    int ends[2], null_fd;
-    char ready;
-    pid_t pid;
-
-    if (pipe2(ends, O_CLOEXEC) != 0 || (pid = fork()) < 0)
-        return tool_fail("--watch", "%m");
-    if (pid > 0) {
-        close(ends[1]);
-        if (read(ends[0], &ready, 1) == 1)
-            _exit(TOOL_OK);
-        waitpid(pid, NULL, 0);
-        _exit(TOOL_FAILED);
-    }
-    close(ends[0]);
-    setsid();
-    null_fd = open("/dev/null", O_RDONLY);
-    if (null_fd > STDIN_FILENO) {
-        dup2(null_fd, STDIN_FILENO);
-        close(null_fd);
-    }
-    return ends[1];
-}
-
-void sync_ignore_signals(const struct sync_options *options)
-{
-    if (!options->is_watching && options->shares == 0)
-        return;
-    signal(SIGUSR1, SIG_IGN);
-    signal(SIGUSR2, SIG_IGN);
-    if (options->is_helper ||
-        (options->is_watching && own_cluster_job() != NULL))
-        signal(SIGTERM, SIG_IGN);
-}
 
 /*
  * Requests of capstan_commit().
@@ -285,6 +246,8 @@ static void end_export(struct watch *watch)
     watch->append_ns =
         now_ns + cutter->rest_ns +
         (watch->sync->has_news ? 0 : APPEND_SHARE * (now_ns - watch->start_ns));
+    if (watch->rc == -1)
+        watch->retry_ns = now_ns + RETRY_INTERVALS * cutter->rest_ns;
     if (cut->is_tails) {
         cut_destroy(cutter, &cut, watch->last);
         return;
@@ -295,7 +258,7 @@ static void end_export(struct watch *watch)
         tool_error(
             watch->sync->options.source,
             "is overwritten faster than it is exported; save less often");
-    if (watch->rc == -1 || watch->spoils >= SPOILS_MAX)
+    if (watch->spoils >= SPOILS_MAX)
         watch->retry_ns = now_ns + RETRY_INTERVALS * cutter->rest_ns;
     if (watch->rc >= 0)
         keep_as_last(watch, cut);
@@ -348,10 +311,15 @@ static int insist(struct watch *watch, enum commit_kind kind, uint64_t ticket,
     int rc = -EAGAIN;
 
     for (unsigned i = 0;
-         rc == -EAGAIN && i < 2 * CUT_TRIES && !tool_interrupted(); i++)
-        if (i == 0 || (rc = choose_look(&watch->cutter)) == 0)
-            rc = cut_take(&watch->cutter, kind,
-                          i >= CUT_TRIES && kind != COMMIT_ASKED, cut_out);
+         rc == -EAGAIN && i < 3 * CUT_TRIES && !tool_interrupted(); i++) {
+        bool is_lenient = i >= 2 * CUT_TRIES && kind != COMMIT_ASKED;
+
+        if ((rc = i > 0 ? choose_look(&watch->cutter) : 0) == 0 &&
+            i >= CUT_TRIES && !is_lenient)
+            rc = catch_moment(&watch->cutter);
+        if (rc == 0)
+            rc = cut_take(&watch->cutter, kind, is_lenient, cut_out);
+    }
     if (rc == 0)
         (*cut_out)->ticket = ticket;
     else if (rc == -EAGAIN)

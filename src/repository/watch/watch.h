@@ -10,16 +10,8 @@
 
 #include "repository/sync/sync.h"
 
-/** Ignore the signals that a job's program is meant to get, as far as the
- *  options call for it. Call it before tool_catch_interrupts(). */
-void sync_ignore_signals(const struct sync_options *options);
-
-/** Fork into the background. Returns only in the child, or on failure (-1); the
- *  parent exits once sync_watch() has begun, or has failed.
- *  @return the descriptor for sync_watch(). */
-int sync_detach(void);
-
-/** Export until `capstan down` or a signal. @return 0 or -1. */
+/** Export until `capstan down` or a signal.
+ *  @param ready_fd  gets a byte once that has begun, and is closed. @return 0 or -1. */
 int sync_watch(struct sync *sync, int ready_fd);
 
 /** Export the source as it is, as one commit. @return 0 or -1. */

@@ -25,14 +25,15 @@
 #include "base/env.h"
 #include "base/own_cluster.h"
 #include "console/options.h"
-#include "repository/sync/exports.h"
+#include "admin/deploy/exports.h"
 #include "agents/mover/background.h"
 #include "base/shell.h"
 #include "tools/commands/commands.h"
 
 static int purge(const char *root, const struct deploy_shape *shape)
 {
-    for (unsigned server = 1; server <= DEPLOY_HERE_MAX; server++) /* removed too */
+    for (unsigned server = 1; server <= DEPLOY_HERE_MAX;
+         server++) /* removed too */
         if (deploy_remove_server(root, server, shape->targets) != 0)
             return TOOL_FAILED;
     if (deploy_etcd_remove(root, 1) != 0)
@@ -48,7 +49,8 @@ static bool refuses_purge(const struct deploy_shape *shape,
 
     if (!hosts_is_removed_here(hosts))
         return false;
-    while (member + 1 < hosts->count && !hosts_has_servers(hosts, member, shape))
+    while (member + 1 < hosts->count &&
+           !hosts_has_servers(hosts, member, shape))
         member++;
     tool_error("--purge",
                "this host was removed, and the cluster lives on others. To "
@@ -63,11 +65,12 @@ static int purge_hosts(struct hosts_task task)
     unsigned stopped;
 
     if (!missing_spares_etcd(task.hosts, task.shape, task.heard)) {
-        tool_error("--purge",
-                   "nothing is deleted: only etcd's hosts can tell that this "
-                   "machine is still of the cluster. Run it again when they "
-                   "can be reached; if they never will be, delete %s on each host",
-                   task.hosts->root);
+        tool_error(
+            "--purge",
+            "nothing is deleted: only etcd's hosts can tell that this "
+            "machine is still of the cluster. Run it again when they "
+            "can be reached; if they never will be, delete %s on each host",
+            task.hosts->root);
         return 1;
     }
     task.is_purge = true;
@@ -111,7 +114,7 @@ static int run_hosts(const char *root, const struct deploy_shape *shape,
 static int run(const char *root, bool is_purge, uint64_t wait_sec)
 {
     struct deploy_shape shape = {.servers = DEPLOY_SERVERS_MAX,
-                                .targets = DEPLOY_TARGETS_MAX};
+                                 .targets = DEPLOY_TARGETS_MAX};
     bool all[DEPLOY_SERVERS_MAX];
     struct hosts hosts = {0};
     unsigned running = 0, count;
@@ -146,8 +149,8 @@ static void tell_of_default(const char *option, bool is_purge)
 {
     char file[PATH_MAX], root[PATH_MAX];
 
-    if (option == NULL && env_text(ENV_ROOT) == NULL && own_cluster_name(file) &&
-        deploy_root_of_file(file, root))
+    if (option == NULL && env_text(ENV_ROOT) == NULL &&
+        own_cluster_name(file) && deploy_root_of_file(file, root))
         tool_error(file,
                    "leads to another cluster, which is not stopped. To stop "
                    "that one, run `capstan down --root %s%s`",
@@ -192,7 +195,8 @@ int cmd_down(const struct tool_command *command, int argc, char **argv)
         bool is_marked = job_read(root, &job);
 
         rc = run(root, is_purge, wait_sec);
-        if (is_marked && rc == TOOL_OK && (is_purge || !(job.flags & JOB_SCRATCH)))
+        if (is_marked && rc == TOOL_OK &&
+            (is_purge || !(job.flags & JOB_SCRATCH)))
             job_set_state(root, &job, JOB_RELEASED);
         rc = is_left ? TOOL_FAILED : rc;
         tell_of_default(option, is_purge);

@@ -4,13 +4,18 @@
  */
 #include <ctype.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
+#include <signal.h>
 #include <string.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "transfer/fs/directory.h"
 #include "admin/deploy/agents.h"
+#include "base/own_cluster.h"
 #include "console/options.h"
+#include "migrate/exports/journal.h"
 #include "repository/sync/helpers.h"
 #include "repository/sync/stage_in.h"
 #include "repository/tier/origin.h"
@@ -196,6 +201,45 @@ int sync_command(struct sync *sync, int ready_fd)
     return rc;
 }
 
+/* Fork into the background. Returns only in the child, or on failure (-1); the parent
+ * exits once sync_watch() has begun, or has failed. @return the descriptor for that. */
+static int detach(void)
+{
+    int ends[2], null_fd;
+    char ready;
+    pid_t pid;
+
+    if (pipe2(ends, O_CLOEXEC) != 0 || (pid = fork()) < 0)
+        return tool_fail("--watch", "%m");
+    if (pid > 0) {
+        close(ends[1]);
+        if (read(ends[0], &ready, 1) == 1)
+            _exit(TOOL_OK);
+        waitpid(pid, NULL, 0);
+        _exit(TOOL_FAILED);
+    }
+    close(ends[0]);
+    setsid();
+    null_fd = open("/dev/null", O_RDONLY);
+    if (null_fd > STDIN_FILENO) {
+        dup2(null_fd, STDIN_FILENO);
+        close(null_fd);
+    }
+    return ends[1];
+}
+
+/* Ignore the signals that a job's program is meant to get. */
+static void ignore_signals(const struct sync_options *options)
+{
+    if (!options->is_watching && options->shares == 0)
+        return;
+    signal(SIGUSR1, SIG_IGN);
+    signal(SIGUSR2, SIG_IGN);
+    if (options->is_helper ||
+        (options->is_watching && own_cluster_job() != NULL))
+        signal(SIGTERM, SIG_IGN);
+}
+
 int cmd_sync(const struct tool_command *command, int argc, char **argv)
 {
     struct sync sync = {.options = SYNC_OPTIONS_INIT(JOBS),
@@ -252,10 +296,10 @@ int cmd_sync(const struct tool_command *command, int argc, char **argv)
     }
     if (rc == OPTIONS_RUN &&
         (patterns_anchor(&options->patterns, options->source) != 0 ||
-         (options->is_watching && (ready_fd = sync_detach()) < 0)))
+         (options->is_watching && (ready_fd = detach()) < 0)))
         rc = TOOL_FAILED;
     if (rc == OPTIONS_RUN) {
-        sync_ignore_signals(options);
+        ignore_signals(options);
         tool_catch_interrupts();
         rc = sync_command(&sync, ready_fd);
     }

@@ -10,8 +10,8 @@
  * Threads  one.
  * Failure  said on stderr.
  */
-#ifndef CAPSTAN_REPOSITORY_SYNC_EXPORTS_H
-#define CAPSTAN_REPOSITORY_SYNC_EXPORTS_H
+#ifndef CAPSTAN_ADMIN_DEPLOY_EXPORTS_H
+#define CAPSTAN_ADMIN_DEPLOY_EXPORTS_H
 
 #include <limits.h>
 #include <sys/types.h>

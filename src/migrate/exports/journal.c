@@ -9,16 +9,20 @@
  * last. A journal is locked while its writer lives. It is dropped unless all files
  * are as it says.
  */
+#include "migrate/exports/journal.h"
+
 #include <argz.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "repository/sync/pass.h"
+#include "console/tool.h"
 
 #define JOURNAL FS_TEMPORARY "00000000-0-1"
 #define END "end"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-#include "repository/sync/exports.h"
+#include "admin/deploy/exports.h"
 
 #include <dirent.h>
 #include <fcntl.h>
