@@ -188,6 +188,17 @@ rm typos
 saved=saved-$(ls "$scratch")
 capstan run --rescue "$scratch"/* || fail "the rescue of both fails"
 cmp typo typos/late && [ "$(ls "$saved")" = stray ] || fail "the rescue has saved $(ls "$saved")"
+
+# The guard of a killed `capstan run` keeps them too.
+start sh -c 'capstan put typo /stray; python3 saver'
+kill -KILL "$background"
+ends 137
+: >end
+soon grep -q "run --rescue" report
+soon sh -c '! capstan status --root "$1"' - "$(cat running)"
+saved=saved-$(ls "$scratch")
+soon capstan run --rescue "$(cat running)"
+cmp typo "$saved/stray" && has out/got none || fail "the guard has discarded a result"
 echo "ok: strays"
 
 # All is killed. Later runs keep the data until the user gives them up.

@@ -264,6 +264,10 @@ int run_strays_prepare(const struct run *run);
 /** Answer with a struct run_files of the files that lie elsewhere. */
 run_child_fn run_strays_find;
 
+/** Keep the cluster of a job that has lost its `capstan run`, if it has such files.
+ *  @return true if it is kept. */
+bool run_strays_hold(const char *root, const struct job *job);
+
 /** Copy those files to a private directory in the working directory.
  *  @return 0, also if there are none; or -1. */
 int run_strays_save(const char *root);

@@ -177,6 +177,20 @@ int run_strays_find(const struct run *run, int fd)
     return run_child_answer(fd, &search.found, sizeof(search.found));
 }
 
+bool run_strays_hold(const char *root, const struct job *job)
+{
+    struct search search = {.places = NULL};
+
+    find(root, &search);
+    capstan_session_close(&search.session);
+    free(search.places);
+    if (!run_has_files(&search.found))
+        return false;
+    run_files_print(&search.found, "kept, although");
+    job_export_hold(root, job);
+    return true;
+}
+
 /*
  * Saving.
  */

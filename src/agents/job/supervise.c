@@ -19,10 +19,11 @@
 #include <unistd.h>
 
 #include "admin/deploy/etcd.h"
+#include "admin/deploy/exports.h"
 #include "admin/deploy/hosts.h"
 #include "admin/deploy/slurm.h"
+#include "agents/job/run.h"
 #include "console/tool.h"
-#include "admin/deploy/exports.h"
 
 #define TICK_MS 200
 
@@ -108,7 +109,8 @@ static enum job_state lead(const char *root, const struct job *job)
             sleep(1); /* Slurm is killing what the script has left */
             job_exports_restart(root, job);
         } while (slurm_has_programs());
-        if (supervise_finish_exports(root, job) != 0)
+        if (supervise_finish_exports(root, job) != 0 ||
+            run_strays_hold(root, job))
             state = JOB_KEPT;
     }
     job_set_state(root, job, state);
@@ -216,7 +218,8 @@ int supervise_guard(const char *root)
     wait_for_end_of_input();
     if (!job_read(root, &job))
         return 0;
-    is_exported = supervise_finish_exports(root, &job) == 0;
+    is_exported = supervise_finish_exports(root, &job) == 0 &&
+                  !run_strays_hold(root, &job);
     if (!is_exported)
         job_warn_of_kept(job.state_file);
     return supervise_down(root, &job, is_exported) == 0 ? 0 : -1;
