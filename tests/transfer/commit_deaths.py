@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: BSD-3-Clause
 """commit_deaths.py PYTHON FRAMEWORK DEATHS: jobs of `capstan run` whose node dies in an export.
 
-The program is one of commit_savers.py. When a save has finished, the node dies at a drawn step
-of the export (commit_gate.py). The next job must resume from a save that had finished, with
-the same weights, and never from an earlier one than the job before.
+The program is one of commit_savers.py, with its output redirected into the --out. When a save has
+finished, the program is killed, or the node dies at a drawn step of the export (commit_gate.py).
+The next job must resume from a save that had finished, with the same weights, and never from an
+earlier one than the job before. A killed program's last save must not be withheld.
 """
 from __future__ import annotations
 
@@ -34,7 +35,8 @@ class Job:
             "unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "sh", "-c",
             'mount -t tmpfs tmpfs /dev/shm && "$@"', "sh", "capstan", "run", "--scratch", "scratch",
             "--mount", "mnt", "--out", "repository=/run", *["--delete"] * rng.randrange(2), "--",
-            python, str(Path(__file__).with_name("commit_savers.py")), framework,
+            "sh", "-c", f'exec "$@" 3>&1 {rng.choice([">", ">", ">>"])}mnt/run/train.log 2>&1',
+            "sh", python, str(Path(__file__).with_name("commit_savers.py")), framework,
             str(HERE / "mnt/run"), stdin=subprocess.PIPE)
         self.events = 0
         self.fuse = -1  # the steps until the node dies
@@ -70,14 +72,15 @@ class Job:
         steps, self.fuse = fuse - self.fuse, -1
         return steps
 
-    def finish(self) -> None:
+    def finish(self, order: str = "", status: int = 0) -> None:
         assert self.node.stdin
+        os.write(self.node.stdin.fileno(), order.encode())
         self.node.stdin.close()
         deadline = time.monotonic() + PATIENCE_SEC
         while self.node.poll() is None:
             assert time.monotonic() < deadline, "the job does not end"
             self.gate.step(0.05, self.burn)
-        assert self.node.returncode == 0, f"the last job ends with {self.node.returncode}"
+        assert self.node.returncode == status, f"the job ends with {self.node.returncode}"
 
     def kill(self) -> None:
         if self.node.poll() is None:
@@ -105,6 +108,10 @@ def main() -> None:
                 floor, steps = first[0], len(job.gate.steps)
             while attempt < int(deaths):
                 saves.add(saved := job.order("save\n"))
+                if rng.random() < 0.4:
+                    job.finish("die\n", 137)
+                    floor = saved[0]
+                    raise Death("SIGKILL to the program")
                 steps = job.export(rng.randint(1, steps + steps // 4))
             job.order("save\n")
             job.finish()
@@ -113,7 +120,8 @@ def main() -> None:
             print(f"{framework}: resumes at step {resumed[0]}, saves {saved[0]}, dies at {death}",
                   flush=True)
         except AssertionError:
-            print(LOG.read_text(), flush=True)
+            print(LOG.read_text(),
+                  *map(Path.read_text, HERE.glob("repository/train.log")), flush=True)
             raise
         finally:
             job.kill()

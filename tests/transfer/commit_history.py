@@ -79,12 +79,15 @@ class History:
         return [commit for commit in self.commits if commit.is_clean][-KEPT:]
 
     def check(self) -> None:
-        stored = [Path(parent, name).read_bytes() for parent, _, names in os.walk(self.top)
-                  for name in names if not Path(parent, name).is_symlink()]
-        wanted = {f"{name} of the clean commit {commit.number}": data
-                  for commit in self.checkpoints() for name, data in commit.files.items()}
-        for name, data in {**wanted, **self.removed}.items():
-            assert any(have.startswith(data) for have in stored), f"{name} is destroyed"
+        stored = {path: path.read_bytes() for parent, _, names in os.walk(self.top)
+                  for name in names if not (path := Path(parent, name)).is_symlink()}
+        for commit in self.checkpoints():
+            for name, data in commit.files.items():
+                assert any(have.startswith(data) for have in stored.values()), \
+                    f"{name} of the clean commit {commit.number} is destroyed"
+        for name, data in self.removed.items():  # kept files go with their commits
+            assert any(have.startswith(data) for path, have in stored.items()
+                       if path.parent.name != "kept"), f"{name} does not stay"
 
     def forget(self, name: str) -> None:
         """A person destroys a file, which older commits may share."""

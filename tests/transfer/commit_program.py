@@ -297,7 +297,7 @@ class Program:
             self.logs.append(self.opens)
         number = self.rng.choice(self.logs)
         yield from self.extended(number)
-        if self.rng.random() < 0.2:
+        if self.rng.random() < 0.2 and "a" not in self.shadow_files.open[number][1].mode:
             yield "write", number, 0, self.rng.randbytes(1)
 
     def line(self, number: int) -> Iterator[Call]:

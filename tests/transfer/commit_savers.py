@@ -3,7 +3,8 @@
 
 Each resumes in its framework's usual way, and prints "resumed STEP DIGEST". It then follows its
 input. At "save" it goes on to its next checkpoint, and prints "saved STEP DIGEST". At "commit" it
-waits for a commit, and prints "safe 0 -". At the input's end it ends.
+waits for a commit, and prints "safe 0 -". At "die" it is killed, and at the input's end it ends.
+Those lines go to descriptor 3 too, since the output is redirected into DIRECTORY.
 """
 from __future__ import annotations
 
@@ -11,6 +12,7 @@ import hashlib
 import os
 import re
 import shutil
+import signal
 import subprocess
 import sys
 import time
@@ -19,15 +21,26 @@ from typing import Any
 
 out = Path(sys.argv[2])
 STEPS_MAX = 10_000
+children: list[subprocess.Popen[bytes]] = []
+
+
+def say(line: str) -> None:
+    print(line, flush=True)
+    os.write(3, f"\n{line}\n".encode())
 
 
 def tell(event: str, step: int, arrays: Any = ()) -> None:
     """Print the event, and return when the next save is wanted."""
     digest = hashlib.sha256(b"".join(array.tobytes() for array in arrays)).hexdigest()[:16]
-    print(f"\n{event} {step} {digest}", flush=True)
+    say(f"{event} {step} {digest}")
     while (order := sys.stdin.readline()) == "commit\n":
         subprocess.run(["capstan", "commit", "--wait", "/run"], check=True)
-        print("\nsafe 0 -", flush=True)
+        say("safe 0 -")
+    if order == "die\n":
+        for child in children:
+            child.kill()
+            child.wait()
+        os.kill(os.getpid(), signal.SIGKILL)
     if not order:
         sys.exit(0)
 
@@ -158,9 +171,10 @@ def gromacs() -> None:
     os.chdir(out)
     if not Path("md.tpr").exists():
         prepare_water()
-    said, writing = Path(os.environ["HOME"], "mdrun.out"), r"Writing checkpoint, step (\d+) "
+    said, writing = Path("mdrun.out"), r"Writing checkpoint, step (\d+) "
     mdrun = subprocess.Popen("gmx mdrun -deffnm md -cpi -cpt 0.05 -nt 1 -pin off".split(),
                              stdin=subprocess.DEVNULL, stderr=said.open("w"))
+    children.append(mdrun)
     try:
         tell("resumed", await_text(str(said), r"infinite ps(?:\.| \(continuing from step (\d+),)",
                                    0))

@@ -1,15 +1,19 @@
 #!/bin/sh
 # SPDX-License-Identifier: BSD-3-Clause
 # Hugging Face's Trainer, Lightning, torch.distributed.checkpoint, Orbax and GROMACS resume after
-# deaths of their node during exports: commit_deaths.py. FRAMEWORKS selects among them, and
-# DEATHS says how many there are.
+# kills, and deaths of their node during exports: commit_deaths.py. FRAMEWORKS selects among them,
+# and DEATHS says how many there are.
 # shellcheck disable=SC2154 # the libraries set work, capstan and conda_prefix
 . "$top_srcdir/tests/lib/common.sh"
 . "$top_srcdir/tests/lib/conda.sh"
 [ "$(id -u)" = 0 ] || skip "a node's namespaces need root"
 need gmx
-conda_env orbax || skip "$conda_lacks"
-with_orbax=$conda_prefix/bin/python
+FRAMEWORKS=${FRAMEWORKS:-trainer lightning dcp orbax gromacs}
+case $FRAMEWORKS in *orbax*)
+    conda_env orbax || skip "$conda_lacks"
+    with_orbax=$conda_prefix/bin/python
+    ;;
+esac
 conda_env torch || skip "$conda_lacks"
 need_isolation
 export GLOO_SOCKET_IFNAME=lo
@@ -24,7 +28,7 @@ export PYTHONDONTWRITEBYTECODE=1 HF_HUB_OFFLINE=1
 cd "$work"
 ${CC:-cc} -D_GNU_SOURCE -shared -fPIC "$top_srcdir/tests/transfer/commit_gate.c" -o gate.so -ldl
 mkdir mnt
-for framework in ${FRAMEWORKS:-trainer lightning dcp orbax gromacs}; do
+for framework in $FRAMEWORKS; do
     case $framework in
     orbax) python=$with_orbax ;;
     *) python=$conda_prefix/bin/python ;;
