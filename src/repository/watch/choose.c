@@ -324,12 +324,13 @@ static enum progress_beside find_progress(const struct cutter *cutter,
     return found;
 }
 
-/* True if a file has stayed open for a while, or during a save. */
+/* True if a file has stayed open for a while, or during a save or a cut. */
 static bool has_lasted(const struct cutter *cutter, const struct item *item)
 {
     uint64_t alive_ns = item->is_open ? item->history.open_ns : cutter->look_ns;
 
-    return alive_ns >= item->history.begun_ns + LOG_AGE * cutter->rest_ns ||
+    return item->history.is_long_lived ||
+           alive_ns >= item->history.begun_ns + LOG_AGE * cutter->rest_ns ||
            find_progress(cutter, item) != BESIDE_NOTHING;
 }
 
