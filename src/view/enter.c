@@ -77,7 +77,8 @@ bool view_is_left(const char *view)
     bool has_other_root;
 
     if (holder < 0)
-        return entered != NULL && strcmp(entered, host.nodename) == 0;
+        return (errno == ENOENT || errno == EACCES) && entered != NULL &&
+               strcmp(entered, host.nodename) == 0;
     has_other_root = differs(holder, "root", "/");
     syscall(SYS_close, holder);
     return has_other_root;

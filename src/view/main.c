@@ -12,7 +12,9 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Let the command's own launchers take the view along. @return 0 or -errno. */
+/* Let the command's own launchers take the view along. The library comes first, so that
+ * its constructor runs after those of libraries that wrap syscall(2).
+ * @return 0 or -errno. */
 static int set_variables(const char *view)
 {
     const char *others = getenv("LD_PRELOAD");
@@ -26,7 +28,7 @@ static int set_variables(const char *view)
         others = "";
     if (strstr(others, library) != NULL)
         return 0;
-    if (asprintf(&list, "%s%s%s", others, *others != '\0' ? ":" : "", library) <
+    if (asprintf(&list, "%s%s%s", library, *others != '\0' ? ":" : "", others) <
         0)
         return -ENOMEM;
     return setenv("LD_PRELOAD", list, 1) == 0 ? 0 : -errno;

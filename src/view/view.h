@@ -10,8 +10,8 @@
  *     VIEW/HOST.PID       the cluster's mount, of which the view shows parts
  *     VIEW/inside/hosts   the job's hosts, with commas; it exists only in a view
  *
- * This code runs in every process of a job, before other preloaded libraries are ready
- * for calls. So it uses old symbols of libc only, and names files by system calls.
+ * This code runs in every process of a job, beside libraries that wrap calls on
+ * files. So it uses old symbols of libc only, and names files by system calls.
  *
  * Units    -
  * Threads  one: Linux lets no process with several threads change its namespaces.
