@@ -110,6 +110,7 @@ static void restore_zeroed(struct file_write *write, bool appends)
         array_is_zero(data + (range.begin - bytes->offset), size);
 }
 
+/* An earlier write-back is no proof: it may have ended before the write began. */
 static void reply_written(const struct file_write *write)
 {
     const struct page_bytes *bytes = &write->bytes;
@@ -118,15 +119,17 @@ static void reply_written(const struct file_write *write)
 
     if (write->has_doubtful_zeros &&
         twins_are_written_back(fs->twins, bytes->ino, bytes->offset,
-                               write->last_read)) {
-        log_error("inode %#llx: the write at %llu fails, since Linux may have "
-                  "zeroed it: see capstan-posix(7)",
+                               write->last_read))
+        log_error("inode %#llx: Linux may have zeroed the write at %llu, which "
+                  "extends a mapped page: see capstan-posix(7)",
                   (unsigned long long)bytes->ino,
                   (unsigned long long)bytes->offset);
+    if (write->has_doubtful_zeros &&
+        twins_are_written_back(fs->twins, bytes->ino, bytes->offset,
+                               write->io.ticket))
         fs_reply(write->req, rc);
-    } else {
+    else
         rc = fuse_reply_write(write->req, bytes->size);
-    }
     pages_answered(fs, bytes->ino, rc);
 }
 

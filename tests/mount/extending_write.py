@@ -48,6 +48,19 @@ def play(name: str, write: Callable[[int], object], tail: bytes, stores_again: b
     assert stored == right, f"{name}: the servers have other bytes"
 
 
+def copy_zeros_after_a_write_back() -> None:
+    """The daemon cannot see the buffer of a copy, and must not take its zeros for Linux's."""
+    fd = os.open(f"{MOUNT}/copied", os.O_RDWR | os.O_CREAT | os.O_EXCL)
+    os.write(fd, HEAD)
+    pages = mmap.mmap(fd, 0)
+    pages[-1:] = b"s"
+    pages.flush()
+    zeros = os.memfd_create("zeros")
+    os.write(zeros, bytes(9))
+    assert os.sendfile(fd, zeros, 0, 9) == 9
+
+
+copy_zeros_after_a_write_back()
 LONG = bytes(range(256)) * 40
 for again in False, True:
     play(f"write{again}", lambda fd: os.write(fd, b"tail"), b"tail", again)
