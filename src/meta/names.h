@@ -281,6 +281,12 @@ int names_orphans(struct names *names, uint64_t after, names_orphan_fn *each,
 int names_orphan(struct names *names, uint64_t ino, names_orphan_fn *each,
                  void *ctx);
 
+/**
+ * Remove the inode that an orphan has kept, and its hold. The orphan stays.
+ * @param layout_p  the orphan's; gets the inode's, which may have more columns.
+ */
+int names_orphan_strip(struct names *names, uint64_t ino, struct layout *layout_p);
+
 /** Every target has destroyed its object: forget the orphan. */
 int names_orphan_done(struct names *names, uint64_t ino);
 

@@ -263,17 +263,50 @@ int names_orphan(struct names *names, uint64_t ino, names_orphan_fn *each,
     return rc == 0 ? orphans.rc : rc == -ENOENT ? 0 : rc;
 }
 
-int names_orphan_done(struct names *names, uint64_t ino)
+static int forget_kept(struct names *names, uint64_t ino)
 {
-    struct names_key orphan = names_key_number(NAMES_ORPHAN, ino);
     struct names_key held = names_key_number(NAMES_HELD, ino);
     unsigned char value[1];
     size_t len;
-    int rc = names_del(names, &orphan);
+    int rc = 0;
 
     /* Few files were held, and a deletion costs more than this look. */
-    if (rc == 0 &&
-        kv_get(names->kv, held.bytes, held.len, value, 1, &len) != -ENOENT)
+    if (kv_get(names->kv, held.bytes, held.len, value, 1, &len) != -ENOENT)
         rc = names_del(names, &held);
     return rc == 0 ? names_inode_forget(names, ino) : rc;
+}
+
+/* A damaged inode stays, since it fails its readers. It may have used all columns. */
+int names_orphan_strip(struct names *names, uint64_t ino, struct layout *layout_p)
+{
+    struct names_key orphan = names_key_number(NAMES_ORPHAN, ino);
+    unsigned char value[NAMES_LAYOUT_MAX];
+    struct layout layout = *layout_p;
+    struct inode inode;
+    int rc = names_inode_get(names, ino, &inode);
+    bool is_damaged = rc != 0 && rc != -ESTALE;
+
+    if (rc == 0 && inode.type == INODE_FILE) {
+        layout = inode.layout;
+    } else {
+        layout.is_striped = true;
+        layout.used = 0;
+    }
+    rc = layout_used(&layout) == layout_used(layout_p)
+             ? 0
+             : names_put(names, &orphan, value,
+                         names_layout_encode(&layout, value));
+    if (rc == 0 && !is_damaged)
+        rc = forget_kept(names, ino);
+    if (rc == 0)
+        *layout_p = layout;
+    return rc;
+}
+
+int names_orphan_done(struct names *names, uint64_t ino)
+{
+    struct names_key orphan = names_key_number(NAMES_ORPHAN, ino);
+    int rc = names_del(names, &orphan);
+
+    return rc == 0 ? forget_kept(names, ino) : rc;
 }

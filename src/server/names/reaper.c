@@ -13,7 +13,8 @@
  * A file that was never written needs no orphan record. Its number waits for a sweep
  * all the same, in case a write was under way. Mostly there is nothing to do then.
  *
- * A file with a lease (orphans.h) is left out, and is kicked when the lease ends.
+ * A file with a lease (orphans.h) is left out, and is kicked when the lease ends. Its
+ * inode then goes first, durably: a reader would take a destroyed object for a hole.
  *
  * The orphan of a slice is one more, on one target. It waits without a call while
  * that target is lost or silent, and ends with a target that is retired.
@@ -61,7 +62,7 @@ struct reap {
     struct proto_req_obj_destroy req;
     struct reaper *reaper;
     struct layout layout;
-    unsigned ncolumns; /* one that kept its inode may have been striped since */
+    struct layout stripped; /* one that kept its inode may have been striped since */
     unsigned column; /* asked now */
     bool is_held;    /* somebody may have it open */
     bool has_inode;  /* held, or replaced by a rename */
@@ -421,9 +422,6 @@ static void run_list(struct names_op *op, struct names *names)
         int rc = names_inode_get(names, reap->req.ino, &inode);
 
         reap->has_inode = reap->is_held || rc != -ESTALE;
-        reap->ncolumns = rc == 0 && inode.type == INODE_FILE ? layout_used(&inode.layout)
-                         : reap->has_inode                   ? reap->layout.width
-                                                             : layout_used(&reap->layout);
     }
 }
 
@@ -469,6 +467,43 @@ static bool lease_anew(struct reap *reap)
             lease(reap->reaper, (struct orphan_key){ino, ORPHAN_FORMER, 0}));
 }
 
+static void run_strip(struct names_op *op, struct names *names)
+{
+    struct reap *reap = (struct reap *)op;
+
+    reap->stripped = reap->layout;
+    op->rc = names_orphan_strip(names, reap->req.ino, &reap->stripped);
+    op->is_broken = op->rc != 0;
+    reap->has_dropped = names_has_dropped(names);
+}
+
+static void stripped(struct names_op *op)
+{
+    struct reap *reap = (struct reap *)op;
+
+    if (reap->reaper->target->is_closing)
+        return;
+    if (reap->has_dropped)
+        reaper_wake(reap->reaper);
+    reap->has_failed = op->rc != 0;
+    if (reap->has_failed) {
+        reap_end(reap);
+        return;
+    }
+    reap->layout = reap->stripped;
+    ask_column(reap);
+}
+
+static void strip(struct reap *reap)
+{
+    reap->op = (struct names_op){.run = run_strip,
+                                 .done = stripped,
+                                 .is_write = true,
+                                 .wants_sync = true,
+                                 .is_short = true};
+    names_exec_submit(reap->reaper->target->exec, &reap->op);
+}
+
 /* A hold counts only if the holder has removed the file's last name. */
 static void begin(struct reap *reap)
 {
@@ -482,6 +517,8 @@ static void begin(struct reap *reap)
     if (reap->has_failed ||
         (orphans_reasons(&reaper->leases, reap->req.ino) & counting) != 0)
         reap_end(reap);
+    else if (reap->has_inode)
+        strip(reap);
     else
         ask_column(reap);
 }
@@ -657,7 +694,7 @@ static void ask_column(struct reap *reap)
     struct srv_target *target = reap->reaper->target;
     uint16_t id;
 
-    if (reap->column < reap->ncolumns) {
+    if (reap->column < layout_used(&reap->layout)) {
         id = reap->layout.targets[reap->column];
         if (id == target->config.target)
             ask_here(reap);
