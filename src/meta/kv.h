@@ -58,6 +58,7 @@ struct kv_driver {
     void (*rollback)(struct kv *kv);
     int (*sync)(struct kv *kv);
     int (*sync_beside)(struct kv *kv); /* if kv.can_sync_beside */
+    int (*open_journal)(const struct kv_config *config);
 };
 
 /* Drivers embed this first. */
@@ -87,6 +88,14 @@ static inline int kv_open(const struct kv_driver *driver,
                           const struct kv_config *config, struct kv **kv_out)
 {
     return driver->open(config, kv_out);
+}
+
+/** Open or make a file for the caller's own use that lies with an open store.
+ *  @return a descriptor, which the caller closes, or -errno (logged). */
+static inline int kv_open_journal(const struct kv_driver *driver,
+                                  const struct kv_config *config)
+{
+    return driver->open_journal(config);
 }
 
 /** Close; an open transaction is rolled back. */

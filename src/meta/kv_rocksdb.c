@@ -49,9 +49,11 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <pthread.h>
 #include <rocksdb/c.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
@@ -353,6 +355,21 @@ static int rocks_open(const struct kv_config *config, struct kv **kv_out)
     }
     *kv_out = &rocks->kv;
     return 0;
+}
+
+/* RocksDB leaves files alone whose names it does not know. */
+static int rocks_open_journal(const struct kv_config *config)
+{
+    char path[PATH_MAX];
+    int fd;
+
+    snprintf(path, sizeof(path), "%s/journal", config->directory);
+    fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, S_IRUSR | S_IWUSR);
+    if (fd >= 0)
+        return fd;
+    fd = -errno;
+    log_error("%s: %m", path);
+    return fd;
 }
 
 static void rocks_close(struct kv *kv)
@@ -705,4 +722,5 @@ const struct kv_driver kv_rocksdb = {
     .rollback = rocks_rollback,
     .sync = rocks_sync,
     .sync_beside = rocks_sync,
+    .open_journal = rocks_open_journal,
 };

@@ -51,6 +51,8 @@ static int put_counter(struct names *names, uint64_t next, uint64_t ahead)
     if (next == names->stored)
         return 0;
     rc = names_put(names, &key, value, names_u64_encode(next, value));
+    if (rc == 0)
+        rc = names_ledger_follow_counter(names, next);
     names->stored = rc == 0 ? next : 0;
     return rc;
 }
@@ -162,6 +164,8 @@ static int prepare(struct names *names)
     rc = get_format(names, &names->format);
     if (rc == -ENOENT)
         return make_new(names);
+    if (rc == 0)
+        rc = names_ledger_open(names);
     return rc == 0 ? move_counter(names, COUNTER_JUMP) : rc;
 }
 

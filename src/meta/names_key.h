@@ -49,6 +49,8 @@ enum names_kind {
     NAMES_TRASH_SIZE = 'B',
     NAMES_TRASH_STATE = 'T',
     NAMES_TRASH_QUEUE = 'W', /* to 'Z' */
+    NAMES_LEDGER = 'O',      /* these two: names_ledger.h */
+    NAMES_LEDGER_STATE = 'L',
 };
 
 struct names_key {

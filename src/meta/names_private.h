@@ -67,6 +67,7 @@ struct names {
     const struct clock *clock;  /* for the uptime; or NULL */
     uint64_t start_ns;          /* by that clock, when the store was opened */
     uint64_t start_uptime_ns;   /* the uptime then */
+    uint64_t ledger_generation;
 };
 
 static inline uint64_t *names_settled_from(struct names *names, uint64_t id)
@@ -166,6 +167,12 @@ int names_entry_del(struct names *names, const struct name *name,
 /** Count an entry that comes or goes. @param more  1 or -1. */
 int names_dir_touch(struct names *names, uint64_t dir_ino,
                     enum inode_type type, int more, uint64_t now_ns);
+
+/** Find the ledger's generation, or begin one, before an open moves the counter. */
+int names_ledger_open(struct names *names);
+
+/** Store the ledger's copy of the inode counter, in the same transaction. */
+int names_ledger_follow_counter(struct names *names, uint64_t counter);
 
 /** Write the format version of a level, in the open transaction. */
 int names_format_put(struct names *names, unsigned level);

@@ -149,7 +149,9 @@
     X(hung_copies, "bits", "copies whose disk hangs, likewise") \
     X(cards_down, "bits", "the server's cards without a link, a bit for each in the cluster file") \
     X(mount_restarts, "daemons", "new daemons of mounts in use, after a crash or for an upgrade") \
-    X(splits, "parts", "parts of directories that this target has split")
+    X(splits, "parts", "parts of directories that this target has split") \
+    X(lost_objects, "objects", "objects that were found to have lost bytes; at most 1,024") \
+    X(lost_inode, "id", "the file of one of them")
 
 /* Those that also fall; all others grow, from the server's start on. */
 #define COUNTERS_GAUGES(X)                                                     \
@@ -180,6 +182,8 @@
     X(unreached_copies)                                                        \
     X(damaged)                                                                 \
     X(damaged_sums)                                                            \
+    X(lost_objects)                                                            \
+    X(lost_inode)                                                              \
     X(slowest_ms)                                                              \
     X(etcd_silent)                                                             \
     X(etcd_full)                                                               \

@@ -488,6 +488,7 @@
     U8(part)                                                                   \
     U8(is_durable)                                                             \
     /* As in store/obj.h; of a WRITE may_pack, and of a SYNC is_barrier. */    \
+    /* PROTO_COPY_HAS_FILE stands for has_file: -ENODATA if it is gone. */     \
     U8(makes_file)                                                             \
     U64(ino)                                                                   \
     U64(offset)                                                                \

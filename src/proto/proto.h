@@ -101,6 +101,9 @@ enum proto_write_mark { PROTO_WRITES_GET, PROTO_WRITES_SET, PROTO_WRITES_DROP };
 
 #define PROTO_SEALED_TEXT                                                      \
     "the file is sealed: `capstan unseal` gives this name a writable copy"
+#define PROTO_LOST_TEXT                                                        \
+    "a part of the file is lost: remove it, and write it again; `capstan "     \
+    "fsck` lists such files"
 #define PROTO_FETCH_LEASE_NS 15000000000ull
 #define PROTO_HOLD_MAX_NS 900000000u /* of FETCH_WAIT: no link doubts us yet */
 
@@ -191,6 +194,8 @@ enum proto_copy_verb {
     PROTO_COPY_DESTROY,
     PROTO_COPY_ALLOCATE,
 };
+
+#define PROTO_COPY_HAS_FILE 2 /* as makes_file of COPY_OBJECT */
 
 /* Why a copy that hears no other one serve does not serve either; or why the
  * one that serves answers nobody. */

@@ -15,6 +15,7 @@
 #include "server/access.h"
 #include "server/adopt.h"
 #include "server/check/damage.h"
+#include "server/check/ledger.h"
 #include "server/check/loss.h"
 #include "server/copies/copies.h"
 #include "server/data/data.h"
@@ -230,6 +231,8 @@ static void take_sums(struct srv_target *target)
     damage_look(target);
     value[COUNTER_damaged] = target->damage.known[DAMAGE_BLOCKS];
     value[COUNTER_damaged_sums] = target->damage.known[DAMAGE_SUMS];
+    value[COUNTER_lost_objects] =
+        ledger_count_lost(target->ledger, &value[COUNTER_lost_inode]);
 }
 
 /* Nodes count from 0; here 0 means that there is none to be told. */

@@ -18,6 +18,7 @@
  */
 #include "base/err.h"
 #include "base/log.h"
+#include "server/check/ledger.h"
 #include "server/copies/copies.h"
 #include "server/copies/secondary.h"
 #include "server/data/data.h"
@@ -196,6 +197,11 @@ static bool is_synced(const struct srv_target *target, const void *ctx)
     return !target->is_syncing && obj_pending(target->objects) == 0;
 }
 
+static bool is_recorded(const struct srv_target *target, const void *ctx)
+{
+    return ledger_is_settled(target->ledger);
+}
+
 /* What is under way ends, and is written. */
 static void settle(struct srv_target *target)
 {
@@ -206,6 +212,12 @@ static void settle(struct srv_target *target)
     if (!srv_target_is_idle(target))
         log_warn("target %u: %u requests did not end in time",
                  target->config.target, rpc_active(target->rpc));
+    if (target->record.file == NULL) { /* else the next primary scans */
+        ledger_hurry(target->ledger);
+        turn_until(target, is_recorded, NULL,
+                   clock_now(target->clock) + SRV_DRAIN_NS);
+        ledger_end_scan(target->ledger);
+    }
     if (target->secondary == NULL) {
         obj_flush(target->objects);
         target_sync(target);

@@ -58,6 +58,7 @@ struct op_grants;
 struct reaper;
 struct scrub_task;
 struct verify;
+struct ledger;
 struct loss;
 struct fetch_queue;
 struct witness;
@@ -140,6 +141,7 @@ struct srv_target {
     struct verify *verify; /* NULL until the first VERIFY */
     unsigned verify_steps; /* that are running */
     struct loss *loss;     /* NULL unless it was promoted by force */
+    struct ledger *ledger; /* NULL at a slice target */
     struct damage damage;
     struct locks *locks;
     struct mounts mounts;
@@ -296,9 +298,7 @@ static inline void srv_reply(struct rpc_request *request, int rc,
     if (rc == -ERR_SEALED)
         rpc_reply(request, -EPERM, NULL, PROTO_SEALED_TEXT);
     else if (rc == -ERR_LOST)
-        rpc_reply(request, -EIO, NULL,
-                  "a part of the file is lost: remove it, and write it again; "
-                  "`capstan fsck` lists such files");
+        rpc_reply(request, -EIO, NULL, PROTO_LOST_TEXT);
     else
         rpc_reply(request, rc, rep, text);
 }

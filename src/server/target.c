@@ -28,6 +28,7 @@
 #include "server/access.h"
 #include "server/adopt.h"
 #include "server/check/damage.h"
+#include "server/check/ledger.h"
 #include "server/check/loss.h"
 #include "server/check/verify.h"
 #include "server/copies/copies.h"
@@ -144,6 +145,10 @@ static int open_checked(struct srv_target *target,
     struct obj_store *below;
     int rc;
 
+    rc = sums.is_for_slices ? 0 : ledger_create(target, &target->ledger);
+    if (rc != 0)
+        return rc;
+    sums.ledger = ledger_calls(target->ledger);
     rc = packs_open(target->config.objects, config, &below);
     target->unchecked = rc == 0 ? below : NULL;
     if (rc == 0 && target->record.file != NULL) {
@@ -261,6 +266,7 @@ static int open_names(struct srv_target *target,
         .upkeep = &upkeep,
         .clock = target->clock,
         .loss = target->was_forced || target->overruled != 0 ? &loss : NULL,
+        .journal = ledger_journal(target->ledger),
         .seed = target->config.has_witnesses ? &seed : NULL,
     };
     struct names_restore restore = restore_of(target);
@@ -565,6 +571,7 @@ static void close_parts(struct srv_target *target)
     if (target->secondary != NULL)
         secondary_stop(target->secondary);
     names_exec_destroy(&target->exec);
+    ledger_stop(target->ledger);
     if (target->objects != NULL)
         obj_close(target->objects);
     if (target->rpc != NULL)
@@ -584,6 +591,7 @@ static void close_parts(struct srv_target *target)
     scrub_destroy(target);
     verify_destroy(&target->verify);
     loss_destroy(&target->loss);
+    ledger_destroy(&target->ledger);
     free(target->check_page);
     free(target->quota.ranges);
     locks_destroy(&target->locks);

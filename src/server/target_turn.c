@@ -7,6 +7,7 @@
  */
 #include "base/number.h"
 #include "server/adopt.h"
+#include "server/check/ledger.h"
 #include "server/check/loss.h"
 #include "server/check/verify.h"
 #include "server/copies/copies.h"
@@ -42,6 +43,7 @@ static int poll_timers(struct srv_target *target)
     target_watch_disk(target, now);
     if (target->copies != NULL)
         n += copies_poll(target->copies, now);
+    n += ledger_poll(target->ledger, now);
     if (target->adopt != NULL)
         return n + adopt_poll(target->adopt, now);
     n += witness_poll(target->witness, now) + stalls_poll(target, now);
@@ -134,6 +136,7 @@ uint64_t srv_target_next_timer(const struct srv_target *target)
     if (target->copies != NULL)
         next = least(next, copies_next_timer(target->copies));
     next = least(next, target->sync_due_ns);
+    next = least(next, ledger_next_timer(target->ledger));
     if (target->adopt != NULL)
         return least(next, adopt_next_timer(target->adopt));
     next = least(next, witness_next_timer(target->witness));

@@ -93,7 +93,11 @@ struct obj_io {
      * bytes itself: it sees to it that they, and with `part` 1 their sums, are
      * right in all places. */
     bool is_repair;
-    bool has_file;     /* WRITE: the object is known to have a file already */
+    /* WRITE, TRUNCATE, ALLOCATE: the object is known to have a file already. If
+     * that is gone, none is made: -ERR_LOST. */
+    bool has_file;
+    bool is_first;     /* sums.h, the store's: the object was never changed */
+    bool only_records; /* sums.h, SYNC, INSPECT: for the ledger's scan */
     bool is_unread;    /* WRITE: no read is expected, so it need not be cached */
     bool may_pack;     /* packs.h, WRITE: a new second part may get a slot */
     bool is_barrier;   /* SYNC: enough if no later change is durable earlier */

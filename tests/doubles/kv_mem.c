@@ -23,7 +23,10 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 /* A transaction, and after its commit, what undoes it. */
 struct batch {
@@ -44,6 +47,8 @@ struct kv_mem_disk {
     unsigned miss_every; /* of what is done in a hurry; 0: nothing */
     unsigned hurried;
     bool is_open;
+    bool has_journal;
+    int journal_fd;
 };
 
 struct kv_mem {
@@ -366,7 +371,20 @@ static int mem_sync(struct kv *kv)
     return 0;
 }
 
+static int mem_open_journal(const struct kv_config *config)
+{
+    struct kv_mem_disk *disk = config->disk;
+    int fd;
+
+    if (!disk->has_journal)
+        disk->journal_fd = memfd_create("journal", MFD_CLOEXEC);
+    disk->has_journal = disk->journal_fd >= 0;
+    fd = disk->has_journal ? fcntl(disk->journal_fd, F_DUPFD_CLOEXEC, 0) : -1;
+    return fd >= 0 ? fd : -errno;
+}
+
 const struct kv_driver kv_mem = {
+    .open_journal = mem_open_journal,
     .open = mem_open,
     .close = mem_close,
     .begin = mem_begin,
@@ -402,6 +420,8 @@ void kv_mem_disk_destroy(struct kv_mem_disk **disk_p)
         return;
     forget_unsynced(disk);
     pairs_clear(&disk->pairs);
+    if (disk->has_journal)
+        close(disk->journal_fd);
     free(disk);
     *disk_p = NULL;
 }
@@ -441,6 +461,9 @@ void kv_mem_disk_power_loss(struct kv_mem_disk *disk, uint64_t seed)
         batch_destroy(batch);
     }
     forget_unsynced(disk); /* what survived is on the device */
+    if (disk->has_journal && rng_below(&rng, 2) == 0 &&
+        ftruncate(disk->journal_fd, (off_t)rng_below(&rng, 1024)) != 0)
+        abort();
 }
 
 struct kv_mem_counts kv_mem_disk_counts(const struct kv_mem_disk *disk)

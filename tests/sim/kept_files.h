@@ -26,7 +26,7 @@ struct kept_file {
     bool is_trashed;
     bool may_fail;      /* some of its bytes may be out of reach */
     bool was_mended;    /* that may have changed its mtime */
-    bool may_show_hole; /* the guarantees let a lost object read as zeros */
+    bool may_show_hole; /* it has lost an object that had no record */
 };
 
 extern struct kept_file kept[KEPT_FILES];

@@ -90,6 +90,16 @@ int __wrap_capstan_target_verify(struct capstan_session *session, uint16_t id,
     return 0;
 }
 
+static bool has_no_record(void *ctx, uint64_t ino)
+{
+    return false;
+}
+
+static bool drops_record(void *ctx, uint64_t ino, uint64_t size)
+{
+    return true;
+}
+
 int __wrap_sums_create(struct obj_store *below,
                        const struct sums_config *config,
                        struct obj_store **store_out)
@@ -98,6 +108,10 @@ int __wrap_sums_create(struct obj_store *below,
 
     if (copies_fault == COPIES_NEW_SUMS)
         changed.epoch = config->boot;
+    if (copies_fault == COPIES_NO_LEDGER) {
+        changed.ledger.may_have = has_no_record;
+        changed.ledger.raise = drops_record;
+    }
     return __real_sums_create(below, &changed, store_out);
 }
 

@@ -26,6 +26,8 @@ enum copies_fault {
     COPIES_NEW_SUMS, /* the heir of a handover sums again what was written last */
     /* And this by test_lost_objects.c. */
     COPIES_NO_LOSS, /* a target that is promoted by force marks nothing as lost */
+    /* No fault, but the state of objects that no scan has reached. */
+    COPIES_NO_LEDGER,
 };
 
 extern enum copies_fault copies_fault;

@@ -369,7 +369,8 @@ bool sim_lose_object(struct sim_server *server, uint64_t ino, uint64_t size,
                      bool with_sums)
 {
     kill_server(server, server->sim->clock.now_ns + 100 * NS_PER_MS);
-    return obj_mem_disk_lose(server->disk, ino, size, with_sums) == 0;
+    return obj_mem_disk_lose(server->disk, ino, size, with_sums && size == 0) ==
+           0;
 }
 
 /*

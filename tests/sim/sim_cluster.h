@@ -205,6 +205,7 @@ void sim_close_copy(struct sim_server *server);
 void sim_drop_copy(struct sim_cluster *sim, unsigned index);
 
 /** The server is killed, and its device loses what obj_mem_disk_lose() says.
+ *  The sums go only with the whole object.
  *  @return false: it has no such bytes. */
 bool sim_lose_object(struct sim_server *server, uint64_t ino, uint64_t size,
                      bool with_sums);

@@ -16,6 +16,7 @@
  */
 #include "sim/backup_kit.h"
 #include "sim/operator.h"
+#include "sim/planted.h"
 
 #include "tests/base/seed.h"
 
@@ -298,11 +299,13 @@ static void with_object_away(void)
 
     incident = "an object is lost while its other copy is away";
     rewrite(number);
+    sim_run(&sim, 4 * NS_PER_SEC); /* until its objects are recorded */
     send_away(sim.servers[other].machine);
     sim_lose_object(&sim.servers[index], ino, 0, with_sums);
     sim_run(&sim, 10 * NS_PER_SEC);
     is_readable = holds("", number, &files[number]);
-    expect(is_readable != 0 || (with_sums && !files[number].is_sealed),
+    expect(is_readable != 0 || (with_sums && !files[number].is_sealed &&
+                                copies_fault == COPIES_NO_LEDGER),
            "the cluster has other bytes", number);
     kit_run(backup_create, NULL);
     is_named = kit_has_named(path_of("", number));
@@ -379,6 +382,9 @@ static bool passes(uint64_t seed)
                                           kit_fault != KIT_KEEPS_ZEROS};
     volatile bool is_right = false;
 
+    copies_fault = seed % 2 == 0 && kit_fault != KIT_KEEPS_ZEROS
+                       ? COPIES_SOUND
+                       : COPIES_NO_LEDGER;
     sim_init(&sim, &config);
     kit_start(&sim);
     rng_init(&rng, seed);

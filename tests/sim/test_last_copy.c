@@ -20,6 +20,7 @@
 #include "sim/backup_kit.h"
 #include "sim/kept_backups.h"
 #include "sim/operator.h"
+#include "sim/planted.h"
 
 #include "tests/base/seed.h"
 
@@ -318,7 +319,7 @@ static void lose_object(struct kept_file *file, struct sim_server *server,
     uint64_t size = with_sums ? 0 : draw(2) * draw(sim.config.stripe_size);
 
     file->may_fail = file->was_mended = true;
-    file->may_show_hole = with_sums;
+    file->may_show_hole = with_sums && copies_fault == COPIES_NO_LEDGER;
     nobjects += sim_lose_object(server, file->file.ino, size, with_sums);
     if (is_verbose)
         printf("target %u loses %s from %" PRIu64 " on\n", server->id,
@@ -483,6 +484,8 @@ static void start(uint64_t seed)
 
     rng_init(&rng, seed);
     has_trashed_damage = false;
+    copies_fault =
+        seed % 4 == 0 || mistake != SOUND ? COPIES_NO_LEDGER : COPIES_SOUND;
     config.ntargets = 4 + (unsigned)draw(2);
     config.stripe_size = 4096u << draw(2);
     sim_init(&sim, &config);

@@ -156,7 +156,7 @@ static void lose_alone(uint64_t ino)
     CU_ASSERT(sim_lose_object(copy_of(0), ino, 0, true));
 }
 
-/* A small file is read with its inode, and the checksums remember it as empty. */
+/* A small file is read with its inode, and the checksums remember it as lost. */
 static void test_a_lost_object_is_back_with_the_other_copy(void)
 {
     struct capstan_file *file = NULL, *reader = NULL;
@@ -178,7 +178,7 @@ static void test_a_lost_object_is_back_with_the_other_copy(void)
     lose_alone(ino_of(path));
     capstan_file_open(sim.clients[0], path,
                       CAPSTAN_OPEN_READ | CAPSTAN_OPEN_AHEAD, NULL, &reader);
-    CU_ASSERT(capstan_file_read(reader, 0, got, 5, &done) == 0 && done == 0);
+    CU_ASSERT_EQUAL(capstan_file_read(reader, 0, got, 5, &done), -EIO);
     sim_run(&sim, 20 * NS_PER_SEC);
     CU_ASSERT_EQUAL(capstan_file_write(file, 0, "S", 1, &done), 0);
     CU_ASSERT_EQUAL(capstan_file_read(file, 0, got, 5, &done), 0);
@@ -252,6 +252,26 @@ static void test_a_lost_object_mends_nothing(void)
     CU_ASSERT(sim_lose_object(copy_of(1), ino_of("/f3"), 0, true));
     await_copies();
     CU_ASSERT_EQUAL(count_wrong('b'), 0);
+    fini();
+}
+
+/* A write would make a new file there, with holes in place of the old bytes. */
+static void test_a_secondary_notices_its_loss_at_the_next_write(void)
+{
+    struct capstan_file *file = NULL;
+    size_t done;
+
+    init(2, 2);
+    CU_ASSERT(sim_lose_object(copy_of(1), ino_of("/f1"), 0, true));
+    await_copies();
+    CU_ASSERT_FATAL(capstan_file_open(sim.clients[0], "/f1", CAPSTAN_OPEN_WRITE,
+                                      NULL, &file) == 0);
+    CU_ASSERT_EQUAL(capstan_file_write(file, SIZE - BLOCK - 1, "aa", 2, &done),
+                    0);
+    capstan_file_close(&file);
+    await_copies();
+    sim_freeze(&sim, copy_of(0)->machine, LONG_NS);
+    CU_ASSERT_EQUAL(count_wrong('a'), 0);
     fini();
 }
 
@@ -500,6 +520,7 @@ int main(void)
         UNIT_TEST(test_a_lost_object_that_was_truncated_stays_empty),
         UNIT_TEST(test_a_backup_does_not_undo_a_truncation),
         UNIT_TEST(test_a_lost_object_mends_nothing),
+        UNIT_TEST(test_a_secondary_notices_its_loss_at_the_next_write),
         UNIT_TEST(test_fsck_finds_and_scrub_restores_what_a_copy_has_lost),
         UNIT_TEST(test_scrub_awaits_the_copy_that_it_restores),
         UNIT_TEST(test_the_only_copy_tells_of_an_object_that_is_gone_or_short),

@@ -256,6 +256,40 @@ static void test_a_removed_file_is_told_from_a_lost_one(void)
     stop();
 }
 
+/* A replaced file keeps its inode for a while. One server is slow to free its part,
+ * and the home may lose power meanwhile. */
+static void test_a_file_that_is_half_freed_shows_no_holes(void)
+{
+    for (unsigned variant = 0; variant < 4; variant++) {
+        struct capstan_file *file, *other;
+        struct sim_server *slow;
+        uint64_t ino;
+        size_t done;
+
+        start();
+        file = make_wide();
+        ino = capstan_file_ino(file);
+        slow = &sim.servers[server_of(file, 1)];
+        other = make("/new", 0644);
+        CU_ASSERT_EQUAL(capstan_file_close(&other), 0);
+        sim_run(&sim, 3 * NS_PER_SEC);
+        CU_ASSERT_EQUAL(capstan_rename(s(1), "/new", "/f", 0), 0);
+        sim_run(&sim, 3 * NS_PER_SEC);
+        check_whole(file);
+        kv_mem_disk_fault(slow->names, 0, EIO);
+        /* Until the home's object is gone. */
+        while (obj_mem_disk_flip_at(sim.servers[server_of(file, 0)].disk, ino, 0,
+                                    0, 0))
+            sim_run(&sim, 10 * NS_PER_MS);
+        if (variant > 0)
+            lose_power(file, 0);
+        CU_ASSERT_EQUAL(capstan_file_read(file, 0, found, STRIPE, &done),
+                        -ESTALE);
+        capstan_file_close(&file);
+        sim_fini(&sim);
+    }
+}
+
 /* As a mount does: any of its sessions may be asked to sync. */
 static void test_sessions_that_share_a_record_know_of_each_other(void)
 {
@@ -338,6 +372,7 @@ int main(void)
         UNIT_TEST(test_a_file_opened_anew_can_be_synced),
         UNIT_TEST(test_a_lost_name_is_not_a_removal),
         UNIT_TEST(test_a_removed_file_is_told_from_a_lost_one),
+        UNIT_TEST(test_a_file_that_is_half_freed_shows_no_holes),
         UNIT_TEST(test_sessions_that_share_a_record_know_of_each_other),
         UNIT_TEST(test_who_syncs_for_others_takes_on_their_changes),
     };

@@ -394,8 +394,11 @@ static struct cost total(void)
 static struct cost begin_counting(unsigned ntargets, bool is_dir)
 {
     rng_init(&rng, 1);
-    begin((struct sim_config){
-        .seed = 1, .ntargets = ntargets, .delay_ns = 20000});
+    /* How many removals share a sync depends on the objects that fit in memory. */
+    begin((struct sim_config){.seed = 1,
+                              .ntargets = ntargets,
+                              .delay_ns = 20000,
+                              .has_real_limits = ntargets == 1});
     for (unsigned i = 0; i < COUNT; i++) {
         counted[0][i] = slot_at("/a", i % ntargets);
         counted[1][i] = slot_at("/b", (i + 1 + i % 3) % ntargets);
@@ -471,6 +474,7 @@ static void write_and_close(struct capstan_file *file)
     CU_ASSERT_EQUAL(capstan_file_close(&file), 0);
 }
 
+/* Data cost an orphan and a record of the ledger, which both come and go. */
 static void test_cost_of_an_unlink(void)
 {
     for (unsigned has_data = 0; has_data < 2; has_data++) {
@@ -480,7 +484,7 @@ static void test_cost_of_an_unlink(void)
             write_and_close(open_elsewhere(counted[0][i].path));
         for (unsigned i = 0; i < COUNT; i++)
             CU_ASSERT_EQUAL(capstan_unlink(client, counted[0][i].path), 0);
-        end_counting("unlink", before, (struct cost){0, has_data ? 7 : 5});
+        end_counting("unlink", before, (struct cost){0, has_data ? 9 : 5});
     }
 }
 

@@ -65,10 +65,12 @@ static void write_all(struct capstan_file *file, char byte)
 {
     char bytes[TARGETS * BLOCK];
     size_t done;
+    int rc;
 
     memset(bytes, byte, sizeof(bytes));
-    CU_ASSERT_EQUAL(capstan_file_write(file, 0, bytes, sizeof(bytes), &done),
-                    0);
+    rc = capstan_file_write(file, 0, bytes, sizeof(bytes), &done);
+    /* The ledger notices the objects that a hasty copy never got. */
+    CU_ASSERT(rc == 0 || (rc == -EIO && copies_fault == COPIES_HASTE));
 }
 
 /* How many blocks are read that hold another byte than this. */

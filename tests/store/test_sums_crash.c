@@ -330,6 +330,10 @@ static void test_removed_fetch_never_comes_back_readable(void)
                                            .offset = 8192,
                                            .memory = scratch,
                                            .length = 8192});
+        if (seed % 2 == 0) { /* the object is not loaded then */
+            obj_close(store);
+            store = fixture_open();
+        }
         CU_ASSERT_EQUAL(do_io(store, OBJ_DESTROY, ino, 0, NULL, 0), 0);
         obj_close(store);
         obj_mem_disk_power_loss(obj_fixture.config.disk, seed);

@@ -5,9 +5,11 @@
 #include "admin/status/look.h"
 #include "base/format.h"
 #include "base/shell.h"
+#include "console/show.h"
 
 #include <assert.h>
 #include <errno.h>
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -22,7 +24,7 @@
 #define SLOW_MS 5000
 #define SERVERS_MAX 8 /* told one by one */
 /* For SERVERS_MAX, for those beyond, for versions, etcd, links and all kinds. */
-#define TROUBLES_SHARED 57
+#define TROUBLES_SHARED 58
 #define SITE_START                                                             \
     "journalctl -u capstan tells why, and if it runs, capstan check; "         \
     "systemctl restart capstan starts it"
@@ -43,6 +45,11 @@ static const struct {
     [HEALTH_FULL] = {"full", "full: data and new files are refused",
                      "remove files; capstan du -h shows the largest. Or grow: "
                      "capstan server add, capstan balance",
+                     true},
+    [HEALTH_LOST] = {"damaged", "parts of files are lost",
+                     "capstan fsck lists the files: restore or remove them, "
+                     "and run capstan scrub. Keep cleaners of old files out of "
+                     "the targets' directories",
                      true},
     [HEALTH_DAMAGED] = {"damaged", "blocks did not fit their checksums",
                         "capstan scrub names the files: restore them from a "
@@ -109,6 +116,8 @@ static bool has(const struct capstan_answer *answer, enum health health)
         return look_value(answer, "file_ignored") != 0;
     case HEALTH_FULL:
         return look_value(answer, "is_full") != 0;
+    case HEALTH_LOST:
+        return look_value(answer, "lost_objects") != 0;
     case HEALTH_DAMAGED:
         return look_value(answer, "damaged") != 0;
     case HEALTH_SUMS:
@@ -301,6 +310,33 @@ static void check_away_copies(const struct health_target *targets, size_t count,
     check_copies(targets, count, away_copy, "is away", remedy, troubles);
 }
 
+/* Add a file of each target that has lost objects to the last trouble. */
+static void name_lost_files(const struct health_target *targets, size_t count,
+                            struct troubles *troubles)
+{
+    char *text = troubles->list[troubles->count - 1].text;
+    const char *before = ", such as ";
+    unsigned nnamed = 0;
+
+    for (size_t i = 0; i < count && nnamed < NAMED_MAX; i++) {
+        uint64_t ino = look_value(targets[i].answer, "lost_inode");
+        size_t first = 0;
+
+        while (look_value(targets[first].answer, "lost_inode") != ino)
+            first++;
+        if (!has(targets[i].answer, HEALTH_LOST) || first < i)
+            continue;
+        if (targets[i].lost_path != NULL)
+            format_append(text, HEALTH_TEXT_MAX, "%s%s", before,
+                          SHOW_PLAIN(targets[i].lost_path));
+        else
+            format_append(text, HEALTH_TEXT_MAX, "%sinode %016" PRIx64, before,
+                          ino);
+        before = ", ";
+        nnamed++;
+    }
+}
+
 static void check_kind(const struct health_target *targets, size_t count,
                        enum health health, struct troubles *troubles)
 {
@@ -330,6 +366,8 @@ static void check_kind(const struct health_target *targets, size_t count,
                  "/etc/munge/munge.key, and clocks that agree";
     troubles_report(troubles, kinds[health].is_fault, remedy, "%s: %s", who,
                     what);
+    if (health == HEALTH_LOST)
+        name_lost_files(targets, count, troubles);
 }
 
 /* Report a target's misplaced disks. It gets no other advice, since its data

@@ -25,6 +25,7 @@ enum health {
     HEALTH_REFUSED, /* it answers, but refuses this user */
     HEALTH_DISK,    /* a probe of it has failed */
     HEALTH_FULL,
+    HEALTH_LOST,    /* objects are gone, or shorter than they were */
     HEALTH_DAMAGED, /* blocks do not fit their checksums */
     HEALTH_SUMS,    /* checksums themselves were damaged */
     HEALTH_COPIES,  /* not all copies are in sync */
@@ -54,6 +55,7 @@ struct health_target {
     struct capstan_target where;
     const struct capstan_answer *answer;
     const struct capstan_copies *copies; /* or NULL */
+    const char *lost_path; /* of its counter lost_inode; or NULL */
 };
 
 /** Allocate an empty list for so many targets. @return 0 or -ENOMEM. */

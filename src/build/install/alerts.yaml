@@ -7,7 +7,7 @@ groups:
       - {alert: Unserved, for: 15s, expr: 'max by (target) (capstan_serves) == 0'}
       - {alert: Degraded, for: 1m, expr: 'capstan_copies_in_sync < capstan_copies'}
       - {alert: Full, expr: 'capstan_space_free_bytes / capstan_space_total_bytes < 0.05'}
-      - {alert: Damaged, expr: 'capstan_damaged > 0'}
+      - {alert: Damaged, expr: 'capstan_damaged + capstan_lost_objects > 0'}
       - {alert: Slices, for: 1m, expr: 'capstan_coded_degraded + capstan_coded_lost > 0'}
       - {alert: Disk, expr: 'capstan_disk_failed > 0'}
       - {alert: Sick, for: 1m, expr: 'capstan_disk_hung > 0 or capstan_hung_copies + capstan_slow_copies > 0'}

@@ -279,9 +279,13 @@ static uint64_t sealed_size(const struct io_part *part)
                               part->column, request->eof);
 }
 
-/* Does a column of a sealed file lack bytes, and not vouch for the hole? */
+/* Has a column of a sealed file lost bytes, or does it lack some and not vouch for
+ * the hole? The home then tells whether the file can be fetched. */
 static bool is_missing(const struct io_part *part)
 {
+    if (part->rc != 0)
+        return part->request->is_sealed && part->rc == -EIO &&
+               strcmp(part->call.text, PROTO_LOST_TEXT) == 0;
     return part->request->is_sealed && !part->is_sealed &&
            part->object_size < sealed_size(part) && io_part_is_short(part);
 }
@@ -321,7 +325,7 @@ static void collect_part(struct capstan_request *request, struct io_part *part)
     } else if (part->rc == -ERR_ABSENT && request->is_sealed &&
                sealed_size(part) == 0) {
         return; /* the column lies beyond the file's end */
-    } else if (part->rc == -ERR_ABSENT || (part->rc == 0 && is_missing(part))) {
+    } else if (part->rc == -ERR_ABSENT || is_missing(part)) {
         request->is_absent = true;
     } else if (part->rc != 0) {
         fail_part(request, part, part->rc);

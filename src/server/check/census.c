@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "server/check/census.h"
 
+#include "base/container.h"
 #include "proto/wire.h"
 #include "server/copies/copies.h"
 #include "server/server.h"
@@ -8,8 +9,9 @@
 #include <assert.h>
 #include <string.h>
 
-static_assert(CENSUS_INOS_MAX <= PROTO_COPY_INOS_MAX,
-              "a copy's page reaches as far as ours");
+static_assert(CENSUS_INOS_MAX <= PROTO_COPY_INOS_MAX &&
+                  CENSUS_INOS_MAX <= NAMES_LEDGER_PAGE,
+              "the other pages reach as far as ours");
 
 /* Merge an ascending list into the census, keeping the lowest numbers. */
 static void merge(struct census *census, const struct proto_bytes *list)
@@ -72,6 +74,26 @@ static bool ask_next(struct census *census)
     return true;
 }
 
+static void run_recorded(struct names_op *op, struct names *names)
+{
+    op->rc = names_ledger_list(names,
+                               &CONTAINER_OF(op, struct census, op)->recorded);
+}
+
+static void take_recorded(struct names_op *op)
+{
+    struct census *census = CONTAINER_OF(op, struct census, op);
+    uint8_t bytes[sizeof(census->recorded.inos)];
+    struct wire_out out = {bytes, bytes + sizeof(bytes)};
+
+    census->rc = op->rc;
+    for (unsigned i = 0; op->rc == 0 && i < census->recorded.count; i++)
+        wire_put_u64(&out, census->recorded.inos[i]);
+    merge(census, &(struct proto_bytes){bytes, (uint32_t)(out.at - bytes)});
+    if (op->rc != 0 || !ask_next(census))
+        census->done(census);
+}
+
 int census_start(struct census *census, unsigned shard, uint64_t after)
 {
     int rc = obj_list(census->target->objects, shard, false, after,
@@ -79,5 +101,12 @@ int census_start(struct census *census, unsigned shard, uint64_t after)
 
     census->nth = 0;
     census->req = (struct proto_req_copy_list){.shard = shard, .after = after};
-    return rc != 0 ? rc : ask_next(census);
+    if (rc != 0 || !census->wants_recorded)
+        return rc != 0 ? rc : ask_next(census);
+    census->recorded.shard = shard;
+    census->recorded.after = after;
+    census->op = (struct names_op){
+        .run = run_recorded, .done = take_recorded, .is_repeatable = true};
+    names_exec_submit(census->target->exec, &census->op);
+    return 1;
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Lists a shard's objects, merged from all copies, for SCRUB and CHECK.
+ * Lists a shard's objects, merged from all copies, for SCRUB and CHECK. A scrub
+ * also gets the objects that only the ledger knows.
  *
  * Threads  the target's reactor.
  * Failure  a copy that is away or does not answer is passed over.
@@ -8,7 +9,9 @@
 #ifndef CAPSTAN_SERVER_CHECK_CENSUS_H
 #define CAPSTAN_SERVER_CHECK_CENSUS_H
 
+#include "meta/names_ledger.h"
 #include "rpc/rpc.h"
+#include "server/names/exec.h"
 
 #define CENSUS_INOS_MAX 256u
 
@@ -18,9 +21,13 @@ struct srv_target;
 struct census {
     struct srv_target *target;
     void (*done)(struct census *census);
+    bool wants_recorded;
+    int rc; /* for done(): the ledger could not be read */
     uint64_t inos[CENSUS_INOS_MAX]; /* ascending; fewer only at the end */
     unsigned count;
     unsigned nth; /* below: its own */
+    struct names_op op;
+    struct names_ledger_page recorded;
     struct rpc_call call;
     struct proto_req_copy_list req;
 };

@@ -70,6 +70,7 @@ int scrub_init(struct scrub *scrub, struct srv_target *target,
     scrub->end_shard = OBJ_SHARDS;
     scrub->census.target = target;
     scrub->census.done = listed;
+    scrub->census.wants_recorded = target->ledger != NULL;
     scrub->mender.target = target;
     scrub->mender.buffer = scrub->buffer;
     return 0;
@@ -296,6 +297,10 @@ static void listed(struct census *census)
 {
     struct scrub *scrub = CONTAINER_OF(census, struct scrub, census);
 
+    if (census->rc != 0) {
+        scrub->done(scrub, census->rc);
+        return;
+    }
     end_shard_if_empty(scrub);
     next_object(scrub);
 }

@@ -21,6 +21,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "meta/names_ledger.h"
 #include "migrate/name_store.h"
 #include "proto/grants.h"
 #include "server/copies/names/log_private.h"
@@ -78,6 +79,15 @@ static int open_kv(const struct names_exec_config *config, struct kv **kv_out)
                          kv_out);
 }
 
+static int open_journal(struct names *names,
+                        const struct names_exec_config *config)
+{
+    struct names_journal *journal = config->journal;
+
+    journal->fd = kv_open_journal(config->kv, &config->kv_config);
+    return journal->fd < 0 ? journal->fd : names_journal_start(names, journal);
+}
+
 static int open_names(struct names_batch *batch,
                       const struct names_exec_config *config,
                       struct names_standing *standing_out)
@@ -99,6 +109,8 @@ static int open_names(struct names_batch *batch,
         rc = names_follow_restore(batch->names, config->restore);
     if (rc == 0 && config->root != NULL)
         rc = names_root(batch->names, config->root);
+    if (rc == 0 && config->journal != NULL)
+        rc = open_journal(batch->names, config);
     if (rc == 0 && config->clock != NULL)
         rc = names_uptime_start(batch->names, config->clock);
     if (rc == 0 && config->upkeep != NULL)

@@ -30,6 +30,7 @@
 #define NAMES_BATCH_MAX 256 /* operations of one transaction */
 
 struct names_exec;
+struct names_journal;
 struct names_log;
 struct names_op;
 struct rpc_request;
@@ -89,6 +90,8 @@ struct names_exec_config {
     struct names_seed *seed;     /* for names_seed(); or NULL */
     const struct names_wanted *loss; /* for names_upkeep_extend(); or NULL */
     const struct clock *clock;       /* for names_uptime_start(); or NULL */
+    /* Gets a descriptor, also on failure, for names_journal_start(); or NULL. */
+    struct names_journal *journal;
     unsigned skipped_opens; /* for names_skip_numbers() */
     struct names_restore *restore; /* for names_follow_restore(); or NULL */
     bool is_in_memory;      /* no write or sync waits for a device */

@@ -20,6 +20,7 @@
  */
 #include "store/files/verbs.h"
 
+#include "base/err.h"
 #include "base/log.h"
 #include "base/number.h"
 #include "store/device_error.h"
@@ -50,6 +51,8 @@
 
 bool verb_makes_file(const struct obj_io *io)
 {
+    if (io->has_file)
+        return false;
     return ((io->verb == OBJ_WRITE || io->verb == OBJ_ALLOCATE) &&
             io->length > 0) ||
            (io->verb == OBJ_TRUNCATE && (io->offset > 0 || io->makes_file));
@@ -694,6 +697,10 @@ static void end_destroy(struct files_store *store, struct obj_io *io,
 
 void verb_start(struct files_store *store, struct obj_io *io)
 {
+    if (io->has_file && op_of(io)->file->fd < 0) {
+        end_op(store, io, -ERR_LOST);
+        return;
+    }
     switch (io->verb) {
     case OBJ_READ:
     case OBJ_WRITE:

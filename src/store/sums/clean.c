@@ -147,6 +147,8 @@ static void clean_sums_synced(struct sum_op *op)
     if (object->seal.state == OBJ_OPEN && !object->is_short &&
         !object->has_no_size)
         object->seal.size = object->size;
+    if (!object->has_no_size)
+        record_raise(op->store, object, object->size);
     object->is_repaired = false;
     object_unlist(op->store, object);
     write_header(op, clean_header_written);
@@ -245,8 +247,10 @@ static void clean_one(struct sums_store *store, struct sum_object *object)
         object_touched(store, object);
         return;
     }
-    if (!has_fresh_regions(object) && object->has_header &&
-        !object->is_repaired && !has_outgrown_header(object)) {
+    /* A clean header would vouch for an object that is below its record. */
+    if (object->size < object->recorded ||
+        (!has_fresh_regions(object) && object->has_header &&
+         !object->is_repaired && !has_outgrown_header(object))) {
         object_unlist(store, object);
         return;
     }
@@ -334,6 +338,7 @@ static bool consider(struct sums_store *store, struct sum_object *object,
                      struct sum_object **candidate)
 {
     if (may_be_dropped(store, object)) {
+        record_later(store, object);
         object_drop(store, object);
         return true;
     }

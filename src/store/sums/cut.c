@@ -5,7 +5,8 @@
  * The happy path of a cut: the block in which the object will end is read and
  * compared, its sum computed as it will be; the object is cut; then the sums
  * behind its end are zeros, in memory and on the device, so that they are right
- * for what may be appended. The regions concerned were marked dirty before.
+ * for what may be appended. The regions concerned were marked dirty before, and
+ * the object's record was lowered.
  *
  * Possible failure modes are: the block does not fit its sum (nothing is cut);
  * a part could not be cut: the regions are stale.
@@ -89,6 +90,7 @@ static void cut_bytes(struct sum_op *op)
     op->object->is_short = false;
     op->step = cut_sums;
     io->offset = op->user->offset;
+    io->has_file = io->offset > 0;
     store_submit(op->store, io);
 }
 
@@ -162,6 +164,16 @@ static void grown(struct sum_op *op)
     op_end(op, 0);
 }
 
+static void cut_lowered(struct sum_op *op)
+{
+    if (op->rc != 0)
+        refuse(op);
+    else if (op->user->offset > 0)
+        cut_unit(op);
+    else
+        cut_bytes(op);
+}
+
 void truncate_start(struct sum_op *op)
 {
     struct sum_object *object = op->object;
@@ -173,16 +185,15 @@ void truncate_start(struct sum_op *op)
         op_end(op, 0);
         return;
     }
+    record_set_lost(op->store, object->ino, false);
     if (op->user->offset < op->end) {
-        if (op->user->offset > 0)
-            cut_unit(op);
-        else
-            cut_bytes(op);
+        record_lower(op, op->user->offset, cut_lowered);
         return;
     }
     op->step = grown;
     io = op_transfer(op, OBJ_TRUNCATE, 0);
     io->offset = op->user->offset;
+    io->has_file = object->size > 0;
     store_submit(op->store, io);
 }
 
@@ -203,8 +214,12 @@ static void destroyed(struct sum_op *op)
     object->is_foreign = object->is_short = false;
     object->is_near = true;
     object->is_loaded = op->rc == 0;
-    if (op->rc == 0)
+    object->recorded = 0;
+    if (op->rc == 0) {
         object_set_lost(op->store, object, false);
+        record_set_lost(op->store, object->ino, false);
+        op->rc = op->ledger_rc;
+    }
     op_end(op, 0);
     if (is_last)
         object_drop(store, object);
@@ -235,16 +250,21 @@ static void sync_before_header(struct sum_op *op)
     store_submit(op->store, op_transfer(op, OBJ_SYNC, 0));
 }
 
-void destroy_start(struct sum_op *op)
+/* True if a loss of power could bring back bytes of an unfinished fetch. */
+static bool may_have_gaps(const struct sums_seal *seal,
+                          const struct sums_regions *dirty, uint64_t size)
+{
+    return seal->state == OBJ_ABSENT && (size > 0 || sums_regions_any(dirty));
+}
+
+static void destroy_parts(struct sum_op *op, bool keeps_order)
 {
     struct sum_object *object = op->object;
     bool has_sums =
         !object->is_loaded || object->has_header || object->nunits > 0;
 
-    object->writes++;
     units_drop(op->store, object, 0);
-    if (object->seal.state == OBJ_ABSENT && object->size > 0 &&
-        !op->store->config.is_for_slices) {
+    if (keeps_order) {
         op->step = sync_before_header;
         store_submit(op->store, op_transfer(op, OBJ_DESTROY, 0));
         return;
@@ -253,4 +273,55 @@ void destroy_start(struct sum_op *op)
     store_submit(op->store, op_transfer(op, OBJ_DESTROY, 0));
     if (has_sums)
         store_submit(op->store, op_transfer(op, OBJ_DESTROY, 1));
+}
+
+static void size_read(struct sum_op *op)
+{
+    bool has_bytes = op->rc != 0 || op->transfers[0].io.size_out > 0;
+
+    op->rc = 0;
+    destroy_parts(op, has_bytes);
+}
+
+/* An object that is not loaded may be absent too, also if its header is unreadable. */
+static void header_read(struct sum_op *op)
+{
+    struct sums_header header = {};
+    bool is_unreadable = op->rc != 0;
+
+    if (!is_unreadable)
+        sums_header_decode(op->bounce, (size_t)op->transfers[0].io.result,
+                           op->object->ino, &header);
+    op->rc = 0;
+    if (is_unreadable || may_have_gaps(&header.seal, &header.dirty, 0)) {
+        destroy_parts(op, true);
+    } else if (header.seal.state == OBJ_ABSENT) {
+        op->step = size_read;
+        store_submit(op->store, op_transfer(op, OBJ_STAT, 0));
+    } else {
+        destroy_parts(op, false);
+    }
+}
+
+/* The object goes also if its record stays, since the ledger may need the room.
+ * The caller then gets the error, and asks again. */
+static void record_removed(struct sum_op *op)
+{
+    struct sum_object *object = op->object;
+
+    op->ledger_rc = op->rc;
+    op->rc = 0;
+    if (op->store->config.is_for_slices)
+        destroy_parts(op, false);
+    else if (object->is_loaded)
+        destroy_parts(
+            op, may_have_gaps(&object->seal, &object->dirty, object->size));
+    else
+        header_read_start(op, header_read);
+}
+
+void destroy_start(struct sum_op *op)
+{
+    op->object->writes++;
+    record_remove(op, record_removed);
 }

@@ -257,6 +257,20 @@ static void read_failed(struct sum_op *op)
         fail(op);
 }
 
+/* True if the device has ended a read before the object's known end. The sums may
+ * be gone too, and would then fit the padding. */
+static bool has_met_loss(const struct sum_op *op)
+{
+    for (unsigned i = 0; i < OP_TRANSFERS; i++) {
+        const struct obj_io *io = &op->transfers[i].io;
+
+        if (io->length > 0 && (size_t)io->result < io->length &&
+            io->offset + (uint64_t)io->result < op->size)
+            return true;
+    }
+    return false;
+}
+
 static void read_check(struct sum_op *op)
 {
     struct read_plan plan;
@@ -265,6 +279,12 @@ static void read_check(struct sum_op *op)
     op->takes_riders = false;
     if (op->rc != 0) {
         read_failed(op);
+        return;
+    }
+    if (has_met_loss(op)) {
+        record_doubt(op->object, op->size);
+        op->rc = -ERR_BUSY;
+        fail(op);
         return;
     }
     plan_read(op, &plan);

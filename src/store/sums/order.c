@@ -14,6 +14,7 @@
 
 #include "base/array.h"
 #include "base/err.h"
+#include "base/number.h"
 
 #include <errno.h>
 #include <utlist.h>
@@ -79,7 +80,7 @@ static void pass_over(struct sum_op *op)
             later->blocker = op->next;
 }
 
-static void read_header(struct sum_op *op, sum_step_fn *then)
+void header_read_start(struct sum_op *op, sum_step_fn *then)
 {
     struct obj_io *io = op_transfer(op, OBJ_READ, 1);
 
@@ -99,6 +100,32 @@ static void tell_former_size(struct sum_op *op, uint64_t size)
     op_end(op, 0);
 }
 
+/*
+ * End a STAT of a loaded object that has lost bytes. A question for the state gets
+ * the present size, by which fsck mends a sealed file, unless the header shows
+ * that the object is open.
+ */
+static void tell_loss(struct sum_op *op)
+{
+    const struct sum_object *object = op->object;
+
+    if (op->user->wants_state && !op->user->is_size_only &&
+        (object->seal.state != OBJ_OPEN || object->seal.size == 0))
+        op_end(op, 0);
+    else
+        tell_former_size(op, greatest(object->seal.size, object->recorded));
+}
+
+/* Begin a STAT or an INSPECT again after a load, which decides on a loss while
+ * no write runs. */
+static void repeat_loaded(struct sum_op *op)
+{
+    op->needs_load = true;
+    op->is_active = false;
+    op->object->nwaiting++;
+    object_advance(op->object);
+}
+
 static void empty_after_header(struct sum_op *op)
 {
     size_t got = op->rc == 0 ? (size_t)op->transfers[0].io.result : 0;
@@ -114,9 +141,36 @@ static void empty_after_header(struct sum_op *op)
         op_end(op, 0);
 }
 
+static void empty_after_record(struct sum_op *op)
+{
+    if (op->rc != 0)
+        op_end(op, 0);
+    else if (op->object->recorded > 0)
+        repeat_loaded(op);
+    else
+        header_read_start(op, empty_after_header);
+}
+
+/* Return a size that the object has for sure, as far as memory knows. */
+static uint64_t least_size(const struct sum_object *object)
+{
+    return object->is_loaded && !object->has_no_size ? object->size
+                                                     : object->recorded;
+}
+
+/* True if the device has less than op->size; the object is in doubt then. */
+static bool has_shrunk(struct sum_op *op, uint64_t size)
+{
+    if (op->needs_load || size >= op->size)
+        return false;
+    record_doubt(op->object, op->size);
+    return true;
+}
+
 /*
  * Complete an operation that was passed down. A STAT of an empty object also
- * checks the header for a loss or a release, since no read would ever find it.
+ * checks record and header for a loss or a release, since no read would ever
+ * find it.
  */
 static void pass_done(struct sum_op *op)
 {
@@ -127,9 +181,11 @@ static void pass_done(struct sum_op *op)
     op->user->mtime_ns_out = io->mtime_ns_out;
     op->user->allocated_out = io->allocated_out;
     if (is_stat && op->object->is_short)
-        tell_former_size(op, op->object->seal.size);
+        tell_loss(op);
+    else if (is_stat && has_shrunk(op, io->size_out))
+        repeat_loaded(op);
     else if (is_stat && io->size_out == 0 && !op->object->is_loaded)
-        read_header(op, empty_after_header);
+        record_load(op, empty_after_record);
     else
         op_end(op, io->result);
 }
@@ -139,10 +195,20 @@ static void pass_start(struct sum_op *op)
     struct obj_io *io = op_transfer(op, op->user->verb, 0);
 
     op->step = pass_done;
+    op->size = least_size(op->object);
+    io->has_file = io->verb == OBJ_ALLOCATE && op->size > 0;
     io->offset = op->user->offset;
     io->length = op->user->length;
     io->spare = op->user->spare;
     store_submit(op->store, io);
+}
+
+static void inspect_record(struct sum_op *op)
+{
+    if (op->rc == 0 && op->size < op->object->recorded)
+        repeat_loaded(op);
+    else
+        op_end(op, 0);
 }
 
 /*
@@ -164,22 +230,40 @@ static void inspect_done(struct sum_op *op)
         if (op->rc != 0 && op->rc != -ENOTSUP)
             op->rc = -ERR_CORRUPT;
     }
+    /* fsck learns of a sealed object's loss from its state, and may mend it. */
+    if (op->rc == 0 && header.seal.state == OBJ_SEALED &&
+        !op->user->only_records) {
+        op_end(op, 0);
+        return;
+    }
     if (op->rc == 0 &&
-        header_shows_loss(op->bounce, got, op->user->ino, op->size, &former))
+        (op->object->is_short ||
+         header_shows_loss(op->bounce, got, op->user->ino, op->size, &former)))
         op->rc = -ERR_LOST;
-    op_end(op, header.seal.state == OBJ_ABSENT);
+    if (op->rc != 0 || op->needs_load || op->user->ino == SUMS_BOOTS_INO ||
+        record_is_needless(&header.seal, &header.dirty, op->size))
+        op_end(op, header.seal.state == OBJ_ABSENT);
+    else
+        record_load(op, inspect_record);
 }
 
 static void inspect_header(struct sum_op *op)
 {
-    op->size = op->rc == 0 ? op->transfers[0].io.size_out : UINT64_MAX;
+    uint64_t size = op->rc == 0 ? op->transfers[0].io.size_out : UINT64_MAX;
+
     op->rc = 0;
-    read_header(op, inspect_done);
+    if (has_shrunk(op, size)) {
+        repeat_loaded(op);
+        return;
+    }
+    op->size = size;
+    header_read_start(op, inspect_done);
 }
 
 static void inspect_start(struct sum_op *op)
 {
     op->step = inspect_header;
+    op->size = least_size(op->object);
     store_submit(op->store, op_transfer(op, OBJ_STAT, 0));
 }
 
@@ -204,10 +288,12 @@ static void stat_start(struct sum_op *op)
 
 static void sync_done(struct sum_op *op)
 {
-    if (op->rc != 0)
+    if (op->rc != 0) {
         object_set_lost(op->store, op->object, true);
-    else
+    } else {
         op->object->synced = op->writes + 1;
+        record_raise(op->store, op->object, op->size);
+    }
     op_end(op, 0);
 }
 
@@ -217,7 +303,14 @@ static void sync_start(struct sum_op *op)
         op_end(op, -EIO);
         return;
     }
+    if (op->user->only_records && record_without_sync(op->store, op->object)) {
+        op_end(op, 0);
+        return;
+    }
     op->step = sync_done;
+    op->size = op->object->is_loaded && !op->object->has_no_size
+                   ? op->object->size
+                   : 0;
     op->writes = op->object->nchanging == 0 ? op->object->writes : NO_WRITES;
     store_submit(op->store, op_transfer(op, OBJ_SYNC, 0));
 }
@@ -251,8 +344,9 @@ static bool make_ready(struct sum_op *op)
     uint64_t from, to, summed_to;
     int stale;
 
-    if (is_passive(verb) && (object->is_loaded || !op->user->wants_state) &&
-        !(object->is_short && object->has_no_size))
+    if (is_passive(verb) &&
+        (object->is_loaded || !(op->user->wants_state || op->needs_load)) &&
+        !(object->has_no_size && (object->is_short || op->needs_load)))
         return true;
     if (verb == OBJ_DESTROY)
         return object->task == NULL;
@@ -309,6 +403,20 @@ static bool try_begin(struct sum_op *op)
     return true;
 }
 
+/* True for a SYNC that must know the object's size, for the ledger. The bytes may
+ * be those of an earlier process. */
+static bool syncs_for_record(const struct sum_op *op)
+{
+    const struct sums_ledger *ledger = &op->store->config.ledger;
+
+    return op->user->verb == OBJ_SYNC &&
+           (op->user->only_records ||
+            (!op->object->is_loaded && !op->user->is_first &&
+             op->user->ino != SUMS_BOOTS_INO && ledger->ctx != NULL &&
+             (ledger->may_have(ledger->ctx, op->user->ino) ||
+              ledger->is_behind(ledger->ctx))));
+}
+
 void op_enter(struct sum_op *op)
 {
     struct sum_object *object = op->object;
@@ -317,6 +425,7 @@ void op_enter(struct sum_op *op)
     DL_APPEND(object->ops, op);
     op->blocker = object->ops;
     op->is_absent = false;
+    op->needs_load = syncs_for_record(op);
     object->nchanging += changes(op);
     object->nwaiting++;
     try_begin(op);
@@ -344,6 +453,8 @@ static void leave(struct sum_op *op, int64_t result)
     if (op->user->result < 0 && store->config.others.note_failure != NULL)
         store->config.others.note_failure(store->config.others.ctx,
                                           (int)op->user->result);
+    if (op->rc == -ERR_LOST)
+        record_set_lost(store, object->ino, true);
     op->user->bad_offset = op->bad_offset;
     op->user->state_out = op->is_absent ? OBJ_ABSENT : state_of(object);
     obj_line_add(&store->ended, op->user);

@@ -3,8 +3,8 @@
  * Between the files of the checked store: sums.c (queue, driver), objects.c (those
  * in memory), order.c (when operations begin), io.c (reads and writes), cut.c
  * (truncate, destroy), region.c (load, intent), resum.c (summing again), clean.c
- * (back to the device), unit.c (sums in memory), mend.c (damaged blocks) and
- * state.c (sealed and absent objects).
+ * (back to the device), unit.c (sums in memory), mend.c (damaged blocks),
+ * state.c (sealed and absent objects) and record.c (the ledger).
  *
  * An operation is a caller's request or one of our own; it runs through steps,
  * each of which starts transfers of the store below and goes on when the last
@@ -126,8 +126,11 @@ struct sum_object {
     bool has_no_size;    /* a write failed: ask again */
     bool is_lost;        /* a sync failed: no later one may succeed */
     bool is_repaired;    /* its sums and header are to be written again */
-    bool is_short;       /* it is open, and has lost bytes: sums_is_short() */
+    bool is_short;       /* it has lost bytes, by its header or its record */
     bool is_slice;       /* as is_for_slices of its store */
+    bool knows_record;   /* the next two say what the ledger has */
+    bool has_record;
+    uint64_t recorded;   /* it must have this size; see also record_doubt() */
     uint64_t size;       /* once loaded; after a failed write, at most */
     uint64_t nunits;     /* the second part may hold sums below this */
     uint64_t writes;     /* that have begun */
@@ -165,7 +168,9 @@ struct sum_op {
     bool is_active;
     bool cuts; /* MARK: the object, once the header is durable */
     bool is_absent; /* STAT: the header of an unloaded object says so */
+    bool needs_load; /* though its verb is passive */
     int rc;
+    int ledger_rc; /* DESTROY: of the record's removal */
     uint64_t bad_offset;
     uint64_t at; /* the span now: [at, span_end) */
     uint64_t span_end;
@@ -278,6 +283,8 @@ void object_set_lost(struct sums_store *store, struct sum_object *object,
 void op_enter(struct sum_op *op);
 /** The end of a caller's operation; it may be gone afterwards. */
 void op_end(struct sum_op *op, int64_t result);
+/** Read the object's header into the bounce buffer, as the first transfer. */
+void header_read_start(struct sum_op *op, sum_step_fn *then);
 /** Do bytes of the object move just now? Who asks for its size, or sums it again,
  *  must not meet that. */
 bool has_active(const struct sum_object *object);
@@ -345,6 +352,29 @@ void seal_clean(struct sum_op *op);
  *  @param former_out  the size that it had, or SUMS_SIZE_LOST. */
 bool header_shows_loss(const void *at, size_t len, uint64_t ino, uint64_t size,
                        uint64_t *former_out);
+
+/* record.c. The first three go on with `then`, perhaps at once; op->rc tells of
+ * a failure. */
+/** Learn the object's record. Keeps the operation's transfers but the first. */
+void record_load(struct sum_op *op, sum_step_fn *then);
+/** Let the record say at most `size`, before a cut. */
+void record_lower(struct sum_op *op, uint64_t size, sum_step_fn *then);
+void record_remove(struct sum_op *op, sum_step_fn *then);
+bool record_is_known(struct sum_op *op);
+/** True if a header shows by itself that an object of this size is whole. */
+bool record_is_needless(const struct sums_seal *seal,
+                        const struct sums_regions *dirty, uint64_t size);
+/** So many bytes of a loaded object have become durable. */
+void record_raise(struct sums_store *store, struct sum_object *object,
+                  uint64_t size);
+/** Record a loaded object as it is. @return false: it must be synced first. */
+bool record_without_sync(struct sums_store *store, struct sum_object *object);
+/** Defer an object that leaves the memory with bytes beyond its record. */
+void record_later(struct sums_store *store, const struct sum_object *object);
+/** The device has less than `size`, which the object had: ask for its size again,
+ *  and count it as lost if that is still so. */
+void record_doubt(struct sum_object *object, uint64_t size);
+void record_set_lost(struct sums_store *store, uint64_t ino, bool is_lost);
 
 /* region.c */
 void load_start(struct sum_op *op);

@@ -6,7 +6,8 @@
  * damaged header is taken from another place. With no header that holds, all
  * that it has is stale: it was never cleaned, or was made by a server that knew
  * no sums. The size of an object that is shorter than its header says is asked
- * for once more, so that the store below can look for it in other places.
+ * for once more, so that the store below can look for it in other places. The
+ * same holds for one that is shorter than its record (record.c).
  *
  * Intent: before the first write to a region that is clean on the device, the
  * header is written durably with that region dirty. An object without a header
@@ -22,6 +23,7 @@
 #include "base/array.h"
 #include "base/err.h"
 #include "base/log.h"
+#include "base/number.h"
 #include "store/packs/slot.h"
 
 #include <errno.h>
@@ -149,25 +151,29 @@ static void size_doubted(struct sum_op *op)
     task_settle(op);
 }
 
-/* Compare the size with the header's. @return has the object lost bytes? */
+/* Compare the size with the header's and the record's.
+ * @return has the object lost bytes? */
 static bool take_size(struct sum_object *object)
 {
-    bool is_short = sums_is_short(&object->seal, &object->dirty, object->size);
+    bool lacks_recorded = object->size < object->recorded;
+    bool is_short = lacks_recorded ||
+                    sums_is_short(&object->seal, &object->dirty, object->size);
 
-    if (object->seal.state != OBJ_OPEN)
+    if (object->seal.state != OBJ_OPEN && !lacks_recorded)
         return is_short;
     if (is_short && !object->is_short && object->seal.size != SUMS_SIZE_LOST)
         log_error("object %016llx has %llu of its %llu bytes",
                   (unsigned long long)object->ino,
                   (unsigned long long)object->size,
-                  (unsigned long long)object->seal.size);
+                  (unsigned long long)greatest(object->seal.size,
+                                               object->recorded));
     object->is_short = is_short;
     if (!is_short && object->seal.size > object->size)
         object->seal.size = object->size;
     return is_short;
 }
 
-static void load_end(struct sum_op *op)
+static void take_all(struct sum_op *op)
 {
     struct obj_io *io;
 
@@ -183,6 +189,24 @@ static void load_end(struct sum_op *op)
     io = op_transfer(op, OBJ_STAT, 0);
     io->is_short = true;
     store_submit(op->store, io);
+}
+
+static bool header_vouches(const struct sum_op *op)
+{
+    struct sums_header header;
+
+    return sums_header_decode(op->bounce, (size_t)op->transfers[1].io.result,
+                              op->object->ino, &header) == 0 &&
+           record_is_needless(&header.seal, &header.dirty, op->object->size);
+}
+
+static void load_end(struct sum_op *op)
+{
+    if (op->rc != 0 || op->object->is_loaded || record_is_known(op) ||
+        header_vouches(op))
+        take_all(op);
+    else
+        record_load(op, take_all);
 }
 
 static void ask_for_header(struct sum_op *op);

@@ -120,6 +120,8 @@ static void mark_end(struct sum_op *op)
 static void header_synced(struct sum_op *op)
 {
     op->object->is_current = op->rc == 0;
+    if (op->rc == 0 && op->object->seal.state != OBJ_ABSENT)
+        record_without_sync(op->store, op->object);
     if (op->rc != 0 || !op->cuts) {
         mark_end(op);
         return;
@@ -159,6 +161,10 @@ static void make_absent(struct sum_op *op)
     struct sum_object *object = op->object;
     const struct obj_io *user = op->user;
 
+    if (op->rc != 0) {
+        mark_end(op);
+        return;
+    }
     op->cuts = user->mark == OBJ_RELEASE || user->turn > object->seal.turn;
     if (op->cuts)
         sums_regions_add(&object->dirty, 0, object->size);
@@ -303,7 +309,7 @@ void mark_start(struct sum_op *op)
         return;
     }
     if (is_to_absent(op->user)) {
-        make_absent(op);
+        record_lower(op, 0, make_absent);
         return;
     }
     op->step = time_known;

@@ -19,6 +19,7 @@
  */
 #include "store/sums/priv.h"
 
+#include "base/err.h"
 #include "base/mem.h"
 #include "base/rng.h"
 
@@ -55,6 +56,10 @@ void op_transfer_done(struct obj_io *io)
 {
     struct sum_op *op = ((struct sum_transfer *)io)->op;
 
+    if (io->result == -ERR_LOST) { /* its file was removed below us */
+        record_doubt(op->object, op->object->size);
+        io->result = -ERR_BUSY;
+    }
     if (io->result < 0 && op->rc == 0)
         op->rc = (int)io->result;
     if (--op->waiting == 0)
@@ -124,7 +129,8 @@ static void sums_submit(struct obj_store *base, struct obj_io *io)
 {
     struct sums_store *store = store_of(base);
 
-    if (io->verb != OBJ_READ && io->verb != OBJ_STAT)
+    io->is_first = sums_is_unwritten(base, io->ino);
+    if (io->is_first && io->verb != OBJ_READ && io->verb != OBJ_STAT)
         unwritten_remove(base, io->ino);
     store->has_callers = true;
     obj_line_add(&store->queue, io);

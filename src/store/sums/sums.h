@@ -28,9 +28,10 @@
  *   part of such a block, unless it replaces zeros only: then the next read
  *   finds out.
  *
- * - An open object is shorter than its header says, or gone, or marked as lost:
- *   -ERR_LOST, until it is cut to what it has. STAT gives the former size, if
- *   that is known.
+ * - An object is shorter than its record in the ledger, or an open one is shorter
+ *   than its header says, or marked as lost: -ERR_LOST, until it is cut to what it
+ *   has. STAT gives the former size, if that is known. An operation that finds
+ *   a loaded object shorter than it was fails with -ERR_BUSY; the next one decides.
  *
  * - A write fails: its region is stale, since nobody knows what it has left.
  *
@@ -66,10 +67,30 @@ struct sums_others {
     void (*note_failure)(void *ctx, int rc);
 };
 
+/* Keeps a size for each object, apart from the store below: server/check/ledger.h. */
+struct sums_ledger {
+    void *ctx; /* NULL: there is no ledger */
+    /* False if the object has no record for sure. */
+    bool (*may_have)(void *ctx, uint64_t ino);
+    /* STAT reads a record. TRUNCATE lowers it to `offset` and DESTROY removes it,
+     * both durably. The result is 1 if there is a record then, with size_out.
+     * @return false: the ledger has stopped. */
+    bool (*submit)(void *ctx, struct obj_io *io);
+    /* Record a durable size. @return false: the object is deferred instead. */
+    bool (*raise)(void *ctx, uint64_t ino, uint64_t size);
+    /* Submit a SYNC with `only_records` for this object, some time later. */
+    void (*defer)(void *ctx, uint64_t ino);
+    /* True if objects that are not in memory may still lack their records. */
+    bool (*is_behind)(void *ctx);
+    /* An operation has failed with -ERR_LOST, or that loss was cut or removed. */
+    void (*set_lost)(void *ctx, uint64_t ino, bool is_lost);
+};
+
 /* 0 means the default in brackets. */
 struct sums_config {
     const struct clock *clock; /* borrowed */
     struct sums_others others;
+    struct sums_ledger ledger;
     bool packs;                /* the store below has packs for small objects */
     bool is_for_slices;        /* only sealed objects are read; their sums are
                                   durable with the seal, and never made anew */
@@ -99,6 +120,9 @@ bool sums_is_unwritten(struct obj_store *base, uint64_t ino);
 /** Ask the store below again for the size of each object that is known as
  *  empty or short, before its next use. */
 void sums_doubt_empty(struct obj_store *base);
+
+/** Defer every object in memory that has bytes beyond its record. */
+void sums_defer_dirty(struct obj_store *base);
 
 /** A flush has ended, and the whole device was synced since: let the sums hold
  *  across a restart of the machine. Not with other places. obj_pending() tells

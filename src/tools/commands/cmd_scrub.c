@@ -2,7 +2,7 @@
 /*
  * capstan scrub: every block of every target is read and compared with its sum.
  * What does not fit is mended from another copy of the target. A report of the
- * rest; status 1 if there is anything, or if a target could not be looked at.
+ * rest, and the paths of those files; status 1 if there is anything, or if a target could not be looked at.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -11,12 +11,15 @@
 #include <capstan/cluster.h>
 
 #include "admin/ec/targets.h"
+#include "base/mem.h"
 #include "base/thread.h"
 #include "console/json.h"
 #include "console/options.h"
 #include "console/progress.h"
+#include "console/show.h"
 #include "agents/upkeep/upkeep.h"
 #include "tools/commands/commands.h"
+#include "tools/commands/find_paths.h"
 
 #define BUDGET ((uint64_t)8 << 20)
 #define BAD_MAX 256 /* told of one step */
@@ -31,6 +34,8 @@ struct options {
 struct totals {
     uint64_t objects, bytes, bad, mended, failed;
     uint64_t missing; /* slices */
+    struct found_path *files; /* that are damaged */
+    size_t nfiles, files_room;
 };
 
 /* Sleep until so many bytes are due. */
@@ -65,12 +70,50 @@ static void tell(struct json *json, uint16_t target,
     }
 }
 
+/* Without memory a file is told by its inode alone. */
+static void keep_files(struct totals *totals,
+                       const struct capstan_scrub_bad *bad, size_t n)
+{
+    for (size_t i = 0; i < n; i++)
+        if ((totals->nfiles == 0 ||
+             totals->files[totals->nfiles - 1].ino != bad[i].ino) &&
+            mem_reserve(&totals->files, &totals->files_room, totals->nfiles + 1,
+                        sizeof(*totals->files)) == 0)
+            totals->files[totals->nfiles++] =
+                (struct found_path){.ino = bad[i].ino};
+}
+
+static void tell_files(struct json *json, const struct totals *totals)
+{
+    char ino[17];
+
+    if (json != NULL)
+        json_open(json, "files", '[');
+    for (size_t i = 0; i < totals->nfiles; i++) {
+        const struct found_path *file = &totals->files[i];
+
+        if (file->path == NULL)
+            continue;
+        snprintf(ino, sizeof(ino), "%016" PRIx64, file->ino);
+        if (json == NULL) {
+            printf("inode %s is %s\n", ino, SHOW_PLAIN(file->path));
+            continue;
+        }
+        json_open(json, NULL, '{');
+        json_text(json, "inode", ino);
+        json_text(json, "path", file->path);
+        json_close(json, '}');
+    }
+    if (json != NULL)
+        json_close(json, ']');
+}
+
 /* @return 0 or the code of the call that failed. */
 static int scrub_target(struct capstan_session *session,
                         const struct options *options,
                         const struct capstan_target *target, struct json *json,
                         struct progress *progress, struct capstan_scrub *scrub,
-                        uint64_t *mended)
+                        struct totals *totals)
 {
     struct capstan_scrub_bad bad[BAD_MAX];
     uint64_t start_ns = tool_now_ns();
@@ -84,8 +127,9 @@ static int scrub_target(struct capstan_session *session,
                                   BAD_MAX, &n);
         if (rc != 0)
             return rc;
-        *mended += capstan_scrub_mended(session);
+        totals->mended += capstan_scrub_mended(session);
         tell(json, target->id, bad, n);
+        keep_files(totals, bad, n);
         progress_add(progress, scrub->bytes - before);
         keep_rate(options->rate, start_ns, scrub->bytes);
     }
@@ -99,7 +143,7 @@ static void scrub_one(struct capstan_session *session,
 {
     struct capstan_scrub scrub = {0};
     const struct capstan_target target = {.id = id};
-    uint64_t mended = 0;
+    uint64_t mended_before = totals->mended;
     int rc;
 
     if (json != NULL) {
@@ -108,17 +152,16 @@ static void scrub_one(struct capstan_session *session,
         json_open(json, "damaged", '[');
     }
     rc = scrub_target(session, options, &target, json, progress, &scrub,
-                      &mended);
+                      totals);
     totals->objects += scrub.objects;
     totals->bytes += scrub.bytes;
     totals->bad += scrub.bad;
-    totals->mended += mended;
     totals->failed += rc != 0 || !scrub.is_done;
     if (json != NULL) {
         json_close(json, ']');
         json_number(json, "objects", scrub.objects);
         json_number(json, "bytes", scrub.bytes);
-        json_number(json, "mended", mended);
+        json_number(json, "mended", totals->mended - mended_before);
         json_bool(json, "is_complete", scrub.is_done);
         if (rc != 0)
             json_text(json, "error", capstan_session_error(session));
@@ -157,8 +200,11 @@ static void scrub_all(struct capstan_session *session, const struct cluster *map
         audit(session, totals);
     if (!options->is_quiet)
         progress_stop(&progress);
-    if (options->is_json) {
+    find_paths(session, totals->files, totals->nfiles, UINT64_MAX);
+    if (options->is_json)
         json_close(&json, ']');
+    tell_files(options->is_json ? &json : NULL, totals);
+    if (options->is_json) {
         json_number(&json, "objects", totals->objects);
         json_number(&json, "bytes", totals->bytes);
         json_number(&json, "damaged", totals->bad);
@@ -213,6 +259,7 @@ int cmd_scrub(const struct tool_command *command, int argc, char **argv)
         tool_error("scrub", "out of memory");
     totals.failed += map == NULL;
     cluster_destroy(&map);
+    found_paths_free(totals.files, totals.nfiles);
     if (totals.failed == 0)
         note_end(session, &totals);
     capstan_session_close(&session);

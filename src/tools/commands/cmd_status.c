@@ -36,9 +36,11 @@
 #include "agents/upkeep/upkeep.h"
 #include "base/shell.h"
 #include "tools/commands/commands.h"
+#include "tools/commands/find_paths.h"
 
 #define TIMEOUT_SEC_DEFAULT 5
 #define PATHS_MS 3000
+#define SEARCH_NS (3 * NS_PER_SEC) /* for the paths of lost files */
 #define LOOK_NS 999999999u /* throughput is that of so long */
 
 /* All targets and what they have answered. */
@@ -59,6 +61,8 @@ struct status {
     struct trash_summary trash;
     struct ec_targets slice_targets;
     struct ec_health coding;
+    struct found_path *lost; /* a file of each target that has lost objects */
+    size_t nlost;
 };
 
 /* Not where a target is silent: that would take a second timeout. */
@@ -86,6 +90,28 @@ static int ask_for_coding(struct status *status)
         ec_health_ask(status->session, &status->slice_targets, &status->coding);
     ec_health_check(&status->coding, &status->troubles);
     return 0;
+}
+
+/* Not where a target is silent either. */
+static void find_lost_files(struct status *status)
+{
+    bool is_silent = false;
+
+    status->lost = calloc(status->count, sizeof(*status->lost));
+    for (size_t i = 0; status->lost != NULL && i < status->count; i++) {
+        uint64_t ino = look_value(&status->answers[i], "lost_inode");
+
+        is_silent |= status->answers[i].rc != 0;
+        if (ino != 0)
+            status->lost[status->nlost++].ino = ino;
+    }
+    if (is_silent || status->nlost == 0)
+        return;
+    find_paths(status->session, status->lost, status->nlost, SEARCH_NS);
+    for (size_t i = 0; i < status->count; i++)
+        status->targets[i].lost_path =
+            found_path_of(status->lost, status->nlost,
+                          look_value(&status->answers[i], "lost_inode"));
 }
 
 /* One move of each target. */
@@ -141,6 +167,7 @@ static int status_open(struct status *status)
         status->targets[i].copies = &status->copies[i];
     }
     root = status->root[0] != '\0' ? status->root : NULL;
+    find_lost_files(status);
     health_check(status->targets, count, root, &status->troubles);
     hardware_check_disks(status->targets, count, &status->troubles);
     rc = ask_for_coding(status);
@@ -175,6 +202,7 @@ static void status_close(struct status *status)
 {
     capstan_releases_free(&status->releases);
     ec_targets_fini(&status->slice_targets);
+    found_paths_free(status->lost, status->nlost);
     free(status->troubles.list);
     free(status->answers);
     free(status->copies);

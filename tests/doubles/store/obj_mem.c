@@ -22,6 +22,7 @@
 
 #include "base/clock.h"
 #include "base/hash.h"
+#include "base/err.h"
 #include "base/mem.h"
 #include "base/rng.h"
 #include "doubles/store/image.h"
@@ -207,6 +208,8 @@ static int64_t carry_out(struct obj_mem_disk *disk, struct obj_io *io)
 {
     if (fault_is_due(disk))
         return -disk->fault_code;
+    if (io->has_file && image_find(&disk->now, key_of(io)) == NULL)
+        return -ERR_LOST;
     switch (io->verb) {
     case OBJ_READ:
         return (int64_t)image_read(&disk->now, key_of(io), io->offset,
@@ -506,9 +509,9 @@ int obj_mem_disk_lose(struct obj_mem_disk *disk, uint64_t ino, uint64_t size,
     rc = image_truncate(&disk->now, ino, size);
     if (size == 0)
         image_destroy(&disk->now, ino);
-    if (size == 0 && with_sums && slot != NULL)
+    if (with_sums && slot != NULL)
         memset(slot, 0, SLOT_SIZE);
-    if (size == 0 && with_sums)
+    if (with_sums)
         image_destroy(&disk->now, ino | PART_BIT);
     return rc != 0 ? rc : make_durable(disk);
 }

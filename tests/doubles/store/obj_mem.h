@@ -59,8 +59,8 @@ void obj_mem_disk_power_loss(struct obj_mem_disk *disk, uint64_t seed);
  *  it durable. @return 0 or -ENOMEM. */
 int obj_mem_disk_copy(const struct obj_mem_disk *from, struct obj_mem_disk *to);
 
-/** Lose an object's bytes behind `size`; with 0 its file, and perhaps that of
- *  its sums. All else becomes durable.
+/** Lose an object's bytes behind `size`; with 0 its file. Its sums may
+ *  go too. All else becomes durable.
  *  @return 0, -ENODATA (it has no such bytes, and stays) or -ENOMEM. */
 int obj_mem_disk_lose(struct obj_mem_disk *disk, uint64_t ino, uint64_t size,
                       bool with_sums);

@@ -276,6 +276,8 @@ static void forwarded(struct rpc_call *call, int rc, const union proto_rep *rep)
         peer->space_free = rep->copy_object.space_free;
         peer_confirm(peer, forward->req.mark);
     }
+    if (rc == -ENODATA)
+        peer_restore(peer, change->io.ino);
     if (rc == -ENOSPC && change->io.verb == OBJ_ALLOCATE)
         change->io.result = rc; /* no byte differs */
     else
@@ -371,6 +373,10 @@ static void forward(struct relay *change, struct peer *peer)
         .length = io->length,
         .mtime_ns = io->mtime_ns,
     };
+    /* A new file would hide the loss of the old one behind holes. */
+    if (io->has_file && peer->state == PEER_SYNCED &&
+        !dirty_map_has(peer_missing(peer), change->hold.lane))
+        forward->req.makes_file = PROTO_COPY_HAS_FILE;
     peer_stamp(peer, &forward->req.mark, &forward->req.confirmed);
     if (io->verb == OBJ_WRITE)
         give_bytes(change->store->target, io, forward);
@@ -403,9 +409,10 @@ static bool goes_at_once(const struct obj_io *io)
     return io->verb == OBJ_SYNC || (io->verb == OBJ_WRITE && io->has_file);
 }
 
+/* A copy that has an object which is lost here must stay in sync, to take over. */
 static bool changes_nothing(const struct obj_io *failed)
 {
-    return failed->verb == OBJ_ALLOCATE ||
+    return failed->verb == OBJ_ALLOCATE || failed->result == -ERR_LOST ||
            (failed->verb == OBJ_TRUNCATE && failed->result == -EFBIG);
 }
 

@@ -35,6 +35,10 @@ static void applied(struct obj_io *io)
 {
     struct secondary_op *job = (struct secondary_op *)io;
 
+    if (io->result == -ERR_LOST) {
+        end_job(job, -ENODATA, "it has lost an object");
+        return;
+    }
     if (io->result < 0)
         secondary_note_failure(job->secondary, (int)io->result);
     end_job(job, io->result < 0 ? (int)io->result : 0, NULL);
@@ -145,6 +149,7 @@ void secondary_change_object(struct secondary *secondary,
 {
     const struct proto_req_copy_object *req = &request->body.copy_object;
     struct secondary_op *job = secondary->jobs_free;
+    bool has_file = req->makes_file == PROTO_COPY_HAS_FILE;
 
     if (!secondary_admits(secondary, request, req->term) ||
         !secondary_take_marks(secondary, request, req->mark, req->confirmed))
@@ -172,6 +177,7 @@ void secondary_change_object(struct secondary *secondary,
                               .part = req->part,
                               .is_durable = req->is_durable,
                               .is_unread = req->number != 0, /* no fill's */
+                              .has_file = has_file,
                               .makes_file = req->makes_file,
                               .may_pack = req->makes_file,
                               .is_barrier = req->makes_file,
