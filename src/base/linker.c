@@ -114,6 +114,10 @@ static void *peek(const struct link_map *map, const char *name, uint32_t hash)
     return NULL;
 }
 
+/* Where this library is loaded. _DYNAMIC would not do: patchelf moves that section. */
+[[gnu::visibility("hidden")]] extern const char
+    own_header[] __asm__("__ehdr_start");
+
 void *linker_peek_next(const char *name)
 {
     const struct link_map *map = _r_debug.r_map;
@@ -122,7 +126,7 @@ void *linker_peek_next(const char *name)
 
     for (const char *at = name; *at != '\0'; at++)
         hash = hash * 33 + (unsigned char)*at;
-    while (map != NULL && map->l_ld != _DYNAMIC)
+    while (map != NULL && map->l_addr != (uintptr_t)own_header)
         map = map->l_next;
     while (map != NULL && found == NULL && (map = map->l_next) != NULL)
         found = peek(map, name, hash);
