@@ -23,6 +23,7 @@ device_of() {
 
 tells() { capstan "${@:2}" 2>&1 | grep -E -- "$1"; }
 
+# Without authentication etcd has no TLS, whose handshakes are slow in emulation.
 start() {
     [ ! -e $root ] || return 0
     mkdir -m 700 $root $root/s1 $root/s2
@@ -30,7 +31,7 @@ start() {
         mkfs.ext4 -q -b 4096 -E nodiscard "$(device_of $n)" &&
             mount -o noinit_itable "$(device_of $n)" $root/s$n || return 1
     done
-    capstan up --servers 2 --targets 1 --copies 2 --wait $patience_s &&
+    capstan up --servers 2 --targets 1 --copies 2 --auth none --rdma on --wait $patience_s &&
         soon tells 'redundancy.*full' status
 }
 

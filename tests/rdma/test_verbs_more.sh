@@ -125,15 +125,6 @@ case_up_provider() {
     says "RDMA at $GUEST_ADDRESS" up --provider 'verbs;ofi_rxm' && copies_by rdma
 }
 
-# Writes reach the second copy, and so does a fill: it serves both files at the end.
-case_copies() {
-    says "network: RDMA" up --servers 2 --targets 1 && capstan put data /filled &&
-        up --copies 2 && by_rdma $((2 * data_bytes)) capstan put data /forwarded &&
-        soon capstan safe-to-stop --handover --timeout $patience_s s1 &&
-        kill "$(cat ~/.capstan/local/s1.pid)" &&
-        capstan get /filled - | cmp - data && capstan get /forwarded - | cmp - data
-}
-
 case_short_messages() {
     says "network: RDMA" up && FI_OFI_RXM_SAR_LIMIT=20000 says \
         "set FI_OFI_RXM_SAR_LIMIT to 65536" capstan status --timeout $patience_s &&
@@ -180,7 +171,7 @@ inside() {
     guest_enter
     run_cases with_server copy conformance collective mount forked late many_files \
         workers limit
-    run_cases without_servers fabric up_provider copies short_messages up_limit \
+    run_cases without_servers fabric up_provider short_messages up_limit \
         port_down two_cards no_device
     verdict
 }
