@@ -92,7 +92,7 @@ static int sync_path(const struct run *run, unsigned index, bool is_export)
     /* A killed attempt may have left newer results in a shared cluster. */
     if (path->is_output && !is_export && run_is_guest(run))
         add(&words, "--update");
-    if (is_export && run->is_deleting)
+    if (is_export && (run->is_deleting || path->typed != NULL))
         add(&words, "--delete");
     add(&words, is_export ? path->inside : path->repository);
     add(&words, is_export ? path->repository : path->inside);
