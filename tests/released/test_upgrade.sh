@@ -30,9 +30,15 @@ start_job() {
     loads="$loads $!"
 }
 
+# The keeper hands its environment to the next daemon. As in an installation, the new library
+# takes the old one's place; a build tree's wrapper would name the old one for ever.
+install_library() { ln -sfn "$1/src/client/.libs" "$work/lib"; }
+
 start_mount() {
     mkdir "$work/mnt" "$work/oracle"
-    on h4 0 "" "$old" mount --root "$root" --log "$work/mount.log" "$work/mnt"
+    install_library "$previous/build"
+    on h4 0 "" env LD_LIBRARY_PATH="$work/lib" "$previous/build/src/posix/.libs/capstan-fuse" \
+        --cluster "$root/cluster.yaml" --log "$work/mount.log" "$work/mnt"
     on h4 0 "" mkdir "$work/mnt/model"
     # shellcheck disable=SC2016
     "$hosts" run h4 sh -ec 'seed=0
@@ -158,6 +164,7 @@ upgrade 1 "is no capstan-server" servers --program /bin/true
 leaves old "s2" servers --program "$old_server" s2
 goes_on "after a server has gone back within the level"
 
+install_library "$top_builddir"
 on h4 0 "" "$capstan" mount --upgrade "$work/mnt"
 goes_on "on the new mount"
 
