@@ -106,6 +106,11 @@ void handles_give(struct handles *handles, struct handle_record *record)
     free(record);
 }
 
+void capstan_file_write_under(struct capstan_file *file,
+                              const void *lease_end_ns)
+{
+}
+
 void capstan_file_share(struct capstan_file *file,
                         struct capstan_unsynced *record)
 {
