@@ -98,6 +98,7 @@ struct obj_io {
     bool has_file;
     bool is_first;     /* sums.h, the store's: the object was never changed */
     bool only_records; /* sums.h, SYNC, INSPECT: for the ledger's scan */
+    bool may_be_removed; /* sums.h: a walk of the store has found the object */
     bool is_unread;    /* WRITE: no read is expected, so it need not be cached */
     bool may_pack;     /* packs.h, WRITE: a new second part may get a slot */
     bool is_barrier;   /* SYNC: enough if no later change is durable earlier */

@@ -117,6 +117,7 @@ static void visit_due(struct ledger *ledger)
             {.verb = due.is_missing ? OBJ_INSPECT : OBJ_SYNC,
              .ino = due.ino,
              .only_records = true,
+             .may_be_removed = !due.is_missing,
              .done = visited},
             ledger};
         obj_submit(ledger->target->objects, &visit->io);

@@ -271,6 +271,17 @@ static bool has_met_loss(const struct sum_op *op)
     return false;
 }
 
+/* Fail the operation if it has met a loss. Its repeat loads the object anew. */
+static bool fail_at_loss(struct sum_op *op)
+{
+    if (!has_met_loss(op))
+        return false;
+    record_doubt(op->object, op->size);
+    op->rc = -ERR_BUSY;
+    fail(op);
+    return true;
+}
+
 static void read_check(struct sum_op *op)
 {
     struct read_plan plan;
@@ -281,12 +292,8 @@ static void read_check(struct sum_op *op)
         read_failed(op);
         return;
     }
-    if (has_met_loss(op)) {
-        record_doubt(op->object, op->size);
-        op->rc = -ERR_BUSY;
-        fail(op);
+    if (fail_at_loss(op))
         return;
-    }
     plan_read(op, &plan);
     for (unsigned i = 0; i < OP_TRANSFERS; i++)
         if (op->transfers[i].io.length > 0)
@@ -577,6 +584,9 @@ static void write_sums(struct sum_op *op)
 {
     const struct write_plan *plan = &op->plan;
 
+    /* Mending these blocks would hide from a resync that the others are lost. */
+    if (op->rc == 0 && fail_at_loss(op))
+        return;
     for (unsigned i = 0; op->rc == 0 && i < 2; i++)
         if (op->transfers[i].io.length > 0)
             pad_with_zeros(&op->transfers[i].io);
@@ -596,7 +606,8 @@ static void start_write(struct sum_op *op)
     const struct write_plan *plan = &op->plan;
 
     plan_write(op);
-    op->transfers[0].io.length = op->transfers[1].io.length = 0;
+    for (unsigned i = 0; i < OP_TRANSFERS; i++)
+        op->transfers[i].io.length = 0;
     op->step = write_sums;
     if (plan->keeps_first)
         get(op, plan->first, plan->first + SUMS_BLOCK, op->bounce);

@@ -547,6 +547,7 @@ static void check(struct fill_step *step, const struct difference *found)
     }
     step->check_end = to - from < CHECK_MAX ? to : from + CHECK_MAX;
     step->io.finds_data = false;
+    step->io.may_be_removed = true;
     step->io.part = 0;
     step->io.offset = from;
     step->io.length = 0;
