@@ -153,6 +153,16 @@ class People(Case):
         self.assertEqual(plain(self.kept), NEW)
         self.assertEqual(read(self.stage_in("--commit", "1")), OLD)
 
+    def test_an_earlier_commit_gets_no_file_of_a_later_job(self) -> None:
+        self.export({"weights": "A", "state": "A"})
+        os.unlink(self.kept / "weights")
+        self.next_job({"state": "A"})
+        self.export({"weights": "later", "state": "later"})
+        self.capstan("sync", "--commit", "1", self.place, inside(fresh()), status=1)
+        self.assertIn("weights: was edited or removed by hand", self.said)
+        self.assertEqual(read(self.stage_in("--commit", "1", "--exclude", "weights")),
+                         {"state": "A"})
+
     def test_removed_files_are_listed_restored_and_freed(self) -> None:
         for prepare in self.setUp, self.use_bucket:
             prepare()

@@ -39,7 +39,7 @@ struct view {
     const struct commit *commit;
     const struct inventory *listed;
     struct inventory tree;
-    const char *damaged; /* a key */
+    const char *damaged, *changed; /* keys */
     uint64_t edited, missing;
     int rc;
 };
@@ -166,6 +166,7 @@ static void resolve_file(struct view *view, const struct commit_entry *entry,
         show_file(view, entry, moved);
     } else if (item == NULL) {
         view->missing++;
+        view->changed = entry->key;
     } else if (commit_matches(entry, &item->entry) ||
                (item->entry.type == FS_FILE &&
                 item->entry.size >= entry->size &&
@@ -176,6 +177,7 @@ static void resolve_file(struct view *view, const struct commit_entry *entry,
         view->damaged = entry->key;
     } else {
         view->edited++;
+        view->changed = entry->key;
         show(view, &item->entry, false);
     }
 }
@@ -350,6 +352,14 @@ static int choose(struct sync *sync, struct inventory *source)
     if (view.rc == 0 && view.damaged != NULL) {
         sync->has_damage = true;
         fs_fail(sync->from, -EBADMSG, view.damaged, STAGE_IN_DAMAGED);
+        view.rc = sync_fail(sync, sync->from);
+    }
+    /* By now, a later job may have written under that name. */
+    if (view.rc == 0 && view.changed != NULL && number != 0 && is_older(&view) &&
+        !staging->may_fall_back && sync->options.shares == 0) {
+        fs_fail(sync->from, -ESTALE, view.changed,
+                "was edited or removed by hand, so that commit is not whole; "
+                "`--exclude` leaves it out");
         view.rc = sync_fail(sync, sync->from);
     }
     if (view.rc == 0 && !staging->is_said && sync->options.shares == 0)
