@@ -18,7 +18,7 @@ rm ../old
 touch $home/ready
 until [ -e $home/go ]; do sleep 0.1; done
 END
-(cd run/sub && runs 0 "$home/data: was read-only; a directory that the program writes needs --out" \
+(cd run/sub && runs 0 "$home/data: was read-only; if the program must write there, give it --out" \
     --import ../../data/ --out "$home/link" sh -e "$home/program") &
 background=$!
 soon test -e ready
