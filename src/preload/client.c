@@ -79,6 +79,7 @@ const char *px_client_load(void)
     for (size_t i = 0; i < CALL_COUNT; i++)
         if ((functions[i] = (words_fn *)dlsym(client, names[i])) == NULL)
             return dlerror();
+    px_watch_forks(); /* again, so that our lock encloses those of libcapstan */
     is_loaded = true;
     return NULL;
 }

@@ -74,6 +74,9 @@ struct px_open {
  *  @return NULL, or why that has failed. */
 const char *px_client_load(void);
 
+/** Register the handlers of fork(2), outside of all that are registered now. */
+void px_watch_forks(void);
+
 /** As capstan_errno(), also before libcapstan is loaded. */
 int px_errno(long code);
 

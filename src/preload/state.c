@@ -270,8 +270,13 @@ void px_set_umask(mode_t mask)
     state.mask = mask & 0777;
 }
 
+/* The handlers may be registered twice; only the outermost call acts. */
+[[gnu::tls_model("initial-exec")]] static thread_local unsigned fork_depth;
+
 static void before_fork(void)
 {
+    if (fork_depth++ > 0)
+        return;
     px_fds_share();
     pthread_mutex_lock(&state.lock);
     px_closing_begin();
@@ -279,12 +284,16 @@ static void before_fork(void)
 
 static void in_parent(void)
 {
+    if (--fork_depth > 0)
+        return;
     px_closing_end();
     pthread_mutex_unlock(&state.lock);
 }
 
 static void in_child(void)
 {
+    if (--fork_depth > 0)
+        return;
     pthread_mutex_init(&state.lock, NULL);
     is_inside = true;
     px_hidden_forget();
@@ -301,6 +310,11 @@ static void in_child(void)
 /* pthread_atfork(3) is a static function around this one. musl lacks it. */
 [[gnu::weak]] int __register_atfork(void (*before)(void), void (*parent)(void),
                                     void (*child)(void), void *object);
+
+void px_watch_forks(void)
+{
+    __register_atfork(before_fork, in_parent, in_child, NULL);
+}
 
 /* A wheel has a copy of the library for each name, and both may be preloaded. */
 static bool is_first_copy(void)
@@ -323,7 +337,7 @@ static bool is_first_copy(void)
         px_fds_init();
         px_path_init();
         px_pnetcdf_init();
-        __register_atfork(before_fork, in_parent, in_child, NULL);
+        px_watch_forks();
     }
     errno = saved_errno;
 }
