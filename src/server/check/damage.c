@@ -4,7 +4,6 @@
 #include "base/container.h"
 #include "proto/records.h"
 #include "proto/wire.h"
-#include "server/check/ledger.h"
 #include "server/server.h"
 
 #include <string.h>
@@ -79,7 +78,6 @@ void damage_clear(struct srv_target *target)
     struct damage *damage = &target->damage;
 
     count_news(target);
-    ledger_clear_lost(target->ledger);
     damage->known[DAMAGE_BLOCKS] = 0;
     damage->known[DAMAGE_SUMS] = damage->sums_in_scrub;
     if (!damage->is_storing)

@@ -11,6 +11,7 @@
 #include "meta/names_key.h"
 #include "proto/wire.h"
 #include "server/check/damage.h"
+#include "server/check/ledger.h"
 #include "server/names/task.h"
 
 #include <string.h>
@@ -161,8 +162,10 @@ static void stored(struct names_op *op)
             task->target->counters.value[COUNTER_coded_files + i] = value;
             wire_get_u64(&in, &value);
         }
-        if (number == PROTO_RECORD_DAMAGE)
+        if (number == PROTO_RECORD_DAMAGE) {
+            ledger_clear_lost(task->target->ledger);
             damage_clear(task->target);
+        }
     }
     if (op->rc == 0 && task->is_fresh && !task->target->is_closing)
         target_sign_upkeep(task->target, UPKEEP_BEGUN);
