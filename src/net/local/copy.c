@@ -4,25 +4,25 @@
  * sibling, guarded by the owner's table of keys. Over TCP each byte would be
  * copied twice more.
  *
- * The happy path: an initiator raises the entry's count of users, sees that the
- * key is still there and allows the access, has the kernel copy, and lowers the
- * count. Deregistration takes the key away, then waits until no user is left:
- * after that nobody touches the memory.
+ * The happy path: an initiator claims a slot of the table, writes its piece there,
+ * sees that the key still allows the access, has the kernel copy, and frees the
+ * slot. Deregistration takes the key away, empties the pieces that have it, and
+ * waits for their slots: after that nobody touches the memory.
  *
  * A client allows no access to memory that a file backs (backing.h). The driver
  * below then moves the bytes, and the client itself waits for its page faults.
  *
  * Possible failure modes are: the key is gone or too narrow (-EACCES), the
- * process is gone (-ERR_LINK), an initiator that was killed while it was a user
- * (deregistration waits DRAIN_NS, far longer than any copy, and goes on).
+ * process is gone (-ERR_LINK), an initiator that is killed or stopped while it has
+ * a slot. Deregistration then waits DRAIN_NS, far longer than any copy, and goes
+ * on. Linux stops no process within a copy, and a later one finds an empty piece.
  */
 #include "net/local/local.h"
 
 #include "base/err.h"
-#include "base/log.h"
+#include "base/number.h"
 
 #include <sched.h>
-#include <sys/uio.h>
 
 #define PIECE (256u << 10) /* copied under one look at the key */
 #define DRAIN_NS (1 * NS_PER_SEC)
@@ -73,24 +73,28 @@ void local_publish(struct local_net *net, uint64_t key, const void *memory,
     atomic_store(&entry->key, key);
 }
 
+static void drain(struct local_table *table, unsigned slot, uint64_t key,
+                  const struct clock *clock)
+{
+    uint64_t until_ns = clock_now(clock) + DRAIN_NS;
+
+    __atomic_store_n(&table->pieces[slot].iov_len, 0, __ATOMIC_SEQ_CST);
+    while (atomic_load(&table->copying[slot]) == key &&
+           clock_now(clock) <= until_ns)
+        sched_yield();
+}
+
 void local_revoke(struct local_table *table, uint64_t key,
                   const struct clock *clock)
 {
     struct local_entry *entry = &table->entries[key % LOCAL_KEYS_MAX];
-    uint64_t until_ns;
 
     if (atomic_load(&entry->key) != key)
         return;
     atomic_store(&entry->key, 0);
-    until_ns = clock_now(clock) + DRAIN_NS;
-    while (atomic_load(&entry->users) != 0) {
-        if (clock_now(clock) > until_ns) {
-            log_warn("registration: a peer died while using it");
-            atomic_store(&entry->users, 0);
-            return;
-        }
-        sched_yield();
-    }
+    for (unsigned i = 0; i < LOCAL_COPIES_MAX; i++)
+        if (atomic_load(&table->copying[i]) == key)
+            drain(table, i, key, clock);
 }
 
 /* --- The initiator's side --- */
@@ -107,37 +111,45 @@ static bool allows(const struct local_entry *entry,
 }
 
 /* Copy a piece; the kernel may stop early. @return bytes or a negative code. */
-static ssize_t copy(pid_t pid, const struct local_entry *entry,
+static ssize_t copy(struct local_table *table, struct iovec *there,
                     const struct local_start *start, size_t at)
 {
-    uint64_t remote = entry->base + (start->remote_addr - entry->addr) + at;
-    size_t len = start->len - at < PIECE ? start->len - at : PIECE;
-    struct iovec here = {(char *)start->memory + at, len};
-    struct iovec there = {(void *)(uintptr_t)remote, len};
+    struct local_entry *entry = &table->entries[start->key % LOCAL_KEYS_MAX];
+    struct iovec here = {(char *)start->memory + at,
+                         least(start->len - at, PIECE)};
     ssize_t n;
 
-    if (len == 0)
+    __atomic_store_n(&there->iov_len, here.iov_len, __ATOMIC_SEQ_CST);
+    if (atomic_load(&entry->key) != start->key || !allows(entry, start))
+        return -EACCES;
+    if (here.iov_len == 0)
         return 0;
+    there->iov_base =
+        (void *)(uintptr_t)(entry->base + (start->remote_addr - entry->addr) +
+                            at);
     n = start->verb == LOCAL_WRITE
-            ? process_vm_writev(pid, &here, 1, &there, 1, 0)
-            : process_vm_readv(pid, &here, 1, &there, 1, 0);
+            ? process_vm_writev((pid_t)table->pid, &here, 1, there, 1, 0)
+            : process_vm_readv((pid_t)table->pid, &here, 1, there, 1, 0);
     if (n > 0)
         return n;
-    return n < 0 && errno == EFAULT ? -EACCES : -ERR_LINK;
+    return n == 0 || errno == EFAULT ? -EACCES : -ERR_LINK;
 }
 
 static ssize_t copy_if_allowed(struct local_table *table,
                                const struct local_start *start, size_t at)
 {
-    struct local_entry *entry = &table->entries[start->key % LOCAL_KEYS_MAX];
-    ssize_t n = -EACCES;
+    for (unsigned i = 0; start->key != 0 && i < LOCAL_COPIES_MAX; i++) {
+        uint64_t none = 0;
 
-    atomic_fetch_add(&entry->users, 1);
-    if (start->key != 0 && atomic_load(&entry->key) == start->key &&
-        allows(entry, start))
-        n = copy((pid_t)table->pid, entry, start, at);
-    atomic_fetch_sub(&entry->users, 1);
-    return n;
+        if (atomic_compare_exchange_strong(&table->copying[i], &none,
+                                           start->key)) {
+            ssize_t n = copy(table, &table->pieces[i], start, at);
+
+            atomic_store(&table->copying[i], 0);
+            return n;
+        }
+    }
+    return -EACCES;
 }
 
 int local_move(struct local_table *table, const struct local_start *start)

@@ -26,10 +26,12 @@
 #include "net/real.h"
 
 #include <stdatomic.h>
+#include <sys/uio.h>
 
 #define LOCAL_OPS_MAX NET_OPS_MAX /* of an endpoint, that the wrapper has */
 #define LOCAL_KEYS_MAX 4096       /* registrations of one endpoint for peers */
 #define LOCAL_LANES_MAX 256       /* senders on its machine to one endpoint */
+#define LOCAL_COPIES_MAX 64 /* peers that access an endpoint's memory at once */
 #define LOCAL_LANE_BYTES (128u << 10)
 
 enum local_verb { LOCAL_SEND, LOCAL_WRITE, LOCAL_READ };
@@ -166,8 +168,7 @@ int local_tell(struct local_net *net);
 
 /* Memory that peers may reach. The key is written last and removed first. */
 struct local_entry {
-    _Atomic uint64_t key; /* 0: free */
-    _Atomic uint32_t users;
+    _Atomic uint64_t key;    /* 0: free */
     _Atomic uint32_t access; /* 0: the driver below must move the bytes */
     uint64_t addr;           /* of the first byte, as peers say it */
     uint64_t base;           /* of the first byte, in the owner's memory */
@@ -192,6 +193,8 @@ struct local_table {
     _Atomic int32_t wake_fd; /* the owner's number for it; -1: no lanes */
     alignas(64) _Atomic uint32_t is_asleep; /* wake it, and set to 0 */
     alignas(64) _Atomic uint32_t nopened;   /* lanes ever opened */
+    alignas(64) _Atomic uint64_t copying[LOCAL_COPIES_MAX]; /* keys; 0: free */
+    struct iovec pieces[LOCAL_COPIES_MAX]; /* the kernel reads them from here */
     struct local_entry entries[LOCAL_KEYS_MAX];
     struct local_lane lanes[LOCAL_LANES_MAX];
     alignas(4096) uint8_t rings[LOCAL_LANES_MAX][LOCAL_LANE_BYTES]; /* a hole,

@@ -33,7 +33,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#define MAGIC 0x33304b4e50414343ull     /* "CCAPNK03" */
+#define MAGIC 0x34304b4e50414343ull     /* "CCAPNK04" */
 #define MAGIC_ANY 0x0000ffffffffffffull /* whatever its version */
 #define DIRECTORY "/dev/shm/"
 #define PATH_BYTES (2 * NET_NAME_MAX + 64)
