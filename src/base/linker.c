@@ -115,8 +115,7 @@ static void *peek(const struct link_map *map, const char *name, uint32_t hash)
 }
 
 /* Where this library is loaded. _DYNAMIC would not do: patchelf moves that section. */
-[[gnu::visibility("hidden")]] extern const char
-    own_header[] __asm__("__ehdr_start");
+[[gnu::visibility("hidden")]] extern const char __ehdr_start[];
 
 void *linker_peek_next(const char *name)
 {
@@ -126,7 +125,7 @@ void *linker_peek_next(const char *name)
 
     for (const char *at = name; *at != '\0'; at++)
         hash = hash * 33 + (unsigned char)*at;
-    while (map != NULL && map->l_addr != (uintptr_t)own_header)
+    while (map != NULL && map->l_addr != (uintptr_t)__ehdr_start)
         map = map->l_next;
     while (map != NULL && found == NULL && (map = map->l_next) != NULL)
         found = peek(map, name, hash);

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: BSD-3-Clause
-"""Change files after the host's cable is pulled, until each call has failed or its program is killed.
+"""Change files after the host's cable is pulled, until each call has failed or is killed.
 
 Usage: late_writes.py WORK PRELOAD_LIBRARY NAME...
 """
@@ -35,7 +35,8 @@ def start(work: str, preload: str, name: str) -> subprocess.Popen[bytes]:
     program = subprocess.Popen([sys.executable, "-c", PROGRAM.format(call=CALLS.get(name, WRITE)),
                                 f"{directory or '/capstan'}/{name}"],
                                env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-    assert program.stdout is not None and program.stdout.readline() == b"\n", f"{name} has not started"
+    assert program.stdout is not None
+    assert program.stdout.readline() == b"\n", f"{name} has not started"
     return program
 
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: BSD-3-Clause
-"""Append from each mount to each log, until STOP exists and so many lines are written. Then count them.
+"""Append from each mount to each log, until STOP exists and so many lines are written; count them.
 
 An append may fail only with ESTALE, if a slow machine has let its lock get lost.
 
@@ -42,10 +42,12 @@ def main(lines: str, stop: str, *mounts: str) -> None:
         runs = {log: [pool.submit(append, f"{mount}/{log}", writer, least, stop)
                       for writer, mount in enumerate(mounts)] for log in LOGS}
     for log in LOGS:
-        written, failed = (Counter(line for run in runs[log] for line in run.result()[i]) for i in (0, 1))
+        written, failed = (Counter(line for run in runs[log] for line in run.result()[i])
+                           for i in (0, 1))
         found = Counter(Path(mounts[0], log).read_bytes().splitlines(keepends=True))
         lost, doubled = (written - found).total(), (found - written - failed).total()
-        print(f"{log}: {written.total()} lines, {failed.total()} failed, {lost} lost, {doubled} doubled")
+        print(f"{log}: {written.total()} lines, {failed.total()} failed, "
+              f"{lost} lost, {doubled} doubled")
         assert lost == doubled == 0
 
 
