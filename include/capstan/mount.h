@@ -284,8 +284,11 @@ void capstan_file_write_under(struct capstan_file *file,
  * Keep the changes of a program that has died from taking effect later. While this is
  * set, the session sends and repeats no change but write-backs. The calls fail with
  * -EIO once their servers do not work on them. Any thread may call this.
+ *
+ * @return the nanoseconds after which none of those changes can take effect.
  */
-void capstan_session_withdraw(struct capstan_session *session, bool withdraws);
+uint64_t capstan_session_withdraw(struct capstan_session *session,
+                                  bool withdraws);
 
 /**
  * Wait for the lock that capstan_file_append() takes, and keep it: the caller then

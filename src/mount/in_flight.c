@@ -341,8 +341,9 @@ void in_flight_end(struct in_flight *table, struct in_flight_request *request)
     pthread_mutex_lock(&table->lock);
     keep_if_slow(table, request, now_ns);
     DL_DELETE(table->requests, request);
-    if (request->is_abandoned) {
+    if (request->withdrawn_ns != 0)
         capstan_session_withdraw(request->session, false);
+    if (request->is_abandoned) {
         table->nabandoned--;
         pthread_cond_broadcast(&table->ended);
     }
@@ -370,6 +371,15 @@ static void abandon(struct in_flight *table, struct in_flight_request *request)
     pthread_cond_broadcast(&table->ended);
 }
 
+/* Withdraw a killed program's change. @return true once it cannot take effect. */
+static bool withdraw(struct in_flight_request *request, uint64_t now_ns)
+{
+    if (request->withdrawn_ns == 0 && now_ns - request->since_ns >= WITHDRAW_NS)
+        request->withdrawn_ns =
+            now_ns + capstan_session_withdraw(request->session, true);
+    return request->withdrawn_ns != 0 && now_ns >= request->withdrawn_ns;
+}
+
 /* Abandon the slow requests of killed programs. @return how many are slow. */
 static unsigned look(struct in_flight *table)
 {
@@ -382,11 +392,10 @@ static unsigned look(struct in_flight *table)
             break;
         nslow++;
         if (may_abandon(request, now_ns - request->since_ns) &&
-            in_flight_is_killed(request->thread))
+            in_flight_is_killed(request->thread) &&
+            (request->kind != KIND_CHANGE || request->is_queued ||
+             withdraw(request, now_ns)))
             abandon(table, request);
-        if (request->is_abandoned && request->kind == KIND_CHANGE &&
-            now_ns - request->since_ns >= WITHDRAW_NS)
-            capstan_session_withdraw(request->session, true);
     }
     return nslow;
 }

@@ -7,8 +7,8 @@
  * the request of a killed program with EINTR, and the worker finishes it all the
  * same. The kernel has then given up its lock on the node. In its place, later
  * changes of that node wait here for the *abandoned* request, and so does the
- * release of its open files. Other nodes cannot wait like that, so an abandoned
- * change that is a second old is withdrawn.
+ * release of its open files. Other nodes cannot wait like that, so a change is
+ * abandoned only once it has been withdrawn, and cannot take effect any more.
  *
  * Units    nanoseconds.
  * Threads  in_flight_begin() and in_flight_end() any worker; the rest the main thread.
@@ -33,6 +33,8 @@ struct in_flight_request {
     uint64_t unique;
     uint64_t nodes[2]; /* the same twice, unless it changes two */
     uint64_t since_ns;
+    uint64_t
+        withdrawn_ns; /* when its withdrawal is complete; 0: none has begun */
     uint64_t bytes;
     char name[64]; /* its start, if the request names an entry */
     pid_t thread;

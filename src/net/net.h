@@ -134,6 +134,7 @@ struct net_caps {
     bool takes_keys;       /* registrations get the keys that are asked for */
     bool is_rdma;          /* by a card, or by config.rdma */
     bool pins_memory;      /* registering is slow, limited, and may be refused */
+    bool keeps_unsent;     /* messages to a removed peer may still arrive */
     size_t message_max;    /* as configured */
     size_t address_len;    /* of a name; a proof follows. 0: no proof */
     size_t rma_max;        /* bytes of one RMA */

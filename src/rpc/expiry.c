@@ -95,9 +95,13 @@ bool expiry_is_near(const struct rpc_call *call, uint64_t now)
            call->expires_ns < now / 2 + expiry_of(call, now) / 2;
 }
 
-void rpc_withdraw_changes(struct rpc *rpc, bool withdraws)
+uint64_t rpc_withdraw_changes(struct rpc *rpc, bool withdraws)
 {
+    const struct net_caps *caps = net_caps(rpc->config.net);
+
     atomic_store_explicit(&rpc->withdraws, withdraws, memory_order_relaxed);
+    return caps->keeps_unsent || caps->is_rdma ? RPC_LOOK_NS + LIFE_MAX_NS
+                                               : RPC_LOOK_NS;
 }
 
 bool expiry_must_withdraw(const struct rpc_call *call, uint64_t now)

@@ -308,8 +308,9 @@ void rpc_call_cancel(struct rpc *rpc, struct rpc_call *call);
 
 /** While this is set, no change is sent or repeated, and tries that are on their
  *  way are dropped with their connection. Such a call ends with -EIO once
- *  its server is seen not to work on it. Write-backs go on. Any thread. */
-void rpc_withdraw_changes(struct rpc *rpc, bool withdraws);
+ *  its server is seen not to work on it. Write-backs go on. Any thread.
+ *  @return the time after which no such change can take effect. */
+uint64_t rpc_withdraw_changes(struct rpc *rpc, bool withdraws);
 
 /** Move the deadline of every call: the caller was elsewhere for so long. */
 void rpc_calls_extend(struct rpc *rpc, uint64_t ns);

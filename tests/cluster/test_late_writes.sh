@@ -46,4 +46,4 @@ try_cable() {
 }
 
 try_cable 'timed-out cut removed killed-on-mount killed'
-try_cable 'timed-out cut removed' --provider 'tcp;ofi_rxm'
+try_cable 'timed-out cut removed killed-on-mount killed' --provider 'tcp;ofi_rxm'

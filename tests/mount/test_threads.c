@@ -99,8 +99,10 @@ void capstan_session_on_request(struct capstan_session *session, void (*will_ask
 {
 }
 
-void capstan_session_withdraw(struct capstan_session *session, bool withdraws)
+uint64_t capstan_session_withdraw(struct capstan_session *session,
+                                  bool withdraws)
 {
+    return 0;
 }
 
 void capstan_session_set_caller(struct capstan_session *session,

@@ -137,9 +137,10 @@ int capstan_session_progress(struct capstan_session *session)
     return cli_is_ours(session) ? cli_progress(session) : 0;
 }
 
-void capstan_session_withdraw(struct capstan_session *session, bool withdraws)
+uint64_t capstan_session_withdraw(struct capstan_session *session,
+                                  bool withdraws)
 {
-    rpc_withdraw_changes(session->rpc, withdraws);
+    return rpc_withdraw_changes(session->rpc, withdraws);
 }
 
 void capstan_session_plug(struct capstan_session *session)

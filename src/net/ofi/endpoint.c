@@ -136,6 +136,7 @@ static void ofi_close(struct net *base)
     ofi_announce_end(net->announcers[1]);
     while (net->mrs != NULL)
         ofi_mr_dereg(base, net->mrs);
+    ofi_flush_at_close(net);
     if (ofi_may_close(net))
         close_fabric(net);
     else
@@ -192,6 +193,7 @@ static void see_limits(struct ofi_net *net, const struct net_config *config)
     net->caps.send_after_write = (info->tx_attr->msg_order & FI_ORDER_SAW) != 0;
     net->caps.takes_keys = (domain->mr_mode & FI_MR_PROV_KEY) == 0 &&
                            domain->mr_key_size >= sizeof(uint64_t);
+    net->caps.keeps_unsent = true;
     net->caps.pins_memory = rdma_is_card(config->provider);
     net->caps.is_rdma = net->caps.pins_memory || net->is_beside_tcp;
     net->caps.message_max = config->message_max;

@@ -13,6 +13,9 @@
  * socket, so we send an empty message and look which socket takes it. A client
  * closes connections only with its endpoint.
  *
+ * On all providers over TCP, a client also tells its sockets to drop what they
+ * have not sent when the process is killed.
+ *
  * Possible failure modes are:
  *  - the socket is full and takes nothing. Then all full sockets to that host end
  *    that have stalled; their clients connect again;
@@ -68,7 +71,7 @@ bool ofi_hang_up_is_needed(const struct ofi_net *net)
 
 /* --- Sockets --- */
 
-/* List the process's connections once, for all peers that are due. */
+/* List the process's sockets once, for all peers that are due. */
 static void list_connections(struct connections *list)
 {
     DIR *dir = list->is_listed ? NULL : opendir("/proc/self/fd");
@@ -82,7 +85,8 @@ static void list_connections(struct connections *list)
         socklen_t len = sizeof(one.remote);
 
         if (entry->d_name[0] == '.' ||
-            getpeername(one.fd, &one.remote.any, &len) != 0)
+            (getpeername(one.fd, &one.remote.any, &len) != 0 &&
+             errno != ENOTCONN))
             continue;
         if (mem_reserve(&list->all, &list->room, list->count + 1,
                         sizeof(one)) != 0)
@@ -220,6 +224,56 @@ void ofi_hang_ups_poll(struct ofi_net *net)
         peer->hang_up.is_under_way = false;
         ofi_peer_hung_up(net, peer);
     }
+    free(list.all);
+}
+
+/* --- Killed clients --- */
+
+/* True for the socket at which the endpoint listens; accepted ones inherit from it. */
+static bool is_listener(const struct connection *one,
+                        const struct ofi_port *port)
+{
+    union address ours, local = {0};
+    socklen_t len = sizeof(local);
+
+    memcpy(&ours, port->name, sizeof(ours));
+    return one->remote.any.sa_family == AF_UNSPEC &&
+           getsockname(one->fd, &local.any, &len) == 0 &&
+           is_same_host(&local, &ours) && local.in.sin_port == ours.in.sin_port;
+}
+
+static void set_linger(const struct ofi_peer *peer, struct connections *list,
+                       struct linger linger)
+{
+    list_connections(list);
+    for (size_t i = 0; i < list->count; i++)
+        if (may_lead_to(&list->all[i], peer) ||
+            is_listener(&list->all[i], peer->port))
+            setsockopt(list->all[i].fd, SOL_SOCKET, SO_LINGER, &linger,
+                       sizeof(linger));
+}
+
+static bool is_tcp_client(const struct ofi_net *net)
+{
+    return !net->is_server && !net->is_verbs && ofi_info_has_ports(net->info);
+}
+
+void ofi_abort_at_kill(const struct ofi_net *net, const struct ofi_peer *peer)
+{
+    struct connections list = {0};
+
+    if (is_tcp_client(net))
+        set_linger(peer, &list, (struct linger){.l_onoff = 1});
+    free(list.all);
+}
+
+void ofi_flush_at_close(const struct ofi_net *net)
+{
+    struct connections list = {0};
+
+    for (size_t i = 0; i < net->npeers && is_tcp_client(net); i++)
+        if (net->peers[i] != nullptr && net->peers[i]->port != nullptr)
+            set_linger(net->peers[i], &list, (struct linger){0});
     free(list.all);
 }
 

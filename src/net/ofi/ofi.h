@@ -431,6 +431,12 @@ bool ofi_hang_up_is_needed(const struct ofi_net *net);
 void ofi_hang_up_start(struct ofi_net *net, struct ofi_peer *peer);
 void ofi_hang_ups_poll(struct ofi_net *net);
 
+/** Let a client's new connection drop its unsent messages if the process dies. */
+void ofi_abort_at_kill(const struct ofi_net *net, const struct ofi_peer *peer);
+
+/** Undo ofi_abort_at_kill() before a close, so that the servers get the last messages. */
+void ofi_flush_at_close(const struct ofi_net *net);
+
 /** False if closing the provider's endpoint could crash. No poll may follow. */
 bool ofi_may_close(struct ofi_net *net);
 

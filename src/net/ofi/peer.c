@@ -258,6 +258,7 @@ int ofi_peers_retry(struct ofi_net *net)
         n = offer(net, peer);
         ntaken += n;
         if (n > 0) {
+            ofi_abort_at_kill(net, peer); /* it may have connected anew */
             peer->nap_ns = NAP_MIN_NS;
             peer->give_up_ns = now_ns + LINK_NS;
         } else if (now_ns >= peer->give_up_ns) {
