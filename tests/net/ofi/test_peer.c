@@ -38,6 +38,10 @@ bool ofi_interface_is_down(const struct ofi_net *net_)
     return false;
 }
 
+void ofi_abort_at_kill(const struct ofi_net *, const struct ofi_peer *)
+{
+}
+
 void ofi_hang_up_start(struct ofi_net *net_, struct ofi_peer *peer_)
 {
     (void)net_;
