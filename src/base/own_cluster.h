@@ -15,6 +15,11 @@
 
 #include <stdint.h>
 
+/* For the message about a cluster file that does not exist. */
+#define OWN_CLUSTER_REMEDY                                                     \
+    "`capstan up` starts your own cluster, which only the hosts of its "       \
+    "--hosts can use"
+
 /** The number of the Slurm job that this process belongs to, as text, or NULL.
  */
 const char *own_cluster_job(void);

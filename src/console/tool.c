@@ -15,6 +15,7 @@
 
 #include <errno.h>
 #include <limits.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -106,7 +107,7 @@ void tool_cluster_file_error(const char *path)
     if (errno != ENOENT)
         tool_error(path, "%m");
     else
-        tool_error(path, "%m%s; `capstan up` starts your own cluster",
+        tool_error(path, "%m%s; " OWN_CLUSTER_REMEDY,
                    exported != NULL && strcmp(path, exported) == 0
                        ? " (CAPSTAN_CLUSTER names it): correct or unset that"
                        : "");
@@ -142,10 +143,22 @@ struct capstan_session *tool_session_or_exit(const struct tool_place *place)
     return session;
 }
 
+void tool_end_if_unread(void)
+{
+    struct pollfd out = {.fd = STDOUT_FILENO};
+
+    if (poll(&out, 1, 0) == 1 && (out.revents & POLLERR)) {
+        signal(SIGPIPE, SIG_DFL);
+        raise(SIGPIPE);
+    }
+}
+
 void tool_exit(int status)
 {
-    if (fflush(stdout) != 0 || ferror(stdout))
+    if (fflush(stdout) != 0 || ferror(stdout)) {
+        tool_end_if_unread();
         status = tool_fail_command("standard output", "%m");
+    }
     exit(status);
 }
 

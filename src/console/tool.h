@@ -84,6 +84,9 @@ int tool_session_open(const struct tool_place *place,
 /** Open the session of a command that has nothing to undo yet, or exit. */
 struct capstan_session *tool_session_or_exit(const struct tool_place *place);
 
+/** End quietly by SIGPIPE, as GNU's tools do, if standard output has lost its reader. */
+void tool_end_if_unread(void);
+
 /** Exit; with TOOL_FAILED if standard output did not reach its file. */
 [[noreturn]] void tool_exit(int status);
 

@@ -236,6 +236,8 @@ cap 1 "No such file" get /no/such "$dir/never"
 cap 1 "$dir/never: No such file" put "$dir/never" /never
 cap 1 "No such file" stat /never
 run 1 "No space left" sh -c "'$capstan' get --root '$root' /big - >/dev/full"
+{ "$capstan" get --root "$root" /big - 2>"$dir/piped" || echo $? >>"$dir/piped"; } | true
+[ "$(cat "$dir/piped")" = 141 ] || fail "get into a closed pipe: $(cat "$dir/piped")"
 cap 0 "" rm /stream
 echo "ok: errors"
 

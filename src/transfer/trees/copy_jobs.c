@@ -113,6 +113,8 @@ static int copy_one(struct copy_jobs *jobs, struct copier *copier,
     rc = copy_file(copier, &job->copy);
     if (there.stat.nlink > 1)
         pthread_mutex_unlock(lock);
+    if (is_stream && rc == -EPIPE)
+        tool_end_if_unread();
     return say(copier, rc);
 }
 
