@@ -112,7 +112,6 @@ void cluster_path(const char *path, char *found)
 
 int cluster_load(const char *path, struct cluster **cluster_out, char *text)
 {
-    static const char remedy[] = "`capstan up` starts your own cluster";
     const char *exported = env_text(ENV_CLUSTER);
     char found[PATH_MAX];
     int rc;
@@ -124,12 +123,15 @@ int cluster_load(const char *path, struct cluster **cluster_out, char *text)
     if (exported != NULL && strcmp(found, exported) == 0)
         snprintf(text + strlen(text), CLUSTER_TEXT_MAX - strlen(text),
                  " (CAPSTAN_CLUSTER names it): correct or unset that; %s",
-                 remedy);
+                 OWN_CLUSTER_REMEDY);
+    else if (path != NULL)
+        snprintf(text + strlen(text), CLUSTER_TEXT_MAX - strlen(text), "; %s",
+                 OWN_CLUSTER_REMEDY);
     else if (path == NULL && strcmp(found, CLUSTER_FILE_SYSTEM) == 0)
         snprintf(text, CLUSTER_TEXT_MAX,
                  "no cluster file: CAPSTAN_CLUSTER is not set, and neither "
                  "~/.capstan/cluster.yaml nor %s exists; %s",
-                 CLUSTER_FILE_SYSTEM, remedy);
+                 CLUSTER_FILE_SYSTEM, OWN_CLUSTER_REMEDY);
     return rc;
 }
 

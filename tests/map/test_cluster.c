@@ -633,9 +633,11 @@ static void test_files_are_found_in_their_order(void)
     setenv("CAPSTAN_CLUSTER", "/nowhere/cluster.yaml", 1);
     CU_ASSERT_EQUAL(cluster_load(NULL, &cluster, text), -ENOENT);
     CU_ASSERT_STRING_EQUAL(
-        text, "cluster file /nowhere/cluster.yaml: No such file or directory "
-              "(CAPSTAN_CLUSTER names it): correct or unset that; "
-              "`capstan up` starts your own cluster");
+        text,
+        "cluster file /nowhere/cluster.yaml: No such file or directory "
+        "(CAPSTAN_CLUSTER names it): correct or unset that; "
+        "`capstan up` starts your own cluster, which only the hosts of its "
+        "--hosts can use");
 
     setenv("CAPSTAN_CLUSTER", directory, 1);
     CU_ASSERT_EQUAL(cluster_load(NULL, &cluster, text), -EINVAL);
