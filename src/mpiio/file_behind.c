@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Write-behind, for files with the hint capstan_write_behind.
+ * Write-behind, for files with the hint capstan_write_behind. MPI_MODE_UNIQUE_OPEN
+ * makes that the default for a file of one rank.
  *
  * The happy path: a small blocking write of one rank is copied into the file's
  * open batch, where neighbours become one run, and returns. A batch goes to the
@@ -17,7 +18,7 @@
  * we do not see, and so may any program. So nothing is deferred for a file that
  * ranks share, unless the program's own MPI_Info promises to sync (until_sync).
  *
- * For the same reason the hint is off by default. Recent releases of HDF5 would
+ * For the same reason the hint is otherwise off. Recent releases of HDF5 would
  * sync if romio_visibility_immediate were false, but each sync waits for the
  * devices. A lost write fails its handle until the close, since a later sync that
  * succeeded would hide the loss.

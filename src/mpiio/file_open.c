@@ -77,15 +77,20 @@ static void check_netcdf(const char *path, int amode, struct adio_error *error)
                        "the LD_PRELOAD of `capstan env`, or use a mount", path);
 }
 
-/* Only rank 0's count, so the others do not even look. */
-static void gather_hints(MPI_Comm comm, void *info, struct adio_hints *hints)
+/* Only rank 0's count, so the others do not even look. With MPI_MODE_UNIQUE_OPEN nobody
+ * else has the file open, in or outside MPI (MPI-3.1, 13.2.1), to miss a deferred write. */
+static void gather_hints(MPI_Comm comm, int amode, void *info,
+                         struct adio_hints *hints)
 {
-    int rank;
+    int rank, size;
 
     hints_init(hints);
     PMPI_Comm_rank(comm, &rank);
     if (rank != 0)
         return;
+    PMPI_Comm_size(comm, &size);
+    if (size == 1 && (amode & MPI_MODE_UNIQUE_OPEN) != 0)
+        hints->write_behind = ADIO_BEHIND_UNSHARED;
     pthread_mutex_lock(&face_process.lock);
     hints_take_file(hints, HINT_FILE_SYSTEM, &face_process.warned);
     pthread_mutex_unlock(&face_process.lock);
@@ -149,7 +154,7 @@ int face_open(MPI_Comm comm, const char *path, int amode,
     if (face_out == NULL)
         face_refuse(&error, -FACE_ARG, "%s: open: the place for the handle is NULL",
                     path);
-    gather_hints(comm, info, &hints);
+    gather_hints(comm, amode, info, &hints);
     if (adio_open(driver, comm, path, rest, amode, &hints, &adio, &error) !=
         0) {
         face_free(face);

@@ -516,6 +516,73 @@ static void test_an_error_stays(void)
     CHECK(is_handled);
 }
 
+static MPI_File open_unique(MPI_Comm comm, const char *name, MPI_Info info)
+{
+    MPI_File opened;
+
+    OK(MPI_File_open(comm, test_path(name),
+                     MPI_MODE_CREATE | MPI_MODE_RDWR | MPI_MODE_UNIQUE_OPEN,
+                     info, &opened));
+    return opened;
+}
+
+/* True if a write that must fail returns before it has reached a server. */
+static bool defers(MPI_File to)
+{
+    return MPI_File_write_at(to, (MPI_Offset)1 << 62, image, PIECE, MPI_BYTE,
+                             MPI_STATUS_IGNORE) == MPI_SUCCESS;
+}
+
+/* The sync reports the loss, and so does a close without a sync. */
+static void test_a_unique_open_defers(void)
+{
+    MPI_Errhandler handler;
+
+    OK(MPI_File_create_errhandler(note_error, &handler));
+    for (int syncs = 0; syncs < 2; syncs++) {
+        MPI_File unique =
+            open_unique(MPI_COMM_SELF, "failing-unique", MPI_INFO_NULL);
+
+        CHECK(defers(unique));
+        if (syncs)
+            check_lost(MPI_File_sync(unique));
+        OK(MPI_File_set_errhandler(unique, handler));
+        is_handled = false;
+        MPI_File_close(&unique);
+        CHECK(is_handled);
+    }
+    OK(MPI_Errhandler_free(&handler));
+}
+
+static void test_a_hint_overrides_a_unique_open(void)
+{
+    MPI_File unique;
+    MPI_Info off;
+
+    OK(MPI_Info_create(&off));
+    OK(MPI_Info_set(off, "capstan_write_behind", "false"));
+    unique = open_unique(MPI_COMM_SELF, "overridden", off);
+    CHECK(!defers(unique));
+    OK(MPI_File_sync(unique));
+    OK(MPI_File_close(&unique));
+    unique = open_unique(MPI_COMM_SELF, "overridden", MPI_INFO_NULL);
+    OK(MPI_File_set_info(unique, off));
+    CHECK(!defers(unique));
+    OK(MPI_File_sync(unique));
+    OK(MPI_File_close(&unique));
+    OK(MPI_Info_free(&off));
+}
+
+/* Its ranks may rely on a barrier. */
+static void test_a_unique_open_of_several_ranks_defers_nothing(void)
+{
+    MPI_File shared = open_unique(MPI_COMM_WORLD, "shared", MPI_INFO_NULL);
+
+    CHECK(!defers(shared));
+    OK(MPI_File_sync(shared));
+    OK(MPI_File_close(&shared));
+}
+
 static MPI_File unclosed;
 
 static void write_last_piece(void)
@@ -549,7 +616,11 @@ int main(int argc, char **argv)
     run_model((unsigned)atoi(argv[3]));
     if (planted == NULL)
         test_an_error_stays();
+    if (planted == NULL && test.size > 1)
+        test_a_unique_open_of_several_ranks_defers_nothing();
     if (planted == NULL && test.rank == 0) {
+        test_a_unique_open_defers();
+        test_a_hint_overrides_a_unique_open();
         test_writes_are_joined();
         test_many_files_share_a_bound();
         test_a_child_reads_nothing_stale();
