@@ -9,6 +9,7 @@
 #   licence   each source file and script begins with its SPDX line
 #   words     no call that cannot know the size of what it writes (`banned`);
 #             tests may, for they run under AddressSanitizer
+#   yields    only base/spin.c yields, so that no wait yields into a time slice
 #   programs  commands start other programs only through base/process.h
 #   messages  commands print their messages through console/tool.h, which keeps
 #             each on one line
@@ -257,6 +258,11 @@ check_words() {
         report words
 }
 
+check_yields() {
+    sources -name '*.[ch]' \( -path 'src/*' -o -path 'adio/*' \) ! -path src/base/spin.c |
+        xargs grep -nE '^[^*]*(sched|pthread|thrd)_yield *[(]' /dev/null | report yields
+}
+
 command_sources() {
     sources -name '*.c' \( -path 'src/tools/*' -o -path 'src/console/*' \
         -o -path 'src/admin/*' -o -path 'src/agents/*' -o -path 'src/dataset/*' \
@@ -340,7 +346,8 @@ check_headers() {
 }
 
 violations=$(check_layers; check_folders; check_vendors; check_licence
-    check_words; check_programs; check_messages; check_map; check_headers)
+    check_words; check_yields; check_programs; check_messages; check_map
+    check_headers)
 if [ -n "$violations" ]; then
     printf '%s\n' "$violations"
     exit 1

@@ -93,6 +93,7 @@ printf '%s\nvoid f(char *a) { strcpy(a, "b"); }\n' "$spdx" |
     finds words src/base/words.c
 printf '%s\n    sprintf (a, "b");\n' "$spdx" | finds words adio/common/words.c
 printf '%s\n%s\n' "$spdx" 'fprintf(stderr, "capstan: %s\n", name);' | finds messages src/tools/says.c
+printf '%s\n    sched_yield();\n' "$spdx" | finds yields src/net/waits.c
 printf '%s\nf = popen("ls", "r");\n' "$spdx" | finds programs src/tools/starts.c
 printf '%s\ntool_path(p, "/r/cluster.yaml");\nf = fopen(p, "r");\n' "$spdx" |
     finds map src/tools/opens.c

@@ -7,9 +7,9 @@
 
 #include "base/mem.h"
 #include "base/number.h"
+#include "base/spin.h"
 
 #include <errno.h>
-#include <sched.h>
 #include <string.h>
 
 struct adio_io {
@@ -189,7 +189,7 @@ void adc_sleep(struct adio_file *file, uint32_t most_us)
     uint64_t us = adc_is_alone() ? least(most_us, ADC_SLEEP_US) : 0;
 
     if (adc_is_deferred(file) || adc_is_wanted()) {
-        sched_yield();
+        spin_relax();
         return;
     }
     adc_enter();

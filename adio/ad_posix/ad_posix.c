@@ -17,11 +17,11 @@
 #include "adio/common/pointer.h"
 #include "base/env.h"
 #include "base/mem.h"
+#include "base/spin.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <sched.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
@@ -358,7 +358,7 @@ static void posix_idle(struct adio_file *file)
     if (posix_of(file)->is_pipe)
         nanosleep(&nap, NULL);
     else
-        sched_yield();
+        spin_relax();
 }
 
 const struct adio_driver *ad_posix(void)

@@ -16,6 +16,7 @@
 #include "adio/coll/core/op.h"
 #include "adio/coll/twophase/space.h"
 #include "adio/common/atomic.h"
+#include "adio/common/mpi_wait.h"
 #include "base/number.h"
 
 #include <errno.h>
@@ -78,8 +79,8 @@ static bool proves_disjoint(struct adio_file *file,
         count = (int)((set.nbits + 63) / 64);
         coll_union_clear(&set);
         mark(&set, mine, lo, unit);
-        coll_must(PMPI_Allreduce(MPI_IN_PLACE, words, count, MPI_UINT64_T,
-                                 MPI_BOR, file->comm));
+        coll_must(ADIO_WAIT(PMPI_Allreduce(MPI_IN_PLACE, words, count,
+                                           MPI_UINT64_T, MPI_BOR, file->comm)));
         for (int i = 0; i < count; i++)
             united += unit * (unsigned)__builtin_popcountll(words[i]);
     }
@@ -101,8 +102,8 @@ static bool shares_lock(struct adio_file *file, enum coll_verb verb,
     own.is_tangled =
         coll_list_take(&mine, runs, nruns, &is_tangled) != 0 || is_tangled;
     coll_summary_describe(&own, &mine);
-    coll_must(PMPI_Allreduce(&own, &all, 1, context->summary_type,
-                             context->combine, file->comm));
+    coll_must(ADIO_WAIT(PMPI_Allreduce(&own, &all, 1, context->summary_type,
+                                       context->combine, file->comm)));
     *lock_out = (struct adio_lock){all.begin, all.end - all.begin,
                                    verb == COLL_READ, NULL};
     is_shared = !all.is_ordered && !all.is_tangled &&

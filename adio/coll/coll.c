@@ -35,6 +35,7 @@
 #include "adio/coll/twophase/twophase.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/open_mpi.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -236,9 +237,11 @@ static void advance(struct coll_op *op)
 bool coll_step(struct coll_op *op)
 {
     struct coll_context *context = op->context;
+    bool were_on;
 
     if (context->is_stepping)
         return op->state == COLL_OVER;
+    were_on = open_mpi_suspend_yields();
     context->is_stepping = true;
     coll_ring_snapshot(context);
     coll_alone_step(op);
@@ -252,6 +255,7 @@ bool coll_step(struct coll_op *op)
         dequeue(context);
     }
     context->is_stepping = false;
+    open_mpi_resume_yields(were_on);
     return op->state == COLL_OVER;
 }
 
@@ -355,8 +359,12 @@ void coll_or(struct adio_file *file, uint64_t *words_inout, int count)
     assert(op.context->head == NULL && count <= ADIO_WRITTEN_WORDS);
     memcpy(mine.word, words_inout, (size_t)count * sizeof(*words_inout));
     for (;; op.is_entered = true) {
+        bool were_on = open_mpi_suspend_yields(), is_done;
+
         coll_ring_snapshot(op.context);
-        if (coll_combine(&op, &words))
+        is_done = coll_combine(&op, &words);
+        open_mpi_resume_yields(were_on);
+        if (is_done)
             return;
         coll_wait(&op, &wait);
     }

@@ -3,9 +3,10 @@
  * Waits between the steps of an operation that make no progress.
  *
  * Ranks and servers may share cores, and a polling rank keeps the core from the one
- * that it waits for; sched_yield() alone does not mend that, for a scheduler
- * may well return at once. So a rank polls for a moment and then sleeps until
- * another one wakes it (at the ring), its driver does, or a nap is over.
+ * that it waits for; a yield alone does not mend that, for a scheduler may well
+ * return at once. So a rank polls for a moment, unless it is crowded (base/spin.h),
+ * and then sleeps until another one wakes it (at the ring), its driver does, or a
+ * nap is over.
  *
  * A rank that sleeps at the ring in a blocking call lets MPI move on what the program
  * has under way before each sleep: another rank may have to get a message of
@@ -23,8 +24,9 @@
 #include "adio/coll/core/op.h"
 #include "adio/coll/core/ring.h"
 #include "base/number.h"
+#include "base/open_mpi.h"
+#include "base/spin.h"
 
-#include <sched.h>
 #include <time.h>
 
 #define POLLS_CROWDED 8 /* more ranks than cores */
@@ -56,10 +58,12 @@ static bool has_polled(const struct coll_op *op, struct coll_wait *wait)
 /* Nobody sends what is looked for: it is MPI's progress that is wanted. */
 static void let_mpi_progress(const struct coll_op *op)
 {
+    bool were_on = open_mpi_suspend_yields();
     int flag;
 
     PMPI_Iprobe(op->file->rank, COLL_TAG_NEVER, op->context->comm, &flag,
                 MPI_STATUS_IGNORE);
+    open_mpi_resume_yields(were_on);
 }
 
 /*
@@ -95,8 +99,8 @@ void coll_wait(struct coll_op *op, struct coll_wait *wait)
 
     if (op->io != NULL && !op->context->is_at_ring)
         wait_for_storage(op, wait);
-    else if (!has)
-        sched_yield();
+    else if (!has && spin_yield())
+        return;
     else if (op->context->is_at_ring) {
         let_mpi_progress(op);
         coll_ring_sleep(op->context, op->is_streamed ? SLEEP_LONG_US : SLEEP_US);

@@ -12,6 +12,7 @@
  */
 #include "adio/common/adio.h"
 
+#include "adio/common/mpi_wait.h"
 #include "base/err.h"
 
 #include <stdarg.h>
@@ -43,8 +44,8 @@ int adio_agree(MPI_Comm comm, struct adio_error *error_inout)
 
     PMPI_Comm_rank(comm, &mine.rank);
     mine.is_fine = error_inout->code == 0;
-    if (PMPI_Allreduce(&mine, &lowest, 1, MPI_2INT, MPI_MINLOC, comm) !=
-        MPI_SUCCESS)
+    if (ADIO_WAIT(PMPI_Allreduce(&mine, &lowest, 1, MPI_2INT, MPI_MINLOC,
+                                 comm)) != MPI_SUCCESS)
         return adio_error_set(error_inout, -EIO,
                               "ranks cannot agree: Allreduce");
     if (lowest.is_fine)

@@ -29,6 +29,7 @@
 #include "adio/file/file.h"
 
 #include "adio/coll/coll.h"
+#include "adio/common/mpi_wait.h"
 #include "adio/common/pointer.h"
 #include "adio/common/view.h"
 #include "adio/file/comms.h"
@@ -178,8 +179,8 @@ static int meet(MPI_Comm comm, const char *display, int amode,
         mine[WORD_FAILING] = (unsigned)(size - rank);
     comms_offer(comm, &offer);
     memcpy(&mine[WORD_SLOTS], offer.states, sizeof(offer.states));
-    if (PMPI_Allreduce(mine, most, WORDS, MPI_UINT64_T, MPI_MAX, comm) !=
-        MPI_SUCCESS)
+    if (ADIO_WAIT(PMPI_Allreduce(mine, most, WORDS, MPI_UINT64_T, MPI_MAX,
+                                 comm)) != MPI_SUCCESS)
         adio_error_set(error, -EIO, "%s: open: ranks cannot meet", display);
     else if (most[WORD_FAILING] != 0)
         PMPI_Bcast(error, (int)sizeof(*error), MPI_BYTE,
@@ -209,7 +210,7 @@ static MPI_Comm duplicate(MPI_Comm comm)
     if (handler != MPI_ERRORS_RETURN) /* another thread's open may have set that */
         PMPI_Comm_set_errhandler(comm, MPI_ERRORS_RETURN);
     PMPI_Comm_group(comm, &group);
-    if (PMPI_Comm_create(comm, group, &copy) != MPI_SUCCESS)
+    if (ADIO_WAIT(PMPI_Comm_create(comm, group, &copy)) != MPI_SUCCESS)
         copy = MPI_COMM_NULL;
     PMPI_Group_free(&group);
     if (handler != MPI_ERRORS_RETURN)
@@ -359,7 +360,8 @@ static int open_once(struct adio_file *file, unsigned flags,
 
     if (file->rank == 0)
         open_first(file, flags, &opening);
-    PMPI_Bcast(&opening, (int)sizeof(opening), MPI_BYTE, 0, file->comm);
+    ADIO_WAIT(
+        PMPI_Bcast(&opening, (int)sizeof(opening), MPI_BYTE, 0, file->comm));
     *error = opening.error;
     if (error->code != 0)
         return error->code;
@@ -381,7 +383,7 @@ static int open_together(struct adio_file *file, struct adio_error *error)
     struct adio_error ignored;
     bool must_repeat = false;
 
-    if (file->coll == NULL && prepare_first(file) != 0)
+    if (file->coll == NULL && ADIO_WAIT(prepare_first(file)) != 0)
         return adio_error_set(error, -ENOMEM, "%s: open: memory or communicators",
                               file->display);
     for (int i = 0; i < OPEN_TRIES; i++) {
@@ -439,7 +441,8 @@ err_file:
 
 void adio_share_hints(struct adio_file *file)
 {
-    PMPI_Bcast(&file->hints, (int)sizeof(file->hints), MPI_BYTE, 0, file->comm);
+    ADIO_WAIT(PMPI_Bcast(&file->hints, (int)sizeof(file->hints), MPI_BYTE, 0,
+                         file->comm));
 }
 
 static bool flushes_for_all(const struct adio_file *file)
@@ -515,7 +518,7 @@ int adio_close(struct adio_file **file_p, struct adio_error *error)
     if (file->driver->close(file, &later) != 0 && error->code == 0)
         *error = later;
     if ((file->amode & MPI_MODE_DELETE_ON_CLOSE) != 0) {
-        PMPI_Barrier(file->comm);
+        ADIO_WAIT(PMPI_Barrier(file->comm));
         if (file->rank == 0 && !is_replaced(file) &&
             file->driver->delete (file->path, &later) != 0 && error->code == 0)
             *error = later;

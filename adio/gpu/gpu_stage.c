@@ -15,6 +15,7 @@
 #include "gpu_buffers.h"
 
 #include "adio/coll/coll.h"
+#include "adio/common/mpi_wait.h"
 #include "base/mem.h"
 #include "base/number.h"
 
@@ -333,7 +334,8 @@ int gpu_stage_rounds(struct gpu_stage *stage, struct adio_file *adio,
         mine = (stage->list.bytes - 1) / stage->chunk_bytes + 1;
         cut(stage, &stage->chunks[stage->turn]);
     }
-    PMPI_Allreduce(&mine, &nrounds, 1, MPI_UINT64_T, MPI_MAX, adio->comm);
+    ADIO_WAIT(
+        PMPI_Allreduce(&mine, &nrounds, 1, MPI_UINT64_T, MPI_MAX, adio->comm));
     for (uint64_t i = 0; i < nrounds && rc == 0; i++)
         rc = is_chunked
                  ? move_round(stage, &bytes, error)

@@ -5,8 +5,13 @@
  * by spins, and those that it does not by sleep at once. Spinning that never
  * catches anything takes the processor from whoever is waited for.
  *
+ * No wait yields into a time slice. Beside a thread that computes, sched_yield()
+ * returns after milliseconds, and no event shortens that, while a sleeper is woken
+ * at once. So all waits yield by spin_yield(), and a thread that has lost a time
+ * slice there is *crowded* for a while: it sleeps instead.
+ *
  * Units    waits.
- * Threads  one owner.
+ * Threads  a struct spin has one owner. Each thread is crowded on its own.
  * Failure  none.
  */
 #ifndef CAPSTAN_SPIN_H
@@ -39,5 +44,14 @@ static inline void spin_end(struct spin *spin, bool is_caught)
     else if (spin->doubt < SPIN_TRUST_MAX)
         spin->doubt++;
 }
+
+/** True if this thread should sleep at once, since its CPU has other work. */
+bool spin_is_crowded(void);
+
+/** Yield between two polls, unless crowded. @return false then: sleep instead. */
+bool spin_yield(void);
+
+/** Yield, or nap if crowded. For waits that no event can end. */
+void spin_relax(void);
 
 #endif

@@ -34,7 +34,6 @@
 #include <linux/fuse.h>
 #include <poll.h>
 #include <pthread.h>
-#include <sched.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <string.h>
@@ -211,8 +210,7 @@ static bool spin_for_request(const struct thread_pool *pool)
     do {
         if (has_request(pool))
             return true;
-        sched_yield();
-    } while (clock_now(clock_real()) < until_ns);
+    } while (spin_yield() && clock_now(clock_real()) < until_ns);
     return false;
 }
 
@@ -320,7 +318,8 @@ static void serve(struct member *member)
     if (member->face.index < pool->nresuming)
         resume(member);
     while (!fuse_session_exited(pool->fuse)) {
-        if (become_reader(member) && spin_begin(&member->spin))
+        if (become_reader(member) && !spin_is_crowded() &&
+            spin_begin(&member->spin))
             spin_end(&member->spin, spin_for_request(pool));
         member->is_waiting = true;
         rc = fuse_session_receive_buf(pool->fuse, &member->buf);

@@ -458,7 +458,8 @@ void face_drain(struct face_file *face);
 void face_forget_pending(struct face_file *face);
 
 /** Move all that is under way on by a step. From any thread, and from within
- *  MPI. @return how many requests are complete by that. */
+ *  MPI. @return how many requests are complete by that; or 1 if it has waited
+ *  in Open MPI's place. */
 int face_progress(void);
 
 /** Is anything under way? */

@@ -13,6 +13,8 @@
  */
 #include "face.h"
 
+#include "adio/common/mpi_wait.h"
+
 #include <stdckdint.h>
 
 int face_check_sequential(const struct adio_file *adio, const char *what,
@@ -28,7 +30,8 @@ bool face_is_same(const struct adio_file *adio, long long number)
 {
     long long mine[2] = {number, ~number}, most[2];
 
-    PMPI_Allreduce(mine, most, 2, MPI_LONG_LONG, MPI_MAX, adio->comm);
+    ADIO_WAIT(
+        PMPI_Allreduce(mine, most, 2, MPI_LONG_LONG, MPI_MAX, adio->comm));
     return most[0] == ~most[1];
 }
 

@@ -34,8 +34,11 @@
 #include "face.h"
 
 #include "adio/common/independent.h"
+#include "adio/common/mpi_wait.h"
 #include "adio/common/world.h"
 #include "base/mem.h"
+#include "base/open_mpi.h"
+#include "base/spin.h"
 
 #include <stdlib.h>
 
@@ -218,15 +221,31 @@ static int walk(void)
     return nover;
 }
 
+/* Wait in Open MPI's place: within Capstan's own calls, and where it would yield
+ * while requests are open. @return 1 then, an event, which keeps it from yielding. */
+static int wait_for_mpi(void)
+{
+    bool would_yield = face_is_busy() && open_mpi_suspend_yields();
+
+    open_mpi_resume_yields(would_yield);
+    if (!would_yield && !adio_is_waiting())
+        return 0;
+    spin_relax();
+    return 1;
+}
+
 int face_progress(void)
 {
+    int nover = 0;
+
     if (is_background) /* called by the MPI, from within a step */
         return 0;
     face_meet_progress();
-    if (!face_is_busy())
-        return 0;
-    ad_capstan()->progress();
-    return walk();
+    if (face_is_busy()) {
+        ad_capstan()->progress();
+        nover = walk();
+    }
+    return nover > 0 ? nover : wait_for_mpi();
 }
 
 bool face_is_busy(void)

@@ -16,6 +16,7 @@
  */
 #include "face.h"
 
+#include "adio/common/mpi_wait.h"
 #include "adio/common/pointer.h"
 
 #include <stdckdint.h>
@@ -34,7 +35,7 @@ static void take_in_order(struct adio_file *adio, int64_t size,
     int last = adio->size - 1;
     int64_t sum;
 
-    PMPI_Exscan(mine, before, 2, MPI_INT64_T, MPI_SUM, adio->comm);
+    ADIO_WAIT(PMPI_Exscan(mine, before, 2, MPI_INT64_T, MPI_SUM, adio->comm));
     if (adio->rank == 0)
         before[0] = before[1] = 0;
     if (adio->rank == last && before[1] + mine[1] == 0) {
@@ -44,7 +45,7 @@ static void take_in_order(struct adio_file *adio, int64_t size,
         else
             pointer_step(adio, false, sum, &base.at, &base.error);
     }
-    PMPI_Bcast(&base, (int)sizeof(base), MPI_BYTE, last, adio->comm);
+    ADIO_WAIT(PMPI_Bcast(&base, (int)sizeof(base), MPI_BYTE, last, adio->comm));
     if (base.error.code != 0 && error->code == 0)
         *error = base.error;
     *at_out = base.at + before[0];

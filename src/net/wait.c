@@ -2,7 +2,6 @@
 #include "net/real.h"
 
 #include <poll.h>
-#include <sched.h>
 #include <time.h>
 
 /* Longer than a server takes for a small request. A spin that outlasts that
@@ -49,7 +48,7 @@ int net_wait_awake(struct net *net, const struct clock *clock,
                    struct spin *spin, uint64_t until_ns)
 {
     bool can_sleep = net_caps(net)->has_wait_fd;
-    bool is_spinning = !can_sleep || spin_begin(spin);
+    bool is_spinning = !can_sleep || (!spin_is_crowded() && spin_begin(spin));
     uint64_t now_ns = clock_now(clock), nap_ns = NAP_MIN_NS;
     uint64_t spin_until_ns = now_ns + (is_spinning ? SPIN_NS : 0);
     int nhandled;
@@ -61,10 +60,8 @@ int net_wait_awake(struct net *net, const struct clock *clock,
         now_ns = clock_now(clock);
         if (now_ns >= until_ns)
             return 0;
-        if (now_ns < spin_until_ns) {
-            sched_yield();
+        if (now_ns < spin_until_ns && spin_yield())
             continue;
-        }
         if (is_spinning)
             spin_end(spin, false);
         is_spinning = false;

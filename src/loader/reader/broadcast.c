@@ -68,7 +68,7 @@ bool broadcast_step(struct capstan_loader *loader, struct slot *slot)
     if (slot->state != SLOT_BROADCASTING)
         return false;
     for (;;) {
-        MPI_Test(&slot->shared, &is_done, MPI_STATUS_IGNORE);
+        pump_test(1, &slot->shared, &is_done, MPI_STATUSES_IGNORE);
         if (!is_done)
             return false;
         if (broadcast->good == 0 || broadcast->sent == slot->size)

@@ -251,8 +251,7 @@ static bool test_by_mpi(struct capstan_loader *loader, struct slot *slot)
 {
     struct independent *own = &slot->independent;
     int is_done = 1;
-    int rc =
-        MPI_Testall(own->nrequests, own->requests, &is_done, own->statuses);
+    int rc = pump_test(own->nrequests, own->requests, &is_done, own->statuses);
 
     if (!is_done && rc == MPI_SUCCESS)
         return false;

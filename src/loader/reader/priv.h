@@ -268,6 +268,10 @@ void pump_stop(struct capstan_loader *loader);
 /** Move reads on that are under way, if there is no thread for it. */
 void pump_progress(struct capstan_loader *loader);
 
+/** As MPI_Testall, but it never yields: the pump does the waiting. */
+int pump_test(int count, MPI_Request *requests, int *is_done_out,
+              MPI_Status *statuses_out);
+
 /** Wait until batch number n is ready. @return 0, -ENODATA or the failure. */
 int pump_wait(struct capstan_loader *loader, uint64_t n);
 

@@ -19,8 +19,10 @@
  */
 #include "loader/reader/priv.h"
 
+#include "base/open_mpi.h"
+#include "base/spin.h"
+
 #include <errno.h>
-#include <sched.h>
 #include <time.h>
 
 #define PUMP_THREAD_NAME "capstan-loader" /* at most 15 characters */
@@ -39,10 +41,8 @@ static void rest(unsigned *idle)
 {
     struct timespec time = {.tv_nsec = SLEEP_MIN_NS};
 
-    if (++*idle < SPINS) {
-        sched_yield();
+    if (++*idle < SPINS && spin_yield())
         return;
-    }
     for (unsigned i = SPINS; i < *idle && time.tv_nsec < SLEEP_MAX_NS; i++)
         time.tv_nsec += SLEEP_MIN_NS;
     nanosleep(&time, NULL);
@@ -125,11 +125,21 @@ static bool step_gate(struct capstan_loader *loader)
     return true;
 }
 
+int pump_test(int count, MPI_Request *requests, int *is_done_out,
+              MPI_Status *statuses_out)
+{
+    bool were_on = open_mpi_suspend_yields();
+    int rc = MPI_Testall(count, requests, is_done_out, statuses_out);
+
+    open_mpi_resume_yields(were_on);
+    return rc;
+}
+
 static bool is_done(MPI_Request *request)
 {
     int flag = 1;
 
-    MPI_Test(request, &flag, MPI_STATUS_IGNORE);
+    pump_test(1, request, &flag, MPI_STATUSES_IGNORE);
     return flag != 0;
 }
 

@@ -330,7 +330,7 @@ bool reads_test(struct capstan_loader *loader, struct slot *slot)
 
     if (!independent_test(loader, slot))
         return false;
-    rc = MPI_Testall(reads->count, reads->requests, &is_over, reads->statuses);
+    rc = pump_test(reads->count, reads->requests, &is_over, reads->statuses);
     if (!is_over && rc == MPI_SUCCESS)
         return false;
     for (int i = 0; i < reads->count; i++) {

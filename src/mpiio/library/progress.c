@@ -11,9 +11,9 @@
 #include "library.h"
 
 #include "adio/common/world.h"
+#include "base/spin.h"
 
 #include <dlfcn.h>
-#include <sched.h>
 
 typedef int hook_fn(int (*callback)(void));
 
@@ -100,7 +100,7 @@ void progress_idle(void)
     if (hook.add != NULL)
         hook.run();
     else if (face_progress() == 0)
-        sched_yield();
+        spin_relax();
 }
 
 bool progress_needs_polls(void)

@@ -21,8 +21,7 @@
 
 #include "base/err.h"
 #include "base/number.h"
-
-#include <sched.h>
+#include "base/spin.h"
 
 #define PIECE (256u << 10) /* copied under one look at the key */
 #define DRAIN_NS (1 * NS_PER_SEC)
@@ -81,7 +80,7 @@ static void drain(struct local_table *table, unsigned slot, uint64_t key,
     __atomic_store_n(&table->pieces[slot].iov_len, 0, __ATOMIC_SEQ_CST);
     while (atomic_load(&table->copying[slot]) == key &&
            clock_now(clock) <= until_ns)
-        sched_yield();
+        spin_relax();
 }
 
 void local_revoke(struct local_table *table, uint64_t key,

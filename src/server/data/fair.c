@@ -12,11 +12,11 @@
 
 #include "base/mem.h"
 #include "base/number.h"
+#include "base/spin.h"
 #include "rpc/rpc.h"
 
 #include <assert.h>
 #include <errno.h>
-#include <sched.h>
 #include <utlist.h>
 
 #define REPORT_NS (5 * NS_PER_MS)
@@ -192,7 +192,7 @@ static struct fair_flow *flow_of(struct fair *fair, uint64_t tenant,
 static void init_windows(struct fair_server *server)
 {
     while (atomic_exchange(&server->is_locked, true))
-        sched_yield();
+        spin_relax();
     for (unsigned way = 0; way < FAIR_WAYS; way++)
         for (unsigned is_shared = 0; is_shared < 2; is_shared++)
             if (server->windows[way][is_shared].bytes == 0)
