@@ -23,6 +23,7 @@ static void op_getattr(fuse_req_t req, fuse_ino_t node,
     struct capstan_stat stat;
     uint64_t changes = fs->changes;
     struct loan loan = {0};
+    struct pages_view view;
     int rc = 0;
 
     if (refresh_for_lowering(req, ino))
@@ -32,13 +33,14 @@ static void op_getattr(fuse_req_t req, fuse_ino_t node,
         refresh_for_read(req, file);
         return;
     }
-    if (node == ino && pages_io_size(fs, ino) == ATTR_IO_PAGES)
+    view = pages_view(fs, ino);
+    if (node == ino && view.io_size == ATTR_IO_PAGES)
         rc = refresh_begin_loan(req, ino, &loan);
     if (rc == 0 &&
-        (pages_count_opens(fs, ino) > 0 ||
-         !recent_take(&fs->recent, fuse_req_ctx(req)->pid, changes, ino, &stat, NULL)))
+        (view.opens > 0 || !recent_take(&fs->recent, fuse_req_ctx(req)->pid,
+                                        changes, ino, &stat, NULL)))
         rc = capstan_inode_stat(fs_enter(req), ino, &stat);
-    if (rc == 0 || (rc == -ESTALE && keep_removed(&fs->keep, ino, &stat)))
+    if (rc == 0 || (rc == -ESTALE && nodes_removed(fs->nodes, node, &stat)))
         refresh_for_stat(req, &stat, &loan);
     else
         fs_reply(req, rc);
@@ -121,7 +123,8 @@ static void reply_imposing(fuse_req_t req, struct stat *attr, bool is_truncated)
     work = pages_impose(req, ino, is_truncated ? ON_TRUNCATED : ON_IMPOSING, size);
     if (has_twins && work.has_changed)
         parked_raise(fs, ino, work.size);
-    else if (!has_twins && work.from != FILE_END && pages_are_mutable(fs, ino))
+    else if (!has_twins && work.from != FILE_END &&
+             pages_view(fs, ino).is_mutable)
         parked_drop_page(fs, ino, work.from);
     attr->st_size = (off_t)work.size;
     pages_answered(fs, ino, fuse_reply_attr(req, attr, 0));
@@ -147,16 +150,17 @@ static void op_setattr(fuse_req_t req, fuse_ino_t node, struct stat *attr,
         rc = apply_for_writer(req, ino, info, &change, &stat);
     fs_changed(fs_of(req));
     if (rc == 0 && stat.type == CAPSTAN_FILE)
-        opens_mark_changed(fs_of(req)->opens, ino);
-    if (rc == 0 && (stat.mode & (S_ISUID | S_ISGID)))
-        opens_mark_set_id(fs_of(req)->opens, ino);
+        opens_mark(
+            fs_of(req)->opens, ino,
+            (struct open_marks){.is_changed = true,
+                                .is_set_id = stat.mode & (S_ISUID | S_ISGID)});
     if (rc == 0 && stat.type == CAPSTAN_DIRECTORY)
         fs_rights_changed(req, &stat);
     if (rc != 0) {
         fs_reply(req, rc);
         return;
     }
-    attr_set(attr, &stat, pages_io_size(fs_of(req), ino));
+    attr_set(attr, &stat, pages_view(fs_of(req), ino).io_size);
     if (stat.type == CAPSTAN_FILE && node == ino)
         reply_imposing(req, attr, (change.valid & CAPSTAN_SET_SIZE) != 0);
     else

@@ -46,8 +46,7 @@ struct daemon {
     struct state *state;
     int keeper, device;
     struct log_relay relay;
-    struct capstan_session *listener; /* until it takes the recalls */
-    struct recalls *recalls;
+    struct recalls recalls;
     struct fuse_fs fs;
 };
 
@@ -170,6 +169,9 @@ static bool wants_dirsync(const char *list)
 
 static int init_fs(struct fuse_fs *fs, const struct mount_options *given)
 {
+    bool has_others = given->for_kernel != NULL &&
+                      strstr(given->for_kernel, "allow_other") != NULL;
+
     fs->point = given->point;
     fs->options = &self.options;
     fs->state = self.state;
@@ -185,30 +187,25 @@ static int init_fs(struct fuse_fs *fs, const struct mount_options *given)
     fs->has_no_locks = given->has_no_locks;
     fs->unsynced_names = self.state->parts[PART_NAMES].items;
     fs->flushes = (struct flushes){PTHREAD_MUTEX_INITIALIZER, NULL, true};
-    recent_init(&fs->recent);
-    keep_init(&fs->keep,
-              given->for_kernel != NULL &&
-                      strstr(given->for_kernel, "allow_other") != NULL
-                  ? 0
-                  : fs->uid);
+    pthread_mutex_init(&fs->recent.lock, NULL);
     appends_init(&fs->appends);
-    fs->nodes = nodes_create();
+    fs->nodes = nodes_create(has_others ? 0 : fs->uid);
     fs->pages = pages_create();
     fs->reads = reads_create(&self.options);
+    fs->opens = opens_create(&fs->handles);
     return fs->nodes == NULL || fs->pages == NULL || fs->reads == NULL ||
-                   capstan_grants_create(CACHE_BYTES, &fs->grants) != 0 ||
-                   opens_create(&fs->handles, &fs->opens) != 0
+                   fs->opens == NULL ||
+                   capstan_grants_create(CACHE_BYTES, &fs->grants) != 0
                ? refuse(strerror(ENOMEM))
                : 0;
 }
 
 static int open_listener(void)
 {
-    self.fs.holder = self.state->head->holder;
     if (capstan_journal_open(&self.options, &self.state->head->listener,
-                             &self.listener) != 0)
+                             &self.recalls.session) != 0)
         return refuse(capstan_open_error());
-    fs_adopt_session(&self.fs, self.listener);
+    fs_adopt_session(&self.fs, self.recalls.session);
     return 0;
 }
 
@@ -228,7 +225,7 @@ static int reach_cluster(void)
     }
     if (rc != 0)
         return rc;
-    session = other != NULL ? other : self.listener;
+    session = other != NULL ? other : self.recalls.session;
     if (capstan_stat(session, "/", &stat) != 0)
         rc = refuse(capstan_session_error(session));
     capstan_session_close(&other);
@@ -277,7 +274,7 @@ static int restore(struct fuse_fs *fs)
                                 &self.state->head->last_alias);
     fs->twins = twins_create(&(struct twins_config){fs->fuse, self.state});
     if (self.given->is_close_to_open)
-        fs->behind = behind_create(fs, &self.options);
+        fs->behind = behind_create(fs);
     if (fs->twins == NULL ||
         (self.given->is_close_to_open && fs->behind == NULL))
         rc = -ENOMEM;
@@ -299,10 +296,10 @@ static int start_threads(struct fuse_fs *fs)
     if (rc == 0)
         rc = parked_start(fs);
     if (rc == 0)
-        rc = recalls_start(&self.listener, &self.recalls);
+        rc = recalls_start(&self.recalls);
     if (rc == 0)
-        rc = leases_start(fs, &self.options);
-    return rc != 0 ? rc : behind_restore(fs->behind);
+        rc = leases_start(fs);
+    return rc != 0 ? rc : behind_start(fs->behind);
 }
 
 static void count_restart(void)
@@ -350,23 +347,16 @@ static int serve(struct fuse_fs *fs)
     return EXIT_SUCCESS;
 }
 
-/* Only after an unmount: a daemon that fails must leave the state as it is. */
+/* Send what is left, and end the threads and their sessions. Only after an unmount: a
+ * daemon that fails must leave the state as it is. */
 static void clean_up(struct fuse_fs *fs)
 {
-    behind_destroy(&fs->behind);
-    leases_stop(fs);
+    behind_stop(fs->behind);
+    leases_stop(fs->leases);
     parked_stop(fs);
     reads_destroy(&fs->reads);
     twins_destroy(&fs->twins);
     recalls_stop(&self.recalls);
-    fuse_session_destroy(fs->fuse);
-    opens_destroy(&fs->opens);
-    handles_fini(&fs->handles);
-    requests_fini(&fs->requests);
-    nodes_destroy(&fs->nodes);
-    pages_destroy(&fs->pages);
-    recent_fini(&fs->recent);
-    capstan_grants_destroy(&fs->grants);
     log_relay_stop(&self.relay);
 }
 

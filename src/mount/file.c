@@ -16,7 +16,6 @@
 #include "posix/attr.h"
 
 #include "base/log.h"
-#include "base/mem.h"
 #include "base/number.h"
 
 #include <capstan/cache.h>
@@ -43,7 +42,9 @@ int file_usable(struct open_file *open_file, struct capstan_file **file_out)
 static void end_open(struct fuse_fs *fs, struct open_file *file)
 {
     reads_close(fs->reads, file);
-    behind_close(fs->behind, file);
+    /* Other threads end only openings that the kernel has never got. */
+    if ((file->flags & CAPSTAN_OPEN_WRITE) && worker_self() != NULL)
+        behind_drain(fs->behind, file->ino);
     pages_close(fs, file);
     opens_end(fs->opens, file);
 }
@@ -71,8 +72,6 @@ static int keep(fuse_req_t req, struct capstan_file *file,
         end_open(fs, open_file);
         return rc;
     }
-    if (open_file->flags & CAPSTAN_OPEN_WRITE)
-        behind_open(fs->behind, open_file);
     open_file->record->is_cached = open_file->pages.is_cached;
     open_file->record->is_sealed = open_file->pages.is_sealed;
     open_file->record->is_sync = open_file->is_sync;
@@ -101,8 +100,6 @@ int file_restore(struct fuse_fs *fs, struct handle_record *record)
     file->is_dirty = (file->flags & CAPSTAN_OPEN_WRITE) != 0;
     file->is_sync = record->is_sync;
     handles_commit(&fs->handles, record, file);
-    if (file->flags & CAPSTAN_OPEN_WRITE)
-        behind_open(fs->behind, file);
     rc = pages_restore(fs, file);
     return rc != 0 ? rc : fs_locks_restore(fs, file);
 }
@@ -201,25 +198,18 @@ static void answer_open(void *ctx, int rc)
         fs_reply(answer->req, rc);
     if (rc != 0 || fuse_reply_open(answer->req, &answer->info) != 0)
         end_open(fs, answer->file);
-    free(answer);
 }
 
 /* Answer once the kernel has the file's size and no stale page. */
 static void park_open(fuse_req_t req, const struct fuse_file_info *info)
 {
-    struct open_answer *answer = mem_calloc(1, sizeof(*answer));
     struct open_file *file = opens_of(req, info);
+    struct open_answer answer = {req, *info, file};
 
-    if (answer == NULL) {
-        end_open(fs_of(req), file);
-        fs_reply(req, -ENOMEM);
-        return;
-    }
     if (file->pages.is_use)
         capstan_inode_used(worker_self()->session, file->ino);
-    *answer = (struct open_answer){req, *info, file};
     parked_await(fs_of(req), file->ino, file->pages.round,
-                 (struct sequel){answer_open, answer, req});
+                 (struct sequel){answer_open, &answer, req, sizeof(answer)});
 }
 
 static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *info)
@@ -320,7 +310,7 @@ static void op_create(fuse_req_t req, fuse_ino_t parent, const char *name,
     /* Linux takes this size in any case. */
     stat.size = pages_impose(req, stat.ino,
                              (flags & CAPSTAN_OPEN_TRUNCATE) ||
-                                     pages_count_opens(fs, stat.ino) == 1
+                                     pages_view(fs, stat.ino).opens == 1
                                  ? ON_TRUNCATED
                                  : ON_IMPOSING,
                              stat.size)
@@ -432,7 +422,7 @@ static void op_flush(fuse_req_t req, fuse_ino_t ino,
         append_end(&fs_of(req)->appends, ino);
         pages_note_returned(req, ino, false);
     }
-    if (!is_due && open_file->behind.file != NULL)
+    if (!is_due && (open_file->flags & CAPSTAN_OPEN_WRITE))
         behind_drain(fs_of(req)->behind, ino);
     rc = is_due ? file_sync(req, open_file) : behind_error(open_file);
     lost = pages_take_error(fs_of(req), open_file);

@@ -7,7 +7,7 @@
  */
 #include "mount/fs.h"
 
-#include "base/clock.h"
+#include "base/thread.h"
 #include "posix/attr.h"
 #include "mount/write_behind.h"
 #include "mount/procs.h"
@@ -111,9 +111,11 @@ void fs_directory_changed(fuse_req_t req)
 
 void fs_rights_changed(fuse_req_t req, const struct capstan_stat *stat)
 {
+    uint64_t wait_ns = nodes_see(fs_of(req)->nodes, stat);
+
     fs_directory_changed(req);
-    if (keep_see(&fs_of(req)->keep, stat))
-        keep_wait(&fs_of(req)->keep);
+    if (wait_ns > 0)
+        thread_sleep(wait_ns);
 }
 
 struct capstan_session *fs_enter_change(fuse_req_t req)
@@ -150,20 +152,15 @@ void fs_reply(fuse_req_t req, int rc)
     fuse_reply_err(req, rc == 0 ? 0 : capstan_errno(rc));
 }
 
-void fs_know_dir(fuse_req_t req, uint64_t dir)
+void fs_know_dir(fuse_req_t req, fuse_ino_t node)
 {
-    struct fuse_fs *fs = fs_of(req);
+    struct nodes *nodes = fs_of(req)->nodes;
     struct capstan_stat stat;
 
-    if (!keep_knows(&fs->keep, dir) &&
-        capstan_lookup_at(fs_enter(req), dir, ".", CAPSTAN_LOOKUP_QUICK, &stat) == 0)
-        keep_see(&fs->keep, &stat);
-}
-
-/* The kernel lets every user through a name that it has kept. */
-static double name_time(struct fuse_fs *fs, uint64_t dir)
-{
-    return fs->is_shared && !keep_is_open(&fs->keep, dir) ? 0 : fs->cache_sec;
+    if (!nodes_knows(nodes, node) &&
+        capstan_lookup_at(fs_enter(req), nodes_ino(nodes, node), ".",
+                          CAPSTAN_LOOKUP_QUICK, &stat) == 0)
+        nodes_see(nodes, &stat);
 }
 
 int fs_settle(fuse_req_t req, uint64_t mark, struct capstan_stat *stat)
@@ -176,20 +173,15 @@ int fs_settle(fuse_req_t req, uint64_t mark, struct capstan_stat *stat)
     return capstan_inode_stat(fs_enter(req), stat->ino, stat);
 }
 
-/* True if the kernel may keep an entry of this type only under a lease. */
-static bool needs_lease(const struct capstan_stat *stat)
-{
-    return stat->type == CAPSTAN_DIRECTORY || stat->type == CAPSTAN_SYMLINK;
-}
-
 void fs_adopt_session(void *ctx, struct capstan_session *session)
 {
     const struct fuse_fs *fs = ctx;
     double sec = fs->cache_sec > KEEP_SEC ? fs->cache_sec : KEEP_SEC;
 
-    capstan_session_lease_entries(session, fs->holder,
-                                  (unsigned)(((sec < 1 ? sec : 1) + LEASE_MARGIN_SEC) * 1000));
-    capstan_session_ignore_own_changes(session, fs->holder);
+    capstan_session_lease_entries(
+        session, fs->state->head->holder,
+        (unsigned)(((sec < 1 ? sec : 1) + LEASE_MARGIN_SEC) * 1000));
+    capstan_session_ignore_own_changes(session, fs->state->head->holder);
     capstan_session_use_grants(session, fs->grants);
 }
 
@@ -197,21 +189,24 @@ void fs_entry_set(struct fuse_fs *fs, struct fuse_entry_param *entry_out,
                   const struct capstan_stat *stat)
 {
     *entry_out = (struct fuse_entry_param){.ino = stat->ino};
-    attr_set(&entry_out->attr, stat, pages_io_size(fs, stat->ino));
+    attr_set(&entry_out->attr, stat, pages_view(fs, stat->ino).io_size);
 }
 
-/* How long the kernel may keep the entry of a directory or a symbolic link. */
-static double leased_time(struct fuse_fs *fs, uint64_t dir,
+/* Return the seconds for which the kernel may keep a name. */
+static double leased_time(struct fuse_fs *fs, uint64_t parent,
                           const struct capstan_stat *stat, uint64_t lease_ns)
 {
     double left_sec = (double)lease_ns / (double)NS_PER_SEC - LEASE_MARGIN_SEC;
-    double sec = keep_time(&fs->keep, dir, stat);
+    double sec = fs->cache_sec < left_sec ? fs->cache_sec : left_sec;
+    double open_sec = sec;
 
-    if (sec < name_time(fs, dir))
-        sec = name_time(fs, dir);
-    if (left_sec <= 0)
+    if (stat->type == CAPSTAN_DIRECTORY && sec < KEEP_SEC)
+        open_sec = KEEP_SEC < left_sec ? KEEP_SEC : left_sec;
+    if (open_sec <= 0)
         return 0;
-    return sec < left_sec ? sec : left_sec;
+    if (nodes_lend(fs->nodes, parent, open_sec))
+        return open_sec;
+    return fs->is_shared ? 0 : sec;
 }
 
 void fs_reply_leased(fuse_req_t req, int rc, const struct node_name *name,
@@ -234,11 +229,10 @@ void fs_reply_leased(fuse_req_t req, int rc, const struct node_name *name,
     fs_entry_set(fs, &entry, lent_sec > 0 ? &lent : stat);
     entry.attr_timeout = lent_sec;
     entry.ino = node;
-    keep_see(&fs->keep, stat);
     /* The alias of a symbolic link serves one call. */
-    if (needs_lease(stat) && (node == stat->ino || stat->type == CAPSTAN_DIRECTORY))
-        entry.entry_timeout =
-            leased_time(fs, nodes_ino(fs->nodes, name->parent), stat, lease_ns);
+    if (stat->type == CAPSTAN_DIRECTORY ||
+        (stat->type == CAPSTAN_SYMLINK && node == stat->ino))
+        entry.entry_timeout = leased_time(fs, name->parent, stat, lease_ns);
     if (fuse_reply_entry(req, &entry) != 0)
         nodes_put(fs->nodes, node, 1);
 }

@@ -33,7 +33,6 @@
 #include "mount/append.h"
 #include "mount/handles.h"
 #include "mount/threads.h"
-#include "mount/keep.h"
 #include "mount/moves.h"
 #include "mount/nodes.h"
 #include "mount/recent.h"
@@ -81,10 +80,8 @@ struct fuse_fs {
     struct flushes flushes;
     struct behind *behind; /* NULL without --close-to-open */
     struct recent recent;
-    struct keep keep;
     struct moves moves;
     struct capstan_grants *grants;
-    uint64_t holder; /* of its grants, and of its leases on entries */
     struct appends appends;
     struct capstan_unsynced_names *unsynced_names; /* of all sessions */
     atomic_uint_fast64_t changes; /* operations that changed or locked */
@@ -167,7 +164,7 @@ void fs_entry_set(struct fuse_fs *fs, struct fuse_entry_param *entry_out,
 void fs_adopt_session(void *fs, struct capstan_session *session);
 
 /** Find out who may search a directory, unless that is known: once a second. */
-void fs_know_dir(fuse_req_t req, uint64_t dir);
+void fs_know_dir(fuse_req_t req, fuse_ino_t node);
 
 /** Ask again if attributes may lack a write of this mount.
  *  @param mark  behind_mark(), of before they were asked for. */

@@ -5,7 +5,6 @@
 
 #include <errno.h>
 #include <linux/fuse.h>
-#include <stdlib.h>
 
 #define INDEX_MASK ((1u << HANDLE_INDEX_BITS) - 1)
 
@@ -21,12 +20,6 @@ int handles_init(struct handles *handles, const struct requests *requests)
     handles->objects = mem_calloc(place->capacity, sizeof(*handles->objects));
     return handles->objects != NULL ? records_init(&handles->records, *place)
                                     : -ENOMEM;
-}
-
-void handles_fini(struct handles *handles)
-{
-    records_fini(&handles->records);
-    free((void *)(uintptr_t)handles->objects);
 }
 
 struct handle_record *handles_take(struct handles *handles, uint64_t ino)

@@ -4,7 +4,7 @@
  * in the mount's state, and what this daemon has made of it. No number is used twice.
  *
  * Units    none.
- * Threads  any; handles_init() and handles_fini() the main thread.
+ * Threads  any; handles_init() the main thread.
  * Failure  as each call says.
  */
 #ifndef CAPSTAN_MOUNT_HANDLES_H
@@ -21,7 +21,6 @@ struct handles {
 /** Take the records over, except those of openings that will be served again.
  *  @return 0 or -ENOMEM. */
 int handles_init(struct handles *handles, const struct requests *requests);
-void handles_fini(struct handles *handles);
 
 /** Get a record for the calling worker's request. @return NULL if all are taken. */
 struct handle_record *handles_take(struct handles *handles, uint64_t ino);

@@ -14,6 +14,7 @@
 #include "base/mem.h"
 #include "base/thread.h"
 #include "base/utf8.h"
+#include "mount/procs.h"
 #include "mount/slow_requests.h"
 #include "mount/threads.h"
 
@@ -22,7 +23,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/fuse.h>
-#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -32,11 +32,6 @@
 #define FLUSH_NS                                                               \
     NS_PER_SEC /* a killed writer's files get so long to be synced */
 #define WITHDRAW_NS NS_PER_SEC /* a change on a healthy cluster has ended */
-#define SIGNAL_BIT(number) (1ull << ((number) - 1))
-#define NOT_FATAL                                                              \
-    (SIGNAL_BIT(SIGCHLD) | SIGNAL_BIT(SIGCONT) | SIGNAL_BIT(SIGURG) |          \
-     SIGNAL_BIT(SIGWINCH) | SIGNAL_BIT(SIGSTOP) | SIGNAL_BIT(SIGTSTP) |        \
-     SIGNAL_BIT(SIGTTIN) | SIGNAL_BIT(SIGTTOU))
 
 enum kind {
     KIND_QUERY,  /* waits for no other request */
@@ -61,125 +56,63 @@ struct in_flight {
     struct slow_requests slow;
 };
 
-/* Not /proc/PID/stat: reading that waits for an execve(2), which may wait for us. */
-bool in_flight_is_killed(pid_t thread)
-{
-    unsigned long long pending = 0, handled = NOT_FATAL, set;
-    char line[256];
-    FILE *status;
+#define NAME_AFTER(arguments)                                                  \
+    .name_at = sizeof(struct fuse_in_header) + sizeof(struct arguments)
+#define NAME_FIRST .name_at = sizeof(struct fuse_in_header)
 
-    snprintf(line, sizeof(line), "/proc/%d/status", thread);
-    status = fopen(line, "re");
-    if (status == NULL)
-        return false;
-    while (fgets(line, sizeof(line), status) != NULL) {
-        if (sscanf(line, "SigPnd: %llx", &set) == 1 ||
-            sscanf(line, "ShdPnd: %llx", &set) == 1)
-            pending |= set;
-        else if (sscanf(line, "SigBlk: %llx", &set) == 1 ||
-                 sscanf(line, "SigIgn: %llx", &set) == 1 ||
-                 sscanf(line, "SigCgt: %llx", &set) == 1)
-            handled |= set;
-    }
-    fclose(status);
-    return (pending & ~handled) != 0;
-}
-
-static enum kind kind_of(uint32_t opcode, const struct fuse_open_in *open_in)
-{
-    switch (opcode) {
-    case FUSE_OPEN:
-        return open_in->flags & O_TRUNC ? KIND_CHANGE : KIND_QUERY;
-    case FUSE_SETATTR:
-    case FUSE_SYMLINK:
-    case FUSE_MKNOD:
-    case FUSE_MKDIR:
-    case FUSE_UNLINK:
-    case FUSE_RMDIR:
-    case FUSE_RENAME:
-    case FUSE_RENAME2:
-    case FUSE_LINK:
-    case FUSE_CREATE:
-    case FUSE_WRITE:
-    case FUSE_FALLOCATE:
-    case FUSE_COPY_FILE_RANGE:
-    case FUSE_SETXATTR:
-    case FUSE_REMOVEXATTR:
-        return KIND_CHANGE;
-    case FUSE_FLUSH:
-    case FUSE_FSYNC:
-    case FUSE_FSYNCDIR:
-        return KIND_SYNC;
-    case FUSE_GETLK:
-    case FUSE_SETLK:
-    case FUSE_SETLKW:
-        return KIND_LOCK;
-    case FUSE_RELEASE:
-    case FUSE_RELEASEDIR:
-        return KIND_RELEASE;
-    default:
-        return KIND_QUERY;
-    }
-}
-
-#define OP(NAME, name, name_at) [FUSE_##NAME] = {name, name_at}
-#define NO_NAME SIZE_MAX
-
-static const struct {
+/* The entry of an opcode that is not listed is all 0. */
+static const struct operation {
     const char *name;
-    size_t name_at; /* of an entry's name, behind the header */
+    enum kind kind;
+    bool is_short;
+    size_t name_at; /* of an entry's name in the request; or 0 */
 } operations[] = {
-    OP(LOOKUP, "lookup", 0),
-    OP(GETATTR, "getattr", NO_NAME),
-    OP(SETATTR, "setattr", NO_NAME),
-    OP(READLINK, "readlink", NO_NAME),
-    OP(SYMLINK, "symlink", 0),
-    OP(MKNOD, "mknod", sizeof(struct fuse_mknod_in)),
-    OP(MKDIR, "mkdir", sizeof(struct fuse_mkdir_in)),
-    OP(UNLINK, "unlink", 0),
-    OP(RMDIR, "rmdir", 0),
-    OP(RENAME, "rename", sizeof(struct fuse_rename_in)),
-    OP(RENAME2, "rename", sizeof(struct fuse_rename2_in)),
-    OP(LINK, "link", sizeof(struct fuse_link_in)),
-    OP(CREATE, "create", sizeof(struct fuse_create_in)),
-    OP(OPEN, "open", NO_NAME),
-    OP(READ, "read", NO_NAME),
-    OP(WRITE, "write", NO_NAME),
-    OP(STATFS, "statfs", NO_NAME),
-    OP(FLUSH, "close", NO_NAME),
-    OP(RELEASE, "release", NO_NAME),
-    OP(FSYNC, "fsync", NO_NAME),
-    OP(FSYNCDIR, "fsync", NO_NAME),
-    OP(OPENDIR, "opendir", NO_NAME),
-    OP(READDIR, "readdir", NO_NAME),
-    OP(READDIRPLUS, "readdir", NO_NAME),
-    OP(GETXATTR, "getxattr", NO_NAME),
-    OP(SETXATTR, "setxattr", NO_NAME),
-    OP(ACCESS, "access", NO_NAME),
-    OP(FALLOCATE, "fallocate", NO_NAME),
-    OP(COPY_FILE_RANGE, "copy", NO_NAME),
+    [FUSE_LOOKUP] = {"lookup", .is_short = true, NAME_FIRST},
+    [FUSE_FORGET] = {.is_short = true},
+    [FUSE_BATCH_FORGET] = {.is_short = true},
+    [FUSE_IOCTL] = {.is_short = true},
+    [FUSE_GETATTR] = {"getattr", .is_short = true},
+    [FUSE_READLINK] = {"readlink", .is_short = true},
+    [FUSE_OPEN] = {"open", .is_short = true},
+    [FUSE_READ] = {"read", .is_short = true},
+    [FUSE_OPENDIR] = {"opendir", .is_short = true},
+    [FUSE_GETXATTR] = {"getxattr", .is_short = true},
+    [FUSE_ACCESS] = {"access", .is_short = true},
+    [FUSE_READDIR] = {.name = "readdir"},
+    [FUSE_STATFS] = {.name = "statfs"},
+    [FUSE_SETATTR] = {"setattr", .kind = KIND_CHANGE},
+    [FUSE_SYMLINK] = {"symlink", KIND_CHANGE, NAME_FIRST},
+    [FUSE_MKNOD] = {"mknod", KIND_CHANGE, NAME_AFTER(fuse_mknod_in)},
+    [FUSE_MKDIR] = {"mkdir", KIND_CHANGE, NAME_AFTER(fuse_mkdir_in)},
+    [FUSE_UNLINK] = {"unlink", KIND_CHANGE, NAME_FIRST},
+    [FUSE_RMDIR] = {"rmdir", KIND_CHANGE, NAME_FIRST},
+    [FUSE_RENAME] = {"rename", KIND_CHANGE, NAME_AFTER(fuse_rename_in)},
+    [FUSE_RENAME2] = {"rename", KIND_CHANGE, NAME_AFTER(fuse_rename2_in)},
+    [FUSE_LINK] = {"link", KIND_CHANGE, NAME_AFTER(fuse_link_in)},
+    [FUSE_CREATE] = {"create", KIND_CHANGE, NAME_AFTER(fuse_create_in)},
+    [FUSE_WRITE] = {"write", .kind = KIND_CHANGE},
+    [FUSE_FALLOCATE] = {"fallocate", .kind = KIND_CHANGE},
+    [FUSE_COPY_FILE_RANGE] = {"copy", .kind = KIND_CHANGE},
+    [FUSE_SETXATTR] = {"setxattr", .kind = KIND_CHANGE},
+    [FUSE_REMOVEXATTR] = {.kind = KIND_CHANGE},
+    [FUSE_FLUSH] = {"close", KIND_SYNC, .is_short = true},
+    [FUSE_FSYNC] = {"fsync", .kind = KIND_SYNC},
+    [FUSE_FSYNCDIR] = {"fsync", .kind = KIND_SYNC},
+    [FUSE_GETLK] = {.kind = KIND_LOCK},
+    [FUSE_SETLK] = {.kind = KIND_LOCK},
+    [FUSE_SETLKW] = {.kind = KIND_LOCK},
+    [FUSE_RELEASE] = {"release", KIND_RELEASE, .is_short = true},
+    [FUSE_RELEASEDIR] = {.kind = KIND_RELEASE, .is_short = true},
 };
 
-static const char *operation_of(uint32_t opcode)
+static const struct operation *operation_of(uint32_t opcode)
 {
-    return opcode < sizeof(operations) / sizeof(operations[0])
-               ? operations[opcode].name
-               : NULL;
+    return &operations[opcode < sizeof(operations) / sizeof(*operations)
+                           ? opcode
+                           : 0];
 }
 
-static void take_name(struct in_flight_request *request, const char *message,
-                      size_t len)
-{
-    size_t at = operation_of(request->opcode) != NULL
-                    ? operations[request->opcode].name_at
-                    : NO_NAME;
-
-    if (at != NO_NAME && (at += sizeof(struct fuse_in_header)) < len)
-        utf8_abridge(request->name, sizeof(request->name), message + at,
-                     strnlen(message + at, len - at));
-}
-
-static void decode(struct in_flight_request *request, const void *message,
+static void decode(struct in_flight_request *request, const char *message,
                    size_t len)
 {
     struct {
@@ -192,8 +125,10 @@ static void decode(struct in_flight_request *request, const void *message,
             struct fuse_copy_file_range_in copy;
         };
     } in = {0};
+    const struct operation *operation;
 
     memcpy(&in, message, len < sizeof(in) ? len : sizeof(in));
+    operation = operation_of(in.header.opcode);
     *request = (struct in_flight_request){
         .unique = in.header.unique,
         .nodes = {in.header.nodeid, in.header.nodeid},
@@ -201,7 +136,10 @@ static void decode(struct in_flight_request *request, const void *message,
         .thread = (pid_t)in.header.pid,
         .user = in.header.uid,
         .opcode = in.header.opcode,
-        .kind = kind_of(in.header.opcode, &in.open)};
+        .kind = operation->kind,
+        .is_short = operation->is_short};
+    if (in.header.opcode == FUSE_OPEN && (in.open.flags & O_TRUNC))
+        request->kind = KIND_CHANGE;
     if (in.header.opcode == FUSE_RENAME || in.header.opcode == FUSE_RENAME2)
         request->nodes[1] = in.rename.newdir;
     if (in.header.opcode == FUSE_READ || in.header.opcode == FUSE_WRITE)
@@ -210,7 +148,10 @@ static void decode(struct in_flight_request *request, const void *message,
     if (in.header.opcode == FUSE_WRITE &&
         (in.write.write_flags & FUSE_WRITE_CACHE))
         request->thread = 0;
-    take_name(request, message, len);
+    if (operation->name_at != 0 && operation->name_at < len)
+        utf8_abridge(
+            request->name, sizeof(request->name), message + operation->name_at,
+            strnlen(message + operation->name_at, len - operation->name_at));
     if (in.header.opcode == FUSE_COPY_FILE_RANGE)
         request->nodes[1] = in.copy.nodeid_out;
 }
@@ -271,7 +212,7 @@ bool in_flight_begin(struct in_flight *table, struct in_flight_request *request,
 static struct capstan_activity describe(const struct in_flight_request *request,
                                         uint64_t now_ns)
 {
-    const char *operation = operation_of(request->opcode);
+    const char *operation = operation_of(request->opcode)->name;
     struct capstan_activity row = {.ino = request->nodes[0],
                                    .bytes = request->bytes,
                                    .took_ns = now_ns - request->since_ns,
@@ -392,7 +333,7 @@ static unsigned look(struct in_flight *table)
             break;
         nslow++;
         if (may_abandon(request, now_ns - request->since_ns) &&
-            in_flight_is_killed(request->thread) &&
+            procs_is_killed(request->thread) &&
             (request->kind != KIND_CHANGE || request->is_queued ||
              withdraw(request, now_ns)))
             abandon(table, request);

@@ -42,6 +42,8 @@ struct in_flight_request {
     uint32_t job; /* the worker sets it, and only in_flight_end() reads it */
     uint32_t opcode;
     unsigned kind;
+    bool
+        is_short; /* it mostly asks no server, and calls worker_busy() if it waits */
     bool is_queued; /* it waits for an abandoned request */
     bool is_abandoned;
 };
@@ -79,9 +81,5 @@ void in_flight_end(struct in_flight *table, struct in_flight_request *request);
  *  inode is a node. `each` runs under the table's lock. */
 void in_flight_list(struct in_flight *table, capstan_activity_fn *each,
                     void *ctx);
-
-/** True if a signal is ending this thread's process. Programs do not expect other
- *  signals to interrupt calls on regular files. */
-bool in_flight_is_killed(pid_t thread);
 
 #endif

@@ -94,11 +94,6 @@ static void assert_invariants(const struct keeper *keeper)
     assert(keeper->command < 0 || next->pid != 0 || !current->is_serving);
 }
 
-static uint64_t now(void)
-{
-    return clock_now(clock_real());
-}
-
 static void close_fd(int *fd)
 {
     if (*fd >= 0)
@@ -197,7 +192,8 @@ static bool spawn(struct keeper *keeper, int program, struct daemon *daemon_out)
         control_send(ends[0], CONTROL_STATE,
                      daemon_out == &keeper->next ? CONTROL_BESIDE : "",
                      keeper->state.fd, keeper->given->log_fd);
-    *daemon_out = (struct daemon){pid, ends[0], program, .began_ns = now()};
+    *daemon_out =
+        (struct daemon){pid, ends[0], program, .began_ns = mount_now()};
     return true;
 }
 
@@ -356,7 +352,7 @@ static void note_serving(struct keeper *keeper)
         close_fd(&keeper->program);
     keeper->program = keeper->current.program;
     keeper->current.is_serving = keeper->has_served = true;
-    keeper->current.began_ns = now();
+    keeper->current.began_ns = mount_now();
     keeper->kills = 0;
     detach(keeper);
     if (keeper->next.pid == 0)
@@ -380,7 +376,7 @@ static bool may_go_on(struct keeper *keeper, int status)
     bool is_killed = keeper->state.head->crash == 0 && WIFSIGNALED(status) &&
                      WTERMSIG(status) == SIGKILL;
 
-    if (dead->is_serving && now() > dead->began_ns + QUICK_NS)
+    if (dead->is_serving && mount_now() > dead->began_ns + QUICK_NS)
         keeper->failures = 0;
     keeper->failures += !is_killed;
     keeper->kills += !dead->is_serving;
@@ -411,7 +407,7 @@ static void note_death(struct keeper *keeper)
 {
     struct state_head *head = keeper->state.head;
 
-    head->died_ns = now();
+    head->died_ns = mount_now();
     if (head->is_ending != 0 || !keeper->has_served) {
         end(keeper,
             head->is_ending == DAEMON_UNMOUNTED ? EXIT_SUCCESS : EXIT_FAILURE);
@@ -507,7 +503,7 @@ static void take_event(struct keeper *keeper)
             return;
         }
     }
-    if (awaits_next && now() > keeper->next.began_ns + READY_NS)
+    if (awaits_next && mount_now() > keeper->next.began_ns + READY_NS)
         give_up_next(keeper, "the new one is not ready after two minutes");
 }
 

@@ -38,8 +38,8 @@
 #define TURN_US 1000
 
 struct leases {
-    const struct capstan_options *options;
     pthread_t thread;
+    pthread_mutex_t step_lock; /* the thread has it while it changes `locked` */
     /* The thread's. */
     struct lock_leases locked;    /* with its session */
     struct lock_request *granted; /* they wait for their files' versions */
@@ -51,10 +51,7 @@ struct leases {
 
     pthread_mutex_t lock; /* over all below */
     pthread_cond_t changed;
-    pthread_cond_t listed;
     struct lock_request *arrived;
-    capstan_activity_fn *list_each; /* not NULL: a worker waits for a listing */
-    void *list_ctx;
     uint64_t end_ns; /* 0: the mount goes on */
 };
 
@@ -64,10 +61,11 @@ static struct capstan_session *need_session(struct leases *leases)
 
     if (*session != NULL)
         return *session;
-    if (capstan_journal_open(leases->options,
+    if (capstan_journal_open(leases->locked.fs->options,
                              &leases->locked.fs->state->head->leases,
                              session) == 0)
-        capstan_session_ignore_own_changes(*session, leases->locked.fs->holder);
+        capstan_session_ignore_own_changes(
+            *session, leases->locked.fs->state->head->holder);
     else if (!leases->has_failed)
         log_error("a session for locks and open files: %s",
                   capstan_open_error());
@@ -121,43 +119,24 @@ static void name_open_files(struct leases *leases, uint64_t now)
     leases->nnamed = count;
 }
 
-/* Wait for a change until `until_ns`, with the lock held. */
-static void sleep_until(struct leases *leases, uint64_t until_ns)
-{
-    uint64_t now = clock_now(clock_real());
-
-    if (until_ns > now)
-        cond_wait_for(&leases->changed, &leases->lock, until_ns - now);
-}
-
 /*
- * Sleep until `until_ns` or a request, and queue the requests that arrived.
+ * Sleep until `until_ns` or a request, and take the requests that have arrived.
  * @return false if the mount has ended.
  */
-static bool take_arrived(struct leases *leases, uint64_t until_ns)
+static bool await_requests(struct leases *leases, uint64_t until_ns,
+                           struct lock_request **arrived_out)
 {
-    struct lock_request *arrived, *request, *next;
-    uint64_t end_ns;
+    uint64_t now = mount_now(), end_ns;
 
     pthread_mutex_lock(&leases->lock);
-    if (until_ns != 0 && leases->arrived == NULL && leases->end_ns == 0 &&
-        leases->list_each == NULL)
-        sleep_until(leases, until_ns);
-    if (leases->list_each != NULL) {
-        lock_leases_list(&leases->locked, leases->list_each, leases->list_ctx);
-        leases->list_each = NULL;
-        pthread_cond_broadcast(&leases->listed);
-    }
-    arrived = leases->arrived;
+    if (until_ns > now && leases->arrived == NULL && leases->end_ns == 0)
+        cond_wait_for(&leases->changed, &leases->lock, until_ns - now);
+    *arrived_out = leases->arrived;
     leases->arrived = NULL;
     end_ns = leases->end_ns;
     pthread_mutex_unlock(&leases->lock);
-    if (arrived != NULL)
-        need_session(leases);
-    DL_FOREACH_SAFE (arrived, request, next)
-        lock_leases_add(&leases->locked, request);
-    return end_ns == 0 ||
-           (leases->locked.files != NULL && clock_now(clock_real()) < end_ns);
+    return end_ns == 0 || *arrived_out != NULL ||
+           (leases->locked.files != NULL && mount_now() < end_ns);
 }
 
 static void answer_grant(void *ctx, int rc)
@@ -176,20 +155,20 @@ static void end_grant(struct lock_request *request)
     capstan_lease_call_cancel(&request->version_call);
     capstan_lease_call_cancel(&request->size_call);
     fs_changed(fs);
-    if (pages_version(fs, request->ino) == CAPSTAN_VERSION_SEALED) {
+    if (pages_view(fs, request->ino).version == CAPSTAN_VERSION_SEALED) {
         answer_grant(request, 0);
         return;
     }
     notify_void(fs->fuse, request->ino);
     refresh_then(fs, &request->state, ON_USE,
-                 (struct sequel){answer_grant, request, NULL});
+                 (struct sequel){.run = answer_grant, request});
 }
 
 void leases_grant(struct lock_request *request)
 {
     struct fuse_fs *fs = fs_of(request->req);
     struct capstan_session *session = fs->leases->locked.session;
-    uint64_t version = pages_version(fs, request->ino);
+    uint64_t version = pages_view(fs, request->ino).version;
     struct file_state *state = &request->state;
 
     if (refresh_is_needless(fs, request->ino, &request->loan)) {
@@ -234,14 +213,21 @@ static void end_grants(struct leases *leases, uint64_t now)
 static void *serve(void *ctx)
 {
     struct leases *leases = ctx;
+    struct lock_request *arrived, *request, *next;
     uint64_t until_ns = 0;
 
     if (leases->locked.files != NULL)
         need_session(leases);
-    while (take_arrived(leases, until_ns)) {
+    while (await_requests(leases, until_ns, &arrived)) {
         bool has_calls = false;
 
+        if (arrived != NULL)
+            need_session(leases);
+        pthread_mutex_lock(&leases->step_lock);
+        DL_FOREACH_SAFE (arrived, request, next)
+            lock_leases_add(&leases->locked, request);
         until_ns = lock_leases_step(&leases->locked, &has_calls);
+        pthread_mutex_unlock(&leases->step_lock);
         end_grants(leases, clock_now(clock_real()));
         name_open_files(leases, clock_now(clock_real()));
         if (leases->open_ns < until_ns)
@@ -253,10 +239,9 @@ static void *serve(void *ctx)
         }
     }
     end_grants(leases, UINT64_MAX);
-    lock_leases_fini(&leases->locked);
+    lock_leases_cancel(&leases->locked);
     capstan_lease_call_cancel(&leases->open_call);
     capstan_lease_call_cancel(&leases->closed_call);
-    free(leases->named);
     capstan_session_close(&leases->locked.session);
     return NULL;
 }
@@ -271,50 +256,31 @@ void leases_submit(struct leases *leases, struct lock_request *request)
 
 void leases_list(struct leases *leases, capstan_activity_fn *each, void *ctx)
 {
-    pthread_mutex_lock(&leases->lock);
-    while (leases->list_each != NULL)
-        pthread_cond_wait(&leases->listed, &leases->lock);
-    leases->list_each = each;
-    leases->list_ctx = ctx;
-    pthread_cond_signal(&leases->changed);
-    while (leases->list_each != NULL && leases->list_ctx == ctx)
-        pthread_cond_wait(&leases->listed, &leases->lock);
-    pthread_mutex_unlock(&leases->lock);
+    pthread_mutex_lock(&leases->step_lock);
+    lock_leases_list(&leases->locked, each, ctx);
+    pthread_mutex_unlock(&leases->step_lock);
 }
 
-int leases_start(struct fuse_fs *fs, const struct capstan_options *options)
+int leases_start(struct fuse_fs *fs)
 {
-    struct leases *leases = mem_calloc(1, sizeof(*leases));
+    struct leases *leases = fs->leases = mem_calloc(1, sizeof(*leases));
     int rc;
 
     if (leases == NULL)
         return -ENOMEM;
-    *leases = (struct leases){.options = options,
+    *leases = (struct leases){.step_lock = PTHREAD_MUTEX_INITIALIZER,
                               .locked.fs = fs,
-                              .lock = PTHREAD_MUTEX_INITIALIZER,
-                              .listed = PTHREAD_COND_INITIALIZER};
+                              .lock = PTHREAD_MUTEX_INITIALIZER};
     thread_cond_init(&leases->changed);
     rc = lock_leases_restore(&leases->locked);
-    if (rc == 0)
-        rc = -pthread_create(&leases->thread, NULL, serve, leases);
-    if (rc == 0)
-        fs->leases = leases;
-    else
-        free(leases);
-    return rc;
+    return rc != 0 ? rc : -pthread_create(&leases->thread, NULL, serve, leases);
 }
 
-void leases_stop(struct fuse_fs *fs)
+void leases_stop(struct leases *leases)
 {
-    struct leases *leases = fs->leases;
-
-    if (leases == NULL)
-        return;
     pthread_mutex_lock(&leases->lock);
-    leases->end_ns = clock_now(clock_real()) + END_NS;
+    leases->end_ns = mount_now() + END_NS;
     pthread_cond_signal(&leases->changed);
     pthread_mutex_unlock(&leases->lock);
     pthread_join(leases->thread, NULL);
-    free(leases);
-    fs->leases = NULL;
 }

@@ -13,17 +13,16 @@
 
 #include "mount/lock_leases.h"
 
-/** Start the thread, and set fs->leases. @param options  borrowed.
- *  @return 0, -ENOMEM or -EAGAIN. */
-int leases_start(struct fuse_fs *fs, const struct capstan_options *options);
+/** Set fs->leases, and start the thread. @return 0, -ENOMEM or -EAGAIN. */
+int leases_start(struct fuse_fs *fs);
 
-/** Stop the thread, if it was started. Call it after the thread pool has ended. */
-void leases_stop(struct fuse_fs *fs);
+/** Stop the thread, after the thread pool has ended. */
+void leases_stop(struct leases *leases);
 
 /** Queue a lock request for the thread. Takes it; it is from malloc(3). */
 void leases_submit(struct leases *leases, struct lock_request *request);
 
-/** Have the thread call lock_leases_list(), and wait for that. Any worker. */
+/** Call lock_leases_list(), between two of the thread's steps. Any worker. */
 void leases_list(struct leases *leases, capstan_activity_fn *each, void *ctx);
 
 /** Tell a program that it has its lock, once the kernel has dropped what may be

@@ -59,11 +59,6 @@ struct locked_file {
     uint64_t closing_ns; /* when the marks of closing locks end */
 };
 
-static uint64_t now(void)
-{
-    return clock_now(clock_real());
-}
-
 void lock_request_free(struct lock_request *request)
 {
     requests_end(request->requests, request->deferred);
@@ -172,7 +167,7 @@ static int change_table(struct locked_file *file,
         shrinks =
             lock_table_close(&file->set.table, lock->owner, lock->user) &&
             (file->set.table.count < count || !is_reader(file, lock->user));
-        file->closing_ns = now() + CLOSING_NS;
+        file->closing_ns = mount_now() + CLOSING_NS;
     } else if (request->verb == LOCK_RELEASE) {
         shrinks = lock_table_release(&file->set.table, lock->user);
     } else {
@@ -195,7 +190,7 @@ static void lose(struct locked_file *file, const char *why)
     tell_users(file, LOCK_USER_LOST);
     file->set.table.count = 0;
     file->set.until_ns = 0;
-    file->renew_ns = now(); /* the home may have them yet */
+    file->renew_ns = mount_now(); /* the home may have them yet */
     wake_waiters(file);
 }
 
@@ -241,7 +236,7 @@ static void start_call(struct lock_leases *all, struct locked_file *file,
         locks[set.count++] = public_lock(&file->set.table.locks[i]);
     if (how != CAPSTAN_LOCKS_KEEP && request != NULL)
         locks[set.count++] = public_lock(&request->lock);
-    file->sent_ns = now();
+    file->sent_ns = mount_now();
     file->how = how;
     if (how == CAPSTAN_LOCKS_KEEP)
         file->renew_ns =
@@ -276,7 +271,8 @@ static struct capstan_activity row_of_waiter(const struct locked_file *file,
 
     row.caller = request->caller;
     row.stage = CAPSTAN_STAGE_LOCK;
-    row.took_ns = row.stage_ns[CAPSTAN_STAGE_LOCK] = now() - request->begun_ns;
+    row.took_ns = row.stage_ns[CAPSTAN_STAGE_LOCK] =
+        mount_now() - request->begun_ns;
     if (holder != NULL)
         snprintf(row.blocker, sizeof(row.blocker), "pid %d", (int)holder->pid);
     return row;
@@ -286,7 +282,7 @@ static struct capstan_activity row_of_waiter(const struct locked_file *file,
 static void note_grant(struct lock_leases *all, const struct locked_file *file,
                        const struct lock_request *request)
 {
-    uint64_t at = now();
+    uint64_t at = mount_now();
 
     request->lock.user->uid = request->caller.user;
     if (at - request->begun_ns >= CAPSTAN_SLOW_NS)
@@ -309,7 +305,8 @@ static void apply(struct lock_leases *all, struct locked_file *file,
 
 static void ask_later(struct locked_file *file, struct lock_request *request)
 {
-    uint64_t at = now(), wait_ns = (at - request->begun_ns) / 8 + RETRY_MIN_NS;
+    uint64_t at = mount_now(),
+             wait_ns = (at - request->begun_ns) / 8 + RETRY_MIN_NS;
 
     request->retry_ns = at + least(wait_ns, RETRY_MAX_NS);
     DL_APPEND(file->queue, request);
@@ -325,7 +322,7 @@ static bool drop_flock(struct locked_file *file,
         !lock_table_would_shrink(&file->set.table, &request->lock, true))
         return false;
     if (change_table(file, &unlock) > 0)
-        file->renew_ns = now();
+        file->renew_ns = mount_now();
     return true;
 }
 
@@ -333,7 +330,7 @@ static void refuse(struct locked_file *file, struct lock_request *request,
                    const struct file_lock *conflict, pid_t pid)
 {
     if (((conflict->flags & FILE_LOCK_CLOSING) &&
-         now() < request->begun_ns + CLOSING_NS) ||
+         mount_now() < request->begun_ns + CLOSING_NS) ||
         (request->verb == LOCK_SET &&
          (drop_flock(file, request) || request->is_blocking)))
         ask_later(file, request);
@@ -373,7 +370,7 @@ static void take_verdict(struct lock_leases *all, struct locked_file *file,
         ask_later(file, request);
     } else {
         log_error("%s", capstan_session_error(all->session));
-        file->renew_ns = now(); /* the home may have granted it */
+        file->renew_ns = mount_now(); /* the home may have granted it */
         finish(request, -ENOLCK);
     }
 }
@@ -387,7 +384,7 @@ static void take_unawaited(struct locked_file *file, int rc,
 
     if (file->set.until_ns == LAPSED_NS && (is_taken || rc == -ESTALE))
         lose(file, "another mount has locked the file meanwhile");
-    file->renew_ns = now() + (rc == 0 ? 0 : RETRY_MAX_NS);
+    file->renew_ns = mount_now() + (rc == 0 ? 0 : RETRY_MAX_NS);
 }
 
 static void take_answer(struct lock_leases *all, struct locked_file *file)
@@ -406,7 +403,7 @@ static void take_answer(struct lock_leases *all, struct locked_file *file)
     if (file->how != CAPSTAN_LOCKS_KEEP) {
         /* A grant that took longer than its lease may be another's by now. */
         if (rc == 0 &&
-            now() >= file->sent_ns + CAPSTAN_LEASE_MS * NS_PER_MS / 2)
+            mount_now() >= file->sent_ns + CAPSTAN_LEASE_MS * NS_PER_MS / 2)
             rc = -EBUSY;
         take_verdict(all, file, request, rc, &conflict);
         return;
@@ -510,7 +507,7 @@ static void serve_without_home(struct locked_file *file)
         else if (!fuse_req_interrupted(request->req))
             continue;
         if (rc > 0)
-            file->renew_ns = now();
+            file->renew_ns = mount_now();
         DL_DELETE(file->queue, request);
         finish(request, rc > 0 ? 0 : rc);
     }
@@ -523,7 +520,7 @@ static void end_closing(struct locked_file *file)
         struct file_lock *range = &file->set.table.locks[i].range;
 
         if (range->flags & FILE_LOCK_CLOSING)
-            file->renew_ns = now();
+            file->renew_ns = mount_now();
         range->flags &= ~(uint32_t)FILE_LOCK_CLOSING;
     }
 }
@@ -535,10 +532,10 @@ static void end_closing(struct locked_file *file)
 static uint64_t serve_queue(struct lock_leases *all, struct locked_file *file)
 {
     struct lock_request *request;
-    uint64_t at = now(), next_ns;
+    uint64_t at = mount_now(), next_ns;
 
     while (file->call == NULL) {
-        if (file->renew_ns != 0 && file->renew_ns <= now()) {
+        if (file->renew_ns != 0 && file->renew_ns <= mount_now()) {
             start_call(all, file, CAPSTAN_LOCKS_KEEP, NULL);
             continue;
         }
@@ -586,7 +583,7 @@ static void file_free(struct lock_leases *all, struct locked_file *file)
 uint64_t lock_leases_step(struct lock_leases *all, bool *has_calls_out)
 {
     struct locked_file *file, *next;
-    uint64_t at = now(), next_ns = UINT64_MAX;
+    uint64_t at = mount_now(), next_ns = UINT64_MAX;
 
     HASH_ITER (hh, all->files, file, next) {
         next_ns = least(next_ns, step_file(all, file, at));
@@ -622,8 +619,8 @@ static int take_set(void *ctx, const struct lock_set *set)
 
     if (file == NULL)
         return -ENOMEM;
-    file->renew_ns = now();
-    file->closing_ns = now() + CLOSING_NS;
+    file->renew_ns = mount_now();
+    file->closing_ns = mount_now() + CLOSING_NS;
     return 0;
 }
 
@@ -644,27 +641,18 @@ void lock_leases_add(struct lock_leases *all, struct lock_request *request)
         finish(request, -ENOLCK);
         return;
     }
-    request->begun_ns = now();
+    request->begun_ns = mount_now();
     if (file != NULL)
         DL_APPEND(file->queue, request);
     else
         finish(request, 0);
 }
 
-void lock_leases_fini(struct lock_leases *all)
+void lock_leases_cancel(struct lock_leases *all)
 {
-    struct lock_request *request, *next_request;
-    struct locked_file *file, *next;
-
-    HASH_ITER (hh, all->files, file, next) {
+    for (struct locked_file *file = all->files; file != NULL;
+         file = file->hh.next)
         capstan_lease_call_cancel(&file->call);
-        if (file->current != NULL)
-            finish(file->current, -EIO);
-        DL_FOREACH_SAFE (file->queue, request, next_request)
-            finish(request, -EIO);
-        file_free(all, file);
-    }
-    records_fini(&all->saved.records);
 }
 
 /*
@@ -702,5 +690,5 @@ void lock_leases_list(const struct lock_leases *all, capstan_activity_fn *each,
             row = row_of_holder(file->set.ino, &file->set.table.locks[i]);
             each(ctx, &row);
         }
-    slow_requests_list(&all->slow, now(), each, ctx);
+    slow_requests_list(&all->slow, mount_now(), each, ctx);
 }

@@ -105,7 +105,7 @@ uint64_t lock_leases_step(struct lock_leases *all, bool *has_calls_out);
 void lock_leases_list(const struct lock_leases *all, capstan_activity_fn *each,
                       void *ctx);
 
-/** Cancel all calls, and fail all requests. */
-void lock_leases_fini(struct lock_leases *all);
+/** Cancel all calls, once the mount has ended. */
+void lock_leases_cancel(struct lock_leases *all);
 
 #endif

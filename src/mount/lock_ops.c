@@ -143,7 +143,7 @@ static void submit(const struct lock_request *filled,
           (request->lock.range.flags & FILE_LOCK_SHARED))) &&
         twins_may_be_dirty(fs->twins, request->ino))
         parked_flush(fs, request->ino,
-                     (struct sequel){hand_over, request, NULL});
+                     (struct sequel){.run = hand_over, request});
     else
         hand_over(request, 0);
 }

@@ -170,28 +170,10 @@ static bool take_option(struct mount_options *given, int option)
     case 'm':
         given->for_kernel = optarg;
         return true;
-    case 'f':
-        given->is_foreground = true;
-        return true;
-    case 'p': /* a keeper passes its own arguments on, which may have --pages */
-        return true;
-    case 'o':
-        given->is_close_to_open = true;
-        return true;
-    case 'z':
-        given->is_lazy = true;
-        return true;
-    case 'n':
-        given->has_no_locks = true;
-        return true;
-    case 'U':
-        given->is_upgrade = true;
-        return true;
     case 'K':
         given->keeper_fd = atoi(optarg);
         return true;
-    case 'u':
-        given->is_umount = true;
+    case 0: /* a flag */
         return true;
     default:
         return false;
@@ -200,22 +182,23 @@ static bool take_option(struct mount_options *given, int option)
 
 int main(int argc, char **argv)
 {
+    static struct mount_options given = {
+        .log_fd = -1, .cache_sec = -1, .keeper_fd = -1};
     static const struct option options[] = {
         {"cluster", required_argument, NULL, 'c'},
         {"log", required_argument, NULL, 'l'},
         {"timeout", required_argument, NULL, 't'},
         {"cache", required_argument, NULL, 'k'},
         {"options", required_argument, NULL, 'm'},
-        {"foreground", no_argument, NULL, 'f'},
-        {"pages", no_argument, NULL, 'p'},
-        {"close-to-open", no_argument, NULL, 'o'},
-        {"lazy", no_argument, NULL, 'z'},
-        {"no-locks", no_argument, NULL, 'n'},
-        {"umount", no_argument, NULL, 'u'},
-        {"upgrade", no_argument, NULL, 'U'},
+        {"foreground", no_argument, &given.is_foreground, true},
+        {"pages", no_argument, NULL, 0}, /* a keeper of 0.9 may pass it on */
+        {"close-to-open", no_argument, &given.is_close_to_open, true},
+        {"lazy", no_argument, &given.is_lazy, true},
+        {"no-locks", no_argument, &given.has_no_locks, true},
+        {"umount", no_argument, &given.is_umount, true},
+        {"upgrade", no_argument, &given.is_upgrade, true},
         {"keeper", required_argument, NULL, 'K'},
         {NULL, 0, NULL, 0}};
-    static struct mount_options given = {.log_fd = -1, .cache_sec = -1, .keeper_fd = -1};
     int option;
 
     while ((option = getopt_long(argc, argv, "", options, NULL)) != -1)

@@ -5,6 +5,7 @@
  *
  * A name that goes while programs here have its file open: see open.h.
  */
+#include "base/textfile.h"
 #include "posix/attr.h"
 #include "mount/flush.h"
 #include "mount/open.h"
@@ -13,16 +14,11 @@
 #include <capstan/mount.h>
 
 #include <errno.h>
-#include <fcntl.h>
+#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
 #define REMADE_DEPTH_MAX 32u /* of directories that were removed together */
-
-#ifndef RENAME_NOREPLACE
-#define RENAME_NOREPLACE 1
-#define RENAME_EXCHANGE 2
-#endif
 
 /* What a name stood for has just gone: there is no such name. */
 static int gone(int rc)
@@ -49,18 +45,20 @@ static int look_up(fuse_req_t req, fuse_ino_t dir, const char *name,
     return rc;
 }
 
-/* Looks a name up in `dir`, or if that was removed, in the directory that has its
+/* Looks a name up in a node, or if that was removed, in the directory that has its
  * path now. @return -ESTALE if that path is not known. */
-static int look_up_remade(fuse_req_t req, uint64_t dir, const char *name,
+static int look_up_remade(fuse_req_t req, fuse_ino_t node, const char *name,
                           unsigned depth, struct capstan_stat *stat_out)
 {
     struct capstan_session *session = fs_enter_checked(req);
-    char dir_name[KEEP_NAME_ROOM];
+    struct nodes *nodes = fs_of(req)->nodes;
+    char dir_name[NAME_MAX + 1];
     uint64_t parent;
-    int rc = capstan_lookup_at(session, dir, name, CAPSTAN_LOOKUP_QUICK, stat_out);
+    int rc = capstan_lookup_at(session, nodes_ino(nodes, node), name,
+                               CAPSTAN_LOOKUP_QUICK, stat_out);
 
     if (rc != -ESTALE || depth == REMADE_DEPTH_MAX ||
-        !keep_name_of(&fs_of(req)->keep, dir, &parent, dir_name))
+        (parent = nodes_name_of(nodes, node, dir_name)) == 0)
         return rc;
     rc = look_up_remade(req, parent, dir_name, depth + 1, stat_out);
     if (rc != 0)
@@ -74,14 +72,15 @@ static int look_up_remade(fuse_req_t req, uint64_t dir, const char *name,
 /* The answer to a lookup in a removed directory. After ESTALE the kernel walks
  * the path anew, but not for mkdir(2), mknod(2), link(2) and symlink(2). They
  * need ENOENT here, and get their ESTALE from the request that follows. */
-static int removed_dir_error(fuse_req_t req, uint64_t dir, const char *name)
+static int removed_dir_error(fuse_req_t req, fuse_ino_t node, const char *name)
 {
     struct capstan_stat stat;
 
-    if (look_up_remade(req, dir, name, 0, &stat) == -ENOENT)
-        return -ENOENT;
-    return keep_is_stale(&fs_of(req)->keep, fuse_req_ctx(req)->pid, dir) ? -ESTALE
-                                                                         : -ENOENT;
+    return look_up_remade(req, node, name, 0, &stat) != -ENOENT &&
+                   nodes_is_stale(fs_of(req)->nodes, fuse_req_ctx(req)->pid,
+                                  node)
+               ? -ESTALE
+               : -ENOENT;
 }
 
 static void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
@@ -107,20 +106,18 @@ static void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     if (rc == 0 && (rc = gone(fs_settle(req, mark, &stat))) != 0)
         capstan_opened_free(&opened);
     if (rc == -ESTALE)
-        rc = removed_dir_error(req, dir, name);
+        rc = removed_dir_error(req, parent, name);
     if (rc == -ENOENT)
         nodes_miss(fs->nodes, &(struct node_name){parent, name});
     if (rc == 0 && fs->cache_sec > 0 && fs->is_shared && stat.type != CAPSTAN_FILE)
-        fs_know_dir(req, dir);
+        fs_know_dir(req, parent);
     if (rc == 0 && dir == CAPSTAN_ROOT && stat.type == CAPSTAN_DIRECTORY)
-        fs_know_dir(req, dir); /* nobody looks the root up */
+        fs_know_dir(req, parent); /* nobody looks the root up */
     if (rc == 0) {
         if (stat.type == CAPSTAN_FILE)
             refresh_for_lookup(req, &stat);
         recent_keep(&fs->recent, fuse_req_ctx(req)->pid, changes, &stat, opened);
-        if (stat.type == CAPSTAN_DIRECTORY)
-            keep_named(&fs->keep, &stat, dir, name);
-        else
+        if (stat.type != CAPSTAN_DIRECTORY)
             opens_named(fs->opens, stat.ino, dir, name);
     }
     fs_reply_leased(req, rc, &(struct node_name){parent, name}, &stat,
@@ -157,8 +154,6 @@ static void op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name,
     if (rc == -EAGAIN)
         rc = capstan_mkdir_at(fs_enter_change(req), dir, name, fs_mode(req, mode),
                               &stat);
-    if (rc == 0)
-        keep_named(&fs_of(req)->keep, &stat, dir, name);
     reply_made(req, rc, &(struct node_name){parent, name}, &stat);
 }
 
@@ -189,14 +184,10 @@ static void op_symlink(fuse_req_t req, const char *text, fuse_ino_t parent,
 
 static bool are_links_protected(void)
 {
-    int fd = open("/proc/sys/fs/protected_hardlinks", O_RDONLY | O_CLOEXEC);
-    char value = '1';
+    char value[2];
 
-    if (fd >= 0) {
-        (void)!read(fd, &value, 1);
-        close(fd);
-    }
-    return value != '0';
+    textfile_read("/proc/sys/fs/protected_hardlinks", value, sizeof(value));
+    return *value != '0';
 }
 
 /* With fs.protected_hardlinks, a link to another user's file needs the rights to read
@@ -302,10 +293,8 @@ static void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
     if (rc == -EAGAIN)
         rc = capstan_rmdir_at(enter_removal(req, parent, name), dir, name);
     rc = leave_removal(req, rc);
-    if (rc == 0) {
-        keep_remove(&fs_of(req)->keep, dir, name);
+    if (rc == 0)
         nodes_remove(fs_of(req)->nodes, &(struct node_name){parent, name});
-    }
     fs_directory_changed(req);
     fs_reply(req, rc);
 }
@@ -363,14 +352,9 @@ static void op_rename(fuse_req_t req, fuse_ino_t from_node, const char *from,
                                           : fs_enter_change(req),
                                from_dir, from, to_dir, to, ours);
     rc = leave_removal(req, rc);
-    if (rc == 0 && flags == 0)
-        keep_remove(&fs_of(req)->keep, to_dir, to);
-    if (rc == 0) {
-        keep_rename(&fs_of(req)->keep, from_dir, from, to_dir, to,
-                    flags & RENAME_EXCHANGE);
+    if (rc == 0)
         nodes_rename(fs_of(req)->nodes, &(struct node_name){from_node, from},
                      &(struct node_name){to_node, to}, flags & RENAME_EXCHANGE);
-    }
     fs_directory_changed(req);
     fs_reply(req, fs_make_result(req, to_dir, rc));
 }

@@ -13,20 +13,27 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/mem.h"
+#include "base/number.h"
 #include "base/table.h"
 #include "mount/state.h"
 
 #include <capstan/inode.h>
+#include <capstan/mount.h>
 
 #include <errno.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #define ALIAS_END (1ull << 48) /* inode numbers have a target in higher bits */
 #define THREAD_SETS 1024u
 #define THREAD_WAYS 4u
 #define REPEAT_NS (NS_PER_SEC / 2) /* in which Linux repeats a failed lookup */
+#define KNOWN_NS NS_PER_SEC
+#define STALE_TIMES 2u /* open(2) trusts a kept name once more */
+#define SEARCH 0111u
 
 struct node {
     uint64_t id;
@@ -36,19 +43,32 @@ struct node {
         uint64_t parent; /* 0: the node is never given out again */
         uint64_t hash;   /* of the name */
     } key;
-    bool is_named;              /* it is in by_name */
-    bool is_missed;             /* the last lookup of that name found nothing */
-    bool is_entered;            /* by nodes_enter() */
+    char *name;               /* or NULL */
+    bool is_named;            /* it is in by_name */
+    bool is_missed;           /* the last lookup of that name found nothing */
+    bool is_entered;          /* by nodes_enter() */
+    bool is_removed;          /* through this mount */
+    struct capstan_stat stat; /* a directory's, as last seen */
+    uint64_t known_ns;        /* until then, that counts */
+    uint64_t lent_ns;         /* until then, the kernel may keep names in it */
     struct alias_record *saved; /* or NULL */
     UT_hash_handle by_id, by_name;
 };
 
-/* The last two names that a thread has found, since its last other request. */
-struct lookups {
+/* What a thread's next request depends on. */
+struct caller {
     pid_t thread;
-    uint64_t used; /* the count of lookups at its last one; 0: free */
-    struct node_key last_key;
-    uint64_t last, before; /* nodes */
+    uint64_t used;   /* the count of uses at its last one */
+    struct lookups { /* the last two, since its last other request */
+        struct node_key last_key;
+        uint64_t last, before; /* nodes */
+    } lookups;
+    struct node_key timed_out;
+    uint64_t repeat_ns; /* until then, that lookup may come again */
+    uint64_t
+        stale; /* a removed directory, in which it has looked `nstale` times */
+    unsigned nstale;
+    bool is_refused; /* by nodes_refuse() */
 };
 
 struct nodes {
@@ -57,28 +77,12 @@ struct nodes {
     uint64_t last_alias;
     uint64_t *saved_last; /* NULL: no alias is saved */
     struct records aliases;
-    uint64_t nlookups;
+    uint64_t nuses;
+    uint32_t uid;
     pid_t follower;
     uint64_t followed;
-    struct lookups threads[THREAD_SETS][THREAD_WAYS];
-    pid_t refused[THREAD_SETS]; /* by nodes_refuse() */
-    struct timeout {
-        pid_t thread;
-        struct node_key key;
-        uint64_t until_ns;
-    } timeouts[THREAD_SETS];
+    struct caller callers[THREAD_SETS][THREAD_WAYS];
 };
-
-struct nodes *nodes_create(void)
-{
-    struct nodes *nodes = mem_calloc(1, sizeof(*nodes));
-
-    if (nodes == NULL)
-        return NULL;
-    pthread_mutex_init(&nodes->lock, NULL);
-    nodes->last_alias = CAPSTAN_ROOT;
-    return nodes;
-}
 
 static struct node_key key_of(const struct node_name *name)
 {
@@ -92,6 +96,13 @@ static struct node *find(struct nodes *nodes, uint64_t id)
 
     HASH_FIND(by_id, nodes->by_id, &id, sizeof(id), node);
     return node;
+}
+
+/* Take the lock. @return the node's record, or NULL. */
+static struct node *lock_node(struct nodes *nodes, uint64_t id)
+{
+    pthread_mutex_lock(&nodes->lock);
+    return find(nodes, id);
 }
 
 /* Bring an alias's record up to date. */
@@ -150,6 +161,14 @@ static void set_name(struct nodes *nodes, struct node *node,
     save(nodes, node);
 }
 
+static void set_text(struct node *node, const struct node_name *name)
+{
+    if (node->name != NULL && strcmp(node->name, name->text) == 0)
+        return;
+    free(node->name);
+    node->name = mem_strdup(name->text);
+}
+
 static struct node *add(struct nodes *nodes, uint64_t id, uint64_t ino)
 {
     struct node *node = mem_calloc(1, sizeof(*node));
@@ -170,7 +189,24 @@ static void drop(struct nodes *nodes, struct node *node)
     unname(nodes, node);
     HASH_DELETE(by_id, nodes->by_id, node);
     records_give(&nodes->aliases, node->saved);
+    free(node->name);
     free(node);
+}
+
+/* Nobody looks the root up, and the kernel never forgets it. */
+struct nodes *nodes_create(uint32_t uid)
+{
+    struct nodes *nodes = mem_calloc(1, sizeof(*nodes));
+
+    if (nodes == NULL || add(nodes, CAPSTAN_ROOT, CAPSTAN_ROOT) == NULL) {
+        free(nodes);
+        return NULL;
+    }
+    pthread_mutex_init(&nodes->lock, NULL);
+    nodes->by_id->references = UINT64_MAX / 2;
+    nodes->last_alias = CAPSTAN_ROOT;
+    nodes->uid = uid;
+    return nodes;
 }
 
 int nodes_keep_aliases(struct nodes *nodes, struct records_place place,
@@ -197,58 +233,35 @@ int nodes_keep_aliases(struct nodes *nodes, struct records_place place,
     return 0;
 }
 
-void nodes_destroy(struct nodes **nodes_p)
+/* Take the lock. A new thread replaces the least recently used one of its set. */
+static struct caller *lock_caller(struct nodes *nodes, pid_t thread)
 {
-    struct nodes *nodes = *nodes_p;
+    struct caller *set = nodes->callers[(unsigned)thread % THREAD_SETS];
+    struct caller *caller = set;
 
-    if (nodes == NULL)
-        return;
-    while (nodes->by_id != NULL)
-        drop(nodes, nodes->by_id);
-    records_fini(&nodes->aliases);
-    pthread_mutex_destroy(&nodes->lock);
-    free(nodes);
-    *nodes_p = NULL;
+    pthread_mutex_lock(&nodes->lock);
+    for (unsigned i = 1; i < THREAD_WAYS && caller->thread != thread; i++)
+        if (set[i].thread == thread || set[i].used < caller->used)
+            caller = &set[i];
+    if (caller->thread != thread)
+        *caller = (struct caller){.thread = thread};
+    caller->used = ++nodes->nuses;
+    return caller;
 }
 
-/* Return the thread's slot, or else the least recently used one of its set. */
-static struct lookups *slot_of(struct nodes *nodes, pid_t thread)
+static bool is_same(struct node_key a, struct node_key b)
 {
-    struct lookups *set = nodes->threads[(unsigned)thread % THREAD_SETS];
-    struct lookups *oldest = set;
-
-    for (struct lookups *slot = set; slot < set + THREAD_WAYS; slot++) {
-        if (slot->thread == thread)
-            return slot;
-        if (slot->used < oldest->used)
-            oldest = slot;
-    }
-    return oldest;
-}
-
-/* The kernel asks twice for a name whose node has changed; that counts once. */
-static struct lookups *begin_lookup(struct nodes *nodes, pid_t thread,
-                                    struct node_key key)
-{
-    struct lookups *slot = slot_of(nodes, thread);
-
-    if (slot->thread != thread)
-        *slot = (struct lookups){.thread = thread};
-    if (memcmp(&slot->last_key, &key, sizeof(key)) != 0)
-        slot->before = slot->last;
-    slot->last_key = key;
-    slot->used = ++nodes->nlookups;
-    return slot;
+    return a.parent == b.parent && a.hash == b.hash;
 }
 
 /* Within one parent Linux moves an entry without a lock, so the node stays. An alias that
  * is a working directory keeps its name, or getcwd(3) would fail there. */
 static struct node *get_directory(struct nodes *nodes,
-                                  const struct lookups *slot, uint64_t ino)
+                                  const struct caller *caller, uint64_t ino)
 {
     struct node *followed =
-        slot->thread == nodes->follower ? find(nodes, nodes->followed) : NULL;
-    struct node_key key = slot->last_key;
+        caller->thread == nodes->follower ? find(nodes, nodes->followed) : NULL;
+    struct node_key key = caller->lookups.last_key;
     struct node *node = take_named(nodes, key);
 
     if (followed != NULL && followed->ino == ino &&
@@ -260,7 +273,8 @@ static struct node *get_directory(struct nodes *nodes,
         node = find(nodes, ino);
     if (node == NULL)
         node = add(nodes, ino, ino);
-    else if (node->key.parent != key.parent || node->id == slot->before)
+    else if (node->key.parent != key.parent ||
+             node->id == caller->lookups.before)
         node = add(nodes, ++nodes->last_alias, ino);
     if (node != NULL)
         set_name(nodes, node, key);
@@ -273,49 +287,71 @@ static bool may_have_alias(const struct capstan_stat *stat)
     return stat->type != CAPSTAN_FIFO && stat->type != CAPSTAN_SOCKET;
 }
 
-static int get_locked(struct nodes *nodes, struct lookups *slot,
+/* Groups do not count: they differ between the processes of one user. */
+static bool is_open(const struct nodes *nodes, const struct capstan_stat *stat)
+{
+    return nodes->uid != 0 && stat->uid == nodes->uid
+               ? (stat->mode & S_IXUSR) != 0
+               : (stat->mode & (SEARCH | CAPSTAN_MODE_RESTRICTED)) == SEARCH;
+}
+
+/* @return until when the kernel may keep names in it. */
+static uint64_t see(struct node *node, const struct capstan_stat *stat)
+{
+    if (node == NULL)
+        return 0;
+    node->stat = *stat;
+    node->known_ns = mount_now() + KNOWN_NS;
+    return node->lent_ns;
+}
+
+static int get_locked(struct nodes *nodes, struct caller *caller,
+                      const struct node_name *name,
                       const struct capstan_stat *stat)
 {
     struct node *node;
 
     if (stat->type == CAPSTAN_DIRECTORY) {
-        node = get_directory(nodes, slot, stat->ino);
+        node = get_directory(nodes, caller, stat->ino);
     } else {
-        take_named(nodes, slot->last_key);
-        slot->last = stat->ino;
-        if (stat->ino != slot->before || !may_have_alias(stat))
+        take_named(nodes, caller->lookups.last_key);
+        caller->lookups.last = stat->ino;
+        if (stat->ino != caller->lookups.before || !may_have_alias(stat))
             return 0;
         node = add(nodes, ++nodes->last_alias, stat->ino);
     }
     if (node == NULL)
         return -ENOMEM;
     node->references++;
+    set_text(node, name);
+    see(node, stat);
     save(nodes, node);
-    slot->last = node->id;
+    caller->lookups.last = node->id;
     return 0;
 }
 
+/* The kernel asks twice for a name whose node has changed; that counts once. */
 int nodes_get(struct nodes *nodes, pid_t thread, const struct node_name *name,
               const struct capstan_stat *stat, uint64_t *node_out)
 {
-    struct lookups *slot;
+    struct node_key key = key_of(name);
+    struct caller *caller = lock_caller(nodes, thread);
     int rc;
 
-    pthread_mutex_lock(&nodes->lock);
-    slot = begin_lookup(nodes, thread, key_of(name));
-    rc = get_locked(nodes, slot, stat);
+    if (!is_same(caller->lookups.last_key, key))
+        caller->lookups.before = caller->lookups.last;
+    caller->lookups.last_key = key;
+    rc = get_locked(nodes, caller, name, stat);
     if (rc == 0)
-        *node_out = slot->last;
+        *node_out = caller->lookups.last;
     pthread_mutex_unlock(&nodes->lock);
     return rc;
 }
 
 void nodes_put(struct nodes *nodes, uint64_t id, uint64_t count)
 {
-    struct node *node;
+    struct node *node = lock_node(nodes, id);
 
-    pthread_mutex_lock(&nodes->lock);
-    node = find(nodes, id);
     if (node != NULL && node->references > count) {
         node->references -= count;
         save(nodes, node);
@@ -332,8 +368,7 @@ uint64_t nodes_ino(struct nodes *nodes, uint64_t id)
 
     if (id >= ALIAS_END)
         return id;
-    pthread_mutex_lock(&nodes->lock);
-    node = find(nodes, id);
+    node = lock_node(nodes, id);
     ino = node != NULL ? node->ino : id;
     pthread_mutex_unlock(&nodes->lock);
     return ino;
@@ -341,14 +376,11 @@ uint64_t nodes_ino(struct nodes *nodes, uint64_t id)
 
 uint64_t nodes_enter(struct nodes *nodes, uint64_t id)
 {
-    struct node *node;
-    uint64_t parent = 0;
+    struct node *node = lock_node(nodes, id);
+    uint64_t parent = node != NULL ? node->key.parent : 0;
 
-    pthread_mutex_lock(&nodes->lock);
-    if ((node = find(nodes, id)) != NULL) {
+    if (node != NULL)
         node->is_entered = true;
-        parent = node->key.parent;
-    }
     pthread_mutex_unlock(&nodes->lock);
     return parent;
 }
@@ -363,63 +395,62 @@ void nodes_follow(struct nodes *nodes, pid_t thread, uint64_t node)
 
 void nodes_end_lookups(struct nodes *nodes, pid_t thread)
 {
-    struct lookups *slot;
-
-    pthread_mutex_lock(&nodes->lock);
-    slot = slot_of(nodes, thread);
-    if (slot->thread == thread)
-        *slot = (struct lookups){.used = 0};
+    lock_caller(nodes, thread)->lookups = (struct lookups){};
     pthread_mutex_unlock(&nodes->lock);
 }
 
 uint64_t nodes_victim(struct nodes *nodes, pid_t thread,
                       const struct node_name *name)
 {
-    pid_t *refused = &nodes->refused[(unsigned)thread % THREAD_SETS];
-    const struct node *node;
-    uint64_t ino = 0;
+    struct caller *caller = lock_caller(nodes, thread);
+    const struct node *node = find_named(nodes, key_of(name));
+    uint64_t ino =
+        node != NULL && !node->is_missed && !caller->is_refused ? node->ino : 0;
 
-    pthread_mutex_lock(&nodes->lock);
-    node = find_named(nodes, key_of(name));
-    if (*refused == thread)
-        *refused = 0;
-    else if (node != NULL && !node->is_missed)
-        ino = node->ino;
+    caller->is_refused = false;
     pthread_mutex_unlock(&nodes->lock);
     return ino;
 }
 
 void nodes_refuse(struct nodes *nodes, pid_t thread)
 {
-    pthread_mutex_lock(&nodes->lock);
-    nodes->refused[(unsigned)thread % THREAD_SETS] = thread;
+    lock_caller(nodes, thread)->is_refused = true;
     pthread_mutex_unlock(&nodes->lock);
 }
 
 void nodes_time_out(struct nodes *nodes, pid_t thread,
                     const struct node_name *name)
 {
-    pthread_mutex_lock(&nodes->lock);
-    nodes->timeouts[(unsigned)thread % THREAD_SETS] = (struct timeout){
-        thread, key_of(name), clock_now(clock_real()) + REPEAT_NS};
+    struct caller *caller = lock_caller(nodes, thread);
+
+    caller->timed_out = key_of(name);
+    caller->repeat_ns = mount_now() + REPEAT_NS;
     pthread_mutex_unlock(&nodes->lock);
 }
 
 bool nodes_take_timeout(struct nodes *nodes, pid_t thread,
                         const struct node_name *name)
 {
-    struct timeout *timeout = &nodes->timeouts[(unsigned)thread % THREAD_SETS];
-    bool is_repeated = false;
+    struct caller *caller = lock_caller(nodes, thread);
+    bool is_repeated = caller->repeat_ns != 0 &&
+                       mount_now() < caller->repeat_ns &&
+                       is_same(caller->timed_out, key_of(name));
 
-    pthread_mutex_lock(&nodes->lock);
-    if (timeout->thread == thread) {
-        is_repeated = timeout->key.parent == name->parent &&
-                      timeout->key.hash == key_of(name).hash &&
-                      clock_now(clock_real()) < timeout->until_ns;
-        timeout->thread = 0;
-    }
+    caller->repeat_ns = 0;
     pthread_mutex_unlock(&nodes->lock);
     return is_repeated;
+}
+
+bool nodes_is_stale(struct nodes *nodes, pid_t thread, uint64_t id)
+{
+    struct caller *caller = lock_caller(nodes, thread);
+    bool is_stale;
+
+    caller->nstale = caller->stale == id ? caller->nstale + 1 : 1;
+    is_stale = caller->nstale <= STALE_TIMES;
+    caller->stale = is_stale ? id : 0;
+    pthread_mutex_unlock(&nodes->lock);
+    return is_stale;
 }
 
 /* The node keeps its name, which a rename of this mount may be about to move. */
@@ -434,6 +465,24 @@ void nodes_miss(struct nodes *nodes, const struct node_name *name)
     pthread_mutex_unlock(&nodes->lock);
 }
 
+static void move(struct nodes *nodes, struct node *node,
+                 const struct node_name *name)
+{
+    if (node == NULL)
+        return;
+    set_name(nodes, node, key_of(name));
+    set_text(node, name);
+}
+
+static void bury(struct node *node)
+{
+    if (node == NULL)
+        return;
+    node->key.parent = 0;
+    node->is_removed = node->known_ns != 0;
+    node->stat.nlink = 0;
+}
+
 void nodes_rename(struct nodes *nodes, const struct node_name *from,
                   const struct node_name *to, bool is_exchange)
 {
@@ -443,22 +492,82 @@ void nodes_rename(struct nodes *nodes, const struct node_name *from,
     moved = take_named(nodes, key_of(from));
     if (moved != NULL || is_exchange)
         victim = take_named(nodes, key_of(to));
-    if (moved != NULL)
-        set_name(nodes, moved, key_of(to));
-    if (victim != NULL && is_exchange)
-        set_name(nodes, victim, key_of(from));
-    else if (victim != NULL)
-        victim->key.parent = 0;
+    move(nodes, moved, to);
+    if (is_exchange)
+        move(nodes, victim, from);
+    else
+        bury(victim);
     pthread_mutex_unlock(&nodes->lock);
 }
 
 void nodes_remove(struct nodes *nodes, const struct node_name *name)
 {
-    struct node *node;
-
     pthread_mutex_lock(&nodes->lock);
-    node = take_named(nodes, key_of(name));
-    if (node != NULL)
-        node->key.parent = 0;
+    bury(take_named(nodes, key_of(name)));
     pthread_mutex_unlock(&nodes->lock);
+}
+
+bool nodes_removed(struct nodes *nodes, uint64_t id,
+                   struct capstan_stat *stat_out)
+{
+    const struct node *node = lock_node(nodes, id);
+    bool is_removed = node != NULL && node->is_removed;
+
+    if (is_removed)
+        *stat_out = node->stat;
+    pthread_mutex_unlock(&nodes->lock);
+    return is_removed;
+}
+
+uint64_t nodes_name_of(struct nodes *nodes, uint64_t id,
+                       char name_out[NAME_MAX + 1])
+{
+    const struct node *node = lock_node(nodes, id);
+    uint64_t parent = node != NULL && node->name != NULL ? node->key.parent : 0;
+
+    if (parent != 0)
+        snprintf(name_out, NAME_MAX + 1, "%s", node->name);
+    pthread_mutex_unlock(&nodes->lock);
+    return parent;
+}
+
+/*
+ * Kept names.
+ */
+
+bool nodes_knows(struct nodes *nodes, uint64_t id)
+{
+    const struct node *node = lock_node(nodes, id);
+    bool is_known = node != NULL && mount_now() < node->known_ns;
+
+    pthread_mutex_unlock(&nodes->lock);
+    return is_known;
+}
+
+uint64_t nodes_see(struct nodes *nodes, const struct capstan_stat *stat)
+{
+    uint64_t until_ns = see(lock_node(nodes, stat->ino), stat);
+    const struct alias_record *alias = NULL;
+
+    while (nodes->aliases.pool.count > 0 &&
+           (alias = records_next(&nodes->aliases.place, alias)) != NULL)
+        if (alias->ino == stat->ino)
+            until_ns = greatest(until_ns, see(find(nodes, alias->id), stat));
+    pthread_mutex_unlock(&nodes->lock);
+    return is_open(nodes, stat) ? 0 : until_ns - least(until_ns, mount_now());
+}
+
+/* The kernel counts from when its caller runs, which gets another KEEP_SEC. */
+bool nodes_lend(struct nodes *nodes, uint64_t id, double sec)
+{
+    struct node *node = lock_node(nodes, id);
+    uint64_t now = mount_now();
+    bool is_lent =
+        node != NULL && now < node->known_ns && is_open(nodes, &node->stat);
+
+    if (is_lent)
+        node->lent_ns = greatest(
+            node->lent_ns, now + (uint64_t)((sec + KEEP_SEC) * NS_PER_SEC));
+    pthread_mutex_unlock(&nodes->lock);
+    return is_lent;
 }

@@ -15,19 +15,28 @@
  * The alias of a file can be neither opened nor truncated, since pages, their size and
  * locks belong to one node.
  *
- * Units    none.
+ * The kernel may *keep* the name of a directory for a moment, so that a path does not cost
+ * a request for each part. It lets every user through a kept name, with O_PATH without any
+ * request. So only names in *open* directories are kept: all users of the mount may search
+ * those. The mount has a lease on such a name, so nobody renames it meanwhile. A request
+ * for one that was removed gets ESTALE, and the kernel walks the path anew.
+ *
+ * Units    seconds.
  * Threads  any.
- * Failure  only nodes_get() can fail.
+ * Failure  only nodes_get() can fail. A directory that is not known is not open.
  */
 #ifndef CAPSTAN_MOUNT_NODES_H
 #define CAPSTAN_MOUNT_NODES_H
 
+#include <limits.h>
 #include <stdint.h>
 #include <sys/types.h>
 
 #include <capstan/namespace.h>
 
 #include "mount/records.h"
+
+#define KEEP_SEC 0.1
 
 struct nodes;
 
@@ -37,16 +46,14 @@ struct node_name {
     const char *text;
 };
 
-/** @return NULL without memory. */
-struct nodes *nodes_create(void);
+/** @param uid  the mount's only user; 0: everybody may use it.
+ *  @return NULL without memory. */
+struct nodes *nodes_create(uint32_t uid);
 
 /** Keep the aliases in records from now on, and take over those that are there.
  *  @param last_alias  borrowed. @return 0 or -ENOMEM. */
 int nodes_keep_aliases(struct nodes *nodes, struct records_place place,
                        uint64_t *last_alias);
-
-/** Free *nodes_p and set it to NULL. A NULL *nodes_p is allowed. */
-void nodes_destroy(struct nodes **nodes_p);
 
 /**
  * Choose the node for an inode that a thread has found or made, and count the
@@ -103,5 +110,28 @@ void nodes_rename(struct nodes *nodes, const struct node_name *from,
 
 /** Follow an rmdir through this mount. The kernel takes that node for dead. */
 void nodes_remove(struct nodes *nodes, const struct node_name *name);
+
+/** Get the last attributes of a directory that this mount has removed, for the programs
+ *  that are still in it. @return false for other nodes. */
+bool nodes_removed(struct nodes *nodes, uint64_t node,
+                   struct capstan_stat *stat_out);
+
+/** Get the name under which a directory was last found. @return its parent, or 0. */
+uint64_t nodes_name_of(struct nodes *nodes, uint64_t node,
+                       char name_out[NAME_MAX + 1]);
+
+/** True if a lookup in a removed directory should make the kernel walk the path anew.
+ *  A thread that keeps coming back is in that directory, and finds no such name. */
+bool nodes_is_stale(struct nodes *nodes, pid_t thread, uint64_t node);
+
+/** True if a directory's attributes were seen within the last second. */
+bool nodes_knows(struct nodes *nodes, uint64_t node);
+
+/** Note a directory's attributes. @return the nanoseconds for which the kernel may still
+ *  keep names in it, though it is not open. */
+uint64_t nodes_see(struct nodes *nodes, const struct capstan_stat *stat);
+
+/** True if a directory is open. The kernel may then keep a name in it for `sec`. */
+bool nodes_lend(struct nodes *nodes, uint64_t node, double sec);
 
 #endif

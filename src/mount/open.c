@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Open files, by inode number. One lock guards the table, the lists and the
+ * Open files, in lists by a hash of their inode. One lock guards the lists and the
  * counts of users; no call of the library is made under it.
  *
  * When the last user leaves, the calling thread closes the file of its own
@@ -10,8 +10,8 @@
 #include "mount/open.h"
 
 #include "base/clock.h"
+#include "base/hash.h"
 #include "base/mem.h"
-#include "base/table.h"
 #include "mount/lock_leases.h"
 
 #include <capstan/mount.h>
@@ -21,42 +21,26 @@
 #include <string.h>
 #include <utlist.h>
 
-#define NAME_MAX_LEN 255
-#define SEEN_SLOTS 256u
-
-/* The name under which an inode was last seen. */
-struct seen {
-    uint64_t ino;
-    uint64_t dir; /* 0: not known */
-    char name[NAME_MAX_LEN + 1];
-};
-
-struct open_node {
-    uint64_t ino; /* key */
-    uint64_t opened_ns;
-    struct seen seen;
-    struct open_file *files;
-    UT_hash_handle hh;
-};
+#define SLOTS 256u
 
 struct opens {
     struct handles *handles;
     pthread_mutex_t lock;
-    struct open_node *nodes;
-    /* What was looked up is often opened next: by its number modulo this. */
-    struct seen seen[SEEN_SLOTS];
+    size_t count;
+    struct open_slot {
+        struct open_file *files;
+        uint64_t ino,
+            name; /* the last lookup, whose file is often opened next */
+    } slots[SLOTS];
 };
 
-int opens_create(struct handles *handles, struct opens **opens_out)
+struct opens *opens_create(struct handles *handles)
 {
     struct opens *opens = mem_calloc(1, sizeof(*opens));
 
-    if (opens == NULL)
-        return -ENOMEM;
-    opens->handles = handles;
-    pthread_mutex_init(&opens->lock, NULL);
-    *opens_out = opens;
-    return 0;
+    if (opens != NULL)
+        *opens = (struct opens){handles, .lock = PTHREAD_MUTEX_INITIALIZER};
+    return opens;
 }
 
 static void file_free(struct open_file *file)
@@ -83,81 +67,31 @@ static struct capstan_file **handle_of(struct open_file *file, unsigned index)
     return &file->more_files[index];
 }
 
-static void drop_node(struct opens *opens, struct open_node *node)
+static struct open_slot *lock_slot(struct opens *opens, uint64_t ino)
 {
-    HASH_DEL(opens->nodes, node);
-    free(node);
+    pthread_mutex_lock(&opens->lock);
+    return &opens->slots[(ino ^ (ino >> 48)) % SLOTS];
 }
 
-void opens_destroy(struct opens **opens_p)
+/* Return the first opening of an inode from `file` on, or NULL. */
+static struct open_file *seek(struct open_file *file, uint64_t ino)
 {
-    struct opens *opens = *opens_p;
-    struct open_node *node, *next;
-    struct open_file *file, *next_file;
-
-    if (opens == NULL)
-        return;
-    *opens_p = NULL;
-    /* sessions are gone by now, and the files of theirs with them */
-    HASH_ITER(hh, opens->nodes, node, next)
-    {
-        DL_FOREACH_SAFE(node->files, file, next_file)
-        file_free(file);
-        drop_node(opens, node);
-    }
-    pthread_mutex_destroy(&opens->lock);
-    free(opens);
+    while (file != NULL && file->ino != ino)
+        file = file->next;
+    return file;
 }
 
-static struct seen *seen_slot(struct opens *opens, uint64_t ino)
+static void enter(struct opens *opens, struct open_file *file)
 {
-    return &opens->seen[(ino ^ (ino >> 48)) % SEEN_SLOTS];
-}
-
-static struct open_node *find(struct opens *opens, uint64_t ino)
-{
-    struct open_node *node;
-
-    HASH_FIND(hh, opens->nodes, &ino, sizeof(ino), node);
-    return node;
-}
-
-static struct open_node *need_node(struct opens *opens, uint64_t ino)
-{
-    struct open_node *node = find(opens, ino);
-
-    if (node != NULL)
-        return node;
-    node = mem_calloc(1, sizeof(*node));
-    if (node == NULL)
-        return NULL;
-    node->ino = ino;
-    node->opened_ns = clock_now(clock_real());
-    if (seen_slot(opens, ino)->ino == ino)
-        node->seen = *seen_slot(opens, ino);
-    HASH_ADD(hh, opens->nodes, ino, sizeof(node->ino), node);
-    if (node->hh.tbl != NULL)
-        return node;
-    free(node);
-    return NULL;
-}
-
-/* @return false: there is no memory. */
-static bool enter(struct opens *opens, struct open_file *file, bool is_old)
-{
-    struct open_node *node;
+    struct open_slot *slot = lock_slot(opens, file->record->ino);
 
     file->ino = file->record->ino;
     file->flags = file->record->flags;
     file->users = 1;
-    pthread_mutex_lock(&opens->lock);
-    node = need_node(opens, file->ino);
-    if (node != NULL)
-        DL_APPEND(node->files, file);
-    if (node != NULL && is_old)
-        node->opened_ns = 0;
+    file->name = slot->ino == file->ino ? slot->name : 0;
+    DL_APPEND(slot->files, file);
+    opens->count++;
     pthread_mutex_unlock(&opens->lock);
-    return node != NULL;
 }
 
 int opens_add(struct opens *opens, struct capstan_file *file, uint64_t ino,
@@ -176,10 +110,10 @@ int opens_add(struct opens *opens, struct capstan_file *file, uint64_t ino,
         opened->pool = worker_self()->pool;
         *handle = file;
         capstan_file_share(file, &record->unsynced);
-        if (enter(opens, opened, false)) {
-            *file_out = opened;
-            return 0;
-        }
+        opened->opened_ns = mount_now();
+        enter(opens, opened);
+        *file_out = opened;
+        return 0;
     }
     if (opened != NULL)
         file_free(opened);
@@ -192,19 +126,17 @@ int opens_restore(struct opens *opens, struct handle_record *record,
                   struct open_file **file_out)
 {
     struct open_file *file = mem_calloc(1, sizeof(*file));
-    int rc = -ENOMEM;
+    int rc = file != NULL ? capstan_opened_load(&record->file, &file->opened)
+                          : -ENOMEM;
 
-    if (file == NULL)
+    if (rc != 0) {
+        free(file);
         return rc;
+    }
     file->record = record;
-    rc = capstan_opened_load(&record->file, &file->opened);
-    if (rc == 0 && !enter(opens, file, true))
-        rc = -ENOMEM;
-    if (rc != 0)
-        file_free(file);
-    else
-        *file_out = file;
-    return rc;
+    enter(opens, file);
+    *file_out = file;
+    return 0;
 }
 
 static void close_all(struct open_file *file)
@@ -224,17 +156,12 @@ static void close_all(struct open_file *file)
 
 void opens_end(struct opens *opens, struct open_file *file)
 {
-    bool is_last;
+    struct open_slot *slot = lock_slot(opens, file->ino);
+    bool is_last = --file->users == 0;
 
-    pthread_mutex_lock(&opens->lock);
-    is_last = --file->users == 0;
-    if (is_last) {
-        struct open_node *node = find(opens, file->ino);
-
-        DL_DELETE(node->files, file);
-        if (node->files == NULL)
-            drop_node(opens, node);
-    }
+    if (is_last)
+        DL_DELETE(slot->files, file);
+    opens->count -= is_last;
     pthread_mutex_unlock(&opens->lock);
     if (!is_last)
         return;
@@ -266,126 +193,77 @@ int opens_file(struct open_file *file, struct capstan_file **file_out)
 
 uint64_t *opens_list(struct opens *opens, uint64_t before_ns, size_t *count_out)
 {
-    const struct open_node *node;
+    struct open_file *file;
     uint64_t *inos;
 
     *count_out = 0;
     pthread_mutex_lock(&opens->lock);
-    inos = mem_calloc(HASH_COUNT(opens->nodes) + 1, sizeof(*inos));
-    for (node = opens->nodes; /* the oldest first */
-         inos != NULL && node != NULL && node->opened_ns <= before_ns;
-         node = node->hh.next)
-        inos[(*count_out)++] = node->ino;
+    inos = mem_calloc(opens->count + 1, sizeof(*inos));
+    for (unsigned i = 0; inos != NULL && i < SLOTS; i++)
+        DL_FOREACH (opens->slots[i].files, file) /* the oldest first */
+            if (file->opened_ns <= before_ns &&
+                file == seek(opens->slots[i].files, file->ino))
+                inos[(*count_out)++] = file->ino;
     pthread_mutex_unlock(&opens->lock);
     return inos;
 }
 
-void opens_mark_set_id(struct opens *opens, uint64_t ino)
+void opens_mark(struct opens *opens, uint64_t ino, struct open_marks marks)
 {
-    struct open_node *node;
-
-    pthread_mutex_lock(&opens->lock);
-    node = find(opens, ino);
-    for (struct open_file *file = node != NULL ? node->files : NULL; file != NULL;
-         file = file->next)
-        file->is_set_id = true;
-    pthread_mutex_unlock(&opens->lock);
-}
-
-void opens_mark_changed(struct opens *opens, uint64_t ino)
-{
-    struct open_node *node;
-
-    pthread_mutex_lock(&opens->lock);
-    node = find(opens, ino);
-    for (struct open_file *file = node != NULL ? node->files : NULL;
-         file != NULL; file = file->next) {
-        if (file->first_write == FIRST_ONLY)
+    for (struct open_file *file = seek(lock_slot(opens, ino)->files, ino);
+         file != NULL; file = seek(file->next, ino)) {
+        if (marks.is_changed && file->first_write == FIRST_ONLY)
             file->is_dirty = true;
-        opens_pass_first(file);
+        if (marks.is_changed)
+            opens_pass_first(file);
+        if (marks.is_set_id)
+            file->is_set_id = true;
+        if (marks.error != 0 && (file->flags & CAPSTAN_OPEN_WRITE))
+            file->record->error = marks.error;
     }
     pthread_mutex_unlock(&opens->lock);
-}
-
-void opens_note_error(struct opens *opens, uint64_t ino, int rc)
-{
-    const struct open_node *node;
-
-    pthread_mutex_lock(&opens->lock);
-    node = find(opens, ino);
-    for (const struct open_file *file = node != NULL ? node->files : NULL;
-         file != NULL; file = file->next)
-        if (file->flags & CAPSTAN_OPEN_WRITE)
-            file->record->error = rc;
-    pthread_mutex_unlock(&opens->lock);
-}
-
-static void see(struct seen *seen, uint64_t ino, uint64_t dir, const char *name)
-{
-    seen->ino = ino;
-    seen->dir = dir;
-    memcpy(seen->name, name, strlen(name) + 1);
 }
 
 void opens_named(struct opens *opens, uint64_t ino, uint64_t dir,
                  const char *name)
 {
-    struct open_node *node;
+    struct open_slot *slot = lock_slot(opens, ino);
 
-    if (strlen(name) > NAME_MAX_LEN)
-        return;
-    pthread_mutex_lock(&opens->lock);
-    node = find(opens, ino);
-    see(node != NULL ? &node->seen : seen_slot(opens, ino), ino, dir, name);
+    slot->ino = ino;
+    slot->name = hash_name(dir, name, strlen(name));
+    for (struct open_file *file = seek(slot->files, ino); file != NULL;
+         file = seek(file->next, ino))
+        file->name = slot->name;
     pthread_mutex_unlock(&opens->lock);
 }
 
-/* Might the name be that of an open file? Several may have been seen under it,
+/* True if a name may be that of an open file. Several may have been seen under it,
  * of which all but one have lost it since. */
-static bool is_named(struct opens *opens, uint64_t dir, const char *name)
+static bool is_named(struct opens *opens, uint64_t name)
 {
-    struct open_node *node, *next;
-    bool is_one = false;
+    const struct open_file *file = NULL;
 
     pthread_mutex_lock(&opens->lock);
-    HASH_ITER(hh, opens->nodes, node, next)
-    {
-        is_one = node->seen.dir == 0 ||
-                 (node->seen.dir == dir && strcmp(node->seen.name, name) == 0);
-        if (is_one)
-            break;
-    }
+    for (unsigned i = 0; opens->count > 0 && file == NULL && i < SLOTS; i++)
+        DL_FOREACH (opens->slots[i].files, file)
+            if (file->name == 0 || file->name == name)
+                break;
     pthread_mutex_unlock(&opens->lock);
-    return is_one;
+    return file != NULL;
 }
 
-/* An opening of an inode, with us among its users; NULL: it is not open. */
-static struct open_file *get(struct opens *opens, uint64_t ino)
+/* Return an inode's next opening, or NULL, with the caller among its users.
+ * @param file  NULL: the first one. */
+static struct open_file *get_next(struct opens *opens, uint64_t ino,
+                                  struct open_file *file)
 {
-    struct open_file *file = NULL;
-    struct open_node *node;
+    const struct open_slot *slot = lock_slot(opens, ino);
 
-    pthread_mutex_lock(&opens->lock);
-    node = find(opens, ino);
-    if (node != NULL) {
-        file = node->files;
+    file = seek(file != NULL ? file->next : slot->files, ino);
+    if (file != NULL)
         file->users++;
-    }
     pthread_mutex_unlock(&opens->lock);
     return file;
-}
-
-/* The next one of the same inode, with us among its users. */
-static struct open_file *get_next(struct opens *opens, struct open_file *file)
-{
-    struct open_file *next;
-
-    pthread_mutex_lock(&opens->lock);
-    next = file->next;
-    if (next != NULL)
-        next->users++;
-    pthread_mutex_unlock(&opens->lock);
-    return next;
 }
 
 /* All that are open, for any of them may be the last to be closed; the session
@@ -399,16 +277,16 @@ int opens_hold(struct opens *opens, struct capstan_session *session,
     struct capstan_stat stat;
     int rc;
 
-    if (!is_named(opens, dir, name))
+    if (!is_named(opens, hash_name(dir, name, strlen(name))))
         return 0;
     rc = capstan_lookup_at(session, dir, name, CAPSTAN_LOOKUP_QUICK, &stat);
     if (rc != 0)
         return rc == -ETIMEDOUT ? rc : 0;
-    for (file = get(opens, stat.ino); file != NULL; file = next) {
+    for (file = get_next(opens, stat.ino, NULL); file != NULL; file = next) {
         /* one that cannot be held is as if it had been opened too late */
         (void)opens_file(file, &ours);
         file->is_held = true;
-        next = get_next(opens, file);
+        next = get_next(opens, stat.ino, file);
         opens_end(opens, file);
     }
     return 0;

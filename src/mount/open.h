@@ -35,14 +35,15 @@ enum first_write {
 };
 
 struct open_file {
-    struct open_file *prev, *next; /* of the same inode */
+    struct open_file *prev, *next;
     uint64_t ino;
+    uint64_t name; /* by opens' lock: the hash of its last one; 0: unknown */
+    uint64_t opened_ns; /* 0: by the last daemon */
     unsigned flags; /* READ, WRITE of enum capstan_open_flags */
     unsigned users; /* by opens' lock: 1 for the program, and who works on it */
     _Atomic uint64_t writer; /* the lock owner of its last write; 0: unknown */
     _Atomic(struct lock_user *) lock_user; /* NULL: it has asked for no lock */
     struct pages_open pages;
-    struct behind_open behind;
     struct stream_open stream;
     atomic_bool is_dirty; /* written, and not brought to the device since */
     _Atomic enum first_write first_write;
@@ -50,6 +51,8 @@ struct open_file {
     atomic_bool is_set_id;     /* set-user-id or set-group-id, when last seen */
     atomic_bool may_have_caps; /* it had extended attributes when opened */
     atomic_bool is_held;       /* removed here: its close frees its room */
+    atomic_bool
+        has_met_quota; /* in a buffered write, and has not reported it */
     bool is_sync;              /* opened with O_SYNC or O_DSYNC */
     struct handle_record *record; /* counts once the kernel is to be answered */
     _Atomic(struct thread_pool *) pool; /* of the workers that have it open */
@@ -66,9 +69,8 @@ static inline struct open_file *opens_of(fuse_req_t req,
     return handles_find(&fs_of(req)->handles, info->fh);
 }
 
-/** @param handles  borrowed. @return 0 or -ENOMEM. */
-int opens_create(struct handles *handles, struct opens **opens_out);
-void opens_destroy(struct opens **opens_p);
+/** @param handles  borrowed. @return NULL without memory. */
+struct opens *opens_create(struct handles *handles);
 
 /**
  * A program has opened a file.
@@ -83,9 +85,6 @@ int opens_add(struct opens *opens, struct capstan_file *file, uint64_t ino,
 /** Enter a file that the last daemon had open. @return 0, -ENOMEM or -EINVAL. */
 int opens_restore(struct opens *opens, struct handle_record *record,
                   struct open_file **file_out);
-
-/** Let the files that are open for writing keep the error of a buffered write. */
-void opens_note_error(struct opens *opens, uint64_t ino, int rc);
 
 /** The program has closed it. Any thread. */
 void opens_end(struct opens *opens, struct open_file *file);
@@ -104,11 +103,16 @@ static inline void opens_pass_first(struct open_file *file)
         file->first_write = FIRST_MORE;
 }
 
-/** The inode's attributes have changed: a close must sync them with a first write. */
-void opens_mark_changed(struct opens *opens, uint64_t ino);
+/* What all openings of an inode must learn. */
+struct open_marks {
+    bool
+        is_changed; /* its attributes: a close must sync them with a first write */
+    bool
+        is_set_id; /* it has a setuid or setgid bit, which writers must clear */
+    int error;     /* of a buffered write, which writers keep; or 0 */
+};
 
-/** The inode has got a setuid or setgid bit, which its writers must clear. */
-void opens_mark_set_id(struct opens *opens, uint64_t ino);
+void opens_mark(struct opens *opens, uint64_t ino, struct open_marks marks);
 
 /** An inode was seen under this name. */
 void opens_named(struct opens *opens, uint64_t ino, uint64_t dir,

@@ -22,12 +22,9 @@ struct mount_options {
     uint32_t timeout_ms;
     const char *for_kernel; /* may be NULL */
     double cache_sec;       /* negative: by the mode */
-    bool is_foreground;
-    bool is_lazy;
-    bool has_no_locks;
-    bool is_close_to_open;
-    bool is_umount;
-    bool is_upgrade;
+    /* These are set by getopt_long(3). */
+    int is_foreground, is_lazy, has_no_locks, is_close_to_open;
+    int is_umount, is_upgrade;
     int keeper_fd; /* of a daemon that a keeper has executed; else -1 */
     char point[PATH_MAX];
     char device[POINT_DEVICE_MAX]; /* of the mount */

@@ -35,11 +35,6 @@
 #define NAPS_MAX 2000u
 #define SETTLE_NS (NS_PER_SEC / 2) /* a caller that is ready has run by then */
 
-static uint64_t now(void)
-{
-    return clock_now(clock_real());
-}
-
 /*
  * Nodes. The lock guards them.
  */
@@ -76,13 +71,6 @@ struct pages_node *pages_need(struct pages *pages, uint64_t ino)
     return NULL;
 }
 
-static void drop(struct pages *pages, struct pages_node *node)
-{
-    HASH_DEL(pages->nodes, node);
-    capstan_opened_free(&node->opened);
-    free(node);
-}
-
 void pages_let_go(struct pages *pages, struct pages_node *node)
 {
     /* Each kind of opening is counted among the wider kinds. */
@@ -93,8 +81,10 @@ void pages_let_go(struct pages *pages, struct pages_node *node)
     if (node->opened != NULL)
         DL_DELETE(pages->open_nodes, node);
     capstan_opened_free(&node->opened);
-    if (node->is_forgotten && now() >= node->lent_ns)
-        drop(pages, node);
+    if (node->is_forgotten && mount_now() >= node->lent_ns) {
+        HASH_DEL(pages->nodes, node);
+        free(node);
+    }
 }
 
 struct coherence_work pages_step(struct fuse_fs *fs, struct pages_node *node,
@@ -123,7 +113,7 @@ static bool has_run(const struct pages_node *node, const struct last_call *call,
 {
     if (node->kernel.ncalls > 0)
         return false;
-    return now() >= call->answered_ns + SETTLE_NS ||
+    return mount_now() >= call->answered_ns + SETTLE_NS ||
            (thread == ANY_THREAD && call->thread != 0 &&
             procs_is_resting(call->thread));
 }
@@ -134,58 +124,41 @@ static void settle_imposing(struct fuse_fs *fs, struct pages_node *node,
     if (node->kernel.imposed != FILE_END &&
         ((thread > 0 && thread == node->imposing.thread) ||
          has_run(node, &node->imposing, thread)))
-        pages_step(fs, node, (struct coherence_event){.kind = ON_IMPOSED});
+        pages_tell(fs, node, ON_IMPOSED, 0);
 }
 
 void pages_settle(struct fuse_fs *fs, struct pages_node *node, pid_t thread)
 {
     if (thread == ANY_THREAD && node->kernel.raising != 0 &&
         procs_is_blocked(node->raiser))
-        pages_step(fs, node,
-                   (struct coherence_event){.kind = ON_RAISE_BLOCKED});
+        pages_tell(fs, node, ON_RAISE_BLOCKED, 0);
     settle_imposing(fs, node, thread);
     if (thread == ANY_THREAD && node->kernel.imposed != FILE_END &&
         node->kernel.ncalls == 0 && node->imposing.thread != 0 &&
         procs_is_blocked(node->imposing.thread))
-        pages_step(fs, node,
-                   (struct coherence_event){.kind = ON_IMPOSING_BLOCKED});
+        pages_tell(fs, node, ON_IMPOSING_BLOCKED, 0);
     if (node->kernel.written == 0)
         return;
     if (thread > 0 && thread == node->write.thread)
-        pages_step(fs, node,
-                   (struct coherence_event){.kind = ON_WRITE_RETURNED});
+        pages_tell(fs, node, ON_WRITE_RETURNED, 0);
     else if (has_run(node, &node->write, thread))
-        pages_step(fs, node, (struct coherence_event){.kind = ON_WRITE_PAUSED});
+        pages_tell(fs, node, ON_WRITE_PAUSED, 0);
 }
 
 struct pages *pages_create(void)
 {
     struct pages *pages = mem_calloc(1, sizeof(*pages));
 
-    if (pages != NULL)
-        *pages = (struct pages){.lock = PTHREAD_MUTEX_INITIALIZER,
-                                .stamp = CAPSTAN_VERSION_SEALED};
+    if (pages == NULL)
+        return NULL;
+    *pages = (struct pages){.lock = PTHREAD_MUTEX_INITIALIZER,
+                            .stamp = CAPSTAN_VERSION_SEALED};
     thread_cond_init(&pages->resumed);
     thread_cond_init(&pages->watcher_due);
     thread_cond_init(&pages->looker_due);
     thread_cond_init(&pages->stopped);
     thread_cond_init(&pages->returned);
     return pages;
-}
-
-void pages_destroy(struct pages **pages_p)
-{
-    struct pages *pages = *pages_p;
-    struct pages_node *node, *next;
-
-    if (pages == NULL)
-        return;
-    HASH_ITER (hh, pages->nodes, node, next)
-        drop(pages, node);
-    while (pages->nspares > 0)
-        capstan_session_close(&pages->spares[--pages->nspares]);
-    free(pages);
-    *pages_p = NULL;
 }
 
 /* The kernel also forgets a lookup that it could not use, and may still have the inode
@@ -198,8 +171,7 @@ static void op_forget(fuse_req_t req, fuse_ino_t ino, uint64_t lookups)
     if (node != NULL) {
         node->is_forgotten = node->opens == 0;
         if (node->is_forgotten)
-            pages_step(fs_of(req), node,
-                       (struct coherence_event){.kind = ON_FORGET});
+            pages_tell(fs_of(req), node, ON_FORGET, 0);
         pages_let_go(pages, node);
     }
     pthread_mutex_unlock(&pages->lock);
@@ -223,7 +195,7 @@ static void op_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned command,
 
     if (may_bypass) {
         node->fetched += *(const uint64_t *)bytes;
-        node->bypass_ns = now() + ATTR_BYPASS_NS;
+        node->bypass_ns = mount_now() + ATTR_BYPASS_NS;
     }
     pthread_mutex_unlock(&fs_of(req)->pages->lock);
     if (may_bypass) {
@@ -272,7 +244,7 @@ static int join(struct pages *pages, struct pages_node *node,
              : capstan_opened_load(&file->record->file, &node->opened);
     if (rc == 0)
         DL_APPEND(pages->open_nodes, node);
-    node->look_ns = now() + LOOK_NS;
+    node->look_ns = mount_now() + LOOK_NS;
     if (pages->is_looker_idle)
         pthread_cond_signal(&pages->looker_due);
     return rc;
@@ -302,10 +274,10 @@ static int ask_version(fuse_req_t req, struct open_file *file, bool has_pages,
 static bool claim_use(struct pages_node *node, struct capstan_file *handle)
 {
     if (node->kernel.version != CAPSTAN_VERSION_SEALED || node->used_ns == 0 ||
-        now() - node->used_ns < USE_NS ||
+        mount_now() - node->used_ns < USE_NS ||
         capstan_file_state(handle) != CAPSTAN_SEALED)
         return false;
-    node->used_ns = now();
+    node->used_ns = mount_now();
     return true;
 }
 
@@ -347,7 +319,7 @@ int pages_open(fuse_req_t req, struct open_file *file,
     ours->is_use = has_pages && claim_use(node, handle);
     loan.is_granted = node->writers == 0 && stat->size > 0 && !stat->is_partial;
     pthread_mutex_unlock(&fs->pages->lock);
-    while (is_writer(file) && now() < node->bypass_ns) {
+    while (is_writer(file) && mount_now() < node->bypass_ns) {
         worker_busy();
         usleep(ATTR_BYPASS_NS / NS_PER_US);
     }
@@ -402,7 +374,7 @@ uint64_t pages_fill(fuse_req_t req, struct open_file *file, size_t size)
     pages_step(fs_of(req), node,
                (struct coherence_event){ON_FILL, .version = version});
     node->fetched += size;
-    node->used_ns = now();
+    node->used_ns = mount_now();
     epoch = node->kernel.epoch;
     pthread_mutex_unlock(&pages->lock);
     return epoch;
@@ -430,28 +402,27 @@ void pages_close(struct fuse_fs *fs, struct open_file *file)
  * While it is open.
  */
 
-unsigned pages_count_opens(struct fuse_fs *fs, uint64_t ino)
+struct pages_view pages_view(struct fuse_fs *fs, uint64_t ino)
 {
     const struct pages_node *node = pages_lock(fs->pages, ino);
-    unsigned opens = node != NULL ? node->opens : 0;
+    struct pages_view view = {.io_size = ATTR_IO_DAEMON,
+                              .version = CAPSTAN_VERSION_UNKNOWN};
 
-    pthread_mutex_unlock(&fs->pages->lock);
-    return opens;
-}
-
-enum attr_io_size pages_io_size(struct fuse_fs *fs, uint64_t ino)
-{
-    const struct pages_node *node = pages_lock(fs->pages, ino);
-    enum attr_io_size size = ATTR_IO_DAEMON;
-
-    if (node != NULL && node->writers > 0) {
-        if (node->writers - node->updaters == node->opens)
-            size = ATTR_IO_WRITES;
-    } else if (node != NULL && node->opens > 0 && node->is_quick) {
-        size = ATTR_IO_PAGES;
+    if (node != NULL) {
+        view.opens = node->opens;
+        if (node->writers > 0 && node->writers - node->updaters == node->opens)
+            view.io_size = ATTR_IO_WRITES;
+        else if (node->writers == 0 && node->opens > 0 && node->is_quick)
+            view.io_size = ATTR_IO_PAGES;
+        if (node->kernel.has_pages)
+            view.version = node->kernel.version;
+        view.is_cached = node->cached_opens > 0;
+        view.is_mutable = view.is_cached && node->kernel.has_pages &&
+                          view.version != CAPSTAN_VERSION_SEALED;
+        view.lacks_caps = node->writers > 0 && mount_now() < node->no_caps_ns;
     }
     pthread_mutex_unlock(&fs->pages->lock);
-    return size;
+    return view;
 }
 
 void pages_spoil(struct fuse_fs *fs, uint64_t ino)
@@ -459,7 +430,7 @@ void pages_spoil(struct fuse_fs *fs, uint64_t ino)
     struct pages_node *node = pages_lock(fs->pages, ino);
 
     if (node != NULL)
-        pages_step(fs, node, (struct coherence_event){.kind = ON_SPOILED});
+        pages_tell(fs, node, ON_SPOILED, 0);
     pthread_mutex_unlock(&fs->pages->lock);
 }
 
@@ -499,13 +470,11 @@ void pages_answered(struct fuse_fs *fs, uint64_t ino, int rc)
     struct pages_node *node = pages_lock(fs->pages, ino);
 
     if (node != NULL && node->kernel.ncalls > 0) {
-        pages_step(fs, node,
-                   (struct coherence_event){.kind = rc == 0 ? ON_ANSWERED
-                                                            : ON_ANSWER_LOST});
+        pages_tell(fs, node, rc == 0 ? ON_ANSWERED : ON_ANSWER_LOST, 0);
         if (node->kernel.ncalls == 0 && node->write.answered_ns == 0)
-            node->write.answered_ns = now();
+            node->write.answered_ns = mount_now();
         if (node->kernel.ncalls == 0 && node->imposing.answered_ns == 0)
-            node->imposing.answered_ns = now();
+            node->imposing.answered_ns = mount_now();
         pages_let_go(fs->pages, node);
     }
     pthread_mutex_unlock(&fs->pages->lock);
@@ -517,8 +486,7 @@ void pages_note_returned(fuse_req_t req, uint64_t ino, bool is_exclusive)
     struct pages_node *node = pages_lock(fs->pages, ino);
 
     if (node != NULL && is_exclusive)
-        pages_step(fs, node,
-                   (struct coherence_event){.kind = ON_WRITE_RETURNED});
+        pages_tell(fs, node, ON_WRITE_RETURNED, 0);
     if (node != NULL)
         pages_settle(fs, node, fuse_req_ctx(req)->pid);
     pthread_mutex_unlock(&fs->pages->lock);
@@ -546,54 +514,11 @@ int pages_take_error(struct fuse_fs *fs, const struct open_file *file)
     return rc;
 }
 
-bool pages_are_mutable(struct fuse_fs *fs, uint64_t ino)
-{
-    const struct pages_node *node = pages_lock(fs->pages, ino);
-    bool are_mutable = node != NULL && node->cached_opens > 0 &&
-                       node->kernel.has_pages &&
-                       node->kernel.version != CAPSTAN_VERSION_SEALED;
-
-    pthread_mutex_unlock(&fs->pages->lock);
-    return are_mutable;
-}
-
-uint64_t pages_version(struct fuse_fs *fs, uint64_t ino)
-{
-    const struct pages_node *node = pages_lock(fs->pages, ino);
-    uint64_t version = node != NULL && node->kernel.has_pages
-                           ? node->kernel.version
-                           : CAPSTAN_VERSION_UNKNOWN;
-
-    pthread_mutex_unlock(&fs->pages->lock);
-    return version;
-}
-
-bool pages_are_bypassed(struct fuse_fs *fs, const struct open_file *file)
-{
-    bool are_bypassed;
-
-    if (file->pages.is_cached)
-        return false;
-    pthread_mutex_lock(&fs->pages->lock);
-    are_bypassed = file->pages.node->cached_opens > 0;
-    pthread_mutex_unlock(&fs->pages->lock);
-    return are_bypassed;
-}
-
-bool pages_lacks_caps(struct fuse_fs *fs, uint64_t ino)
-{
-    const struct pages_node *node = pages_lock(fs->pages, ino);
-    bool lacks = node != NULL && node->writers > 0 && now() < node->no_caps_ns;
-
-    pthread_mutex_unlock(&fs->pages->lock);
-    return lacks;
-}
-
 void pages_note_caps(struct fuse_fs *fs, uint64_t ino, bool may_have)
 {
     struct pages_node *node = pages_lock(fs->pages, ino);
 
     if (node != NULL)
-        node->no_caps_ns = may_have ? 0 : now() + NS_PER_SEC;
+        node->no_caps_ns = may_have ? 0 : mount_now() + NS_PER_SEC;
     pthread_mutex_unlock(&fs->pages->lock);
 }

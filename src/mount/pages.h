@@ -4,8 +4,8 @@
  * openings, reads and this mount's own changes.
  *
  * Units    seconds, nanoseconds.
- * Threads  pages_open() and pages_fill() any worker; create and destroy the main
- *          thread; the rest any.
+ * Threads  pages_open() and pages_fill() any worker; create the main thread; the rest
+ *          any.
  * Failure  without a version, the pages go.
  */
 #ifndef CAPSTAN_MOUNT_PAGES_H
@@ -37,7 +37,6 @@ struct pages_open {
 
 /** Create the table of cached files. @return NULL without memory. */
 struct pages *pages_create(void);
-void pages_destroy(struct pages **pages_p);
 
 /**
  * Set direct_io and keep_cache for the answer to an opening. The file's writes
@@ -60,10 +59,18 @@ uint64_t pages_fill(fuse_req_t req, struct open_file *file, size_t size);
 /** End what pages_open() began. */
 void pages_close(struct fuse_fs *fs, struct open_file *file);
 
-unsigned pages_count_opens(struct fuse_fs *fs, uint64_t ino);
+/* A snapshot of what the kernel has of a file. */
+struct pages_view {
+    unsigned opens;
+    enum attr_io_size io_size; /* the st_blksize that suits those openings */
+    uint64_t version;          /* of its pages; unknown if there are none */
+    bool is_cached;            /* an opening goes through the page cache */
+    bool is_mutable;           /* and can read pages that can become stale */
+    bool
+        lacks_caps; /* it is being written, and had none within the last second */
+};
 
-/** Return the st_blksize that suits a file's present openings. */
-enum attr_io_size pages_io_size(struct fuse_fs *fs, uint64_t ino);
+struct pages_view pages_view(struct fuse_fs *fs, uint64_t ino);
 
 /** Mark the pages as possibly wrong, so that their next use drops them. */
 void pages_spoil(struct fuse_fs *fs, uint64_t ino);
@@ -87,20 +94,7 @@ void pages_note_error(struct fuse_fs *fs, uint64_t ino, int rc);
 /** Return that error once, if the opening is an updater; else 0. */
 int pages_take_error(struct fuse_fs *fs, const struct open_file *file);
 
-/** True if a program can read pages of the file that can become stale. */
-bool pages_are_mutable(struct fuse_fs *fs, uint64_t ino);
-
-/** Return the version that a file's pages have, for a lock to compare. It is unknown
- *  if there are none. */
-uint64_t pages_version(struct fuse_fs *fs, uint64_t ino);
-
-/** True if another opening reads this file through the page cache, and this one
- *  writes past it. */
-bool pages_are_bypassed(struct fuse_fs *fs, const struct open_file *file);
-
-/** True if a file that is being written had no capabilities within the last second.
- *  The kernel asks for them before each write through the page cache. */
-bool pages_lacks_caps(struct fuse_fs *fs, uint64_t ino);
+/** Note a file's capabilities, which the kernel asks for before each cached write. */
 void pages_note_caps(struct fuse_fs *fs, uint64_t ino, bool may_have);
 
 void fs_pages_ops(struct fuse_lowlevel_ops *ops);

@@ -87,6 +87,14 @@ void pages_let_go(struct pages *pages, struct pages_node *node);
 struct coherence_work pages_step(struct fuse_fs *fs, struct pages_node *node,
                                  struct coherence_event event);
 
+static inline struct coherence_work pages_tell(struct fuse_fs *fs,
+                                               struct pages_node *node,
+                                               enum coherence_event_kind kind,
+                                               uint64_t size)
+{
+    return pages_step(fs, node, (struct coherence_event){.kind = kind, size});
+}
+
 #define ANY_THREAD (-1)
 
 /** Tell the step of the calls whose answers the kernel has taken.

@@ -8,13 +8,13 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "mount/flush.h"
-#include "mount/in_flight.h"
 #include "mount/pages_node.h"
 #include "mount/procs.h"
 #include "mount/refresh.h"
 
 #include <poll.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 #include <utlist.h>
 
@@ -31,6 +31,7 @@ struct parked {
     pid_t raiser;     /* the job's thread, while that raises the size */
     bool is_needless; /* the drop that would follow */
     int rc;
+    alignas(max_align_t) char copy[]; /* of the sequel's context */
 };
 
 /* Run the sequels of a list. The lock is held, but not meanwhile. */
@@ -123,12 +124,14 @@ void parked_run(const struct task *task)
 static bool park(struct fuse_fs *fs, const struct pages_node *node,
                  struct sequel sequel, uint64_t job)
 {
-    struct parked *parked = mem_calloc(1, sizeof(*parked));
+    struct parked *parked = mem_calloc(1, sizeof(*parked) + sequel.size);
     struct pages *pages = fs->pages;
 
     if (parked == NULL)
         return false;
     *parked = (struct parked){.node = node, .sequel = sequel, .job = job};
+    if (sequel.size > 0)
+        parked->sequel.ctx = memcpy(parked->copy, sequel.ctx, sequel.size);
     if (sequel.req != NULL)
         parked->deferred = requests_defer(&fs->requests);
     DL_APPEND(pages->parked, parked);
@@ -348,7 +351,7 @@ static int early_end(const struct parked *parked)
         clock_now(clock_real()) > node->lowered_ns + LOOK_NS)
         return -EIO;
     return req != NULL && fuse_req_interrupted(req) &&
-                   in_flight_is_killed(fuse_req_ctx(req)->pid)
+                   procs_is_killed(fuse_req_ctx(req)->pid)
                ? -EINTR
                : 0;
 }
@@ -400,4 +403,6 @@ void parked_stop(struct fuse_fs *fs)
     while (pages->nthreads > 0)
         pthread_cond_wait(&pages->resumed, &pages->lock);
     pthread_mutex_unlock(&pages->lock);
+    while (pages->nspares > 0)
+        capstan_session_close(&pages->spares[--pages->nspares]);
 }

@@ -24,12 +24,13 @@ struct sequel {
     void *ctx;
     fuse_req_t req; /* the worker's own, to be deferred, and ended early if its
                        program is killed; or NULL */
+    size_t size; /* of `ctx`, if that is borrowed and must be copied; else 0 */
 };
 
 /** Start the threads that look at killed programs and at open files. @return 0 or -EAGAIN. */
 int parked_start(struct fuse_fs *fs);
 
-/** Wait for all parked requests, and end those threads. */
+/** Wait for all parked requests, and end those threads and their sessions. */
 void parked_stop(struct fuse_fs *fs);
 
 /** Go on after a file's round or lowering; at once if `job` is over, or 0. */

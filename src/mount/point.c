@@ -16,6 +16,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -32,43 +33,26 @@ static int fail(const char *object, const char *cause)
 }
 
 /* The parent's true name and the last name of a path. */
-static int name_by_parent(const char *directory, char *path)
+static bool name_by_parent(const char *directory, char *path)
 {
-    char *copy = strdup(directory);
-    char *slash, *name = copy;
-    char parent[PATH_MAX];
-    int rc = -1;
+    char head[PATH_MAX], tail[PATH_MAX], parent[PATH_MAX];
 
-    if (copy == NULL)
-        return -1;
-    for (size_t len = strlen(copy); len > 1 && copy[len - 1] == '/'; len--)
-        copy[len - 1] = '\0';
-    slash = strrchr(copy, '/');
-    if (slash != NULL) {
-        *slash = '\0';
-        name = slash + 1;
-    }
-    if (realpath(slash == NULL   ? "."
-                 : *copy == '\0' ? "/"
-                                 : copy,
-                 parent) != NULL &&
-        snprintf(path, PATH_MAX, "%s/%s", parent[1] == '\0' ? "" : parent,
-                 name) < PATH_MAX)
-        rc = 0;
-    free(copy);
-    return rc;
+    return snprintf(head, PATH_MAX, "%s", directory) < PATH_MAX &&
+           snprintf(tail, PATH_MAX, "%s", directory) > 0 &&
+           realpath(dirname(head), parent) != NULL &&
+           snprintf(path, PATH_MAX, "%s/%s", parent[1] == '\0' ? "" : parent,
+                    basename(tail)) < PATH_MAX;
 }
 
 bool point_device(const char *path, char *device)
 {
-    struct mountinfo *mount = malloc(sizeof(*mount));
-    bool is_one = mount != NULL && mountinfo_find(path, mount) &&
-                  strcmp(mount->point, path) == 0 &&
-                  strcmp(mount->type, MOUNTINFO_CAPSTAN) == 0;
+    struct mountinfo mount;
+    bool is_one = mountinfo_find(path, &mount) &&
+                  strcmp(mount.point, path) == 0 &&
+                  strcmp(mount.type, MOUNTINFO_CAPSTAN) == 0;
 
     if (is_one)
-        memcpy(device, mount->device, POINT_DEVICE_MAX);
-    free(mount);
+        memcpy(device, mount.device, POINT_DEVICE_MAX);
     return is_one;
 }
 
@@ -76,7 +60,7 @@ bool point_device(const char *path, char *device)
  * symbolic link to the mount point is followed. */
 static bool find_mount(const char *directory, char *path, char *device)
 {
-    if (name_by_parent(directory, path) == 0 && point_device(path, device))
+    if (name_by_parent(directory, path) && point_device(path, device))
         return true;
     return realpath(directory, path) != NULL && point_device(path, device);
 }

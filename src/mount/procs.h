@@ -54,6 +54,10 @@ bool procs_mounting(const char *device, char *text);
 /** Read a thread's first supplementary groups; in any thread. @return how many. */
 size_t procs_groups(pid_t thread, uint32_t *groups, size_t room);
 
+/** True if a signal is about to end the thread's process. Programs do not expect other
+ *  signals to interrupt calls on regular files. */
+bool procs_is_killed(pid_t thread);
+
 /** True if a signal is ending the thread, so that the kernel closes its files. */
 bool procs_is_dying(pid_t thread);
 
@@ -68,20 +72,12 @@ bool procs_is_resting(pid_t thread);
 
 struct thread_call {
     unsigned long number, args[4];
-    uint64_t position,
-        file_size; /* of its descriptor, as the kernel has them */
+    uint64_t offset;    /* at which it begins, if it reads or writes */
+    uint64_t file_size; /* as the kernel has it */
 };
 
 /** True if a thread sleeps in a system call whose first argument is a descriptor of this
  *  inode. */
 bool procs_call(pid_t thread, uint64_t ino, struct thread_call *call_out);
-
-struct thread_read {
-    off_t offset, length, file_size;
-};
-
-/** True if a thread sleeps in a read(2) or pread(2) of this inode, which ends within the
- *  size that the kernel has. FUSE does not tell that before it asks for the size. */
-bool procs_reading(pid_t thread, uint64_t ino, struct thread_read *read_out);
 
 #endif

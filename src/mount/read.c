@@ -16,9 +16,9 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "mount/in_flight.h"
 #include "mount/open.h"
 #include "mount/pages_node.h"
+#include "mount/procs.h"
 #include "mount/refresh.h"
 #include "posix/read_queue.h"
 
@@ -147,7 +147,7 @@ static void on_waiting(struct queued_read *queued)
     struct mount_read *read = (struct mount_read *)queued;
 
     if (read->req != NULL && fuse_req_interrupted(read->req) &&
-        in_flight_is_killed(fuse_req_ctx(read->req)->pid)) {
+        procs_is_killed(fuse_req_ctx(read->req)->pid)) {
         fs_reply(read->req, -EINTR);
         read->req = NULL;
     }
@@ -166,7 +166,7 @@ static void on_done(struct queued_read *queued, long result)
     action = conclude(read, queued->buffer, result, &job);
     if (action != DO_ANSWER)
         parked_await(read->fs, read->pages.ino, action == DO_WAIT ? job : 0,
-                     (struct sequel){submit, read, NULL});
+                     (struct sequel){.run = submit, read});
 }
 
 /* Start the read queue. The lock is held. */
@@ -212,7 +212,8 @@ static bool enqueue(struct mount_read *read, struct open_file *file,
         (read->queued.buffer = malloc(read->pages.size)) == NULL)
         return false;
     read->deferred = requests_defer(&read->fs->requests);
-    parked_await(read->fs, file->ino, job, (struct sequel){submit, read, NULL});
+    parked_await(read->fs, file->ino, job,
+                 (struct sequel){.run = submit, read});
     return true;
 }
 

@@ -5,25 +5,13 @@
  */
 #include "mount/recalls.h"
 
-#include "base/mem.h"
-
 #include <capstan/mount.h>
 
 #include <errno.h>
 #include <poll.h>
-#include <pthread.h>
-#include <stdatomic.h>
 #include <sys/eventfd.h>
-#include <unistd.h>
 
 #define SLEEP_US 100000u
-
-struct recalls {
-    struct capstan_session *session;
-    pthread_t thread;
-    int event_fd;
-    atomic_bool is_ending;
-};
 
 static void *serve(void *ctx)
 {
@@ -42,50 +30,21 @@ static void *serve(void *ctx)
     return NULL;
 }
 
-static void recalls_free(struct recalls *recalls)
+int recalls_start(struct recalls *recalls)
 {
-    if (recalls->event_fd >= 0)
-        close(recalls->event_fd);
-    free(recalls);
-}
+    int fd = recalls->event_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
+    int rc = fd >= 0 ? capstan_session_watch(recalls->session, fd) : -errno;
 
-int recalls_start(struct capstan_session **session_p,
-                  struct recalls **recalls_out)
-{
-    struct capstan_session *session = *session_p;
-    struct recalls *recalls = mem_calloc(1, sizeof(*recalls));
-    int rc;
-
-    if (recalls == NULL)
-        return -ENOMEM;
-    recalls->session = session;
-    recalls->event_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
-    rc = recalls->event_fd >= 0
-             ? capstan_session_watch(session, recalls->event_fd)
-             : -errno;
-    if (rc == 0) {
-        capstan_session_keep_grants(session, recalls->event_fd);
-        rc = -pthread_create(&recalls->thread, NULL, serve, recalls);
-    }
-    if (rc != 0) {
-        recalls_free(recalls);
+    if (rc != 0)
         return rc;
-    }
-    *session_p = NULL;
-    *recalls_out = recalls;
-    return 0;
+    capstan_session_keep_grants(recalls->session, fd);
+    return -pthread_create(&recalls->thread, NULL, serve, recalls);
 }
 
-void recalls_stop(struct recalls **recalls_p)
+void recalls_stop(struct recalls *recalls)
 {
-    struct recalls *recalls = *recalls_p;
-
-    if (recalls == NULL)
-        return;
-    *recalls_p = NULL;
     recalls->is_ending = true;
     eventfd_write(recalls->event_fd, 1);
     pthread_join(recalls->thread, NULL);
     capstan_session_close(&recalls->session);
-    recalls_free(recalls);
 }

@@ -11,17 +11,20 @@
 
 #include <capstan/session.h>
 
-struct recalls;
+#include <pthread.h>
+#include <stdatomic.h>
 
-/**
- * Start the thread.
- * @param session_p  uses the mount's grants; taken on success, and set to NULL.
- * @return 0 or -errno.
- */
-int recalls_start(struct capstan_session **session_p,
-                  struct recalls **recalls_out);
+struct recalls {
+    struct capstan_session *session; /* uses the mount's grants */
+    pthread_t thread;
+    int event_fd;
+    atomic_bool is_ending;
+};
 
-/** Stop it, and set *recalls_p to NULL. A NULL *recalls_p is allowed. */
-void recalls_stop(struct recalls **recalls_p);
+/** Start the thread, once `session` is set. @return 0 or -errno. */
+int recalls_start(struct recalls *recalls);
+
+/** End the thread, and close its session. */
+void recalls_stop(struct recalls *recalls);
 
 #endif

@@ -7,22 +7,6 @@
 
 #include "base/clock.h"
 
-void recent_init(struct recent *recent)
-{
-    pthread_mutex_init(&recent->lock, NULL);
-    for (unsigned i = 0; i < RECENT_SLOTS; i++) {
-        recent->slots[i].thread = 0;
-        recent->slots[i].opened = NULL;
-    }
-}
-
-void recent_fini(struct recent *recent)
-{
-    for (unsigned i = 0; i < RECENT_SLOTS; i++)
-        capstan_opened_free(&recent->slots[i].opened);
-    pthread_mutex_destroy(&recent->lock);
-}
-
 static struct recent_slot *slot_of(struct recent *recent, pid_t thread)
 {
     return &recent->slots[(unsigned)thread % RECENT_SLOTS];

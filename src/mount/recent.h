@@ -27,6 +27,7 @@
 #define RECENT_OPEN_NS 10000000u
 #define RECENT_SLOTS 64u /* threads, by their number modulo this */
 
+/* Empty if zeroed except for the lock. */
 struct recent {
     pthread_mutex_t lock;
     struct recent_slot {
@@ -37,9 +38,6 @@ struct recent {
         struct capstan_opened *opened; /* of a file; may be NULL */
     } slots[RECENT_SLOTS];
 };
-
-void recent_init(struct recent *recent);
-void recent_fini(struct recent *recent);
 
 /** Keep what a thread has looked up. @param opened  taken; may be NULL. */
 void recent_keep(struct recent *recent, pid_t thread, uint64_t changes,

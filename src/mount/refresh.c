@@ -15,7 +15,6 @@
 #include "mount/refresh.h"
 
 #include "base/clock.h"
-#include "base/mem.h"
 #include "base/number.h"
 #include "mount/flush.h"
 #include "mount/lock_ops.h"
@@ -26,7 +25,7 @@
 #include <capstan/cache.h>
 #include <capstan/mount.h>
 
-#include <stdlib.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #define LOAN_SEC 0.1
@@ -34,8 +33,8 @@
 #define SEALED_LOAN_SEC 1.0
 #define LEASE_LEFT_NS (NS_PER_SEC * 6 / 10) /* at least, when a loan begins */
 
-static struct verdict check(struct fuse_fs *fs, struct pages_node *node,
-                            struct coherence_event event)
+struct verdict refresh_check(struct fuse_fs *fs, struct pages_node *node,
+                             struct coherence_event event)
 {
     struct coherence_work work = pages_step(fs, node, event);
     struct verdict verdict = {.is_taken = work.action == DO_TAKE};
@@ -51,15 +50,6 @@ static struct verdict check(struct fuse_fs *fs, struct pages_node *node,
     return verdict;
 }
 
-struct verdict refresh_check(struct fuse_fs *fs, struct pages_node *node,
-                             const struct file_state *state,
-                             enum coherence_event_kind kind)
-{
-    return check(
-        fs, node,
-        (struct coherence_event){.kind = kind, state->size, state->version});
-}
-
 /* Without memory the file has no node, so it is not open. */
 static struct verdict check_for(struct fuse_fs *fs, pid_t thread, uint64_t ino,
                                 struct coherence_event event)
@@ -73,7 +63,7 @@ static struct verdict check_for(struct fuse_fs *fs, pid_t thread, uint64_t ino,
         if (event.kind == ON_USE)
             node->look_ns =
                 greatest(node->look_ns, clock_now(clock_real()) + LOOK_NS);
-        verdict = check(fs, node, event);
+        verdict = refresh_check(fs, node, event);
     }
     pthread_mutex_unlock(&fs->pages->lock);
     return verdict;
@@ -221,22 +211,6 @@ static void answer_voided(void *ctx, int rc)
         notify_void(fs_of(answer->req)->fuse, answer->attr.st_ino);
         fuse_reply_attr(answer->req, &answer->attr, 0);
     }
-    free(answer);
-}
-
-/* @return false: there is no memory, and the request has failed. */
-static bool make_sequel(const struct attr_answer *answer,
-                        struct sequel *sequel_out)
-{
-    struct attr_answer *copy = mem_calloc(1, sizeof(*copy));
-
-    if (copy == NULL) {
-        fs_reply(answer->req, -ENOMEM);
-        return false;
-    }
-    *copy = *answer;
-    *sequel_out = (struct sequel){answer_voided, copy, answer->req};
-    return true;
 }
 
 /* Unless stat(2) may show the attributes, st_blocks is left at the size, which saves
@@ -247,9 +221,8 @@ static void reply(fuse_req_t req, const struct capstan_stat *stat,
     struct attr_answer answer = {req, .is_for_stat = event.kind == ON_STAT};
     struct verdict verdict = {.is_taken = true};
     struct fuse_fs *fs = fs_of(req);
-    struct sequel sequel;
 
-    attr_set(&answer.attr, stat, pages_io_size(fs, stat->ino));
+    attr_set(&answer.attr, stat, pages_view(fs, stat->ino).io_size);
     if (stat->type == CAPSTAN_FILE)
         verdict = check_for(fs, fuse_req_ctx(req)->pid, stat->ino, event);
     if ((answer.is_for_stat ||
@@ -261,8 +234,10 @@ static void reply(fuse_req_t req, const struct capstan_stat *stat,
         fuse_reply_attr(req, &answer.attr,
                         loan->is_sealed ? SEALED_LOAN_SEC
                                         : lend(fs, stat->ino, loan));
-    else if (make_sequel(&answer, &sequel))
-        parked_await(fs, stat->ino, verdict.round, sequel);
+    else
+        parked_await(
+            fs, stat->ino, verdict.round,
+            (struct sequel){answer_voided, &answer, req, sizeof(answer)});
 }
 
 void refresh_for_stat(fuse_req_t req, const struct capstan_stat *stat,
@@ -285,9 +260,7 @@ bool refresh_for_lowering(fuse_req_t req, uint64_t ino)
         return false;
     node = pages_lock(fs->pages, ino);
     if (node != NULL && flush_known(fd, &known) == 0)
-        work = pages_step(fs, node,
-                          (struct coherence_event){.kind = ON_FORCED,
-                                                   (uint64_t)known.st_size});
+        work = pages_tell(fs, node, ON_FORCED, (uint64_t)known.st_size);
     pthread_mutex_unlock(&fs->pages->lock);
     known.st_size = (off_t)work.size;
     if (work.action == DO_VOID)
@@ -344,28 +317,27 @@ static int answer_checked(fuse_req_t req, struct open_file *file,
     return rc;
 }
 
-/* Let a read go on without a check, if it ends within the kernel's size. The drop
- * also makes Linux ignore the reply's attributes. */
+/* Let a read go on without a check, if it ends within the kernel's size. FUSE does not
+ * tell that before it asks for the size. The drop also makes Linux ignore the reply's attributes. */
 static bool answer_unchecked(fuse_req_t req, const struct open_file *file)
 {
     struct attr_answer answer = {
         req, .attr = {.st_ino = file->ino, .st_mode = S_IFREG}};
-    struct thread_read read;
-    struct sequel sequel;
+    struct thread_call call;
 
     worker_busy();
-    if (!procs_reading(fuse_req_ctx(req)->pid, file->ino, &read))
+    if (!procs_call(fuse_req_ctx(req)->pid, file->ino, &call) ||
+        (call.number != SYS_read && call.number != SYS_pread64) ||
+        call.offset + call.args[2] > call.file_size)
         return false;
-    answer.attr.st_size = read.file_size;
-    if (file->pages.is_sealed || read.length == 0) {
-        notify_void(fs_of(req)->fuse, file->ino);
-        fuse_reply_attr(req, &answer.attr, 0);
-    } else if (make_sequel(&answer, &sequel)) {
-        parked_drop(fs_of(req), file->ino,
-                    (struct byte_range){(uint64_t)read.offset,
-                                        (uint64_t)(read.offset + read.length)},
-                    sequel);
-    }
+    answer.attr.st_size = (off_t)call.file_size;
+    if (file->pages.is_sealed || call.args[2] == 0)
+        answer_voided(&answer, 0);
+    else
+        parked_drop(
+            fs_of(req), file->ino,
+            (struct byte_range){call.offset, call.offset + call.args[2]},
+            (struct sequel){answer_voided, &answer, req, sizeof(answer)});
     return true;
 }
 

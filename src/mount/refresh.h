@@ -97,8 +97,7 @@ struct verdict {
 
 /** Take the step of ON_LOOKUP, ON_STAT or ON_USE, and start its job. */
 struct verdict refresh_check(struct fuse_fs *fs, struct pages_node *node,
-                             const struct file_state *state,
-                             enum coherence_event_kind kind);
+                             struct coherence_event event);
 
 /** Borrow a session, and give up the lock. @return as capstan_session_open(). */
 int refresh_take_session(struct fuse_fs *fs, uint32_t timeout_ms,

@@ -29,17 +29,6 @@
 #define QUICK_ROUND_NS (20 * NS_PER_MS) /* longer ones put the next look off */
 #define LOOKS_SHARE 10u /* they take at most this part of a processor */
 
-static uint64_t now(void)
-{
-    return clock_now(clock_real());
-}
-
-static struct coherence_work step(struct fuse_fs *fs, struct pages_node *node,
-                                  enum coherence_event_kind kind, uint64_t size)
-{
-    return pages_step(fs, node, (struct coherence_event){.kind = kind, size});
-}
-
 /* Resume the requests of a round or a lowering. @param next  its successor, or 0. */
 static void end_wait(struct fuse_fs *fs, struct pages_node *node,
                      uint64_t *job_inout, uint64_t next, int rc)
@@ -64,7 +53,7 @@ static void run_force(const struct task *task)
     flush_force_stat(task->fs, task->fd);
     close(task->fd);
     pthread_mutex_lock(&task->fs->pages->lock);
-    step(task->fs, task->node, ON_FORCE_ENDED, 0);
+    pages_tell(task->fs, task->node, ON_FORCE_ENDED, 0);
 }
 
 static void start_force(struct fuse_fs *fs, struct pages_node *node, int fd)
@@ -74,7 +63,7 @@ static void start_force(struct fuse_fs *fs, struct pages_node *node, int fd)
         return;
     if (fd >= 0)
         close(fd);
-    step(fs, node, ON_FORCE_ENDED, 0);
+    pages_tell(fs, node, ON_FORCE_ENDED, 0);
 }
 
 /* Reads try again whenever they may now find another answer. @return false: it failed. */
@@ -84,12 +73,12 @@ static bool lower(struct fuse_fs *fs, struct pages_node *node, int fd)
     struct coherence_work work;
     struct stat known;
 
-    for (unsigned nap_us = NAP_MIN_US; now() < node->lowered_ns;
+    for (unsigned nap_us = NAP_MIN_US; mount_now() < node->lowered_ns;
          nap_us = least(nap_us + nap_us / 8, NAP_MAX_US)) {
         pages_settle(fs, node, ANY_THREAD);
         if (flush_known(fd, &known) != 0)
             return false;
-        work = step(fs, node, ON_LOOKED, (uint64_t)known.st_size);
+        work = pages_tell(fs, node, ON_LOOKED, (uint64_t)known.st_size);
         if (work.action == DO_STOP)
             return true;
         if (work.action == DO_FORCE)
@@ -110,7 +99,7 @@ static void end_lowering(struct fuse_fs *fs, struct pages_node *node,
                          bool is_done)
 {
     if (!is_done)
-        step(fs, node, ON_LOWERING_FAILED, 0);
+        pages_tell(fs, node, ON_LOWERING_FAILED, 0);
     is_done |= node->kernel.ceiling <= node->kernel.size;
     if (!is_done && !node->is_too_large && node->opens > 0)
         log_error("inode %#llx has become smaller, and Linux cannot be told so "
@@ -139,7 +128,7 @@ static void run_lowering(const struct task *task)
 void refresh_start_lowering(struct fuse_fs *fs, struct pages_node *node)
 {
     node->lowering = ++fs->pages->njobs;
-    node->lowered_ns = now() + LOWERING_NS;
+    node->lowered_ns = mount_now() + LOWERING_NS;
     if (!parked_spawn(&(struct task){.run = run_lowering, fs, node}))
         end_lowering(fs, node, false);
 }
@@ -153,10 +142,10 @@ int refresh_take_session(struct fuse_fs *fs, uint32_t timeout_ms,
                          struct capstan_session **session_out)
 {
     struct pages *pages = fs->pages;
-    uint64_t until_ns = now() + PATIENCE_MS * NS_PER_MS;
+    uint64_t until_ns = mount_now() + PATIENCE_MS * NS_PER_MS;
     int rc = 0;
 
-    while (pages->nborrowed >= SPARE_SESSIONS && now() < until_ns)
+    while (pages->nborrowed >= SPARE_SESSIONS && mount_now() < until_ns)
         cond_wait_for(&pages->returned, &pages->lock, LOOK_NS);
     pages->nborrowed++;
     *session_out = pages->nspares > 0 ? pages->spares[--pages->nspares] : NULL;
@@ -246,7 +235,7 @@ static void drop(struct fuse_fs *fs, const struct pages_node *node,
 static void raise_size(struct fuse_fs *fs, struct pages_node *node,
                        uint64_t size)
 {
-    bool is_lent = now() < node->lent_ns;
+    bool is_lent = mount_now() < node->lent_ns;
 
     node->raiser = procs_self();
     pthread_mutex_unlock(&fs->pages->lock);
@@ -286,7 +275,7 @@ static void await_others(struct fuse_fs *fs, struct pages_node *node)
 static bool run_round(struct fuse_fs *fs, struct pages_node *node)
 {
     struct file_state state = {.size = SIZE_UNKNOWN};
-    uint64_t began_ns = now();
+    uint64_t began_ns = mount_now();
     struct coherence_work work;
     struct capstan_stat stat;
     int rc = 0;
@@ -312,9 +301,9 @@ static bool run_round(struct fuse_fs *fs, struct pages_node *node)
         else if (work.action == DO_STOP)
             return false;
     } while (work.action != DO_END_ROUND);
-    if (now() > began_ns + QUICK_ROUND_NS)
-        node->look_ns =
-            now() + LOOKS_SHARE * (now() - began_ns - QUICK_ROUND_NS);
+    if (mount_now() > began_ns + QUICK_ROUND_NS)
+        node->look_ns = mount_now() +
+                        LOOKS_SHARE * (mount_now() - began_ns - QUICK_ROUND_NS);
     node->is_too_large &= node->kernel.ceiling > node->kernel.size;
     end_wait(fs, node, &node->round, 0,
              rc == 0 && node->is_too_large ? REFRESH_TOO_LARGE : rc);
@@ -352,16 +341,19 @@ static void look(struct fuse_fs *fs, struct pages_node *node)
     struct capstan_stat stat;
     int rc = ask(fs, node, PATIENCE_MS, &stat, &state);
 
-    node->look_ns = now() + (rc == 0 ? LOOK_NS : SILENT_NS);
+    node->look_ns = mount_now() + (rc == 0 ? LOOK_NS : SILENT_NS);
     if (rc != 0)
         return;
     pages_settle(fs, node, 0);
     if (state.version != node->kernel.version ||
         (epoch == node->kernel.epoch && node->kernel.written == 0))
-        refresh_check(fs, node, &state, ON_USE);
+        refresh_check(fs, node,
+                      (struct coherence_event){
+                          .kind = ON_USE, state.size, state.version});
     pthread_mutex_unlock(&fs->pages->lock);
     if (stat.mode & (S_ISUID | S_ISGID))
-        opens_mark_set_id(fs->opens, node->ino);
+        opens_mark(fs->opens, node->ino,
+                   (struct open_marks){.is_set_id = true});
     pthread_mutex_lock(&fs->pages->lock);
 }
 
@@ -386,7 +378,8 @@ void refresh_run_looks(const struct task *task)
              node = next) {
             node->users++;
             if (pages->is_running && node->opens > 0 &&
-                now() >= node->look_ns && node->kernel.phase == PHASE_IDLE &&
+                mount_now() >= node->look_ns &&
+                node->kernel.phase == PHASE_IDLE &&
                 node->kernel.version != CAPSTAN_VERSION_SEALED)
                 look(fs, node);
             next = node->next;

@@ -265,12 +265,6 @@ int requests_init(struct requests *requests, struct state *state, int device,
     return 0;
 }
 
-void requests_fini(struct requests *requests)
-{
-    records_fini(&requests->deferred);
-    free(requests->left);
-}
-
 bool requests_take_left(struct requests *requests, struct request_slot *slot)
 {
     struct deferred *deferred = NULL;

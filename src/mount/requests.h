@@ -40,7 +40,6 @@ bool requests_can_resume(const struct state *state);
  */
 int requests_init(struct requests *requests, struct state *state, int device,
                   const struct capstan_options *options);
-void requests_fini(struct requests *requests);
 
 /** True if a request of the last daemon will be served again; before workers start. */
 bool requests_is_left(const struct requests *requests, uint64_t unique);

@@ -39,7 +39,7 @@ void set_id_drop(fuse_req_t req, struct open_file *file)
     if (uid == 0)
         return;
     if ((file->is_set_id ||
-         (uid != file->owner && file->behind.file == NULL)) &&
+         (uid != file->owner && fs_of(req)->behind == NULL)) &&
         drop_bits(fs_enter_checked(req), file) == 0)
         file->is_set_id = false;
     if (file->may_have_caps &&

@@ -9,7 +9,6 @@
 
 #define ALIGN_BYTES (64u << 10)
 #define RECORDS_MAX ((size_t)1 << HANDLE_INDEX_BITS)
-#define BUFFERS_MAX 128u
 #define SPARE_TWINS_BYTES (256u << 20) /* for reads that cannot wait for room */
 
 static size_t aligned(size_t bytes)

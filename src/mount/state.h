@@ -28,6 +28,7 @@
     (WORKER_IO_MAX + (128u << 10)) /* with a head, for any page size */
 #define DEFERRED_BYTES 368u
 #define HANDLE_INDEX_BITS 20
+#define BUFFERS_MAX 128u
 
 enum state_part {
     PART_SLOTS,    /* struct request_slot, one for each worker */

@@ -216,23 +216,6 @@ static bool spin_for_request(const struct thread_pool *pool)
 
 static void start_next(struct thread_pool *pool);
 
-/* Those that mostly ask no server, and wait for nothing else without worker_busy(). */
-static bool is_short(const struct fuse_buf *buf)
-{
-    struct fuse_in_header header;
-
-    if (buf->size < sizeof(header))
-        return false;
-    memcpy(&header, buf->mem, sizeof(header));
-    return header.opcode == FUSE_OPEN || header.opcode == FUSE_FLUSH ||
-           header.opcode == FUSE_RELEASE || header.opcode == FUSE_GETATTR ||
-           header.opcode == FUSE_FORGET || header.opcode == FUSE_BATCH_FORGET ||
-           header.opcode == FUSE_IOCTL || header.opcode == FUSE_RELEASEDIR ||
-           header.opcode == FUSE_GETXATTR || header.opcode == FUSE_READ ||
-           header.opcode == FUSE_LOOKUP || header.opcode == FUSE_OPENDIR ||
-           header.opcode == FUSE_ACCESS || header.opcode == FUSE_READLINK;
-}
-
 void worker_busy(void)
 {
     struct member *member = (struct member *)self;
@@ -254,13 +237,11 @@ void worker_busy(void)
  * exits or executes another program, whose environment cannot be read. */
 static void take_caller(struct worker *worker, const struct fuse_buf *buf)
 {
-    struct fuse_in_header header = {0};
+    const struct fuse_in_header *header = buf->mem;
 
-    if (buf->size >= sizeof(header))
-        memcpy(&header, buf->mem, sizeof(header));
     worker->caller = (struct capstan_caller){
-        .user = header.uid != 0 ? header.uid : worker->pool->uid,
-        .job = jobs_find((pid_t)header.pid, header.opcode != FUSE_FLUSH)};
+        .user = header->uid != 0 ? header->uid : worker->pool->uid,
+        .job = jobs_find((pid_t)header->pid, header->opcode != FUSE_FLUSH)};
     capstan_session_set_caller(worker->session, &worker->caller);
 }
 
@@ -276,7 +257,7 @@ static void process(struct member *member)
 
     if (in_flight_begin(pool->in_flight, &request, member->face.session,
                         member->buf.mem, member->buf.size)) {
-        if (!is_short(&member->buf))
+        if (!request.is_short)
             worker_busy();
         take_caller(&member->face, &member->buf);
         request.job = member->face.caller.job;

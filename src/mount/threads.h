@@ -15,6 +15,8 @@
 #ifndef CAPSTAN_MOUNT_THREADS_H
 #define CAPSTAN_MOUNT_THREADS_H
 
+#include "base/clock.h"
+
 #include <pthread.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -81,6 +83,11 @@ void worker_busy(void);
  */
 void thread_pool_close_later(struct thread_pool *pool, unsigned index,
                              struct capstan_file *file, bool is_urgent);
+
+static inline uint64_t mount_now(void)
+{
+    return clock_now(clock_real());
+}
 
 /** Wait on a condition of thread_cond_init() for at most `ns`; for any thread of
  * the mount. The time is relative, since our clock also counts while the machine

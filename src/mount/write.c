@@ -11,7 +11,6 @@
 
 #include "base/array.h"
 #include "base/log.h"
-#include "base/mem.h"
 #include "base/number.h"
 #include "mount/refresh.h"
 #include "mount/set_id.h"
@@ -25,12 +24,13 @@
 #include <string.h>
 #include <unistd.h>
 
+/* A write past the cache is not buffered while another opening uses the cache. */
 static bool may_wait(struct fuse_fs *fs, const struct open_file *file,
                      const struct fuse_file_info *info)
 {
-    return file->behind.file != NULL &&
+    return fs->behind != NULL &&
            !(info->flags & (O_APPEND | O_DSYNC | O_DIRECT)) &&
-           !pages_are_bypassed(fs, file);
+           (file->pages.is_cached || !pages_view(fs, file->ino).is_cached);
 }
 
 /* Prepares a change of the file's bytes that is not buffered. */
@@ -140,23 +140,14 @@ static void answer_dropped(void *ctx, int rc)
 
     reply_written(write);
     requests_end(requests, write->deferred);
-    free(write);
 }
 
 /* Not every kernel drops the pages that a write past them has made stale. */
-static bool park_write(const struct file_write *write, struct byte_range range)
+static void park_write(struct file_write *write)
 {
-    struct file_write *copy = mem_calloc(1, sizeof(*copy));
-
-    if (copy == NULL) {
-        pages_spoil(fs_of(write->req), write->bytes.ino);
-        return false;
-    }
-    *copy = *write;
-    copy->deferred = requests_defer(&fs_of(write->req)->requests);
-    parked_drop(fs_of(write->req), write->bytes.ino, range,
-                (struct sequel){answer_dropped, copy, NULL});
-    return true;
+    write->deferred = requests_defer(&fs_of(write->req)->requests);
+    parked_drop(fs_of(write->req), write->bytes.ino, write->stale,
+                (struct sequel){answer_dropped, write, NULL, sizeof(*write)});
 }
 
 /* Drop pages of a cached write. Linux may keep the page locked in which the write ends,
@@ -193,7 +184,7 @@ static void end_write(struct fuse_fs *fs, struct file_write *write)
     write->stale = twins_end_write(fs->twins, &write->io, bytes, true);
     if (write->io.file != NULL)
         return;
-    if (!write->io.is_cached && pages_are_mutable(fs, bytes->ino))
+    if (!write->io.is_cached && pages_view(fs, bytes->ino).is_mutable)
         write->stale = (struct byte_range){least(padded, first), FILE_END};
     else
         pages_spoil(fs, bytes->ino);
@@ -217,9 +208,10 @@ static bool answer_write(void *ctx, bool is_early)
         parked_drop_page(fs, write->bytes.ino, write->padded);
     if (waits)
         drop_written(fs, write);
-    else if (write->stale.end != 0 && park_write(write, write->stale))
-        return true;
-    reply_written(write);
+    if (!waits && write->stale.end != 0)
+        park_write(write);
+    else
+        reply_written(write);
     return true;
 }
 
@@ -351,7 +343,7 @@ static void note_growth(fuse_req_t req, uint64_t ino, uint64_t end)
 {
     uint64_t padded = pages_impose(req, ino, ON_WRITTEN, end).from;
 
-    if (padded != FILE_END && pages_are_mutable(fs_of(req), ino))
+    if (padded != FILE_END && pages_view(fs_of(req), ino).is_mutable)
         parked_drop_page(fs_of(req), ino, padded);
     else if (padded != FILE_END)
         pages_spoil(fs_of(req), ino);
@@ -428,10 +420,9 @@ struct allocation {
 
 static void answer_allocated(void *ctx, int rc)
 {
-    struct allocation allocation = *(struct allocation *)ctx;
+    struct allocation allocation = *(const struct allocation *)ctx;
     struct fuse_fs *fs = fs_of(allocation.req);
 
-    free(ctx);
     if (rc != 0 && rc != REFRESH_TOO_LARGE) {
         fs_reply(allocation.req, rc);
         return;
@@ -445,17 +436,15 @@ static void answer_allocated(void *ctx, int rc)
 static void reply_allocated(fuse_req_t req, uint64_t ino, uint64_t end)
 {
     struct fuse_fs *fs = fs_of(req);
-    struct allocation *allocation;
+    struct allocation allocation = {req, ino, end};
 
     if (!twins_keep_pages(fs->twins, ino, NULL)) {
         note_growth(req, ino, end);
         pages_answered(fs, ino, fuse_reply_err(req, 0));
-    } else if ((allocation = mem_calloc(1, sizeof(*allocation))) != NULL) {
-        *allocation = (struct allocation){req, ino, end};
-        refresh_then(fs, &(struct file_state){ino, .size = end}, ON_STAT,
-                     (struct sequel){answer_allocated, allocation, req});
     } else {
-        fs_reply(req, -ENOMEM);
+        refresh_then(fs, &(struct file_state){ino, .size = end}, ON_STAT,
+                     (struct sequel){answer_allocated, &allocation, req,
+                                     sizeof(allocation)});
     }
 }
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A file has at most one buffer that fills, and a queue of those that are being
- * sent, oldest first. The thread that moves a buffer to the queue owns it from
- * then on, and waits only for older ones: so threads never wait in a circle.
+ * A file has at most one buffer that fills, and older ones that are being sent. The
+ * thread that takes a buffer to send it owns it from then on, and waits only for older
+ * ones: so threads never wait in a circle.
  *
  * Buffers end at multiples of their size, where stripes end too.
  *
@@ -16,12 +16,10 @@
  */
 #include "mount/write_behind.h"
 
-#include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/number.h"
 #include "base/rng.h"
-#include "base/table.h"
 #include "base/thread.h"
 #include "mount/open.h"
 
@@ -31,11 +29,9 @@
 #include <errno.h>
 #include <pthread.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <utlist.h>
 
 #define BUFFER_SIZE WORKER_IO_MAX
-#define SPARES_MAX 8u  /* buffers that are kept for the next writes */
 #define SENDERS_MAX 6u /* threads that send after they have answered */
 #define PER_WRITE 2u   /* buffers that one write can touch */
 #define DELAY_NS (NS_PER_SEC / 10)
@@ -44,65 +40,44 @@
 #define QUOTA_NS (60 * NS_PER_SEC)
 
 struct buffer {
-    struct buffer *next;
+    struct buffer *prev, *next;
+    struct buffer_record
+        *record;              /* it and the bytes lie in the mount's state */
     struct open_file *writer; /* which is drained before it is closed */
-    struct capstan_cred cred; /* for quotas */
-    uint32_t job;             /* of its first write */
-    uint64_t number;          /* its place in the queue */
-    uint64_t offset;
-    size_t length;
-    char *data; /* this and the record lie in the mount's state */
-    struct buffer_record *record;
+    /* These two are also read without a lock. */
+    _Atomic uint64_t ino;    /* 0: the buffer has no bytes */
+    _Atomic uint64_t due_ns; /* when the timer takes it; 0: it does not fill */
 };
 
-struct behind_file {
-    uint64_t ino; /* key */
-    UT_hash_handle hh;
-    unsigned users;       /* by the table's lock: openings and drains */
-    uint64_t due_ns;      /* likewise: when the timer looks at it; 0: never */
-    pthread_mutex_t lock; /* guards the rest; taken before the table's */
+/* The files with one hash. */
+struct slot {
+    pthread_mutex_t lock; /* guards the list and its buffers */
     pthread_cond_t sent;
-    struct buffer *filling;
-    struct buffer *queue;
-    uint64_t queued; /* buffers so far */
+    struct buffer *buffers; /* oldest first */
+    atomic_uint count;
+    _Atomic uint64_t ended; /* behind.ended, after its last buffer */
 };
 
 struct behind {
     struct fuse_fs *fs;
-    const struct capstan_options *options;
     pthread_t timer;
     struct capstan_session *session; /* the timer's */
     struct records records;
-    _Atomic uint64_t serial; /* of the last buffer that was begun */
+    struct buffer buffers[BUFFERS_MAX]; /* by the index of their records */
+    struct slot slots[SLOTS];
+    _Atomic uint64_t unbuffered_ns[SLOTS]; /* until when, by uid */
     atomic_uint senders;
-    atomic_uint_fast64_t ended; /* buffers so far */
-    struct slot {               /* files by a hash: looked at without a lock */
-        atomic_uint buffers;
-        atomic_uint_fast64_t ended; /* the count above, after its last one */
-    } slots[SLOTS];
-    atomic_uint_fast64_t unbuffered_ns[SLOTS]; /* until when, by uid */
-    pthread_mutex_t lock;                      /* guards the rest */
+    pthread_mutex_t lock;          /* guards changes of the rest */
+    _Atomic uint64_t begun, ended; /* buffers so far */
     pthread_cond_t due;
-    struct behind_file *files;
-    struct buffer *spares;
-    unsigned nspares, nbuffers;
     bool is_idle; /* the timer waits for no time */
-    bool is_ending;
+    atomic_bool is_ending;
 };
-
-static uint64_t now(void)
-{
-    return clock_now(clock_real());
-}
 
 static struct slot *slot_of(struct behind *behind, uint64_t ino)
 {
     return &behind->slots[rng_mix(ino) % SLOTS];
 }
-
-/*
- * Buffers and files.
- */
 
 static char *data_of(const struct behind *behind,
                      const struct buffer_record *record)
@@ -111,153 +86,65 @@ static char *data_of(const struct behind *behind,
            records_index(&behind->records, record) * BUFFER_SIZE;
 }
 
-static void record_free(struct behind *behind, struct buffer_record *record)
+/* Return a file's buffer that fills, or NULL. The slot is locked. */
+static struct buffer *find_filling(const struct slot *slot, uint64_t ino)
 {
-    record->fh = 0;
-    madvise(data_of(behind, record), BUFFER_SIZE, MADV_REMOVE);
-    records_give(&behind->records, record);
-}
+    struct buffer *buffer = slot->buffers;
 
-static void buffer_free(struct behind *behind, struct buffer *buffer)
-{
-    if (buffer != NULL)
-        record_free(behind, buffer->record);
-    free(buffer);
-}
-
-static struct buffer *buffer_get(struct behind *behind)
-{
-    struct buffer *buffer;
-
-    pthread_mutex_lock(&behind->lock);
-    buffer = behind->spares;
-    if (buffer != NULL) {
-        behind->spares = buffer->next;
-        behind->nspares--;
-    } else if ((buffer = mem_calloc(1, sizeof(*buffer))) != NULL) {
-        buffer->record = records_take(&behind->records);
-        if (buffer->record != NULL) {
-            buffer->data = data_of(behind, buffer->record);
-            behind->nbuffers++;
-        } else {
-            free(buffer);
-            buffer = NULL;
-        }
-    }
-    pthread_mutex_unlock(&behind->lock);
+    while (buffer != NULL && (buffer->ino != ino || buffer->due_ns == 0))
+        buffer = buffer->next;
     return buffer;
-}
-
-static void buffer_put(struct behind *behind, struct buffer *buffer)
-{
-    if (buffer == NULL)
-        return;
-    pthread_mutex_lock(&behind->lock);
-    if (behind->nspares < SPARES_MAX) {
-        LL_PREPEND(behind->spares, buffer);
-        behind->nspares++;
-        buffer = NULL;
-    } else {
-        behind->nbuffers--;
-    }
-    pthread_mutex_unlock(&behind->lock);
-    buffer_free(behind, buffer);
-}
-
-static struct behind_file *file_add(struct behind *behind, uint64_t ino)
-{
-    struct behind_file *file = mem_calloc(1, sizeof(*file));
-
-    if (file == NULL)
-        return NULL;
-    *file = (struct behind_file){.ino = ino,
-                                 .lock = PTHREAD_MUTEX_INITIALIZER,
-                                 .sent = PTHREAD_COND_INITIALIZER};
-    HASH_ADD(hh, behind->files, ino, sizeof(file->ino), file);
-    if (file->hh.tbl != NULL)
-        return file;
-    free(file);
-    return NULL;
-}
-
-static struct behind_file *file_get(struct behind *behind, uint64_t ino,
-                                    bool may_add)
-{
-    struct behind_file *file;
-
-    pthread_mutex_lock(&behind->lock);
-    HASH_FIND(hh, behind->files, &ino, sizeof(ino), file);
-    if (file == NULL && may_add)
-        file = file_add(behind, ino);
-    if (file != NULL)
-        file->users++;
-    pthread_mutex_unlock(&behind->lock);
-    return file;
-}
-
-static void file_put(struct behind *behind, struct behind_file *file)
-{
-    pthread_mutex_lock(&behind->lock);
-    if (--file->users == 0) {
-        assert(file->filling == NULL && file->queue == NULL);
-        HASH_DEL(behind->files, file);
-        free(file);
-    }
-    pthread_mutex_unlock(&behind->lock);
 }
 
 /*
  * Sending.
  */
 
-/*
- * Move the filling buffer to the queue, with the file's lock held.
- * @return the buffer, which the caller must send, or NULL.
- */
-static struct buffer *take(struct behind_file *file)
+/* Wait until a file has no buffer from before `serial` that touches a range. */
+static void await_older(struct slot *slot, uint64_t ino, uint64_t serial,
+                        struct byte_range range)
 {
-    struct buffer *buffer = file->filling;
+    pthread_mutex_lock(&slot->lock);
+    for (const struct buffer *old = slot->buffers; old != NULL;) {
+        const struct buffer_record *record = old->record;
 
-    if (buffer == NULL)
-        return NULL;
-    file->filling = NULL;
-    buffer->number = ++file->queued;
-    LL_APPEND(file->queue, buffer);
-    return buffer;
-}
-
-static bool overlaps_older(const struct behind_file *file,
-                           const struct buffer *buffer)
-{
-    for (const struct buffer *old = file->queue; old != buffer; old = old->next)
-        if (old->offset < buffer->offset + buffer->length &&
-            buffer->offset < old->offset + old->length)
-            return true;
-    return false;
+        if (old->ino == ino && record->serial < serial &&
+            record->offset < range.end &&
+            range.begin < record->offset + record->length) {
+            pthread_cond_wait(&slot->sent, &slot->lock);
+            old = slot->buffers;
+        } else {
+            old = old->next;
+        }
+    }
+    pthread_mutex_unlock(&slot->lock);
 }
 
 void behind_note_quota(struct behind *behind, uint32_t uid)
 {
     if (behind != NULL)
-        behind->unbuffered_ns[uid % SLOTS] = now() + QUOTA_NS;
+        behind->unbuffered_ns[uid % SLOTS] = mount_now() + QUOTA_NS;
 }
 
-/*
- * Write a buffer to the servers. The timer's thread opens the file for this
- * write alone.
- */
-static int write_out(struct behind *behind, struct capstan_session *session,
-                     const struct buffer *buffer)
+/* Write a buffer's bytes to the servers. Threads other than workers open the file for
+ * this write alone. */
+static void write_out(struct behind *behind, struct open_file *writer,
+                      const struct buffer_record *record)
 {
-    struct open_file *writer = buffer->writer;
     bool is_worker = worker_self() != NULL;
+    struct capstan_session *session =
+        is_worker ? worker_self()->session : behind->session;
+    size_t length = least(record->length, BUFFER_SIZE), done;
+    const char *data = data_of(behind, record);
     struct capstan_file *file = NULL;
-    size_t done;
     int rc;
 
-    capstan_session_set_cred(session, &buffer->cred);
+    capstan_session_set_cred(session,
+                             &(struct capstan_cred){.uid = record->uid,
+                                                    .gid = record->gid,
+                                                    .is_checked = true});
     capstan_session_set_caller(
-        session, &(struct capstan_caller){buffer->cred.uid, buffer->job});
+        session, &(struct capstan_caller){record->uid, record->job});
     rc = is_worker
              ? opens_file(writer, &file)
              : capstan_opened_open(session, writer->opened,
@@ -265,134 +152,88 @@ static int write_out(struct behind *behind, struct capstan_session *session,
     if (rc == 0 && !is_worker)
         capstan_file_share(file, &writer->record->unsynced);
     if (rc == 0)
-        rc = capstan_file_write(file, buffer->offset, buffer->data,
-                                buffer->length, &done);
+        rc = capstan_file_write(file, record->offset, data, length, &done);
     if (rc == -EDQUOT) {
-        behind_note_quota(behind, buffer->cred.uid);
-        writer->behind.has_met_quota = true;
-        rc = capstan_file_write_back(file, buffer->offset, buffer->data,
-                                     buffer->length);
+        behind_note_quota(behind, record->uid);
+        writer->has_met_quota = true;
+        rc = capstan_file_write_back(file, record->offset, data, length);
     }
-    if (rc != 0)
+    if (rc != 0) {
         log_error("inode %#llx: %zu bytes at %llu were not written: %s",
-                  (unsigned long long)writer->ino, buffer->length,
-                  (unsigned long long)buffer->offset,
+                  (unsigned long long)writer->ino, length,
+                  (unsigned long long)record->offset,
                   capstan_session_error(session));
+        pages_spoil(behind->fs, writer->ino);
+        opens_mark(behind->fs->opens, writer->ino,
+                   (struct open_marks){.error = rc});
+    }
     if (is_worker)
         capstan_session_set_caller(session, &worker_self()->caller);
     else
         capstan_file_close(&file);
-    return rc;
 }
 
-/*
- * Send a queued buffer after older overlapping ones, and release it. The caller
- * holds a reference to the file.
- */
-static void send_buffer(struct behind *behind, struct capstan_session *session,
-                        struct behind_file *file, struct buffer *buffer)
+/* Send a buffer that the caller has taken, after older overlapping ones, and free it. */
+static void send_buffer(struct behind *behind, struct buffer *buffer)
 {
-    struct slot *slot = slot_of(behind, file->ino);
-    int rc;
+    struct buffer_record *record = buffer->record;
+    struct slot *slot = slot_of(behind, buffer->ino);
 
-    pthread_mutex_lock(&file->lock);
-    while (overlaps_older(file, buffer))
-        pthread_cond_wait(&file->sent, &file->lock);
-    pthread_mutex_unlock(&file->lock);
-    rc = write_out(behind, session, buffer);
-    if (rc != 0) {
-        pages_spoil(behind->fs, file->ino);
-        opens_note_error(behind->fs->opens, file->ino, rc);
-    }
-    buffer->record->fh = 0;
-    pthread_mutex_lock(&file->lock);
-    LL_DELETE(file->queue, buffer);
+    await_older(
+        slot, buffer->ino, record->serial,
+        (struct byte_range){record->offset, record->offset + record->length});
+    write_out(behind, buffer->writer, record);
+    record->fh = 0;
+    pthread_mutex_lock(&slot->lock);
+    DL_DELETE(slot->buffers, buffer);
+    buffer->ino = 0;
     pthread_mutex_lock(&behind->lock);
     slot->ended = ++behind->ended;
     pthread_mutex_unlock(&behind->lock);
-    slot->buffers--;
-    pthread_cond_broadcast(&file->sent);
-    pthread_mutex_unlock(&file->lock);
-    buffer_put(behind, buffer);
+    slot->count--;
+    pthread_cond_broadcast(&slot->sent);
+    pthread_mutex_unlock(&slot->lock);
+    records_give(&behind->records, record);
 }
 
-/*
- * Send the filling buffer, if any. @return the newest queued buffer's number.
- */
-static uint64_t send_filling(struct behind *behind,
-                             struct capstan_session *session,
-                             struct behind_file *file)
+/* Send a file's buffer that fills, if any. @return a serial above all that it has had. */
+static uint64_t send_filling(struct behind *behind, uint64_t ino)
 {
+    struct slot *slot = slot_of(behind, ino);
     struct buffer *buffer;
-    uint64_t newest;
+    uint64_t serial;
 
-    pthread_mutex_lock(&file->lock);
-    buffer = take(file);
-    newest = file->queued;
-    pthread_mutex_unlock(&file->lock);
+    pthread_mutex_lock(&slot->lock);
+    buffer = find_filling(slot, ino);
     if (buffer != NULL)
-        send_buffer(behind, session, file, buffer);
-    return newest;
+        buffer->due_ns = 0;
+    serial = behind->begun + 1;
+    pthread_mutex_unlock(&slot->lock);
+    if (buffer != NULL)
+        send_buffer(behind, buffer);
+    return serial;
 }
 
 void behind_drain(struct behind *behind, uint64_t ino)
 {
-    struct behind_file *file;
-    uint64_t newest;
-
-    if (behind == NULL || slot_of(behind, ino)->buffers == 0)
-        return;
-    file = file_get(behind, ino, false);
-    if (file == NULL)
+    if (behind == NULL || slot_of(behind, ino)->count == 0)
         return;
     worker_busy();
-    newest = send_filling(behind, worker_self()->session, file);
-    pthread_mutex_lock(&file->lock);
-    while (file->queue != NULL && file->queue->number <= newest)
-        pthread_cond_wait(&file->sent, &file->lock);
-    pthread_mutex_unlock(&file->lock);
-    file_put(behind, file);
-}
-
-/*
- * Return the file after `file`, or the first, with a reference for the caller.
- */
-static struct behind_file *file_next(struct behind *behind,
-                                     const struct behind_file *file)
-{
-    struct behind_file *next;
-
-    pthread_mutex_lock(&behind->lock);
-    next = file != NULL ? file->hh.next : behind->files;
-    if (next != NULL)
-        next->users++;
-    pthread_mutex_unlock(&behind->lock);
-    return next;
+    await_older(slot_of(behind, ino), ino, send_filling(behind, ino),
+                WHOLE_FILE);
 }
 
 void behind_drain_all(struct behind *behind)
 {
-    struct behind_file *file = behind != NULL ? file_next(behind, NULL) : NULL;
-
-    while (file != NULL) {
-        struct behind_file *next = file_next(behind, file);
-
-        behind_drain(behind, file->ino);
-        file_put(behind, file);
-        file = next;
-    }
+    for (unsigned i = 0; behind != NULL && i < BUFFERS_MAX; i++)
+        behind_drain(behind, behind->buffers[i].ino);
 }
 
 bool behind_is_empty(struct behind *behind)
 {
-    bool is_empty;
+    uint64_t ended = behind_mark(behind);
 
-    if (behind == NULL)
-        return true;
-    pthread_mutex_lock(&behind->lock);
-    is_empty = behind->nbuffers == behind->nspares;
-    pthread_mutex_unlock(&behind->lock);
-    return is_empty;
+    return behind == NULL || behind->begun == ended;
 }
 
 uint64_t behind_mark(struct behind *behind)
@@ -402,7 +243,7 @@ uint64_t behind_mark(struct behind *behind)
 
 bool behind_is_newer(struct behind *behind, uint64_t ino, uint64_t mark)
 {
-    return behind != NULL && (slot_of(behind, ino)->buffers > 0 ||
+    return behind != NULL && (slot_of(behind, ino)->count > 0 ||
                               slot_of(behind, ino)->ended > mark);
 }
 
@@ -413,248 +254,213 @@ bool behind_is_newer(struct behind *behind, uint64_t ino, uint64_t mark)
 struct write {
     struct open_file *writer;
     struct capstan_cred cred;
-    const char *data;
-    size_t size;
-    uint64_t offset;
-    struct buffer *spares[PER_WRITE];
+    struct page_bytes rest;
+    struct buffer_record *spares[PER_WRITE];
     struct buffer *full[PER_WRITE + 1]; /* to be sent, in this order */
     unsigned nfull;
-    behind_answer_fn *answer;
-    void *ctx;
 };
 
 static bool continues(const struct buffer *buffer, const struct write *write)
 {
     return buffer->writer == write->writer &&
-           buffer->cred.uid == write->cred.uid &&
-           buffer->offset + buffer->length == write->offset;
+           buffer->record->uid == write->cred.uid &&
+           buffer->record->offset + buffer->record->length ==
+               write->rest.offset;
 }
 
-static void start_buffer(struct behind *behind, struct behind_file *file,
-                         struct write *write)
+static struct buffer *start_buffer(struct behind *behind, struct slot *slot,
+                                   struct write *write)
 {
-    struct buffer **spare = &write->spares[write->spares[0] == NULL];
+    struct buffer_record **spare = &write->spares[write->spares[0] == NULL];
+    struct buffer_record *record = *spare;
+    struct buffer *buffer =
+        &behind->buffers[records_index(&behind->records, record)];
 
-    **spare = (struct buffer){.writer = write->writer,
-                              .cred = write->cred,
-                              .job = worker_self()->caller.job,
-                              .offset = write->offset,
-                              .data = (*spare)->data,
-                              .record = (*spare)->record};
-    *(*spare)->record = (struct buffer_record){.serial = ++behind->serial,
-                                               .offset = write->offset,
-                                               .uid = write->cred.uid,
-                                               .gid = write->cred.gid,
-                                               .job = (*spare)->job};
-    (*spare)->record->fh = write->writer->record->fh;
-    file->filling = *spare;
     *spare = NULL;
-    slot_of(behind, file->ino)->buffers++;
+    record->offset = write->rest.offset;
+    record->uid = write->cred.uid;
+    record->gid = write->cred.gid;
+    record->job = worker_self()->caller.job;
+    buffer->record = record;
+    buffer->writer = write->writer;
+    buffer->ino = write->rest.ino;
+    buffer->due_ns = mount_now() + DELAY_NS;
+    DL_APPEND(slot->buffers, buffer);
+    slot->count++;
     pthread_mutex_lock(&behind->lock);
-    file->due_ns = now() + DELAY_NS;
+    record->serial = ++behind->begun;
     if (behind->is_idle)
         pthread_cond_signal(&behind->due);
     pthread_mutex_unlock(&behind->lock);
+    record->fh = write->writer->record->fh;
+    return buffer;
 }
 
-/* Copy a write into buffers, and collect the full ones. The file is locked. */
-static void copy_in(struct behind *behind, struct behind_file *file,
-                    struct write *write)
+/* Take a buffer that is to be sent. @return NULL. */
+static struct buffer *take(struct write *write, struct buffer *buffer)
 {
-    if (file->filling != NULL && !continues(file->filling, write))
-        write->full[write->nfull++] = take(file);
-    while (write->size > 0) {
-        size_t room = BUFFER_SIZE - write->offset % BUFFER_SIZE;
-        size_t part = write->size < room ? write->size : room;
+    buffer->due_ns = 0;
+    write->full[write->nfull++] = buffer;
+    return NULL;
+}
 
-        if (file->filling == NULL)
-            start_buffer(behind, file, write);
-        assert(file->filling->length + part <= BUFFER_SIZE);
-        memcpy(file->filling->data + file->filling->length, write->data, part);
-        file->filling->length += part;
-        file->filling->record->length = file->filling->length;
-        write->data += part;
-        write->offset += part;
-        write->size -= part;
+/* Copy a write into buffers, and collect the full ones. */
+static void copy_in(struct behind *behind, struct write *write)
+{
+    struct page_bytes *rest = &write->rest;
+    struct slot *slot = slot_of(behind, rest->ino);
+    struct buffer *buffer;
+
+    pthread_mutex_lock(&slot->lock);
+    buffer = find_filling(slot, rest->ino);
+    if (buffer != NULL && !continues(buffer, write))
+        buffer = take(write, buffer);
+    while (rest->size > 0) {
+        size_t room = BUFFER_SIZE - rest->offset % BUFFER_SIZE;
+        size_t part = least(rest->size, room);
+
+        if (buffer == NULL)
+            buffer = start_buffer(behind, slot, write);
+        assert(buffer->record->length + part <= BUFFER_SIZE);
+        memcpy(data_of(behind, buffer->record) + buffer->record->length,
+               rest->data, part);
+        buffer->record->length += part;
+        rest->data += part;
+        rest->offset += part;
+        rest->size -= part;
         if (part == room)
-            write->full[write->nfull++] = take(file);
+            buffer = take(write, buffer);
     }
+    pthread_mutex_unlock(&slot->lock);
 }
 
-/*
- * Answer a write, and send its full buffers. With too many senders the answer
- * comes last, so that the writer waits and leaves threads to others.
- */
-static void answer_and_send(fuse_req_t req, struct behind_file *file,
-                            const struct write *write)
-{
-    struct behind *behind = fs_of(req)->behind;
-    bool is_early = behind->senders++ < SENDERS_MAX;
-
-    file_get(behind, file->ino, false); /* the writer may close it */
-    is_early = is_early && write->answer(write->ctx, true);
-    for (unsigned i = 0; i < write->nfull; i++)
-        send_buffer(behind, worker_self()->session, file, write->full[i]);
-    behind->senders--;
-    file_put(behind, file);
-    if (!is_early)
-        write->answer(write->ctx, false);
-}
-
+/* With too many senders the answer comes last, so that the writer waits and leaves
+ * threads to others. */
 bool behind_write(fuse_req_t req, struct open_file *writer,
                   const struct page_bytes *bytes, behind_answer_fn *answer,
                   void *ctx)
 {
-    struct behind_file *file = writer->behind.file;
     struct behind *behind = fs_of(req)->behind;
-    struct write write = {.writer = writer,
-                          .cred = fs_writer(req),
-                          .data = bytes->data,
-                          .size = bytes->size,
-                          .offset = bytes->offset,
-                          .answer = answer,
-                          .ctx = ctx};
-    bool has_room = file != NULL && bytes->size <= BUFFER_SIZE &&
-                    now() >= behind->unbuffered_ns[write.cred.uid % SLOTS];
+    struct write write = {writer, fs_writer(req), .rest = *bytes};
+    bool is_answered = false;
+    bool has_room =
+        bytes->size <= BUFFER_SIZE &&
+        mount_now() >= behind->unbuffered_ns[write.cred.uid % SLOTS];
 
     for (unsigned i = 0; has_room && i < PER_WRITE; i++)
-        has_room = (write.spares[i] = buffer_get(behind)) != NULL;
-    if (has_room) {
-        pthread_mutex_lock(&file->lock);
-        copy_in(behind, file, &write);
-        pthread_mutex_unlock(&file->lock);
-    }
+        has_room = (write.spares[i] = records_take(&behind->records)) != NULL;
+    if (has_room)
+        copy_in(behind, &write);
     for (unsigned i = 0; i < PER_WRITE; i++)
-        buffer_put(behind, write.spares[i]);
-    if (write.nfull > 0)
-        answer_and_send(req, file, &write);
-    else if (has_room)
+        records_give(&behind->records, write.spares[i]);
+    if (write.nfull > 0) {
+        is_answered = behind->senders++ < SENDERS_MAX && answer(ctx, true);
+        for (unsigned i = 0; i < write.nfull; i++)
+            send_buffer(behind, write.full[i]);
+        behind->senders--;
+    }
+    if (has_room && !is_answered)
         answer(ctx, false);
     return has_room;
-}
-
-void behind_open(struct behind *behind, struct open_file *writer)
-{
-    if (behind != NULL)
-        writer->behind.file = file_get(behind, writer->ino, true);
-}
-
-void behind_close(struct behind *behind, struct open_file *writer)
-{
-    if (writer->behind.file == NULL)
-        return;
-    if (worker_self() != NULL) /* else the kernel has never got the opening */
-        behind_drain(behind, writer->ino);
-    file_put(behind, writer->behind.file);
-    writer->behind.file = NULL;
 }
 
 int behind_error(struct open_file *writer)
 {
     int rc = writer->record->error;
 
-    if (rc == 0 && atomic_exchange(&writer->behind.has_met_quota, false))
-        rc = -EDQUOT;
-    return rc;
+    return rc == 0 && atomic_exchange(&writer->has_met_quota, false) ? -EDQUOT
+                                                                     : rc;
 }
 
 /*
  * The timer.
  */
 
-/* Find the file due first. The table's lock is held. */
-static struct behind_file *first_due(struct behind *behind)
+static int need_session(struct behind *behind)
 {
-    struct behind_file *file, *first = NULL;
+    int rc;
 
-    for (file = behind->files; file != NULL; file = file->hh.next)
-        if (file->due_ns != 0 &&
-            (first == NULL || file->due_ns < first->due_ns))
-            first = file;
-    return first;
-}
-
-/*
- * Wait until a file is due.
- * @return it, with a reference for the caller; NULL: the mount has ended, and
- *         nothing is left.
- */
-static struct behind_file *await_due(struct behind *behind)
-{
-    struct behind_file *file;
-
-    pthread_mutex_lock(&behind->lock);
-    for (;;) {
-        uint64_t now_ns = now();
-
-        file = first_due(behind);
-        if (behind->is_ending || (file != NULL && file->due_ns <= now_ns))
-            break;
-        behind->is_idle = file == NULL;
-        if (file != NULL)
-            cond_wait_for(&behind->due, &behind->lock, file->due_ns - now_ns);
-        else
-            pthread_cond_wait(&behind->due, &behind->lock);
-    }
-    behind->is_idle = false;
-    if (file != NULL) {
-        file->due_ns = 0;
-        file->users++;
-    }
-    pthread_mutex_unlock(&behind->lock);
-    return file;
-}
-
-static bool need_session(struct behind *behind, struct behind_file *file)
-{
     if (behind->session != NULL)
-        return true;
-    if (capstan_session_open(behind->options, &behind->session) == 0) {
+        return 0;
+    rc = capstan_session_open(behind->fs->options, &behind->session);
+    if (rc == 0)
         fs_adopt_session(behind->fs, behind->session);
-        return true;
+    else
+        log_error("a session for delayed writes: %s", capstan_open_error());
+    return rc;
+}
+
+/* Send the buffers that are due by a time. @return when to look again. */
+static uint64_t send_due(struct behind *behind, uint64_t now)
+{
+    uint64_t next_ns = mount_now() + DELAY_NS;
+
+    for (unsigned i = 0; i < BUFFERS_MAX; i++) {
+        uint64_t due_ns = behind->buffers[i].due_ns;
+
+        if (due_ns > now)
+            next_ns = least(next_ns, due_ns);
+        else if (due_ns != 0 && need_session(behind) != 0)
+            return mount_now() + RETRY_NS;
+        else if (due_ns != 0)
+            send_filling(behind, behind->buffers[i].ino);
     }
-    log_error("a session for delayed writes: %s", capstan_open_error());
+    return next_ns;
+}
+
+/* Wait until a time, or for the next buffer if none was begun since `begun` and all are
+ * sent. Their memory is returned then. */
+static void rest_until(struct behind *behind, uint64_t until_ns, uint64_t begun)
+{
     pthread_mutex_lock(&behind->lock);
-    if (!behind->is_ending) {
-        file->due_ns = now();
-        cond_wait_for(&behind->due, &behind->lock, RETRY_NS);
+    behind->is_idle = behind->ended == begun && behind->begun == begun;
+    if (behind->is_idle) {
+        pthread_mutex_lock(&behind->records.lock);
+        item_pool_trim(&behind->records.pool,
+                       behind->fs->state->parts[PART_BUFFER_BYTES].items,
+                       BUFFER_SIZE);
+        pthread_mutex_unlock(&behind->records.lock);
     }
+    if (!behind->is_ending && behind->is_idle)
+        pthread_cond_wait(&behind->due, &behind->lock);
+    else if (!behind->is_ending)
+        cond_wait_for(&behind->due, &behind->lock,
+                      until_ns - least(until_ns, mount_now()));
+    behind->is_idle = false;
     pthread_mutex_unlock(&behind->lock);
-    return false;
 }
 
 static void *run_timer(void *ctx)
 {
     struct behind *behind = ctx;
-    struct behind_file *file;
 
-    while ((file = await_due(behind)) != NULL) {
-        if (slot_of(behind, file->ino)->buffers > 0 &&
-            need_session(behind, file))
-            send_filling(behind, behind->session, file);
-        file_put(behind, file);
+    for (uint64_t last = behind->begun, begun; !behind->is_ending;
+         last = begun) {
+        begun = behind->begun;
+        rest_until(behind, send_due(behind, mount_now()), last);
     }
+    send_due(behind, UINT64_MAX);
     capstan_session_close(&behind->session);
     return NULL;
 }
 
-struct behind *behind_create(struct fuse_fs *fs,
-                             const struct capstan_options *options)
+struct behind *behind_create(struct fuse_fs *fs)
 {
     struct behind *behind = mem_calloc(1, sizeof(*behind));
 
-    if (behind == NULL)
+    if (behind == NULL ||
+        records_init(&behind->records, fs->state->parts[PART_BUFFERS]) != 0) {
+        free(behind);
         return NULL;
+    }
     behind->fs = fs;
-    behind->options = options;
+    for (unsigned i = 0; i < SLOTS; i++) {
+        pthread_mutex_init(&behind->slots[i].lock, NULL);
+        pthread_cond_init(&behind->slots[i].sent, NULL);
+    }
     pthread_mutex_init(&behind->lock, NULL);
     thread_cond_init(&behind->due);
-    if (records_init(&behind->records, fs->state->parts[PART_BUFFERS]) == 0 &&
-        pthread_create(&behind->timer, NULL, run_timer, behind) == 0)
-        return behind;
-    records_fini(&behind->records);
-    free(behind);
-    return NULL;
+    return behind;
 }
 
 static struct buffer_record *oldest_record(const struct behind *behind)
@@ -667,61 +473,33 @@ static struct buffer_record *oldest_record(const struct behind *behind)
     return oldest;
 }
 
-static void send_left(struct behind *behind, struct buffer_record *record)
-{
-    const struct buffer buffer = {
-        .writer = handles_find(&behind->fs->handles, record->fh),
-        .cred = {.uid = record->uid, .gid = record->gid, .is_checked = true},
-        .job = record->job,
-        .offset = record->offset,
-        .length = least(record->length, BUFFER_SIZE),
-        .data = data_of(behind, record)};
-    int rc = buffer.writer != NULL && buffer.length > 0
-                 ? write_out(behind, behind->session, &buffer)
-                 : 0;
-
-    if (rc != 0)
-        opens_note_error(behind->fs->opens, buffer.writer->ino, rc);
-    record_free(behind, record);
-}
-
-int behind_restore(struct behind *behind)
+int behind_start(struct behind *behind)
 {
     struct buffer_record *record;
     int rc;
 
-    if (behind == NULL || oldest_record(behind) == NULL)
+    if (behind == NULL)
         return 0;
-    rc = capstan_session_open(behind->options, &behind->session);
-    if (rc != 0)
-        return rc;
-    fs_adopt_session(behind->fs, behind->session);
-    while ((record = oldest_record(behind)) != NULL)
-        send_left(behind, record);
-    return 0;
+    while ((record = oldest_record(behind)) != NULL) {
+        struct open_file *writer =
+            handles_find(&behind->fs->handles, record->fh);
+
+        if ((rc = need_session(behind)) != 0)
+            return rc;
+        if (writer != NULL && record->length > 0)
+            write_out(behind, writer, record);
+        records_give(&behind->records, record);
+    }
+    return -pthread_create(&behind->timer, NULL, run_timer, behind);
 }
 
-void behind_destroy(struct behind **behind_p)
+void behind_stop(struct behind *behind)
 {
-    struct behind *behind = *behind_p;
-    struct behind_file *file, *next_file;
-    struct buffer *buffer, *next;
-
     if (behind == NULL)
         return;
-    *behind_p = NULL;
     pthread_mutex_lock(&behind->lock);
     behind->is_ending = true;
     pthread_cond_signal(&behind->due);
     pthread_mutex_unlock(&behind->lock);
     pthread_join(behind->timer, NULL);
-    HASH_ITER (hh, behind->files, file, next_file) {
-        HASH_DEL(behind->files, file);
-        buffer_free(behind, file->filling);
-        free(file);
-    }
-    LL_FOREACH_SAFE (behind->spares, buffer, next)
-        buffer_free(behind, buffer);
-    records_fini(&behind->records);
-    free(behind);
 }

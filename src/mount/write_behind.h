@@ -11,7 +11,7 @@
  * way, drains the file first. So programs of this mount see all its writes.
  *
  * Units    bytes, nanoseconds.
- * Threads  any worker; create and destroy the main thread. `behind` may be
+ * Threads  any worker; create, start and stop the main thread. `behind` may be
  *          NULL in all calls: nothing is buffered then.
  * Failure  a write that fails after its answer is logged. Its error stays with
  *          all openings for writing that the file has at that time: each later
@@ -27,32 +27,15 @@
 struct open_file;
 struct page_bytes;
 
-/* Part of an open file. Zero: its writes are not buffered. */
-struct behind_open {
-    struct behind_file *file;
-    atomic_bool has_met_quota; /* and the program has not heard of it */
-};
+/** @return NULL without memory. */
+struct behind *behind_create(struct fuse_fs *fs);
 
-/**
- * Create the write-behind state, and start its timer thread.
- * @param options  borrowed.
- * @return NULL without memory or a thread.
- */
-struct behind *behind_create(struct fuse_fs *fs,
-                             const struct capstan_options *options);
+/** Send the buffers that the last daemon has left, once their files are open again, and
+ *  start the timer. @return 0, -EAGAIN, or the error of a session that cannot be opened. */
+int behind_start(struct behind *behind);
 
-/** Send the buffers that the last daemon has left, once their files are open again.
- *  @return 0, or the error of a session that cannot be opened. */
-int behind_restore(struct behind *behind);
-
-/** Send the remaining buffers, and free. Call it after the thread pool has ended. */
-void behind_destroy(struct behind **behind_p);
-
-/** Buffer the writes of a file just opened for writing, if memory allows. */
-void behind_open(struct behind *behind, struct open_file *file);
-
-/** Drain the file, and end what behind_open() began. */
-void behind_close(struct behind *behind, struct open_file *file);
+/** Send the remaining buffers, and end the timer, after the thread pool has ended. */
+void behind_stop(struct behind *behind);
 
 /** Answer a write. @param is_early  its buffers have yet to be sent, so behind_drain()
  *  would wait for the caller. @return false: call again after that. */

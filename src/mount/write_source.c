@@ -65,16 +65,12 @@ static bool copy_part(const struct write_part *part, char *bytes)
     struct iovec buffers[IOV_MAX];
     struct thread_call call = {.number = 0};
     size_t count, first = 0;
-    uint64_t start, skip;
+    uint64_t skip;
 
     if (!procs_call(part->thread, part->ino, &call))
         return false;
     count = list_buffers(part->thread, &call, buffers);
-    start = call.number == SYS_write || call.number == SYS_writev ||
-                    call.args[3] == ULONG_MAX
-                ? call.position
-                : call.args[3];
-    skip = part->appends ? 0 : part->offset - start;
+    skip = part->appends ? 0 : part->offset - call.offset;
     while (first < count && skip >= buffers[first].iov_len)
         skip -= buffers[first++].iov_len;
     if (first == count)

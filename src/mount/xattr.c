@@ -30,7 +30,7 @@ static void set_acl(fuse_req_t req, uint64_t ino, const char *name,
     int rc = capstan_acl_set(fs_enter_change(req), ino, name, value, len, &stat);
 
     fs_changed(fs_of(req));
-    opens_mark_changed(fs_of(req)->opens, ino);
+    opens_mark(fs_of(req)->opens, ino, (struct open_marks){.is_changed = true});
     if (rc == 0 && stat.type == CAPSTAN_DIRECTORY)
         fs_rights_changed(req, &stat);
     fs_reply(req, rc);
@@ -59,7 +59,7 @@ static void op_setxattr(fuse_req_t req, fuse_ino_t node, const char *name,
     if (rc == -EAGAIN)
         rc = capstan_xattr_set(fs_enter_change(req), ino, name, value, len, ours);
     pages_note_caps(fs_of(req), ino, true);
-    opens_mark_changed(fs_of(req)->opens, ino);
+    opens_mark(fs_of(req)->opens, ino, (struct open_marks){.is_changed = true});
     fs_reply(req, rc);
 }
 
@@ -111,11 +111,13 @@ static void op_getxattr(fuse_req_t req, fuse_ino_t node, const char *name,
     uint64_t ino = fs_ino(req, node);
 
     if (strcmp(name, OWN_XATTR_REFRESH) == 0) /* as MPI-IO asks after its writes */
-        refresh_then(fs_of(req), &(struct file_state){ino, .size = SIZE_UNKNOWN},
-                     ON_USE, (struct sequel){reply_refreshed, req, req});
+        refresh_then(fs_of(req),
+                     &(struct file_state){ino, .size = SIZE_UNKNOWN}, ON_USE,
+                     (struct sequel){reply_refreshed, req, req, 0});
     else if (strcmp(name, MOUNT_XATTR_REQUESTS) == 0)
         inspect_requests(req, room);
-    else if (strcmp(name, XATTR_CAPS) == 0 && pages_lacks_caps(fs_of(req), ino))
+    else if (strcmp(name, XATTR_CAPS) == 0 &&
+             pages_view(fs_of(req), ino).lacks_caps)
         reply_missing(req, name);
     else
         answer(req, ino, name, room);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Which node the kernel gets for an inode, and how long its record lives.
+ * Which node the kernel gets for an inode, how long its record lives, and which names the
+ * kernel may keep.
  */
 #include "mount/item_pool.c"
 #include "mount/nodes.c"
@@ -16,6 +17,13 @@
 #define NAME(parent, text) (&(struct node_name){parent, text})
 
 static struct nodes *nodes;
+
+static void end(void)
+{
+    while (nodes->by_id != NULL)
+        drop(nodes, nodes->by_id);
+    free(nodes);
+}
 
 static uint64_t look(pid_t thread, const struct node_name *name,
                      enum capstan_type type)
@@ -40,7 +48,7 @@ static void test_a_directory_under_a_new_parent_gets_one_alias(void)
 {
     uint64_t alias;
 
-    nodes = nodes_create();
+    nodes = nodes_create(0);
     CU_ASSERT_EQUAL(stat_dir(NAME(TODO, "a")), JOB);
     CU_ASSERT_EQUAL(stat_dir(NAME(TODO, "b")), JOB);
     alias = stat_dir(NAME(DONE, "b"));
@@ -50,13 +58,14 @@ static void test_a_directory_under_a_new_parent_gets_one_alias(void)
     nodes_put(nodes, alias, 1);
     CU_ASSERT_EQUAL(nodes_ino(nodes, alias), JOB);
     nodes_put(nodes, alias, 1);
-    CU_ASSERT(nodes->by_id == NULL && nodes->by_name == NULL);
-    nodes_destroy(&nodes);
+    CU_ASSERT(find(nodes, alias) == NULL && find(nodes, JOB) == NULL &&
+              nodes->by_name == NULL);
+    end();
 }
 
 static void test_a_directory_keeps_its_node_in_the_mounts_own_renames(void)
 {
-    nodes = nodes_create();
+    nodes = nodes_create(0);
     stat_dir(NAME(TODO, "a"));
     nodes_miss(nodes, NAME(TODO, "a")); /* by another thread, meanwhile */
     nodes_rename(nodes, NAME(TODO, "a"), NAME(DONE, "b"), false);
@@ -65,7 +74,7 @@ static void test_a_directory_keeps_its_node_in_the_mounts_own_renames(void)
     CU_ASSERT_EQUAL(stat_dir(NAME(TODO, "file")), JOB);
     nodes_remove(nodes, NAME(TODO, "file"));
     CU_ASSERT_NOT_EQUAL(stat_dir(NAME(TODO, "file")), JOB);
-    nodes_destroy(&nodes);
+    end();
 }
 
 static void test_the_second_name_of_a_call_gets_an_alias(void)
@@ -73,7 +82,7 @@ static void test_the_second_name_of_a_call_gets_an_alias(void)
     for (int i = 0; i < 2; i++) {
         enum capstan_type type = i == 0 ? CAPSTAN_FILE : CAPSTAN_DIRECTORY;
 
-        nodes = nodes_create();
+        nodes = nodes_create(0);
         CU_ASSERT_EQUAL(look(THREAD, NAME(TODO, "a"), type), JOB);
         CU_ASSERT_EQUAL(look(THREAD, NAME(TODO, "a"), type), JOB);
         CU_ASSERT_EQUAL(look(THREAD + THREAD_SETS, NAME(TODO, "c"), type), JOB);
@@ -81,13 +90,13 @@ static void test_the_second_name_of_a_call_gets_an_alias(void)
         CU_ASSERT_NOT_EQUAL(look(THREAD, NAME(TODO, "b"), type), JOB);
         nodes_end_lookups(nodes, THREAD);
         CU_ASSERT_EQUAL(look(THREAD, NAME(TODO, "a"), type), JOB);
-        nodes_destroy(&nodes);
+        end();
     }
 }
 
 static void test_a_victim_is_expected_but_not_in_the_repeated_call(void)
 {
-    nodes = nodes_create();
+    nodes = nodes_create(0);
     stat_dir(NAME(TODO, "a"));
     CU_ASSERT_EQUAL(nodes_victim(nodes, THREAD, NAME(TODO, "a")), JOB);
     nodes_refuse(nodes, THREAD);
@@ -95,7 +104,7 @@ static void test_a_victim_is_expected_but_not_in_the_repeated_call(void)
     CU_ASSERT_EQUAL(nodes_victim(nodes, THREAD, NAME(TODO, "a")), JOB);
     nodes_miss(nodes, NAME(TODO, "a"));
     CU_ASSERT_EQUAL(nodes_victim(nodes, THREAD, NAME(TODO, "a")), 0);
-    nodes_destroy(&nodes);
+    end();
 }
 
 static void test_a_lookup_without_memory_leaves_no_record(void)
@@ -104,15 +113,105 @@ static void test_a_lookup_without_memory_leaves_no_record(void)
     int rc = -ENOMEM, n;
     uint64_t node;
 
-    nodes = nodes_create();
+    nodes = nodes_create(0);
     for (n = 0; rc == -ENOMEM && n < 10; n++) {
-        CU_ASSERT_PTR_NULL(nodes->by_id);
+        CU_ASSERT_PTR_NULL(find(nodes, JOB));
         mem_fault_set(n);
         rc = nodes_get(nodes, THREAD, NAME(TODO, "a"), &stat, &node);
         mem_fault_set(-1);
     }
     CU_ASSERT(rc == 0 && n > 1);
-    nodes_destroy(&nodes);
+    end();
+}
+
+/* Look JOB up with a mode. @return the nanoseconds for which names may still be kept. */
+static uint64_t see_mode(uint32_t mode, uint32_t uid)
+{
+    const struct capstan_stat stat = {.ino = JOB,
+                                      .type = CAPSTAN_DIRECTORY,
+                                      .mode = mode,
+                                      .uid = uid,
+                                      .nlink = 2};
+    uint64_t node;
+
+    CU_ASSERT_EQUAL(nodes_get(nodes, THREAD, NAME(TODO, "a"), &stat, &node), 0);
+    return nodes_see(nodes, &stat);
+}
+
+static void test_names_are_kept_only_in_known_and_open_directories(void)
+{
+    static const uint32_t closed[] = {
+        0700, 0750, 0754, 0655, 0, 0755 | CAPSTAN_MODE_RESTRICTED};
+
+    nodes = nodes_create(0);
+    CU_ASSERT_FALSE(nodes_knows(nodes, JOB) ||
+                    nodes_lend(nodes, JOB, KEEP_SEC));
+    for (size_t i = 0; i < sizeof(closed) / sizeof(closed[0]); i++) {
+        see_mode(closed[i], 0);
+        CU_ASSERT(nodes_knows(nodes, JOB) && !nodes_lend(nodes, JOB, KEEP_SEC));
+    }
+    see_mode(0711, 0);
+    CU_ASSERT_TRUE(nodes_lend(nodes, JOB, KEEP_SEC));
+    find(nodes, JOB)->known_ns -= KNOWN_NS;
+    CU_ASSERT_FALSE(nodes_knows(nodes, JOB) ||
+                    nodes_lend(nodes, JOB, KEEP_SEC));
+    end();
+}
+
+static void test_a_sole_user_may_keep_names_in_own_directories(void)
+{
+    nodes = nodes_create(7);
+    see_mode(0700, 7);
+    CU_ASSERT_TRUE(nodes_lend(nodes, JOB, KEEP_SEC));
+    see_mode(0611, 7);
+    CU_ASSERT_FALSE(nodes_lend(nodes, JOB, KEEP_SEC));
+    see_mode(0770, 8);
+    CU_ASSERT_FALSE(nodes_lend(nodes, JOB, KEEP_SEC));
+    end();
+}
+
+static void test_closing_a_directory_waits_for_the_names_that_it_has_lent(void)
+{
+    nodes = nodes_create(0);
+    see_mode(0755, 0);
+    CU_ASSERT_EQUAL(see_mode(0700, 0), 0);
+    see_mode(0755, 0);
+    CU_ASSERT_TRUE(nodes_lend(nodes, JOB, 1000));
+    CU_ASSERT_EQUAL(see_mode(0711, 0), 0);
+    CU_ASSERT(see_mode(0700, 0) > 900 * NS_PER_SEC);
+    end();
+}
+
+static void test_a_removed_directory_is_stale_and_then_empty(void)
+{
+    nodes = nodes_create(0);
+    for (unsigned i = 0; i < STALE_TIMES; i++)
+        CU_ASSERT_TRUE(nodes_is_stale(nodes, 10, JOB));
+    CU_ASSERT_FALSE(nodes_is_stale(nodes, 10, JOB));
+    CU_ASSERT_TRUE(nodes_is_stale(nodes, 10, JOB)); /* anew */
+    CU_ASSERT_TRUE(nodes_is_stale(nodes, 10, TODO));
+    CU_ASSERT_TRUE(nodes_is_stale(nodes, 11, JOB));
+    end();
+}
+
+static void test_a_directory_that_we_removed_is_shown_as_it_was(void)
+{
+    struct capstan_stat stat = {};
+    char name[NAME_MAX + 1];
+
+    nodes = nodes_create(0);
+    see_mode(0750, 0);
+    nodes_rename(nodes, NAME(TODO, "a"), NAME(DONE, "b"), false);
+    CU_ASSERT_EQUAL_FATAL(nodes_name_of(nodes, JOB, name), DONE);
+    CU_ASSERT_STRING_EQUAL(name, "b");
+    nodes_remove(nodes, NAME(TODO, "b"));
+    CU_ASSERT_FALSE(nodes_removed(nodes, JOB, &stat));
+    nodes_remove(nodes, NAME(DONE, "b"));
+    CU_ASSERT_TRUE(nodes_removed(nodes, JOB, &stat));
+    CU_ASSERT(stat.ino == JOB && stat.mode == 0750 && stat.nlink == 0);
+    nodes_put(nodes, JOB, 1);
+    CU_ASSERT_FALSE(nodes_removed(nodes, JOB, &stat));
+    end();
 }
 
 int main(void)
@@ -123,6 +222,12 @@ int main(void)
         UNIT_TEST(test_the_second_name_of_a_call_gets_an_alias),
         UNIT_TEST(test_a_victim_is_expected_but_not_in_the_repeated_call),
         UNIT_TEST(test_a_lookup_without_memory_leaves_no_record),
+        UNIT_TEST(test_names_are_kept_only_in_known_and_open_directories),
+        UNIT_TEST(test_a_sole_user_may_keep_names_in_own_directories),
+        UNIT_TEST(
+            test_closing_a_directory_waits_for_the_names_that_it_has_lent),
+        UNIT_TEST(test_a_removed_directory_is_stale_and_then_empty),
+        UNIT_TEST(test_a_directory_that_we_removed_is_shown_as_it_was),
     };
 
     return UNIT_MAIN("nodes of a mount", tests);

@@ -115,6 +115,11 @@ uint32_t jobs_find(pid_t thread, bool may_read)
     return 0;
 }
 
+bool procs_is_killed(pid_t thread)
+{
+    return false;
+}
+
 static void adopt(void *ctx, struct capstan_session *session)
 {
 }

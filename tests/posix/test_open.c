@@ -28,13 +28,12 @@ static struct capstan_file *file_new(uint64_t ino)
 
 static unsigned count_open(unsigned index, uint64_t ino)
 {
-    struct open_node *node = find(opens, ino);
-    struct open_file *file;
+    struct open_file *file = lock_slot(opens, ino)->files;
     unsigned count = 0;
 
-    if (node != NULL)
-        DL_FOREACH(node->files, file)
-    count += file->files[index] != NULL;
+    for (; (file = seek(file, ino)) != NULL; file = file->next)
+        count += file->files[index] != NULL;
+    pthread_mutex_unlock(&opens->lock);
     return count;
 }
 
@@ -130,7 +129,8 @@ static void begin(void)
     memset(files, 0, sizeof(files));
     lookups = 0;
     member.index = 0;
-    CU_ASSERT_EQUAL_FATAL(opens_create(NULL, &opens), 0);
+    opens = opens_create(NULL);
+    CU_ASSERT_PTR_NOT_NULL_FATAL(opens);
 }
 
 static struct open_file *open_one(uint64_t ino)
@@ -157,7 +157,7 @@ static void end(struct open_file *one, struct open_file *two)
         opens_end(opens, two);
     for (int i = 0; i < FILES; i++)
         CU_ASSERT_EQUAL(files[i], 0);
-    opens_destroy(&opens);
+    free(opens);
 }
 
 static void test_a_name_seen_after_opening_is_held(void)

@@ -13,7 +13,7 @@
 #define THREAD 5
 #define CHANGES 3u
 
-static struct recent recent;
+static struct recent recent = {.lock = PTHREAD_MUTEX_INITIALIZER};
 static struct capstan_stat found;
 static struct capstan_opened *opened;
 static unsigned nopened;
@@ -44,7 +44,6 @@ static bool is_opened(pid_t thread, uint64_t changes, uint64_t ino)
 
 static void test_it_is_there_once_for_who_looked_it_up(void)
 {
-    recent_init(&recent);
     look_up();
     CU_ASSERT_FALSE(is_opened(THREAD + RECENT_SLOTS, CHANGES, INO));
     look_up();
@@ -56,15 +55,13 @@ static void test_it_is_there_once_for_who_looked_it_up(void)
     look_up();
     CU_ASSERT_TRUE(recent_take(&recent, THREAD, CHANGES, INO, &found, NULL));
     CU_ASSERT_FALSE(is_opened(THREAD, CHANGES, INO));
-    recent_fini(&recent);
-    CU_ASSERT_EQUAL(nopened, 0);
+    CU_ASSERT_EQUAL(nopened, 1); /* only the last one is kept */
 }
 
 static void test_a_change_or_time_ends_it(void)
 {
     struct recent_slot *slot = slot_of(&recent, THREAD);
 
-    recent_init(&recent);
     look_up();
     CU_ASSERT_FALSE(is_opened(THREAD, CHANGES + 1, INO));
     look_up();
@@ -73,8 +70,7 @@ static void test_a_change_or_time_ends_it(void)
     look_up();
     slot->since_ns -= RECENT_OPEN_NS;
     CU_ASSERT_FALSE(is_opened(THREAD, CHANGES, INO));
-    recent_fini(&recent);
-    CU_ASSERT_EQUAL(nopened, 0);
+    CU_ASSERT_EQUAL(nopened, 1); /* only the last one is kept */
 }
 
 int main(void)
