@@ -24,6 +24,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#define ASIDE_MIN                                                              \
+    (256u << 10) /* bytes whose drop takes longer than a thread's start */
+
 /* A write past the cache is not buffered while another opening uses the cache. */
 static bool may_wait(struct fuse_fs *fs, const struct open_file *file,
                      const struct fuse_file_info *info)
@@ -85,6 +88,8 @@ struct file_write {
     struct byte_range stale; /* pages to drop before the answer */
     uint64_t padded;         /* an earlier page to drop; or FILE_END */
     uint64_t last_read; /* the ticket with which its first page was filled */
+    pthread_t dropper;
+    bool has_dropper;
     bool has_doubtful_zeros;
     bool is_ended; /* for its twins and its coherence */
 };
@@ -170,6 +175,34 @@ static void drop_written(struct fuse_fs *fs, const struct file_write *write)
             write->io.ticket);
 }
 
+static void *run_passing_drop(void *ctx)
+{
+    const struct file_write *write = ctx;
+
+    notify_drop(fs_of(write->req)->fuse, write->bytes.ino, write->io.passing);
+    return NULL;
+}
+
+/* Drop the pages that get no twins, which are unlocked and mapped by nobody. Another
+ * thread drops many, while this one writes. */
+static void drop_passing(struct file_write *write)
+{
+    worker_busy();
+    write->has_dropper =
+        write->bytes.size >= ASIDE_MIN &&
+        pthread_create(&write->dropper, NULL, run_passing_drop, write) == 0;
+    if (!write->has_dropper)
+        run_passing_drop(write);
+}
+
+static struct byte_range end_twins(struct file_write *write, bool is_done)
+{
+    if (write->has_dropper)
+        pthread_join(write->dropper, NULL);
+    return twins_end_write(fs_of(write->req)->twins, &write->io, &write->bytes,
+                           is_done);
+}
+
 /* Find the pages that a write has made stale. */
 static void end_write(struct fuse_fs *fs, struct file_write *write)
 {
@@ -181,7 +214,7 @@ static void end_write(struct fuse_fs *fs, struct file_write *write)
 
     write->is_ended = true;
     write->padded = padded < first ? padded : FILE_END;
-    write->stale = twins_end_write(fs->twins, &write->io, bytes, true);
+    write->stale = end_twins(write, true);
     if (write->io.file != NULL)
         return;
     if (!write->io.is_cached && pages_view(fs, bytes->ino).is_mutable)
@@ -302,10 +335,8 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
     if (rc == 0 && is_cached)
         restore_zeroed(&write, (info->flags & O_APPEND) != 0);
     twins_begin_write(fs->twins, &write.bytes, way_of(fs, info), &write.io);
-    if (write.io.passing.end != 0) { /* unlocked, and mapped by nobody */
-        worker_busy();
-        notify_drop(fs->fuse, ino, write.io.passing);
-    }
+    if (write.io.passing.end != 0)
+        drop_passing(&write);
     if (rc == 0 && may_wait(fs, open_file, info)) {
         set_id_drop(req, open_file);
         opens_pass_first(open_file);
@@ -329,7 +360,7 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
     if (rc == -EDQUOT)
         behind_note_quota(fs->behind, fs_writer(req).uid);
     if (rc != 0) {
-        twins_end_write(fs->twins, &write.io, &write.bytes, false);
+        end_twins(&write, false);
         pages_spoil(fs, ino);
         fs_reply(req, rc);
     } else {
