@@ -125,9 +125,10 @@ bool run_view_report(const struct run *run)
         return true;
     for (unsigned i = 0; i < run->npaths; i++)
         if (run->paths[i].typed != NULL && run->paths[i].is_import)
-            tool_error(run->paths[i].repository,
-                       "was read-only; if the program must write there, give it "
-                       "--out in place of --import");
+            tool_error(
+                run->paths[i].repository,
+                "was read-only; if the program must write there, give it "
+                "--out in place of --import");
     if (run_child_ask(run, tell_missed, missed, sizeof(missed)) != 0 ||
         *missed == '\0')
         return true;

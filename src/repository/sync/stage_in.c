@@ -355,8 +355,9 @@ static int choose(struct sync *sync, struct inventory *source)
         view.rc = sync_fail(sync, sync->from);
     }
     /* By now, a later job may have written under that name. */
-    if (view.rc == 0 && view.changed != NULL && number != 0 && is_older(&view) &&
-        !staging->may_fall_back && sync->options.shares == 0) {
+    if (view.rc == 0 && view.changed != NULL && number != 0 &&
+        is_older(&view) && !staging->may_fall_back &&
+        sync->options.shares == 0) {
         fs_fail(sync->from, -ESTALE, view.changed,
                 "was edited or removed by hand, so that commit is not whole; "
                 "`--exclude` leaves it out");

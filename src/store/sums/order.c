@@ -454,7 +454,8 @@ static void leave(struct sum_op *op, int64_t result)
         store->config.others.note_failure(store->config.others.ctx,
                                           (int)op->user->result);
     /* A loss of power can bring back a removed object's sums, but no record. */
-    if (op->rc == -ERR_LOST && (object->has_record || !op->user->may_be_removed))
+    if (op->rc == -ERR_LOST &&
+        (object->has_record || !op->user->may_be_removed))
         record_set_lost(store, object->ino, true);
     op->user->bad_offset = op->bad_offset;
     op->user->state_out = op->is_absent ? OBJ_ABSENT : state_of(object);
