@@ -9,6 +9,7 @@
  *     ROOT/sN/tM/          directory of target M of server N
  *     ROOT/sN/cM/          the same of a copy: copies.h
  *     ROOT/sN.pid          the process, which may be long dead
+ *     ROOT/sN.cause        under `capstan run`: watchdog.h
  *     ROOT/sN.log          its log; sN.log.old: that of the previous process
  *     ROOT/etcdN...        with copies, or once it has grown: etcd.h
  *     ROOT/job.*           in a job: job.h
@@ -165,6 +166,13 @@ pid_t deploy_process_start(const char *root, const char *name,
                            struct process process);
 int deploy_process_stop(const char *root, const char *name, uint64_t wait_sec);
 void deploy_process_show_log(const char *root, const char *name);
+
+/** The number in such a process's pid file, whether it lives or not; or 0. */
+pid_t deploy_pid_read(const char *root, const char *name);
+
+/** Lock that file, so that a stop and a watchdog's restart exclude each other.
+ *  @return a descriptor that holds the lock, or -1: there is no file. */
+int deploy_pid_lock(const char *root, const char *name);
 
 /** True if the beginning of that log has these words. */
 bool deploy_process_has_said(const char *root, const char *name,

@@ -336,7 +336,8 @@ int deploy_etcd_start(const char *root, unsigned member)
     if (deploy_etcd_index(&etcd, member) == etcd.members)
         return tool_fail(root, "cluster.yaml names no etcd for this host");
     rc = prepare(root, name, &etcd, member);
-    if (rc < 0 || (rc > 0 && deploy_etcd_stop(root, member) != 0))
+    if (rc < 0 || (rc > 0 && deploy_etcd_runs(root, member) &&
+                   deploy_etcd_stop(root, member) != 0))
         return -1;
     if (deploy_process(root, name) != 0)
         return 1;

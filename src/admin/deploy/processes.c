@@ -16,6 +16,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <time.h>
@@ -82,11 +83,27 @@ static bool is_process(pid_t pid, const char *root, const char *name)
     return len > 0 && is_ours(args, (size_t)len, root, name);
 }
 
-pid_t deploy_process(const char *root, const char *name)
+pid_t deploy_pid_read(const char *root, const char *name)
 {
     int pid = 0;
 
     textfile_scan(FORMATTED("%s/%s.pid", root, name), "%d", &pid);
+    return pid;
+}
+
+int deploy_pid_lock(const char *root, const char *name)
+{
+    int fd = open(FORMATTED("%s/%s.pid", root, name), O_RDWR | O_CLOEXEC);
+
+    while (fd >= 0 && flock(fd, LOCK_EX) != 0 && errno == EINTR)
+        continue;
+    return fd;
+}
+
+pid_t deploy_process(const char *root, const char *name)
+{
+    pid_t pid = deploy_pid_read(root, name);
+
     return pid > 1 && is_process(pid, root, name) ? pid : 0;
 }
 
@@ -164,6 +181,7 @@ pid_t deploy_start(const char *root, unsigned server, const char *program)
 struct ending {
     char name[DEPLOY_NAME_MAX];
     pid_t pid; /* 0: it has */
+    int lock_fd;
 };
 
 /* Signal those that still live. @return how many that is. */
@@ -204,9 +222,14 @@ static unsigned signal_and_wait(const char *root, struct ending *list,
 static int end_all(const char *root, struct ending *list, unsigned count,
                    uint64_t wait_sec)
 {
-    unsigned alive = signal_and_wait(root, list, count, SIGTERM, wait_sec);
     char path[PATH_MAX];
+    unsigned alive;
 
+    for (unsigned i = 0; i < count; i++) {
+        list[i].lock_fd = deploy_pid_lock(root, list[i].name);
+        list[i].pid = deploy_process(root, list[i].name);
+    }
+    alive = signal_and_wait(root, list, count, SIGTERM, wait_sec);
     if (alive > 0)
         alive = signal_and_wait(root, list, count, SIGKILL, KILL_WAIT_SEC);
     for (unsigned i = 0; i < count; i++) {
@@ -215,6 +238,8 @@ static int end_all(const char *root, struct ending *list, unsigned count,
             tool_error(path, "process %d does not end", (int)list[i].pid);
         else
             unlink(path);
+        if (list[i].lock_fd >= 0)
+            close(list[i].lock_fd);
     }
     return alive == 0 ? 0 : -1;
 }
@@ -225,19 +250,15 @@ int deploy_stop(const char *root, const bool *servers, unsigned count,
     static struct ending list[DEPLOY_SERVERS_MAX];
     unsigned n = 0;
 
-    for (unsigned i = 0; i < count; i++) {
-        if (!servers[i])
-            continue;
-        snprintf(list[n].name, DEPLOY_NAME_MAX, "s%u", i + 1);
-        list[n].pid = deploy_process(root, list[n].name);
-        n++;
-    }
+    for (unsigned i = 0; i < count; i++)
+        if (servers[i])
+            snprintf(list[n++].name, DEPLOY_NAME_MAX, "s%u", i + 1);
     return end_all(root, list, n, wait_sec);
 }
 
 int deploy_process_stop(const char *root, const char *name, uint64_t wait_sec)
 {
-    struct ending one = {.pid = deploy_process(root, name)};
+    struct ending one = {};
 
     snprintf(one.name, sizeof(one.name), "%s", name);
     return end_all(root, &one, 1, wait_sec);

@@ -52,7 +52,7 @@ static int remove_target(const char *path)
 
 static void remove_files_of(const char *root, const char *name)
 {
-    static const char *const files[] = {"pid", "log", "log.old"};
+    static const char *const files[] = {"pid", "log", "log.old", "cause"};
 
     for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++)
         unlink(FORMATTED("%s/%s.%s", root, name, files[i]));

@@ -16,6 +16,8 @@
 #include "admin/deploy/job.h"
 #include "admin/deploy/missing.h"
 #include "admin/deploy/raise.h"
+#include "admin/deploy/watchdog.h"
+#include "base/format.h"
 #include "console/tool.h"
 
 #define ATTEMPTS 8       /* three may go to the choice of the network */
@@ -251,6 +253,18 @@ static bool is_of_use(const struct up *up)
                                 : up_count_alive(up, alive) > 0);
 }
 
+/* On other hosts, each part starts its own. */
+static void start_watchdogs(const struct up *up)
+{
+    bool has_started = false;
+
+    for (unsigned i = 0; up->hosts.count == 0 && i < up->shape.servers; i++)
+        if (up->is_ours[i])
+            has_started |= watchdog_start(up->root, FORMATTED("s%u", i + 1));
+    if (has_started && has_etcd(up))
+        watchdog_start(up->root, "etcd1");
+}
+
 int up_start(struct up *up)
 {
     enum up_outcome outcome = UP_FAILED;
@@ -261,8 +275,10 @@ int up_start(struct up *up)
             outcome = up_drop_rdma(up);
         if (outcome != UP_IN_USE && has_etcd(up))
             copies_pull_map(up->root); /* for programs, and the next `up` */
-        if (outcome == UP_ANSWERS)
+        if (outcome == UP_ANSWERS) {
+            start_watchdogs(up);
             return 0;
+        }
         if (outcome == UP_FAILED && is_of_use(up))
             tool_error("up", "not all is well; what has started runs on");
         else if (outcome == UP_FAILED)

@@ -32,6 +32,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/format.h"
 #include "admin/check/check.h"
 #include "admin/check/fabric.h"
 #include "admin/deploy/agents.h"
@@ -44,6 +45,7 @@
 #include "admin/deploy/raise.h"
 #include "admin/deploy/restart.h"
 #include "admin/deploy/step.h"
+#include "admin/deploy/watchdog.h"
 #include "agents/job/ranks.h"
 #include "agents/job/services.h"
 #include "agents/job/supervise.h"
@@ -66,7 +68,7 @@ struct part {
     uint64_t deadline_ns;
     bool is_new, is_scratch, is_etcd_only, is_new_etcd, is_stop, is_purge;
     bool wants_cards;
-    bool has_started_etcd;
+    bool has_started_etcd, has_etcd_watchdog;
     bool is_staying;
     struct deploy_shape shape;      /* start: of the file that has come */
     pid_t pids[DEPLOY_SERVERS_MAX]; /* started by this run, by number - 1 */
@@ -350,7 +352,9 @@ static void stay(const struct part *part)
     if (chdir("/") != 0) /* the caller's directory may be on a mount */
         tool_error("/", "%m");
     end = supervise_part(part->root,
-                         part->has_started_etcd ? member_of(part) : 0);
+                         part->has_started_etcd && !part->has_etcd_watchdog
+                             ? member_of(part)
+                             : 0);
     if (end == SUPERVISE_GONE)
         return;
     is_purge = end == SUPERVISE_PURGE || part->is_scratch;
@@ -381,6 +385,16 @@ static void print_cards(const struct part *part, const char *provider)
     cards_print(&cards, stdout);
 }
 
+static void start_watchdogs(struct part *part)
+{
+    for (unsigned i = 0; i < DEPLOY_SERVERS_MAX; i++)
+        if (part->pids[i] != 0)
+            watchdog_start(part->root, FORMATTED("s%u", i + 1));
+    part->has_etcd_watchdog =
+        part->has_started_etcd &&
+        watchdog_start(part->root, FORMATTED("etcd%u", member_of(part)));
+}
+
 static int start_part(struct part *part)
 {
     char program[PATH_MAX];
@@ -409,6 +423,8 @@ static int start_part(struct part *part)
         stop_ours(part, STOP_WAIT_SEC);
     if (rc < 0)
         return TOOL_FAILED;
+    if (rc == 0)
+        start_watchdogs(part);
     if (part->wants_cards)
         print_cards(part, "");
     if (!(rc > 0 ? say("in use") : say("started %" PRIx64, started))) {
@@ -587,7 +603,7 @@ static int run(struct part *part)
 int cmd_part(const struct tool_command *command, int argc, char **argv)
 {
     static struct part part = {.wait_sec = 30};
-    const char *checked = NULL, *provider = NULL;
+    const char *checked = NULL, *provider = NULL, *watched = NULL;
     struct restart restart = {0};
     uint64_t restarted = 0, warning = 0;
     struct fabric_end fabric = {0};
@@ -639,6 +655,8 @@ int cmd_part(const struct tool_command *command, int argc, char **argv)
                  "only wait for this node's script, in a step of Slurm"),
         OPT_SIZE(0, "warn", "N", &warning, 1, NSIG - 1,
                  "only send this signal to the job's ranks"),
+        OPT_TEXT(0, "watchdog", "NAME", &watched,
+                 "only restart this process whenever it dies"),
         OPT_FLAG(0, "guard", &is_guard,
                  "only end it, after the end of standard input"),
         OPTIONS_END};
@@ -650,6 +668,8 @@ int cmd_part(const struct tool_command *command, int argc, char **argv)
         return check_part(checked, part.wait_sec);
     if (is_guard && part.root != NULL)
         return supervise_guard(part.root) == 0 ? TOOL_OK : TOOL_FAILED;
+    if (watched != NULL && part.root != NULL)
+        return watchdog_run(part.root, watched) == 0 ? TOOL_OK : TOOL_FAILED;
     if (is_listening)
         return step_task() == 0 ? TOOL_OK : TOOL_FAILED;
     if (warning != 0)
