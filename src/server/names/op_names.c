@@ -387,6 +387,8 @@ static void data_read(struct obj_io *io)
     }
     task->rep.getattr.data.data = task->data;
     task->rep.getattr.data.len = (uint32_t)io->result;
+    if (io->result < PROTO_INLINE_MAX) /* else it is no whole file */
+        srv_count(task->target, COUNTER_bytes_sent, (uint64_t)io->result);
     if (!inode_is_sealed(&task->rep.getattr.inode)) {
         ask_stat(task, io->ino, stat_done);
         return;
