@@ -24,7 +24,7 @@ trap 'end_all >/dev/null 2>&1; end' EXIT
 
 tutorial_varies="s,$work,/home/alice,g; s/^cluster [0-9a-f]+:/cluster:/
     s/^(mode|uid|gid|ino|read|written|changed) .*/\\1/; s/(process|commit:) [0-9]+/\\1/
-    s/[0-9]+ aggregators, [0-9]+ rounds//; s/(out to .*): .*/\\1/"
+    s/[0-9]+ aggregators, [0-9]+ rounds//; /^capstan: [a-z ]+: /s/[0-9.]+ (s|B|.iB)\\>//g; s/saved: [0-9]+ files?//"
 tutorial doc/tutorial-mpi.md
 
 # The ranks' lines may run together.

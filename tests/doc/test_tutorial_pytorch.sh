@@ -22,6 +22,6 @@ printf '#!/bin/sh\nexec %s -m torch.distributed.run "$@"\n' "$home/env/bin/pytho
 
 # The number of commits, and so of exported files, depends on the machine's speed.
 tutorial_varies="s,$home,/home/alice,g; s/(process|job|loss|commit:?) [0-9.]+/\\1/
-    s/[0-9]+ bytes/bytes/; s/, [0-9.]+ .iB in .*//; s/(out to .*): .*/\\1/"
+    s/[0-9]+ bytes/bytes/; s/[0-9.]+ (s|B|.iB)\\>//g; s/saved: [0-9]+ files?//"
 tutorial doc/tutorial-pytorch.md as_user env PATH="$home/bin:$PATH" TMPDIR="$nvme" \
     GLOO_SOCKET_IFNAME=eth0 examples="$top_srcdir/doc/examples"

@@ -27,7 +27,7 @@ head -c 9000000 /dev/urandom >data/big
 echo log >data/logs/a.log
 ln -s "$work/data/logs/a.log" data/link
 
-job 0 "in from $work/data: 303 files" --import data=/data <<'END'
+job 0 "the repositories sent 9.2 MiB" --import data=/data <<'END'
 soon_says " 0 B absent" capstan tier status /data
 capstan get -r /data copy
 diff -r data copy
@@ -52,7 +52,7 @@ runs 2 "regular file" --import data=/a --files-from - true
 runs 2 "lies within" --import data=/run/a --out out=/run true
 runs 125 "$work/none: No such" --import none=/a true
 runs 125 '--include /big' --import data/big=/a true
-job 0 "1 file, 8.6 MiB" --import data=/a --include /big <<'END'
+job 0 "read: 8.6 MiB; the repositories sent 8.6 MiB" --import data=/a --include /big <<'END'
 capstan get /a/big - | cmp - data/big
 END
 echo "ok: patterns"
@@ -92,7 +92,7 @@ echo "ok: a mover that dies"
 s3_up
 runs 0 "" --in data=/data capstan sync capstan:/data s3://bucket/data
 rm -r copy
-job 0 "in from s3://bucket/data: 302 files" --import s3://bucket/data=/data <<'END'
+job 0 "the repositories sent 585.9 KiB" --import s3://bucket/data=/data <<'END'
 soon_says " 0 B absent" capstan tier status /data
 capstan get -r /data copy
 diff -r data copy

@@ -55,12 +55,12 @@ has "new old old old"
 echo "ok: exits and killed workers"
 
 # A log is never unfinished, and withholds nothing.
-runs 137 "last commit" "
+runs 137 "/out, clean, " "
 os.write(save('loss.csv'), b'\n'); time.sleep(0.1); os.close(save('a.pt'))
 os.kill(os.getpid(), signal.SIGKILL)"
 has "new old old new"
 "$capstan" commits out | tail -n 2 | grep -q ' clean$' || fail "a log has made a commit doubtful"
-runs 137 "last commit" "
+runs 137 "/out, clean, " "
 log = os.open('../run/new.bin', os.O_WRONLY | os.O_CREAT | os.O_APPEND); os.write(log, bytes(9))
 os.kill(os.getpid(), signal.SIGKILL)"
 "$capstan" commits out | tail -n 2 | grep -q doubtful && fail "an appended file is unfinished"
@@ -77,6 +77,7 @@ for _ in 1 2 3; do
         "$capstan" put - /run/latest
 done
 clean=$("$capstan" commits out | awk '/ clean$/ { last = $1 } END { print last }')
+grep "last commit: .* which is doubtful, and $clean is clean, .* s old" said || fail "the report"
 gives 0 "" run --scratch scratch --out older=/run "$capstan" sync --commit "$clean" out capstan:/run
 [ "$(cat older/b.pt)" = old ] || fail "attempts without progress have destroyed the checkpoint"
 echo "ok: a doubtful commit"

@@ -18,7 +18,7 @@ rm ../old
 touch $home/ready
 until [ -e $home/go ]; do sleep 0.1; done
 END
-(cd run/sub && runs 0 "$home/data: was read-only; if the program must write there, give it --out" \
+(cd run/sub && runs 0 "" \
     --import ../../data/ --out "$home/link" sh -e "$home/program") &
 background=$!
 soon test -e ready
@@ -28,6 +28,8 @@ wait $background || fail "the first job"
 background=
 ! grep "point outside" "$work/told" || fail "a link within the output"
 grep -q "new.*Read-only file system" "$work/told" || fail "a write below the import"
+! grep "in place of --import" "$work/told" || fail "a program that has succeeded gets advice"
+runs 1 "$home/data: if the program has failed to write here" --import data touch data/new
 [ "$(xargs <run/sub/absolute)" = "1 2 old" ] || fail "the result"
 [ "$(echo run/* data/*)" = "run/sub run/sum data/first data/sub" ] || fail "$(ls run data)"
 echo "ok: relative paths, links, and a removal"

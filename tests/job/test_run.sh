@@ -35,7 +35,7 @@ mkdir in
 echo 1 >in/first
 echo '{ capstan get /run/count - || capstan get /in/first -; } | sed s/^/1/ >next
     capstan put next /run/count; exit $2' >count
-runs 3 "out to $work/lr=0.1: 1 file, 3 B" --in in=/in --out lr=0.1=/run sh count --json 3
+runs 3 "saved: 1 file, 3 B, to $work/lr=0.1" --in in=/in --out lr=0.1=/run sh count --json 3
 runs 0 '"exported": true' --json --out lr=0.1/=capstan:/run/ -- sh count - 0
 has lr=0.1/count 111
 runs 0 "" --out lr=0.1=/run capstan mv /run/count /run/moved

@@ -181,6 +181,16 @@ static void print_rescue_wrapped(const char *root, FILE *out)
     agent_quote(out, command);
 }
 
+static void print_option(FILE *out, const char *option, const char *variable)
+{
+    const char *value = getenv(variable);
+
+    if (value == NULL || *value == '\0')
+        return;
+    fprintf(out, " %s ", option);
+    agent_quote(out, value);
+}
+
 /* It must run on the owner's host: the first node, or where salloc ran. */
 void job_print_rescue(const char *root, FILE *out)
 {
@@ -191,6 +201,8 @@ void job_print_rescue(const char *root, FILE *out)
         fprintf(out, "%s -N %u -w ", is_batch ? "sbatch" : "salloc",
                 own_cluster_job_number(getenv("SLURM_JOB_NUM_NODES")));
         agent_quote(out, nodes);
+        print_option(out, "-p", "SLURM_JOB_PARTITION");
+        print_option(out, "-A", "SLURM_JOB_ACCOUNT");
         fputc(' ', out);
     }
     (is_batch ? print_rescue_wrapped : print_rescue_here)(root, out);

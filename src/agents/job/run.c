@@ -9,8 +9,9 @@
  *  6. Stop the servers. Purge them, and requeue, only if all is exported.
  *
  * Possible failure modes are: a failure or signal before step 4, when nothing
- * can be lost; a watcher that is killed, and is started again; and the death of
- * this process, after which supervise.h does steps 5 and 6.
+ * can be lost; a watcher or server that is killed, and is started again; a server
+ * that dies again and again, which ends the program; and the death of this
+ * process, after which supervise.h does steps 5 and 6.
  */
 #include "agents/job/run.h"
 
@@ -29,7 +30,9 @@
 #include "console/tool.h"
 
 #define SELF "/proc/self/exe"
-#define REVIEW_NS (60 * NS_PER_SEC) /* of the time limit and the watchers */
+#define REVIEW_NS (60 * NS_PER_SEC) /* of the time limit */
+#define RESTART_NS (2 * NS_PER_SEC) /* between searches for killed watchers */
+#define KILL_NS (10 * NS_PER_SEC)   /* after SIGTERM, if a server is lost */
 #define SAVE_SEC 60                 /* for the program's last save */
 #define EXPORTS_AHEAD 3             /* one under way, the last, and a reserve */
 
@@ -51,9 +54,15 @@ static void enter(struct run *run, enum run_step step)
     /* The program lives within one step, so the last pass follows its end. */
     assert(run->program.pid == 0 && run->program.witness <= 0);
     assert(!run->is_exported || run->step >= RUN_EXPORTING);
-    /* No prefetch outlives the servers. */
-    assert(step <= RUN_EXPORTING || run->prefetch.pid == 0);
+    /* No prefetch or monitor outlives the servers. */
+    assert(step <= RUN_EXPORTING ||
+           (run->prefetch.pid == 0 && run->monitor.pid == 0));
     run->step = step;
+}
+
+static uint64_t ms_since(uint64_t start_ns)
+{
+    return (tool_now_ns() - start_ns) / NS_PER_MS;
 }
 
 /*
@@ -95,13 +104,17 @@ static int start_guard(struct run *run)
     return run->guard > 0 ? 0 : tool_fail("run", "%s", strerror(-run->guard));
 }
 
-static int start_cluster(const struct run *run)
+static int start_cluster(struct run *run)
 {
     const char *words[RUN_UP_WORDS_MAX + 6] = {"capstan", "up", "--wait=120",
                                                "--root", run->root};
 
     memcpy(&words[5], run->up_words, run->nup_words * sizeof(*words));
-    return run_is_guest(run) ? 0 : run_command(words);
+    if (run_is_guest(run))
+        return 0;
+    return run_command(words) == 0
+               ? run_child_start(run, run_monitor, &run->monitor)
+               : -1;
 }
 
 static int start_prefetch(struct run *run)
@@ -120,14 +133,23 @@ bool run_announces(const struct run *run)
     return run_has_outputs(run) && env_switch(ENV_ANNOUNCE, true);
 }
 
+static int stage(struct run *run)
+{
+    uint64_t start_ns = tool_now_ns();
+    int rc = run_stage(run);
+
+    run->staging_ms = ms_since(start_ns);
+    return rc;
+}
+
 /* A mount may fail, so it precedes a long copy. But a view shows directories that
  * staging makes. */
 static int stage_and_serve(struct run *run)
 {
     if (!run_has_view(run))
-        return run_services_start(run) == 0 ? run_stage(run) : -1;
+        return run_services_start(run) == 0 ? stage(run) : -1;
     tool_path(run->view, "%s" VIEW_SUFFIX, run->root);
-    return run_stage(run) == 0 ? run_services_start(run) : -1;
+    return stage(run) == 0 ? run_services_start(run) : -1;
 }
 
 static int prepare(struct run *run)
@@ -204,9 +226,37 @@ static uint64_t review_limit(struct run *run, uint64_t start_ns)
     return 0;
 }
 
+/* @return the time until the next search. */
+static uint64_t restart_watchers(const struct run *run)
+{
+    int rc;
+
+    program_adopt_orphans(false);
+    rc = job_exports_restart(run->root, &run->job);
+    program_adopt_orphans(true);
+    return rc == 0 ? RESTART_NS : REVIEW_NS;
+}
+
+/* End a program whose server is lost. It could save nothing, so it gets little time. */
+static void end_if_lost(struct run *run)
+{
+    struct program *program = &run->program;
+
+    if (run->monitor.pid > 0 && !run_child_rests(run->monitor.fd, 0)) {
+        run_monitor_end(run);
+        if (run->served.is_lost)
+            program_warn(program, SIGTERM);
+    } else if (run->served.is_lost &&
+               tool_now_ns() - program->got_ns[program->last_signal] >
+                   KILL_NS) {
+        program_warn(program, SIGKILL);
+    }
+}
+
 static void attend(struct run *run)
 {
     uint64_t start_ns = tool_now_ns(), due_ns = 0, wait_ns = REVIEW_NS;
+    uint64_t restart_ns = 0;
 
     if (run->guard > 0)
         fcntl(run->guard_fd, F_SETFD, 0);
@@ -214,16 +264,15 @@ static void attend(struct run *run)
         fcntl(run->services.fd, F_SETFD, 0);
     program_start(&run->program);
     while (program_attend(&run->program)) {
-        if (tool_now_ns() < due_ns)
+        end_if_lost(run);
+        if (tool_now_ns() >= restart_ns)
+            restart_ns = restart_watchers(run) + tool_now_ns();
+        if (wait_ns == 0 || tool_now_ns() < due_ns)
             continue;
-        if (wait_ns != 0)
-            wait_ns = review_limit(run, start_ns);
-        due_ns = tool_now_ns() +
-                 (wait_ns != 0 && wait_ns < REVIEW_NS ? wait_ns : REVIEW_NS);
-        program_adopt_orphans(false);
-        job_exports_restart(run->root, &run->job);
-        program_adopt_orphans(true);
+        wait_ns = review_limit(run, start_ns);
+        due_ns = tool_now_ns() + (wait_ns < REVIEW_NS ? wait_ns : REVIEW_NS);
     }
+    run->program_ms = ms_since(start_ns);
 }
 
 /*
@@ -259,6 +308,7 @@ static int give_up(struct run *run)
     tool_error(run->program.argv[0], "not started%s%s", number != 0 ? ": " : "",
                number != 0 ? strsignal(number) : "");
     run_child_end(&run->prefetch);
+    run_monitor_end(run);
     if (access(run->root, F_OK) == 0)
         supervise_finish_exports(run->root, &run->job);
     clean_up(run, true);
@@ -282,6 +332,23 @@ static void keep_strays(struct run *run)
     run->is_exported = false;
 }
 
+static void start_again(const char *root)
+{
+    supervise_command(
+        PROCESS_WORDS("capstan", "up", "--wait=120", "--root", root));
+}
+
+static void finish_exports(struct run *run)
+{
+    uint64_t start_ns = tool_now_ns();
+
+    /* The cause may have ended with the program, as a lack of memory does. */
+    if (run->served.is_lost && run_has_outputs(run))
+        start_again(run->root);
+    run->is_exported = supervise_finish_exports(run->root, &run->job) == 0;
+    run->export_ms = ms_since(start_ns);
+}
+
 int run_job(struct run *run)
 {
     bool is_viewed;
@@ -300,7 +367,8 @@ int run_job(struct run *run)
     attend(run);
     program_ignore_signals();
     enter(run, RUN_EXPORTING);
-    run->is_exported = supervise_finish_exports(run->root, &run->job) == 0;
+    finish_exports(run);
+    run_monitor_end(run);
     run_child_end(&run->prefetch);
     keep_strays(run);
     if (run->is_exported && !run_is_guest(run))
@@ -314,6 +382,8 @@ int run_job(struct run *run)
     clean_up(run, run->is_exported);
     if (!run->is_exported)
         return RUN_NOT_EXPORTED;
+    if (run->served.is_lost)
+        return RUN_FAILED;
     enter(run, RUN_REQUEUEING);
     /* A relayed signal may come after the end that it has caused. */
     run_requeue(run, run->program.last_signal != 0 ? run->program.last_signal
@@ -344,8 +414,7 @@ int run_rescue(const char *root)
     if (job_mark(root, job.flags | JOB_RUN, &job) != 0)
         return RUN_NOT_EXPORTED;
     if (!(job.flags & JOB_GUEST))
-        supervise_command(
-            PROCESS_WORDS("capstan", "up", "--wait=120", "--root", root));
+        start_again(root);
     is_saved = run_strays_save(root) == 0;
     is_exported = supervise_finish_exports(root, NULL) == 0 && is_saved;
     if (!is_saved)

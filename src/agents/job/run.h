@@ -69,6 +69,13 @@ struct run_files {
     char names[RUN_NAMES_MAX][PATH_MAX];
 };
 
+/* What the job's own servers have done. */
+struct run_served {
+    uint64_t sent_bytes; /* to all readers, the exports too */
+    uint64_t restarts;
+    bool is_lost; /* one dies again and again */
+};
+
 /* The steps of run.c. */
 enum run_step {
     RUN_PREPARING, /* 1 to 3 */
@@ -109,10 +116,14 @@ struct run {
     pid_t guard; /* supervise_guard(), or 0 */
     int guard_fd;
     char mount_point[PATH_MAX];
-    struct run_child services, prefetch;
+    struct run_child services, prefetch, monitor;
+    struct run_served served;
+    bool has_served;   /* the monitor has answered */
     unsigned fetchers; /* nodes that have movers */
     int64_t start_ns;  /* wall time after staging */
-    bool has_rescued;  /* the last attempt's results */
+    uint64_t program_ms;
+    uint64_t staging_ms, reads_ms, export_ms; /* waits for the repositories */
+    bool has_rescued;                         /* the last attempt's results */
     bool is_exported;
     struct run_files discarded, strays;
 };
@@ -240,6 +251,15 @@ void run_services_end(struct run *run, bool is_down);
 /** Answer with one byte, and queue the imports' files until the input ends.
  *  Then write their reports. */
 run_child_fn run_prefetch;
+
+/* --- monitor.c --- */
+
+/** Follow the job's own servers. Answer with a struct run_served when the input
+ *  ends, or when a server is lost. */
+run_child_fn run_monitor;
+
+/** End that child, and take its answer. */
+void run_monitor_end(struct run *run);
 
 /* --- discarded.c --- */
 
