@@ -1,64 +1,120 @@
 # SPDX-License-Identifier: BSD-3-Clause
-"""The dataset, the loader and the rows of benchmarks/first_epoch.
+"""The datasets and the training of benchmarks/first_epoch.
 
-    epoch.py make DIR | read DIR RANK | sum WAY START SENT DIR
+    epoch.py LAYOUT SAMPLES COMPUTE DIR [RANK]
 
-Like a DataLoader, a rank's workers each read whole batches, two ahead. A shard is one batch.
+Without RANK, it runs a rank on each node. At its start and after each epoch it prints a line,
+and after the last it waits for its input to end. As in a DataLoader, a rank's workers are
+processes that read a few samples ahead.
 """
 import collections
-import concurrent.futures
+import functools
+import multiprocessing
 import os
 import pathlib
 import random
+import subprocess
 import sys
 import time
+from typing import Any
 
-RANKS = 4
-FILES, BYTES = int(os.environ["EPOCH_FILES"]), int(os.environ["EPOCH_BYTES"])
-COMPUTE = float(os.environ["EPOCH_COMPUTE"])
-BATCH, WORKERS = (1, 2) if BYTES >= 1 << 20 else (4, 8)
-NOISE = random.Random(0).randbytes(BYTES + FILES)
-
-
-def path_of(top: str, number: int) -> pathlib.Path:
-    return pathlib.Path(top, f"{number // 1000:03}", f"{number:06}")
+HOSTS = str(pathlib.Path(__file__).resolve().parents[2] / "tests/lib/hosts")
+NODES = ["h1", "h2", "h3", "h4"]
+EPOCHS, WORKERS, AHEAD = 3, 2, 4
+SAMPLE = 110_000  # bytes; the mean of ImageNet
+PER_FILE = {"hdf5": 1 << 40, "shards": 16, "files": 1}
+NOISE = random.Random(0).randbytes(SAMPLE + (1 << 20))
 
 
-def make(top: str) -> None:
-    for number in range(FILES):
-        if number % 1000 == 0:
-            path_of(top, number).parent.mkdir(parents=True)
-        path_of(top, number).write_bytes(NOISE[number:number + BYTES])
+def sample_of(number: int) -> bytes:
+    return NOISE[number:number + SAMPLE]
 
 
-def read(top: str, rank: str) -> None:
-    def load(batch: list[int]) -> None:
-        for number in batch:
-            assert path_of(top, number).read_bytes() == NOISE[number:number + BYTES], number
-
-    numbers = random.Random(1).sample(range(FILES), FILES)[int(rank)::RANKS]
-    batches = [numbers[at:at + BATCH] for at in range(0, len(numbers), BATCH)]
-    first = 0.0
-    with concurrent.futures.ThreadPoolExecutor(WORKERS) as pool:
-        ahead = collections.deque(pool.submit(load, batch) for batch in batches[:2 * WORKERS])
-        for step in range(len(batches)):
-            ahead.popleft().result()
-            first = first or time.time()
-            if step + 2 * WORKERS < len(batches):
-                ahead.append(pool.submit(load, batches[step + 2 * WORKERS]))
-            time.sleep(COMPUTE / len(batches))
-    print(first, time.time())
+def path_of(top: str, layout: str, number: int) -> pathlib.Path:
+    file = number // PER_FILE[layout]
+    return pathlib.Path(top, f"{file // 1000:03}", f"{file:06}")
 
 
-def add_up(way: str, start: str, sent: str, top: str) -> None:
-    ranks = [pathlib.Path(top, f"rank{rank}").read_text().split() for rank in range(RANKS)]
-    first, end = (max(float(times[i]) for times in ranks) - float(start) for i in (0, 1))
-    print(FILES, way, f"{first:.1f} {end:.1f} {COMPUTE:.1f} {int(sent) / FILES / BYTES:.3f}")
+def make(top: str, layout: str, samples: int) -> None:
+    for first in range(0, samples, PER_FILE[layout]):
+        path = path_of(top, layout, first)
+        path.parent.mkdir(parents=True, exist_ok=True)
+        content = b"".join(map(sample_of, range(first, min(first + PER_FILE[layout], samples))))
+        if layout != "hdf5":
+            path.write_bytes(content)
+            continue
+        import h5py
+        import numpy
+        with h5py.File(path, "w", locking=False) as file:
+            file["samples"] = numpy.frombuffer(content, numpy.uint8).reshape(samples, SAMPLE)
 
 
-if sys.argv[1] == "make":
-    make(*sys.argv[2:])
-elif sys.argv[1] == "read":
-    read(*sys.argv[2:])
-else:
-    add_up(*sys.argv[2:])
+@functools.cache
+def open_hdf5(path: pathlib.Path) -> Any:
+    import h5py
+    return h5py.File(path, "r", locking=False)["samples"]
+
+
+@functools.lru_cache(512)
+def open_shard(path: pathlib.Path) -> Any:
+    return open(path, "rb", 0)
+
+
+def drop_pages(file: Any) -> None:
+    os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def load(top: str, layout: str, number: int) -> None:
+    path = path_of(top, layout, number)
+    if layout == "hdf5":
+        found = open_hdf5(path)[number].tobytes()
+    elif layout == "shards":
+        found = os.pread(open_shard(path).fileno(), SAMPLE, number % PER_FILE[layout] * SAMPLE)
+    else:
+        with open(path, "rb", 0) as file:
+            found = file.read(SAMPLE)
+            drop_pages(file)
+    assert found == sample_of(number), number
+
+
+def rank(layout: str, samples: int, compute: float, top: str, number: int) -> None:
+    if layout == "hdf5":
+        import h5py  # noqa: F401; once for all workers
+    with multiprocessing.Pool(WORKERS) as pool:
+        for epoch in range(EPOCHS):
+            print(flush=True)
+            input()
+            own = random.Random(epoch).sample(range(samples), samples)[number::len(NODES)]
+            ahead: collections.deque[Any] = collections.deque()
+            for step in range(len(own) + AHEAD):
+                if step < len(own):
+                    ahead.append(pool.apply_async(load, (top, layout, own[step])))
+                if step >= AHEAD:
+                    ahead.popleft().get()
+                    time.sleep(compute / len(own))
+            for path in {path_of(top, layout, n) for n in own if layout != "files"}:
+                with open(path, "rb", 0) as file:
+                    drop_pages(file)
+        print(flush=True)
+        input()
+
+
+def train(words: list[str]) -> None:
+    ranks = [subprocess.Popen([HOSTS, "run", node, sys.executable, __file__, *words, str(number)],
+                              stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
+             for number, node in enumerate(NODES)]
+    for epoch in range(EPOCHS + 1):
+        if not all(one.stdout.readline() for one in ranks):
+            sys.exit("a rank has failed")
+        print(flush=True)
+        if epoch == EPOCHS:
+            sys.stdin.read()
+        for one in ranks:
+            one.stdin.write(b"\n")
+    sys.exit(any([one.wait() for one in ranks]))
+
+
+if __name__ == "__main__" and len(sys.argv) == 5:
+    train(sys.argv[1:])
+elif __name__ == "__main__":
+    rank(sys.argv[1], int(sys.argv[2]), float(sys.argv[3]), sys.argv[4], int(sys.argv[5]))

@@ -4,7 +4,7 @@
 # filesystems.sh. The cluster has eth0 to itself, and the repository eth1.
 #
 #   repository_up MBIT          start it, limit each host's link to it, and mount it at $mnt on h5
-#   repository_mount HOST...    mount it there, anew
+#   repository_mount HOST...    mount it there, anew, with the array repository_options
 
 repository_up() {
     local shape=(root tbf rate "${1}mbit" burst 32kb latency 200ms) dir h
@@ -25,6 +25,6 @@ repository_mount() {
     local h
     for h; do
         if on "$h" mountpoint -q "$mnt"; then on "$h" umount "$mnt"; fi
-        on "$h" glusterfs -l "$work/$h.log" -s "$repository" --volfile-id v "$mnt"
+        on "$h" glusterfs "${repository_options[@]}" -l "$work/$h.log" -s "$repository" --volfile-id v "$mnt"
     done
 }
