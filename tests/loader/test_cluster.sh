@@ -15,8 +15,8 @@ index=$("$capstan" stat --json /raw/index |
 bytes=$(cat $(cat "$work/list") | wc -c)
 
 # What servers send in `epochs` epochs is so often the dataset, and the index;
-# a request that was sent again, on a slow machine, is counted twice. The counter
-# leaves out the index if that comes with its open.
+# a request that was sent again, on a slow machine, is counted twice. So small
+# an index also comes with each rank's open.
 epochs=3
 read_once() {
     before=$(counter bytes_sent)
@@ -24,7 +24,7 @@ read_once() {
     sent=$(($(counter bytes_sent) - before))
     least=$((bytes * epochs + index))
     echo "$1 ranks: servers sent $sent bytes for $least"
-    [ $sent -ge $((least - index)) ] && [ $sent -le $((least + least / 20)) ] ||
+    [ $sent -ge $least ] && [ $sent -le $((least + least / 20 + $1 * index)) ] ||
         fail "$1 ranks: servers sent $sent bytes for $least"
 }
 
