@@ -48,7 +48,8 @@ enum obj_verb {
 };
 
 /* sums.h. A sealed object refuses changes with -ERR_SEALED. An absent one
- * refuses reads with -ERR_ABSENT, and takes only writes of its turn. On disk. */
+ * refuses reads with -ERR_ABSENT, but for those of its parts (sums/parts.c), and
+ * takes only writes of its turn. On disk. */
 enum obj_state { OBJ_OPEN, OBJ_SEALED, OBJ_ABSENT };
 
 /* Each gives -ESTALE if the object has a later turn, or does not come from the
@@ -60,6 +61,8 @@ enum obj_mark {
     OBJ_END_FETCH,   /* absent to sealed, with `length` bytes */
     OBJ_RESEAL,      /* open to sealed, with `length` bytes: it was before */
     OBJ_LOSE,        /* an open, empty object has lost its bytes; others stay */
+    OBJ_BEGIN_PARTS, /* to absent, keeping the bytes that are known to be whole */
+    OBJ_END_PARTS,   /* as OBJ_END_FETCH, if it has all parts */
 };
 
 /** Does it change what is read? */
@@ -144,6 +147,13 @@ struct obj_io {
     struct obj_range {
         uint64_t from, to; /* to 0: there is none */
     } reserved_out;
+    /* sums.h, STAT and MARK of an absent object: its parts. */
+    struct obj_parts {
+        uint32_t turn; /* 0: it keeps none */
+        uint64_t bytes;
+        /* Of the extent's first bytes, so many are resident, or missing. */
+        uint32_t resident, missing;
+    } parts_out;
     struct obj_io *next;   /* the store's */
     void *driver[6];       /* the store's */
 };

@@ -355,7 +355,7 @@ static bool make_ready(struct sum_op *op)
             load_start(op);
         return false;
     }
-    if (state_refusal(object, op->user) != 0)
+    if (state_refusal(op) != 0)
         return true;
     /* A slice is summed again before its seal, because it never is afterwards. */
     if (verb == OBJ_MARK &&
@@ -395,7 +395,7 @@ static bool try_begin(struct sum_op *op)
         return false;
     op->is_active = true;
     op->object->nwaiting--;
-    op->rc = state_refusal(op->object, op->user);
+    op->rc = state_refusal(op);
     if (op->rc != 0)
         op_end(op, 0);
     else
@@ -459,6 +459,7 @@ static void leave(struct sum_op *op, int64_t result)
         record_set_lost(store, object->ino, true);
     op->user->bad_offset = op->bad_offset;
     op->user->state_out = op->is_absent ? OBJ_ABSENT : state_of(object);
+    parts_follow(op);
     obj_line_add(&store->ended, op->user);
     pass_over(op);
     DL_DELETE(object->ops, op);

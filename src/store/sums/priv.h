@@ -232,6 +232,7 @@ struct sums_store {
     size_t object_mask;
     struct sum_object *dirty; /* oldest write first */
     struct sums_stuck objects_stuck;
+    struct parts *parts; /* of absent objects, by their numbers */
 
     struct resum {
         struct sum_op *op, *waiting; /* at it, and for their turn */
@@ -244,6 +245,19 @@ struct sums_store {
 
     _Atomic uint64_t unwritten[UNWRITTEN_WORDS];
 };
+
+/* parts.c */
+/** Begin an object's parts anew, before its header says absent.
+ *  @return true if its bytes stay: it is sealed, so all are resident. */
+bool parts_begin(struct sums_store *store, const struct sum_object *object,
+                 uint32_t turn);
+/** True if the object keeps parts, and these cover the extent. */
+bool parts_cover(const struct sums_store *store,
+                 const struct sum_object *object, uint64_t offset,
+                 uint64_t length);
+/** Apply an operation that has ended to its object's parts; set parts_out. */
+void parts_follow(const struct sum_op *op);
+void parts_fini(struct sums_store *store);
 
 /* unwritten.c; the first is the driver's `fresh`. */
 void unwritten_add(struct obj_store *base, uint64_t ino);
@@ -341,7 +355,7 @@ void destroy_start(struct sum_op *op);
 
 /* state.c */
 /** @return 0, or the code with which a loaded object refuses an operation. */
-int state_refusal(const struct sum_object *object, const struct obj_io *io);
+int state_refusal(const struct sum_op *op);
 /** For obj_io.state_out. */
 enum obj_state state_of(const struct sum_object *object);
 void mark_start(struct sum_op *op);

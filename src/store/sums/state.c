@@ -29,7 +29,8 @@
 
 static bool is_to_absent(const struct obj_io *io)
 {
-    return io->mark == OBJ_RELEASE || io->mark == OBJ_BEGIN_FETCH;
+    return io->mark == OBJ_RELEASE || io->mark == OBJ_BEGIN_FETCH ||
+           io->mark == OBJ_BEGIN_PARTS;
 }
 
 static bool may_mark(const struct sums_seal *seal, const struct obj_io *io)
@@ -39,7 +40,7 @@ static bool may_mark(const struct sums_seal *seal, const struct obj_io *io)
     if (is_to_absent(io))
         return io->turn > seal->turn ||
                (io->turn == seal->turn && seal->state == OBJ_ABSENT);
-    if (io->mark == OBJ_END_FETCH)
+    if (io->mark == OBJ_END_FETCH || io->mark == OBJ_END_PARTS)
         return io->turn == seal->turn && seal->state != OBJ_OPEN;
     if (io->mark == OBJ_SEAL && io->turn != 0)
         return false;
@@ -82,18 +83,25 @@ static bool is_for_reading(const struct obj_io *io)
            (io->verb == OBJ_STAT && io->wants_state && io->is_size_only);
 }
 
-int state_refusal(const struct sum_object *object, const struct obj_io *io)
+int state_refusal(const struct sum_op *op)
 {
+    const struct sum_object *object = op->object;
+    const struct obj_io *io = op->user;
     const struct sums_seal *seal = &object->seal;
 
     if (object->is_short && needs_lost_bytes(object, io))
         return -ERR_LOST;
     if (object->is_slice && is_for_reading(io) && state_of(object) == OBJ_OPEN)
         return -ERR_LOST;
-    if (io->verb == OBJ_MARK)
-        return may_mark(seal, io) ? 0 : -ESTALE;
-    if (io->verb == OBJ_READ)
-        return seal->state == OBJ_ABSENT ? -ERR_ABSENT : 0;
+    if (io->verb == OBJ_MARK && !may_mark(seal, io))
+        return -ESTALE;
+    if (io->verb == OBJ_MARK && io->mark == OBJ_END_PARTS &&
+        seal->state == OBJ_ABSENT)
+        return parts_cover(op->store, object, 0, io->length) ? 0 : -ENODATA;
+    if (io->verb == OBJ_READ && seal->state == OBJ_ABSENT)
+        return parts_cover(op->store, object, io->offset, io->length)
+                   ? 0
+                   : -ERR_ABSENT;
     if ((io->verb != OBJ_WRITE && io->verb != OBJ_TRUNCATE) || io->is_repair)
         return 0;
     if (io->turn != 0)
@@ -165,10 +173,13 @@ static void make_absent(struct sum_op *op)
         mark_end(op);
         return;
     }
-    op->cuts = user->mark == OBJ_RELEASE || user->turn > object->seal.turn;
+    if (user->mark == OBJ_BEGIN_PARTS)
+        op->cuts = !parts_begin(op->store, object, user->turn);
+    else
+        op->cuts = user->mark == OBJ_RELEASE || user->turn > object->seal.turn;
     if (op->cuts)
         sums_regions_add(&object->dirty, 0, object->size);
-    if (op->cuts && user->mark == OBJ_BEGIN_FETCH && user->length > 0)
+    if (op->cuts && user->mark != OBJ_RELEASE && user->length > 0)
         sums_regions_add(&object->dirty, 0, 1);
     write_seal(op, &(struct sums_seal){OBJ_ABSENT, user->turn, 0});
 }
@@ -306,6 +317,12 @@ void mark_start(struct sum_op *op)
     op->cuts = false;
     if (op->user->mark == OBJ_LOSE) {
         lose(op);
+        return;
+    }
+    if (op->user->mark == OBJ_BEGIN_PARTS &&
+        op->user->turn == op->object->seal.turn &&
+        parts_cover(op->store, op->object, 0, 0)) {
+        mark_end(op);
         return;
     }
     if (is_to_absent(op->user)) {

@@ -265,6 +265,7 @@ static unsigned sums_pending(const struct obj_store *base)
 static void fini(struct sums_store *store)
 {
     free(store->resum.buffer);
+    parts_fini(store);
     objects_fini(store);
     units_fini(store);
     free(store->bounces);
