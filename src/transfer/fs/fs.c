@@ -46,6 +46,19 @@ size_t fs_chunk_size(uint64_t file_size)
     return (size_t)(file_size / CHUNKS_MAX / CHUNK_MIN + 1) * CHUNK_MIN;
 }
 
+int fs_read_open(struct fs *repo, struct fs_entry *entry, struct fs_io *io)
+{
+    size_t length = io->length;
+    int rc = repo->ops->read(repo, entry, io);
+
+    if (rc == 0)
+        rc = repo->ops->wait(repo, entry->key, io);
+    if (rc != 0)
+        return rc;
+    return io->length < length ? fs_fail_changed(repo, entry->key)
+                               : repo->ops->check(repo, entry);
+}
+
 int fs_read(struct fs *repo, struct fs_entry *entry, uint64_t offset,
             void *bytes, size_t length)
 {
@@ -53,11 +66,8 @@ int fs_read(struct fs *repo, struct fs_entry *entry, uint64_t offset,
     uint64_t size;
     int rc = offset == 0 ? repo->ops->open(repo, entry, &size) : 0;
 
-    if (rc == 0 && (rc = repo->ops->read(repo, entry, &io)) == 0)
-        rc = repo->ops->wait(repo, entry->key, &io);
     if (rc == 0)
-        rc = io.length < length ? fs_fail_changed(repo, entry->key)
-                                : repo->ops->check(repo, entry);
+        rc = fs_read_open(repo, entry, &io);
     if (rc != 0 || offset + length == entry->size)
         repo->ops->release(repo);
     return rc;

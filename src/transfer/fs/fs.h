@@ -231,6 +231,9 @@ size_t fs_chunk_size(uint64_t file_size);
 int fs_read(struct fs *repo, struct fs_entry *entry, uint64_t offset,
             void *bytes, size_t length);
 
+/** The same for any range of the file that open() has opened. */
+int fs_read_open(struct fs *repo, struct fs_entry *entry, struct fs_io *io);
+
 /** Called for each chunk; borrows the bytes.
  *  @return 0, or a positive value that ends the reading. */
 typedef int fs_chunk_fn(void *ctx, uint64_t offset, const void *bytes,
