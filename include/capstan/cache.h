@@ -49,7 +49,7 @@ bool capstan_dir_lacks_xattrs(const struct capstan_dir *dir);
 
 /**
  * Tell the home of a sealed file that it is being read from a cache, so that
- * movers count it as in use. An absent file is fetched. The session's user must
+ * movers count it as in use. The session's user must
  * have opened it for reading.
  * @return 0, -ESTALE, -EACCES, -ETIMEDOUT.
  */

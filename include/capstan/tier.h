@@ -6,13 +6,16 @@
  * removed; whatever would change its bytes gives -EPERM. If it has an origin in
  * a repository, its bytes may be released, and it is then absent.
  *
- * A read of an absent file waits until a mover, a client that runs as the
- * file's owner, has fetched it. It waits beyond the session's timeout while a
- * mover keeps its lease, and fails with -EIO and a text if there is no mover, or
- * if the fetch fails. Opening never waits. capstan_file_plan() of an absent
- * file asks for a fetch without waiting.
+ * A mover is a client that runs as the file's owner. A read of an absent file gets
+ * just its own bytes from a mover, in pieces, which the cluster keeps while it has
+ * room. The file so becomes resident in part, and at last SEALED again. Where the
+ * movers take no pieces, a read waits until one has fetched the whole file.
  *
- * A mover's loop:
+ * A read waits beyond the session's timeout while a mover works for it. It fails
+ * with -EIO and a text if there is no mover, or if the mover fails. Opening never
+ * waits. capstan_file_plan() of an absent file asks for a fetch without waiting.
+ *
+ * A mover's loop for whole files:
  *
  *     while (capstan_fetch_claim(session, &claim, &fetch, &info) == 0) {
  *         ...                  read info.origin, capstan_fetch_write()
@@ -44,7 +47,7 @@ enum capstan_state {
     CAPSTAN_WRITABLE, /* an ordinary file, or no file */
     CAPSTAN_SEALING,  /* a seal is under way, or was interrupted */
     CAPSTAN_SEALED,
-    CAPSTAN_ABSENT, /* sealed, and the bytes are only at the origin */
+    CAPSTAN_ABSENT, /* sealed, and some or all bytes are only at the origin */
 };
 
 /*
@@ -75,6 +78,13 @@ void capstan_session_set_nowait(struct capstan_session *session,
                                 bool is_nowait);
 
 /**
+ * The same, but nothing is requested, and a read succeeds if its bytes are
+ * resident. For callers that repeat the read where it holds up no other.
+ */
+void capstan_session_set_resident_only(struct capstan_session *session,
+                                       bool is_resident_only);
+
+/**
  * Set a callback that cancels waits for a mover. A waiting call polls it four
  * times a second, and fails with -ECANCELED if it returns true. NULL: none.
  */
@@ -102,6 +112,11 @@ struct capstan_tier_stat {
 int capstan_tier_stat(struct capstan_session *session, uint64_t ino,
                       struct capstan_tier_stat *stat_out);
 
+/** Count the resident bytes of a sealed file. For its owner, this also frees the
+ *  parts that a restarted server has forgotten. Needs what capstan_tier_stat() needs. */
+int capstan_tier_resident(struct capstan_session *session, uint64_t ino,
+                          uint64_t *bytes_out);
+
 /* A file that has an origin, as its record says. Reads since the owner's last
  * capstan_tier_stat() do not count here. */
 struct capstan_tier_entry {
@@ -112,6 +127,7 @@ struct capstan_tier_entry {
     bool is_absent;
     bool is_unread;
     bool is_pinned;
+    bool has_parts; /* it is absent, and may be resident in part */
 };
 
 /** Receives one entry; must not use the session. @return 0 to continue. */
@@ -181,6 +197,12 @@ enum capstan_release_flags {
 int capstan_release(struct capstan_session *session, uint64_t ino,
                     unsigned flags);
 
+/** Free about so many of a file's resident bytes, the last ones, even while it is
+ *  read. It is absent afterwards.
+ *  @return as capstan_release(), or -ESTALE (it is coded, or not sealed). */
+int capstan_release_part(struct capstan_session *session, uint64_t ino,
+                         uint64_t bytes);
+
 enum capstan_want_flags {
     CAPSTAN_WANT_WAIT = 1, /* until it is there, as a read does */
 };
@@ -202,7 +224,8 @@ struct capstan_claim {
     const char *repository; /* only files of this one; NULL: of any */
     uint32_t wait_ms;       /* for a file to be queued */
     uint64_t ahead_bytes;   /* the largest file to take for which no reader
-                               waits; these come last, in the order asked for */
+                               waits; these come last, in the order asked for.
+                               Unless it is 0, larger ones leave the queue after a second */
 };
 
 struct capstan_fetch_info {
@@ -229,6 +252,25 @@ int capstan_fetch_claim(struct capstan_session *session,
                         const struct capstan_claim *claim,
                         struct capstan_fetch **fetch_out,
                         struct capstan_fetch_info *info_out);
+
+/** As capstan_fetch_claim(), for a mover that also takes pieces. If readers may
+ *  have parts of the file, the fetch *shares* it with them. */
+int capstan_fetch_join(struct capstan_session *session,
+                       const struct capstan_claim *claim,
+                       struct capstan_fetch **fetch_out,
+                       struct capstan_fetch_info *info_out);
+
+/** True if the fetch shares its file, and so needs capstan_fetch_pull().
+ *  @param resident_out  the bytes that the file had when it was claimed. */
+bool capstan_fetch_is_shared(const struct capstan_fetch *fetch,
+                             uint64_t *resident_out);
+
+/** Append the next bytes of a shared file. Movers bring those that are missing, as
+ *  for a reader, so no byte leaves the repository twice.
+ *  @param memory  scratch space of `length` bytes: a multiple of 4 KiB, or the rest.
+ *  @return as capstan_fetch_write() and as a read. */
+int capstan_fetch_pull(struct capstan_fetch *fetch, void *memory,
+                       size_t length);
 
 /** Append the next bytes. After a failure the same ones may be given again.
  *  @return 0, -ESTALE (the fetch is another's, or the file is gone), -EFBIG
@@ -285,17 +327,111 @@ size_t capstan_fetch_claim_batch(struct capstan_batch_fetch *batch,
  *  without a failure. Those to which nothing was written are queued again. */
 void capstan_fetch_end_batch(struct capstan_batch_fetch *batch, size_t count);
 
+/*
+ * Pieces. One thread of a mover takes them, and others serve them.
+ */
+#define CAPSTAN_PIECE_MAX (1u << 20)
+#define CAPSTAN_PIECES_MAX 256
+
+/* Bytes of one column of a file. */
+struct capstan_tier_piece {
+    uint64_t id; /* not 0 */
+    uint64_t ino;
+    uint64_t object_size, offset;
+    uint32_t length, stripe_size;
+    uint16_t target;
+    bool is_awaited; /* by a reader; else by a fetch */
+    bool has_room;   /* on its target */
+};
+
+/* What a repository has cost since a mover's start; or the sum over movers. */
+struct capstan_tier_traffic {
+    uint64_t sent_bytes;    /* by the repository, with repeats */
+    uint64_t passed_bytes;  /* those that went to readers, and found no room */
+    uint64_t waited_ns;     /* in which a mover was reading for a reader */
+    uint64_t waited_max_ns; /* a sum's largest term */
+    uint64_t movers;        /* in a sum */
+    /* Read from node caches, less the bytes that filled them; it wraps below 0. */
+    uint64_t local_bytes;
+};
+
+struct capstan_taker {
+    const char *repository; /* only files of this one; NULL: of any */
+    uint32_t wait_ms;
+    /* The pieces that are being served. An entry with an id of 0 is free, and only
+     * then is a piece taken. CAPSTAN_PIECES_MAX at most. */
+    const struct capstan_tier_piece *pieces;
+    size_t count;
+    bool has_room; /* it would keep a piece */
+    struct capstan_tier_traffic traffic;
+};
+
+/**
+ * Take a piece of the session's user from any target. The mover loses its pieces
+ * if it does not call this for three seconds.
+ * @return 0, -EAGAIN (none within wait_ms), -ENOMEM.
+ */
+int capstan_piece_take(struct capstan_session *session,
+                       const struct capstan_taker *taker,
+                       struct capstan_tier_piece *piece_out);
+
+/** True once every target that answers has heard of this session's taker. */
+bool capstan_piece_is_known(const struct capstan_session *session);
+
+/** Tell the targets that this session takes no more pieces. */
+void capstan_piece_leave(struct capstan_session *session,
+                         const struct capstan_taker *taker);
+
+/* A mover's access to its repository. */
+struct capstan_source {
+    const char *repository; /* as the taker's */
+    /** Read bytes of the version that the origin names.
+     *  @param failure  CAPSTAN_FAILURE_MAX bytes for the readers; "": ask again.
+     *  @return 0 or -1. */
+    int (*read)(void *ctx, const struct capstan_tier_stat *file,
+                uint64_t offset, void *memory, size_t length, char *failure);
+    /** Runs when the readers have their bytes. */
+    void (*delivered)(void *ctx);
+    void *memory; /* CAPSTAN_PIECE_MAX bytes of scratch space */
+    void *ctx;
+};
+
+enum capstan_piece_fate {
+    CAPSTAN_PIECE_GONE, /* the cluster has not kept it */
+    CAPSTAN_PIECE_KEPT,
+    CAPSTAN_PIECE_LAST, /* so its file is whole */
+};
+
+/**
+ * Bring a piece to its readers, on any session of the taker's user. If it has room,
+ * keep it; a file that is whole then becomes SEALED.
+ * @param fate_out  set in any case.
+ * @return 0, -EIO (the readers were told why; or it was kept, and the whole file
+ *         fails its checksum), or what has ended the attempt; the target then gives
+ *         the piece out again if it is still needed.
+ */
+int capstan_piece_serve(struct capstan_session *session,
+                        const struct capstan_tier_piece *piece,
+                        const struct capstan_source *source,
+                        enum capstan_piece_fate *fate_out);
+
+/** Sum the traffic of the movers of the session's user; it is 0.1 s old at most.
+ *  @param repository  only those of this one; NULL: all. */
+int capstan_tier_traffic(struct capstan_session *session,
+                         const char *repository,
+                         struct capstan_tier_traffic *traffic_out);
+
 /* Fetch statistics, over all users and all targets that answer. */
 struct capstan_tier_summary {
     uint64_t queued; /* files to fetch, including those under way */
     uint64_t queued_bytes;
-    uint64_t awaited;   /* of them, those for which readers wait */
-    uint64_t fetching;  /* those that a mover has */
-    uint64_t unserved;  /* those that no mover would take */
-    uint64_t oldest_ns; /* how long the oldest has been queued */
-    uint64_t movers;    /* sessions that claim */
-    uint64_t fetched;   /* files, since the targets were started */
-    uint64_t fetched_bytes;
+    uint64_t awaited;       /* of them, those for which readers wait */
+    uint64_t fetching;      /* those that a mover has */
+    uint64_t unserved;      /* those that no mover would take */
+    uint64_t oldest_ns;     /* how long the oldest has been queued */
+    uint64_t movers;        /* sessions that claim */
+    uint64_t fetched;       /* files, since the targets were started */
+    uint64_t fetched_bytes; /* with those of pieces */
     uint64_t failed;
     uint64_t failure_age_ns; /* of the last failure */
     /* "": none, or another user's */

@@ -38,6 +38,13 @@ struct origin {
     char version[ORIGIN_VERSION_MAX];
 };
 
+/** True if an absent file's columns keep parts of it. Its fetched_ns then is the
+ *  negated turn, so that any later turn ends this. */
+static inline bool origin_has_parts(const struct origin *origin, uint32_t turn)
+{
+    return turn != 0 && origin->fetched_ns == -(int64_t)turn;
+}
+
 /** Encode an origin. @return its length in bytes. */
 uint32_t origin_encode(const struct origin *origin, uint8_t at[ORIGIN_MAX]);
 

@@ -163,7 +163,9 @@ struct capstan_session {
     } keep;
     struct capstan_fetch *fetches;    /* of a mover */
     struct cli_call *asks;            /* its FETCH_WAIT, one a target; or NULL */
+    struct cli_take *takes;           /* its PIECE_TAKE, likewise */
     bool is_nowait;                   /* reads do not wait for absent files */
+    bool is_resident_only;            /* the same, and they request nothing */
     bool is_writing_back;             /* in capstan_file_write_back() */
     bool syncs_first_writes;          /* client/io/first_write.h */
     struct cli_synced_write {

@@ -217,7 +217,7 @@ static bool enqueue(struct mount_read *read, struct open_file *file,
     return true;
 }
 
-/* Reads into the thread's buffer. @return -ENODATA if the file is absent. */
+/* Reads into the thread's buffer. @return -ENODATA if the bytes are absent. */
 static int read_here(struct reads *reads, struct open_file *file,
                      uint64_t offset, size_t size, size_t *done_out)
 {
@@ -228,7 +228,7 @@ static int read_here(struct reads *reads, struct open_file *file,
 
     reads->under_way += is_small;
     worker_busy();
-    capstan_session_set_nowait(self->session, true);
+    capstan_session_set_resident_only(self->session, true);
     rc = opens_file(file, &handle);
     if (rc == 0)
         rc = capstan_file_read(handle, offset, self->buffer, size, done_out);

@@ -5,7 +5,7 @@
  * Sequential reads have a session for each file (streams.h). Of the others, a
  * worker serves a lone read, or a large one, over its own
  * session. Small reads that come while another is under way go to the read
- * queue (read_queue.h), and so do reads of absent files, which may wait for long.
+ * queue (read_queue.h), and so do reads of absent bytes, which may wait for long.
  *
  * Units    bytes.
  * Threads  any worker; create and destroy the main thread.

@@ -123,7 +123,7 @@ static void open_session(struct streams *streams, struct stream *stream)
 {
     if (capstan_session_open(streams->options, &stream->session) == 0) {
         capstan_session_on_request(stream->session, worker_busy);
-        capstan_session_set_nowait(stream->session, true);
+        capstan_session_set_resident_only(stream->session, true);
     } else if (!atomic_exchange(&streams->has_failed, true)) {
         log_error("a session for reading ahead: %s", capstan_open_error());
     }

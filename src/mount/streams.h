@@ -41,7 +41,7 @@ void streams_destroy(struct streams **streams_p);
 
 /**
  * Note a read, and serve it into the worker's buffer if it continues a stream.
- * @return -EAGAIN if it does not; -ENODATA if the file is absent; else as
+ * @return -EAGAIN if it does not; -ENODATA if the bytes are absent; else as
  *         capstan_file_read().
  */
 int streams_read(struct streams *streams, const struct file_read *read,

@@ -389,7 +389,7 @@ static int copy_range(fuse_req_t req, struct capstan_file *from,
     size_t part, got = 0, put = 0;
     int rc;
 
-    capstan_session_set_nowait(worker_self()->session, true);
+    capstan_session_set_resident_only(worker_self()->session, true);
     do {
         part = length - *done < WORKER_IO_MAX ? length - *done : WORKER_IO_MAX;
         rc = capstan_file_read(from, from_at + *done, buffer, part, &got);

@@ -3,7 +3,7 @@
  * Gives the reads of a mount or of the preload library to a background
  * (capstan/background.h) with its own session, for files of any session.
  * Reads that arrive together reach each server as one message. A read of an
- * absent file waits for its fetch, and delays no other.
+ * absent file waits for its bytes, and delays no other.
  *
  * Units    bytes.
  * Threads  any, but the callbacks run in the queue's thread and must not block.

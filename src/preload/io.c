@@ -28,7 +28,6 @@
 #include <unistd.h>
 
 #define COPY_BUFFER (1u << 20)
-#define FETCH_POLL_US 1000
 
 /* As with capstan mount --lazy. */
 static bool is_lazy(void)
@@ -298,7 +297,7 @@ static long check_pieces(const struct iovec *iov, int count)
 
 /* What reads and writes at an offset, or at the descriptor's (fd >= 0). */
 static long transfer_once(int fd, struct px_open *open, const struct iovec *iov,
-                          int count, off_t at, bool is_write)
+                          int count, off_t at, bool is_write, bool waits)
 {
     bool is_append = is_write && (open->flags & O_APPEND) != 0;
     int wanted = is_write ? O_RDONLY : O_WRONLY;
@@ -318,61 +317,52 @@ static long transfer_once(int fd, struct px_open *open, const struct iovec *iov,
     rc = px_file(session, open, &file);
     if (rc == 0 && fd >= 0 && !is_append)
         at = px_fd_seek(fd, open, 0, SEEK_CUR);
-    capstan_session_set_nowait(session, true);
+    capstan_session_set_resident_only(session, !waits);
     if (rc == 0 && is_append)
         rc = append_pieces(file, iov, count, &end);
     else if (rc == 0)
         rc = move_pieces(file, iov, count, (uint64_t)at, is_write);
     if (is_write)
         rc = sync_if_asked(open, rc);
-    capstan_session_set_nowait(session, false);
+    capstan_session_set_resident_only(session, false);
     if (rc > 0 && fd >= 0)
         px_fd_seek(fd, open, is_append ? (off_t)end : at + rc, SEEK_SET);
     px_leave();
     return rc;
 }
 
-/* Wait for an absent file, while other threads may use the session. */
-static int await_fetch(struct px_open *open)
+/* Read through the queue, while other threads may use the session. */
+static long read_queued(int fd, struct px_open *open,
+                        struct queued_file *queued, const struct iovec *iov,
+                        off_t at)
 {
-    static char byte;
-    const struct capstan_run run = {.length = 1, .count = 1, .memory = &byte};
-    struct capstan_session *session;
-    struct capstan_request *request;
-    struct capstan_file *file;
-    bool is_done = false;
-    uint64_t bytes;
-    int rc = px_enter(&session);
+    long rc;
 
-    if (rc != 0)
-        return rc;
-    rc = px_file(session, open, &file);
-    if (rc == 0)
-        rc = capstan_file_readv_start(file, &run, 1, &request);
-    while (rc == 0 && !is_done) {
-        px_leave();
-        usleep(FETCH_POLL_US);
-        rc = px_enter(&session);
-        if (rc != 0)
-            return rc;
-        rc = capstan_request_test(&request, &is_done, &bytes);
-    }
-    if (rc != 0)
-        log_error("%s", capstan_session_error(session));
-    px_leave();
+    if (fd >= 0)
+        at = px_fd_seek(fd, open, 0, SEEK_CUR);
+    rc = px_queued_read(queued, iov->iov_base,
+                        iov->iov_len < PX_IO_MAX ? iov->iov_len : PX_IO_MAX,
+                        (uint64_t)at);
+    if (rc > 0 && fd >= 0)
+        px_fd_seek(fd, open, at + rc, SEEK_SET);
     return rc;
 }
 
+/* Absent bytes may take long, so they go through the queue. A vector waits here:
+ * it would end short at the first absent byte. */
 static long transfer_in_session(int fd, struct px_open *open,
                                 const struct iovec *iov, int count, off_t at,
                                 bool is_write)
 {
-    long rc;
+    long rc = transfer_once(fd, open, iov, count, at, is_write,
+                            count != 1 || is_write);
+    struct queued_file *queued = rc == -ENODATA ? px_queued_file(open) : NULL;
 
-    do
-        rc = transfer_once(fd, open, iov, count, at, is_write);
-    while (rc == -ENODATA && (rc = await_fetch(open)) == 0);
-    return rc;
+    if (queued != NULL)
+        return read_queued(fd, open, queued, iov, at);
+    return rc == -ENODATA
+               ? transfer_once(fd, open, iov, count, at, is_write, true)
+               : rc;
 }
 
 static atomic_uint readers; /* threads in read_one() */
@@ -390,15 +380,8 @@ static long read_one(int fd, struct px_open *open, const struct iovec *iov, off_
 
     if (readers++ > 0 && at >= 0 && iov->iov_len <= PX_IO_MAX)
         queued = px_queued_file(open);
-    if (queued == NULL) {
-        rc = transfer_in_session(fd, open, iov, 1, at, false);
-    } else {
-        if (fd >= 0)
-            at = px_fd_seek(fd, open, 0, SEEK_CUR);
-        rc = px_queued_read(queued, iov->iov_base, iov->iov_len, (uint64_t)at);
-        if (rc > 0 && fd >= 0)
-            px_fd_seek(fd, open, at + rc, SEEK_SET);
-    }
+    rc = queued != NULL ? read_queued(fd, open, queued, iov, at)
+                        : transfer_in_session(fd, open, iov, 1, at, false);
     readers--;
     return rc;
 }

@@ -138,7 +138,15 @@
     X(250, requests, PROTO_FREE)                                               \
     X(251, log_level, PROTO_FREE)                                              \
     X(245, echo, PROTO_FREE)                                                   \
-    X(246, copy_beacon, PROTO_FREE | PROTO_PROMPT)
+    X(246, copy_beacon, PROTO_FREE | PROTO_PROMPT)                             \
+    X(150, want_bytes, 0)                                                      \
+    X(151, pull, 0)                                                            \
+    X(152, piece_take, 0)                                                      \
+    X(153, piece_put, 0)                                                       \
+    X(154, parts_begin, 0)                                                     \
+    X(155, obj_parts, 0)                                                       \
+    X(156, fetch_join, 0)                                                      \
+    X(157, tier_traffic, 0)
 
 /* Requests. */
 #define PROTO_REQ_hello(U8, U16, U32, U64, INODE, BYTES)                       \
@@ -562,6 +570,32 @@
     U64(repository) U64(ahead_bytes)                                           \
     U64(id) /* of the caller: a repeat gets the same file */
 #define PROTO_REQ_tier_summary(U8, U16, U32, U64, INODE, BYTES) U8(unused)
+/* As want, but the file is queued only if `waits`, and no mover serves pieces. */
+#define PROTO_REQ_want_bytes PROTO_REQ_want
+/* As fetch_claim, for a mover that serves pieces: it may get the turn of parts. */
+#define PROTO_REQ_fetch_join PROTO_REQ_fetch_claim
+/* At the home, by the owner: let the columns of an absent file keep parts. */
+#define PROTO_REQ_parts_begin(U8, U16, U32, U64, INODE, BYTES)                 \
+    U64(ino) U8(releases) /* a present file becomes absent for it */
+/* At a column. Offsets are the object's. */
+#define PROTO_REQ_pull(U8, U16, U32, U64, INODE, BYTES)                        \
+    U64(ino) U32(uid) U64(repository) U32(stripe_size) U64(object_size)        \
+    U64(offset)                                                                \
+    U32(wanted)    /* in all; the reply has PROTO_CHUNK at most */             \
+    U64(waited_ns) /* as in want */                                            \
+    U8(is_fetch)   /* a mover asks, and will write the bytes itself */
+#define PROTO_REQ_piece_take(U8, U16, U32, U64, INODE, BYTES)                  \
+    U64(repository) U8(state) /* enum proto_taker */                           \
+    U8(has_room) U32(hold_ns)                                                  \
+    U64(sent_bytes) U64(passed_bytes) U64(waited_ns) U64(local_bytes)          \
+    BYTES(ids, PROTO_PIECES_MAX * 8u) /* that it has from this target */
+#define PROTO_REQ_piece_put(U8, U16, U32, U64, INODE, BYTES)                   \
+    U64(ino) U64(id) U8(what) /* enum proto_put */                             \
+    U8(chunk) BYTES(data, PROTO_CHUNK)
+#define PROTO_REQ_obj_parts(U8, U16, U32, U64, INODE, BYTES)                   \
+    U64(ino) U8(what) /* enum proto_parts */                                   \
+    U32(turn) U64(size) U64(waited_ns)
+#define PROTO_REQ_tier_traffic(U8, U16, U32, U64, INODE, BYTES) U64(repository)
 /* Coded files, at the home; records and layouts are encoded as in base/ec.h.
  * `number` is that of a file, or of one of its slices. */
 #define PROTO_REQ_ec_get(U8, U16, U32, U64, INODE, BYTES) U64(number)
@@ -865,6 +899,30 @@
     U64(oldest_ns) U64(movers) U64(fetched) U64(fetched_bytes) U64(failed)     \
     U64(failure_age_ns) BYTES(failure, PROTO_TEXT_MAX - 1)                     \
     BYTES(unserved_repository, ORIGIN_REPOSITORY_MAX - 1)
+#define PROTO_REP_want_bytes(U8, U16, U32, U64, INODE, BYTES)                  \
+    PROTO_REP_want(U8, U16, U32, U64, INODE, BYTES)                            \
+    U64(source) /* the repository to name in pull; 0: wait for a fetch */      \
+    U8(has_parts)
+#define PROTO_REP_fetch_join PROTO_REP_fetch_claim
+#define PROTO_REP_parts_begin PROTO_REP_tier_set
+#define PROTO_REP_pull(U8, U16, U32, U64, INODE, BYTES)                        \
+    U8(answer) /* enum proto_pulled */                                         \
+    U32(ready) /* bytes from the offset on that need no wait */                \
+    BYTES(data, PROTO_CHUNK)
+/* As struct capstan_tier_piece; an id of 0 means none. */
+#define PROTO_REP_piece_take(U8, U16, U32, U64, INODE, BYTES)                  \
+    U64(id) U64(ino) U64(object_size) U64(offset) U32(length) U32(stripe_size) \
+    U8(is_awaited) U8(has_room)
+#define PROTO_REP_piece_put(U8, U16, U32, U64, INODE, BYTES) U8(unused)
+#define PROTO_REP_obj_parts(U8, U16, U32, U64, INODE, BYTES)                   \
+    PROTO_REP_obj_state(U8, U16, U32, U64, INODE, BYTES)                       \
+    U32(turn)      /* of its parts; 0: it keeps none */                        \
+    U64(resident)  /* bytes of those; if it is sealed, all */                  \
+    U8(is_keeping) /* a piece that was read before waited_ns is being written */
+/* As struct capstan_tier_traffic. */
+#define PROTO_REP_tier_traffic(U8, U16, U32, U64, INODE, BYTES)                \
+    U64(sent_bytes) U64(passed_bytes) U64(waited_ns) U64(waited_max_ns)        \
+    U64(movers) U64(local_bytes)
 #define PROTO_REP_ec_get(U8, U16, U32, U64, INODE, BYTES)                      \
     INODE(inode) BYTES(record, EC_RECORD_MAX)
 #define PROTO_REP_ec_claim PROTO_REP_ec_get

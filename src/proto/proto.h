@@ -135,9 +135,41 @@ enum proto_fetch {
     PROTO_FETCH_DONE,     /* crc */
     PROTO_FETCH_FAIL,     /* text */
     PROTO_FETCH_PUT_BACK,
+    PROTO_FETCH_FILLED, /* as DONE, but readers have pulled the file */
 };
 
-/* What a mover could claim; the higher, the more urgent. */
+#define PROTO_PIECE_MAX (1u << 20)
+#define PROTO_CHUNK (11u * 4096) /* bytes of a piece in one message */
+#define PROTO_PIECES_MAX 256u    /* that one mover has at once */
+#define PROTO_SMALL_FILE (256u << 10) /* its prefetch shares no pieces */
+
+/* The answer to PULL. */
+enum proto_pulled {
+    PROTO_PULLED_RESIDENT, /* bytes of the object */
+    PROTO_PULLED_RELAYED,  /* bytes from a mover */
+    PROTO_PULLED_HELD,     /* none yet: ask again */
+    PROTO_PULLED_LATER,    /* the same, after a pause */
+    PROTO_PULLED_NO_MOVER,
+};
+
+enum proto_taker { PROTO_TAKER_READY, PROTO_TAKER_BUSY, PROTO_TAKER_GONE };
+
+/* What PIECE_PUT brings. */
+enum proto_put {
+    PROTO_PUT_PASSING, /* a chunk */
+    PROTO_PUT_KEEPING, /* the same; the mover will write the piece too */
+    PROTO_PUT_KEPT,    /* it has done so, or has given up */
+    PROTO_PUT_FAILURE, /* a text */
+};
+
+/* What OBJ_PARTS does before it counts. */
+enum proto_parts {
+    PROTO_PARTS_COUNT,
+    PROTO_PARTS_BEGIN, /* OBJ_BEGIN_PARTS of store/obj.h */
+    PROTO_PARTS_END,   /* OBJ_END_PARTS, with `size` bytes */
+    PROTO_PARTS_TRIM,  /* free those from `size` on */
+};
+
 /* What READ_LEASED asks for. A server that is short of buffers answers the first
  * two with AGAIN, since no program waits for them. */
 enum proto_lease {
@@ -146,10 +178,11 @@ enum proto_lease {
     PROTO_LEASE_IF_FREE, /* the bytes come in any case */
 };
 
+/* What a mover could claim; the higher, the more urgent. */
 enum proto_work { PROTO_WORK_NONE, PROTO_WORK_AHEAD, PROTO_WORK_AWAITED };
 
 /* In a page of TIER_LIST: u64 ino, size, fetched_ns, used_ns; u8 enum
- * origin_flags; u8 is it absent? */
+ * origin_flags; u8 0: present, 1: absent, 2: absent with parts. */
 #define PROTO_TIER_ENTRY_SIZE 34u
 
 #define PROTO_EC_LEASE_NS 30000000000ull

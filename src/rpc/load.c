@@ -72,6 +72,11 @@ static uint64_t host_of(struct rpc_session *session)
     return session->host_hash;
 }
 
+uint64_t rpc_request_host(const struct rpc_request *request)
+{
+    return host_of(request->session);
+}
+
 uint64_t rpc_request_tenant(const struct rpc_request *request)
 {
     uint64_t host = request->job == 0 ? host_of(request->session) : 0;

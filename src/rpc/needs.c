@@ -127,11 +127,15 @@ static enum needs_kind fill(unsigned opcode, const union proto_req *req,
     case PROTO_OP_gather_unchecked:
     case PROTO_OP_tier_summary:
     case PROTO_OP_keep_open: /* it gives nothing away, and only delays freeing */
-    case PROTO_OP_tier_set: /* these five concern the caller's own files alone */
+    case PROTO_OP_tier_set:  /* these concern the caller's own files alone */
     case PROTO_OP_tier_list:
     case PROTO_OP_fetch_wait:
     case PROTO_OP_fetch_claim:
     case PROTO_OP_fetch_step:
+    case PROTO_OP_fetch_join:
+    case PROTO_OP_parts_begin:
+    case PROTO_OP_piece_take:
+    case PROTO_OP_tier_traffic:
         return NEEDS_NOTHING;
     case PROTO_OP_tier_get:
         if (req->tier_get.as_owner)
@@ -145,7 +149,24 @@ static enum needs_kind fill(unsigned opcode, const union proto_req *req,
         add(list, req->ec_get.number, PASS_READ);
         break;
     case PROTO_OP_want:
+    case PROTO_OP_want_bytes:
         add(list, req->want.ino, PASS_READ);
+        break;
+    case PROTO_OP_pull:
+        add(list, req->pull.ino, req->pull.is_fetch ? PASS_OWNS : PASS_READ)
+            ->type = INODE_FILE;
+        break;
+    case PROTO_OP_piece_put: /* a mover may fail the pieces that it has got */
+        if (req->piece_put.what == PROTO_PUT_FAILURE)
+            return NEEDS_NOTHING;
+        add(list, req->piece_put.ino, PASS_OWNS);
+        break;
+    case PROTO_OP_obj_parts:
+        add(list, req->obj_parts.ino,
+            req->obj_parts.what == PROTO_PARTS_COUNT ? 0 : PASS_OWNS)
+            ->type = INODE_FILE;
+        if (req->obj_parts.what != PROTO_PARTS_COUNT)
+            list->needs[0].turn = req->obj_parts.turn;
         break;
     case PROTO_OP_obj_state:
         add(list, req->obj_state.ino,

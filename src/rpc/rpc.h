@@ -399,6 +399,9 @@ uint16_t rpc_next_unreached(const struct rpc *rpc, uint16_t after);
  *  host. Servers are shared among these. */
 uint64_t rpc_request_tenant(const struct rpc_request *request);
 
+/** Return a hash of the name of the caller's host. */
+uint64_t rpc_request_host(const struct rpc_request *request);
+
 /** The peer of a request's session, for RMA. */
 uint64_t rpc_request_peer(const struct rpc_request *request);
 

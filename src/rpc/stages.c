@@ -182,6 +182,7 @@ static bool is_listed(const struct rpc_request *request)
 {
     return !(request->session->is_server && request->caller == NULL) &&
            request->opcode != PROTO_OP_fetch_wait &&
+           request->opcode != PROTO_OP_piece_take &&
            request->opcode != PROTO_OP_requests &&
            (request->opcode == PROTO_OP_ping ||
             !(proto_op_flags(request->opcode) & PROTO_FREE));

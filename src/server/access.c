@@ -466,6 +466,8 @@ unsigned access_issue(void *ctx, const struct rpc_request *request,
     case PROTO_OP_tier_get:
     case PROTO_OP_tier_set:
     case PROTO_OP_fetch_claim:
+    case PROTO_OP_fetch_join:
+    case PROTO_OP_parts_begin:
     case PROTO_OP_undelete_dir:
     case PROTO_OP_acl_set:
     case PROTO_OP_make: /* replies begin alike */
@@ -493,6 +495,10 @@ unsigned access_issue(void *ctx, const struct rpc_request *request,
     case PROTO_OP_read:
     case PROTO_OP_read_leased:
         renew(access, request, req->read.ino);
+        break;
+    case PROTO_OP_pull:
+        if (!req->pull.is_fetch)
+            renew(access, request, req->pull.ino);
         break;
     case PROTO_OP_write:
         if (req->write.turn == 0) /* a mover's must go on saying PASS_OWNS */

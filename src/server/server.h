@@ -61,6 +61,7 @@ struct verify;
 struct ledger;
 struct loss;
 struct fetch_queue;
+struct relay;
 struct witness;
 struct trash;
 struct splits;
@@ -149,6 +150,7 @@ struct srv_target {
     struct op_grants *op_grants;
     bool has_new_parked; /* since op_grants_poll() */
     struct fetch_queue *fetch_queue;
+    struct relay *relay;
     struct ec_state ec;
     struct unreached unreached;
     struct quota quota;
@@ -207,9 +209,11 @@ op_fn op_obj_stat, op_obj_truncate, op_obj_allocate, op_obj_sync,
 void object_sync_then_reply(struct srv_target *target,
                             struct rpc_request *request, uint64_t bytes);
 op_fn op_obj_next_data;                                  /* op_next_data.c */
-op_fn op_obj_state, op_obj_version, op_obj_writes;
+op_fn op_obj_state, op_obj_parts, op_obj_version, op_obj_writes;
 op_fn op_obj_verify;                                    /* op_obj_verify.c */
-op_fn op_tier_get, op_tier_set, op_tier_list;                /* op_tier.c */
+op_fn op_tier_get, op_tier_set, op_tier_list, op_parts_begin; /* op_tier.c */
+op_fn op_pull;                                                /* op_pull.c */
+op_fn op_piece_take, op_piece_put, op_tier_traffic;           /* relay.c */
 op_fn op_want, op_fetch_wait, op_fetch_claim, op_fetch_step,
     op_tier_summary;                                         /* op_fetch.c */
 op_fn op_ec_get, op_ec_order, op_ec_list, op_ec_look, op_ec_claim,

@@ -44,6 +44,7 @@
 #include "server/names/split_causes.h"
 #include "server/server.h"
 #include "server/tier/fetch_queue.h"
+#include "server/tier/relay.h"
 #include "server/trash/trash.h"
 #include "server/witness.h"
 #include "store/packs/packs.h"
@@ -341,6 +342,8 @@ static int make_tasks(struct srv_target *target)
                                 target->config.limits.requests_max / 4,
                                 &target->fetch_queue);
     if (rc == 0)
+        rc = relay_create(target, &target->relay);
+    if (rc == 0)
         rc = reaper_create(target, &target->reaper);
     if (rc == 0)
         rc = trash_create(target);
@@ -597,6 +600,7 @@ static void close_parts(struct srv_target *target)
     locks_destroy(&target->locks);
     mounts_fini(&target->mounts);
     op_grants_fini(target);
+    relay_destroy(&target->relay);
     fetch_queue_destroy(&target->fetch_queue);
     changes_fini(target);
     splits_fini(target);

@@ -21,6 +21,7 @@
 #include "server/server.h"
 #include "server/target.h"
 #include "server/tier/fetch_queue.h"
+#include "server/tier/relay.h"
 #include "server/trash/trash.h"
 #include "server/witness.h"
 
@@ -56,6 +57,7 @@ static int poll_timers(struct srv_target *target)
     n += locks_poll(target->locks, now);
     n += mounts_poll(&target->mounts, now) + op_grants_poll(target, now);
     n += fetch_queue_poll(target->fetch_queue, now);
+    n += relay_poll(target->relay, now);
     return n;
 }
 
@@ -150,6 +152,7 @@ uint64_t srv_target_next_timer(const struct srv_target *target)
     next = least(next, mounts_next_timer(&target->mounts));
     next = least(next, grants_next_timer(target->grants));
     next = least(next, fetch_queue_next_timer(target->fetch_queue));
+    next = least(next, relay_next_timer(target->relay));
     next = least(next, splits_next_timer(target));
     return least(next, changes_next_timer(target));
 }

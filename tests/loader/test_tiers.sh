@@ -14,9 +14,10 @@ read_beside mpi capstan: "$MPIRUN" --oversubscribe -n 1
 
 # --- each byte comes once, however many ranks ask ---------------------------------
 cap tier release --force /cold >/dev/null
-received=$(counter bytes_received)
+fetched=$(counter bytes_fetched)
 mpi 3 "$python" "$script" mpi_reads || fail "reads by MPI_File"
-[ $(($(counter bytes_received) - received)) = 1200000 ] || fail "not each byte once"
+# Of twelve files they read the first 52,000 bytes, which are 13 blocks.
+[ $(($(counter bytes_fetched) - fetched)) = $((12 * 13 * 4096)) ] || fail "not each byte once"
 cap tier release --force /cold >/dev/null
 mpi 1 "$top_builddir/tests/mpiio/test_thread" capstan:/cold/00 "$repository/cold/00" ||
     fail "a fetch in the background"

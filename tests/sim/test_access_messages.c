@@ -190,7 +190,8 @@ static bool is_of_own_files(uint16_t opcode)
 {
     return opcode == PROTO_OP_tier_list || opcode == PROTO_OP_tier_summary ||
            opcode == PROTO_OP_fetch_wait || opcode == PROTO_OP_fetch_claim ||
-           opcode == PROTO_OP_requests;
+           opcode == PROTO_OP_fetch_join || opcode == PROTO_OP_piece_take ||
+           opcode == PROTO_OP_tier_traffic || opcode == PROTO_OP_requests;
 }
 
 /* Every message there is, also those between servers. */

@@ -32,7 +32,7 @@ static const struct fault_step tier_steps[] = {
     {"archive: origin", PROTO_OP_tier_set, PROTO_TIER_ORIGIN, 250},
     {"release: home", PROTO_OP_tier_set, PROTO_TIER_FORCE_RELEASE, 80},
     {"release: column", PROTO_OP_obj_state, PROTO_MARK_RELEASE, 40},
-    {"fetch: want", PROTO_OP_want, ANY, 3},
+    {"fetch: want", PROTO_OP_want_bytes, ANY, 3},
     {"fetch: claim", PROTO_OP_fetch_claim, ANY, 40},
     {"fetch: column begins", PROTO_OP_obj_state, PROTO_MARK_BEGIN_FETCH, 25},
     {"fetch: write", PROTO_OP_write, true, 60},
@@ -242,10 +242,10 @@ void tier_faults_report(void)
  * Planted mistakes.
  */
 
-int __wrap_state_refusal(const struct sum_object *object,
-                         const struct obj_io *io)
+int __wrap_state_refusal(const struct sum_op *op)
 {
-    int rc = __real_state_refusal(object, io);
+    const struct obj_io *io = op->user;
+    int rc = __real_state_refusal(op);
 
     if ((planted == PLANTED_NO_SEAL && rc == -ERR_SEALED) ||
         (planted == PLANTED_NO_TURNS && io->verb == OBJ_WRITE &&

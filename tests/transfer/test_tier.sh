@@ -85,37 +85,15 @@ cap tier pin /data/big
 refuses 1 'capstan tier unpin' tier release /data/big
 refuses 0 '2 released' tier release /data
 cap mover --background --space 3 "$repo"
-refuses 1 '--space SIZE' get /data/small -
+refuses 1 '--space SIZE' tier fetch /data/small
 cap mover --background --space $big "$repo"
-refuses 1 'nothing can be released' get /data/small -
+refuses 1 'nothing can be released' tier fetch /data/small
+reads /data/small "$repo/small"
+must_be absent /data/small
 refuses 0 '"is_pinned": true' tier status --json /data
 cap tier unpin /data
-reads /data/small "$repo/small"
+cap tier fetch /data/small
 must_be absent /data/big
-
-read_page() { # FILE NUMBER
-    dd if="$1" of=/dev/null bs=4096 skip=$(($2 + 100)) count=1 status=none
-}
-
-# Two files that fit only one at a time, and are read side by side
-if [ -n "$mounts" ]; then
-    mkdir "$work/pair"
-    # So large that what a mount reads ahead is a small part of them
-    cat "$repo/big" "$repo/big" "$repo/big" "$repo/big" | tee "$work/pair/a" >"$work/pair/b"
-    imports '2 0 0' --space $((big * 6)) "$work/pair" /pair
-    for name in a b a b a b; do reads /pair/$name "$work/pair/a"; done
-    # Single pages, for a long read may get far enough with each fetch.
-    page=0
-    while read_page "$work/mnt/pair/a" $page && read_page "$work/mnt/pair/b" $page; do
-        page=$((page + 200))
-        [ $page -lt 8000 ] || fail "the files are fetched for ever"
-    done
-    refuses 0 'displace each other' status
-    cap mover --background --space $((big * 12)) "$work/pair"
-    cmp "$work/mnt/pair/a" "$work/mnt/pair/b" || fail "more space has not helped"
-    cap mover --stop "$work/pair"
-    cap rm -r /pair
-fi
 
 # --- by age: an unread file stays while a later one goes --------------------------
 cap mover --background --release-after 1 "$repo"

@@ -46,7 +46,7 @@ kill -9 "$(mover_pid)"
 rm "$s3/held"
 if wait $reader; then fail "half a file was read"; fi
 said 'no mover runs'
-must_be '\(absent\|queued\)' /cold/big
+must_be '\(partial\|queued\)' /cold/big
 cluster_up
 reads /cold/big "$work/source/big"
 

@@ -55,7 +55,7 @@ cap tier release /aged
 requests=$(wc -l <"$s3/log")
 imports '4 0 0' --space $((2 * big)) "$work/source" /local
 reads /local/big "$work/source/big"
-reads /local/small "$work/source/small"
+cap tier fetch /local/small
 must_be absent /local/big
 must_be present /cold/big
 [ "$(wc -l <"$s3/log")" = "$requests" ] || fail "a directory's mover has asked S3"

@@ -37,6 +37,12 @@ for epoch in 0 1; do
 done
 ! grep 'are refused' "$root"/s?.log || fail "fetches have left no room for writers"
 
+# Prefetches that have found no room do not wait for it.
+none_queued() {
+    cap tier status /data >"$work/states" && ! grep -q '^queued' "$work/states"
+}
+soon none_queued
+
 # Files that were fetched and not read stay, and the rest fails.
 cap tier release /data
 # shellcheck disable=SC2046
@@ -49,6 +55,7 @@ reads /data/shard049 "$repo/shard049"
 
 # Writers get the room of files that were read. What can never fit displaces none.
 fill() {
+    cap tier release /data
     for i in $(seq -f %03g 0 15); do reads "/data/shard$i" "$repo/shard$i"; done
 }
 allocate() {
@@ -61,7 +68,7 @@ reads /large "$work/large"
 cap rm /large
 fill
 ! allocate 1G || fail "1 GiB has fitted"
-must_be present /data/shard015
+must_be present /data/shard000
 cap rm /large
 allocate 26M || fail "no room was made for an allocation"
 cap rm /large

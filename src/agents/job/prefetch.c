@@ -3,14 +3,12 @@
  * Queues the absent files of --import behind the program, in the order of their
  * names. The movers of all nodes take them from the servers' queues.
  *
+ * That is done only if all files fit; else the program's own reads fill the cache.
  * Only a window of files is queued at a time, so a loader's own prefetches wait
- * for little. If all files fit, a file leaves the window when it has arrived.
- * Otherwise it leaves when it has been read: the window is a read-ahead then, and
- * the rest of the space is for files that the program asks for.
+ * for little. A file leaves the window when it has arrived.
  *
  * Possible failure modes are: a fetch fails, which is printed here, since a mount
- * can give its reader only EIO; a server fails, which ends the prefetching.
- * Reads fetch their files in any case.
+ * can give its reader only EIO. Reads get their bytes in any case.
  */
 #include "agents/job/run.h"
 
@@ -60,7 +58,6 @@ struct prefetch {
     struct files due; /* in the order of fetching */
     size_t next;
     uint64_t due_bytes;
-    uint64_t limit_bytes; /* of the window; UINT64_MAX if all files fit */
     struct group *window;
     size_t ngroups, window_files;
     uint64_t window_bytes;
@@ -141,29 +138,27 @@ static void list_path(struct prefetch *prefetch, const struct run_path *path)
     walk_tree(&walk, top);
 }
 
-/* Movers begin to evict at 81 % of the room. */
-static void choose_limit(struct prefetch *prefetch)
+/* A quarter of the room is left for the program's writes. */
+static bool all_fit(const struct prefetch *prefetch)
 {
     uint64_t room = 0;
 
     eviction_free_bytes(prefetch->session, &room);
     room /= prefetch->run->copies > 1 ? prefetch->run->copies : 1;
-    prefetch->limit_bytes =
-        prefetch->due_bytes <= room / 4 * 3 ? UINT64_MAX : room / 4;
+    return prefetch->due_bytes <= room / 4 * 3;
 }
 
 /*
  * The window.
  */
 
-static bool has_room(const struct prefetch *prefetch, uint64_t size)
+static bool has_room(const struct prefetch *prefetch)
 {
     size_t nodes = prefetch->run->fetchers;
 
-    return prefetch->window_bytes + size <= prefetch->limit_bytes &&
-           (prefetch->window_files < WINDOW_FILES_MIN * nodes ||
-            (prefetch->window_files < WINDOW_FILES * nodes &&
-             prefetch->window_bytes < WINDOW_BYTES * nodes));
+    return prefetch->window_files < WINDOW_FILES_MIN * nodes ||
+           (prefetch->window_files < WINDOW_FILES * nodes &&
+            prefetch->window_bytes < WINDOW_BYTES * nodes);
 }
 
 static void enter_window(struct prefetch *prefetch, const struct file *file,
@@ -171,8 +166,7 @@ static void enter_window(struct prefetch *prefetch, const struct file *file,
 {
     struct group *group = &prefetch->window[prefetch->ngroups];
 
-    if (is_first || prefetch->limit_bytes != UINT64_MAX ||
-        group[-1].files == GROUP_FILES ||
+    if (is_first || group[-1].files == GROUP_FILES ||
         group[-1].bytes + file->size > GROUP_BYTES) {
         *group = (struct group){.files = 0};
         prefetch->ngroups++;
@@ -186,20 +180,8 @@ static void enter_window(struct prefetch *prefetch, const struct file *file,
     prefetch->window_files++;
 }
 
-/* True if the program has had the file already, which may be evicted again. */
-static bool is_past(const struct prefetch *prefetch, const struct file *file)
-{
-    struct capstan_tier_stat st;
-
-    return prefetch->limit_bytes != UINT64_MAX &&
-           (file->size > prefetch->limit_bytes ||
-            capstan_tier_stat(prefetch->session, file->ino, &st) != 0 ||
-            st.state != CAPSTAN_ABSENT ||
-            st.fetched_ns >= prefetch->run->start_ns);
-}
-
-/* @return 0, or -1 if a server does not answer. */
-static int fill_window(struct prefetch *prefetch)
+/* A server that is full or silent is asked again in the next round. */
+static void fill_window(struct prefetch *prefetch)
 {
     bool is_first = true;
 
@@ -208,30 +190,23 @@ static int fill_window(struct prefetch *prefetch)
         const struct file *file = &prefetch->due.all[prefetch->next];
         int rc;
 
-        if (file->size <= prefetch->limit_bytes &&
-            !has_room(prefetch, file->size))
+        if (!has_room(prefetch))
             break;
-        if (is_past(prefetch, file))
-            continue;
         rc = capstan_want(prefetch->session, file->ino, 0);
         if (rc == -EAGAIN || rc == -ETIMEDOUT)
-            return rc == -EAGAIN ? 0 : -1;
+            break;
         if (rc == 0)
             enter_window(prefetch, file, is_first);
         is_first &= rc != 0;
     }
-    return 0;
 }
 
 static bool has_left(const struct prefetch *prefetch, const struct group *group)
 {
     struct capstan_tier_stat st;
 
-    if (capstan_tier_stat(prefetch->session, group->last_ino, &st) != 0)
-        return true;
-    return st.state == CAPSTAN_ABSENT
-               ? !st.is_queued
-               : prefetch->limit_bytes == UINT64_MAX || !st.is_unread;
+    return capstan_tier_stat(prefetch->session, group->last_ino, &st) != 0 ||
+           !st.is_queued;
 }
 
 /* Files arrive roughly in order, so a few that have not end the search.
@@ -338,8 +313,7 @@ static void follow_program(struct prefetch *prefetch)
             rest_ms = REST_MS;
         else if (rest_ms < (is_due ? IDLE_MS / 10 : IDLE_MS))
             rest_ms *= 2;
-        if (fill_window(prefetch) != 0)
-            prefetch->next = prefetch->due.count;
+        fill_window(prefetch);
         if (tool_now_ns() - prefetch->looked_ns >= NS_PER_SEC)
             tell_failures(prefetch);
     } while (run_child_rests(prefetch->fd, rest_ms));
@@ -359,7 +333,8 @@ int run_prefetch(const struct run *run, int fd)
     for (unsigned i = 0; i < run->npaths; i++)
         if (run->paths[i].is_import)
             list_path(&prefetch, &run->paths[i]);
-    choose_limit(&prefetch);
+    if (!all_fit(&prefetch))
+        prefetch.due.count = 0;
     prefetch.window =
         calloc(WINDOW_FILES * (size_t)run->fetchers + 1, sizeof(struct group));
     if (prefetch.window != NULL)

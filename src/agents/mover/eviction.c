@@ -20,29 +20,30 @@
 #include "base/array.h"
 #include "base/clock.h"
 #include "base/mem.h"
+#include "base/number.h"
 #include "admin/status/look.h"
 #include "admin/status/trash.h"
 
 /* What a target refuses to use (server/data/space.h), or a third of it. */
 #define RESERVE ((uint64_t)64 << 20)
 #define END_MS 3000
-#define IDLE_SEC 600
 #define SPARE_SEC 3 /* a reader that has waited for a file reads it sooner */
 #define SURVEY_EVERY_NS (60 * NS_PER_SEC)
 #define PATIENCE_NS (15 * NS_PER_SEC) /* of a fetch, while nothing moves */
-#define CALM_NS (5 * NS_PER_SEC)      /* without a fetch: nothing thrashes */
-#define WASTED_SHARE 2 /* less than this part of a file was read: hardly read */
+#define STALE_EPOCHS 3
+#define PART_MIN ((uint64_t)16 << 20) /* a smaller file is released whole */
 
 struct file {
-    uint64_t ino, size;
+    uint64_t ino, size; /* that is resident */
     int64_t used_ns;
-    bool is_pinned, is_unread, is_kept, is_finished, is_old;
+    bool is_pinned, is_unread, has_parts, is_kept, is_stale, is_old;
     bool is_spare; /* kept, but it can go as the last resort */
 };
 
 struct survey {
     struct file *files; /* the least recently read first */
     size_t count, room;
+    uint64_t absent, passed; /* as in struct eviction */
 };
 
 static uint64_t less(uint64_t a, uint64_t b)
@@ -143,7 +144,8 @@ static int add_file(void *ctx, const struct capstan_tier_entry *entry)
 {
     struct survey *survey = ctx;
 
-    if (entry->is_absent || entry->size == 0)
+    survey->absent += entry->is_absent ? entry->size : 0;
+    if ((entry->is_absent && !entry->has_parts) || entry->size == 0)
         return 0;
     if (mem_reserve(&survey->files, &survey->room, survey->count + 1,
                     sizeof(*survey->files)) != 0)
@@ -151,6 +153,8 @@ static int add_file(void *ctx, const struct capstan_tier_entry *entry)
     survey->files[survey->count++] =
         (struct file){.ino = entry->ino,
                       .size = entry->size,
+                      .used_ns = entry->used_ns,
+                      .has_parts = entry->has_parts,
                       .is_pinned = entry->is_pinned,
                       .is_unread = entry->is_unread,
                       .is_kept = true};
@@ -170,18 +174,24 @@ static bool can_ask(const struct mover_options *options, const char *repository)
     return repository[0] == '/' || options->repository[0] != '/';
 }
 
-static void classify_file(const struct mover_options *options,
+static bool is_stale(const struct eviction *eviction, int64_t used_ns)
+{
+    return used_ns < eviction->stale_ns ||
+           is_older(used_ns, eviction->options->keep_unread);
+}
+
+static void classify_file(const struct eviction *eviction,
                           const struct capstan_tier_stat *st, struct file *file)
 {
+    const struct mover_options *options = eviction->options;
+
     file->used_ns = st->used_ns;
-    file->is_kept =
-        (st->is_unread && !is_older(st->fetched_ns, options->keep_unread)) ||
-        !can_ask(options, st->origin.repository);
+    file->is_stale = is_stale(eviction, st->used_ns);
+    file->is_kept = (st->is_unread && !file->is_stale) || st->is_pinned ||
+                    !can_ask(options, st->origin.repository);
     file->is_spare = options->is_of_job && st->is_unread && !st->is_pinned &&
                      is_older(st->fetched_ns, SPARE_SEC) &&
                      can_ask(options, st->origin.repository);
-    file->is_finished = st->is_unread || st->read_bytes >= st->size ||
-                        st->fetched_ns == 0 || is_older(st->used_ns, IDLE_SEC);
     file->is_old = options->release_after != 0 &&
                    is_older(st->used_ns, options->release_after) &&
                    strcmp(st->origin.repository, options->repository) == 0;
@@ -194,94 +204,109 @@ static int by_last_read(const void *a_p, const void *b_p)
     return (a->used_ns > b->used_ns) - (a->used_ns < b->used_ns);
 }
 
+/* True if the period is over, or none has begun. A target that was restarted knows
+ * fewer movers, which ends it too. */
+static bool is_period_over(const struct eviction *eviction,
+                           struct capstan_session *session,
+                           uint64_t *passed_out)
+{
+    struct capstan_tier_traffic traffic = {};
+    int rc = capstan_tier_traffic(session, NULL, &traffic);
+
+    *passed_out = traffic.passed_bytes;
+    return rc == 0 &&
+           (eviction->period_ns == 0 || *passed_out - eviction->period_bytes >
+                                            STALE_EPOCHS * eviction->absent);
+}
+
+static void follow_period(struct eviction *eviction,
+                          struct capstan_session *session)
+{
+    uint64_t passed;
+
+    if (!is_period_over(eviction, session, &passed))
+        return;
+    if (passed > eviction->period_bytes)
+        eviction->stale_ns = eviction->period_ns;
+    eviction->period_ns = (int64_t)clock_wall(clock_real());
+    eviction->period_bytes = passed;
+}
+
+/* True if a file's reads must be asked for. Its record's time is never too late. */
+static bool needs_look(const struct eviction *eviction,
+                       const struct survey *survey, const struct file *file,
+                       bool is_deep)
+{
+    return file->is_unread ||
+           (!file->is_pinned && !tool_interrupted() &&
+            (is_deep ||
+             (survey->passed > 0 && is_stale(eviction, file->used_ns))));
+}
+
 static int survey_read(struct eviction *eviction,
                        struct capstan_session *session, bool is_deep,
                        uint64_t until_ns, struct survey *survey)
 {
-    uint64_t present = 0, finished = 0, pinned = 0, newer = 0, seen;
+    uint64_t present = 0, pinned = 0, seen;
     struct capstan_tier_stat st;
 
     pthread_mutex_lock(&eviction->lock);
-    seen = eviction->arrived - eviction->ending;
+    seen = less(eviction->arrived, eviction->ending);
+    survey->passed = eviction->passed;
+    eviction->passed = 0;
     pthread_mutex_unlock(&eviction->lock);
     if (capstan_tier_list(session, NULL, add_file, survey) != 0)
         return -1;
-    for (size_t i = 0; i < survey->count && tool_now_ns() < until_ns; i++)
-        if ((survey->files[i].is_unread ||
-             (is_deep && !survey->files[i].is_pinned && !tool_interrupted())) &&
-            capstan_tier_stat(session, survey->files[i].ino, &st) == 0)
-            classify_file(eviction->options, &st, &survey->files[i]);
-    ARRAY_SORT(survey->files, survey->count, by_last_read);
-    for (size_t i = survey->count; i-- > 0;) {
+    for (size_t i = 0; i < survey->count && tool_now_ns() < until_ns; i++) {
         struct file *file = &survey->files[i];
 
-        file->is_finished = !file->is_kept &&
-                            (file->is_finished || newer > eviction->space / 2);
-        newer += file->is_kept ? 0 : file->size;
+        if (file->has_parts &&
+            capstan_tier_resident(session, file->ino, &file->size) != 0)
+            file->size = 0;
+        survey->absent -= file->has_parts ? file->size : 0;
+    }
+    eviction->absent = survey->absent;
+    follow_period(eviction, session);
+    for (size_t i = 0; i < survey->count && tool_now_ns() < until_ns; i++) {
+        struct file *file = &survey->files[i];
+
+        if (file->size > 0 && needs_look(eviction, survey, file, is_deep) &&
+            capstan_tier_stat(session, file->ino, &st) == 0)
+            classify_file(eviction, &st, file);
         present += file->size;
-        finished += file->is_finished ? file->size : 0;
         pinned += file->is_pinned ? file->size : 0;
     }
+    ARRAY_SORT(survey->files, survey->count, by_last_read);
     pthread_mutex_lock(&eviction->lock);
-    eviction->arrived -= seen;
+    eviction->arrived = less(eviction->arrived, seen);
     eviction->present = present;
-    eviction->finished = finished;
     eviction->pinned = pinned;
     pthread_mutex_unlock(&eviction->lock);
     return 0;
 }
 
-/* Account for a released file. The caller holds the lock. */
-static void note_release(struct eviction *eviction, uint64_t ino,
-                         const struct capstan_tier_stat *st)
+/* Drop a file's bytes from the cluster, if its origin still has them. Its readers
+ * go on by pieces. @param bytes  that have to go. @return how many have gone. */
+static uint64_t release(struct eviction *eviction,
+                        struct capstan_session *session,
+                        struct origin_checker *checker, const struct file *file,
+                        uint64_t bytes)
 {
-    memmove(eviction->wasted + 1, eviction->wasted,
-            sizeof(eviction->wasted) - sizeof(*eviction->wasted));
-    eviction->wasted[0] = ino;
-    if (st->read_bytes >= st->size / WASTED_SHARE)
-        eviction->nwasted = 0;
-    else if (eviction->nwasted < EVICTION_WASTED_MAX)
-        eviction->nwasted++;
-    eviction->present -= st->size;
-    eviction->moved_ns = tool_now_ns();
-}
-
-/* True if this fetch would complete a third round of a few files that displace
- * each other. The caller holds the lock. */
-static bool thrashes(const struct eviction *eviction, uint64_t ino)
-{
-    unsigned distinct = 0;
-    bool is_among = false;
-
-    for (unsigned i = 0; i < eviction->nwasted; i++) {
-        unsigned first = 0;
-
-        while (eviction->wasted[first] != eviction->wasted[i])
-            first++;
-        distinct += first == i;
-        is_among |= eviction->wasted[i] == ino;
-        if (is_among && distinct > 1 && i + 1 >= 3 * distinct - 2)
-            return true;
-    }
-    return false;
-}
-
-/* Drop a file's bytes from the cluster, if its origin still has them.
- * @return 0, -EBUSY (it is being read), or why it has to stay. */
-static int release(struct eviction *eviction, struct capstan_session *session,
-                   struct origin_checker *checker, const struct file *file)
-{
-    uint64_t start_ns = tool_now_ns();
+    uint64_t start_ns = tool_now_ns(), left = 0;
     struct capstan_tier_stat st;
     int rc = capstan_tier_stat(session, file->ino, &st);
 
-    if (rc == 0 && st.state == CAPSTAN_ABSENT) /* another mover was quicker */
-        eviction_count(eviction, &eviction->present, 0 - file->size);
-    if (rc != 0 || st.is_pinned || st.state != CAPSTAN_SEALED)
-        return -ENOENT;
-    if (st.used_ns > file->used_ns)
-        return -EBUSY;
-    rc = origin_check(checker, &st);
+    if (rc == 0 && st.state == CAPSTAN_ABSENT &&
+        (rc = capstan_tier_resident(session, file->ino, &left)) == 0 &&
+        left < file->size) {
+        /* Another mover was quicker. */
+        eviction_count(eviction, &eviction->present, left - file->size);
+        return file->size - left;
+    }
+    if (rc != 0 || st.is_pinned || st.state < CAPSTAN_SEALED)
+        return 0;
+    if (st.state == CAPSTAN_SEALED)
+        rc = origin_check(checker, &st);
     if (rc == -EBADMSG) {
         /* The next survey reads it again, so that one has to wait. */
         eviction->survey_took_ns += tool_now_ns() - start_ns;
@@ -291,43 +316,40 @@ static int release(struct eviction *eviction, struct capstan_session *session,
     if (rc == -ENOMEDIUM && !eviction->has_told_of_cold)
         mover_log("kept, as all such files: %s", checker->error);
     eviction->has_told_of_cold |= rc == -ENOMEDIUM;
-    if (rc == 0)
-        rc = capstan_release(session, file->ino,
-                             st.is_unread ? CAPSTAN_RELEASE_FORCE : 0);
+    if (rc == 0 && file->size >= PART_MIN && bytes < file->size / 2 &&
+        capstan_release_part(session, file->ino, bytes) == 0)
+        rc = capstan_tier_resident(session, file->ino, &left);
+    else if (rc == 0 && (rc = capstan_release(session, file->ino,
+                                              CAPSTAN_RELEASE_FORCE)) == 0)
+        left = 0;
     if (rc == -EHOSTDOWN && !eviction->has_told_of_copy)
         mover_log("kept, as all such files: %s",
                   capstan_session_error(session));
     eviction->has_told_of_copy |= rc == -EHOSTDOWN;
-    if (rc == 0)
-        mover_log("released %" PRIu64 " %s", file->size, st.origin.key);
+    if (rc != 0)
+        return 0;
+    bytes = less(file->size, left);
+    mover_log("released %" PRIu64 " %s", bytes, st.origin.key);
     pthread_mutex_lock(&eviction->lock);
-    if (rc != -EBUSY && file->is_finished)
-        eviction->finished -= file->size;
-    if (rc == 0)
-        note_release(eviction, file->ino, &st);
+    eviction->present -= bytes;
+    eviction->moved_ns = tool_now_ns();
     pthread_mutex_unlock(&eviction->lock);
-    return rc;
+    return bytes;
 }
 
-/* True if the file is to be released now.
- * @param is_draining  the high mark was passed; kept up to date. */
-static bool must_go(struct eviction *eviction, const struct file *file,
-                    bool *is_draining)
+/* Return the bytes that a writer, an awaited fetch or --space needs freed. */
+static uint64_t excess(struct eviction *eviction)
 {
-    uint64_t needed;
-    bool is_urgent;
+    uint64_t limit = eviction->options->space, needed, bytes = 0;
 
     pthread_mutex_lock(&eviction->lock);
     needed = eviction->present + eviction->incoming + eviction->awaited;
-    is_urgent = (eviction->awaited > 0 || eviction->is_pressed) &&
-                needed > eviction->space;
-    *is_draining = needed + eviction->waiting >
-                   mark(eviction, *is_draining ? eviction->options->low
-                                               : eviction->options->high);
+    if (((eviction->awaited > 0 || eviction->is_pressed) &&
+         needed > eviction->space) ||
+        (limit != 0 && eviction->present > limit))
+        bytes = less(needed, mark(eviction, eviction->options->low));
     pthread_mutex_unlock(&eviction->lock);
-    if (file->is_kept)
-        return is_urgent && file->is_spare;
-    return file->is_old || is_urgent || (*is_draining && file->is_finished);
+    return bytes;
 }
 
 static void release_due(struct eviction *eviction,
@@ -336,33 +358,28 @@ static void release_due(struct eviction *eviction,
 {
     struct origin_checker checker = {
         .options = mover_repo_options(eviction->options, tool_interrupted)};
-    bool is_draining = false;
+    uint64_t urgent = excess(eviction),
+             wanted = least(survey->passed, survey->absent);
 
-    for (size_t i = 0; i < survey->count && !tool_interrupted(); i++)
-        if (!survey->files[i].is_kept &&
-            must_go(eviction, &survey->files[i], &is_draining))
-            release(eviction, session, &checker, &survey->files[i]);
+    for (size_t i = 0; i < survey->count && !tool_interrupted(); i++) {
+        const struct file *file = &survey->files[i];
+        uint64_t bytes = file->is_old
+                             ? file->size
+                             : greatest(urgent, file->is_stale ? wanted : 0);
+
+        if (file->is_kept || bytes == 0)
+            continue;
+        bytes = release(eviction, session, &checker, file, bytes);
+        urgent = less(urgent, bytes);
+        wanted = less(wanted, bytes);
+    }
     /* The newest prefetch is needed last. */
-    for (size_t i = survey->count; i-- > 0 && !tool_interrupted();)
-        if (survey->files[i].is_kept &&
-            must_go(eviction, &survey->files[i], &is_draining))
-            release(eviction, session, &checker, &survey->files[i]);
+    for (size_t i = survey->count;
+         i-- > 0 && urgent > 0 && !tool_interrupted();)
+        if (survey->files[i].is_kept && survey->files[i].is_spare)
+            urgent = less(urgent, release(eviction, session, &checker,
+                                          &survey->files[i], urgent));
     origin_checker_reset(&checker);
-}
-
-/* True if a file may have to be released, or a queued prefetch lacks room. */
-static bool is_tight(struct eviction *eviction, struct capstan_session *session)
-{
-    struct capstan_tier_summary queue;
-    bool is_high;
-
-    pthread_mutex_lock(&eviction->lock);
-    is_high = eviction->present + eviction->arrived + eviction->incoming >
-              mark(eviction, eviction->options->high);
-    pthread_mutex_unlock(&eviction->lock);
-    return is_high || (capstan_tier_summary(session, &queue) == 0 &&
-                       queue.queued > queue.fetching + queue.unserved &&
-                       eviction_prefetch_bytes(eviction) < queue.queued_bytes);
 }
 
 static int make_room(struct eviction *eviction, struct capstan_session *session,
@@ -387,11 +404,12 @@ int eviction_tend(struct eviction *eviction, struct capstan_session *session)
 {
     uint64_t age_ns = eviction->options->release_after * NS_PER_SEC / 2;
     uint64_t now_ns = tool_now_ns(), since_ns = now_ns - eviction->surveyed_ns;
-    uint64_t pause_ns;
-    bool is_waited_for;
+    uint64_t pause_ns, passed;
+    bool is_waited_for, has_passed;
 
     pthread_mutex_lock(&eviction->lock);
-    is_waited_for = eviction->waiting + eviction->awaited > 0;
+    is_waited_for = eviction->awaited > 0;
+    has_passed = eviction->passed > 0;
     pause_ns = less(now_ns, eviction->moved_ns) / 10;
     pthread_mutex_unlock(&eviction->lock);
     if (!is_waited_for &&
@@ -407,12 +425,14 @@ int eviction_tend(struct eviction *eviction, struct capstan_session *session)
         return 0;
     if (age_ns != 0 && since_ns >= age_ns)
         return make_room(eviction, session, true);
-    if (since_ns >= SURVEY_EVERY_NS || eviction->surveyed_ns == 0)
+    /* Under a limit, only a survey finds the room that removals have made. */
+    if (since_ns >= SURVEY_EVERY_NS || eviction->surveyed_ns == 0 ||
+        (has_passed && (eviction_is_limited(eviction) ||
+                        is_period_over(eviction, session, &passed))))
         return make_room(eviction, session,
-                         age_ns != 0 || is_tight(eviction, session));
-    return since_ns >= pause_ns && is_tight(eviction, session)
-               ? make_room(eviction, session, true)
-               : 0;
+                         age_ns != 0 || (eviction->surveyed_ns == 0 &&
+                                         eviction->options->space != 0));
+    return 0;
 }
 
 void eviction_end(struct eviction *eviction, struct capstan_session *session)
@@ -425,14 +445,41 @@ void eviction_end(struct eviction *eviction, struct capstan_session *session)
     free(survey.files);
 }
 
+bool eviction_is_limited(const struct eviction *eviction)
+{
+    return eviction->options->space != 0 || eviction->options->high < 100;
+}
+
+/* Return the room below the high mark. The caller holds the lock. */
+static uint64_t room(const struct eviction *eviction)
+{
+    return less(mark(eviction, eviction->options->high),
+                eviction->present + eviction->arrived + eviction->incoming +
+                    eviction->awaited);
+}
+
+bool eviction_keep(struct eviction *eviction, uint64_t bytes)
+{
+    bool fits;
+
+    pthread_mutex_lock(&eviction->lock);
+    fits = !eviction_is_limited(eviction) ||
+           room(eviction) >= (bytes > 0 ? bytes : eviction->refused + 1);
+    if (!fits && bytes > 0)
+        eviction->refused = bytes - 1;
+    eviction->incoming += fits ? bytes : 0;
+    if (bytes > 0)
+        eviction->moved_ns = tool_now_ns();
+    pthread_mutex_unlock(&eviction->lock);
+    return fits;
+}
+
 uint64_t eviction_prefetch_bytes(struct eviction *eviction)
 {
     uint64_t bytes;
 
     pthread_mutex_lock(&eviction->lock);
-    bytes = less(mark(eviction, eviction->options->high) + eviction->finished,
-                 eviction->present + eviction->arrived + eviction->incoming +
-                     eviction->waiting + eviction->awaited);
+    bytes = greatest(room(eviction), eviction->rounds > 0);
     pthread_mutex_unlock(&eviction->lock);
     return bytes;
 }
@@ -442,16 +489,12 @@ int eviction_enter(struct eviction *eviction,
                    bool is_refused, bool (*is_stopped)(void))
 {
     bool is_awaited = fetch->is_awaited;
-    uint64_t *queue = is_awaited ? &eviction->awaited : &eviction->waiting;
-    uint64_t patience_ns = is_awaited ? PATIENCE_NS : PATIENCE_NS / 10;
     uint64_t start_ns = tool_now_ns(), first;
     int rc = -EAGAIN;
 
     pthread_mutex_lock(&eviction->lock);
-    if (less(start_ns, eviction->moved_ns) > CALM_NS)
-        eviction->nwasted = 0;
     first = eviction->rounds;
-    *queue += bytes;
+    eviction->awaited += is_awaited ? bytes : 0;
     while (rc == -EAGAIN) {
         uint64_t used =
             eviction->present + eviction->arrived + eviction->incoming;
@@ -462,13 +505,11 @@ int eviction_enter(struct eviction *eviction,
             (!is_refused || rounds >= 2)) {
             eviction->incoming += bytes;
             rc = 0;
-        } else if (is_awaited && !is_refused &&
-                   thrashes(eviction, fetch->ino)) {
-            rc = -EDEADLK;
-        } else if (rounds >= 4 &&
-                   (eviction->pinned + bytes > eviction->space ||
-                    (now_ns - start_ns > patience_ns &&
-                     now_ns - eviction->moved_ns > patience_ns))) {
+        } else if (!is_awaited ||
+                   (rounds >= 4 &&
+                    (eviction->pinned + bytes > eviction->space ||
+                     (now_ns - start_ns > PATIENCE_NS &&
+                      now_ns - eviction->moved_ns > PATIENCE_NS)))) {
             rc = -ENOSPC;
         } else {
             pthread_mutex_unlock(&eviction->lock);
@@ -477,7 +518,7 @@ int eviction_enter(struct eviction *eviction,
             pthread_mutex_lock(&eviction->lock);
         }
     }
-    *queue -= bytes;
+    eviction->awaited -= is_awaited ? bytes : 0;
     pthread_mutex_unlock(&eviction->lock);
     return rc;
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Fetches files. A thread that has claimed a file starts another if none is
+ * Fetches whole files, which were asked for ahead of their reads; pieces.c serves
+ * the reads themselves. A thread that has claimed a file starts another if none is
  * idle, so large files hold up no others until --jobs are at work. Only one
  * thread at a time asks for prefetches, so that their room is not given twice,
  * and they leave three quarters of the threads to readers that wait.
@@ -14,7 +15,8 @@
  * Large files that come side by side share the link, and delay the one that a
  * reader needs. So a job's mover prefetches one, and adds more only while each
  * comes nearly as fast as one alone, as from S3. With more than that under way, it
- * lets the movers of other nodes claim first.
+ * lets the movers of other nodes claim first. While readers keep its link busy, it
+ * prefetches only small files from S3, whose cost is latency.
  */
 #include "agents/mover/mover.h"
 
@@ -30,11 +32,13 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/mem.h"
 #include "base/number.h"
 #include "base/textfile.h"
 #include "repository/tier/actions.h"
 #include "agents/mover/background.h"
-#include "agents/mover/eviction.h"
+#include "agents/mover/pieces.h"
+#include "agents/mover/source.h"
 
 #define JOBS 32
 #define IDLE_MAX 2 /* threads */
@@ -43,7 +47,7 @@
 #define YIELD_US 100000 /* before a claim, for each large file too many */
 #define REFUSALS_MAX 20 /* ENOSPC in a row, though the file seems to fit */
 #define PATIENCE_SEC 60 /* with a store that is silent */
-#define COARSE_NS (2100 * (int64_t)NS_PER_MS)
+#define PULL_BYTES (4u << 20)
 #define ARCHIVE_EVERY_SEC 3600
 #define SMALL_BYTES (256u << 10) /* a larger file is fetched by itself */
 #define BATCH_NS (200 * NS_PER_MS)
@@ -52,6 +56,7 @@
 struct mover {
     struct mover_options options;
     struct eviction eviction;
+    struct pieces *pieces;
     pthread_mutex_t lock; /* over the rest */
     unsigned threads, idle, prefetching;
     bool is_asking_ahead;
@@ -68,9 +73,10 @@ struct worker {
     struct capstan_session *session;
     struct fs *repo; /* opened anew after a failure: keys may have changed */
     struct capstan_batch_fetch batch[CAPSTAN_FETCH_BATCH_MAX];
-    bool is_whole[CAPSTAN_FETCH_BATCH_MAX]; /* copied, and not ended yet */
-    size_t count;                           /* of the batch; mostly 1 */
-    uint64_t due_ns;                        /* when the batch has to end */
+    bool is_whole[CAPSTAN_FETCH_BATCH_MAX];   /* copied, and not ended yet */
+    uint64_t ending[CAPSTAN_FETCH_BATCH_MAX]; /* its part of eviction's count */
+    size_t count;                             /* of the batch; mostly 1 */
+    uint64_t due_ns;                          /* when the batch has to end */
     struct capstan_fetch
         *fetch; /* being copied, and meanwhile not in the batch */
     struct capstan_fetch_info info;
@@ -117,11 +123,11 @@ static void end_batch(struct worker *worker)
         if (!worker->is_whole[i])
             continue;
         worker->is_whole[i] = false;
-        eviction_count(eviction, &eviction->ending, 0 - file->info.size);
+        eviction_count(eviction, &eviction->ending, 0 - worker->ending[i]);
         if (file->rc == 0)
             mover_log("fetched %" PRIu64 " %s", file->info.size,
                       file->info.origin.key);
-        else
+        else if (file->rc != -ESTALE)
             mover_log("failed %s: %s", file->info.origin.key, file->error);
     }
 }
@@ -142,35 +148,9 @@ static bool is_stopped(void)
             capstan_fetch_renew(this_worker->fetch) == -ESTALE);
 }
 
-/* Set the failure's text. The remedy always fits; a long cause loses its
- * beginning.
- * @return -1. */
 static int fail(struct worker *worker, const char *cause, const char *remedy)
 {
-    size_t room = sizeof(worker->failure) - strlen(remedy) - 1,
-           len = strlen(cause);
-
-    if (len > room)
-        cause += len - room;
-    memcpy(mempcpy(worker->failure, cause, strlen(cause)), remedy,
-           strlen(remedy) + 1);
-    return -1;
-}
-
-static int fail_in_repository(struct worker *worker)
-{
-    struct fs *repo = worker->repo;
-    const char *remedy = "";
-
-    if (repo->code == -ESTALE && !worker->info.origin.is_archive)
-        remedy = "; `capstan import` again gives the name what is there now";
-    else if (repo->code == -EACCES && repo->ops->is_flat)
-        remedy = "; `capstan mover --background REPOSITORY` takes new keys";
-    if (repo->code != -ECANCELED)
-        fail(worker, repo->error, remedy);
-    fs_close(repo);
-    worker->repo = NULL;
-    return -1;
+    return source_failure(worker->failure, cause, remedy);
 }
 
 /* Wait for room for the rest of the file.
@@ -186,15 +166,8 @@ static int enter(struct worker *worker, bool is_refused)
                    worker->written - worker->incoming);
     rc = eviction_enter(eviction, &worker->info, rest, is_refused, is_stopped);
     worker->incoming = worker->written + (rc == 0 ? rest : 0);
-    if (rc == -EDEADLK)
-        fail(worker,
-             "files that are read side by side do not fit into the mover's "
-             "space together, and displace each other",
-             space != 0 ? "; `capstan mover --background --space SIZE "
-                          "REPOSITORY` sets more"
-                        : "; free some, or read them one after the other");
-    else if (rc == -ENOSPC && worker->info.is_awaited && space != 0 &&
-             worker->info.size > space)
+    if (rc == -ENOSPC && worker->info.is_awaited && space != 0 &&
+        worker->info.size > space)
         fail(
             worker, "it is larger than the mover's --space",
             "; `capstan mover --background --space SIZE REPOSITORY` sets more");
@@ -213,6 +186,7 @@ static int write_chunk(void *ctx, uint64_t offset, const void *bytes,
     unsigned refusals = 0;
     int rc;
 
+    pieces_count(worker->mover->pieces, length);
     while ((rc = capstan_fetch_write(worker->fetch, bytes, length)) ==
                -ENOSPC &&
            ++refusals < REFUSALS_MAX)
@@ -227,40 +201,63 @@ static int write_chunk(void *ctx, uint64_t offset, const void *bytes,
     return 0;
 }
 
-/* Wait until a recent mtime in whole seconds has aged. Some file systems keep
- * times in steps of one or two seconds, so a file that is read sooner could
- * change again under the same time. */
-static void outwait_time(struct worker *worker, int64_t mtime_ns)
-{
-    int64_t age_ns = (int64_t)clock_wall(clock_real()) - mtime_ns;
-
-    if (mtime_ns % (int64_t)NS_PER_SEC != 0 || llabs(age_ns) >= COARSE_NS)
-        return;
-    end_batch(worker);
-    usleep((useconds_t)((COARSE_NS - age_ns) / 1000));
-}
-
 /* Copy the claimed file from the repository. @return 0 if it is whole. */
 static int copy_in(struct worker *worker)
 {
-    const struct mover_options *options = &worker->mover->options;
-    const struct fs_options how = mover_repo_options(options, is_stopped);
-    char error[FS_ERROR_MAX];
+    const struct capstan_origin *origin = &worker->info.origin;
     struct fs_entry entry;
+    unsigned settling_us;
     int rc;
 
-    if (worker->repo == NULL &&
-        (worker->repo = origin_open(options->repository, &how, error)) == NULL)
-        return fail(worker, error, "");
-    if (origin_find(worker->repo, &worker->info.origin, worker->info.size,
-                    false, &entry) != 0)
-        return fail_in_repository(worker);
-    if (!worker->repo->ops->is_flat && !worker->info.origin.is_archive)
-        outwait_time(worker, entry.mtime_ns);
+    if (source_find(&worker->repo, &worker->mover->options, is_stopped, origin,
+                    worker->info.size, &entry, worker->failure) != 0)
+        return -1;
+    if ((settling_us = source_settling_us(worker->repo, origin, &entry)) > 0) {
+        end_batch(worker);
+        usleep(settling_us);
+    }
     if (enter(worker, false) != 0)
         return -1;
     rc = fs_stream(worker->repo, &entry, write_chunk, worker);
-    return rc < 0 ? fail_in_repository(worker) : rc;
+    return rc < 0 ? source_fail(&worker->repo, &worker->mover->options, origin,
+                                worker->failure)
+                  : rc;
+}
+
+static bool yields_to_readers(struct mover *mover)
+{
+    return mover->options.is_of_job && pieces_are_busy(mover->pieces);
+}
+
+/* Pull the claimed file's missing parts, as a reader would. A prefetch that yields
+ * keeps what it has got. @return 0 if the file is whole. */
+static int pull_in(struct worker *worker, uint64_t resident, void *memory)
+{
+    struct eviction *eviction = &worker->mover->eviction;
+    uint64_t size = worker->info.size, at = 0;
+    unsigned refusals = 0;
+    int rc;
+
+    worker->info.size -= resident; /* these need no room */
+    rc = resident < size ? enter(worker, false) : 0;
+    while (rc == 0 && at < size) {
+        uint64_t length = least(size - at, PULL_BYTES);
+
+        if (is_stopped() ||
+            (!worker->info.is_awaited && yields_to_readers(worker->mover)))
+            break;
+        rc = capstan_fetch_pull(worker->fetch, memory, length);
+        at += rc == 0 ? length : 0;
+        worker->written = at - least(at, resident);
+        eviction_count(eviction, &eviction->written, 0);
+        if (rc == -ENOSPC && ++refusals < REFUSALS_MAX)
+            rc = enter(worker, true);
+        else if (rc != 0 && rc != -ESTALE && rc != -ECANCELED)
+            fail(worker, capstan_session_error(worker->session), "");
+    }
+    eviction_count(eviction, &eviction->arrived, worker->written);
+    worker->written = 0;
+    return at == size ? 0 : -1;
 }
 
 /* Copy one file of the batch. A failed fetch ends at once; a whole file waits
@@ -268,6 +265,8 @@ static int copy_in(struct worker *worker)
 static void copy_file(struct worker *worker, size_t index)
 {
     struct capstan_batch_fetch *file = &worker->batch[index];
+    uint64_t resident;
+    void *memory;
     bool is_whole;
 
     worker->fetch = file->fetch;
@@ -275,16 +274,25 @@ static void copy_file(struct worker *worker, size_t index)
     file->fetch = NULL;
     worker->incoming = worker->written = 0;
     worker->failure[0] = '\0';
-    is_whole = copy_in(worker) == 0;
+    if (capstan_fetch_is_shared(worker->fetch, &resident)) {
+        memory = mem_pages(PULL_BYTES);
+        is_whole = memory != NULL && pull_in(worker, resident, memory) == 0;
+        free(memory);
+    } else {
+        is_whole = copy_in(worker) == 0;
+    }
     eviction_leave(&worker->mover->eviction, worker->incoming, worker->written,
                    is_whole);
     if (is_whole) {
         worker->is_whole[index] = true;
+        worker->ending[index] = worker->written;
         file->fetch = worker->fetch;
         worker->fetch = NULL;
         return;
     }
     capstan_fetch_end(&worker->fetch, worker->failure);
+    if (worker->failure[0] == '\0' && !worker->info.is_awaited)
+        usleep(CLAIM_WAIT_MS * 1000); /* or it would be claimed again at once */
     if (worker->failure[0] != '\0')
         mover_log("failed %s: %s", worker->info.origin.key, worker->failure);
 }
@@ -423,8 +431,11 @@ static int claim(struct worker *worker, bool *is_prefetch_out)
     pthread_mutex_unlock(&mover->lock);
     wanted.ahead_bytes =
         is_asking_ahead ? eviction_prefetch_bytes(&mover->eviction) : 0;
-    rc = capstan_fetch_claim(worker->session, &wanted, &worker->batch[0].fetch,
-                             &worker->batch[0].info);
+    if (yields_to_readers(mover))
+        wanted.ahead_bytes = least(wanted.ahead_bytes,
+                                   *wanted.repository != '/' ? SMALL_BYTES : 0);
+    rc = capstan_fetch_join(worker->session, &wanted, &worker->batch[0].fetch,
+                            &worker->batch[0].info);
     *is_prefetch_out = rc == 0 && !worker->batch[0].info.is_awaited;
     pthread_mutex_lock(&mover->lock);
     mover->is_asking_ahead &= !is_asking_ahead;
@@ -553,7 +564,7 @@ static void tend(struct mover *mover, struct capstan_session *session)
 
 int mover_options_check(const struct mover_options *options)
 {
-    if (options->low > (options->high != 0 ? options->high : 90))
+    if (options->low > (options->high != 0 ? options->high : 100))
         tool_error("--low", "must not be above --high");
     else if ((options->archive != NULL) != (options->archive_after != 0))
         tool_error("--archive", "only together with --archive-after");
@@ -579,10 +590,17 @@ int mover_run(const struct mover_options *given)
     if (repo == NULL || tool_session_open(&given->place, &session) != TOOL_OK)
         return -1;
     options->jobs = given->jobs != 0 ? given->jobs : JOBS;
-    options->high = given->high != 0 ? given->high : 90;
-    options->low = given->low != 0 ? given->low : options->high * 8 / 9;
+    options->high = given->high != 0 ? given->high : 100;
+    options->low = given->low != 0 ? given->low : options->high;
     options->keep_unread = given->keep_unread != 0 ? given->keep_unread : 86400;
     mover.eviction.moved_ns = tool_now_ns();
+    if (eviction_is_limited(&mover.eviction)) /* it must know what is there */
+        eviction_tend(&mover.eviction, session);
+    mover.pieces = pieces_start(options, &mover.eviction);
+    if (mover.pieces == NULL) {
+        capstan_session_close(&session);
+        return -1;
+    }
     mover_log(BACKGROUND_READY "%s", options->repository);
     is_archiving =
         options->archive != NULL &&
@@ -594,6 +612,7 @@ int mover_run(const struct mover_options *given)
         threads = mover.threads;
         pthread_mutex_unlock(&mover.lock);
     }
+    pieces_stop(mover.pieces);
     if (is_archiving)
         pthread_join(archiver, NULL);
     capstan_session_close(&session);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The mover: a daemon for one user and one repository. Its threads fetch absent
- * files on demand (mover.c); the first thread evicts files (eviction.c).
+ * The mover: a daemon for one user and one repository. Its threads bring readers
+ * the bytes of absent files (pieces.c), and fetch whole files (mover.c); the first
+ * thread evicts files (eviction.c).
  *
  * Units    bytes, seconds.
  * Threads  each has a session of its own.
@@ -33,16 +34,16 @@ struct mover_options {
     OPT_FLAG(0, "anonymous", &(o)->how.is_anonymous,                           \
              "use no credentials, for a public bucket"),                       \
         OPT_SIZE(0, "space", "SIZE", &(o)->space, 1, UINT64_MAX / 4,           \
-                 "capacity for files that can be released (90 % of the free "  \
+                 "capacity for files that can be released (the free "          \
                  "space)"),                                                    \
         OPT_SIZE(0, "high", "PERCENT", &(o)->high, 1, 100,                     \
-                 "high watermark: start to release files (90)"),               \
+                 "high watermark: stop filling (100)"),                        \
         OPT_SIZE(0, "low", "PERCENT", &(o)->low, 1, 100,                       \
-                 "low watermark: stop releasing files (80)"),                  \
+                 "low watermark: stop releasing files (as --high)"),           \
         OPT_AGE(0, "release-after", &(o)->release_after, 1,                    \
                 "release files that were not read for AGE"),                   \
         OPT_AGE(0, "keep-unread", &(o)->keep_unread, 1,                        \
-                "keep fetched files that are still unread for AGE (1d)")
+                "keep files that lie unread for AGE (1d)")
 
 /** The options with which a mover opens a repository; they limit the wait for a
  *  silent one, since readers wait too. */

@@ -42,7 +42,8 @@ static struct capstan_batch_fetch *entry_of(struct batch *batch,
 
 static bool is_plain(const struct capstan_fetch *fetch, uint64_t size_bytes)
 {
-    return !fetch->info.is_awaited && fetch->info.size <= size_bytes &&
+    return !fetch->info.is_awaited && !fetch->is_shared &&
+           fetch->info.size <= size_bytes &&
            layout_columns(&fetch->inode.layout) == 1;
 }
 
@@ -97,6 +98,7 @@ static int begin_claim(struct batch *batch, struct batch_slot *slot)
 
     if (fetch == NULL)
         return -ENOMEM;
+    fetch->joins = all->entries[-1].fetch->joins;
     slot->call = cli_fetch_claim_call(fetch, all->home, all->size_bytes);
     return 0;
 }

@@ -99,5 +99,6 @@ int capstan_inode_used(struct capstan_session *session, uint64_t ino)
     struct cli_call call = cli_want_call(session, ino);
     int rc = cli_enter(session);
 
+    call.opcode = PROTO_OP_want_bytes;
     return rc != 0 ? rc : cli_ask_home(session, ino, &call, "use of a file");
 }

@@ -6,6 +6,7 @@
  */
 #include "client/io/absent.h"
 
+#include "base/number.h"
 #include "base/shell.h"
 #include "client/paths/lookup.h"
 
@@ -45,12 +46,14 @@ static void ask(struct capstan_session *session, struct cli_want *want)
 }
 
 void cli_want_start(struct capstan_session *session, struct cli_want *want,
-                    uint64_t ino, bool waits)
+                    uint64_t ino, uint16_t opcode, bool waits)
 {
     want->is_active = true;
     want->began_ns = clock_now(session->clock);
     want->unserved_ns = 0;
     want->call = cli_want_call(session, ino);
+    want->source = 0;
+    want->call.opcode = opcode;
     want->call.req.want.waits = waits;
     want->call.take = take_repository;
     want->call.take_ctx = want;
@@ -87,12 +90,17 @@ static bool end_present(struct cli_want *want, const struct inode *inode)
     return end(want, 0, "");
 }
 
+uint64_t cli_want_pause(uint64_t waited_ns)
+{
+    return least(waited_ns / 8 + PAUSE_MIN_NS, PAUSE_MAX_NS);
+}
+
 static bool see_answer(struct capstan_session *session, struct cli_want *want)
 {
     const struct cli_call *call = &want->call;
     const struct proto_rep_want *rep = &call->rep.want;
     uint64_t now = clock_now(session->clock);
-    uint64_t pause_ns = (now - want->began_ns) / 8 + PAUSE_MIN_NS;
+    uint64_t pause_ns = cli_want_pause(now - want->began_ns);
     char target[CLI_TARGET_TEXT_MAX];
 
     if (call->rc != 0 && (call->rc != -EAGAIN || !call->req.want.waits))
@@ -106,7 +114,11 @@ static bool see_answer(struct capstan_session *session, struct cli_want *want)
     }
     if (call->rc == 0 && rep->inode.state != INODE_ABSENT)
         return end_present(want, &rep->inode);
-    if (!call->req.want.waits) {
+    if (call->rc == 0 && call->opcode == PROTO_OP_want_bytes) {
+        want->source = call->rep.want_bytes.source;
+        want->has_parts = call->rep.want_bytes.has_parts != 0;
+    }
+    if (!call->req.want.waits || want->source != 0) {
         want->inode = rep->inode;
         return end(want, 0, "");
     }
@@ -116,8 +128,6 @@ static bool see_answer(struct capstan_session *session, struct cli_want *want)
         want->unserved_ns = 0; /* the last: the home may have been away */
     else if (want->unserved_ns >= GRACE_NS)
         return end(want, -EIO, NULL);
-    if (pause_ns > PAUSE_MAX_NS)
-        pause_ns = PAUSE_MAX_NS;
     want->unserved_ns += pause_ns; /* not the time: we may have stood still */
     want->ask_ns = now + pause_ns;
     return false;
@@ -139,6 +149,12 @@ bool cli_want_step(struct capstan_session *session, struct cli_want *want)
 void capstan_session_set_nowait(struct capstan_session *session, bool is_nowait)
 {
     session->is_nowait = is_nowait;
+}
+
+void capstan_session_set_resident_only(struct capstan_session *session,
+                                       bool is_resident_only)
+{
+    session->is_resident_only = is_resident_only;
 }
 
 void capstan_session_set_stop(struct capstan_session *session,

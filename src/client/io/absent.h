@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Waits until an absent file is fetched back from its repository, by polling
- * its home with WANT. Each pause is an eighth of the time waited so far.
+ * Polls the home of an absent file until the file is present, or until a reader
+ * may pull its bytes (pull.h). Each pause is an eighth of the time waited so far.
  *
  * Units    nanoseconds.
  * Threads  the session's owner.
@@ -21,7 +21,10 @@
 struct cli_want {
     /* results */
     int rc;
-    struct inode inode; /* absent only if it is coded, or if it did not wait */
+    struct inode
+        inode;       /* absent if it is coded, has a source, or did not wait */
+    uint64_t source; /* the repository to pull from; or 0 */
+    bool has_parts;
     char text[PROTO_TEXT_MAX];
     /* inside */
     bool is_active;
@@ -36,8 +39,12 @@ struct cli_want {
 struct cli_call cli_want_call(const struct capstan_session *session,
                               uint64_t ino);
 
+/** @param opcode  PROTO_OP_want for the whole file, or PROTO_OP_want_bytes. */
 void cli_want_start(struct capstan_session *session, struct cli_want *want,
-                    uint64_t ino, bool waits);
+                    uint64_t ino, uint16_t opcode, bool waits);
+
+/** Return the pause before a reader asks again. */
+uint64_t cli_want_pause(uint64_t waited_ns);
 
 /**
  * Advance the wait; call it again by want->ask_ns.

@@ -231,6 +231,9 @@ bool blocks_fetch(struct capstan_file *file, const struct run *run,
 {
     struct block *block;
 
+    /* A repository is not asked for guesses, only for what a pattern predicts. */
+    if (kind != BLOCK_AHEAD && capstan_file_state(file) == CAPSTAN_ABSENT)
+        return false;
     return !is_writing(file->session, file->inode.ino) &&
            (block = create(file, run, kind)) != NULL && start(block);
 }
@@ -507,7 +510,9 @@ void blocks_close(struct capstan_file *file)
 
         if (!settle(block) && !cli_is_ours(session))
             block->request = NULL;
-        else if (!settle(block) && clock_now(session->clock) >= until_ns)
+        else if (!settle(block) && (clock_now(session->clock) >= until_ns ||
+                                    block->request->state == IO_WANT ||
+                                    block->request->state == IO_PULL))
             cli_request_stop(block->request);
         if (settle(block))
             drop(block);

@@ -19,8 +19,9 @@
  * its object to end.
  *
  * The size of a sealed file is known beforehand. A read that finds it absent, by
- * its record or by a column's answer, waits for a mover (IO_WANT) and then reads
- * all again. Only a column that says that it is sealed may have holes.
+ * its record or by a column's answer, asks its home (IO_WANT). It then pulls its
+ * bytes (IO_PULL), or reads all again if the file is present. A file that has parts
+ * is first read as a present one. Only a column that says that it is sealed may have holes.
  *
  * A part of a read whose link keeps breaking is read anew in smaller parts
  * (reread.h).
@@ -42,6 +43,7 @@
 #include "client/io/blocks.h"
 #include "client/io/first_write.h"
 #include "client/io/open_file.h"
+#include "client/io/pull.h"
 #include "client/io/reread.h"
 #include "client/io/size.h"
 #include "client/session/call.h"
@@ -123,6 +125,8 @@ static void stop_all(struct capstan_request *request)
         cli_call_stop(session, request->stripe);
     if (request->want != NULL)
         cli_call_stop(session, &request->want->call);
+    if (request->pull != NULL)
+        pull_stop(request);
 }
 
 static void release(struct capstan_request *request)
@@ -135,6 +139,8 @@ static void release(struct capstan_request *request)
     free(request->size);
     free(request->stripe);
     free(request->want);
+    free(request->pull);
+    request->pull = NULL;
     free(request->parts);
     request->size = NULL;
     request->stripe = NULL;
@@ -333,6 +339,8 @@ static void collect_part(struct capstan_request *request, struct io_part *part)
         request->session->bytes_written += part->moved;
     } else {
         request->session->bytes_read += part->moved;
+        if (part->is_sealed) /* a file that was absent is whole now */
+            request->file->source = (struct cli_source){};
         if (!io_part_is_short(part))
             return;
         if (request->has_eof) {
@@ -552,34 +560,77 @@ static enum io_state step_size(struct capstan_request *request)
     return cli_size_step(request->session, size) ? take_size(request) : IO_SIZE;
 }
 
+/* Go on with a file that is absent. `source` is what its home has said. */
+static enum io_state take_absent(struct capstan_request *request)
+{
+    const struct cli_source *source = &request->file->source;
+
+    if (source->has_parts && !request->is_absent && request->pull == NULL)
+        return IO_RUN;
+    if (source->repository != 0 && !request->is_nowait &&
+        !request->is_resident_only)
+        return IO_PULL;
+    io_request_fail(request, -ENODATA, "", "absent");
+    return finish(request);
+}
+
+static enum io_state take_want(struct capstan_request *request)
+{
+    const struct cli_want *want = request->want;
+    struct capstan_file *file = request->file;
+
+    if (want->rc != 0) {
+        io_request_fail(request, want->rc == -EAGAIN ? -ENODATA : want->rc,
+                        want->rc == -EAGAIN ? "" : want->text, "absent");
+        return finish(request);
+    }
+    if (inode_is_present(&want->inode))
+        return take_sealed(request, &want->inode);
+    file->inode = want->inode;
+    file->source = (struct cli_source){
+        .repository = want->source,
+        .until_ns = clock_now(request->session->clock) + PULL_SOURCE_NS,
+        .has_parts = want->has_parts};
+    request->is_spread |= want->inode.layout.is_striped;
+    request->is_sealed = request->has_eof = true;
+    request->eof = want->inode.size;
+    return take_absent(request);
+}
+
 /* Its bounces go back meanwhile, for the reads of other files. */
 static enum io_state step_want(struct capstan_request *request)
 {
+    const struct cli_source *source = &request->file->source;
+    struct capstan_session *session = request->session;
     struct cli_want *want = request->want;
+    bool is_new = want == NULL || !want->is_active;
 
+    if (is_new)
+        restart(request);
+    if (is_new && request->pull == NULL && request->is_sealed &&
+        !request->is_nowait && request->file->inode.state == INODE_ABSENT &&
+        source->repository != 0 && clock_now(session->clock) < source->until_ns)
+        return take_absent(request);
     if (want == NULL)
         want = request->want = mem_calloc(1, sizeof(*want));
     if (want == NULL) {
         io_request_fail(request, -ENOMEM, "", "absent");
         return finish(request);
     }
-    if (!want->is_active) {
-        restart(request);
-        cli_want_start(request->session, want, request->file->inode.ino,
-                       !request->is_nowait);
-    }
+    if (is_new)
+        cli_want_start(session, want, request->file->inode.ino,
+                       request->is_nowait ? PROTO_OP_want : PROTO_OP_want_bytes,
+                       !request->is_nowait && !request->is_resident_only);
+    request->guard_ns = cli_deadline(session);
+    return cli_want_step(session, want) ? take_want(request) : IO_WANT;
+}
+
+static enum io_state step_pull(struct capstan_request *request)
+{
+    enum io_state next = pull_step(request);
+
     request->guard_ns = cli_deadline(request->session);
-    if (!cli_want_step(request->session, want))
-        return IO_WANT;
-    if (want->rc == 0 && inode_is_present(&want->inode))
-        return take_sealed(request, &want->inode);
-    if (want->rc == 0)
-        request->file->inode = want->inode;
-    if (want->rc == 0 || want->rc == -EAGAIN)
-        io_request_fail(request, -ENODATA, "", "absent");
-    else
-        io_request_fail(request, want->rc, want->text, "absent");
-    return finish(request);
+    return next == IO_DONE ? finish(request) : next;
 }
 
 static enum io_state step_coded(struct capstan_request *request)
@@ -636,11 +687,9 @@ static enum io_state step_stripe(struct capstan_request *request)
 static void pump(struct capstan_request *request)
 {
     static enum io_state (*const step[])(struct capstan_request *) = {
-        [IO_AHEAD] = step_ahead,
-        [IO_STRIPE] = step_stripe,
-        [IO_RUN] = step_run,
-        [IO_SIZE] = step_size,
-        [IO_WANT] = step_want,
+        [IO_AHEAD] = step_ahead, [IO_STRIPE] = step_stripe,
+        [IO_RUN] = step_run,     [IO_SIZE] = step_size,
+        [IO_WANT] = step_want,   [IO_PULL] = step_pull,
         [IO_CODED] = step_coded,
     };
     enum io_state before;
@@ -696,6 +745,8 @@ static uint64_t pause_end(const struct capstan_request *request)
 {
     if (request->state == IO_AHEAD)
         return request->wait_ns;
+    if (request->state == IO_PULL)
+        return pull_next_timer(request);
     if (request->coded != NULL)
         return request->coded->pause_ns;
     return request->want != NULL ? request->want->ask_ns : UINT64_MAX;

@@ -75,7 +75,8 @@ enum io_state {
     IO_STRIPE, /* asks the owner to mark the file striped */
     IO_RUN,    /* parts go out and come back */
     IO_SIZE,   /* bytes were missing: asks for record and size */
-    IO_WANT,   /* the file is absent: waits for a mover */
+    IO_WANT,   /* the file is absent: asks its home, or waits for a fetch */
+    IO_PULL,   /* and gets its bytes in pieces: client/io/pull.h */
     IO_CODED,  /* the file is coded: client/io/coded_read.h */
     IO_DONE,
 };
@@ -132,10 +133,12 @@ struct capstan_request {
     struct cli_size *size;   /* IO_SIZE */
     struct cli_call *stripe; /* IO_STRIPE */
     struct cli_want *want;   /* IO_WANT, and from then on */
+    struct pull *pull;       /* IO_PULL, and from then on */
     struct coded_read *coded; /* IO_CODED, and IO_RUN on slices */
     bool is_sealed;          /* read: eof is the record's */
     bool is_absent;          /* a column has said so */
-    bool is_nowait;
+    bool is_nowait;          /* as the session's two, at its start */
+    bool is_resident_only;
     char text[CAPSTAN_ERROR_TEXT_MAX];
 };
 

@@ -45,6 +45,12 @@ struct capstan_file {
     const _Atomic uint64_t *lease_end_ns; /* capstan_file_write_under() */
     struct readahead *readahead;     /* NULL: nothing was read yet */
     struct coded_file *coded;        /* NULL: it was never read as a coded file */
+    struct cli_source {              /* of an absent file: client/io/pull.h */
+        uint64_t repository;         /* 0: ask its home */
+        uint64_t until_ns;           /* then too */
+        bool has_parts;
+        uint64_t relayed; /* bytes that movers have brought for this handle */
+    } source;
     struct inode inode; /* its layout only ever goes from stuffed to striped */
     struct capstan_unsynced *unsynced; /* behind this struct, or the program's;
                                           NULL: it is only read */

@@ -210,7 +210,10 @@ enum io_state io_first_state(const struct capstan_request *request)
 
     if (request->is_sealed && request->file->inode.state == INODE_ABSENT &&
         split_bytes_below(request->runs, request->nruns, request->eof) > 0)
-        return inode_is_coded(&request->file->inode) ? IO_CODED : IO_WANT;
+        return inode_is_coded(&request->file->inode) ? IO_CODED
+               : request->file->turn != 0            ? IO_PULL
+               : request->file->source.has_parts     ? IO_RUN
+                                                     : IO_WANT;
     if (request->is_write && layout_used(layout) < layout->width &&
         io_columns_needed(request) > layout_used(layout))
         return IO_STRIPE;
@@ -233,6 +236,7 @@ static int prepare(struct capstan_request *request,
         return rc;
     set_map(request);
     if (!request->is_write && request->block == NULL &&
+        request->file->turn == 0 &&
         readahead_note(request->file, request->runs, request->nruns)) {
         request->state = IO_AHEAD;
         return 0;
@@ -268,7 +272,8 @@ static int begin(struct capstan_file *file, const struct capstan_run *runs, size
     if (block != NULL && !inode_is_sealed(&file->inode))
         request->lease = PROTO_LEASE_NEEDED;
     request->began_ns = file->session->left_ns;
-    request->is_nowait = block != NULL || file->session->is_nowait;
+    request->is_nowait = file->session->is_nowait;
+    request->is_resident_only = file->session->is_resident_only;
     rc = prepare(request, runs, nruns);
     if (rc != 0) {
         destroy(request);

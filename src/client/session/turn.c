@@ -224,7 +224,8 @@ static bool is_reading(unsigned opcode)
     return opcode == PROTO_OP_read || opcode == PROTO_OP_read_leased ||
            opcode == PROTO_OP_lookup || opcode == PROTO_OP_lookup_leased ||
            opcode == PROTO_OP_lookup_open || opcode == PROTO_OP_getattr ||
-           opcode == PROTO_OP_getattr_open;
+           opcode == PROTO_OP_getattr_open || opcode == PROTO_OP_pull ||
+           opcode == PROTO_OP_want_bytes;
 }
 
 void cli_rpc_start_for(struct capstan_session *session, struct rpc_call *call,

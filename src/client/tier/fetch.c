@@ -8,6 +8,10 @@
  * marked absent in the claim's turn, written, synced and sealed; then the home
  * makes the file present.
  *
+ * A shared fetch has the turn of the file's parts, in which other movers write too.
+ * It reads the file as a reader does, and writes what was missing. Its columns
+ * refuse the seal unless they have all parts.
+ *
  * While the session is turned, the lease is renewed and the other targets hear
  * that this mover lives: their readers wait for it too.
  *
@@ -118,6 +122,7 @@ void cli_fetches_abandon(struct capstan_session *session)
     DL_FOREACH_SAFE (session->fetches, fetch, next)
         free(fetch);
     free(session->asks);
+    free(session->takes);
 }
 
 int capstan_fetch_renew(struct capstan_fetch *fetch)
@@ -168,7 +173,7 @@ static int give_up(struct capstan_fetch *fetch, const char *text)
     int rc = last_step(
         fetch, text[0] != '\0' ? PROTO_FETCH_FAIL : PROTO_FETCH_PUT_BACK, text);
 
-    if (rc == 0 && fetch->has_bytes)
+    if (rc == 0 && fetch->has_bytes && !fetch->is_shared)
         cli_mark(fetch->session, &fetch->inode, PROTO_MARK_RELEASE,
                  CLI_ALL_COLUMNS, NULL);
     return rc;
@@ -196,10 +201,32 @@ int cli_fetch_check(const struct capstan_fetch *fetch)
     if (fetch->written == fetch->inode.size &&
         (!origin->has_crc || origin->crc == fetch->crc))
         return 0;
-    return cli_fail(fetch->session, -EIO,
-                    "the repository's file has another size or checksum than "
-                    "the sealed one: %s",
-                    origin->key);
+    return cli_fail(fetch->session, -EIO, CLI_OTHER_BYTES ": %s", origin->key);
+}
+
+/* Parts that do not fit the checksum are freed. Missing ones leave the file queued. */
+static int complete_shared(struct capstan_fetch *fetch)
+{
+    struct capstan_session *session = fetch->session;
+    struct cli_columns columns;
+    int rc = cli_fetch_check(fetch);
+
+    if (rc != 0) {
+        cli_fetch_fail(fetch, rc);
+        cli_mark(session, &fetch->inode, PROTO_MARK_RELEASE, CLI_ALL_COLUMNS,
+                 NULL);
+        return rc;
+    }
+    rc = cli_parts(session, &fetch->inode, PROTO_PARTS_END, CLI_ALL_COLUMNS,
+                   &columns);
+    if (rc == 0)
+        return last_step(
+            fetch, fetch->is_read ? PROTO_FETCH_FILLED : PROTO_FETCH_DONE, "");
+    if (!fetch->is_leased)
+        return rc;
+    return rc == -ENODATA && give_up(fetch, "") == 0
+               ? rc
+               : cli_fetch_fail(fetch, rc);
 }
 
 /*
@@ -235,7 +262,9 @@ int capstan_fetch_end(struct capstan_fetch **fetch_p, const char *failure)
     *fetch_p = NULL;
     if (fetch == NULL || rc != 0)
         return rc;
-    rc = failure == NULL ? complete(fetch) : give_up(fetch, failure);
+    rc = failure != NULL    ? give_up(fetch, failure)
+         : fetch->is_shared ? complete_shared(fetch)
+                            : complete(fetch);
     cli_fetch_destroy(fetch);
     return rc;
 }
@@ -257,6 +286,27 @@ int capstan_fetch_write(struct capstan_fetch *fetch, const void *memory,
         return rc;
     fetch->crc = crc32c(fetch->crc, memory, length);
     fetch->written += length;
+    return 0;
+}
+
+bool capstan_fetch_is_shared(const struct capstan_fetch *fetch,
+                             uint64_t *resident_out)
+{
+    *resident_out = fetch->resident;
+    return fetch->is_shared;
+}
+
+int capstan_fetch_pull(struct capstan_fetch *fetch, void *memory, size_t length)
+{
+    uint64_t relayed = fetch->file->source.relayed;
+    size_t done;
+    int rc =
+        capstan_file_read(fetch->file, fetch->written, memory, length, &done);
+
+    if (rc != 0 || fetch->file->source.relayed != relayed)
+        return rc != 0 ? rc : capstan_fetch_write(fetch, memory, done);
+    fetch->crc = crc32c(fetch->crc, memory, done);
+    fetch->written += done;
     return 0;
 }
 
@@ -342,19 +392,22 @@ static int take_claim(void *ctx, const union proto_rep *rep)
     const struct proto_rep_fetch_claim *claim = &rep->fetch_claim;
     struct capstan_fetch *fetch = ctx;
     struct origin origin;
+    int rc = cli_origin_take(&claim->origin, &origin, &fetch->info.origin);
 
     fetch->inode = claim->inode;
     fetch->info.ino = claim->inode.ino;
     fetch->info.size = claim->inode.size;
     fetch->info.is_awaited = claim->is_awaited != 0;
-    return cli_origin_take(&claim->origin, &origin, &fetch->info.origin);
+    fetch->is_shared = rc == 0 && origin_has_parts(&origin, claim->inode.turn);
+    return rc;
 }
 
 struct cli_call cli_fetch_claim_call(struct capstan_fetch *fetch,
                                      uint16_t target, uint64_t ahead_bytes)
 {
     return (struct cli_call){.target = target,
-                             .opcode = PROTO_OP_fetch_claim,
+                             .opcode = fetch->joins ? PROTO_OP_fetch_join
+                                                    : PROTO_OP_fetch_claim,
                              .req.fetch_claim = {fetch->repository, ahead_bytes,
                                                  ++fetch->session->next_lock},
                              .take = take_claim,
@@ -408,17 +461,37 @@ int cli_fetch_open(struct capstan_fetch *fetch)
     fetch->is_leased = true;
     if (fetch->renew_ns == UINT64_MAX)
         fetch->renew_ns = clock_now(session->clock) + RENEW_NS;
-    return cli_open_fetched(session, "fetched file", &fetch->inode,
-                            &fetch->file);
+    return fetch->is_shared ? cli_fetch_open_shared(fetch)
+                            : cli_open_fetched(session, "fetched file",
+                                               &fetch->inode, &fetch->file);
+}
+
+int cli_fetch_open_shared(struct capstan_fetch *fetch)
+{
+    int rc = cli_open_fetched(fetch->session, "fetched file", &fetch->inode,
+                              &fetch->file);
+
+    fetch->is_shared = true;
+    if (rc == 0) {
+        fetch->file->flags |= CAPSTAN_OPEN_READ;
+        fetch->file->source.repository =
+            cli_repository(fetch->info.origin.repository);
+    }
+    return rc;
 }
 
 static int begin(struct capstan_fetch *fetch)
 {
+    struct cli_columns columns = {};
     int rc = cli_fetch_open(fetch);
 
-    if (rc == 0)
+    if (rc == 0 && fetch->is_shared)
+        rc = cli_parts_begin(fetch->session, &fetch->inode, CLI_ALL_COLUMNS,
+                             &columns);
+    else if (rc == 0)
         rc = cli_mark(fetch->session, &fetch->inode, PROTO_MARK_BEGIN_FETCH,
                       CLI_ALL_COLUMNS, NULL);
+    fetch->resident = columns.resident;
     if (rc == 0)
         return 0;
     return rc == -ESTALE ? -EAGAIN : cli_fetch_fail(fetch, rc);
@@ -451,10 +524,10 @@ static bool make_asks(struct capstan_session *session)
     return session->asks != NULL;
 }
 
-int capstan_fetch_claim(struct capstan_session *session,
-                        const struct capstan_claim *claim,
-                        struct capstan_fetch **fetch_out,
-                        struct capstan_fetch_info *info_out)
+static int claim_file(struct capstan_session *session,
+                      const struct capstan_claim *claim, bool joins,
+                      struct capstan_fetch **fetch_out,
+                      struct capstan_fetch_info *info_out)
 {
     struct capstan_fetch *fetch = NULL;
     int rc = cli_enter(session);
@@ -465,6 +538,7 @@ int capstan_fetch_claim(struct capstan_session *session,
         fetch = cli_fetch_create(session, cli_repository(claim->repository));
     if (fetch == NULL)
         return cli_fail(session, -ENOMEM, "claim");
+    fetch->joins = joins;
     rc = find_work(fetch, claim);
     if (rc == 0)
         rc = begin(fetch);
@@ -475,4 +549,20 @@ int capstan_fetch_claim(struct capstan_session *session,
     *fetch_out = fetch;
     *info_out = fetch->info;
     return 0;
+}
+
+int capstan_fetch_claim(struct capstan_session *session,
+                        const struct capstan_claim *claim,
+                        struct capstan_fetch **fetch_out,
+                        struct capstan_fetch_info *info_out)
+{
+    return claim_file(session, claim, false, fetch_out, info_out);
+}
+
+int capstan_fetch_join(struct capstan_session *session,
+                       const struct capstan_claim *claim,
+                       struct capstan_fetch **fetch_out,
+                       struct capstan_fetch_info *info_out)
+{
+    return claim_file(session, claim, true, fetch_out, info_out);
 }

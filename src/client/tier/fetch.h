@@ -12,6 +12,9 @@
 
 #include "client/tier/tier.h"
 
+#define CLI_OTHER_BYTES                                                        \
+    "the repository's file has another size or checksum than the sealed one"
+
 struct capstan_fetch {
     struct capstan_session *session;
     struct capstan_fetch *prev, *next; /* in the session's list */
@@ -20,7 +23,11 @@ struct capstan_fetch {
     struct capstan_fetch_info info;
     uint64_t repository;
     uint64_t written;
-    bool has_bytes; /* a write was tried, so columns may hold bytes */
+    bool has_bytes;    /* a write was tried, so columns may hold bytes */
+    bool joins;        /* it claims by FETCH_JOIN */
+    bool is_shared;    /* it has the turn of parts */
+    bool is_read;      /* readers have brought all its bytes */
+    uint64_t resident; /* is_shared: at its beginning */
     uint32_t crc;
     uint64_t renew_ns; /* time of the lease's next renewal */
     bool is_leased;
@@ -40,6 +47,9 @@ struct cli_call cli_fetch_claim_call(struct capstan_fetch *fetch,
 
 /** Open the claimed file, and renew the lease from now on. */
 int cli_fetch_open(struct capstan_fetch *fetch);
+
+/** Open a file in the turn of its parts, for a fetch that needs no claim. */
+int cli_fetch_open_shared(struct capstan_fetch *fetch);
 
 /** Stop renewing the lease. @return the FETCH_STEP that ends it. */
 struct cli_call cli_fetch_last_call(struct capstan_fetch *fetch,

@@ -34,6 +34,7 @@ static int take_page(void *ctx, const union proto_rep *rep)
               wire_get_u8(&in, &is_absent)))
             return -ERR_PROTOCOL;
         entry.is_absent = is_absent != 0;
+        entry.has_parts = is_absent == 2;
         entry.is_unread = !is_absent && (flags & ORIGIN_IS_UNREAD);
         entry.is_pinned = (flags & ORIGIN_IS_PINNED) != 0;
         lister->rc = lister->each(lister->ctx, &entry);
@@ -133,5 +134,23 @@ int capstan_tier_summary(struct capstan_session *session,
     else
         *summary_out = summer.sum;
     free(calls);
+    return rc;
+}
+
+/* Every mover tells every target, and the first one most often. */
+int capstan_tier_traffic(struct capstan_session *session,
+                         const char *repository,
+                         struct capstan_tier_traffic *traffic_out)
+{
+    struct cli_call call = {.target = session->cluster->target_ids[0],
+                            .opcode = PROTO_OP_tier_traffic,
+                            .req.tier_traffic = {cli_repository(repository)}};
+    const struct proto_rep_tier_traffic *rep = &call.rep.tier_traffic;
+    int rc = cli_enter(session);
+
+    if (rc == 0 && (rc = cli_ask(session, &call, "traffic of movers")) == 0)
+        *traffic_out = (struct capstan_tier_traffic){
+            rep->sent_bytes,    rep->passed_bytes, rep->waited_ns,
+            rep->waited_max_ns, rep->movers,       rep->local_bytes};
     return rc;
 }

@@ -26,6 +26,7 @@
 #include <string.h>
 
 #define IN_USE_NS NS_PER_SEC
+#define SETTLE_NS (10 * NS_PER_SEC)      /* for a mover to keep a piece */
 #define USED_STEP_NS (3600 * NS_PER_SEC) /* of the time of use in the record */
 
 static_assert((int)CAPSTAN_SEALING == INODE_SEALING &&
@@ -122,9 +123,26 @@ static const struct cli_call *worst(const struct cli_call *calls, unsigned n)
     return failed;
 }
 
-int cli_mark(struct capstan_session *session, const struct inode *inode,
-             enum proto_mark mark, uint64_t mask,
-             struct cli_columns *columns_out)
+static void see_parts(const struct inode *inode, unsigned column,
+                      const struct proto_rep_obj_parts *rep,
+                      struct cli_columns *all)
+{
+    bool is_begun =
+        rep->is_sealed || (rep->turn != 0 && rep->turn == inode->turn);
+
+    all->unbegun |= (uint64_t)!is_begun << column;
+    all->leftover |= (uint64_t)(!is_begun && rep->size > 0) << column;
+    all->resident += is_begun ? rep->resident : 0;
+    all->is_keeping |= rep->is_keeping != 0;
+    all->sizes[column] = rep->size;
+}
+
+/* Send a request to the columns of a mask. OBJ_STATE and OBJ_PARTS begin alike, and
+ * so do their replies. @param sizes  NULL: those of the whole file. */
+static int ask_columns(struct capstan_session *session,
+                       const struct inode *inode, const struct cli_call *call,
+                       uint64_t mask, const uint64_t *sizes,
+                       struct cli_columns *columns_out)
 {
     const struct layout *layout = &inode->layout;
     struct cli_columns all = {.read_age_ns = UINT64_MAX};
@@ -138,22 +156,67 @@ int cli_mark(struct capstan_session *session, const struct inode *inode,
         return cli_fail(session, rc, "state of a file");
     }
     for (unsigned i = 0; i < n; i++) {
+        calls[i] = *call;
         calls[i].target = layout->targets[i];
-        calls[i].opcode = PROTO_OP_obj_state;
-        calls[i].req.obj_state = (struct proto_req_obj_state){
-            inode->ino, (uint8_t)mark, inode->turn,
-            layout_object_size(layout->stripe_size, n, i, inode->size)};
+        calls[i].req.obj_state.ino = inode->ino;
+        calls[i].req.obj_state.turn = inode->turn;
+        calls[i].req.obj_state.size =
+            sizes != NULL
+                ? sizes[i]
+                : layout_object_size(layout->stripe_size, n, i, inode->size);
         calls[i].is_done = !(mask >> i & 1);
         if (!calls[i].is_done)
             cli_call_start(session, &calls[i], deadline);
     }
     if (cli_calls_wait(session, calls, n, deadline, NULL) != 0)
         rc = cli_call_fail(session, worst(calls, n), "state of a file");
-    for (unsigned i = 0; rc == 0 && i < n; i++)
+    for (unsigned i = 0; rc == 0 && i < n; i++) {
         see_column(layout, i, &calls[i].rep.obj_state, &all);
+        if (call->opcode == PROTO_OP_obj_parts && (mask >> i & 1))
+            see_parts(inode, i, &calls[i].rep.obj_parts, &all);
+    }
     free(calls);
     if (rc == 0 && columns_out != NULL)
         *columns_out = all;
+    return rc;
+}
+
+int cli_mark(struct capstan_session *session, const struct inode *inode,
+             enum proto_mark mark, uint64_t mask,
+             struct cli_columns *columns_out)
+{
+    const struct cli_call call = {.opcode = PROTO_OP_obj_state,
+                                  .req.obj_state.mark = (uint8_t)mark};
+
+    return ask_columns(session, inode, &call, mask, NULL, columns_out);
+}
+
+int cli_parts(struct capstan_session *session, const struct inode *inode,
+              enum proto_parts what, uint64_t mask, struct cli_columns *columns)
+{
+    const struct cli_call call = {.opcode = PROTO_OP_obj_parts,
+                                  .req.obj_parts.what = (uint8_t)what};
+
+    return ask_columns(session, inode, &call, mask,
+                       what == PROTO_PARTS_TRIM ? columns->sizes : NULL,
+                       columns);
+}
+
+int cli_parts_settle(struct capstan_session *session, const struct inode *inode,
+                     struct cli_columns *columns_out)
+{
+    struct cli_call call = {.opcode = PROTO_OP_obj_parts};
+    uint64_t *waited_ns = &call.req.obj_parts.waited_ns;
+    uint64_t began_ns = clock_now(session->clock);
+    int rc;
+
+    while ((rc = ask_columns(session, inode, &call, CLI_ALL_COLUMNS, NULL,
+                             columns_out)) == 0 &&
+           columns_out->is_keeping && *waited_ns < SETTLE_NS) {
+        cli_turn(session,
+                 clock_now(session->clock) + cli_want_pause(*waited_ns));
+        *waited_ns = clock_now(session->clock) - began_ns;
+    }
     return rc;
 }
 
@@ -178,19 +241,10 @@ static int tier_set(struct capstan_session *session,
     return rc;
 }
 
-/* A file's state as its home and its columns report it. */
-struct look {
-    struct inode inode;
-    struct origin origin;
-    struct capstan_tier_stat stat;
-    struct cli_columns columns;
-    bool is_own;
-};
-
 static int take_look(void *ctx, const union proto_rep *rep)
 {
     const struct proto_rep_tier_get *got = &rep->tier_get;
-    struct look *look = ctx;
+    struct cli_look *look = ctx;
 
     look->inode = got->inode;
     look->stat.is_queued =
@@ -201,8 +255,8 @@ static int take_look(void *ctx, const union proto_rep *rep)
                                  : 0;
 }
 
-static int look_at_home(struct capstan_session *session, uint64_t ino,
-                        struct look *look)
+int cli_look_at_home(struct capstan_session *session, uint64_t ino,
+                     struct cli_look *look)
 {
     struct cli_call call = {.opcode = PROTO_OP_tier_get,
                             .req.tier_get = {ino, true, cli_cred(session)},
@@ -219,10 +273,20 @@ static int look_at_home(struct capstan_session *session, uint64_t ino,
         rc = call_home(session, ino, &call, "state");
     if (rc == 0 && look->inode.type != INODE_FILE)
         return cli_fail(session, -EINVAL, "not a regular file");
+    look->has_parts = look->inode.state == INODE_ABSENT &&
+                      origin_has_parts(&look->origin, look->inode.turn);
+    look->stat.state = cli_state(&look->inode);
+    look->stat.size = look->inode.size;
+    look->stat.fetched_ns =
+        look->origin.fetched_ns > 0 ? look->origin.fetched_ns : 0;
+    look->stat.used_ns =
+        look->stat.has_origin ? look->origin.used_ns : look->inode.ctime_ns;
+    look->stat.is_pinned = (look->origin.flags & ORIGIN_IS_PINNED) != 0;
     return rc;
 }
 
-static int look_at_columns(struct capstan_session *session, struct look *look)
+static int look_at_columns(struct capstan_session *session,
+                           struct cli_look *look)
 {
     return cli_mark(session, &look->inode, PROTO_MARK_NOTHING, CLI_ALL_COLUMNS,
                     &look->columns);
@@ -230,7 +294,7 @@ static int look_at_columns(struct capstan_session *session, struct look *look)
 
 /* Add the columns' read statistics to look->stat. Store the time of use at the
  * home after a first read, or if it has advanced by USED_STEP_NS. */
-static int take_reads(struct capstan_session *session, struct look *look)
+static int take_reads(struct capstan_session *session, struct cli_look *look)
 {
     struct capstan_tier_stat *stat = &look->stat;
     uint64_t read_ns = clock_wall(session->clock) - look->columns.read_age_ns;
@@ -253,22 +317,34 @@ static int take_reads(struct capstan_session *session, struct look *look)
                : 0;
 }
 
+/* A mover keeps a piece just after its reader has got it. Wait for that, so that
+ * a caller sees what its own reads have brought. An absent file needs no column. */
+static int look_settled(struct capstan_session *session, uint64_t ino,
+                        struct cli_look *look)
+{
+    struct cli_columns columns;
+    int rc = cli_look_at_home(session, ino, look);
+
+    if (rc != 0 || look->stat.state != CAPSTAN_ABSENT ||
+        cli_parts_settle(session, &look->inode, &columns) != 0)
+        return rc;
+    if (columns.read_age_ns != UINT64_MAX)
+        rc = cli_look_at_home(session, ino, look);
+    if (look->has_parts)
+        look->columns = columns;
+    return rc;
+}
+
 static int look_at_all(struct capstan_session *session, uint64_t ino,
-                       struct look *look)
+                       struct cli_look *look)
 {
     struct capstan_tier_stat *stat = &look->stat;
-    int rc = look_at_home(session, ino, look);
+    int rc = look_settled(session, ino, look);
 
-    if (rc != 0)
+    if (rc == 0 && look->has_parts)
+        return take_reads(session, look);
+    if (rc != 0 || stat->state != CAPSTAN_SEALED)
         return rc;
-    stat->state = cli_state(&look->inode);
-    stat->size = look->inode.size;
-    stat->fetched_ns = look->origin.fetched_ns;
-    stat->used_ns =
-        stat->has_origin ? look->origin.used_ns : look->inode.ctime_ns;
-    stat->is_pinned = (look->origin.flags & ORIGIN_IS_PINNED) != 0;
-    if (stat->state != CAPSTAN_SEALED)
-        return 0;
     stat->is_unread = (look->origin.flags & ORIGIN_IS_UNREAD) != 0;
     if (inode_is_coded(&look->inode))
         return 0;
@@ -279,7 +355,7 @@ static int look_at_all(struct capstan_session *session, uint64_t ino,
 int capstan_tier_stat(struct capstan_session *session, uint64_t ino,
                       struct capstan_tier_stat *stat_out)
 {
-    struct look look;
+    struct cli_look look;
     int rc = look_at_all(session, ino, &look);
 
     if (rc == 0)
@@ -450,13 +526,16 @@ int capstan_pin(struct capstan_session *session, uint64_t ino, bool is_pinned)
  * Release, want.
  */
 
-/* True if a file's copies may have bytes that its repository lacks. Those that a
- * mover has fetched came from there. */
-static bool is_original(const struct look *look)
+/* The bytes that a mover has fetched came from the repository. */
+int cli_verify_original(struct capstan_session *session,
+                        const struct cli_look *look)
 {
     return look->is_own && look->stat.has_origin &&
-           look->inode.state == INODE_SEALED && look->inode.size > 0 &&
-           look->origin.fetched_ns == 0;
+                   look->inode.state == INODE_SEALED && look->inode.size > 0 &&
+                   look->origin.fetched_ns == 0
+               ? cli_verify_copies(session, &look->inode, CLI_VERIFY_ALL,
+                                   "release")
+               : 0;
 }
 
 int capstan_release(struct capstan_session *session, uint64_t ino,
@@ -466,16 +545,16 @@ int capstan_release(struct capstan_session *session, uint64_t ino,
     const struct proto_req_tier_set req = {
         .ino = ino,
         .what = is_forced ? PROTO_TIER_FORCE_RELEASE : PROTO_TIER_RELEASE};
-    struct look look;
-    int rc = is_forced ? look_at_home(session, ino, &look)
+    struct cli_look look;
+    int rc = is_forced ? look_settled(session, ino, &look)
                        : look_at_all(session, ino, &look);
 
     if (rc == 0 && !is_forced && look.is_own && look.stat.has_origin &&
         look.columns.read_age_ns < IN_USE_NS)
         return cli_fail_said(session, -EBUSY, "the file is being read",
                              "release");
-    if (rc == 0 && !(flags & CAPSTAN_RELEASE_UNCHECKED) && is_original(&look))
-        rc = cli_verify_copies(session, &look.inode, CLI_VERIFY_ALL, "release");
+    if (rc == 0 && !(flags & CAPSTAN_RELEASE_UNCHECKED))
+        rc = cli_verify_original(session, &look);
     if (rc == 0)
         rc = tier_set(session, &req, "release", &look.inode);
     if (rc != 0 || look.inode.state != INODE_ABSENT || look.inode.turn == 0)
@@ -488,12 +567,13 @@ int capstan_release(struct capstan_session *session, uint64_t ino,
 int capstan_want(struct capstan_session *session, uint64_t ino, unsigned flags)
 {
     struct cli_want want = {0};
-    struct look look;
-    int rc = look_at_home(session, ino, &look); /* rights, and their pass */
+    struct cli_look look;
+    int rc = cli_look_at_home(session, ino, &look); /* rights, and their pass */
 
     if (rc != 0 || !inode_is_sealed(&look.inode))
         return rc;
-    cli_want_start(session, &want, ino, (flags & CAPSTAN_WANT_WAIT) != 0);
+    cli_want_start(session, &want, ino, PROTO_OP_want,
+                   (flags & CAPSTAN_WANT_WAIT) != 0);
     while (!cli_want_step(session, &want))
         cli_turn(session, want.ask_ns != UINT64_MAX ? want.ask_ns
                                                     : cli_deadline(session));
@@ -506,9 +586,9 @@ int capstan_want(struct capstan_session *session, uint64_t ino, unsigned flags)
  */
 
 static int check_sealed(struct capstan_session *session, uint64_t ino,
-                        struct look *look, struct cli_verdict *verdict)
+                        struct cli_look *look, struct cli_verdict *verdict)
 {
-    int rc = look_at_home(session, ino, look);
+    int rc = cli_look_at_home(session, ino, look);
     bool is_absent = look->inode.state == INODE_ABSENT;
 
     *verdict =
@@ -520,8 +600,9 @@ static int check_sealed(struct capstan_session *session, uint64_t ino,
         verdict->kind = CAPSTAN_PROBLEM_SEALING;
         return 0;
     }
-    if (is_absent ? look->inode.turn > 0 && !look->stat.is_queued
-                  : look->inode.size > 0)
+    if (is_absent
+            ? look->inode.turn > 0 && !look->stat.is_queued && !look->has_parts
+            : look->inode.size > 0)
         rc = look_at_columns(session, look);
     verdict->kind =
         is_absent ? CAPSTAN_PROBLEM_LEFTOVER : CAPSTAN_PROBLEM_UNSEALED;
@@ -537,7 +618,7 @@ static int check_sealed(struct capstan_session *session, uint64_t ino,
 int cli_tier_check(struct capstan_session *session, uint64_t ino,
                    struct cli_verdict *verdict_out)
 {
-    struct look look;
+    struct cli_look look;
     int rc = check_sealed(session, ino, &look, verdict_out);
 
     if (rc == -EIO && look.inode.ino != 0)
@@ -548,7 +629,7 @@ int cli_tier_check(struct capstan_session *session, uint64_t ino,
 int cli_tier_repair(struct capstan_session *session, uint64_t ino)
 {
     struct cli_verdict verdict;
-    struct look look;
+    struct cli_look look;
     int rc = check_sealed(session, ino, &look, &verdict);
 
     if (rc != 0 || !verdict.is_wrong)

@@ -21,6 +21,12 @@ struct cli_columns {
     uint64_t read_bytes;
     uint64_t read_age_ns; /* time since the last read of any column */
     uint64_t unsealed;    /* bit i is set if column i is not sealed */
+    /* Only from cli_parts(). */
+    uint64_t unbegun;  /* likewise, if it keeps no parts in this turn either */
+    uint64_t leftover; /* those of them that have bytes */
+    uint64_t resident;
+    bool is_keeping;
+    uint64_t sizes[LAYOUT_WIDTH_MAX]; /* of the objects */
 };
 
 /** Send OBJ_STATE with the inode's turn to the columns of a mask.
@@ -29,6 +35,41 @@ int cli_mark(struct capstan_session *session, const struct inode *inode,
              enum proto_mark mark, uint64_t mask,
              struct cli_columns *columns_out);
 #define CLI_ALL_COLUMNS UINT64_MAX
+
+/** The same for OBJ_PARTS. PROTO_PARTS_TRIM takes the sizes from `columns`. */
+int cli_parts(struct capstan_session *session, const struct inode *inode,
+              enum proto_parts what, uint64_t mask,
+              struct cli_columns *columns);
+
+/** Count all columns' parts, once the pieces that have been read are kept. */
+int cli_parts_settle(struct capstan_session *session, const struct inode *inode,
+                     struct cli_columns *columns_out);
+
+/** Count the parts of the columns of a mask, and let those keep some that do not. */
+int cli_parts_begin(struct capstan_session *session, const struct inode *inode,
+                    uint64_t mask, struct cli_columns *columns_out);
+
+/** Ask the home for the turn of parts. @param releases  as in PARTS_BEGIN. */
+int cli_parts_turn(struct capstan_session *session, bool releases,
+                   struct inode *inode);
+
+/* A file's state as its home and its columns report it. */
+struct cli_look {
+    struct inode inode;
+    struct origin origin;
+    struct capstan_tier_stat stat;
+    struct cli_columns columns;
+    bool is_own;
+    bool has_parts;
+};
+
+/** Ask a file's home for all but `columns`. */
+int cli_look_at_home(struct capstan_session *session, uint64_t ino,
+                     struct cli_look *look);
+
+/** Check the copies of a file that may have bytes which its repository lacks. */
+int cli_verify_original(struct capstan_session *session,
+                        const struct cli_look *look);
 
 /** As capstan_seal(), with this check of the copies. */
 int cli_seal(struct capstan_session *session, uint64_t ino,

@@ -100,9 +100,7 @@ def _load() -> ctypes.CDLL:
              [_pointer, text, ctypes.c_uint, _pointer, out(_pointer)]),
             ("session_keep_files", None, [_pointer]),
             ("session_renew", ctypes.c_uint32, [_pointer]),
-            ("session_set_nowait", None, [_pointer, ctypes.c_bool]),
-            ("file_readv_start", ctypes.c_int, [_pointer, _pointer, size, out(_pointer)]),
-            ("request_test", ctypes.c_int, [out(_pointer), out(ctypes.c_bool), out(u64)]),
+            ("session_set_resident_only", None, [_pointer, ctypes.c_bool]),
             ("file_opened", ctypes.c_int, [_pointer, out(_pointer)]),
             ("opened_open", ctypes.c_int, [_pointer, _pointer, ctypes.c_uint, out(_pointer)]),
             ("opened_free", None, [out(_pointer)]),
@@ -155,7 +153,7 @@ class Session:
     def __init__(self) -> None:
         self.library = _load()
         self.lock = threading.RLock()
-        self.handle, self._byte = _pointer(), ctypes.c_char()
+        self.handle = _pointer()
         rc = self.library.capstan_session_open(_Options(_cluster_file()), self.handle)
         if rc != 0:
             raise OSError(self.library.capstan_errno(rc),
@@ -202,18 +200,6 @@ class Session:
         with self.lock:
             self.check(getattr(self.library, "capstan_" + name)(
                 self.handle, os.fsencode(path), *arguments), path)
-
-    def await_fetch(self, path: str, handle: ctypes.c_void_p) -> None:
-        """Wait for an absent file, while other threads may use the session."""
-        run = (ctypes.c_uint64 * 6)(0, 1, 0, 1, ctypes.addressof(self._byte), 0)
-        request, is_done = _pointer(), ctypes.c_bool()
-        with self.lock:
-            self.check(self.library.capstan_file_readv_start(handle, run, 1, request), path)
-        while not is_done:
-            time.sleep(0.001)
-            with self.lock:
-                self.check(self.library.capstan_request_test(request, is_done,
-                                                             ctypes.c_uint64()), path)
 
     def stat(self, path: str, follow: bool = True) -> Stat:
         found = Stat()
@@ -277,6 +263,17 @@ def session(purpose: str = "") -> Session:
             if purpose not in _sessions:
                 _sessions[purpose] = Session()
     return _sessions[purpose]
+
+
+@contextlib.contextmanager
+def _idle_session() -> Iterator[Session]:
+    """A session for a read of absent bytes, which may take long and so holds up no other."""
+    idle = (session(f"absent {number}") for number in itertools.count())
+    own = next(one for one in idle if one.lock.acquire(blocking=False))
+    try:
+        yield own
+    finally:
+        own.lock.release()
 
 
 def is_remote(path: str | os.PathLike) -> bool:
@@ -382,17 +379,22 @@ class File(io.RawIOBase):
                 own.call("unlink", self.name)
                 raise
 
+    def _open_in(self, own: Session) -> ctypes.c_void_p:
+        """Open the file for reading in another session, whatever its name is by now."""
+        opened, handle = _pointer(), _pointer()
+        rc = own.library.capstan_file_opened(self._handle, opened) or \
+            own.library.capstan_opened_open(own.handle, opened, READ, handle)
+        own.library.capstan_opened_free(opened)
+        own.check(rc, self.name)
+        return handle
+
     def _inherit(self) -> None:
-        """Open the parent's file in this process, whatever its name is by now."""
-        own, opened, handle = session(), _pointer(), _pointer()
+        """Open the parent's file in this process."""
+        own = session()
         with own.lock:
             if self._session is own:  # another thread was first
                 return
-            rc = own.library.capstan_file_opened(self._handle, opened) or \
-                own.library.capstan_opened_open(own.handle, opened, READ, handle)
-            own.library.capstan_opened_free(opened)
-            own.check(rc, self.name)
-            self._handle, self._session = handle, own
+            self._handle, self._session = self._open_in(own), own
             own.keep_open()
 
     def call(self, name: str, *arguments: Any) -> None:
@@ -402,18 +404,24 @@ class File(io.RawIOBase):
         if self._session.is_inherited() and self.readable():
             self._inherit()
         own, library = self._session, self._session.library
-        while True:
+        with own.lock:
+            library.capstan_session_set_resident_only(own.handle, name.startswith("read"))
+            try:
+                rc = getattr(library, "capstan_file_" + name)(self._handle, *arguments)
+            finally:
+                library.capstan_session_set_resident_only(own.handle, False)
+            if rc != -errno.ENODATA:
+                return own.check(rc, self.name)
+        with _idle_session() as other:
             with own.lock:
-                library.capstan_session_set_nowait(own.handle, True)
-                try:
-                    rc = getattr(library, "capstan_file_" + name)(self._handle, *arguments)
-                finally:
-                    library.capstan_session_set_nowait(own.handle, False)
-                if rc != -errno.ENODATA:
-                    return own.check(rc, self.name)
-            own.await_fetch(self.name, self._handle)
-            if self.closed:
-                raise ValueError("I/O operation on closed file")
+                if self.closed:
+                    raise ValueError("I/O operation on closed file")
+                handle = self._open_in(other)
+            try:
+                return other.check(getattr(library, "capstan_file_" + name)(handle, *arguments),
+                                   self.name)
+            finally:
+                library.capstan_file_close(handle)
 
     def readable(self) -> bool:
         return bool(self._flags & READ)

@@ -24,9 +24,10 @@
 struct tier_item {
     uint64_t ino, size; /* as the walk saw them */
     struct capstan_stat stat;
-    bool is_named;    /* on the command line, not found in a directory */
-    bool is_queued;   /* FETCH: it was absent, and a prefetch is asked for */
-    const char *real; /* ARCHIVE: the path without links; it follows `path` */
+    bool is_named;     /* on the command line, not found in a directory */
+    bool is_queued;    /* FETCH: it was absent, and a prefetch is asked for */
+    const char *real;  /* ARCHIVE: the path without links; it follows `path` */
+    uint64_t resident; /* bytes, once it has been looked at */
     char path[];
 };
 
@@ -85,7 +86,8 @@ static int thread_state_create(void *ctx, struct capstan_session *session,
     return thread_state->archive.repo != NULL ? 0 : -1;
 }
 
-static const char *state_word(const struct capstan_tier_stat *st)
+static const char *state_word(const struct tier_item *job,
+                              const struct capstan_tier_stat *st)
 {
     switch (st->state) {
     case CAPSTAN_WRITABLE:
@@ -93,7 +95,9 @@ static const char *state_word(const struct capstan_tier_stat *st)
     case CAPSTAN_SEALING:
         return "sealing";
     case CAPSTAN_ABSENT:
-        return st->is_queued ? "queued" : "absent";
+        return st->is_queued       ? "queued"
+               : job->resident > 0 ? "partial"
+                                   : "absent";
     default:
         return !st->has_origin ? "sealed"
                : st->is_unread ? "unread"
@@ -106,7 +110,7 @@ static void print_file(struct json *json, const struct tier_item *job,
                        const struct capstan_tier_stat *st)
 {
     if (json == NULL) {
-        printf("%-8s %-6s %12" PRIu64 "  ", state_word(st),
+        printf("%-8s %-6s %12" PRIu64 "  ", state_word(job, st),
                st->is_pinned ? "pinned" : "-", job->size);
         show_name(job->path, isatty(STDOUT_FILENO));
         putchar('\n');
@@ -114,8 +118,9 @@ static void print_file(struct json *json, const struct tier_item *job,
     }
     json_open(json, NULL, '{');
     json_text(json, "path", job->path);
-    json_text(json, "state", state_word(st));
+    json_text(json, "state", state_word(job, st));
     json_number(json, "size", job->size);
+    json_number(json, "resident", job->resident);
     json_bool(json, "is_pinned", st->is_pinned);
     if (st->has_origin) {
         json_text(json, "repository", st->origin.repository);
@@ -179,11 +184,12 @@ static enum outcome check_applies(const struct tier_task *task,
             "is in no repository; `capstan tier archive` puts it into one");
     if (task->action != TIER_RELEASE)
         return st->is_pinned == (task->action == TIER_PIN) ? UNCHANGED : DONE;
-    if (st->state == CAPSTAN_ABSENT || st->size == 0)
+    if (job->resident == 0)
         return UNCHANGED;
     if (st->is_pinned)
         return refuse(job, "is pinned; `capstan tier unpin` ends that");
-    if (task->is_forced || (rc = origin_check(&thread_state->checker, st)) == 0)
+    if (task->is_forced || st->state == CAPSTAN_ABSENT ||
+        (rc = origin_check(&thread_state->checker, st)) == 0)
         return DONE;
     tool_error(job->path, "not released, for this may be its only %s: %s; %s",
                rc == -ENOMEDIUM ? "readable copy" : "copy",
@@ -286,7 +292,10 @@ static enum outcome do_job(struct tier_walk *run,
         return SKIPPED;
     if (job->is_queued)
         return act(task, session, thread_state, job);
-    if (capstan_tier_stat(session, job->ino, st) != 0) {
+    job->resident = job->size;
+    if (capstan_tier_stat(session, job->ino, st) != 0 ||
+        (st->state == CAPSTAN_ABSENT &&
+         capstan_tier_resident(session, job->ino, &job->resident) != 0)) {
         tool_session_error(session, job->path);
         return FAILED;
     }
@@ -318,6 +327,8 @@ static int work(void *ctx, struct capstan_session *session, void *thread_state,
     struct capstan_tier_stat st = {.size = 0};
     struct tier_item *job = job_p;
     pthread_mutex_t *lock = &run->locks[hash_ino(job->ino) % INODE_LOCKS];
+    bool counts_resident =
+        task->action == TIER_STATUS || task->action == TIER_RELEASE;
     bool is_shared = run->is_archiving && job->stat.nlink > 1;
     enum outcome outcome;
 
@@ -328,10 +339,10 @@ static int work(void *ctx, struct capstan_session *session, void *thread_state,
         pthread_mutex_unlock(lock);
     if (outcome != DONE) /* it was counted as to come; the sum wraps */
         progress_more(&task->progress, 0 - job->size);
-    else if (task->action == TIER_STATUS && st.state == CAPSTAN_ABSENT)
-        task->absent_bytes += job->size;
     else
-        task->bytes += job->size;
+        task->bytes += counts_resident ? job->resident : job->size;
+    if (outcome == DONE && task->action == TIER_STATUS)
+        task->absent_bytes += job->size - job->resident;
     task->done += outcome == DONE;
     task->unchanged += outcome == UNCHANGED;
     task->skipped += outcome == SKIPPED;
@@ -478,7 +489,8 @@ static int add_job(struct tier_walk *run, const struct walk_entry *entry,
                               *entry->stat,
                               entry->depth == 0,
                               false,
-                              job->path + size};
+                              job->path + size,
+                              0};
     memcpy(mempcpy(job->path, entry->path, size), real, strlen(real) + 1);
     progress_more(&run->task->progress, job->size);
     pool_add(run->pool, job);

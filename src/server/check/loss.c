@@ -454,6 +454,8 @@ static uint64_t object_of(const struct rpc_request *request)
         return request->body.obj_allocate.ino;
     case PROTO_OP_obj_state:
         return request->body.obj_state.ino;
+    case PROTO_OP_obj_parts:
+        return request->body.obj_parts.ino;
     default:
         return 0;
     }

@@ -27,6 +27,7 @@
 #include "server/data/data.h"
 #include "server/server.h"
 #include "server/tier/fetch_queue.h"
+#include "server/tier/relay.h"
 #include "server/trash/trash.h"
 
 #include <assert.h>
@@ -184,25 +185,30 @@ void op_obj_destroy(struct srv_target *target, struct rpc_request *request)
  * obj_state
  */
 
+/* A read that the table has forgotten counts as late as it can have been. */
+static struct proto_rep_obj_state state_of(const struct object_task *task)
+{
+    const struct obj_io *io = &task->io;
+    struct use use = uses_get(&task->target->data->uses, io->ino);
+
+    return (struct proto_rep_obj_state){
+        io->state_out == OBJ_SEALED, io->size_out, io->mtime_ns_out, use.bytes,
+        use.at_ns != 0 ? clock_now(task->target->clock) - use.at_ns
+                       : UINT64_MAX};
+}
+
 static void state_done(struct obj_io *io)
 {
     struct object_task *task = (struct object_task *)io;
-    struct uses *uses = &task->target->data->uses;
-    union proto_rep rep = {.obj_state = {io->state_out == OBJ_SEALED,
-                                         io->size_out, io->mtime_ns_out, 0,
-                                         UINT64_MAX}};
-    struct use *use = uses_find(uses, io->ino);
+    struct srv_target *target = task->target;
 
-    if (io->verb == OBJ_MARK && io->mark == OBJ_RELEASE &&
-        !task->target->is_closing)
-        fetch_queue_room_made(task->target->fetch_queue);
-    if (use != NULL && io->verb == OBJ_MARK && io->result >= 0) {
-        *use = (struct use){0};
-    } else if (use != NULL) {
-        rep.obj_state.read_bytes = use->bytes;
-        rep.obj_state.read_age_ns = clock_now(task->target->clock) - use->at_ns;
-    }
-    answer(task, code_of(io), &rep);
+    if (io->verb == OBJ_MARK && io->result >= 0)
+        uses_forget(&target->data->uses, io->ino);
+    if (io->verb == OBJ_MARK && !target->is_closing)
+        relay_forget(target->relay, io->ino);
+    if (io->verb == OBJ_MARK && io->mark == OBJ_RELEASE && !target->is_closing)
+        fetch_queue_room_made(target->fetch_queue);
+    answer(task, code_of(io), &(union proto_rep){.obj_state = state_of(task)});
 }
 
 void op_obj_state(struct srv_target *target, struct rpc_request *request)
@@ -228,6 +234,50 @@ void op_obj_state(struct srv_target *target, struct rpc_request *request)
     task->io.mark = marks[req->mark];
     task->io.turn = req->turn;
     task->io.length = req->size;
+    obj_submit(target->objects, &task->io);
+}
+
+static void parts_done(struct obj_io *io)
+{
+    struct object_task *task = (struct object_task *)io;
+    struct srv_target *target = task->target;
+    union proto_rep rep = {.obj_state = state_of(task)}; /* both begin alike */
+
+    if (io->verb == OBJ_TRUNCATE && !target->is_closing)
+        fetch_queue_room_made(target->fetch_queue);
+    rep.obj_parts.turn = io->parts_out.turn;
+    rep.obj_parts.resident =
+        rep.obj_state.is_sealed ? io->size_out : io->parts_out.bytes;
+    rep.obj_parts.is_keeping =
+        !target->is_closing &&
+        relay_is_keeping(target->relay, io->ino,
+                         task->request->body.obj_parts.waited_ns);
+    answer(task, code_of(io), &rep);
+}
+
+void op_obj_parts(struct srv_target *target, struct rpc_request *request)
+{
+    static const enum obj_verb verbs[] = {[PROTO_PARTS_COUNT] = OBJ_STAT,
+                                          [PROTO_PARTS_BEGIN] = OBJ_MARK,
+                                          [PROTO_PARTS_END] = OBJ_MARK,
+                                          [PROTO_PARTS_TRIM] = OBJ_TRUNCATE};
+    const struct proto_req_obj_parts *req = &request->body.obj_parts;
+    struct object_task *task;
+
+    if (req->what > PROTO_PARTS_TRIM || req->ino == 0 ||
+        (req->what != PROTO_PARTS_COUNT && req->turn == 0)) {
+        rpc_reply(request, -EINVAL, NULL, NULL);
+        return;
+    }
+    task = task_take(target, request, verbs[req->what], req->ino, parts_done);
+    task->io.wants_state = true;
+    task->io.mark =
+        req->what == PROTO_PARTS_END ? OBJ_END_PARTS : OBJ_BEGIN_PARTS;
+    task->io.turn = req->turn;
+    if (req->what == PROTO_PARTS_TRIM)
+        task->io.offset = req->size;
+    else if (req->what != PROTO_PARTS_COUNT)
+        task->io.length = req->size;
     obj_submit(target->objects, &task->io);
 }
 

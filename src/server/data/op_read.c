@@ -109,13 +109,15 @@ static void stat_done(struct obj_io *io)
     struct job *job =
         (struct job *)((char *)io - offsetof(struct job, stat));
 
-    if (io->result < 0 || io->state_out == OBJ_ABSENT) {
+    if (io->result < 0 ||
+        (io->state_out == OBJ_ABSENT && io->parts_out.turn == 0)) {
         job_fail(job, io->result < 0 ? (int)io->result : -ERR_ABSENT, NULL);
         job_settle(job);
         return;
     }
     job->object_size = io->size_out;
-    job->pieces.limit = io->size_out;
+    /* The store refuses all but its parts: such an object's end is not the file's. */
+    job->pieces.limit = io->state_out == OBJ_ABSENT ? UINT64_MAX : io->size_out;
     if (job->is_inline && !fits_inline(job)) {
         job_fail(job, -EINVAL, "more than fits into a reply");
         job_settle(job);

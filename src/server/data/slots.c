@@ -292,7 +292,7 @@ static void extent_done(struct obj_io *io)
                           ? job->request->holder
                           : 0);
     note_write(job->target, io);
-    if (io->state_out == OBJ_SEALED && io->result > 0)
+    if (io->verb == OBJ_READ && io->state_out != OBJ_OPEN && io->result > 0)
         uses_note(&job->target->data->uses, io->ino, (uint64_t)io->result,
                   clock_now(job->target->clock));
     if (io->result == -ERR_CORRUPT)
@@ -303,6 +303,9 @@ static void extent_done(struct obj_io *io)
         job_fail(job, -EAGAIN, NULL); /* READ tells holes from the end */
     else if ((uint64_t)io->result < io->length && job->stat.state_out == OBJ_SEALED)
         job_fail(job, -ESTALE, NULL); /* its file was removed meanwhile */
+    else if ((uint64_t)io->result < io->length &&
+             job->stat.state_out == OBJ_ABSENT)
+        job_fail(job, -ERR_ABSENT, NULL); /* likewise, or it is whole now */
     else if (io->verb == OBJ_READ && (uint64_t)io->result < io->length)
         memset((char *)io->memory + io->result, 0,
                io->length - (size_t)io->result); /* cut short meanwhile */

@@ -7,6 +7,7 @@
 #include "server/data/space.h"
 
 #include "base/log.h"
+#include "base/number.h"
 #include "store/obj.h"
 
 #include <sys/stat.h>
@@ -55,21 +56,28 @@ static bool lacks(const struct statvfs *fs, uint64_t left, unsigned part)
            is_short((uint64_t)fs->f_favail * part, fs->f_files, SPACE_INODES);
 }
 
+static uint64_t left_on_all(const struct space *space, const struct statvfs *fs)
+{
+    uint64_t left = (uint64_t)fs->f_bavail * fs->f_frsize, total, there;
+
+    return space->copies != NULL &&
+                   obj_space(space->copies, &total, &there) == 0
+               ? least(left, there)
+               : left;
+}
+
 /* A full device that has room again after a removal must be seen soon, and so
  * must one that fills: hence both a time and an amount. */
 static void look(struct space *space)
 {
-    uint64_t left, total, least;
+    uint64_t left;
     struct statvfs fs;
     bool is_low;
 
     look_for_file(space);
     if (space_code(space) == -EIO || fstatvfs(space->fd, &fs) != 0)
         return;
-    left = (uint64_t)fs.f_bavail * fs.f_frsize;
-    if (space->copies != NULL &&
-        obj_space(space->copies, &total, &least) == 0 && least < left)
-        left = least;
+    left = left_on_all(space, &fs);
     is_low = lacks(&fs, left, 1);
     atomic_store_explicit(&space->is_spent, is_low && lacks(&fs, left, 2),
                           memory_order_relaxed);
@@ -90,6 +98,22 @@ uint64_t space_reserve(const struct space *space)
         return 0;
     third = (uint64_t)fs.f_blocks * fs.f_frsize / 3;
     return third < SPACE_RESERVE ? third : SPACE_RESERVE;
+}
+
+uint64_t space_spare(const struct space *space, unsigned part, uint64_t most)
+{
+    uint64_t total, kept, left;
+    struct statvfs fs;
+
+    if (space->fd < 0 || fstatvfs(space->fd, &fs) != 0 || fs.f_blocks == 0)
+        return UINT64_MAX / 2;
+    total = (uint64_t)fs.f_blocks * fs.f_frsize;
+    kept = least(total / 3, SPACE_RESERVE) + least(total / part, most);
+    left = left_on_all(space, &fs);
+    /* Half the inodes' reserve again stays for names. */
+    if (is_short((uint64_t)fs.f_favail / 3 * 2, fs.f_files, SPACE_INODES))
+        return 0;
+    return left - least(left, kept);
 }
 
 void space_inodes(const struct space *space, uint64_t *total_out,

@@ -55,6 +55,10 @@ bool space_is_removed(const struct space *space);
 /** How much of the device is to be left: what space_take() goes by. */
 uint64_t space_reserve(const struct space *space);
 
+/** Return the bytes that can be written while a `part`-th of the device, but at
+ *  most `most` bytes, stay free beside the reserve. It asks the kernel. */
+uint64_t space_spare(const struct space *space, unsigned part, uint64_t most);
+
 /** The inodes of the file system; 0 if it has no limit, or does not tell. */
 void space_inodes(const struct space *space, uint64_t *total_out,
                   uint64_t *free_out);

@@ -30,11 +30,20 @@ static struct use *place_of(const struct uses *uses, uint64_t ino)
     return oldest;
 }
 
-struct use *uses_find(const struct uses *uses, uint64_t ino)
+struct use uses_get(const struct uses *uses, uint64_t ino)
+{
+    struct use use =
+        uses->table != NULL ? *place_of(uses, ino) : (struct use){};
+
+    return use.ino == ino ? use : (struct use){.at_ns = use.at_ns};
+}
+
+void uses_forget(struct uses *uses, uint64_t ino)
 {
     struct use *use = uses->table != NULL ? place_of(uses, ino) : NULL;
 
-    return use != NULL && use->ino == ino ? use : NULL;
+    if (use != NULL && use->ino == ino)
+        *use = (struct use){};
 }
 
 void uses_note(struct uses *uses, uint64_t ino, uint64_t bytes, uint64_t now)

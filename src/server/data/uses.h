@@ -27,7 +27,10 @@ struct uses {
 void uses_fini(struct uses *uses);
 void uses_note(struct uses *uses, uint64_t ino, uint64_t bytes, uint64_t now);
 
-/** Find the reads of an object. @return NULL if none is known. */
-struct use *uses_find(const struct uses *uses, uint64_t ino);
+/** Get the reads of an object. If none is known, `ino` is 0, and at_ns is the latest time
+ *  at which a forgotten one can have been, or 0. */
+struct use uses_get(const struct uses *uses, uint64_t ino);
+
+void uses_forget(struct uses *uses, uint64_t ino);
 
 #endif

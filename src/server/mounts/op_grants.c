@@ -235,7 +235,9 @@ static bool changes_object(const struct rpc_request *request)
            request->opcode == PROTO_OP_obj_truncate ||
            request->opcode == PROTO_OP_obj_allocate ||
            (request->opcode == PROTO_OP_obj_state &&
-            request->body.obj_state.mark != PROTO_MARK_NOTHING);
+            request->body.obj_state.mark != PROTO_MARK_NOTHING) ||
+           (request->opcode == PROTO_OP_obj_parts &&
+            request->body.obj_parts.what != PROTO_PARTS_COUNT);
 }
 
 static void end_write(void *ctx, struct rpc_request *request, int *rc_inout,

@@ -287,9 +287,9 @@ static bool is_short_of_space(struct srv_target *target)
 /* Reads are known of sealed files only. Such a one gets another grace period. */
 static bool is_being_read(const struct reaper *reaper, uint64_t ino, uint64_t now)
 {
-    const struct use *use = uses_find(&reaper->target->data->uses, ino);
+    const struct use use = uses_get(&reaper->target->data->uses, ino);
 
-    return use != NULL && use->at_ns + READER_PAUSE_NS > now &&
+    return use.ino == ino && use.at_ns + READER_PAUSE_NS > now &&
            reaper->leases.counts[ORPHAN_GRACE] < removed_max(reaper) / 2;
 }
 

@@ -12,6 +12,7 @@
 #define AWAITED_NS (3 * NS_PER_SEC) /* after a reader's last request */
 #define FAILED_NS (10 * NS_PER_SEC)
 #define UNSERVED_NS (600 * NS_PER_SEC) /* lifetime without a mover */
+#define UNFITTING_NS NS_PER_SEC        /* lifetime without room */
 #define SWEEP_NS NS_PER_SEC
 #define ROOM_PATIENCE_NS (8 * NS_PER_SEC) /* without a release */
 #define ROOM_ASKED_NS (2 * NS_PER_SEC)    /* a client repeats sooner */
@@ -69,7 +70,7 @@ void fetch_queue_destroy(struct fetch_queue **queue_p)
     struct fetch_queue *queue = *queue_p;
 
     while (queue != NULL && queue->by_ino != NULL)
-        fetch_queue_remove(queue, queue->by_ino, false);
+        fetch_queue_remove(queue, queue->by_ino);
     free(queue);
     *queue_p = NULL;
 }
@@ -192,6 +193,19 @@ static struct mover *see_mover(struct fetch_queue *queue,
     return mover;
 }
 
+/* Drop the prefetches for which a mover has no room. They would take the room
+ * that is made for a writer, long after their readers have gone. */
+static void drop_unfitting(struct fetch_queue *queue,
+                           const struct mover_filter *filter)
+{
+    struct fetch *fetch, *next;
+
+    DL_FOREACH_SAFE (queue->lists[FETCH_AHEAD], fetch, next)
+        if (serves(filter, fetch) &&
+            clock_now(queue->clock) - fetch->queued_ns > UNFITTING_NS)
+            fetch_queue_remove(queue, fetch);
+}
+
 void fetch_queue_hold(struct fetch_queue *queue,
                       const struct mover_filter *filter,
                       struct rpc_request *request, uint64_t hold_ns)
@@ -199,6 +213,8 @@ void fetch_queue_hold(struct fetch_queue *queue,
     struct mover *mover = see_mover(queue, filter);
     const struct fetch *fetch = next_for(queue, filter);
 
+    if (fetch == NULL && filter->ahead_bytes > 0)
+        drop_unfitting(queue, filter);
     if (fetch != NULL || hold_ns == 0 || queue->nheld == queue->holds_max) {
         reply_work(queue, request, fetch);
         return;
@@ -285,6 +301,17 @@ struct fetch *fetch_queue_add(struct fetch_queue *queue,
     return fetch;
 }
 
+void fetch_queue_touch(struct fetch_queue *queue, struct fetch *fetch)
+{
+    if (fetch == NULL || fetch->state == FETCH_CLAIMED)
+        return;
+    fetch->is_touched = true;
+    if (!fetch->is_whole_wanted)
+        fetch_queue_remove(queue, fetch);
+    else if (fetch->state == FETCH_AHEAD)
+        move(queue, fetch, FETCH_AHEAD);
+}
+
 void fetch_queue_renew(struct fetch_queue *queue, struct fetch *fetch,
                        uint32_t turn)
 {
@@ -332,20 +359,31 @@ void fetch_queue_fail(struct fetch_queue *queue, struct fetch *fetch,
     move(queue, fetch, FETCH_FAILED);
     free(fetch->failure);
     fetch->failure = strdup(text);
-    fetch->failed_ns = queue->failed_ns = clock_now(queue->clock);
+    fetch->failed_ns = clock_now(queue->clock);
     fetch->until_ns = fetch->failed_ns + FAILED_NS;
+    fetch_queue_count_failure(queue, fetch->uid, text);
+}
+
+void fetch_queue_count(struct fetch_queue *queue, unsigned files,
+                       uint64_t bytes)
+{
+    queue->fetched += files;
+    queue->fetched_bytes += bytes;
+}
+
+void fetch_queue_count_failure(struct fetch_queue *queue, uint32_t uid,
+                               const char *text)
+{
+    queue->failed_ns = clock_now(queue->clock);
     queue->failed++;
-    queue->failed_uid = fetch->uid;
+    queue->failed_uid = uid;
     snprintf(queue->failure, sizeof(queue->failure), "%s", text);
 }
 
-void fetch_queue_remove(struct fetch_queue *queue, struct fetch *fetch,
-                        bool is_fetched)
+void fetch_queue_remove(struct fetch_queue *queue, struct fetch *fetch)
 {
     if (fetch == NULL)
         return;
-    queue->fetched += is_fetched;
-    queue->fetched_bytes += is_fetched ? fetch->size : 0;
     DL_DELETE(queue->lists[fetch->state], fetch);
     HASH_DEL(queue->by_ino, fetch);
     free(fetch->failure);
@@ -392,6 +430,12 @@ int fetch_queue_ask_room(struct fetch_queue *queue, uint64_t bytes)
     return now < queue->room.until_ns ? -ERR_BUSY : -ENOSPC;
 }
 
+bool fetch_queue_lacked_room(const struct fetch_queue *queue, uint64_t ns)
+{
+    return queue->room.refused_ns != 0 &&
+           clock_now(queue->clock) - queue->room.refused_ns < ns;
+}
+
 void fetch_queue_room_made(struct fetch_queue *queue)
 {
     queue->room.until_ns = 0;
@@ -421,10 +465,10 @@ static void sweep(struct fetch_queue *queue, uint64_t now)
             move(queue, fetch, FETCH_AHEAD);
     DL_FOREACH_SAFE (queue->lists[FETCH_FAILED], fetch, next)
         if (now >= fetch->until_ns)
-            fetch_queue_remove(queue, fetch, false);
+            fetch_queue_remove(queue, fetch);
     while ((fetch = queue->lists[FETCH_AHEAD]) != NULL &&
            is_abandoned(queue, fetch, now))
-        fetch_queue_remove(queue, fetch, false);
+        fetch_queue_remove(queue, fetch);
 }
 
 int fetch_queue_poll(struct fetch_queue *queue, uint64_t now)

@@ -31,6 +31,9 @@ struct fetch {
     uint64_t repository; /* origin_repository() */
     uint32_t uid;
     enum fetch_state state;
+    bool is_whole_wanted; /* else only by readers that would take pieces */
+    bool is_touched;      /* a reader pulls pieces of it */
+    bool is_joined;       /* CLAIMED: in the turn of its parts */
     uint64_t queued_ns;
     uint64_t awaited_until_ns; /* a reader is taken to wait until then */
     uint64_t until_ns;  /* end of the lease (CLAIMED) or entry (FAILED) */
@@ -73,6 +76,9 @@ struct fetch *fetch_queue_add(struct fetch_queue *queue,
                               const struct inode *inode,
                               const struct origin *origin, bool waits);
 
+/** Note that a reader pulls pieces of a file: its prefetch comes last. */
+void fetch_queue_touch(struct fetch_queue *queue, struct fetch *fetch);
+
 /** True if a live mover serves this file's owner and repository. */
 bool fetch_queue_has_mover(const struct fetch_queue *queue,
                            const struct fetch *fetch);
@@ -102,8 +108,13 @@ void fetch_queue_renew(struct fetch_queue *queue, struct fetch *fetch,
 void fetch_queue_put_back(struct fetch_queue *queue, struct fetch *fetch);
 void fetch_queue_fail(struct fetch_queue *queue, struct fetch *fetch,
                       const char *text);
-void fetch_queue_remove(struct fetch_queue *queue, struct fetch *fetch,
-                        bool is_fetched);
+void fetch_queue_remove(struct fetch_queue *queue, struct fetch *fetch);
+
+/* Count for the summary: what movers have brought, and a failure. */
+void fetch_queue_count(struct fetch_queue *queue, unsigned files,
+                       uint64_t bytes);
+void fetch_queue_count_failure(struct fetch_queue *queue, uint32_t uid,
+                               const char *text);
 
 /**
  * Record a request that lacks space. Movers learn of it from the counters, and
@@ -115,6 +126,9 @@ int fetch_queue_ask_room(struct fetch_queue *queue, uint64_t bytes);
 
 /** The size of the smallest request that waits for space; 0 if none does. */
 uint64_t fetch_queue_room_asked(const struct fetch_queue *queue);
+
+/** True if a request has lacked space within so long a time. */
+bool fetch_queue_lacked_room(const struct fetch_queue *queue, uint64_t ns);
 
 /** Restart the deadline of requests that wait for space, after a release. */
 void fetch_queue_room_made(struct fetch_queue *queue);

@@ -24,6 +24,11 @@
  * lease of 15 s by FETCH_STEP. It seals no column before all have synced in the
  * epoch of its writes.
  *
+ * Readers send WANT_BYTES, which only sends them to the columns if a mover serves
+ * pieces (relay.h). That mover claims by FETCH_JOIN. If the file has parts, or
+ * readers may come for pieces during a long prefetch, it gets the turn of parts,
+ * which it shares with all movers; and it pulls the file as a reader would.
+ *
  * Possible failure modes are: a mover stalls, and another one claims (all that
  * the first does later is of an older turn: -ESTALE); the queue is lost in a
  * restart (a renewal puts its file back in); the file is removed or present by
@@ -32,6 +37,7 @@
 #include "server/data/data.h"
 #include "server/ec/ec.h"
 #include "server/tier/fetch_queue.h"
+#include "server/tier/relay.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -41,6 +47,10 @@ struct file {
     struct inode inode;
     struct origin origin;
     uint8_t bytes[ORIGIN_MAX];
+    bool is_awaited; /* a claim: by a reader */
+    bool may_join;   /* a claim: readers may come for pieces meanwhile */
+    bool is_new;     /* a step: it has made the file present, */
+    bool had_parts;  /* whose bytes the columns have counted */
 };
 
 static_assert(sizeof(struct file) <= PROTO_INLINE_MAX, "it fits a task");
@@ -97,12 +107,34 @@ static int enqueue(struct names_task *task, const struct file *file)
         fetch_queue_add(queue, &file->inode, &file->origin, req->waits != 0);
     if (fetch == NULL)
         return -EAGAIN;
+    fetch->is_whole_wanted |= task->request->opcode == PROTO_OP_want;
     rep->has_mover =
         fetch_queue_has_mover(queue, fetch) || !fetch_queue_knows_movers(queue);
     if (!rep->has_mover)
         rep->repository =
             (struct proto_bytes){(const uint8_t *)file->origin.repository,
                                  (uint32_t)strlen(file->origin.repository)};
+    return 0;
+}
+
+/* Send a reader to the columns. A small file's own fetch is over in a moment, so the
+ * reader waits for that, as it does where no mover serves pieces. */
+static int direct_reader(struct names_task *task, const struct file *file)
+{
+    struct srv_target *target = task->target;
+    struct proto_rep_want_bytes *rep = &task->rep.want_bytes;
+    struct fetch *fetch =
+        fetch_queue_find(target->fetch_queue, file->inode.ino);
+    uint64_t repository = origin_repository(file->origin.repository);
+    bool is_coming = fetch != NULL && fetch->state == FETCH_CLAIMED &&
+                     !fetch->is_joined && fetch->size <= PROTO_SMALL_FILE;
+
+    rep->has_parts = origin_has_parts(&file->origin, file->inode.turn);
+    if (is_coming ||
+        !relay_has_mover(target->relay, file->inode.uid, repository))
+        return task->request->body.want.waits ? enqueue(task, file) : 0;
+    rep->source = repository;
+    fetch_queue_touch(target->fetch_queue, fetch);
     return 0;
 }
 
@@ -121,7 +153,9 @@ static void want_done(struct names_op *op)
     if (op->rc == 0 && inode_is_coded(&file->inode))
         task->rep.want.has_mover = true; /* its reader needs none */
     else if (op->rc == 0 && file->inode.state == INODE_ABSENT)
-        op->rc = enqueue(task, file);
+        op->rc = task->request->opcode == PROTO_OP_want
+                     ? enqueue(task, file)
+                     : direct_reader(task, file);
     else if (op->rc == 0 && file->inode.state == INODE_SEALED)
         uses_note(&target->data->uses, file->inode.ino, 0,
                   clock_now(target->clock));
@@ -153,7 +187,7 @@ void op_fetch_wait(struct srv_target *target, struct rpc_request *request)
 
 /*
  * Issue the turn of a claim. Fails with -ESTALE if the file is no longer
- * absent, or not this mover's user's.
+ * absent, or not this mover's user's; or if it is removed, and nobody waits for it.
  */
 static void run_claim(struct names_op *op, struct names *names)
 {
@@ -165,14 +199,21 @@ static void run_claim(struct names_op *op, struct names *names)
 
     op->rc = get_file(task, names, rep->inode.ino);
     if (op->rc == 0 &&
-        (!is_at_origin(inode) || inode->uid != user_of(task->request)))
+        (!is_at_origin(inode) || inode->uid != user_of(task->request) ||
+         (inode->nlink == 0 && !file->is_awaited)))
         op->rc = -ESTALE;
     if (op->rc != 0)
         return;
-    inode->turn += issued == 0 || issued != inode->turn;
+    if (task->request->opcode == PROTO_OP_fetch_join &&
+        (origin_has_parts(&file->origin, inode->turn) ||
+         (file->may_join && !(file->origin.flags & ORIGIN_IS_ARCHIVE)))) {
+        op->rc = tier_begin_parts(names, inode, &file->origin);
+    } else {
+        inode->turn += issued == 0 || issued != inode->turn;
+        op->rc = names_inode_put(names, inode);
+    }
     rep->origin = (struct proto_bytes){
         file->bytes, origin_encode(&file->origin, file->bytes)};
-    op->rc = names_inode_put(names, inode);
 }
 
 static void claim_done(struct names_op *op)
@@ -186,8 +227,11 @@ static void claim_done(struct names_op *op)
         rep->inode = file_of(task)->inode;
         rep->is_awaited = fetch != NULL && fetch_is_awaited(queue, fetch);
         fetch_queue_renew(queue, fetch, rep->inode.turn);
+        if (fetch != NULL)
+            fetch->is_joined =
+                origin_has_parts(&file_of(task)->origin, rep->inode.turn);
     } else if (op->rc == -ESTALE) {
-        fetch_queue_remove(queue, fetch, false);
+        fetch_queue_remove(queue, fetch);
         op->rc = -EAGAIN;
     } else if (op->rc == -ERR_BUSY) {
         fetch_queue_put_back(queue, fetch);
@@ -207,10 +251,16 @@ void op_fetch_claim(struct srv_target *target, struct rpc_request *request)
     const struct proto_req_fetch_claim *req = &request->body.fetch_claim;
     const struct mover_filter filter = {request->client, user_of(request),
                                         req->repository, req->ahead_bytes};
-    const struct fetch *fetch =
+    struct fetch *fetch =
         fetch_queue_claim(target->fetch_queue, &filter, req->id);
     struct names_task *task;
 
+    /* Its readers have come before this mover was known; they will take pieces. */
+    if (fetch != NULL && !fetch->is_whole_wanted &&
+        request->opcode == PROTO_OP_fetch_join) {
+        fetch_queue_remove(target->fetch_queue, fetch);
+        fetch = NULL;
+    }
     if (fetch == NULL) {
         rpc_reply(request, -EAGAIN, NULL, NULL);
         return;
@@ -218,12 +268,21 @@ void op_fetch_claim(struct srv_target *target, struct rpc_request *request)
     task = names_task_take(target, request, &plan);
     task->rep.fetch_claim.inode.ino = fetch->ino;
     task->rep.fetch_claim.inode.turn = fetch->turn;
+    file_of(task)->is_awaited = fetch_is_awaited(target->fetch_queue, fetch);
+    file_of(task)->may_join =
+        fetch->is_touched ||
+        (fetch->size > PROTO_SMALL_FILE && !file_of(task)->is_awaited);
     names_exec_submit(target->exec, &task->op);
 }
 
 /*
  * FETCH_STEP
  */
+
+static bool is_last(const struct proto_req_fetch_step *req)
+{
+    return req->what == PROTO_FETCH_DONE || req->what == PROTO_FETCH_FILLED;
+}
 
 static int make_present(struct names_task *task, struct names *names)
 {
@@ -233,6 +292,10 @@ static int make_present(struct names_task *task, struct names *names)
 
     origin->crc = task->request->body.fetch_step.crc;
     origin->flags |= ORIGIN_HAS_CRC | ORIGIN_IS_UNREAD;
+    if (task->request->body.fetch_step.what == PROTO_FETCH_FILLED)
+        origin->flags &= ~(uint32_t)ORIGIN_IS_UNREAD;
+    file->is_new = true;
+    file->had_parts = origin_has_parts(origin, file->inode.turn);
     origin->fetched_ns = (int64_t)clock_wall(task->target->clock);
     origin->used_ns = origin->fetched_ns;
     file->inode.state = INODE_SEALED;
@@ -250,6 +313,7 @@ static void run_step(struct names_op *op, struct names *names)
     const struct proto_req_fetch_step *req = &task->request->body.fetch_step;
     const struct inode *inode = &file_of(task)->inode;
 
+    file_of(task)->is_new = false;
     op->rc = get_file(task, names, req->ino);
     if (op->rc != 0)
         return;
@@ -259,8 +323,8 @@ static void run_step(struct names_op *op, struct names *names)
              inode_is_coded(inode))
         op->rc = -ESTALE;
     else if (inode->state != INODE_ABSENT)
-        op->rc = req->what == PROTO_FETCH_DONE ? 0 : -ESTALE;
-    else if (req->what == PROTO_FETCH_DONE)
+        op->rc = is_last(req) ? 0 : -ESTALE;
+    else if (is_last(req))
         op->rc = make_present(task, names);
 }
 
@@ -271,12 +335,17 @@ static void take_step(struct names_task *task, struct fetch *fetch)
     struct fetch_queue *queue = task->target->fetch_queue;
     char text[PROTO_TEXT_MAX];
 
-    if (req->what == PROTO_FETCH_DONE) {
-        fetch_queue_remove(queue, fetch, true);
+    if (file->is_new)
+        fetch_queue_count(queue, 1, file->had_parts ? 0 : file->inode.size);
+    if (is_last(req)) {
+        fetch_queue_remove(queue, fetch);
         return;
     }
-    if (fetch == NULL)
-        fetch = fetch_queue_add(queue, &file->inode, &file->origin, false);
+    if (fetch == NULL &&
+        (fetch = fetch_queue_add(queue, &file->inode, &file->origin, false))) {
+        fetch->is_whole_wanted = true;
+        fetch->is_joined = origin_has_parts(&file->origin, req->turn);
+    }
     if (req->what == PROTO_FETCH_RENEW) {
         fetch_queue_renew(queue, fetch, req->turn);
     } else if (req->what == PROTO_FETCH_FAIL) {
@@ -304,13 +373,13 @@ static void step_done(struct names_op *op)
         take_step(task, fetch);
     else if (op->rc == -ESTALE && is_claimed && fetch->turn == req->turn &&
              fetch->uid == user_of(task->request))
-        fetch_queue_remove(queue, fetch, false);
+        fetch_queue_remove(queue, fetch);
     names_task_finish(op);
 }
 
 void op_fetch_step(struct srv_target *target, struct rpc_request *request)
 {
-    bool is_done = request->body.fetch_step.what == PROTO_FETCH_DONE;
+    bool is_done = is_last(&request->body.fetch_step);
     const struct names_plan plan = {.run = run_step,
                                     .done = step_done,
                                     .is_write = is_done,
@@ -327,5 +396,6 @@ void op_tier_summary(struct srv_target *target, struct rpc_request *request)
 
     fetch_queue_summary(target->fetch_queue, user_of(request),
                         &rep.tier_summary);
+    relay_summarize(target->relay, &rep.tier_summary);
     rpc_reply(request, 0, &rep, NULL);
 }

@@ -13,6 +13,7 @@
 #include "server/ec/ec.h"
 #include "server/names/acls.h"
 #include "server/tier/fetch_queue.h"
+#include "server/tier/relay.h"
 
 #include <assert.h>
 
@@ -224,6 +225,57 @@ void op_tier_set(struct srv_target *target, struct rpc_request *request)
 }
 
 /*
+ * PARTS_BEGIN
+ */
+
+int tier_begin_parts(struct names *names, struct inode *inode,
+                     struct origin *origin)
+{
+    int rc;
+
+    if (origin_has_parts(origin, inode->turn))
+        return 0;
+    inode->state = INODE_ABSENT;
+    origin->fetched_ns = -(int64_t)++inode->turn;
+    rc = names_origin_put(names, inode->ino, origin);
+    return rc != 0 ? rc : names_inode_put(names, inode);
+}
+
+static void run_parts_begin(struct names_op *op, struct names *names)
+{
+    struct names_task *task = (struct names_task *)op;
+    const struct proto_req_parts_begin *req = &task->request->body.parts_begin;
+    struct inode *inode = &task->rep.parts_begin.inode;
+    struct origin origin;
+
+    op->rc = get_own(task, names, req->ino, inode);
+    if (op->rc == 0 && (!inode_is_sealed(inode) || inode_is_coded(inode) ||
+                        (inode->state == INODE_SEALED && !req->releases)))
+        op->rc = -ESTALE;
+    if (op->rc == 0)
+        op->rc = names_origin_get(names, req->ino, &origin);
+    if (op->rc == 0 && req->releases && (origin.flags & ORIGIN_IS_PINNED))
+        op->rc = refuse(task, -EBUSY, "the file is pinned");
+    if (op->rc == 0)
+        op->rc = tier_begin_parts(names, inode, &origin);
+}
+
+/* A fetch in a turn of its own is left to finish. */
+void op_parts_begin(struct srv_target *target, struct rpc_request *request)
+{
+    static const struct names_plan plan = {
+        .run = run_parts_begin, .is_write = true, .wants_sync = true};
+    const struct proto_req_parts_begin *req = &request->body.parts_begin;
+    const struct fetch *fetch = fetch_queue_find(target->fetch_queue, req->ino);
+
+    if (fetch != NULL && fetch->state == FETCH_CLAIMED &&
+        (req->releases || (fetch->turn != 0 && !fetch->is_joined)))
+        rpc_reply(request, -EBUSY, NULL, "the file is being fetched");
+    else
+        names_task_submit_home(target, request, req->ino, &plan);
+}
+
+/*
  * TIER_LIST
  */
 
@@ -248,10 +300,13 @@ static bool add_entry(void *ctx, uint64_t ino, const struct origin *origin)
         inode.uid == user_of(request)) {
         wire_put_u64(out, ino);
         wire_put_u64(out, inode.size);
-        wire_put_u64(out, (uint64_t)origin->fetched_ns);
+        wire_put_u64(out,
+                     origin->fetched_ns > 0 ? (uint64_t)origin->fetched_ns : 0);
         wire_put_u64(out, (uint64_t)origin->used_ns);
         wire_put_u8(out, (uint8_t)origin->flags);
-        wire_put_u8(out, !inode_is_present(&inode));
+        wire_put_u8(out, inode_is_present(&inode)
+                             ? 0
+                             : 1 + origin_has_parts(origin, inode.turn));
     }
     if (++page->nlooks < LIST_LOOKS_MAX &&
         (size_t)(out->end - out->at) >= PROTO_TIER_ENTRY_SIZE)

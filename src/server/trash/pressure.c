@@ -17,6 +17,7 @@
  * Possible failure modes are: a home that is silent (its trash counts as empty).
  */
 #include "server/tier/fetch_queue.h"
+#include "server/tier/relay.h"
 #include "server/trash/private.h"
 
 #include <string.h>
@@ -257,6 +258,11 @@ int trash_ask_room(struct srv_target *target, const struct rpc_request *request,
 
     if (target->trash->is_used && may_give(target->trash, bytes + 1))
         return -ERR_BUSY;
+    /* Nothing is evicted for a piece that a reader has already got. */
+    if (request->opcode == PROTO_OP_write && request->body.write.turn != 0 &&
+        !target->is_closing &&
+        relay_is_keeping(target->relay, request->body.write.ino, 0))
+        return -ENOSPC;
     rc = fetch_queue_ask_room(target->fetch_queue, bytes);
     return may_come ? -ERR_BUSY : rc;
 }
