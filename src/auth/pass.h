@@ -9,8 +9,8 @@
  * read when a request names the inode by number. A pass without rights proves
  * only that its user has reached the inode by name.
  *
- * Rights to a directory last PASS_DIR_S, because its mode applies at each
- * access. Rights to a file's data last as an open file does.
+ * A directory's pass lasts PASS_DIR_S, and targets look up its present rights
+ * (server/dir_rights.h). Rights to a file's data last as an open file does.
  *
  * Units    seconds of the wall clock.
  * Threads  pure; any.

@@ -3,7 +3,8 @@
  * The happy path: needs_of() says which inodes a request names and which rights
  * it needs; for each the caller presents a pass with these rights, signed by
  * one of the cluster's servers for its user. The answer to a lookup brings the
- * pass for the inode found.
+ * pass for the inode found. A directory's present rights take the place of those
+ * in its pass (dir_rights.h).
  *
  * Possible failure modes are: a user other than the caller's own (-EPERM: the
  * program has set another identity); an inode that the caller has not come to
@@ -13,6 +14,7 @@
 #include "server/access.h"
 
 #include "base/mem.h"
+#include "server/dir_rights.h"
 
 #include <assert.h>
 #include <inttypes.h>
@@ -25,17 +27,22 @@
 struct access {
     const struct srv_target *target;
     struct pass_key key;
+    struct dir_rights *dirs;
     unsigned count; /* of passes in `room` */
     uint8_t room[PROTO_ENTRIES_MAX];
 };
 
-int access_create(const struct srv_target *target,
-                  const struct auth_secret *secret, struct access **access_out)
+int access_create(struct srv_target *target, const struct auth_secret *secret,
+                  struct access **access_out)
 {
     struct access *access = mem_calloc(1, sizeof(*access));
 
-    if (access == NULL)
+    if (access != NULL)
+        access->dirs = dir_rights_create(target);
+    if (access == NULL || access->dirs == NULL) {
+        free(access);
         return -ENOMEM;
+    }
     access->target = target;
     pass_key_derive(secret, target->cluster->id, &access->key);
     *access_out = access;
@@ -44,6 +51,8 @@ int access_create(const struct srv_target *target,
 
 void access_destroy(struct access **access_p)
 {
+    if (*access_p != NULL)
+        free((*access_p)->dirs);
     free(*access_p);
     *access_p = NULL;
 }
@@ -139,9 +148,10 @@ static int check_removal(const struct access *access,
     return -EPERM;
 }
 
-static int check_need(const struct access *access,
-                      const struct rpc_request *request,
-                      const struct need *need, char *text)
+/* @param pass_out  the pass that was judged, if the request needs rights. */
+static int check_need(const struct access *access, struct rpc_request *request,
+                      const struct need *need, char *text,
+                      struct pass *pass_out)
 {
     unsigned all = need->all;
     struct pass pass;
@@ -165,6 +175,11 @@ static int check_need(const struct access *access,
         return 0;
     if (!pass_is_current(&pass, now_s(access)))
         return too_old(access, &pass, text);
+    if (pass.type == INODE_DIR && !dir_rights_update(access->dirs, &pass)) {
+        dir_rights_ask(access->dirs, request, &pass);
+        return -EINPROGRESS;
+    }
+    *pass_out = pass;
     if ((pass.rights & PASS_SPLIT) && (all & PASS_EXEC))
         pass.rights &= (uint16_t)~PASS_WRITE;
     if ((pass.rights & all) != all ||
@@ -179,17 +194,14 @@ static int check_need(const struct access *access,
  * Set the owner of a new inode to the caller. The group is that of a
  * set-group-id directory, or else one of the caller's.
  */
-static void set_owner(const struct access *access,
-                      const struct rpc_request *request, uint64_t dir,
+static void set_owner(const struct rpc_request *request, const struct pass *dir,
                       uint32_t *uid, uint32_t *gid)
 {
     const struct cred *cred = &request->caller->cred;
-    struct pass pass;
 
     *uid = cred->uid;
-    if (find_pass(access, request, dir, &pass) && pass.type == INODE_DIR &&
-        pass.gid != PASS_GID_NONE)
-        *gid = pass.gid;
+    if (dir->type == INODE_DIR && dir->gid != PASS_GID_NONE)
+        *gid = dir->gid;
     else if (!cred_is_in_group(cred, *gid))
         *gid = cred->gid;
 }
@@ -223,8 +235,9 @@ static bool has_checked(const struct access *access,
            (pass.rights & asked) == asked;
 }
 
+/* @param dir  the pass of the directory, if the request makes a name or lists. */
 static void set_identity(const struct access *access,
-                         struct rpc_request *request)
+                         struct rpc_request *request, const struct pass *dir)
 {
     union proto_req *body = &request->body;
     struct proto_bytes cred = {request->caller->bytes, request->caller->len};
@@ -255,25 +268,26 @@ static void set_identity(const struct access *access,
     case PROTO_OP_tier_get:
         body->tier_get.cred = cred;
         break;
+    case PROTO_OP_grant_read:
+    case PROTO_OP_readdir:
+    case PROTO_OP_readdir_names:
+        request->judged_rights = dir->rights;
+        break;
     case PROTO_OP_import:
-        set_owner(access, request, body->import.parent, &body->import.uid,
-                  &body->import.gid);
+        set_owner(request, dir, &body->import.uid, &body->import.gid);
         drop_foreign_set_gid(request, body->import.gid, &body->import.mode);
         break;
     case PROTO_OP_create:
         body->create.cred = cred;
-        set_owner(access, request, body->create.parent, &body->create.uid,
-                  &body->create.gid);
+        set_owner(request, dir, &body->create.uid, &body->create.gid);
         drop_foreign_set_gid(request, body->create.gid, &body->create.mode);
         break;
     case PROTO_OP_mkdir:
     case PROTO_OP_mkdir_wide:
-        set_owner(access, request, body->mkdir.parent, &body->mkdir.uid,
-                  &body->mkdir.gid);
+        set_owner(request, dir, &body->mkdir.uid, &body->mkdir.gid);
         break;
     case PROTO_OP_make:
-        set_owner(access, request, body->make.parent, &body->make.uid,
-                  &body->make.gid);
+        set_owner(request, dir, &body->make.uid, &body->make.gid);
         drop_foreign_set_gid(request, body->make.gid, &body->make.mode);
         break;
     }
@@ -283,6 +297,7 @@ int access_admit(struct access *access, struct rpc_request *request, char *text)
 {
     const struct rpc_identity *caller = request->caller;
     struct need needs[NEEDS_MAX];
+    struct pass pass = {};
     enum needs_kind kind;
     unsigned count;
     int rc = 0;
@@ -304,9 +319,9 @@ int access_admit(struct access *access, struct rpc_request *request, char *text)
         return -EPERM;
     }
     for (unsigned i = 0; i < count && rc == 0; i++)
-        rc = check_need(access, request, &needs[i], text);
+        rc = check_need(access, request, &needs[i], text, &pass);
     if (rc == 0)
-        set_identity(access, request);
+        set_identity(access, request, &pass);
     return rc;
 }
 
@@ -350,13 +365,30 @@ static uint16_t shown(const struct access *access,
                : 0;
 }
 
-static void add_inode(struct access *access, const struct rpc_request *request,
-                      const struct inode *inode, unsigned more)
+static struct pass judge(const struct access *access,
+                         const struct rpc_request *request,
+                         const struct inode *inode)
 {
     struct pass pass = pass_of(&request->caller->cred, inode, now_s(access));
 
     if (request->judged_ino == inode->ino)
         pass.rights = request->judged_rights;
+    return pass;
+}
+
+void access_learn(struct access *access, const struct rpc_request *request,
+                  const struct inode *dir, uint64_t until_ns)
+{
+    struct pass pass = judge(access, request, dir);
+
+    dir_rights_put(access->dirs, &pass, until_ns);
+}
+
+static void add_inode(struct access *access, const struct rpc_request *request,
+                      const struct inode *inode, unsigned more)
+{
+    struct pass pass = judge(access, request, inode);
+
     if (inode->type == INODE_FILE)
         pass.gid = inode_is_coded(inode) ? 0 : inode->turn;
     if (inode->type == INODE_FILE)
@@ -369,15 +401,6 @@ static void add_inode(struct access *access, const struct rpc_request *request,
         add_reached(access, request, inode->parent, INODE_DIR);
 }
 
-bool access_may_search(const struct access *access,
-                       const struct rpc_request *request, uint64_t dir)
-{
-    struct pass pass;
-
-    return request->caller == NULL || (find_pass(access, request, dir, &pass) &&
-                                       (pass.rights & PASS_EXEC));
-}
-
 /*
  * Issue a pass for each listed entry, if the caller may search the directory. A
  * granted file gets that of a lookup, since the mount will send none.
@@ -388,7 +411,7 @@ static void add_page(struct access *access, const struct rpc_request *request,
     const uint8_t *at = page->entries.data, *end = at + page->entries.len;
     struct proto_entry entry;
 
-    if (!access_may_search(access, request, request->body.readdir.dir))
+    if (!access_may_search(request))
         return;
     while (proto_entry_decode(&at, end, &entry) == 0)
         if (request->is_granted && !entry.is_away &&

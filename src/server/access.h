@@ -23,8 +23,8 @@ struct access;
  * @param secret  the cluster's, from which the signing key is derived.
  * @return 0 or -ENOMEM.
  */
-int access_create(const struct srv_target *target,
-                  const struct auth_secret *secret, struct access **access_out);
+int access_create(struct srv_target *target, const struct auth_secret *secret,
+                  struct access **access_out);
 void access_destroy(struct access **access_p);
 
 /**
@@ -33,7 +33,8 @@ void access_destroy(struct access **access_p);
  *
  * @param text  PROTO_TEXT_MAX bytes; set when refused.
  * @return 0, -EPERM (not for this caller at all), -EACCES (no right to the
- *         inode).
+ *         inode), or -EINPROGRESS (a directory's home is asked: the request has
+ *         been taken over, and comes to op_admit() again).
  */
 int access_admit(struct access *access, struct rpc_request *request,
                  char *text);
@@ -45,11 +46,17 @@ static inline unsigned access_asked(unsigned may, uint32_t want)
 }
 
 /**
- * True if the caller of an admitted request may search the directory, and so
+ * True if the caller of an admitted listing may search the directory, and so
  * see more of its entries than names, numbers and types.
  */
-bool access_may_search(const struct access *access,
-                       const struct rpc_request *request, uint64_t dir);
+static inline bool access_may_search(const struct rpc_request *request)
+{
+    return request->caller == NULL || (request->judged_rights & PASS_EXEC);
+}
+
+/** Keep the caller's rights to a directory of this target, until a lease ends. */
+void access_learn(struct access *access, const struct rpc_request *request,
+                  const struct inode *dir, uint64_t until_ns);
 
 /** Issue the passes for a reply, as rpc_config.issue; ctx is the target. */
 rpc_issue_fn access_issue;

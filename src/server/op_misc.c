@@ -180,14 +180,20 @@ static void serve(struct srv_target *target, struct rpc_request *request)
 
 void op_dispatch(void *ctx, struct rpc_request *request)
 {
-    struct srv_target *target = ctx;
+    request->opcode =
+        proto_take_acl(request->opcode, &request->body, &request->acl);
+    op_admit(ctx, request);
+}
+
+void op_admit(struct srv_target *target, struct rpc_request *request)
+{
     char text[PROTO_TEXT_MAX] = "";
     int rc = 0;
 
-    request->opcode =
-        proto_take_acl(request->opcode, &request->body, &request->acl);
     if (target->access != NULL)
         rc = access_admit(target->access, request, text);
+    if (rc == -EINPROGRESS)
+        return;
     if (request->features & PROTO_IS_MOUNT)
         mounts_see(&target->mounts);
     if (rc == 0 && request->opcode == PROTO_OP_grant_read)

@@ -117,12 +117,14 @@ struct srv_target {
     unsigned level; /* base/level.h: formats of higher ones are not written */
     struct reply_cache *replies; /* names thread */
     struct entry_leases *entry_leases; /* names thread */
+    struct entry_leases *dir_leases;   /* the same; see names/dir_leases.h */
     struct counters counters;
     struct data *data; /* reads and writes */
     unsigned ncorrupt_logged;
     struct spin spin; /* of the reactor */
 
     struct names_task *names_all, *names_free;
+    struct names_task *names_held; /* their answers wait for dir_leases */
     struct object_task *objects_all, *objects_free;
     struct object_task *grows; /* see op_object.c */
     struct listing *listings_all, *listings_free;
@@ -169,6 +171,9 @@ struct srv_target {
 
 /** Find the handler of a request and call it: rpc's serve callback. */
 void op_dispatch(void *ctx, struct rpc_request *request);
+
+/** Check the caller's rights and quota, and go on: first, and after a wait for those. */
+void op_admit(struct srv_target *target, struct rpc_request *request);
 
 /** The second half of that, for a request that was admitted. */
 void op_handle(struct srv_target *target, struct rpc_request *request);

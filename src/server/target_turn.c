@@ -16,6 +16,7 @@
 #include "server/mounts/grants.h"
 #include "server/mounts/mounts.h"
 #include "server/mounts/op_grants.h"
+#include "server/names/dir_leases.h"
 #include "server/names/reaper.h"
 #include "server/names/split.h"
 #include "server/server.h"
@@ -54,7 +55,7 @@ static int poll_timers(struct srv_target *target)
     if (now >= target->trash_due_ns)
         n += trash_poll(target, now);
     n += changes_poll(target, now) + splits_poll(target, now);
-    n += locks_poll(target->locks, now);
+    n += locks_poll(target->locks, now) + dir_leases_poll(target, now);
     n += mounts_poll(&target->mounts, now) + op_grants_poll(target, now);
     n += fetch_queue_poll(target->fetch_queue, now);
     n += relay_poll(target->relay, now);
@@ -149,6 +150,7 @@ uint64_t srv_target_next_timer(const struct srv_target *target)
     next = least(next, reaper_next_timer(target->reaper));
     next = least(next, target->trash_due_ns);
     next = least(next, locks_next_timer(target->locks));
+    next = least(next, dir_leases_next_timer(target));
     next = least(next, mounts_next_timer(&target->mounts));
     next = least(next, grants_next_timer(target->grants));
     next = least(next, fetch_queue_next_timer(target->fetch_queue));

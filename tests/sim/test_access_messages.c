@@ -347,6 +347,69 @@ static void test_attributes_in_a_listing_need_the_right_to_search(void)
     CU_ASSERT_EQUAL(listed_attributes(0755), 3);
 }
 
+/* Open /closed to the other user, or close it, in one of four ways. */
+static void set_search(unsigned way, bool may)
+{
+    const struct acl acl = {5,
+                            {{ACL_TAG_OWNER, 7, UINT32_MAX},
+                             {ACL_TAG_USER, may ? 7 : 4, OTHER},
+                             {ACL_TAG_OWNING_GROUP, 0, UINT32_MAX},
+                             {ACL_TAG_MASK, 7, UINT32_MAX},
+                             {ACL_TAG_OTHER, 0, UINT32_MAX}}};
+    const struct capstan_change changes[] = {
+        {.valid = CAPSTAN_SET_MODE, .mode = may ? 0777 : 0774},
+        {.valid = CAPSTAN_SET_UID, .uid = may ? OTHER : OWNER},
+        {.valid = CAPSTAN_SET_GID, .gid = may ? OTHER : OWNER}};
+    uint8_t bytes[ACL_BYTES_MAX];
+
+    CU_ASSERT_EQUAL(way < 3
+                        ? capstan_setattr(root(), "/closed", 0, &changes[way])
+                        : capstan_xattr_set(root(), ino.dir, ACL_XATTR_ACCESS,
+                                            bytes, acl_encode(&acl, bytes), 0),
+                    0);
+}
+
+/* @return how many targets admit a lookup in /closed, whichever has the name. */
+static unsigned targets_that_admit(void)
+{
+    union proto_req req = {.lookup = {ino.dir, {(const uint8_t *)"file", 4}}};
+    unsigned count = 0;
+
+    for (uint16_t target = 1; target <= 4; target++)
+        count += ask_at(target, PROTO_OP_lookup, &req, OTHER) != -EACCES;
+    return count;
+}
+
+static void old_pass_opens_nothing(unsigned way, unsigned killed)
+{
+    union proto_req req;
+
+    start();
+    give("/closed", 0774);
+    hand_open(OTHER);
+    set_search(way, true);
+    req.readdir = (struct proto_req_readdir){.dir = hand_finds("/closed")};
+    CU_ASSERT_EQUAL(targets_that_admit(), 4);
+    if (killed < 4)
+        sim_kill(&sim, killed);
+    set_search(way, false);
+    CU_ASSERT_EQUAL(targets_that_admit(), 0);
+    hand.attributes = 0;
+    CU_ASSERT_EQUAL(ask_home(PROTO_OP_readdir, &req), 0);
+    CU_ASSERT_EQUAL(hand.attributes, 0);
+    set_search(way, true);
+    CU_ASSERT_EQUAL(targets_that_admit(), 4);
+    hand_close();
+    stop();
+}
+
+static void test_a_closed_directory_admits_no_old_pass(void)
+{
+    for (unsigned way = 0; way < 4; way++)
+        for (unsigned killed = 0; killed <= 4; killed++)
+            old_pass_opens_nothing(way, killed);
+}
+
 static void test_trusted_attributes_are_listed_for_root_alone(void)
 {
     char names[64];
@@ -514,6 +577,7 @@ int main(void)
         UNIT_TEST(test_an_exchange_says_what_it_moves),
         UNIT_TEST(test_inline_bytes_need_the_right_to_read),
         UNIT_TEST(test_attributes_in_a_listing_need_the_right_to_search),
+        UNIT_TEST(test_a_closed_directory_admits_no_old_pass),
         UNIT_TEST(test_trusted_attributes_are_listed_for_root_alone),
         UNIT_TEST(test_a_user_learns_the_space_of_a_file),
         UNIT_TEST(test_users_make_no_devices),

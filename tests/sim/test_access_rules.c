@@ -55,19 +55,52 @@ static void test_open_files_keep_their_rights(void)
     stop();
 }
 
-static void test_a_directory_closes_within_a_second(void)
+/* The other user has cached the whole path, and asks no server about /closed. */
+static void test_a_directory_closes_and_opens_at_once(void)
 {
+    const char *below = "/closed/empty/file";
     struct capstan_session *owner, *other;
 
     start();
+    make_file(below, 0666);
     owner = sim.clients[1];
     other = sim.clients[2];
-    CU_ASSERT_EQUAL(chmod_it(owner, "/closed", 0755), 0);
-    CU_ASSERT_EQUAL(file_read(other), 0);
-    CU_ASSERT_EQUAL(chmod_it(owner, "/closed", 0600), 0);
-    CU_ASSERT_EQUAL(file_read(owner), -EACCES);
-    sim_run(&sim, NS_PER_SEC);
-    CU_ASSERT_EQUAL(file_read(other), -EACCES);
+    for (unsigned i = 0; i < 3; i++) {
+        CU_ASSERT_EQUAL(chmod_it(owner, "/closed", 0755), 0);
+        CU_ASSERT_EQUAL(file_read(other), 0);
+        for (unsigned j = 0; j < 3; j++) {
+            sim_run(&sim, 400 * NS_PER_MS);
+            CU_ASSERT_EQUAL(open_it(other, below, CAPSTAN_OPEN_READ), 0);
+        }
+        CU_ASSERT_EQUAL(chmod_it(owner, "/closed", 0600), 0);
+        CU_ASSERT_EQUAL(open_it(other, below, CAPSTAN_OPEN_READ), -EACCES);
+        CU_ASSERT_EQUAL(file_read(other), -EACCES);
+        CU_ASSERT_EQUAL(file_read(owner), -EACCES);
+    }
+    stop();
+}
+
+static bool chmod_waits(struct capstan_session *s, uint32_t mode)
+{
+    uint64_t before_ns = sim.clock.now_ns;
+
+    CU_ASSERT_EQUAL(chmod_it(s, "/closed", mode), 0);
+    CU_ASSERT(sim.clock.now_ns - before_ns < 1100 * NS_PER_MS);
+    return sim.clock.now_ns - before_ns > 500 * NS_PER_MS;
+}
+
+static void test_a_chmod_waits_only_for_users_whom_it_concerns(void)
+{
+    start();
+    sim_run(&sim, 2 * NS_PER_SEC);
+    CU_ASSERT_EQUAL(file_read(sim.clients[1]), 0);
+    CU_ASSERT_FALSE(chmod_waits(sim.clients[1], 0555));
+    CU_ASSERT_FALSE(chmod_waits(root(), 0550));
+    CU_ASSERT_TRUE(chmod_waits(root(), 0755));
+    CU_ASSERT_EQUAL(file_read(sim.clients[2]), 0);
+    CU_ASSERT_FALSE(chmod_waits(sim.clients[1], 0755));
+    CU_ASSERT_FALSE(chmod_waits(sim.clients[1], 0555));
+    CU_ASSERT_TRUE(chmod_waits(sim.clients[1], 0550));
     stop();
 }
 
@@ -109,7 +142,6 @@ static void test_new_files_are_their_makers(void)
     CU_ASSERT_EQUAL(stat.gid, OTHER);
     CU_ASSERT_EQUAL(capstan_setattr(root(), "/open", 0, &change), 0);
     CU_ASSERT_EQUAL(chmod_it(root(), "/open", 02777), 0);
-    sim_run(&sim, NS_PER_SEC);
     CU_ASSERT_EQUAL(capstan_mkdir(sim.clients[2], "/open/e", 0), 0);
     CU_ASSERT_EQUAL(capstan_stat(root(), "/open/e", &stat), 0);
     CU_ASSERT_EQUAL(stat.gid, 77);
@@ -198,7 +230,8 @@ int main(void)
 {
     const struct unit_test tests[] = {
         UNIT_TEST(test_open_files_keep_their_rights),
-        UNIT_TEST(test_a_directory_closes_within_a_second),
+        UNIT_TEST(test_a_directory_closes_and_opens_at_once),
+        UNIT_TEST(test_a_chmod_waits_only_for_users_whom_it_concerns),
         UNIT_TEST(test_sticky_directories_ask_for_the_owner),
         UNIT_TEST(test_new_files_are_their_makers),
         UNIT_TEST(test_admins_act_for_others_and_root_may_be_squashed),

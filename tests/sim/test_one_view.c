@@ -202,7 +202,7 @@ static void test_a_full_table_forgets_no_lease(void)
     unsigned waiting = 0, own = 0;
 
     clock_virtual_init(&clock);
-    leases = entry_leases_create(&clock.clock);
+    leases = entry_leases_create(&clock.clock, true);
     CU_ASSERT_PTR_NOT_NULL_FATAL(leases);
     clock_virtual_set(&clock, 10 * NS_PER_SEC);
     for (uint64_t ino = 1; ino <= 100000; ino++)

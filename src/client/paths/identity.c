@@ -8,6 +8,7 @@
 
 #include "base/log.h"
 #include "client/cli.h"
+#include "client/paths/dirs.h"
 #include "client/session/passes.h"
 
 #include <assert.h>
@@ -65,6 +66,8 @@ void capstan_session_set_caller(struct capstan_session *session,
 void capstan_session_set_cred(struct capstan_session *session,
                               const struct capstan_cred *cred)
 {
+    uint32_t former = session->cred.uid;
+
     if (cred == NULL) {
         set_own(&session->cred);
     } else {
@@ -73,6 +76,10 @@ void capstan_session_set_cred(struct capstan_session *session,
         session->cred.is_checked = cred->is_checked;
         set_groups(&session->cred, cred->groups, cred->ngroups);
     }
+    /* Leases on directories' rights are given to one user. */
+    if (session->cred.uid != former && session->grants == NULL &&
+        session->dirs != NULL)
+        cli_dirs_drop(session->dirs);
     session->set_groups = NULL;
     session->caller.user = session->cred.uid;
     session->cred_len = proto_cred_encode(&session->cred, session->cred_bytes);

@@ -3,9 +3,8 @@
  * The happy path: LOOKUP at the owner of a name answers with the inode, which
  * most often is kept there too; else GETATTR at its home follows.
  *
- * Permissions of directories are judged here, from attributes that are at most
- * CLI_DIRS_TTL_NS old and always those that this session itself has set. A
- * mount's are current. User 0
+ * Permissions of directories are judged here, from attributes under a lease
+ * (server/names/dir_leases.h) or a mount's grant. User 0
  * and a caller that has judged already cost no question.
  *
  * A mount's callers come without their supplementary groups, which are dear to find.
@@ -27,14 +26,13 @@
 struct take_args {
     struct capstan_session *session;
     struct cli_found *found;
+    uint64_t asked_ns; /* a directory's lease counts from before the request */
 };
 
 /* A mount asks each time: its cache, which is recalled, or else the server. */
 static uint64_t attrs_until_ns(const struct take_args *args)
 {
-    return args->session->grants != NULL
-               ? 0
-               : clock_now(args->session->clock) + CLI_DIRS_TTL_NS;
+    return args->session->grants != NULL ? 0 : args->asked_ns + CLI_DIRS_TTL_NS;
 }
 
 /* The replies of LOOKUP and GETATTR are alike. */
@@ -115,7 +113,7 @@ static int call_open(struct capstan_session *session, struct cli_call *call,
 int cli_getattr(struct capstan_session *session, uint64_t ino,
                 uint64_t deadline_ns, const char *what, struct cli_found *found)
 {
-    struct take_args args = {session, found};
+    struct take_args args = {session, found, clock_now(session->clock)};
     struct cli_call call = {
         .target = cli_home(session, ino),
         .opcode = PROTO_OP_getattr,
@@ -182,7 +180,7 @@ static int look_once(struct capstan_session *session,
                      const char *what, struct cli_found *found,
                      uint64_t *lost_out)
 {
-    struct take_args args = {session, found};
+    struct take_args args = {session, found, clock_now(session->clock)};
     struct cli_call call = {
         .target = cli_name_owner(session, name),
         .opcode = PROTO_OP_lookup,

@@ -14,6 +14,8 @@
  */
 #include "server/names/acls.h"
 
+#include "server/names/dir_leases.h"
+
 #include <assert.h>
 
 #define PERMISSIONS 0777u
@@ -62,23 +64,6 @@ int acls_attach(struct names_task *task, struct names *names,
     return rc;
 }
 
-/* True if the reply has an inode. That is always its first field. */
-static bool tells_inode(unsigned opcode)
-{
-#define NO(...)
-#define YES(name) +1
-    static const bool tells[] = {
-#define X(value, name, flags)                                                  \
-    [value] = 0 PROTO_REP_##name(NO, NO, NO, NO, YES, NO),
-        PROTO_MSGS(X)
-#undef X
-    };
-#undef YES
-#undef NO
-
-    return opcode < sizeof(tells) && tells[opcode];
-}
-
 /* If the ACL cannot be read, the pass has the floor's rights. */
 void acls_note_rights(struct names_task *task, struct names *names)
 {
@@ -86,9 +71,7 @@ void acls_note_rights(struct names_task *task, struct names *names)
     const struct inode *inode = &task->rep.getattr.inode;
     struct acl access;
 
-    request->judged_ino = 0;
-    if (request->caller == NULL || !tells_inode(request->opcode) ||
-        !inode_has_acl(inode, ACL_KIND_ACCESS) ||
+    if (request->caller == NULL || !inode_has_acl(inode, ACL_KIND_ACCESS) ||
         names_acl_get(names, inode, ACL_KIND_ACCESS, &access) != 0)
         return;
     request->judged_ino = inode->ino;
@@ -254,11 +237,14 @@ static void run_set(struct names_op *op, struct names *names)
     struct names_task *task = (struct names_task *)op;
     const struct proto_req_acl_set *req = &task->request->body.acl_set;
     struct inode *inode = &task->rep.acl_set.inode;
+    struct inode before;
     struct cred cred;
     struct acl acl;
 
-    if (names_task_is_decided_for(task, names, inode))
+    if (names_task_is_decided_for(task, names, inode)) {
+        dir_leases_await(task, NULL);
         return;
+    }
     op->rc = proto_cred_decode(&req->cred, &cred);
     if (op->rc == 0)
         op->rc = acl_decode(req->acl.data, req->acl.len, &acl);
@@ -266,10 +252,13 @@ static void run_set(struct names_op *op, struct names *names)
         op->rc = names_inode_get(names, req->ino, inode);
     if (op->rc == 0)
         op->rc = check_set(task, &cred, inode, &acl);
+    before = *inode;
     if (op->rc == 0)
         op->rc = store(task, names, &cred, &acl);
-    if (op->rc == 0)
-        names_task_keep(task, names);
+    if (op->rc != 0)
+        return;
+    dir_leases_await(task, &before);
+    names_task_keep(task, names);
 }
 
 void op_acl_set(struct srv_target *target, struct rpc_request *request)

@@ -54,14 +54,16 @@ static uint64_t later(uint64_t a, uint64_t b)
     return a > b ? a : b;
 }
 
-struct entry_leases *entry_leases_create(const struct clock *clock)
+struct entry_leases *entry_leases_create(const struct clock *clock,
+                                         bool has_former)
 {
     struct entry_leases *leases = mem_calloc(1, sizeof(*leases));
 
     if (leases == NULL)
         return NULL;
     leases->clock = clock;
-    leases->former_ns = clock_now(clock) + PROTO_ENTRY_LEASE_MS * NS_PER_MS;
+    if (has_former)
+        leases->former_ns = clock_now(clock) + PROTO_ENTRY_LEASE_MS * NS_PER_MS;
     return leases;
 }
 
@@ -158,6 +160,15 @@ void entry_leases_add(struct entry_leases *leases, uint64_t key,
                 now + ms * NS_PER_MS);
 }
 
+uint64_t entry_leases_end(struct entry_leases *leases, uint64_t key,
+                          uint64_t but)
+{
+    const struct leased_entry *entry =
+        entry_get(leases, key, clock_now(leases->clock));
+
+    return later(leases->former_ns, holders_end(&entry->holders, but));
+}
+
 static uint16_t ms_until(uint64_t end_ns, uint64_t now)
 {
     return end_ns > now ? (uint16_t)((end_ns - now) / NS_PER_MS + 1) : 0;
@@ -183,8 +194,7 @@ int entry_leases_recall(struct entry_leases *leases,
 {
     uint64_t now = clock_now(leases->clock);
     struct leased_entry *entry = entry_get(leases, key_of(binding), now);
-    uint64_t end_ns =
-        later(leases->former_ns, holders_end(&entry->holders, binding->holder));
+    uint64_t end_ns = entry_leases_end(leases, entry->key, binding->holder);
 
     entry->recalled_ns = later(now, end_ns) + RETRY_NS;
     return now < end_ns ? -ERR_BUSY : 0;

@@ -37,8 +37,13 @@ static inline bool entry_is_leased(enum inode_type type)
     return type == INODE_DIR || type == INODE_SYMLINK;
 }
 
-/** Create the table of a target that begins to serve. @return NULL: no memory. */
-struct entry_leases *entry_leases_create(const struct clock *clock);
+/**
+ * Create the table of a target that begins to serve.
+ * @param has_former  it may have given leases before.
+ * @return NULL: no memory.
+ */
+struct entry_leases *entry_leases_create(const struct clock *clock,
+                                         bool has_former);
 
 /** Free *leases_p and set it to NULL. A NULL *leases_p is allowed. */
 void entry_leases_destroy(struct entry_leases **leases_p);
@@ -57,6 +62,10 @@ void entry_leases_carry(struct entry_leases *leases,
  *  @param key  as grant_entry_key(). */
 void entry_leases_add(struct entry_leases *leases, uint64_t key,
                       uint64_t holder, unsigned ms);
+
+/** Return when the leases on a key end, except those of the holder `but`. */
+uint64_t entry_leases_end(struct entry_leases *leases, uint64_t key,
+                          uint64_t but);
 
 /** Fill in the leases on an entry that moves to another target. */
 void entry_leases_tell(struct entry_leases *leases, const struct name *name,

@@ -718,9 +718,11 @@ int changes_init(struct srv_target *target)
     target->leader_terms = mem_calloc(last_id + 1, sizeof(uint64_t));
     target->changes = mem_calloc(1, sizeof(*target->changes) +
                                         n * sizeof(target->changes->tasks[0]));
-    target->entry_leases = entry_leases_create(target->clock);
+    target->entry_leases = entry_leases_create(target->clock, true);
+    target->dir_leases =
+        entry_leases_create(target->clock, !target->exec->standing.is_new);
     if (target->changes == NULL || target->leader_terms == NULL ||
-        target->entry_leases == NULL)
+        target->entry_leases == NULL || target->dir_leases == NULL)
         return -ENOMEM;
     for (i = 0; i < n; i++) {
         target->changes->tasks[i].next = target->changes_free;
@@ -734,6 +736,7 @@ void changes_fini(struct srv_target *target)
     free(target->changes);
     free(target->leader_terms);
     entry_leases_destroy(&target->entry_leases);
+    entry_leases_destroy(&target->dir_leases);
 }
 
 static void resume(struct change_task *task)

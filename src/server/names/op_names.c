@@ -24,6 +24,7 @@
 #include "server/data/data.h"
 #include "server/mounts/grants.h"
 #include "server/names/acls.h"
+#include "server/names/dir_leases.h"
 #include "server/names/entry_leases.h"
 #include "server/names/task.h"
 #include "server/server.h"
@@ -75,8 +76,13 @@ static void answer(struct names_task *task, int rc)
 {
     struct srv_target *target = task->target;
 
-    if (rc == 0 && !target->is_closing && names_task_sends_bytes(task))
-        return;
+    if (rc == 0 && !target->is_closing) {
+        if (task->leased_ns != 0 && task->request->caller != NULL)
+            access_learn(target->access, task->request,
+                         &task->rep.getattr.inode, task->leased_ns);
+        if (dir_leases_hold(task) || names_task_sends_bytes(task))
+            return;
+    }
     if (rc == -ENOSPC && !target->is_closing && space_is_low(&target->space))
         rc = trash_ask_room(target, task->request, NAMES_RECORD_BYTES);
     if (!target->is_closing)
@@ -99,6 +105,25 @@ static void start_afresh(struct names_task *task)
     task->has_run = true;
     task->text = NULL;
     task->is_fresh = false;
+    task->leased_ns = task->held_ns = 0;
+    task->request->judged_ino = 0;
+}
+
+/* True if the reply has an inode. That is always its first field. */
+static bool tells_inode(unsigned opcode)
+{
+#define NO(...)
+#define YES(name) +1
+    static const bool tells[] = {
+#define X(value, name, flags)                                                  \
+    [value] = 0 PROTO_REP_##name(NO, NO, NO, NO, YES, NO),
+        PROTO_MSGS(X)
+#undef X
+    };
+#undef YES
+#undef NO
+
+    return opcode < sizeof(tells) && tells[opcode];
 }
 
 /* A change that was made before a split is answered here all the same. */
@@ -126,8 +151,10 @@ static void run_plan(struct names_op *op, struct names *names)
     op->rc = check_part(task, names);
     if (op->rc == 0)
         task->run(op, names);
-    if (op->rc == 0)
-        acls_note_rights(task, names);
+    if (op->rc != 0 || !tells_inode(task->request->opcode))
+        return;
+    acls_note_rights(task, names);
+    dir_leases_note(task);
 }
 
 struct names_task *names_task_take(struct srv_target *target,
@@ -144,6 +171,7 @@ struct names_task *names_task_take(struct srv_target *target,
     task->rep = (union proto_rep){0};
     task->text = NULL;
     task->has_run = false;
+    task->leased_ns = task->held_ns = 0;
     task->over_quota =
         quota_refuses_name(&target->quota, request, user_of(request));
     task->run = plan->run;
@@ -508,10 +536,13 @@ static void run_setattr(struct names_op *op, struct names *names)
     struct change change = {req->valid, req->mode,     req->uid,
                             req->gid,   req->atime_ns, req->mtime_ns};
     uint64_t object_ns = task->stat.mtime_ns_out;
+    struct inode before;
     struct cred cred;
 
-    if (names_task_is_decided_for(task, names, &rep->inode))
+    if (names_task_is_decided_for(task, names, &rep->inode)) {
+        dir_leases_await(task, NULL);
         return;
+    }
     op->rc = proto_cred_decode(&req->cred, &cred);
     if (op->rc == 0)
         op->rc = names_inode_get(names, req->ino, &rep->inode);
@@ -520,10 +551,12 @@ static void run_setattr(struct names_op *op, struct names *names)
     if (op->rc == 0 && rep->inode.state != INODE_WRITABLE &&
         (req->valid & (CHANGE_SIZE | CHANGE_WRITTEN)))
         op->rc = -ERR_SEALED;
+    before = rep->inode;
     if (op->rc == 0)
         op->rc = acls_apply(task, names, &cred, &change, &rep->inode);
     if (op->rc != 0)
         return;
+    dir_leases_await(task, &before);
     if (req->valid & (CHANGE_MTIME | CHANGE_MTIME_NOW))
         rep->inode.object_ns =
             object_ns > req->object_ns ? object_ns : req->object_ns;

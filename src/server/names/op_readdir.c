@@ -231,7 +231,7 @@ void op_readdir(struct srv_target *target, struct rpc_request *request)
     listing->request = request;
     listing->has_attributes =
         !(request->is_granted && request->opcode == PROTO_OP_readdir_names) &&
-        access_may_search(target->access, request, request->body.readdir.dir);
+        access_may_search(request);
     for (i = 0; i < STATS_MAX; i++)
         listing->stats_free[i] = &listing->stats[i];
     listing->nstats_free = STATS_MAX;

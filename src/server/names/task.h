@@ -28,6 +28,8 @@ struct names_task {
     const char *text; /* with a failure: more words, or NULL */
     const char *over_quota; /* why it may make no file, or NULL */
     struct own_part own;    /* in which the request names an entry */
+    uint64_t leased_ns;     /* end of a lease on the reply's directory; or 0 */
+    uint64_t held_ns;       /* the answer waits until then; or 0 */
     bool is_fresh;          /* run() made a file, with a number of its own */
     /* That the reply's byte fields point to. */
     alignas(uint64_t) uint8_t data[PROTO_INLINE_MAX];
