@@ -191,6 +191,7 @@ struct capstan_session {
         uint64_t unused[3]; /* bytes fetched in vain so far, by enum block_kind */
     } blocks;
     struct crops crops;
+    struct node_cache *node_cache; /* client/io/local_read.h; or NULL */
     struct silent_target *silent; /* client/io/silent.h */
     size_t source_bytes;          /* client/io/coded_gather.h */
     struct cli_measured measured[CLI_MEASURED];

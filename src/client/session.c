@@ -16,6 +16,7 @@
 #include "base/log.h"
 #include "base/job_id.h"
 #include "base/mem.h"
+#include "base/node_cache.h"
 #include "base/rng.h"
 #include "client/background/transfers.h"
 #include "client/io/silent.h"
@@ -25,6 +26,7 @@
 #include "client/grants/grants.h"
 #include "client/io/gather.h"
 #include "client/io/io.h"
+#include "client/io/local_read.h"
 #include "client/io/pack.h"
 #include "client/io/blocks.h"
 #include "client/paths/dirs.h"
@@ -287,8 +289,10 @@ int cli_session_open_as(const struct capstan_options *options, uint64_t client,
         rc = config.seek != NULL ? cli_session_create(&config, session_out, text)
                                  : -ENOMEM;
     }
-    if (rc == 0)
+    if (rc == 0) {
+        local_read_open(*session_out, options != NULL ? options->cluster_file : NULL);
         return 0;
+    }
     cli_seek_destroy(&config.seek, true);
     cluster_destroy(&config.cluster);
     snprintf(open_error, sizeof(open_error), "%s",
@@ -322,6 +326,7 @@ void capstan_session_close(struct capstan_session **session_p)
     }
     cli_fetches_abandon(session);
     silent_free(session);
+    node_cache_close(&session->node_cache);
     io_bounces_free(session);
     if (cli_is_ours(session)) /* a child goes on with its parent's passes */
         passes_put(&session->passes);

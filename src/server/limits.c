@@ -6,13 +6,10 @@
  */
 #include "server/limits.h"
 
+#include "base/host_memory.h"
 #include "base/rdma.h"
-#include "base/textfile.h"
 
-#include <limits.h>
-#include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #define KIB ((uint64_t)1 << 10)
 #define MIB ((uint64_t)1 << 20)
@@ -24,10 +21,6 @@
 #define OBJECT_BYTES KIB
 #define GRANT_BYTES 128   /* with a key of its own */
 #define REMOVED_BYTES 256 /* a lease for each of three reasons: orphans.h */
-#ifndef CGROUPS           /* tests have others */
-#define CGROUPS "/sys/fs/cgroup"
-#define OWN_CGROUP "/proc/self/cgroup"
-#endif
 
 static uint64_t within(uint64_t value, uint64_t least, uint64_t most)
 {
@@ -73,55 +66,9 @@ void srv_limits_derive(struct srv_limits *limits, uint64_t memory,
         limits->names_cache = within(memory / 4, 16 * MIB, 64 * GIB);
 }
 
-/* Return the lower of `bytes` and a cgroup file's limit, which may be "max". */
-static uint64_t bound_by(const char *group, const char *name, uint64_t bytes)
-{
-    char path[PATH_MAX + 64];
-    unsigned long long limit;
-
-    snprintf(path, sizeof(path), CGROUPS "%s/%s", group, name);
-    if (textfile_scan(path, "%llu", &limit) == 1 && limit < bytes)
-        bytes = limit;
-    return bytes;
-}
-
-/* Cap `bytes` by a group's limit and those of its ancestors, with the top's.
- * @param group  its path, which this call shortens. */
-static uint64_t bound_by_tree(const char *top, char *group, const char *name,
-                              uint64_t bytes)
-{
-    char path[PATH_MAX + 16], *slash;
-
-    do {
-        snprintf(path, sizeof(path), "%s%s", top, group);
-        bytes = bound_by(path, name, bytes);
-        if ((slash = strrchr(group, '/')) != NULL)
-            *slash = '\0';
-    } while (slash != NULL);
-    return bytes;
-}
-
-/* Cap `bytes` by the memory limits of our cgroups, of version 1 and 2. */
-static uint64_t bound_by_groups(uint64_t bytes)
-{
-    FILE *file = fopen(OWN_CGROUP, "re");
-    char line[PATH_MAX], v1[PATH_MAX] = "", v2[PATH_MAX] = "";
-
-    while (file != NULL && fgets(line, sizeof(line), file) != NULL) {
-        sscanf(line, "0::%4095[^\n]", v2);
-        sscanf(line, "%*u:memory:%4095[^\n]", v1);
-    }
-    if (file != NULL)
-        fclose(file);
-    bytes = bound_by_tree("", v2, "memory.max", bytes);
-    return bound_by_tree("/memory", v1, "memory.limit_in_bytes", bytes);
-}
-
 uint64_t srv_default_memory(void)
 {
-    return bound_by_groups((uint64_t)sysconf(_SC_PHYS_PAGES) *
-                           (uint64_t)sysconf(_SC_PAGESIZE)) /
-           4;
+    return host_memory_total() / 4;
 }
 
 /* Secondaries answer no reads, and a dataset is either coded or not. */

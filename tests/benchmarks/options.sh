@@ -10,7 +10,7 @@ trap 'rm -rf --one-file-system "$work"' EXIT
 
 for name in backup bypass cards convert copies crowd datatypes demo device_rate \
     digits ec everyday failover first_epoch job_start \
-    growth hdf5_jobs ingest io500 links many_servers many_shards \
+    growth hdf5_jobs ingest io500 later_epochs links many_servers many_shards \
     overlap peers quota random_reads repair sample_rate scale stalled store targets tiers \
     kernels loaders mlperf neighbours training_jobs trash weights costs; do
     "$top_srcdir/benchmarks/$name" --help >"$work/said" || fail "$name --help"

@@ -2,6 +2,7 @@
 /* Limits follow from memory, and memory from the control group. */
 #define CGROUPS "groups"
 #define OWN_CGROUP "own"
+#include "base/host_memory.c"
 #include "server/limits.c"
 
 #include "tests/base/unit.h"
@@ -66,6 +67,9 @@ static void test_a_limit_of_a_group_above_counts(void)
     put(made[0], "max\n");
     put(made[1], "67108864\n");
     CU_ASSERT_EQUAL(srv_default_memory(), 16 * MIB);
+    put("groups/a/memory.current", "50331648\n");
+    CU_ASSERT_EQUAL(host_memory_left(), 16 * MIB);
+    CU_ASSERT_EQUAL(remove("groups/a/memory.current"), 0);
     for (size_t i = 0; i < sizeof(made) / sizeof(made[0]); i++)
         CU_ASSERT_EQUAL(remove(made[i]), 0);
     CU_ASSERT_EQUAL(rmdir(top), 0);

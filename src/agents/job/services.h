@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What runs on each node of `capstan run` beside its server: the mount, the view, and
- * a mover for each --import. One process on each node starts and ends them. They
+ * What runs on each node of `capstan run` beside its server: the mount, the view, the
+ * node cache, and a mover for each --import. One process on each node starts and ends them. They
  * last as long as the node's server; without one, as long as the job.
  *
  * Units    -
@@ -11,6 +11,7 @@
 #ifndef CAPSTAN_AGENTS_JOB_SERVICES_H
 #define CAPSTAN_AGENTS_JOB_SERVICES_H
 
+#include "agents/job/cache_filler.h"
 #include "agents/job/view_node.h"
 #include "console/tool.h"
 
@@ -25,7 +26,9 @@ struct services {
     struct view_node view;
     const char *repositories[SERVICES_MOVERS_MAX];
     unsigned nrepositories;
+    uint64_t imports; /* a bit for each of those that is an --import */
     bool is_anonymous;
+    struct cache_filler filler;
 };
 
 /** Start a node's services, say the verdict "serves BITS", and stay until their

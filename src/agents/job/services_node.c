@@ -176,6 +176,7 @@ static void attend(struct services *services, struct child *movers)
     while (is_needed(services)) {
         reap(movers);
         view_missed_search(&services->view);
+        cache_filler_tend(&services->filler);
         for (unsigned i = 0; i < services->nrepositories; i++)
             if (movers[i].pid == 0 && movers[i].started_ns != 0 &&
                 tool_now_ns() - movers[i].started_ns > RESTART_NS)
@@ -229,6 +230,7 @@ static int stop_all(struct services *services, struct child *movers,
 {
     int rc;
 
+    cache_filler_stop(&services->filler);
     view_node_stop(&services->view);
     if (services->place.cluster != NULL) {
         stop_movers(movers);
@@ -263,9 +265,12 @@ int services_run(struct services *services)
 
     supervise_shield();
     prctl(PR_SET_CHILD_SUBREAPER, 1L);
+    cache_filler_start(&services->filler, services);
     rc = has_view ? prepare_view(services) : 0;
     if (rc == 0)
         rc = chdir("/") == 0 ? start_movers(services, movers, &started) : -1;
+    if (started == 0) /* no mover would report the cache's reads */
+        cache_filler_stop(&services->filler);
     if (rc == 0 && (rc = mount_cluster(services)) == 0)
         is_mounted = services->point != NULL;
     if (rc == 0 && has_view)

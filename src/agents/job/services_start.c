@@ -48,7 +48,9 @@ static void write_script(struct agent *agent, const struct run *run,
         write_option(script, "--mount", run->mount_point);
     for (unsigned i = 0; is_fetcher && i < run->npaths; i++)
         if (run->paths[i].is_import)
-            write_option(script, "--mover", run->paths[i].origin);
+            write_option(script,
+                         run->paths[i].is_import ? "--import" : "--mover",
+                         run->paths[i].origin);
     if (run->is_anonymous)
         fputs(" --anonymous", script);
     if (server != 0)

@@ -272,7 +272,8 @@ static int begin(struct capstan_gather *gather)
         gather->pieces[i].done = gather->pieces[i].length;
         gather->pieces[i].file->active++;
         if (gather->sums != NULL)
-            gather->sums[i].has_matched = false;
+            gather->sums[i].has_matched =
+                gather->is_local[i] && gather->sums[i].length > 0;
     }
     gather->has_news = true;
     pump(gather);

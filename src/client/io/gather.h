@@ -76,6 +76,7 @@ struct capstan_gather {
     struct capstan_piece_sum *sums; /* by piece, or NULL */
     uint64_t *missing; /* by piece, with sums: bytes that have not come */
     bool *is_single;   /* by piece */
+    bool *is_local;    /* by piece, behind is_single: local_read.h */
     struct gather_chunk *chunks;
     size_t nchunks;
     struct io_memory memory;

@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "client/io/coded_file.h"
 #include "client/io/coded_gather.h"
+#include "client/io/local_read.h"
 #include "client/io/open_file.h"
 #include "client/session/passes.h"
 
@@ -132,7 +133,7 @@ static int make_chunks(struct capstan_gather *gather)
     bool has_coded = false;
 
     for (size_t i = 0; i < gather->npieces; i++) {
-        if (gather->pieces[i].length == 0)
+        if (gather->pieces[i].length == 0 || gather->is_local[i])
             continue;
         gather->is_single[i] = must_be_single(&gather->pieces[i]);
         if (!gather->is_single[i])
@@ -144,7 +145,7 @@ static int make_chunks(struct capstan_gather *gather)
     if (gather->chunks == NULL)
         return -ENOMEM;
     for (size_t i = 0; i < gather->npieces; i++)
-        if (!gather->is_single[i])
+        if (!gather->is_single[i] && !gather->is_local[i])
             add_chunks(gather, i);
     return has_coded ? coded_gather_plan(gather) : 0;
 }
@@ -250,13 +251,15 @@ static int make_messages(struct capstan_gather *gather)
 int gather_plan(struct capstan_gather *gather)
 {
     gather->is_single =
-        mem_calloc(gather->npieces + 1, sizeof(*gather->is_single));
+        mem_calloc(2 * gather->npieces + 1, sizeof(*gather->is_single));
     if (gather->sums != NULL)
         gather->missing =
             mem_calloc(gather->npieces + 1, sizeof(*gather->missing));
     if (gather->is_single == NULL ||
         (gather->sums != NULL && gather->missing == NULL))
         return -ENOMEM;
+    gather->is_local = gather->is_single + gather->npieces;
+    local_read_gather(gather);
     if (make_chunks(gather) != 0 || find_spans(gather) != 0)
         return -ENOMEM;
     gather->is_staged = must_stage(gather);

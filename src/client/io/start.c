@@ -17,6 +17,7 @@
 
 #include "base/mem.h"
 #include "client/io/first_write.h"
+#include "client/io/local_read.h"
 #include "client/io/open_file.h"
 #include "client/io/readahead.h"
 
@@ -235,6 +236,11 @@ static int prepare(struct capstan_request *request,
     if (rc != 0)
         return rc;
     set_map(request);
+    if (local_read_request(request)) {
+        request->state = IO_RUN;
+        request->is_all_given = true;
+        return 0;
+    }
     if (!request->is_write && request->block == NULL &&
         request->file->turn == 0 &&
         readahead_note(request->file, request->runs, request->nruns)) {

@@ -15,6 +15,7 @@
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "base/number.h"
+#include "client/io/local_read.h"
 #include "client/session/call.h"
 #include "proto/wire.h"
 
@@ -81,7 +82,7 @@ static void start_take(struct capstan_session *session,
                            taker->traffic.sent_bytes,
                            taker->traffic.passed_bytes,
                            taker->traffic.waited_ns,
-                           taker->traffic.local_bytes,
+                           local_read_take_count(session),
                            {take->ids, (uint32_t)(ids.at - take->ids)}}};
     cli_call_start(session, &take->call, deadline_ns);
 }

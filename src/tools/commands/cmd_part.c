@@ -524,6 +524,8 @@ static int take_mover(struct option_each *each, const char *name,
 
     if (services->nrepositories == SERVICES_MOVERS_MAX)
         return tool_fail(name, "too many");
+    if (strcmp(name, "import") == 0)
+        services->imports |= UINT64_C(1) << services->nrepositories;
     services->repositories[services->nrepositories++] = text;
     return 0;
 }
@@ -533,7 +535,7 @@ static int take_list(struct option_each *each, const char *name,
 {
     struct view_node *view = &((struct serve_options *)each)->services.view;
 
-    if (strcmp(name, "mover") == 0)
+    if (strcmp(name, "mover") == 0 || strcmp(name, "import") == 0)
         return take_mover(each, name, text);
     if (view->nshown == VIEW_SHOWN_MAX)
         return tool_fail(name, "too many");
@@ -554,6 +556,8 @@ static int serve(const struct tool_command *command, int argc, char **argv)
         OPT_TEXT(0, "mount", "DIR", &services->point, "mount the cluster"),
         {0, "mover", "REPOSITORY", "fetch its files", OPTION_EACH,
          &options.lists, 0, 0},
+        {0, "import", "REPOSITORY", "likewise, and keep a copy on this node",
+         OPTION_EACH, &options.lists, 0, 0},
         OPT_TEXT(0, "view", "DIR", &services->view.directory, "make a view"),
         OPT_TEXT(0, "view-hosts", "NAME,...", &services->view.hosts,
                  "all hosts that have one"),
