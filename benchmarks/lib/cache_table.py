@@ -101,10 +101,11 @@ class Row:
         return self.training(f"{DISK}/set")
 
     def rclone(self) -> list[str]:
-        """Its default buffer would read 16 MiB for each sample."""
+        """By default it would read 16 MiB for each sample, and hash a file at each open."""
         on_nodes("sh", "-c", f"""rclone mount {self.top} {POINT} --read-only --config /dev/null \
             --vfs-cache-mode full --cache-dir {DISK} --vfs-cache-max-size {SCRATCH}B \
-            --vfs-cache-poll-interval 200ms --buffer-size 0 --log-file {WORK}/said &
+            --vfs-cache-poll-interval 200ms --buffer-size 0 --vfs-fast-fingerprint --no-checksum \
+            --log-file {WORK}/said &
             until mountpoint -q {POINT}; do kill -0 $! || exit; sleep 0.05; done""")
         return self.training(POINT)
 
