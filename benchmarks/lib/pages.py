@@ -130,6 +130,31 @@ def comparison(data: Data) -> Iterator[str]:
             for job, row in select(data["turns"], "moved/used").items()])
 
 
+def cache(data: list[Data]) -> Iterator[str]:
+    """The lines of benchmarks/first_epoch, with one row for each size and layout."""
+    found: dict[str, Data] = {}
+    for line in data:
+        found.setdefault("{:g} {}".format(*line["terms"]), {})[line["way"]] = line
+    head = ["in place", "copy", "rclone", "Capstan"]
+
+    def cells(row: Data, figure: str, digits: int) -> Iterator[str]:
+        for way in "place", "copy", "rclone", "capstan":
+            yield "-" if way not in row else "failed" if row[way]["failure"] == "failed" else \
+                "over " * bool(row[way]["failure"]) + f"{row[way][figure]:.{digits}f}"
+
+    def multiple(row: Data, figure: str, *ways: str) -> str:
+        others = [row[way][figure] for way in ways if way in row and not row[way]["failure"]]
+        return f"{row['capstan'][figure] / min(others):.2f}"
+
+    yield table(["seconds", *head, "over in place", "over the best"], [
+        [name, *cells(row, "seconds", 1), multiple(row, "seconds", "place"),
+         multiple(row, "seconds", "place", "copy", "rclone")] for name, row in found.items()])
+    yield table(["times the dataset sent", *head, "over in place", "later, over the excess"], [
+        [name, *cells(row, "sent", 2), multiple(row, "sent", "place"),
+         f"{row['capstan']['later']:.2f}" if row["capstan"]["later"] else "-"]
+        for name, row in found.items()])
+
+
 def tables(run: Data) -> Iterator[str]:
     data = run["data"]
     if "terms" in data:
@@ -139,6 +164,8 @@ def tables(run: Data) -> Iterator[str]:
         for row in data["rows"][1:]:  # The first one makes the file.
             cells.setdefault(row["pattern"], [row["pattern"]]).append(cell(row["shares"]))
         yield table(["share of the links", "collective", "independent"], list(cells.values()))
+    elif isinstance(data, list) and data and "later" in data[0]:
+        yield from cache(data)
     else:
         yield "```text\n" + "\n".join(map(str.rstrip, run["printed"])).strip("\n") + "\n```"
 
