@@ -32,7 +32,7 @@ done
 for pid in $tasks; do wait "$pid" || fail "a task of the array"; done
 for n in 1 2 3; do cmp data/a/aa out$n/result || fail "the result of task $n"; done
 [ "$(counter bytes_fetched)" = 6400000 ] || fail "$(counter bytes_fetched) bytes are fetched"
-runs 0 "$work/data: 0 files" --import data=/data --out out1=/run/1 sh -c "rm -r copy1 && sh task 1"
+runs 0 "on a shared cluster; the repositories sent 0 B" --import data=/data --out out1=/run/1 sh -c "rm -r copy1 && sh task 1"
 [ "$(counter bytes_fetched)" = 6400000 ] || fail "a second attempt fetches"
 is_clean || fail "something is left: $(ls scratch .capstan)"
 echo "ok: tasks fetch once"

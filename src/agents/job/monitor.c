@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A child of `capstan run` that asks the job's targets for their counters each
- * second, since a restart resets them.
+ * A child of `capstan run` that asks the job's targets and movers (fetched.c) for
+ * their counters each second, since a restart resets them. A guest of a shared
+ * cluster asks only for the movers'.
  *
  *  1. Add up what the targets have sent, and tell of each server's restart.
  *  2. If a target stays silent, ask its host whether the watchdog has given up
@@ -19,6 +20,7 @@
 #include "admin/deploy/deploy.h"
 #include "admin/deploy/watchdog.h"
 #include "admin/status/look.h"
+#include "agents/job/fetched.h"
 #include "base/clock.h"
 #include "console/tool.h"
 
@@ -73,7 +75,8 @@ static void take_silence(struct monitor *monitor, struct target *target)
 
 static void sample(struct monitor *monitor)
 {
-    if (capstan_cluster_counters(monitor->session, monitor->answers,
+    if (monitor->count == 0 ||
+        capstan_cluster_counters(monitor->session, monitor->answers,
                                  monitor->count) != 0)
         return;
     for (size_t i = 0; i < monitor->count; i++)
@@ -102,6 +105,7 @@ static void name_servers(struct monitor *monitor)
 int run_monitor(const struct run *run, int fd)
 {
     struct monitor monitor = {.root = run->root};
+    static struct fetched fetched;
 
     prctl(PR_SET_PDEATHSIG, (long)SIGKILL);
     if (run_session_open(run, &monitor.session) != 0)
@@ -110,11 +114,18 @@ int run_monitor(const struct run *run, int fd)
     monitor.count = capstan_target_count(monitor.session);
     monitor.answers = look_create(monitor.session, monitor.count);
     monitor.targets = calloc(monitor.count, sizeof(*monitor.targets));
+    if (run_is_guest(run))
+        monitor.count = 0;
     if (monitor.answers != nullptr && monitor.targets != nullptr) {
         name_servers(&monitor);
-        do
+        fetched_init(&fetched, run, monitor.session, monitor.served.fetched);
+        sample(&monitor);
+        run_child_answer(fd, "", 1);
+        while (!monitor.served.is_lost && run_child_rests(fd, TICK_MS)) {
             sample(&monitor);
-        while (!monitor.served.is_lost && run_child_rests(fd, TICK_MS));
+            fetched_sample(&fetched);
+        }
+        fetched_finish(&fetched);
         sample(&monitor);
         run_child_answer(fd, &monitor.served, sizeof(monitor.served));
     }

@@ -7,18 +7,16 @@
  * Only a window of files is queued at a time, so a loader's own prefetches wait
  * for little. A file leaves the window when it has arrived.
  *
- * Possible failure modes are: a fetch fails, which is printed here, since a mount
- * can give its reader only EIO. Reads get their bytes in any case.
+ * Possible failure modes are: a fetch fails, which fetched.c prints. Reads get their
+ * bytes in any case.
  */
 #include "agents/job/run.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
 #include <sys/prctl.h>
 
 #include "agents/mover/eviction.h"
 #include "base/array.h"
-#include "base/clock.h"
 #include "base/mem.h"
 #include "transfer/fs/walk.h"
 
@@ -31,8 +29,7 @@
 #define GROUP_BYTES ((uint64_t)4 << 20)
 #define FILE_BYTES 4096 /* on a disk, beside a file's own */
 #define REST_MS 20
-#define IDLE_MS 1000
-#define TIMEOUT_MS 5000
+#define REST_MAX_MS 160
 
 struct file {
     uint64_t ino, size;
@@ -61,8 +58,6 @@ struct prefetch {
     struct group *window;
     size_t ngroups, window_files;
     uint64_t window_bytes;
-    uint64_t failed, looked_ns; /* the servers' count, and its time */
-    char failure[CAPSTAN_FAILURE_MAX];
 };
 
 static int append(struct files *files, struct file file)
@@ -230,106 +225,27 @@ static bool drain_window(struct prefetch *prefetch)
     return kept < count;
 }
 
-/*
- * Failures, and the report.
- */
-
-static bool is_ours(const struct run *run, const char *failure)
-{
-    bool is_named = !run_is_guest(run);
-
-    for (unsigned i = 0; i < run->npaths; i++)
-        is_named |= run->paths[i].is_import &&
-                    strstr(failure, run->paths[i].origin) != NULL;
-    return is_named;
-}
-
-static void tell_failures(struct prefetch *prefetch)
-{
-    struct capstan_tier_summary summary;
-
-    prefetch->looked_ns = tool_now_ns();
-    if (capstan_tier_summary(prefetch->session, &summary) != 0)
-        return;
-    if (summary.failed > prefetch->failed &&
-        is_ours(prefetch->run, summary.failure) &&
-        strcmp(summary.failure, prefetch->failure) != 0) {
-        memcpy(prefetch->failure, summary.failure, CAPSTAN_FAILURE_MAX);
-        tool_error("--import", "%s", summary.failure);
-    }
-    prefetch->failed = summary.failed;
-}
-
-struct fetched {
-    int64_t since_ns, last_ns;
-    uint64_t files, bytes;
-};
-
-static int add_fetched(void *ctx, const struct capstan_tier_entry *entry)
-{
-    struct fetched *sum = ctx;
-
-    if (entry->fetched_ns < sum->since_ns)
-        return 0;
-    sum->files++;
-    sum->bytes += entry->size;
-    if (entry->fetched_ns > sum->last_ns)
-        sum->last_ns = entry->fetched_ns;
-    return 0;
-}
-
-/* Write a line as `sync --report` does. A file counts once, and for the first
- * path that has its repository. */
-static void report(const struct prefetch *prefetch, unsigned index)
-{
-    const struct run *run = prefetch->run;
-    struct fetched sum = {run->start_ns, run->start_ns, 0, 0};
-    char path[PATH_MAX];
-    FILE *file;
-
-    for (unsigned i = 0; i < index; i++)
-        if (strcmp(run->paths[i].origin, run->paths[index].origin) == 0)
-            return;
-    run_report_file(run, index, false, path);
-    if (capstan_tier_list(prefetch->session, run->paths[index].origin,
-                          add_fetched, &sum) != 0 ||
-        (file = fopen(path, "we")) == NULL)
-        return;
-    fprintf(file,
-            "{\"files\": %" PRIu64 ", \"bytes\": %" PRIu64
-            ", \"seconds\": %.3f}\n",
-            sum.files, sum.bytes, (double)(sum.last_ns - sum.since_ns) / 1e9);
-    fclose(file);
-}
-
 static void follow_program(struct prefetch *prefetch)
 {
     int rest_ms = REST_MS;
 
     do {
-        bool is_due = prefetch->next < prefetch->due.count;
-
-        if (is_due && drain_window(prefetch))
+        if (drain_window(prefetch))
             rest_ms = REST_MS;
-        else if (rest_ms < (is_due ? IDLE_MS / 10 : IDLE_MS))
+        else if (rest_ms < REST_MAX_MS)
             rest_ms *= 2;
         fill_window(prefetch);
-        if (tool_now_ns() - prefetch->looked_ns >= NS_PER_SEC)
-            tell_failures(prefetch);
-    } while (run_child_rests(prefetch->fd, rest_ms));
+    } while (prefetch->next < prefetch->due.count &&
+             run_child_rests(prefetch->fd, rest_ms));
 }
 
 int run_prefetch(const struct run *run, int fd)
 {
-    /* A shared cluster's earlier failures are not this job's. */
-    struct prefetch prefetch = {
-        .run = run, .fd = fd, .failed = run_is_guest(run) ? UINT64_MAX : 0};
+    struct prefetch prefetch = {.run = run, .fd = fd};
 
     prctl(PR_SET_PDEATHSIG, (long)SIGKILL);
     if (run_session_open(run, &prefetch.session) != 0)
         return -1;
-    tell_failures(&prefetch);
-    run_child_answer(fd, "", 1);
     for (unsigned i = 0; i < run->npaths; i++)
         if (run->paths[i].is_import)
             list_path(&prefetch, &run->paths[i]);
@@ -339,11 +255,6 @@ int run_prefetch(const struct run *run, int fd)
         calloc(WINDOW_FILES * (size_t)run->fetchers + 1, sizeof(struct group));
     if (prefetch.window != NULL)
         follow_program(&prefetch);
-    capstan_session_set_timeout(prefetch.session, TIMEOUT_MS);
-    tell_failures(&prefetch);
-    for (unsigned i = 0; i < run->npaths; i++)
-        if (run->paths[i].is_import)
-            report(&prefetch, i);
     capstan_session_close(&prefetch.session);
     free(prefetch.window);
     free(prefetch.absent.all);

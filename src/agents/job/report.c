@@ -27,10 +27,15 @@ void run_report_read(struct run *run)
     char file[PATH_MAX];
 
     for (unsigned i = 0; i < run->npaths; i++) {
+        const struct run_fetched *fetched = &run->served.fetched[i];
+
         run_report_file(run, i, false, file);
         run_traffic_read(file, &run->paths[i].in);
         run_report_file(run, i, true, file);
         run_traffic_read(file, &run->paths[i].out);
+        run->paths[i].in.bytes += fetched->bytes;
+        run->paths[i].in.files += fetched->files;
+        run->paths[i].in.seconds += (double)fetched->last_ns / NS_PER_SEC;
     }
 }
 
@@ -60,7 +65,8 @@ struct history {
 };
 
 struct figures {
-    uint64_t read_bytes, sent_bytes, spared_bytes;
+    bool has_reads; /* they are not counted on a shared cluster */
+    uint64_t read_bytes, reads_ms, sent_bytes, spared_bytes;
     uint64_t saved_files, saved_bytes;
     struct history histories[RUN_PATHS_MAX];
 };
@@ -113,12 +119,19 @@ static uint64_t excess(uint64_t one, uint64_t other)
 
 static void add_up(const struct run *run, struct figures *sum)
 {
+    int64_t read_bytes = (int64_t)run->served.sent_bytes;
+
     for (unsigned i = 0; i < run->npaths; i++) {
+        read_bytes += run->served.fetched[i].local_bytes;
+        sum->reads_ms += run->served.fetched[i].waited_ns / NS_PER_MS;
         sum->sent_bytes += run->paths[i].in.bytes;
         sum->saved_files += run->paths[i].out.files;
         sum->saved_bytes += run->paths[i].out.bytes;
     }
-    sum->read_bytes = excess(run->served.sent_bytes, sum->saved_bytes);
+    sum->has_reads = run->has_served && !run_is_guest(run);
+    sum->read_bytes =
+        excess(read_bytes > 0 ? (uint64_t)read_bytes : 0, sum->saved_bytes);
+    sum->reads_ms -= excess(sum->reads_ms, run->program_ms);
     sum->spared_bytes = excess(sum->read_bytes, sum->sent_bytes);
     if (run_has_outputs(run))
         run_child_ask(run, tell_histories, sum->histories,
@@ -145,7 +158,7 @@ static const char *format_time(char text[32], uint64_t ms)
 
 static void print_reads(const struct run *run, const struct figures *sum)
 {
-    if (!run->has_served)
+    if (!sum->has_reads)
         tool_error("read", "not counted%s; the repositories sent %s",
                    run_is_guest(run) ? " on a shared cluster" : "",
                    SIZE_TEXT(sum->sent_bytes));
@@ -189,8 +202,11 @@ static void print_text(const struct run *run, const struct figures *sum)
     tool_error("program", "status %d after %s", run->program.status,
                TIME_TEXT(run->program_ms));
     print_reads(run, sum);
-    tool_error("waited", "%s for staging, %s in reads, %s for the last export",
-               TIME_TEXT(run->staging_ms), TIME_TEXT(run->reads_ms),
+    tool_error("waited", "%s for staging, %s%s for the last export",
+               TIME_TEXT(run->staging_ms),
+               sum->has_reads
+                   ? FORMATTED("%s in reads, ", TIME_TEXT(sum->reads_ms))
+                   : "",
                TIME_TEXT(run->export_ms));
     if (*places == '\0')
         tool_error("saved", "nothing, since the job has no --out");
@@ -218,16 +234,16 @@ static void json_figures(struct json *json, const struct run *run,
                          const struct figures *sum)
 {
     json_number(json, "program_ms", run->program_ms);
-    json_count(json, "read_bytes", run->has_served, sum->read_bytes);
+    json_count(json, "read_bytes", sum->has_reads, sum->read_bytes);
     json_number(json, "sent_bytes", sum->sent_bytes);
-    json_count(json, "spared_bytes", run->has_served, sum->spared_bytes);
+    json_count(json, "spared_bytes", sum->has_reads, sum->spared_bytes);
     json_open(json, "waited_ms", '{');
     json_number(json, "staging", run->staging_ms);
-    json_number(json, "reads", run->reads_ms);
+    json_count(json, "reads", sum->has_reads, sum->reads_ms);
     json_number(json, "export", run->export_ms);
     json_close(json, '}');
     json_number(json, "saved_bytes", sum->saved_bytes);
-    json_count(json, "server_restarts", run->has_served, run->served.restarts);
+    json_count(json, "server_restarts", sum->has_reads, run->served.restarts);
 }
 
 static void json_traffic(struct json *json, const char *key,

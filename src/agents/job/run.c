@@ -104,28 +104,27 @@ static int start_guard(struct run *run)
     return run->guard > 0 ? 0 : tool_fail("run", "%s", strerror(-run->guard));
 }
 
-static int start_cluster(struct run *run)
+static int start_cluster(const struct run *run)
 {
     const char *words[RUN_UP_WORDS_MAX + 6] = {"capstan", "up", "--wait=120",
                                                "--root", run->root};
 
     memcpy(&words[5], run->up_words, run->nup_words * sizeof(*words));
-    if (run_is_guest(run))
-        return 0;
-    return run_command(words) == 0
-               ? run_child_start(run, run_monitor, &run->monitor)
-               : -1;
+    return run_is_guest(run) ? 0 : run_command(words);
 }
 
-static int start_prefetch(struct run *run)
+static int start_children(struct run *run)
 {
     char byte;
 
-    if (!run_has_imports(run))
+    if (run_is_guest(run) && !run_has_imports(run))
         return 0;
-    return run_child_start(run, run_prefetch, &run->prefetch) == 0
-               ? run_child_read(&run->prefetch, &byte, 1)
-               : -1;
+    if (run_child_start(run, run_monitor, &run->monitor) != 0 ||
+        run_child_read(&run->monitor, &byte, 1) != 0)
+        return -1;
+    return run_has_imports(run)
+               ? run_child_start(run, run_prefetch, &run->prefetch)
+               : 0;
 }
 
 bool run_announces(const struct run *run)
@@ -165,7 +164,7 @@ static int prepare(struct run *run)
     if (stage_and_serve(run) != 0)
         return -1;
     run->start_ns = (int64_t)clock_wall(clock_real());
-    return run_strays_prepare(run) == 0 && start_prefetch(run) == 0 &&
+    return run_strays_prepare(run) == 0 && start_children(run) == 0 &&
                    run_environment_set(run) == 0 &&
                    program_pending_signal() == 0 && run_view_prepare(run) == 0
                ? 0
@@ -308,7 +307,7 @@ static int give_up(struct run *run)
     tool_error(run->program.argv[0], "not started%s%s", number != 0 ? ": " : "",
                number != 0 ? strsignal(number) : "");
     run_child_end(&run->prefetch);
-    run_monitor_end(run);
+    run_child_end(&run->monitor);
     if (access(run->root, F_OK) == 0)
         supervise_finish_exports(run->root, &run->job);
     clean_up(run, true);
@@ -367,9 +366,9 @@ int run_job(struct run *run)
     attend(run);
     program_ignore_signals();
     enter(run, RUN_EXPORTING);
+    run_child_end(&run->prefetch);
     finish_exports(run);
     run_monitor_end(run);
-    run_child_end(&run->prefetch);
     keep_strays(run);
     if (run->is_exported && !run_is_guest(run))
         run_child_ask(run, run_discarded_find, &run->discarded,

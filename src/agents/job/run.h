@@ -69,11 +69,21 @@ struct run_files {
     char names[RUN_NAMES_MAX][PATH_MAX];
 };
 
-/* What the job's own servers have done. */
+/* What movers have taken from a path's repository. */
+struct run_fetched {
+    uint64_t bytes;      /* with repeats */
+    uint64_t waited_ns;  /* by reads, on the node that has waited longest */
+    int64_t local_bytes; /* read from node caches, less their filling */
+    uint64_t files;      /* whole ones of an import; only for --json */
+    int64_t last_ns;     /* from the program's start to the last of those */
+};
+
+/* What the job's own servers, and its movers, have done. */
 struct run_served {
     uint64_t sent_bytes; /* to all readers, the exports too */
     uint64_t restarts;
     bool is_lost; /* one dies again and again */
+    struct run_fetched fetched[RUN_PATHS_MAX];
 };
 
 /* The steps of run.c. */
@@ -122,8 +132,8 @@ struct run {
     unsigned fetchers; /* nodes that have movers */
     int64_t start_ns;  /* wall time after staging */
     uint64_t program_ms;
-    uint64_t staging_ms, reads_ms, export_ms; /* waits for the repositories */
-    bool has_rescued;                         /* the last attempt's results */
+    uint64_t staging_ms, export_ms; /* waits for the repositories */
+    bool has_rescued;               /* the last attempt's results */
     bool is_exported;
     struct run_files discarded, strays;
 };
@@ -248,14 +258,13 @@ void run_services_end(struct run *run, bool is_down);
 
 /* --- prefetch.c --- */
 
-/** Answer with one byte, and queue the imports' files until the input ends.
- *  Then write their reports. */
+/** Queue the imports' files, until all have arrived or the input ends. */
 run_child_fn run_prefetch;
 
 /* --- monitor.c --- */
 
-/** Follow the job's own servers. Answer with a struct run_served when the input
- *  ends, or when a server is lost. */
+/** Answer with one byte, and follow the servers and movers. Answer with a struct
+ *  run_served when the input ends, or when a server is lost. */
 run_child_fn run_monitor;
 
 /** End that child, and take its answer. */
