@@ -20,6 +20,7 @@ CAPSTAN, WORK, *CHOICES = sys.argv[1:]
 STATE = pathlib.Path(os.environ["HOSTS_STATE"])
 REPOSITORY, DISK, POINT = f"{WORK}/mnt", f"{WORK}/data", f"{WORK}/point"
 SCRATCH = int(os.environ.get("SCRATCH", 24)) << 20  # of a node
+NAMES = 27 << 19  # which RocksDB allocates for each target at its start
 SECONDS = float(os.environ.get("EPOCH_SECONDS", 25))
 LIMIT = float(os.environ.get("LIMIT", 1.5))
 STORE = pathlib.Path(os.environ.get("JSON", f"{WORK}/json"))
@@ -124,7 +125,7 @@ class Row:
                         os.kill(pid, signal.SIGKILL)
                 time.sleep(0.1)
 
-        on_nodes("mount", "-t", "tmpfs", "-o", f"size={SCRATCH * 3 // 2}", "tmpfs", DISK)
+        on_nodes("mount", "-t", "tmpfs", "-o", f"size={(SCRATCH + NAMES) * 3 // 2}", "tmpfs", DISK)
         cpu, sent, start = cpu_seconds(), link_bytes(), time.monotonic()
         marks, used = [], []  # time and bytes at each epoch's edge; CPU time
         limit = LIMIT * epoch.EPOCHS * self.epoch_seconds + 10
