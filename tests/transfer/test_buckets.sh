@@ -90,7 +90,7 @@ soon test -e "$s3/held"
 soon sh -c "'$capstan' status 2>&1 | grep -q 'does not answer'"
 kill $reader
 if wait $reader; then fail "a signal has not ended the read"; fi
-must_be queued /unsealed
+must_be absent /unsealed
 rm "$s3/held"
 reads /unsealed small
 
