@@ -342,7 +342,7 @@ static int make_tasks(struct srv_target *target)
                                 target->config.limits.requests_max / 4,
                                 &target->fetch_queue);
     if (rc == 0)
-        rc = relay_create(target, &target->relay);
+        rc = relay_create(target, &target->data->uses, &target->relay);
     if (rc == 0)
         rc = reaper_create(target, &target->reaper);
     if (rc == 0)

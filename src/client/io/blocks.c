@@ -232,7 +232,8 @@ bool blocks_fetch(struct capstan_file *file, const struct run *run,
     struct block *block;
 
     /* A repository is not asked for guesses, only for what a pattern predicts. */
-    if (kind != BLOCK_AHEAD && capstan_file_state(file) == CAPSTAN_ABSENT)
+    if (kind != BLOCK_AHEAD && file->inode.state == INODE_ABSENT &&
+        !inode_is_coded(&file->inode))
         return false;
     return !is_writing(file->session, file->inode.ino) &&
            (block = create(file, run, kind)) != NULL && start(block);

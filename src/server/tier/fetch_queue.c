@@ -237,6 +237,14 @@ struct fetch *fetch_queue_find(const struct fetch_queue *queue, uint64_t ino)
     return fetch;
 }
 
+bool fetch_queue_is_coming(const struct fetch_queue *queue, uint64_t ino)
+{
+    const struct fetch *fetch = fetch_queue_find(queue, ino);
+
+    return fetch != NULL && fetch->state == FETCH_CLAIMED &&
+           !fetch->is_joined && fetch->size <= PROTO_SMALL_FILE;
+}
+
 static void move(struct fetch_queue *queue, struct fetch *fetch,
                  enum fetch_state state)
 {

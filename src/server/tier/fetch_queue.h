@@ -70,6 +70,10 @@ uint64_t fetch_queue_next_timer(const struct fetch_queue *queue);
 
 struct fetch *fetch_queue_find(const struct fetch_queue *queue, uint64_t ino);
 
+/** True if a mover fetches a small file by itself. That is over in a moment, so
+ *  readers wait for it, and ask for no pieces. */
+bool fetch_queue_is_coming(const struct fetch_queue *queue, uint64_t ino);
+
 /** Queue a file unless it is queued. After a recent failure, only a waiting
  *  reader queues it again. @return NULL: the queue is full. */
 struct fetch *fetch_queue_add(struct fetch_queue *queue,

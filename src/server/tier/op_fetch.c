@@ -117,8 +117,7 @@ static int enqueue(struct names_task *task, const struct file *file)
     return 0;
 }
 
-/* Send a reader to the columns. A small file's own fetch is over in a moment, so the
- * reader waits for that, as it does where no mover serves pieces. */
+/* Send a reader to the columns, unless it has to wait for a fetch. */
 static int direct_reader(struct names_task *task, const struct file *file)
 {
     struct srv_target *target = task->target;
@@ -126,11 +125,9 @@ static int direct_reader(struct names_task *task, const struct file *file)
     struct fetch *fetch =
         fetch_queue_find(target->fetch_queue, file->inode.ino);
     uint64_t repository = origin_repository(file->origin.repository);
-    bool is_coming = fetch != NULL && fetch->state == FETCH_CLAIMED &&
-                     !fetch->is_joined && fetch->size <= PROTO_SMALL_FILE;
 
     rep->has_parts = origin_has_parts(&file->origin, file->inode.turn);
-    if (is_coming ||
+    if (fetch_queue_is_coming(target->fetch_queue, file->inode.ino) ||
         !relay_has_mover(target->relay, file->inode.uid, repository))
         return task->request->body.want.waits ? enqueue(task, file) : 0;
     rep->source = repository;
@@ -270,7 +267,7 @@ void op_fetch_claim(struct srv_target *target, struct rpc_request *request)
     task->rep.fetch_claim.inode.turn = fetch->turn;
     file_of(task)->is_awaited = fetch_is_awaited(target->fetch_queue, fetch);
     file_of(task)->may_join =
-        fetch->is_touched ||
+        fetch->is_touched || relay_has_piece(target->relay, fetch->ino) ||
         (fetch->size > PROTO_SMALL_FILE && !file_of(task)->is_awaited);
     names_exec_submit(target->exec, &task->op);
 }

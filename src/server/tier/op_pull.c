@@ -9,8 +9,8 @@
 #include "base/mem.h"
 #include "base/number.h"
 #include "rpc/stages.h"
-#include "server/data/data.h"
 #include "server/tier/relay.h"
+#include "store/obj.h"
 
 #include <stdlib.h>
 
@@ -20,23 +20,6 @@ struct pull {
     struct rpc_request *request;
     uint32_t ready;
 };
-
-void relay_answer(struct srv_target *target, struct rpc_request *request,
-                  enum proto_pulled answer, const void *bytes, uint32_t ready)
-{
-    const struct proto_req_pull *req = &request->body.pull;
-    const union proto_rep rep = {
-        .pull = {(uint8_t)answer,
-                 ready,
-                 {bytes, (uint32_t)least(ready, PROTO_CHUNK)}}};
-
-    if (!req->is_fetch && ready > 0) {
-        uses_note(&target->data->uses, req->ino, rep.pull.data.len,
-                  clock_now(target->clock));
-        srv_count(target, COUNTER_bytes_sent, rep.pull.data.len);
-    }
-    rpc_reply(request, 0, &rep, nullptr);
-}
 
 static void read_done(struct obj_io *io)
 {

@@ -67,6 +67,7 @@ struct hold {
 
 struct relay {
     struct srv_target *target;
+    struct uses *uses;
     struct piece *pieces; /* oldest first */
     uint64_t next_id, timer_ns;
     unsigned nmovers, nholds, ntakes, holds_max;
@@ -81,13 +82,15 @@ static uint64_t now_of(const struct relay *relay)
     return clock_now(relay->target->clock);
 }
 
-int relay_create(struct srv_target *target, struct relay **relay_out)
+int relay_create(struct srv_target *target, struct uses *uses,
+                 struct relay **relay_out)
 {
     struct relay *relay = mem_calloc(1, sizeof(*relay));
 
     if (relay == nullptr)
         return -ENOMEM;
     relay->target = target;
+    relay->uses = uses;
     relay->next_id =
         rng_mix(target->config.boot ^ clock_wall(target->clock)) / 2;
     relay->timer_ns = UINT64_MAX;
@@ -299,6 +302,23 @@ void op_tier_traffic(struct srv_target *target, struct rpc_request *request)
  * Readers.
  */
 
+void relay_answer(struct srv_target *target, struct rpc_request *request,
+                  enum proto_pulled answer, const void *bytes, uint32_t ready)
+{
+    const struct proto_req_pull *req = &request->body.pull;
+    const union proto_rep rep = {
+        .pull = {(uint8_t)answer,
+                 ready,
+                 {bytes, (uint32_t)least(ready, PROTO_CHUNK)}}};
+
+    if (!req->is_fetch && ready > 0) {
+        uses_note(target->relay->uses, req->ino, rep.pull.data.len,
+                  clock_now(target->clock));
+        srv_count(target, COUNTER_bytes_sent, rep.pull.data.len);
+    }
+    rpc_reply(request, 0, &rep, nullptr);
+}
+
 /* Answer a PULL from its piece, as far as that has come. */
 static void answer(struct relay *relay, struct rpc_request *request,
                    struct piece *piece, enum proto_pulled otherwise)
@@ -463,7 +483,8 @@ void relay_pull(struct relay *relay, struct rpc_request *request,
         else if (req->offset - piece->offset < piece->length)
             break;
     }
-    if (piece == nullptr && has_mover)
+    if (piece == nullptr && has_mover &&
+        !fetch_queue_is_coming(relay->target->fetch_queue, req->ino))
         piece = make(relay, request, end);
     if (piece == nullptr || (piece->state < READY && !has_mover)) {
         relay_answer(relay->target, request,
@@ -535,6 +556,16 @@ void op_piece_put(struct srv_target *target, struct rpc_request *request)
     rpc_reply(request,
               piece != nullptr ? put(target->relay, piece, req) : -ESTALE,
               &(union proto_rep){.piece_put = {}}, nullptr);
+}
+
+bool relay_has_piece(const struct relay *relay, uint64_t ino)
+{
+    const struct piece *piece;
+
+    DL_FOREACH (relay->pieces, piece)
+        if (piece->first.ino == ino && piece->has_room)
+            return true;
+    return false;
 }
 
 bool relay_is_keeping(const struct relay *relay, uint64_t ino, uint64_t age_ns)

@@ -19,10 +19,12 @@
 #ifndef CAPSTAN_SERVER_TIER_RELAY_H
 #define CAPSTAN_SERVER_TIER_RELAY_H
 
+#include "server/data/uses.h"
 #include "server/server.h"
 
-/** @return 0 or -ENOMEM. */
-int relay_create(struct srv_target *target, struct relay **relay_out);
+/** @param uses  borrowed, for the readers' bytes. @return 0 or -ENOMEM. */
+int relay_create(struct srv_target *target, struct uses *uses,
+                 struct relay **relay_out);
 /** Free *relay_p, if not NULL, and clear it. Held requests get no answer. */
 void relay_destroy(struct relay **relay_p);
 
@@ -41,6 +43,9 @@ void relay_answer(struct srv_target *target, struct rpc_request *request,
 
 bool relay_has_mover(const struct relay *relay, uint32_t uid,
                      uint64_t repository);
+
+/** True if a piece of the file is here that is to be kept. */
+bool relay_has_piece(const struct relay *relay, uint64_t ino);
 
 /** True if a mover writes a piece that has been here for age_ns or longer. */
 bool relay_is_keeping(const struct relay *relay, uint64_t ino, uint64_t age_ns);
