@@ -18,7 +18,7 @@
 #   --up OPTIONS      for `capstan up`
 #   --mbit N          limit the links' bandwidth
 #   --warm GIB        memory that a virtual machine is to keep from its host (warm_memory.py);
-#                     with turns.sh 6, or a third of what is available
+#                     with turns.sh 6, or a third of what is available. A further GiB is warmed before each job
 #
 # Needs root and iproute2, and for the peers: moosefs-master moosefs-chunkserver
 # moosefs-client; ceph-mon ceph-osd ceph-mds ceph-fuse; glusterfs-server. hpc_peers.sh tells what OrangeFS needs.
@@ -37,8 +37,12 @@ trap 'for HOSTS_STATE in "$HOSTS_STATE" "$work/fs$$"-*; do "$hosts" down 2>/dev/
 trap 'exit 1' HUP INT TERM
 if [ "${WARM:-0}" != 0 ]; then
     coproc warm { exec /usr/bin/python3 "${BASH_SOURCE[0]%/*}/warm_memory.py" "$WARM"; }
-    read -r _ <&"${warm[0]}"
+    exec {warm_from}<&"${warm[0]}" {warm_to}>&"${warm[1]}" # subshells lack those of a coprocess
+    read -r _ <&"$warm_from"
 fi
+
+# Give the next job warm pages, whatever the jobs before it have kept.
+warm_again() { [ "${WARM:-0}" = 0 ] || { echo >&"$warm_to" && read -r _ <&"$warm_from"; }; }
 
 on() { setpriv --bounding-set=-sys_nice "$hosts" run "$@"; }
 address() { awk -v name="$1" '$2 == name { print $1 }' "$HOSTS_STATE/hosts"; }

@@ -8,6 +8,7 @@
 
 # Both servers hold names and data. The settings are those of pvfs2-genconfig: names are synced at once, and data
 # by a flush. The tuning guide advises one data file for small files, which the directory `small` has.
+# Benchmarks that have a faster way than pvfs2fuse set orangefs_is_unmounted, so that no call can take the slow one.
 start_orangefs() {
     local h servers spec
     servers=$(address h1),$(address h2) spec=tcp://$(address h1):3334/orangefs
@@ -22,7 +23,7 @@ start_orangefs() {
     echo "$spec $mnt pvfs2 defaults,noauto 0 0" >"$PVFS2TAB_FILE"
     until_ok on h3 timeout 10 pvfs2-mkdir -m 777 "$mnt/small"
     on h3 pvfs2-xattr -s -k user.pvfs2.num_dfiles -v 1 "$mnt/small"
-    for h in h3 h4; do on $h pvfs2fuse "$mnt"; done
+    [ -n "${orangefs_is_unmounted:-}" ] || for h in h3 h4; do on $h pvfs2fuse "$mnt"; done
 }
 
 # One monitor, one MDS, and two OSDs with BlueStore's settings for SSDs. Logs are off, as the guide to logging advises.

@@ -33,6 +33,7 @@ ranks() {
     local seconds=$1 count=$2 each=$((($2 + 1) / 2)) options=() caps=+sys_admin,+sys_chroot,+sys_ptrace
     shift 2
     while [ "$1" != -- ]; do options+=("$1") && shift; done
+    warm_again
     as_user h3 --inh-caps=$caps --ambient-caps=$caps timeout -k 5 "$seconds" mpirun --allow-run-as-root \
         --mca plm_rsh_agent "$hosts agent" --mca pml ob1 --mca btl tcp,vader,self --bind-to none \
         --mca mpi_yield_when_idle 1 --mca odls_base_sigkill_timeout 0 --oversubscribe \
@@ -85,9 +86,26 @@ write_terms() {
     [[ " ${systems[*]} " != *" munge-user "* ]] || who+="; the mounts of munge-user are that user's"
     [[ " ${systems[*]} " != *" user-mount "* ]] || who+="; the mounts of user-mount are that user's"
     [ $user != root ] || who="ROOT runs the programs, since other users cannot reach $(cat "$work/unreachable")"
-    echo "Each system has 1 untimed turn and $TURNS timed ones, in an order that rotates."
+    echo "Each system has 1 untimed turn and $TURNS timed ones, in a balanced order."
     echo "All daemons run at nice $(nice), and $WARM GiB of memory are warm. $who."
     [[ " ${systems[*]} " != *" gluster "* ]] || echo "GlusterFS's groups of settings: ${GLUSTER_GROUPS:-none}."
+}
+
+# order_of TURN COUNT: a Williams design, in which each system follows each other one equally often.
+order_of() {
+    local i place
+    for ((i = 0; i < $2; i++)); do
+        place=$(($2 % 2 && $1 % 2 ? $2 - 1 - i : i))
+        echo $((($1 + (place % 2 ? (place + 1) / 2 : $2 - place / 2)) % $2))
+    done
+}
+
+take_turn() {
+    echo "[$SECONDS s] turn $turn: $system" >&2
+    warm_again
+    measure </dev/null >"$HOME/turn$turn"
+    [ "$turn" = 0 ] || awk -v name="$system" '{ print $1, $2, name ($3 ? "@" $3 : "") }' "$HOME/turn$turn"
+    settle
 }
 
 take_turns() {
@@ -104,16 +122,7 @@ take_turns() {
     printf '%s\n' "$@" >"$work/systems"
     for n in "${!systems[@]}"; do (select_system "$n"; prepare) >&2 </dev/null; done
     for turn in $(seq 0 "$TURNS"); do
-        for n in "${!systems[@]}"; do
-            (
-                select_system $(((n + turn) % $#))
-                echo "[$SECONDS s] turn $turn: $system" >&2
-                measure </dev/null >"$HOME/turn$turn"
-                [ "$turn" = 0 ] ||
-                    awk -v name="$system" '{ print $1, $2, name ($3 ? "@" $3 : "") }' "$HOME/turn$turn"
-                settle
-            ) >>"$work/figures"
-        done
+        for n in $(order_of "$turn" $#); do (select_system "$n"; take_turn) >>"$work/figures"; done
     done
 }
 

@@ -168,6 +168,12 @@ off64_t lseek64(int fd, off64_t offset, int whence)
     return fd == OUR_FD ? 0 : NEXT(lseek64)(fd, offset, whence);
 }
 
+/* A build without _FILE_OFFSET_BITS=64 calls these. With 64 bits, they are the same. */
+__asm__(".globl open, stat, lseek\n"
+        ".set open, open64\n"
+        ".set stat, stat64\n"
+        ".set lseek, lseek64\n");
+
 int close(int fd)
 {
     return fd == OUR_FD ? 0 : (int)syscall(SYS_close, fd);

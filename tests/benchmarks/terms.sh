@@ -28,6 +28,10 @@ take_turns capstan local
 MEAN=1 report trial | tee "$work/said"
 set -x
 [ "$(cat "$work/order")" = "capstan local local capstan capstan local " ]
+for count in 3 4; do # Each system follows each other one equally often.
+    for turn in $(seq $((2 * count))); do order_of "$turn" $count | awk 'NR > 1 { print last, $1 } { last = $1 }'; done |
+        sort | uniq -c | awk -v n=$count '$1 != 2 { exit 1 } END { if (NR != n * (n - 1)) exit 1 }'
+done
 [ "$(cat "$work/nice")" = "$(nice)" ]
 grep -Eq '^job( +2.50 \(2.00-3.00\)){2} +1.00$' "$work/said"
 grep -Eq '^job +70.0 ' "$work/said"
