@@ -112,7 +112,8 @@ def main(benchmark: str, path: pathlib.Path) -> bool:
     for count in dict.fromkeys(job.split(":")[1] for job in turns if ":" in job):
         print_table([count, *systems, "multiple"], rows(select(turns, count), systems, False, 0))
         print()
-    print_table([RATES.get(benchmark, "seconds"), *systems, "multiple"],
+    unit = "microseconds" if benchmark == "calls" else "seconds"
+    print_table([RATES.get(benchmark, unit), *systems, "multiple"],
                 rows(figures, systems, are_rates, timed))
     print("Medians (least-most).", *terms, sep="\n")
     if os.environ.get("JSON"):
@@ -121,8 +122,11 @@ def main(benchmark: str, path: pathlib.Path) -> bool:
         pathlib.Path(os.environ["JSON"]).write_text(json.dumps(
             {"benchmark": benchmark, "mbit": int(os.environ.get("MBIT") or 0) or None,
              "mount": os.environ.get("MOUNT", ""), "terms": terms, "systems": systems,
-             "timed": timed, "rates" if are_rates else "seconds": medians, "turns": turns},
+             "timed": timed, "rates" if are_rates else unit: medians, "turns": turns},
             indent=1), encoding="utf-8")
+    if benchmark == "calls":
+        return all(median(row[systems[0]]) <= float(os.environ.get("WORST", 4))
+                   for row in select(turns, "busy/idle").values() if systems[0] in row)
     return is_fast(benchmark, figures, systems)
 
 

@@ -16,6 +16,7 @@
 # Options (lib/options.sh), or the variables of the same names in capitals:
 #   --mount OPTIONS   for `capstan mount` of the system capstan
 #   --up OPTIONS      for `capstan up`
+#   --busy            keep a computing process on every core; only with turns.sh
 #   --mbit N          limit the links' bandwidth
 #   --warm GIB        memory that a virtual machine is to keep from its host (warm_memory.py);
 #                     with turns.sh 6, or a third of what is available. A further GiB is warmed before each job

@@ -12,7 +12,7 @@
 # is for scripts on lib/filesystems.sh, and sets `tree`. Without --build, a first operand that
 # is a checkout stands for `--build CHECKOUT/build`, and leaves `operands`.
 
-options_of_systems="mbit=MBIT mount=MOUNT up=UP warm=WARM"
+options_of_systems="busy=BUSY mbit=MBIT mount=MOUNT up=UP warm=WARM"
 
 options_refuse() {
     echo "${0##*/}: $1; try --help" >&2
@@ -44,6 +44,10 @@ options_parse() {
         -h | --help)
             sed -n '1,2d; /^#/!q; s/^# \{0,1\}//p' "$0"
             exit 0 ;;
+        --busy)
+            [[ $known == *" busy="* ]] || options_refuse "no such option: $1"
+            export BUSY=1
+            shift ;;
         --*=*) set -- "${1%%=*}" "${1#*=}" "${@:2}" ;;
         -*)
             [[ $known =~ " ${1#--}="([^ ]*) ]] || options_refuse "no such option: $1"

@@ -100,11 +100,23 @@ def counts(data: Data) -> Iterator[list[str]]:
                 number(sum(median(row[system]) for row in whole)) for system in data["systems"])]
 
 
+def idle_and_busy(data: Data) -> Iterator[list[str]]:
+    times, ratios, losses = (select(data["turns"], count) for count in ("", "busy/idle", "lost-us"))
+    for job in ratios:
+        idle = job.removesuffix("-busy")
+        yield [idle, *(number(median(row["capstan"])) for row in (times[idle], times[job])),
+               cell(ratios[job]["capstan"]), number(median(losses[job]["capstan"]))]
+
+
 def comparison(data: Data) -> Iterator[str]:
     name, systems = data["benchmark"], data["systems"]
     titles = [TITLES[system] for system in systems]
     if not any("An ordinary user" in line for line in data["terms"]):
         raise ValueError(f"root has run {name}: {' '.join(data['terms'])}")
+    if name == "calls":
+        yield table(["microseconds", "idle", "busy", "busy over idle", "lost by the computation"],
+                    list(idle_and_busy(data)))
+        return
     lines = rows(select(data["turns"]), systems, name in RATES, data["timed"])
     if name not in RATES:
         lines.append(["geometric mean of the multiples",

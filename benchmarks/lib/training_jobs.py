@@ -22,6 +22,8 @@ import pyarrow.parquet
 import safetensors.torch
 import torch
 
+import busy
+
 MIB = 1 << 20
 SHRINK = int(os.environ.get("SHRINK", 1))
 WORKERS = 2
@@ -64,9 +66,12 @@ def link_bytes() -> int:
 def timed(name: str, job: Callable[[], int]) -> None:
     """job() returns the bytes that it has used."""
     drop_pages()
-    before, start = link_bytes(), time.monotonic()
+    pids = os.environ.get("BUSY_PIDS", "")
+    before, lost_ms, start = link_bytes(), busy.lost_ms(pids), time.monotonic()
     used = job()
     print(f"{name} {time.monotonic() - start:.5f}")
+    if pids:
+        print(f"{name}:lost-ms {busy.lost_ms(pids) - lost_ms:.1f}")
     print(f"{name}:moved/used {(link_bytes() - before) / used:.3f}", flush=True)
 
 

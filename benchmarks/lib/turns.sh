@@ -10,6 +10,8 @@
 #   report BENCHMARK       print the terms and the table (filesystems.py), and write --json
 #   as_user HOST COMMAND...              run it as an ordinary user
 #   ranks SECONDS N OPTION... -- COMMAND...   likewise, by mpirun on h3 and h4
+#   beside_computing COMMAND...          run it while a process computes on every core (busy.py), whose
+#                                        ids are in BUSY_PIDS. With --busy, each `measure` runs so
 #
 # Before take_turns, a script adds the programs that the user has to reach to `programs`.
 : "${TURNS:=3}" "${WARM:=$(awk '/^MemAvailable/ { print ($2 > 18 * 2^20 ? 6 : int($2 / 3 / 2^20)) }' /proc/meminfo)}"
@@ -28,16 +30,30 @@ as_user() {
     on "$1" env -C "$HOME" "TMPDIR=$HOME" "USER=$user" setpriv --reuid $user --regid $user --clear-groups "${@:2}"
 }
 
-# mpirun needs capabilities to enter the other host. The ranks have none.
+# mpirun needs capabilities to enter the other host. The ranks have none. They share the cores with
+# the servers, so Open MPI is told to yield, unless YIELD is 0.
 ranks() {
     local seconds=$1 count=$2 each=$((($2 + 1) / 2)) options=() caps=+sys_admin,+sys_chroot,+sys_ptrace
     shift 2
+    [ -z "${BUSY_PIDS:-}" ] || options=(-x BUSY_PIDS)
     while [ "$1" != -- ]; do options+=("$1") && shift; done
     warm_again
     as_user h3 --inh-caps=$caps --ambient-caps=$caps timeout -k 5 "$seconds" mpirun --allow-run-as-root \
         --mca plm_rsh_agent "$hosts agent" --mca pml ob1 --mca btl tcp,vader,self --bind-to none \
-        --mca mpi_yield_when_idle 1 --mca odls_base_sigkill_timeout 0 --oversubscribe \
+        --mca mpi_yield_when_idle "${YIELD:-1}" --mca odls_base_sigkill_timeout 0 --oversubscribe \
         -H "h3:$each,h4:$each" -n "$count" "${options[@]}" setpriv --inh-caps=-all "${@:2}" </dev/null
+}
+
+beside_computing() {
+    local -x BUSY_PIDS
+    local from to
+    coproc computing { exec /usr/bin/python3 -B "$here/lib/busy.py"; }
+    exec {from}<&"${computing[0]}" {to}>&"${computing[1]}"
+    read -r BUSY_PIDS <&"$from"
+    "$@"
+    echo >&"$to"
+    cat <&"$from" # returns when all have ended
+    exec {from}<&- {to}>&-
 }
 
 # pids_on HOST...: with commas
@@ -88,6 +104,8 @@ write_terms() {
     [ $user != root ] || who="ROOT runs the programs, since other users cannot reach $(cat "$work/unreachable")"
     echo "Each system has 1 untimed turn and $TURNS timed ones, in a balanced order."
     echo "All daemons run at nice $(nice), and $WARM GiB of memory are warm. $who."
+    [ -z "${BUSY:-}" ] || echo "A process computes on every core."
+    [ "${YIELD:-1}" = 1 ] || echo "Open MPI does not yield."
     [[ " ${systems[*]} " != *" gluster "* ]] || echo "GlusterFS's groups of settings: ${GLUSTER_GROUPS:-none}."
 }
 
@@ -103,7 +121,7 @@ order_of() {
 take_turn() {
     echo "[$SECONDS s] turn $turn: $system" >&2
     warm_again
-    measure </dev/null >"$HOME/turn$turn"
+    ${BUSY:+beside_computing} measure </dev/null >"$HOME/turn$turn"
     [ "$turn" = 0 ] || awk -v name="$system" '{ print $1, $2, name ($3 ? "@" $3 : "") }' "$HOME/turn$turn"
     settle
 }

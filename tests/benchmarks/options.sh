@@ -8,7 +8,7 @@ export PYTHONDONTWRITEBYTECODE=1
 work=$(mktemp -d)
 trap 'rm -rf --one-file-system "$work"' EXIT
 
-for name in backup bypass cards convert copies crowd datatypes demo device_rate \
+for name in backup bypass calls cards convert copies crowd datatypes demo device_rate \
     digits ec everyday failover first_epoch job_start \
     growth hdf5_jobs ingest io500 later_epochs links many_servers many_shards \
     overlap peers quota random_reads repair sample_rate scale stalled store targets tiers \

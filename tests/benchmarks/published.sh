@@ -21,7 +21,7 @@ trial() {
     python3 - "$json" "$1" <<'END'
 import json, sys
 found = json.load(open(sys.argv[1]))
-jobs = found.get("rates") or found["seconds"]
+jobs = found.get("rates") or found.get("microseconds") or found["seconds"]
 assert len(jobs) >= int(sys.argv[2]), jobs
 assert all(row[system] > 0 for row in jobs.values() for system in found["systems"]), jobs
 END
@@ -34,12 +34,13 @@ trial 8 io500 --files 8 "$build/benchmarks/names_load" capstan
 [ "${CAPSTAN_TEST_SHORT-}" != 1 ] || exit 0
 
 trial 16 hdf5_jobs capstan
+trial 40 calls capstan
 if command -v "${IOR:-ior}" && command -v "${MDTEST:-mdtest}"; then
     trial 8 ior_jobs --ranks 2 --patterns hard-lazy,collective,md-hard capstan
 else
     echo "left out: ior_jobs, for ior and mdtest are not on PATH"
 fi
-trial 2 kernels --ranks 2 --mib 1 --patterns slabs
+trial 2 kernels --busy --ranks 2 --mib 1 --patterns slabs
 WANT=0 "$top/benchmarks/cards" --build "$build" --turns 1 --mib 8 capstan-tcp | grep read-blocks
 trial 3 random_reads --seconds 1 --mib 4 capstan # A kernel may forbid io_uring.
 # shellcheck source=tests/lib/conda.sh

@@ -10,6 +10,8 @@ tree=$top TURNS=2 WARM=0 UP="--targets 1 --wait 200"
 # shellcheck source=benchmarks/lib/turns.sh
 . "$top/benchmarks/lib/turns.sh"
 
+list_computing() { ps -o pid= -p "$BUSY_PIDS"; }
+
 measure() {
     echo -n "$system " >>"$work/order"
     echo "job $((turn + 1)) quick"
@@ -20,6 +22,7 @@ measure() {
     echo "fails:packets 1"
     [ "$system$turn" = capstan1 ] || return 0
     ps -Lo ni= -p "$(pids_on h1 h2)" | sort -n | awk 'NR == 1 { print $1 }' >"$work/nice"
+    beside_computing list_computing >"$work/computing"
     ranks 200 2 -- sh -c 'touch "$0/$(hostname)" && grep CapEff /proc/self/status' "$mnt" >"$work/rights"
     on h3 stat -c %U "$mnt/h3" "$mnt/h4" | xargs >"$work/owners"
 }
@@ -32,6 +35,8 @@ for count in 3 4; do # Each system follows each other one equally often.
     for turn in $(seq $((2 * count))); do order_of "$turn" $count | awk 'NR > 1 { print last, $1 } { last = $1 }'; done |
         sort | uniq -c | awk -v n=$count '$1 != 2 { exit 1 } END { if (NR != n * (n - 1)) exit 1 }'
 done
+[ "$(wc -l <"$work/computing")" = "$(env -u OMP_NUM_THREADS nproc)" ]
+while read -r pid; do [ ! -e "/proc/$pid" ]; done <"$work/computing"
 [ "$(cat "$work/nice")" = "$(nice)" ]
 grep -Eq '^job( +2.50 \(2.00-3.00\)){2} +1.00$' "$work/said"
 grep -Eq '^job +70.0 ' "$work/said"
