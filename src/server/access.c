@@ -33,12 +33,12 @@ struct access {
 };
 
 int access_create(struct srv_target *target, const struct auth_secret *secret,
-                  struct access **access_out)
+                  op_fn *admit, struct access **access_out)
 {
     struct access *access = mem_calloc(1, sizeof(*access));
 
     if (access != NULL)
-        access->dirs = dir_rights_create(target);
+        access->dirs = dir_rights_create(target, admit);
     if (access == NULL || access->dirs == NULL) {
         free(access);
         return -ENOMEM;

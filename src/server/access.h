@@ -21,10 +21,11 @@ struct access;
 /**
  * Create a target's access control.
  * @param secret  the cluster's, from which the signing key is derived.
+ * @param admit   gets each request again for which access_admit() has asked a home.
  * @return 0 or -ENOMEM.
  */
 int access_create(struct srv_target *target, const struct auth_secret *secret,
-                  struct access **access_out);
+                  op_fn *admit, struct access **access_out);
 void access_destroy(struct access **access_p);
 
 /**
@@ -34,7 +35,7 @@ void access_destroy(struct access **access_p);
  * @param text  PROTO_TEXT_MAX bytes; set when refused.
  * @return 0, -EPERM (not for this caller at all), -EACCES (no right to the
  *         inode), or -EINPROGRESS (a directory's home is asked: the request has
- *         been taken over, and comes to op_admit() again).
+ *         been taken over).
  */
 int access_admit(struct access *access, struct rpc_request *request,
                  char *text);

@@ -38,17 +38,20 @@ struct waiter {
 
 struct dir_rights {
     struct srv_target *target;
+    op_fn *admit;
     struct waiter *resumed; /* whose request is being admitted anew; or NULL */
     struct waiter waiters[WAITERS_MAX];
     struct known entries[ENTRIES];
 };
 
-struct dir_rights *dir_rights_create(struct srv_target *target)
+struct dir_rights *dir_rights_create(struct srv_target *target, op_fn *admit)
 {
     struct dir_rights *cache = mem_calloc(1, sizeof(*cache));
 
-    if (cache != NULL)
-        cache->target = target;
+    if (cache == NULL)
+        return NULL;
+    cache->target = target;
+    cache->admit = admit;
     return cache;
 }
 
@@ -118,7 +121,7 @@ static void resume(struct waiter *waiter, int rc, const char *text)
         return;
     }
     cache->resumed = waiter;
-    op_admit(cache->target, request);
+    cache->admit(cache->target, request);
     cache->resumed = NULL;
 }
 

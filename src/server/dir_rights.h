@@ -18,8 +18,12 @@
 
 struct dir_rights;
 
-/** @return NULL: no memory. free() ends it, after the target's names and rpc. */
-struct dir_rights *dir_rights_create(struct srv_target *target);
+/**
+ * Create a target's cache. free() ends it, after the target's names and rpc.
+ * @param admit  gets each request again that has waited.
+ * @return NULL: no memory.
+ */
+struct dir_rights *dir_rights_create(struct srv_target *target, op_fn *admit);
 
 /** Keep a user's rights to a directory until a lease ends. */
 void dir_rights_put(struct dir_rights *cache, const struct pass *pass,
@@ -32,7 +36,7 @@ void dir_rights_put(struct dir_rights *cache, const struct pass *pass,
  */
 bool dir_rights_update(struct dir_rights *cache, struct pass *pass_inout);
 
-/** Get the caller's rights from a directory's home, and then call op_admit(). */
+/** Get the caller's rights from a directory's home, and then admit the request anew. */
 void dir_rights_ask(struct dir_rights *cache, struct rpc_request *request,
                     const struct pass *pass);
 

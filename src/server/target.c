@@ -350,7 +350,8 @@ static int make_tasks(struct srv_target *target)
     if (rc == 0)
         rc = check_page_init(target);
     if (rc == 0 && target->config.secret != NULL)
-        rc = access_create(target, target->config.secret, &target->access);
+        rc = access_create(target, target->config.secret, op_admit,
+                           &target->access);
     if (rc == 0 && target->exec->standing.lacks_members)
         rc = adopt_create(target, &target->adopt);
     return rc;

@@ -44,10 +44,13 @@ void dir_leases_note(struct names_task *task)
 {
     const struct rpc_request *request = task->request;
     const struct inode *dir = &task->rep.getattr.inode;
+    struct srv_target *target = task->target;
 
-    if (dir->type == INODE_DIR && is_home(task->target, dir->ino) &&
+    if (dir->type == INODE_DIR &&
+        ino_home(dir->ino, target->cluster->target_ids) ==
+            target->config.target &&
         (request->caller != NULL || is_cached_by_sender(request)))
-        task->leased_ns = dir_leases_grant(task->target, request, dir);
+        task->leased_ns = dir_leases_grant(target, request, dir);
 }
 
 /* The set-group-id bit gives the owner's new files their group. */
@@ -115,7 +118,7 @@ int dir_leases_poll(struct srv_target *target, uint64_t now)
             continue;
         }
         *at = task->next;
-        names_task_finish(&task->op);
+        task->op.done(&task->op);
         count++;
     }
     return count;
